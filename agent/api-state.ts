@@ -21,7 +21,7 @@ export function createApiState(source: () => ClusterSource, retries: Retries): A
     members: () => source().members(),
     facts,
     master: () => source().master(),
-    statusOf: (node, overlay) => overlayStatus(node, facts().statuses.get(`${node}/${overlay}`)?.body),
+    statusOf: (node, overlay) => toOverlayStatus(node, facts().statuses.get(`${node}/${overlay}`)?.body),
     gossip: () => source().gossip(),
     pools: () => source().pools.latest(),
     writePool: (name, document) => source().pools.write(name, document),
@@ -33,7 +33,7 @@ export function createApiState(source: () => ClusterSource, retries: Retries): A
   };
 }
 
-function overlayStatus(node: string, body: StatusBody | undefined): OverlayStatus | undefined {
+function toOverlayStatus(node: string, body: StatusBody | undefined): OverlayStatus | undefined {
   if (body === undefined) return undefined;
   const { overlay, state, error, containers = 0 } = body;
   return { node, overlay, status: STATUS[state], error, containers };

@@ -53,21 +53,21 @@ interface Exchange {
 }
 
 /** Creates the request handler, which adds access checks, limits, error handling and common headers to the routes. */
-export function application({ routes, traffic, access, clock, log }: ApplicationOptions): Application {
-  const admit = admission(clock);
+export function createApplication({ routes, traffic, access, clock, log }: ApplicationOptions): Application {
+  const admit = createRequestLimiter(clock);
   let running = 0;
 
   async function dispatch(exchange: Exchange, peer: Peer | undefined): Promise<RouteResponse> {
     const { request, query, tried } = exchange;
-    const noted = (client: Peer): Owner => {
+    const lookUpAndRecordOwner = (client: Peer): Owner => {
       exchange.owner = access.ownerOf(client);
       return exchange.owner;
     };
     checkHost(request.headers.get("host") ?? undefined, access.names);
     admit(tried, running);
-    const route = routeOf(routes, exchange);
+    const route = findRoute(routes, exchange);
     // Authorize before reading the body, while the client socket still exists.
-    if (route.method === "POST") authorizeWrite(request, peer, { ...access, ownerOf: noted }, tried);
+    if (route.method === "POST") authorizeWrite(request, peer, { ...access, ownerOf: lookUpAndRecordOwner }, tried);
     const reading = route.method === "POST" ? readJson(request, tried) : undefined;
     const acceptsGzip = /\bgzip\b/.test(request.headers.get("accept-encoding") ?? "");
     const body = await (reading &&
@@ -81,54 +81,54 @@ export function application({ routes, traffic, access, clock, log }: Application
   }
 
   return async (request, peer) => {
-    const exchange = exchangeOf(request);
+    const exchange = createExchange(request);
     running += 1;
-    const answer = await dispatch(exchange, peer)
+    const response = await dispatch(exchange, peer)
       .catch((error: unknown) => handleError(error, exchange, log))
       .finally(() => {
         running -= 1;
       });
-    traffic.count(routes.find((route) => matchesPath(route, exchange.path))?.path ?? "none", answer.status);
+    traffic.count(routes.find((route) => matchesPath(route, exchange.path))?.path ?? "none", response.status);
     // Log every write request and its outcome for auditing.
     if (request.method === "POST")
       log.info("asked for a change", {
         asked: exchange.tried,
         from: peer?.address,
         user: exchange.owner,
-        status: answer.status,
+        status: response.status,
       });
-    if (request.method !== "HEAD" || !(answer.body instanceof ReadableStream)) return responseOf(answer);
+    if (request.method !== "HEAD" || !(response.body instanceof ReadableStream)) return toHttpResponse(response);
     // A HEAD response has no body. Cancel the stream so that its producer does not wait for a reader.
-    await answer.body.cancel();
-    return responseOf({ ...answer, body: "" });
+    await response.body.cancel();
+    return toHttpResponse({ ...response, body: "" });
   };
 }
 
 /** Extracts the raw path and query. `request.url` is not a valid URL if the `Host` header is malformed. */
-function exchangeOf(request: Request): Exchange {
+function createExchange(request: Request): Exchange {
   const [, target = ""] = /^(?:[a-z]+:\/\/[^/?#]*)?(.*)$/s.exec(request.url) ?? [];
   const { path, query } = splitTarget(target);
   return { request, path, query, tried: `${request.method} ${path.slice(0, 100)}` };
 }
 
 /** Returns a function that enforces the rate and concurrency limits. */
-function admission(clock: Clock): (tried: string, running: number) => void {
+function createRequestLimiter(clock: Clock): (tried: string, running: number) => void {
   const bucket = new TokenBucket(BURST, PER_SECOND, clock.monotonic());
-  const busy = (tried: string, said: string, waitMs: number) => {
+  const busyError = (tried: string, said: string, waitMs: number) => {
     const headers = { "Retry-After": String(Math.ceil(waitMs / 1000)) };
     return new HttpError(429, "busy", { tried, said, remedy: "reduce the request rate" }, headers);
   };
   return (tried, running) => {
     const waitMs = bucket.take(clock.monotonic());
-    if (waitMs > 0) throw busy(tried, `the limit of ${PER_SECOND} requests per second was exceeded`, waitMs);
+    if (waitMs > 0) throw busyError(tried, `the limit of ${PER_SECOND} requests per second was exceeded`, waitMs);
     if (running > MAX_CONCURRENT)
-      throw busy(tried, `the limit of ${MAX_CONCURRENT} concurrent requests was exceeded`, 1000);
+      throw busyError(tried, `the limit of ${MAX_CONCURRENT} concurrent requests was exceeded`, 1000);
   };
 }
 
-function routeOf(routes: readonly Route[], { request, path, tried }: Exchange): Route {
-  const here = routes.filter((route) => matchesPath(route, path));
-  if (here.length === 0) {
+function findRoute(routes: readonly Route[], { request, path, tried }: Exchange): Route {
+  const matching = routes.filter((route) => matchesPath(route, path));
+  if (matching.length === 0) {
     throw new HttpError(404, "not-found", {
       tried,
       said: ERROR_CAUSES["unknown-path"],
@@ -136,9 +136,9 @@ function routeOf(routes: readonly Route[], { request, path, tried }: Exchange): 
     });
   }
   const method = request.method === "HEAD" ? "GET" : request.method;
-  const route = here.find((each) => each.method === method);
+  const route = matching.find((each) => each.method === method);
   if (route !== undefined) return route;
-  const allow = here.flatMap((each) => (each.method === "GET" ? ["GET", "HEAD"] : [each.method])).join(", ");
+  const allow = matching.flatMap((each) => (each.method === "GET" ? ["GET", "HEAD"] : [each.method])).join(", ");
   const refused = { tried, said: `the method must be ${allow}`, remedy: "use GET / to list the routes" };
   throw new HttpError(405, "unsupported", refused, { Allow: allow });
 }
@@ -161,7 +161,7 @@ function handleError(error: unknown, { tried }: Exchange, log: Log): ErrorRespon
   return internalErrorResponse(tried);
 }
 
-function responseOf({ status, body, contentType, headers }: RouteResponse): Response {
+function toHttpResponse({ status, body, contentType, headers }: RouteResponse): Response {
   const isPlain = typeof body === "string" || body instanceof Blob || body instanceof ReadableStream;
   const type = isPlain ? (contentType ?? "text/plain; charset=utf-8") : JSON_TYPE;
   return new Response(isPlain ? body : JSON.stringify(body), {

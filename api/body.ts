@@ -5,7 +5,7 @@ import { readWhole } from "../lib/stream.ts";
 import { HttpError } from "./http-error.ts";
 
 /** Maximum body size in bytes. Fits the longest node list that a request may contain. */
-const MAX_BODY = 1 << 20;
+const MAX_BODY_BYTES = 1 << 20;
 
 /**
  * Parses a JSON request body. Throws an HttpError: 415 unless the headers declare uncompressed UTF-8 JSON, 413 if the
@@ -16,8 +16,8 @@ const MAX_BODY = 1 << 20;
 export async function readJson(request: Request, tried: string): Promise<unknown> {
   checkHeaders(request.headers, tried);
   // Enforce the limit while reading, because a chunked body has no Content-Length.
-  const bytes = await readWhole(request.body, MAX_BODY);
-  if (bytes === undefined) throw tooLarge(tried);
+  const bytes = await readWhole(request.body, MAX_BODY_BYTES);
+  if (bytes === undefined) throw bodyTooLargeError(tried);
   try {
     return JSON.parse(new TextDecoder("utf-8", { fatal: true }).decode(bytes));
   } catch (error) {
@@ -45,10 +45,10 @@ function checkHeaders(headers: Headers, tried: string): void {
   if ((headers.get("content-encoding") ?? "identity") !== "identity") {
     throw new HttpError(415, "unsupported", { tried, said: "the body is compressed", remedy: "send it uncompressed" });
   }
-  if (Number(headers.get("content-length") ?? 0) > MAX_BODY) throw tooLarge(tried);
+  if (Number(headers.get("content-length") ?? 0) > MAX_BODY_BYTES) throw bodyTooLargeError(tried);
 }
 
-function tooLarge(tried: string): HttpError {
-  const said = `the body exceeds ${MAX_BODY} bytes`;
+function bodyTooLargeError(tried: string): HttpError {
+  const said = `the body exceeds ${MAX_BODY_BYTES} bytes`;
   return new HttpError(413, "invalid", { tried, said, remedy: "split it into several requests" });
 }

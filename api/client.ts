@@ -15,7 +15,7 @@ interface ParsedResponse {
 }
 
 /** Longer than the server's own response timeout. */
-const LIMIT_MS = 60_000;
+const REQUEST_TIMEOUT_MS = 60_000;
 const MAX_RESPONSE_BYTES = 64 * 1024 * 1024;
 
 /**
@@ -36,8 +36,8 @@ export async function requestApi(at: ApiAddress, path: string, body?: object): P
  * different responses.
  */
 export async function requestAnyDaemon(at: ApiAddress, path: string, body?: object): Promise<ParsedResponse> {
-  const where = `${at.address.includes(":") ? `[${at.address}]` : at.address}:${at.port}`;
-  const tried = `query the agent at ${where}`;
+  const endpoint = `${at.address.includes(":") ? `[${at.address}]` : at.address}:${at.port}`;
+  const tried = `query the agent at ${endpoint}`;
   const { status, headers, text } = await exchange(at, path, body).catch((cause: unknown) => {
     throw connectionError(tried, cause);
   });
@@ -45,7 +45,7 @@ export async function requestAnyDaemon(at: ApiAddress, path: string, body?: obje
   if (status !== 200 && isLegacyDaemon(headers)) throw legacyDaemonError(tried);
   const answer = parse(text, tried);
   if (status === 200) return { tried, headers, answer };
-  throw errorOf(answer) ?? notAnAgentError(tried, `status ${status}`);
+  throw decodeError(answer) ?? notAnAgentError(tried, `status ${status}`);
 }
 
 /** Fetches all pages of a list and concatenates their entries. Undefined filters are omitted. */
@@ -77,14 +77,14 @@ export function exchange(
   { address, port }: ApiAddress,
   path: string,
   body?: object,
-  limitMs = LIMIT_MS,
+  timeoutMs = REQUEST_TIMEOUT_MS,
 ): Promise<Reply> {
   const { promise, resolve, reject } = Promise.withResolvers<Reply>();
   const content = body === undefined ? undefined : JSON.stringify(body);
   const headers = content === undefined ? {} : { "Content-Type": "application/json" };
   const method = content === undefined ? "GET" : "POST";
-  const signal = AbortSignal.timeout(limitMs);
-  const asked = request({ host: address, port, path, method, headers, signal, agent: false }, (response) => {
+  const signal = AbortSignal.timeout(timeoutMs);
+  const clientRequest = request({ host: address, port, path, method, headers, signal, agent: false }, (response) => {
     const parts: Uint8Array[] = [];
     let size = 0;
     response.on("data", (part: Uint8Array) => {
@@ -94,12 +94,12 @@ export function exchange(
     });
     response.once("error", reject);
     response.once("end", () => {
-      const { statusCode: status = 0, headers: sent } = response;
-      resolve({ status, headers: sent, text: Buffer.concat(parts).toString() });
+      const { statusCode: status = 0, headers: responseHeaders } = response;
+      resolve({ status, headers: responseHeaders, text: Buffer.concat(parts).toString() });
     });
   });
-  asked.once("error", reject);
-  asked.end(content);
+  clientRequest.once("error", reject);
+  clientRequest.end(content);
   return promise;
 }
 
@@ -112,7 +112,7 @@ function parse(text: string, tried: string): unknown {
 }
 
 /** Returns the NetError encoded in a response body, if any. */
-function errorOf(answer: unknown): NetError | undefined {
+function decodeError(answer: unknown): NetError | undefined {
   const error = isObject(answer) ? answer["error"] : undefined;
   if (!isObject(error)) return undefined;
   const { code, tried, said, remedy } = error;

@@ -1,9 +1,9 @@
 import type { Alias } from "../dns/answer.ts";
-import { rcodeText, TYPE, typeText } from "../dns/codes.ts";
+import { formatRcode, formatRecordType, TYPE } from "../dns/codes.ts";
 import type { ForwardExplanation } from "../dns/forward/forwarder.ts";
 import { type Name, parseName } from "../dns/name.ts";
 import type { Subject } from "../dns/naming.ts";
-import { dataText } from "../dns/record.ts";
+import { formatRecordData } from "../dns/record.ts";
 import type { DnsReport, DnsState } from "../dns/report.ts";
 import type { Origin, TracedRecord } from "../dns/trace.ts";
 import type { ZoneCount } from "../dns/zones.ts";
@@ -27,7 +27,7 @@ export interface ServiceEntry {
 }
 
 /** Returns the DNS server's state. Throws a NetError `unavailable` if DNS is disabled. */
-export function dnsOf({ dns }: Pick<ApiState, "dns">): DnsState {
+export function requireDns({ dns }: Pick<ApiState, "dns">): DnsState {
   const found = dns();
   if (found !== undefined) return found;
   const [tried, said] = ["query this node's DNS server", "DNS is disabled"];
@@ -35,7 +35,7 @@ export function dnsOf({ dns }: Pick<ApiState, "dns">): DnsState {
 }
 
 /** Resolves a name in the local zones. IPv4 addresses come first. */
-export function hostEntries(state: DnsState, text: string): HostEntry[] {
+export function listHostEntries(state: DnsState, text: string): HostEntry[] {
   const name = readName(text);
   return [TYPE.A, TYPE.AAAA].flatMap((type) => {
     return state.answers(name, type).flatMap(({ name: host, data }) => {
@@ -45,11 +45,11 @@ export function hostEntries(state: DnsState, text: string): HostEntry[] {
 }
 
 /** Returns one entry per SRV record and target address in the local zones. */
-export function serviceEntries(state: DnsState, text: string): ServiceEntry[] {
+export function listServiceEntries(state: DnsState, text: string): ServiceEntry[] {
   return state.answers(readName(text), TYPE.SRV).flatMap(({ name: service, data }) => {
     if (data.type !== "SRV") return [];
     const entry = { service, host: data.target, port: data.port };
-    const addresses = hostEntries(state, data.target);
+    const addresses = listHostEntries(state, data.target);
     return addresses.length === 0 ? [entry] : addresses.map(({ ip }) => ({ ...entry, ip }));
   });
 }
@@ -66,7 +66,7 @@ export interface ZonesBody extends DnsReport {
 }
 
 /** Returns the server status and the name and record counts of each local zone. */
-export function zonesBody({ zoneCounts, aliases, report }: DnsState): ZonesBody {
+export function buildZonesBody({ zoneCounts, aliases, report }: DnsState): ZonesBody {
   const entries = [...zoneCounts()].map(([zone, count]) => ({ zone, ...count }));
   return { ...report(), zones: entries.sort((a, b) => (a.zone < b.zone ? -1 : 1)), aliases };
 }
@@ -119,35 +119,40 @@ export interface QueryBody {
 }
 
 /** Resolves a name and reports the origin of each record. */
-export function queryBody(api: FactsState, state: DnsState, nameText: string, wanted: string | undefined): QueryBody {
+export function buildQueryBody(
+  api: FactsState,
+  state: DnsState,
+  nameText: string,
+  requestedType: string | undefined,
+): QueryBody {
   const asked = readName(nameText);
-  const type = readType(wanted ?? "A");
+  const type = readType(requestedType ?? "A");
   const { name, zone, reply, records } = state.trace(asked, type);
   const forwarded = reply === undefined ? state.explain(name, type) : undefined;
   return {
     asked,
-    type: typeText(type),
+    type: formatRecordType(type),
     name,
-    status: reply === undefined ? statusOutside(forwarded) : rcodeText(reply.rcode),
+    status: reply === undefined ? externalNameStatus(forwarded) : formatRcode(reply.rcode),
     ...(zone !== undefined && { zone }),
-    records: records.map((record) => tracedEntry(api, record)),
+    records: records.map((record) => toTracedEntry(api, record)),
     ...(forwarded !== undefined && { forwarded }),
     ...(reply?.extendedError !== undefined && { reason: reply.extendedError.text }),
   };
 }
 
 /** Returns the status for a name outside the local zones. */
-function statusOutside(forwarded: ForwardExplanation | undefined): string {
+function externalNameStatus(forwarded: ForwardExplanation | undefined): string {
   return forwarded === undefined ? "REFUSED" : "FORWARDED";
 }
 
-function tracedEntry(api: FactsState, { record, origins, originCount }: TracedRecord): TracedEntry {
+function toTracedEntry(api: FactsState, { record, origins, originCount }: TracedRecord): TracedEntry {
   const { name, ttl, data } = record;
-  const entries = origins.map((origin) => originEntry(api, origin));
-  return { name, type: data.type, ttl, data: dataText(data), origins: entries, originCount };
+  const entries = origins.map((origin) => toOriginEntry(api, origin));
+  return { name, type: data.type, ttl, data: formatRecordData(data), origins: entries, originCount };
 }
 
-function originEntry(api: FactsState, { rule, form, source: { subject, fact } }: Origin): OriginEntry {
+function toOriginEntry(api: FactsState, { rule, form, source: { subject, fact } }: Origin): OriginEntry {
   const of = describeSubject(subject);
   if (fact === undefined) return { rule, form, of };
   const { kind, key, owner, observedAt } = fact;

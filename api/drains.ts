@@ -24,8 +24,8 @@ export interface DrainEntry {
 }
 
 /** Returns all drains, sorted by key. */
-export function drainEntries({ facts }: ApiState): DrainEntry[] {
-  return [...facts().drains].sort(([a], [b]) => (a < b ? -1 : 1)).map(([, fact]) => entryOf(fact));
+export function listDrainEntries({ facts }: ApiState): DrainEntry[] {
+  return [...facts().drains].sort(([a], [b]) => (a < b ? -1 : 1)).map(([, fact]) => toDrainEntry(fact));
 }
 
 /**
@@ -44,25 +44,25 @@ export async function changeDrain(state: ApiState, body: unknown): Promise<Drain
         said: `no such ${target}`,
         remedy: `see \`dcos-net ${target} ls\``,
       });
-    return entryOf(drains.get(key) ?? state.drain(target, id));
+    return toDrainEntry(drains.get(key) ?? state.drain(target, id));
   }
-  const own = drains.get(key);
-  if (own !== undefined) {
+  const localDrain = drains.get(key);
+  if (localDrain !== undefined) {
     state.undrain(target, id);
-    return entryOf(own);
+    return toDrainEntry(localDrain);
   }
-  const others = [...drains.values()].filter((fact) => fact.body.target === target && fact.body.id === id);
-  if (others.length === 0)
+  const remoteDrains = [...drains.values()].filter((fact) => fact.body.target === target && fact.body.id === id);
+  if (remoteDrains.length === 0)
     throw new NetError("not-found", {
       tried,
       said: `the ${target} is not drained`,
       remedy: "see `dcos-net drain ls`",
     });
-  const owners = others.map(({ owner }) => nodes.get(owner)?.fact.body.name ?? owner).join(", ");
+  const owners = remoteDrains.map(({ owner }) => nodes.get(owner)?.fact.body.name ?? owner).join(", ");
   const remedy = `cancel the drain on ${owners}`;
   throw new NetError("conflict", { tried, said: "the drain was created on another node", remedy });
 }
 
-function entryOf({ owner, body: { target, id, since } }: DrainFact): DrainEntry {
+function toDrainEntry({ owner, body: { target, id, since } }: DrainFact): DrainEntry {
   return { target, id, since: new Date(since).toISOString(), owner };
 }

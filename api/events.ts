@@ -17,7 +17,7 @@ const POLL_INTERVAL_MS = 100;
 const MIN_GAP_MS = 400;
 const MAX_GAP_MS = 2000;
 /** Ratio of idle time to work after each refresh. Limits all streams together to 10% of one CPU. */
-const REST_PER_WORK = 9;
+const IDLE_TO_WORK_RATIO = 9;
 /** Keepalive interval. Both proxies and this server close idle connections. */
 const KEEPALIVE_MS = 20_000;
 /** A client that reads nothing for this long is disconnected. */
@@ -64,12 +64,12 @@ export class Events {
   readonly #state: EventsOptions["state"];
   readonly #clock: Clock;
   readonly #onIdle: () => void;
-  readonly #subjects = new Map<string, WatchedPath>();
+  readonly #watchedPaths = new Map<string, WatchedPath>();
   readonly #streams = new Set<Stream>();
   readonly #changes: ChangedKinds;
   #routes: readonly Route[] = [];
   #timer: Cancel | undefined;
-  #isAnswering = false;
+  #isPolling = false;
 
   constructor({ state, clock, onIdle }: EventsOptions) {
     this.#onIdle = onIdle;
@@ -115,7 +115,7 @@ export class Events {
   }
 
   #open(paths: readonly string[]): ReadableStream<Uint8Array> {
-    const subjects = paths.map((path) => this.#subjectOf(path));
+    const subjects = paths.map((path) => this.#subscribe(path));
     const stream: Stream = {
       subjects,
       sent: subjects.map(() => 0),
@@ -146,21 +146,29 @@ export class Events {
     );
   }
 
-  #subjectOf(path: string): WatchedPath {
-    const known = this.#subjects.get(path);
+  #subscribe(path: string): WatchedPath {
+    const known = this.#watchedPaths.get(path);
     const event = new Uint8Array();
-    const subject = known ?? { path, content: undefined, event, version: 0, generation: -1, askedAt: 0, streams: 0 };
-    subject.streams += 1;
-    this.#subjects.set(path, subject);
-    return subject;
+    const watchedPath = known ?? {
+      path,
+      content: undefined,
+      event,
+      version: 0,
+      generation: -1,
+      askedAt: 0,
+      streams: 0,
+    };
+    watchedPath.streams += 1;
+    this.#watchedPaths.set(path, watchedPath);
+    return watchedPath;
   }
 
   /** Returns false if the stream was already removed. */
   #removeStream(stream: Stream): boolean {
     if (!this.#streams.delete(stream)) return false;
-    for (const subject of stream.subjects) {
-      subject.streams -= 1;
-      if (subject.streams === 0) this.#subjects.delete(subject.path);
+    for (const watchedPath of stream.subjects) {
+      watchedPath.streams -= 1;
+      if (watchedPath.streams === 0) this.#watchedPaths.delete(watchedPath.path);
     }
     if (this.#streams.size === 0) this.#releaseState();
     return true;
@@ -195,47 +203,48 @@ export class Events {
 
   /** Refreshes the most overdue path, if any, and schedules the next poll while streams remain open. */
   async #poll(): Promise<void> {
-    if (this.#isAnswering) return;
-    this.#isAnswering = true;
+    if (this.#isPolling) return;
+    this.#isPolling = true;
     const start = this.#clock.monotonic();
-    for (const stream of this.#streams) if (isLost(stream, start)) stream.end();
-    const subject = this.#findOverdue(start);
-    if (subject !== undefined) await this.#refresh(subject, start);
-    this.#isAnswering = false;
+    for (const stream of this.#streams) if (isStalled(stream, start)) stream.end();
+    const watchedPath = this.#findOverdue(start);
+    if (watchedPath !== undefined) await this.#refresh(watchedPath, start);
+    this.#isPolling = false;
     if (this.#streams.size === 0) return;
-    const hasNew = this.#subjects.values().some(({ content }) => content === undefined);
-    const restMs = (this.#clock.monotonic() - start) * REST_PER_WORK;
-    this.#schedulePoll(hasNew ? 0 : Math.max(subject === undefined ? POLL_INTERVAL_MS : 1, restMs));
+    const hasNew = this.#watchedPaths.values().some(({ content }) => content === undefined);
+    const idleMs = (this.#clock.monotonic() - start) * IDLE_TO_WORK_RATIO;
+    this.#schedulePoll(hasNew ? 0 : Math.max(watchedPath === undefined ? POLL_INTERVAL_MS : 1, idleMs));
   }
 
   #findOverdue(now: number): WatchedPath | undefined {
     const { generation } = this.#state.facts();
     let oldest: WatchedPath | undefined;
-    for (const subject of this.#subjects.values()) {
-      if (subject.content === undefined) return subject;
-      const gap = subject.generation === generation ? MAX_GAP_MS : MIN_GAP_MS;
-      if (now - subject.askedAt >= gap && subject.askedAt < (oldest?.askedAt ?? Number.POSITIVE_INFINITY))
-        oldest = subject;
+    for (const watchedPath of this.#watchedPaths.values()) {
+      if (watchedPath.content === undefined) return watchedPath;
+      const gap = watchedPath.generation === generation ? MAX_GAP_MS : MIN_GAP_MS;
+      if (now - watchedPath.askedAt >= gap && watchedPath.askedAt < (oldest?.askedAt ?? Number.POSITIVE_INFINITY))
+        oldest = watchedPath;
     }
     return oldest;
   }
 
-  async #refresh(subject: WatchedPath, now: number): Promise<void> {
-    subject.askedAt = now;
-    subject.generation = this.#state.facts().generation;
-    const content = subject.path === CHANGES ? this.#changes.content() : await callRoute(subject.path, this.#routes);
-    if (content === subject.content) return;
-    subject.content = content;
-    subject.version += 1;
-    const head = `{"watch":${JSON.stringify(subject.path)},"at":${this.#state.now()}`;
-    subject.event = Buffer.from(`id: ${subject.generation}\ndata: ${head},${content}}\n\n`);
-    for (const stream of this.#streams) if (stream.subjects.includes(subject)) stream.wake?.();
+  async #refresh(watchedPath: WatchedPath, now: number): Promise<void> {
+    watchedPath.askedAt = now;
+    watchedPath.generation = this.#state.facts().generation;
+    const content =
+      watchedPath.path === CHANGES ? this.#changes.content() : await callRoute(watchedPath.path, this.#routes);
+    if (content === watchedPath.content) return;
+    watchedPath.content = content;
+    watchedPath.version += 1;
+    const head = `{"watch":${JSON.stringify(watchedPath.path)},"at":${this.#state.now()}`;
+    watchedPath.event = Buffer.from(`id: ${watchedPath.generation}\ndata: ${head},${content}}\n\n`);
+    for (const stream of this.#streams) if (stream.subjects.includes(watchedPath)) stream.wake?.();
   }
 }
 
 const KEEPALIVE: Uint8Array = Buffer.from(": still here\n\n");
 
-function isLost({ wake, readAt }: Stream, now: number): boolean {
+function isStalled({ wake, readAt }: Stream, now: number): boolean {
   return wake === undefined && now - readAt > READ_TIMEOUT_MS;
 }
 

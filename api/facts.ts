@@ -1,6 +1,6 @@
 import { FACT_KINDS, type Fact, factName, KIND_BY_NAME, KINDS } from "../facts/fact.ts";
 import type { Snapshot } from "../facts/view.ts";
-import { memoByObject, pageOf, readPage } from "./page.ts";
+import { memoByObject, paginate, readPage } from "./page.ts";
 import { readChoice, readQuery } from "./query.ts";
 import type { ApiState } from "./state.ts";
 
@@ -12,7 +12,7 @@ export interface FactPage {
 }
 
 /** Indexes facts by kind and view key. A fact's own key is not unique, because two owners may use the same one. */
-const byName = memoByObject((snapshot: Snapshot): ReadonlyMap<string, Fact> => {
+const indexByName = memoByObject((snapshot: Snapshot): ReadonlyMap<string, Fact> => {
   const facts = new Map<string, Fact>();
   for (const { kind, table } of KINDS) {
     for (const [key, entry] of snapshot[table])
@@ -23,17 +23,17 @@ const byName = memoByObject((snapshot: Snapshot): ReadonlyMap<string, Fact> => {
 const namesOf = memoByObject((facts: ReadonlyMap<string, Fact>): readonly string[] => [...facts.keys()]);
 
 /** Returns a page of facts, sorted by kind and key. Supports the filters `kind` and `owner` (a node ID). */
-export function factPage(state: ApiState, query: URLSearchParams): FactPage {
-  const { kind: wanted, owner, limit, after } = readQuery(query, ["kind", "owner", "limit", "after"]);
-  const kind = readChoice("kind", wanted, FACT_KINDS);
+export function buildFactPage(state: ApiState, query: URLSearchParams): FactPage {
+  const { kind: requestedKind, owner, limit, after } = readQuery(query, ["kind", "owner", "limit", "after"]);
+  const kind = readChoice("kind", requestedKind, FACT_KINDS);
   const snapshot = state.facts();
-  const facts = byName(snapshot);
+  const facts = indexByName(snapshot);
   const find = (name: string): Fact | undefined => {
     const fact = facts.get(name);
     const matches = (kind === undefined || fact?.kind === kind) && (owner === undefined || fact?.owner === owner);
     return matches ? fact : undefined;
   };
-  const { entries, total, next } = pageOf(namesOf(facts), find, readPage(limit, after));
+  const { entries, total, next } = paginate(namesOf(facts), find, readPage(limit, after));
   return {
     generation: snapshot.generation,
     total,

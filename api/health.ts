@@ -10,7 +10,7 @@ export interface HealthBody {
   readonly warnings: readonly string[];
 }
 
-export function healthBody({ findings }: Pick<ApiState, "findings">): HealthBody {
+export function buildHealthBody({ findings }: Pick<ApiState, "findings">): HealthBody {
   const all = findings();
   const problems = all.filter(({ severity }) => severity === "failing").map(formatFinding);
   const warnings = all.filter(({ severity }) => severity !== "failing").map(formatFinding);

@@ -95,19 +95,19 @@ export class History {
       else this.#record("routine", "ok", () => taskChange(value, "ended", snapshot));
     }
     for (const { before, after } of tasks.changed) {
-      const [was, is] = [before.body, after.body];
-      if (is.health !== was.health && is.health === "unhealthy")
+      const [previous, current] = [before.body, after.body];
+      if (current.health !== previous.health && current.health === "unhealthy")
         this.#record("notable", "failing", () => taskChange(after, "unhealthy", snapshot));
-      else if (is.health !== was.health && was.health === "unhealthy")
+      else if (current.health !== previous.health && previous.health === "unhealthy")
         this.#record("notable", "ok", () => taskChange(after, "healthy again", snapshot));
-      else if (is.state !== was.state)
-        this.#record("routine", "ok", () => taskChange(after, STATE_TEXT[is.state], snapshot));
+      else if (current.state !== previous.state)
+        this.#record("routine", "ok", () => taskChange(after, STATE_TEXT[current.state], snapshot));
     }
   }
 
   /** Counts a change and stores it if the minute's quota allows. Calls `change` only for stored entries. */
   #record(kind: "routine" | "notable", condition: Condition, change: () => Omit<Change, "condition">): void {
-    const minute = this.#minute();
+    const minute = this.#getCurrentMinute();
     minute.changes += 1;
     if (condition !== "ok") minute.bad += 1;
     if (minute[kind] >= KEPT_PER_MINUTE) return;
@@ -115,7 +115,7 @@ export class History {
     minute.entries.push({ at: this.#now(), condition, ...change() });
   }
 
-  #minute(): Minute {
+  #getCurrentMinute(): Minute {
     const at = Math.floor(this.#now() / MINUTE_MS) * MINUTE_MS;
     const last = this.#minutes.at(-1);
     // If the clock was set back, keep using the latest minute.
@@ -140,12 +140,14 @@ function* describeNodeChanges(before: NodeView, after: NodeView): Generator<read
     if (after.liveness === "alive") yield ["reachable again", "ok"];
     else yield ["unreachable", "failing"];
   }
-  const [was, is] = [before.fact.body, after.fact.body];
-  if (was.name !== is.name) yield [`renamed from ${was.name}`, "ok"];
-  if (was.addresses[0] !== is.addresses[0]) yield [`moved from ${was.addresses[0]} to ${is.addresses[0]}`, "ok"];
-  const [old, now] = [was.versions["dcos-net"], is.versions["dcos-net"]];
+  const [previous, current] = [before.fact.body, after.fact.body];
+  if (previous.name !== current.name) yield [`renamed from ${previous.name}`, "ok"];
+  if (previous.addresses[0] !== current.addresses[0])
+    yield [`moved from ${previous.addresses[0]} to ${current.addresses[0]}`, "ok"];
+  const [old, now] = [previous.versions["dcos-net"], current.versions["dcos-net"]];
   if (old !== now) yield [`version changed from ${old} to ${now}`, "ok"];
-  if ((is.speaks.overlayEpoch ?? 0) > (was.speaks.overlayEpoch ?? 0)) yield ["became the overlay leader", "ok"];
+  if ((current.speaks.overlayEpoch ?? 0) > (previous.speaks.overlayEpoch ?? 0))
+    yield ["became the overlay leader", "ok"];
 }
 
 function nodeChange({ key, body }: NodeFact, text: string) {

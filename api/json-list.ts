@@ -1,7 +1,7 @@
 import { forEachSliced } from "../lib/time-slice.ts";
 
 /** Number of characters to buffer before encoding a chunk. */
-const PIECE_CHARACTERS = 1 << 16;
+const CHUNK_CHARACTERS = 1 << 16;
 
 /** A serialized JSON array and its hash. */
 export interface JsonList {
@@ -10,23 +10,23 @@ export interface JsonList {
 }
 
 /** Serializes a list of any length, yielding to the event loop periodically. */
-export async function jsonList(entries: Iterable<object>): Promise<JsonList> {
-  const pieces: Uint8Array<ArrayBuffer>[] = [];
+export async function serializeJsonList(entries: Iterable<object>): Promise<JsonList> {
+  const chunks: Uint8Array<ArrayBuffer>[] = [];
   const hash = new Bun.CryptoHasher("sha1");
   let text = "[";
   let isFirst = true;
   const flush = (): void => {
-    const piece = new TextEncoder().encode(text);
-    hash.update(piece);
-    pieces.push(piece);
+    const chunk = new TextEncoder().encode(text);
+    hash.update(chunk);
+    chunks.push(chunk);
     text = "";
   };
   await forEachSliced(entries, (entry) => {
     text += `${isFirst ? "" : ","}${JSON.stringify(entry)}`;
     isFirst = false;
-    if (text.length > PIECE_CHARACTERS) flush();
+    if (text.length > CHUNK_CHARACTERS) flush();
   });
   text += "]";
   flush();
-  return { body: new Blob(pieces), sha1: hash.digest("base64") };
+  return { body: new Blob(chunks), sha1: hash.digest("base64") };
 }

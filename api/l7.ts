@@ -1,8 +1,8 @@
 import type { BalancerMetrics } from "../l7lb/metric.ts";
-import { type BackendEntry, backendEntries, type PoolProblem } from "../l7lb/report.ts";
+import { type BackendEntry, listBackendEntries, type PoolProblem } from "../l7lb/report.ts";
 import { type L7Trace, traceUrl } from "../l7lb/trace.ts";
 import { NetError } from "../lib/error.ts";
-import { nearest } from "../lib/nearest.ts";
+import { findClosestMatch } from "../lib/nearest.ts";
 import { readQuery } from "./query.ts";
 import type { ApiState } from "./state.ts";
 
@@ -19,7 +19,7 @@ export interface PoolEntry {
 }
 
 /** Returns the local load balancers and their HAProxy state. The list is empty if layer 7 is disabled. */
-export function poolEntries({ l7, now }: ApiState): PoolEntry[] {
+export function listPoolEntries({ l7, now }: ApiState): PoolEntry[] {
   return [...(l7()?.pools() ?? [])].map((report) => {
     const balancer = report.balancer();
     const { failure, newestAt } = balancer ?? {};
@@ -28,7 +28,7 @@ export function poolEntries({ l7, now }: ApiState): PoolEntry[] {
       ...(failure !== undefined && { failure }),
       ...(newestAt !== undefined && { newestEvent: Math.max(0, Math.round((now() - newestAt) / 1000)) }),
       counters: balancer?.metrics ?? ZERO_METRICS,
-      backends: backendEntries(report),
+      backends: listBackendEntries(report),
       problems: [...report.problems()],
     };
   });
@@ -47,7 +47,7 @@ const ZERO_METRICS: BalancerMetrics = {
 const EMPTY_REQUEST = { isTls: false, host: "", port: 80, path: "/" };
 
 /** Handles `GET /v1/l7/trace`, which traces `url` through the local load balancers. */
-export function l7TraceBody({ l7 }: ApiState, query: URLSearchParams): L7Trace {
+export function buildL7TraceBody({ l7 }: ApiState, query: URLSearchParams): L7Trace {
   const { url: text = "" } = readQuery(query, ["url"]);
   const state = l7();
   if (state === undefined)
@@ -62,10 +62,10 @@ export function l7TraceBody({ l7 }: ApiState, query: URLSearchParams): L7Trace {
   }
   const isTls = url.protocol === "https:";
   const port = url.port === "" ? (isTls ? 443 : 80) : Number(url.port);
-  const question = { isTls, host: url.hostname.toLowerCase(), port, path: url.pathname };
-  return traceUrl(question, {
+  const request = { isTls, host: url.hostname.toLowerCase(), port, path: url.pathname };
+  return traceUrl(request, {
     pools: state.pools(),
     certificates: state.certificates(),
-    suggest: (word, among) => nearest(word, among),
+    suggest: (word, among) => findClosestMatch(word, among),
   });
 }

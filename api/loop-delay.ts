@@ -8,7 +8,7 @@ const POLL_INTERVAL_MS = 125;
 const BOUNDS = [0.005, 0.01, 0.025, 0.05, 0.1, 0.25, 0.5, 1, 2.5, 5, 10];
 
 /** Creates the histogram of event loop delays, which affect gossip, queries and reconciliation. */
-export function loopDelays(): Histogram {
+export function createLoopDelayHistogram(): Histogram {
   return new Histogram(BOUNDS);
 }
 

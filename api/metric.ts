@@ -32,8 +32,8 @@ export interface Metric {
 /** Defines a gauge without labels. If `value` returns undefined, the gauge has no sample. */
 export function gauge(name: string, help: string, value: (sources: MetricSources) => number | undefined): Metric {
   const read: Metric["read"] = (sources) => {
-    const now = value(sources);
-    return now === undefined ? [] : [{ labels: {}, value: now }];
+    const current = value(sources);
+    return current === undefined ? [] : [{ labels: {}, value: current }];
   };
   return { name, type: "gauge", help, labels: [], read };
 }
@@ -57,7 +57,7 @@ export function labelled(
     help,
     labels: [label],
     *read(sources) {
-      for (const [of, value] of values(sources)) yield { labels: { [label]: of }, value };
+      for (const [labelValue, value] of values(sources)) yield { labels: { [label]: labelValue }, value };
     },
   };
 }
@@ -75,13 +75,17 @@ export function histogram(
     help,
     labels: [label],
     *read(sources) {
-      for (const [of, durations] of values(sources)) yield* samplesOf(durations, { [label]: of });
+      for (const [labelValue, durations] of values(sources))
+        yield* toHistogramSamples(durations, { [label]: labelValue });
     },
   };
 }
 
 /** Yields a histogram's bucket, sum and count samples. */
-export function* samplesOf({ bounds, sum, cumulative }: Histogram, labels: Sample["labels"] = {}): Generator<Sample> {
+export function* toHistogramSamples(
+  { bounds, sum, cumulative }: Histogram,
+  labels: Sample["labels"] = {},
+): Generator<Sample> {
   for (const [index, value] of cumulative.entries()) {
     const le = index < bounds.length ? String(bounds[index]) : "+Inf";
     yield { suffix: "_bucket", labels: { le, ...labels }, value };

@@ -10,30 +10,30 @@ export interface MetricsPage {
   readonly render: () => Promise<string>;
 }
 
-export function metricsPage(metrics: readonly Metric[], sources: MetricSources): MetricsPage {
+export function createMetricsPage(metrics: readonly Metric[], sources: MetricSources): MetricsPage {
   return {
     async render() {
       const sections: string[] = [];
-      await forEachSliced(metrics, (metric) => sections.push(section(metric, sources)));
+      await forEachSliced(metrics, (metric) => sections.push(formatMetric(metric, sources)));
       return sections.join("\n");
     },
   };
 }
 
 /** Formats one metric (prometheus.io/docs/instrumenting/exposition_formats). */
-function section({ name, type, help, read }: Metric, sources: MetricSources): string {
+function formatMetric({ name, type, help, read }: Metric, sources: MetricSources): string {
   const samples = Array.from(
     read(sources),
-    (sample) => `${name}${sample.suffix ?? ""}${labelsOf(sample)} ${sample.value}\n`,
+    (sample) => `${name}${sample.suffix ?? ""}${formatLabels(sample)} ${sample.value}\n`,
   );
   return `# HELP ${name} ${help}\n# TYPE ${name} ${type}\n${samples.join("")}`;
 }
 
-function labelsOf({ labels }: Sample): string {
-  const pairs = Object.entries(labels).map(([label, value]) => `${label}="${escaped(value)}"`);
+function formatLabels({ labels }: Sample): string {
+  const pairs = Object.entries(labels).map(([label, value]) => `${label}="${escapeLabelValue(value)}"`);
   return pairs.length === 0 ? "" : `{${pairs.join(",")}}`;
 }
 
-function escaped(value: string): string {
+function escapeLabelValue(value: string): string {
   return value.replaceAll("\\", "\\\\").replaceAll("\n", "\\n").replaceAll('"', '\\"');
 }

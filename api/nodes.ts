@@ -44,12 +44,12 @@ export interface NodeEntry {
 }
 
 /** Returns all known nodes, sorted by hostname and ID. */
-export function nodeEntries(state: ApiState): NodeEntry[] {
+export function listNodeEntries(state: ApiState): NodeEntry[] {
   const { nodes, assignments } = state.facts();
   const members = new Map<string, MemberState>();
   for (const member of state.members()) if (member.status !== "forgotten") members.set(member.id, member);
-  const leader = leaderOf(state)?.id;
-  const paths = new Map(state.paths().map((path) => [path.node, { path: pathEntry(path) }]));
+  const leader = findLeader(state)?.id;
+  const paths = new Map(state.paths().map((path) => [path.node, { path: toPathEntry(path) }]));
   const records = state.master()?.leading?.registry.records;
   // A node keeps its assignment even after gossip has forgotten it.
   return [...new Set([...members.keys(), ...nodes.keys(), ...assignments.keys(), ...(records?.keys() ?? [])])]
@@ -66,7 +66,7 @@ export function nodeEntries(state: ApiState): NodeEntry[] {
         ...(id === leader && { leader: true }),
       };
     })
-    .sort((a, b) => order(a.hostname, b.hostname) || order(a.id, b.id));
+    .sort((a, b) => compareText(a.hostname, b.hostname) || compareText(a.id, b.id));
 }
 
 /** The overlay leader according to this node's view. */
@@ -77,10 +77,10 @@ export interface Leader {
 }
 
 /** Returns this node if it is the leader. Otherwise returns the node with the highest epoch, if it may be alive. */
-export function leaderOf(state: ApiState): Leader | undefined {
+export function findLeader(state: ApiState): Leader | undefined {
   const { self } = state;
   if (state.master()?.leading !== undefined) return { id: self.id, name: self.name, address: self.address };
-  const fact = highestClaim(state.facts());
+  const fact = findHighestEpochNode(state.facts());
   if (fact === undefined || fact.owner === self.id || !mayBeAlive(state, fact.owner)) return undefined;
   return { id: fact.owner, name: fact.body.name, address: fact.body.addresses[0] ?? "" };
 }
@@ -93,7 +93,7 @@ export function mayBeAlive(state: ApiState, id: string): boolean {
   return false;
 }
 
-function highestClaim({ nodes }: Snapshot): NodeFact | undefined {
+function findHighestEpochNode({ nodes }: Snapshot): NodeFact | undefined {
   let best: NodeFact | undefined;
   for (const { fact } of nodes.values()) {
     if ((fact.body.speaks.overlayEpoch ?? 0) > (best?.body.speaks.overlayEpoch ?? 0)) best = fact;
@@ -118,25 +118,25 @@ function statusFields(member: MemberState | undefined, now: number) {
   return { status, since: new Date(since).toISOString(), age: Math.max(0, Math.round((now - since) / 1000)) };
 }
 
-function pathEntry(path: PathObservation): NonNullable<NodeEntry["path"]> {
+function toPathEntry(path: PathObservation): NonNullable<NodeEntry["path"]> {
   const { delayMs } = path;
   return { ...(delayMs !== undefined && { delayMs: Math.round(delayMs * 1000) / 1000 }), loss: lossOf(path) };
 }
 
 function assignmentFields(assignment: AssignmentFact | undefined) {
   if (assignment === undefined) return {};
-  const { vtep, overlays, refusal: whole } = assignment.body;
+  const { vtep, overlays, refusal: requestRefusal } = assignment.body;
   const subnets: Record<string, readonly string[]> = {};
   const refused: Record<string, string> = {};
   for (const { name, subnet, subnet6, refusal } of overlays) {
-    const held = [subnet, subnet6].flatMap((each) => each ?? []);
-    if (held.length > 0) subnets[name] = held;
+    const allocated = [subnet, subnet6].flatMap((each) => each ?? []);
+    if (allocated.length > 0) subnets[name] = allocated;
     if (refusal !== undefined) refused[name] = refusal;
   }
   return {
     ...(vtep && { vtep: [vtep.ip, vtep.ip6, vtep.mac].flatMap((each) => each ?? []) }),
     subnets,
-    ...(whole !== undefined && { refusal: whole }),
+    ...(requestRefusal !== undefined && { refusal: requestRefusal }),
     ...(Object.keys(refused).length > 0 && { refused }),
   };
 }
@@ -146,7 +146,7 @@ function hostOf(endpoint: string): string {
   return tryParseIp(endpoint) === undefined ? parseEndpoint(endpoint).host : endpoint;
 }
 
-function order(a: string, b: string): number {
+function compareText(a: string, b: string): number {
   if (a === b) return 0;
   return a < b ? -1 : 1;
 }

@@ -2,14 +2,19 @@ import * as v from "valibot";
 import { tryParseIp } from "../lib/address.ts";
 import { NetError } from "../lib/error.ts";
 import { strictObject } from "../lib/schema.ts";
-import { assignmentOfBody, networkOfBody } from "../overlay/leader/fact-body.ts";
+import { assignmentFromBody, networkFromBody } from "../overlay/leader/fact-body.ts";
 import { decideDelete } from "../overlay/leader/forget.ts";
 import type { Registry } from "../overlay/leader/registry.ts";
-import { agentOverlay, followerState, masterState, type StatusOf } from "../overlay/leader/state-json.ts";
+import {
+  buildAgentOverlay,
+  buildFollowerState,
+  buildMasterState,
+  type StatusOf,
+} from "../overlay/leader/state-json.ts";
 import { isNodeId } from "../overlay/leader/types.ts";
 import { validateBody } from "./body.ts";
 import { HttpError } from "./http-error.ts";
-import { leaderOf, mayBeAlive } from "./nodes.ts";
+import { findLeader, mayBeAlive } from "./nodes.ts";
 import type { ApiState, MasterState } from "./state.ts";
 
 const NAMES_SHOWN = 5;
@@ -27,9 +32,9 @@ const forgetRequest = strictObject({ nodes: v.pipe(v.array(nodeId), v.nonEmpty()
 
 /** Handles `GET /overlay-master/state`. */
 export function overlayMasterState(state: ApiState): object {
-  const { network, leading } = masterOf(state, "show the state of the overlay");
-  if (leading === undefined) return followerState(network);
-  return masterState(leading.registry, leading.epoch, state.statusOf);
+  const { network, leading } = requireMaster(state, "show the state of the overlay");
+  if (leading === undefined) return buildFollowerState(network);
+  return buildMasterState(leading.registry, leading.epoch, state.statusOf);
 }
 
 /**
@@ -40,7 +45,7 @@ export function overlayAgentOverlay(state: ApiState): object {
   const { self } = state;
   const { attempts } = state.overlay();
   const body = state.facts().assignments.get(self.id)?.body;
-  const network = body && networkOfBody(body)?.network;
+  const network = body && networkFromBody(body)?.network;
   if (body === undefined || network === undefined) {
     const refused = body?.refusal;
     return { configuration_attempts: attempts, ip: self.address, ...(refused !== undefined && { refused }) };
@@ -51,13 +56,13 @@ export function overlayAgentOverlay(state: ApiState): object {
     if (error === undefined) return state.statusOf(node, overlay);
     return { node, overlay, status: "STATUS_FAILED", error, containers: 0 };
   };
-  return agentOverlay(assignmentOfBody(body), network, self.address, attempts, statusOf);
+  return buildAgentOverlay(assignmentFromBody(body), network, self.address, attempts, statusOf);
 }
 
 /** Handles `POST /overlay-master/agents/delete`, which removes nodes by address and returns the new state. */
 export async function deleteAgents(state: ApiState, body: unknown): Promise<object> {
   const tried = "delete overlay agents";
-  const registry = leadingRegistry(state, tried);
+  const registry = requireLeaderRegistry(state, tried);
   const { agents } = validateBody(deleteRequest, body, tried, '{"agents": ["<IPv4 address>"]}');
   const decision = decideDelete(registry, agents, (id) => mayBeAlive(state, id));
   if ("status" in decision) {
@@ -73,7 +78,7 @@ export async function forgetNodes(state: ApiState, body: unknown): Promise<{ rea
   const tried = "forget nodes";
   const { nodes } = validateBody(forgetRequest, body, tried, '{"nodes": ["ID"]} with IDs from GET /v1/nodes');
   const ids = [...new Set(nodes)];
-  const registry = leadingRegistry(state, tried);
+  const registry = requireLeaderRegistry(state, tried);
   const unknown = ids.filter((id) => !isKnown(state, registry, id));
   if (unknown.length > 0) {
     const remedy = "use GET /v1/nodes to list the IDs; no nodes were removed";
@@ -89,7 +94,7 @@ export async function forgetNodes(state: ApiState, body: unknown): Promise<{ rea
   return { forgotten: ids };
 }
 
-function masterOf(state: ApiState, tried: string): MasterState {
+function requireMaster(state: ApiState, tried: string): MasterState {
   const master = state.master();
   if (master !== undefined) return master;
   if (state.gossip() === undefined) {
@@ -107,9 +112,9 @@ function masterOf(state: ApiState, tried: string): MasterState {
 }
 
 /** Returns the allocation registry. Throws unless this node is the leader and has completed the initial sync. */
-function leadingRegistry(state: ApiState, tried: string): Registry {
-  const { leading, problem } = masterOf(state, tried);
-  if (leading === undefined) throw notLeading(state, tried, problem);
+function requireLeaderRegistry(state: ApiState, tried: string): Registry {
+  const { leading, problem } = requireMaster(state, tried);
+  if (leading === undefined) throw notLeaderError(state, tried, problem);
   if (!state.isSettled()) {
     throw new NetError("unavailable", {
       tried,
@@ -121,8 +126,8 @@ function leadingRegistry(state: ApiState, tried: string): Registry {
 }
 
 /** Names the leader instead of redirecting, because the leader's API listens on its own loopback address. */
-function notLeading(state: ApiState, tried: string, problem: string | undefined): NetError {
-  const leader = leaderOf(state);
+function notLeaderError(state: ApiState, tried: string, problem: string | undefined): NetError {
+  const leader = findLeader(state);
   const noLeader = problem === undefined ? "the overlay has no leader" : `this master cannot lead: ${problem}`;
   return new NetError("unavailable", {
     tried,

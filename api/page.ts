@@ -19,7 +19,7 @@ export interface Page<T> {
 const LIMIT = { least: 1, most: 1000, fallback: 100 } as const;
 
 /** Maximum page size in JSON characters. A count limit is not enough, because entry sizes vary a thousandfold. */
-const MAX_PAGE = 2_000_000;
+const MAX_PAGE_CHARACTERS = 2_000_000;
 
 export function readPage(limit: string | undefined, after: string | undefined): PageRequest {
   return { limit: readNumber("limit", limit, LIMIT), after: after ?? "" };
@@ -29,7 +29,7 @@ export function readPage(limit: string | undefined, after: string | undefined): 
  * Returns one page of entries for the sorted `keys`. The cursor is a key rather than an offset, so concurrent changes
  * do not shift entries between pages. `find` returns undefined to filter out a key.
  */
-export function pageOf<T>(
+export function paginate<T>(
   keys: readonly string[],
   find: (key: string) => T | undefined,
   { limit, after }: PageRequest,
@@ -45,7 +45,7 @@ export function pageOf<T>(
     total += 1;
     if (key <= after || hasMore) continue;
     const length = JSON.stringify(entry).length;
-    if (entries.length >= limit || (entries.length > 0 && size + length > MAX_PAGE)) {
+    if (entries.length >= limit || (entries.length > 0 && size + length > MAX_PAGE_CHARACTERS)) {
       hasMore = true;
       continue;
     }
@@ -57,13 +57,13 @@ export function pageOf<T>(
 }
 
 /** Memoizes a function of an immutable object. */
-export function memoByObject<K extends object, V>(compute: (of: K) => V): (of: K) => V {
-  const known = new WeakMap<K, V>();
-  return (of) => {
-    const before = known.get(of);
-    if (before !== undefined) return before;
-    const value = compute(of);
-    known.set(of, value);
+export function memoByObject<K extends object, V>(compute: (key: K) => V): (key: K) => V {
+  const cache = new WeakMap<K, V>();
+  return (key) => {
+    const cached = cache.get(key);
+    if (cached !== undefined) return cached;
+    const value = compute(key);
+    cache.set(key, value);
     return value;
   };
 }

@@ -18,7 +18,7 @@ export interface DocumentEntry {
 }
 
 /** Returns all pool definitions, sorted by name. */
-export function documentEntries({ pools }: Pick<ApiState, "pools">): DocumentEntry[] {
+export function listDocumentEntries({ pools }: Pick<ApiState, "pools">): DocumentEntry[] {
   const latest = [...pools().values()].sort((a, b) => (a.key < b.key ? -1 : 1));
   return latest.flatMap(({ key: name, body: { at, document } }) => {
     return document === undefined ? [] : [{ name, written: new Date(at).toISOString(), pool: JSON.parse(document) }];
@@ -47,9 +47,9 @@ const REMEDY = "see `dcos-net pool list`";
 export async function writePool(state: Pick<ApiState, "pools" | "writePool">, body: unknown): Promise<WrittenPool> {
   const request = validateBody(poolRequest, body, "change a pool", EXAMPLE);
   const { action, dryRun } = request;
-  const { name, document } = targetOf(request);
+  const { name, document } = parseTarget(request);
   const before = state.pools().get(name);
-  const old = before && documentOf(before);
+  const old = before && parseStoredDocument(before);
   const tried = `${action} pool ${name}`;
   if (action === "create" && old !== undefined) {
     const remedy = "use `dcos-net pool update` to change it";
@@ -65,11 +65,11 @@ export async function writePool(state: Pick<ApiState, "pools" | "writePool">, bo
   return { name, did, ...difference };
 }
 
-function documentOf({ body: { document } }: PoolFact): PoolDocument | undefined {
+function parseStoredDocument({ body: { document } }: PoolFact): PoolDocument | undefined {
   return document === undefined ? undefined : readDocument(JSON.parse(document));
 }
 
-function targetOf(request: v.InferOutput<typeof poolRequest>): { name: string; document?: PoolDocument } {
+function parseTarget(request: v.InferOutput<typeof poolRequest>): { name: string; document?: PoolDocument } {
   if (request.action === "delete")
     return { name: wrapShapeErrors("delete a pool", () => poolName(request.name, "name")) };
   const document = wrapShapeErrors("read the pool definition", () => readDocument(request.pool));

@@ -1,7 +1,7 @@
 import { NetError } from "../lib/error.ts";
 
 /** Maximum length of a parameter value. Fits the longest cursor, which is a fact's kind and key. */
-const MAX_VALUE = 1100;
+const MAX_VALUE_LENGTH = 1100;
 
 /**
  * Parses query parameters. Throws a NetError `invalid` for duplicate or unknown ones, because ignoring a misspelled
@@ -14,9 +14,9 @@ export function readQuery<Key extends string>(
   const values: Partial<Record<Key, string>> = {};
   for (const [name, value] of query) {
     const key = known.find((each) => each === name);
-    if (key === undefined) throw parameterError(name, "is unknown", knownText(known));
+    if (key === undefined) throw parameterError(name, "is unknown", suggestParameters(known));
     if (values[key] !== undefined) throw parameterError(name, "is repeated");
-    if (value.length > MAX_VALUE) throw parameterError(name, `exceeds ${MAX_VALUE} characters`);
+    if (value.length > MAX_VALUE_LENGTH) throw parameterError(name, `exceeds ${MAX_VALUE_LENGTH} characters`);
     values[key] = value;
   }
   return values;
@@ -46,7 +46,7 @@ export function readChoice<Choice extends string>(
   return choice;
 }
 
-function knownText(known: readonly string[]): string {
+function suggestParameters(known: readonly string[]): string {
   return known.length === 0 ? "call this route without parameters" : `use one of ${known.join(", ")}`;
 }
 

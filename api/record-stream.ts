@@ -12,7 +12,7 @@ const MAX_RECORD = 3200;
  * Streams the A, AAAA and SRV records as a JSON array. Yields to the event loop between chunks so that DNS queries are
  * not delayed.
  */
-export function recordStream(records: Iterator<DnsRecord>): ReadableStream<Uint8Array> {
+export function streamRecords(records: Iterator<DnsRecord>): ReadableStream<Uint8Array> {
   // Reuse one buffer. With a million records, garbage would otherwise take up much of the process's memory.
   const writer = new ChunkWriter();
   const pull = async (controller: ReadableStreamDefaultController<Uint8Array>): Promise<void> => {
@@ -38,19 +38,19 @@ class ChunkWriter {
         this.#write(this.#isFirst ? "[]\n" : "]\n");
         return true;
       }
-      this.#record(next.value);
+      this.#writeRecord(next.value);
     }
     return false;
   }
 
   /** Returns a copy of the buffered bytes and resets the buffer. */
   take(): Uint8Array {
-    const taken = Uint8Array.prototype.slice.call(this.#bytes, 0, this.#length);
+    const chunk = Uint8Array.prototype.slice.call(this.#bytes, 0, this.#length);
     this.#length = 0;
-    return taken;
+    return chunk;
   }
 
-  #record({ name, data }: DnsRecord): void {
+  #writeRecord({ name, data }: DnsRecord): void {
     const host = hostOf(data);
     if (host === undefined) return;
     this.#write(this.#isFirst ? '[{"name":"' : ',\n{"name":"');

@@ -21,20 +21,20 @@ export function post(path: string, answer: (body: unknown) => Promise<object>): 
 }
 
 /** Lets concurrent requests with the same query share one expensive response. */
-export function shared(answer: (query: URLSearchParams) => Promise<RouteResponse>): Route["answer"] {
+export function coalesceRequests(answer: (query: URLSearchParams) => Promise<RouteResponse>): Route["answer"] {
   const running = new Map<string, Promise<RouteResponse>>();
   return ({ query }) => {
     const key = query.toString();
-    const found = running.get(key);
-    if (found !== undefined) return found;
-    const made = answer(query).finally(() => running.delete(key));
-    running.set(key, made);
-    return made;
+    const pending = running.get(key);
+    if (pending !== undefined) return pending;
+    const response = answer(query).finally(() => running.delete(key));
+    running.set(key, response);
+    return response;
   };
 }
 
 /** Creates a handler that accepts no query parameters. */
-export function plain(body: () => object): Route["answer"] {
+export function withoutQuery(body: () => object): Route["answer"] {
   return ({ query }) => {
     readQuery(query, []);
     return ok(body());

@@ -27,7 +27,7 @@ export interface Route {
   /** Allows event streams to watch the route. The handler must be fast and return JSON. */
   readonly isWatchable?: true;
   /** Throws or rejects with a NetError on failure. */
-  readonly answer: (question: RouteRequest) => RouteResponse | Promise<RouteResponse>;
+  readonly answer: (request: RouteRequest) => RouteResponse | Promise<RouteResponse>;
 }
 
 const NAME = "{name}";
@@ -46,8 +46,10 @@ export function splitTarget(target: string): Target {
 
 export function matchesPath({ path }: Pick<Route, "path">, requestPath: string): boolean {
   if (!path.endsWith(NAME)) return path === requestPath;
-  const begin = path.slice(0, -NAME.length);
-  return requestPath.startsWith(begin) && requestPath.length > begin.length && !requestPath.includes("/", begin.length);
+  const prefix = path.slice(0, -NAME.length);
+  return (
+    requestPath.startsWith(prefix) && requestPath.length > prefix.length && !requestPath.includes("/", prefix.length)
+  );
 }
 
 /** Returns the decoded `{name}` path parameter, or "" if the route has none. */

@@ -4,7 +4,7 @@ import type { Metric } from "./metric.ts";
 import { METRICS_TYPE, type MetricsPage } from "./metrics.ts";
 import { readQuery } from "./query.ts";
 import type { Route } from "./route.ts";
-import { get, plain } from "./route-builders.ts";
+import { get, withoutQuery } from "./route-builders.ts";
 import type { ApiState } from "./state.ts";
 import { pageRoutes } from "./ui/routes.ts";
 
@@ -25,7 +25,7 @@ export function routes(
     ...extensions.flatMap((extension) => extension.routes?.(state) ?? []),
     get(
       "/v1/version",
-      plain(() => ({ Service: "dcos-net", Version: VERSION })),
+      withoutQuery(() => ({ Service: "dcos-net", Version: VERSION })),
     ),
     get("/v1/events", ({ query }) => events.answer(query, watched)),
     get("/metrics", async ({ query }) => {
@@ -39,7 +39,7 @@ export function routes(
   return [
     get(
       "/",
-      plain(() => ({ routes: list })),
+      withoutQuery(() => ({ routes: list })),
     ),
     ...all,
     ...page,

@@ -26,9 +26,9 @@ export interface Api {
 }
 
 /** Timeout for incomplete request headers and idle connections. Must exceed the response timeout. */
-const IDLE_S = 60;
+const IDLE_TIMEOUT_S = 60;
 /** `readJson` enforces the body size limit instead, because Bun's own error response is not JSON. */
-const NO_BOUND = Number.MAX_SAFE_INTEGER;
+const UNLIMITED_BODY_SIZE = Number.MAX_SAFE_INTEGER;
 
 /**
  * Starts the HTTP API. Throws a NetError `io` if the port is in use. Imports lazily so that other commands start
@@ -36,10 +36,10 @@ const NO_BOUND = Number.MAX_SAFE_INTEGER;
  */
 export async function startApi({ state, extensions, address, port, access, clock, log }: ApiOptions): Promise<Api> {
   const [
-    { application },
+    { createApplication: application },
     { Events },
-    { loopDelays, watchLoop },
-    { metricsPage },
+    { createLoopDelayHistogram: loopDelays, watchLoop },
+    { createMetricsPage: metricsPage },
     { routes },
     { RequestCounter },
     { releaseTaskIndex },
@@ -71,18 +71,18 @@ export async function startApi({ state, extensions, address, port, access, clock
   };
 }
 
-function listen(hostname: string, port: number, answer: Application): Bun.Server<undefined> {
+function listen(hostname: string, port: number, handler: Application): Bun.Server<undefined> {
   try {
     return Bun.serve({
       hostname,
       port,
-      idleTimeout: IDLE_S,
-      maxRequestBodySize: NO_BOUND,
+      idleTimeout: IDLE_TIMEOUT_S,
+      maxRequestBodySize: UNLIMITED_BODY_SIZE,
       // Development error pages would expose source code.
       development: false,
       // Production mode enables port reuse by default, which would split requests between two agents.
       reusePort: false,
-      fetch: (request, server) => answer(request, server.requestIP(request) ?? undefined),
+      fetch: (request, server) => handler(request, server.requestIP(request) ?? undefined),
     });
   } catch (cause) {
     throw new NetError("io", {

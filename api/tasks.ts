@@ -2,7 +2,7 @@ import type { TaskFact } from "../facts/fact.ts";
 import { discoveryName, type Task } from "../facts/task.ts";
 import { redactTask } from "../facts/task-shape.ts";
 import type { Snapshot } from "../facts/view.ts";
-import { memoByObject, pageOf, readPage } from "./page.ts";
+import { memoByObject, paginate, readPage } from "./page.ts";
 import { readQuery } from "./query.ts";
 import type { ApiState } from "./state.ts";
 
@@ -28,7 +28,7 @@ const sortedKeys = memoByObject((tasks: Snapshot["tasks"]): readonly string[] =>
  * Returns a page of tasks, sorted by framework ID and task ID. Supports the filters `framework` (ID or name), `name`
  * (task or discovery name) and `node` (ID, name or address).
  */
-export function taskPage(state: ApiState, query: URLSearchParams): TaskPage {
+export function buildTaskPage(state: ApiState, query: URLSearchParams): TaskPage {
   const { framework, name, node, limit, after } = readQuery(query, ["framework", "name", "node", "limit", "after"]);
   const snapshot = state.facts();
   const { tasks, generation } = snapshot;
@@ -40,8 +40,8 @@ export function taskPage(state: ApiState, query: URLSearchParams): TaskPage {
     const fact = tasks.get(key);
     return fact !== undefined && matches(fact) ? fact : undefined;
   };
-  const { entries, total, next } = pageOf(sortedKeys(tasks), find, readPage(limit, after));
-  return { generation, total, tasks: entries.map(entryOf), ...(next !== undefined && { next }) };
+  const { entries, total, next } = paginate(sortedKeys(tasks), find, readPage(limit, after));
+  return { generation, total, tasks: entries.map(toTaskEntry), ...(next !== undefined && { next }) };
 }
 
 /** The fact's owner identifies the task's node only if the task was observed locally. */
@@ -50,6 +50,6 @@ function isOnNode(owner: string, { agent, observer }: Task, node: string, { node
   return observer === "node" && (owner === node || nodes.get(owner)?.fact.body.name === node);
 }
 
-function entryOf({ owner, observedAt, body }: TaskFact): TaskEntry {
+function toTaskEntry({ owner, observedAt, body }: TaskFact): TaskEntry {
   return { ...redactTask(body), owner, observedAt: new Date(observedAt).toISOString() };
 }

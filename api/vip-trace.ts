@@ -1,10 +1,10 @@
-import { backendsOf } from "../l4lb/row.ts";
+import { collectBackends } from "../l4lb/row.ts";
 import type { TraceHop, VipTraceQuery } from "../l4lb/trace-types.ts";
 import { type Family, formatIp } from "../lib/address.ts";
-import { nearest } from "../lib/nearest.ts";
+import { findClosestMatch } from "../lib/nearest.ts";
 import { readChoice, readNumber, readQuery } from "./query.ts";
 import type { ApiState } from "./state.ts";
-import { currentVips } from "./vips.ts";
+import { requireVips } from "./vips.ts";
 
 /** A traced service and its backends, which the client can then probe. */
 export interface TracedService {
@@ -30,15 +30,15 @@ export interface VipTraceBody {
  * Traces a virtual IP from its labels to the local kernel. Accepts `name` (a name or address), `port` and `protocol`.
  * Throws a NetError `unavailable` if the load balancer is not running.
  */
-export function vipTraceBody(state: ApiState, query: URLSearchParams): VipTraceBody {
-  const question = readQuestion(query);
-  const vips = currentVips(state.vips());
+export function buildVipTraceBody(state: ApiState, query: URLSearchParams): VipTraceBody {
+  const traceQuery = readTraceQuery(query);
+  const vips = requireVips(state.vips());
   const snapshot = state.facts();
-  const { hops, rows } = vips.trace(question, {
+  const { hops, rows } = vips.trace(traceQuery, {
     tasks: [...snapshot.tasks.values(), ...snapshot.lostTasks.values()],
     nodeOf: (id) => snapshot.nodes.get(id),
     hasDns: state.dns() !== undefined,
-    suggest: (word, among) => nearest(word, among),
+    suggest: (word, among) => findClosestMatch(word, among),
     now: state.now(),
   });
   const services = rows.map((row) => {
@@ -48,7 +48,7 @@ export function vipTraceBody(state: ApiState, query: URLSearchParams): VipTraceB
       ip: formatIp(ip),
       port,
       family: ip.family,
-      backends: backendsOf(row).map((backend) => ({
+      backends: collectBackends(row).map((backend) => ({
         ip: formatIp(backend.ip),
         port: backend.port,
         weight: backend.weight,
@@ -59,7 +59,7 @@ export function vipTraceBody(state: ApiState, query: URLSearchParams): VipTraceB
   return { hops, services };
 }
 
-function readQuestion(query: URLSearchParams): VipTraceQuery {
+function readTraceQuery(query: URLSearchParams): VipTraceQuery {
   const { name = "", port, protocol } = readQuery(query, ["name", "port", "protocol"]);
   const number = readNumber("port", port, { least: 1, most: 65_535, fallback: 0 });
   return {

@@ -1,7 +1,7 @@
 import type { BackendCounters } from "../l4lb/dataplane.ts";
 import type { Vip } from "../l4lb/label.ts";
 import type { ServiceState, VipReport, VipState } from "../l4lb/report.ts";
-import { backendsOf, type Member, type VipBackend, type VipRow } from "../l4lb/row.ts";
+import { collectBackends, type Member, type VipBackend, type VipRow } from "../l4lb/row.ts";
 import { backendName, serviceName } from "../l4lb/service.ts";
 import { formatIp } from "../lib/address.ts";
 import { VIP_ZONE } from "../lib/dcos-names.ts";
@@ -61,29 +61,29 @@ export interface VipEntry {
  * `counters=yes` reads backend counters from the kernel. Rejects with a NetError `unavailable` if the load balancer is
  * not running.
  */
-export async function vipEntries(
+export async function listVipEntries(
   state: VipState | undefined,
   now: number,
   query: URLSearchParams,
 ): Promise<Iterable<VipEntry>> {
-  const asked = readQuery(query, ["vip", "counters"]);
-  const counters = readChoice("counters", asked.counters, ["yes", "no"]) === "yes";
-  const vips = currentVips(state);
-  const carried = counters ? countersOf(vips) : new Map<string, BackendCounters>();
+  const params = readQuery(query, ["vip", "counters"]);
+  const counters = readChoice("counters", params.counters, ["yes", "no"]) === "yes";
+  const vips = requireVips(state);
+  const backendCounters = counters ? readCounters(vips) : new Map<string, BackendCounters>();
   const rows = new Map<string, VipRow[]>();
   await forEachSliced([...vips.rows()], (row) => {
-    if (asked.vip !== undefined && !matchesFilter(row, asked.vip)) return;
+    if (params.vip !== undefined && !matchesFilter(row, params.vip)) return;
     const key = `${vipName(row.vip)} ${row.vip.protocol}`;
     const all = rows.get(key);
     if (all === undefined) rows.set(key, [row]);
     else all.push(row);
   });
   const names = [...rows.keys()].sort();
-  return names.values().map((name) => entryOf(rows.get(name) ?? [], vips, now, carried));
+  return names.values().map((name) => toVipEntry(rows.get(name) ?? [], vips, now, backendCounters));
 }
 
 /** Returns the load balancer's state. Throws a NetError `unavailable` if it is disabled or has not started. */
-export function currentVips(state: VipState | undefined): VipReport {
+export function requireVips(state: VipState | undefined): VipReport {
   const tried = "read this node's virtual IPs";
   if (state === undefined) {
     const remedy = "set l4lb to auto and restart the agent";
@@ -106,11 +106,11 @@ function matchesFilter({ vip, service }: VipRow, text: string): boolean {
   return names.some((each) => each === text || `${each}:${vip.port}` === text);
 }
 
-function entryOf(
+function toVipEntry(
   rows: readonly VipRow[],
   vips: VipReport,
   now: number,
-  carried: ReadonlyMap<string, BackendCounters>,
+  backendCounters: ReadonlyMap<string, BackendCounters>,
 ): VipEntry {
   const [first] = rows;
   if (first === undefined) throw new Error("a virtual IP must have at least one row");
@@ -119,16 +119,16 @@ function entryOf(
     vip: vipName(vip),
     protocol: vip.protocol,
     backend: rows.flatMap((row) =>
-      backendsOf(row).map((each) => backendOf(each, now, carried.get(counterKey(row, each)))),
+      collectBackends(row).map((each) => toBackendEntry(each, now, backendCounters.get(counterKey(row, each)))),
     ),
-    addresses: rows.map((row) => addressOf(row, vips)),
+    addresses: rows.map((row) => toAddressEntry(row, vips)),
     scheduler: service.scheduler,
     affinity: service.affinity,
     problems: rows.flatMap(({ problems }) => problems),
   };
 }
 
-function addressOf({ vip, service, lost }: VipRow, vips: VipReport): VipAddressEntry {
+function toAddressEntry({ vip, service, lost }: VipRow, vips: VipReport): VipAddressEntry {
   return {
     ip: formatIp(service.ip),
     ...vips.stateOf(service),
@@ -137,16 +137,20 @@ function addressOf({ vip, service, lost }: VipRow, vips: VipReport): VipAddressE
   };
 }
 
-function backendOf(backend: VipBackend, now: number, carried: BackendCounters | undefined): VipBackendEntry {
+function toBackendEntry(
+  backend: VipBackend,
+  now: number,
+  backendCounters: BackendCounters | undefined,
+): VipBackendEntry {
   const { ip, port, weight, members } = backend;
-  const entry = { ip: formatIp(ip), port, weight, tasks: members.map((member) => taskOf(member, now)) };
-  if (carried === undefined) return entry;
-  const { ip: _, port: __, ...counters } = carried;
+  const entry = { ip: formatIp(ip), port, weight, tasks: members.map((member) => toVipTaskEntry(member, now)) };
+  if (backendCounters === undefined) return entry;
+  const { ip: _, port: __, ...counters } = backendCounters;
   return { ...entry, counters };
 }
 
 /** Converts a backend task to its API form. `now` is Unix time in milliseconds. */
-export function taskOf({ fact: { body, owner, observedAt }, lost, drain }: Member, now: number): VipTaskEntry {
+export function toVipTaskEntry({ fact: { body, owner, observedAt }, lost, drain }: Member, now: number): VipTaskEntry {
   const ageOf = (since: number): number => Math.max(0, Math.round((now - since) / 1000));
   return {
     task: body.id,
@@ -160,7 +164,7 @@ export function taskOf({ fact: { body, owner, observedAt }, lost, drain }: Membe
   };
 }
 
-function countersOf(vips: VipReport): Map<string, BackendCounters> {
+function readCounters(vips: VipReport): Map<string, BackendCounters> {
   return new Map(
     vips
       .counters()

@@ -55,12 +55,12 @@ export function createApp(out: Output, env: App["env"]): App {
 
 /** Uses `--config`, then DCOS_NET_CONFIG, then the default path. Only the default file may be missing. */
 function readConfigSources(option: string | undefined, env: App["env"]): ConfigSources {
-  const named = option ?? env[CONFIG_VARIABLE];
-  const file = named ?? DEFAULT_CONFIG_FILE;
+  const explicitFile = option ?? env[CONFIG_VARIABLE];
+  const file = explicitFile ?? DEFAULT_CONFIG_FILE;
   const text = readTextFile(file);
-  if (text === undefined && named !== undefined) {
+  if (text === undefined && explicitFile !== undefined) {
     throw new NetError("not-found", {
-      tried: `read configuration file ${named}`,
+      tried: `read configuration file ${explicitFile}`,
       said: "the file does not exist",
       remedy: `create the file, or select another one with ${option === undefined ? CONFIG_VARIABLE : "--config"}`,
     });

@@ -5,7 +5,7 @@ import { NetError } from "../lib/error.ts";
 export class UsageError extends NetError {}
 
 /** Wraps an option or argument parser so that its NetErrors are reported as usage errors. */
-export function checked<T>(parse: (text: string) => T): (text: string) => T {
+export function withUsageErrors<T>(parse: (text: string) => T): (text: string) => T {
   return (text) => {
     try {
       return parse(text);
@@ -25,9 +25,9 @@ export function integerInRange(min: number, max: number): (text: string) => numb
   };
 }
 
-/** Like {@link checked}, for a repeatable option. */
+/** Like {@link withUsageErrors}, for a repeatable option. */
 export function repeatable<T>(
   parse: (text: string) => T,
-): (text: string, before: readonly T[] | undefined) => readonly T[] {
-  return (text, before) => [...(before ?? []), checked(parse)(text)];
+): (text: string, previous: readonly T[] | undefined) => readonly T[] {
+  return (text, previous) => [...(previous ?? []), withUsageErrors(parse)(text)];
 }

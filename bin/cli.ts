@@ -33,7 +33,7 @@ import { addUi } from "./commands/ui.ts";
 import { addVersion } from "./commands/version.ts";
 import { addVip } from "./commands/vip.ts";
 import { addExamples } from "./examples.ts";
-import { errorJson, failureText } from "./failure.ts";
+import { formatFailure, toErrorJson } from "./failure.ts";
 import { wantsJson, withSuggestion } from "./usage.ts";
 import { addCommonAliases } from "./verbs.ts";
 
@@ -60,7 +60,7 @@ Examples:
  * Builds the command tree used for parsing and shell completion. `args` are the arguments about to be parsed; they
  * determine the format of usage errors and the suggestions in them.
  */
-export function commandTree(app: App, args: readonly string[] = []): Command {
+export function buildCommandTree(app: App, args: readonly string[] = []): Command {
   const isJson = wantsJson(args);
   const program = new Command("dcos-net")
     .description("Container networking for Mesos, Docker and CNI hosts.")
@@ -115,16 +115,16 @@ export function commandTree(app: App, args: readonly string[] = []): Command {
 
 /** Runs one command line (without the program's name) and returns its exit status. */
 export async function runCommandLine(args: readonly string[], app: App): Promise<number> {
-  const program = commandTree(app, args);
+  const program = buildCommandTree(app, args);
   try {
     await program.parseAsync(args, { from: "user" });
     return app.exitCode;
   } catch (error) {
     if (error instanceof CommanderError && error.exitCode === 0) return EXIT.good;
     const isUsage = error instanceof CommanderError || error instanceof UsageError;
-    if (wantsJson(args)) app.out.note(JSON.stringify(errorJson(error, args)));
+    if (wantsJson(args)) app.out.note(JSON.stringify(toErrorJson(error, args)));
     // Commander has already printed its own errors.
-    else if (!(error instanceof CommanderError)) app.out.note(failureText(error));
+    else if (!(error instanceof CommanderError)) app.out.note(formatFailure(error));
     return isUsage ? EXIT.usage : EXIT.bad;
   }
 }

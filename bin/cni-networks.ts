@@ -21,7 +21,7 @@ export interface ConfiguredNetworks {
 }
 
 /** Reads the network configurations in `dir` that use host-local or dcos-ipam. */
-export function configuredNetworks(files: Files, dir: string): ConfiguredNetworks {
+export function readConfiguredNetworks(files: Files, dir: string): ConfiguredNetworks {
   const networks = new Map<string, ConfiguredNetwork>();
   const problems: string[] = [];
   const names = files.list(dir).filter((name) => /\.(conf|conflist|json)$/.test(name));
@@ -43,7 +43,7 @@ function readNetwork(path: string): ConfiguredNetwork | undefined {
   readDocument(bytes, "json");
   const { config } = parseConfig(bytes);
   const name = config.fields["name"];
-  const plugin = pluginsOf(config).find(hasHostLocal);
+  const plugin = listPlugins(config).find(hasHostLocal);
   if (typeof name !== "string" || plugin === undefined) return undefined;
   // Parse as CNI 1.0.0. The limits of older result formats do not matter here.
   const { dataDir, sets } = readHostLocalConfig(plugin, "1.0.0", "");
@@ -51,7 +51,7 @@ function readNetwork(path: string): ConfiguredNetwork | undefined {
 }
 
 /** Accepts both a configuration list and a single-plugin configuration. */
-function pluginsOf(config: ConfigObject): ConfigObject[] {
+function listPlugins(config: ConfigObject): ConfigObject[] {
   const { plugins } = config.fields;
   return Array.isArray(plugins) ? plugins.map((plugin, index) => asObject(plugin, `plugins[${index}]`)) : [config];
 }

@@ -1,10 +1,10 @@
 import { formatPrefix, type Prefix } from "../lib/address.ts";
-import { CAPABILITIES, listHead } from "../overlay/cni-config.ts";
-import { bridgeOf } from "./cni-subnet.ts";
+import { buildConflistHeader, CAPABILITIES } from "../overlay/cni-config.ts";
+import { sampleBridgeName } from "./cni-subnet.ts";
 
 /** The runtimes for which a sample configuration is available. */
-export const CONSUMERS = ["podman", "containerd", "mesos"] as const;
-export type Consumer = (typeof CONSUMERS)[number];
+export const RUNTIMES = ["podman", "containerd", "mesos"] as const;
+export type Runtime = (typeof RUNTIMES)[number];
 
 export interface Sample {
   /** The conventional location of the file. */
@@ -13,27 +13,28 @@ export interface Sample {
 }
 
 /** Returns a complete bridge network configuration for the `dcos` plugin, in the runtime's format. */
-export function sampleConfig(consumer: Consumer, name: string, subnets: readonly Prefix[]): Sample {
+export function buildSampleConfig(runtime: Runtime, name: string, subnets: readonly Prefix[]): Sample {
   const plugin = {
     type: "dcos",
-    bridge: bridgeOf(name),
+    bridge: sampleBridgeName(name),
     isGateway: true,
     ipMasq: true,
     hairpinMode: true,
     ipam: {
       // Mesos rejects a configuration if its IPAM plugin is missing. dcos-ipam is always installed with `dcos`.
-      type: consumer === "mesos" ? "dcos-ipam" : "host-local",
+      type: runtime === "mesos" ? "dcos-ipam" : "host-local",
       ranges: subnets.map((subnet) => [{ subnet: formatPrefix(subnet) }]),
       routes: subnets.map(({ ip }) => ({ dst: ip.family === 4 ? "0.0.0.0/0" : "::/0" })),
     },
   };
   // Mesos supports only a single plugin and passes host ports without the `portMappings` capability. Mesos can parse
   // the plugin's result only if the configuration omits `cniVersion`.
-  if (consumer === "mesos") return { path: `<network_cni_config_dir>/${name}.conf`, text: pretty({ name, ...plugin }) };
-  const list = { ...listHead(name), plugins: [{ ...plugin, capabilities: CAPABILITIES }] };
-  return { path: `/etc/cni/net.d/${consumer === "podman" ? "87" : "10"}-${name}.conflist`, text: pretty(list) };
+  if (runtime === "mesos")
+    return { path: `<network_cni_config_dir>/${name}.conf`, text: formatJson({ name, ...plugin }) };
+  const list = { ...buildConflistHeader(name), plugins: [{ ...plugin, capabilities: CAPABILITIES }] };
+  return { path: `/etc/cni/net.d/${runtime === "podman" ? "87" : "10"}-${name}.conflist`, text: formatJson(list) };
 }
 
-function pretty(value: object): string {
+function formatJson(value: object): string {
   return JSON.stringify(value, null, 2);
 }

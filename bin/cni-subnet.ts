@@ -3,11 +3,11 @@ import { formatPrefix, offsetIp, overlaps, type Prefix, parsePrefix } from "../l
 import { NetError } from "../lib/error.ts";
 import type { Files } from "../lib/files.ts";
 import { bridgeName } from "../overlay/subnet.ts";
-import { configuredNetworks } from "./cni-networks.ts";
+import { readConfiguredNetworks } from "./cni-networks.ts";
 
 /** The first candidate subnet. It avoids the default ranges of Podman, Docker and Kubernetes. */
-const FIRST = parsePrefix("10.91.0.0/24");
-const LIMIT = 256;
+const FIRST_CANDIDATE = parsePrefix("10.91.0.0/24");
+const MAX_CANDIDATES = 256;
 /** Shorter prefixes are aggregate or default routes, which do not show that a particular subnet is in use. */
 const MIN_PREFIX_LENGTH = 13;
 
@@ -25,21 +25,22 @@ function listUsedSubnets(
   name: string,
   { files, kernel, cniDir, others = [] }: SubnetContext,
 ): readonly (readonly [Prefix, string])[] {
-  const { networks } = configuredNetworks(files, cniDir);
+  const { networks } = readConfiguredNetworks(files, cniDir);
   const configured = [...networks.values()].flatMap((network) =>
     network.name === name ? [] : network.sets.flat().map(({ subnet }) => [subnet, `network ${network.name}`] as const),
   );
   const routed = kernel
     .routes()
     .filter(
-      ({ dst, dev }) => dst.length >= MIN_PREFIX_LENGTH && dev !== bridgeOf(name) && dev !== bridgeName("p", name),
+      ({ dst, dev }) =>
+        dst.length >= MIN_PREFIX_LENGTH && dev !== sampleBridgeName(name) && dev !== bridgeName("p", name),
     )
     .map(({ dst, dev }) => [dst, `a route${dev === undefined ? "" : ` on ${dev}`}`] as const);
   return [...configured, ...routed, ...others.map((subnet) => [subnet, "another Podman network"] as const)];
 }
 
 /** Returns the bridge name for a sample network. */
-export function bridgeOf(name: string): string {
+export function sampleBridgeName(name: string): string {
   return `cni-${name}`.slice(0, 15);
 }
 
@@ -48,26 +49,26 @@ export function bridgeOf(name: string): string {
  * Throws a NetError `exhausted` if none is free.
  */
 export function findFreeSubnet(name: string, context: SubnetContext): Prefix {
-  const before = configuredNetworks(context.files, context.cniDir).networks.get(name)?.sets[0]?.[0].subnet;
-  if (before?.ip.family === 4) return before;
-  const taken = listUsedSubnets(name, context);
-  for (let number = 0; number < LIMIT; number++) {
-    const ip = offsetIp(FIRST.ip, number * 256) ?? FIRST.ip;
-    const subnet = { ip, length: FIRST.length };
-    if (!taken.some(([other]) => overlaps(other, subnet))) return subnet;
+  const currentSubnet = readConfiguredNetworks(context.files, context.cniDir).networks.get(name)?.sets[0]?.[0].subnet;
+  if (currentSubnet?.ip.family === 4) return currentSubnet;
+  const usedSubnets = listUsedSubnets(name, context);
+  for (let number = 0; number < MAX_CANDIDATES; number++) {
+    const ip = offsetIp(FIRST_CANDIDATE.ip, number * 256) ?? FIRST_CANDIDATE.ip;
+    const subnet = { ip, length: FIRST_CANDIDATE.length };
+    if (!usedSubnets.some(([other]) => overlaps(other, subnet))) return subnet;
   }
   throw new NetError("exhausted", {
     tried: `find a free subnet for network ${name}`,
-    said: `${formatPrefix(FIRST)} and the next ${LIMIT - 1} subnets are in use`,
+    said: `${formatPrefix(FIRST_CANDIDATE)} and the next ${MAX_CANDIDATES - 1} subnets are in use`,
     remedy: "specify a subnet with --subnet",
   });
 }
 
 /** Returns a message for each subnet that overlaps one already in use. */
 export function findSubnetConflicts(name: string, subnets: readonly Prefix[], context: SubnetContext): string[] {
-  const taken = listUsedSubnets(name, context);
+  const usedSubnets = listUsedSubnets(name, context);
   return subnets.flatMap((subnet) => {
-    const other = taken.find(([prefix]) => overlaps(prefix, subnet));
+    const other = usedSubnets.find(([prefix]) => overlaps(prefix, subnet));
     return other === undefined
       ? []
       : [`${formatPrefix(subnet)} is also used by ${other[1]} (${formatPrefix(other[0])})`];

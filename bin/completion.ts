@@ -1,7 +1,7 @@
 import type { Command, Option } from "commander";
 import { KEYS, SCHEMA } from "../host/config.ts";
 
-interface Word {
+interface Candidate {
   readonly word: string;
   readonly doc: string;
 }
@@ -11,7 +11,7 @@ export interface CompletionNode {
   /** The command path, separated by spaces. Empty for the top level. */
   readonly path: string;
   /** Subcommands, argument choices and options. */
-  readonly words: readonly Word[];
+  readonly words: readonly Candidate[];
   /** Subcommand names. */
   readonly commands: readonly string[];
   /** The choices for each option that takes a value. An empty list means any value. */
@@ -19,23 +19,23 @@ export interface CompletionNode {
 }
 
 /** Choices that are missing from the command tree because the command validates them itself. */
-const ARGUMENTS: Readonly<Record<string, readonly Word[]>> = {
+const ARGUMENTS: Readonly<Record<string, readonly Candidate[]>> = {
   "config explain": KEYS.map((key) => ({ word: key, doc: SCHEMA[key].doc })),
 };
 
 const nameOf = (option: Option): string => option.long ?? option.short ?? "";
 
 /** Returns the candidates for `command` and all its descendants. */
-export function completionNodes(command: Command, path = ""): CompletionNode[] {
+export function collectCompletionNodes(command: Command, path = ""): CompletionNode[] {
   const help = command.createHelp();
   const commands = help.visibleCommands(command).filter((child) => child.name() !== "help");
   const options = help.visibleOptions(command);
-  const named = command.registeredArguments.flatMap(({ argChoices = [], description }) =>
+  const argumentChoices = command.registeredArguments.flatMap(({ argChoices = [], description }) =>
     argChoices.map((word) => ({ word, doc: description })),
   );
   const words = [
     ...commands.map((child) => ({ word: child.name(), doc: child.description() })),
-    ...named,
+    ...argumentChoices,
     ...(ARGUMENTS[path] ?? []),
     ...options.map((option) => ({ word: nameOf(option), doc: option.description })),
   ];
@@ -43,18 +43,18 @@ export function completionNodes(command: Command, path = ""): CompletionNode[] {
     .filter(({ required, optional }) => required || optional)
     .map((option) => [nameOf(option), option.argChoices ?? []] as const);
   const names = commands.map((child) => child.name());
-  const children = commands.flatMap((child) => completionNodes(child, `${path} ${child.name()}`.trimStart()));
+  const children = commands.flatMap((child) => collectCompletionNodes(child, `${path} ${child.name()}`.trimStart()));
   return [{ path, words, commands: names, values: new Map(values) }, ...children];
 }
 
 /** Generates the bash script. It falls back to file names if no candidate matches. */
 export function bashCompletion(command: Command): string {
-  const nodes = completionNodes(command);
+  const nodes = collectCompletionNodes(command);
   const cases = nodes.map(
     ({ path, words }) => `    ${quote(path)}) words=${quote(words.map(({ word }) => word).join(" "))} ;;`,
   );
-  const values = valuesOf(nodes).map(([at, words]) => `    ${at}) words=${quote(words.join(" "))} ;;`);
-  const steps = stepsOf(nodes).map(quote).join(" | ");
+  const values = buildOptionCases(nodes).map(([at, words]) => `    ${at}) words=${quote(words.join(" "))} ;;`);
+  const steps = buildSubcommandCases(nodes).map(quote).join(" | ");
   return `# bash completion for dcos-net: source it, or store it in /etc/bash_completion.d
 _dcos_net() {
   local path="" words="" word i
@@ -78,13 +78,15 @@ complete -o default -F _dcos_net dcos-net`;
 
 /** Generates the zsh script, with a description for each candidate. */
 export function zshCompletion(command: Command): string {
-  const nodes = completionNodes(command);
+  const nodes = collectCompletionNodes(command);
   const cases = nodes.map(({ path, words }) => {
     const candidates = words.map(({ word, doc }) => quote(`${word}:${doc.replaceAll(":", "\\:")}`));
     return `    ${quote(path)}) candidates=(${candidates.join(" ")}) ;;`;
   });
-  const values = valuesOf(nodes).map(([at, words]) => `    ${at}) candidates=(${words.map(quote).join(" ")}) ;;`);
-  const steps = stepsOf(nodes).map(quote).join(" | ");
+  const values = buildOptionCases(nodes).map(
+    ([at, words]) => `    ${at}) candidates=(${words.map(quote).join(" ")}) ;;`,
+  );
+  const steps = buildSubcommandCases(nodes).map(quote).join(" | ");
   return `#compdef dcos-net
 # zsh completion for dcos-net: store it as _dcos-net in a directory of $fpath, or source it
 _dcos_net() {
@@ -109,7 +111,7 @@ compdef _dcos_net dcos-net`;
 
 /** Generates the fish script, with a description for each candidate. */
 export function fishCompletion(command: Command): string {
-  const nodes = completionNodes(command);
+  const nodes = collectCompletionNodes(command);
   const lines = nodes.flatMap(({ path, words, values }) =>
     words.map(({ word, doc }) => {
       const what = word.startsWith("--") ? fishOption(word.slice(2), values.get(word)) : `-f -a ${fishQuote(word)}`;
@@ -122,7 +124,7 @@ function __dcos_net_at
   for word in (commandline -opc)[2..-1]
     test "$word" = --; and return 1
     switch "$path $word"
-      case ${stepsOf(nodes).map(fishQuote).join(" ")}
+      case ${buildSubcommandCases(nodes).map(fishQuote).join(" ")}
         set path (string trim -- "$path $word")
     end
   end
@@ -142,14 +144,14 @@ function fishQuote(text: string): string {
 }
 
 /** Returns a "PATH OPTION" case pattern and the choices for each option that takes a value. */
-function valuesOf(nodes: readonly CompletionNode[]): [at: string, words: readonly string[]][] {
+function buildOptionCases(nodes: readonly CompletionNode[]): [at: string, words: readonly string[]][] {
   return nodes.flatMap(({ path, values }) =>
     [...values].map(([option, words]): [string, readonly string[]] => [quote(`${path} ${option}`), words]),
   );
 }
 
 /** Returns a "PATH SUBCOMMAND" case pattern for each edge of the command tree. */
-function stepsOf(nodes: readonly CompletionNode[]): string[] {
+function buildSubcommandCases(nodes: readonly CompletionNode[]): string[] {
   return nodes.flatMap(({ path, commands }) => commands.map((name) => `${path} ${name}`));
 }
 

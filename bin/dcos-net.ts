@@ -10,9 +10,12 @@ const loadPlugins = () => require("./plugins.ts") as typeof import("./plugins.ts
 function servePlugin(name: PluginName): never {
   let kernel: Kernel | undefined;
   const load = () => {
-    const { afterInterruption, executeCall, pluginFor } = loadPlugins();
+    const { withInterruptedCallCleanup, executeCall, pluginFor } = loadPlugins();
     const plugin = pluginFor(name);
-    return { plugin: process.argv[2] === "--interrupted" ? afterInterruption(plugin) : plugin, answer: executeCall };
+    return {
+      plugin: process.argv[2] === "--interrupted" ? withInterruptedCallCleanup(plugin) : plugin,
+      answer: executeCall,
+    };
   };
   const status = serve(
     { name, load },

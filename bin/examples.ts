@@ -140,16 +140,16 @@ const EXAMPLES: Readonly<Record<string, readonly string[]>> = {
 
 /** Adds examples to the help text of every subcommand. */
 export function addExamples(program: Command): void {
-  for (const command of program.commands) addTo(command, command.name());
+  for (const command of program.commands) addCommandExamples(command, command.name());
 }
 
 /** Returns the command's examples, so that its parent can reuse the first one. */
-function addTo(command: Command, path: string): readonly string[] {
+function addCommandExamples(command: Command, path: string): readonly string[] {
   const shown = new Set(command.createHelp().visibleCommands(command));
-  const below = command.commands.flatMap((child) =>
-    addTo(child, `${path} ${child.name()}`).slice(0, shown.has(child) ? 1 : 0),
+  const childExamples = command.commands.flatMap((child) =>
+    addCommandExamples(child, `${path} ${child.name()}`).slice(0, shown.has(child) ? 1 : 0),
   );
-  const examples = EXAMPLES[path] ?? below;
+  const examples = EXAMPLES[path] ?? childExamples;
   command.addHelpText("after", ["", "Examples:", ...examples.map((line) => `  ${line}`)].join("\n"));
   return examples;
 }

@@ -3,14 +3,14 @@ import { messageOf, NetError } from "../lib/error.ts";
 import { withSuggestion } from "./usage.ts";
 
 /** Formats an expected failure as one message, and a bug as a stack trace for the bug report. */
-export function failureText(error: unknown): string {
-  const known = asNetError(error);
-  if (known !== undefined) return `dcos-net: ${known.message}`;
+export function formatFailure(error: unknown): string {
+  const netError = asNetError(error);
+  if (netError !== undefined) return `dcos-net: ${netError.message}`;
   return `dcos-net: internal error; please report this:\n${stackOf(error)}`;
 }
 
 /** Formats a failure for `--json`. `args` are the command-line arguments. */
-export function errorJson(error: unknown, args: readonly string[]): object {
+export function toErrorJson(error: unknown, args: readonly string[]): object {
   if (error instanceof CommanderError) {
     const isIncomplete = error.code === "commander.help";
     const refusal = isIncomplete ? "a command is missing" : withSuggestion(error.message, args);
@@ -20,17 +20,17 @@ export function errorJson(error: unknown, args: readonly string[]): object {
       .replaceAll("\n", " ");
     return { error: { code: "invalid", tried: "parse the command line", said, remedy: "see --help" } };
   }
-  const known = asNetError(error);
-  if (known === undefined) return { error: { code: "internal", tried: "run the command", said: stackOf(error) } };
-  const { code, tried, said, remedy, errno } = known;
+  const netError = asNetError(error);
+  if (netError === undefined) return { error: { code: "internal", tried: "run the command", said: stackOf(error) } };
+  const { code, tried, said, remedy, errno } = netError;
   return { error: { code, tried, said, remedy, errno } };
 }
 
 /** Returns undefined for unexpected errors, which indicate a bug. */
 function asNetError(error: unknown): NetError | undefined {
-  const known = error instanceof NetError ? error : systemError(error);
-  if (known === undefined || known.remedy !== undefined || !isDenied(known)) return known;
-  const { code, tried, said = "permission denied", errno } = known;
+  const netError = error instanceof NetError ? error : convertSystemError(error);
+  if (netError === undefined || netError.remedy !== undefined || !isDenied(netError)) return netError;
+  const { code, tried, said = "permission denied", errno } = netError;
   const remedy = process.getuid?.() === 0 ? "check whether a container or a security module restricts root" : SUDO;
   return new NetError(code, { tried, said, remedy, ...(errno !== undefined && { errno }) });
 }
@@ -51,7 +51,7 @@ const REMEDIES: Readonly<Record<string, string>> = {
 };
 
 /** Converts a node:fs system error. Its message contains the errno name, reason, system call and path. */
-function systemError(error: unknown): NetError | undefined {
+function convertSystemError(error: unknown): NetError | undefined {
   if (!(error instanceof Error && "syscall" in error && "code" in error)) return undefined;
   const errno = String(error.code);
   const [, reason = error.message] = /^\w+: ([^,]*)/.exec(error.message) ?? [];

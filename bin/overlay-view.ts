@@ -6,7 +6,7 @@ import { fdbKey, neighborKey, routeKey } from "../overlay/key.ts";
 import { observe, readHostNetwork } from "../overlay/observe.ts";
 import { type Plan, planOverlay } from "../overlay/plan.ts";
 import { computeDesiredState, type DesiredState } from "../overlay/table.ts";
-import { tableInputOf } from "../overlay/table-input.ts";
+import { collectDesiredStateInput } from "../overlay/table-input.ts";
 
 /** A read-only comparison of a node's desired overlay state with its kernel. */
 export interface OverlayView {
@@ -18,11 +18,11 @@ export interface OverlayView {
 }
 
 /** Compares the desired state of `node` with the kernel. Throws a NetError if the node is not in the cluster. */
-export function overlayView(kernel: Kernel, cluster: Cluster, node: string): OverlayView {
-  const around = readHostNetwork(kernel);
-  const input = tableInputOf(cluster, node, around);
+export function buildOverlayView(kernel: Kernel, cluster: Cluster, node: string): OverlayView {
+  const hostNetwork = readHostNetwork(kernel);
+  const input = collectDesiredStateInput(cluster, node, hostNetwork);
   const desired = computeDesiredState(input);
-  const plan = planOverlay(desired, observe(kernel, around, desired, isolationState(kernel, desired)));
+  const plan = planOverlay(desired, observe(kernel, hostNetwork, desired, isolationState(kernel, desired)));
   return { cluster, self: input.self, desired, plan };
 }
 
@@ -51,15 +51,15 @@ export interface PeerView {
 }
 
 /** Lists the peers, sorted by most missing objects. Runs in time linear in the number of kernel objects. */
-export function peerViews({ cluster, self, desired, plan }: OverlayView): PeerView[] {
-  const objects = objectsByPeer(desired, plan);
+export function buildPeerViews({ cluster, self, desired, plan }: OverlayView): PeerView[] {
+  const objects = groupObjectsByPeer(desired, plan);
   const views = cluster.nodes
     .filter((node) => node !== self)
     .map((node): PeerView => {
       const { name, address, address6, vtep } = node;
       const endpoint = formatIp(vtep.ip.ip);
       const endpoint6 = vtep.ip6 === undefined ? undefined : formatIp(vtep.ip6.ip);
-      const own = [vtep.mac, endpoint, endpoint6 ?? ""].flatMap((key) => objects.get(key) ?? []);
+      const peerObjects = [vtep.mac, endpoint, endpoint6 ?? ""].flatMap((key) => objects.get(key) ?? []);
       return {
         node: name,
         address: formatIp(address),
@@ -67,15 +67,15 @@ export function peerViews({ cluster, self, desired, plan }: OverlayView): PeerVi
         endpoint,
         endpoint6,
         mac: vtep.mac,
-        subnets: subnetsOf(node),
-        objects: own.length,
-        missing: own.flatMap(({ text, present }) => (present ? [] : [text])),
+        subnets: formatSubnets(node),
+        objects: peerObjects.length,
+        missing: peerObjects.flatMap(({ text, present }) => (present ? [] : [text])),
       };
     });
   return views.sort((a, b) => b.missing.length - a.missing.length);
 }
 
-function subnetsOf(node: ClusterNode): Record<string, string[]> {
+function formatSubnets(node: ClusterNode): Record<string, string[]> {
   const subnets: Record<string, string[]> = {};
   for (const [overlay, { v4, v6 }] of node.subnets) {
     subnets[overlay] = [v4, v6].flatMap((prefix) => (prefix === undefined ? [] : formatPrefix(prefix)));
@@ -89,7 +89,10 @@ interface PeerObject {
 }
 
 /** Groups the desired objects by peer: FDB entries by MAC address, neighbors by IP address and routes by gateway. */
-function objectsByPeer({ fdb, neighbors, routes }: DesiredState, { peers, links }: Plan): Map<string, PeerObject[]> {
+function groupObjectsByPeer(
+  { fdb, neighbors, routes }: DesiredState,
+  { peers, links }: Plan,
+): Map<string, PeerObject[]> {
   const planned = plannedKeys(peers);
   // If the VXLAN device must be created, all its entries are missing, regardless of the plan.
   const needsDevice = links.some((operation) => operation.do === "link.add" && operation.link.kind === "vxlan");

@@ -1,8 +1,8 @@
 import { release } from "node:os";
-import { additionCommands } from "../firewall/commands.ts";
-import { closedChains, openingCommands } from "../firewall/host/closed.ts";
-import { masqueradeEntries } from "../firewall/masquerade.ts";
-import { DEFAULT_NAT_OPTIONS, type HostPortsRequest, hostPortsEntries } from "../firewall/portmap-rules.ts";
+import { buildAddCommands } from "../firewall/commands.ts";
+import { buildAllowCommands, findBlockingChains } from "../firewall/host/closed.ts";
+import { buildMasqueradeEntries } from "../firewall/masquerade.ts";
+import { buildHostPortEntries, DEFAULT_NAT_OPTIONS, type HostPortsRequest } from "../firewall/portmap-rules.ts";
 import { CLIENT, GATEWAY, ScratchNamespaces, SERVER, SERVER_PORT, TrialNetwork } from "../host/trial-network.ts";
 import type { Kernel } from "../kernel/kernel.ts";
 import { openIpvsDataplane } from "../l4lb/dataplanes/ipvs.ts";
@@ -29,15 +29,15 @@ export interface CheckResult extends Omit<Check, "attempt"> {
 }
 
 /** Returns the nftables commands that publish a container's host port. */
-function hostPort(number: number, address: string, more: Partial<HostPortsRequest>): string[] {
-  const entries = hostPortsEntries({
+function buildHostPortCommands(number: number, address: string, overrides: Partial<HostPortsRequest>): string[] {
+  const entries = buildHostPortEntries({
     owner: { network: "preflight", containerId: `preflight-${number}`, ifname: "eth0" },
     addresses: [parsePrefix(address)],
     mappings: [{ hostPort: number, containerPort: SERVER_PORT, protocol: "tcp" }],
     ...DEFAULT_NAT_OPTIONS,
-    ...more,
+    ...overrides,
   });
-  return entries.flatMap((entry) => additionCommands(entry, undefined));
+  return entries.flatMap((entry) => buildAddCommands(entry, undefined));
 }
 
 /** Containers on DC/OS bridges cannot start unless this check passes. */
@@ -107,7 +107,8 @@ const CHECKS: readonly Check[] = [
     needed: "host ports with the Mesos port mapper",
     required: false,
     remedy: "install libnftables 1.0.6 or newer",
-    attempt: (kernel) => kernel.nftables.run(hostPort(8081, "198.18.0.2/24", { excludeDevices: ["pf-bridge"] })),
+    attempt: (kernel) =>
+      kernel.nftables.run(buildHostPortCommands(8081, "198.18.0.2/24", { excludeDevices: ["pf-bridge"] })),
   },
   {
     name: "conditions in the language of nft",
@@ -199,13 +200,13 @@ function tryMasquerade(network: TrialNetwork): void {
   // Without a default route, the server can reply only if the source address was masqueraded.
   network.server.apply([{ do: "route.delete", route: { dst: parsePrefix("0.0.0.0/0") } }]);
   const owner = { network: "preflight", containerId: "client", ifname: "eth0" };
-  const entries = masqueradeEntries({ owner, addresses: [parsePrefix(`${CLIENT}/24`)], excludes: [] });
-  network.host.nftables.run(entries.flatMap((entry) => additionCommands(entry, undefined)));
+  const entries = buildMasqueradeEntries({ owner, addresses: [parsePrefix(`${CLIENT}/24`)], excludes: [] });
+  network.host.nftables.run(entries.flatMap((entry) => buildAddCommands(entry, undefined)));
   network.connect(SERVER, SERVER_PORT);
 }
 
-function tryHostPort(network: TrialNetwork, more: Partial<HostPortsRequest> = {}): void {
-  network.host.nftables.run(hostPort(8080, `${SERVER}/24`, more));
+function tryHostPort(network: TrialNetwork, overrides: Partial<HostPortsRequest> = {}): void {
+  network.host.nftables.run(buildHostPortCommands(8080, `${SERVER}/24`, overrides));
   network.connect(GATEWAY, 8080);
 }
 
@@ -221,7 +222,7 @@ export function preflight(kernel: Kernel): CheckResult[] {
 
 /** Checks whether the host firewall blocks container traffic. Does not modify the firewall. */
 export function checkFirewall(kernel: Kernel, isAgentOpening: boolean): CheckResult {
-  const closed = closedChains(kernel, isAgentOpening);
+  const closed = findBlockingChains(kernel, isAgentOpening);
   return {
     name: "this host's firewall",
     needed: "container traffic to this host, its other bridges and other hosts",
@@ -233,7 +234,7 @@ export function checkFirewall(kernel: Kernel, isAgentOpening: boolean): CheckRes
         : `traffic is dropped by default in ${closed.map(({ family, table, chain }) => `chain ${chain} of table ${family} ${table}`).join(" and ")}`,
     remedy: [
       "add rules like these to the running firewall and to its configuration file:",
-      ...closed.flatMap(openingCommands),
+      ...closed.flatMap(buildAllowCommands),
     ].join("\n           "),
   };
 }

@@ -23,28 +23,28 @@ const GENERIC_VERBS = new Set(["get", "list", "ls", "show", "describe", "inspect
 
 /** Detects `--json` or `-o json` before parsing, so that usage errors can be printed as JSON too. */
 export function wantsJson(args: readonly string[]): boolean {
-  const own = ownPart(args);
-  return own.some((word, index) => {
+  const ownArgs = argsBeforeSeparator(args);
+  return ownArgs.some((word, index) => {
     if (word === "--json" || word === "-ojson" || word === "--output=json") return true;
-    return word === "json" && ["-o", "--output"].includes(own[index - 1] ?? "");
+    return word === "json" && ["-o", "--output"].includes(ownArgs[index - 1] ?? "");
   });
 }
 
 /** Drops the arguments after `--`, which belong to another program. */
-function ownPart(args: readonly string[]): readonly string[] {
+function argsBeforeSeparator(args: readonly string[]): readonly string[] {
   return args.includes("--") ? args.slice(0, args.indexOf("--")) : args;
 }
 
 /** Adds a suggestion to commander's "unknown command" error if the command is known from other tools. */
-export function withSuggestion(refusal: string, args: readonly string[]): string {
-  const word = /^error: unknown command '(.*)'/.exec(refusal)?.[1];
-  const own = ownPart(args);
-  const position = word === undefined ? -1 : own.indexOf(word);
-  if (word === undefined || !isFirstCommand(own, position)) return refusal;
-  const rest = own.slice(position).filter((each) => !each.startsWith("-"));
+export function withSuggestion(message: string, args: readonly string[]): string {
+  const word = /^error: unknown command '(.*)'/.exec(message)?.[1];
+  const ownArgs = argsBeforeSeparator(args);
+  const position = word === undefined ? -1 : ownArgs.indexOf(word);
+  if (word === undefined || !isFirstCommand(ownArgs, position)) return message;
+  const rest = ownArgs.slice(position).filter((each) => !each.startsWith("-"));
   const noun = GENERIC_VERBS.has(word) ? (rest[1] ?? "node") : word;
   const suggestion = SUGGESTIONS.find(([words]) => words.includes(noun.toLowerCase()))?.[1];
-  return suggestion === undefined ? refusal : `error: unknown command '${word}'\n(Did you mean ${suggestion}?)\n`;
+  return suggestion === undefined ? message : `error: unknown command '${word}'\n(Did you mean ${suggestion}?)\n`;
 }
 
 /** Returns true if only global options precede `position`. */

@@ -8,9 +8,11 @@ const ALIAS_TARGETS = [...VERBS, "zones"];
 /** Adds the listing aliases to every command group, and `-o json` to every command that has `--json`. */
 export function addCommonAliases(program: Command): void {
   for (const group of program.commands) {
-    const shows = ALIAS_TARGETS.map((verb) => group.commands.find((command) => command.name() === verb)).find(Boolean);
+    const listCommand = ALIAS_TARGETS.map((verb) => group.commands.find((command) => command.name() === verb)).find(
+      Boolean,
+    );
     const taken = new Set(group.commands.flatMap((command) => [command.name(), ...command.aliases()]));
-    for (const verb of VERBS) if (!taken.has(verb)) shows?.alias(verb);
+    for (const verb of VERBS) if (!taken.has(verb)) listCommand?.alias(verb);
   }
   addOutputOption(program);
 }

@@ -24,12 +24,12 @@ import { PeerRpc } from "./peer-rpc.ts";
 import { PoolDocuments } from "./pool-documents.ts";
 import {
   addressCriteria,
-  clusterKeys,
-  endpointOf,
+  advertisedEndpoint,
+  loadClusterKeys,
+  loadOverlayNetwork,
   lockStateDir,
-  overlayNetwork,
-  type Prepared,
   prepare,
+  type StartupParameters,
 } from "./prepare.ts";
 import type { MemberSettings } from "./settings.ts";
 import { loadPreviousState, SnapshotWriter } from "./snapshot-writer.ts";
@@ -42,7 +42,7 @@ import type {
   OwnNode,
   PassOutcome,
 } from "./source.ts";
-import { taskSources } from "./sources.ts";
+import { createTaskSources } from "./sources.ts";
 import { openStore, storePath } from "./store.ts";
 import type { SourceReport, TaskAuthority, TaskSources } from "./task-sources.ts";
 
@@ -69,7 +69,7 @@ export interface ClusterModeOptions {
 }
 
 interface ClusterModeParts extends ClusterModeOptions {
-  readonly prepared: Prepared;
+  readonly prepared: StartupParameters;
   readonly member: ClusterMember;
   readonly peerRpc: PeerRpc;
   /** Stores overlay allocations on masters. */
@@ -102,7 +102,7 @@ export async function startClusterMode(options: ClusterModeOptions): Promise<Clu
     let mode: ClusterMode | undefined;
     const joinServer = createJoinServer({ config, files, log, member: () => member, cluster: () => mode?.current() });
     const peerRpc = new PeerRpc(
-      { log, clock: systemClock, keys: () => clusterKeys(config, files), members: () => member.members() },
+      { log, clock: systemClock, keys: () => loadClusterKeys(config, files), members: () => member.members() },
       (from, wire) => joinServer.accept(from, wire),
     );
     const member = await ClusterMember.start({
@@ -154,7 +154,7 @@ export class ClusterMode implements ClusterSource {
   readonly #cancels: Cancel[] = [];
   readonly #unsubscribe: () => void;
   #leadership: Leadership | undefined;
-  #known: KnownCluster | undefined;
+  #currentCluster: KnownCluster | undefined;
   #isStale = false;
   #cancelRefresh: Cancel | undefined;
   #batchDelayMs = BATCH_DELAY_MS;
@@ -173,19 +173,19 @@ export class ClusterMode implements ClusterSource {
     const { addresses, id, name, wish } = prepared;
     const underlay = formatAddresses(addresses);
     this.#self = { id, name, role: config.role, addresses: underlay, startedAt: this.#clock.now() };
-    const former = this.#cluster();
-    if (former !== undefined) this.#known = { cluster: former, isComplete: false };
+    const restoredCluster = this.#computeCluster();
+    if (restoredCluster !== undefined) this.#currentCluster = { cluster: restoredCluster, isComplete: false };
     const versions = { "dcos-net": VERSION, linux: options.linux };
     const word = { name, role: config.role, addresses: [...underlay], wish, versions };
     this.#ownFacts = new OwnFacts(member, word, new ContainerCounter(files, config.data_dir));
     const times = { clock: this.#clock, random: Math.random };
-    this.#sources = this.#taskSources();
+    this.#sources = this.#createTaskSources();
     this.#host = new HostWatch({
       kernel: options.kernel,
       files,
       facts: { name, addresses },
       criteria: () => addressCriteria(config, this.#peerEndpoints()),
-      onChange: (facts) => this.#onHost(facts),
+      onChange: (facts) => this.#handleHostChange(facts),
     });
     // The code below must not throw, because it starts background work that only `stop` cancels.
     this.#snapshots = new SnapshotWriter({
@@ -232,7 +232,7 @@ export class ClusterMode implements ClusterSource {
   }
 
   current(): KnownCluster | undefined {
-    return this.#known;
+    return this.#currentCluster;
   }
 
   problem(): string | undefined {
@@ -296,8 +296,8 @@ export class ClusterMode implements ClusterSource {
     for (const id of ids) this.facts.forget(id);
   }
 
-  publishProblems(troubles: readonly NodeProblem[]): void {
-    this.#ownFacts.publishProblems(troubles);
+  publishProblems(problems: readonly NodeProblem[]): void {
+    this.#ownFacts.publishProblems(problems);
   }
 
   watch(onChange: () => void): void {
@@ -323,11 +323,11 @@ export class ClusterMode implements ClusterSource {
   reload(): void {
     const { config, files, log, prepared, retries } = this.#options;
     void retries.attempt("reload the cluster secrets", () => {
-      this.facts.transport.useKeys(clusterKeys(config, files));
+      this.facts.transport.useKeys(loadClusterKeys(config, files));
     });
     if (prepared.network === undefined) return;
     void retries.attempt("reload the overlay configuration", () => {
-      this.#leadership?.reconfigure(overlayNetwork(config, log));
+      this.#leadership?.reconfigure(loadOverlayNetwork(config, log));
     });
   }
 
@@ -350,12 +350,12 @@ export class ClusterMode implements ClusterSource {
     this.#options.lock.release();
   }
 
-  #taskSources(): TaskSources {
+  #createTaskSources(): TaskSources {
     const { config, files, log, member } = this.#options;
     const agent = { id: member.id, addresses: [...this.#self.addresses] };
     const claim = (authority: TaskAuthority) => this.#ownFacts.claimTasks(authority);
     const onProblem = (): void => this.onChange();
-    return taskSources({
+    return createTaskSources({
       config,
       agent,
       files,
@@ -375,18 +375,18 @@ export class ClusterMode implements ClusterSource {
   }
 
   /** Handles a change of the host's name or addresses. */
-  #onHost({ name, addresses }: HostFacts): void {
+  #handleHostChange({ name, addresses }: HostFacts): void {
     const { config, log } = this.#options;
     this.#self.name = name;
     // Update in place, because other components hold a reference to this array.
     this.#self.addresses.splice(0, Number.POSITIVE_INFINITY, ...formatAddresses(addresses));
     log.warn("this host has changed", { name, addresses: this.#self.addresses });
-    this.facts.move(endpointOf(config, addresses));
+    this.facts.move(advertisedEndpoint(config, addresses));
     this.#ownFacts.publishHost({ name, addresses: [...this.#self.addresses] });
     // Published tasks include the node's addresses, so restart the task sources.
     this.#restarted = this.#restarted.then(async () => {
       await this.#sources.stop();
-      this.#sources = this.#taskSources();
+      this.#sources = this.#createTaskSources();
       this.#sources.start();
     });
   }
@@ -394,9 +394,9 @@ export class ClusterMode implements ClusterSource {
   #awaitInitialSync(): void {
     const cancel = every(this.#clock, SETTLE_POLL_MS, () => {
       const member = this.facts;
-      const signs = { hasHeard: member.hasHeard(), expectsOthers: member.expectsOthers() };
+      const progress = { hasHeard: member.hasHeard(), expectsOthers: member.expectsOthers() };
       const { hasCaughtUp, isCatchingUp } = member.gossip;
-      if (!this.#initialSync.update({ ...signs, hasCaughtUp, isCatchingUp })) return;
+      if (!this.#initialSync.update({ ...progress, hasCaughtUp, isCatchingUp })) return;
       cancel();
       member.flush();
       this.#onInitialSync();
@@ -438,30 +438,30 @@ export class ClusterMode implements ClusterSource {
     if (this.isSettled && this.#isStale && hasCompleteAssignments(view)) {
       this.#isStale = false;
       this.#leadership?.yieldTo(claimedEpoch(view));
-      const cluster = this.#cluster();
-      const isSame = this.#known?.isComplete === true && Bun.deepEquals(this.#known.cluster, cluster);
-      if (cluster !== undefined && !isSame) this.#known = { cluster, isComplete: true };
+      const cluster = this.#computeCluster();
+      const isSame = this.#currentCluster?.isComplete === true && Bun.deepEquals(this.#currentCluster.cluster, cluster);
+      if (cluster !== undefined && !isSame) this.#currentCluster = { cluster, isComplete: true };
     }
     this.#onChange();
   }
 
   /** Leadership can change without a member or fact update, so it must be polled. */
   #pollLeadership(): void {
-    const leads = `${this.#leadership?.leader()?.epoch ?? ""} ${this.#leadership?.problem() ?? ""}`;
-    if (leads === this.#leadershipState) return;
-    this.#leadershipState = leads;
+    const leadershipState = `${this.#leadership?.leader()?.epoch ?? ""} ${this.#leadership?.problem() ?? ""}`;
+    if (leadershipState === this.#leadershipState) return;
+    this.#leadershipState = leadershipState;
     // A former leader may now have to yield to an epoch that it has already seen.
     this.#isStale = true;
     this.#refresh();
   }
 
-  #cluster(): Cluster | undefined {
+  #computeCluster(): Cluster | undefined {
     const { overlay_mtu: mtu } = this.#options.config;
     return clusterFromFacts(
       this.facts.view.snapshot(),
       this.self.id,
       mtu === 0 ? undefined : mtu,
-      this.#known?.cluster,
+      this.#currentCluster?.cluster,
     );
   }
 
@@ -470,7 +470,7 @@ export class ClusterMode implements ClusterSource {
     if (conflict !== undefined) return conflict;
     if (this.#host.problem !== undefined) return this.#host.problem;
     const own = this.facts.view.snapshot().assignments.get(this.self.id);
-    const refusals = own === undefined ? [] : refusalsIn(own);
+    const refusals = own === undefined ? [] : listRejections(own);
     if (refusals.length > 0) return `the overlay leader rejected the allocation request: ${refusals.join("; ")}`;
     if (own !== undefined) return undefined;
     if (!this.isSettled) return "waiting for the initial sync with the cluster";
@@ -482,7 +482,7 @@ function formatAddresses({ address, address6 }: OwnAddresses): string[] {
   return [address, address6].flatMap((ip) => (ip === undefined ? [] : formatIp(ip)));
 }
 
-function refusalsIn({ body }: AssignmentFact): string[] {
+function listRejections({ body }: AssignmentFact): string[] {
   const parts = body.overlays.flatMap(({ name, refusal }) => (refusal === undefined ? [] : `${name}: ${refusal}`));
   return body.refusal === undefined ? parts : [body.refusal, ...parts];
 }

@@ -9,7 +9,7 @@ import type { Files } from "../lib/files.ts";
 export class ContainerCounter {
   readonly #files: Files;
   readonly #dataDir: string;
-  readonly #counted = new Map<string, { readonly mark: bigint; readonly count: number }>();
+  readonly #cache = new Map<string, { readonly mark: bigint; readonly count: number }>();
 
   constructor(files: Files, dataDir: string) {
     this.#files = files;
@@ -27,11 +27,11 @@ export class ContainerCounter {
     const path = `${this.#dataDir}/${network}`;
     const mark = this.#files.stat(path)?.modifiedNs;
     if (mark === undefined) return 0;
-    const known = this.#counted.get(network);
-    if (known?.mark === mark) return known.count;
+    const cached = this.#cache.get(network);
+    if (cached?.mark === mark) return cached.count;
     const { held } = new NetworkDirectory(this.#files, path).scan();
     const count = new Set(held.map(({ holder }) => holder.id)).size;
-    this.#counted.set(network, { mark, count });
+    this.#cache.set(network, { mark, count });
     return count;
   }
 }

@@ -3,9 +3,9 @@ import type { AssignmentFact } from "../facts/fact.ts";
 import type { NodeView, Snapshot, ViewDelta } from "../facts/view.ts";
 import { type Ip, parseIp } from "../lib/address.ts";
 import type { Cluster } from "../overlay/cluster.ts";
-import { clusterOf, type NodeAddresses } from "../overlay/leader/cluster-view.ts";
+import { buildCluster, type NodeAddresses } from "../overlay/leader/cluster-view.ts";
 import { dcosNodeAddress } from "../overlay/leader/dcos-id.ts";
-import { assignmentOfBody, networkOfBody } from "../overlay/leader/fact-body.ts";
+import { assignmentFromBody, networkFromBody } from "../overlay/leader/fact-body.ts";
 
 /**
  * Builds the cluster from the view, or returns undefined if node `self` has no assignment. Every assignment includes
@@ -17,15 +17,15 @@ export function clusterFromFacts(
   view: Snapshot,
   self: string,
   overlayMtu: number | undefined,
-  former?: Cluster,
+  previous?: Cluster,
 ): Cluster | undefined {
   const own = view.assignments.get(self)?.body;
-  const network = own && networkOfBody(own);
+  const network = own && networkFromBody(own);
   if (own?.vtep === undefined || network === undefined) return undefined;
-  const before = new Map(former?.nodes.map((node) => [node.name, node]));
-  return clusterOf({
+  const before = new Map(previous?.nodes.map((node) => [node.name, node]));
+  return buildCluster({
     networks: [network],
-    assignments: assignmentsOf(view.assignments.values()),
+    assignments: toAssignments(view.assignments.values()),
     addressesOf: (id) => addressesIn(view, id) ?? before.get(id) ?? dcosNodeAddress(id),
     vni: own.vtep.vni,
     port: own.vtep.port,
@@ -35,8 +35,10 @@ export function clusterFromFacts(
 
 /** Returns false if the delta cannot affect the result of any function in this file. */
 export function affectsOverlay({ nodes, assignments }: ViewDelta): boolean {
-  const read = ({ fact: { body } }: NodeView) => [body.addresses, body.speaks.overlayEpoch];
-  const changed = nodes.changed.filter(({ before, after }) => !Bun.deepEquals(read(before), read(after)));
+  const overlayInputs = ({ fact: { body } }: NodeView) => [body.addresses, body.speaks.overlayEpoch];
+  const changed = nodes.changed.filter(
+    ({ before, after }) => !Bun.deepEquals(overlayInputs(before), overlayInputs(after)),
+  );
   return !hasNoChanges(assignments) || !hasNoChanges({ ...nodes, changed });
 }
 
@@ -57,8 +59,8 @@ export function hasCompleteAssignments(view: Snapshot): boolean {
   return true;
 }
 
-function* assignmentsOf(facts: Iterable<AssignmentFact>) {
-  for (const { body } of facts) yield assignmentOfBody(body);
+function* toAssignments(facts: Iterable<AssignmentFact>) {
+  for (const { body } of facts) yield assignmentFromBody(body);
 }
 
 function addressesIn({ nodes }: Snapshot, id: string): NodeAddresses | undefined {

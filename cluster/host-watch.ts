@@ -4,13 +4,13 @@ import { messageOf, NetError } from "../lib/error.ts";
 import type { Files } from "../lib/files.ts";
 import {
   type AddressCriteria,
-  firstSource,
+  findSourceAddress,
   type OwnAddresses,
-  ownAddresses,
   type SourceLookup,
+  selectOwnAddresses,
 } from "./own-address.ts";
 
-const HOST_NAME = "/proc/sys/kernel/hostname";
+const HOSTNAME_PATH = "/proc/sys/kernel/hostname";
 /** Bounds the route lookups of one poll in a large cluster. */
 const MAX_PEERS = 16;
 
@@ -44,7 +44,7 @@ export class HostWatch {
   /** False while the preferred address is a guess that no route to a peer has confirmed. */
   #isConfirmed = false;
   /** Inputs of the last selection. A selection lists all links, which is too expensive for every poll. */
-  #selectedFor: unknown;
+  #lastSelectionInputs: unknown;
   #isPolling = false;
   #problem: string | undefined;
 
@@ -66,7 +66,7 @@ export class HostWatch {
     if (this.#isPolling) return;
     this.#isPolling = true;
     try {
-      const addresses = await this.#addresses();
+      const addresses = await this.#selectAddresses();
       this.#problem = undefined;
       const name = this.#hostName === undefined ? this.#facts.name : this.#readName();
       const facts = { name, addresses };
@@ -81,43 +81,43 @@ export class HostWatch {
     }
   }
 
-  async #addresses(): Promise<OwnAddresses> {
+  async #selectAddresses(): Promise<OwnAddresses> {
     const { kernel, criteria, lookup } = this.#options;
     const present = kernel.addresses();
-    const has = (ip: Ip): boolean => present.some(({ address }) => equalIp(address.ip, ip));
+    const hasAddress = (ip: Ip): boolean => present.some(({ address }) => equalIp(address.ip, ip));
     const { address, address6 } = this.#preferred;
-    if (this.#isConfirmed && has(address) && (address6 === undefined || has(address6))) {
-      this.#selectedFor = undefined;
+    if (this.#isConfirmed && hasAddress(address) && (address6 === undefined || hasAddress(address6))) {
+      this.#lastSelectionInputs = undefined;
       return this.#preferred;
     }
 
     const { advertise, toward } = criteria();
     const peers = toward.slice(0, MAX_PEERS);
-    const source = await firstSource(peers, present, lookup);
+    const source = await findSourceAddress(peers, present, lookup);
     const inputs = { present, source };
-    if (Bun.deepEquals(inputs, this.#selectedFor)) return this.#facts.addresses;
+    if (Bun.deepEquals(inputs, this.#lastSelectionInputs)) return this.#facts.addresses;
 
     const isRouted = source !== undefined;
-    const kept = this.#keepable(isRouted).find(has);
+    const kept = this.#listPreferredAddresses(isRouted).find(hasAddress);
     const fixed = advertise || (kept === undefined ? "" : formatIp(kept));
-    const selected = await ownAddresses(kernel, { advertise: fixed, toward: peers }, lookup);
+    const selected = await selectOwnAddresses(kernel, { advertise: fixed, toward: peers }, lookup);
     if (fixed === "" && !isRouted && peers.length > 0) throw noRouteToPeers(selected.address);
-    if (!this.#isConfirmed && isRouted && has(address)) {
+    if (!this.#isConfirmed && isRouted && hasAddress(address)) {
       this.#preferred = selected;
       this.#isConfirmed = true;
     }
-    this.#selectedFor = inputs;
+    this.#lastSelectionInputs = inputs;
     return selected;
   }
 
   /** Addresses that take precedence over a newly detected one, best first. */
-  #keepable(isRouted: boolean): Ip[] {
+  #listPreferredAddresses(isRouted: boolean): Ip[] {
     if (!isRouted) return [this.#preferred.address, this.#facts.addresses.address];
     return this.#isConfirmed ? [this.#preferred.address] : [];
   }
 
   #readName(): string {
-    return new TextDecoder().decode(this.#options.files.read(HOST_NAME, 256) ?? new Uint8Array(0)).trim();
+    return new TextDecoder().decode(this.#options.files.read(HOSTNAME_PATH, 256) ?? new Uint8Array(0)).trim();
   }
 }
 

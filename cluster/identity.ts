@@ -3,7 +3,7 @@ import type { NodeState } from "../gossip/state.ts";
 import { startTransport, type TransportOptions } from "../gossip/transport.ts";
 import { replaceDurably } from "../lib/durable.ts";
 import type { Files } from "../lib/files.ts";
-import { nodeId, storedNodeId } from "../overlay/leader/node-id.ts";
+import { loadOrCreateNodeId, readNodeId } from "../overlay/leader/node-id.ts";
 
 const MAX_NAME = 60;
 
@@ -28,32 +28,39 @@ export interface IdentityOptions extends Omit<TransportOptions, "node"> {
  */
 export async function resolveNodeId(options: IdentityOptions): Promise<string> {
   const { files, stateDir, log } = options;
-  const id = savedId(files, stateDir);
-  const other = id === undefined ? undefined : await findDuplicate(id, options);
-  if (other === undefined) return nodeId(files, nodeIdPath(stateDir), () => generateId(options));
-  const own = generateId(options);
-  await replaceDurably(files, nodeIdPath(stateDir), `${own}\n`, 0o644);
+  const id = readSavedId(files, stateDir);
+  const duplicateAddress = id === undefined ? undefined : await findDuplicate(id, options);
+  if (duplicateAddress === undefined) return loadOrCreateNodeId(files, nodeIdPath(stateDir), () => generateId(options));
+  const newId = generateId(options);
+  await replaceDurably(files, nodeIdPath(stateDir), `${newId}\n`, 0o644);
   log.warn("this machine is a copy of another node, and has an id of its own now", {
-    id: own,
+    id: newId,
     copied: id,
-    from: other,
+    from: duplicateAddress,
   });
-  return own;
+  return newId;
 }
 
 /** Returns the stored node ID, or undefined if no agent has created one. */
-export function savedId(files: Files, stateDir: string): string | undefined {
-  return storedNodeId(files, nodeIdPath(stateDir));
+export function readSavedId(files: Files, stateDir: string): string | undefined {
+  return readNodeId(files, nodeIdPath(stateDir));
 }
 
 async function findDuplicate(id: string, options: IdentityOptions): Promise<string | undefined> {
   const { endpoint: address, seeds, state, clock } = options;
   const members = state?.members ?? [];
-  const former = members.find(({ name }) => name === id)?.address;
+  const previousAddress = members.find(({ name }) => name === id)?.address;
   const peers = [...seeds, ...members.flatMap((member) => (member.name === id ? [] : member.address))];
-  if (former === address || (former === undefined && peers.length === 0)) return undefined;
+  if (previousAddress === address || (previousAddress === undefined && peers.length === 0)) return undefined;
   const { promise, resolve: onEnd } = Promise.withResolvers<string | undefined>();
-  const search = new DuplicateSearch({ name: id, address, former, peers: [...new Set(peers)], clock, onEnd });
+  const search = new DuplicateSearch({
+    name: id,
+    address,
+    former: previousAddress,
+    peers: [...new Set(peers)],
+    clock,
+    onEnd,
+  });
   const transport = await startTransport({ ...options, node: search });
   try {
     return await promise;
@@ -63,8 +70,8 @@ async function findDuplicate(id: string, options: IdentityOptions): Promise<stri
 }
 
 function generateId({ name, randomBytes }: Pick<IdentityOptions, "name" | "randomBytes">): string {
-  const plain = name.replace(/[^A-Za-z0-9_.-]+/g, "-").replace(/^[^A-Za-z0-9]+/, "");
-  return `${plain.slice(0, MAX_NAME) || "node"}-${randomBytes(6).toHex()}`;
+  const sanitized = name.replace(/[^A-Za-z0-9_.-]+/g, "-").replace(/^[^A-Za-z0-9]+/, "");
+  return `${sanitized.slice(0, MAX_NAME) || "node"}-${randomBytes(6).toHex()}`;
 }
 
 function nodeIdPath(stateDir: string): string {

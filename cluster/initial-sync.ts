@@ -13,11 +13,11 @@ export interface SyncProgress {
 }
 
 /** Timeout if no peers are known. Existing members would have made contact by then, so this node is the first. */
-const FIRST_MS = 3000;
+const NO_PEERS_TIMEOUT_MS = 3000;
 /** Timeout if known peers do not respond. This node is partitioned or is the first to restart. */
-export const CUT_OFF_MS = 15_000;
+export const NO_RESPONSE_TIMEOUT_MS = 15_000;
 /** Timeout if peers respond but constant updates keep the content from ever matching. */
-const BUSY_MS = 30_000;
+const NO_MATCH_TIMEOUT_MS = 30_000;
 
 /**
  * Decides when the initial sync is complete. Until then, missing data may still be in transit, so the agent removes
@@ -39,7 +39,7 @@ export class InitialSync {
 
   /** Returns true if the initial sync is complete. The result never reverts to false. */
   update({ hasCaughtUp, isCatchingUp, hasHeard, expectsOthers }: SyncProgress): boolean {
-    const timeoutMs = hasHeard ? BUSY_MS : expectsOthers ? CUT_OFF_MS : FIRST_MS;
+    const timeoutMs = hasHeard ? NO_MATCH_TIMEOUT_MS : expectsOthers ? NO_RESPONSE_TIMEOUT_MS : NO_PEERS_TIMEOUT_MS;
     this.#isSettled ||= hasCaughtUp || (!isCatchingUp && this.#clock.monotonic() - this.#startedAt >= timeoutMs);
     return this.#isSettled;
   }

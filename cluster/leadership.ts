@@ -5,7 +5,7 @@ import type { Clock } from "../lib/clock.ts";
 import { messageOf } from "../lib/error.ts";
 import type { Log } from "../lib/log.ts";
 import { type Campaign, startCampaign } from "../overlay/leader/campaign.ts";
-import { assignmentBody, type Tunnel } from "../overlay/leader/fact-body.ts";
+import { type Tunnel, toAssignmentBody } from "../overlay/leader/fact-body.ts";
 import type { OverlayLeader, Publication } from "../overlay/leader/leader.ts";
 import type { OverlayNetwork } from "../overlay/leader/network.ts";
 import type { LeaderStore } from "../overlay/leader/store.ts";
@@ -34,9 +34,9 @@ export class Leadership {
   readonly #campaign: Campaign;
   readonly #unsubscribe: () => void;
   /** Assignments of the current term, kept for republishing after a configuration change. */
-  readonly #decided = new Map<string, Assignment>();
+  readonly #assignments = new Map<string, Assignment>();
   /** Publication errors by node ID. */
-  readonly #unpublished = new Map<string, string>();
+  readonly #publishErrors = new Map<string, string>();
   #network: OverlayNetwork;
   /** The last epoch whose assignments this node publishes, possibly from a previous run. 0 if there is none. */
   #epoch: number;
@@ -61,8 +61,8 @@ export class Leadership {
     this.#unsubscribe = member.view.subscribe(({ nodes }) => {
       for (const { value } of nodes.added) this.#observe(value);
       for (const { before, after } of nodes.changed) if (hasRequestChanged(before, after)) this.#observe(after);
-      const isOneGone = nodes.changed.some(({ after }) => after.liveness !== "alive") || nodes.removed.length > 0;
-      if (isOneGone) this.#observeRefused();
+      const hasDeparture = nodes.changed.some(({ after }) => after.liveness !== "alive") || nodes.removed.length > 0;
+      if (hasDeparture) this.#retryRejectedNodes();
     });
   }
 
@@ -71,7 +71,7 @@ export class Leadership {
   }
 
   problem(): string | undefined {
-    const [unpublished] = this.#unpublished.values();
+    const [unpublished] = this.#publishErrors.values();
     return this.#campaign.problem() ?? this.leader()?.networkProblem ?? unpublished;
   }
 
@@ -93,9 +93,9 @@ export class Leadership {
     const { member, claim } = this.#options;
     this.#epoch = 0;
     claim(undefined);
-    for (const id of this.#decided.keys()) member.publisher.remove({ kind: "assignment", key: id });
-    this.#decided.clear();
-    this.#unpublished.clear();
+    for (const id of this.#assignments.keys()) member.publisher.remove({ kind: "assignment", key: id });
+    this.#assignments.clear();
+    this.#publishErrors.clear();
     member.publisher.flush();
     member.withdrawStale(["assignment"]);
   }
@@ -106,7 +106,7 @@ export class Leadership {
   }
 
   /** Retries rejected nodes. A departed node may have blocked them, for example by using the same address. */
-  #observeRefused(): void {
+  #retryRejectedNodes(): void {
     const { nodes } = this.#options.member.view.snapshot();
     for (const id of this.leader()?.registry.refusals.keys() ?? []) {
       const node = nodes.get(id);
@@ -123,14 +123,14 @@ export class Leadership {
     const epoch = assignments[0]?.epoch ?? network?.epoch ?? this.#epoch;
     const isNewTerm = epoch > this.#epoch;
     if (isNewTerm) this.#beginTerm(epoch);
-    for (const assignment of assignments) this.#decided.set(assignment.node, assignment);
+    for (const assignment of assignments) this.#assignments.set(assignment.node, assignment);
     for (const id of withdrawn) {
-      this.#decided.delete(id);
-      this.#unpublished.delete(id);
+      this.#assignments.delete(id);
+      this.#publishErrors.delete(id);
     }
     if (network !== undefined) this.#network = network.network;
     // Every assignment includes the configuration, so a new configuration republishes all of them.
-    for (const each of network === undefined ? assignments : this.#decided.values()) this.#publishAssignment(each);
+    for (const each of network === undefined ? assignments : this.#assignments.values()) this.#publishAssignment(each);
     for (const id of withdrawn) member.publisher.remove({ kind: "assignment", key: id });
     member.publisher.flush();
     if (isNewTerm) member.withdrawStale(["assignment"]);
@@ -139,24 +139,24 @@ export class Leadership {
 
   /** Withdraws the previous term's assignments, except those that the new term's first publication repeats. */
   #beginTerm(epoch: number): void {
-    for (const id of this.#decided.keys()) this.#options.member.publisher.remove({ kind: "assignment", key: id });
-    this.#decided.clear();
-    this.#unpublished.clear();
+    for (const id of this.#assignments.keys()) this.#options.member.publisher.remove({ kind: "assignment", key: id });
+    this.#assignments.clear();
+    this.#publishErrors.clear();
     this.#epoch = epoch;
   }
 
   #publishAssignment(assignment: Assignment): void {
     const { member, tunnel, log } = this.#options;
-    const body = assignmentBody(assignment, this.#network, tunnel);
+    const body = toAssignmentBody(assignment, this.#network, tunnel);
     const key = assignment.node;
-    this.#unpublished.delete(key);
+    this.#publishErrors.delete(key);
     try {
       if (body === undefined) member.publisher.remove({ kind: "assignment", key });
       else member.publisher.put({ kind: "assignment", key, body });
     } catch (error) {
       const problem = messageOf(error);
       log.error("assignment not published", { node: key, problem });
-      this.#unpublished.set(key, `node ${key} has no overlay assignment: ${problem}`);
+      this.#publishErrors.set(key, `node ${key} has no overlay assignment: ${problem}`);
     }
   }
 }

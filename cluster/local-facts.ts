@@ -35,8 +35,8 @@ export class LocalFacts implements NodeFacts {
     this.id = id;
     this.#options = options;
     this.publisher = new Publisher({ owner: id, now: () => clock.now(), write: (values) => this.#write(values) });
-    const own = former?.logs.find(({ owner }) => owner === id);
-    if (own !== undefined) this.#write(own.entries);
+    const ownLog = former?.logs.find(({ owner }) => owner === id);
+    if (ownLog !== undefined) this.#write(ownLog.entries);
   }
 
   withdrawStale(kinds: readonly Fact["kind"][]): void {

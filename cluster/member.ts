@@ -16,7 +16,7 @@ import { PacedView } from "./paced-view.ts";
 
 /** An ID conflict is cleared if it has not recurred for this long. */
 const CONFLICT_MS = 30_000;
-const DISPLACED = "that node had the ID first: restart the agent on this node to generate a new ID";
+const DISPLACED_REMEDY = "that node had the ID first: restart the agent on this node to generate a new ID";
 
 export interface MemberOptions {
   readonly id: string;
@@ -65,7 +65,7 @@ export class ClusterMember {
   readonly #savedAt: number | undefined;
   readonly #members = new Map<string, KnownMember>();
   /** Cached member list. Its identity changes only when a member changes. */
-  #listed: readonly KnownMember[] | undefined;
+  #memberList: readonly KnownMember[] | undefined;
   readonly #paced: PacedView;
   #transport: Transport | undefined;
   /** The current ID conflict and its expiry, in monotonic milliseconds. */
@@ -122,7 +122,7 @@ export class ClusterMember {
     this.transport.closeStreams();
     this.transport.send(this.gossip.move(address));
     this.#members.set(this.id, { id: this.id, address, status: "alive", since: this.#options.clock.now() });
-    this.#listed = undefined;
+    this.#memberList = undefined;
   }
 
   /** Describes the conflict if another node has this node's ID. */
@@ -132,8 +132,8 @@ export class ClusterMember {
   }
 
   members(): Iterable<KnownMember> {
-    this.#listed ??= [...this.#members.values()];
-    return this.#listed;
+    this.#memberList ??= [...this.#members.values()];
+    return this.#memberList;
   }
 
   /** Applies all received updates to the view, which can lag by a fraction of a second under load. */
@@ -177,9 +177,9 @@ export class ClusterMember {
     this.#paced.flush();
   }
 
-  /** Stops gossip. If `goodbye` is set, the other nodes immediately mark this node as left. */
-  stop(goodbye: boolean): void {
-    this.transport.stop(goodbye);
+  /** Stops gossip. If `announceLeave` is set, the other nodes immediately mark this node as left. */
+  stop(announceLeave: boolean): void {
+    this.transport.stop(announceLeave);
     this.#paced.flush();
   }
 
@@ -207,16 +207,16 @@ export class ClusterMember {
         break;
       case "displaced":
         // This conflict never expires, because this node has stopped gossiping.
-        this.#onConflict(event.address, DISPLACED, Number.POSITIVE_INFINITY);
+        this.#onConflict(event.address, DISPLACED_REMEDY, Number.POSITIVE_INFINITY);
         break;
     }
     this.#options.onChange();
   }
 
   #onFacts(owner: string, values: readonly GossipedValue[]): void {
-    const onRefused = (error: NetError): void => this.#refused(error.message);
-    const known = (bytes: Uint8Array) => this.publisher.factForBytes(bytes);
-    this.#paced.enqueue(changesFromGossip(owner, values, onRefused, known));
+    const onRefused = (error: NetError): void => this.#recordRejectedFact(error.message);
+    const findLocalFact = (bytes: Uint8Array) => this.publisher.factForBytes(bytes);
+    this.#paced.enqueue(changesFromGossip(owner, values, onRefused, findLocalFact));
     // Publishers expect to read their own writes.
     if (owner === this.id) this.#paced.flush();
   }
@@ -227,19 +227,19 @@ export class ClusterMember {
     const before = this.#members.get(id)?.status;
     if (status === "forgotten") this.#members.delete(id);
     else this.#members.set(id, { id, address, status, since });
-    this.#listed = undefined;
+    this.#memberList = undefined;
     if (status !== before) log.info("member", { node: id, address: parseEndpoint(address).host, status });
     this.#paced.enqueue(livenessChanges(id, status));
   }
 
-  #onConflict(address: string, remedy: string, lastsMs = CONFLICT_MS): void {
+  #onConflict(address: string, remedy: string, durationMs = CONFLICT_MS): void {
     this.counts.nameConflicts += 1;
     const problem = `the node at ${address} has the same ID as this node, ${this.id}; ${remedy}`;
     if (this.conflict !== problem) this.#options.log.error("another node has the id of this one", { address, remedy });
-    this.#conflict = { problem, until: this.#options.clock.monotonic() + lastsMs };
+    this.#conflict = { problem, until: this.#options.clock.monotonic() + durationMs };
   }
 
-  #refused(problem: string): void {
+  #recordRejectedFact(problem: string): void {
     this.counts.refusedFacts += 1;
     this.#options.log.warn("fact refused", { problem });
   }

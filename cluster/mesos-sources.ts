@@ -1,11 +1,11 @@
 import { lookup, lookupService } from "node:dns/promises";
 import { MesosAgentSource } from "../facts/sources/mesos-agent.ts";
 import type { Resolve } from "../facts/sources/mesos-hostname.ts";
-import { type Caller, networkHttp } from "../facts/sources/mesos-http.ts";
-import { type LeaderFinder, redirectingMasters } from "../facts/sources/mesos-leader.ts";
-import { authorizationOf } from "../facts/sources/mesos-login.ts";
+import { type Caller, createHttpClient } from "../facts/sources/mesos-http.ts";
+import { createRedirectLeaderFinder, type LeaderFinder } from "../facts/sources/mesos-leader.ts";
+import { toAuthorizationHeader } from "../facts/sources/mesos-login.ts";
 import { MesosMasterSource } from "../facts/sources/mesos-master.ts";
-import { zooKeeperLeader } from "../facts/sources/mesos-zookeeper.ts";
+import { createZooKeeperLeaderFinder } from "../facts/sources/mesos-zookeeper.ts";
 import { parseZooKeeperUrl } from "../facts/sources/mesos-zookeeper-url.ts";
 import type { Source } from "../facts/sources/source.ts";
 import type { Clock } from "../lib/clock.ts";
@@ -19,12 +19,12 @@ import type { SourceOptions } from "./task-sources.ts";
 const TOKEN_LIMIT = 16 << 10;
 
 /** Returns a source for the local Mesos agent's tasks, if `mesos_agent` is set. */
-export function mesosAgentSource(options: SourceOptions): Source | undefined {
+export function createMesosAgentSource(options: SourceOptions): Source | undefined {
   const { config, agent, files, clock, random, hearsMaster } = options;
   if (config.mesos_agent === "") return undefined;
   const [nodeAddress] = agent.addresses;
   return new MesosAgentSource({
-    caller: mesosCaller(config, files, clock),
+    caller: createMesosCaller(config, files, clock),
     base: parseOrigin("mesos_agent", config.mesos_agent),
     ...(nodeAddress === undefined ? {} : { nodeAddress }),
     resolve,
@@ -34,18 +34,18 @@ export function mesosAgentSource(options: SourceOptions): Source | undefined {
 }
 
 /** Returns a source for all tasks known to the leading Mesos master, if `mesos_master` is set. */
-export function mesosMasterSource({ config, files, clock, random }: SourceOptions): Source | undefined {
+export function createMesosMasterSource({ config, files, clock, random }: SourceOptions): Source | undefined {
   if (config.mesos_master === "") return undefined;
-  const caller = mesosCaller(config, files, clock);
-  return new MesosMasterSource({ caller, leader: leaderFinder(config, caller), resolve, random });
+  const caller = createMesosCaller(config, files, clock);
+  return new MesosMasterSource({ caller, leader: createLeaderFinder(config, caller), resolve, random });
 }
 
-function leaderFinder(config: TaskSettings, caller: Caller): LeaderFinder {
-  const { mesos_master: where, mesos_scheme: scheme } = config;
-  if (where.startsWith("zk://"))
-    return zooKeeperLeader({ place: parseZooKeeperUrl(where), scheme, clock: caller.clock });
-  const bases = where.split(/[\s,]+/).filter((base) => base !== "");
-  return redirectingMasters(
+function createLeaderFinder(config: TaskSettings, caller: Caller): LeaderFinder {
+  const { mesos_master: masterUrls, mesos_scheme: scheme } = config;
+  if (masterUrls.startsWith("zk://"))
+    return createZooKeeperLeaderFinder({ place: parseZooKeeperUrl(masterUrls), scheme, clock: caller.clock });
+  const bases = masterUrls.split(/[\s,]+/).filter((base) => base !== "");
+  return createRedirectLeaderFinder(
     bases.map((base) => parseOrigin("mesos_master", base)),
     caller,
   );
@@ -63,11 +63,11 @@ function parseOrigin(setting: string, text: string): string {
 }
 
 /** Creates a Mesos HTTP client with the configured credentials and certificates. */
-export function mesosCaller(config: TaskSettings, files: Files, clock: Clock): Caller {
+export function createMesosCaller(config: TaskSettings, files: Files, clock: Clock): Caller {
   const { mesos_ca_file: caFile, mesos_cert_file: certFile, mesos_key_file: keyFile } = config;
   const { mesos_token_file: tokenFile } = config;
   return {
-    http: networkHttp({
+    http: createHttpClient({
       ...(caFile !== "" && { caFile }),
       ...(certFile !== "" && { certFile }),
       ...(keyFile !== "" && { keyFile }),
@@ -76,14 +76,14 @@ export function mesosCaller(config: TaskSettings, files: Files, clock: Clock): C
     }),
     clock,
     userAgent: `dcos-net/${VERSION}`,
-    ...(tokenFile !== "" && { authorization: () => readLogin(files, tokenFile) }),
+    ...(tokenFile !== "" && { authorization: () => readAuthorization(files, tokenFile) }),
   };
 }
 
 /** Returns the Authorization header value. The file is read for each request, because tokens are rotated. */
-function readLogin(files: Files, path: string): string | undefined {
+function readAuthorization(files: Files, path: string): string | undefined {
   const bytes = files.read(path, TOKEN_LIMIT);
-  return bytes === undefined ? undefined : authorizationOf(new TextDecoder().decode(bytes));
+  return bytes === undefined ? undefined : toAuthorizationHeader(new TextDecoder().decode(bytes));
 }
 
 async function reverseLookup(address: string): Promise<readonly string[]> {

@@ -1,5 +1,5 @@
 import type { Cancel, Clock } from "../lib/clock.ts";
-import { repeatedKeys } from "../lib/document.ts";
+import { findDuplicateKeys } from "../lib/document.ts";
 import { messageOf, NetError } from "../lib/error.ts";
 import { every } from "../lib/every.ts";
 import type { FileStat, Files } from "../lib/files.ts";
@@ -23,7 +23,8 @@ export function readCluster(path: string, node: string, log?: Log): Cluster {
     });
   }
   const cluster = parseNodesFile(content, path);
-  if (log !== undefined) for (const problem of repeatedKeys(content, path)) log.warn("odd nodes file", { problem });
+  if (log !== undefined)
+    for (const problem of findDuplicateKeys(content, path)) log.warn("odd nodes file", { problem });
   if (cluster.nodes.some(({ name }) => name === node)) return cluster;
   throw new NetError("not-found", {
     tried: `find node ${JSON.stringify(node)} in ${path}`,

@@ -39,14 +39,14 @@ export interface AddressCriteria {
  * route to a peer, or the host's only address. An IPv4 address is paired with the first global IPv6 address on the same
  * link. Throws a NetError `invalid` if no address qualifies or the host lacks the configured address.
  */
-export async function ownAddresses(
+export async function selectOwnAddresses(
   kernel: Kernel,
   { advertise, toward }: AddressCriteria,
-  lookup: SourceLookup = sourceAddress,
+  lookup: SourceLookup = lookUpSourceAddress,
 ): Promise<OwnAddresses> {
   const present = usableAddresses(kernel);
-  const own = withAddress(present, advertise === "" ? await detectAddress(kernel, present, toward, lookup) : advertise);
-  if (own === undefined) throw unusable(advertise, present);
+  const own = findAddress(present, advertise === "" ? await detectAddress(kernel, present, toward, lookup) : advertise);
+  if (own === undefined) throw unusableAddressError(advertise, present);
   const { dev, address } = own;
   if (address.ip.family === 6) return { address: address.ip, address6: undefined };
   return {
@@ -67,16 +67,17 @@ async function detectAddress(
   toward: readonly string[],
   lookup: SourceLookup,
 ): Promise<string> {
-  const isOutside = ({ dev }: LinkAddress): boolean => kernel.link(dev)?.kind !== "bridge";
+  const isNonBridge = ({ dev }: LinkAddress): boolean => kernel.link(dev)?.kind !== "bridge";
   const v4 = present.filter(({ address }) => address.ip.family === 4);
   const v6 = present.filter(({ address }) => address.ip.family === 6);
   const isOverIpv6 =
-    toward.length > 0 && toward.every((other) => tryParseIp(other)?.family === 6) && !v4.some(isOutside);
+    toward.length > 0 && toward.every((other) => tryParseIp(other)?.family === 6) && !v4.some(isNonBridge);
   const [family, candidates] = isOverIpv6 ? ([6, v6] as const) : ([4, v4] as const);
-  const source = await firstSource([...toward, DEFAULT_ROUTE_TARGET[family]], candidates, lookup);
+  const source = await findSourceAddress([...toward, DEFAULT_ROUTE_TARGET[family]], candidates, lookup);
   if (source !== undefined) return source;
-  const outside = candidates.filter(isOutside);
-  const [first, ...others] = outside.length > 0 ? outside : candidates.filter(({ dev }) => hasUplinkPort(kernel, dev));
+  const nonBridgeAddresses = candidates.filter(isNonBridge);
+  const [first, ...others] =
+    nonBridgeAddresses.length > 0 ? nonBridgeAddresses : candidates.filter(({ dev }) => hasUplinkPort(kernel, dev));
   return first === undefined || others.length > 0 ? "" : formatIp(first.address.ip);
 }
 
@@ -88,34 +89,34 @@ function hasUplinkPort(kernel: Kernel, bridge: string): boolean {
 }
 
 function usableAddresses(kernel: Kernel): LinkAddress[] {
-  const ours = new Set(
+  const managedLinks = new Set(
     kernel.links().flatMap(({ name, alias }) => (alias?.startsWith(OWN_ALIAS) || DCOS_LINKS.has(name) ? name : [])),
   );
   return kernel.addresses().filter(({ dev, scope, tentative, dadFailed }) => {
-    return scope === "global" && dev !== "lo" && !ours.has(dev) && !tentative && !dadFailed;
+    return scope === "global" && dev !== "lo" && !managedLinks.has(dev) && !tentative && !dadFailed;
   });
 }
 
-function withAddress(present: readonly LinkAddress[], text: string): LinkAddress | undefined {
+function findAddress(present: readonly LinkAddress[], text: string): LinkAddress | undefined {
   const ip = tryParseIp(text);
   return ip && present.find(({ address }) => equalIp(address.ip, ip));
 }
 
 /** Looks up the route to each destination in `toward`. Returns the first source address that is in `present`. */
-export async function firstSource(
+export async function findSourceAddress(
   toward: readonly string[],
   present: readonly LinkAddress[],
-  lookup: SourceLookup = sourceAddress,
+  lookup: SourceLookup = lookUpSourceAddress,
 ): Promise<string | undefined> {
   for (const other of toward) {
     const source = await lookup(other);
-    if (source !== undefined && withAddress(present, source) !== undefined) return source;
+    if (source !== undefined && findAddress(present, source) !== undefined) return source;
   }
   return undefined;
 }
 
 /** Connecting a UDP socket sends nothing; it only makes the kernel choose a route. */
-async function sourceAddress(toward: string): Promise<string | undefined> {
+async function lookUpSourceAddress(toward: string): Promise<string | undefined> {
   try {
     const socket = await Bun.udpSocket({ connect: { hostname: toward, port: 9 } });
     const { address } = socket.address;
@@ -127,7 +128,7 @@ async function sourceAddress(toward: string): Promise<string | undefined> {
   }
 }
 
-function unusable(text: string, present: readonly LinkAddress[]): NetError {
+function unusableAddressError(text: string, present: readonly LinkAddress[]): NetError {
   const names = present.flatMap(({ address, dev }) =>
     address.ip.family === 4 ? `${formatIp(address.ip)} (${dev})` : [],
   );

@@ -65,8 +65,8 @@ export class OwnFacts {
   /** Publishes the result of a reconciliation pass. */
   recordPass({ cluster, failure }: PassOutcome): void {
     const own = cluster.nodes.find(({ name }) => name === this.#facts.id);
-    const held = cluster.overlays.map(({ name }) => name).filter((name) => own?.subnets.has(name));
-    this.#statuses = held.map((overlay) => {
+    const localOverlays = cluster.overlays.map(({ name }) => name).filter((name) => own?.subnets.has(name));
+    this.#statuses = localOverlays.map((overlay) => {
       return failure === undefined
         ? { overlay, state: "ok" }
         : { overlay, state: "failed", error: failure.slice(0, 4000) };

@@ -38,10 +38,10 @@ async function queryMember(endpoint: string, keys: KeyRing, question: string, cl
   const connection = new Connection(endpoint, "initiator", seal, 0);
   connection.send(Buffer.from(JSON.stringify({ question, key: agreement.publicKey })));
   const { promise, resolve, reject } = Promise.withResolvers<Uint8Array>();
-  const failed = (said: string): void => {
+  const fail = (said: string): void => {
     reject(new NetError("unavailable", { tried: `fetch the certificate from the node at ${endpoint}`, said }));
   };
-  const cancel = clock.schedule(TIMEOUT_MS, () => failed("the request timed out"));
+  const cancel = clock.schedule(TIMEOUT_MS, () => fail("the request timed out"));
   const { host: hostname, port } = parseEndpoint(endpoint);
   const connecting = Bun.connect({
     hostname,
@@ -56,18 +56,18 @@ async function queryMember(endpoint: string, keys: KeyRing, question: string, cl
           const [answer] = connection.receive(new Uint8Array(bytes));
           if (answer !== undefined) resolve(answer);
         } catch (error) {
-          failed(messageOf(error));
+          fail(messageOf(error));
         }
       },
       drain: () => connection.drain(),
-      close: () => failed("the node closed the connection; it lacks the certificate or runs a different release"),
-      error: (_, { message }) => failed(message),
-      connectError: (_, { message }) => failed(message),
+      close: () => fail("the node closed the connection; it lacks the certificate or runs a different release"),
+      error: (_, { message }) => fail(message),
+      connectError: (_, { message }) => fail(message),
     },
   });
-  connecting.catch((error: unknown) => failed(messageOf(error)));
+  connecting.catch((error: unknown) => fail(messageOf(error)));
   try {
-    const { key, sealed } = validateJson(response, await promise, malformed);
+    const { key, sealed } = validateJson(response, await promise, malformedMessageError);
     return agreement.open(sealed, key);
   } finally {
     cancel();
@@ -87,7 +87,7 @@ export interface PeerRpcOptions {
 export class PeerRpc {
   readonly #options: PeerRpcOptions;
   readonly #fallback: (from: string, wire: Wire) => RpcHandler;
-  #answer: RequestHandler = () => undefined;
+  #requestHandler: RequestHandler = () => undefined;
   #connections = 0;
 
   /** `fallback` handles connections that do not present a cluster key fingerprint. */
@@ -106,29 +106,29 @@ export class PeerRpc {
 
   /** Sets the handler for incoming requests. */
   listen(answer: RequestHandler): void {
-    this.#answer = answer;
+    this.#requestHandler = answer;
   }
 
   /** Handles a connection that started with {@link RPC_MAGIC}. */
   accept(from: string, wire: Wire): RpcHandler {
-    let begun = new Uint8Array(0);
+    let initialBytes = new Uint8Array(0);
     let handler: RpcHandler | undefined;
     return {
       receive: (bytes) => {
         if (handler !== undefined) return handler.receive(bytes);
-        begun = Uint8Array.from([...begun, ...bytes.subarray(0, MAX_BYTES)]);
-        if (begun.length < FINGERPRINT_BYTES) return;
+        initialBytes = Uint8Array.from([...initialBytes, ...bytes.subarray(0, MAX_BYTES)]);
+        if (initialBytes.length < FINGERPRINT_BYTES) return;
         const keys = this.#options.keys();
-        const isMember = findKey(keys, begun.subarray(0, FINGERPRINT_BYTES)) !== undefined;
-        handler = isMember ? this.#listen(from, wire, keys) : this.#fallback(from, wire);
-        handler.receive(isMember ? begun.subarray(FINGERPRINT_BYTES) : begun);
+        const isMember = findKey(keys, initialBytes.subarray(0, FINGERPRINT_BYTES)) !== undefined;
+        handler = isMember ? this.#serveMember(from, wire, keys) : this.#fallback(from, wire);
+        handler.receive(isMember ? initialBytes.subarray(FINGERPRINT_BYTES) : initialBytes);
       },
       drain: () => handler?.drain(),
       closed: () => handler?.closed(),
     };
   }
 
-  #listen(from: string, wire: Wire, keys: KeyRing): RpcHandler {
+  #serveMember(from: string, wire: Wire, keys: KeyRing): RpcHandler {
     const { clock, log } = this.#options;
     const { host } = parseEndpoint(from);
     const seal = new StreamSeal("acceptor", keys, randomBytes(STREAM_NONCE_BYTES));
@@ -144,8 +144,8 @@ export class PeerRpc {
           if (received > MAX_BYTES || this.#connections > MAX_CONNECTIONS) return wire.end();
           const [content] = connection.receive(bytes);
           if (content === undefined) return;
-          const { question, key } = validateJson(request, content, malformed);
-          const said = this.#answer(question);
+          const { question, key } = validateJson(request, content, malformedMessageError);
+          const said = this.#requestHandler(question);
           if (said === undefined) return wire.end();
           const agreement = new KeyAgreement();
           connection.send(Buffer.from(JSON.stringify({ key: agreement.publicKey, sealed: agreement.seal(said, key) })));
@@ -166,6 +166,6 @@ export class PeerRpc {
   }
 }
 
-function malformed(said: string): NetError {
+function malformedMessageError(said: string): NetError {
   return new NetError("invalid", { tried: "read a peer RPC message", said });
 }

@@ -5,7 +5,7 @@ import type { NodeState } from "../gossip/state.ts";
 import type { Kernel } from "../kernel/kernel.ts";
 import { formatIp, tryParseIp } from "../lib/address.ts";
 import type { Clock } from "../lib/clock.ts";
-import { repeatedKeys } from "../lib/document.ts";
+import { findDuplicateKeys } from "../lib/document.ts";
 import { NetError } from "../lib/error.ts";
 import type { FileLock, Files } from "../lib/files.ts";
 import type { Log } from "../lib/log.ts";
@@ -18,7 +18,7 @@ import {
 } from "../overlay/leader/network.ts";
 import { defaultAllocationRequest } from "../overlay/leader/types.ts";
 import { resolveNodeId } from "./identity.ts";
-import { type AddressCriteria, type OwnAddresses, ownAddresses } from "./own-address.ts";
+import { type AddressCriteria, type OwnAddresses, selectOwnAddresses } from "./own-address.ts";
 import { readKeys } from "./secret.ts";
 import { parseSeeds } from "./seeds.ts";
 import type { MemberSettings } from "./settings.ts";
@@ -27,7 +27,7 @@ import type { MemberSettings } from "./settings.ts";
 const MAX_SAVED_PEERS = 8;
 
 /** Validated startup parameters for a cluster member. */
-export interface Prepared {
+export interface StartupParameters {
   readonly id: string;
   /** Display name. */
   readonly name: string;
@@ -57,15 +57,23 @@ export interface PrepareOptions {
  * Loads and validates the cluster settings and the files they refer to. Throws a NetError at the first error and leaves
  * nothing running.
  */
-export async function prepare({ name, config, kernel, files, state, clock, log }: PrepareOptions): Promise<Prepared> {
-  const keys = clusterKeys(config, files);
+export async function prepare({
+  name,
+  config,
+  kernel,
+  files,
+  state,
+  clock,
+  log,
+}: PrepareOptions): Promise<StartupParameters> {
+  const keys = loadClusterKeys(config, files);
   const seeds = parseSeeds(config.join, config.gossip_port);
-  const network = config.role === "master" ? overlayNetwork(config, log) : undefined;
+  const network = config.role === "master" ? loadOverlayNetwork(config, log) : undefined;
   if (tryParseIp(config.gossip_address) === undefined) throw notAnAddress(config.gossip_address);
   const others = [...seeds, ...(state?.members ?? []).slice(0, MAX_SAVED_PEERS).map(({ address }) => address)];
   const { advertise, toward } = addressCriteria(config, others);
-  const addresses = await ownAddresses(kernel, { advertise, toward });
-  const endpoint = endpointOf(config, addresses);
+  const addresses = await selectOwnAddresses(kernel, { advertise, toward });
+  const endpoint = advertisedEndpoint(config, addresses);
   // On an IPv6-only host, the wildcard address means all IPv6 addresses.
   const isIpv6 = isWildcard(config.gossip_address) && addresses.address.family === 6;
   const listen = formatEndpoint(isIpv6 ? "::" : config.gossip_address, config.gossip_port);
@@ -94,7 +102,7 @@ export function addressCriteria(config: MemberSettings, others: readonly string[
 }
 
 /** Returns the advertised gossip endpoint. A specific listen address takes precedence over the tunnel's address. */
-export function endpointOf({ gossip_address, gossip_port }: MemberSettings, { address }: OwnAddresses): string {
+export function advertisedEndpoint({ gossip_address, gossip_port }: MemberSettings, { address }: OwnAddresses): string {
   return formatEndpoint(isWildcard(gossip_address) ? formatIp(address) : gossip_address, gossip_port);
 }
 
@@ -102,18 +110,18 @@ function isWildcard(address: string): boolean {
   return tryParseIp(address)?.value === 0n;
 }
 
-export function clusterKeys(config: MemberSettings, files: Files): KeyRing {
+export function loadClusterKeys(config: MemberSettings, files: Files): KeyRing {
   const { cluster_secret_file: secret, old_cluster_secret_file: former, cluster_identity: identity } = config;
   return readKeys(files, { secret, former, identity });
 }
 
 /** Loads a master's overlay configuration. Throws a NetError that lists every problem in the file. */
-export function overlayNetwork({ overlay_network_file: path }: MemberSettings, log: Log): OverlayNetwork {
+export function loadOverlayNetwork({ overlay_network_file: path }: MemberSettings, log: Log): OverlayNetwork {
   if (path === "") return parseOverlayNetwork(DEFAULT_NETWORK);
   const content = readTextFile(path);
   if (content !== undefined) {
     const network = parseOverlayNetworkText(content, path);
-    for (const problem of repeatedKeys(content, path)) log.warn("odd overlay configuration", { problem });
+    for (const problem of findDuplicateKeys(content, path)) log.warn("odd overlay configuration", { problem });
     return network;
   }
   const remedy = "create the file, or leave overlay_network_file empty to use the default DC/OS overlays";

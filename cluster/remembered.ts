@@ -1,12 +1,12 @@
 import type { Snapshot } from "../facts/view.ts";
 import { formatIp, parseIp } from "../lib/address.ts";
 import type { Allocations } from "../overlay/leader/backup.ts";
-import { assignmentOfBody, networkOfBody } from "../overlay/leader/fact-body.ts";
+import { assignmentFromBody, networkFromBody } from "../overlay/leader/fact-body.ts";
 import type { NodeRecord } from "../overlay/leader/registry.ts";
 import { underlayAddresses } from "./facts-cluster.ts";
 
 /** Placeholder address for a node that no longer has a node fact. */
-const UNKNOWN = parseIp("0.0.0.0");
+const UNKNOWN_ADDRESS = parseIp("0.0.0.0");
 
 /**
  * Reconstructs the allocations from the assignments and node addresses in the view. Returns undefined if the view has
@@ -14,21 +14,21 @@ const UNKNOWN = parseIp("0.0.0.0");
  */
 export function allocationsFromView({ assignments, nodes }: Snapshot): Allocations | undefined {
   const bodies = [...assignments.values()].map(({ body }) => body).toSorted((a, b) => b.epoch - a.epoch);
-  const newest = bodies.map(networkOfBody).find((network) => network !== undefined);
+  const newest = bodies.map(networkFromBody).find((network) => network !== undefined);
   if (newest === undefined) return undefined;
   const isAlive = (id: string) => nodes.get(id)?.liveness === "alive";
   // If two nodes have the same address, the live node keeps it.
   const ordered = bodies.toSorted((a, b) => Number(isAlive(b.node)) - Number(isAlive(a.node)));
-  const taken = new Set<string>([formatIp(UNKNOWN)]);
+  const usedAddresses = new Set<string>([formatIp(UNKNOWN_ADDRESS)]);
   const records = ordered.flatMap((body): NodeRecord[] => {
-    const { node: id, vtep, subnets, wish } = assignmentOfBody(body);
+    const { node: id, vtep, subnets, wish } = assignmentFromBody(body);
     if (vtep === undefined) return [];
     const { address, address6 } = underlayAddresses(nodes.get(id)?.fact.body.addresses.map(parseIp) ?? []) ?? {
-      address: UNKNOWN,
+      address: UNKNOWN_ADDRESS,
       address6: undefined,
     };
-    const superseded = taken.has(formatIp(address));
-    taken.add(formatIp(address));
+    const superseded = usedAddresses.has(formatIp(address));
+    usedAddresses.add(formatIp(address));
     const endpoint = { ip: vtep.ip.ip, ip6: vtep.ip6?.ip, mac: vtep.mac };
     return [{ id, address, address6, superseded, wish, vtep: endpoint, subnets }];
   });

@@ -8,7 +8,7 @@ import type { Cluster } from "../overlay/cluster.ts";
 import type { Allocations } from "../overlay/leader/backup.ts";
 import { snapshotPath } from "./cluster-mode.ts";
 import { clusterFromFacts } from "./facts-cluster.ts";
-import { savedId } from "./identity.ts";
+import { readSavedId } from "./identity.ts";
 import { allocationsFromView } from "./remembered.ts";
 import type { MemberSettings } from "./settings.ts";
 
@@ -24,8 +24,8 @@ export interface OwnCluster {
  * Loads the cluster from the snapshot, which is at most a few seconds behind a running agent. Throws a NetError
  * `not-found` if the snapshot is missing or has no assignment for this node.
  */
-export function savedCluster(files: Files, config: SavedSettings): OwnCluster {
-  return ownCluster(files, config, savedView(files, config.state_dir));
+export function loadSavedCluster(files: Files, config: SavedSettings): OwnCluster {
+  return buildOwnCluster(files, config, loadSavedView(files, config.state_dir));
 }
 
 /** Builds the cluster from a running agent's facts. Returns undefined if they include no assignment for this node. */
@@ -34,32 +34,37 @@ export function clusterFromAgentFacts(
   config: SavedSettings,
   facts: readonly Fact[],
 ): OwnCluster | undefined {
-  const own = savedId(files, config.state_dir);
+  const own = readSavedId(files, config.state_dir);
   if (!facts.some(({ kind, key }) => kind === "assignment" && key === own)) return undefined;
   const view = new FactView();
   view.apply(facts.map((fact) => ({ type: "put", fact })));
-  return ownCluster(files, config, view.snapshot());
+  return buildOwnCluster(files, config, view.snapshot());
 }
 
-function ownCluster(files: Files, { state_dir: dir, overlay_mtu: mtu }: SavedSettings, view: Snapshot): OwnCluster {
-  const node = savedId(files, dir);
-  if (node === undefined) throw missing(`${dir}/node-id`, "the agent has not created a node ID");
+function buildOwnCluster(
+  files: Files,
+  { state_dir: dir, overlay_mtu: mtu }: SavedSettings,
+  view: Snapshot,
+): OwnCluster {
+  const node = readSavedId(files, dir);
+  if (node === undefined) throw missingStateError(`${dir}/node-id`, "the agent has not created a node ID");
   const cluster = clusterFromFacts(view, node, mtu === 0 ? undefined : mtu);
-  if (cluster === undefined) throw missing(snapshotPath(dir), `the snapshot has no assignment for this node, ${node}`);
+  if (cluster === undefined)
+    throw missingStateError(snapshotPath(dir), `the snapshot has no assignment for this node, ${node}`);
   return { cluster, node };
 }
 
 /** Loads the allocations from the snapshot. Throws a NetError `not-found` if it has none. */
-export function savedAllocations(files: Files, { state_dir: dir }: Pick<MemberSettings, "state_dir">): Allocations {
-  const allocations = allocationsFromView(savedView(files, dir));
-  if (allocations === undefined) throw missing(snapshotPath(dir), "the snapshot has no assignments");
+export function loadSavedAllocations(files: Files, { state_dir: dir }: Pick<MemberSettings, "state_dir">): Allocations {
+  const allocations = allocationsFromView(loadSavedView(files, dir));
+  if (allocations === undefined) throw missingStateError(snapshotPath(dir), "the snapshot has no assignments");
   return allocations;
 }
 
-function savedView(files: Files, stateDir: string): Snapshot {
+function loadSavedView(files: Files, stateDir: string): Snapshot {
   const path = snapshotPath(stateDir);
   const state = loadSnapshot(files, path);
-  if (state === undefined) throw missing(path, "the agent has not saved a snapshot");
+  if (state === undefined) throw missingStateError(path, "the agent has not saved a snapshot");
   const view = new FactView();
   // Skip invalid facts, which the agent has already logged.
   for (const { owner, entries } of state.logs) view.apply(changesFromGossip(owner, entries, () => {}));
@@ -67,7 +72,7 @@ function savedView(files: Files, stateDir: string): Snapshot {
   return view.snapshot();
 }
 
-function missing(path: string, said: string): NetError {
+function missingStateError(path: string, said: string): NetError {
   const remedy = "run `dcos-net status`, or select a static cluster with --nodes FILE";
   return new NetError("not-found", { tried: `read the cluster state from ${path}`, said, remedy });
 }

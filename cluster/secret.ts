@@ -6,7 +6,7 @@ import type { Files } from "../lib/files.ts";
 /** Maximum size of a secret file in bytes. */
 const MAX_SECRET = 4096;
 /** Permission bits of group and others. */
-const OTHERS = 0o077;
+const GROUP_AND_OTHER_BITS = 0o077;
 
 export interface SecretFiles {
   readonly secret: string;
@@ -38,15 +38,15 @@ export function readSecret(files: Files, path: string): Uint8Array {
     throw new NetError("not-found", { tried, said: "the file does not exist", remedy });
   }
   const mode = statSync(path).mode & 0o777;
-  if ((mode & OTHERS) !== 0) {
+  if ((mode & GROUP_AND_OTHER_BITS) !== 0) {
     const said = `the file is accessible to other users (mode ${mode.toString(8).padStart(4, "0")})`;
     throw new NetError("permission", { tried, said, remedy: `chmod 600 ${path}` });
   }
-  return trimmed(bytes);
+  return trimTrailingWhitespace(bytes);
 }
 
 /** Strips trailing whitespace. Editors and `echo` add a newline that other copies of the secret may lack. */
-function trimmed(bytes: Uint8Array): Uint8Array {
+function trimTrailingWhitespace(bytes: Uint8Array): Uint8Array {
   let end = bytes.length;
   while (end > 0 && " \t\r\n".includes(String.fromCharCode(bytes[end - 1] ?? 0))) end -= 1;
   return bytes.subarray(0, end);

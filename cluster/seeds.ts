@@ -11,7 +11,8 @@ const MAX_SEEDS = 64;
  */
 export function parseSeeds(text: string, port: number): string[] {
   const words = text.split(/[\s,]+/).filter((word) => word !== "");
-  if (words.length > MAX_SEEDS) throw refusal(text, `the list has ${words.length} nodes; the limit is ${MAX_SEEDS}`);
+  if (words.length > MAX_SEEDS)
+    throw invalidSeedError(text, `the list has ${words.length} nodes; the limit is ${MAX_SEEDS}`);
   return words.map((word) => parseSeed(word, port));
 }
 
@@ -19,14 +20,14 @@ function parseSeed(word: string, port: number): string {
   if (tryParseIp(word) !== undefined) return formatEndpoint(word, port);
   const [, bracketed, plain, digits = ""] = /^(?:\[([^\]]*)\]|([^:]*)):(\d{1,5})$/.exec(word) ?? [];
   const host = bracketed ?? plain ?? "";
-  const own = Number(digits);
-  if (tryParseIp(host) === undefined || own < 1 || own > 65_535) {
-    throw refusal(word, "expected an IP address with an optional port");
+  const seedPort = Number(digits);
+  if (tryParseIp(host) === undefined || seedPort < 1 || seedPort > 65_535) {
+    throw invalidSeedError(word, "expected an IP address with an optional port");
   }
-  return formatEndpoint(host, own);
+  return formatEndpoint(host, seedPort);
 }
 
-function refusal(text: string, said: string): NetError {
+function invalidSeedError(text: string, said: string): NetError {
   const remedy = "use a list such as 10.0.0.1,10.0.0.2,10.0.0.3";
   return new NetError("invalid", { tried: `join through ${JSON.stringify(text.slice(0, 80))}`, said, remedy });
 }

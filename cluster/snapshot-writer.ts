@@ -9,7 +9,7 @@ import type { Retries } from "../lib/retries.ts";
 
 /** Minimum interval between saves. The delay grows with the last save's duration, to limit saving to 1% of CPU time. */
 const MIN_GAP_MS = 250;
-const GAP_PER_SAVE = 100;
+const SAVE_DELAY_FACTOR = 100;
 /** Caps that delay, so that readers of the snapshot are only a few seconds behind even if the disk is slow. */
 const MAX_PAUSE_MS = 5000;
 /** Save even without changes, so that the snapshot's age shows how long the node was down. */
@@ -28,7 +28,7 @@ export interface SnapshotWriterOptions {
   readonly retries: Retries;
 }
 
-const SAVING = "save the cluster snapshot";
+const SAVE_OPERATION = "save the cluster snapshot";
 
 /**
  * Loads the previous run's state. Returns undefined if the snapshot is missing or corrupt; corruption is logged, and
@@ -61,7 +61,7 @@ export class SnapshotWriter {
     this.#loop = startLoop({
       async run() {
         await save();
-        retries.note(SAVING, undefined);
+        retries.note(SAVE_OPERATION, undefined);
       },
       clock,
       random,
@@ -69,14 +69,14 @@ export class SnapshotWriter {
       maxGapMs: MAX_GAP_MS,
       firstRetryMs: FIRST_RETRY_MS,
       maxRetryMs: MAX_RETRY_MS,
-      onFailure: (error) => retries.note(SAVING, messageOf(error)),
+      onFailure: (error) => retries.note(SAVE_OPERATION, messageOf(error)),
     });
   }
 
   /** Schedules a save after a change. */
   scheduleSave(): void {
     const { clock } = this.#options;
-    const pauseMs = Math.min(MAX_PAUSE_MS, GAP_PER_SAVE * this.#workedMs);
+    const pauseMs = Math.min(MAX_PAUSE_MS, SAVE_DELAY_FACTOR * this.#workedMs);
     this.#cancelSave ??= clock.schedule(pauseMs, () => {
       this.#cancelSave = undefined;
       this.#loop.request();

@@ -17,8 +17,8 @@ import { PoolDocuments } from "./pool-documents.ts";
 import type { StaticSettings } from "./settings.ts";
 import { loadPreviousState, SnapshotWriter } from "./snapshot-writer.ts";
 import type { ClusterSource, KnownCluster, OwnNode, PassOutcome } from "./source.ts";
-import { taskSources } from "./sources.ts";
-import { addressesOf, STATIC_REQUEST, staticChanges, staticFacts } from "./static-facts.ts";
+import { createTaskSources } from "./sources.ts";
+import { addressesOf, buildStaticFacts, diffStaticFacts, STATIC_REQUEST } from "./static-facts.ts";
 import type { SourceReport, TaskSources } from "./task-sources.ts";
 
 const CONTAINERS_POLL_MS = 10_000;
@@ -62,9 +62,9 @@ export class StaticCluster implements ClusterSource {
   readonly #ownFacts: OwnFacts;
   readonly #sources: TaskSources;
   /** The facts from the nodes file that are currently in the view. */
-  #shown: readonly Fact[] = [];
-  #shownCluster: Cluster | undefined;
-  readonly #countContainers: Cancel;
+  #appliedFacts: readonly Fact[] = [];
+  #appliedCluster: Cluster | undefined;
+  readonly #cancelContainerPoll: Cancel;
   #attempts = 0;
 
   constructor(options: StaticClusterOptions) {
@@ -78,8 +78,14 @@ export class StaticCluster implements ClusterSource {
     files.makeDirectory(stateDir, 0o700);
     // A separate file preserves the gossip snapshot in case the node switches back to gossip.
     const saved = `${stateDir}/own-facts.snapshot`;
-    const former = loadPreviousState(files, saved, log);
-    this.facts = new LocalFacts({ id: name, former, clock, log, onChange: () => this.#snapshots?.scheduleSave() });
+    const previousState = loadPreviousState(files, saved, log);
+    this.facts = new LocalFacts({
+      id: name,
+      former: previousState,
+      clock,
+      log,
+      onChange: () => this.#snapshots?.scheduleSave(),
+    });
     this.#updateView();
     const info = {
       name,
@@ -91,7 +97,7 @@ export class StaticCluster implements ClusterSource {
     this.#ownFacts = new OwnFacts(this.facts, info, new ContainerCounter(files, config.data_dir));
     this.drains = new Drains(this.facts, () => clock.now());
     this.pools = new PoolDocuments(this.facts, () => clock.now());
-    this.#sources = taskSources({
+    this.#sources = createTaskSources({
       config,
       agent: { id: name, addresses },
       files,
@@ -112,7 +118,7 @@ export class StaticCluster implements ClusterSource {
       random,
     });
     this.#sources.start();
-    this.#countContainers = every(clock, CONTAINERS_POLL_MS, () => this.#ownFacts.publishStatuses());
+    this.#cancelContainerPoll = every(clock, CONTAINERS_POLL_MS, () => this.#ownFacts.publishStatuses());
     log.info("static cluster", { nodes: this.#file.current().cluster.nodes.length, file: path });
   }
 
@@ -174,7 +180,7 @@ export class StaticCluster implements ClusterSource {
   }
 
   async stop(): Promise<void> {
-    this.#countContainers();
+    this.#cancelContainerPoll();
     this.#file.stop();
     await this.#sources.stop();
     await this.#snapshots?.stop();
@@ -184,10 +190,10 @@ export class StaticCluster implements ClusterSource {
   #updateView(): void {
     const { name, clock } = this.#options;
     const { cluster } = this.#file.current();
-    if (cluster === this.#shownCluster) return;
-    this.#shownCluster = cluster;
-    const facts = staticFacts(cluster, name, clock.now());
-    this.facts.view.apply(staticChanges(this.#shown, facts));
-    this.#shown = facts;
+    if (cluster === this.#appliedCluster) return;
+    this.#appliedCluster = cluster;
+    const facts = buildStaticFacts(cluster, name, clock.now());
+    this.facts.view.apply(diffStaticFacts(this.#appliedFacts, facts));
+    this.#appliedFacts = facts;
   }
 }

@@ -2,7 +2,7 @@ import { type Fact, factName } from "../facts/fact.ts";
 import type { FactChange } from "../facts/view.ts";
 import { formatIp, networkOf } from "../lib/address.ts";
 import type { Cluster, ClusterNode } from "../overlay/cluster.ts";
-import { assignmentBody } from "../overlay/leader/fact-body.ts";
+import { toAssignmentBody } from "../overlay/leader/fact-body.ts";
 import type { OverlayNetwork } from "../overlay/leader/network.ts";
 import { defaultAllocationRequest } from "../overlay/leader/types.ts";
 
@@ -20,34 +20,34 @@ const EPOCH = 1;
  * Synthesizes a node fact and an assignment for each node in a static cluster. Node `self` gets only an assignment,
  * because it publishes its own node fact.
  */
-export function staticFacts(cluster: Cluster, self: string, observedAt: number): Fact[] {
+export function buildStaticFacts(cluster: Cluster, self: string, observedAt: number): Fact[] {
   return cluster.nodes.flatMap((node) => {
     const { name } = node;
     const head = { owner: name, key: name, version: 1, observedAt };
-    const assignment = assignmentOf(node, cluster);
+    const assignment = buildStaticAssignment(node, cluster);
     return [
-      ...(name === self ? [] : [{ ...head, kind: "node", body: nodeBody(node) } as const]),
+      ...(name === self ? [] : [{ ...head, kind: "node", body: buildNodeBody(node) } as const]),
       ...(assignment === undefined ? [] : [{ ...head, kind: "assignment", body: assignment } as const]),
     ];
   });
 }
 
 /** Returns the changes that update a view from `before` to `after`. */
-export function staticChanges(before: readonly Fact[], after: readonly Fact[]): FactChange[] {
-  const now = new Set(after.map((fact) => `${fact.owner} ${factName(fact)}`));
-  const gone = before.filter((fact) => !now.has(`${fact.owner} ${factName(fact)}`));
+export function diffStaticFacts(before: readonly Fact[], after: readonly Fact[]): FactChange[] {
+  const currentKeys = new Set(after.map((fact) => `${fact.owner} ${factName(fact)}`));
+  const gone = before.filter((fact) => !currentKeys.has(`${fact.owner} ${factName(fact)}`));
   return [
     ...gone.map((fact) => ({ type: "remove", owner: fact.owner, name: factName(fact) }) as const),
     ...after.map((fact) => ({ type: "put", fact }) as const),
   ];
 }
 
-function nodeBody(node: ClusterNode) {
+function buildNodeBody(node: ClusterNode) {
   const defaults = { versions: {}, speaks: { agents: [] } };
   return { name: node.name, role: "agent" as const, addresses: addressesOf(node), wish: STATIC_REQUEST, ...defaults };
 }
 
-function assignmentOf(node: ClusterNode, cluster: Cluster) {
+function buildStaticAssignment(node: ClusterNode, cluster: Cluster) {
   const { name, address, address6, vtep, subnets } = node;
   const network: OverlayNetwork = {
     vtepSubnet: networkOf(vtep.ip),
@@ -57,5 +57,5 @@ function assignmentOf(node: ClusterNode, cluster: Cluster) {
     overlays: cluster.overlays,
   };
   const assignment = { node: name, epoch: EPOCH, address, address6, vtep, subnets, wish: STATIC_REQUEST, refused: [] };
-  return assignmentBody(assignment, network, cluster);
+  return toAssignmentBody(assignment, network, cluster);
 }

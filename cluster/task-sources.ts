@@ -1,5 +1,5 @@
 import type { NodeAuthority } from "../facts/fact.ts";
-import { type PublishingSink, publishingSink } from "../facts/publish-source.ts";
+import { createPublishingSink, type PublishingSink } from "../facts/publish-source.ts";
 import type { Publisher } from "../facts/publisher.ts";
 import type { LocalAgent } from "../facts/sources/agent.ts";
 import type { Source, SourceSink, TaskDelta } from "../facts/sources/source.ts";
@@ -65,8 +65,8 @@ export class TaskSources {
   readonly #cancels: Cancel[] = [];
   #scannedAt = Number.NEGATIVE_INFINITY;
   /** True if a source has delivered a full task list since the last scan for stale facts. */
-  #hasWhole = false;
-  #refused: string | undefined;
+  #hasFullList = false;
+  #lastPublishError: string | undefined;
 
   constructor(options: TaskSourcesOptions) {
     this.#options = options;
@@ -74,14 +74,14 @@ export class TaskSources {
     this.#ends = new TaskEnds({ owner: member.id, publisher: member.publisher, view: member.view, clock });
     const { onProblem = () => {} } = options;
     const parts = { publisher: member.publisher, ends: this.#ends, clock, log, onProblem };
-    const onUpdate = (isWhole: boolean): void => this.#onUpdate(isWhole);
+    const onUpdate = (isFullList: boolean): void => this.#onUpdate(isFullList);
     this.#running = options.sources.map((source) => new RunningSource({ ...parts, source, onUpdate }));
   }
 
   start(): void {
     const { member, clock } = this.#options;
     this.#cancels.push(
-      member.view.subscribe((delta) => this.#compare(delta)),
+      member.view.subscribe((delta) => this.#pollIfMasterIsAhead(delta)),
       every(clock, RETRY_MS, () => this.#retry()),
       every(clock, AUDIT_MS, () => {
         for (const running of this.#running) running.audit();
@@ -112,25 +112,25 @@ export class TaskSources {
    * delivered a full list, withdraws the tasks left over from the previous run. The scan repeats because peers can
    * reintroduce such tasks. The authority claim stays unchanged while an update is being published.
    */
-  #onUpdate(isWhole: boolean): void {
-    this.#hasWhole ||= isWhole;
+  #onUpdate(isFullList: boolean): void {
+    this.#hasFullList ||= isFullList;
     if (this.#running.some(({ isPublishing }) => isPublishing)) return;
     const { claim, clock, member } = this.#options;
     claim(this.#authority());
     const now = clock.monotonic();
     if (!this.#running.every(({ hasBegun }) => hasBegun)) return;
-    if (!this.#hasWhole && now - this.#scannedAt < STALE_SCAN_INTERVAL_MS) return;
+    if (!this.#hasFullList && now - this.#scannedAt < STALE_SCAN_INTERVAL_MS) return;
     this.#scannedAt = now;
-    this.#hasWhole = false;
+    this.#hasFullList = false;
     member.publisher.tasks.dropRetired();
     member.publisher.flush();
     member.withdrawStale(["task"]);
   }
 
   /** Polls the local Mesos agent immediately if a master reports a newer state for one of its tasks. */
-  #compare({ tasks }: ViewDelta): void {
-    const later = [...tasks.added.map(({ value }) => value), ...tasks.changed.map(({ after }) => after)];
-    const agents = new Set(later.flatMap(({ body }) => (body.observer === "master" ? body.agent.id : [])));
+  #pollIfMasterIsAhead({ tasks }: ViewDelta): void {
+    const updatedTasks = [...tasks.added.map(({ value }) => value), ...tasks.changed.map(({ after }) => after)];
+    const agents = new Set(updatedTasks.flatMap(({ body }) => (body.observer === "master" ? body.agent.id : [])));
     if (agents.size === 0) return;
     for (const { source } of this.#running) {
       if (source.authority?.().agents?.some((agent) => agents.has(agent))) source.pollNow?.();
@@ -143,10 +143,10 @@ export class TaskSources {
     if (publisher.waiting > 0) publisher.flush();
     this.#onUpdate(false);
     const problem = publisher.problem?.message;
-    if (problem !== undefined && problem !== this.#refused) {
+    if (problem !== undefined && problem !== this.#lastPublishError) {
       this.#options.log.error("facts not published", { waiting: publisher.waiting, problem });
     }
-    this.#refused = problem;
+    this.#lastPublishError = problem;
   }
 
   /** Returns this node's authority. No task list is declared complete while writes are pending. */
@@ -171,31 +171,31 @@ interface RunningSourceOptions {
   readonly log: Log;
   readonly onProblem: () => void;
   /** Called after an update is published. `isFullList` is true for a full task list. */
-  readonly onUpdate: (isWhole: boolean) => void;
+  readonly onUpdate: (isFullList: boolean) => void;
 }
 
 /** A running source and its latest state. */
 class RunningSource implements SourceSink {
   readonly source: Source;
-  readonly #parts: RunningSourceOptions;
+  readonly #options: RunningSourceOptions;
   readonly #sink: PublishingSink;
   readonly #work: WorkQueue;
   #problem: string | undefined;
   /** The reason why a task could not be published, if any. */
-  #refusal: string | undefined;
+  #publishError: string | undefined;
   #hasBegun = false;
   #suspects: Suspects = new Map();
 
   constructor(parts: RunningSourceOptions) {
-    this.#parts = parts;
+    this.#options = parts;
     this.source = parts.source;
     this.#work = new WorkQueue(parts.clock);
-    this.#sink = publishingSink(
+    this.#sink = createPublishingSink(
       parts.publisher,
-      (error) => this.#unpublishable(error),
+      (error) => this.#handlePublishError(error),
       (rest) => {
-        this.#refusal = rest?.message;
-        this.#parts.onProblem();
+        this.#publishError = rest?.message;
+        this.#options.onProblem();
       },
     );
   }
@@ -210,7 +210,7 @@ class RunningSource implements SourceSink {
   }
 
   report(): SourceReport {
-    return { name: this.source.name, tasks: this.#sink.size, problem: this.#problem ?? this.#refusal };
+    return { name: this.source.name, tasks: this.#sink.size, problem: this.#problem ?? this.#publishError };
   }
 
   start(): void {
@@ -223,19 +223,19 @@ class RunningSource implements SourceSink {
   }
 
   replace(tasks: readonly Task[]): void {
-    this.#work.add(this.#replacing(tasks), () => this.#parts.onUpdate(true));
+    this.#work.add(this.#replaceInBatches(tasks), () => this.#options.onUpdate(true));
   }
 
   change(delta: TaskDelta): void {
-    this.#work.add(this.#changing(delta), () => this.#parts.onUpdate(false));
+    this.#work.add(this.#changeInBatches(delta), () => this.#options.onUpdate(false));
   }
 
   confirmComplete(moment: number): void {
-    this.#work.add(this.#comparing(moment), () => this.#parts.onUpdate(false));
+    this.#work.add(this.#endMissingTasks(moment), () => this.#options.onUpdate(false));
   }
 
-  *#replacing(tasks: readonly Task[]): Generator<void> {
-    if (tasks.length > BATCH_SIZE) yield* this.#putting(tasks);
+  *#replaceInBatches(tasks: readonly Task[]): Generator<void> {
+    if (tasks.length > BATCH_SIZE) yield* this.#putInBatches(tasks);
     this.#sink.replace(tasks);
     this.#hasBegun = true;
   }
@@ -243,46 +243,46 @@ class RunningSource implements SourceSink {
   /**
    * Publishes a large delta's additions before its removals, so that no virtual IP is briefly left without backends.
    */
-  *#changing(delta: TaskDelta): Generator<void> {
+  *#changeInBatches(delta: TaskDelta): Generator<void> {
     const { put, removed } = delta;
     if (put.length + removed.length <= BATCH_SIZE) {
       this.#sink.change(delta);
-      this.#ended(removed);
+      this.#recordEndedTasks(removed);
       return;
     }
-    yield* this.#putting(put);
-    const stays = new Set(put.map(keyOfTask));
-    const gone = removed.filter((end) => !stays.has(taskKey(end)));
+    yield* this.#putInBatches(put);
+    const updatedKeys = new Set(put.map(keyOfTask));
+    const gone = removed.filter((end) => !updatedKeys.has(taskKey(end)));
     for (let at = 0; at < gone.length; at += BATCH_SIZE) {
       const part = gone.slice(at, at + BATCH_SIZE);
       this.#sink.change({ put: [], removed: part });
-      this.#ended(part);
+      this.#recordEndedTasks(part);
       yield;
     }
   }
 
-  *#putting(tasks: readonly Task[]): Generator<void> {
+  *#putInBatches(tasks: readonly Task[]): Generator<void> {
     for (let at = 0; at < tasks.length; at += BATCH_SIZE) {
       this.#sink.change({ put: tasks.slice(at, at + BATCH_SIZE), removed: [] });
       yield;
     }
   }
 
-  *#comparing(moment: number): Generator<void> {
+  *#endMissingTasks(moment: number): Generator<void> {
     const { agents = [] } = this.source.authority?.() ?? {};
-    for (const agent of agents) this.#parts.ends.endMissing(agent, moment, (key) => this.#sink.has(key));
+    for (const agent of agents) this.#options.ends.endMissing(agent, moment, (key) => this.#sink.has(key));
   }
 
   /** Records ended tasks for Mesos sources only. Tasks from other sources are never reported by a second node. */
-  #ended(ends: TaskDelta["removed"]): void {
+  #recordEndedTasks(ends: TaskDelta["removed"]): void {
     const authority = this.source.authority?.();
-    if (authority !== undefined) this.#parts.ends.ended(ends, authority.agents === undefined ? "master" : "node");
+    if (authority !== undefined) this.#options.ends.ended(ends, authority.agents === undefined ? "master" : "node");
   }
 
   audit(): void {
     const { source } = this;
     if (source.knows === undefined || this.isPublishing) return;
-    this.#suspects = this.#parts.ends.audit(
+    this.#suspects = this.#options.ends.audit(
       this.#suspects,
       (agent) => source.knows?.(agent) === true,
       (key) => this.#sink.has(key),
@@ -296,16 +296,16 @@ class RunningSource implements SourceSink {
 
   problemResolved(rest: NetError | undefined): void {
     this.#problem = rest?.message;
-    this.#parts.onProblem();
+    this.#options.onProblem();
   }
 
-  #unpublishable(error: NetError): void {
-    this.#refusal = error.message;
+  #handlePublishError(error: NetError): void {
+    this.#publishError = error.message;
     this.#warn(error);
   }
 
   #warn(error: NetError): void {
-    this.#parts.log.warn("task source", { source: this.source.name, problem: error.message });
-    this.#parts.onProblem();
+    this.#options.log.warn("task source", { source: this.source.name, problem: error.message });
+    this.#options.onProblem();
   }
 }

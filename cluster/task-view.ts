@@ -1,5 +1,5 @@
-import { publishingSink } from "../facts/publish-source.ts";
-import { fileSource } from "../facts/sources/file.ts";
+import { createPublishingSink } from "../facts/publish-source.ts";
+import { createFileSource } from "../facts/sources/file.ts";
 import { watchDirectory } from "../facts/sources/file-watch.ts";
 import type { FactView } from "../facts/view.ts";
 import type { Clock } from "../lib/clock.ts";
@@ -25,7 +25,7 @@ export interface TaskView {
 }
 
 /** Creates a standalone view that contains only this node and the tasks from a directory of task files. */
-export function taskView({ directory, node, addresses, files, log, clock }: TaskViewOptions): TaskView {
+export function createTaskView({ directory, node, addresses, files, log, clock }: TaskViewOptions): TaskView {
   const { view, publisher } = new LocalFacts({ id: node, clock, log });
   const wish = defaultAllocationRequest("master");
   const speaks = { agents: [node] };
@@ -36,7 +36,7 @@ export function taskView({ directory, node, addresses, files, log, clock }: Task
   });
   publisher.flush();
   const agent = { id: node, addresses };
-  const source = fileSource({ directory, agent, files, watch: watchDirectory, clock, random: Math.random });
-  source.start(publishingSink(publisher, (error) => log.warn("task refused", { error: error.message })));
+  const source = createFileSource({ directory, agent, files, watch: watchDirectory, clock, random: Math.random });
+  source.start(createPublishingSink(publisher, (error) => log.warn("task refused", { error: error.message })));
   return { view, stop: () => source.stop() };
 }

@@ -2,7 +2,7 @@ import type { Netns } from "../kernel/kernel.ts";
 import { messageOf } from "../lib/error.ts";
 import type { Parser } from "../lib/shape.ts";
 import { readAttachments } from "./attachment.ts";
-import { asText, child, optional, parseConfig, unexpected } from "./config.ts";
+import { asText, child, optional, parseConfig, unexpectedValueError } from "./config.ts";
 import { checkNetworkName, type Environment } from "./environment.ts";
 import { CNI_ERROR, CniError } from "./error.ts";
 import type { Call, CallRecord, Host, Plugin } from "./protocol.ts";
@@ -34,10 +34,10 @@ function usesNetns(verb: Verb): boolean {
 /** Reads and validates stdin without changing the host. */
 function readCall(environment: Environment, host: Host, record: CallRecord): Omit<Call, "netns"> {
   const { text, config } = parseConfig(readStdin(host));
-  const network = optional(config, "name", orUndecodable(asText)) ?? "";
+  const network = optional(config, "name", withDecodingError(asText)) ?? "";
   checkNetworkName(network);
   record.network = network;
-  const version = negotiateVersion(optional(config, "cniVersion", orUndecodable(asText)));
+  const version = negotiateVersion(optional(config, "cniVersion", withDecodingError(asText)));
   record.version = version;
   requireVerb(environment.verb, version);
   const logFile = optional(child(config, "dcosNet"), "logFile", asAbsolutePath);
@@ -56,7 +56,7 @@ function readStdin(host: Host): Uint8Array {
 }
 
 /** Maps parse failures to code 6, which the Go skeleton returns if `name` or `cniVersion` has the wrong type. */
-function orUndecodable<T>(decode: Parser<T>): Parser<T> {
+function withDecodingError<T>(decode: Parser<T>): Parser<T> {
   return (value, at) => {
     try {
       return decode(value, at);
@@ -68,7 +68,7 @@ function orUndecodable<T>(decode: Parser<T>): Parser<T> {
 
 const asAbsolutePath: Parser<string> = (value, at) => {
   const path = asText(value, at);
-  if (!/^\/[^\0]*$/.test(path) || path.length > 4095) throw unexpected(value, at, "an absolute path");
+  if (!/^\/[^\0]*$/.test(path) || path.length > 4095) throw unexpectedValueError(value, at, "an absolute path");
   return path;
 };
 
@@ -78,9 +78,9 @@ const asAbsolutePath: Parser<string> = (value, at) => {
  */
 function rejectOwnNetns(call: Omit<Call, "netns">, netns: Netns | undefined, host: Host): void {
   if (netns === undefined || call.netnsOverride || call.verb === "CHECK") return;
-  const own = host.kernel().netns();
-  own.close();
-  if (netns.id !== own.id) return;
+  const ownNetns = host.kernel().netns();
+  ownNetns.close();
+  if (netns.id !== ownNetns.id) return;
   throw new CniError(
     CNI_ERROR.invalidNetns,
     "plugin's netns and netns from CNI_NETNS should not be the same",

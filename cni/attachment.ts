@@ -1,5 +1,5 @@
 import type { Parser } from "../lib/shape.ts";
-import { arrayOf, asObject, asText, type ConfigObject, unexpected } from "./config.ts";
+import { arrayOf, asObject, asText, type ConfigObject, unexpectedValueError } from "./config.ts";
 
 /** A container interface in the attachment list of a GC call. */
 export interface Attachment {
@@ -24,7 +24,7 @@ export function readAttachments({ fields }: ConfigObject): readonly Attachment[]
 const asAttachments = arrayOf<Attachment>((value, at) => {
   const { fields } = asObject(value, at);
   if (fields["containerID"] === undefined || fields["ifname"] === undefined) {
-    throw unexpected(value, at, "an object with containerID and ifname");
+    throw unexpectedValueError(value, at, "an object with containerID and ifname");
   }
   return {
     containerId: asName(fields["containerID"], `${at}.containerID`),
@@ -34,6 +34,6 @@ const asAttachments = arrayOf<Attachment>((value, at) => {
 
 const asName: Parser<string> = (value, at) => {
   const text = asText(value, at);
-  if (text === "") throw unexpected(value, at, "a name that is not empty");
+  if (text === "") throw unexpectedValueError(value, at, "a name that is not empty");
   return text;
 };

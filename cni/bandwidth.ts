@@ -15,9 +15,9 @@ const BURST_S = 0.1;
  */
 export function readBandwidth(section: ConfigObject): (host: Kernel, container: Kernel, result: Result) => void {
   const [ingress, egress] = [createLimiter(section, "ingress"), createLimiter(section, "egress")];
-  return (host, container, { interfaces: [, outside, inside] }) => {
-    if (outside !== undefined) ingress(host, outside);
-    if (inside !== undefined) egress(container, inside);
+  return (host, container, { interfaces: [, hostInterface, containerInterface] }) => {
+    if (hostInterface !== undefined) ingress(host, hostInterface);
+    if (containerInterface !== undefined) egress(container, containerInterface);
   };
 }
 

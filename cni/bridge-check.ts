@@ -3,7 +3,7 @@ import type { Kernel, Link } from "../kernel/kernel.ts";
 import { contains, equalIp, equalPrefix, formatPrefix } from "../lib/address.ts";
 import { NetError } from "../lib/error.ts";
 import { type BridgeConfig, readBridgeConfig } from "./bridge-config.ts";
-import { missingGateways } from "./bridge-device.ts";
+import { findMissingGateways } from "./bridge-device.ts";
 import { checkAttachmentFirewall, type FirewallRequest } from "./bridge-firewall.ts";
 import { gatewayLinkOf } from "./bridge-vlan.ts";
 import { gatewayPrefixes } from "./container-link.ts";
@@ -25,8 +25,10 @@ export function checkBridge(call: Call, host: Host, ports: FirewallRequest["port
   if (result === undefined) throw new CniError(CNI_ERROR.invalidConfig, "required prevResult missing");
   if (config.ipam !== undefined) ipamCheck(call, host, config.ipam.type);
   const bridge = checkBridgeLink(host.kernel(), config, result);
-  const inside = inSandbox(host, requireNetns(call), (container) => checkInside(container, call, result));
-  if (inside.kind === "veth") checkHostEnd(host.kernel(), inside, bridge, config);
+  const containerLink = inSandbox(host, requireNetns(call), (container) =>
+    checkContainerInterface(container, call, result),
+  );
+  if (containerLink.kind === "veth") checkHostVeth(host.kernel(), containerLink, bridge, config);
   if (config.isGateway) checkGateways(host.kernel(), config, result);
   checkAttachmentFirewall(host, { attachment: call, config, ports, result });
 }
@@ -44,7 +46,7 @@ function checkBridgeLink(kernel: Kernel, config: BridgeConfig, result: Result): 
   return bridge;
 }
 
-function checkInside(container: Kernel, call: Call, result: Result): Link {
+function checkContainerInterface(container: Kernel, call: Call, result: Result): Link {
   const link = container.link(call.ifname);
   if (link === undefined) throw missingError(`interface ${call.ifname} in ${call.netnsPath}`);
   const recorded = result.interfaces.find(({ name, sandbox }) => name === call.ifname && sandbox !== undefined);
@@ -85,35 +87,35 @@ function checkAddressing(container: Kernel, call: Call, result: Result): void {
   }
 }
 
-function checkHostEnd(kernel: Kernel, inside: Link, bridge: Link, config: BridgeConfig): void {
-  const end = inside.peer === undefined ? undefined : kernel.linkAt(inside.peer);
-  if (end === undefined) throw missingError(`the host-side veth of ${inside.name}`);
-  if (end.master !== bridge.index)
-    throw mismatchError(`link ${end.name}`, `the link is not a port of ${config.bridge}`);
-  if (config.hairpinMode && end.bridgePort?.hairpin !== true)
-    throw mismatchError(`bridge port ${end.name}`, "hairpin mode is off");
-  if (config.portIsolation && end.bridgePort?.isolated !== true)
-    throw mismatchError(`bridge port ${end.name}`, "the port is not isolated");
+function checkHostVeth(kernel: Kernel, containerLink: Link, bridge: Link, config: BridgeConfig): void {
+  const hostVeth = containerLink.peer === undefined ? undefined : kernel.linkAt(containerLink.peer);
+  if (hostVeth === undefined) throw missingError(`the host-side veth of ${containerLink.name}`);
+  if (hostVeth.master !== bridge.index)
+    throw mismatchError(`link ${hostVeth.name}`, `the link is not a port of ${config.bridge}`);
+  if (config.hairpinMode && hostVeth.bridgePort?.hairpin !== true)
+    throw mismatchError(`bridge port ${hostVeth.name}`, "hairpin mode is off");
+  if (config.portIsolation && hostVeth.bridgePort?.isolated !== true)
+    throw mismatchError(`bridge port ${hostVeth.name}`, "the port is not isolated");
 }
 
 function checkGateways(kernel: Kernel, config: BridgeConfig, result: Result): void {
   const own = gatewayPrefixes(result.ips).filter(({ ip }) => result.ips.some(({ address }) => contains(address, ip)));
   const dev = gatewayLinkOf(config);
-  const [gateway] = missingGateways(kernel, dev, own);
+  const [gateway] = findMissingGateways(kernel, dev, own);
   if (gateway !== undefined) throw missingError(`gateway address ${formatPrefix(gateway)} on ${dev}`);
 }
 
-function missingError(what: string): NetError {
+function missingError(resource: string): NetError {
   return new NetError("not-found", {
-    tried: `find ${what}`,
+    tried: `find ${resource}`,
     said: "the resource is missing",
     remedy: "run CNI DEL and then ADD for the container",
   });
 }
 
-function mismatchError(what: string, said: string): NetError {
+function mismatchError(resource: string, said: string): NetError {
   return new NetError("conflict", {
-    tried: `check ${what}`,
+    tried: `check ${resource}`,
     said,
     remedy: "run CNI DEL and then ADD for the container",
   });

@@ -67,7 +67,7 @@ export function readBridgeConfig(config: ConfigObject, request: RuntimeRequest, 
   optional(config, "ipMasqBackend", asKeyword(["iptables", "nftables"]));
   const isDefaultGateway = flag("isDefaultGateway");
   const mac = request.mac ?? parseMac(parseArguments(args, ["MAC", "IP", "GATEWAY"]).get("MAC"));
-  const read: BridgeConfig = {
+  const parsed: BridgeConfig = {
     bridge,
     isGateway: isDefaultGateway || flag("isGateway"),
     isDefaultGateway,
@@ -88,8 +88,8 @@ export function readBridgeConfig(config: ConfigObject, request: RuntimeRequest, 
     ipam: readIpam(config),
     dns: readDns(config),
   };
-  rejectConflictingOptions(read);
-  return read;
+  rejectConflictingOptions(parsed);
+  return parsed;
 }
 
 function rejectConflictingOptions(config: BridgeConfig): void {

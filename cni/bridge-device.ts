@@ -87,12 +87,12 @@ function randomMac(): string {
  */
 export function ensureGateways(host: Kernel, dev: string, gateways: readonly Prefix[], force: boolean): void {
   const present = host.addresses(dev);
-  const operations = gateways.flatMap((gateway) => gatewayOperations(dev, gateway, present, force));
+  const operations = gateways.flatMap((gateway) => planGatewayOperations(dev, gateway, present, force));
   const outcome = host.attempt(operations);
   for (const error of outcome) if (error !== undefined && !hasErrno(error, "EEXIST")) throw error;
   for (const family of new Set(gateways.map(({ ip }) => ip.family))) {
     if (family === 4) host.setSysctl("net/ipv4/ip_forward", "1");
-    else forwardIpv6(host);
+    else enableIpv6Forwarding(host);
   }
 }
 
@@ -100,7 +100,7 @@ export function ensureGateways(host: Kernel, dev: string, gateways: readonly Pre
  * Enabling forwarding makes the kernel ignore router advertisements and drop the learned default route, unless
  * accept_ra is 2. Set that value first on every link that currently accepts advertisements.
  */
-function forwardIpv6(host: Kernel): void {
+function enableIpv6Forwarding(host: Kernel): void {
   const forwarding = "net/ipv6/conf/all/forwarding";
   if (host.sysctl(forwarding) === "1") return;
   for (const { name, loopback } of host.links()) {
@@ -110,7 +110,12 @@ function forwardIpv6(host: Kernel): void {
   host.setSysctl(forwarding, "1");
 }
 
-function gatewayOperations(dev: string, gateway: Prefix, present: readonly LinkAddress[], force: boolean): Operation[] {
+function planGatewayOperations(
+  dev: string,
+  gateway: Prefix,
+  present: readonly LinkAddress[],
+  force: boolean,
+): Operation[] {
   if (present.some(({ address }) => equalIp(address.ip, gateway.ip) && address.length === gateway.length)) return [];
   const conflicts = present.filter(({ address, scope }) => isConflicting(address, scope, gateway));
   const [firstConflict] = conflicts;
@@ -135,7 +140,7 @@ function isConflicting(address: Prefix, scope: LinkAddress["scope"], gateway: Pr
 }
 
 /** Returns the gateway addresses that are missing from `dev`. */
-export function missingGateways(host: Kernel, dev: string, gateways: readonly Prefix[]): Prefix[] {
+export function findMissingGateways(host: Kernel, dev: string, gateways: readonly Prefix[]): Prefix[] {
   const present = host.addresses(dev);
   return gateways.filter((gateway) => !present.some(({ address }) => equalPrefix(address, gateway)));
 }

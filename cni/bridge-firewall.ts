@@ -1,10 +1,10 @@
 import type { FirewallEntry } from "../firewall/commands.ts";
 import { addFirewall, checkFirewall, gcFirewall, removeFirewall } from "../firewall/firewall.ts";
 import { allowLoopback, flushUdpFlows } from "../firewall/host-ports.ts";
-import { MAC_SPOOF, macSpoofEntry } from "../firewall/macspoof.ts";
-import { MASQUERADE, masqueradeEntries } from "../firewall/masquerade.ts";
+import { buildMacSpoofEntry, MAC_SPOOF } from "../firewall/macspoof.ts";
+import { buildMasqueradeEntries, MASQUERADE } from "../firewall/masquerade.ts";
 import type { PortMapping } from "../firewall/portmap-rules.ts";
-import { DEFAULT_NAT_OPTIONS, HOST_PORTS, hostPortsEntries } from "../firewall/portmap-rules.ts";
+import { buildHostPortEntries, DEFAULT_NAT_OPTIONS, HOST_PORTS } from "../firewall/portmap-rules.ts";
 import type { BridgeConfig } from "./bridge-config.ts";
 import type { NetworkAttachment } from "./container-link.ts";
 import type { Call, Host } from "./protocol.ts";
@@ -23,7 +23,7 @@ const TABLES = [MASQUERADE[4], MASQUERADE[6], HOST_PORTS[4], HOST_PORTS[6], MAC_
 
 /** Installs the requested masquerading, host ports and MAC spoofing protection in one transaction. */
 export function addAttachmentFirewall(host: Host, request: FirewallRequest): void {
-  const entries = entriesOf(request);
+  const entries = buildFirewallEntries(request);
   if (entries.length === 0) return;
   const kernel = host.kernel();
   addFirewall(kernel, host.files, entries);
@@ -42,7 +42,7 @@ export function removeAttachmentFirewall(host: Host, { network, containerId, ifn
 
 /** Throws an error that identifies the first missing entry. */
 export function checkAttachmentFirewall(host: Host, request: FirewallRequest): void {
-  checkFirewall(host.kernel(), entriesOf(request));
+  checkFirewall(host.kernel(), buildFirewallEntries(request));
 }
 
 /** Removes the network's entries that have no valid attachment. */
@@ -52,15 +52,15 @@ export function gcAttachmentFirewall(host: Host, { network, attachments }: Call)
   flushUdpFlows(kernel, gcFirewall(kernel, host.files, TABLES, network, attachments));
 }
 
-function entriesOf({ attachment, config, ports, result }: FirewallRequest): FirewallEntry[] {
+function buildFirewallEntries({ attachment, config, ports, result }: FirewallRequest): FirewallEntry[] {
   const { network, containerId, ifname } = attachment;
   const owner = { network, containerId, ifname };
   const addresses = result.ips.map(({ address }) => address);
-  const entries = hostPortsEntries({ owner, addresses, mappings: ports, ...DEFAULT_NAT_OPTIONS });
-  if (config.ipMasq) entries.push(...masqueradeEntries({ owner, addresses, excludes: config.ipMasqExclude }));
-  const [, port, inside] = result.interfaces;
-  if (config.macspoofchk && port !== undefined && inside?.mac !== undefined) {
-    entries.push(macSpoofEntry(owner, port.name, inside.mac));
+  const entries = buildHostPortEntries({ owner, addresses, mappings: ports, ...DEFAULT_NAT_OPTIONS });
+  if (config.ipMasq) entries.push(...buildMasqueradeEntries({ owner, addresses, excludes: config.ipMasqExclude }));
+  const [, port, containerInterface] = result.interfaces;
+  if (config.macspoofchk && port !== undefined && containerInterface?.mac !== undefined) {
+    entries.push(buildMacSpoofEntry(owner, port.name, containerInterface.mac));
   }
   return entries;
 }

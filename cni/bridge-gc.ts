@@ -4,7 +4,7 @@ import type { Files } from "../lib/files.ts";
 import { isAttachmentIdle } from "./attachment-lock.ts";
 import { readBridgeConfig } from "./bridge-config.ts";
 import { gcAttachmentFirewall } from "./bridge-firewall.ts";
-import { aliasOf, networkAlias, unlabelledNumber } from "./container-link.ts";
+import { aliasOf, networkAlias, parseUnaliasedVethNumber } from "./container-link.ts";
 import { ipamGc } from "./ipam.ts";
 import type { Call, Host } from "./protocol.ts";
 import { readRuntimeRequest } from "./request.ts";
@@ -14,10 +14,10 @@ import { runAllSteps } from "./run-all-steps.ts";
  * Implements GC for the bridge plugins. Removes the network's links, firewall entries and leases that have no valid
  * attachment. Continues after a failure and reports all errors.
  */
-export function collectBridge(call: Call, host: Host): void {
+export function gcBridge(call: Call, host: Host): void {
   const { ipam } = readBridgeConfig(call.config, readRuntimeRequest(call.config), call.args);
   runAllSteps([
-    () => collectLinks(call, host),
+    () => deleteStaleLinks(call, host),
     () => gcAttachmentFirewall(host, call),
     () => (ipam === undefined ? undefined : ipamGc(call, host, ipam.type)),
   ]);
@@ -27,7 +27,7 @@ export function collectBridge(call: Call, host: Host): void {
  * Deletes the network's stale host-side veths, and veths whose ADD was killed before it set an alias. The kernel
  * deletes each peer, in any namespace.
  */
-function collectLinks(call: Call, host: Host): void {
+function deleteStaleLinks(call: Call, host: Host): void {
   const { network, attachments } = call;
   if (attachments === undefined) return;
   const valid = new Set(attachments.map((attachment) => aliasOf({ network, ...attachment })));
@@ -46,6 +46,6 @@ function isStale({ kind, alias }: Link, network: string, valid: ReadonlySet<stri
 }
 
 function isAbandoned(link: Link, files: Files): boolean {
-  const number = unlabelledNumber(link);
+  const number = parseUnaliasedVethNumber(link);
   return number !== undefined && isAttachmentIdle(files, number);
 }

@@ -2,7 +2,7 @@ import type { Kernel } from "../kernel/kernel.ts";
 import { hasErrno, NetError } from "../lib/error.ts";
 import type { BridgeConfig } from "./bridge-config.ts";
 import { prepareGatewayLink } from "./bridge-device.ts";
-import { attachmentNumber, vlanOperations } from "./container-link.ts";
+import { attachmentNumber, buildVlanOperations } from "./container-link.ts";
 
 const NAME_BYTES = 15;
 
@@ -33,6 +33,6 @@ export function ensureVlanGateway(host: Kernel, config: BridgeConfig): string {
   if (host.link(port) === undefined) return name;
   prepareGatewayLink(host, name);
   host.apply([{ do: "link.set", dev: port, set: { master: config.bridge, up: true, alias: "dcos-net-gateway" } }]);
-  host.apply([...vlanOperations(host, port, config), { do: "link.set", dev: name, set: { up: true } }]);
+  host.apply([...buildVlanOperations(host, port, config), { do: "link.set", dev: name, set: { up: true } }]);
   return name;
 }

@@ -8,14 +8,14 @@ import { ensureBridge, ensureGateways } from "./bridge-device.ts";
 import type { FirewallRequest } from "./bridge-firewall.ts";
 import { asObject, child, optional } from "./config.ts";
 import {
-  announce,
   awaitForwarding,
-  configure,
-  connect,
-  disconnect,
+  configureInterface,
+  createVethPair,
+  deleteVethPair,
   gatewayFor,
   gatewayPrefixes,
   joinBridge,
+  notifyNeighbors,
 } from "./container-link.ts";
 import { ipamAdd, ipamDel, ipamStatus, isExternalIpam } from "./ipam.ts";
 import type { Call, Host, Plugin } from "./protocol.ts";
@@ -30,33 +30,33 @@ const loadRare = () => require("./rare.ts") as typeof import("./rare.ts");
  * Creates a bridge plugin. With `isAllInOne`, it also handles port mappings and the `bandwidth` capability. Otherwise
  * it leaves both to chained plugins, like the reference plugin, so that no port is mapped twice.
  */
-export function bridgePlugin(name: string, about: string, isAllInOne: boolean): Plugin {
+export function createBridgePlugin(name: string, about: string, isAllInOne: boolean): Plugin {
   return {
     name,
     about,
     add: (call, host) => add(call, host, isAllInOne),
     del: (call, host) => del(call, host),
-    check: (call, host) => loadRare().checkBridge(call, host, isAllInOne ? wantedPorts(call) : []),
-    gc: (call, host) => loadRare().collectBridge(call, host),
+    check: (call, host) => loadRare().checkBridge(call, host, isAllInOne ? readPortMappings(call) : []),
+    gc: (call, host) => loadRare().gcBridge(call, host),
     status,
   };
 }
 
 /** Rollback steps for an ADD in progress, oldest first. */
-type Undo = (() => void)[];
+type RollbackSteps = (() => void)[];
 
 function add(call: Call, host: Host, isAllInOne: boolean): Result {
   const config = readConfig(call);
   const netns = requireNetns(call);
-  const ports = isAllInOne ? wantedPorts(call) : [];
+  const ports = isAllInOne ? readPortMappings(call) : [];
   const bandwidth = isAllInOne ? optional(child(call.config, "runtimeConfig"), "bandwidth", asObject) : undefined;
-  const limit = bandwidth && loadRare().readBandwidth(bandwidth);
-  const undo: Undo = [];
+  const applyBandwidthLimit = bandwidth && loadRare().readBandwidth(bandwidth);
+  const undo: RollbackSteps = [];
   const lock = lockAttachment(host.files, call);
   const container = host.kernel().within(netns);
   try {
     const result = attach(call, host, container, config, undo);
-    limit?.(host.kernel(), container, result);
+    applyBandwidthLimit?.(host.kernel(), container, result);
     const request: FirewallRequest = { attachment: call, config, ports, result };
     if (ports.length > 0 || config.ipMasq || config.macspoofchk) {
       undo.push(() => loadRare().removeAttachmentFirewall(host, call));
@@ -76,23 +76,23 @@ function add(call: Call, host: Host, isAllInOne: boolean): Result {
  * Sets up everything except the firewall. Built-in IPAM runs first, because an exhausted pool is the most likely
  * failure and is cheap to detect. External IPAM plugins run after the interface exists.
  */
-function attach(call: Call, host: Host, container: Kernel, config: BridgeConfig, undo: Undo): Result {
+function attach(call: Call, host: Host, container: Kernel, config: BridgeConfig, undo: RollbackSteps): Result {
   const kernel = host.kernel();
-  const address = () => withGateways(lease(call, host, config, undo), config);
-  const isLate = config.ipam !== undefined && isExternalIpam(config.ipam.type);
-  const early = isLate ? undefined : address();
+  const address = () => withGateways(allocateAddresses(call, host, config, undo), config);
+  const allocatesAfterLink = config.ipam !== undefined && isExternalIpam(config.ipam.type);
+  const earlyAllocation = allocatesAfterLink ? undefined : address();
   const bridge = ensureBridge(kernel, config);
-  if (early !== undefined) configureGateway(kernel, config, early);
+  if (earlyAllocation !== undefined) configureGateway(kernel, config, earlyAllocation);
   const mtu = config.mtu ?? bridge.mtu;
-  const pair = connect(kernel, container, requireNetns(call), call, mtu, config.mac, host.clock.now());
-  undo.push(() => disconnect(host, container, call));
+  const pair = createVethPair(kernel, container, requireNetns(call), call, mtu, config.mac, host.clock.now());
+  undo.push(() => deleteVethPair(host, container, call));
   joinBridge(kernel, pair.name, call, bridge, config);
-  const plan = early ?? address();
-  if (isLate) configureGateway(kernel, config, plan);
+  const plan = earlyAllocation ?? address();
+  if (allocatesAfterLink) configureGateway(kernel, config, plan);
   if (!config.disableContainerInterface) {
-    configure(container, call.ifname, plan, config);
+    configureInterface(container, call.ifname, plan, config);
     awaitForwarding(kernel, pair.name);
-    announce(container, call.ifname, pair.containerMac);
+    notifyNeighbors(container, call.ifname, pair.containerMac);
   }
   return {
     interfaces: [
@@ -107,7 +107,7 @@ function attach(call: Call, host: Host, container: Kernel, config: BridgeConfig,
 }
 
 /** A failed allocation leaves no state, so the rollback step is registered only on success. */
-function lease(call: Call, host: Host, { ipam }: BridgeConfig, undo: Undo): Result {
+function allocateAddresses(call: Call, host: Host, { ipam }: BridgeConfig, undo: RollbackSteps): Result {
   if (ipam === undefined) {
     checkConvertible(call.version, []);
     return EMPTY_RESULT;
@@ -129,7 +129,7 @@ function readConfig(call: Call): BridgeConfig {
   return readBridgeConfig(call.config, readRuntimeRequest(call.config), call.args);
 }
 
-function wantedPorts(call: Call): FirewallRequest["ports"] {
+function readPortMappings(call: Call): FirewallRequest["ports"] {
   return [...readRuntimeRequest(call.config).portMappings, ...(readMesosNetworkInfo(call.config)?.portMappings ?? [])];
 }
 
@@ -160,7 +160,7 @@ function hasDefaultRoute({ routes }: Result, family: Family): boolean {
   return routes.some(({ dst }) => dst.length === 0 && dst.ip.family === family);
 }
 
-function rollBack(undo: Undo, call: Call): void {
+function rollBack(undo: RollbackSteps, call: Call): void {
   for (const step of undo.toReversed()) {
     try {
       step();
@@ -180,15 +180,15 @@ function del(call: Call, host: Host): void {
   const container = call.netns && host.kernel().within(call.netns);
   const { ipam } = config;
   const release = () => (ipam === undefined ? undefined : ipamDel(call, host, ipam.type));
-  const isEarly = ipam !== undefined && isExternalIpam(ipam.type);
+  const releasesBeforeLink = ipam !== undefined && isExternalIpam(ipam.type);
   try {
     runAllSteps([
-      ...(isEarly ? [release] : []),
-      () => disconnect(host, container, call),
+      ...(releasesBeforeLink ? [release] : []),
+      () => deleteVethPair(host, container, call),
       () => (wasFirewallUsed(host.files) ? loadRare().removeAttachmentFirewall(host, call) : undefined),
       // The reference plugin may have connected this container.
       () => (config.ipMasq ? loadRare().removeLegacyMasquerade(host.kernel(), call) : undefined),
-      ...(isEarly ? [] : [release]),
+      ...(releasesBeforeLink ? [] : [release]),
     ]);
   } finally {
     container?.close();

@@ -1,7 +1,7 @@
 import type { Clock } from "../lib/clock.ts";
 import { hasErrno } from "../lib/error.ts";
 import type { Files } from "../lib/files.ts";
-import { jsonLog } from "../lib/log.ts";
+import { createJsonLog } from "../lib/log.ts";
 import type { CniError } from "./error.ts";
 
 /** Default for `dcosNet.logFile`. Mesos does not pass the operator's environment variables to plugins. */
@@ -34,31 +34,31 @@ export function logCall(
   { notes, ...line }: CallLine,
   failure: CniError | undefined,
 ): void {
-  const log = jsonLog(
+  const log = createJsonLog(
     "cni",
     "info",
     () => new Date(clock.now()),
     (text) => appendLine(files, path, text),
   );
-  const known = {
+  const fields = {
     ...line,
     verb: truncate(line.verb),
     container: truncate(line.container),
     ifname: truncate(line.ifname),
   };
-  const noted = notes.length === 0 ? undefined : notes.map((note) => note.slice(0, TEXT_LIMIT));
+  const truncatedNotes = notes.length === 0 ? undefined : notes.map((note) => note.slice(0, TEXT_LIMIT));
   if (failure === undefined) {
-    log.info("call", { ...known, outcome: "ok", notes: noted });
+    log.info("call", { ...fields, outcome: "ok", notes: truncatedNotes });
     return;
   }
   const { code, message, details } = failure;
   log.error("call", {
-    ...known,
+    ...fields,
     outcome: "error",
     code,
     message: truncate(message),
     details: truncate(details),
-    notes: noted,
+    notes: truncatedNotes,
   });
 }
 

@@ -19,7 +19,7 @@ export interface ConfigObject {
 /** Bounds recursion. Real configurations are about eight levels deep. */
 const DEPTH_LIMIT = 32;
 /** Maximum characters of an invalid value to quote in an error. */
-const SHOWN_LIMIT = 100;
+const MAX_QUOTED_LENGTH = 100;
 const utf8 = new TextDecoder();
 
 /** Parses stdin. Throws code 6 if the input is not a single JSON object or is nested too deeply. */
@@ -37,8 +37,8 @@ export function parseObject(text: string, what: string): Readonly<Record<string,
     throw new CniError(CNI_ERROR.decoding, `cannot decode ${what}: ${messageOf(error)}`);
   }
   if (!isObject(value))
-    throw new CniError(CNI_ERROR.decoding, `cannot decode ${what}: ${show(value)} is not an object`);
-  if (isDeeper(value, DEPTH_LIMIT)) {
+    throw new CniError(CNI_ERROR.decoding, `cannot decode ${what}: ${quoteValue(value)} is not an object`);
+  if (exceedsDepth(value, DEPTH_LIMIT)) {
     throw new CniError(
       CNI_ERROR.decoding,
       `cannot decode ${what}: the JSON is nested deeper than ${DEPTH_LIMIT} levels`,
@@ -55,12 +55,12 @@ export function keyPath(section: ConfigObject, key: string): string {
 /** Returns a key's raw value, or undefined if absent. See {@link ConfigObject} for the lookup rules. */
 export function field(section: ConfigObject, key: string): unknown {
   const { fields } = section;
-  const spelling = Object.hasOwn(fields, key) ? key : foldedKey(fields, key);
+  const spelling = Object.hasOwn(fields, key) ? key : findKeyIgnoringCase(fields, key);
   const value = spelling === undefined ? undefined : fields[spelling];
   return value === null || value === "" ? undefined : value;
 }
 
-function foldedKey(fields: ConfigObject["fields"], key: string): string | undefined {
+function findKeyIgnoringCase(fields: ConfigObject["fields"], key: string): string | undefined {
   const folded = key.toLowerCase();
   return Object.keys(fields).findLast((name) => name.length === key.length && name.toLowerCase() === folded);
 }
@@ -94,26 +94,26 @@ export function listOf<T>(section: ConfigObject, key: string, decode: Parser<T>)
 /** Decodes a list element by element. */
 export function arrayOf<T>(decode: Parser<T>): Parser<readonly T[]> {
   return (value, at) => {
-    if (!Array.isArray(value)) throw unexpected(value, at, "a list");
+    if (!Array.isArray(value)) throw unexpectedValueError(value, at, "a list");
     return value.map((element: unknown, index) => decode(element, `${at}[${index}]`));
   };
 }
 
 /** Decodes a JSON object. */
 export const asObject: Parser<ConfigObject> = (value, at) => {
-  if (!isObject(value)) throw unexpected(value, at, "an object");
+  if (!isObject(value)) throw unexpectedValueError(value, at, "an object");
   return { at, fields: value };
 };
 
 /** Decodes a string. */
 export const asText: Parser<string> = (value, at) => {
-  if (typeof value !== "string") throw unexpected(value, at, "a string");
+  if (typeof value !== "string") throw unexpectedValueError(value, at, "a string");
   return value;
 };
 
 /** Decodes a boolean. Like Go, rejects the strings "true" and "false". */
 export const asFlag: Parser<boolean> = (value, at) => {
-  if (typeof value !== "boolean") throw unexpected(value, at, "true or false");
+  if (typeof value !== "boolean") throw unexpectedValueError(value, at, "true or false");
   return value;
 };
 
@@ -121,7 +121,7 @@ export const asFlag: Parser<boolean> = (value, at) => {
 export function asInteger(min: number, max: number): Parser<number> {
   return (value, at) => {
     if (typeof value === "number" && Number.isInteger(value) && value >= min && value <= max) return value;
-    throw unexpected(value, at, `a whole number from ${min} to ${max}`);
+    throw unexpectedValueError(value, at, `a whole number from ${min} to ${max}`);
   };
 }
 
@@ -130,7 +130,7 @@ export function asKeyword<const W extends string>(words: readonly W[]): Parser<W
   return (value, at) => {
     const folded = asText(value, at).toLowerCase();
     const word = words.find((candidate) => candidate.toLowerCase() === folded);
-    if (word === undefined) throw unexpected(value, at, `one of ${words.join(", ")}`);
+    if (word === undefined) throw unexpectedValueError(value, at, `one of ${words.join(", ")}`);
     return word;
   };
 }
@@ -138,21 +138,21 @@ export function asKeyword<const W extends string>(words: readonly W[]): Parser<W
 /** Decodes an address without prefix length. */
 export const asIp: Parser<Ip> = (value, at) => {
   const ip = typeof value === "string" ? tryParseIp(value) : undefined;
-  if (ip === undefined) throw unexpected(value, at, "an IP address such as 10.1.0.5 or fd01::5");
+  if (ip === undefined) throw unexpectedValueError(value, at, "an IP address such as 10.1.0.5 or fd01::5");
   return ip;
 };
 
 /** Decodes a CIDR address; host bits are kept. */
 export const asPrefix: Parser<Prefix> = (value, at) => {
   const prefix = typeof value === "string" ? tryParsePrefix(value) : undefined;
-  if (prefix === undefined) throw unexpected(value, at, "a CIDR address such as 10.1.0.0/16");
+  if (prefix === undefined) throw unexpectedValueError(value, at, "a CIDR address such as 10.1.0.0/16");
   return prefix;
 };
 
 /** Decodes an address and discards any prefix length. */
 export const asIpOrPrefix: Parser<Ip> = (value, at) => {
   const ip = typeof value === "string" ? (tryParsePrefix(value)?.ip ?? tryParseIp(value)) : undefined;
-  if (ip === undefined) throw unexpected(value, at, "an IP address, with or without its prefix length");
+  if (ip === undefined) throw unexpectedValueError(value, at, "an IP address, with or without its prefix length");
   return ip;
 };
 
@@ -160,25 +160,25 @@ export const asIpOrPrefix: Parser<Ip> = (value, at) => {
 export const asMac: Parser<string> = (value, at) => {
   const mac = typeof value === "string" ? value.toLowerCase().replaceAll("-", ":") : "";
   const valid = /^[0-9a-f][02468ace](:[0-9a-f]{2}){5}$/.test(mac) && mac !== "00:00:00:00:00:00";
-  if (!valid) throw unexpected(value, at, "a unicast MAC address such as 02:42:0a:01:00:05");
+  if (!valid) throw unexpectedValueError(value, at, "a unicast MAC address such as 02:42:0a:01:00:05");
   return mac;
 };
 
 /** Builds an error that reports the key, its invalid value and the expected format. */
-export function unexpected(value: unknown, at: string, expected: string): NetError {
+export function unexpectedValueError(value: unknown, at: string, expected: string): NetError {
   return new NetError("invalid", {
     tried: `read ${at}`,
-    said: `the value is ${show(value)}`,
+    said: `the value is ${quoteValue(value)}`,
     remedy: `specify ${expected}`,
   });
 }
 
-function show(value: unknown): string {
+function quoteValue(value: unknown): string {
   const text = JSON.stringify(value) ?? "undefined";
-  return text.length <= SHOWN_LIMIT ? text : `${text.slice(0, SHOWN_LIMIT)}…`;
+  return text.length <= MAX_QUOTED_LENGTH ? text : `${text.slice(0, MAX_QUOTED_LENGTH)}…`;
 }
 
-function isDeeper(value: unknown, levels: number): boolean {
+function exceedsDepth(value: unknown, levels: number): boolean {
   if (typeof value !== "object" || value === null) return false;
-  return levels === 0 || Object.values(value).some((element) => isDeeper(element, levels - 1));
+  return levels === 0 || Object.values(value).some((element) => exceedsDepth(element, levels - 1));
 }

@@ -48,13 +48,13 @@ export function hostLinkName(attachment: NetworkAttachment, attempt = 0): string
  * Returns the {@link attachmentNumber} of a host-side veth whose ADD was killed before setting the alias, or undefined
  * for any other link.
  */
-export function unlabelledNumber({ name, kind, mac, alias }: Link): number | undefined {
+export function parseUnaliasedVethNumber({ name, kind, mac, alias }: Link): number | undefined {
   if (kind !== "veth" || alias !== undefined || mac !== hostMac(name)) return undefined;
   return Number.parseInt(name.slice(4), 16);
 }
 
 /** A veth pair. The plugin chooses both MAC addresses so that it need not read them back for the result. */
-export interface Pair {
+export interface VethPair {
   readonly name: string;
   readonly mac: string;
   readonly containerMac: string;
@@ -64,7 +64,7 @@ export interface Pair {
  * Creates the veth pair between the host and the container. Fails if the container already has the requested interface.
  * `now` (Unix time in ms) gives identically named containers on different hosts distinct MAC addresses.
  */
-export function connect(
+export function createVethPair(
   host: Kernel,
   container: Kernel,
   netns: Netns,
@@ -72,7 +72,7 @@ export function connect(
   mtu: number,
   wantedMac: Mac | undefined,
   now: number,
-): Pair {
+): VethPair {
   const { ifname } = attachment;
   const peer = {
     name: ifname,
@@ -121,11 +121,11 @@ export function joinBridge(
   operations.push({ do: "link.set", dev, set: label });
   if (Object.keys(port).length > 0) operations.push({ do: "port.set", dev, set: port });
   host.apply(operations);
-  if (config.vlan !== 0 || config.vlanTrunk.length > 0) host.apply(vlanOperations(host, dev, config));
+  if (config.vlan !== 0 || config.vlanTrunk.length > 0) host.apply(buildVlanOperations(host, dev, config));
 }
 
 /** `dev` must already be a bridge port. Only then does it have the default VLAN, which may need to be removed. */
-export function vlanOperations(host: Kernel, dev: string, config: BridgeConfig): Operation[] {
+export function buildVlanOperations(host: Kernel, dev: string, config: BridgeConfig): Operation[] {
   const { vlan, vlanTrunk, preserveDefaultVlan } = config;
   const removals = preserveDefaultVlan
     ? []
@@ -135,15 +135,15 @@ export function vlanOperations(host: Kernel, dev: string, config: BridgeConfig):
         .map(({ vid }) => ({ do: "vlan.delete", dev, vid }) as const);
   const tagged = vlanTrunk.map((vid) => ({ do: "vlan.add", dev, vid, pvid: false, untagged: false }) as const);
   // As in the reference plugin, untagged frames on a trunk-only port belong to VLAN 1.
-  const own = { do: "vlan.add", dev, vid: vlan === 0 ? 1 : vlan, pvid: true, untagged: true } as const;
-  return [...removals, ...tagged, own];
+  const nativeVlan = { do: "vlan.add", dev, vid: vlan === 0 ? 1 : vlan, pvid: true, untagged: true } as const;
+  return [...removals, ...tagged, nativeVlan];
 }
 
 /**
  * Adds addresses and routes to the container interface and brings it up. Routes are appended because another network
  * may have installed a default route.
  */
-export function configure(container: Kernel, dev: string, result: Result, config: BridgeConfig): void {
+export function configureInterface(container: Kernel, dev: string, result: Result, config: BridgeConfig): void {
   const families = new Set(result.ips.map(({ address }) => address.ip.family));
   if (families.has(6)) enableIpv6(container, dev, config);
   const addresses = result.ips.map(({ address }) => {
@@ -155,7 +155,9 @@ export function configure(container: Kernel, dev: string, result: Result, config
     } as const;
   });
   const up = { do: "link.set", dev, set: { up: true, ...(families.has(4) ? { arpNotify: true } : {}) } } as const;
-  const routes = result.routes.map((route) => ({ do: "route.append", route: routeOf(route, dev, result) }) as const);
+  const routes = result.routes.map(
+    (route) => ({ do: "route.append", route: toKernelRoute(route, dev, result) }) as const,
+  );
   if (!config.enabledad || !families.has(6)) {
     container.apply([...addresses, up, ...routes]);
     return;
@@ -170,7 +172,7 @@ export function configure(container: Kernel, dev: string, result: Result, config
  * Call this only after the bridge port is forwarding. Otherwise neighbors miss these packets and keep using a stale MAC
  * address for many seconds. A packet socket would also work, but closing it blocks for at least 10 ms.
  */
-export function announce(container: Kernel, dev: string, mac: string): void {
+export function notifyNeighbors(container: Kernel, dev: string, mac: string): void {
   container.apply([{ do: "link.set", dev, set: { mac } }]);
 }
 
@@ -218,15 +220,15 @@ const SCOPES: Readonly<Record<number, NonNullable<Route["scope"]>>> = { 0: "glob
  * The gateway defaults to the first one of the route's family. A gateway outside the container's subnets, as with a /32
  * address, requires the onlink flag.
  */
-function routeOf(route: ResultRoute, dev: string, { ips }: Result): Route {
+function toKernelRoute(route: ResultRoute, dev: string, { ips }: Result): Route {
   const gateway = route.gw ?? (route.scope === 253 ? undefined : gatewayFor(route.dst.ip.family, ips));
   const scope = route.scope === undefined ? undefined : SCOPES[route.scope];
-  const outside = gateway !== undefined && !ips.some(({ address }) => contains(address, gateway));
+  const needsOnlink = gateway !== undefined && !ips.some(({ address }) => contains(address, gateway));
   return {
     dst: route.dst,
     dev,
     ...(gateway === undefined ? {} : { gateway }),
-    ...(outside ? { onlink: true } : {}),
+    ...(needsOnlink ? { onlink: true } : {}),
     ...(route.mtu === undefined ? {} : { mtu: route.mtu }),
     ...(route.advmss === undefined ? {} : { advmss: route.advmss }),
     ...(route.priority === undefined ? {} : { priority: route.priority }),
@@ -262,9 +264,9 @@ export function awaitForwarding(host: Kernel, dev: string): void {
  * Deletes the container interface, or the host-side veth if the namespace is gone. Succeeds if neither exists, because
  * DEL may be repeated or arrive without an ADD.
  */
-export function disconnect(host: Host, container: Kernel | undefined, attachment: NetworkAttachment): void {
+export function deleteVethPair(host: Host, container: Kernel | undefined, attachment: NetworkAttachment): void {
   const kernel = container ?? host.kernel();
-  const dev = container === undefined ? findHostEnd(kernel, attachment) : attachment.ifname;
+  const dev = container === undefined ? findHostVeth(kernel, attachment) : attachment.ifname;
   if (dev === undefined) return;
   try {
     if (host.deleteLink === undefined) kernel.apply([{ do: "link.delete", dev }]);
@@ -274,7 +276,7 @@ export function disconnect(host: Host, container: Kernel | undefined, attachment
   }
 }
 
-function findHostEnd(host: Kernel, attachment: NetworkAttachment): string | undefined {
+function findHostVeth(host: Kernel, attachment: NetworkAttachment): string | undefined {
   for (let attempt = 0; attempt < NAME_TRIES; attempt++) {
     const link = host.link(hostLinkName(attachment, attempt));
     if (link === undefined || link.alias === aliasOf(attachment)) return link?.name;

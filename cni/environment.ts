@@ -57,7 +57,7 @@ export function readEnvironment(env: Readonly<Record<string, string | undefined>
   const value = (name: (typeof VARIABLES)[number]["name"]) => env[name] ?? "";
   const verb = value("CNI_COMMAND");
   if (verb === "") return undefined;
-  if (!isVerb(verb)) throw invalid(`unknown CNI_COMMAND: ${verb.slice(0, 100)}`);
+  if (!isVerb(verb)) throw environmentError(`unknown CNI_COMMAND: ${verb.slice(0, 100)}`);
   requireVariables(verb, env);
   return {
     verb,
@@ -77,7 +77,7 @@ function requireVariables(verb: Verb, env: Readonly<Record<string, string | unde
   for (const { name, requiredFor } of VARIABLES as readonly Variable[]) {
     if (requiredFor.includes(verb) && (env[name] ?? "") === "") missing.push(name);
   }
-  if (missing.length > 0) throw invalid(`required env variables [${missing.join(",")}] missing`);
+  if (missing.length > 0) throw environmentError(`required env variables [${missing.join(",")}] missing`);
   for (const { name, requiredFor, check } of VARIABLES as readonly Variable[]) {
     if (requiredFor.includes(verb)) check?.(env[name] ?? "");
   }
@@ -86,9 +86,9 @@ function requireVariables(verb: Verb, env: Readonly<Record<string, string | unde
 /** Throws code 3 or 4 unless `id` is safe to use as a file name. */
 export function checkContainerId(id: string): void {
   if (id === "") throw new CniError(CNI_ERROR.unknownContainer, "missing containerID");
-  if (!isName(id)) throw invalid("invalid characters in containerID", id.slice(0, NAME_LIMIT));
+  if (!isName(id)) throw environmentError("invalid characters in containerID", id.slice(0, NAME_LIMIT));
   if (id.length > NAME_LIMIT)
-    throw invalid("containerID is too long", `${id.length} characters, at most ${NAME_LIMIT}`);
+    throw environmentError("containerID is too long", `${id.length} characters, at most ${NAME_LIMIT}`);
 }
 
 /** Throws code 7 unless `name` is safe to use as a directory name. */
@@ -106,13 +106,13 @@ export function checkNetworkName(name: string): void {
 
 /** Throws code 4 unless `name` is a valid Linux interface name (dev_valid_name in net/core/dev.c). */
 export function checkInterfaceName(name: string): void {
-  if (name === "") throw invalid("interface name is empty");
+  if (name === "") throw environmentError("interface name is empty");
   if (isName(name) && name.length <= IFNAME_BYTES) return;
   if (utf8.encode(name).length > IFNAME_BYTES) {
-    throw invalid("interface name is too long", "interface name should be less than 16 characters");
+    throw environmentError("interface name is too long", "interface name should be less than 16 characters");
   }
-  if (name === "." || name === "..") throw invalid("interface name is . or ..");
-  if (/[\s\u0085/:]/u.test(name)) throw invalid("interface name contains / or : or whitespace characters");
+  if (name === "." || name === "..") throw environmentError("interface name is . or ..");
+  if (/[\s\u0085/:]/u.test(name)) throw environmentError("interface name contains / or : or whitespace characters");
 }
 
 /** Matches `[a-zA-Z0-9][a-zA-Z0-9_.-]*`. Compiling a regular expression would add 40 µs to every call. */
@@ -124,6 +124,6 @@ function isName(text: string): boolean {
   return text !== "";
 }
 
-function invalid(message: string, details?: string): CniError {
+function environmentError(message: string, details?: string): CniError {
   return new CniError(CNI_ERROR.invalidEnvironment, message, details);
 }

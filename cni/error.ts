@@ -54,7 +54,7 @@ export class CniError extends Error {
   }
 }
 
-const NUMBERS: Readonly<Record<ErrorCode, number>> = {
+const CNI_CODE_BY_ERROR: Readonly<Record<ErrorCode, number>> = {
   "already-exists": OWN_ERROR.alreadyExists,
   busy: CNI_ERROR.tryAgainLater,
   conflict: OWN_ERROR.conflict,
@@ -80,7 +80,8 @@ const BLOCKS_ADD: readonly ErrorCode[] = ["busy", "exhausted", "timeout", "unava
 export function toCniError(error: unknown, verb: string): CniError {
   if (error instanceof CniError) return error;
   if (error instanceof NetError) {
-    const code = verb === "STATUS" && BLOCKS_ADD.includes(error.code) ? CNI_ERROR.unavailable : NUMBERS[error.code];
+    const code =
+      verb === "STATUS" && BLOCKS_ADD.includes(error.code) ? CNI_ERROR.unavailable : CNI_CODE_BY_ERROR[error.code];
     const said = error.said === undefined ? "" : `: ${error.said}`;
     return new CniError(code, `cannot ${error.tried}${said}`, error.remedy);
   }

@@ -14,7 +14,7 @@ import {
   listOf,
   optional,
   required,
-  unexpected,
+  unexpectedValueError,
 } from "./config.ts";
 import { CNI_ERROR, CniError } from "./error.ts";
 import { asRange, asRangeSet, readMesosNetworkInfo, readRuntimeRequest } from "./request.ts";
@@ -39,7 +39,7 @@ const DEFAULT_DATA_DIR = "/var/lib/cni/networks";
 export function readHostLocalConfig(config: ConfigObject, version: CniVersion, args: string): HostLocalConfig {
   const ipam = required(config, "ipam", asObject);
   const request = readRuntimeRequest(config);
-  const inline = inlineRange(ipam);
+  const inline = readInlineRange(ipam);
   const sets = completeRangeSets([
     ...request.ipRanges,
     ...(inline === undefined ? [] : [[inline]]),
@@ -51,7 +51,7 @@ export function readHostLocalConfig(config: ConfigObject, version: CniVersion, a
     sets,
     routes: listOf(ipam, "routes", asRoute),
     resolvConf: optional(ipam, "resolvConf", asText),
-    requested: [...argumentIps(args), ...request.ips, ...(readMesosNetworkInfo(config)?.ips ?? [])],
+    requested: [...parseArgumentIps(args), ...request.ips, ...(readMesosNetworkInfo(config)?.ips ?? [])],
   };
 }
 
@@ -63,12 +63,12 @@ export function readDataDir(ipam: ConfigObject): string {
 const asDirectory: Parser<string> = (value, at) => {
   const path = asText(value, at);
   if (!path.startsWith("/") || path.includes("\0") || path.length > 3000)
-    throw unexpected(value, at, "an absolute path");
+    throw unexpectedValueError(value, at, "an absolute path");
   return path.length > 1 && path.endsWith("/") ? path.slice(0, -1) : path;
 };
 
 /** Configurations that predate `ranges` define a single range directly in the `ipam` object. */
-function inlineRange(ipam: ConfigObject): RangeConfig | undefined {
+function readInlineRange(ipam: ConfigObject): RangeConfig | undefined {
   return optional(ipam, "subnet", asText) === undefined ? undefined : asRange(ipam.fields, ipam.at);
 }
 
@@ -84,7 +84,7 @@ function checkOneAddressPerFamily(sets: readonly RangeSet[], version: CniVersion
   }
 }
 
-function argumentIps(args: string): readonly Ip[] {
+function parseArgumentIps(args: string): readonly Ip[] {
   const ip = parseArguments(args, ["IP", "MAC", "GATEWAY"]).get("IP");
   if (ip === undefined || ip === "") return [];
   return ip.split(",").map((text) => asIpOrPrefix(text, "CNI_ARGS IP"));
@@ -94,10 +94,10 @@ function argumentIps(args: string): readonly Ip[] {
 export const asRoute: Parser<ResultRoute> = (value, at) => {
   const route = asObject(value, at);
   const gw = optional(route, "gw", asIp);
-  return { dst: required(route, "dst", asPrefix), ...(gw === undefined ? {} : { gw }), ...routeLimits(route) };
+  return { dst: required(route, "dst", asPrefix), ...(gw === undefined ? {} : { gw }), ...readRouteOptions(route) };
 };
 
-function routeLimits(route: ConfigObject): Partial<ResultRoute> {
+function readRouteOptions(route: ConfigObject): Partial<ResultRoute> {
   const read = (key: "mtu" | "advmss" | "priority" | "table" | "scope") => {
     const value = optional(route, key, asCount);
     return value === undefined ? {} : { [key]: value };
@@ -107,7 +107,7 @@ function routeLimits(route: ConfigObject): Partial<ResultRoute> {
 
 const asCount: Parser<number> = (value, at) => {
   if (typeof value === "number" && Number.isInteger(value) && value >= 0 && value <= 0xffffffff) return value;
-  throw unexpected(value, at, "a whole number from 0 to 4294967295");
+  throw unexpectedValueError(value, at, "a whole number from 0 to 4294967295");
 };
 
 /** Maximum size of resolv.conf in bytes. */
@@ -125,12 +125,12 @@ export function readResolvConf(files: Files, path: string): ResultDns {
     .split("\n")
     .map((line) => line.trim().split(/\s+/))
     .filter(([key]) => key !== undefined && !/^[#;]/.test(key));
-  const all = (key: string) => words.filter(([word]) => word === key).flatMap(([, ...values]) => values);
-  const domain = all("domain").at(-1);
+  const valuesForKey = (key: string) => words.filter(([word]) => word === key).flatMap(([, ...values]) => values);
+  const domain = valuesForKey("domain").at(-1);
   return {
     nameservers: words.flatMap(([key, value]) => (key === "nameserver" && value !== undefined ? [value] : [])),
-    search: all("search"),
-    options: all("options"),
+    search: valuesForKey("search"),
+    options: valuesForKey("options"),
     ...(domain === undefined ? {} : { domain }),
   };
 }

@@ -22,26 +22,32 @@ export const hostLocal: Plugin = {
   add: (call, host) => leaseAddresses(call, host, readHostLocalConfig(call.config, call.version, call.args)),
   del: (call, host) => void releaseAddresses(call, host),
   check: checkAddresses,
-  gc: collectAddresses,
-  status: checkFree,
+  gc: releaseStaleAddresses,
+  status: checkPoolCapacity,
 };
 
 /** Allocates one address from each range set. Returns an IPAM result, which has no interface indexes. */
 export function leaseAddresses(call: Call, host: Host, config: HostLocalConfig): Result {
   const dns = config.resolvConf === undefined ? {} : readResolvConf(host.files, config.resolvConf);
-  const leases = allocate(storeOf(call, host.files, config.dataDir), config.sets, ownerOf(call), config.requested);
+  const leases = allocate(
+    openLeaseStore(call, host.files, config.dataDir),
+    config.sets,
+    ownerOf(call),
+    config.requested,
+  );
   const ips = leases.map(({ address, gateway }) => ({ address, ...(gateway === undefined ? {} : { gateway }) }));
   return { interfaces: [], ips, routes: config.routes, dns };
 }
 
 /** Releases the attachment's leases. */
 export function releaseAddresses(call: Call, host: Host): void {
-  release(storeOf(call, host.files, readDataDir(ipamOf(call.config))), ownerOf(call));
+  release(openLeaseStore(call, host.files, readDataDir(readIpamSection(call.config))), ownerOf(call));
 }
 
 export function checkAddresses(call: Call, host: Host): void {
   const owner = ownerOf(call);
-  if (heldAddresses(storeOf(call, host.files, readDataDir(ipamOf(call.config))), owner).length > 0) return;
+  if (heldAddresses(openLeaseStore(call, host.files, readDataDir(readIpamSection(call.config))), owner).length > 0)
+    return;
   throw new NetError("not-found", {
     tried: `find an address of container ${owner.id} interface ${owner.ifname} on network ${call.network}`,
     said: `host-local: Failed to find address added by container ${owner.id}`,
@@ -50,22 +56,25 @@ export function checkAddresses(call: Call, host: Host): void {
 }
 
 /** Releases leases that have no valid attachment. Continues after a failure and reports all errors. */
-export function collectAddresses(call: Call, host: Host): void {
+export function releaseStaleAddresses(call: Call, host: Host): void {
   if (call.attachments === undefined) return;
   const valid = call.attachments.map(({ containerId, ifname }) => ({ id: containerId, ifname }));
-  const { failures } = loadRare().collectGarbage(storeOf(call, host.files, readDataDir(ipamOf(call.config))), valid);
+  const { failures } = loadRare().collectGarbage(
+    openLeaseStore(call, host.files, readDataDir(readIpamSection(call.config))),
+    valid,
+  );
   if (failures.length > 0) throw new AggregateError(failures, failures.map(messageOf).join("; "));
 }
 
 /** Implements STATUS: fails if any range set is exhausted. */
-export function checkFree(call: Call, host: Host): void {
+export function checkPoolCapacity(call: Call, host: Host): void {
   const config = readHostLocalConfig(call.config, call.version, call.args);
-  const { sets } = loadRare().usage(storeOf(call, host.files, config.dataDir), config.sets);
-  const full = sets.find(({ free, orphaned }) => free === 0n && orphaned === 0);
-  if (full === undefined) return;
+  const { sets } = loadRare().computeUsage(openLeaseStore(call, host.files, config.dataDir), config.sets);
+  const exhaustedSet = sets.find(({ free, orphaned }) => free === 0n && orphaned === 0);
+  if (exhaustedSet === undefined) return;
   throw new NetError("exhausted", {
     tried: `serve another container on network ${call.network}`,
-    said: `all ${full.size} addresses of ${full.ranges} are in use`,
+    said: `all ${exhaustedSet.size} addresses of ${exhaustedSet.ranges} are in use`,
     remedy: "remove containers or widen the range; dcos-net ipam show lists the lease holders",
   });
 }
@@ -74,11 +83,11 @@ function ownerOf({ containerId, ifname }: Call): Owner {
   return { id: containerId, ifname };
 }
 
-function ipamOf(config: ConfigObject): ConfigObject {
+function readIpamSection(config: ConfigObject): ConfigObject {
   return required(config, "ipam", asObject);
 }
 
-function storeOf(call: Call, files: Files, dataDir: string): LeaseStore {
+function openLeaseStore(call: Call, files: Files, dataDir: string): LeaseStore {
   const bootId = fromCString(files.read(BOOT_ID, 100) ?? new Uint8Array(0)).trim();
   return openStore(files, { dataDir, network: call.network, bootId, lockWaitMs: LOCK_WAIT_MS });
 }

@@ -1,5 +1,11 @@
 import { CNI_ERROR, CniError } from "./error.ts";
-import { checkAddresses, checkFree, collectAddresses, leaseAddresses, releaseAddresses } from "./host-local.ts";
+import {
+  checkAddresses,
+  checkPoolCapacity,
+  leaseAddresses,
+  releaseAddresses,
+  releaseStaleAddresses,
+} from "./host-local.ts";
 import { readHostLocalConfig } from "./host-local-config.ts";
 import type { Call, Host } from "./protocol.ts";
 import type { Result } from "./result.ts";
@@ -36,11 +42,11 @@ export function ipamCheck(call: Call, host: Host, type: string): void {
 }
 
 export function ipamGc(call: Call, host: Host, type: string): void {
-  if (IN_PROCESS.includes(type)) collectAddresses(call, host);
+  if (IN_PROCESS.includes(type)) releaseStaleAddresses(call, host);
   else loadRare().delegate("GC", call, host, type);
 }
 
 export function ipamStatus(call: Call, host: Host, type: string): void {
-  if (IN_PROCESS.includes(type)) checkFree(call, host);
+  if (IN_PROCESS.includes(type)) checkPoolCapacity(call, host);
   else loadRare().delegate("STATUS", call, host, type);
 }

@@ -2,7 +2,7 @@ import type { Kernel, LinkSpec } from "../kernel/kernel.ts";
 import { VIP_DEVICE, VIP_DEVICE_ALIAS } from "../lib/dcos-names.ts";
 import { hasErrno, messageOf } from "../lib/error.ts";
 import type { Files } from "../lib/files.ts";
-import { asFlag, asObject, asText, type ConfigObject, field, optional, unexpected } from "./config.ts";
+import { asFlag, asObject, asText, type ConfigObject, field, optional, unexpectedValueError } from "./config.ts";
 import { CNI_ERROR, CniError, OWN_ERROR } from "./error.ts";
 import { type MapperDelegate, readDelegate } from "./port-mapper-delegate.ts";
 import type { Call, Host, Plugin } from "./protocol.ts";
@@ -28,7 +28,7 @@ interface Settings {
  * Unlike the DC/OS plugin, it creates the device before registering, brings up loopback (IPVS rejects backends
  * otherwise), rolls back a failed ADD and supports GC. It rejects `spartan`, the dedicated DNS interface.
  */
-export function l4lbPlugin(inProcess: (type: string) => Plugin | undefined): Plugin {
+export function createL4lbPlugin(inProcess: (type: string) => Plugin | undefined): Plugin {
   const readInner = (call: Call): MapperDelegate | undefined =>
     field(call.config, "delegate") === undefined ? undefined : readDelegate(call, inProcess);
   return {
@@ -36,10 +36,10 @@ export function l4lbPlugin(inProcess: (type: string) => Plugin | undefined): Plu
     about: "dcos-net l4lb plugin: provides virtual IPs inside a container that has no route to its node",
 
     add(call, host) {
-      refuseSpartan(call.config);
+      rejectSpartan(call.config);
       const settings = readSettings(call.config);
       const inner = readInner(call);
-      const result = inner === undefined ? requirePrevious(call) : inner.add(host);
+      const result = inner === undefined ? requirePrevResult(call) : inner.add(host);
       if (!settings.enabled) return result;
       try {
         register(call, host, settings);
@@ -61,18 +61,21 @@ export function l4lbPlugin(inProcess: (type: string) => Plugin | undefined): Plu
     },
 
     gc(call, host) {
-      runAllSteps([() => collect(host, readSettings(call.config)), () => readInner(call)?.run("GC", host)]);
+      runAllSteps([
+        () => removeStaleRegistrations(host, readSettings(call.config)),
+        () => readInner(call)?.run("GC", host),
+      ]);
     },
 
     status(call, host) {
-      refuseSpartan(call.config);
+      rejectSpartan(call.config);
       readSettings(call.config);
       readInner(call)?.run("STATUS", host);
     },
   };
 }
 
-function requirePrevious(call: Call): Result {
+function requirePrevResult(call: Call): Result {
   const previous = readPrevResult(call.config, call.version);
   if (previous !== undefined) return previous;
   throw new CniError(
@@ -83,7 +86,7 @@ function requirePrevious(call: Call): Result {
 }
 
 /** DEL skips this check because it must also succeed after a rejected ADD. */
-function refuseSpartan(config: ConfigObject): void {
+function rejectSpartan(config: ConfigObject): void {
   if (optional(config, "spartan", asFlag) === true) {
     throw new CniError(
       CNI_ERROR.unsupportedField,
@@ -104,7 +107,7 @@ function readSettings(config: ConfigObject): Settings {
 
 function asDirectory(value: unknown, at: string): string {
   const path = asText(value, at);
-  if (!path.startsWith("/") || path.includes("\0")) throw unexpected(value, at, "an absolute path");
+  if (!path.startsWith("/") || path.includes("\0")) throw unexpectedValueError(value, at, "an absolute path");
   return path.replace(/\/+$/, "");
 }
 
@@ -128,12 +131,12 @@ function addDevice(kernel: Kernel): void {
     { kind: "dummy", ...common },
     { kind: "bridge", ...common },
   ];
-  let refusal: Error | undefined;
+  let lastError: Error | undefined;
   for (const link of links) {
-    [refusal] = kernel.attempt([{ do: "link.add", link }]);
-    if (refusal === undefined || hasErrno(refusal, "EEXIST")) return;
+    [lastError] = kernel.attempt([{ do: "link.add", link }]);
+    if (lastError === undefined || hasErrno(lastError, "EEXIST")) return;
   }
-  if (refusal !== undefined) throw refusal;
+  if (lastError !== undefined) throw lastError;
 }
 
 function unregister(call: Call, host: Host, settings: Settings): void {
@@ -162,7 +165,7 @@ function checkRegistration(call: Call, host: Host, settings: Settings): void {
 }
 
 /** Registrations do not record their network, so GC removes only those whose namespace no longer exists. */
-function collect(host: Host, { directory }: Settings): void {
+function removeStaleRegistrations(host: Host, { directory }: Settings): void {
   for (const name of host.files.list(directory)) {
     if (name.startsWith(".") || TEMPORARY.test(name)) continue;
     const path = `${directory}/${name}`;

@@ -1,23 +1,23 @@
-import { bridgePlugin } from "./bridge.ts";
+import { createBridgePlugin } from "./bridge.ts";
 import { hostLocal } from "./host-local.ts";
 import { isPluginName, type PluginName } from "./names.ts";
 import type { Plugin } from "./protocol.ts";
 
-const bridge = bridgePlugin("bridge", "dcos-net replacement for the reference bridge plugin", false);
+const bridge = createBridgePlugin("bridge", "dcos-net replacement for the reference bridge plugin", false);
 const loadRare = () => require("./rare.ts") as typeof import("./rare.ts");
 
 const PLUGINS: Readonly<Record<PluginName, () => Plugin>> = {
   dcos: () =>
-    bridgePlugin("dcos", "dcos-net plugin: bridge, addresses, masquerading and host ports in one process", true),
+    createBridgePlugin("dcos", "dcos-net plugin: bridge, addresses, masquerading and host ports in one process", true),
   bridge: () => bridge,
   "dcos-ipam": () => hostLocal,
   "host-local": () => hostLocal,
-  "dcos-portmap": () => loadRare().portmapPlugin("dcos-portmap"),
-  portmap: () => loadRare().portmapPlugin("portmap"),
-  "dcos-l4lb": () => loadRare().l4lbPlugin((type) => (isPluginName(type) ? pluginFor(type) : undefined)),
+  "dcos-portmap": () => loadRare().createPortmapPlugin("dcos-portmap"),
+  portmap: () => loadRare().createPortmapPlugin("portmap"),
+  "dcos-l4lb": () => loadRare().createL4lbPlugin((type) => (isPluginName(type) ? pluginFor(type) : undefined)),
   // The delegate must not map host ports, so `dcos` is replaced with `bridge`.
   "mesos-cni-port-mapper": () =>
-    loadRare().portMapperPlugin((type) => (type === "bridge" || type === "dcos" ? bridge : undefined)),
+    loadRare().createPortMapperPlugin((type) => (type === "bridge" || type === "dcos" ? bridge : undefined)),
   loopback: () => loadRare().loopback,
 };
 
@@ -25,7 +25,7 @@ const PLUGINS: Readonly<Record<PluginName, () => Plugin>> = {
  * Wraps a plugin to retry a call after the CNI server died. ADD first runs DEL to remove partial state, as a runtime
  * would after an error. The other verbs are idempotent.
  */
-export function afterInterruption(plugin: Plugin): Plugin {
+export function withInterruptedCallCleanup(plugin: Plugin): Plugin {
   return {
     ...plugin,
     add(call, host) {

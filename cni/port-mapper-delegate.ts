@@ -27,13 +27,13 @@ const INHERITED_KEYS = [
 export function readDelegate(call: Call, inProcess: (type: string) => Plugin | undefined): MapperDelegate {
   const section = required(call.config, "delegate", asObject);
   const type = required(section, "type", asText);
-  const passed = INHERITED_KEYS.flatMap((key) => {
+  const inherited = INHERITED_KEYS.flatMap((key) => {
     const value = field(call.config, key);
     return value === undefined || field(section, key) !== undefined ? [] : [[key, value]];
   });
-  const fields = { ...section.fields, ...Object.fromEntries(passed), name: call.network };
+  const fields = { ...section.fields, ...Object.fromEntries(inherited), name: call.network };
   const version = optional(section, "cniVersion", asText);
-  const inner: Call = {
+  const delegateCall: Call = {
     ...call,
     version: version === undefined ? call.version : negotiateVersion(version),
     config: { at: "", fields },
@@ -42,13 +42,13 @@ export function readDelegate(call: Call, inProcess: (type: string) => Plugin | u
   const plugin = inProcess(type);
   if (plugin === undefined) {
     return {
-      add: (host) => delegateAdd(inner, host, type),
-      run: (verb, host) => delegate(verb, inner, host, type),
+      add: (host) => delegateAdd(delegateCall, host, type),
+      run: (verb, host) => delegate(verb, delegateCall, host, type),
     };
   }
   return {
-    add: (host) => plugin.add(inner, host),
-    run: (verb, host) => METHOD[verb](plugin)?.(inner, host),
+    add: (host) => plugin.add(delegateCall, host),
+    run: (verb, host) => METHOD[verb](plugin)?.(delegateCall, host),
   };
 }
 

@@ -1,12 +1,12 @@
 import type { FirewallEntry } from "../firewall/commands.ts";
 import { checkFirewall } from "../firewall/firewall.ts";
-import { closeHostPorts, collectHostPorts, openHostPorts } from "../firewall/host-ports.ts";
+import { closeHostPorts, gcHostPorts, openHostPorts } from "../firewall/host-ports.ts";
 import { removeLegacyMappings } from "../firewall/legacy-rules.ts";
 import type { Owner } from "../firewall/owner.ts";
-import { DEFAULT_NAT_OPTIONS, type HostPortsRequest, hostPortsEntries } from "../firewall/portmap-rules.ts";
+import { buildHostPortEntries, DEFAULT_NAT_OPTIONS, type HostPortsRequest } from "../firewall/portmap-rules.ts";
 import { messageOf } from "../lib/error.ts";
 import type { Parser } from "../lib/shape.ts";
-import { asText, field, listOf, required, unexpected } from "./config.ts";
+import { asText, field, listOf, required, unexpectedValueError } from "./config.ts";
 import { checkInterfaceName } from "./environment.ts";
 import { CniError, toCniError } from "./error.ts";
 import { type MapperDelegate, readDelegate } from "./port-mapper-delegate.ts";
@@ -31,7 +31,7 @@ type MapperOptions = Pick<HostPortsRequest, "mappings" | "excludeDevices">;
  * A container can always reach its own ports.
  * `inProcess` looks up built-in delegates, which must not map host ports themselves.
  */
-export function portMapperPlugin(inProcess: (type: string) => Plugin | undefined): Plugin {
+export function createPortMapperPlugin(inProcess: (type: string) => Plugin | undefined): Plugin {
   const readInner = (call: Call) => withErrorCode(MAPPER_ERROR.config, () => readDelegate(call, inProcess));
   return {
     name: "mesos-cni-port-mapper",
@@ -42,7 +42,7 @@ export function portMapperPlugin(inProcess: (type: string) => Plugin | undefined
       const options = readOptions(call);
       const result = withErrorCode(MAPPER_ERROR.delegate, () => inner.add(host));
       try {
-        const entries = withErrorCode(MAPPER_ERROR.config, () => entriesOf(call, options, result));
+        const entries = withErrorCode(MAPPER_ERROR.config, () => buildFirewallEntries(call, options, result));
         withErrorCode(MAPPER_ERROR.firewall, () => openHostPorts(host.kernel(), host.files, entries));
       } catch (error) {
         rollBack(call, host, inner);
@@ -65,11 +65,11 @@ export function portMapperPlugin(inProcess: (type: string) => Plugin | undefined
     check(call, host) {
       readInner(call).run("CHECK", host);
       const previous = readPrevResult(call.config, call.version);
-      if (previous !== undefined) checkFirewall(host.kernel(), entriesOf(call, readOptions(call), previous));
+      if (previous !== undefined) checkFirewall(host.kernel(), buildFirewallEntries(call, readOptions(call), previous));
     },
 
     gc(call, host) {
-      runAllSteps([() => collect(call, host), () => readInner(call).run("GC", host)]);
+      runAllSteps([() => removeStaleHostPorts(call, host), () => readInner(call).run("GC", host)]);
     },
 
     status: (call, host) => readInner(call).run("STATUS", host),
@@ -83,7 +83,11 @@ function readOptions(call: Call): MapperOptions {
     const excludeDevices = listOf(config, "excludeDevices", asDevice);
     const info = readMesosNetworkInfo(config);
     if (info === undefined && field(config, "args") !== undefined) {
-      throw unexpected(field(config, "args"), "args", "args with org.apache.mesos.network_info, or none at all");
+      throw unexpectedValueError(
+        field(config, "args"),
+        "args",
+        "args with org.apache.mesos.network_info, or none at all",
+      );
     }
     return { mappings: info?.portMappings ?? [], excludeDevices };
   });
@@ -101,7 +105,7 @@ function removeLegacyRules({ config, containerId }: Call, host: Host): void {
 const asDevice: Parser<string> = (value, at) => {
   const name = asText(value, at);
   checkInterfaceName(name);
-  if (/["*\\]/.test(name)) throw unexpected(value, at, "the name of an interface");
+  if (/["*\\]/.test(name)) throw unexpectedValueError(value, at, "the name of an interface");
   return name;
 };
 
@@ -109,8 +113,8 @@ function ownerOf({ network, containerId, ifname }: Call): Owner {
   return { network, containerId, ifname };
 }
 
-function entriesOf(call: Call, options: MapperOptions, { ips }: Result): FirewallEntry[] {
-  return hostPortsEntries({
+function buildFirewallEntries(call: Call, options: MapperOptions, { ips }: Result): FirewallEntry[] {
+  return buildHostPortEntries({
     owner: ownerOf(call),
     addresses: ips.map(({ address }) => address),
     ...DEFAULT_NAT_OPTIONS,
@@ -118,8 +122,8 @@ function entriesOf(call: Call, options: MapperOptions, { ips }: Result): Firewal
   });
 }
 
-function collect({ network, attachments }: Call, host: Host): void {
-  if (attachments !== undefined) collectHostPorts(host.kernel(), host.files, network, attachments);
+function removeStaleHostPorts({ network, attachments }: Call, host: Host): void {
+  if (attachments !== undefined) gcHostPorts(host.kernel(), host.files, network, attachments);
 }
 
 function rollBack(call: Call, host: Host, inner: MapperDelegate): void {

@@ -1,8 +1,8 @@
 import type { FirewallEntry } from "../firewall/commands.ts";
 import { checkFirewall } from "../firewall/firewall.ts";
-import { closeHostPorts, collectHostPorts, openHostPorts } from "../firewall/host-ports.ts";
+import { closeHostPorts, gcHostPorts, openHostPorts } from "../firewall/host-ports.ts";
 import { removeLegacyHostPorts } from "../firewall/legacy-rules.ts";
-import { HOST_PORTS, type HostPortsRequest, hostPortsEntries } from "../firewall/portmap-rules.ts";
+import { buildHostPortEntries, HOST_PORTS, type HostPortsRequest } from "../firewall/portmap-rules.ts";
 import type { Prefix } from "../lib/address.ts";
 import type { Parser } from "../lib/shape.ts";
 import {
@@ -14,7 +14,7 @@ import {
   type ConfigObject,
   field,
   optional,
-  unexpected,
+  unexpectedValueError,
 } from "./config.ts";
 import { CNI_ERROR, CniError } from "./error.ts";
 import type { Call, Plugin } from "./protocol.ts";
@@ -31,15 +31,15 @@ type Settings = Pick<HostPortsRequest, "snat" | "masqAll" | "conditions">;
  * that plugin, it rejects ports held by another container, needs no portMappings for DEL, supports GC and applies
  * conditions per container.
  */
-export function portmapPlugin(name: string): Plugin {
+export function createPortmapPlugin(name: string): Plugin {
   return {
     name,
     about: "dcos-net portmap plugin: forwards host ports to the container",
 
     add(call, host) {
-      const previous = requirePrevious(call);
+      const previous = requirePrevResult(call);
       checkConvertible(call.version, previous.ips);
-      openHostPorts(host.kernel(), host.files, wantedEntries(call, previous));
+      openHostPorts(host.kernel(), host.files, buildFirewallEntries(call, previous));
       return previous;
     },
 
@@ -51,11 +51,11 @@ export function portmapPlugin(name: string): Plugin {
     },
 
     check(call, host) {
-      checkFirewall(host.kernel(), wantedEntries(call, requirePrevious(call)));
+      checkFirewall(host.kernel(), buildFirewallEntries(call, requirePrevResult(call)));
     },
 
     gc({ network, attachments }, host) {
-      if (attachments !== undefined) collectHostPorts(host.kernel(), host.files, network, attachments);
+      if (attachments !== undefined) gcHostPorts(host.kernel(), host.files, network, attachments);
     },
 
     status(call, host) {
@@ -65,20 +65,20 @@ export function portmapPlugin(name: string): Plugin {
   };
 }
 
-function requirePrevious(call: Call): Result {
+function requirePrevResult(call: Call): Result {
   const previous = readPrevResult(call.config, call.version);
   if (previous !== undefined) return previous;
   throw new CniError(CNI_ERROR.invalidConfig, "must be called as chained plugin", "prevResult is missing");
 }
 
-function wantedEntries(call: Call, previous: Result): FirewallEntry[] {
+function buildFirewallEntries(call: Call, previous: Result): FirewallEntry[] {
   const { network, containerId, ifname } = call;
   const settings = readSettings(call.config);
   const mappings = readRuntimeRequest(call.config).portMappings;
   if (mappings.length === 0) return [];
   const owner = { network, containerId, ifname };
   const addresses = containerAddresses(previous, ifname);
-  const entries = hostPortsEntries({ owner, addresses, mappings, ...settings, excludeDevices: [] });
+  const entries = buildHostPortEntries({ owner, addresses, mappings, ...settings, excludeDevices: [] });
   if (entries.length === 0) call.note("no port mapping matches the container's address families: nothing was mapped");
   return entries;
 }
@@ -99,7 +99,7 @@ function containerAddresses({ ips, interfaces }: Result, ifname: string): readon
 function readSettings(config: ConfigObject): Settings {
   optional(config, "backend", asKeyword(["iptables", "nftables"]));
   optional(config, "markMasqBit", asInteger(0, 31));
-  refuseMarkChain(config);
+  rejectMarkChain(config);
   return {
     snat: optional(config, "snat", asFlag) ?? true,
     masqAll: optional(config, "masqAll", asFlag) ?? false,
@@ -107,7 +107,7 @@ function readSettings(config: ConfigObject): Settings {
   };
 }
 
-function refuseMarkChain(config: ConfigObject): void {
+function rejectMarkChain(config: ConfigObject): void {
   const chain = field(config, "externalSetMarkChain");
   if (chain === undefined) return;
   throw new CniError(
@@ -133,6 +133,6 @@ function readConditions(config: ConfigObject, key: string): string | undefined {
 /** Rejects tokens that could end the rule and inject another command. */
 const asConditionWord: Parser<string> = (value, at) => {
   const word = asText(value, at);
-  if (/[;#\\\s]/.test(word) || word === "") throw unexpected(value, at, "a single nft token");
+  if (/[;#\\\s]/.test(word) || word === "") throw unexpectedValueError(value, at, "a single nft token");
   return word;
 };

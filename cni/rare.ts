@@ -4,14 +4,14 @@
  */
 export { removeLegacyMasquerade } from "../firewall/legacy-rules.ts";
 export { collectGarbage } from "../ipam/gc.ts";
-export { usage } from "../ipam/usage.ts";
+export { computeUsage } from "../ipam/usage.ts";
 export { readBandwidth } from "./bandwidth.ts";
 export { checkBridge } from "./bridge-check.ts";
 export { addAttachmentFirewall, removeAttachmentFirewall } from "./bridge-firewall.ts";
-export { collectBridge } from "./bridge-gc.ts";
+export { gcBridge } from "./bridge-gc.ts";
 export { ensureVlanGateway } from "./bridge-vlan.ts";
 export { delegate, delegateAdd } from "./delegate.ts";
-export { l4lbPlugin } from "./l4lb.ts";
+export { createL4lbPlugin } from "./l4lb.ts";
 export { loopback } from "./loopback.ts";
-export { portMapperPlugin } from "./port-mapper.ts";
-export { portmapPlugin } from "./portmap.ts";
+export { createPortMapperPlugin } from "./port-mapper.ts";
+export { createPortmapPlugin } from "./portmap.ts";

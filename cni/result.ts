@@ -75,12 +75,12 @@ export function checkConvertible(version: CniVersion, ips: readonly unknown[]): 
  */
 export function formatResult(result: Result, version: CniVersion): string {
   checkConvertible(version, result.ips);
-  const document = isAtLeast(version, "0.3.0") ? listForm(result, version) : familyForm(result, version);
+  const document = isAtLeast(version, "0.3.0") ? toListFormat(result, version) : toPerFamilyFormat(result, version);
   return JSON.stringify(document, null, 4);
 }
 
 /** Specification 0.3.0 and later. Members that are undefined are not printed. */
-function listForm(result: Result, version: CniVersion): object {
+function toListFormat(result: Result, version: CniVersion): object {
   const extended = isAtLeast(version, "1.1.0");
   const legacy = !isAtLeast(version, "1.0.0");
   return {
@@ -107,7 +107,7 @@ function formatRoute({ dst, gw, mtu, advmss, priority, table, scope }: ResultRou
 }
 
 /** Specification 0.1.0 and 0.2.0, which differ only in the version that is printed. */
-function familyForm(result: Result, version: CniVersion): object {
+function toPerFamilyFormat(result: Result, version: CniVersion): object {
   return {
     cniVersion: version,
     ip4: formatFamily(result, 4),
@@ -130,10 +130,10 @@ function formatFamily(result: Result, family: 4 | 6): object | undefined {
 /** Versions up to 0.4.0 require `dns` even if it is empty. Later versions omit it in that case. */
 function formatDns(
   { nameservers = [], domain, search = [], options = [] }: ResultDns,
-  always: boolean,
+  includeEmpty: boolean,
 ): object | undefined {
   const lists = [nameservers, search, options];
-  if (!always && domain === undefined && lists.every((list) => list.length === 0)) return undefined;
+  if (!includeEmpty && domain === undefined && lists.every((list) => list.length === 0)) return undefined;
   return { nameservers: nonEmpty(nameservers), domain, search: nonEmpty(search), options: nonEmpty(options) };
 }
 

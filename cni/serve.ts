@@ -50,8 +50,8 @@ function printAbout(program: Program, host: Host): number {
 function reportFailure(host: Host, record: CallRecord, failure: CniError, error: unknown): void {
   try {
     host.writeStdout(formatError(failure, record.version ?? NEWEST_VERSION));
-  } catch (unwritable) {
-    record.notes.push(`the error could not be printed: ${messageOf(unwritable)}`);
+  } catch (writeError) {
+    record.notes.push(`the error could not be printed: ${messageOf(writeError)}`);
   }
   const isBug = failure !== error && failure.code === OWN_ERROR.internal;
   if (isBug && error instanceof Error) printStderr(host, error.stack ?? error.message);

@@ -10,7 +10,7 @@ export type CniVersion = (typeof CNI_VERSIONS)[number];
 export const NEWEST_VERSION: CniVersion = "1.1.0";
 
 /** The CNI version that introduced each verb. */
-const SINCE = {
+const MIN_VERSION_BY_VERB = {
   ADD: "0.1.0",
   DEL: "0.1.0",
   VERSION: "0.1.0",
@@ -20,11 +20,11 @@ const SINCE = {
 } as const satisfies Readonly<Record<string, CniVersion>>;
 
 /** A value of CNI_COMMAND. */
-export type Verb = keyof typeof SINCE;
+export type Verb = keyof typeof MIN_VERSION_BY_VERB;
 
 /** Verbs must be uppercase. */
 export function isVerb(text: string): text is Verb {
-  return Object.hasOwn(SINCE, text);
+  return Object.hasOwn(MIN_VERSION_BY_VERB, text);
 }
 
 /**
@@ -50,11 +50,11 @@ export function isAtLeast(version: CniVersion, min: CniVersion): boolean {
 
 /** Throws code 1 when the configuration's version is older than the verb. */
 export function requireVerb(verb: Verb, version: CniVersion): void {
-  if (isAtLeast(version, SINCE[verb])) return;
+  if (isAtLeast(version, MIN_VERSION_BY_VERB[verb])) return;
   throw new CniError(
     CNI_ERROR.incompatibleVersion,
     `config version does not allow ${verb}`,
-    `config is ${JSON.stringify(version)}, ${verb} requires ${JSON.stringify(SINCE[verb])}`,
+    `config is ${JSON.stringify(version)}, ${verb} requires ${JSON.stringify(MIN_VERSION_BY_VERB[verb])}`,
   );
 }
 

@@ -3,7 +3,7 @@ import { CniError } from "../cni/error.ts";
 import { messageOf, NetError } from "../lib/error.ts";
 import type { Method } from "./method.ts";
 import type { DockerOverlay } from "./overlay.ts";
-import type { Ready } from "./ready.ts";
+import type { PendingValue } from "./ready.ts";
 
 export interface PluginResponse {
   /** HTTP status. */
@@ -18,7 +18,7 @@ export interface PluginResponse {
  */
 export async function dispatchCall(
   methods: ReadonlyMap<string, Method>,
-  overlays: Ready<readonly DockerOverlay[]>,
+  overlays: PendingValue<readonly DockerOverlay[]>,
   name: string,
   text: string,
 ): Promise<PluginResponse> {
@@ -27,7 +27,7 @@ export async function dispatchCall(
     return errorResponse(404, `this plugin has no method ${JSON.stringify(name.slice(0, 100))}`);
   try {
     if (method.needs === "nothing") return { status: 200, body: method.run() };
-    if (text === "") return withoutBody(method, name);
+    if (text === "") return handleEmptyBody(method, name);
     const body = { at: "", fields: parseObject(text, `the body of ${name}`) };
     if (method.needs === "body") return { status: 200, body: await method.run(body) };
     return { status: 200, body: await method.run(body, await overlays.wait()) };
@@ -37,7 +37,7 @@ export async function dispatchCall(
 }
 
 /** After a connection failure, Docker retries with the already consumed request stream, so the body is empty. */
-function withoutBody(method: Method, name: string): PluginResponse {
+function handleEmptyBody(method: Method, name: string): PluginResponse {
   if (method.needs === "body" && method.withoutBody !== undefined) return { status: 200, body: method.withoutBody };
   throw new NetError("invalid", {
     tried: `handle ${name}`,

@@ -21,14 +21,14 @@ export function ensureBridge(kernel: Kernel, spec: BridgeSpec): boolean {
   const { name, mtu } = spec;
   const link = kernel.link(name);
   if (link !== undefined && !isManaged(link, spec)) throw unmanagedLinkError(spec, link.kind);
-  const operations: Operation[] = link === undefined ? [creation(spec)] : [];
+  const operations: Operation[] = link === undefined ? [buildBridgeOperation(spec)] : [];
   if (link?.alias === undefined) operations.push({ do: "link.set", dev: name, set: { alias: aliasOf(spec.overlay) } });
   const set = { ...(link?.mtu === mtu ? {} : { mtu }), ...(link?.up === false ? { up: true } : {}) };
   // A bridge tracks the lowest MTU of its ports unless an MTU is set after creation.
   if (Object.keys(set).length > 0) operations.push({ do: "link.set", dev: name, set });
   if (operations.length > 0) kernel.apply(operations);
   const settings = setSysctls(kernel, spec);
-  const missing = missingAddresses(kernel, spec);
+  const missing = findMissingAddresses(kernel, spec);
   if (missing.length > 0) addAddresses(kernel, missing);
   return operations.length + missing.length > 0 || settings;
 }
@@ -52,7 +52,7 @@ function isManaged({ kind, alias, mac }: Link, { overlay, gateways: [first] }: B
   return kind === "bridge" && first !== undefined && mac === bridgeMac(first.ip);
 }
 
-function creation({ name, gateways: [first] }: BridgeSpec): Operation {
+function buildBridgeOperation({ name, gateways: [first] }: BridgeSpec): Operation {
   const mac = first === undefined ? {} : { mac: bridgeMac(first.ip) };
   return { do: "link.add", link: { kind: "bridge", name, ...mac, up: true } };
 }
@@ -64,14 +64,14 @@ function creation({ name, gateways: [first] }: BridgeSpec): Operation {
 function setSysctls(kernel: Kernel, { name, gateways }: BridgeSpec): boolean {
   const settings = { accept_ra: "0", accept_dad: "0", disable_ipv6: "0" };
   if (!gateways.some(({ ip }) => ip.family === 6)) return false;
-  const wrong = Object.entries(settings)
+  const outdated = Object.entries(settings)
     .map(([key, value]) => [`net/ipv6/conf/${name}/${key}`, value] as const)
     .filter(([path, value]) => kernel.sysctl(path) !== value);
-  for (const [path, value] of wrong) kernel.setSysctl(path, value);
-  return wrong.length > 0;
+  for (const [path, value] of outdated) kernel.setSysctl(path, value);
+  return outdated.length > 0;
 }
 
-function missingAddresses(kernel: Kernel, { name, gateways }: BridgeSpec): AddressSpec[] {
+function findMissingAddresses(kernel: Kernel, { name, gateways }: BridgeSpec): AddressSpec[] {
   const present = kernel.addresses(name);
   return gateways
     .filter((gateway) => !present.some(({ address }) => equalPrefix(address, gateway)))

@@ -5,14 +5,14 @@ import type { Log } from "../lib/log.ts";
 import { dispatchCall, type PluginResponse } from "./answer.ts";
 import type { HostPortContext } from "./host-port-choice.ts";
 import { IpamDriver } from "./ipam.ts";
-import { type Method, pluginMethods } from "./method.ts";
+import { buildMethodTable, type Method } from "./method.ts";
 import { NetworkDriver } from "./network.ts";
 import type { DockerOverlay } from "./overlay.ts";
-import { type Ready, readyLater } from "./ready.ts";
+import { createPendingValue, type PendingValue } from "./ready.ts";
 import { DockerStore } from "./store.ts";
 
 /** How long a call waits for the node's overlays. */
-const WAIT_MS = 5000;
+const OVERLAY_WAIT_MS = 5000;
 
 export interface DriverDependencies extends HostPortContext {
   readonly files: Files;
@@ -30,17 +30,17 @@ export class DockerDriver {
   readonly store: DockerStore;
   readonly network: NetworkDriver;
   readonly ipam: IpamDriver;
-  readonly overlays: Ready<readonly DockerOverlay[]>;
+  readonly overlays: PendingValue<readonly DockerOverlay[]>;
   readonly #methods: ReadonlyMap<string, Method>;
 
   constructor({ kernel, files, clock, log, stateDir, dataDir, bootId, listeners, portHolder }: DriverDependencies) {
     this.store = new DockerStore(files, stateDir, log);
-    this.overlays = readyLater(clock, "the overlays of this node", WAIT_MS);
+    this.overlays = createPendingValue(clock, "the overlays of this node", OVERLAY_WAIT_MS);
     this.ipam = new IpamDriver({
       place: { files, dataDir, bootId },
       clock,
-      isKept: (overlay, ip) => this.#isKept(overlay, ip),
-      onRelease: (overlay, ip) => this.#released(overlay, ip),
+      isKept: (overlay, ip) => this.#isAddressInUse(overlay, ip),
+      onRelease: (overlay, ip) => this.#handleAddressRelease(overlay, ip),
     });
     this.network = new NetworkDriver({
       kernel,
@@ -51,7 +51,7 @@ export class DockerDriver {
       listeners,
       portHolder,
     });
-    this.#methods = pluginMethods(this.network, this.ipam);
+    this.#methods = buildMethodTable(this.network, this.ipam);
   }
 
   /** Handles one call from Docker. Never rejects. */
@@ -59,7 +59,7 @@ export class DockerDriver {
     return dispatchCall(this.#methods, this.overlays, method, text);
   }
 
-  #isKept(overlay: string, ip: Ip): boolean {
+  #isAddressInUse(overlay: string, ip: Ip): boolean {
     return this.store
       .networks()
       .filter((network) => network.overlay === overlay)
@@ -71,11 +71,11 @@ export class DockerDriver {
   }
 
   /** Removes the endpoint that held a released address. After a crash, Docker notifies only the IPAM driver. */
-  #released(overlay: string, ip: Ip): void {
+  #handleAddressRelease(overlay: string, ip: Ip): void {
     for (const network of this.store.networks()) {
       if (network.overlay !== overlay) continue;
-      const gone = this.store.endpoints(network.id).find(({ addresses }) => hasAddress(addresses, ip));
-      if (gone !== undefined) this.network.destroyEndpoint(gone);
+      const staleEndpoint = this.store.endpoints(network.id).find(({ addresses }) => hasAddress(addresses, ip));
+      if (staleEndpoint !== undefined) this.network.destroyEndpoint(staleEndpoint);
     }
   }
 }

@@ -1,9 +1,9 @@
 import type { FirewallEntry } from "../firewall/commands.ts";
 import { addFirewall, checkFirewall, removeFirewall } from "../firewall/firewall.ts";
 import { allowLoopback, closeHostPorts, flushUdpFlows } from "../firewall/host-ports.ts";
-import { MASQUERADE, masqueradeEntries } from "../firewall/masquerade.ts";
+import { buildMasqueradeEntries, MASQUERADE } from "../firewall/masquerade.ts";
 import type { Owner } from "../firewall/owner.ts";
-import { DEFAULT_NAT_OPTIONS, HOST_PORTS, hostPortsEntries } from "../firewall/portmap-rules.ts";
+import { buildHostPortEntries, DEFAULT_NAT_OPTIONS, HOST_PORTS } from "../firewall/portmap-rules.ts";
 import type { Kernel } from "../kernel/kernel.ts";
 import { type Prefix, parseIp, parsePrefix } from "../lib/address.ts";
 import { NetError } from "../lib/error.ts";
@@ -22,7 +22,7 @@ const TABLES = [MASQUERADE[4], MASQUERADE[6], HOST_PORTS[4], HOST_PORTS[6]];
 
 /** Replaces a joined endpoint's masquerading and host ports. Throws `conflict` if another container holds a port. */
 export function addEndpointFirewall(kernel: Kernel, files: Files, spec: EndpointFirewallSpec): void {
-  const entries = entriesOf(spec);
+  const entries = buildFirewallEntries(spec);
   addFirewall(kernel, files, entries);
   flushUdpFlows(
     kernel,
@@ -34,7 +34,7 @@ export function addEndpointFirewall(kernel: Kernel, files: Files, spec: Endpoint
 /** Returns true if all of the endpoint's firewall entries exist. */
 export function hasEndpointFirewall(kernel: Kernel, spec: EndpointFirewallSpec): boolean {
   try {
-    checkFirewall(kernel, entriesOf(spec));
+    checkFirewall(kernel, buildFirewallEntries(spec));
     return true;
   } catch (error) {
     if (error instanceof NetError && error.code === "not-found") return false;
@@ -57,7 +57,7 @@ function ownerOf(overlay: string, endpoint: string): Owner {
   return { network: leaseNetwork(overlay, 4), containerId: endpoint, ifname: "docker" };
 }
 
-function entriesOf({ network, endpoint, inside }: EndpointFirewallSpec): FirewallEntry[] {
+function buildFirewallEntries({ network, endpoint, inside }: EndpointFirewallSpec): FirewallEntry[] {
   if (!endpoint.joined || network.internal) return [];
   const owner = ownerOf(network.overlay, endpoint.id);
   const addresses = endpoint.addresses.map(parsePrefix);
@@ -68,7 +68,7 @@ function entriesOf({ network, endpoint, inside }: EndpointFirewallSpec): Firewal
     ...(hostIp === undefined ? {} : { hostIp: parseIp(hostIp) }),
   }));
   return [
-    ...hostPortsEntries({ owner, addresses, mappings, ...DEFAULT_NAT_OPTIONS }),
-    ...(network.masquerade ? masqueradeEntries({ owner, addresses, excludes: inside }) : []),
+    ...buildHostPortEntries({ owner, addresses, mappings, ...DEFAULT_NAT_OPTIONS }),
+    ...(network.masquerade ? buildMasqueradeEntries({ owner, addresses, excludes: inside }) : []),
   ];
 }

@@ -18,12 +18,12 @@ export interface VethSpec {
 }
 
 /** Derives the host-side veth name from the endpoint ID, so that cleanup needs no record. */
-function hostEnd(endpoint: string): string {
+function hostVethName(endpoint: string): string {
   return `veth${endpoint.slice(0, ID_DIGITS)}`;
 }
 
 /** Returns the name that the container-side veth has while it is in the host namespace. */
-export function containerEnd(endpoint: string): string {
+export function containerVethName(endpoint: string): string {
   return `vcon${endpoint.slice(0, ID_DIGITS)}`;
 }
 
@@ -32,15 +32,15 @@ export function containerEnd(endpoint: string): string {
  * if its peer is already in a container. Returns true if anything changed.
  */
 export function ensurePair(kernel: Kernel, spec: VethSpec): boolean {
-  const name = hostEnd(spec.endpoint);
-  const [error] = kernel.attempt([creation(spec)]);
+  const name = hostVethName(spec.endpoint);
+  const [error] = kernel.attempt([buildVethOperation(spec)]);
   if (error !== undefined && !hasErrno(error, "EEXIST")) throw error;
   const link = error === undefined ? undefined : kernel.link(name);
   if (link?.alias === aliasOf(spec.endpoint)) {
     if (link.up && link.master !== undefined && link.master === kernel.link(spec.bridge)?.index) return false;
   } else if (error !== undefined) {
-    if (link !== undefined) removeUnlabelled(kernel, name, link.mac, link.alias);
-    kernel.apply([creation(spec)]);
+    if (link !== undefined) removePartialPair(kernel, name, link.mac, link.alias);
+    kernel.apply([buildVethOperation(spec)]);
   }
   attachToBridge(kernel, name, spec);
   return true;
@@ -48,14 +48,15 @@ export function ensurePair(kernel: Kernel, spec: VethSpec): boolean {
 
 /** Returns true if the pair exists, regardless of the peer's namespace. */
 export function hasPair(kernel: Kernel, endpoint: string): boolean {
-  return kernel.link(hostEnd(endpoint))?.alias === aliasOf(endpoint);
+  return kernel.link(hostVethName(endpoint))?.alias === aliasOf(endpoint);
 }
 
 /** Removes the pair if it exists, regardless of the peer's namespace. */
 export function removePair(kernel: Kernel, endpoint: string): void {
-  const name = hostEnd(endpoint);
+  const name = hostVethName(endpoint);
   const link = kernel.link(name);
-  if (link === undefined || (link.alias !== aliasOf(endpoint) && !isUnlabelled(name, link.mac, link.alias))) return;
+  if (link === undefined || (link.alias !== aliasOf(endpoint) && !isPartiallyCreated(name, link.mac, link.alias)))
+    return;
   const [error] = kernel.attempt([{ do: "link.delete", dev: name }]);
   if (error !== undefined && !hasErrno(error, "ENODEV")) throw error;
 }
@@ -64,7 +65,7 @@ export function removePair(kernel: Kernel, endpoint: string): void {
  * Derives a MAC address from the container's first IP address, so that neighbor caches stay valid when the address is
  * reused. Docker versions before 28 do not send gratuitous ARP.
  */
-export function macFor(addresses: readonly Prefix[]): Mac {
+export function deriveMac(addresses: readonly Prefix[]): Mac {
   const low = Number((addresses[0]?.ip.value ?? 0n) & 0xffff_ffffn);
   return `02:42:${[24, 16, 8, 0].map((shift) => ((low >>> shift) & 0xff).toString(16).padStart(2, "0")).join(":")}`;
 }
@@ -74,9 +75,9 @@ function aliasOf(endpoint: string): string {
   return `dcos-net-docker ${endpoint}`;
 }
 
-function creation({ endpoint, mac, mtu }: VethSpec): Operation {
-  const name = hostEnd(endpoint);
-  const peer = { name: containerEnd(endpoint), mac, mtu };
+function buildVethOperation({ endpoint, mac, mtu }: VethSpec): Operation {
+  const name = hostVethName(endpoint);
+  const peer = { name: containerVethName(endpoint), mac, mtu };
   return { do: "link.add", link: { kind: "veth", name, mac: hostMac(name), mtu, peer } };
 }
 
@@ -88,12 +89,12 @@ function attachToBridge(kernel: Kernel, dev: string, { endpoint, bridge, isolate
   ]);
 }
 
-function isUnlabelled(name: string, mac: Mac, alias: string | undefined): boolean {
+function isPartiallyCreated(name: string, mac: Mac, alias: string | undefined): boolean {
   return alias === undefined && mac === hostMac(name);
 }
 
-function removeUnlabelled(kernel: Kernel, name: string, mac: Mac, alias: string | undefined): void {
-  if (!isUnlabelled(name, mac, alias)) {
+function removePartialPair(kernel: Kernel, name: string, mac: Mac, alias: string | undefined): void {
+  if (!isPartiallyCreated(name, mac, alias)) {
     throw new NetError("conflict", {
       tried: `create link ${name}`,
       said: `a link with this name already exists (${alias ?? "without alias"})`,

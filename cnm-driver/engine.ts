@@ -67,18 +67,18 @@ export const MANAGED = "dcos-net.managed";
 const REQUEST_TIMEOUT_MS = 10_000;
 
 /** Connects to Docker on a Unix socket. The client library is loaded on first use. */
-export function dockerEngine(socketPath: string, timeoutMs = REQUEST_TIMEOUT_MS): Engine {
+export function createDockerEngine(socketPath: string, timeoutMs = REQUEST_TIMEOUT_MS): Engine {
   let client: Promise<Docker> | undefined;
   const callApi = async <T>(tried: string, request: (docker: Docker, abortSignal: AbortSignal) => Promise<T>) => {
     client ??= openDockerClient(socketPath);
     const abortSignal = AbortSignal.timeout(timeoutMs);
     try {
-      const late = new Promise<never>((_resolve, reject) => {
+      const timeout = new Promise<never>((_resolve, reject) => {
         abortSignal.addEventListener("abort", () => reject(abortSignal.reason));
       });
-      return await Promise.race([request(await client, abortSignal), late]);
+      return await Promise.race([request(await client, abortSignal), timeout]);
     } catch (error) {
-      throw failure(`${tried} at ${socketPath}`, error, abortSignal.aborted);
+      throw toEngineError(`${tried} at ${socketPath}`, error, abortSignal.aborted);
     }
   };
   return {
@@ -86,10 +86,10 @@ export function dockerEngine(socketPath: string, timeoutMs = REQUEST_TIMEOUT_MS)
       callApi("list Docker networks", async (docker, abortSignal) => {
         const listed = await docker.listNetworks({ abortSignal });
         // The list omits containers, so inspect each network. It may have been deleted since.
-        const full = listed.map((network) =>
-          network.Driver === DRIVER ? unlessMissing(docker.getNetwork(network.Id).inspect()) : network,
+        const inspected = listed.map((network) =>
+          network.Driver === DRIVER ? ignoreNotFound(docker.getNetwork(network.Id).inspect()) : network,
         );
-        return (await Promise.all(full)).flatMap((network) => (network === undefined ? [] : decode(network)));
+        return (await Promise.all(inspected)).flatMap((network) => (network === undefined ? [] : decode(network)));
       }),
     apiVersion: () => callApi("query the Docker version", async (docker) => (await docker.version()).ApiVersion),
     create: (spec) =>
@@ -102,7 +102,7 @@ export function dockerEngine(socketPath: string, timeoutMs = REQUEST_TIMEOUT_MS)
       }),
     removeEndpoint: (network, { name }) =>
       callApi(`remove the endpoint of ${name} from Docker network ${network.slice(0, 12)}`, async (docker) => {
-        if ((await unlessMissing(docker.getContainer(name).inspect())) !== undefined) return false;
+        if ((await ignoreNotFound(docker.getContainer(name).inspect())) !== undefined) return false;
         await docker.getNetwork(network).disconnect({ Container: name, Force: true });
         return true;
       }),
@@ -111,8 +111,8 @@ export function dockerEngine(socketPath: string, timeoutMs = REQUEST_TIMEOUT_MS)
         const filters = { network: [name], status: ["created", "exited", "dead"] };
         const names: string[] = [];
         for (const { Id, Names, NetworkSettings } of await docker.listContainers({ all: true, filters })) {
-          const former = NetworkSettings.Networks[name]?.NetworkID ?? "";
-          if (former === "" || former === id) continue;
+          const previous = NetworkSettings.Networks[name]?.NetworkID ?? "";
+          if (previous === "" || previous === id) continue;
           await reconnect(docker, Id, { id, name });
           names.push(Names[0]?.slice(1) ?? Id.slice(0, 12));
         }
@@ -124,17 +124,17 @@ export function dockerEngine(socketPath: string, timeoutMs = REQUEST_TIMEOUT_MS)
 /** Preserves the container's configured address, aliases and options. */
 async function reconnect(docker: Docker, container: string, { id, name }: Pick<EngineNetwork, "id" | "name">) {
   const { NetworkSettings } = await docker.getContainer(container).inspect();
-  const former: Docker.EndpointSettings = NetworkSettings.Networks[name] ?? {};
-  const { IPAMConfig, Aliases, DriverOpts, Links } = former;
+  const previous: Docker.EndpointSettings = NetworkSettings.Networks[name] ?? {};
+  const { IPAMConfig, Aliases, DriverOpts, Links } = previous;
   const network = docker.getNetwork(id);
   await network.disconnect({ Container: container, Force: true });
   await network.connect({ Container: container, EndpointConfig: { IPAMConfig, Aliases, DriverOpts, Links } });
 }
 
 /** Converts a 404 response to undefined. */
-async function unlessMissing<T>(answer: Promise<T>): Promise<T | undefined> {
+async function ignoreNotFound<T>(response: Promise<T>): Promise<T | undefined> {
   try {
-    return await answer;
+    return await response;
   } catch (error) {
     if (statusOf(error) === 404) return undefined;
     throw error;
@@ -146,7 +146,7 @@ function statusOf(error: unknown): unknown {
   return typeof error === "object" && error !== null && "statusCode" in error ? error.statusCode : undefined;
 }
 
-function failure(tried: string, error: unknown, timedOut: boolean): NetError {
+function toEngineError(tried: string, error: unknown, timedOut: boolean): NetError {
   if (timedOut) return new NetError("timeout", { tried, said: "the request timed out", cause: error });
   const code = statusOf(error) === undefined ? "unavailable" : "conflict";
   return new NetError(code, { tried, said: messageOf(error), cause: error });

@@ -28,54 +28,60 @@ export interface HostPortContext {
  */
 export function chooseHostPorts(
   context: HostPortContext,
-  wanted: readonly PortRequest[],
+  portRequests: readonly PortRequest[],
   binding: string | undefined,
 ): readonly RecordedPort[] {
   const { kernel, listeners } = context;
-  const bound = binding === undefined ? undefined : parseIp(binding);
-  const requests = wanted.map((request) => (request.hostIp || !bound ? request : { ...request, hostIp: bound }));
+  const defaultHostIp = binding === undefined ? undefined : parseIp(binding);
+  const requests = portRequests.map((request) =>
+    request.hostIp || !defaultHostIp ? request : { ...request, hostIp: defaultHostIp },
+  );
   const isFixed = ({ hostPort, hostPortEnd }: PortRequest): boolean => hostPort !== 0 && hostPort === hostPortEnd;
   const sockets = listeners?.() ?? [];
-  for (const request of requests.filter(isFixed)) refuseListener(context, request, sockets);
-  if (requests.every(isFixed)) return requests.map((request) => recorded(request, request.hostPort));
-  const used = usedPorts(kernel, sockets);
+  for (const request of requests.filter(isFixed)) rejectListenerConflict(context, request, sockets);
+  if (requests.every(isFixed)) return requests.map((request) => toRecordedPort(request, request.hostPort));
+  const used = listUsedPorts(kernel, sockets);
   return requests.map((request) => {
-    const hostPort = firstFree(kernel, request, used);
+    const hostPort = findFreePort(kernel, request, used);
     used.add(`${request.protocol} ${hostPort}`);
-    return recorded(request, hostPort);
+    return toRecordedPort(request, hostPort);
   });
 }
 
-function refuseListener(context: HostPortContext, request: PortRequest, sockets: readonly ListeningSocket[]): void {
+function rejectListenerConflict(
+  context: HostPortContext,
+  request: PortRequest,
+  sockets: readonly ListeningSocket[],
+): void {
   const { protocol, hostPort, hostIp } = request;
-  const other = sockets.find(({ protocol: of, port, ip }) => {
-    const isMeant = hostIp === undefined || isAny(hostIp) || isAny(ip) || equalIp(hostIp, ip);
-    return of === protocol && port === hostPort && isMeant;
+  const listener = sockets.find(({ protocol: socketProtocol, port, ip }) => {
+    const addressesOverlap = hostIp === undefined || isWildcard(hostIp) || isWildcard(ip) || equalIp(hostIp, ip);
+    return socketProtocol === protocol && port === hostPort && addressesOverlap;
   });
-  if (other === undefined) return;
-  const holder = context.portHolder?.(formatIp(other.ip), hostPort) ?? "a process on this host";
+  if (listener === undefined) return;
+  const holder = context.portHolder?.(formatIp(listener.ip), hostPort) ?? "a process on this host";
   throw new NetError("conflict", {
     tried: `publish ${protocol} port ${hostPort} on this host`,
-    said: `address already in use: ${holder} listens on ${isAny(other.ip) ? "this port" : formatIp(other.ip)}`,
+    said: `address already in use: ${holder} listens on ${isWildcard(listener.ip) ? "this port" : formatIp(listener.ip)}`,
     remedy: "publish another port, or stop that program",
   });
 }
 
-function isAny({ value }: Ip): boolean {
+function isWildcard({ value }: Ip): boolean {
   return value === 0n;
 }
 
-function recorded({ protocol, containerPort, hostIp }: PortRequest, hostPort: number): RecordedPort {
+function toRecordedPort({ protocol, containerPort, hostIp }: PortRequest, hostPort: number): RecordedPort {
   return { protocol, hostPort, containerPort, ...(hostIp === undefined ? {} : { hostIp: formatIp(hostIp) }) };
 }
 
-function firstFree(
+function findFreePort(
   kernel: Kernel,
   { protocol, hostPort, hostPortEnd }: PortRequest,
   used: ReadonlySet<string>,
 ): number {
   if (hostPort !== 0 && hostPort === hostPortEnd) return hostPort;
-  const [from, to] = hostPort === 0 ? localRange(kernel) : [hostPort, hostPortEnd];
+  const [from, to] = hostPort === 0 ? readEphemeralRange(kernel) : [hostPort, hostPortEnd];
   for (let port = from; port <= to; port++) if (!used.has(`${protocol} ${port}`)) return port;
   throw new NetError("exhausted", {
     tried: `choose a ${protocol} host port from ${from} to ${to}`,
@@ -84,13 +90,13 @@ function firstFree(
   });
 }
 
-function localRange(kernel: Kernel): readonly [number, number] {
+function readEphemeralRange(kernel: Kernel): readonly [number, number] {
   const [from, to] = (kernel.sysctl(RANGE_SYSCTL) ?? "").split(/\s+/).map(Number);
   return from === undefined || to === undefined || !(from > 0 && to >= from) ? DEFAULT_RANGE : [from, to];
 }
 
 /** Returns all published and listening ports in the form `tcp 8080`. */
-function usedPorts(kernel: Kernel, sockets: readonly ListeningSocket[]): Set<string> {
+function listUsedPorts(kernel: Kernel, sockets: readonly ListeningSocket[]): Set<string> {
   const used = new Set(sockets.map(({ protocol, port }) => `${protocol} ${port}`));
   for (const { family, name } of [HOST_PORTS[4], HOST_PORTS[6]]) {
     for (const set of ["ports", "bound"]) {

@@ -3,8 +3,8 @@ import { allocate } from "../ipam/allocate.ts";
 import { equalIp, equalPrefix, type Family, formatIp, formatPrefix, type Ip, type Prefix } from "../lib/address.ts";
 import type { Clock } from "../lib/clock.ts";
 import { NetError } from "../lib/error.ts";
-import { type LeaseLocation, openLeaseStore, rangeSetOf } from "./lease.ts";
-import { type DockerOverlay, type DockerPool, describePools, overlayNamed } from "./overlay.ts";
+import { buildRangeSets, type LeaseLocation, openLeaseStore } from "./lease.ts";
+import { type DockerOverlay, type DockerPool, describePools, requireOverlay } from "./overlay.ts";
 import { formatPoolId, type PoolName, parsePoolId } from "./pool-id.ts";
 import {
   type RequestAddressRequest,
@@ -36,64 +36,64 @@ export interface IpamDependencies {
  * subnet. No other pool is allowed, because other nodes would not route it here.
  */
 export class IpamDriver {
-  readonly #parts: IpamDependencies;
+  readonly #dependencies: IpamDependencies;
   /** When each pool ID was last selected automatically, in monotonic milliseconds. */
-  readonly #given = new Map<string, number>();
+  readonly #offeredAt = new Map<string, number>();
 
-  constructor(parts: IpamDependencies) {
-    this.#parts = parts;
+  constructor(dependencies: IpamDependencies) {
+    this.#dependencies = dependencies;
   }
 
   requestPool(body: ConfigObject, overlays: readonly DockerOverlay[]): object {
-    const asked = readRequestPool(body);
+    const parsed = readRequestPool(body);
     // After a restart, Docker requests the placeholder pool that it received earlier.
-    const isEverything = asked.pool?.length === 0;
-    const request = isEverything ? { ...asked, pool: undefined } : asked;
-    const overlay = overlayFor(overlays, request);
-    const found = poolFor(overlay, request);
-    rangeSetOf(found, request.subPool);
+    const requestsPlaceholder = parsed.pool?.length === 0;
+    const request = requestsPlaceholder ? { ...parsed, pool: undefined } : parsed;
+    const overlay = selectOverlay(overlays, request);
+    const found = selectPool(overlay, request);
+    buildRangeSets(found, request.subPool);
     const name = { overlay: overlay.name, pool: found.pool, sub: request.subPool };
-    const isHidden = isEverything || (request.pool === undefined && this.#isRefused(name));
-    const pool = isHidden ? PLACEHOLDER_POOL[found.pool.ip.family] : formatPrefix(found.pool);
+    const usesPlaceholder = requestsPlaceholder || (request.pool === undefined && this.#detectPoolRejection(name));
+    const pool = usesPlaceholder ? PLACEHOLDER_POOL[found.pool.ip.family] : formatPrefix(found.pool);
     return { PoolID: formatPoolId(name), Pool: pool, Data: {} };
   }
 
   /** The only per-pool state is the timestamp that detects rejection by Docker. */
   releasePool(body: ConfigObject): object {
-    this.#given.delete(formatPoolId(parsePoolId(readPoolId(body))));
+    this.#offeredAt.delete(formatPoolId(parsePoolId(readPoolId(body))));
     return {};
   }
 
   requestAddress(body: ConfigObject, overlays: readonly DockerOverlay[]): object {
     const request = readRequestAddress(body);
     const name = parsePoolId(request.poolId);
-    const pool = presentPool(overlays, name);
-    if (request.forGateway) return addressResponse(gatewayOf(pool, request.address), pool.pool);
-    return addressResponse(this.#lease(name, pool, request), pool.pool);
+    const pool = resolvePool(overlays, name);
+    if (request.forGateway) return buildAddressResponse(resolveGateway(pool, request.address), pool.pool);
+    return buildAddressResponse(this.#allocateLease(name, pool, request), pool.pool);
   }
 
   releaseAddress(body: ConfigObject): object {
     const { poolId, address } = readReleaseAddress(body);
     const { overlay } = parsePoolId(poolId);
     this.#release(overlay, address);
-    this.#parts.onRelease(overlay, address);
+    this.#dependencies.onRelease(overlay, address);
     return {};
   }
 
   /** Restores the lease of a reserved address if it was lost, for example in a reboot. */
   keep(overlay: string, pool: DockerPool, address: Ip): void {
-    const store = openLeaseStore(this.#parts.place, overlay, address.family);
+    const store = openLeaseStore(this.#dependencies.place, overlay, address.family);
     if (store.writtenAt(address) !== undefined) return;
-    allocate(store, rangeSetOf(pool, undefined), { id: `docker-reserved-${formatIp(address)}`, ifname: "docker" }, [
+    allocate(store, buildRangeSets(pool, undefined), { id: `docker-reserved-${formatIp(address)}`, ifname: "docker" }, [
       address,
     ]);
   }
 
   /** Records a lease for an address allocated by another IPAM driver. Throws `conflict` if the address is in use. */
   hold(overlay: string, address: Ip, holder: string): void {
-    const { place, isKept } = this.#parts;
+    const { place, isKept } = this.#dependencies;
     const taken = openLeaseStore(place, overlay, address.family).locked((leases) => {
-      const owner = { id: heldBy(holder), ifname: "docker" };
+      const owner = { id: endpointOwnerId(holder), ifname: "docker" };
       if (leases.of(owner.id).some(({ ip }) => equalIp(ip, address)) || leases.reserve(address, owner)) return false;
       if (isKept(overlay, address)) return true;
       // No container uses the address, so the lease is left over from a Docker or host crash.
@@ -110,15 +110,15 @@ export class IpamDriver {
 
   /** Releases the lease recorded by {@link hold}, if any. */
   drop(overlay: string, address: Ip, holder: string): void {
-    openLeaseStore(this.#parts.place, overlay, address.family).lockedIfPresent((leases) => {
-      const own = leases.of(heldBy(holder)).filter(({ ip }) => equalIp(ip, address));
+    openLeaseStore(this.#dependencies.place, overlay, address.family).lockedIfPresent((leases) => {
+      const own = leases.of(endpointOwnerId(holder)).filter(({ ip }) => equalIp(ip, address));
       for (const lease of own) leases.release(lease);
     });
   }
 
   /** Releases and returns unused leases that are too old to belong to a starting container. */
   collect(overlay: string): Ip[] {
-    const { place, clock, isKept } = this.#parts;
+    const { place, clock, isKept } = this.#dependencies;
     return ([4, 6] as const).flatMap((family) => {
       const store = openLeaseStore(place, overlay, family);
       const freed = store.lockedIfPresent((leases) => {
@@ -132,12 +132,12 @@ export class IpamDriver {
     });
   }
 
-  #lease(name: PoolName, pool: DockerPool, { address, name: container }: RequestAddressRequest): Ip {
+  #allocateLease(name: PoolName, pool: DockerPool, { address, name: container }: RequestAddressRequest): Ip {
     const family = pool.pool.ip.family;
-    const store = openLeaseStore(this.#parts.place, name.overlay, family);
+    const store = openLeaseStore(this.#dependencies.place, name.overlay, family);
     if (address !== undefined) this.#reclaimAbandoned(name.overlay, address);
-    const owner = { id: ownerId(container), ifname: "docker" };
-    const sets = rangeSetOf(pool, address === undefined ? name.sub : undefined);
+    const owner = { id: generateOwnerId(container), ifname: "docker" };
+    const sets = buildRangeSets(pool, address === undefined ? name.sub : undefined);
     const [lease] = allocate(store, sets, owner, address === undefined ? [] : [address]);
     if (lease === undefined) throw new Error("expected one lease per range set");
     return lease.address.ip;
@@ -145,14 +145,14 @@ export class IpamDriver {
 
   /** Frees a requested address if an interrupted call left it leased. */
   #reclaimAbandoned(overlay: string, address: Ip): void {
-    const { place, clock, isKept } = this.#parts;
+    const { place, clock, isKept } = this.#dependencies;
     const written = openLeaseStore(place, overlay, address.family).writtenAt(address);
     if (written === undefined || isKept(overlay, address) || !isOld(written, clock.now(), ABANDONED_MS)) return;
     this.#release(overlay, address);
   }
 
   #release(overlay: string, address: Ip): void {
-    openLeaseStore(this.#parts.place, overlay, address.family).lockedIfPresent((leases) => {
+    openLeaseStore(this.#dependencies.place, overlay, address.family).lockedIfPresent((leases) => {
       for (const lease of leases.all()) if (equalIp(lease.ip, address)) leases.release(lease);
     });
   }
@@ -161,33 +161,33 @@ export class IpamDriver {
    * Detects Docker's retry loop. If an automatically selected pool overlaps a host route, Docker keeps requesting
    * another pool. This happens for the second network on an overlay, and the driver has no other pool to offer.
    */
-  #isRefused(name: PoolName): boolean {
+  #detectPoolRejection(name: PoolName): boolean {
     const id = formatPoolId(name);
-    const now = this.#parts.clock.monotonic();
-    const before = this.#given.get(id);
-    this.#given.set(id, now);
-    return before !== undefined && now - before <= RETRY_WINDOW_MS;
+    const now = this.#dependencies.clock.monotonic();
+    const lastOfferedAt = this.#offeredAt.get(id);
+    this.#offeredAt.set(id, now);
+    return lastOfferedAt !== undefined && now - lastOfferedAt <= RETRY_WINDOW_MS;
   }
 }
 
-function overlayFor(overlays: readonly DockerOverlay[], request: RequestPoolRequest): DockerOverlay {
+function selectOverlay(overlays: readonly DockerOverlay[], request: RequestPoolRequest): DockerOverlay {
   const { overlay, pool, v6 } = request;
-  if (overlay !== undefined) return overlayNamed(overlays, overlay);
+  if (overlay !== undefined) return requireOverlay(overlays, overlay);
   const family = v6 ? 6 : 4;
-  const fitting = overlays.filter(({ pools }) =>
+  const matching = overlays.filter(({ pools }) =>
     pools.some((own) => (pool === undefined ? own.pool.ip.family === family : equalPrefix(own.pool, pool))),
   );
-  const [only, ...others] = fitting;
+  const [only, ...others] = matching;
   if (only !== undefined && others.length === 0) return only;
-  const named = pool === undefined ? `IPv${family} addresses` : formatPrefix(pool);
+  const description = pool === undefined ? `IPv${family} addresses` : formatPrefix(pool);
   throw new NetError("invalid", {
-    tried: `allocate ${named} to a network`,
+    tried: `allocate ${description} to a network`,
     said: `this node has ${overlays.map((each) => `${each.name} (${describePools(each)})`).join(", ") || "no overlay"}`,
     remedy: "specify the overlay with --ipam-opt overlay=NAME, or one of these subnets with --subnet",
   });
 }
 
-function poolFor(overlay: DockerOverlay, { pool, v6 }: RequestPoolRequest): DockerPool {
+function selectPool(overlay: DockerOverlay, { pool, v6 }: RequestPoolRequest): DockerPool {
   const family: Family = v6 ? 6 : 4;
   const own = overlay.pools.find((candidate) => candidate.pool.ip.family === family);
   if (own !== undefined && (pool === undefined || equalPrefix(own.pool, pool))) return own;
@@ -199,8 +199,8 @@ function poolFor(overlay: DockerOverlay, { pool, v6 }: RequestPoolRequest): Dock
 }
 
 /** Resolves a pool ID. Throws if the pool is no longer assigned to this node. */
-function presentPool(overlays: readonly DockerOverlay[], { overlay, pool }: PoolName): DockerPool {
-  return poolFor(overlayNamed(overlays, overlay), {
+function resolvePool(overlays: readonly DockerOverlay[], { overlay, pool }: PoolName): DockerPool {
+  return selectPool(requireOverlay(overlays, overlay), {
     overlay,
     pool,
     subPool: undefined,
@@ -208,7 +208,7 @@ function presentPool(overlays: readonly DockerOverlay[], { overlay, pool }: Pool
   });
 }
 
-function gatewayOf({ pool, gateway }: DockerPool, requested: Ip | undefined): Ip {
+function resolveGateway({ pool, gateway }: DockerPool, requested: Ip | undefined): Ip {
   if (requested === undefined || equalIp(requested, gateway)) return gateway;
   throw new NetError("invalid", {
     tried: `make ${formatIp(requested)} the gateway of ${formatPrefix(pool)}`,
@@ -217,17 +217,17 @@ function gatewayOf({ pool, gateway }: DockerPool, requested: Ip | undefined): Ip
   });
 }
 
-function addressResponse(ip: Ip, pool: Prefix): object {
+function buildAddressResponse(ip: Ip, pool: Prefix): object {
   return { Address: formatPrefix({ ip, length: pool.length }), Data: {} };
 }
 
 /** Returns the lease owner ID for an endpoint. */
-function heldBy(endpoint: string): string {
+function endpointOwnerId(endpoint: string): string {
   return `docker-${endpoint}`;
 }
 
 /** Builds a unique lease owner ID that includes the container name if Docker provides it. */
-function ownerId(container: string | undefined): string {
+function generateOwnerId(container: string | undefined): string {
   const name = (container ?? "").replaceAll(/[^\w.-]/g, "_").slice(0, 64);
   const unique = crypto.randomUUID().slice(0, 13);
   return name === "" ? `docker-${unique}` : `docker-${name}-${unique}`;

@@ -27,9 +27,9 @@ export function leaseNetwork(overlay: string, family: 4 | 6): string {
 }
 
 /** Opens an overlay's Docker lease store for one address family. */
-export function openLeaseStore(place: LeaseLocation, overlay: string, family: 4 | 6): LeaseStore {
-  const { dataDir, bootId } = place;
-  return openStore(place.files, {
+export function openLeaseStore(location: LeaseLocation, overlay: string, family: 4 | 6): LeaseStore {
+  const { dataDir, bootId } = location;
+  return openStore(location.files, {
     dataDir,
     network: leaseNetwork(overlay, family),
     bootId,
@@ -40,9 +40,9 @@ export function openLeaseStore(place: LeaseLocation, overlay: string, family: 4 
 /**
  * Returns a pool's allocatable range, limited to `sub` (`--ip-range`). Throws `invalid` if `sub` is outside the pool.
  */
-export function rangeSetOf({ pool, gateway }: DockerPool, sub: Prefix | undefined): readonly RangeSet[] {
-  const whole = completeRangeSets([[{ subnet: pool, gateway }]]);
-  if (sub === undefined) return whole;
+export function buildRangeSets({ pool, gateway }: DockerPool, sub: Prefix | undefined): readonly RangeSet[] {
+  const poolRanges = completeRangeSets([[{ subnet: pool, gateway }]]);
+  if (sub === undefined) return poolRanges;
   if (sub.length < pool.length || !contains(pool, sub.ip)) {
     throw new NetError("invalid", {
       tried: `allocate addresses from ${formatPrefix(sub)}`,
@@ -51,7 +51,7 @@ export function rangeSetOf({ pool, gateway }: DockerPool, sub: Prefix | undefine
   }
   const first = firstOf(sub);
   const last = lastOf(sub);
-  const clipped = whole.map(([{ start, end }]) => ({
+  const clipped = poolRanges.map(([{ start, end }]) => ({
     subnet: pool,
     gateway,
     rangeStart: first.value > start.value ? first : start,

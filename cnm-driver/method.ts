@@ -15,7 +15,7 @@ export type Method =
   | { readonly needs: "overlays"; readonly run: (body: ConfigObject, overlays: readonly DockerOverlay[]) => Reply };
 
 const body = (run: (body: ConfigObject) => Reply): Method => ({ needs: "body", run });
-const nothing = (reply: object): Method => ({ needs: "nothing", run: () => reply });
+const constantMethod = (reply: object): Method => ({ needs: "nothing", run: () => reply });
 const overlays = (run: (body: ConfigObject, overlays: readonly DockerOverlay[]) => Reply): Method => ({
   needs: "overlays",
   run,
@@ -27,43 +27,52 @@ const overlays = (run: (body: ConfigObject, overlays: readonly DockerOverlay[]) 
  * The scope is `local` because each agent creates its own networks and Swarm mode does not accept this type of driver.
  * The connectivity scope is `global` because containers can communicate across nodes.
  */
-export function pluginMethods(network: NetworkDriver, ipam: IpamDriver): ReadonlyMap<string, Method> {
+export function buildMethodTable(network: NetworkDriver, ipam: IpamDriver): ReadonlyMap<string, Method> {
   return new Map<string, Method>([
-    ["Plugin.Activate", nothing({ Implements: ["NetworkDriver", "IpamDriver"] })],
-    ["NetworkDriver.GetCapabilities", nothing({ Scope: "local", ConnectivityScope: "global", GwAllocChecker: false })],
-    ["NetworkDriver.CreateNetwork", overlays((request, known) => network.createNetwork(request, known))],
+    ["Plugin.Activate", constantMethod({ Implements: ["NetworkDriver", "IpamDriver"] })],
+    [
+      "NetworkDriver.GetCapabilities",
+      constantMethod({ Scope: "local", ConnectivityScope: "global", GwAllocChecker: false }),
+    ],
+    ["NetworkDriver.CreateNetwork", overlays((request, nodeOverlays) => network.createNetwork(request, nodeOverlays))],
     ["NetworkDriver.DeleteNetwork", body((request) => network.deleteNetwork(request))],
-    ["NetworkDriver.CreateEndpoint", overlays((request, known) => network.createEndpoint(request, known))],
+    [
+      "NetworkDriver.CreateEndpoint",
+      overlays((request, nodeOverlays) => network.createEndpoint(request, nodeOverlays)),
+    ],
     ["NetworkDriver.DeleteEndpoint", body((request) => network.deleteEndpoint(request))],
     [
       "NetworkDriver.EndpointOperInfo",
       // Docker ignores the content, but fails the container start on an error.
       { needs: "body", run: (request) => network.endpointInfo(request), withoutBody: { Value: {} } },
     ],
-    ["NetworkDriver.Join", overlays((request, known) => network.join(request, known))],
+    ["NetworkDriver.Join", overlays((request, nodeOverlays) => network.join(request, nodeOverlays))],
     ["NetworkDriver.Leave", body((request) => network.leave(request))],
-    ["NetworkDriver.ProgramExternalConnectivity", overlays((request, known) => network.program(request, known))],
+    [
+      "NetworkDriver.ProgramExternalConnectivity",
+      overlays((request, nodeOverlays) => network.program(request, nodeOverlays)),
+    ],
     ["NetworkDriver.RevokeExternalConnectivity", body((request) => network.revoke(request))],
     // Node discovery comes from the cluster, so Docker's notifications are ignored.
     ["NetworkDriver.DiscoverNew", body(() => ({}))],
     ["NetworkDriver.DiscoverDelete", body(() => ({}))],
     // Only Swarm managers call these methods. Networks need no global allocation.
-    ["NetworkDriver.AllocateNetwork", body((request) => checked(request, { Options: {} }))],
-    ["NetworkDriver.FreeNetwork", body((request) => checked(request, {}))],
-    ["IpamDriver.GetCapabilities", nothing({ RequiresMACAddress: false, RequiresRequestReplay: false })],
+    ["NetworkDriver.AllocateNetwork", body((request) => validateAndReply(request, { Options: {} }))],
+    ["NetworkDriver.FreeNetwork", body((request) => validateAndReply(request, {}))],
+    ["IpamDriver.GetCapabilities", constantMethod({ RequiresMACAddress: false, RequiresRequestReplay: false })],
     [
       "IpamDriver.GetDefaultAddressSpaces",
-      nothing({ LocalDefaultAddressSpace: ADDRESS_SPACE, GlobalDefaultAddressSpace: "dcos-global" }),
+      constantMethod({ LocalDefaultAddressSpace: ADDRESS_SPACE, GlobalDefaultAddressSpace: "dcos-global" }),
     ],
-    ["IpamDriver.RequestPool", overlays((request, known) => ipam.requestPool(request, known))],
+    ["IpamDriver.RequestPool", overlays((request, nodeOverlays) => ipam.requestPool(request, nodeOverlays))],
     ["IpamDriver.ReleasePool", body((request) => ipam.releasePool(request))],
-    ["IpamDriver.RequestAddress", overlays((request, known) => ipam.requestAddress(request, known))],
+    ["IpamDriver.RequestAddress", overlays((request, nodeOverlays) => ipam.requestAddress(request, nodeOverlays))],
     ["IpamDriver.ReleaseAddress", body((request) => ipam.releaseAddress(request))],
   ]);
 }
 
 /** Validates the network ID of a no-op call and returns `reply`. */
-function checked(request: ConfigObject, reply: object): object {
+function validateAndReply(request: ConfigObject, reply: object): object {
   readNetworkId(request);
   return reply;
 }

@@ -26,7 +26,7 @@ const ICC = "com.docker.network.bridge.enable_icc";
 const MASQUERADE = "com.docker.network.bridge.enable_ip_masquerade";
 const IFACE_PREFIX = "com.docker.network.container_iface_prefix";
 const HOST_BINDING = "com.docker.network.bridge.host_binding_ipv4";
-const KNOWN = [OVERLAY, ISOLATED, MTU, BRIDGE, ICC, MASQUERADE, IFACE_PREFIX, HOST_BINDING];
+const SUPPORTED_OPTIONS = [OVERLAY, ISOLATED, MTU, BRIDGE, ICC, MASQUERADE, IFACE_PREFIX, HOST_BINDING];
 /** Options set by Docker's tools that are ignored because the subnets already imply them. */
 const IGNORED_OPTIONS = ["com.docker.network.enable_ipv4", "com.docker.network.enable_ipv6"];
 
@@ -38,11 +38,11 @@ const INTERNAL = "com.docker.network.internal";
  */
 export function readNetworkOptions(options: ConfigObject): NetworkOptions {
   const generic = options.fields[GENERIC];
-  const given = generic === undefined || generic === null ? {} : asObject(generic, GENERIC).fields;
-  const unknown = Object.keys(given).find((key) => ![...KNOWN, ...IGNORED_OPTIONS].includes(key));
+  const userOptions = generic === undefined || generic === null ? {} : asObject(generic, GENERIC).fields;
+  const unknown = Object.keys(userOptions).find((key) => ![...SUPPORTED_OPTIONS, ...IGNORED_OPTIONS].includes(key));
   if (unknown !== undefined)
-    throw optionError(unknown, "this driver has no such option", `use one of ${KNOWN.join(", ")}`);
-  const read = (key: string) => (given[key] === undefined ? undefined : asText(given[key], key));
+    throw optionError(unknown, "this driver has no such option", `use one of ${SUPPORTED_OPTIONS.join(", ")}`);
+  const read = (key: string) => (userOptions[key] === undefined ? undefined : asText(userOptions[key], key));
   const flag = (key: string) => readFlag(key, read(key));
   return {
     overlay: read(OVERLAY),

@@ -10,20 +10,28 @@ import {
   parsePrefix,
 } from "../lib/address.ts";
 import { NetError } from "../lib/error.ts";
-import { macFor } from "./endpoint-link.ts";
+import { deriveMac } from "./endpoint-link.ts";
 import { ADDRESS_SPACE } from "./lease.ts";
 import { isInternal, readNetworkOptions } from "./network-options.ts";
-import { type DockerOverlay, describePools, overlayNamed } from "./overlay.ts";
+import { type DockerOverlay, describePools, requireOverlay } from "./overlay.ts";
 import type { EndpointRecord, NetworkRecord } from "./record.ts";
 import type { CreateEndpointRequest, CreateNetworkRequest, PoolData } from "./request.ts";
 
 /** Builds a network record. Throws `invalid` if an overlay network's pools are not assigned to this node. */
-export function networkRecord(
+export function buildNetworkRecord(
   { network: id, options, pools }: CreateNetworkRequest,
   overlays: readonly DockerOverlay[],
   now: number,
 ): NetworkRecord {
-  const { overlay: named, bridge, mtu, isolated, masquerade, ifacePrefix, hostBinding } = readNetworkOptions(options);
+  const {
+    overlay: overlayName,
+    bridge,
+    mtu,
+    isolated,
+    masquerade,
+    ifacePrefix,
+    hostBinding,
+  } = readNetworkOptions(options);
   const common = {
     id,
     internal: isInternal(options),
@@ -34,13 +42,14 @@ export function networkRecord(
     ...(ifacePrefix === undefined ? {} : { ifacePrefix }),
     ...(hostBinding === undefined ? {} : { hostBinding }),
   };
-  if (named === undefined && isForeign(overlays, pools)) {
-    const short = id.slice(0, 12);
-    const place = { overlay: `host-${short}`, isLocal: true, bridge: bridge ?? `d-${short}` } as const;
-    return { ...common, ...place, foreignIpam: true, pools: pools.map(localPool) };
+  if (overlayName === undefined && isHostLocal(overlays, pools)) {
+    const shortId = id.slice(0, 12);
+    const localFields = { overlay: `host-${shortId}`, isLocal: true, bridge: bridge ?? `d-${shortId}` } as const;
+    return { ...common, ...localFields, foreignIpam: true, pools: pools.map(toLocalPool) };
   }
-  const overlay = named === undefined ? overlayOf(overlays, pools) : overlayNamed(overlays, named);
-  const own = pools.map((pool) => recordedPool(overlay, pool));
+  const overlay =
+    overlayName === undefined ? findOverlayByPools(overlays, pools) : requireOverlay(overlays, overlayName);
+  const own = pools.map((pool) => toRecordedPool(overlay, pool));
   if (own.length === 0 || own.length !== new Set(pools.map(({ pool }) => pool.ip.family)).size) {
     throw new NetError("invalid", {
       tried: `create network ${id.slice(0, 12)} on overlay ${overlay.name}`,
@@ -56,7 +65,7 @@ export function networkRecord(
  * Returns true if all subnets come from another IPAM driver, such as Docker's default, and lie outside the overlays. A
  * subnet inside an overlay would be routed to other nodes.
  */
-function isForeign(overlays: readonly DockerOverlay[], pools: readonly PoolData[]): boolean {
+function isHostLocal(overlays: readonly DockerOverlay[], pools: readonly PoolData[]): boolean {
   const ranges = overlays.flatMap((overlay) => overlay.pools.map(({ range }) => range));
   return (
     pools.length > 0 &&
@@ -66,12 +75,12 @@ function isForeign(overlays: readonly DockerOverlay[], pools: readonly PoolData[
   );
 }
 
-function localPool({ pool, gateway, aux }: PoolData): NetworkRecord["pools"][number] {
+function toLocalPool({ pool, gateway, aux }: PoolData): NetworkRecord["pools"][number] {
   const first = offsetIp(networkOf(pool).ip, 1) ?? pool.ip;
   return { pool: formatPrefix(pool), gateway: formatIp(gateway ?? first), aux: aux.map(formatIp) };
 }
 
-function overlayOf(overlays: readonly DockerOverlay[], pools: readonly PoolData[]): DockerOverlay {
+function findOverlayByPools(overlays: readonly DockerOverlay[], pools: readonly PoolData[]): DockerOverlay {
   const found = overlays.find((overlay) =>
     overlay.pools.some((own) => pools.some(({ pool }) => equalPrefix(own.pool, pool))),
   );
@@ -84,23 +93,23 @@ function overlayOf(overlays: readonly DockerOverlay[], pools: readonly PoolData[
   });
 }
 
-function recordedPool(overlay: DockerOverlay, { pool, gateway, aux }: PoolData): NetworkRecord["pools"][number] {
+function toRecordedPool(overlay: DockerOverlay, { pool, gateway, aux }: PoolData): NetworkRecord["pools"][number] {
   const own = overlay.pools.find((candidate) => equalPrefix(candidate.pool, pool));
-  const refuse = (said: string) =>
+  const poolError = (said: string) =>
     new NetError("invalid", {
       tried: `create a network with ${formatPrefix(pool)} on overlay ${overlay.name}`,
       said,
       remedy: "create the network with --ipam-driver dcos and without --subnet and --gateway",
     });
-  if (own === undefined) throw refuse(`this node's Docker containers must use ${describePools(overlay)}`);
+  if (own === undefined) throw poolError(`this node's Docker containers must use ${describePools(overlay)}`);
   if (gateway !== undefined && !equalIp(gateway, own.gateway)) {
-    throw refuse(`the subnet's gateway is ${formatIp(own.gateway)}, not ${formatIp(gateway)}`);
+    throw poolError(`the subnet's gateway is ${formatIp(own.gateway)}, not ${formatIp(gateway)}`);
   }
   return { pool: formatPrefix(own.pool), gateway: formatIp(own.gateway), aux: aux.map(formatIp) };
 }
 
 /** Two bridges with the same subnet would create conflicting routes. */
-function refuseSecondBridge(networks: readonly NetworkRecord[], { overlay, bridge }: NetworkRecord): void {
+function rejectBridgeConflict(networks: readonly NetworkRecord[], { overlay, bridge }: NetworkRecord): void {
   const other = networks.find((known) => known.overlay === overlay && known.bridge !== bridge);
   const foreign = networks.find((known) => known.overlay !== overlay && known.bridge === bridge);
   if (other === undefined && foreign === undefined) return;
@@ -115,7 +124,11 @@ function refuseSecondBridge(networks: readonly NetworkRecord[], { overlay, bridg
 }
 
 /** Builds an endpoint record. Throws `invalid` if an address is outside the network. */
-export function endpointRecord(request: CreateEndpointRequest, network: NetworkRecord, now: number): EndpointRecord {
+export function buildEndpointRecord(
+  request: CreateEndpointRequest,
+  network: NetworkRecord,
+  now: number,
+): EndpointRecord {
   const { endpoint: id, addresses } = request;
   const pools = network.pools.map(({ pool }) => parsePrefix(pool));
   const outside = addresses.find(({ ip }) => !pools.some((pool) => contains(pool, ip)));
@@ -131,7 +144,7 @@ export function endpointRecord(request: CreateEndpointRequest, network: NetworkR
     id,
     network: network.id,
     addresses: addresses.map(formatPrefix),
-    mac: request.mac ?? macFor(addresses),
+    mac: request.mac ?? deriveMac(addresses),
     joined: false,
     ports: [],
     createdAt: now,
@@ -147,7 +160,7 @@ export function checkNetworkConflict(networks: readonly NetworkRecord[], desired
       said: `a network with this ID exists on overlay ${known.overlay} with different settings`,
     });
   }
-  refuseSecondBridge(networks, desired);
+  rejectBridgeConflict(networks, desired);
 }
 
 /** Throws `conflict` if the existing endpoint differs from the request. */

@@ -5,10 +5,15 @@ import { NetError } from "../lib/error.ts";
 import type { Files } from "../lib/files.ts";
 import { ensureBridge, removeBridge } from "./bridge.ts";
 import { addEndpointFirewall, closePorts, removeEndpointFirewall } from "./endpoint-firewall.ts";
-import { containerEnd, ensurePair, hasPair, removePair } from "./endpoint-link.ts";
+import { containerVethName, ensurePair, hasPair, removePair } from "./endpoint-link.ts";
 import { chooseHostPorts, type HostPortContext } from "./host-port-choice.ts";
 import type { IpamDriver } from "./ipam.ts";
-import { checkEndpointConflict, checkNetworkConflict, endpointRecord, networkRecord } from "./network-record.ts";
+import {
+  buildEndpointRecord,
+  buildNetworkRecord,
+  checkEndpointConflict,
+  checkNetworkConflict,
+} from "./network-record.ts";
 import { type DockerOverlay, resolveOverlay } from "./overlay.ts";
 import type { EndpointRecord, NetworkRecord } from "./record.ts";
 import {
@@ -35,57 +40,57 @@ export interface NetworkDependencies extends HostPortContext {
  * created, so a crash leaves no untracked resources.
  */
 export class NetworkDriver {
-  readonly #parts: NetworkDependencies;
+  readonly #dependencies: NetworkDependencies;
 
-  constructor(parts: NetworkDependencies) {
-    this.#parts = parts;
+  constructor(dependencies: NetworkDependencies) {
+    this.#dependencies = dependencies;
   }
 
   async createNetwork(body: ConfigObject, overlays: readonly DockerOverlay[]): Promise<object> {
-    const { store, kernel, clock } = this.#parts;
+    const { store, kernel, clock } = this.#dependencies;
     const request = readCreateNetwork(body);
-    const record = networkRecord(request, overlays, clock.now());
-    const known = store.network(record.id);
+    const record = buildNetworkRecord(request, overlays, clock.now());
+    const existing = store.network(record.id);
     checkNetworkConflict(store.networks(), record);
     const overlay = resolveOverlay(overlays, record);
     try {
-      await store.putNetwork(known ?? record);
-      ensureBridge(kernel, bridgeSpec(record, overlay.mtu));
+      await store.putNetwork(existing ?? record);
+      ensureBridge(kernel, buildBridgeSpec(record, overlay.mtu));
     } catch (error) {
-      if (known === undefined) store.removeNetwork(record.id);
+      if (existing === undefined) store.removeNetwork(record.id);
       throw error;
     }
     return {};
   }
 
   deleteNetwork(body: ConfigObject): object {
-    const { store, kernel } = this.#parts;
+    const { store, kernel } = this.#dependencies;
     const id = readNetworkId(body);
     for (const endpoint of store.endpoints(id)) this.destroyEndpoint(endpoint);
     const record = store.network(id);
     if (record === undefined) return {};
     const isShared = store.networks().some((other) => other.id !== id && other.bridge === record.bridge);
-    if (!isShared) removeBridge(kernel, bridgeSpec(record, 0));
+    if (!isShared) removeBridge(kernel, buildBridgeSpec(record, 0));
     // Remove the record last, so that a retry after a crash can finish the cleanup.
     store.removeNetwork(id);
     return {};
   }
 
   createEndpoint(body: ConfigObject, overlays: readonly DockerOverlay[]): object {
-    const { store, clock } = this.#parts;
+    const { store, clock } = this.#dependencies;
     const request = readCreateEndpoint(body);
-    const network = this.#network(request);
-    const known = store.endpoint(request.endpoint);
-    const record = known ?? endpointRecord(request, network, clock.now());
+    const network = this.#requireNetwork(request);
+    const existing = store.endpoint(request.endpoint);
+    const record = existing ?? buildEndpointRecord(request, network, clock.now());
     checkEndpointConflict(record, request);
     const mtu = network.mtu ?? resolveOverlay(overlays, network).mtu;
     try {
       // Take the lease first. The record would make an abandoned lease for this address appear to be in use.
-      this.#hold(network, record);
+      this.#recordLeases(network, record);
       store.putEndpoint(record);
       this.#connect(record, network, mtu);
     } catch (error) {
-      if (known === undefined) this.destroyEndpoint(record);
+      if (existing === undefined) this.destroyEndpoint(record);
       throw error;
     }
     // Return only fields that Docker left unset. Docker rejects a response that repeats a field, even unchanged.
@@ -93,17 +98,17 @@ export class NetworkDriver {
   }
 
   deleteEndpoint(body: ConfigObject): object {
-    const { store, kernel } = this.#parts;
+    const { store, kernel } = this.#dependencies;
     const { endpoint } = readEndpointRequest(body);
-    const known = store.endpoint(endpoint);
-    if (known === undefined) removePair(kernel, endpoint);
-    else this.destroyEndpoint(known);
+    const existing = store.endpoint(endpoint);
+    if (existing === undefined) removePair(kernel, endpoint);
+    else this.destroyEndpoint(existing);
     return {};
   }
 
   /** Docker does not display this data. It is available by querying the plugin socket directly. */
   endpointInfo(body: ConfigObject): object {
-    const { store } = this.#parts;
+    const { store } = this.#dependencies;
     const endpoint = store.endpoint(readEndpointRequest(body).endpoint);
     if (endpoint === undefined) return { Value: {} };
     const ports = endpoint.ports.map(
@@ -115,69 +120,73 @@ export class NetworkDriver {
   }
 
   join(body: ConfigObject, overlays: readonly DockerOverlay[]): object {
-    const { store, kernel, files } = this.#parts;
+    const { store, kernel, files } = this.#dependencies;
     const request = readEndpointRequest(body);
-    const network = this.#network(request);
-    const endpoint = this.#endpoint(request);
+    const network = this.#requireNetwork(request);
+    const endpoint = this.#requireEndpoint(request);
     const overlay = resolveOverlay(overlays, network);
     const joined = { ...endpoint, joined: true };
     if (!hasPair(kernel, endpoint.id)) this.#connect(joined, network, network.mtu ?? overlay.mtu);
     store.putEndpoint(joined);
     addEndpointFirewall(kernel, files, { network, endpoint: joined, inside: overlay.inside });
     return {
-      InterfaceName: { SrcName: containerEnd(endpoint.id), DstPrefix: network.ifacePrefix ?? "eth" },
+      InterfaceName: { SrcName: containerVethName(endpoint.id), DstPrefix: network.ifacePrefix ?? "eth" },
       ...(network.internal
-        ? { StaticRoutes: routesInside(network, endpoint, overlay) }
-        : gatewaysOf(network, endpoint)),
+        ? { StaticRoutes: buildOverlayRoutes(network, endpoint, overlay) }
+        : buildGatewayFields(network, endpoint)),
       // Prevent Docker from attaching the container to its own gateway bridge.
       DisableGatewayService: true,
     };
   }
 
   leave(body: ConfigObject): object {
-    const { store, kernel, files } = this.#parts;
+    const { store, kernel, files } = this.#dependencies;
     const { network, endpoint } = readEndpointRequest(body);
     const overlay = store.network(network)?.overlay;
     if (overlay !== undefined) removeEndpointFirewall(kernel, files, overlay, endpoint);
-    const known = store.endpoint(endpoint);
-    if (known !== undefined) store.putEndpoint({ ...known, joined: false, ports: [] });
+    const existing = store.endpoint(endpoint);
+    if (existing !== undefined) store.putEndpoint({ ...existing, joined: false, ports: [] });
     return {};
   }
 
   program(body: ConfigObject, overlays: readonly DockerOverlay[]): object {
-    const { store, kernel, files } = this.#parts;
+    const { store, kernel, files } = this.#dependencies;
     const request = readEndpointRequest(body);
-    const wanted = readPortRequests(body);
-    const network = this.#network(request);
-    const endpoint = this.#endpoint(request);
-    if (network.internal || wanted.length + endpoint.ports.length === 0) return {};
+    const portRequests = readPortRequests(body);
+    const network = this.#requireNetwork(request);
+    const endpoint = this.#requireEndpoint(request);
+    if (network.internal || portRequests.length + endpoint.ports.length === 0) return {};
     closePorts(kernel, files, network.overlay, endpoint.id);
-    const ports = chooseHostPorts(this.#parts, wanted, network.hostBinding);
+    const ports = chooseHostPorts(this.#dependencies, portRequests, network.hostBinding);
     const programmed = { ...endpoint, ports };
-    addEndpointFirewall(kernel, files, { network, endpoint: programmed, inside: insideOf(overlays, network) });
+    addEndpointFirewall(kernel, files, {
+      network,
+      endpoint: programmed,
+      inside: masqueradeExclusions(overlays, network),
+    });
     store.putEndpoint(programmed);
     return {};
   }
 
   revoke(body: ConfigObject): object {
-    const { store, kernel, files } = this.#parts;
+    const { store, kernel, files } = this.#dependencies;
     const { network, endpoint } = readEndpointRequest(body);
     const overlay = store.network(network)?.overlay;
-    const known = store.endpoint(endpoint);
-    if (known?.ports.length === 0) return {};
+    const existing = store.endpoint(endpoint);
+    if (existing?.ports.length === 0) return {};
     if (overlay !== undefined) closePorts(kernel, files, overlay, endpoint);
-    if (known !== undefined) store.putEndpoint({ ...known, ports: [] });
+    if (existing !== undefined) store.putEndpoint({ ...existing, ports: [] });
     return {};
   }
 
   /** Removes an endpoint and all its resources. */
   destroyEndpoint(endpoint: EndpointRecord): void {
-    const { store, kernel, files } = this.#parts;
+    const { store, kernel, files } = this.#dependencies;
     removePair(kernel, endpoint.id);
     const overlay = store.network(endpoint.network)?.overlay;
     // Leave has already removed the firewall entries of an endpoint that is not joined.
     if (overlay !== undefined && endpoint.joined) removeEndpointFirewall(kernel, files, overlay, endpoint.id);
-    this.#drop(store.network(endpoint.network), endpoint);
+    this.#releaseLeases(store.network(endpoint.network), endpoint);
     store.removeEndpoint(endpoint.id);
   }
 
@@ -185,33 +194,33 @@ export class NetworkDriver {
    * Records leases from another IPAM driver. That driver never allocates an address twice, so any other endpoint with
    * the same address is left over from a Docker crash and is removed.
    */
-  #hold(network: NetworkRecord, { id, addresses }: EndpointRecord): void {
+  #recordLeases(network: NetworkRecord, { id, addresses }: EndpointRecord): void {
     if (!network.foreignIpam) return;
-    const former = this.#parts.store
+    const staleEndpoints = this.#dependencies.store
       .endpoints(network.id)
       .filter((endpoint) => endpoint.id !== id && endpoint.addresses.some((address) => addresses.includes(address)));
-    for (const endpoint of former) this.destroyEndpoint(endpoint);
+    for (const endpoint of staleEndpoints) this.destroyEndpoint(endpoint);
     // Only Docker allocates addresses on a host-local network, so no lease is needed.
     if (network.isLocal === true) return;
-    for (const address of addresses) this.#parts.leases.hold(network.overlay, parsePrefix(address).ip, id);
+    for (const address of addresses) this.#dependencies.leases.hold(network.overlay, parsePrefix(address).ip, id);
   }
 
   /** Skips leases from the dcos IPAM driver. Docker releases them itself, and they may already be reallocated. */
-  #drop(network: NetworkRecord | undefined, { id, addresses }: EndpointRecord): void {
+  #releaseLeases(network: NetworkRecord | undefined, { id, addresses }: EndpointRecord): void {
     if (network?.foreignIpam !== true || network.isLocal === true) return;
-    for (const address of addresses) this.#parts.leases.drop(network.overlay, parsePrefix(address).ip, id);
+    for (const address of addresses) this.#dependencies.leases.drop(network.overlay, parsePrefix(address).ip, id);
   }
 
   #connect(endpoint: EndpointRecord, network: NetworkRecord, mtu: number): void {
-    const { kernel } = this.#parts;
+    const { kernel } = this.#dependencies;
     const { bridge, isolated } = network;
     // Leave addresses and sysctls to the repair loop, because every query here waits for the kernel's RTNL lock.
-    if (kernel.link(bridge)?.up !== true) ensureBridge(kernel, bridgeSpec(network, mtu));
+    if (kernel.link(bridge)?.up !== true) ensureBridge(kernel, buildBridgeSpec(network, mtu));
     ensurePair(kernel, { endpoint: endpoint.id, bridge, mac: endpoint.mac, mtu, isolated });
   }
 
-  #network({ network }: EndpointRequest): NetworkRecord {
-    const record = this.#parts.store.network(network);
+  #requireNetwork({ network }: EndpointRequest): NetworkRecord {
+    const record = this.#dependencies.store.network(network);
     if (record !== undefined) return record;
     throw new NetError("not-found", {
       tried: `use network ${network.slice(0, 12)}`,
@@ -220,8 +229,8 @@ export class NetworkDriver {
     });
   }
 
-  #endpoint({ endpoint }: EndpointRequest): EndpointRecord {
-    const record = this.#parts.store.endpoint(endpoint);
+  #requireEndpoint({ endpoint }: EndpointRequest): EndpointRecord {
+    const record = this.#dependencies.store.endpoint(endpoint);
     if (record !== undefined) return record;
     throw new NetError("not-found", {
       tried: `use endpoint ${endpoint.slice(0, 12)}`,
@@ -232,7 +241,7 @@ export class NetworkDriver {
 }
 
 /** Returns the desired bridge state. `overlayMtu` applies unless the network sets its own MTU. */
-export function bridgeSpec(network: NetworkRecord, overlayMtu: number): Parameters<typeof ensureBridge>[1] {
+export function buildBridgeSpec(network: NetworkRecord, overlayMtu: number): Parameters<typeof ensureBridge>[1] {
   return {
     name: network.bridge,
     overlay: network.overlay,
@@ -242,18 +251,18 @@ export function bridgeSpec(network: NetworkRecord, overlayMtu: number): Paramete
 }
 
 /** Returns all overlay ranges, or an empty list if the network's overlay no longer exists on this node. */
-function insideOf(overlays: readonly DockerOverlay[], network: NetworkRecord): readonly Prefix[] {
+function masqueradeExclusions(overlays: readonly DockerOverlay[], network: NetworkRecord): readonly Prefix[] {
   if (network.isLocal === true) return resolveOverlay(overlays, network).inside;
   return overlays.find(({ name }) => name === network.overlay)?.inside ?? [];
 }
 
-function gatewaysOf({ pools }: NetworkRecord, { addresses }: EndpointRecord): object {
-  const of = (family: 4 | 6): Ip | undefined =>
-    servedPools(pools, addresses)
+function buildGatewayFields({ pools }: NetworkRecord, { addresses }: EndpointRecord): object {
+  const findGateway = (family: 4 | 6): Ip | undefined =>
+    findEndpointPools(pools, addresses)
       .map(({ gateway }) => parseIp(gateway))
       .find((ip) => ip.family === family);
-  const v4 = of(4);
-  const v6 = of(6);
+  const v4 = findGateway(4);
+  const v6 = findGateway(6);
   return {
     ...(v4 === undefined ? {} : { Gateway: formatIp(v4) }),
     ...(v6 === undefined ? {} : { GatewayIPv6: formatIp(v6) }),
@@ -264,9 +273,9 @@ function gatewaysOf({ pools }: NetworkRecord, { addresses }: EndpointRecord): ob
 const NEXT_HOP = 0;
 
 /** Returns routes to the rest of the overlay for an internal network, which has no default route. */
-function routesInside(network: NetworkRecord, { addresses }: EndpointRecord, { pools }: DockerOverlay): object[] {
+function buildOverlayRoutes(network: NetworkRecord, { addresses }: EndpointRecord, { pools }: DockerOverlay): object[] {
   if (network.isLocal === true) return [];
-  const served = new Set(servedPools(network.pools, addresses).map(({ pool }) => pool));
+  const served = new Set(findEndpointPools(network.pools, addresses).map(({ pool }) => pool));
   return pools
     .filter(({ pool }) => served.has(formatPrefix(pool)))
     .map(({ range, gateway }) => ({
@@ -277,6 +286,6 @@ function routesInside(network: NetworkRecord, { addresses }: EndpointRecord, { p
 }
 
 /** Returns the pools in which the endpoint has an address. */
-function servedPools(pools: NetworkRecord["pools"], addresses: readonly string[]): NetworkRecord["pools"] {
+function findEndpointPools(pools: NetworkRecord["pools"], addresses: readonly string[]): NetworkRecord["pools"] {
   return pools.filter(({ pool }) => addresses.some((address) => contains(parsePrefix(pool), parsePrefix(address).ip)));
 }

@@ -12,7 +12,7 @@ export interface NetworkPlan {
 }
 
 /** The first API version that supports IPv6-only networks (Docker 28). */
-const IPV4_OPTIONAL = [1, 48] as const;
+const MIN_IPV6_ONLY_API = [1, 48] as const;
 
 /**
  * Plans network changes without side effects. A network is removed only if it has the {@link MANAGED} label, has no
@@ -28,15 +28,15 @@ export function planNetworks(
   const conflicts: string[] = [];
   for (const overlay of overlays) {
     const present = networks.find(({ name }) => name === overlay.name);
-    if (present !== undefined && fits(present, overlay)) continue;
-    const obstacle = present === undefined ? undefined : obstacleOf(present, overlay);
-    const problem = obstacle ?? withoutIpv4Problem(overlay, apiVersion);
+    if (present !== undefined && matchesOverlay(present, overlay)) continue;
+    const obstacle = present === undefined ? undefined : describeNetworkConflict(present, overlay);
+    const problem = obstacle ?? checkIpv6OnlySupport(overlay, apiVersion);
     if (problem !== undefined) {
       conflicts.push(problem);
       continue;
     }
     if (present !== undefined) remove.push(present.id);
-    create.push(specOf(overlay));
+    create.push(buildNetworkSpec(overlay));
   }
   for (const network of networks.filter(isManaged)) {
     if (overlays.some(({ name }) => name === network.name)) continue;
@@ -50,7 +50,7 @@ function isManaged({ driver, labels }: EngineNetwork): boolean {
   return driver === DRIVER && labels[MANAGED] === "true";
 }
 
-function fits({ driver, pools }: EngineNetwork, overlay: DockerOverlay): boolean {
+function matchesOverlay({ driver, pools }: EngineNetwork, overlay: DockerOverlay): boolean {
   const subnets = pools.map(({ subnet }) => tryParsePrefix(subnet));
   return (
     driver === DRIVER &&
@@ -59,7 +59,7 @@ function fits({ driver, pools }: EngineNetwork, overlay: DockerOverlay): boolean
   );
 }
 
-function obstacleOf(network: EngineNetwork, overlay: DockerOverlay): string | undefined {
+function describeNetworkConflict(network: EngineNetwork, overlay: DockerOverlay): string | undefined {
   const { name, driver, endpoints } = network;
   if (!isManaged(network)) {
     return `network ${name} (driver ${driver}) has the name of an overlay and was not created by this agent: remove the network`;
@@ -68,15 +68,15 @@ function obstacleOf(network: EngineNetwork, overlay: DockerOverlay): string | un
   return `network ${name} must be recreated with ${describePools(overlay)} but still has containers`;
 }
 
-function withoutIpv4Problem({ name, pools }: DockerOverlay, apiVersion: string): string | undefined {
+function checkIpv6OnlySupport({ name, pools }: DockerOverlay, apiVersion: string): string | undefined {
   if (pools.some(({ pool }) => pool.ip.family === 4)) return undefined;
   const [major = 0, minor = 0] = apiVersion.split(".").map(Number);
-  const [needed, andMinor] = IPV4_OPTIONAL;
-  if (major > needed || (major === needed && minor >= andMinor)) return undefined;
+  const [minMajor, minMinor] = MIN_IPV6_ONLY_API;
+  if (major > minMajor || (major === minMajor && minor >= minMinor)) return undefined;
   return `overlay ${name} is IPv6-only, which this Docker (API ${apiVersion}) does not support: use 28 or later`;
 }
 
-function specOf({ name, pools }: DockerOverlay): NetworkSpec {
+function buildNetworkSpec({ name, pools }: DockerOverlay): NetworkSpec {
   return {
     name,
     overlay: name,

@@ -30,7 +30,7 @@ export interface DockerPool {
 }
 
 /** Finds an overlay by name. Throws `not-found` with a list of available overlays. */
-export function overlayNamed(overlays: readonly DockerOverlay[], name: string): DockerOverlay {
+export function requireOverlay(overlays: readonly DockerOverlay[], name: string): DockerOverlay {
   const found = overlays.find((overlay) => overlay.name === name);
   if (found !== undefined) return found;
   const names = overlays.map((overlay) => overlay.name).join(", ");
@@ -46,7 +46,7 @@ export function overlayNamed(overlays: readonly DockerOverlay[], name: string): 
  * network's subnets, so that traffic to real overlays is masqueraded.
  */
 export function resolveOverlay(overlays: readonly DockerOverlay[], network: NetworkRecord): DockerOverlay {
-  if (network.isLocal !== true) return overlayNamed(overlays, network.overlay);
+  if (network.isLocal !== true) return requireOverlay(overlays, network.overlay);
   const { overlay: name, bridge } = network;
   const pools = network.pools.map(({ pool, gateway }) => {
     const subnet = parsePrefix(pool);

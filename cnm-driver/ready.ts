@@ -2,7 +2,7 @@ import type { Clock } from "../lib/clock.ts";
 import { NetError } from "../lib/error.ts";
 
 /** A value that may become available only after the first calls arrive. */
-export interface Ready<T> {
+export interface PendingValue<T> {
   /** Sets or replaces the value and wakes all waiters. */
   set(value: T): void;
   current(): T | undefined;
@@ -14,22 +14,22 @@ export interface Ready<T> {
  * `what` describes the value in errors. Docker holds locks during driver calls and never times out, so keep `limitMs`
  * well below the 15 s that it waits for an unavailable driver.
  */
-export function readyLater<T>(clock: Clock, what: string, limitMs: number): Ready<T> {
+export function createPendingValue<T>(clock: Clock, what: string, limitMs: number): PendingValue<T> {
   let value: T | undefined;
   const waiting = new Set<(value: T) => void>();
   return {
-    set(given) {
-      value = given;
-      for (const resolve of waiting) resolve(given);
+    set(newValue) {
+      value = newValue;
+      for (const resolve of waiting) resolve(newValue);
       waiting.clear();
     },
     current: () => value,
     wait() {
       if (value !== undefined) return Promise.resolve(value);
       return new Promise((resolve, reject) => {
-        const finish = (given: T) => {
+        const finish = (newValue: T) => {
           cancel();
-          resolve(given);
+          resolve(newValue);
         };
         const cancel = clock.schedule(limitMs, () => {
           waiting.delete(finish);

@@ -36,10 +36,10 @@ export class Reconciler {
    * Runs one pass. `now` is Unix time in ms. If Docker is unavailable, logs that once and returns. Other errors throw.
    */
   async pass(overlays: readonly DockerOverlay[], now: number): Promise<void> {
-    const networks = await this.#networks();
+    const networks = await this.#listNetworks();
     if (networks === undefined) return;
-    await this.#restore(networks, overlays);
-    this.#collect(networks, overlays, now);
+    await this.#restoreRecords(networks, overlays);
+    this.#removeStaleResources(networks, overlays, now);
     const plan = planNetworks(overlays, networks, await this.#engine.apiVersion());
     this.#reportConflicts([...plan.conflicts, ...(await this.#removeLeakedEndpoints(networks))]);
     for (const id of plan.remove) {
@@ -65,7 +65,7 @@ export class Reconciler {
     this.#wasRecreated = false;
   }
 
-  async #networks(): Promise<readonly EngineNetwork[] | undefined> {
+  async #listNetworks(): Promise<readonly EngineNetwork[] | undefined> {
     try {
       const networks = await this.#engine.networks();
       this.#isReachable = true;
@@ -79,11 +79,11 @@ export class Reconciler {
   }
 
   /** Rebuilds missing network records, because Docker never repeats CreateNetwork. */
-  async #restore(networks: readonly EngineNetwork[], overlays: readonly DockerOverlay[]): Promise<void> {
+  async #restoreRecords(networks: readonly EngineNetwork[], overlays: readonly DockerOverlay[]): Promise<void> {
     for (const network of networks) {
       if (network.driver !== DRIVER || this.#driver.store.network(network.id) !== undefined) continue;
       try {
-        await this.#driver.network.createNetwork({ at: "", fields: creationOf(network) }, overlays);
+        await this.#driver.network.createNetwork({ at: "", fields: buildCreateRequest(network) }, overlays);
         this.#log.warn("record of a Docker network restored", { network: network.name });
       } catch (error) {
         this.#reportConflicts([`network ${network.name} cannot be restored: ${messageOf(error)}`]);
@@ -92,7 +92,7 @@ export class Reconciler {
   }
 
   /** Removes resources that Docker no longer lists. Its delete calls may have been missed or never sent. */
-  #collect(networks: readonly EngineNetwork[], overlays: readonly DockerOverlay[], now: number): void {
+  #removeStaleResources(networks: readonly EngineNetwork[], overlays: readonly DockerOverlay[], now: number): void {
     const { store, network: driver, ipam } = this.#driver;
     const known = new Map(networks.map(({ id, endpoints }) => [id, new Set(endpoints)]));
     const isOld = ({ createdAt }: { readonly createdAt: number }) => now - createdAt > GRACE_MS;
@@ -120,19 +120,19 @@ export class Reconciler {
    * endpoint must be idle for two passes, which excludes containers that are starting or stopping.
    */
   async #removeLeakedEndpoints(networks: readonly EngineNetwork[]): Promise<string[]> {
-    const kept: string[] = [];
-    const before = this.#idle;
+    const problems: string[] = [];
+    const previouslyIdle = this.#idle;
     this.#idle = new Set(networks.flatMap(({ idle }) => idle.map(({ id }) => id)));
     for (const { id: network, name, idle } of networks) {
-      for (const endpoint of idle.filter(({ id }) => before.has(id))) {
+      for (const endpoint of idle.filter(({ id }) => previouslyIdle.has(id))) {
         if (await this.#engine.removeEndpoint(network, endpoint)) {
           this.#log.warn("Docker endpoint without container removed", { network: name, container: endpoint.name });
         } else {
-          kept.push(`container ${endpoint.name} cannot start because of a stale endpoint: restart Docker`);
+          problems.push(`container ${endpoint.name} cannot start because of a stale endpoint: restart Docker`);
         }
       }
     }
-    return kept;
+    return problems;
   }
 
   /** Logs the conflicts when they change. */
@@ -144,7 +144,13 @@ export class Reconciler {
 }
 
 /** Reconstructs the network's original CreateNetwork request. */
-function creationOf({ id, internal, options, pools, ipamDriver }: EngineNetwork): Readonly<Record<string, unknown>> {
+function buildCreateRequest({
+  id,
+  internal,
+  options,
+  pools,
+  ipamDriver,
+}: EngineNetwork): Readonly<Record<string, unknown>> {
   const data = pools.map(({ subnet, gateway, aux }) => {
     const length = subnet.slice(subnet.indexOf("/"));
     const prefix = (address: string) => (address.includes("/") ? address : `${address}${length}`);

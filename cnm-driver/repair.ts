@@ -7,7 +7,7 @@ import { ensureBridge } from "./bridge.ts";
 import type { DockerDriver } from "./driver.ts";
 import { addEndpointFirewall, hasEndpointFirewall } from "./endpoint-firewall.ts";
 import { ensurePair, hasPair } from "./endpoint-link.ts";
-import { bridgeSpec } from "./network.ts";
+import { buildBridgeSpec } from "./network.ts";
 import { type DockerOverlay, resolveOverlay } from "./overlay.ts";
 import type { EndpointRecord, NetworkRecord } from "./record.ts";
 
@@ -20,17 +20,17 @@ export interface RepairDependencies {
 
 /** Repairs drift in recorded networks and endpoints: bridges, addresses, bridge ports, masquerading and host ports. */
 export class Repairer {
-  readonly #parts: RepairDependencies;
+  readonly #dependencies: RepairDependencies;
   /** The overlay ranges that are currently exempt from masquerading. */
-  #inside = "";
+  #exemptRanges = "";
 
-  constructor(parts: RepairDependencies) {
-    this.#parts = parts;
+  constructor(dependencies: RepairDependencies) {
+    this.#dependencies = dependencies;
   }
 
   /** Attempts every repair, then throws the first error. */
   pass(overlays: readonly DockerOverlay[]): void {
-    const { driver } = this.#parts;
+    const { driver } = this.#dependencies;
     const problems: string[] = [];
     const attempt = (what: string, action: () => void): void => {
       try {
@@ -40,24 +40,24 @@ export class Repairer {
       }
     };
     const inside = overlays.flatMap((overlay) => overlay.inside.map(formatPrefix)).join();
-    const changed = inside !== this.#inside;
+    const rangesChanged = inside !== this.#exemptRanges;
     for (const network of driver.store.networks()) {
       attempt(`network ${network.id.slice(0, 12)}`, () => this.#repairNetwork(network, overlays));
       for (const endpoint of driver.store.endpoints(network.id)) {
         attempt(`endpoint ${endpoint.id.slice(0, 12)}`, () =>
-          this.#repairEndpoint(network, endpoint, overlays, changed),
+          this.#repairEndpoint(network, endpoint, overlays, rangesChanged),
         );
       }
     }
     // Keep a range change pending until it has been applied to every endpoint.
-    if (problems.length > 0) throw new Error(`${problems[0]}${more(problems.length - 1)}`);
-    this.#inside = inside;
+    if (problems.length > 0) throw new Error(`${problems[0]}${formatRemainder(problems.length - 1)}`);
+    this.#exemptRanges = inside;
   }
 
   #repairNetwork(network: NetworkRecord, overlays: readonly DockerOverlay[]): void {
-    const { kernel, driver, log } = this.#parts;
+    const { kernel, driver, log } = this.#dependencies;
     const overlay = resolveOverlay(overlays, network);
-    if (ensureBridge(kernel, bridgeSpec(network, overlay.mtu))) {
+    if (ensureBridge(kernel, buildBridgeSpec(network, overlay.mtu))) {
       log.warn("Docker bridge repaired", { bridge: network.bridge, overlay: overlay.name });
     }
     if (network.isLocal === true) return;
@@ -71,29 +71,35 @@ export class Repairer {
     network: NetworkRecord,
     endpoint: EndpointRecord,
     overlays: readonly DockerOverlay[],
-    changed: boolean,
+    rangesChanged: boolean,
   ): void {
-    const { kernel, log } = this.#parts;
+    const { kernel, log } = this.#dependencies;
     const { mtu, inside } = resolveOverlay(overlays, network);
     // A missing veth pair means that the container is gone, so do not recreate it.
     if (!hasPair(kernel, endpoint.id)) return;
     const { bridge, isolated } = network;
     const spec = { endpoint: endpoint.id, bridge, mac: endpoint.mac, mtu: network.mtu ?? mtu, isolated };
-    const plugged = ensurePair(kernel, spec);
-    const guarded = this.#protect(network, endpoint, inside, changed);
-    if (plugged || guarded) log.warn("Docker endpoint repaired", { endpoint: endpoint.id.slice(0, 12), bridge });
+    const linkRepaired = ensurePair(kernel, spec);
+    const firewallRepaired = this.#repairFirewall(network, endpoint, inside, rangesChanged);
+    if (linkRepaired || firewallRepaired)
+      log.warn("Docker endpoint repaired", { endpoint: endpoint.id.slice(0, 12), bridge });
   }
 
   /** Restores or updates the endpoint's firewall entries. Returns true if an entry was missing. */
-  #protect(network: NetworkRecord, endpoint: EndpointRecord, inside: readonly Prefix[], changed: boolean): boolean {
-    const { kernel, files } = this.#parts;
+  #repairFirewall(
+    network: NetworkRecord,
+    endpoint: EndpointRecord,
+    inside: readonly Prefix[],
+    rangesChanged: boolean,
+  ): boolean {
+    const { kernel, files } = this.#dependencies;
     const spec = { network, endpoint, inside };
     const missing = !hasEndpointFirewall(kernel, spec);
-    if (missing || changed) addEndpointFirewall(kernel, files, spec);
+    if (missing || rangesChanged) addEndpointFirewall(kernel, files, spec);
     return missing;
   }
 }
 
-function more(count: number): string {
+function formatRemainder(count: number): string {
   return count === 0 ? "" : ` (and ${count} more)`;
 }

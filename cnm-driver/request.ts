@@ -11,7 +11,7 @@ import {
   listOf,
   optional,
   required,
-  unexpected,
+  unexpectedValueError,
 } from "../cni/config.ts";
 import { type Ip, networkOf, type Prefix } from "../lib/address.ts";
 import type { Parser } from "../lib/shape.ts";
@@ -78,13 +78,13 @@ const POOL_ID_LIMIT = 300;
 /** IDs are validated strictly because they become file names. */
 const asId: Parser<string> = (value, at) => {
   const id = asText(value, at);
-  if (!/^[0-9a-f]{64}$/.test(id)) throw unexpected(value, at, "an id of 64 hexadecimal digits");
+  if (!/^[0-9a-f]{64}$/.test(id)) throw unexpectedValueError(value, at, "an id of 64 hexadecimal digits");
   return id;
 };
 const asPort = asInteger(0, 65535);
 const asPoolId: Parser<string> = (value, at) => {
   const id = asText(value, at);
-  if (id.length > POOL_ID_LIMIT) throw unexpected(value, at, `at most ${POOL_ID_LIMIT} characters`);
+  if (id.length > POOL_ID_LIMIT) throw unexpectedValueError(value, at, `at most ${POOL_ID_LIMIT} characters`);
   return id;
 };
 
@@ -152,7 +152,7 @@ export function readReleaseAddress(body: ConfigObject): { readonly poolId: strin
 function asFamily(family: 4 | 6): Parser<Prefix> {
   return (value, at) => {
     const prefix = asPrefix(value, at);
-    if (prefix.ip.family !== family) throw unexpected(value, at, `an IPv${family} address`);
+    if (prefix.ip.family !== family) throw unexpectedValueError(value, at, `an IPv${family} address`);
     return prefix;
   };
 }
@@ -177,7 +177,8 @@ const asPortRequest: Parser<PortRequest> = (value, at) => {
   const port = asObject(value, at);
   const number = required(port, "Proto", asInteger(0, 255));
   const protocol = PROTOCOLS[number];
-  if (protocol === undefined) throw unexpected(number, `${at}.Proto`, "6 for TCP, 17 for UDP or 132 for SCTP");
+  if (protocol === undefined)
+    throw unexpectedValueError(number, `${at}.Proto`, "6 for TCP, 17 for UDP or 132 for SCTP");
   const containerPort = required(port, "Port", asInteger(1, 65535));
   const hostPort = optional(port, "HostPort", asPort) ?? 0;
   const hostPortEnd = Math.max(optional(port, "HostPortEnd", asPort) ?? hostPort, hostPort);

@@ -15,15 +15,15 @@ export interface PluginSocket {
 }
 
 /** Serves the plugin protocol on a unix socket at `path`, for root only. Throws `io` when it can't listen. */
-export function openPluginSocket(path: string, answer: CallHandler): PluginSocket {
+export function openPluginSocket(path: string, handler: CallHandler): PluginSocket {
   const { server, remove } = listenAt(path, (unix) =>
     Bun.serve({
       unix,
       // Development error pages would expose source code.
       development: false,
       maxRequestBodySize: BODY_LIMIT,
-      fetch: async (request) => responseOf(await reply(request, answer)),
-      error: (error) => responseOf(errorResponse(500, messageOf(error))),
+      fetch: async (request) => toHttpResponse(await handleRequest(request, handler)),
+      error: (error) => toHttpResponse(errorResponse(500, messageOf(error))),
     }),
   );
   return {
@@ -37,12 +37,12 @@ export function openPluginSocket(path: string, answer: CallHandler): PluginSocke
 /** Extracts a single-segment path. A URL parser would fail because Docker 20.10 sends the socket path as the host. */
 const METHOD_PATH = /^(?:\w+:\/\/[^/]*)?\/([^/?#]+)$/;
 
-async function reply(request: Request, answer: CallHandler): Promise<PluginResponse> {
+async function handleRequest(request: Request, handler: CallHandler): Promise<PluginResponse> {
   const [, method] = METHOD_PATH.exec(request.url) ?? [];
-  if (request.method === "POST" && method !== undefined) return answer(method, await request.text());
+  if (request.method === "POST" && method !== undefined) return handler(method, await request.text());
   return errorResponse(404, `no handler for ${request.method} ${request.url.slice(0, 200)}`);
 }
 
-function responseOf({ status, body }: PluginResponse): Response {
+function toHttpResponse({ status, body }: PluginResponse): Response {
   return new Response(JSON.stringify(body), { status, headers: { "Content-Type": CONTENT_TYPE } });
 }

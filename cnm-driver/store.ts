@@ -8,8 +8,8 @@ const VERSION = 1;
 /** Maximum record size in bytes. */
 const RECORD_LIMIT = 1 << 20;
 const ID = /^[0-9a-f]{64}$/;
-const HALF_WRITTEN = /^(?:network|endpoint)-[0-9a-f]{64}\.json\.(?:\d+\.tmp|part)$/;
-const text = new TextDecoder();
+const TEMPORARY_FILE = /^(?:network|endpoint)-[0-9a-f]{64}\.json\.(?:\d+\.tmp|part)$/;
+const decoder = new TextDecoder();
 
 /**
  * Stores networks and endpoints by Docker ID, in memory and on disk. Each record is an atomically replaced file with a
@@ -33,7 +33,7 @@ export class DockerStore {
     files.makeDirectory(directory, 0o700);
     const names = files.list(directory);
     // Remove temporary files left by an interrupted write.
-    for (const name of names) if (HALF_WRITTEN.test(name)) files.remove(`${directory}/${name}`);
+    for (const name of names) if (TEMPORARY_FILE.test(name)) files.remove(`${directory}/${name}`);
     this.#networks = this.#load<NetworkRecord>("network", names);
     this.#endpoints = this.#load<EndpointRecord>("endpoint", names);
   }
@@ -50,7 +50,7 @@ export class DockerStore {
   async putNetwork(record: NetworkRecord): Promise<void> {
     this.#networks.set(record.id, record);
     const path = this.#path("network", record.id);
-    const written = this.#writing.then(() => replaceDurably(this.#files, path, envelopeOf(record)));
+    const written = this.#writing.then(() => replaceDurably(this.#files, path, encodeRecord(record)));
     this.#writing = written.catch(() => undefined);
     await written;
   }
@@ -70,7 +70,7 @@ export class DockerStore {
   }
 
   putEndpoint(record: EndpointRecord): void {
-    this.#files.replace(this.#path("endpoint", record.id), envelopeOf(record));
+    this.#files.replace(this.#path("endpoint", record.id), encodeRecord(record));
     this.#endpoints.set(record.id, record);
   }
 
@@ -104,7 +104,7 @@ export class DockerStore {
       return undefined;
     }
     try {
-      return decode<T>(text.decode(bytes), path, id);
+      return decode<T>(decoder.decode(bytes), path, id);
     } catch (error) {
       this.#log.error("Docker record put aside", { path, problem: messageOf(error) });
       this.#files.replace(`${path}.damaged`, bytes);
@@ -114,18 +114,18 @@ export class DockerStore {
   }
 }
 
-function envelopeOf(content: object): string {
+function encodeRecord(content: object): string {
   return `${JSON.stringify({ version: VERSION, sha256: checksum(content), content })}\n`;
 }
 
 /** A valid checksum shows that this driver wrote the record, so its schema is not validated. */
 function decode<T extends { readonly id: string }>(json: string, path: string, id: string): T {
-  const refuse = (said: string) => new NetError("io", { tried: `read ${path}`, said });
+  const readError = (said: string) => new NetError("io", { tried: `read ${path}`, said });
   const envelope = JSON.parse(json) as { version?: unknown; sha256?: unknown; content?: T } | null;
   const content = envelope?.content;
-  if (envelope?.version !== VERSION) throw refuse(`version ${JSON.stringify(envelope?.version)} is not ${VERSION}`);
-  if (content === undefined || envelope.sha256 !== checksum(content)) throw refuse("the checksum does not match");
-  if (content.id !== id) throw refuse(`the record belongs to ${content.id}`);
+  if (envelope?.version !== VERSION) throw readError(`version ${JSON.stringify(envelope?.version)} is not ${VERSION}`);
+  if (content === undefined || envelope.sha256 !== checksum(content)) throw readError("the checksum does not match");
+  if (content.id !== id) throw readError(`the record belongs to ${content.id}`);
   return content;
 }
 

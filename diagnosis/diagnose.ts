@@ -14,12 +14,12 @@ interface Match {
  * returns the time of first detection in Unix milliseconds.
  */
 export function diagnose(
-  seen: object,
+  observations: object,
   sinceOf: (kind: string, object: string) => number,
-  rows: readonly DiagnosisRule<object>[],
+  rules: readonly DiagnosisRule<object>[],
 ): Finding[] {
-  const matches = rows.flatMap((row) =>
-    Array.from(row.find(seen), (found): Match => ({ row, found })).slice(0, MAX_FINDINGS_PER_KIND),
+  const matches = rules.flatMap((row) =>
+    Array.from(row.find(observations), (found): Match => ({ row, found })).slice(0, MAX_FINDINGS_PER_KIND),
   );
   return matches
     .filter((match) => !matches.some((other) => hides(other, match)))

@@ -10,14 +10,14 @@ const CACHE_TTL_MS = 500;
 /** Caches the node's findings and tracks when each was first detected. */
 export class FindingTracker {
   readonly #observe: () => Observations;
-  readonly #rows: readonly DiagnosisRule<object>[];
+  readonly #rules: readonly DiagnosisRule<object>[];
   readonly #clock: Clock;
   #since = new Map<string, number>();
   #findings: readonly Finding[] = [];
   #cachedAt = Number.NEGATIVE_INFINITY;
 
-  constructor(observe: () => Observations, clock: Clock, rows: readonly DiagnosisRule<object>[]) {
-    this.#rows = rows;
+  constructor(observe: () => Observations, clock: Clock, rules: readonly DiagnosisRule<object>[]) {
+    this.#rules = rules;
     this.#observe = observe;
     this.#clock = clock;
   }
@@ -41,7 +41,7 @@ export class FindingTracker {
         since.set(key, first);
         return first;
       },
-      this.#rows,
+      this.#rules,
     );
     this.#since = since;
     return this.#findings;

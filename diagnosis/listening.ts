@@ -10,34 +10,34 @@ export interface ExpectedEndpoint {
 
 /** Explains why none of a container's sockets serves the endpoint. Returns undefined if one does. */
 export function diagnoseListener(
-  wanted: ExpectedEndpoint,
+  expected: ExpectedEndpoint,
   listening: readonly ListenerObservation[],
 ): { readonly cause: string; readonly remedy: string } | undefined {
-  const { address, port, protocol } = wanted;
+  const { address, port, protocol } = expected;
   const all = listening.filter((socket) => socket.protocol === protocol);
-  if (all.some((socket) => servesEndpoint(socket, wanted))) return undefined;
-  const any = tryParseIp(address)?.family === 6 ? "[::]" : "0.0.0.0";
-  const open = `configure the application to listen on ${any}:${port}`;
-  const here = all.find((socket) => socket.port === port);
-  if (here !== undefined) return { cause: describeWrongBind(here, port), remedy: open };
+  if (all.some((socket) => servesEndpoint(socket, expected))) return undefined;
+  const wildcard = tryParseIp(address)?.family === 6 ? "[::]" : "0.0.0.0";
+  const listenRemedy = `configure the application to listen on ${wildcard}:${port}`;
+  const samePort = all.find((socket) => socket.port === port);
+  if (samePort !== undefined) return { cause: describeWrongBind(samePort, port), remedy: listenRemedy };
   const ports = [...new Set(all.map((socket) => socket.port))].sort((a, b) => a - b).slice(0, 5);
   if (ports.length === 0) {
     return {
       cause: `the container is not listening on any ${protocol} port`,
-      remedy: `check the container's process and logs, then ${open}`,
+      remedy: `check the container's process and logs, then ${listenRemedy}`,
     };
   }
   return {
     cause: `the container listens on port ${ports.join(", ")}, not on ${port}`,
-    remedy: `${open}, or correct the port in the task definition`,
+    remedy: `${listenRemedy}, or correct the port in the task definition`,
   };
 }
 
-function servesEndpoint({ ip, port, isDual }: ListenerObservation, wanted: ExpectedEndpoint): boolean {
-  if (port !== wanted.port) return false;
-  const [own, asked] = [parseIp(ip), parseIp(wanted.address)];
-  if (own.value === 0n) return own.family === asked.family || isDual;
-  return own.family === asked.family && own.value === asked.value;
+function servesEndpoint({ ip, port, isDual }: ListenerObservation, expected: ExpectedEndpoint): boolean {
+  if (port !== expected.port) return false;
+  const [boundIp, expectedIp] = [parseIp(ip), parseIp(expected.address)];
+  if (boundIp.value === 0n) return boundIp.family === expectedIp.family || isDual;
+  return boundIp.family === expectedIp.family && boundIp.value === expectedIp.value;
 }
 
 function describeWrongBind({ ip }: ListenerObservation, port: number): string {

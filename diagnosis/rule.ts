@@ -12,7 +12,7 @@ export interface RuleMatch extends Pick<Finding, "object" | "cause" | "remedy" |
 }
 
 /** A rule that detects one kind of problem. */
-export interface DiagnosisRule<Seen = Observations> {
+export interface DiagnosisRule<Input = Observations> {
   readonly kind: string;
   readonly severity: Severity;
   /**
@@ -20,5 +20,5 @@ export interface DiagnosisRule<Seen = Observations> {
    * only findings with the same scope.
    */
   readonly hides?: readonly string[];
-  find(seen: Seen): Iterable<RuleMatch>;
+  find(observations: Input): Iterable<RuleMatch>;
 }

@@ -6,9 +6,9 @@ import { messageOf } from "../lib/error.ts";
 import type { Log } from "../lib/log.ts";
 import { type Loop, startLoop } from "../lib/loop.ts";
 import { memoLast } from "../lib/memo.ts";
-import { type Alias, recordsAt } from "./answer.ts";
+import { type Alias, resolveLocalRecords } from "./answer.ts";
 import { DnsReconciler } from "./apply.ts";
-import { type Endpoint, endpointText } from "./endpoint.ts";
+import { type Endpoint, formatEndpoint } from "./endpoint.ts";
 import type { Forwarder } from "./forward/forwarder.ts";
 import type { ForwardZone } from "./forward/route.ts";
 import { startForwarder } from "./forwarding.ts";
@@ -16,8 +16,8 @@ import { HostResolver } from "./host-resolver.ts";
 import { withoutWildcards } from "./mesos/zone.ts";
 import type { Query } from "./message.ts";
 import { isUnder, type Name } from "./name.ts";
-import { clusterOf, Names, type NamesOptions } from "./names.ts";
-import { aliases } from "./naming.ts";
+import { deriveClusterAddresses, Names, type NamesOptions } from "./names.ts";
+import { buildDomainAliases } from "./naming.ts";
 import type { DnsRecord } from "./record.ts";
 import type { DnsReport, DnsState } from "./report.ts";
 import { ResolvConfFile } from "./resolv-conf-file.ts";
@@ -84,13 +84,13 @@ export class AgentDns {
   readonly #mesosListen: readonly Endpoint[];
   readonly #mesosZone: Zone | undefined;
   readonly #namesOptions: NamesOptions;
-  readonly #aliases: ReturnType<typeof aliases>;
+  readonly #aliases: ReturnType<typeof buildDomainAliases>;
   readonly #loop: Loop;
   readonly #unsubscribe: () => void;
   /** Current errors by operation. */
   readonly #problems = new Map<string, string>();
-  readonly #clusterOf = memoLast((nodes: Snapshot["nodes"]) => clusterOf({ nodes }, this.#namesOptions));
-  #hasPassed = false;
+  readonly #clusterOf = memoLast((nodes: Snapshot["nodes"]) => deriveClusterAddresses({ nodes }, this.#namesOptions));
+  #hasReconciled = false;
   #hasMesosNames = false;
   #isAnswering = false;
 
@@ -102,8 +102,8 @@ export class AgentDns {
     this.#vipRanges = vipRanges;
     this.#log = log;
     this.#view = view;
-    this.#aliases = aliases(settings.clusterId);
-    this.#host = hostResolver(settings);
+    this.#aliases = buildDomainAliases(settings.clusterId);
+    this.#host = createHostResolver(settings);
     this.#reconciler = new DnsReconciler({ kernel, device, addresses, untracked, port });
     this.#namesOptions = {
       node,
@@ -121,7 +121,7 @@ export class AgentDns {
     this.#attempt("upstreams", () => this.#syncUpstreams());
     // Add the addresses first so that the server can bind them on its first attempt.
     this.#attempt("kernel", () => this.#syncKernel());
-    this.server = this.#makeServer(workers);
+    this.server = this.#createServer(workers);
     this.#unsubscribe = view.subscribe((delta, snapshot) => {
       this.names.change(delta, snapshot);
       this.server.publish();
@@ -151,13 +151,13 @@ export class AgentDns {
     const authority = { zones, aliases: this.#aliases };
     return {
       aliases: this.#aliases,
-      answers: (name, type) => recordsAt(name, type, authority),
+      answers: (name, type) => resolveLocalRecords(name, type, authority),
       records: () => zones.records(),
       trace: (name, type) => {
         return traceName(name, type, { ...authority, sources: this.names.sources(this.#view.snapshot()) });
       },
       explain: (name, type) => this.forwarder.explain(name, type),
-      report: () => this.#report(),
+      report: () => this.#buildReport(),
       zoneCounts: () => zones.counts(),
       times: () => this.forwarder.times(),
     };
@@ -184,9 +184,9 @@ export class AgentDns {
   }
 
   /** Records a DNS problem, or clears it if `problem` is undefined. */
-  noteProblem(what: string, problem: string | undefined): void {
-    if (problem === undefined) this.#problems.delete(what);
-    else this.#problems.set(what, problem);
+  noteProblem(operation: string, problem: string | undefined): void {
+    if (problem === undefined) this.#problems.delete(operation);
+    else this.#problems.set(operation, problem);
   }
 
   /** Serves reverse zones for these overlay ranges in addition to the virtual IP pools. */
@@ -212,7 +212,7 @@ export class AgentDns {
       zones: this.names.zones.zones(),
       aliases: this.#aliases,
       listen: this.#listen,
-      forwardZones: this.#forwardZones(),
+      forwardZones: this.#buildForwardZones(),
       cacheBytes: this.#settings.cacheBytes,
       workers: this.#settings.workers,
     };
@@ -227,11 +227,11 @@ export class AgentDns {
   }
 
   /** The server binds no address until `listen` is called. */
-  #makeServer(workers: number): DnsServer {
+  #createServer(workers: number): DnsServer {
     return new DnsServer({
       listen: [],
       zones: this.names.zones,
-      authority: { aliases: this.#aliases, rewrite: (query) => this.#rewritten(query) },
+      authority: { aliases: this.#aliases, rewrite: (query) => this.#rewriteQuery(query) },
       forward: this.forwarder,
       workers,
       tableBytes: TABLE_BYTES,
@@ -241,18 +241,18 @@ export class AgentDns {
   }
 
   /** Applies Mesos-DNS wildcard handling to queries in its zone. */
-  #rewritten(query: Query): Query {
+  #rewriteQuery(query: Query): Query {
     const zone = this.#mesosZone?.name;
     return zone !== undefined && isUnder(query.name, zone) ? withoutWildcards(query) : query;
   }
 
-  #report(): DnsReport {
+  #buildReport(): DnsReport {
     const { workers } = this.#settings;
-    const bound = this.server.bound().map(({ ip, udpPort }) => endpointText({ ip, port: udpPort }));
+    const bound = this.server.bound().map(({ ip, udpPort }) => formatEndpoint({ ip, port: udpPort }));
     const { names, bytes, answered } = this.server.fastPath();
     return {
       listening: bound,
-      waiting: this.#listen.map(endpointText).filter((text) => !bound.includes(text)),
+      waiting: this.#listen.map(formatEndpoint).filter((text) => !bound.includes(text)),
       problems: [...this.#problems.values()],
       workers,
       fastNames: names,
@@ -264,19 +264,19 @@ export class AgentDns {
 
   /** Runs every reconciliation step, then throws if any failed. */
   #reconcile(): void {
-    const done = [
+    const results = [
       this.#attempt("kernel", () => this.#syncKernel()),
       this.#attempt("resolv.conf", () => this.#syncResolvConf()),
       this.#attempt("upstreams", () => this.#syncUpstreams()),
     ];
-    if (done.includes(false)) throw new Error("DNS reconciliation failed");
+    if (results.includes(false)) throw new Error("DNS reconciliation failed");
   }
 
   #syncKernel(): void {
     const objects = this.#reconciler.pass();
-    if (objects.length > 0 && this.#hasPassed) this.#log.warn("foreign change repaired", { objects });
+    if (objects.length > 0 && this.#hasReconciled) this.#log.warn("foreign change repaired", { objects });
     else if (objects.length > 0) this.#log.info("DNS set up in the kernel", { objects });
-    this.#hasPassed = true;
+    this.#hasReconciled = true;
   }
 
   #syncResolvConf(): void {
@@ -286,40 +286,45 @@ export class AgentDns {
   }
 
   #syncUpstreams(): void {
-    this.forwarder.setZones(this.#forwardZones());
+    this.forwarder.setZones(this.#buildForwardZones());
   }
 
   /**
    * Forwards the Mesos-DNS zone to the masters. Other names go to the configured upstreams or, by default, to the
    * servers in the original resolv.conf.
    */
-  #forwardZones(): ForwardZone[] {
+  #buildForwardZones(): ForwardZone[] {
     const { upstreams, forwardZones } = this.#settings;
     const { masters: all, node } = this.#clusterOf(this.#view.snapshot().nodes);
     const masters = this.#mesosZone === undefined ? all : all.filter((address) => !node.includes(address));
-    const others = upstreams ?? this.#host.upstreams().map((ip) => ({ ip, port: DNS_PORT }));
+    const defaultUpstreams = upstreams ?? this.#host.upstreams().map((ip) => ({ ip, port: DNS_PORT }));
     const mesos = masters.slice(0, MESOS_DNS.most).map((address) => ({ ip: parseIp(address), port: MESOS_DNS.port }));
     const { zone } = MESOS_DNS;
-    const asked = { zone, upstreams: mesos, assumed: true, keptMost: MAX_MESOS_TTL };
-    return [...(this.#hasMesosNames ? [] : [asked]), { zone: "", upstreams: others }, ...forwardZones];
+    const mesosForwardZone = { zone, upstreams: mesos, assumed: true, keptMost: MAX_MESOS_TTL };
+    return [
+      ...(this.#hasMesosNames ? [] : [mesosForwardZone]),
+      { zone: "", upstreams: defaultUpstreams },
+      ...forwardZones,
+    ];
   }
 
   /** Returns false if the action fails. A repeated error is logged only once. */
-  #attempt(what: string, action: () => void): boolean {
+  #attempt(operation: string, action: () => void): boolean {
     try {
       action();
-      this.#problems.delete(what);
+      this.#problems.delete(operation);
       return true;
     } catch (error) {
       const problem = messageOf(error);
-      if (problem !== this.#problems.get(what)) this.#log.error("DNS not as it should be", { what, problem });
-      this.#problems.set(what, problem);
+      if (problem !== this.#problems.get(operation))
+        this.#log.error("DNS not as it should be", { what: operation, problem });
+      this.#problems.set(operation, problem);
       return false;
     }
   }
 }
 
-function hostResolver({ addresses, listen, search, resolvConf }: DnsSettings): HostResolver {
+function createHostResolver({ addresses, listen, search, resolvConf }: DnsSettings): HostResolver {
   const own: readonly Ip[] = listen.map(({ ip }) => ip);
   return new HostResolver({
     file: new ResolvConfFile(resolvConf),

@@ -1,9 +1,9 @@
 import { EXTENDED_ERROR, RCODE, TYPE } from "./codes.ts";
 import type { Query } from "./message.ts";
-import { isUnder, type Name, renamed } from "./name.ts";
+import { isUnder, type Name, replaceSuffix } from "./name.ts";
 import type { DnsRecord, RecordData } from "./record.ts";
 import { emptyReply, type Reply } from "./reply.ts";
-import { negativeSoa, type Zone } from "./zone.ts";
+import { buildNegativeSoa, type Zone } from "./zone.ts";
 import type { NameData, RecordSet, ZoneLookup } from "./zones.ts";
 
 /** Maximum CNAME chain length. A longer chain is treated as a loop. */
@@ -29,8 +29,8 @@ export interface AnswerOptions {
  * query ID selects the record rotation.
  */
 export function answer(query: Query, zones: ZoneLookup, { aliases, overUdp }: AnswerOptions): Reply | undefined {
-  const alias = aliasOf(query.name, aliases);
-  const name = alias === undefined ? query.name : renamed(query.name, alias.from, alias.to);
+  const alias = findAlias(query.name, aliases);
+  const name = alias === undefined ? query.name : replaceSuffix(query.name, alias.from, alias.to);
   const zone = zones.zoneOf(name);
   if (zone === undefined) return undefined;
   const reply = new ReplyBuilder(query, zones, overUdp).reply(name, zone);
@@ -38,7 +38,7 @@ export function answer(query: Query, zones: ZoneLookup, { aliases, overUdp }: An
 }
 
 /** Resolves a name and type in the local zones. Returns no records for an external name. */
-export function recordsAt(
+export function resolveLocalRecords(
   name: Name,
   type: number,
   { zones, aliases }: { readonly zones: ZoneLookup; readonly aliases: readonly Alias[] },
@@ -48,7 +48,7 @@ export function recordsAt(
   return reply?.answers.filter(({ data }) => TYPE[data.type] === type) ?? [];
 }
 
-export function aliasOf(name: Name, aliases: readonly Alias[]): Alias | undefined {
+export function findAlias(name: Name, aliases: readonly Alias[]): Alias | undefined {
   let best: Alias | undefined;
   for (const alias of aliases) {
     if (isUnder(name, alias.from) && alias.from.length > (best?.from.length ?? -1)) best = alias;
@@ -73,63 +73,63 @@ class ReplyBuilder {
       return emptyReply(RCODE.REFUSED, { code: EXTENDED_ERROR.PROHIBITED, text: "zone transfers are not allowed" });
     }
     const answers: DnsRecord[] = [];
-    let [at, in_] = [name, zone];
+    let [currentName, currentZone] = [name, zone];
     for (let links = 0; links < MAX_CHAIN; links++) {
-      const data = this.#zones.get(at);
-      const sets = data === undefined ? [] : this.#setsOf(data);
+      const data = this.#zones.get(currentName);
+      const sets = data === undefined ? [] : this.#selectRecordSets(data);
       if (sets.length > 0) {
-        answers.push(...sets.flatMap(({ records }) => this.#rotated(records)));
-        return this.#found(answers);
+        answers.push(...sets.flatMap(({ records }) => this.#rotateRecords(records)));
+        return this.#buildPositiveReply(answers);
       }
-      const target = data === undefined ? undefined : cnameOf(data);
-      if (target === undefined) return this.#negative(at, in_, answers);
+      const target = data === undefined ? undefined : findCname(data);
+      if (target === undefined) return this.#buildNegativeReply(currentName, currentZone, answers);
       answers.push(target.record);
       const next = this.#zones.zoneOf(target.name);
-      if (next === undefined) return this.#found(answers);
-      [at, in_] = [target.name, next];
+      if (next === undefined) return this.#buildPositiveReply(answers);
+      [currentName, currentZone] = [target.name, next];
     }
     return emptyReply(RCODE.SERVFAIL, { code: EXTENDED_ERROR.NOT_SUPPORTED, text: `CNAME loop at ${name}` });
   }
 
-  #setsOf({ sets }: NameData): readonly RecordSet[] {
+  #selectRecordSets({ sets }: NameData): readonly RecordSet[] {
     const { type } = this.#query;
     if (type !== TYPE.ANY) return sets.filter((set) => set.type === type);
     return this.#overUdp ? sets.slice(0, 1) : sets;
   }
 
   /** Rotates records by query ID to spread clients across them. */
-  #rotated(records: readonly DnsRecord[]): readonly DnsRecord[] {
-    const turn = this.#query.id % records.length;
-    return turn === 0 ? records : [...records.slice(turn), ...records.slice(0, turn)];
+  #rotateRecords(records: readonly DnsRecord[]): readonly DnsRecord[] {
+    const rotation = this.#query.id % records.length;
+    return rotation === 0 ? records : [...records.slice(rotation), ...records.slice(0, rotation)];
   }
 
-  #found(answers: readonly DnsRecord[]): Reply {
+  #buildPositiveReply(answers: readonly DnsRecord[]): Reply {
     const targets = new Set<Name>();
     for (const { data } of answers) {
       if ((data.type === "SRV" || data.type === "NS") && targets.size < MAX_TARGETS) targets.add(data.target);
     }
-    const additional = [...targets].flatMap((target) => this.#addresses(target));
+    const additional = [...targets].flatMap((target) => this.#findAddressRecords(target));
     return { rcode: RCODE.NOERROR, authoritative: true, answers, authority: [], additional };
   }
 
-  #addresses(name: Name): DnsRecord[] {
+  #findAddressRecords(name: Name): DnsRecord[] {
     const sets = this.#zones.get(name)?.sets ?? [];
     return sets.filter(({ type }) => type === TYPE.A || type === TYPE.AAAA).flatMap(({ records }) => records);
   }
 
-  #negative(name: Name, zone: Zone, answers: readonly DnsRecord[]): Reply {
+  #buildNegativeReply(name: Name, zone: Zone, answers: readonly DnsRecord[]): Reply {
     const rcode = this.#zones.exists(name) ? RCODE.NOERROR : RCODE.NXDOMAIN;
-    return { rcode, authoritative: true, answers, authority: [negativeSoa(zone)], additional: [] };
+    return { rcode, authoritative: true, answers, authority: [buildNegativeSoa(zone)], additional: [] };
   }
 }
 
-function cnameOf({ sets }: NameData): { record: DnsRecord; name: Name } | undefined {
+function findCname({ sets }: NameData): { record: DnsRecord; name: Name } | undefined {
   const record = sets.find(({ type }) => type === TYPE.CNAME)?.records[0];
   return record?.data.type === "CNAME" ? { record, name: record.data.target } : undefined;
 }
 
 function renameBack(reply: Reply, { from, to }: Alias): Reply {
-  const name = (name: Name): Name => (isUnder(name, to) ? renamed(name, to, from) : name);
+  const name = (name: Name): Name => (isUnder(name, to) ? replaceSuffix(name, to, from) : name);
   const record = ({ ttl, data, ...rest }: DnsRecord): DnsRecord => ({
     name: name(rest.name),
     ttl,

@@ -1,10 +1,10 @@
 import { describeOperation } from "../kernel/encode.ts";
 import type { Kernel, Operation } from "../kernel/kernel.ts";
-import { hasTable, tableReader } from "../kernel/nft/table-reader.ts";
+import { createTableReader, hasTable } from "../kernel/nft/table-reader.ts";
 import type { Ip } from "../lib/address.ts";
 import { hasErrno, messageOf, NetError } from "../lib/error.ts";
-import { DEVICE_KINDS, type DeviceKind, type DeviceState, devicePlan, ownDevices } from "./device.ts";
-import { NOTRACK_TABLE, notrackCommands, notrackRemoval } from "./notrack.ts";
+import { DEVICE_KINDS, type DeviceKind, type DeviceState, listManagedDevices, planDevice } from "./device.ts";
+import { buildNotrackCommands, buildNotrackRemoval, NOTRACK_TABLE } from "./notrack.ts";
 
 export interface DnsReconcilerOptions {
   readonly kernel: Kernel;
@@ -30,7 +30,7 @@ export class DnsReconciler {
 
   constructor(options: DnsReconcilerOptions) {
     this.#options = options;
-    this.#list = tableReader(options.kernel, NOTRACK_TABLE);
+    this.#list = createTableReader(options.kernel, NOTRACK_TABLE);
   }
 
   /** Kind of the link, if this instance created it. */
@@ -59,7 +59,7 @@ export class DnsReconciler {
 
   /** Describes the existing managed resources, including any from a previous run. */
   listResources(): readonly string[] {
-    const links = ownDevices(this.#options.kernel.links()).map((name) => `link ${name}`);
+    const links = listManagedDevices(this.#options.kernel.links()).map((name) => `link ${name}`);
     return hasTable(this.#options.kernel, NOTRACK_TABLE) ? [...links, `table inet ${NOTRACK_TABLE}`] : links;
   }
 
@@ -70,7 +70,7 @@ export class DnsReconciler {
 
   #removeDevices(except?: string): string[] {
     const { kernel } = this.#options;
-    const names = ownDevices(kernel.links()).filter((name) => name !== except);
+    const names = listManagedDevices(kernel.links()).filter((name) => name !== except);
     const operations = names.map((dev): Operation => ({ do: "link.delete", dev }));
     kernel.apply(operations);
     return operations.map(describeOperation);
@@ -85,42 +85,42 @@ export class DnsReconciler {
 
   #removeTable(): string[] {
     if (!hasTable(this.#options.kernel, NOTRACK_TABLE)) return [];
-    this.#options.kernel.nftables.run(notrackRemoval());
+    this.#options.kernel.nftables.run(buildNotrackRemoval());
     return [`remove table inet ${NOTRACK_TABLE}`];
   }
 
   #syncDevice(changes: string[]): void {
     const { kernel, device, addresses } = this.#options;
     if (device === "") return;
-    const operations = this.#planned();
-    if (operations.some(({ do: verb }) => verb === "link.add")) this.#create(changes);
+    const operations = this.#planDeviceChanges();
+    if (operations.some(({ do: verb }) => verb === "link.add")) this.#createDevice(changes);
     const path = `net/ipv6/conf/${device}/disable_ipv6`;
     if (addresses.some(({ family }) => family === 6) && kernel.sysctl(path) === "1") kernel.setSysctl(path, "0");
-    const rest = this.#planned();
-    const outcomes = kernel.attempt(rest);
-    for (const [index, operation] of rest.entries()) {
+    const remainingOperations = this.#planDeviceChanges();
+    const outcomes = kernel.attempt(remainingOperations);
+    for (const [index, operation] of remainingOperations.entries()) {
       if (outcomes[index] === undefined) changes.push(describeOperation(operation));
     }
     const failed = outcomes.find((error) => error !== undefined);
     if (failed !== undefined) throw failed;
   }
 
-  #planned(): Operation[] {
+  #planDeviceChanges(): Operation[] {
     const { device, addresses } = this.#options;
-    return devicePlan(device, addresses, this.#state(), DEVICE_KINDS[0]);
+    return planDevice(device, addresses, this.#readDeviceState(), DEVICE_KINDS[0]);
   }
 
-  #state(): DeviceState {
+  #readDeviceState(): DeviceState {
     const { kernel, device } = this.#options;
     const link = kernel.link(device);
     return { link, addresses: link === undefined ? [] : kernel.addresses(device) };
   }
 
   /** Creates the link with the first kind that the kernel supports. */
-  #create(changes: string[]): void {
+  #createDevice(changes: string[]): void {
     const { kernel, device } = this.#options;
     for (const kind of DEVICE_KINDS) {
-      const [creation] = devicePlan(device, [], this.#state(), kind);
+      const [creation] = planDevice(device, [], this.#readDeviceState(), kind);
       if (creation === undefined) return;
       const [error] = kernel.attempt([creation]);
       if (error === undefined) {
@@ -144,10 +144,10 @@ export class DnsReconciler {
       changes.push(...this.#removeTable());
       return;
     }
-    const listing = this.#table();
+    const listing = this.#readTable();
     if (listing !== undefined && listing === this.#listing) return;
     try {
-      kernel.nftables.run(notrackCommands(untracked, port));
+      kernel.nftables.run(buildNotrackCommands(untracked, port));
     } catch (error) {
       throw new NetError("kernel", {
         tried: "exempt DNS queries from connection tracking",
@@ -156,11 +156,11 @@ export class DnsReconciler {
         cause: error,
       });
     }
-    this.#listing = this.#table();
+    this.#listing = this.#readTable();
     changes.push(`set up table inet ${NOTRACK_TABLE}`);
   }
 
-  #table(): string | undefined {
+  #readTable(): string | undefined {
     try {
       return this.#list();
     } catch {

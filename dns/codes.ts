@@ -58,11 +58,11 @@ export const EDNS_UDP_BYTES = 1232;
 export const TCP_BYTES = 65_535;
 
 /** Formats a type as `A`, or as `TYPE65` if it is unknown (RFC 3597 section 5). */
-export function typeText(type: number): string {
+export function formatRecordType(type: number): string {
   return Object.entries(TYPE).find(([, code]) => code === type)?.[0] ?? `TYPE${type}`;
 }
 
 /** Formats a response code as `NXDOMAIN`, or as `RCODE11` if it is unknown. */
-export function rcodeText(rcode: number): string {
+export function formatRcode(rcode: number): string {
   return Object.entries(RCODE).find(([, code]) => code === rcode)?.[0] ?? `RCODE${rcode}`;
 }

@@ -4,9 +4,9 @@ import { sipHash24 } from "./siphash.ts";
 const CLIENT_BYTES = 8;
 const SERVER_BYTES = 16;
 /** Accepted cookie age and clock skew, in seconds (RFC 9018 section 4.3). */
-const LIFE = { past: 3600, future: 300 } as const;
+const VALIDITY_SECONDS = { past: 3600, future: 300 } as const;
 /** Version 1 and three reserved bytes (RFC 9018 sections 4.1 and 4.2). */
-const HEAD = [1, 0, 0, 0];
+const COOKIE_HEADER = [1, 0, 0, 0];
 
 /**
  * Stateless DNS cookies, which prove that a client owns its source address (RFC 7873). Servers that share a secret
@@ -24,29 +24,31 @@ export class ServerCookies {
    * Builds the response's cookie option, including the option header. `source` is the client address (4 or 16 bytes),
    * and `now` is Unix time in seconds.
    */
-  option(given: Uint8Array, source: Uint8Array, now: number): Uint8Array {
-    const client = given.subarray(0, CLIENT_BYTES);
-    const server = this.#serverCookie(client, source, now);
+  option(receivedCookie: Uint8Array, source: Uint8Array, now: number): Uint8Array {
+    const client = receivedCookie.subarray(0, CLIENT_BYTES);
+    const server = this.#computeServerCookie(client, source, now);
     return Uint8Array.from([0, OPTION.COOKIE, 0, CLIENT_BYTES + SERVER_BYTES, ...client, ...server]);
   }
 
   /** Returns true if the cookie was issued to this address and has not expired. */
-  isValid(given: Uint8Array, source: Uint8Array, now: number): boolean {
-    if (given.length !== CLIENT_BYTES + SERVER_BYTES) return false;
-    const made = new DataView(given.buffer, given.byteOffset).getUint32(CLIENT_BYTES + HEAD.length);
+  isValid(receivedCookie: Uint8Array, source: Uint8Array, now: number): boolean {
+    if (receivedCookie.length !== CLIENT_BYTES + SERVER_BYTES) return false;
+    const issuedAt = new DataView(receivedCookie.buffer, receivedCookie.byteOffset).getUint32(
+      CLIENT_BYTES + COOKIE_HEADER.length,
+    );
     // The timestamp has 32 bits, so use serial number arithmetic.
-    const age = (now - made) | 0;
-    if (age > LIFE.past || age < -LIFE.future) return false;
-    const expected = this.#serverCookie(given.subarray(0, CLIENT_BYTES), source, made);
+    const age = (now - issuedAt) | 0;
+    if (age > VALIDITY_SECONDS.past || age < -VALIDITY_SECONDS.future) return false;
+    const expected = this.#computeServerCookie(receivedCookie.subarray(0, CLIENT_BYTES), source, issuedAt);
     let difference = 0;
-    for (const [index, byte] of expected.entries()) difference |= byte ^ (given[CLIENT_BYTES + index] ?? 0);
+    for (const [index, byte] of expected.entries()) difference |= byte ^ (receivedCookie[CLIENT_BYTES + index] ?? 0);
     return difference === 0;
   }
 
-  #serverCookie(client: Uint8Array, source: Uint8Array, now: number): Uint8Array {
+  #computeServerCookie(client: Uint8Array, source: Uint8Array, now: number): Uint8Array {
     const time = [now >>> 24, (now >>> 16) & 0xff, (now >>> 8) & 0xff, now & 0xff];
-    const hash = sipHash24(this.#secret, Uint8Array.from([...client, ...HEAD, ...time, ...source]));
-    return Uint8Array.from([...HEAD, ...time, ...hash]);
+    const hash = sipHash24(this.#secret, Uint8Array.from([...client, ...COOKIE_HEADER, ...time, ...source]));
+    return Uint8Array.from([...COOKIE_HEADER, ...time, ...hash]);
   }
 }
 

@@ -18,40 +18,42 @@ export interface DeviceState {
  * Plans the operations that bring the link up with these host addresses (/32 or /128). If another program created the
  * link, its other addresses are preserved.
  */
-export function devicePlan(name: string, wanted: readonly Ip[], state: DeviceState, kind: DeviceKind): Operation[] {
+export function planDevice(name: string, wanted: readonly Ip[], state: DeviceState, kind: DeviceKind): Operation[] {
   const { link, addresses } = state;
   const isWanted = (address: Prefix): boolean => wanted.some((ip) => equalPrefix(hostPrefix(ip), address));
-  const surplus = isOwn(link) ? addresses.filter(({ address, scope }) => scope === "global" && !isWanted(address)) : [];
+  const surplus = isManaged(link)
+    ? addresses.filter(({ address, scope }) => scope === "global" && !isWanted(address))
+    : [];
   const kept = addresses.filter((entry) => !surplus.includes(entry));
   const missing = wanted.filter((ip) => !kept.some(({ address }) => equalIp(address.ip, ip)));
   return [
-    ...(link === undefined ? [addition(name, kind)] : []),
+    ...(link === undefined ? [buildLinkAddition(name, kind)] : []),
     ...(link !== undefined && !link.up ? [{ do: "link.set" as const, dev: name, set: { up: true } }] : []),
     // Removals come first, because a link cannot have one IPv6 address with two prefix lengths.
-    ...surplus.map(({ address }) => removalOf(name, address)),
-    ...missing.toSorted(compareIp).map((ip) => addressAddition(name, ip)),
+    ...surplus.map(({ address }) => buildAddressRemoval(name, address)),
+    ...missing.toSorted(compareIp).map((ip) => buildAddressAddition(name, ip)),
   ];
 }
 
 /** Returns the names of the links that the agent created, under any value of `dns_device`. */
-export function ownDevices(links: readonly Link[]): string[] {
-  return links.filter(isOwn).map(({ name }) => name);
+export function listManagedDevices(links: readonly Link[]): string[] {
+  return links.filter(isManaged).map(({ name }) => name);
 }
 
-function addition(name: string, kind: DeviceKind): Operation {
+function buildLinkAddition(name: string, kind: DeviceKind): Operation {
   return { do: "link.add", link: { kind, name, up: true, alias: DEVICE_ALIAS } };
 }
 
 /** Skips duplicate address detection: every node has the same addresses and uses them only locally. */
-function addressAddition(dev: string, ip: Ip): Operation {
+function buildAddressAddition(dev: string, ip: Ip): Operation {
   const address = { dev, address: hostPrefix(ip) };
   return { do: "address.add", address: ip.family === 6 ? { ...address, noDad: true } : address };
 }
 
-function removalOf(dev: string, address: Prefix): Operation {
+function buildAddressRemoval(dev: string, address: Prefix): Operation {
   return { do: "address.delete", address: { dev, address } };
 }
 
-function isOwn(link: Link | undefined): boolean {
+function isManaged(link: Link | undefined): boolean {
   return link?.alias === DEVICE_ALIAS;
 }

@@ -8,7 +8,7 @@ export interface Endpoint {
 }
 
 /** Returns the canonical form, such as `10.0.0.1:53` or `[fd01::1]:53`. */
-export function endpointText({ ip, port }: Endpoint): string {
+export function formatEndpoint({ ip, port }: Endpoint): string {
   return ip.family === 4 ? `${formatIp(ip)}:${port}` : `[${formatIp(ip)}]:${port}`;
 }
 
@@ -17,11 +17,11 @@ const DNS_PORT = 53;
 
 /** Parses `10.0.0.1`, `10.0.0.1:5353`, `fd01::1` or `[fd01::1]:5353`. Returns undefined for invalid input. */
 export function tryParseUpstream(text: string): Endpoint | undefined {
-  const alone = tryParseIp(text);
-  if (alone !== undefined) return { ip: alone, port: DNS_PORT };
-  const [, six, four, digits] = /^(?:\[([^\]]+)\]|([^:[\]]+)):(\d{1,5})$/.exec(text) ?? [];
-  const ip = tryParseIp(six ?? four ?? "");
+  const bareAddress = tryParseIp(text);
+  if (bareAddress !== undefined) return { ip: bareAddress, port: DNS_PORT };
+  const [, ipv6Text, ipv4Text, digits] = /^(?:\[([^\]]+)\]|([^:[\]]+)):(\d{1,5})$/.exec(text) ?? [];
+  const ip = tryParseIp(ipv6Text ?? ipv4Text ?? "");
   const port = Number(digits);
-  if (ip === undefined || (six !== undefined) !== (ip.family === 6) || port < 1 || port > 65_535) return undefined;
+  if (ip === undefined || (ipv6Text !== undefined) !== (ip.family === 6) || port < 1 || port > 65_535) return undefined;
   return { ip, port };
 }

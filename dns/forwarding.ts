@@ -1,11 +1,11 @@
 import { systemClock } from "../lib/clock.ts";
 import type { Files } from "../lib/files.ts";
 import type { Log } from "../lib/log.ts";
-import { type Endpoint, endpointText, tryParseUpstream } from "./endpoint.ts";
+import { type Endpoint, formatEndpoint, tryParseUpstream } from "./endpoint.ts";
 import { Forwarder } from "./forward/forwarder.ts";
 import { systemNetwork } from "./forward/network.ts";
 import type { ForwardZone } from "./forward/route.ts";
-import { ownEndpoints } from "./own-endpoints.ts";
+import { expandWildcardEndpoint } from "./own-endpoints.ts";
 import { parseResolvConf } from "./resolv-conf.ts";
 
 export interface ForwardingOptions {
@@ -23,7 +23,7 @@ export interface ForwardingOptions {
 export function startForwarder({ listen, ...rest }: ForwardingOptions): Forwarder {
   return new Forwarder({
     ...rest,
-    own: listen.flatMap(ownEndpoints),
+    own: listen.flatMap(expandWildcardEndpoint),
     network: systemNetwork,
     clock: systemClock,
     random: secureRandom,
@@ -31,21 +31,21 @@ export function startForwarder({ listen, ...rest }: ForwardingOptions): Forwarde
 }
 
 /** Returns the name servers in `/etc/resolv.conf`, excluding this server. The list is empty if the file is missing. */
-export function hostResolvers(files: Files, listen: readonly Endpoint[]): readonly Endpoint[] {
+export function readHostResolvers(files: Files, listen: readonly Endpoint[]): readonly Endpoint[] {
   const text = new TextDecoder().decode(files.read("/etc/resolv.conf") ?? new Uint8Array(0));
-  const own = new Set(listen.flatMap(ownEndpoints).map(endpointText));
+  const own = new Set(listen.flatMap(expandWildcardEndpoint).map(formatEndpoint));
   const servers = parseResolvConf(text).servers.flatMap((server) => tryParseUpstream(server) ?? []);
-  return servers.filter((server) => !own.has(endpointText(server)));
+  return servers.filter((server) => !own.has(formatEndpoint(server)));
 }
 
 /** Returns a cryptographically random number in [0, 1). */
 export function secureRandom(): number {
-  if (used === numbers.length) {
-    crypto.getRandomValues(numbers);
-    used = 0;
+  if (randomPoolIndex === randomPool.length) {
+    crypto.getRandomValues(randomPool);
+    randomPoolIndex = 0;
   }
-  return (numbers[used++] ?? 0) / 2 ** 32;
+  return (randomPool[randomPoolIndex++] ?? 0) / 2 ** 32;
 }
 
-const numbers = new Uint32Array(1024);
-let used = numbers.length;
+const randomPool = new Uint32Array(1024);
+let randomPoolIndex = randomPool.length;

@@ -1,5 +1,5 @@
 import type { Ip } from "../lib/address.ts";
-import { renderResolvConf, upstreamsOf } from "./resolv-conf.ts";
+import { renderResolvConf, selectUpstreams } from "./resolv-conf.ts";
 import type { ResolvConfFile } from "./resolv-conf-file.ts";
 
 export interface HostResolverOptions {
@@ -25,16 +25,16 @@ export class HostResolver {
   /** Returns the name servers from the original resolv.conf. */
   upstreams(): Ip[] {
     const { file, own } = this.#options;
-    return upstreamsOf(file.before(), own);
+    return selectUpstreams(file.before(), own);
   }
 
   /**
    * Writes the server's bound addresses to resolv.conf. Does nothing if no address is bound yet. Returns true if the
    * file changed. Throws a NetError `io`.
    */
-  keep(answers: (ip: Ip) => boolean): boolean {
+  keep(isListeningOn: (ip: Ip) => boolean): boolean {
     const { file, isKept, servers, search } = this.#options;
-    const answering = servers.filter(answers);
+    const answering = servers.filter(isListeningOn);
     if (!isKept || answering.length === 0) return false;
     return file.apply(renderResolvConf({ servers: answering, search, before: file.before() }));
   }

@@ -1,4 +1,4 @@
-import { labelCharacters, labelledParts } from "../lib/dcos-label.ts";
+import { labelCharacters, mapLabels } from "../lib/dcos-label.ts";
 
 /**
  * Label rules, selected by the Mesos-DNS setting EnforceRFC952. `rfc1123` allows 63 characters. `rfc952` allows 24 and
@@ -15,7 +15,7 @@ const MODE = {
  * Converts text to a label exactly as Mesos-DNS does (labels.go). If truncation leaves trailing dashes, they are
  * replaced once with the following characters, so the result can still end in a dash.
  */
-export function mesosLabel(text: string, mode: LabelMode): string {
+export function toMesosLabel(text: string, mode: LabelMode): string {
   const { most: maxLength, leading } = MODE[mode];
   const all = labelCharacters(text).replace(leading, "");
   const cut = all.slice(0, maxLength);
@@ -31,6 +31,6 @@ export function mesosLabel(text: string, mode: LabelMode): string {
 }
 
 /** Converts each dot-separated part of a framework name to a label, keeping the dots. */
-export function mesosFragment(text: string, mode: LabelMode): string {
-  return labelledParts(text, (part) => mesosLabel(part, mode));
+export function toMesosFragment(text: string, mode: LabelMode): string {
+  return mapLabels(text, (part) => toMesosLabel(part, mode));
 }

@@ -29,7 +29,7 @@ export interface Query {
 }
 
 /** Indicates whether to answer a message, reject it with a response code or drop it. */
-export type Decoded =
+export type DecodeResult =
   | { readonly outcome: "query"; readonly query: Query }
   | { readonly outcome: "refused"; readonly query: Query; readonly rcode: number }
   | { readonly outcome: "dropped" };
@@ -38,7 +38,7 @@ export type Decoded =
  * Parses a query. Drops messages shorter than a header, and drops responses because answering them could start a loop.
  * A malformed query gets FORMERR, which includes the question if it could be parsed.
  */
-export function decodeQuery(message: Uint8Array): Decoded {
+export function decodeQuery(message: Uint8Array): DecodeResult {
   if (message.length < HEADER_BYTES) return { outcome: "dropped" };
   const flags = u16(message, 2);
   if ((flags & FLAG.QR) !== 0) return { outcome: "dropped" };
@@ -49,12 +49,12 @@ export function decodeQuery(message: Uint8Array): Decoded {
   if (question === undefined) return { outcome: "refused", query, rcode: RCODE.FORMERR };
   const additional = readAdditional(message, question.end);
   if (additional === undefined) return { outcome: "refused", query, rcode: RCODE.FORMERR };
-  const full = { ...query, edns: additional.edns };
-  if ((additional.edns?.version ?? 0) !== 0) return { outcome: "refused", query: full, rcode: RCODE.BADVERS };
+  const queryWithEdns = { ...query, edns: additional.edns };
+  if ((additional.edns?.version ?? 0) !== 0) return { outcome: "refused", query: queryWithEdns, rcode: RCODE.BADVERS };
   if (question.class !== CLASS.IN && question.class !== CLASS.ANY) {
-    return { outcome: "refused", query: full, rcode: RCODE.REFUSED };
+    return { outcome: "refused", query: queryWithEdns, rcode: RCODE.REFUSED };
   }
-  return { outcome: "query", query: full };
+  return { outcome: "query", query: queryWithEdns };
 }
 
 const NO_QUESTION = { name: "", type: 0, question: new Uint8Array(0), edns: undefined };

@@ -18,7 +18,7 @@ const DIGIT_0 = 0x30;
  */
 export type Name = string;
 
-export interface ReadName {
+export interface ParsedName {
   readonly name: Name;
   /** Offset of the first byte after the name. */
   readonly end: number;
@@ -28,7 +28,7 @@ export interface ReadName {
  * Parses the name at `start`, or returns undefined if it is malformed. Compression pointers (RFC 1035 section 4.1.4)
  * must point backward.
  */
-export function readName(message: Uint8Array, start: number): ReadName | undefined {
+export function readName(message: Uint8Array, start: number): ParsedName | undefined {
   let text = 0;
   let length = 1;
   let end: number | undefined;
@@ -75,12 +75,12 @@ function writeLabelText(message: Uint8Array, offset: number, start: number): num
  * Encodes a name without compression. Returns undefined if a label is empty or too long, or if the name exceeds 255
  * bytes or contains non-ASCII characters.
  */
-export function nameBytes(name: Name): Uint8Array | undefined {
+export function encodeName(name: Name): Uint8Array | undefined {
   if (name === "") return new Uint8Array(1);
   if (name.length > NAME_BYTES * 4) return undefined;
   const bytes: number[] = [];
   for (const label of name.split(".")) {
-    const content = labelBytes(label);
+    const content = encodeLabel(label);
     if (content === undefined) return undefined;
     bytes.push(content.length, ...content);
   }
@@ -117,7 +117,7 @@ export function writeName(name: Name, to: Uint8Array): number {
 }
 
 function writeEscaped(name: Name, to: Uint8Array): number {
-  const bytes = nameBytes(name);
+  const bytes = encodeName(name);
   if (bytes === undefined) return 0;
   to.set(bytes);
   return bytes.length;
@@ -131,7 +131,7 @@ export function isSendableName(name: Name): boolean {
 const scratch = new Uint8Array(NAME_BYTES + 1);
 
 /** Encodes one label. Returns undefined if it is empty, too long or not ASCII. */
-function labelBytes(label: string): number[] | undefined {
+function encodeLabel(label: string): number[] | undefined {
   const bytes: number[] = [];
   for (let index = 0; index < label.length; index++) {
     const escaped = label[index] === "\\" ? label.slice(index + 1, index + 4) : undefined;
@@ -147,7 +147,7 @@ function labelBytes(label: string): number[] | undefined {
 /** Normalizes the case and trailing dot of a user-supplied name. Returns undefined if it is invalid. */
 export function parseName(text: string): Name | undefined {
   const name = (text.endsWith(".") ? text.slice(0, -1) : text).toLowerCase();
-  return nameBytes(name) === undefined ? undefined : name;
+  return encodeName(name) === undefined ? undefined : name;
 }
 
 /** Removes the first label. The root is its own parent. */
@@ -163,6 +163,6 @@ export function isUnder(name: Name, zone: Name): boolean {
 }
 
 /** Replaces the suffix `from` with `to`. The name must end in `from`. */
-export function renamed(name: Name, from: Name, to: Name): Name {
+export function replaceSuffix(name: Name, from: Name, to: Name): Name {
   return name.slice(0, name.length - from.length) + to;
 }

@@ -5,16 +5,16 @@ import type { Name } from "./name.ts";
 import {
   type Cluster,
   type CustomAlias,
+  generateRecords,
   LOCAL_ZONES,
   type NamedNode,
   type NamedVip,
-  recordsOf,
   type Subject,
 } from "./naming.ts";
 import type { DnsRecord } from "./record.ts";
 import { ReverseNames } from "./reverse-names.ts";
 import type { RecordSource } from "./trace.ts";
-import { dcosZone, type Zone } from "./zone.ts";
+import { createDcosZone, type Zone } from "./zone.ts";
 import { Zones } from "./zones.ts";
 
 /** The default DC/OS address ranges for containers and virtual IPs. */
@@ -51,42 +51,46 @@ export class Names {
 
   constructor(options: NamesOptions) {
     this.#options = options;
-    this.zones = new Zones([...LOCAL_ZONES.map(dcosZone), ...options.zones]);
+    this.zones = new Zones([...LOCAL_ZONES.map(createDcosZone), ...options.zones]);
     this.#reverse = new ReverseNames(this.zones, options.forwarded);
     this.#reverse.claim(options.ranges, () => {});
-    this.zones.put("fixed", recordsOf({ kind: "fixed" }));
-    for (const alias of options.custom) this.zones.put(`custom/${alias.name}`, recordsOf({ kind: "custom", alias }));
+    this.zones.put("fixed", generateRecords({ kind: "fixed" }));
+    for (const alias of options.custom)
+      this.zones.put(`custom/${alias.name}`, generateRecords({ kind: "custom", alias }));
   }
 
   /** Replaces all task and node records from a snapshot. Pass subsequent deltas to `change`. */
   begin(snapshot: Snapshot): void {
-    const gone = [...this.zones.origins()].filter((origin) => {
+    const staleOrigins = [...this.zones.origins()].filter((origin) => {
       return origin.startsWith(TASK_ORIGIN) && !snapshot.tasks.has(origin.slice(TASK_ORIGIN.length));
     });
-    for (const origin of gone) this.zones.put(origin, []);
-    for (const [key, { body }] of snapshot.tasks) this.#task(key, recordsOf({ kind: "task", task: body }));
-    this.#cluster([...this.#nodes.keys(), ...snapshot.nodes.keys()], snapshot);
+    for (const origin of staleOrigins) this.zones.put(origin, []);
+    for (const [key, { body }] of snapshot.tasks)
+      this.#putTaskRecords(key, generateRecords({ kind: "task", task: body }));
+    this.#updateClusterRecords([...this.#nodes.keys(), ...snapshot.nodes.keys()], snapshot);
   }
 
   /** Sets the ranges for which reverse zones are served. */
   ranges(ranges: readonly Prefix[], snapshot: Snapshot): void {
-    this.#reverse.claim(ranges, (concerns) => {
-      for (const [key, node] of this.#nodes) if (node.addresses.some(concerns)) this.#node(key, node);
-      for (const [key, vip] of this.#vips) if (vip.addresses.some(concerns)) this.#vip(key, vip);
+    this.#reverse.claim(ranges, (isAffected) => {
+      for (const [key, node] of this.#nodes) if (node.addresses.some(isAffected)) this.#putNodeRecords(key, node);
+      for (const [key, vip] of this.#vips) if (vip.addresses.some(isAffected)) this.#putVipRecords(key, vip);
       for (const [key, { body }] of snapshot.tasks) {
-        if (body.addresses.some(({ address }) => concerns(address)))
-          this.#task(key, recordsOf({ kind: "task", task: body }));
+        if (body.addresses.some(({ address }) => isAffected(address)))
+          this.#putTaskRecords(key, generateRecords({ kind: "task", task: body }));
       }
     });
   }
 
   /** Applies a delta. `snapshot` is the view after the delta. */
   change({ tasks, nodes }: ViewDelta, snapshot: Snapshot): void {
-    for (const { key, value } of tasks.added) this.#task(key, recordsOf({ kind: "task", task: value.body }));
-    for (const { key, after } of tasks.changed) this.#task(key, recordsOf({ kind: "task", task: after.body }));
-    for (const { key } of tasks.removed) this.#task(key, []);
+    for (const { key, value } of tasks.added)
+      this.#putTaskRecords(key, generateRecords({ kind: "task", task: value.body }));
+    for (const { key, after } of tasks.changed)
+      this.#putTaskRecords(key, generateRecords({ kind: "task", task: after.body }));
+    for (const { key } of tasks.removed) this.#putTaskRecords(key, []);
     const keys = [...nodes.added, ...nodes.changed, ...nodes.removed].map(({ key }) => key);
-    if (keys.length > 0) this.#cluster(keys, snapshot);
+    if (keys.length > 0) this.#updateClusterRecords(keys, snapshot);
   }
 
   /** Updates virtual IPs by key. An undefined `vip` removes the entry. */
@@ -94,7 +98,7 @@ export class Names {
     for (const { key, vip } of changed) {
       if (vip === undefined) this.#vips.delete(key);
       else this.#vips.set(key, vip);
-      this.#vip(key, vip);
+      this.#putVipRecords(key, vip);
     }
   }
 
@@ -104,7 +108,7 @@ export class Names {
     if (subjects.length === 0) this.#mesos.delete(name);
     else this.#mesos.set(name, subjects);
     this.zones.put(`mesos/${name}`, records);
-    this.zones.put(`mesos-copy/${name}`, subjects.flatMap(recordsOf));
+    this.zones.put(`mesos-copy/${name}`, subjects.flatMap(generateRecords));
   }
 
   /** Yields all record sources for tracing. `snapshot` must be the last one applied. */
@@ -119,31 +123,43 @@ export class Names {
 
   /** Attributes each cluster-wide record to the node fact that produced it. */
   *#clusterSources(snapshot: Snapshot): Generator<RecordSource> {
-    const whole = clusterOf(snapshot, this.#options);
+    const allAddresses = deriveClusterAddresses(snapshot, this.#options);
     for (const { fact } of snapshot.nodes.values()) {
-      const own = (list: readonly string[]) => list.filter((address) => fact.body.addresses.includes(address));
-      const [node, publicNode] = fact.key === this.#options.node ? [whole.node, whole.publicNode] : [[], []];
-      const cluster = { masters: own(whole.masters), leader: own(whole.leader), node, publicNode };
+      const filterToNode = (list: readonly string[]) => list.filter((address) => fact.body.addresses.includes(address));
+      const [node, publicNode] =
+        fact.key === this.#options.node ? [allAddresses.node, allAddresses.publicNode] : [[], []];
+      const cluster = {
+        masters: filterToNode(allAddresses.masters),
+        leader: filterToNode(allAddresses.leader),
+        node,
+        publicNode,
+      };
       yield { subject: { kind: "cluster", cluster }, fact };
       yield { subject: { kind: "node", node: fact.body }, fact };
     }
   }
 
-  #task(key: string, records: readonly DnsRecord[]): void {
+  #putTaskRecords(key: string, records: readonly DnsRecord[]): void {
     this.zones.put(`${TASK_ORIGIN}${key}`, this.#reverse.inRanges(records));
   }
 
-  #vip(key: string, vip: NamedVip | undefined): void {
-    this.zones.put(`vip/${key}`, vip === undefined ? [] : this.#reverse.inRanges(recordsOf({ kind: "vip", vip })));
+  #putVipRecords(key: string, vip: NamedVip | undefined): void {
+    this.zones.put(
+      `vip/${key}`,
+      vip === undefined ? [] : this.#reverse.inRanges(generateRecords({ kind: "vip", vip })),
+    );
   }
 
-  #node(key: string, node: NamedNode): void {
-    this.zones.put(`node/${key}`, this.#reverse.claimed(recordsOf({ kind: "node", node })));
+  #putNodeRecords(key: string, node: NamedNode): void {
+    this.zones.put(`node/${key}`, this.#reverse.claimed(generateRecords({ kind: "node", node })));
   }
 
   /** Updates cluster and node records. `keys` lists the nodes that may have changed. */
-  #cluster(keys: readonly string[], snapshot: Snapshot): void {
-    this.zones.put("cluster", recordsOf({ kind: "cluster", cluster: clusterOf(snapshot, this.#options) }));
+  #updateClusterRecords(keys: readonly string[], snapshot: Snapshot): void {
+    this.zones.put(
+      "cluster",
+      generateRecords({ kind: "cluster", cluster: deriveClusterAddresses(snapshot, this.#options) }),
+    );
     for (const key of keys) {
       const [before, after] = [this.#nodes.get(key), snapshot.nodes.get(key)?.fact.body];
       if (after === undefined) {
@@ -152,7 +168,7 @@ export class Names {
       } else {
         this.#nodes.set(key, after);
         this.#reverse.count(after.addresses, 1);
-        this.#node(key, after);
+        this.#putNodeRecords(key, after);
       }
       if (before !== undefined) this.#reverse.count(before.addresses, -1);
     }
@@ -163,7 +179,7 @@ export class Names {
  * Returns the Mesos leader's address from the latest report by a live node. Older versions report only a timestamp, so
  * the fallback is the master that saw the leader most recently.
  */
-function leaderOf({ nodes }: Pick<Snapshot, "nodes">): readonly string[] {
+function findLeaderAddresses({ nodes }: Pick<Snapshot, "nodes">): readonly string[] {
   const facts = [...nodes.values()].flatMap(({ fact, liveness }) => (liveness === "alive" ? fact : []));
   const last = newestBy(facts, ({ body }) => body.speaks.leading?.since);
   const address = last?.body.speaks.leading?.address;
@@ -180,7 +196,7 @@ function newestBy(facts: readonly NodeFact[], since: (fact: NodeFact) => number 
 }
 
 /** Derives the master, leader and local addresses from node facts. */
-export function clusterOf(
+export function deriveClusterAddresses(
   snapshot: Pick<Snapshot, "nodes">,
   { node, publicAddresses }: Pick<NamesOptions, "node" | "publicAddresses">,
 ): Cluster {
@@ -188,7 +204,7 @@ export function clusterOf(
   const masters = facts.filter(({ body }) => body.role === "master").sort((a, b) => (a.key < b.key ? -1 : 1));
   return {
     masters: masters.flatMap(({ body }) => body.addresses[0] ?? []),
-    leader: leaderOf(snapshot),
+    leader: findLeaderAddresses(snapshot),
     node: facts.find(({ key }) => key === node)?.body.addresses ?? [],
     publicNode: publicAddresses,
   };

@@ -1,8 +1,8 @@
-import { atContainer, atNode, fromOthers, type Reach } from "../facts/reach.ts";
+import { type Reach, reachFromRemote, reachViaContainer, reachViaNode } from "../facts/reach.ts";
 import { discoveryName, type Task } from "../facts/task.ts";
 import { dcosFragment, dcosLabel } from "../lib/dcos-label.ts";
 import { VIP_ZONE } from "../lib/dcos-names.ts";
-import { isUnder, LABEL_BYTES, type Name, renamed } from "./name.ts";
+import { isUnder, LABEL_BYTES, type Name, replaceSuffix } from "./name.ts";
 import { addressData, type DnsRecord, type RecordData } from "./record.ts";
 import { reverseName } from "./reverse.ts";
 import { agentSuffix, taskHash } from "./zbase32.ts";
@@ -71,7 +71,7 @@ export interface NamingRule {
   readonly records: (subject: Subject) => readonly DnsRecord[];
 }
 
-function rule<K extends Subject["kind"]>(
+function defineRule<K extends Subject["kind"]>(
   id: string,
   kind: K,
   form: string,
@@ -86,43 +86,51 @@ function isKind<K extends Subject["kind"]>(subject: Subject, kind: K): subject i
 
 /** A task has names for its node address, its container address and the address that clients should use. */
 const KINDS: Readonly<Record<"agentip" | "containerip" | "autoip", (task: Task) => Reach>> = {
-  agentip: atNode,
-  containerip: atContainer,
-  autoip: fromOthers,
+  agentip: reachViaNode,
+  containerip: reachViaContainer,
+  autoip: reachFromRemote,
 };
 
 type Kind = keyof typeof KINDS;
 
 /** All name patterns. Each rule needs an example in naming.test.ts. */
 export const NAMING_RULES: readonly NamingRule[] = [
-  rule("ready", "fixed", "ready.spartan", () => addresses("ready.spartan", ["127.0.0.1"])),
-  rule("name-server", "fixed", "ns.spartan", () => addresses("ns.spartan", ["198.51.100.1", "fd01:d::c633:6401"])),
-  rule("localhost", "fixed", "localhost", () => addresses("localhost", ["127.0.0.1", "::1"])),
-  rule("zk", "cluster", "zk-<1…5>.zk", ({ cluster }) => zooKeepers(cluster.masters)),
-  rule("leader", "cluster", `leader.${DCOS}`, ({ cluster }) => addresses(`leader.${DCOS}`, cluster.leader)),
-  rule("master", "cluster", `master.${DCOS}`, ({ cluster }) => addresses(`master.${DCOS}`, cluster.masters)),
-  rule("thisnode", "cluster", THIS_NODE, ({ cluster }) => addresses(THIS_NODE, cluster.node)),
-  rule("public-thisnode", "cluster", `public.${THIS_NODE}`, ({ cluster }) =>
-    addresses(`public.${THIS_NODE}`, cluster.publicNode),
+  defineRule("ready", "fixed", "ready.spartan", () => buildAddressRecords("ready.spartan", ["127.0.0.1"])),
+  defineRule("name-server", "fixed", "ns.spartan", () =>
+    buildAddressRecords("ns.spartan", ["198.51.100.1", "fd01:d::c633:6401"]),
   ),
-  rule("node", "node", `<host name>.node.${DCOS}`, ({ node }) => nodeAddresses(node)),
-  rule("node-reverse", "node", "<address>.in-addr.arpa", ({ node }) =>
-    nodeAddresses(node).flatMap(({ name, data }) => ("address" in data ? [pointer(data.address, name)] : [])),
+  defineRule("localhost", "fixed", "localhost", () => buildAddressRecords("localhost", ["127.0.0.1", "::1"])),
+  defineRule("zk", "cluster", "zk-<1…5>.zk", ({ cluster }) => buildZooKeeperRecords(cluster.masters)),
+  defineRule("leader", "cluster", `leader.${DCOS}`, ({ cluster }) =>
+    buildAddressRecords(`leader.${DCOS}`, cluster.leader),
   ),
-  ...(["agentip", "containerip", "autoip"] as const).flatMap(taskRules),
-  rule("container-reverse", "task", "<address>.in-addr.arpa", ({ task }) => containerReverse(task)),
-  rule("vip", "vip", `<name>.<framework>.${VIP_ZONE}`, ({ vip }) => addresses(vipName(vip), vip.addresses)),
-  rule("vip-reverse", "vip", "<address>.in-addr.arpa", ({ vip }) =>
-    vip.addresses.map((address) => pointer(address, vipName(vip))),
+  defineRule("master", "cluster", `master.${DCOS}`, ({ cluster }) =>
+    buildAddressRecords(`master.${DCOS}`, cluster.masters),
   ),
-  rule("mesos", "mesos", `<Mesos-DNS name>.${MESOS}`, ({ record, domain }) => mesosCopy(record, domain)),
-  rule("custom", "custom", `<name>.${DIRECTORY}`, ({ alias: { name, target } }) => [
+  defineRule("thisnode", "cluster", THIS_NODE, ({ cluster }) => buildAddressRecords(THIS_NODE, cluster.node)),
+  defineRule("public-thisnode", "cluster", `public.${THIS_NODE}`, ({ cluster }) =>
+    buildAddressRecords(`public.${THIS_NODE}`, cluster.publicNode),
+  ),
+  defineRule("node", "node", `<host name>.node.${DCOS}`, ({ node }) => buildNodeRecords(node)),
+  defineRule("node-reverse", "node", "<address>.in-addr.arpa", ({ node }) =>
+    buildNodeRecords(node).flatMap(({ name, data }) => ("address" in data ? [buildPtrRecord(data.address, name)] : [])),
+  ),
+  ...(["agentip", "containerip", "autoip"] as const).flatMap(buildTaskRules),
+  defineRule("container-reverse", "task", "<address>.in-addr.arpa", ({ task }) => buildContainerPtrRecords(task)),
+  defineRule("vip", "vip", `<name>.<framework>.${VIP_ZONE}`, ({ vip }) =>
+    buildAddressRecords(vipName(vip), vip.addresses),
+  ),
+  defineRule("vip-reverse", "vip", "<address>.in-addr.arpa", ({ vip }) =>
+    vip.addresses.map((address) => buildPtrRecord(address, vipName(vip))),
+  ),
+  defineRule("mesos", "mesos", `<Mesos-DNS name>.${MESOS}`, ({ record, domain }) => copyMesosRecord(record, domain)),
+  defineRule("custom", "custom", `<name>.${DIRECTORY}`, ({ alias: { name, target } }) => [
     { name, ttl: TTL, data: { type: "CNAME", target } },
   ]),
 ];
 
 /** All records of a subject. */
-export function recordsOf(subject: Subject): DnsRecord[] {
+export function generateRecords(subject: Subject): DnsRecord[] {
   return NAMING_RULES.filter(({ kind }) => kind === subject.kind).flatMap(({ records }) => records(subject));
 }
 
@@ -130,7 +138,7 @@ export function recordsOf(subject: Subject): DnsRecord[] {
  * Returns the domain aliases that DC/OS defines in dcos_dns_router. The optional `clusterId` is the cluster's public
  * key in z-base-32.
  */
-export function aliases(clusterId?: string): { readonly from: Name; readonly to: Name }[] {
+export function buildDomainAliases(clusterId?: string): { readonly from: Name; readonly to: Name }[] {
   return [
     { from: `dclb.${DIRECTORY}`, to: VIP_ZONE },
     { from: "dclb.thisdcos.global", to: VIP_ZONE },
@@ -147,35 +155,35 @@ export function aliases(clusterId?: string): { readonly from: Name; readonly to:
 /** Zones that every node serves. `thisdcos.directory` is included so that cluster names are never forwarded. */
 export const LOCAL_ZONES: readonly Name[] = ["spartan", "localhost", "zk", DIRECTORY, DCOS, MESOS, VIP_ZONE, THIS_NODE];
 
-function taskRules(kind: Kind): NamingRule[] {
+function buildTaskRules(kind: Kind): NamingRule[] {
   const zone = `${kind}.${DCOS}`;
   return [
-    rule(kind, "task", `<task>.<framework>.${zone}`, ({ task }) => taskAddresses(task, kind, zone)),
-    rule(`${kind}-service`, "task", `[_<port>.]_<task>._<protocol>.<framework>.${zone}`, ({ task }) =>
-      taskServices(task, kind, zone),
+    defineRule(kind, "task", `<task>.<framework>.${zone}`, ({ task }) => buildTaskAddressRecords(task, kind, zone)),
+    defineRule(`${kind}-service`, "task", `[_<port>.]_<task>._<protocol>.<framework>.${zone}`, ({ task }) =>
+      buildTaskSrvRecords(task, kind, zone),
     ),
   ];
 }
 
 /** Sanitizes the hostname like a task name: invalid characters are dropped and dots become dashes. */
-function nodeAddresses({ name, addresses: list }: NamedNode): DnsRecord[] {
+function buildNodeRecords({ name, addresses: list }: NamedNode): DnsRecord[] {
   const label = dcosLabel(name);
-  return label === "" ? [] : addresses(`${label}.node.${DCOS}`, list);
+  return label === "" ? [] : buildAddressRecords(`${label}.node.${DCOS}`, list);
 }
 
 /** A running task gets a shared name and a per-instance name, which is the target of its SRV records. */
-function taskAddresses(task: Task, kind: Kind, zone: Name): DnsRecord[] {
+function buildTaskAddressRecords(task: Task, kind: Kind, zone: Name): DnsRecord[] {
   if (task.state !== "running") return [];
-  const reached = KINDS[kind](task).addresses.map(addressData);
+  const reachableAddresses = KINDS[kind](task).addresses.map(addressData);
   return [dcosLabel(discoveryName(task)), instanceLabel(task)].flatMap((label) => {
     const name = `${label}.${dcosLabel(task.framework.name)}.${zone}`;
-    return reached.map((data) => ({ name, ttl: TTL, data }));
+    return reachableAddresses.map((data) => ({ name, ttl: TTL, data }));
   });
 }
 
-function taskServices(task: Task, kind: Kind, zone: Name): DnsRecord[] {
-  const { addresses: reached, portOf } = KINDS[kind](task);
-  if (task.state !== "running" || reached.length === 0) return [];
+function buildTaskSrvRecords(task: Task, kind: Kind, zone: Name): DnsRecord[] {
+  const { addresses: reachableAddresses, portOf } = KINDS[kind](task);
+  if (task.state !== "running" || reachableAddresses.length === 0) return [];
   const framework = dcosLabel(task.framework.name);
   const target = `${instanceLabel(task)}.${framework}.${zone}`;
   return task.ports.flatMap((port) => {
@@ -209,10 +217,10 @@ function serviceLabel(text: string): string {
 }
 
 /** Only container mode gets PTR records. Bridge addresses are not unique, and host addresses belong to the node. */
-function containerReverse(task: Task): DnsRecord[] {
+function buildContainerPtrRecords(task: Task): DnsRecord[] {
   if (task.state !== "running" || task.mode !== "container") return [];
   const name = `${dcosLabel(discoveryName(task))}.${dcosLabel(task.framework.name)}.containerip.${DCOS}`;
-  return task.addresses.map(({ address }) => pointer(address, name));
+  return task.addresses.map(({ address }) => buildPtrRecord(address, name));
 }
 
 function vipName({ label, framework }: NamedVip): Name {
@@ -220,26 +228,26 @@ function vipName({ label, framework }: NamedVip): Name {
 }
 
 /** Generates five names, cycling through the masters if there are fewer. */
-function zooKeepers(masters: readonly string[]): DnsRecord[] {
+function buildZooKeeperRecords(masters: readonly string[]): DnsRecord[] {
   const first = masters.slice(0, 5);
   return [1, 2, 3, 4, 5].flatMap((number) => {
     const address = first[(number - 1) % Math.max(1, first.length)];
-    return address === undefined ? [] : addresses(`zk-${number}.zk`, [address]);
+    return address === undefined ? [] : buildAddressRecords(`zk-${number}.zk`, [address]);
   });
 }
 
-function mesosCopy({ name, data }: DnsRecord, domain: Name): DnsRecord[] {
+function copyMesosRecord({ name, data }: DnsRecord, domain: Name): DnsRecord[] {
   if (!isUnder(name, domain) || name === domain) return [];
-  if (data.type !== "SRV") return [{ name: renamed(name, domain, MESOS), ttl: TTL, data }];
-  const target = isUnder(data.target, domain) ? renamed(data.target, domain, MESOS) : data.target;
+  if (data.type !== "SRV") return [{ name: replaceSuffix(name, domain, MESOS), ttl: TTL, data }];
+  const target = isUnder(data.target, domain) ? replaceSuffix(data.target, domain, MESOS) : data.target;
   const copy: RecordData = { type: "SRV", priority: 1, weight: 1, port: data.port, target };
-  return [{ name: renamed(name, domain, MESOS), ttl: TTL, data: copy }];
+  return [{ name: replaceSuffix(name, domain, MESOS), ttl: TTL, data: copy }];
 }
 
-function addresses(name: Name, list: readonly string[]): DnsRecord[] {
+function buildAddressRecords(name: Name, list: readonly string[]): DnsRecord[] {
   return list.map((address) => ({ name, ttl: TTL, data: addressData(address) }));
 }
 
-function pointer(address: string, target: Name): DnsRecord {
+function buildPtrRecord(address: string, target: Name): DnsRecord {
   return { name: reverseName(address), ttl: TTL, data: { type: "PTR", target } };
 }

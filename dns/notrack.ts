@@ -3,7 +3,7 @@ import { formatIp, type Ip } from "../lib/address.ts";
 /** The nftables table owned by the DNS server. */
 export const NOTRACK_TABLE = "dcos_dns";
 
-const SIDES = [
+const DIRECTIONS = [
   { chain: "queries", address: "daddr", port: "dport" },
   { chain: "answers", address: "saddr", port: "sport" },
 ] as const;
@@ -14,19 +14,19 @@ const SIDES = [
  * conntrack entry, and dropping the loser causes a five-second resolver timeout. The rules also keep queries from
  * filling the conntrack table.
  */
-export function notrackCommands(addresses: readonly Ip[], port: number): string[] {
+export function buildNotrackCommands(addresses: readonly Ip[], port: number): string[] {
   const families = ([4, 6] as const).flatMap((family) => {
     const own = addresses.filter((ip) => ip.family === family).map(formatIp);
     return own.length === 0 ? [] : [{ family, own }];
   });
   return [
-    ...notrackRemoval(),
+    ...buildNotrackRemoval(),
     `add table inet ${NOTRACK_TABLE}`,
     ...families.map(({ family, own }) => {
       const type = family === 4 ? "ipv4_addr" : "ipv6_addr";
       return `add set inet ${NOTRACK_TABLE} own${family} { type ${type} ; elements = { ${own.join(", ")} } ; }`;
     }),
-    ...SIDES.flatMap(({ chain, address }) => [
+    ...DIRECTIONS.flatMap(({ chain, address }) => [
       `add chain inet ${NOTRACK_TABLE} ${chain}`,
       ...families.map(({ family }) => {
         const isOwn = `${family === 4 ? "ip" : "ip6"} ${address} @own${family}`;
@@ -37,12 +37,12 @@ export function notrackCommands(addresses: readonly Ip[], port: number): string[
     ...["prerouting", "output"].flatMap((hook) => [
       `add chain inet ${NOTRACK_TABLE} ${hook} { type filter hook ${hook} priority raw ; policy accept ; }`,
       // Every packet traverses this chain, so match the port before the more expensive set lookup.
-      ...SIDES.map((side) => `add rule inet ${NOTRACK_TABLE} ${hook} th ${side.port} ${port} jump ${side.chain}`),
+      ...DIRECTIONS.map((side) => `add rule inet ${NOTRACK_TABLE} ${hook} th ${side.port} ${port} jump ${side.chain}`),
     ]),
   ];
 }
 
 /** Returns nft commands that remove the table and succeed even if it does not exist. */
-export function notrackRemoval(): string[] {
+export function buildNotrackRemoval(): string[] {
   return [`add table inet ${NOTRACK_TABLE}`, `delete table inet ${NOTRACK_TABLE}`];
 }

@@ -3,7 +3,7 @@ import { parseIp } from "../lib/address.ts";
 import type { Endpoint } from "./endpoint.ts";
 
 /** Expands a wildcard endpoint to the host's current addresses of that family. */
-export function ownEndpoints({ ip, port }: Endpoint): Endpoint[] {
+export function expandWildcardEndpoint({ ip, port }: Endpoint): Endpoint[] {
   if (ip.value !== 0n) return [{ ip, port }];
   const addresses = Object.values(networkInterfaces()).flatMap((each) => each ?? []);
   const ips = addresses.map(({ address }) => parseIp(address.replace(/%.*$/, "")));

@@ -16,7 +16,7 @@ const AF_INET = 2;
  */
 export class RateLimit {
   /** Time at which each leaky bucket will be empty, in milliseconds. */
-  readonly #until = new Float64Array(BUCKETS);
+  readonly #emptyAt = new Float64Array(BUCKETS);
   readonly #seed: number;
 
   /** `seed` must be secret so that an attacker cannot target another network's bucket. */
@@ -26,18 +26,18 @@ export class RateLimit {
 
   /** Returns true if a large response may be sent to the struct sockaddr at offset `at`. Does not allocate. */
   allows(address: Uint8Array, at: number, now: number): boolean {
-    const four = address[at] === AF_INET;
-    const from = at + (four ? 4 : 8);
-    if (four ? address[from] === 127 : isLoopback(address, from)) return true;
+    const isIpv4 = address[at] === AF_INET;
+    const from = at + (isIpv4 ? 4 : 8);
+    if (isIpv4 ? address[from] === 127 : isLoopback(address, from)) return true;
     let hash = this.#seed;
-    for (let index = from; index < from + (four ? 3 : 7); index++) {
+    for (let index = from; index < from + (isIpv4 ? 3 : 7); index++) {
       hash = Math.imul(hash ^ (address[index] ?? 0), 0x01000193);
       hash ^= hash >>> 15;
     }
     const bucket = (hash >>> 0) % BUCKETS;
-    const until = Math.max(this.#until[bucket] ?? 0, now) + INTERVAL_MS;
+    const until = Math.max(this.#emptyAt[bucket] ?? 0, now) + INTERVAL_MS;
     if (until - now > BURST * INTERVAL_MS) return false;
-    this.#until[bucket] = until;
+    this.#emptyAt[bucket] = until;
     return true;
   }
 }

@@ -50,7 +50,7 @@ export function typeOf(data: RecordData): number {
 }
 
 /** Formats record data in canonical zone file syntax (RFC 1035 section 5.1). */
-export function dataText(data: RecordData): string {
+export function formatRecordData(data: RecordData): string {
   switch (data.type) {
     case "A":
     case "AAAA":
@@ -81,7 +81,7 @@ export function isSendable({ name, data }: DnsRecord): boolean {
 }
 
 /** Encodes the address as 4 or 16 bytes. */
-export function addressBytes({ address }: AddressData): Uint8Array {
+export function encodeAddress({ address }: AddressData): Uint8Array {
   return ipBytes(parseIp(address));
 }
 
@@ -89,7 +89,7 @@ export function addressBytes({ address }: AddressData): Uint8Array {
 export function writeAddress(data: AddressData, to: Uint8Array, at: number): void {
   const { type, address } = data;
   if (type === "AAAA") {
-    to.set(addressBytes(data), at);
+    to.set(encodeAddress(data), at);
     return;
   }
   let value = 0;

@@ -1,7 +1,7 @@
 import { CLASS, EDNS_UDP_BYTES, FLAG, OPTION, TCP_BYTES, TYPE } from "./codes.ts";
 import { HEADER_BYTES, type Query } from "./message.ts";
 import { type Name, parentOf } from "./name.ts";
-import { addressBytes, type DnsRecord, type RecordData, typeOf } from "./record.ts";
+import { type DnsRecord, encodeAddress, type RecordData, typeOf } from "./record.ts";
 
 /** An Extended DNS Error (RFC 8914). */
 export interface ExtendedError {
@@ -54,7 +54,7 @@ export function encodeReply(query: Query, reply: Reply, options: EncodeOptions):
   const message = writer.finish(opt);
   const view = new DataView(message.buffer, message.byteOffset);
   view.setUint16(0, query.id);
-  view.setUint16(2, flagsOf(query, reply, options.recursion) | (truncated ? FLAG.TC : 0));
+  view.setUint16(2, buildReplyFlags(query, reply, options.recursion) | (truncated ? FLAG.TC : 0));
   view.setUint16(4, query.question.length === 0 ? 0 : 1);
   view.setUint16(6, answers);
   view.setUint16(8, authority);
@@ -62,9 +62,9 @@ export function encodeReply(query: Query, reply: Reply, options: EncodeOptions):
   return message;
 }
 
-function flagsOf({ flags }: Query, { rcode, authoritative }: Reply, recursion: boolean): number {
-  const kept = flags & (0x7800 | FLAG.RD | FLAG.CD);
-  return FLAG.QR | kept | (authoritative ? FLAG.AA : 0) | (recursion ? FLAG.RA : 0) | (rcode & 0xf);
+function buildReplyFlags({ flags }: Query, { rcode, authoritative }: Reply, recursion: boolean): number {
+  const echoedFlags = flags & (0x7800 | FLAG.RD | FLAG.CD);
+  return FLAG.QR | echoedFlags | (authoritative ? FLAG.AA : 0) | (recursion ? FLAG.RA : 0) | (rcode & 0xf);
 }
 
 /** OPT record (RFC 6891 section 6.1.2) with the extended error and the cookie of the reply. */
@@ -113,7 +113,7 @@ class Writer {
   section(records: readonly DnsRecord[]): number {
     for (const [index, record] of records.entries()) {
       const start = this.#length;
-      this.#record(record);
+      this.#writeRecord(record);
       if (this.#length > this.#limit) {
         this.#rollBack(start);
         return index;
@@ -133,60 +133,60 @@ class Writer {
     for (const [name, offset] of this.#offsets) if (offset >= start) this.#offsets.delete(name);
   }
 
-  #record({ name, ttl, data }: DnsRecord): void {
-    this.#name(name, true);
-    this.#u16(typeOf(data));
-    this.#u16(CLASS.IN);
-    this.#u32(ttl);
+  #writeRecord({ name, ttl, data }: DnsRecord): void {
+    this.#writeName(name, true);
+    this.#writeU16(typeOf(data));
+    this.#writeU16(CLASS.IN);
+    this.#writeU32(ttl);
     const lengthAt = this.#length;
-    this.#u16(0);
-    this.#data(data);
+    this.#writeU16(0);
+    this.#writeData(data);
     const length = this.#length - lengthAt - 2;
     SCRATCH[lengthAt] = length >> 8;
     SCRATCH[lengthAt + 1] = length;
   }
 
-  #data(data: RecordData): void {
+  #writeData(data: RecordData): void {
     switch (data.type) {
       case "A":
       case "AAAA":
-        this.#put(addressBytes(data));
+        this.#put(encodeAddress(data));
         break;
       case "SRV":
-        this.#u16(data.priority);
-        this.#u16(data.weight);
-        this.#u16(data.port);
+        this.#writeU16(data.priority);
+        this.#writeU16(data.weight);
+        this.#writeU16(data.port);
         // RFC 2782: the target must not be compressed.
-        this.#name(data.target, false);
+        this.#writeName(data.target, false);
         break;
       case "SOA":
-        this.#name(data.mname, true);
-        this.#name(data.rname, true);
-        this.#u32(data.serial);
-        this.#u32(data.refresh);
-        this.#u32(data.retry);
-        this.#u32(data.expire);
-        this.#u32(data.minimum);
+        this.#writeName(data.mname, true);
+        this.#writeName(data.rname, true);
+        this.#writeU32(data.serial);
+        this.#writeU32(data.refresh);
+        this.#writeU32(data.retry);
+        this.#writeU32(data.expire);
+        this.#writeU32(data.minimum);
         break;
       default:
-        this.#name(data.target, true);
+        this.#writeName(data.target, true);
     }
   }
 
-  #name(name: Name, compress: boolean): void {
+  #writeName(name: Name, compress: boolean): void {
     for (let rest = name; rest !== ""; rest = parentOf(rest)) {
       const before = this.#offsets.get(rest);
       if (before !== undefined && compress) {
-        this.#u16(0xc000 | before);
+        this.#writeU16(0xc000 | before);
         return;
       }
       if (before === undefined && this.#length < 0x4000) this.#offsets.set(rest, this.#length);
-      this.#firstLabel(rest);
+      this.#writeFirstLabel(rest);
     }
     SCRATCH[this.#length++] = 0;
   }
 
-  #firstLabel(name: Name): void {
+  #writeFirstLabel(name: Name): void {
     const lengthAt = this.#length++;
     for (let index = 0; index < name.length && name[index] !== "."; index++) {
       const code = name.charCodeAt(index);
@@ -197,15 +197,15 @@ class Writer {
     SCRATCH[lengthAt] = this.#length - lengthAt - 1;
   }
 
-  #u16(value: number): void {
+  #writeU16(value: number): void {
     SCRATCH[this.#length] = value >> 8;
     SCRATCH[this.#length + 1] = value;
     this.#length += 2;
   }
 
-  #u32(value: number): void {
-    this.#u16(value >>> 16);
-    this.#u16(value & 0xffff);
+  #writeU32(value: number): void {
+    this.#writeU16(value >>> 16);
+    this.#writeU16(value & 0xffff);
   }
 
   #put(content: Uint8Array): void {

@@ -21,7 +21,7 @@ const RESOLVED_UPSTREAMS = "/run/systemd/resolve/resolv.conf";
 /** Address of the stub resolver (systemd-resolved.service(8)). */
 const RESOLVED_STUB = "127.0.0.53";
 /** Directories in which other resolv.conf managers keep their generated files. */
-const RUNTIME = /^\/(?:var\/)?run\//;
+const RUNTIME_DIRECTORY = /^\/(?:var\/)?run\//;
 const MAX_BYTES = 1 << 20;
 
 /** The saved state of the original resolv.conf. */
@@ -68,18 +68,18 @@ export class ResolvConfFile {
   /** Returns the original configuration: the backup if the file is managed, otherwise the current content. */
   before(): ResolvConf {
     const text = this.text() ?? "";
-    if (!isOwnResolvConf(text) && !this.#isDeleted()) return behindStub(parseResolvConf(text));
-    const saved = this.#saved();
-    if (saved?.kind === "file") return behindStub(parseResolvConf(saved.text));
+    if (!isOwnResolvConf(text) && !this.#isDeleted()) return bypassStubResolver(parseResolvConf(text));
+    const saved = this.#readBackup();
+    if (saved?.kind === "file") return bypassStubResolver(parseResolvConf(saved.text));
     const target = saved?.kind === "link" ? resolve(dirname(saved.path), saved.target) : "";
-    return behindStub(parseResolvConf(target === "" ? "" : (readText(target, MAX_BYTES) ?? "")));
+    return bypassStubResolver(parseResolvConf(target === "" ? "" : (readText(target, MAX_BYTES) ?? "")));
   }
 
   /** Backs up the original and writes `text` atomically. Returns false if unchanged. Throws a NetError `io`. */
   apply(text: string): boolean {
     if (this.text() === text) return false;
     this.#attempt("write", () => {
-      if (!this.isManaged()) this.#save();
+      if (!this.isManaged()) this.#writeBackup();
       const { path } = this.#paths;
       replace(this.#isReplaceable() ? path : realpathSync(path), text, modeOf(statOf(path)));
     });
@@ -92,37 +92,37 @@ export class ResolvConfFile {
    */
   restore(): boolean {
     const { path, backup } = this.#paths;
-    const own = this.isManaged();
-    const saved = this.#saved();
-    if (own && saved === undefined) {
+    const wasManaged = this.isManaged();
+    const saved = this.#readBackup();
+    if (wasManaged && saved === undefined) {
       const remedy = `recreate ${path}, or start the program that manages it`;
       throw new NetError("not-found", { tried: `restore ${path}`, said: `${backup} is missing`, remedy });
     }
     this.#attempt("restore", () => {
-      if (own && saved !== undefined) restoreBackup(saved, this.#isReplaceable() ? path : realpathSync(path));
+      if (wasManaged && saved !== undefined) restoreBackup(saved, this.#isReplaceable() ? path : realpathSync(path));
       rmSync(backup, { force: true });
     });
-    return own;
+    return wasManaged;
   }
 
   #isDeleted(): boolean {
-    return statOf(this.#paths.path) === undefined && this.#saved() !== undefined;
+    return statOf(this.#paths.path) === undefined && this.#readBackup() !== undefined;
   }
 
-  #save(): void {
+  #writeBackup(): void {
     const { path, backup } = this.#paths;
     mkdirSync(dirname(backup), { recursive: true, mode: 0o700 });
-    replace(backup, `${JSON.stringify(this.#present(path), null, 2)}\n`, 0o600);
+    replace(backup, `${JSON.stringify(this.#captureState(path), null, 2)}\n`, 0o600);
   }
 
-  #present(path: string): ResolvConfBackup {
+  #captureState(path: string): ResolvConfBackup {
     const stat = statOf(path);
     if (stat === undefined) return { path, kind: "nothing" };
     if (stat.isSymbolicLink() && this.#isReplaceable()) return { path, kind: "link", target: readlinkSync(path) };
     return { path, kind: "file", text: this.text() ?? "", mode: modeOf(stat) };
   }
 
-  #saved(): ResolvConfBackup | undefined {
+  #readBackup(): ResolvConfBackup | undefined {
     const { path, backup } = this.#paths;
     const text = readText(backup);
     const before = text === undefined ? undefined : (JSON.parse(text) as ResolvConfBackup);
@@ -133,7 +133,7 @@ export class ResolvConfFile {
   #isReplaceable(): boolean {
     const { path } = this.#paths;
     if (statOf(path)?.isSymbolicLink() !== true) return true;
-    return !existsSync(path) || RUNTIME.test(resolve(dirname(path), readlinkSync(path)));
+    return !existsSync(path) || RUNTIME_DIRECTORY.test(resolve(dirname(path), readlinkSync(path)));
   }
 
   #attempt(verb: string, action: () => void): void {
@@ -148,7 +148,7 @@ export class ResolvConfFile {
 }
 
 /** Replaces the systemd-resolved stub with its upstream servers so that they are queried directly. */
-function behindStub(conf: ResolvConf): ResolvConf {
+function bypassStubResolver(conf: ResolvConf): ResolvConf {
   const text = conf.servers.join() === RESOLVED_STUB ? readText(RESOLVED_UPSTREAMS, MAX_BYTES) : undefined;
   return text === undefined ? conf : { ...conf, servers: parseResolvConf(text).servers };
 }

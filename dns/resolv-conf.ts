@@ -1,7 +1,7 @@
 import { formatIp, type Ip, tryParseIp } from "../lib/address.ts";
 
 // Identifies files written by any version, so it must never change.
-const MARK = "# Written by dcos-net;";
+const OWNERSHIP_MARKER = "# Written by dcos-net;";
 /** Resolvers ignore further name servers (MAXNS in glibc and musl). */
 const MAX_SERVERS = 3;
 /** The DC/OS defaults: a one-second timeout and three attempts per server. */
@@ -38,7 +38,7 @@ export function parseResolvConf(text: string): ResolvConf {
 
 /** Returns true if the file starts with the ownership marker, even if the rest was edited. */
 export function isOwnResolvConf(text: string): boolean {
-  return text.startsWith(MARK);
+  return text.startsWith(OWNERSHIP_MARKER);
 }
 
 export interface OwnResolvConf {
@@ -56,10 +56,10 @@ export interface OwnResolvConf {
  */
 export function renderResolvConf({ servers, search, before }: OwnResolvConf): string {
   const domains = [...new Set([...search, ...before.search])];
-  const named = new Set(OWN_OPTIONS.map(nameOf));
-  const options = [...OWN_OPTIONS, ...before.options.filter((option) => !named.has(nameOf(option)))];
+  const overriddenOptions = new Set(OWN_OPTIONS.map(getOptionName));
+  const options = [...OWN_OPTIONS, ...before.options.filter((option) => !overriddenOptions.has(getOptionName(option)))];
   return [
-    `${MARK} \`dcos-net dns resolvconf --restore\` brings back what was here before.`,
+    `${OWNERSHIP_MARKER} \`dcos-net dns resolvconf --restore\` brings back what was here before.`,
     ...servers.slice(0, MAX_SERVERS).map((ip) => `nameserver ${formatIp(ip)}`),
     ...(domains.length === 0 ? [] : [`search ${domains.join(" ")}`]),
     `options ${options.join(" ")}`,
@@ -69,7 +69,7 @@ export function renderResolvConf({ servers, search, before }: OwnResolvConf): st
 }
 
 /** Returns up to three distinct name servers to use as upstreams, excluding this server's addresses. */
-export function upstreamsOf({ servers }: ResolvConf, own: readonly Ip[]): Ip[] {
+export function selectUpstreams({ servers }: ResolvConf, own: readonly Ip[]): Ip[] {
   const ours = new Set(own.map(formatIp));
   const texts = servers.flatMap((text) => {
     const ip = tryParseIp(text);
@@ -78,6 +78,6 @@ export function upstreamsOf({ servers }: ResolvConf, own: readonly Ip[]): Ip[] {
   return [...new Set(texts)].slice(0, MAX_SERVERS).flatMap((text) => tryParseIp(text) ?? []);
 }
 
-function nameOf(option: string): string {
+function getOptionName(option: string): string {
   return option.split(":", 1)[0] ?? "";
 }

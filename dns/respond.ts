@@ -57,11 +57,11 @@ function withCookie(query: Query, makeCookie: MakeCookie | undefined): Query {
 
 /** Encodes a reply within the client's size limit for the transport. */
 export function encode(query: Query, reply: Reply, transport: Transport, { recursion }: Authority): Uint8Array {
-  return encodeReply(query, reply, { limit: limitOf(query, transport), recursion });
+  return encodeReply(query, reply, { limit: maxResponseBytes(query, transport), recursion });
 }
 
 /** Returns the maximum response size in bytes. */
-export function limitOf({ edns }: Query, transport: Transport): number {
+export function maxResponseBytes({ edns }: Query, transport: Transport): number {
   if (transport === "tcp") return TCP_BYTES;
   return edns === undefined ? PLAIN_UDP_BYTES : Math.min(edns.size, EDNS_UDP_BYTES);
 }

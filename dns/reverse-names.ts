@@ -2,12 +2,12 @@ import type { Prefix } from "../lib/address.ts";
 import type { Name } from "./name.ts";
 import type { DnsRecord } from "./record.ts";
 import { reverseName } from "./reverse.ts";
-import { isBelow, reverseZonesOf } from "./reverse-zones.ts";
+import { buildReverseZones, isBelow } from "./reverse-zones.ts";
 import type { Zone } from "./zone.ts";
 import type { Zones } from "./zones.ts";
 
 /** Returns true if a canonical address belongs to a reverse zone that is being added or removed. */
-type ZoneChange = (address: string) => boolean;
+type AddressFilter = (address: string) => boolean;
 
 /** Maintains reverse zones as ranges and nodes change, and filters PTR records to match. */
 export class ReverseNames {
@@ -29,32 +29,32 @@ export class ReverseNames {
    * Sets the served ranges. The `republish` callback must store the affected records again. It runs before zones are
    * removed and again after zones are added.
    */
-  claim(ranges: readonly Prefix[], putAgain: (change: ZoneChange) => void): void {
+  claim(ranges: readonly Prefix[], republish: (change: AddressFilter) => void): void {
     if (Bun.deepEquals(ranges, this.#ranges)) return;
     const before = this.#claimed;
-    const after = reverseZonesOf({ ranges, addresses: this.#addresses.keys(), forwarded: this.#forwarded });
+    const after = buildReverseZones({ ranges, addresses: this.#addresses.keys(), forwarded: this.#forwarded });
     this.#ranges = ranges;
     this.#claimed = after;
-    this.#closing = without(before, after);
-    if (this.#closing.size > 0) putAgain(changeOf(this.#closing));
+    this.#closing = subtractZones(before, after);
+    if (this.#closing.size > 0) republish(buildAddressFilter(this.#closing));
     for (const name of this.#closing.keys()) this.#zones.close(name);
     this.#closing = new Map();
-    const opening = without(after, before);
+    const opening = subtractZones(after, before);
     for (const zone of opening.values()) this.#zones.open(zone);
-    if (opening.size > 0) putAgain(changeOf(opening));
+    if (opening.size > 0) republish(buildAddressFilter(opening));
   }
 
   /** Adjusts each address's reference count. Remove an address's records before releasing its last reference. */
   count(addresses: readonly string[], change: 1 | -1): void {
-    const flipped = addresses.filter((address) => {
+    const addedOrRemoved = addresses.filter((address) => {
       const before = this.#addresses.get(address) ?? 0;
       if (before + change === 0) this.#addresses.delete(address);
       else this.#addresses.set(address, before + change);
       return before === 0 || before + change === 0;
     });
-    for (const [name, zone] of reverseZonesOf({
+    for (const [name, zone] of buildReverseZones({
       ranges: this.#ranges,
-      addresses: flipped,
+      addresses: addedOrRemoved,
       forwarded: this.#forwarded,
     })) {
       if (zone.countedAs === undefined) continue;
@@ -70,33 +70,35 @@ export class ReverseNames {
 
   /** Filters out PTR records that belong to no served zone. */
   claimed(records: readonly DnsRecord[]): readonly DnsRecord[] {
-    return records.filter(({ name, data }) => data.type !== "PTR" || this.#has(name));
+    return records.filter(({ name, data }) => data.type !== "PTR" || this.#isServed(name));
   }
 
   /** Filters out PTR records outside the served ranges. */
   inRanges(records: readonly DnsRecord[]): readonly DnsRecord[] {
-    return records.filter(({ name, data }) => data.type !== "PTR" || (this.#has(name) && !this.#isSingle(name)));
+    return records.filter(
+      ({ name, data }) => data.type !== "PTR" || (this.#isServed(name) && !this.#isSingleAddressZone(name)),
+    );
   }
 
-  #has(name: Name): boolean {
-    return isIn(name, this.#claimed) && !isIn(name, this.#closing);
+  #isServed(name: Name): boolean {
+    return isInZones(name, this.#claimed) && !isInZones(name, this.#closing);
   }
 
-  #isSingle(name: Name): boolean {
+  #isSingleAddressZone(name: Name): boolean {
     return this.#claimed.get(name)?.countedAs !== undefined;
   }
 }
 
-function changeOf(zones: ReadonlyMap<Name, Zone>): ZoneChange {
-  return (address) => isIn(reverseName(address), zones);
+function buildAddressFilter(zones: ReadonlyMap<Name, Zone>): AddressFilter {
+  return (address) => isInZones(reverseName(address), zones);
 }
 
-function isIn(name: Name, zones: ReadonlyMap<Name, Zone>): boolean {
+function isInZones(name: Name, zones: ReadonlyMap<Name, Zone>): boolean {
   return zones.has(name) || isBelow(name, zones);
 }
 
 /** Returns the set difference. A range zone and a single-address zone differ even if their names match. */
-function without(zones: ReadonlyMap<Name, Zone>, others: ReadonlyMap<Name, Zone>): Map<Name, Zone> {
+function subtractZones(zones: ReadonlyMap<Name, Zone>, others: ReadonlyMap<Name, Zone>): Map<Name, Zone> {
   return new Map(
     [...zones].filter(([name, { countedAs }]) => others.get(name)?.countedAs !== countedAs || !others.has(name)),
   );

@@ -1,7 +1,7 @@
 import type { Prefix } from "../lib/address.ts";
 import { type Name, parentOf } from "./name.ts";
 import { reverseName, reverseZones } from "./reverse.ts";
-import { dcosZone, type Zone } from "./zone.ts";
+import { createDcosZone, type Zone } from "./zone.ts";
 
 /** The addresses for which the server answers reverse queries. */
 export interface ReverseClaims {
@@ -17,14 +17,14 @@ export interface ReverseClaims {
  * Returns non-overlapping reverse zones by name. Each individual address gets its own zone so that queries for
  * neighboring addresses are still forwarded.
  */
-export function reverseZonesOf({ ranges, addresses, forwarded }: ReverseClaims): Map<Name, Zone> {
-  const wide = new Set(ranges.flatMap(reverseZones));
+export function buildReverseZones({ ranges, addresses, forwarded }: ReverseClaims): Map<Name, Zone> {
+  const rangeZones = new Set(ranges.flatMap(reverseZones));
   const zones = new Map<Name, Zone>();
-  for (const name of wide) if (!isBelow(name, wide)) zones.set(name, dcosZone(name));
+  for (const name of rangeZones) if (!isBelow(name, rangeZones)) zones.set(name, createDcosZone(name));
   for (const address of addresses) {
     const name = reverseName(address);
-    if (wide.has(name) || isBelow(name, wide) || forwarded.has(name) || isBelow(name, forwarded)) continue;
-    zones.set(name, { ...dcosZone(name), countedAs: address.includes(":") ? "ip6.arpa" : "in-addr.arpa" });
+    if (rangeZones.has(name) || isBelow(name, rangeZones) || forwarded.has(name) || isBelow(name, forwarded)) continue;
+    zones.set(name, { ...createDcosZone(name), countedAs: address.includes(":") ? "ip6.arpa" : "in-addr.arpa" });
   }
   return zones;
 }

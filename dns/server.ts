@@ -6,14 +6,14 @@ import { every } from "../lib/every.ts";
 import type { Log } from "../lib/log.ts";
 import { EXTENDED_ERROR, RCODE } from "./codes.ts";
 import { ServerCookies } from "./cookie.ts";
-import { type Endpoint, endpointText } from "./endpoint.ts";
+import { type Endpoint, formatEndpoint } from "./endpoint.ts";
 import type { DeferredQuery } from "./fast/query-ring.ts";
 import { SharedTable } from "./fast/table.ts";
 import { Workers } from "./fast/workers.ts";
 import type { Forwarding } from "./forward/forwarder.ts";
 import type { Query } from "./message.ts";
 import type { Name } from "./name.ts";
-import { ownEndpoints } from "./own-endpoints.ts";
+import { expandWildcardEndpoint } from "./own-endpoints.ts";
 import { LARGE_BYTES, RateLimit } from "./rate.ts";
 import { emptyReply, type Reply } from "./reply.ts";
 import { type Authority, encode, respond, type Transport } from "./respond.ts";
@@ -23,13 +23,13 @@ import type { Zones } from "./zones.ts";
 /** Interval between attempts to bind an address that is in use or not assigned yet. */
 const RETRY_MS = 2000;
 /** Interval between updates of the workers' clock. */
-const TIME_MS = 250;
+const CLOCK_UPDATE_MS = 250;
 /** Number of names published per event loop iteration, so that queries are not delayed. */
 const PUBLISH_BATCH_SIZE = 1000;
 
 export type { Endpoint } from "./endpoint.ts";
 
-const OVER_TCP: Reply = { ...emptyReply(RCODE.NOERROR), truncated: true };
+const TRUNCATED_REPLY: Reply = { ...emptyReply(RCODE.NOERROR), truncated: true };
 
 /** Timeout and poll interval for draining forwarded queries at shutdown. */
 const DRAIN_TIMEOUT_MS = 2000;
@@ -52,7 +52,7 @@ export interface DnsServerOptions {
 }
 
 /** A bound listen address. */
-export interface Bound {
+export interface BoundEndpoint {
   readonly ip: Ip;
   readonly udpPort: number;
   readonly tcpPort: number;
@@ -66,12 +66,12 @@ export class DnsServer {
   readonly #workers: Workers;
   readonly #tcp: TcpServer[] = [];
   readonly #cancels = new Set<Cancel>();
-  readonly #bound: Bound[] = [];
+  readonly #bound: BoundEndpoint[] = [];
   /** A stack of name batches waiting to be published. */
-  readonly #due: Iterator<Name>[] = [];
+  readonly #unpublished: Iterator<Name>[] = [];
   #publishing = false;
   readonly #cookies: ServerCookies;
-  readonly #limit: RateLimit;
+  readonly #rateLimit: RateLimit;
   /** While `ending`, the server completes pending queries but accepts no new ones. */
   #state: "serving" | "ending" | "stopped" = "serving";
 
@@ -82,12 +82,12 @@ export class DnsServer {
     this.#authority = { ...authority, zones, recursion };
     this.#table = new SharedTable(options.tableBytes);
     this.#cookies = new ServerCookies(options.cookieSecret ?? crypto.getRandomValues(new Uint8Array(16)));
-    this.#limit = new RateLimit(crypto.getRandomValues(new Int32Array(1))[0] ?? 0);
+    this.#rateLimit = new RateLimit(crypto.getRandomValues(new Int32Array(1))[0] ?? 0);
     this.#workers = new Workers({
       table: this.#table,
       count: workers,
       recursion,
-      onHanded: (handed) => this.#answerHanded(handed),
+      onHanded: (deferred) => this.#answerDeferred(deferred),
       onFailure: (error) => log.error("worker failed, another takes its place", { error }),
     });
     forward?.publishTo(this.#table);
@@ -102,7 +102,7 @@ export class DnsServer {
   }
 
   /** Returns the endpoints bound so far. */
-  bound(): readonly Bound[] {
+  bound(): readonly BoundEndpoint[] {
     return this.#bound;
   }
 
@@ -116,8 +116,8 @@ export class DnsServer {
    * and workers serve a name's previous records until it is published.
    */
   publish(): void {
-    this.#due.push(this.#options.zones.settle());
-    this.#publishSome();
+    this.#unpublished.push(this.#options.zones.settle());
+    this.#publishBatch();
   }
 
   /**
@@ -146,50 +146,50 @@ export class DnsServer {
     const { clock } = this.#options;
     const updateClock = (): void => this.#table.setSeconds(Math.floor(clock.monotonic() / 1000));
     updateClock();
-    this.#cancels.add(every(clock, TIME_MS, updateClock));
+    this.#cancels.add(every(clock, CLOCK_UPDATE_MS, updateClock));
   }
 
-  #publishSome(): void {
+  #publishBatch(): void {
     for (let left = PUBLISH_BATCH_SIZE; left > 0; left--) {
-      const name = this.#nextDue();
+      const name = this.#takeUnpublishedName();
       if (name === undefined) return;
       this.#table.put(name, this.#options.zones.outline(name));
     }
     if (this.#publishing) return;
     this.#publishing = true;
-    this.#later(0, () => {
+    this.#schedule(0, () => {
       this.#publishing = false;
-      this.#publishSome();
+      this.#publishBatch();
     });
   }
 
-  #nextDue(): Name | undefined {
+  #takeUnpublishedName(): Name | undefined {
     for (;;) {
-      const next = this.#due.at(-1)?.next();
+      const next = this.#unpublished.at(-1)?.next();
       if (next?.done !== true) return next?.value;
-      this.#due.pop();
+      this.#unpublished.pop();
     }
   }
 
-  #listen(endpoint: Endpoint, again: boolean): void {
+  #listen(endpoint: Endpoint, isRetry: boolean): void {
     const { log } = this.#options;
     const at = { address: formatIp(endpoint.ip), port: endpoint.port };
     try {
-      const udpPort = this.#workers.listen(endpoint.ip, endpoint.port || this.#anyPort(endpoint.ip));
+      const udpPort = this.#workers.listen(endpoint.ip, endpoint.port || this.#findFreePort(endpoint.ip));
       this.#listenTcp(endpoint.ip, udpPort);
-      if (endpoint.ip.value === 0n) this.#followAddresses({ ip: endpoint.ip, port: udpPort }, new Set());
+      if (endpoint.ip.value === 0n) this.#bindHostAddresses({ ip: endpoint.ip, port: udpPort }, new Set());
       log.info("listening", { ...at, port: udpPort });
     } catch (error) {
-      if (!again) log.warn("cannot listen yet", { ...at, error: messageOf(error), retry_ms: RETRY_MS });
-      this.#later(RETRY_MS, () => this.#listen(endpoint, true));
+      if (!isRetry) log.warn("cannot listen yet", { ...at, error: messageOf(error), retry_ms: RETRY_MS });
+      this.#schedule(RETRY_MS, () => this.#listen(endpoint, true));
     }
   }
 
   /** Picks a free port using TCP, because TIME_WAIT often blocks a port that is free for UDP. */
-  #anyPort(ip: Ip): number {
-    const trial = listenTcp(formatIp(ip), 0, (message) => this.#answer(message, "tcp"));
-    const { port } = trial;
-    trial.stop();
+  #findFreePort(ip: Ip): number {
+    const listener = listenTcp(formatIp(ip), 0, (message) => this.#answer(message, "tcp"));
+    const { port } = listener;
+    listener.stop();
     return port;
   }
 
@@ -197,9 +197,9 @@ export class DnsServer {
    * Binds a UDP socket to each current and future host address. A wildcard socket picks its source address by route,
    * and clients ignore replies from an address that they did not query.
    */
-  #followAddresses(everywhere: Endpoint, served: Set<string>): void {
-    for (const endpoint of ownEndpoints(everywhere)) {
-      const text = endpointText(endpoint);
+  #bindHostAddresses(wildcard: Endpoint, served: Set<string>): void {
+    for (const endpoint of expandWildcardEndpoint(wildcard)) {
+      const text = formatEndpoint(endpoint);
       if (served.has(text) || isLinkLocal(endpoint.ip)) continue;
       served.add(text);
       try {
@@ -209,7 +209,7 @@ export class DnsServer {
         this.#options.log.warn("answers over UDP may come from another address", { asked: text, problem });
       }
     }
-    this.#later(RETRY_MS, () => this.#followAddresses(everywhere, served));
+    this.#schedule(RETRY_MS, () => this.#bindHostAddresses(wildcard, served));
   }
 
   /** Listens for TCP on the UDP port number, retrying if the port is in use. */
@@ -221,11 +221,11 @@ export class DnsServer {
     } catch (error) {
       const at = { address: formatIp(ip), port: udpPort };
       this.#options.log.warn("cannot listen to TCP yet", { ...at, error: messageOf(error), retry_ms: RETRY_MS });
-      this.#later(RETRY_MS, () => this.#listenTcp(ip, udpPort));
+      this.#schedule(RETRY_MS, () => this.#listenTcp(ip, udpPort));
     }
   }
 
-  #later(delayMs: number, action: () => void): void {
+  #schedule(delayMs: number, action: () => void): void {
     if (this.#state !== "serving") return;
     const cancel = this.#options.clock.schedule(delayMs, () => {
       this.#cancels.delete(cancel);
@@ -235,13 +235,14 @@ export class DnsServer {
   }
 
   /** Replies synchronously if possible. A promise per query would be a large part of the cost of NXDOMAIN. */
-  #answerHanded(handed: DeferredQuery): void {
-    const reply = this.#answer(handed.message, "udp", handed.source);
-    if (reply instanceof Promise) void reply.then((late) => this.#sendHanded(handed, late));
-    else this.#sendHanded(handed, reply);
+  #answerDeferred(deferred: DeferredQuery): void {
+    const reply = this.#answer(deferred.message, "udp", deferred.source);
+    if (reply instanceof Promise)
+      void reply.then((forwardedReply) => this.#sendDeferredReply(deferred, forwardedReply));
+    else this.#sendDeferredReply(deferred, reply);
   }
 
-  #sendHanded({ fd, source }: DeferredQuery, reply: Uint8Array | undefined): void {
+  #sendDeferredReply({ fd, source }: DeferredQuery, reply: Uint8Array | undefined): void {
     this.#workers.finished();
     if (reply === undefined || this.#state === "stopped") return;
     if (!sendDatagram(fd, reply, source)) {
@@ -261,33 +262,35 @@ export class DnsServer {
       const outcome = respond(message, transport, this.#authority, makeCookie);
       if (outcome.outcome === "dropped") return undefined;
       const { query } = outcome;
-      if (outcome.outcome === "reply") return this.#limited(outcome.message, query, source);
-      const forwarded = this.#forwarded(query, transport).then((reply) => this.#limited(reply, query, source));
-      return forwarded.catch((error: unknown) => this.#failed(error));
+      if (outcome.outcome === "reply") return this.#applyRateLimit(outcome.message, query, source);
+      const forwarded = this.#forwardAndEncode(query, transport).then((reply) =>
+        this.#applyRateLimit(reply, query, source),
+      );
+      return forwarded.catch((error: unknown) => this.#handleFailure(error));
     } catch (error) {
-      return this.#failed(error);
+      return this.#handleFailure(error);
     }
   }
 
-  #failed(error: unknown): undefined {
+  #handleFailure(error: unknown): undefined {
     this.#options.log.error("answering failed", { error: messageOf(error) });
   }
 
-  async #forwarded(query: Query, transport: Transport): Promise<Uint8Array> {
+  async #forwardAndEncode(query: Query, transport: Transport): Promise<Uint8Array> {
     const reply = await this.#forward(query, transport);
     return reply instanceof Uint8Array ? reply : encode(query, reply, transport, this.#authority);
   }
 
   /** Replaces a large UDP reply with a truncated one if the client is rate-limited. */
-  #limited(reply: Uint8Array, query: Query, source: Uint8Array | undefined): Uint8Array {
-    if (source === undefined || reply.length <= LARGE_BYTES || this.#mayHaveLarge(query, source)) return reply;
-    return encode(query, OVER_TCP, "udp", this.#authority);
+  #applyRateLimit(reply: Uint8Array, query: Query, source: Uint8Array | undefined): Uint8Array {
+    if (source === undefined || reply.length <= LARGE_BYTES || this.#allowsLargeReply(query, source)) return reply;
+    return encode(query, TRUNCATED_REPLY, "udp", this.#authority);
   }
 
   /** A valid cookie proves that the source address is not spoofed. */
-  #mayHaveLarge({ edns }: Query, source: Uint8Array): boolean {
+  #allowsLargeReply({ edns }: Query, source: Uint8Array): boolean {
     if (edns?.cookie !== undefined && this.#cookies.isValid(edns.cookie, addressIn(source), this.#now())) return true;
-    return this.#limit.allows(source, 0, this.#options.clock.monotonic());
+    return this.#rateLimit.allows(source, 0, this.#options.clock.monotonic());
   }
 
   /** Returns Unix time in seconds. */
@@ -297,8 +300,8 @@ export class DnsServer {
 
   async #forward(query: Query, transport: Transport): Promise<Uint8Array | Reply> {
     const text = "no upstream is configured for this name";
-    const unable = emptyReply(RCODE.REFUSED, { code: EXTENDED_ERROR.NOT_AUTHORITATIVE, text });
-    return (await this.#options.forward?.forward(query, transport)) ?? unable;
+    const refusal = emptyReply(RCODE.REFUSED, { code: EXTENDED_ERROR.NOT_AUTHORITATIVE, text });
+    return (await this.#options.forward?.forward(query, transport)) ?? refusal;
   }
 }
 

@@ -64,16 +64,16 @@ export interface DnsSettings {
 }
 
 /** Throws a NetError `invalid` that names the setting. */
-export function dnsSettings(config: RawSettings): DnsSettings {
-  const addresses = addressList(config, "dns_addresses");
-  const further = addressList(config, "dns_listen");
-  const listen = distinct([...addresses, ...further]).map((ip) => ({ ip, port: config.dns_port }));
+export function parseDnsSettings(config: RawSettings): DnsSettings {
+  const addresses = parseAddressList(config, "dns_addresses");
+  const extraAddresses = parseAddressList(config, "dns_listen");
+  const listen = distinct([...addresses, ...extraAddresses]).map((ip) => ({ ip, port: config.dns_port }));
   if (listen.length === 0 || listen.length > MAX_ADDRESSES) {
     const said = `dns_addresses and dns_listen contain ${listen.length} addresses`;
     const remedy = `specify 1 to ${MAX_ADDRESSES} addresses`;
     throw new NetError("invalid", { tried: "start the DNS server", said, remedy });
   }
-  const upstreams = splitWords(config.dns_upstreams).map((word) => upstreamOf("dns_upstreams", word));
+  const upstreams = splitWords(config.dns_upstreams).map((word) => parseUpstream("dns_upstreams", word));
   return {
     device: config.dns_device,
     port: config.dns_port,
@@ -83,11 +83,11 @@ export function dnsSettings(config: RawSettings): DnsSettings {
     workers: config.dns_workers === 0 ? defaultWorkers() : config.dns_workers,
     cacheBytes: config.dns_cache_bytes,
     upstreams: upstreams.length === 0 ? undefined : upstreams,
-    forwardZones: config.dns_forward_zones.split(/\s+/).filter(Boolean).map(forwardZone),
-    custom: splitWords(config.dns_aliases).map(customAlias),
-    publicAddresses: addressList(config, "dns_public_addresses").map(formatIp),
-    clusterId: config.dns_cluster_id === "" ? undefined : nameOf("dns_cluster_id", config.dns_cluster_id),
-    search: splitWords(config.dns_search).map((word) => nameOf("dns_search", word)),
+    forwardZones: config.dns_forward_zones.split(/\s+/).filter(Boolean).map(parseForwardZone),
+    custom: splitWords(config.dns_aliases).map(parseCustomAlias),
+    publicAddresses: parseAddressList(config, "dns_public_addresses").map(formatIp),
+    clusterId: config.dns_cluster_id === "" ? undefined : parseDomainName("dns_cluster_id", config.dns_cluster_id),
+    search: splitWords(config.dns_search).map((word) => parseDomainName("dns_search", word)),
     resolvConf: {
       path: config.dns_resolv_conf || DEFAULT_RESOLV_CONF,
       backup: `${config.state_dir}/resolv.conf.before`,
@@ -102,7 +102,7 @@ export function defaultWorkers(): number {
 }
 
 /** Parses a list of IP addresses and removes duplicates. */
-function addressList(config: RawSettings, key: Key): Ip[] {
+function parseAddressList(config: RawSettings, key: Key): Ip[] {
   const list = splitWords(String(config[key])).map((word) => {
     const ip = tryParseIp(word);
     if (ip === undefined) throw settingError(key, word, "is not an IP address", "specify comma-separated addresses");
@@ -115,7 +115,7 @@ function distinct(list: readonly Ip[]): Ip[] {
   return [...new Map(list.map((ip) => [formatIp(ip), ip])).values()];
 }
 
-function upstreamOf(key: Key, word: string): Endpoint {
+function parseUpstream(key: Key, word: string): Endpoint {
   const upstream = tryParseUpstream(word);
   if (upstream !== undefined) return upstream;
   throw settingError(
@@ -126,24 +126,25 @@ function upstreamOf(key: Key, word: string): Endpoint {
   );
 }
 
-function forwardZone(word: string): ForwardZone {
+function parseForwardZone(word: string): ForwardZone {
   const zone = tryParseForwardZone(word);
   if (zone !== undefined) return zone;
   const remedy = "use a value such as corp.example=10.0.0.54,10.0.0.55:5353";
   throw settingError("dns_forward_zones", word, "is not a valid forward zone", remedy);
 }
 
-function customAlias(word: string): CustomAlias {
+function parseCustomAlias(word: string): CustomAlias {
   const key = "dns_aliases";
   const [left = "", right = ""] = word.split(/=(.*)/s);
-  const [name, target] = [nameOf(key, left), nameOf(key, right)];
-  const isOwn = isUnder(name, ALIAS_ZONE) && name !== ALIAS_ZONE && !RESERVED_ZONES.some((zone) => isUnder(name, zone));
-  if (isOwn) return { name, target };
+  const [name, target] = [parseDomainName(key, left), parseDomainName(key, right)];
+  const isAllowed =
+    isUnder(name, ALIAS_ZONE) && name !== ALIAS_ZONE && !RESERVED_ZONES.some((zone) => isUnder(name, zone));
+  if (isAllowed) return { name, target };
   const remedy = `use an unreserved name under ${ALIAS_ZONE}, such as registry.component.${ALIAS_ZONE}`;
   throw settingError(key, left, "is not allowed as an alias", remedy);
 }
 
-function nameOf(key: Key, word: string): Name {
+function parseDomainName(key: Key, word: string): Name {
   const name = parseName(word);
   if (name !== undefined && name !== "") return name;
   throw settingError(key, word, "is not a valid domain name", "use a name such as a.example");

@@ -9,14 +9,14 @@ export function sipHash24(key: Uint8Array, message: Uint8Array): Uint8Array {
     v2: k0 ^ 0x6c7967656e657261n,
     v3: k1 ^ 0x7465646279746573n,
   };
-  const whole = message.length - (message.length % 8);
-  for (let offset = 0; offset < whole; offset += 8) mix(state, wordAt(message, offset), 2);
+  const alignedLength = message.length - (message.length % 8);
+  for (let offset = 0; offset < alignedLength; offset += 8) mix(state, wordAt(message, offset), 2);
   const last = new Uint8Array(8);
-  last.set(message.subarray(whole));
+  last.set(message.subarray(alignedLength));
   last[7] = message.length & 0xff;
   mix(state, wordAt(last, 0), 2);
   state.v2 ^= 0xffn;
-  rounds(state, 4);
+  runRounds(state, 4);
   const hash = new Uint8Array(8);
   new DataView(hash.buffer).setBigUint64(0, state.v0 ^ state.v1 ^ state.v2 ^ state.v3, true);
   return hash;
@@ -31,28 +31,28 @@ interface State {
 
 function mix(state: State, word: bigint, times: number): void {
   state.v3 ^= word;
-  rounds(state, times);
+  runRounds(state, times);
   state.v0 ^= word;
 }
 
-function rounds(state: State, times: number): void {
+function runRounds(state: State, times: number): void {
   let { v0, v1, v2, v3 } = state;
   for (let round = 0; round < times; round++) {
     v0 = (v0 + v1) & MASK;
-    v1 = rotated(v1, 13n) ^ v0;
-    v0 = rotated(v0, 32n);
+    v1 = rotateLeft(v1, 13n) ^ v0;
+    v0 = rotateLeft(v0, 32n);
     v2 = (v2 + v3) & MASK;
-    v3 = rotated(v3, 16n) ^ v2;
+    v3 = rotateLeft(v3, 16n) ^ v2;
     v0 = (v0 + v3) & MASK;
-    v3 = rotated(v3, 21n) ^ v0;
+    v3 = rotateLeft(v3, 21n) ^ v0;
     v2 = (v2 + v1) & MASK;
-    v1 = rotated(v1, 17n) ^ v2;
-    v2 = rotated(v2, 32n);
+    v1 = rotateLeft(v1, 17n) ^ v2;
+    v2 = rotateLeft(v2, 32n);
   }
   Object.assign(state, { v0, v1, v2, v3 });
 }
 
-function rotated(word: bigint, bits: bigint): bigint {
+function rotateLeft(word: bigint, bits: bigint): bigint {
   return ((word << bits) | (word >> (64n - bits))) & MASK;
 }
 

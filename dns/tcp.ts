@@ -8,7 +8,7 @@ const MAX_CONNECTIONS = 1024;
 /** Maximum number of pending queries per connection. */
 const MAX_PIPELINED = 64;
 /** Maximum response data buffered for a slow client. */
-const UNSENT_BYTES = 4 * TCP_BYTES;
+const MAX_UNSENT_BYTES = 4 * TCP_BYTES;
 
 /** Returns the response to a message, or undefined to drop it. Never rejects. */
 export type AnswerMessage = (message: Uint8Array) => Promise<Uint8Array | undefined> | Uint8Array | undefined;
@@ -35,7 +35,7 @@ export function listenTcp(hostname: string, port: number, answer: AnswerMessage)
   const connections = new Set<Socket<Connection>>();
   let isEnding = false;
   const answerOrEnd = (socket: Socket<Connection>): void => {
-    takeMessages(socket, answer, () => {
+    processMessages(socket, answer, () => {
       if (isEnding && socket.data.waiting === 0) socket.end();
     });
   };
@@ -85,7 +85,7 @@ export function listenTcp(hostname: string, port: number, answer: AnswerMessage)
 const EMPTY = new Uint8Array(0);
 
 /** Answers complete messages up to the pipelining limit. The remaining data stays buffered. */
-function takeMessages(socket: Socket<Connection>, answer: AnswerMessage, onAnswered: () => void): void {
+function processMessages(socket: Socket<Connection>, answer: AnswerMessage, onAnswered: () => void): void {
   const { data } = socket;
   while (data.received.length >= 2 && data.waiting < MAX_PIPELINED) {
     const length = ((data.received[0] ?? 0) << 8) | (data.received[1] ?? 0);
@@ -112,14 +112,14 @@ async function answerOne(
     return;
   }
   flush(socket, Buffer.concat([Uint8Array.of(reply.length >> 8, reply.length & 0xff), reply]));
-  if (socket.data.received.length > 0) takeMessages(socket, answer, onAnswered);
+  if (socket.data.received.length > 0) processMessages(socket, answer, onAnswered);
   onAnswered();
 }
 
-function flush(socket: Socket<Connection>, more: Uint8Array): void {
+function flush(socket: Socket<Connection>, newBytes: Uint8Array): void {
   const { data } = socket;
-  const bytes = data.unsent.length === 0 ? more : Buffer.concat([data.unsent, more]);
+  const bytes = data.unsent.length === 0 ? newBytes : Buffer.concat([data.unsent, newBytes]);
   const sent = socket.write(bytes);
   data.unsent = sent < 0 ? EMPTY : bytes.subarray(sent);
-  if (data.unsent.length > UNSENT_BYTES) socket.terminate();
+  if (data.unsent.length > MAX_UNSENT_BYTES) socket.terminate();
 }

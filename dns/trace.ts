@@ -1,11 +1,11 @@
 import type { NodeFact, TaskFact } from "../facts/fact.ts";
 import { discoveryName } from "../facts/task.ts";
 import { dcosLabel } from "../lib/dcos-label.ts";
-import { type Alias, aliasOf, answer } from "./answer.ts";
+import { type Alias, answer, findAlias } from "./answer.ts";
 import { FLAG } from "./codes.ts";
-import { type Name, renamed } from "./name.ts";
+import { type Name, replaceSuffix } from "./name.ts";
 import { NAMING_RULES, type NamingRule, type Subject } from "./naming.ts";
-import { type DnsRecord, dataText } from "./record.ts";
+import { type DnsRecord, formatRecordData } from "./record.ts";
 import type { Reply } from "./reply.ts";
 import { reverseName } from "./reverse.ts";
 import type { ZoneLookup } from "./zones.ts";
@@ -55,21 +55,21 @@ export interface TraceOptions {
 const MAX_ORIGINS = 10;
 
 /** Resolves a name in the local zones and finds each record's origins. Scans every task. */
-export function traceName(asked: Name, type: number, { zones, aliases, sources }: TraceOptions): NameTrace {
-  const alias = aliasOf(asked, aliases);
-  const name = alias === undefined ? asked : renamed(asked, alias.from, alias.to);
+export function traceName(queryName: Name, type: number, { zones, aliases, sources }: TraceOptions): NameTrace {
+  const alias = findAlias(queryName, aliases);
+  const name = alias === undefined ? queryName : replaceSuffix(queryName, alias.from, alias.to);
   const query = { id: 0, flags: FLAG.RD, name, type, question: new Uint8Array(0), edns: undefined };
   const reply = answer(query, zones, { aliases: [], overUdp: false });
   const records = reply?.answers ?? [];
-  return { name, alias, zone: zones.zoneOf(name)?.name, reply, records: originsOf(records, sources) };
+  return { name, alias, zone: zones.zoneOf(name)?.name, reply, records: findOrigins(records, sources) };
 }
 
-function originsOf(records: readonly DnsRecord[], sources: Iterable<RecordSource>): TracedRecord[] {
+function findOrigins(records: readonly DnsRecord[], sources: Iterable<RecordSource>): TracedRecord[] {
   if (records.length === 0) return [];
-  const found = new Map(records.map((record) => [keyOf(record), new Tracing(record)]));
+  const found = new Map(records.map((record) => [keyOf(record), new OriginCollector(record)]));
   const names = new Set(records.map(({ name }) => name));
   for (const source of sources) {
-    if (!mayMake(source.subject, names)) continue;
+    if (!mayGenerate(source.subject, names)) continue;
     for (const rule of NAMING_RULES) {
       if (rule.kind !== source.subject.kind) continue;
       for (const key of new Set(rule.records(source.subject).map(keyOf))) found.get(key)?.add(rule, source);
@@ -78,7 +78,7 @@ function originsOf(records: readonly DnsRecord[], sources: Iterable<RecordSource
   return [...found.values()];
 }
 
-class Tracing implements TracedRecord {
+class OriginCollector implements TracedRecord {
   readonly record: DnsRecord;
   readonly origins: Origin[] = [];
   originCount = 0;
@@ -94,16 +94,16 @@ class Tracing implements TracedRecord {
 }
 
 /** Cheaply rules out unrelated tasks, because generating the records of every task is slow. */
-function mayMake(subject: Subject, names: ReadonlySet<Name>): boolean {
+function mayGenerate(subject: Subject, names: ReadonlySet<Name>): boolean {
   if (subject.kind !== "task") return true;
   const { task } = subject;
-  const begin = dcosLabel(discoveryName(task)).slice(0, 16);
+  const labelPrefix = dcosLabel(discoveryName(task)).slice(0, 16);
   return (
-    names.values().some((name) => name.includes(begin)) ||
+    names.values().some((name) => name.includes(labelPrefix)) ||
     task.addresses.some(({ address }) => names.has(reverseName(address)))
   );
 }
 
 function keyOf({ name, data }: DnsRecord): string {
-  return `${name} ${data.type} ${dataText(data)}`;
+  return `${name} ${data.type} ${formatRecordData(data)}`;
 }

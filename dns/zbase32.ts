@@ -4,13 +4,13 @@ const ALPHABET = "ybndrfg8ejkmcpqxot1uwisza345h769";
 export function zbase32(bytes: Uint8Array): string {
   let text = "";
   let bits = 0;
-  let held = 0;
+  let bitCount = 0;
   for (const byte of bytes) {
     bits = (bits << 8) | byte;
-    for (held += 8; held >= 5; held -= 5) text += ALPHABET[(bits >> (held - 5)) & 31];
-    bits &= (1 << held) - 1;
+    for (bitCount += 8; bitCount >= 5; bitCount -= 5) text += ALPHABET[(bits >> (bitCount - 5)) & 31];
+    bits &= (1 << bitCount) - 1;
   }
-  return held === 0 ? text : text + ALPHABET[(bits << (5 - held)) & 31];
+  return bitCount === 0 ? text : text + ALPHABET[(bits << (5 - bitCount)) & 31];
 }
 
 /** Returns the Mesos-DNS instance hash: the first five z-base-32 characters of the task ID's SHA-1. */

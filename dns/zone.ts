@@ -16,7 +16,7 @@ export interface Zone {
 }
 
 /** Creates a zone with the DC/OS values: a constant serial of 1 and a one-second negative TTL. */
-export function dcosZone(name: Name): Zone {
+export function createDcosZone(name: Name): Zone {
   const soa: SoaData = {
     type: "SOA",
     mname: "ns.spartan",
@@ -31,7 +31,7 @@ export function dcosZone(name: Name): Zone {
 }
 
 /** Records at the apex of a zone. */
-export function apexRecords({ name, soa, soaTtl, servers, serverTtl }: Zone): DnsRecord[] {
+export function buildApexRecords({ name, soa, soaTtl, servers, serverTtl }: Zone): DnsRecord[] {
   return [
     { name, ttl: soaTtl, data: soa },
     ...servers.map((target): DnsRecord => ({ name, ttl: serverTtl, data: { type: "NS", target } })),
@@ -39,6 +39,6 @@ export function apexRecords({ name, soa, soaTtl, servers, serverTtl }: Zone): Dn
 }
 
 /** Returns the SOA record for a negative response, with the negative caching TTL (RFC 2308 section 3). */
-export function negativeSoa({ name, soa, soaTtl }: Zone): DnsRecord {
+export function buildNegativeSoa({ name, soa, soaTtl }: Zone): DnsRecord {
   return { name, ttl: Math.min(soaTtl, soa.minimum), data: soa };
 }

@@ -6,7 +6,7 @@ import { Lists } from "./store/lists.ts";
 import { NameTree } from "./store/name-tree.ts";
 import { Origins } from "./store/origins.ts";
 import { Records } from "./store/records.ts";
-import { apexRecords, type Zone } from "./zone.ts";
+import { buildApexRecords, type Zone } from "./zone.ts";
 
 /**
  * Word offsets in a name node: the sorted record list, the number of names with records in its subtree, and the last
@@ -84,7 +84,7 @@ export class Zones implements ZoneLookup {
   open(zone: Zone): void {
     this.prepare(zone);
     this.#unopened.delete(zone.name);
-    this.put(`zone/${zone.name}`, apexRecords(zone));
+    this.put(`zone/${zone.name}`, buildApexRecords(zone));
   }
 
   /** Stops serving a zone. Only its SOA and NS records may remain. */
@@ -102,11 +102,11 @@ export class Zones implements ZoneLookup {
    * are invalid or outside all zones.
    */
   put(origin: string, records: readonly DnsRecord[]): number {
-    const held = records
+    const stored = records
       .map((record) => (isSendable(record) ? this.#add(record) : NULL))
       .filter((record) => record !== NULL);
-    for (const record of this.#origins.swap(origin, held)) this.#remove(record);
-    return records.length - held.length;
+    for (const record of this.#origins.swap(origin, stored)) this.#remove(record);
+    return records.length - stored.length;
   }
 
   /** Every origin that has records. */
@@ -127,11 +127,11 @@ export class Zones implements ZoneLookup {
   }
 
   zoneOf(name: Name): Zone | undefined {
-    const zone = this.#zoneAround(name);
+    const zone = this.#findEnclosingZone(name);
     return zone === undefined || this.#unopened.has(zone.name) ? undefined : zone;
   }
 
-  #zoneAround(name: Name): Zone | undefined {
+  #findEnclosingZone(name: Name): Zone | undefined {
     for (let rest = name; rest !== ""; rest = parentOf(rest)) {
       const zone = this.#zones.get(rest);
       if (zone !== undefined) return zone;
@@ -142,9 +142,9 @@ export class Zones implements ZoneLookup {
   get(name: Name): NameData | undefined {
     const records = this.#recordsAt(name);
     const read = (record: number): DnsRecord => this.#records.read(record, name);
-    if (records.length < MANY_RECORDS) return this.#dataOf(name, records.map(read));
+    if (records.length < MANY_RECORDS) return this.#buildNameData(name, records.map(read));
     if (this.#decoded.size > MAX_DECODED) this.#decoded.clear();
-    return this.#dataOf(
+    return this.#buildNameData(
       name,
       records.map((record) => this.#decoded.getOrInsertComputed(record, read)),
     );
@@ -158,7 +158,7 @@ export class Zones implements ZoneLookup {
       last = this.#records.typeOf(record);
       return last !== before || last === TYPE.A || last === TYPE.AAAA;
     });
-    return this.#dataOf(
+    return this.#buildNameData(
       name,
       needed.map((record) => this.#records.read(record, name)),
     );
@@ -169,11 +169,11 @@ export class Zones implements ZoneLookup {
     return node === NULL ? [] : this.#lists.items(node + NODE.records);
   }
 
-  #dataOf(name: Name, records: readonly DnsRecord[]): NameData | undefined {
+  #buildNameData(name: Name, records: readonly DnsRecord[]): NameData | undefined {
     if (records.length === 0) return undefined;
-    const zone = this.#zoneAround(name);
+    const zone = this.#findEnclosingZone(name);
     if (zone === undefined) throw new Error(`${name} is outside all zones`);
-    return { zone, sets: setsOf(records) };
+    return { zone, sets: groupRecordSets(records) };
   }
 
   exists(name: Name): boolean {
@@ -194,8 +194,8 @@ export class Zones implements ZoneLookup {
   counts(): ReadonlyMap<Name, ZoneCount> {
     const counts = new Map<Name, ZoneCount>();
     for (const { name, countedAs = name } of this.#zones.values()) {
-      const own = this.#counts.get(this.#tree.find(name)) ?? NOTHING;
-      const others = counts.get(countedAs) ?? NOTHING;
+      const own = this.#counts.get(this.#tree.find(name)) ?? ZERO_COUNT;
+      const others = counts.get(countedAs) ?? ZERO_COUNT;
       counts.set(countedAs, { names: own.names + others.names, records: own.records + others.records });
     }
     return counts;
@@ -217,18 +217,18 @@ export class Zones implements ZoneLookup {
    * Adds a record, or increments the reference count of an identical record, which keeps its TTL. Returns {@link NULL}
    * if the record is outside all zones.
    */
-  #add(given: DnsRecord): number {
+  #add(newRecord: DnsRecord): number {
     const records = this.#records;
-    const record = records.store(given);
+    const record = records.store(newRecord);
     const node = records.ownerOf(record);
-    const apex = this.#apexOf(node);
+    const apex = this.#findApex(node);
     const { index, same } = this.#search(node, record);
     if (apex === NULL || same !== NULL) {
       records.free(record);
       if (same !== NULL) records.addHolders(same, 1);
       return same;
     }
-    this.#count(node, apex, 1);
+    this.#updateCounts(node, apex, 1);
     this.#lists.insert(node + NODE.records, index, record);
     return record;
   }
@@ -237,13 +237,13 @@ export class Zones implements ZoneLookup {
     if (this.#records.addHolders(record, -1) > 0) return;
     const node = this.#records.ownerOf(record);
     this.#lists.remove(node + NODE.records, this.#search(node, record).index);
-    this.#count(node, this.#apexOf(node), -1);
+    this.#updateCounts(node, this.#findApex(node), -1);
     this.#decoded.delete(record);
     this.#records.free(record);
   }
 
   /** Updates counts for an added or removed record. Call while the record is not in the node's list. */
-  #count(node: number, apex: number, change: 1 | -1): void {
+  #updateCounts(node: number, apex: number, change: 1 | -1): void {
     const count = this.#counts.get(apex);
     if (count === undefined) throw new Error(`${this.#tree.nameOf(node)} is outside all zones`);
     if (this.#arena.get(node + NODE.touched) !== this.#round) {
@@ -257,7 +257,7 @@ export class Zones implements ZoneLookup {
     for (let at = node; at !== outside; at = this.#tree.parentOf(at)) this.#arena.add(at + NODE.inhabited, change);
   }
 
-  #apexOf(node: number): number {
+  #findApex(node: number): number {
     let at = node;
     while (at !== NULL && !this.#counts.has(at)) at = this.#tree.parentOf(at);
     return at;
@@ -270,18 +270,18 @@ export class Zones implements ZoneLookup {
     while (low < high) {
       const middle = (low + high) >>> 1;
       const each = this.#lists.at(node + NODE.records, middle);
-      const side = this.#records.compare(each, record);
-      if (side === 0) return { index: middle, same: each };
-      if (side < 0) low = middle + 1;
+      const order = this.#records.compare(each, record);
+      if (order === 0) return { index: middle, same: each };
+      if (order < 0) low = middle + 1;
       else high = middle;
     }
     return { index: low, same: NULL };
   }
 }
 
-const NOTHING: ZoneCount = { names: 0, records: 0 };
+const ZERO_COUNT: ZoneCount = { names: 0, records: 0 };
 
-function setsOf(sorted: readonly DnsRecord[]): RecordSet[] {
+function groupRecordSets(sorted: readonly DnsRecord[]): RecordSet[] {
   const sets: { readonly type: number; readonly records: DnsRecord[] }[] = [];
   for (const record of sorted) {
     const type = typeOf(record.data);

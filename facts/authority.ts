@@ -44,9 +44,9 @@ export class AuthorityIndex {
   /** Replaces one node's claims. */
   update(owner: string, before: NodeFact | undefined, after: NodeFact | undefined): AuthorityChange {
     const [master, epoch] = [this.#master, this.#epoch];
-    note(this.#masters, owner, after?.body.speaks.masterSince);
-    note(this.#epochs, owner, after?.body.speaks.overlayEpoch);
-    this.#master = greatest(this.#masters);
+    setClaim(this.#masters, owner, after?.body.speaks.masterSince);
+    setClaim(this.#epochs, owner, after?.body.speaks.overlayEpoch);
+    this.#master = findLatestClaim(this.#masters);
     this.#epoch = Math.max(0, ...this.#epochs.values());
     const places = [
       ...this.#authorities.move(owner, before?.body.speaks.agents, after?.body.speaks.agents),
@@ -57,13 +57,13 @@ export class AuthorityIndex {
   }
 }
 
-function note(claims: Map<string, number>, owner: string, claim: number | undefined): void {
+function setClaim(claims: Map<string, number>, owner: string, claim: number | undefined): void {
   if (claim === undefined) claims.delete(owner);
   else claims.set(owner, claim);
 }
 
 /** Returns the latest claim. Ties go to the lower owner ID. */
-function greatest(claims: ReadonlyMap<string, number>): MasterAuthority | undefined {
+function findLatestClaim(claims: ReadonlyMap<string, number>): MasterAuthority | undefined {
   let best: MasterAuthority | undefined;
   for (const [owner, since] of claims) {
     const isGreater = best === undefined || since > best.since || (since === best.since && owner < best.owner);

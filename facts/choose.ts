@@ -15,7 +15,7 @@ export interface TaskFact extends FactHead {
  */
 export function chooseTask(candidates: Iterable<TaskFact>, context: ChoiceContext): TaskFact | undefined {
   let best: TaskFact | undefined;
-  for (const fact of candidates) if (backing(fact, context) === "backed") best = newer(best, fact);
+  for (const fact of candidates) if (classifyReport(fact, context) === "backed") best = pickNewer(best, fact);
   return best === undefined || isEndMarker(best) ? undefined : best;
 }
 
@@ -25,11 +25,11 @@ export function chooseTask(candidates: Iterable<TaskFact>, context: ChoiceContex
  */
 export function chooseLostTask(candidates: Iterable<TaskFact>, context: ChoiceContext): TaskFact | undefined {
   let last: TaskFact | undefined;
-  for (const fact of candidates) if (backing(fact, context) !== "outdated") last = newer(last, fact);
-  return last === undefined || isEndMarker(last) || backing(last, context) !== "lost" ? undefined : last;
+  for (const fact of candidates) if (classifyReport(fact, context) !== "outdated") last = pickNewer(last, fact);
+  return last === undefined || isEndMarker(last) || classifyReport(last, context) !== "lost" ? undefined : last;
 }
 
-function backing(fact: TaskFact, context: ChoiceContext): "backed" | "lost" | "outdated" {
+function classifyReport(fact: TaskFact, context: ChoiceContext): "backed" | "lost" | "outdated" {
   const { observer, agent } = fact.body;
   if (observer === "node") return context.livenessOf(fact.owner) === "alive" ? "backed" : "lost";
   const { master } = context;
@@ -52,7 +52,7 @@ export function isEndMarker({ body }: Pick<TaskFact, "body">): boolean {
  * Returns the later report. Tie-breakers, in order: the task's own node, an end marker, the later observation, the
  * lower owner ID.
  */
-function newer(a: TaskFact | undefined, b: TaskFact): TaskFact {
+function pickNewer(a: TaskFact | undefined, b: TaskFact): TaskFact {
   if (a === undefined) return b;
   const order =
     stateTimestamp(a) - stateTimestamp(b) ||

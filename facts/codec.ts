@@ -1,11 +1,11 @@
 import { NetError } from "../lib/error.ts";
-import { fieldOf, object, oneOf, type Parser, repeated, ShapeError, text } from "../lib/shape.ts";
+import { fieldOf, interned, object, oneOf, type Parser, ShapeError, text } from "../lib/shape.ts";
 import { FACT_KINDS, type Fact, KIND_BY_NAME, mapKinds } from "./fact.ts";
 import { natural, nodeId, positive } from "./fields.ts";
 import { LIMIT } from "./limit.ts";
 
 const head = {
-  owner: repeated(nodeId),
+  owner: interned(nodeId),
   key: text(LIMIT.key),
   version: positive,
   observedAt: natural,
@@ -25,15 +25,15 @@ export interface EncodedFact {
 
 /** Encodes a fact. Throws a NetError `invalid` if other nodes would reject it. */
 export function encodeFact(fact: Fact): Uint8Array {
-  return canonicalFact(fact).bytes;
+  return canonicalizeFact(fact).bytes;
 }
 
 /** Returns the fact as other nodes will decode it. Throws like {@link encodeFact}. */
-export function canonicalFact(input: Fact): EncodedFact {
+export function canonicalizeFact(input: Fact): EncodedFact {
   const fact = validateFact(`publish the ${input.kind} fact`, input);
   const bytes = new TextEncoder().encode(JSON.stringify(fact));
   if (bytes.length > LIMIT.factBytes)
-    throw tooLarge(`publish the ${fact.kind} fact ${quoteKey(fact.key)}`, bytes.length);
+    throw factTooLargeError(`publish the ${fact.kind} fact ${quoteKey(fact.key)}`, bytes.length);
   return { fact, bytes };
 }
 
@@ -43,7 +43,7 @@ export function canonicalFact(input: Fact): EncodedFact {
  */
 export function decodeFact(bytes: Uint8Array): Fact {
   const tried = "decode a fact from another node";
-  if (bytes.length > LIMIT.factBytes) throw tooLarge(tried, bytes.length);
+  if (bytes.length > LIMIT.factBytes) throw factTooLargeError(tried, bytes.length);
   return validateFact(tried, parseJson(tried, bytes));
 }
 
@@ -68,7 +68,7 @@ function validateFact(tried: string, value: unknown): Fact {
   }
 }
 
-function tooLarge(tried: string, bytes: number): NetError {
+function factTooLargeError(tried: string, bytes: number): NetError {
   return new NetError("invalid", {
     tried,
     said: `the fact has ${bytes} bytes, more than ${LIMIT.factBytes}`,

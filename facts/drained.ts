@@ -3,7 +3,7 @@ import type { DrainFact, TaskFact } from "./fact.ts";
 import type { NodeView } from "./view.ts";
 
 /** Tracks drained nodes and tasks across the cluster. */
-export class Drained {
+export class DrainIndex {
   /** Drain start times by target (`node/<id>` or `task/<key>`), then by fact owner. */
   readonly #targets = new Map<string, Map<string, number>>();
   /** Node addresses by node ID. */
@@ -24,17 +24,18 @@ export class Drained {
   /** Returns when the task or its node began draining, or undefined if neither is drained. */
   since(key: string, { owner, body }: TaskFact): number | undefined {
     if (this.#targets.size === 0) return undefined;
-    const startTimes = [this.#sinceOf(`task/${key}`)];
-    if (body.observer === "node") startTimes.push(this.#sinceOf(`node/${owner}`));
+    const startTimes = [this.#drainStartTime(`task/${key}`)];
+    if (body.observer === "node") startTimes.push(this.#drainStartTime(`node/${owner}`));
     for (const target of this.#targets.keys()) {
       const addresses = target.startsWith("node/") ? this.#addresses.get(target.slice("node/".length)) : undefined;
-      if (addresses?.some((address) => body.agent.addresses.includes(address))) startTimes.push(this.#sinceOf(target));
+      if (addresses?.some((address) => body.agent.addresses.includes(address)))
+        startTimes.push(this.#drainStartTime(target));
     }
     const earliest = Math.min(...startTimes.flatMap((moment) => moment ?? []));
     return Number.isFinite(earliest) ? earliest : undefined;
   }
 
-  #sinceOf(target: string): number | undefined {
+  #drainStartTime(target: string): number | undefined {
     const owners = this.#targets.get(target);
     return owners && Math.min(...owners.values());
   }

@@ -21,15 +21,15 @@ export function changesFromGossip(
 ): FactChange[] {
   return values.map(({ key, value }) => {
     try {
-      if (value !== undefined) return { type: "put", fact: known(value) ?? factOf(owner, key, value) };
+      if (value !== undefined) return { type: "put", fact: known(value) ?? decodeOwnedFact(owner, key, value) };
     } catch (error) {
-      onRefused(refusal(owner, key, error));
+      onRefused(rejectedFactError(owner, key, error));
     }
     return { type: "remove", owner, name: key };
   });
 }
 
-function factOf(owner: string, key: string, value: Uint8Array): Fact {
+function decodeOwnedFact(owner: string, key: string, value: Uint8Array): Fact {
   const fact = decodeFact(value);
   const [tried, remedy] = [`accept the fact ${key} from ${owner}`, "check which host is using that node ID"];
   if (fact.owner !== owner)
@@ -39,7 +39,7 @@ function factOf(owner: string, key: string, value: Uint8Array): Fact {
   return fact;
 }
 
-function refusal(owner: string, key: string, error: unknown): NetError {
+function rejectedFactError(owner: string, key: string, error: unknown): NetError {
   const tried = `accept the fact ${key.slice(0, 100)} from ${owner}`;
   return new NetError("invalid", { tried, said: messageOf(error), cause: error });
 }

@@ -1,4 +1,4 @@
-import { maybe, object, type Parser, repeated, text, textRecord, textSet } from "../lib/shape.ts";
+import { interned, maybe, object, type Parser, text, textRecord, textSet } from "../lib/shape.ts";
 import { LIMIT } from "./limit.ts";
 
 /** A task's marathon-lb and Edge-LB labels. Values stay unparsed so that the load balancer can report invalid ones. */
@@ -18,7 +18,7 @@ const TEMPLATE = /^HAPROXY_\d+_BACKEND_\w*(?:HEAD|OPTIONS)$/;
 
 const name = text(LIMIT.l7Name);
 
-export const l7Labels: Parser<L7Labels> = repeated(
+export const l7Labels: Parser<L7Labels> = interned(
   object<L7Labels>({
     values: textRecord(text(LIMIT.l7Value, 0), LIMIT.l7Labels),
     omitted: maybe(textSet(name, LIMIT.l7Labels)),
@@ -26,20 +26,20 @@ export const l7Labels: Parser<L7Labels> = repeated(
 );
 
 /** Extracts layer 7 labels in name order, up to the limits. Returns undefined if the task has none. */
-export function l7LabelsOf(labels: Iterable<readonly [name: string, value: string]>): L7Labels | undefined {
-  const own = [...new Map(labels)].filter(([key]) => NAME.test(key) && key.length <= LIMIT.l7Name);
-  if (own.length === 0) return undefined;
+export function extractL7Labels(labels: Iterable<readonly [name: string, value: string]>): L7Labels | undefined {
+  const matching = [...new Map(labels)].filter(([key]) => NAME.test(key) && key.length <= LIMIT.l7Name);
+  if (matching.length === 0) return undefined;
   const values: Record<string, string> = {};
   const omitted: string[] = [];
-  let [left, room]: [number, number] = [LIMIT.l7Labels, LIMIT.l7Characters];
-  for (const [key, written] of own.sort(([a], [b]) => (a < b ? -1 : 1))) {
+  let [remainingLabels, remainingCharacters]: [number, number] = [LIMIT.l7Labels, LIMIT.l7Characters];
+  for (const [key, rawValue] of matching.sort(([a], [b]) => (a < b ? -1 : 1))) {
     // Facts cannot contain control characters. Escape line breaks as marathon-lb's variables do.
-    const value = TEMPLATE.test(key) ? written.replace(/\r?\n/g, "\\n").replaceAll("\t", " ") : written;
+    const value = TEMPLATE.test(key) ? rawValue.replace(/\r?\n/g, "\\n").replaceAll("\t", " ") : rawValue;
     const size = key.length + value.length;
-    if (left > 0 && size <= room && isPlain(value)) {
+    if (remainingLabels > 0 && size <= remainingCharacters && isPlain(value)) {
       values[key] = value;
-      left -= 1;
-      room -= size;
+      remainingLabels -= 1;
+      remainingCharacters -= size;
     } else omitted.push(key);
   }
   return omitted.length === 0 ? { values } : { values, omitted: omitted.slice(0, LIMIT.l7Labels) };
@@ -51,6 +51,6 @@ function isPlain(value: string): boolean {
 
 /** Returns the labels with credentials redacted. */
 export function withoutSecrets({ values, ...rest }: L7Labels): L7Labels {
-  const shown = Object.entries(values).map(([key, value]) => [key, SECRET.test(key) ? "(hidden)" : value]);
-  return { values: Object.fromEntries(shown), ...rest };
+  const redacted = Object.entries(values).map(([key, value]) => [key, SECRET.test(key) ? "(hidden)" : value]);
+  return { values: Object.fromEntries(redacted), ...rest };
 }

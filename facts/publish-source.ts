@@ -15,14 +15,14 @@ export interface PublishingSink extends SourceSink {
  * Creates a sink that publishes one source's tasks. The shared publisher merges the reports of all sources. When a
  * rejected task is fixed or removed, `onResolved` is called with a remaining problem, if any.
  */
-export function publishingSink(
+export function createPublishingSink(
   publisher: Publisher,
   onProblem: (error: NetError) => void,
-  onOver: (rest: NetError | undefined) => void = () => {},
+  onResolved: (rest: NetError | undefined) => void = () => {},
 ): PublishingSink {
   const reported = publisher.tasks.newSource();
-  const problems = new Problems(onProblem, onOver);
-  const say = (key: string): void => {
+  const problems = new Problems(onProblem, onResolved);
+  const publishTask = (key: string): void => {
     try {
       publisher.tasks.publish(key);
       problems.clear(key);
@@ -34,10 +34,10 @@ export function publishingSink(
     const key = keyOfTask(task);
     if (reported.get(key) === task) return;
     reported.set(key, task);
-    say(key);
+    publishTask(key);
   };
   const withdraw = (key: string): void => {
-    if (reported.delete(key)) say(key);
+    if (reported.delete(key)) publishTask(key);
   };
   return {
     get size() {

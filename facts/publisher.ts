@@ -1,5 +1,5 @@
 import { messageOf, NetError } from "../lib/error.ts";
-import { canonicalFact, type EncodedFact } from "./codec.ts";
+import { canonicalizeFact, type EncodedFact } from "./codec.ts";
 import { type Fact, type FactKind, type FactOf, factName, KIND_BY_NAME } from "./fact.ts";
 import type { GossipedValue } from "./gossiped.ts";
 import { TaskReports } from "./task-reports.ts";
@@ -45,7 +45,7 @@ export class Publisher {
     if (before !== undefined && Bun.deepEquals(before.body, statement.body, true)) return;
     const { owner, now } = this.#options;
     try {
-      const { fact, bytes } = canonicalFact({
+      const { fact, bytes } = canonicalizeFact({
         owner,
         version: ++this.#version,
         observedAt: now(),
@@ -68,7 +68,7 @@ export class Publisher {
   publish<K extends FactKind>(kind: K, body: FactOf<K>["body"]): void {
     const { owner, now } = this.#options;
     const statement = { kind, key: KIND_BY_NAME[kind].keyOf(body, owner), body } as Statement;
-    canonicalFact({ owner, version: this.#version + 1, observedAt: now(), ...statement });
+    canonicalizeFact({ owner, version: this.#version + 1, observedAt: now(), ...statement });
     this.put(statement);
     this.flush();
   }
@@ -114,9 +114,12 @@ export class Publisher {
   flush(): void {
     this.#problem = undefined;
     if (this.#pending.size === 0) return;
-    const taken = [...this.#pending].filter(([, said]) => said === undefined);
-    const put = taken.length === this.#pending.size ? [] : [...this.#pending].filter(([, said]) => said !== undefined);
-    const all = taken.length === 0 ? put : [...taken, ...put];
+    const withdrawals = [...this.#pending].filter(([, encoded]) => encoded === undefined);
+    const put =
+      withdrawals.length === this.#pending.size
+        ? []
+        : [...this.#pending].filter(([, encoded]) => encoded !== undefined);
+    const all = withdrawals.length === 0 ? put : [...withdrawals, ...put];
     let size = MAX_BATCH_SIZE;
     for (let at = 0; at < all.length; ) {
       const batch = all.slice(at, at + size);
@@ -135,10 +138,12 @@ export class Publisher {
   }
 
   #write(batch: readonly (readonly [string, EncodedFact | undefined])[]): NetError | undefined {
-    this.#written = new Map(batch.flatMap(([, said]) => (said === undefined ? [] : [[said.bytes, said.fact]])));
+    this.#written = new Map(
+      batch.flatMap(([, encoded]) => (encoded === undefined ? [] : [[encoded.bytes, encoded.fact]])),
+    );
     try {
-      this.#options.write(batch.map(([key, said]) => ({ key, value: said?.bytes })));
-      for (const [key, said] of batch) if (this.#pending.get(key) === said) this.#pending.delete(key);
+      this.#options.write(batch.map(([key, encoded]) => ({ key, value: encoded?.bytes })));
+      for (const [key, encoded] of batch) if (this.#pending.get(key) === encoded) this.#pending.delete(key);
       return undefined;
     } catch (error) {
       if (error instanceof NetError) return error;

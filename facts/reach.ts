@@ -17,7 +17,7 @@ export interface Reach {
 }
 
 /** Reaches a task through host ports, with one node address per family. */
-export function atNode({ agent, mode }: Task): Reach {
+export function reachViaNode({ agent, mode }: Task): Reach {
   return {
     addresses: oneOfEachFamily(agent.addresses),
     portOf: ({ host, container }) => host ?? (mode === "host" ? container : undefined),
@@ -25,14 +25,14 @@ export function atNode({ agent, mode }: Task): Reach {
 }
 
 /** Reaches a task at its container addresses, which may be routable only on its node. */
-export function atContainer({ addresses }: Task): Reach {
+export function reachViaContainer({ addresses }: Task): Reach {
   return { addresses: addresses.map(({ address }) => address), portOf: ({ container }) => container };
 }
 
 /** Chooses one way for remote clients to reach all of a task's ports. Uses the node if any port is mapped. */
-export function fromOthers(task: Task): Reach {
+export function reachFromRemote(task: Task): Reach {
   const isMapped = task.ports.some(({ host }) => host !== undefined);
-  return isMapped || task.addresses.length === 0 ? atNode(task) : atContainer(task);
+  return isMapped || task.addresses.length === 0 ? reachViaNode(task) : reachViaContainer(task);
 }
 
 /**
@@ -46,19 +46,20 @@ export function fromOthers(task: Task): Reach {
  */
 export function taskEndpoints(task: Task, port: TaskPort, isOwn: boolean): TaskEndpoint[] {
   const { host, container } = port;
-  const containers = atContainer(task).addresses;
-  const nodes = atNode(task).addresses;
+  const containers = reachViaContainer(task).addresses;
+  const nodes = reachViaNode(task).addresses;
   const own = oneOfEachFamily(containers);
-  if (task.mode === "host") return at(own.length > 0 ? own : nodes, container ?? host);
-  if (host === undefined) return at(containers, container);
-  if (isOwn && task.runtime !== "docker" && container !== undefined && own.length > 0) return at(own, container);
-  return at(
+  if (task.mode === "host") return toEndpoints(own.length > 0 ? own : nodes, container ?? host);
+  if (host === undefined) return toEndpoints(containers, container);
+  if (isOwn && task.runtime !== "docker" && container !== undefined && own.length > 0)
+    return toEndpoints(own, container);
+  return toEndpoints(
     nodes.filter((address) => !isV6(address) || own.some(isV6)),
     host,
   );
 }
 
-function at(addresses: readonly string[], port: number | undefined): TaskEndpoint[] {
+function toEndpoints(addresses: readonly string[], port: number | undefined): TaskEndpoint[] {
   return port === undefined ? [] : addresses.map((address) => ({ ip: parseIp(address), port }));
 }
 

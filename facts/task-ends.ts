@@ -40,7 +40,7 @@ export class TaskEnds {
   /** Tasks that another node reported since their end. */
   readonly #reported = new Set<string>();
   readonly #cancels: Cancel[];
-  #soon: Cancel | undefined;
+  #cancelUpdate: Cancel | undefined;
 
   constructor(options: TaskEndsOptions) {
     this.#options = options;
@@ -49,14 +49,14 @@ export class TaskEnds {
     this.#cancels = [
       every(clock, SWEEP_MS, () => this.#sweep()),
       view.subscribe(({ tasks }) => {
-        for (const { key } of tasks.added) this.#note(key);
-        for (const { key } of tasks.changed) this.#note(key);
+        for (const { key } of tasks.added) this.#scheduleMarkerUpdate(key);
+        for (const { key } of tasks.changed) this.#scheduleMarkerUpdate(key);
       }),
     ];
   }
 
   stop(): void {
-    this.#soon?.();
+    this.#cancelUpdate?.();
     for (const cancel of this.#cancels) cancel();
   }
 
@@ -79,8 +79,10 @@ export class TaskEnds {
   endMissing(agent: string, moment: number, has: (key: string) => boolean): void {
     for (const key of this.#options.view.reportedByMasters(agent)) {
       if (has(key)) continue;
-      const isDenied = [...this.#liveReports(key)].some(({ at, task }) => at <= moment && task.state !== "preparing");
-      if (isDenied) this.#end(key, moment, "node");
+      const hasStaleReport = [...this.#liveReports(key)].some(
+        ({ at, task }) => at <= moment && task.state !== "preparing",
+      );
+      if (hasStaleReport) this.#end(key, moment, "node");
     }
     for (const [key, { at, observer }] of this.#ended) {
       if (observer === "node" && at < moment && has(key)) this.#revive(key);
@@ -117,11 +119,11 @@ export class TaskEnds {
   }
 
   /** Defers the update, because view subscribers must not publish. */
-  #note(key: string): void {
+  #scheduleMarkerUpdate(key: string): void {
     if (!this.#ended.has(key)) return;
     this.#reported.add(key);
-    this.#soon ??= this.#options.clock.schedule(0, () => {
-      this.#soon = undefined;
+    this.#cancelUpdate ??= this.#options.clock.schedule(0, () => {
+      this.#cancelUpdate = undefined;
       for (const each of this.#reported) this.#updateMarker(each);
       this.#reported.clear();
       this.#options.publisher.flush();
@@ -131,11 +133,11 @@ export class TaskEnds {
   /** Publishes the end marker if an older report still shows the task as alive. Otherwise withdraws the marker. */
   #updateMarker(key: string): void {
     const end = this.#ended.get(key);
-    const living = end && [...this.#liveReports(key)].find(({ at }) => at <= end.at)?.task;
-    if (living === undefined) {
+    const liveTask = end && [...this.#liveReports(key)].find(({ at }) => at <= end.at)?.task;
+    if (liveTask === undefined) {
       if (!this.#markers.delete(key)) return;
     } else
-      this.#markers.set(key, { ...living, state: "terminal", at: end?.at ?? 0, observer: end?.observer ?? "master" });
+      this.#markers.set(key, { ...liveTask, state: "terminal", at: end?.at ?? 0, observer: end?.observer ?? "master" });
     this.#options.publisher.tasks.publish(key);
   }
 

@@ -1,5 +1,5 @@
 import { LIMIT } from "./limit.ts";
-import { balanceOf, type Protocol, type TaskPort } from "./task.ts";
+import { type Protocol, readBalanceLabels, type TaskPort } from "./task.ts";
 import { integerInRange, labelsOf, listOf, memberOf, stringOrUndefined } from "./task-mesos-json.ts";
 
 /** A port from a mapping, a task label or discovery information. */
@@ -13,11 +13,11 @@ const MAX_PORT = 65_535;
 const PROTOCOLS: Readonly<Record<string, Protocol>> = { tcp: "tcp", udp: "udp", sctp: "sctp" };
 
 /** Parses Docker or CNI `port_mappings`. The protocol defaults to TCP, as in the Mesos port mapper. */
-export function mappedPorts(mappings: unknown): MesosPort[] {
+export function parsePortMappings(mappings: unknown): MesosPort[] {
   return listOf(mappings).flatMap((mapping) => {
     const protocol = PROTOCOLS[(stringOrUndefined(memberOf(mapping, "protocol")) ?? "tcp").toLowerCase()];
-    const host = portOf(memberOf(mapping, "host_port"));
-    const container = portOf(memberOf(mapping, "container_port"));
+    const host = parsePort(memberOf(mapping, "host_port"));
+    const container = parsePort(memberOf(mapping, "container_port"));
     if (protocol === undefined || container === undefined) return [];
     return [{ protocol, ...(host !== undefined && { host }), container, vips: [] }];
   });
@@ -27,15 +27,15 @@ export function mappedPorts(mappings: unknown): MesosPort[] {
  * Parses discovery ports. A port without a protocol yields both TCP and UDP. Skips ports with an unknown protocol,
  * number 0 or an invalid scope. (DC/OS drops all of a task's ports if one scope is invalid.)
  */
-export function publishedPorts(ports: unknown): MesosPort[] {
+export function parseDiscoveryPorts(ports: unknown): MesosPort[] {
   return listOf(ports).flatMap((port) => {
-    const number = portOf(memberOf(port, "number"));
+    const number = parsePort(memberOf(port, "number"));
     const labels = labelsOf(memberOf(port, "labels"));
     const scope = scopeOf(labels);
     if (number === undefined || scope === undefined) return [];
     const name = stringOrUndefined(memberOf(port, "name"));
     const network = labels.find(([key]) => key === "network-name")?.[1];
-    const balance = balanceOf((wanted) => labels.find(([key]) => key === wanted)?.[1]);
+    const balance = readBalanceLabels((wanted) => labels.find(([key]) => key === wanted)?.[1]);
     const common = {
       [scope]: number,
       ...(name && { name }),
@@ -43,7 +43,7 @@ export function publishedPorts(ports: unknown): MesosPort[] {
       ...(balance && { balance }),
       ...(network && { network }),
     };
-    return protocolsOf(memberOf(port, "protocol")).map((protocol) => ({ protocol, ...common }));
+    return parseProtocols(memberOf(port, "protocol")).map((protocol) => ({ protocol, ...common }));
   });
 }
 
@@ -53,12 +53,12 @@ export function resourcePorts(resources: unknown): number[] {
   for (const resource of listOf(resources)) {
     if (memberOf(resource, "name") !== "ports") continue;
     for (const range of listOf(memberOf(resource, "ranges", "range"))) {
-      const begin = portOf(memberOf(range, "begin"));
-      const end = portOf(memberOf(range, "end"));
+      const begin = parsePort(memberOf(range, "begin"));
+      const end = parsePort(memberOf(range, "end"));
       if (begin === undefined || end === undefined) continue;
       for (let port = begin; port <= end && numbers.length < LIMIT.agentPorts; port++) numbers.push(port);
     }
-    const single = portOf(memberOf(resource, "scalar", "value"));
+    const single = parsePort(memberOf(resource, "scalar", "value"));
     if (single !== undefined && numbers.length < LIMIT.agentPorts) numbers.push(single);
   }
   return numbers;
@@ -74,15 +74,15 @@ export function mergePorts(additions: readonly MesosPort[], base: readonly Mesos
   let merged: MesosPort[] = [...base];
   for (const addition of additions) {
     if (!merged.some((port) => samePort(port, addition))) merged = [addition, ...merged];
-    else merged = merged.map((port) => (samePort(port, addition) ? overlay(port, addition) : port));
+    else merged = merged.map((port) => (samePort(port, addition) ? mergePort(port, addition) : port));
   }
   return mergeDuplicates(merged, (port) => `${port.protocol} ${port.host} ${port.container} ${port.name}`);
 }
 
 /** Converts host ports to container ports for a host-mode task. Merges duplicates, keeping the first name. */
 export function hostModePorts(ports: readonly MesosPort[]): MesosPort[] {
-  const own = ports.map(({ host, ...port }) => (host === undefined ? port : { ...port, container: host }));
-  return mergeDuplicates(own, (port) => `${port.protocol} ${port.container}`);
+  const converted = ports.map(({ host, ...port }) => (host === undefined ? port : { ...port, container: host }));
+  return mergeDuplicates(converted, (port) => `${port.protocol} ${port.container}`);
 }
 
 function samePort(a: MesosPort, b: MesosPort): boolean {
@@ -90,7 +90,7 @@ function samePort(a: MesosPort, b: MesosPort): boolean {
   return (a.container !== undefined && a.container === b.container) || (a.host !== undefined && a.host === b.host);
 }
 
-function overlay(under: MesosPort, over: MesosPort): MesosPort {
+function mergePort(under: MesosPort, over: MesosPort): MesosPort {
   const balance = over.balance ?? under.balance;
   return { ...under, ...over, vips: sortedUnique([...under.vips, ...over.vips]), ...(balance && { balance }) };
 }
@@ -99,7 +99,7 @@ function mergeDuplicates(ports: readonly MesosPort[], keyOf: (port: MesosPort) =
   const byKey = new Map<string, MesosPort>();
   for (const port of ports) {
     const earlier = byKey.get(keyOf(port));
-    byKey.set(keyOf(port), earlier === undefined ? port : overlay(port, earlier));
+    byKey.set(keyOf(port), earlier === undefined ? port : mergePort(port, earlier));
   }
   return [...byKey.values()];
 }
@@ -110,14 +110,14 @@ function scopeOf(labels: readonly (readonly [string, string])[]): "host" | "cont
   return scopes.length <= 1 && (scope === "host" || scope === "container") ? scope : undefined;
 }
 
-function protocolsOf(value: unknown): Protocol[] {
+function parseProtocols(value: unknown): Protocol[] {
   const text = stringOrUndefined(value);
   if (text === undefined || text === "") return ["tcp", "udp"];
   const protocol = PROTOCOLS[text.toLowerCase()];
   return protocol === undefined ? [] : [protocol];
 }
 
-function portOf(value: unknown): number | undefined {
+function parsePort(value: unknown): number | undefined {
   return integerInRange(value, 1, MAX_PORT);
 }
 

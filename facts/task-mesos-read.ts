@@ -1,9 +1,9 @@
 import { formatIp, tryParseIp } from "../lib/address.ts";
 import { objectOf } from "../lib/object.ts";
-import { type L7Labels, l7LabelsOf } from "./l7-labels.ts";
+import { extractL7Labels, type L7Labels } from "./l7-labels.ts";
 import type { Discovery, Health, Protocol, TaskAddress, TaskState, Visibility } from "./task.ts";
 import { idOf, type JsonObject, labelsOf, listOf, memberOf, stringOrUndefined } from "./task-mesos-json.ts";
-import { type MesosPort, mappedPorts, publishedPorts, resourcePorts } from "./task-mesos-ports.ts";
+import { type MesosPort, parseDiscoveryPorts, parsePortMappings, resourcePorts } from "./task-mesos-ports.ts";
 
 /** The network mode declared in the task definition. */
 export type Attachment = "host" | "bridge" | "container";
@@ -51,7 +51,7 @@ const FINAL_STATES = new Set([
   "TASK_GONE_BY_OPERATOR",
 ]);
 
-const OUT_OF_SIGHT = new Set(["TASK_UNREACHABLE", "TASK_LOST"]);
+const LOST_CONTACT_STATES = new Set(["TASK_UNREACHABLE", "TASK_LOST"]);
 
 /**
  * Parses a v1 `Task` from the operator or agent API. Returns undefined if an ID is missing. Other malformed fields are
@@ -76,12 +76,12 @@ export function readTask(value: unknown): MesosTask | undefined {
     attachment: readAttachment(task["container"]),
     mappings: readMappings(task["container"]),
     labelled: readPortLabels(task["labels"], agentPorts),
-    published: publishedPorts(memberOf(task, "discovery", "ports", "ports")).map((port) => ({
+    published: parseDiscoveryPorts(memberOf(task, "discovery", "ports", "ports")).map((port) => ({
       name: "default",
       ...port,
     })),
     agentPorts,
-    l7: l7LabelsOf(labelsOf(task["labels"])),
+    l7: extractL7Labels(labelsOf(task["labels"])),
     hasHealthCheck: task["health_check"] !== undefined,
     state: stateOf(stringOrUndefined(task["state"]) ?? stringOrUndefined(memberOf(newest, "state"))),
     status: newest === undefined ? NO_STATUS : readStatus(newest),
@@ -96,13 +96,13 @@ export function readTask(value: unknown): MesosTask | undefined {
 export function updateTask(task: MesosTask, updated: JsonObject): MesosTask {
   const status = objectOf(updated["status"]);
   const { timestamp, healthy, addresses, mappings } = readStatus(status);
-  const isOutOfSight =
-    status["source"] === "SOURCE_MASTER" && OUT_OF_SIGHT.has(stringOrUndefined(status["state"]) ?? "");
+  const hasLostContact =
+    status["source"] === "SOURCE_MASTER" && LOST_CONTACT_STATES.has(stringOrUndefined(status["state"]) ?? "");
   return {
     ...task,
     state: stateOf(stringOrUndefined(updated["state"]) ?? stringOrUndefined(status["state"])),
     status: {
-      timestamp: isOutOfSight ? task.status.timestamp : Math.max(timestamp, task.status.timestamp),
+      timestamp: hasLostContact ? task.status.timestamp : Math.max(timestamp, task.status.timestamp),
       healthy,
       addresses: addresses.length > 0 ? addresses : task.status.addresses,
       mappings: mappings.length > 0 ? mappings : task.status.mappings,
@@ -144,7 +144,7 @@ function readStatus(status: unknown): MesosStatus {
     timestamp: timestampOf(status),
     healthy: typeof healthy === "boolean" ? healthy : undefined,
     addresses: infos.flatMap(readAddresses),
-    mappings: infos.flatMap((info) => mappedPorts(memberOf(info, "port_mappings"))),
+    mappings: infos.flatMap((info) => parsePortMappings(memberOf(info, "port_mappings"))),
   };
 }
 
@@ -162,7 +162,7 @@ function readAddresses(info: unknown): TaskAddress[] {
 function readDiscovery(value: unknown): Discovery | undefined {
   if (value === undefined || value === null) return undefined;
   const name = stringOrUndefined(memberOf(value, "name"));
-  const ports = publishedPorts(memberOf(value, "ports", "ports")).flatMap((port) => {
+  const ports = parseDiscoveryPorts(memberOf(value, "ports", "ports")).flatMap((port) => {
     const number = port.host ?? port.container;
     if (number === undefined) return [];
     const scope: "host" | "container" = port.host === undefined ? "container" : "host";
@@ -205,9 +205,9 @@ function dockerAttachment(network: string | undefined): Attachment {
 
 function readMappings(container: unknown): readonly MesosPort[] | undefined {
   const type = stringOrUndefined(memberOf(container, "type"));
-  if (type === "DOCKER") return mappedPorts(memberOf(container, "docker", "port_mappings"));
+  if (type === "DOCKER") return parsePortMappings(memberOf(container, "docker", "port_mappings"));
   const lists = listOf(memberOf(container, "network_infos")).map((info) => memberOf(info, "port_mappings"));
-  return lists.some(Array.isArray) ? lists.flatMap(mappedPorts) : undefined;
+  return lists.some(Array.isArray) ? lists.flatMap(parsePortMappings) : undefined;
 }
 
 /** Task labels `VIP_PORT<n>` = `tcp://<vip>`: the n-th port of the task's resources has that virtual IP. */

@@ -1,4 +1,4 @@
-import { type NetworkMode, type Observer, type Runtime, type Task, type TaskAgent, taskPort } from "./task.ts";
+import { buildTaskPort, type NetworkMode, type Observer, type Runtime, type Task, type TaskAgent } from "./task.ts";
 import { hostModePorts, mergePorts } from "./task-mesos-ports.ts";
 import { healthOf, type MesosTask } from "./task-mesos-read.ts";
 
@@ -27,7 +27,7 @@ export function deriveTask(task: MesosTask, { frameworkName, agent, observer }: 
     addresses: task.status.addresses,
     mode,
     runtime: RUNTIMES[task.container ?? ""] ?? "other",
-    ports: (mode === "host" ? hostModePorts(merged) : merged).map(taskPort),
+    ports: (mode === "host" ? hostModePorts(merged) : merged).map(buildTaskPort),
     agentPorts: task.agentPorts,
     ...(task.l7 !== undefined && { l7: task.l7 }),
     state: task.state,

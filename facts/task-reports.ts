@@ -38,9 +38,9 @@ export class TaskReports {
 
   /** Withdraws tasks that only retired sources reported. Call this once the new sources have reported all tasks. */
   dropRetired(): void {
-    const former = this.#sources.splice(0, this.#retiredCount);
+    const retired = this.#sources.splice(0, this.#retiredCount);
     this.#retiredCount = 0;
-    for (const key of former.flatMap((newSource) => [...newSource.keys()])) {
+    for (const key of retired.flatMap((newSource) => [...newSource.keys()])) {
       try {
         this.publish(key);
       } catch (error) {

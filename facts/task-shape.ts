@@ -1,12 +1,12 @@
 import {
   integer,
+  interned,
   ipText,
   list,
   maybe,
   object,
   oneOf,
   type Parser,
-  repeated,
   ShapeError,
   text,
   textSet,
@@ -30,9 +30,9 @@ export const portNumber = integer(1, 65_535);
 export const protocol: Parser<Protocol> = oneOf("tcp", "udp", "sctp");
 export const label = text(LIMIT.text);
 
-const framework = repeated(object<Framework>({ id: label, name: label }));
-const agent = repeated(object<TaskAgent>({ id: label, addresses: list(ipText, LIMIT.addresses) }));
-const address = object<TaskAddress>({ address: ipText, network: maybe(repeated(label)) });
+const framework = interned(object<Framework>({ id: label, name: label }));
+const agent = interned(object<TaskAgent>({ id: label, addresses: list(ipText, LIMIT.addresses) }));
+const address = object<TaskAddress>({ address: ipText, network: maybe(interned(label)) });
 
 const discoveryPort = object<DiscoveryPort>({
   protocol,
@@ -54,9 +54,9 @@ const portFields = object<TaskPort>({
   protocol,
   host: maybe(portNumber),
   container: maybe(portNumber),
-  name: maybe(repeated(label)),
+  name: maybe(interned(label)),
   vips: textSet(label, LIMIT.vips),
-  balance: maybe(repeated(object<PortBalance>({ scheduler: maybe(word), affinity: maybe(word), weight: maybe(word) }))),
+  balance: maybe(interned(object<PortBalance>({ scheduler: maybe(word), affinity: maybe(word), weight: maybe(word) }))),
 });
 
 const port: Parser<TaskPort> = (value, at) => {

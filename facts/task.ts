@@ -50,12 +50,12 @@ export interface PortBalance {
  * Reads the load balancing labels through `labelOf`, or returns undefined if none is set. Truncates long values so that
  * the load balancer can still reject them by label name.
  */
-export function balanceOf(labelOf: (name: string) => string | undefined): PortBalance | undefined {
-  const said = BALANCE_LABELS.flatMap(([field, name]) => {
+export function readBalanceLabels(labelOf: (name: string) => string | undefined): PortBalance | undefined {
+  const entries = BALANCE_LABELS.flatMap(([field, name]) => {
     const value = labelOf(name);
     return value === undefined ? [] : [[field, value.slice(0, LIMIT.word)] as const];
   });
-  return said.length === 0 ? undefined : Object.fromEntries(said);
+  return entries.length === 0 ? undefined : Object.fromEntries(entries);
 }
 
 const BALANCE_LABELS = [
@@ -79,10 +79,10 @@ export interface TaskPort {
 }
 
 /** Builds a port with canonical field order, so that gossip need not retain an encoded copy of the task. */
-export function taskPort(
-  given: Pick<TaskPort, "protocol" | "vips"> & { readonly [K in keyof TaskPort]: TaskPort[K] | undefined },
+export function buildTaskPort(
+  fields: Pick<TaskPort, "protocol" | "vips"> & { readonly [K in keyof TaskPort]: TaskPort[K] | undefined },
 ): TaskPort {
-  const { protocol, host, container, name, vips, balance } = given;
+  const { protocol, host, container, name, vips, balance } = fields;
   return {
     protocol,
     ...(host !== undefined && { host }),

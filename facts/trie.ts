@@ -85,7 +85,7 @@ export class TrieMap<T> {
     const hash = hashOf(key);
     let node = this.#root;
     for (let shift = 0; node !== undefined; shift += BITS) {
-      if (isLeaf(node)) return leafOf(node, key);
+      if (isLeaf(node)) return findLeaf(node, key);
       const bit = bitOf(hash, shift);
       node = (node.bitmap & bit) === 0 ? undefined : node.children[positionOf(node.bitmap, bit)];
     }
@@ -116,7 +116,7 @@ function drop<T>(first: Leaf<T>, key: string): Leaf<T> | undefined {
   return { ...first, next: first.next && drop(first.next, key) };
 }
 
-function leafOf<T>(first: Leaf<T>, key: string): Leaf<T> | undefined {
+function findLeaf<T>(first: Leaf<T>, key: string): Leaf<T> | undefined {
   let leaf: Leaf<T> | undefined = first;
   while (leaf !== undefined && leaf.key !== key) leaf = leaf.next;
   return leaf;
@@ -140,11 +140,12 @@ function remove<T>(node: TrieNode<T>, hash: number, key: string, shift: number):
   const bit = bitOf(hash, shift);
   const position = positionOf(node.bitmap, bit);
   const child = node.children[position];
-  const left = child === undefined ? undefined : remove(child, hash, key, shift + BITS);
-  const children = left === undefined ? node.children.toSpliced(position, 1) : node.children.with(position, left);
+  const remainingChild = child === undefined ? undefined : remove(child, hash, key, shift + BITS);
+  const children =
+    remainingChild === undefined ? node.children.toSpliced(position, 1) : node.children.with(position, remainingChild);
   const [only] = children;
   if (children.length === 1 && only !== undefined && isLeaf(only)) return only;
-  return { bitmap: left === undefined ? node.bitmap & ~bit : node.bitmap, children };
+  return { bitmap: remainingChild === undefined ? node.bitmap & ~bit : node.bitmap, children };
 }
 
 /** Iterative, because recursion would pass each entry through one generator per level. */
@@ -169,9 +170,9 @@ function* differences<T>(before: TrieNode<T> | undefined, after: TrieNode<T> | u
   }
   const old = new Map(before && walk(before));
   for (const [key, value] of after === undefined ? [] : walk(after)) {
-    const was = old.get(key);
+    const oldValue = old.get(key);
     old.delete(key);
-    if (was !== value) yield { key, before: was, after: value };
+    if (oldValue !== value) yield { key, before: oldValue, after: value };
   }
   for (const [key, value] of old) yield { key, before: value, after: undefined };
 }

@@ -38,7 +38,7 @@ export type Snapshot = { readonly generation: number } & { readonly [T in keyof 
 export type ViewDelta = { readonly generation: number } & { readonly [T in keyof Entries]: Changes<Entries[T]> };
 
 /** Kinds with a merge rule. */
-const SHARED_KEYS: ReadonlySet<string> = new Set(KINDS.filter(({ choose }) => choose).map(({ kind }) => kind));
+const MERGED_KINDS: ReadonlySet<string> = new Set(KINDS.filter(({ choose }) => choose).map(({ kind }) => kind));
 
 /** A table of any kind. It must only be given facts of that kind. */
 type AnyTable = Pick<Table<Fact, unknown>, "put" | "drop" | "candidates" | "touch" | "touchAll" | "settle" | "shown">;
@@ -71,7 +71,7 @@ export class FactView {
   readonly #readers = new Set<ViewReader>();
   readonly #nodes: Table<NodeFact, NodeView>;
   readonly #tasks: Table<TaskFact, TaskFact>;
-  readonly #lostTasks = tableOf<TaskFact>();
+  readonly #lostTasks = createTable<TaskFact>();
   readonly #byKind = new Map<string, AnyTable>();
   readonly #tables: { readonly name: keyof Entries; readonly table: AnyTable }[] = [];
   readonly #context: ChoiceContext;
@@ -80,14 +80,14 @@ export class FactView {
   #isNotifying = false;
 
   constructor() {
-    const context = this.#contextOfChoice();
+    const context = this.#createChoiceContext();
     this.#context = context;
     this.#nodes = new Table({
       choose: ([fact]) => (fact === undefined ? undefined : { fact, liveness: context.livenessOf(fact.owner) }),
       same: (a, b) => a.fact === b.fact && a.liveness === b.liveness,
       factOf: ({ fact }) => fact,
     });
-    this.#tasks = tableOf((facts) => chooseTask(facts, context));
+    this.#tasks = createTable((facts) => chooseTask(facts, context));
     for (const definition of KINDS) {
       const table = this.#tableFor(definition);
       this.#byKind.set(definition.kind, table);
@@ -153,7 +153,7 @@ export class FactView {
     let snapshot: Record<string, unknown> | undefined;
     for (const { name, table } of this.#tables) {
       const changes =
-        name === "tasks" ? this.#tasks.settle((key, shown) => this.#noteLost(key, shown)) : table.settle();
+        name === "tasks" ? this.#tasks.settle((key, shown) => this.#updateLostTask(key, shown)) : table.settle();
       if (hasNoChanges(changes)) continue;
       const generation = this.#snapshot.generation + 1;
       delta ??= { ...this.#noChanges, generation };
@@ -170,7 +170,7 @@ export class FactView {
   #tableFor({ kind, choose }: RegisteredKind): AnyTable {
     if (kind === "node") return this.#nodes;
     if (kind === "task") return this.#tasks;
-    return tableOf<Fact>(choose && ((facts) => choose(facts, this.#context)));
+    return createTable<Fact>(choose && ((facts) => choose(facts, this.#context)));
   }
 
   #notify(delta: ViewDelta): void {
@@ -182,7 +182,7 @@ export class FactView {
     }
   }
 
-  #contextOfChoice(): ChoiceContext {
+  #createChoiceContext(): ChoiceContext {
     const authorities = this.#authorities;
     const livenessOf = (owner: string): Liveness => this.#liveness.get(owner) ?? "alive";
     const isAlive = (owner: string): boolean => livenessOf(owner) === "alive";
@@ -229,23 +229,23 @@ export class FactView {
     this.#liveness.set(owner, liveness);
     for (const fact of this.#owned.at(owner)) {
       if (fact.kind === "node") this.#touchNode(fact);
-      else if (SHARED_KEYS.has(fact.kind)) this.#byKind.get(fact.kind)?.touch(fact.key);
+      else if (MERGED_KINDS.has(fact.kind)) this.#byKind.get(fact.kind)?.touch(fact.key);
     }
   }
 
   #touchNode({ key, body }: NodeFact): void {
     this.#nodes.touch(key);
-    for (const place of [...body.speaks.agents, ...body.addresses]) this.#touchAgent(place);
+    for (const agentKey of [...body.speaks.agents, ...body.addresses]) this.#touchAgent(agentKey);
   }
 
   /** Marks the tasks indexed under an agent ID or node address as dirty. */
-  #touchAgent(place: string): void {
-    for (const key of this.#fromMasters.at(place)) this.#tasks.touch(key);
-    for (const key of this.#lost.at(place)) this.#tasks.touch(key);
+  #touchAgent(agentKey: string): void {
+    for (const key of this.#fromMasters.at(agentKey)) this.#tasks.touch(key);
+    for (const key of this.#lost.at(agentKey)) this.#tasks.touch(key);
   }
 
   /** Updates the lost task table for a reevaluated task. */
-  #noteLost(key: string, shown: TaskFact | undefined): void {
+  #updateLostTask(key: string, shown: TaskFact | undefined): void {
     const lost = shown === undefined ? chooseLostTask(this.#tasks.candidates(key), this.#context) : undefined;
     const before = this.#agentOfLost.get(key);
     const agent = lost?.body.agent.id;
@@ -261,8 +261,8 @@ export class FactView {
   }
 
   #replace(before: Fact | undefined, after: Fact | undefined): void {
-    if (before !== undefined) this.#leave(before);
-    if (after !== undefined) this.#enter(after);
+    if (before !== undefined) this.#removeFact(before);
+    if (after !== undefined) this.#addFact(after);
     const nodeBefore = before?.kind === "node" ? before : undefined;
     const nodeAfter = after?.kind === "node" ? after : undefined;
     if (nodeBefore !== undefined || nodeAfter !== undefined) this.#updateAuthority(nodeBefore, nodeAfter);
@@ -271,18 +271,18 @@ export class FactView {
   #updateAuthority(before: NodeFact | undefined, after: NodeFact | undefined): void {
     const owner = after?.owner ?? before?.owner ?? "";
     const { places, master, epoch } = this.#authorities.update(owner, before, after);
-    for (const place of places) this.#touchAgent(place);
-    if (master) for (const place of this.#fromMasters.buckets()) this.#touchAgent(place);
+    for (const agentKey of places) this.#touchAgent(agentKey);
+    if (master) for (const agentKey of this.#fromMasters.buckets()) this.#touchAgent(agentKey);
     if (epoch) this.#byKind.get("assignment")?.touchAll();
   }
 
-  #enter(fact: Fact): void {
+  #addFact(fact: Fact): void {
     this.#byKind.get(fact.kind)?.put(tableKey(fact), fact);
     this.#owned.add(fact.owner, fact);
     if (fact.kind === "task") this.#indexFromMaster(fact);
   }
 
-  #leave(fact: Fact): void {
+  #removeFact(fact: Fact): void {
     this.#byKind.get(fact.kind)?.drop(tableKey(fact), fact.owner);
     this.#owned.delete(fact.owner, fact);
     if (fact.kind === "task") this.#unindexFromMaster(fact);
@@ -294,7 +294,7 @@ export class FactView {
   }
 
   #indexFromMaster({ key, body }: TaskFact): void {
-    if (body.observer === "master") for (const place of agentKeys(body.agent)) this.#fromMasters.add(place, key);
+    if (body.observer === "master") for (const agentKey of agentKeys(body.agent)) this.#fromMasters.add(agentKey, key);
   }
 
   /** Keeps index entries that another master's report of the same task still needs. */
@@ -302,12 +302,12 @@ export class FactView {
     if (body.observer !== "master") return;
     const others = this.#tasks.candidates(key).filter((fact) => fact.body.observer === "master");
     const kept = new Set(others.flatMap((fact) => agentKeys(fact.body.agent)));
-    for (const place of agentKeys(body.agent)) if (!kept.has(place)) this.#fromMasters.delete(place, key);
+    for (const agentKey of agentKeys(body.agent)) if (!kept.has(agentKey)) this.#fromMasters.delete(agentKey, key);
   }
 }
 
 /** Creates a table that exposes facts unchanged. By default, it selects each key's only fact. */
-function tableOf<F extends Fact>(choose = ([fact]: Iterable<F>): F | undefined => fact): Table<F, F> {
+function createTable<F extends Fact>(choose = ([fact]: Iterable<F>): F | undefined => fact): Table<F, F> {
   return new Table<F, F>({ choose, same: Object.is, factOf: (fact) => fact });
 }
 
@@ -315,7 +315,7 @@ function tableOf<F extends Fact>(choose = ([fact]: Iterable<F>): F | undefined =
 type NamedFact = Readonly<Record<"owner" | "kind" | "key", string>>;
 
 function tableKey({ owner, kind, key }: NamedFact): string {
-  return SHARED_KEYS.has(kind) ? key : `${owner}/${key}`;
+  return MERGED_KINDS.has(kind) ? key : `${owner}/${key}`;
 }
 
 function agentKeys({ id, addresses }: TaskAgent): readonly string[] {

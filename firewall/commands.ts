@@ -67,15 +67,15 @@ export interface FirewallEntry {
  * Returns the commands that add an entry. `present` lists the existing chains, or is undefined if the table is missing.
  * The transaction fails with EEXIST if another container holds one of the keys.
  */
-export function additionCommands(entry: FirewallEntry, present: readonly string[] | undefined): string[] {
+export function buildAddCommands(entry: FirewallEntry, present: readonly string[] | undefined): string[] {
   const ref = tableRef(entry.table);
   const comment = ownerComment(entry.owner);
   return [
-    ...(present === undefined ? tableCommands(entry.table) : []),
-    ...entry.chains.flatMap((chain) => chainCommands(ref, chain, present ?? [])),
+    ...(present === undefined ? buildTableCommands(entry.table) : []),
+    ...entry.chains.flatMap((chain) => buildChainCommands(ref, chain, present ?? [])),
     ...entry.elements.map(({ set, key, data }) => {
-      const value = data.length === 0 ? "" : ` : ${joined(data)}`;
-      return `create element ${ref} ${set} { ${joined(key)} comment "${comment}"${value} }`;
+      const value = data.length === 0 ? "" : ` : ${formatFields(data)}`;
+      return `create element ${ref} ${set} { ${formatFields(key)} comment "${comment}"${value} }`;
     }),
   ];
 }
@@ -97,14 +97,14 @@ export function planRemoval(
   isGone: (element: HeldElement) => boolean,
 ): Removal {
   const ref = tableRef(table);
-  const gone = held.filter(isGone);
-  if (gone.length === held.length) return { commands: [`delete table ${ref}`], left: undefined };
+  const removed = held.filter(isGone);
+  if (removed.length === held.length) return { commands: [`delete table ${ref}`], left: undefined };
   const used = new Set(held.filter((element) => !isGone(element)).flatMap(targetOf));
-  const orphans = new Set(gone.flatMap(targetOf).filter((chain) => !used.has(chain)));
+  const orphans = new Set(removed.flatMap(targetOf).filter((chain) => !used.has(chain)));
   const isOrphan = (chain: string) => orphans.has(chain) || [...orphans].some((orphan) => isRevisionOf(chain, orphan));
   return {
     commands: [
-      ...gone.map(({ set, key }) => `delete element ${ref} ${set} { ${joined(key)} }`),
+      ...removed.map(({ set, key }) => `delete element ${ref} ${set} { ${formatFields(key)} }`),
       ...present.filter(isOrphan).map((chain) => `delete chain ${ref} ${chain}`),
     ],
     left: present.filter((chain) => !isOrphan(chain)),
@@ -119,9 +119,9 @@ export function belongsTo(owner: Owner): (element: HeldElement) => boolean {
 
 /** Returns a predicate that matches elements on `network` whose owner is not in `valid`. */
 export function isStale(network: string, valid: readonly Omit<Owner, "network">[]): (element: HeldElement) => boolean {
-  const beginning = networkComment(network);
+  const commentPrefix = networkComment(network);
   const comments = new Set(valid.map(({ containerId, ifname }) => ownerComment({ network, containerId, ifname })));
-  return ({ comment }) => comment?.startsWith(beginning) === true && !comments.has(comment);
+  return ({ comment }) => comment?.startsWith(commentPrefix) === true && !comments.has(comment);
 }
 
 /** Returns the table reference used in nft commands: `family name`. */
@@ -129,7 +129,7 @@ export function tableRef(table: FirewallTable): string {
   return `${table.family} ${table.name}`;
 }
 
-function tableCommands(table: FirewallTable): string[] {
+function buildTableCommands(table: FirewallTable): string[] {
   const ref = tableRef(table);
   return [
     `add table ${ref}`,
@@ -141,7 +141,7 @@ function tableCommands(table: FirewallTable): string[] {
   ];
 }
 
-function chainCommands(ref: string, chain: FirewallChain, present: readonly string[]): string[] {
+function buildChainCommands(ref: string, chain: FirewallChain, present: readonly string[]): string[] {
   const { name, revision, rules } = chain;
   const marker = revision === undefined ? name : `${name}.${revision}`;
   if (present.includes(name) && present.includes(marker)) return [];
@@ -165,8 +165,8 @@ function targetOf(element: HeldElement): string[] {
 }
 
 /** Quotes interface names, which may be nft keywords. Verdicts must remain unquoted. */
-function joined(fields: readonly string[]): string {
-  return fields.map((field) => (PLAIN.test(field) ? field : `"${field}"`)).join(" . ");
+function formatFields(fields: readonly string[]): string {
+  return fields.map((field) => (UNQUOTED_FIELD.test(field) ? field : `"${field}"`)).join(" . ");
 }
 
-const PLAIN = /^(goto \S+|[0-9.]+|[0-9a-f:]*:[0-9a-f:.]*|tcp|udp|sctp)$/;
+const UNQUOTED_FIELD = /^(goto \S+|[0-9.]+|[0-9a-f:]*:[0-9a-f:.]*|tcp|udp|sctp)$/;

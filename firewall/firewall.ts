@@ -3,8 +3,8 @@ import type { Nftables } from "../kernel/nft/nftables.ts";
 import { hasErrno, NetError } from "../lib/error.ts";
 import type { Files } from "../lib/files.ts";
 import {
-  additionCommands,
   belongsTo,
+  buildAddCommands,
   type FirewallElement,
   type FirewallEntry,
   type FirewallTable,
@@ -13,7 +13,7 @@ import {
   planRemoval,
   tableRef,
 } from "./commands.ts";
-import { goneHolders } from "./holder.ts";
+import { createStaleHolderCheck } from "./holder.ts";
 import { withFirewallLock } from "./lock.ts";
 import { describeHolder, isSameContainer, type Owner, ownerComment } from "./owner.ts";
 
@@ -29,12 +29,12 @@ export function addFirewall(kernel: Kernel, files: Files, entries: readonly Fire
     try {
       nft.run(
         entries.flatMap((entry) =>
-          hasConflicts(nft, entry) ? replacementCommands(kernel, entry) : creationCommands(nft, entry),
+          hasConflicts(nft, entry) ? buildReplaceCommands(kernel, entry) : buildCreateCommands(nft, entry),
         ),
       );
     } catch (error) {
       if (!hasErrno(error, "EEXIST")) throw error;
-      nft.run(entries.flatMap((entry) => replacementCommands(kernel, entry)));
+      nft.run(entries.flatMap((entry) => buildReplaceCommands(kernel, entry)));
     }
   });
 }
@@ -65,14 +65,14 @@ export function checkFirewall(kernel: Kernel, entries: readonly FirewallEntry[])
   for (const entry of entries) {
     const { table, owner, chains } = entry;
     const present = kernel.nftables.chains(table.family, table.name) ?? [];
-    const lost = [...table.chains, ...chains].find(({ name }) => !present.includes(name));
-    if (lost !== undefined) throw missing(entry, `chain ${lost.name}`);
+    const missingChain = [...table.chains, ...chains].find(({ name }) => !present.includes(name));
+    if (missingChain !== undefined) throw missingEntryError(entry, `chain ${missingChain.name}`);
     const held = readTable(kernel.nftables, table, present);
-    const [mine, others] = split(held, belongsTo(owner));
-    const own = new Set(mine.map(identityOf));
-    const elsewhere = others.filter(({ comment }) => isSameContainer(comment, ownerComment(owner)));
-    const absent = without(entry, elsewhere).elements.find((element) => !own.has(identityOf(element)));
-    if (absent !== undefined) throw missing(entry, table.describe(absent));
+    const [ownElements, others] = partition(held, belongsTo(owner));
+    const own = new Set(ownElements.map(identityOf));
+    const onOtherNetworks = others.filter(({ comment }) => isSameContainer(comment, ownerComment(owner)));
+    const absent = omitElements(entry, onOtherNetworks).elements.find((element) => !own.has(identityOf(element)));
+    if (absent !== undefined) throw missingEntryError(entry, table.describe(absent));
   }
 }
 
@@ -80,7 +80,7 @@ function identityOf({ set, key, data }: Omit<HeldElement, "comment">): string {
   return [set, ...key, ":", ...data].join(" ");
 }
 
-function missing({ table, owner }: FirewallEntry, what: string): NetError {
+function missingEntryError({ table, owner }: FirewallEntry, what: string): NetError {
   return new NetError("not-found", {
     tried: `find the firewall entries of ${describeHolder(ownerComment(owner))}`,
     said: `table ${tableRef(table)} lacks ${what}`,
@@ -89,56 +89,56 @@ function missing({ table, owner }: FirewallEntry, what: string): NetError {
 }
 
 /** Returns the commands for the common case in which all keys are free. */
-function creationCommands(nft: Nftables, entry: FirewallEntry): string[] {
-  return additionCommands(entry, nft.chains(entry.table.family, entry.table.name));
+function buildCreateCommands(nft: Nftables, entry: FirewallEntry): string[] {
+  return buildAddCommands(entry, nft.chains(entry.table.family, entry.table.name));
 }
 
 function hasConflicts(nft: Nftables, { table, conflicts }: FirewallEntry): boolean {
   return [...new Set(conflicts.map(({ set }) => set))].some((set) => {
     const held = nft.elements(table.family, table.name, set) ?? [];
-    return held.some(({ key }) => conflicts.some((rival) => rival.set === set && endsWith(key, rival.suffix)));
+    return held.some(({ key }) => conflicts.some((conflict) => conflict.set === set && endsWith(key, conflict.suffix)));
   });
 }
 
 /** Returns commands that also remove stale elements. Throws `conflict` if a conflicting owner may still be running. */
-function replacementCommands(kernel: Kernel, entry: FirewallEntry): readonly string[] {
+function buildReplaceCommands(kernel: Kernel, entry: FirewallEntry): readonly string[] {
   const { table, owner, addresses } = entry;
   const nft = kernel.nftables;
   const present = nft.chains(table.family, table.name);
-  if (present === undefined) return additionCommands(entry, undefined);
+  if (present === undefined) return buildAddCommands(entry, undefined);
   const held = readTable(nft, table, present);
   const reused = held.filter(({ key, data }) => [...key, ...data].some((field) => addresses.includes(field)));
-  const left = new Set([ownerComment(owner), ...reused.map(({ comment }) => comment)]);
-  const isGone = goneHolders(kernel, held);
-  const others = holdersOf(entry, held).filter(({ comment }) => !left.has(comment));
-  const [kept, conflicts] = split(others, ({ comment }) => isSameContainer(comment, ownerComment(owner)));
+  const staleOwners = new Set([ownerComment(owner), ...reused.map(({ comment }) => comment)]);
+  const isGone = createStaleHolderCheck(kernel, held);
+  const others = findConflictingElements(entry, held).filter(({ comment }) => !staleOwners.has(comment));
+  const [kept, conflicts] = partition(others, ({ comment }) => isSameContainer(comment, ownerComment(owner)));
   for (const holder of conflicts) {
     if (!isGone(holder.comment)) throw conflictError(entry, holder);
-    left.add(holder.comment);
+    staleOwners.add(holder.comment);
   }
-  const wanted = kept.length === 0 ? entry : without(entry, kept);
-  const isLeft = ({ comment }: HeldElement) => left.has(comment);
-  if (!held.some(isLeft)) return additionCommands(wanted, present);
-  const cleared = planRemoval(table, held, present, isLeft);
-  return [...cleared.commands, ...additionCommands(wanted, cleared.left)];
+  const wanted = kept.length === 0 ? entry : omitElements(entry, kept);
+  const hasStaleOwner = ({ comment }: HeldElement) => staleOwners.has(comment);
+  if (!held.some(hasStaleOwner)) return buildAddCommands(wanted, present);
+  const cleared = planRemoval(table, held, present, hasStaleOwner);
+  return [...cleared.commands, ...buildAddCommands(wanted, cleared.left)];
 }
 
 /**
  * Omits the elements whose keys are already in `kept`. A container on two networks requests its host ports on both, and
  * the ports must remain forwarded to the first network.
  */
-function without(entry: FirewallEntry, kept: readonly HeldElement[]): FirewallEntry {
+function omitElements(entry: FirewallEntry, kept: readonly HeldElement[]): FirewallEntry {
   const isKept = ({ key }: FirewallElement) => kept.some((held) => endsWith(held.key, key) || endsWith(key, held.key));
   const elements = entry.elements.filter((element) => !isKept(element));
   return { ...entry, elements, chains: elements.length === 0 ? [] : entry.chains };
 }
 
-function split<T>(all: readonly T[], isFirst: (one: T) => boolean): [T[], T[]] {
+function partition<T>(all: readonly T[], isFirst: (one: T) => boolean): [T[], T[]] {
   return [all.filter(isFirst), all.filter((one) => !isFirst(one))];
 }
 
 /** Returns the elements that conflict with the entry. */
-function holdersOf({ elements, conflicts }: FirewallEntry, held: readonly HeldElement[]): HeldElement[] {
+function findConflictingElements({ elements, conflicts }: FirewallEntry, held: readonly HeldElement[]): HeldElement[] {
   const wanted = [...elements.map(({ set, key }) => ({ set, suffix: key })), ...conflicts];
   return held.filter((element) =>
     wanted.some(({ set, suffix }) => set === element.set && endsWith(element.key, suffix)),

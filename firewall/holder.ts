@@ -11,25 +11,29 @@ const MAX_ALIAS = 255;
  * state. A container counts as running if a link alias names it, or if a link created by another plugin could belong to
  * it. In all other cases, the container is gone.
  */
-export function goneHolders(kernel: Kernel, held: readonly HeldElement[]): (comment: string | undefined) => boolean {
-  let living: { readonly named: ReadonlySet<string>; readonly unnamed: (ip: Ip) => boolean } | undefined;
+export function createStaleHolderCheck(
+  kernel: Kernel,
+  held: readonly HeldElement[],
+): (comment: string | undefined) => boolean {
+  let linkState: { readonly named: ReadonlySet<string>; readonly unnamed: (ip: Ip) => boolean } | undefined;
   return (comment) => {
     if (comment === undefined || comment.split(" ").length !== 3) return false;
-    living ??= { named: namedHolders(kernel), unnamed: unnamedLinks(kernel) };
-    const { named, unnamed } = living;
+    linkState ??= { named: listAliasedHolders(kernel), unnamed: createUnknownHolderCheck(kernel) };
+    const { named, unnamed } = linkState;
     const own = held.filter((element) => element.comment === comment).flatMap(addressOf);
-    return !named.has(comment) && !named.has(containerIn(comment)) && !own.some(unnamed);
+    return !named.has(comment) && !named.has(parseContainerId(comment)) && !own.some(unnamed);
   };
 }
 
 /** Returns the CNI owner comments and Docker endpoint IDs found in link aliases. */
-function namedHolders(kernel: Kernel): Set<string> {
+function listAliasedHolders(kernel: Kernel): Set<string> {
   return new Set(
     kernel.links().flatMap(({ alias }) => {
-      const [maker, ...names] = alias?.split(" ") ?? [];
+      const [aliasPrefix, ...names] = alias?.split(" ") ?? [];
       const [network, containerId, ifname] = names;
-      if (maker === "dcos-net-docker" && network !== undefined) return network;
-      if (maker !== "dcos-net" || network === undefined || containerId === undefined || ifname === undefined) return [];
+      if (aliasPrefix === "dcos-net-docker" && network !== undefined) return network;
+      if (aliasPrefix !== "dcos-net" || network === undefined || containerId === undefined || ifname === undefined)
+        return [];
       return ownerComment({ network, containerId, ifname });
     }),
   );
@@ -39,7 +43,7 @@ function namedHolders(kernel: Kernel): Set<string> {
  * Returns a predicate for addresses that an unidentified container may hold. This is the case if the address is routed
  * to a non-bridge device, or to a bridge that has a port with a missing or truncated alias.
  */
-function unnamedLinks(kernel: Kernel): (ip: Ip) => boolean {
+function createUnknownHolderCheck(kernel: Kernel): (ip: Ip) => boolean {
   const links = kernel.links();
   const routes = kernel.routes({}).filter(({ dst }) => dst.length > 0);
   return (ip) => {
@@ -60,6 +64,6 @@ function addressOf({ key, data }: HeldElement): Ip[] {
   return address === undefined ? [] : [address];
 }
 
-function containerIn(comment: string): string {
+function parseContainerId(comment: string): string {
   return comment.split(" ")[1] ?? "";
 }

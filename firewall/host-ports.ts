@@ -24,7 +24,7 @@ export function openHostPorts(kernel: Kernel, files: Files, entries: readonly Fi
     const [address] = addresses;
     const device =
       table === HOST_PORTS[4] && chains.length > 0 && address !== undefined
-        ? deviceTowards(kernel, parseIp(address))
+        ? findEgressDevice(kernel, parseIp(address))
         : undefined;
     if (device !== undefined) allowLoopback(kernel, device);
   }
@@ -36,7 +36,7 @@ export function closeHostPorts(kernel: Kernel, files: Files, owner: Owner): void
 }
 
 /** Removes the host ports on `network` whose owner is not in `valid`. */
-export function collectHostPorts(
+export function gcHostPorts(
   kernel: Kernel,
   files: Files,
   network: string,
@@ -51,15 +51,15 @@ export function collectHostPorts(
  * automatically.
  */
 export function flushUdpFlows(kernel: Kernel, elements: readonly FirewallElement[]): void {
-  const mappings = elements.flatMap(udpMapping);
+  const mappings = elements.flatMap(parseUdpMapping);
   for (const family of [4, 6] as const) {
-    const concerned = mappings.filter(({ address }) => address.family === family);
-    if (concerned.length === 0) continue;
+    const familyMappings = mappings.filter(({ address }) => address.family === family);
+    if (familyMappings.length === 0) continue;
     const local = kernel.addresses().map(({ address }) => address.ip);
     const isLocal = (ip: Ip) => contains(LOOPBACK, ip) || local.some((own) => equalIp(own, ip));
     kernel.conntrack.delete(
       family,
-      (flow) => flow.protocol === UDP && concerned.some((mapping) => isThrough(mapping, flow, isLocal)),
+      (flow) => flow.protocol === UDP && familyMappings.some((mapping) => matchesMapping(mapping, flow, isLocal)),
     );
   }
 }
@@ -73,7 +73,7 @@ export function allowLoopback(kernel: Kernel, device: string): void {
 }
 
 /** Returns the outgoing interface for `ip` in the main routing table, if any. */
-function deviceTowards(kernel: Kernel, ip: Ip): string | undefined {
+function findEgressDevice(kernel: Kernel, ip: Ip): string | undefined {
   const routes = kernel.routes({ family: ip.family }).filter(({ dst }) => contains(dst, ip));
   return routes.sort((a, b) => b.dst.length - a.dst.length)[0]?.dev;
 }
@@ -87,7 +87,7 @@ interface UdpMapping {
   readonly port: number;
 }
 
-function udpMapping({ set, key, data }: FirewallElement): UdpMapping[] {
+function parseUdpMapping({ set, key, data }: FirewallElement): UdpMapping[] {
   if (set !== "ports" && set !== "bound") return [];
   const [hostPort, protocol, hostIp] = key.toReversed();
   const [address, port] = data;
@@ -106,7 +106,7 @@ function udpMapping({ set, key, data }: FirewallElement): UdpMapping[] {
  * Matches flows to the host port, with or without DNAT, and flows whose replies come from the container. Excludes
  * forwarded flows to the same port on another host.
  */
-function isThrough(mapping: UdpMapping, flow: Flow, isLocal: (ip: Ip) => boolean): boolean {
+function matchesMapping(mapping: UdpMapping, flow: Flow, isLocal: (ip: Ip) => boolean): boolean {
   const { hostPort, hostIp, address, port } = mapping;
   if (flow.replySourcePort === port && equalIp(flow.replySource, address)) return true;
   if (flow.destinationPort !== hostPort) return false;

@@ -32,9 +32,9 @@ export function removeLegacyHostPorts(kernel: Kernel, container: Container): voi
 export function removeLegacyMappings(kernel: Kernel, chain: string, containerId: string): void {
   const comment = `container_id: ${containerId}`;
   removeRules(kernel, () =>
-    rulesOf(kernel, "ip", chain)
+    listRules(kernel, "ip", chain)
       .filter((rule) => rule.comment === comment)
-      .map((rule) => deletion("ip", chain, rule)),
+      .map((rule) => buildDeleteCommand("ip", chain, rule)),
   );
 }
 
@@ -43,10 +43,14 @@ function removeChains(kernel: Kernel, container: Container, callers: Readonly<Re
     const chain = legacyChainName(container, prefix);
     removeRules(kernel, () =>
       FAMILIES.flatMap((family) => {
-        if (rulesOf(kernel, family, chain).length === 0) return [];
-        const calls = rulesOf(kernel, family, caller).filter(({ target }) => target === chain);
-        const place = `chain ${family} ${TABLE} ${chain}`;
-        return [...calls.map((rule) => deletion(family, caller, rule)), `flush ${place}`, `delete ${place}`];
+        if (listRules(kernel, family, chain).length === 0) return [];
+        const calls = listRules(kernel, family, caller).filter(({ target }) => target === chain);
+        const chainRef = `chain ${family} ${TABLE} ${chain}`;
+        return [
+          ...calls.map((rule) => buildDeleteCommand(family, caller, rule)),
+          `flush ${chainRef}`,
+          `delete ${chainRef}`,
+        ];
       }),
     );
   }
@@ -58,11 +62,11 @@ function legacyChainName({ network, containerId }: Container, prefix: string): s
   return `CNI-${prefix}${hash}`.slice(0, CHAIN_LENGTH);
 }
 
-function rulesOf(kernel: Kernel, family: string, chain: string): NftRule[] {
+function listRules(kernel: Kernel, family: string, chain: string): NftRule[] {
   return kernel.nftables.rules(family, TABLE, chain);
 }
 
-function deletion(family: string, chain: string, { handle }: NftRule): string {
+function buildDeleteCommand(family: string, chain: string, { handle }: NftRule): string {
   return `delete rule ${family} ${TABLE} ${chain} handle ${handle}`;
 }
 

@@ -4,7 +4,7 @@ import type { Mac } from "../kernel/kernel.ts";
  * Builds a locally administered unicast address (IEEE 802) from 40 hash bits. Addresses only need to be distinct, and
  * random numbers would add 0.1 ms to a cold start.
  */
-function macOf(first: number, seed: string): Mac {
+function deriveMac(first: number, seed: string): Mac {
   const digits = Bun.hash.wyhash(seed).toString(16).padStart(16, "0");
   let text = first.toString(16).padStart(2, "0");
   for (let at = 0; at < 10; at += 2) text += `:${digits.slice(at, at + 2)}`;
@@ -16,10 +16,10 @@ function macOf(first: number, seed: string): Mac {
  * setting the alias. By default, a bridge adopts the lowest MAC address of its ports, so the first byte is high (`fe`).
  */
 export function hostMac(linkName: string): Mac {
-  return macOf(0xfe, linkName);
+  return deriveMac(0xfe, linkName);
 }
 
 /** Derives a container's MAC address. For uniqueness, `seed` must include the container, its host and the time. */
 export function containerMac(seed: string): Mac {
-  return macOf(0x02, seed);
+  return deriveMac(0x02, seed);
 }

@@ -21,7 +21,7 @@ export const MAC_SPOOF: FirewallTable = {
 };
 
 /** Returns the entry that restricts the host-side veth `port` to the source address `mac`. */
-export function macSpoofEntry(owner: Owner, port: string, mac: Mac): FirewallEntry {
+export function buildMacSpoofEntry(owner: Owner, port: string, mac: Mac): FirewallEntry {
   return {
     table: MAC_SPOOF,
     owner,

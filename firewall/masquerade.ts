@@ -1,15 +1,15 @@
 import { type Family, formatIp, formatPrefix, networkOf, type Prefix, parsePrefix } from "../lib/address.ts";
 import type { FirewallChain, FirewallEntry, FirewallTable } from "./commands.ts";
 import { digest, type Owner, shorten } from "./owner.ts";
-import { prefixName, widest } from "./prefix.ts";
+import { prefixName, removeCoveredPrefixes } from "./prefix.ts";
 
 /**
  * The source NAT tables for `ipMasq`, by family. A single source address lookup selects the network's chain, which
  * masquerades traffic to all destinations that are not exempt.
  */
-export const MASQUERADE: Readonly<Record<Family, FirewallTable>> = { 4: tableOf("ip"), 6: tableOf("ip6") };
+export const MASQUERADE: Readonly<Record<Family, FirewallTable>> = { 4: buildTable("ip"), 6: buildTable("ip6") };
 
-function tableOf(family: "ip" | "ip6"): FirewallTable {
+function buildTable(family: "ip" | "ip6"): FirewallTable {
   const address = family === "ip" ? "ipv4_addr" : "ipv6_addr";
   return {
     family,
@@ -44,17 +44,17 @@ const SUBNETS_LIMIT = 120;
  * Returns one masquerade entry per address family. Containers with the same network and subnets share a chain. The most
  * recent exclusions apply to all of them, so configuration changes also reach running containers.
  */
-export function masqueradeEntries({ owner, addresses, excludes }: MasqueradeRequest): FirewallEntry[] {
+export function buildMasqueradeEntries({ owner, addresses, excludes }: MasqueradeRequest): FirewallEntry[] {
   return ([4, 6] as const).flatMap((family) => {
-    const own = addresses.filter(({ ip }) => ip.family === family);
-    if (own.length === 0) return [];
-    const chain = exceptionChain(
+    const familyAddresses = addresses.filter(({ ip }) => ip.family === family);
+    if (familyAddresses.length === 0) return [];
+    const chain = buildMasqueradeChain(
       owner.network,
-      own.map(networkOf),
+      familyAddresses.map(networkOf),
       excludes.filter(({ ip }) => ip.family === family).map(networkOf),
       family,
     );
-    const texts = own.map(({ ip }) => formatIp(ip));
+    const texts = familyAddresses.map(({ ip }) => formatIp(ip));
     return {
       table: MASQUERADE[family],
       owner,
@@ -66,14 +66,14 @@ export function masqueradeEntries({ owner, addresses, excludes }: MasqueradeRequ
   });
 }
 
-function exceptionChain(
+function buildMasqueradeChain(
   network: string,
   subnets: readonly Prefix[],
   excludes: readonly Prefix[],
   family: Family,
 ): FirewallChain {
   const names = shorten([...new Set(subnets.map(prefixName))].sort().join("_"), SUBNETS_LIMIT);
-  const exceptions = widest([...subnets, ...excludes, MULTICAST[family]]);
+  const exceptions = removeCoveredPrefixes([...subnets, ...excludes, MULTICAST[family]]);
   return {
     name: `network_${shorten(network, NETWORK_LIMIT)}_${names}`,
     revision: excludes.length === 0 ? "plain" : digest(excludes.map(formatPrefix).sort().join()),

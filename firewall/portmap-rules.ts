@@ -18,8 +18,8 @@ export interface PortMapping {
 }
 
 /** Name prefixes of the two types of verdict target chains. */
-const HAIRPIN = "hairpin";
-const ONLY = "only";
+const HAIRPIN_PREFIX = "hairpin";
+const CONDITION_PREFIX = "only";
 const LOOPBACK = "127.0.0.0/8";
 
 /** Prevents containers from using route_localnet to reach services on the host's 127.0.0.1 (CVE-2020-8558). */
@@ -34,9 +34,9 @@ const GUARD = {
  * (rarely used), `bound` (one host address) and `ports` (any host address), in that order. `hairpins` selects packets
  * that also need SNAT because the container's reply would otherwise bypass the translation.
  */
-export const HOST_PORTS: Readonly<Record<Family, FirewallTable>> = { 4: tableOf("ip"), 6: tableOf("ip6") };
+export const HOST_PORTS: Readonly<Record<Family, FirewallTable>> = { 4: buildTable("ip"), 6: buildTable("ip6") };
 
-function tableOf(family: "ip" | "ip6"): FirewallTable {
+function buildTable(family: "ip" | "ip6"): FirewallTable {
   const address = family === "ip" ? "ipv4_addr" : "ipv6_addr";
   const local = `${family} daddr . ${PACKET_PORT}`;
   return {
@@ -45,10 +45,10 @@ function tableOf(family: "ip" | "ip6"): FirewallTable {
     sets: [
       { name: "ports", kind: "map", type: `${PORT} : ${address} . inet_service` },
       { name: "bound", kind: "map", type: `${address} . ${PORT} : ${address} . inet_service` },
-      { name: "hairpins", kind: "map", type: `${address} . ${PORT} : verdict`, onlyWith: HAIRPIN },
-      { name: "conditions", kind: "map", type: `${PORT} : verdict`, onlyWith: ONLY },
-      { name: "bound_conditions", kind: "map", type: `${address} . ${PORT} : verdict`, onlyWith: ONLY },
-      { name: "own", kind: "set", type: `${address} . ${PORT}`, onlyWith: ONLY },
+      { name: "hairpins", kind: "map", type: `${address} . ${PORT} : verdict`, onlyWith: HAIRPIN_PREFIX },
+      { name: "conditions", kind: "map", type: `${PORT} : verdict`, onlyWith: CONDITION_PREFIX },
+      { name: "bound_conditions", kind: "map", type: `${address} . ${PORT} : verdict`, onlyWith: CONDITION_PREFIX },
+      { name: "own", kind: "set", type: `${address} . ${PORT}`, onlyWith: CONDITION_PREFIX },
     ],
     chains: [
       {
@@ -115,36 +115,36 @@ interface Target {
  * Returns one entry for each address family that has both a container address and a mapping. Throws `invalid` if two
  * mappings conflict.
  */
-export function hostPortsEntries(request: HostPortsRequest): FirewallEntry[] {
+export function buildHostPortEntries(request: HostPortsRequest): FirewallEntry[] {
   const { owner, addresses, mappings } = request;
   return ([4, 6] as const).flatMap((family) => {
     const subnet = addresses.find(({ ip }) => ip.family === family);
     const wanted = mappings.filter(({ hostIp }) => hostIp === undefined || hostIp.family === family);
     if (subnet === undefined || wanted.length === 0) return [];
-    const target = targetOf(request, family, subnet);
+    const target = buildTarget(request, family, subnet);
     return {
       table: HOST_PORTS[family],
       owner,
       chains: [target.hairpin, target.only].filter((chain) => chain !== undefined),
-      elements: distinct(wanted.flatMap((mapping) => mappingElements(target, mapping))),
+      elements: deduplicate(wanted.flatMap((mapping) => buildMappingElements(target, mapping))),
       addresses: [target.address],
       conflicts: wanted.map(conflictingBinding),
     };
   });
 }
 
-function targetOf(request: HostPortsRequest, family: Family, subnet: Prefix): Target {
+function buildTarget(request: HostPortsRequest, family: Family, subnet: Prefix): Target {
   return {
     family,
     subnet,
     address: formatIp(subnet.ip),
-    hairpin: hairpinChain(request, family, subnet),
-    only: onlyChain(request, family),
+    hairpin: buildHairpinChain(request, family, subnet),
+    only: buildConditionChain(request, family),
     excludes: request.excludeDevices.length > 0,
   };
 }
 
-function mappingElements({ address, hairpin, only, excludes }: Target, mapping: PortMapping): FirewallElement[] {
+function buildMappingElements({ address, hairpin, only, excludes }: Target, mapping: PortMapping): FirewallElement[] {
   const port = portKey(mapping);
   const host = boundAddress(mapping);
   const key = host === undefined ? port : [host, ...port];
@@ -179,19 +179,26 @@ function boundAddress({ hostIp }: PortMapping): string | undefined {
  * Masquerades traffic from the container's entire subnet, since replies to neighbors would bypass NAT, and from the
  * host's IPv4 loopback. IPv6 loopback is unsupported because the kernel never routes packets from ::1.
  */
-function hairpinChain({ snat, masqAll }: HostPortsRequest, family: Family, subnet: Prefix): FirewallChain | undefined {
+function buildHairpinChain(
+  { snat, masqAll }: HostPortsRequest,
+  family: Family,
+  subnet: Prefix,
+): FirewallChain | undefined {
   if (!snat) return undefined;
-  if (masqAll) return { name: `${HAIRPIN}_all-0`, rules: ["masquerade"] };
+  if (masqAll) return { name: `${HAIRPIN_PREFIX}_all-0`, rules: ["masquerade"] };
   const network = networkOf(subnet);
   const senders = family === 4 ? [LOOPBACK, formatPrefix(network)] : [formatPrefix(network)];
   return {
-    name: `${HAIRPIN}_${prefixName(network)}`,
+    name: `${HAIRPIN_PREFIX}_${prefixName(network)}`,
     rules: senders.map((sender) => `${HOST_PORTS[family].family} saddr ${sender} masquerade`),
   };
 }
 
 /** Builds the chain of conditions that packets must satisfy before DNAT. */
-function onlyChain({ conditions, excludeDevices }: HostPortsRequest, family: Family): FirewallChain | undefined {
+function buildConditionChain(
+  { conditions, excludeDevices }: HostPortsRequest,
+  family: Family,
+): FirewallChain | undefined {
   const condition = conditions[family];
   if (condition === undefined && excludeDevices.length === 0) return undefined;
   const own = `${HOST_PORTS[family].family} saddr . ${PACKET_PORT}`;
@@ -199,22 +206,22 @@ function onlyChain({ conditions, excludeDevices }: HostPortsRequest, family: Fam
     ...excludeDevices.map((device) => `iifname "${device}" ${own} != @own return`),
     `${condition === undefined ? "" : `${condition} `}goto translate`,
   ];
-  return { name: `${ONLY}-${digest(rules.join())}`, rules };
+  return { name: `${CONDITION_PREFIX}-${digest(rules.join())}`, rules };
 }
 
 /** Removes duplicates. For example, two host ports for one container port share a hairpin element. */
-function distinct(elements: readonly FirewallElement[]): FirewallElement[] {
+function deduplicate(elements: readonly FirewallElement[]): FirewallElement[] {
   const known = new Map<string, FirewallElement>();
   for (const element of elements) {
-    const place = [element.set, ...element.key].join(" ");
-    const first = known.get(place);
-    if (first === undefined) known.set(place, element);
-    else refuseContradiction(first, element);
+    const elementId = [element.set, ...element.key].join(" ");
+    const first = known.get(elementId);
+    if (first === undefined) known.set(elementId, element);
+    else rejectConflictingMapping(first, element);
   }
   return [...known.values()];
 }
 
-function refuseContradiction(first: FirewallElement, second: FirewallElement): void {
+function rejectConflictingMapping(first: FirewallElement, second: FirewallElement): void {
   if (first.data.join() === second.data.join()) return;
   throw new NetError("invalid", {
     tried: `map ${describePort(first)}`,

@@ -6,7 +6,7 @@ export function prefixName(prefix: Prefix): string {
 }
 
 /** Removes prefixes that are contained in another prefix. */
-export function widest(prefixes: readonly Prefix[]): Prefix[] {
+export function removeCoveredPrefixes(prefixes: readonly Prefix[]): Prefix[] {
   return prefixes.filter(
     (prefix, index) => !prefixes.some((other, at) => at !== index && covers(other, prefix, at < index)),
   );

@@ -11,7 +11,7 @@ export const TAG_BYTES = 16;
  * same key.
  */
 export function sealWith(key: Uint8Array, counter: number, head: Uint8Array, plain: Uint8Array): Uint8Array {
-  const cipher = createCipheriv(ALGORITHM, key, nonceOf(counter), { authTagLength: TAG_BYTES });
+  const cipher = createCipheriv(ALGORITHM, key, buildNonce(counter), { authTagLength: TAG_BYTES });
   cipher.setAAD(head);
   return Buffer.concat([cipher.update(plain), cipher.final(), cipher.getAuthTag()]);
 }
@@ -24,7 +24,7 @@ export function openWith(
   sealed: Uint8Array,
 ): Uint8Array | undefined {
   if (sealed.length < TAG_BYTES) return undefined;
-  const decipher = createDecipheriv(ALGORITHM, key, nonceOf(counter), { authTagLength: TAG_BYTES });
+  const decipher = createDecipheriv(ALGORITHM, key, buildNonce(counter), { authTagLength: TAG_BYTES });
   decipher.setAAD(head);
   decipher.setAuthTag(sealed.subarray(sealed.length - TAG_BYTES));
   try {
@@ -34,7 +34,7 @@ export function openWith(
   }
 }
 
-function nonceOf(counter: number): Uint8Array {
+function buildNonce(counter: number): Uint8Array {
   const nonce = new Uint8Array(NONCE_BYTES);
   new DataView(nonce.buffer).setBigUint64(4, BigInt(counter));
   return nonce;

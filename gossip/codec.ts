@@ -48,7 +48,7 @@ export function encodePacket({ sender, messages, reads }: Packet, version: numbe
   out.byte(version);
   if (version === COMMON_VERSION) {
     putSender(out, sender);
-    if (reads > COMMON_VERSION) putMessage(out, announcementOf(reads));
+    if (reads > COMMON_VERSION) putMessage(out, buildVersionAnnouncement(reads));
     for (const message of messages) putMessage(out, message);
   } else {
     out.varint(sizeOf((counter) => putHead(counter, sender, reads)));
@@ -69,8 +69,8 @@ export function encodePacket({ sender, messages, reads }: Packet, version: numbe
 export function decodePacket(bytes: Uint8Array): Packet {
   const input = new Reader(bytes, "gossip packet");
   const version = input.byte();
-  if (version === COMMON_VERSION) return getCommon(input);
-  if (version === NEWEST_VERSION) return getExtensible(input);
+  if (version === COMMON_VERSION) return decodeVersion1(input);
+  if (version === NEWEST_VERSION) return decodeVersion2(input);
   throw new NetError("unsupported", {
     tried: "read a gossip packet",
     said: `the packet has version ${version}; this release supports ${COMMON_VERSION} to ${NEWEST_VERSION}`,
@@ -78,7 +78,7 @@ export function decodePacket(bytes: Uint8Array): Packet {
   });
 }
 
-function getCommon(input: Reader): Packet {
+function decodeVersion1(input: Reader): Packet {
   const sender = getSender(input);
   const messages: Message[] = [];
   let reads = COMMON_VERSION;
@@ -94,7 +94,7 @@ function getCommon(input: Reader): Packet {
   return { sender, messages, reads };
 }
 
-function getExtensible(input: Reader): Packet {
+function decodeVersion2(input: Reader): Packet {
   const head = input.part(WIRE.frame);
   const reads = head.varint();
   const sender = getSender(head);
@@ -112,7 +112,7 @@ function checkCount(input: Reader, { length }: readonly Message[]): void {
   if (length === WIRE.list) throw input.refusal(`the packet has more than ${WIRE.list} messages`);
 }
 
-function announcementOf(reads: number): Message {
+function buildVersionAnnouncement(reads: number): Message {
   return { type: "nack", sequence: VERSION_ANNOUNCEMENT_OFFSET + reads };
 }
 
@@ -120,7 +120,7 @@ function announcementOf(reads: number): Message {
 export function sizeOfEmpty(sender: MemberRecord): number {
   const common = sizeOf((counter) => {
     putSender(counter, sender);
-    putMessage(counter, announcementOf(NEWEST_VERSION));
+    putMessage(counter, buildVersionAnnouncement(NEWEST_VERSION));
   });
   return 1 + common;
 }
@@ -315,14 +315,14 @@ function getDelta(input: Reader): Delta {
   const owner = getName(input);
   const generation = input.varint();
   const from = input.varint();
-  const to = sum(input, from, input.varint());
-  const latest = sum(input, to, input.varint());
+  const to = addChecked(input, from, input.varint());
+  const latest = addChecked(input, to, input.varint());
   const floor = input.varint();
   const count = input.count(WIRE.list);
   const entries: LogEntry[] = [];
   for (let last = from; entries.length < count; ) {
     const key = input.text(WIRE.key);
-    const version = sum(input, last, input.varint());
+    const version = addChecked(input, last, input.varint());
     if (key === "" || version === last || version > to) throw input.refusal("a fact is malformed");
     last = version;
     entries.push({ key, version, value: getBoolean(input) ? input.bytes(WIRE.value) : undefined });
@@ -391,7 +391,7 @@ function getBoolean(input: Reader): boolean {
   return byte === 1;
 }
 
-function sum(input: Reader, a: number, b: number): number {
+function addChecked(input: Reader, a: number, b: number): number {
   if (a + b > Number.MAX_SAFE_INTEGER) throw input.refusal("a number is too large");
   return a + b;
 }

@@ -7,7 +7,7 @@ export interface Wire {
 }
 
 /** Send buffer limit in bytes. If a slow receiver lets the buffer grow beyond this limit, the connection is closed. */
-const MAX_WAITING = 8 * 1024 * 1024;
+const MAX_SEND_BUFFER_BYTES = 8 * 1024 * 1024;
 
 /** An encrypted TCP connection between two nodes, with a send buffer. */
 export class Connection {
@@ -19,7 +19,7 @@ export class Connection {
   #wire: Wire | undefined;
   /** Plaintext frames queued until the handshake completes. */
   readonly #unsealed: Uint8Array[] = [];
-  #waiting: Uint8Array = new Uint8Array(0);
+  #sendBuffer: Uint8Array = new Uint8Array(0);
   #waitingBytes = 0;
   #sentHello = false;
 
@@ -48,14 +48,14 @@ export class Connection {
   send(content: Uint8Array): void {
     if (this.#seal.isOpen) this.#write(this.#seal.seal(content));
     else this.#unsealed.push(content);
-    this.#waitingBytes = this.#waiting.length + this.#unsealed.reduce((sum, { length }) => sum + length, 0);
-    if (this.#waitingBytes > MAX_WAITING) this.close();
+    this.#waitingBytes = this.#sendBuffer.length + this.#unsealed.reduce((sum, { length }) => sum + length, 0);
+    if (this.#waitingBytes > MAX_SEND_BUFFER_BYTES) this.close();
   }
 
   /** Flushes the send buffer when the socket becomes writable. */
   drain(): void {
-    const bytes = this.#waiting;
-    this.#waiting = new Uint8Array(0);
+    const bytes = this.#sendBuffer;
+    this.#sendBuffer = new Uint8Array(0);
     if (bytes.length > 0) this.#write(bytes);
   }
 
@@ -69,8 +69,8 @@ export class Connection {
   }
 
   #write(bytes: Uint8Array): void {
-    const all = this.#waiting.length === 0 ? bytes : Buffer.concat([this.#waiting, bytes]);
-    const written = this.#waiting.length === 0 ? Math.max(0, this.#wire?.write(all) ?? 0) : 0;
-    this.#waiting = written < all.length ? all.slice(written) : new Uint8Array(0);
+    const all = this.#sendBuffer.length === 0 ? bytes : Buffer.concat([this.#sendBuffer, bytes]);
+    const written = this.#sendBuffer.length === 0 ? Math.max(0, this.#wire?.write(all) ?? 0) : 0;
+    this.#sendBuffer = written < all.length ? all.slice(written) : new Uint8Array(0);
   }
 }

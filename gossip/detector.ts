@@ -156,11 +156,11 @@ export class Detector {
   #probeIndirectly(probe: Probe): void {
     const { members, random, self, send, settings } = this.#options;
     const { name: target, address } = probe.target;
-    const asked = new Set([self, target]);
+    const excluded = new Set([self, target]);
     for (let count = 0; count < settings.indirectProbes; count++) {
-      const helper = members.pick(random, ({ name, state }) => state === "alive" && !asked.has(name));
+      const helper = members.pick(random, ({ name, state }) => state === "alive" && !excluded.has(name));
       if (helper === undefined) return;
-      asked.add(helper.name);
+      excluded.add(helper.name);
       probe.silentHelpers++;
       send(helper.address, { type: "ping-request", sequence: probe.sequence, target, address });
     }

@@ -20,9 +20,9 @@ export interface DuplicateSearchOptions {
 }
 
 /** Timeout for the first response from any peer. */
-const PEER_MS = 1000;
+const FIRST_RESPONSE_TIMEOUT_MS = 1000;
 /** Additional wait after the first response. It is short because a peer sends its record together with its ack. */
-const REST_MS = 150;
+const EXTRA_WAIT_MS = 150;
 /** Timeout for a response from a possible duplicate. */
 const DUPLICATE_TIMEOUT_MS = 1500;
 const RETRY_MS = 250;
@@ -49,7 +49,7 @@ export class DuplicateSearch {
     this.#options = { ...options, peers: peers.filter((peer) => peer !== address).slice(0, MAX_PEERS) };
     this.#self = memberRecord(name, address, 0, 0, "alive");
     this.#queryAt = clock.monotonic();
-    this.#endsAt = this.#queryAt + PEER_MS;
+    this.#endsAt = this.#queryAt + FIRST_RESPONSE_TIMEOUT_MS;
     if (former !== undefined && former !== address) this.#addCandidate(former);
   }
 
@@ -67,8 +67,8 @@ export class DuplicateSearch {
     const part = Math.floor(hashText(name) / BUCKETS) % PARTS;
     const query: Message = { type: "digest", cover: [{ bucket, part, parts: PARTS }], entries: [], reply: true };
     return [
-      ...peers.map((peer) => this.#packet(peer, [query, ping("")])),
-      ...[...this.#candidates].map((suspect) => this.#packet(suspect, [ping(name)])),
+      ...peers.map((peer) => this.#buildPacket(peer, [query, buildPing("")])),
+      ...[...this.#candidates].map((suspect) => this.#buildPacket(suspect, [buildPing(name)])),
     ];
   }
 
@@ -79,7 +79,8 @@ export class DuplicateSearch {
       if (message.type === "member") this.#learn(message.record);
       if (message.type === "digest") for (const { record } of message.entries) this.#learn(record);
     }
-    if (this.#candidates.size === 0) this.#endsAt = Math.min(this.#endsAt, this.#options.clock.monotonic() + REST_MS);
+    if (this.#candidates.size === 0)
+      this.#endsAt = Math.min(this.#endsAt, this.#options.clock.monotonic() + EXTRA_WAIT_MS);
     return this.tick();
   }
 
@@ -107,12 +108,12 @@ export class DuplicateSearch {
     this.#options.onEnd(address);
   }
 
-  #packet(to: string, messages: readonly Message[]): Outgoing {
+  #buildPacket(to: string, messages: readonly Message[]): Outgoing {
     const packet = { sender: this.#self, messages, reads: NEWEST_VERSION };
     return { via: "datagram", to, packet, size: 0, version: COMMON_VERSION };
   }
 }
 
-function ping(target: string): Message {
+function buildPing(target: string): Message {
   return { type: "ping", sequence: 1, target, root: { a: 0, b: 0 } };
 }

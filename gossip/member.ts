@@ -27,13 +27,13 @@ export function memberRecord(
   incarnation: number,
   state: MemberState,
 ): MemberRecord {
-  const verdict = Math.max(1, STATES.indexOf(state));
-  const fingerprint = hashNumber(hashNumber(hashNumber(hashText(name), generation), incarnation), verdict);
+  const stateRank = Math.max(1, STATES.indexOf(state));
+  const fingerprint = hashNumber(hashNumber(hashNumber(hashText(name), generation), incarnation), stateRank);
   return { name, address, generation, incarnation, state, fingerprint };
 }
 
 /** Returns a copy of the record with a different state. */
-export function inState(record: MemberRecord, state: MemberState): MemberRecord {
+export function withState(record: MemberRecord, state: MemberState): MemberRecord {
   return memberRecord(record.name, record.address, record.generation, record.incarnation, state);
 }
 

@@ -1,5 +1,5 @@
 import { NetError } from "../lib/error.ts";
-import { inState, isPresent, type MemberRecord, memberRecord, supersedes } from "./member.ts";
+import { isPresent, type MemberRecord, memberRecord, supersedes, withState } from "./member.ts";
 import type { Members } from "./members.ts";
 import type { GossipSettings } from "./settings.ts";
 import { Suspicion } from "./suspicion.ts";
@@ -42,9 +42,9 @@ export class Membership {
   #due = Number.POSITIVE_INFINITY;
   #self: MemberRecord;
   #isLeaving = false;
-  #challenged = 0;
-  #heardSince: number | undefined;
-  #areRememberedGone = false;
+  #verificationCount = 0;
+  #firstContactAt: number | undefined;
+  #areRememberedUnreachable = false;
 
   constructor(options: MembershipOptions) {
     this.#options = options;
@@ -70,7 +70,7 @@ export class Membership {
       this.#learnSelf(record);
       return;
     }
-    this.#heardSince ??= this.#options.now();
+    this.#firstContactAt ??= this.#options.now();
     const known = this.#options.members.get(record.name);
     if (known === record && record.state === "alive") return;
     if (known === undefined) this.#learnNew(record, source, by, absentSeconds);
@@ -79,16 +79,16 @@ export class Membership {
 
   /** Resets the per-packet probe count. See {@link MAX_PROBES_PER_PACKET}. */
   startPacket(): void {
-    this.#challenged = 0;
+    this.#verificationCount = 0;
   }
 
   /** Suspects a member after a local probe of it fails. */
   suspect(record: MemberRecord): void {
     const by = this.#self.name;
-    const accused = record.state === "suspect" ? record : inState(record, "suspect");
-    this.#options.notify(record.address, accused);
-    if (record === accused) this.#confirm(record, by);
-    else this.#accept(accused, by, 0);
+    const suspectRecord = record.state === "suspect" ? record : withState(record, "suspect");
+    this.#options.notify(record.address, suspectRecord);
+    if (record === suspectRecord) this.#confirm(record, by);
+    else this.#accept(suspectRecord, by, 0);
   }
 
   /** Marks members as dead when their suspicions expire. */
@@ -97,7 +97,7 @@ export class Membership {
     for (const [name, suspicion] of this.#suspicions) {
       if (now < suspicion.deadline()) continue;
       const record = this.#options.members.get(name);
-      if (record?.state === "suspect") this.#accept(inState(record, "dead"), this.#self.name, 0);
+      if (record?.state === "suspect") this.#accept(withState(record, "dead"), this.#self.name, 0);
     }
     this.#updateDeadline();
   }
@@ -122,7 +122,7 @@ export class Membership {
   /** Announces a graceful leave, which peers accept immediately. */
   leave(): MemberRecord {
     this.#isLeaving = true;
-    this.#self = inState(this.#self, "left");
+    this.#self = withState(this.#self, "left");
     this.#options.members.set(this.#self, this.#options.now());
     this.#options.spread(this.#self, "");
     return this.#self;
@@ -141,7 +141,7 @@ export class Membership {
       const remedy = "stop the node and wait until it is reported as unreachable";
       throw new NetError("conflict", { tried, said: `the node is ${record.state}`, remedy });
     }
-    this.#accept(inState(record, "forgotten"), "", 0);
+    this.#accept(withState(record, "forgotten"), "", 0);
   }
 
   /** Expires members that have been absent for `forgetAfterMs`, and remembered members that no peer has mentioned. */
@@ -152,13 +152,13 @@ export class Membership {
       members.delete(record.name);
       if (record.state !== "forgotten") onStatus(record, "forgotten");
     }
-    if (this.#heardSince === undefined || now() - this.#heardSince < settings.rememberMs) return;
-    const isLong = now() - this.#heardSince >= settings.forgetAfterMs;
+    if (this.#firstContactAt === undefined || now() - this.#firstContactAt < settings.rememberMs) return;
+    const isExpired = now() - this.#firstContactAt >= settings.forgetAfterMs;
     for (const record of [...members.remembered().values()]) {
-      if (isLong) members.forgetRemembered(record.name);
-      if (isLong || !this.#areRememberedGone) onStatus(record, isLong ? "forgotten" : "unreachable");
+      if (isExpired) members.forgetRemembered(record.name);
+      if (isExpired || !this.#areRememberedUnreachable) onStatus(record, isExpired ? "forgotten" : "unreachable");
     }
-    this.#areRememberedGone = true;
+    this.#areRememberedUnreachable = true;
   }
 
   #learnNew(record: MemberRecord, source: RecordSource, by: string, absentSeconds: number): void {
@@ -183,8 +183,8 @@ export class Membership {
   ): void {
     if (!supersedes(record, known)) {
       this.#learnOld(record, known, source, by, absentSeconds);
-    } else if (this.#isChallenge(record, known)) {
-      this.#challenge(record, known);
+    } else if (this.#needsVerification(record, known)) {
+      this.#verifyDeathReport(record, known);
     } else {
       this.#accept(record, by, absentSeconds * 1000);
     }
@@ -207,16 +207,16 @@ export class Membership {
    * Verifies a death report for a member that this node considers alive. After a partition, each side reports the other
    * as dead, so the report is forwarded to the member for refutation instead of being accepted.
    */
-  #challenge(record: MemberRecord, known: MemberRecord): void {
+  #verifyDeathReport(record: MemberRecord, known: MemberRecord): void {
     this.#options.notify(known.address, record);
-    if (++this.#challenged <= MAX_PROBES_PER_PACKET) this.#options.probe(known);
+    if (++this.#verificationCount <= MAX_PROBES_PER_PACKET) this.#options.probe(known);
   }
 
   /**
    * Returns true if a death report needs verification. A report is trusted only if this node has suspected the member
    * long enough for it to respond.
    */
-  #isChallenge(record: MemberRecord, known: MemberRecord): boolean {
+  #needsVerification(record: MemberRecord, known: MemberRecord): boolean {
     if (record.state === "forgotten") return isPresent(known);
     if (record.state !== "dead" || !isPresent(known)) return false;
     const suspicion = this.#suspicions.get(record.name);
@@ -269,8 +269,8 @@ export class Membership {
 
   #learnSelfSuspected(record: MemberRecord): void {
     // Suspect and alive records have the same fingerprint, so check the state explicitly.
-    const isAccused = record.state === "suspect" && !supersedes(this.#self, record);
-    if (isAccused && !this.#isLeaving) this.#renew(this.#self.generation, record.incarnation + 1, true);
+    const isSuspected = record.state === "suspect" && !supersedes(this.#self, record);
+    if (isSuspected && !this.#isLeaving) this.#renew(this.#self.generation, record.incarnation + 1, true);
   }
 
   #renew(generation: number, incarnation: number, isSuspected: boolean): void {

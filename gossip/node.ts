@@ -51,11 +51,11 @@ const HOUSEKEEPING_MS = 10_000;
  * Minimum reconnection attempts per round across all present members. Without it, a small group would be slow to find
  * one live node among many dead ones.
  */
-const RECONNECTS = 16;
+const MIN_RECONNECTS = 16;
 /** Maximum datagrams pushed for one write. A larger write is announced, and peers fetch it. */
-const PUSHED_PIECES = 6;
+const MAX_PUSHED_DATAGRAMS = 6;
 /** Rumors are dropped after this many consecutive peers have matching content. */
-const SETTLED_AFTER = 3;
+const MATCHES_TO_DROP_RUMORS = 3;
 /** Multiplies the per-round datagram limit while unsent rumors remain. */
 const ROUND_DATAGRAMS = 4;
 
@@ -84,10 +84,10 @@ export class GossipNode {
   #housekeepingAt: number;
   #lastStepAt: number;
   #isJoiner = false;
-  #equalInARow = 0;
+  #consecutiveMatches = 0;
   #hasCaughtUp = false;
   /** When this node took its name, as Unix time in milliseconds. */
-  readonly #since: number;
+  readonly #nameClaimedAt: number;
   #isDisplaced = false;
 
   constructor({ state, ...options }: NodeOptions) {
@@ -98,7 +98,7 @@ export class GossipNode {
     const now = (): number => clock.monotonic();
     const summary = this.#summary;
     this.#settings = settings;
-    this.#since = clock.now();
+    this.#nameClaimedAt = clock.now();
     const generation = Math.max(clock.now(), (state?.generation ?? 0) + 1);
     this.#members = new Members(names, summary);
     this.#replica = new Replica({
@@ -141,7 +141,7 @@ export class GossipNode {
       now,
       send: (via, to, message) => this.#send(via, to, message),
       learn: (record, absentSeconds) => this.#membership.learn(record, "digest", "", absentSeconds),
-      onPreviousRun: (former) => this.#membership.renewAbove(former),
+      onPreviousRun: (previousGeneration) => this.#membership.renewAbove(previousGeneration),
     });
     this.#restore(state, generation);
     this.#headSize = sizeOfEmpty(this.#membership.self);
@@ -207,46 +207,46 @@ export class GossipNode {
   /** Runs all expired timers. */
   tick(): Outgoing[] {
     if (this.#isDisplaced) return [];
-    const now = this.#step();
+    const now = this.#beginStep();
     this.#detector.tick(now);
     this.#membership.tick(now);
     this.#join(now);
     this.#reconnect(now);
     this.#housekeep(now);
-    const outgoing = this.#finish();
+    const outgoing = this.#drainQueues();
     if (now >= this.#flushAt) this.#flush(now, outgoing);
     return outgoing;
   }
 
   /** Processes a packet. `from` is the datagram's source address or the stream's ID. */
   receive(via: Via, from: string, packet: Packet): Outgoing[] {
-    this.#step();
+    this.#beginStep();
     const { sender, reads } = packet;
     const hasSameName = sender.name === this.self.name;
     if (this.#isDisplaced || (hasSameName && sender.address === this.self.address)) return [];
     const version = Math.min(reads, NEWEST_VERSION);
-    if (hasSameName && version > COMMON_VERSION && this.#yields(from, packet)) return [];
+    if (hasSameName && version > COMMON_VERSION && this.#resolveNameConflict(from, packet)) return [];
     // A joining node learns only records that the cluster already has, so it does not spread them.
     this.#isJoiner = this.#members.present === 1;
     this.#membership.startPacket();
     this.#learn(sender, "self", "");
     for (const message of packet.messages) this.#handleMessage(via, from, sender, message);
     this.#isJoiner = false;
-    return this.#finish(from, version);
+    return this.#drainQueues(from, version);
   }
 
   /** Writes local facts atomically. See {@link Replica.write} for errors. */
   write(changes: readonly ValueChange[]): Outgoing[] {
     const before = this.#replica.write(changes);
     if (before !== undefined) this.#spreadWrite(before);
-    return this.#finish();
+    return this.#drainQueues();
   }
 
   /** Changes the advertised address. */
   move(address: string): Outgoing[] {
     checkAddress(address);
     this.#membership.move(address);
-    return this.#finish();
+    return this.#drainQueues();
   }
 
   /** Announces a graceful leave. Do not use the node afterwards. */
@@ -260,14 +260,14 @@ export class GossipNode {
       asked.add(member.name);
       this.#send("datagram", member.address, { type: "member", record, by: "" });
     }
-    outgoing.push(...this.#finish());
+    outgoing.push(...this.#drainQueues());
     return outgoing;
   }
 
   /** Removes a departed node from the whole cluster. Throws a NetError if the node may be alive. */
   forget(name: string): Outgoing[] {
     this.#membership.forget(name);
-    return this.#finish();
+    return this.#drainQueues();
   }
 
   /** Returns the state to save for the next run. */
@@ -285,8 +285,8 @@ export class GossipNode {
   }
 
   #restore(state: NodeState | undefined, generation: number): void {
-    for (const { owner, generation: former, version, entries } of state?.logs ?? []) {
-      this.#replica.restore(owner, former, version, entries);
+    for (const { owner, generation: previousGeneration, version, entries } of state?.logs ?? []) {
+      this.#replica.restore(owner, previousGeneration, version, entries);
     }
     for (const record of state?.members ?? []) {
       if (record.name === this.#options.name) continue;
@@ -349,13 +349,13 @@ export class GossipNode {
    * Resolves a name conflict, such as between cloned machines, in favor of the node that had the name first. Returns
    * true if this node loses.
    */
-  #yields(from: string, { sender, messages }: Packet): boolean {
+  #resolveNameConflict(from: string, { sender, messages }: Packet): boolean {
     const claim = messages.find((message) => message.type === "claim");
-    const difference = claim === undefined ? 0 : claim.since - this.#since;
+    const difference = claim === undefined ? 0 : claim.since - this.#nameClaimedAt;
     this.#isDisplaced =
       claim !== undefined && (difference < 0 || (difference === 0 && sender.address < this.self.address));
     if (this.#isDisplaced) this.#options.emit({ type: "displaced", address: sender.address });
-    else this.#send("datagram", from, { type: "claim", since: this.#since });
+    else this.#send("datagram", from, { type: "claim", since: this.#nameClaimedAt });
     return this.#isDisplaced;
   }
 
@@ -366,9 +366,9 @@ export class GossipNode {
   /** Compares root hashes. Several consecutive matches with random peers indicate that the rumors have spread. */
   #compare(from: string, root: Root): void {
     const isEqual = this.#summary.isEqual(root);
-    this.#equalInARow = isEqual ? this.#equalInARow + 1 : 0;
+    this.#consecutiveMatches = isEqual ? this.#consecutiveMatches + 1 : 0;
     this.#hasCaughtUp ||= isEqual;
-    if (this.#equalInARow >= SETTLED_AFTER) this.#rumors.settle();
+    if (this.#consecutiveMatches >= MATCHES_TO_DROP_RUMORS) this.#rumors.settle();
     this.#reconciler.compare(from, root);
   }
 
@@ -437,15 +437,15 @@ export class GossipNode {
       pieces.push(piece);
       version = piece.to;
       piece = this.#replica.delta({ ...before, version }, room);
-      if (pieces.length > PUSHED_PIECES) break;
+      if (pieces.length > MAX_PUSHED_DATAGRAMS) break;
     }
-    if (pieces.length > PUSHED_PIECES) this.#announce(this.#replica.held(before.owner));
+    if (pieces.length > MAX_PUSHED_DATAGRAMS) this.#announce(this.#replica.held(before.owner));
     else for (const piece of pieces) this.#spreadDelta(piece);
   }
 
   #addRumor(key: string, message: Message): void {
     this.#rumors.add(key, message, sizeOfMessage(message));
-    this.#equalInARow = 0;
+    this.#consecutiveMatches = 0;
     const due = Math.max(this.#options.clock.monotonic(), this.#flushedAt + this.#settings.gossipDelayMs);
     this.#flushAt = Math.min(this.#flushAt, due);
   }
@@ -472,7 +472,7 @@ export class GossipNode {
       const messages: Message[] = [];
       const size = datagramBytes - this.#rumors.take(room, limit, messages);
       if (messages.length === 0) break;
-      const packet = this.#packet(messages);
+      const packet = this.#buildPacket(messages);
       outgoing.push({ via: "datagram", to: member.address, packet, size, version: COMMON_VERSION });
     }
     const gapMs = Math.min(gossipIntervalMs, gossipDelayMs * 2 ** (this.#rumors.leastSent() / fanout));
@@ -498,8 +498,8 @@ export class GossipNode {
     const { random } = this.#options;
     this.#reconnectAt = now + this.#settings.reconnectIntervalMs * (0.75 + random() / 2);
     if (this.#members.present === 1) this.#joinAt = Math.min(this.#joinAt, now);
-    const unreached = new Set(this.#unreached());
-    for (let tried = 0; tried * this.#members.present < RECONNECTS; tried++) {
+    const unreached = new Set(this.#listReconnectTargets());
+    for (let tried = 0; tried * this.#members.present < MIN_RECONNECTS; tried++) {
       const target = choose([...unreached], random);
       if (target === undefined) return;
       unreached.delete(target);
@@ -507,7 +507,7 @@ export class GossipNode {
     }
   }
 
-  #unreached(): string[] {
+  #listReconnectTargets(): string[] {
     const dead = [...this.#members.absent()].filter(([{ state }]) => state === "dead");
     const addresses = dead.map(([{ address }]) => address);
     for (const { address } of this.#members.remembered().values()) addresses.push(address);
@@ -532,7 +532,7 @@ export class GossipNode {
   /**
    * Starts a step. If the process was stopped or swapped out, extends the deadlines to avoid suspecting healthy peers.
    */
-  #step(): number {
+  #beginStep(): number {
     const now = this.#options.clock.monotonic();
     const late = now - Math.max(this.nextWake(), this.#lastStepAt);
     this.#lastStepAt = now;
@@ -554,7 +554,7 @@ export class GossipNode {
    * Packs the queued messages into as few packets as possible and fills spare space with rumors. Packets to `peer` use
    * wire format `version`.
    */
-  #finish(peer = "", version: number = COMMON_VERSION): Outgoing[] {
+  #drainQueues(peer = "", version: number = COMMON_VERSION): Outgoing[] {
     const versionFor = (to: string): number => (to === peer ? version : COMMON_VERSION);
     const outgoing: Outgoing[] = [];
     if (this.#queue.size > 0) {
@@ -568,7 +568,7 @@ export class GossipNode {
     return outgoing;
   }
 
-  #packet(messages: readonly Message[]): Packet {
+  #buildPacket(messages: readonly Message[]): Packet {
     return { sender: this.self, messages, reads: NEWEST_VERSION };
   }
 
@@ -578,19 +578,19 @@ export class GossipNode {
     const room = bytes - this.#headSize;
     let left = room;
     let packed: Message[] = [];
-    const ship = (): void => {
-      outgoing.push({ via, to, packet: this.#packet(packed), size: bytes - left, version });
+    const emitPacket = (): void => {
+      outgoing.push({ via, to, packet: this.#buildPacket(packed), size: bytes - left, version });
       packed = [];
       left = room;
     };
     for (const message of messages) {
       const size = sizeOfMessage(message);
-      if (size > left && packed.length > 0) ship();
+      if (size > left && packed.length > 0) emitPacket();
       packed.push(message);
       left -= size;
     }
     if (isDatagram) left = this.#rumors.take(left, timesToSend(this.#members.present), packed);
-    ship();
+    emitPacket();
   }
 }
 

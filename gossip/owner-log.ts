@@ -22,12 +22,12 @@ function entrySize(entry: Pick<LogEntry, "key" | "value">): number {
 /** Maximum size of a delta's header in bytes. */
 const DELTA_OVERHEAD = 300;
 
-const INDEX_FROM = 24;
+const INDEX_THRESHOLD = 24;
 /**
  * The log is compacted once more than 1/ENTRIES_PER_OBSOLETE of its entries are obsolete. A restarting node rewrites
  * all its facts, so compacting on every write would take quadratic time.
  */
-const KEPT_PER_GAP = 8;
+const ENTRIES_PER_OBSOLETE = 8;
 
 /**
  * One owner's facts in version order. A copy at version N contains every write up to N, or a later write to the same
@@ -40,14 +40,14 @@ export class OwnerLog {
   /** Highest version of any discarded tombstone. A peer behind this version must resync from the start. */
   #floor = 0;
   #bytes = 0;
-  #removalBytes = 0;
+  #tombstoneBytes = 0;
   /** Sorted by version. If `#index` exists, entries missing from it are obsolete. */
   #entries: LogEntry[] = [];
-  #gaps = 0;
+  #obsoleteCount = 0;
   /** Entries by key. Built once the log is too large for a linear search. */
   #index: Map<string, LogEntry> | undefined;
   /** Monotonic arrival time of each tombstone, by version. */
-  #removals: Map<number, number> | undefined;
+  #tombstones: Map<number, number> | undefined;
 
   constructor(owner: string, generation: number) {
     this.owner = owner;
@@ -70,8 +70,8 @@ export class OwnerLog {
 
   /** Returns the count and size of the live facts as they would be after `writes`, whose keys must be distinct. */
   sizeWith(writes: Iterable<Pick<LogEntry, "key" | "value">>): { readonly count: number; readonly bytes: number } {
-    let count = this.#entries.length - this.#gaps - (this.#removals?.size ?? 0);
-    let bytes = this.#bytes - this.#removalBytes;
+    let count = this.#entries.length - this.#obsoleteCount - (this.#tombstones?.size ?? 0);
+    let bytes = this.#bytes - this.#tombstoneBytes;
     for (const { key, value } of writes) {
       const before = this.get(key);
       if (before !== undefined && hasValue(before)) {
@@ -103,11 +103,11 @@ export class OwnerLog {
     this.#bytes += entrySize(entry);
     this.#version = entry.version;
     if (!hasValue(entry)) {
-      this.#removalBytes += entrySize(entry);
-      this.#removals ??= new Map();
-      this.#removals.set(entry.version, now);
+      this.#tombstoneBytes += entrySize(entry);
+      this.#tombstones ??= new Map();
+      this.#tombstones.set(entry.version, now);
     }
-    if (this.#index === undefined && this.#entries.length > INDEX_FROM) {
+    if (this.#index === undefined && this.#entries.length > INDEX_THRESHOLD) {
       this.#index = new Map(this.#entries.map((each) => [each.key, each]));
     }
     this.#index?.set(entry.key, entry);
@@ -135,9 +135,9 @@ export class OwnerLog {
 
   /** Discards tombstones received before `cutoff`, then the oldest ones until at most `maxCount` remain. */
   dropRemovals(cutoff: number, maxCount: number): void {
-    if (this.#removals === undefined) return;
-    let surplus = this.#removals.size - maxCount;
-    for (const [version, since] of this.#removals) {
+    if (this.#tombstones === undefined) return;
+    let surplus = this.#tombstones.size - maxCount;
+    for (const [version, since] of this.#tombstones) {
       if (since >= cutoff && surplus <= 0) break;
       surplus--;
       const entry = this.#entries[this.#search(version)];
@@ -145,7 +145,7 @@ export class OwnerLog {
       this.#remove(entry);
       this.#floor = Math.max(this.#floor, version);
     }
-    if (this.#removals.size === 0) this.#removals = undefined;
+    if (this.#tombstones.size === 0) this.#tombstones = undefined;
   }
 
   /**
@@ -161,13 +161,13 @@ export class OwnerLog {
     for (; index < this.#entries.length; index++) {
       const entry = this.#entries[index];
       if (entry === undefined) break;
-      if (!this.#has(entry)) continue;
+      if (!this.#isCurrent(entry)) continue;
       size += entrySize(entry);
       if (size > limit && entries.length > 0) break;
       entries.push(entry);
     }
-    const whole = index >= this.#entries.length;
-    const to = whole ? this.#version : (entries.at(-1)?.version ?? this.#version);
+    const isComplete = index >= this.#entries.length;
+    const to = isComplete ? this.#version : (entries.at(-1)?.version ?? this.#version);
     const { owner, generation } = this;
     return { owner, generation, from, to, latest: this.#version, floor: this.#floor, entries };
   }
@@ -176,21 +176,21 @@ export class OwnerLog {
     if (this.#index === undefined) this.#entries.splice(this.#search(entry.version), 1);
     else {
       this.#index.delete(entry.key);
-      this.#gaps += 1;
-      if (this.#gaps * KEPT_PER_GAP > this.#entries.length) this.#compact();
+      this.#obsoleteCount += 1;
+      if (this.#obsoleteCount * ENTRIES_PER_OBSOLETE > this.#entries.length) this.#compact();
     }
-    if (this.#removals?.delete(entry.version)) this.#removalBytes -= entrySize(entry);
+    if (this.#tombstones?.delete(entry.version)) this.#tombstoneBytes -= entrySize(entry);
     this.#bytes -= entrySize(entry);
   }
 
-  #has(entry: LogEntry): boolean {
-    return this.#gaps === 0 || this.#index?.get(entry.key) === entry;
+  #isCurrent(entry: LogEntry): boolean {
+    return this.#obsoleteCount === 0 || this.#index?.get(entry.key) === entry;
   }
 
   #compact(): void {
-    if (this.#gaps === 0) return;
-    this.#entries = this.#entries.filter((entry) => this.#has(entry));
-    this.#gaps = 0;
+    if (this.#obsoleteCount === 0) return;
+    this.#entries = this.#entries.filter((entry) => this.#isCurrent(entry));
+    this.#obsoleteCount = 0;
   }
 
   /** Index of the first entry with this version or a higher one. */

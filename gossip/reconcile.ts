@@ -39,10 +39,10 @@ interface PendingRequest {
 /** A digest with more names than this is sent over a stream. */
 const DATAGRAM_NAMES = 96;
 /** A response that needs more datagrams than this is sent over a stream. */
-const ANSWER_DATAGRAMS = 4;
+const MAX_RESPONSE_DATAGRAMS = 4;
 /** Maximum log positions per request. Requests over UDP have the lower limit MAX_DATAGRAM_POSITIONS. */
-const MAX_WANTS = 512;
-const DATAGRAM_WANTS = 64;
+const MAX_POSITIONS = 512;
+const MAX_DATAGRAM_POSITIONS = 64;
 /** Minimum wait before repeating a request. */
 const RETRY_MS = 300;
 /** An unanswered request is abandoned after this time. */
@@ -60,7 +60,7 @@ const HEADER_BYTES = 350;
 export class Reconciler {
   readonly #options: ReconcilerOptions;
   /** Missing log ranges by owner. */
-  readonly #wanted = new Map<string, PendingRequest>();
+  readonly #pendingRequests = new Map<string, PendingRequest>();
   #startedAt = Number.NEGATIVE_INFINITY;
   /** The peer with an outstanding stream request. */
   #source: { readonly peer: string; readonly askedAt: number } | undefined;
@@ -93,8 +93,8 @@ export class Reconciler {
 
   onDigest(via: Via, peer: string, cover: readonly Coverage[], entries: readonly DigestEntry[], reply: boolean): void {
     const { learn, members, names } = this.#options;
-    const excess: number[] = [];
-    const lacks: MissingRange[] = [];
+    const newerIndexes: number[] = [];
+    const missingRanges: MissingRange[] = [];
     const mentioned = new Set<number>();
     for (const entry of entries) {
       const { record } = entry;
@@ -103,24 +103,24 @@ export class Reconciler {
       const known = members.get(record.name);
       if (index === undefined || known === undefined) continue;
       mentioned.add(index);
-      const lack = this.#missingRange({
+      const missingRange = this.#missingRange({
         owner: record.name,
         generation: entry.generation,
         version: entry.version,
         base: 0,
       });
-      if (lack !== undefined) lacks.push(lack);
-      if (this.#hasMore(known, entry)) excess.push(index);
+      if (missingRange !== undefined) missingRanges.push(missingRange);
+      if (this.#hasMore(known, entry)) newerIndexes.push(index);
     }
-    if (reply) this.#sendExcess(via, peer, [...excess, ...this.#unmentioned(cover, mentioned)]);
-    this.#request(via, peer, lacks, false);
+    if (reply) this.#sendNewerEntries(via, peer, [...newerIndexes, ...this.#findUnlistedMembers(cover, mentioned)]);
+    this.#request(via, peer, missingRanges, false);
   }
 
   /** Fetches an update that was too large to push or that follows a gap. */
   onAnnouncement(via: Via, peer: string, news: Position, isNews: boolean): void {
     if (this.#options.members.get(news.owner) === undefined) return;
-    const lack = this.#missingRange(news);
-    if (lack !== undefined) this.#request(via, peer, [lack], isNews);
+    const missingRange = this.#missingRange(news);
+    if (missingRange !== undefined) this.#request(via, peer, [missingRange], isNews);
   }
 
   /**
@@ -128,18 +128,18 @@ export class Reconciler {
    * a position to announce to peers.
    */
   onApplied(owner: string): { readonly asked: boolean; readonly news: Position | undefined } {
-    const wanted = this.#wanted.get(owner);
-    if (wanted === undefined) return { asked: false, news: undefined };
-    if (this.#missingRange(wanted.theirs) !== undefined) return { asked: true, news: undefined };
-    this.#wanted.delete(owner);
-    return { asked: true, news: wanted.isNews ? wanted.theirs : undefined };
+    const pending = this.#pendingRequests.get(owner);
+    if (pending === undefined) return { asked: false, news: undefined };
+    if (this.#missingRange(pending.theirs) !== undefined) return { asked: true, news: undefined };
+    this.#pendingRequests.delete(owner);
+    return { asked: true, news: pending.isNews ? pending.theirs : undefined };
   }
 
   onRequest(via: Via, peer: string, wants: readonly Position[]): void {
     const { settings, send } = this.#options;
     const room = settings.datagramBytes - HEADER_BYTES;
     if (via === "datagram") {
-      const answer = this.#buildResponse(wants, room * ANSWER_DATAGRAMS, room);
+      const answer = this.#buildResponse(wants, room * MAX_RESPONSE_DATAGRAMS, room);
       if (answer !== undefined) {
         for (const delta of answer.deltas) send("datagram", peer, { type: "delta", delta });
         return;
@@ -155,11 +155,11 @@ export class Reconciler {
   onEnd(via: Via, peer: string, more: boolean): void {
     if (this.#source?.peer === peer) this.#source = undefined;
     const rest: Position[] = [];
-    for (const [owner, { theirs, askedAt }] of this.#wanted) {
-      if (rest.length === MAX_WANTS) break;
-      const lack = this.#missingRange(theirs);
-      if (lack === undefined) this.#wanted.delete(owner);
-      else if (more || askedAt === Number.NEGATIVE_INFINITY) rest.push(lack.mine);
+    for (const [owner, { theirs, askedAt }] of this.#pendingRequests) {
+      if (rest.length === MAX_POSITIONS) break;
+      const missingRange = this.#missingRange(theirs);
+      if (missingRange === undefined) this.#pendingRequests.delete(owner);
+      else if (more || askedAt === Number.NEGATIVE_INFINITY) rest.push(missingRange.mine);
     }
     this.#sendRequests(via, peer, rest);
   }
@@ -167,14 +167,15 @@ export class Reconciler {
   /** Drops fulfilled and expired requests. */
   housekeeping(): void {
     const { now } = this.#options;
-    for (const [owner, { theirs, askedAt }] of this.#wanted) {
-      if (this.#missingRange(theirs) === undefined || now() - askedAt > REQUEST_EXPIRY_MS) this.#wanted.delete(owner);
+    for (const [owner, { theirs, askedAt }] of this.#pendingRequests) {
+      if (this.#missingRange(theirs) === undefined || now() - askedAt > REQUEST_EXPIRY_MS)
+        this.#pendingRequests.delete(owner);
     }
   }
 
   /** Returns true while one peer is sending a large backlog. Querying other peers would only fetch duplicates. */
   isCatchingUp(): boolean {
-    if (this.#source === undefined || this.#wanted.size <= BACKLOG.owners) return false;
+    if (this.#source === undefined || this.#pendingRequests.size <= BACKLOG.owners) return false;
     return this.#options.now() - this.#source.askedAt < BACKLOG.patienceMs;
   }
 
@@ -200,7 +201,7 @@ export class Reconciler {
   }
 
   /** Returns the locally known members that fall within the digest's coverage but are missing from it. */
-  #unmentioned(cover: readonly Coverage[], mentioned: ReadonlySet<number>): number[] {
+  #findUnlistedMembers(cover: readonly Coverage[], mentioned: ReadonlySet<number>): number[] {
     const { members, names } = this.#options;
     return cover.flatMap(({ bucket, part, parts }) =>
       names
@@ -210,16 +211,16 @@ export class Reconciler {
     );
   }
 
-  #request(via: Via, peer: string, lacks: readonly MissingRange[], isNews: boolean): void {
+  #request(via: Via, peer: string, missingRanges: readonly MissingRange[], isNews: boolean): void {
     const { now } = this.#options;
     const due: Position[] = [];
-    for (const { mine, theirs } of lacks) {
-      const askedAt = this.#wanted.get(theirs.owner)?.askedAt ?? Number.NEGATIVE_INFINITY;
+    for (const { mine, theirs } of missingRanges) {
+      const askedAt = this.#pendingRequests.get(theirs.owner)?.askedAt ?? Number.NEGATIVE_INFINITY;
       if (now() - askedAt < RETRY_MS) continue;
-      this.#wanted.set(theirs.owner, { theirs, askedAt: Number.NEGATIVE_INFINITY, isNews });
+      this.#pendingRequests.set(theirs.owner, { theirs, askedAt: Number.NEGATIVE_INFINITY, isNews });
       due.push(mine);
     }
-    this.#sendRequests(due.length > DATAGRAM_WANTS ? "stream" : via, peer, due);
+    this.#sendRequests(due.length > MAX_DATAGRAM_POSITIONS ? "stream" : via, peer, due);
   }
 
   #sendRequests(via: Via, peer: string, wants: readonly Position[]): void {
@@ -234,9 +235,9 @@ export class Reconciler {
       list = [];
       size = 0;
     };
-    for (const want of wants.slice(0, MAX_WANTS)) {
-      const wanted = this.#wanted.get(want.owner);
-      if (wanted !== undefined) wanted.askedAt = now();
+    for (const want of wants.slice(0, MAX_POSITIONS)) {
+      const pending = this.#pendingRequests.get(want.owner);
+      if (pending !== undefined) pending.askedAt = now();
       const length = want.owner.length + 30;
       if (size + length > room) flush();
       list.push(want);
@@ -251,20 +252,20 @@ export class Reconciler {
    */
   #buildResponse(
     wants: readonly Position[],
-    total: number,
-    each: number,
+    maxTotalBytes: number,
+    maxDeltaBytes: number,
   ): { deltas: Delta[]; more: boolean } | undefined {
     const { replica } = this.#options;
     const deltas: Delta[] = [];
-    let left = total;
+    let left = maxTotalBytes;
     let more = false;
     for (const want of wants) {
-      const delta = replica.delta(want, Math.min(left, each));
+      const delta = replica.delta(want, Math.min(left, maxDeltaBytes));
       if (delta === undefined) continue;
       const size = sizeOfMessage({ type: "delta", delta });
-      const isCut = delta.to < delta.latest || (size > left && deltas.length > 0);
-      if (each < Number.POSITIVE_INFINITY && (size > each || isCut)) return undefined;
-      more ||= isCut;
+      const isTruncated = delta.to < delta.latest || (size > left && deltas.length > 0);
+      if (maxDeltaBytes < Number.POSITIVE_INFINITY && (size > maxDeltaBytes || isTruncated)) return undefined;
+      more ||= isTruncated;
       if (size > left && deltas.length > 0) break;
       deltas.push(delta);
       left -= size;
@@ -272,7 +273,7 @@ export class Reconciler {
     return { deltas, more };
   }
 
-  #entry(index: number): DigestEntry | undefined {
+  #buildDigestEntry(index: number): DigestEntry | undefined {
     const { members, names, now, replica } = this.#options;
     const record = members.at(index);
     if (record === undefined) return undefined;
@@ -282,10 +283,10 @@ export class Reconciler {
     return { record, absentSeconds, generation, version };
   }
 
-  #sendExcess(via: Via, peer: string, indexes: readonly number[]): void {
-    const batch = this.#batch(via, peer, false);
+  #sendNewerEntries(via: Via, peer: string, indexes: readonly number[]): void {
+    const batch = this.#createDigestBatch(via, peer, false);
     for (const index of indexes) {
-      const entry = this.#entry(index);
+      const entry = this.#buildDigestEntry(index);
       if (entry !== undefined) batch.add([], [entry]);
     }
     batch.flush();
@@ -294,13 +295,13 @@ export class Reconciler {
   /** Sends a digest of the buckets. A bucket that is too large for one packet is split by name hash. */
   #sendBuckets(via: Via, peer: string, buckets: readonly number[]): void {
     const { names } = this.#options;
-    const batch = this.#batch(via, peer, true);
+    const batch = this.#createDigestBatch(via, peer, true);
     for (const bucket of buckets) {
       const indexes = names.inBucket(bucket);
       const parts = Math.max(1, Math.ceil(indexes.length / (via === "datagram" ? 8 : 256)));
       for (let part = 0; part < parts; part++) {
         const inPart = indexes.filter((index) => names.partOf(index, parts) === part);
-        const entries = inPart.flatMap((index) => this.#entry(index) ?? []);
+        const entries = inPart.flatMap((index) => this.#buildDigestEntry(index) ?? []);
         batch.add([{ bucket, part, parts }], entries);
       }
     }
@@ -308,7 +309,7 @@ export class Reconciler {
   }
 
   /** Batches digest entries into messages that fit in a packet. */
-  #batch(via: Via, peer: string, reply: boolean) {
+  #createDigestBatch(via: Via, peer: string, reply: boolean) {
     const { send, settings } = this.#options;
     const room = (via === "datagram" ? settings.datagramBytes : settings.frameBytes) - HEADER_BYTES;
     let cover: Coverage[] = [];

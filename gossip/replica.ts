@@ -63,10 +63,10 @@ export class Replica {
   /** Starts a new, higher generation of the local log and copies the existing facts into it. */
   begin(generation: number): void {
     const { self, now } = this.#options;
-    const former = this.#logs.get(self);
+    const previous = this.#logs.get(self);
     const log = new OwnerLog(self, generation);
     let version = 0;
-    for (const { key, value } of former?.entries() ?? []) {
+    for (const { key, value } of previous?.entries() ?? []) {
       if (value !== undefined) log.put({ key, version: ++version, value }, now());
     }
     this.#replace(self, log);
@@ -78,16 +78,16 @@ export class Replica {
    */
   write(changes: readonly ValueChange[]): Position | undefined {
     const { self, now } = this.#options;
-    const log = this.#own();
+    const log = this.#localLog();
     const last = new Map(changes.map((change) => [change.key, change]));
-    const real = [...last.values()].filter((change) => changesValue(log, change));
-    this.#checkWrite(log, real);
-    if (real.length === 0) return undefined;
+    const effectiveChanges = [...last.values()].filter((change) => changesValue(log, change));
+    this.#checkWrite(log, effectiveChanges);
+    if (effectiveChanges.length === 0) return undefined;
     const before = positionOf(self, log);
     this.#change(log, () => {
-      for (const { key, value } of real) log.put({ key, version: log.version + 1, value }, now());
+      for (const { key, value } of effectiveChanges) log.put({ key, version: log.version + 1, value }, now());
     });
-    this.#notify(self, real);
+    this.#notify(self, effectiveChanges);
     return before;
   }
 
@@ -131,8 +131,8 @@ export class Replica {
     if (log === undefined || generation > log.generation) return undefined;
     if (generation === log.generation) return log.delta(version, base, limit);
     // Send a new generation even if it is empty, because it removes the previous generation's facts.
-    const nothing = { owner, generation: log.generation, from: 0, to: 0, latest: 0, floor: 0, entries: [] };
-    return log.delta(0, 0, limit) ?? nothing;
+    const emptyDelta = { owner, generation: log.generation, from: 0, to: 0, latest: 0, floor: 0, entries: [] };
+    return log.delta(0, 0, limit) ?? emptyDelta;
   }
 
   /** Counts an owner's facts, excluding tombstones. */
@@ -167,7 +167,7 @@ export class Replica {
     this.#stages.delete(owner);
     this.#refused.delete(owner);
     if (log === undefined) return;
-    this.#summarise(owner, log, undefined);
+    this.#updateSummary(owner, log, undefined);
     this.#unconfirmed.delete(owner);
     this.#logs.delete(owner);
     this.#report(owner, log, undefined);
@@ -188,7 +188,7 @@ export class Replica {
   confirm(owner: string): void {
     const log = this.#logs.get(owner);
     if (log === undefined || !this.#unconfirmed.delete(owner)) return;
-    this.#summarise(owner, undefined, log);
+    this.#updateSummary(owner, undefined, log);
   }
 
   /** Discards expired and excess tombstones. */
@@ -198,7 +198,7 @@ export class Replica {
     for (const log of this.#logs.values()) log.dropRemovals(cutoff, maxRemovalsPerOwner);
   }
 
-  #own(): OwnerLog {
+  #localLog(): OwnerLog {
     const log = this.#logs.get(this.#options.self);
     if (log === undefined) throw new Error("the local log is not initialized");
     return log;
@@ -209,7 +209,7 @@ export class Replica {
     for (const { key, value } of changes) {
       const length = utf8Length(key);
       const isBad = length === 0 || length > WIRE.key || (value?.length ?? 0) > WIRE.value;
-      if (isBad || !key.isWellFormed()) throw tooLarge(key, length, value);
+      if (isBad || !key.isWellFormed()) throw factTooLargeError(key, length, value);
     }
     if (changes.every(({ value }) => value === undefined)) return;
     const { count, bytes } = log.sizeWith(changes);
@@ -235,7 +235,7 @@ export class Replica {
   }
 
   #applyLog(log: OwnerLog, delta: Delta): ApplyResult {
-    if (this.#exceeds(log, delta)) return "refused";
+    if (this.#rejectIfOverLimit(log, delta)) return "refused";
     const changes: ValueChange[] = [];
     this.#change(log, () => {
       this.#putAll(log, delta, (entry, before) => {
@@ -248,7 +248,7 @@ export class Replica {
 
   #applyStage(stage: Stage, delta: Delta): ApplyResult {
     if (delta.to < stage.log.version) return "old";
-    if (this.#exceeds(stage.log, delta)) return "refused";
+    if (this.#rejectIfOverLimit(stage.log, delta)) return "refused";
     this.#putAll(stage.log, delta, () => {});
     if (stage.log.version < stage.target) {
       this.#stages.set(delta.owner, stage);
@@ -266,7 +266,7 @@ export class Replica {
     if (delta.from === 0) log.raiseFloor(delta.floor);
   }
 
-  #exceeds(log: OwnerLog, { owner, generation, entries }: Delta): boolean {
+  #rejectIfOverLimit(log: OwnerLog, { owner, generation, entries }: Delta): boolean {
     const { maxFactsPerOwner, maxBytesPerOwner } = this.#options.settings;
     const { count, bytes } = log.sizeWith(entries);
     if (count <= maxFactsPerOwner && bytes <= maxBytesPerOwner) return false;
@@ -277,21 +277,21 @@ export class Replica {
 
   /** Replaces an owner's log and reports the differences. */
   #replace(owner: string, log: OwnerLog): OwnerLog {
-    const former = this.#logs.get(owner);
-    this.#summarise(owner, former, log);
+    const previous = this.#logs.get(owner);
+    this.#updateSummary(owner, previous, log);
     this.#unconfirmed.delete(owner);
     this.#logs.set(owner, log);
-    this.#report(owner, former, log);
+    this.#report(owner, previous, log);
     return log;
   }
 
-  #report(owner: string, former: OwnerLog | undefined, log: OwnerLog | undefined): void {
+  #report(owner: string, previous: OwnerLog | undefined, log: OwnerLog | undefined): void {
     const changes: ValueChange[] = [];
-    for (const { key } of former?.entries().filter(hasValue) ?? []) {
+    for (const { key } of previous?.entries().filter(hasValue) ?? []) {
       if (!hasValue(log?.get(key))) changes.push({ key, value: undefined });
     }
     for (const { key, value } of log?.entries() ?? []) {
-      if (!isSame(former?.get(key)?.value, value)) changes.push({ key, value });
+      if (!isSame(previous?.get(key)?.value, value)) changes.push({ key, value });
     }
     this.#notify(owner, changes, log?.entries());
   }
@@ -310,14 +310,14 @@ export class Replica {
   #change(log: OwnerLog, action: () => void): void {
     const before = this.#fingerprint(log);
     action();
-    this.#toggle(log.owner, before, this.#fingerprint(log));
+    this.#replaceFingerprint(log.owner, before, this.#fingerprint(log));
   }
 
-  #summarise(owner: string, former: OwnerLog | undefined, log: OwnerLog | undefined): void {
-    this.#toggle(owner, this.#fingerprint(former), this.#fingerprint(log, false));
+  #updateSummary(owner: string, previous: OwnerLog | undefined, log: OwnerLog | undefined): void {
+    this.#replaceFingerprint(owner, this.#fingerprint(previous), this.#fingerprint(log, false));
   }
 
-  #toggle(owner: string, before: number, after: number): void {
+  #replaceFingerprint(owner: string, before: number, after: number): void {
     const { names, summary } = this.#options;
     summary.replace(names.bucketOf(names.indexOf(owner)), before, after);
   }
@@ -348,7 +348,7 @@ function isSame(a: Uint8Array | undefined, b: Uint8Array | undefined): boolean {
   return a === b || (a !== undefined && b !== undefined && equalBytes(a, b));
 }
 
-function tooLarge(key: string, length: number, value: Uint8Array | undefined): NetError {
+function factTooLargeError(key: string, length: number, value: Uint8Array | undefined): NetError {
   return new NetError("invalid", {
     tried: `publish the fact ${JSON.stringify(key.slice(0, 80))}`,
     said: `the key has ${length} bytes (allowed: 1 to ${WIRE.key}) and the value has ${value?.length ?? 0} (limit: ${WIRE.value})`,

@@ -31,8 +31,8 @@ export class Rumors {
   add(key: string, message: Message, size: number): void {
     const [oldest] = this.#byKey.values();
     if (this.#byKey.size >= MAX_RUMORS && oldest !== undefined) this.#drop(oldest);
-    const former = this.#byKey.get(key);
-    if (former !== undefined) this.#drop(former);
+    const previous = this.#byKey.get(key);
+    if (previous !== undefined) this.#drop(previous);
     const rumor = { key, message, size, sent: 0 };
     this.#byKey.set(key, rumor);
     this.#tier(0).add(rumor);

@@ -100,11 +100,11 @@ export class DatagramOpener {
     if (content === undefined) return { kind: "forged" };
     // Only authenticated datagrams may allocate a session or advance the replay window.
     const session = known ?? { key, window: new ReplayWindow() };
-    this.#keep(id, session);
+    this.#cacheSession(id, session);
     return session.window.accept(counter) ? { kind: "content", content } : { kind: "replayed" };
   }
 
-  #keep(id: string, session: Session): void {
+  #cacheSession(id: string, session: Session): void {
     this.#sessions.delete(id);
     this.#sessions.set(id, session);
     if (this.#sessions.size <= MAX_SESSIONS) return;

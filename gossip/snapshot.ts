@@ -17,7 +17,7 @@ const HASH_BYTES = 32;
 const HEAD_BYTES = MAGIC.length + 1 + HASH_BYTES;
 const MAX_FILE = 512 * 1024 * 1024;
 const MAX_COUNT = 1_000_000;
-const PIECE_BYTES = 256 * 1024;
+const CHUNK_BYTES = 256 * 1024;
 const EMPTY = new Uint8Array(0);
 const FORMAT = 2;
 
@@ -30,25 +30,25 @@ const FORMATS: ReadonlyMap<number, ReadContent> = new Map([
 ]);
 
 export function encodeSnapshot(state: NodeState): Uint8Array {
-  const content = Buffer.concat(Array.from(encodeChunks(state), (piece) => piece.slice()));
+  const content = Buffer.concat(Array.from(encodeChunks(state), (chunk) => chunk.slice()));
   return Buffer.concat([encodeHeader(createHash("sha256").update(content).digest()), content]);
 }
 
 /** Parses a snapshot. Throws a NetError: `unsupported` for a newer format, or `invalid` for a corrupt file. */
 export function decodeSnapshot(bytes: Uint8Array, path: string): NodeState {
   if (bytes.length < HEAD_BYTES || !equalBytes(bytes.subarray(0, MAGIC.length), MAGIC)) {
-    throw damaged(path, "the file is not a fact snapshot");
+    throw corruptSnapshotError(path, "the file is not a fact snapshot");
   }
   const format = bytes[MAGIC.length] ?? 0;
   const read = FORMATS.get(format);
-  if (read === undefined) throw tooNew(path, format);
+  if (read === undefined) throw unsupportedFormatError(path, format);
   const content = bytes.subarray(HEAD_BYTES);
   if (!equalBytes(createHash("sha256").update(content).digest(), bytes.subarray(MAGIC.length + 1, HEAD_BYTES))) {
-    throw damaged(path, "checksum mismatch");
+    throw corruptSnapshotError(path, "checksum mismatch");
   }
   const input = new Reader(content, "fact snapshot");
   const state = read(input);
-  if (!input.atEnd) throw damaged(path, "the file has trailing data");
+  if (!input.atEnd) throw corruptSnapshotError(path, "the file has trailing data");
   return state;
 }
 
@@ -68,16 +68,16 @@ export function* saveSnapshotInSteps(
   state: NodeState,
 ): Generator<Promise<void> | undefined, void> {
   const hash = createHash("sha256");
-  for (const piece of encodeChunks(state)) {
-    hash.update(piece);
+  for (const chunk of encodeChunks(state)) {
+    hash.update(chunk);
     yield;
   }
   const part = `${path}.part`;
   try {
     files.remove(part);
     files.create(part, encodeHeader(hash.digest()));
-    for (const piece of encodeChunks(state)) {
-      files.append(part, piece);
+    for (const chunk of encodeChunks(state)) {
+      files.append(part, chunk);
       yield;
     }
     // Flush first, or a power failure could persist the rename without the data.
@@ -100,7 +100,7 @@ function encodeHeader(hash: Uint8Array): Uint8Array {
 
 /** Yields the content in chunks. Each chunk is valid only until the next iteration. */
 function* encodeChunks({ savedAt, generation, members, logs }: NodeState): Generator<Uint8Array> {
-  const out = new Writer(2 * PIECE_BYTES);
+  const out = new Writer(2 * CHUNK_BYTES);
   out.varint(savedAt);
   out.varint(generation);
   out.varint(members.length);
@@ -120,7 +120,7 @@ function* encodeChunks({ savedAt, generation, members, logs }: NodeState): Gener
       out.text(entry.key);
       out.varint(entry.version);
       out.bytes(entry.value ?? EMPTY);
-      if (out.length < PIECE_BYTES) continue;
+      if (out.length < CHUNK_BYTES) continue;
       yield out.finish();
       out.clear();
     }
@@ -163,12 +163,12 @@ function getList<T>(input: Reader, get: (input: Reader) => T): T[] {
   return list;
 }
 
-function damaged(path: string, said: string): NetError {
+function corruptSnapshotError(path: string, said: string): NetError {
   const remedy = "move the file aside; the node will resync from its peers";
   return new NetError("invalid", { tried: `read the snapshot ${path}`, said, remedy });
 }
 
-function tooNew(path: string, format: number): NetError {
+function unsupportedFormatError(path: string, format: number): NetError {
   return new NetError("unsupported", {
     tried: `read the snapshot ${path}`,
     said: `the file has format ${format}; this release supports ${[...FORMATS.keys()].join(" and ")}`,

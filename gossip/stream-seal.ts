@@ -66,15 +66,15 @@ export class StreamSeal {
 
   #readHello(): boolean {
     const bytes = this.#buffer;
-    const isOurs = bytes.subarray(0, 2).every((byte, index) => byte === MAGIC[index]);
-    if (!isOurs) throw refusal("invalid", "not a dcos-net stream");
-    if (bytes.length > 2 && bytes[2] !== MAGIC[2]) throw refusal("unsupported", `unsupported format ${bytes[2]}`);
+    const hasMagic = bytes.subarray(0, 2).every((byte, index) => byte === MAGIC[index]);
+    if (!hasMagic) throw streamError("invalid", "not a dcos-net stream");
+    if (bytes.length > 2 && bytes[2] !== MAGIC[2]) throw streamError("unsupported", `unsupported format ${bytes[2]}`);
     if (bytes.length < HELLO_BYTES) return false;
     const fingerprint = bytes.subarray(MAGIC.length, MAGIC.length + FINGERPRINT_BYTES);
     const key = findKey(this.#ring, fingerprint);
-    if (key === undefined) throw refusal("permission", `the stream uses unknown key ${toHex(fingerprint)}`);
-    const theirs = bytes.subarray(MAGIC.length + FINGERPRINT_BYTES, HELLO_BYTES);
-    const salt = Buffer.concat(this.#role === "initiator" ? [this.#nonce, theirs] : [theirs, this.#nonce]);
+    if (key === undefined) throw streamError("permission", `the stream uses unknown key ${toHex(fingerprint)}`);
+    const peerNonce = bytes.subarray(MAGIC.length + FINGERPRINT_BYTES, HELLO_BYTES);
+    const salt = Buffer.concat(this.#role === "initiator" ? [this.#nonce, peerNonce] : [peerNonce, this.#nonce]);
     const other = this.#role === "initiator" ? "acceptor" : "initiator";
     // Protocol input: changing these labels or the role names breaks compatibility with released versions.
     this.#sendKey = derive(this.#ring.primary.material, salt, `stream from ${this.#role}`);
@@ -87,7 +87,8 @@ export class StreamSeal {
     const bytes = this.#buffer;
     if (this.#receiveKey === undefined || bytes.length < LENGTH_BYTES) return undefined;
     const length = new DataView(bytes.buffer, bytes.byteOffset).getUint32(0);
-    if (length > WIRE.frame || length < TAG_BYTES) throw refusal("invalid", `invalid frame size of ${length} bytes`);
+    if (length > WIRE.frame || length < TAG_BYTES)
+      throw streamError("invalid", `invalid frame size of ${length} bytes`);
     const end = LENGTH_BYTES + length;
     if (bytes.length < end) return undefined;
     const content = openWith(
@@ -96,12 +97,12 @@ export class StreamSeal {
       bytes.subarray(0, LENGTH_BYTES),
       bytes.subarray(LENGTH_BYTES, end),
     );
-    if (content === undefined) throw refusal("invalid", "a frame failed authentication");
+    if (content === undefined) throw streamError("invalid", "a frame failed authentication");
     this.#buffer = bytes.subarray(end);
     return content;
   }
 }
 
-function refusal(code: "invalid" | "permission" | "unsupported", said: string): NetError {
+function streamError(code: "invalid" | "permission" | "unsupported", said: string): NetError {
   return new NetError(code, { tried: "read a gossip stream", said });
 }

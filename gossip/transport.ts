@@ -69,8 +69,8 @@ export interface Transport {
   counts(): Readonly<TransportCounts>;
   /** Closes all streams. Call after an address change, which breaks them. */
   closeStreams(): void;
-  /** Closes all sockets. If `goodbye` is set, announces a graceful leave first. */
-  stop(goodbye: boolean): void;
+  /** Closes all sockets. If `announceLeave` is set, announces a graceful leave first. */
+  stop(announceLeave: boolean): void;
 }
 
 const MAX_CONNECTIONS = 256;
@@ -148,7 +148,7 @@ class SocketTransport implements Transport {
         error: () => {},
       },
     });
-    this.#tcp = Bun.listen<SocketState>({ hostname, port, socket: this.#handlers() });
+    this.#tcp = Bun.listen<SocketState>({ hostname, port, socket: this.#createSocketHandlers() });
     this.#scheduleTick();
   }
 
@@ -172,8 +172,8 @@ class SocketTransport implements Transport {
     this.#connections.clear();
   }
 
-  stop(goodbye: boolean): void {
-    if (goodbye && !this.#isStopped) this.#sendAll(this.#options.node.leave());
+  stop(announceLeave: boolean): void {
+    if (announceLeave && !this.#isStopped) this.#sendAll(this.#options.node.leave());
     this.#isStopped = true;
     this.#cancel?.();
     this.closeStreams();
@@ -264,17 +264,17 @@ class SocketTransport implements Transport {
 
   #connect(to: string): Connection | undefined {
     if (this.#isStopped) return undefined;
-    const connection = this.#add(to, "initiator");
+    const connection = this.#addConnection(to, "initiator");
     if (connection === undefined) return undefined;
     const { host: hostname, port } = parseEndpoint(to);
     const data = { connection };
-    Bun.connect<SocketState>({ hostname, port, data, socket: this.#handlers() }).catch(() =>
+    Bun.connect<SocketState>({ hostname, port, data, socket: this.#createSocketHandlers() }).catch(() =>
       this.#connections.delete(to),
     );
     return connection;
   }
 
-  #add(id: string, role: "initiator" | "acceptor"): Connection | undefined {
+  #addConnection(id: string, role: "initiator" | "acceptor"): Connection | undefined {
     const now = this.#options.clock.monotonic();
     if (this.#connections.size >= MAX_CONNECTIONS) this.#closeIdle(now, IDLE_MS);
     if (this.#connections.size >= MAX_CONNECTIONS) return undefined;
@@ -284,7 +284,7 @@ class SocketTransport implements Transport {
     return connection;
   }
 
-  #handlers(): Bun.SocketHandler<SocketState> {
+  #createSocketHandlers(): Bun.SocketHandler<SocketState> {
     return {
       open: (socket) => this.#onOpen(socket),
       data: (socket, bytes) => this.#onBytes(socket, bytes),
@@ -297,7 +297,8 @@ class SocketTransport implements Transport {
 
   #onOpen(socket: TcpSocket): void {
     const known = (socket.data as SocketState | undefined)?.connection;
-    const connection = known ?? this.#add(formatEndpoint(socket.remoteAddress, socket.remotePort), "acceptor");
+    const connection =
+      known ?? this.#addConnection(formatEndpoint(socket.remoteAddress, socket.remotePort), "acceptor");
     socket.data = { connection, first: known === undefined ? new Uint8Array(0) : undefined };
     if (connection === undefined) socket.terminate();
     else connection.open(socket);

@@ -63,25 +63,25 @@ export function installPlugins(files: Files, executable: string, dir: string, na
   const relay = builtInRelay();
   mkdirSync(dir, { recursive: true });
   removeUnfinished(dir);
-  const body = join(dir, `.dcos-net.${process.pid}.tmp`);
+  const stagedFile = join(dir, `.dcos-net.${process.pid}.tmp`);
   try {
-    copyFileSync(executable, body);
-    chmodSync(body, 0o755);
-    const before = readManifest(dir);
+    copyFileSync(executable, stagedFile);
+    chmodSync(stagedFile, 0o755);
+    const previousManifest = readManifest(dir);
     if (relay !== undefined) {
-      renameSync(body, join(dir, PROGRAM));
-      files.write(body, relay);
-      chmodSync(body, 0o755);
+      renameSync(stagedFile, join(dir, PROGRAM));
+      files.write(stagedFile, relay);
+      chmodSync(stagedFile, 0o755);
     }
-    const { ino: inode } = statSync(body);
-    const entries = names.map((name) => ({ name, saved: saveOriginal(dir, name, before) }));
-    const others = before?.entries.filter(({ name }) => !names.includes(name)) ?? [];
+    const { ino: inode } = statSync(stagedFile);
+    const entries = names.map((name) => ({ name, saved: saveOriginal(dir, name, previousManifest) }));
+    const others = previousManifest?.entries.filter(({ name }) => !names.includes(name)) ?? [];
     // Write the manifest first, so that an interrupted installation can be undone.
     writeManifest(files, dir, { version: 1, inode, entries: [...entries, ...others] });
-    for (const { name } of [...entries, ...others]) placeLink(body, join(dir, name));
+    for (const { name } of [...entries, ...others]) replaceWithLink(stagedFile, join(dir, name));
     return entries.map(({ name, saved }) => ({ name, did: saved ? "installed, original saved" : "installed" }));
   } finally {
-    rmSync(body, { force: true });
+    rmSync(stagedFile, { force: true });
   }
 }
 
@@ -126,19 +126,19 @@ export function uninstallPlugins(dir: string): InstallStep[] {
 
 /** Removes temporary files left by killed installations. Each can be as large as the executable. */
 function removeUnfinished(dir: string): void {
-  const ours: readonly string[] = [".dcos-net", MANIFEST, ...OWN_PLUGINS, ...REFERENCE_PLUGINS];
+  const managedNames: readonly string[] = [".dcos-net", MANIFEST, ...OWN_PLUGINS, ...REFERENCE_PLUGINS];
   for (const file of readdirSync(dir)) {
     const [, name = "", pid] = /^(.+)\.(\d+)\.tmp$/.exec(file) ?? [];
-    if (ours.includes(name) && processOf(Number(pid)) === undefined) rmSync(join(dir, file), { force: true });
+    if (managedNames.includes(name) && processOf(Number(pid)) === undefined) rmSync(join(dir, file), { force: true });
   }
 }
 
 /** Backs up another program's plugin with a hard link. Returns true if a backup exists. */
-function saveOriginal(dir: string, name: string, before: Manifest | undefined): boolean {
+function saveOriginal(dir: string, name: string, previousManifest: Manifest | undefined): boolean {
   const path = join(dir, name);
-  const entry = before?.entries.find((candidate) => candidate.name === name);
+  const entry = previousManifest?.entries.find((candidate) => candidate.name === name);
   if (!existsSync(path)) return entry?.saved ?? false;
-  if (entry !== undefined && statSync(path).ino === before?.inode) return entry.saved;
+  if (entry !== undefined && statSync(path).ino === previousManifest?.inode) return entry.saved;
   rmSync(savedPath(dir, name), { force: true });
   linkSync(path, savedPath(dir, name));
   return true;
@@ -154,10 +154,10 @@ function savedPath(dir: string, name: string): string {
   return join(dir, `.${name}.dcos-net-saved`);
 }
 
-function placeLink(body: string, path: string): void {
+function replaceWithLink(stagedFile: string, path: string): void {
   const temporary = `${path}.${process.pid}.tmp`;
   rmSync(temporary, { force: true });
-  linkSync(body, temporary);
+  linkSync(stagedFile, temporary);
   renameSync(temporary, path);
 }
 

@@ -1,7 +1,7 @@
-import { readDocument, repeatedKeys, syntaxOf } from "../lib/document.ts";
+import { findDuplicateKeys, readDocument, syntaxOf } from "../lib/document.ts";
 import { DocumentError, placeText } from "../lib/encoding.ts";
 import { NetError } from "../lib/error.ts";
-import { nearest } from "../lib/nearest.ts";
+import { findClosestMatch } from "../lib/nearest.ts";
 import { isObject } from "../lib/object.ts";
 import { CLUSTER_SETTINGS } from "./settings/cluster.ts";
 import { DNS_SETTINGS } from "./settings/dns.ts";
@@ -90,7 +90,7 @@ export function inspectConfig({ text, file, env }: ConfigSources): Settings {
   const values: Partial<Record<Key, string | number>> = {};
   const origins: Partial<Record<Key, string>> = {};
   for (const key of KEYS) {
-    const [value, origin] = givenValue(key, given, file, env);
+    const [value, origin] = findRawValue(key, given, file, env);
     const accepted = value === undefined ? SCHEMA[key].fallback : SCHEMA[key].accept(value);
     if (accepted === undefined) {
       const where = origin.startsWith(ENVIRONMENT_PREFIX) ? origin : `${positionOf(key)}: ${key}`;
@@ -103,7 +103,7 @@ export function inspectConfig({ text, file, env }: ConfigSources): Settings {
 }
 
 /** Returns a key's raw value and its source. The value is undefined if the key is not set. */
-function givenValue(
+function findRawValue(
   key: Key,
   given: Readonly<Record<string, unknown>>,
   file: string,
@@ -112,15 +112,15 @@ function givenValue(
   const variable = variableOf(key);
   if (env[variable] !== undefined) return [env[variable], variable];
   if (given[key] !== undefined) return [given[key], file];
-  const ofService = defaultVariableOf(key);
-  return [env[ofService], ofService];
+  const defaultVariable = defaultVariableOf(key);
+  return [env[defaultVariable], defaultVariable];
 }
 
 const REMEDY = "list the settings with `dcos-net config show`, or look one up with `dcos-net config explain KEY`";
 
 /** Returns a "did you mean" suffix for an error message, or an empty string if no key is similar. */
 export function suggestKey(key: string): string {
-  const suggestion = nearest(key, KEYS);
+  const suggestion = findClosestMatch(key, KEYS);
   return suggestion === undefined ? "" : `, did you mean "${suggestion}"?`;
 }
 
@@ -137,17 +137,17 @@ interface OpenedFile {
 }
 
 function openFile(content: ConfigSources["text"], file: string): OpenedFile {
-  const refused = (problem: string): OpenedFile => ({ given: {}, positionOf: () => file, problems: [problem] });
+  const invalidFile = (problem: string): OpenedFile => ({ given: {}, positionOf: () => file, problems: [problem] });
   if (content === undefined) return { given: {}, positionOf: () => file, problems: [] };
   try {
     const { value, positionOf } = readDocument(content, syntaxOf(file));
-    if (!isObject(value)) return refused(`${file}: must be a JSON object`);
+    if (!isObject(value)) return invalidFile(`${file}: must be a JSON object`);
     const other = OTHER_FILES.find(([key]) => Object.hasOwn(value, key));
-    if (other !== undefined) return refused(`${file}: this is ${other[1]}`);
-    const place = (key: string): string => `${file}, ${placeText(positionOf(key))}`;
-    return { given: value, positionOf: place, problems: [], warnings: repeatedKeys(content, file) };
+    if (other !== undefined) return invalidFile(`${file}: this is ${other[1]}`);
+    const formatKeyPosition = (key: string): string => `${file}, ${placeText(positionOf(key))}`;
+    return { given: value, positionOf: formatKeyPosition, problems: [], warnings: findDuplicateKeys(content, file) };
   } catch (error) {
-    if (error instanceof DocumentError) return refused(`${file}, ${error.message}`);
+    if (error instanceof DocumentError) return invalidFile(`${file}, ${error.message}`);
     throw error;
   }
 }

@@ -1,5 +1,5 @@
-export { age } from "../lib/age.ts";
-export { count } from "../lib/count.ts";
+export { formatAge } from "../lib/age.ts";
+export { formatCount } from "../lib/count.ts";
 
 /** A command's output streams. Tests substitute an in-memory implementation. */
 export interface Output {
@@ -12,7 +12,7 @@ export interface Output {
 }
 
 /** The first write error on standard output. */
-let lost: NodeJS.ErrnoException | undefined;
+let writeError: NodeJS.ErrnoException | undefined;
 
 /**
  * Handles write errors. If a reader such as `head` closes the pipe, the command continues normally. Any other error,
@@ -20,12 +20,12 @@ let lost: NodeJS.ErrnoException | undefined;
  */
 export function guardOutput(): void {
   process.stdout.on("error", (error: NodeJS.ErrnoException) => {
-    if (lost === undefined && error.code !== "EPIPE") {
+    if (writeError === undefined && error.code !== "EPIPE") {
       terminal.note(`dcos-net: cannot write the output: ${error.message}`);
       // The error may arrive after the command has returned.
       process.exitCode = 1;
     }
-    lost ??= error;
+    writeError ??= error;
   });
   // Ignore write errors on standard error, because they cannot be reported anywhere.
   process.stderr.on("error", () => {});
@@ -33,13 +33,13 @@ export function guardOutput(): void {
 
 /** Returns true if a write failed for any reason other than a closed pipe. */
 export function hasLostOutput(): boolean {
-  return lost !== undefined && lost.code !== "EPIPE";
+  return writeError !== undefined && writeError.code !== "EPIPE";
 }
 
 export const terminal: Output = {
   line: (text) => void process.stdout.write(`${text}\n`),
   note: (text) => void process.stderr.write(`${text}\n`),
-  isClosed: () => lost !== undefined,
+  isClosed: () => writeError !== undefined,
 };
 
 /** Prints `value` as one JSON document, or as the text that `lines` returns. */

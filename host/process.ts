@@ -9,7 +9,7 @@ export interface ProcessId {
 
 /** Returns the process with this PID, or undefined if it does not exist or is a zombie. */
 export function processOf(pid: number): ProcessId | undefined {
-  const { start } = statOf(pid) ?? {};
+  const { start } = readProcessStat(pid) ?? {};
   return start === undefined ? undefined : { pid, start };
 }
 
@@ -17,12 +17,12 @@ export function processOf(pid: number): ProcessId | undefined {
  * Returns the state from proc_pid_stat(5): `R` running, `S` sleeping, `D` disk wait or `T` stopped. Returns undefined
  * if the process has exited.
  */
-export function stateOf({ pid, start }: ProcessId): string | undefined {
-  const found = statOf(pid);
+export function readProcessState({ pid, start }: ProcessId): string | undefined {
+  const found = readProcessStat(pid);
   return found?.start === start ? found.state : undefined;
 }
 
-function statOf(pid: number): { readonly state: string; readonly start: string } | undefined {
+function readProcessStat(pid: number): { readonly state: string; readonly start: string } | undefined {
   try {
     const stat = readFileSync(`/proc/${pid}/stat`, "latin1");
     // The second field is the program's name in parentheses and may itself hold spaces and parentheses.
@@ -39,12 +39,12 @@ export function isAlive({ pid, start }: ProcessId): boolean {
 }
 
 /** Lists the processes in the given network namespaces, identified by {@link netnsIdentity}. */
-export function processesIn(namespaces: ReadonlySet<string>): ProcessId[] {
+export function listProcessesIn(namespaces: ReadonlySet<string>): ProcessId[] {
   return readdirSync("/proc").flatMap((name) => {
     if (!/^\d+$/.test(name)) return [];
     const identity = netnsIdentity(`/proc/${name}/ns/net`);
     if (identity === undefined || !namespaces.has(identity)) return [];
-    if (!namespaces.has(majorityNetnsOf(Number(name)) ?? "")) return [];
+    if (!namespaces.has(findMajorityNetns(Number(name)) ?? "")) return [];
     return processOf(Number(name)) ?? [];
   });
 }
@@ -56,7 +56,7 @@ const MAX_SAMPLED_THREADS = 7;
  * Returns the network namespace that most of a process's threads are in. `/proc/<pid>/ns/net` covers only the main
  * thread, which agents, plugins and runtimes temporarily move into containers.
  */
-export function majorityNetnsOf(pid: number): string | undefined {
+export function findMajorityNetns(pid: number): string | undefined {
   try {
     const threads = readdirSync(`/proc/${pid}/task`).slice(0, MAX_SAMPLED_THREADS);
     const identities = threads.flatMap((thread) => netnsIdentity(`/proc/${pid}/task/${thread}/ns/net`) ?? []);
@@ -73,7 +73,7 @@ export function* listActiveNetns(): Generator<{ identity: string; pid: number; p
   for (const name of readdirSync("/proc")) {
     const path = `/proc/${name}/ns/net`;
     const identity = /^\d+$/.test(name) ? netnsIdentity(path) : undefined;
-    if (identity === undefined || seen.has(identity) || majorityNetnsOf(Number(name)) !== identity) continue;
+    if (identity === undefined || seen.has(identity) || findMajorityNetns(Number(name)) !== identity) continue;
     seen.add(identity);
     yield { identity, pid: Number(name), path };
   }
@@ -109,19 +109,19 @@ async function signalUntilGone(
   const signaled = new Set<string>();
   const deadline = performance.now() + limitMs;
   for (;;) {
-    const left = find();
-    if (left.length === 0) return true;
-    for (const { pid, start } of left) {
+    const remaining = find();
+    if (remaining.length === 0) return true;
+    for (const { pid, start } of remaining) {
       if (signaled.has(`${pid}:${start}`)) continue;
       signaled.add(`${pid}:${start}`);
-      send(pid, signal);
+      sendSignal(pid, signal);
     }
     if (performance.now() >= deadline) return false;
     await Bun.sleep(20);
   }
 }
 
-function send(pid: number, signal: NodeJS.Signals): void {
+function sendSignal(pid: number, signal: NodeJS.Signals): void {
   try {
     process.kill(pid, signal);
   } catch {

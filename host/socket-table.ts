@@ -13,19 +13,19 @@ export interface SocketRow {
   readonly inode: string;
 }
 
-export function socketRows(lines: readonly string[]): SocketRow[] {
+export function parseSocketTable(lines: readonly string[]): SocketRow[] {
   return lines.flatMap((line) => {
     const [, local = "", peer = "", state = "", , , , user, , inode = "0"] = line.trim().split(/\s+/);
     const [digits = "", port = ""] = local.split(":");
     if (!/^(?:[0-9A-F]{8}|[0-9A-F]{32})$/.test(digits)) return [];
     const [, peerPort = ""] = peer.split(":");
     const ports = { port: Number.parseInt(port, 16), peerPort: Number.parseInt(peerPort, 16) };
-    return { ip: ipOf(digits), ...ports, state, user: Number(user), inode };
+    return { ip: parseHexAddress(digits), ...ports, state, user: Number(user), inode };
   });
 }
 
 /** The kernel prints an address as 32-bit words in host byte order. */
-function ipOf(digits: string): Ip {
+function parseHexAddress(digits: string): Ip {
   const bytes = Uint8Array.fromHex(digits);
   for (let at = 0; at < bytes.length; at += 4) bytes.subarray(at, at + 4).reverse();
   return ipFromBytes(bytes);

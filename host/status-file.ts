@@ -6,10 +6,10 @@ import type { AgentObservation, Observations } from "../diagnosis/observations.t
 import { VIP_RULES, type VipObservations } from "../diagnosis/rules/vips.ts";
 import { CORE_RULES, PARTICIPATION_KINDS } from "../diagnosis/table.ts";
 import type { Files } from "../lib/files.ts";
-import { type ProcessId, stateOf } from "./process.ts";
+import { type ProcessId, readProcessState } from "./process.ts";
 
 const VERSION = 2;
-const MAX_FILE = 1 << 20;
+const MAX_FILE_BYTES = 1 << 20;
 
 /** The content of `<run_dir>/status.json`, which the agent replaces after each pass. Times are RFC 3339 in UTC. */
 export interface AgentStatus {
@@ -76,7 +76,7 @@ export function writeStatus(files: Files, runDir: string, status: Omit<AgentStat
 
 /** Returns the last status, or undefined if the file is missing, malformed or in another format version. */
 export function readStatus(files: Files, runDir: string): AgentStatus | undefined {
-  const bytes = files.read(statusPath(runDir), MAX_FILE);
+  const bytes = files.read(statusPath(runDir), MAX_FILE_BYTES);
   if (bytes === undefined) return undefined;
   try {
     const status = JSON.parse(new TextDecoder().decode(bytes)) as AgentStatus;
@@ -101,7 +101,7 @@ export interface AgentHealth {
  * Combines the agent's findings with problems that are visible only from outside, such as a hung agent. `seen` contains
  * additional observations from the caller.
  */
-export function healthOf(
+export function assessHealth(
   status: AgentStatus | undefined,
   runDir: string,
   now: number = Date.now(),
@@ -123,11 +123,11 @@ export function healthOf(
 
 function observeAgent(status: AgentStatus | undefined, runDir: string, now: number): AgentObservation {
   if (status === undefined) return { isAlive: false, runDir };
-  const { process: own, writtenAt, uptime: writtenAfter } = status;
-  const state = stateOf(own);
-  const silentMs = writtenAfter === undefined ? now - Date.parse(writtenAt) : (uptime() - writtenAfter) * 1000;
+  const { process: agentProcess, writtenAt, uptime: uptimeAtWrite } = status;
+  const state = readProcessState(agentProcess);
+  const silentMs = uptimeAtWrite === undefined ? now - Date.parse(writtenAt) : (uptime() - uptimeAtWrite) * 1000;
   return {
-    pid: own.pid,
+    pid: agentProcess.pid,
     isAlive: state !== undefined,
     silentMs,
     runDir,

@@ -1,6 +1,6 @@
 import { beginConnect } from "../kernel/connect.ts";
 import type { Kernel, Netns } from "../kernel/kernel.ts";
-import { inNewNetns, ownNetns } from "../kernel/netns.ts";
+import { inNewNetns, openCurrentNetns } from "../kernel/netns.ts";
 import type { Dataplane } from "../l4lb/dataplane.ts";
 import { parseIp, parsePrefix } from "../lib/address.ts";
 
@@ -24,7 +24,7 @@ export class ScratchNamespaces implements Disposable {
   }
 
   namespace(): { readonly kernel: Kernel; readonly netns: Netns } {
-    const netns = this.#open.adopt(inNewNetns(ownNetns), (each) => each.close());
+    const netns = this.#open.adopt(inNewNetns(openCurrentNetns), (each) => each.close());
     const kernel = this.#open.adopt(this.#machine.within(netns), (each) => each.close());
     kernel.apply([{ do: "link.set", dev: "lo", set: { up: true } }]);
     return { kernel, netns };

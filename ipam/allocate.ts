@@ -1,8 +1,8 @@
 import { equalIp, formatIp, type Ip, offsetIp, type Prefix } from "../lib/address.ts";
 import { type ErrorCode, NetError } from "../lib/error.ts";
 import type { HeldLease } from "./directory.ts";
-import { EXHAUSTED_REMEDY, exhaustedText } from "./exhausted.ts";
-import { largestHolders } from "./holders.ts";
+import { describeExhaustion, EXHAUSTED_REMEDY } from "./exhausted.ts";
+import { findLargestHolders } from "./holders.ts";
 import { leasesForInterface, type Owner } from "./lease.ts";
 import { formatSet, isGateway, type RangeSet, rangeFor, type Span, spansAfter } from "./range.ts";
 import type { LeaseStore, Leases } from "./store.ts";
@@ -56,7 +56,7 @@ export function allocate(
   try {
     return draw();
   } catch (error) {
-    if (!(error instanceof Exhausted)) throw error;
+    if (!(error instanceof ExhaustedError)) throw error;
     // Confirm exhaustion without the lock, because listing a large pool is slow and would block releases. If another
     // program has removed a lease file, the index is stale: rebuild it and retry.
     if (store.isFull(error.draw.set)) throw exhaustedError(store, error.draw, toError);
@@ -64,12 +64,12 @@ export function allocate(
   try {
     return draw((leases) => leases.all());
   } catch (error) {
-    throw error instanceof Exhausted ? exhaustedError(store, error.draw, toError) : error;
+    throw error instanceof ExhaustedError ? exhaustedError(store, error.draw, toError) : error;
   }
 }
 
 /** A range set has no free address. */
-class Exhausted extends Error {
+class ExhaustedError extends Error {
   readonly draw: SetRequest;
 
   constructor(draw: SetRequest) {
@@ -87,9 +87,9 @@ export function release(
   owner: { readonly id: string; readonly ifname: string | undefined },
 ): readonly Ip[] {
   const freed = store.lockedIfPresent((leases) => {
-    const meant = leasesForInterface(leases.of(owner.id), owner.ifname);
-    for (const lease of meant) leases.release(lease);
-    return meant.map(({ ip }) => ip);
+    const matching = leasesForInterface(leases.of(owner.id), owner.ifname);
+    for (const lease of matching) leases.release(lease);
+    return matching.map(({ ip }) => ip);
   });
   return freed ?? [];
 }
@@ -109,31 +109,31 @@ function planRequests(
   requested: readonly Ip[],
   toError: ErrorFactory,
 ): readonly SetRequest[] {
-  const open = requested.filter((ip, at) => requested.findIndex((other) => equalIp(other, ip)) === at);
+  const unassigned = requested.filter((ip, at) => requested.findIndex((other) => equalIp(other, ip)) === at);
   const requests = sets.map((set, index) => {
-    const at = open.findIndex((ip) => rangeFor(set, ip) !== undefined);
-    const [requestedIp] = at < 0 ? [] : open.splice(at, 1);
+    const at = unassigned.findIndex((ip) => rangeFor(set, ip) !== undefined);
+    const [requestedIp] = at < 0 ? [] : unassigned.splice(at, 1);
     if (requestedIp === undefined || !isGateway(set, requestedIp)) return { set, index, requestedIp };
-    throw toError("invalid", inRange(index, `requested ip ${formatIp(requestedIp)} is subnet's gateway`));
+    throw toError("invalid", formatRangeError(index, `requested ip ${formatIp(requestedIp)} is subnet's gateway`));
   });
-  if (open.length === 0) return requests;
-  const said = `failed to allocate all requested IPs: ${open.map(formatIp).join(" ")}`;
+  if (unassigned.length === 0) return requests;
+  const said = `failed to allocate all requested IPs: ${unassigned.map(formatIp).join(" ")}`;
   throw toError("invalid", said, "request addresses within the configured ranges, at most one per range set");
 }
 
 function rejectDuplicate(leases: Leases, requests: readonly SetRequest[], owner: Owner, toError: ErrorFactory): void {
-  const mine = leases
+  const ownLeases = leases
     .of(owner.id)
     .filter(({ holder }) => holder.ifname === undefined || holder.ifname === owner.ifname);
   for (const draw of requests) {
-    const present = mine.map(({ ip }) => ip).filter((ip) => rangeFor(draw.set, ip) !== undefined);
+    const present = ownLeases.map(({ ip }) => ip).filter((ip) => rangeFor(draw.set, ip) !== undefined);
     const [first] = present;
     if (first === undefined) continue;
     const { requestedIp } = draw;
     if (requestedIp !== undefined && present.some((ip) => equalIp(ip, requestedIp)))
-      throw toError("conflict", takenText(draw, requestedIp));
+      throw toError("conflict", formatAddressInUse(draw, requestedIp));
     const said = `${formatIp(first)} has been allocated to ${owner.id}, duplicate allocation is not allowed`;
-    throw toError("conflict", inRange(draw.index, said));
+    throw toError("conflict", formatRangeError(draw.index, said));
   }
 }
 
@@ -153,11 +153,11 @@ function reserveAll(
           : reserveRequested(leases, draw.requestedIp, owner);
       if (ip === undefined) {
         throw draw.requestedIp === undefined
-          ? new Exhausted(draw)
-          : toError("conflict", takenText(draw, draw.requestedIp));
+          ? new ExhaustedError(draw)
+          : toError("conflict", formatAddressInUse(draw, draw.requestedIp));
       }
       reserved.push({ ip, holder: owner });
-      return leaseOf(draw, ip);
+      return toLease(draw, ip);
     });
     for (const { set, address } of granted) leases.setLastReserved(set, address.ip);
     return granted;
@@ -184,12 +184,12 @@ function reserveRequested(leases: Leases, requestedIp: Ip, owner: Owner): Ip | u
 function reserveNext(leases: Leases, { set, index }: SetRequest, owner: Owner): Ip | undefined {
   const spans = spansAfter(set, leases.lastReserved(index));
   for (;;) {
-    const ip = firstFree(leases, set, spans);
+    const ip = findFreeAddress(leases, set, spans);
     if (ip === undefined || leases.reserve(ip, owner)) return ip;
   }
 }
 
-function firstFree(leases: Leases, set: RangeSet, spans: readonly Span[]): Ip | undefined {
+function findFreeAddress(leases: Leases, set: RangeSet, spans: readonly Span[]): Ip | undefined {
   for (const { from, to } of spans) {
     let ip = leases.firstFree(from, to);
     while (ip !== undefined && isGateway(set, ip)) {
@@ -201,21 +201,24 @@ function firstFree(leases: Leases, set: RangeSet, spans: readonly Span[]): Ip | 
   return undefined;
 }
 
-function leaseOf({ set, index }: SetRequest, ip: Ip): Lease {
+function toLease({ set, index }: SetRequest, ip: Ip): Lease {
   const range = rangeFor(set, ip) ?? set[0];
   return { address: { ip, length: range.subnet.length }, gateway: range.gateway, set: index };
 }
 
 function exhaustedError(store: LeaseStore, { set, index }: SetRequest, toError: ErrorFactory): NetError {
   const inSet = store.listed().filter(({ ip }) => rangeFor(set, ip) !== undefined);
-  const holders = largestHolders(inSet, (ip) => store.writtenAt(ip));
-  return toError("exhausted", exhaustedText(store.network, index, set, holders), EXHAUSTED_REMEDY);
+  const holders = findLargestHolders(inSet, (ip) => store.writtenAt(ip));
+  return toError("exhausted", describeExhaustion(store.network, index, set, holders), EXHAUSTED_REMEDY);
 }
 
-function takenText({ set, index }: SetRequest, ip: Ip): string {
-  return inRange(index, `requested IP address ${formatIp(ip)} is not available in range set ${formatSet(set)}`);
+function formatAddressInUse({ set, index }: SetRequest, ip: Ip): string {
+  return formatRangeError(
+    index,
+    `requested IP address ${formatIp(ip)} is not available in range set ${formatSet(set)}`,
+  );
 }
 
-function inRange(index: number, reason: string): string {
+function formatRangeError(index: number, reason: string): string {
   return `failed to allocate for range ${index}: ${reason}`;
 }

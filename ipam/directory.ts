@@ -21,7 +21,7 @@ export interface Scan {
 /** Maximum size of a marker file in bytes, enough for any address. */
 const MARKER_LIMIT = 64;
 
-const text = new TextDecoder();
+const decoder = new TextDecoder();
 
 /**
  * Uncached access to a network's directory. The layout matches the reference host-local plugin: one file per allocated
@@ -54,7 +54,7 @@ export class NetworkDirectory {
 
   /** Lists the addresses that have a lease file. */
   addresses(): Ip[] {
-    return this.#files.list(this.path).flatMap((name) => leaseName(name) ?? []);
+    return this.#files.list(this.path).flatMap((name) => parseLeaseName(name) ?? []);
   }
 
   /** Opens and reads every lease file. */
@@ -75,9 +75,9 @@ export class NetworkDirectory {
   read(ip: Ip): Holder | "missing" | "empty" | "foreign" {
     let content: Uint8Array | undefined;
     try {
-      content = this.#files.read(this.#file(ip), LEASE_LIMIT);
+      content = this.#files.read(this.#leasePath(ip), LEASE_LIMIT);
     } catch (error) {
-      const stat = this.#files.stat(this.#file(ip));
+      const stat = this.#files.stat(this.#leasePath(ip));
       if (stat !== undefined && (stat.type !== "file" || stat.size > LEASE_LIMIT)) return "foreign";
       throw error;
     }
@@ -87,16 +87,16 @@ export class NetworkDirectory {
 
   /** Creates the lease file for `ip`. Returns false if the file exists. */
   create(ip: Ip, owner: Owner): boolean {
-    return this.#files.create(this.#file(ip), encodeLease(owner));
+    return this.#files.create(this.#leasePath(ip), encodeLease(owner));
   }
 
   remove(ip: Ip): void {
-    this.#files.remove(this.#file(ip));
+    this.#files.remove(this.#leasePath(ip));
   }
 
   /** Returns the lease file's modification time in Unix nanoseconds, or undefined if the file is missing. */
   writtenAt(ip: Ip): bigint | undefined {
-    return this.#files.stat(this.#file(ip))?.modifiedNs;
+    return this.#files.stat(this.#leasePath(ip))?.modifiedNs;
   }
 
   /**
@@ -105,21 +105,21 @@ export class NetworkDirectory {
    */
   lastReserved(set: number): Ip | undefined {
     try {
-      return tryParseIp(text.decode(this.#files.read(this.#marker(set), MARKER_LIMIT)).trim());
+      return tryParseIp(decoder.decode(this.#files.read(this.#markerPath(set), MARKER_LIMIT)).trim());
     } catch {
       return undefined;
     }
   }
 
   setLastReserved(set: number, ip: Ip): void {
-    this.#files.write(this.#marker(set), formatIp(ip));
+    this.#files.write(this.#markerPath(set), formatIp(ip));
   }
 
-  #file(ip: Ip): string {
+  #leasePath(ip: Ip): string {
     return `${this.path}/${formatIp(ip)}`;
   }
 
-  #marker(set: number): string {
+  #markerPath(set: number): string {
     return `${this.path}/last_reserved_ip.${set}`;
   }
 }
@@ -128,7 +128,7 @@ export class NetworkDirectory {
  * Parses a lease file name. Requires the canonical form of the address, because neither dcos-net nor the reference
  * plugin looks up any other form.
  */
-function leaseName(name: string): Ip | undefined {
+function parseLeaseName(name: string): Ip | undefined {
   const ip = tryParseIp(name);
   return ip !== undefined && formatIp(ip) === name ? ip : undefined;
 }

@@ -11,7 +11,7 @@ export interface HolderCount {
 const MAX_HOLDERS = 3;
 
 /** Returns the three containers with the most addresses. Ties go to the oldest lease (`writtenAt`, in nanoseconds). */
-export function largestHolders(
+export function findLargestHolders(
   leases: readonly HeldLease[],
   writtenAt: (ip: Ip) => bigint | undefined,
 ): readonly HolderCount[] {
@@ -25,7 +25,7 @@ export function largestHolders(
   const threshold = largest[MAX_HOLDERS - 1]?.[1].length ?? 0;
   return largest
     .filter(([, ips]) => ips.length >= threshold)
-    .map(([id, ips]) => ({ id, addresses: ips.length, since: oldest(ips, writtenAt) }))
+    .map(([id, ips]) => ({ id, addresses: ips.length, since: oldestWriteTime(ips, writtenAt) }))
     .sort((a, b) => b.addresses - a.addresses || (a.since < b.since ? -1 : 1))
     .slice(0, MAX_HOLDERS)
     .map(({ id, addresses }) => ({ id, addresses }));
@@ -43,7 +43,7 @@ export function formatHolders(holders: readonly HolderCount[]): string {
   return `largest holders: ${counts.join(", ")}`;
 }
 
-function oldest(ips: readonly Ip[], writtenAt: (ip: Ip) => bigint | undefined): bigint {
+function oldestWriteTime(ips: readonly Ip[], writtenAt: (ip: Ip) => bigint | undefined): bigint {
   const [first = 0n] = ips.map((ip) => writtenAt(ip) ?? 0n).sort((a, b) => (a < b ? -1 : 1));
   return first;
 }

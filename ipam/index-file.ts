@@ -14,7 +14,7 @@ export interface IndexHeader {
 }
 
 const VERSION = 1;
-const text = new TextDecoder();
+const decoder = new TextDecoder();
 
 export function encodeHeader({ boot, inode, modifiedNs, shards }: IndexHeader): string {
   return withChecksum([VERSION, boot, `${inode}`, `${modifiedNs}`, shards]);
@@ -22,7 +22,7 @@ export function encodeHeader({ boot, inode, modifiedNs, shards }: IndexHeader): 
 
 /** Returns undefined if the header is corrupt or has a different version. */
 export function decodeHeader(bytes: Uint8Array): IndexHeader | undefined {
-  const [version, boot, inode, modifiedNs, shards] = checkedList(bytes) ?? [];
+  const [version, boot, inode, modifiedNs, shards] = parseChecksummedList(bytes) ?? [];
   if (version !== VERSION || typeof boot !== "string" || !isInteger(inode) || !isInteger(modifiedNs)) return undefined;
   if (!Array.isArray(shards) || !shards.every((shard) => typeof shard === "number")) return undefined;
   return { boot, inode: BigInt(inode), modifiedNs: BigInt(modifiedNs), shards };
@@ -35,7 +35,7 @@ export function encodeLeases(leases: readonly HeldLease[]): string {
 
 /** Returns undefined if the data is corrupt. */
 export function decodeLeases(bytes: Uint8Array): HeldLease[] | undefined {
-  const leases = checkedList(bytes)?.map(decodeRow);
+  const leases = parseChecksummedList(bytes)?.map(decodeRow);
   return leases?.every((lease) => lease !== undefined) ? leases : undefined;
 }
 
@@ -58,11 +58,11 @@ function withChecksum(list: readonly unknown[]): string {
   return `${checksum(body)}\n${body}`;
 }
 
-function checkedList(bytes: Uint8Array): unknown[] | undefined {
-  const content = text.decode(bytes);
-  const cut = content.indexOf("\n");
-  const body = content.slice(cut + 1);
-  if (cut < 0 || content.slice(0, cut) !== checksum(body)) return undefined;
+function parseChecksummedList(bytes: Uint8Array): unknown[] | undefined {
+  const content = decoder.decode(bytes);
+  const separator = content.indexOf("\n");
+  const body = content.slice(separator + 1);
+  if (separator < 0 || content.slice(0, separator) !== checksum(body)) return undefined;
   const list: unknown = JSON.parse(body);
   return Array.isArray(list) ? list : undefined;
 }

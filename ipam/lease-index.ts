@@ -62,14 +62,14 @@ export class LeaseIndex {
 
   /** Returns a container's leases, or undefined if its shard is missing or corrupt. */
   leasesOf(id: string): readonly HeldLease[] | undefined {
-    return this.#shard(shardOf(id))?.filter(({ holder }) => holder.id === id);
+    return this.#loadShard(shardOf(id))?.filter(({ holder }) => holder.id === id);
   }
 
   /** Returns all leases, or undefined if any shard is missing or corrupt. */
   leases(): readonly HeldLease[] | undefined {
     const all: HeldLease[] = [];
     for (let shard = 0; shard < SHARDS; shard++) {
-      const leases = this.#shard(shard);
+      const leases = this.#loadShard(shard);
       if (leases === undefined) return undefined;
       all.push(...leases);
     }
@@ -77,7 +77,7 @@ export class LeaseIndex {
   }
 
   isUsed(ip: Ip): boolean {
-    return this.#page(ip)[offsetInPage(ip.value)] === 1;
+    return this.#loadPage(ip)[offsetInPage(ip.value)] === 1;
   }
 
   /** Returns the lowest unused address between `from` and `to`, inclusive. */
@@ -85,7 +85,7 @@ export class LeaseIndex {
     const { family } = from;
     for (let value = from.value; value <= to.value; value = ((value >> PAGE_BITS) + 1n) << PAGE_BITS) {
       const offset = offsetInPage(value);
-      const free = this.#page({ family, value }).indexOf(0, offset);
+      const free = this.#loadPage({ family, value }).indexOf(0, offset);
       if (free < 0) continue;
       const found = value + BigInt(free - offset);
       return found <= to.value ? { family, value: found } : undefined;
@@ -95,13 +95,13 @@ export class LeaseIndex {
 
   /** Requires an earlier successful call to {@link leasesOf} for the same container. */
   add(lease: HeldLease): void {
-    this.#shardToChange(lease).push(lease);
+    this.#loadShardForUpdate(lease).push(lease);
     this.#mark(lease.ip, 1);
   }
 
   /** Removes a lease returned by {@link leasesOf}. */
   delete(lease: HeldLease): void {
-    const leases = this.#shardToChange(lease);
+    const leases = this.#loadShardForUpdate(lease);
     const at = leases.findIndex(({ ip }) => equalIp(ip, lease.ip));
     if (at >= 0) leases.splice(at, 1);
     this.#mark(lease.ip, 0);
@@ -155,7 +155,7 @@ export class LeaseIndex {
     this.#files.write(`${this.#path}/${name}`, content);
   }
 
-  #shard(shard: number): HeldLease[] | undefined {
+  #loadShard(shard: number): HeldLease[] | undefined {
     const known = this.#shards.get(shard);
     if (known !== undefined) return known;
     const loaded = this.#existingShards.has(shard) ? readShard(this.#files, `${this.#path}/${shardFile(shard)}`) : [];
@@ -163,20 +163,20 @@ export class LeaseIndex {
     return loaded;
   }
 
-  #shardToChange({ holder }: HeldLease): HeldLease[] {
+  #loadShardForUpdate({ holder }: HeldLease): HeldLease[] {
     const shard = shardOf(holder.id);
-    const leases = this.#shard(shard);
+    const leases = this.#loadShard(shard);
     if (leases === undefined) throw new Error(`lease index changed before its file ${shardFile(shard)} could be read`);
     this.#changedShards.add(shard);
     return leases;
   }
 
   #mark(ip: Ip, used: 0 | 1): void {
-    this.#page(ip)[offsetInPage(ip.value)] = used;
+    this.#loadPage(ip)[offsetInPage(ip.value)] = used;
     this.#changedPages.add(pageOf(ip));
   }
 
-  #page(ip: Ip): Uint8Array {
+  #loadPage(ip: Ip): Uint8Array {
     const name = pageOf(ip);
     const known = this.#pages.get(name);
     if (known !== undefined) return known;
@@ -198,7 +198,7 @@ export function isFromEarlierBoot(files: Files, path: string, bootId: string): b
  * Returns the leases in `held` that are left over from a previous boot. A lease qualifies if that boot's index lists it
  * with the same holder and its file has not been rewritten since. Unindexed leases never qualify.
  */
-export function earlierBootLeases(
+export function findPreviousBootLeases(
   files: Files,
   path: string,
   directory: NetworkDirectory,

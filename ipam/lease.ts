@@ -19,7 +19,7 @@ export interface Holder {
 export const LEASE_LIMIT = 4096;
 
 const utf8 = new TextEncoder();
-const text = new TextDecoder();
+const decoder = new TextDecoder();
 
 /**
  * Encodes a lease in the reference plugin's format (plugins/ipam/host-local/backend/disk): container ID, CRLF and
@@ -36,11 +36,11 @@ export function encodeLease({ id, ifname }: Owner): string {
 
 /** Returns undefined for an empty file, which a crash between creating and writing it can leave behind. */
 export function decodeLease(bytes: Uint8Array): Holder | undefined {
-  const content = text.decode(bytes).trim();
+  const content = decoder.decode(bytes).trim();
   if (content === "") return undefined;
-  const cut = content.indexOf("\r\n");
-  if (cut < 0) return { id: content, ifname: undefined };
-  return { id: content.slice(0, cut), ifname: content.slice(cut + 2) };
+  const separator = content.indexOf("\r\n");
+  if (separator < 0) return { id: content, ifname: undefined };
+  return { id: content.slice(0, separator), ifname: content.slice(separator + 2) };
 }
 
 export function sameHolder(a: Holder, b: Holder): boolean {

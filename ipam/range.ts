@@ -49,24 +49,25 @@ export interface Span {
  * - /31, /32, /127 and /128 are allowed, with all addresses usable (RFC 3021, RFC 6164) and no default gateway.
  */
 export function completeRangeSets(configs: readonly (readonly RangeConfig[])[]): readonly RangeSet[] {
-  if (configs.length === 0) throw invalid("no IP ranges specified");
+  if (configs.length === 0) throw configError("no IP ranges specified");
   const sets = configs.map(completeSet);
   for (const [index, set] of sets.entries()) {
     const other = sets.findIndex((candidate, at) => at > index && setsOverlap(set, candidate));
-    if (other >= 0) throw invalid(`range set ${index} overlaps with ${other}`);
+    if (other >= 0) throw configError(`range set ${index} overlaps with ${other}`);
   }
   return sets;
 }
 
 function completeSet(configs: readonly RangeConfig[], index: number): RangeSet {
   const [first, ...others] = configs.map((config) => completeRange(config, index));
-  if (first === undefined) throw invalid(`invalid range set ${index}: empty range set`);
+  if (first === undefined) throw configError(`invalid range set ${index}: empty range set`);
   const set: RangeSet = [first, ...others];
   for (const [at, range] of set.entries()) {
-    if (range.start.family !== first.start.family) throw invalid(`invalid range set ${index}: mixed address families`);
+    if (range.start.family !== first.start.family)
+      throw configError(`invalid range set ${index}: mixed address families`);
     const other = set.slice(at + 1).find((candidate) => rangesOverlap(range, candidate));
     if (other !== undefined) {
-      throw invalid(`invalid range set ${index}: subnets ${formatRange(range)} and ${formatRange(other)} overlap`);
+      throw configError(`invalid range set ${index}: subnets ${formatRange(range)} and ${formatRange(other)} overlap`);
     }
   }
   return set;
@@ -74,33 +75,34 @@ function completeSet(configs: readonly RangeConfig[], index: number): RangeSet {
 
 function completeRange(config: RangeConfig, index: number): Range {
   const { subnet } = config;
-  const refuse = (said: string) => invalid(`invalid range set ${index}: ${said}`);
+  const rangeError = (said: string) => configError(`invalid range set ${index}: ${said}`);
   if (!isNetwork(subnet)) {
-    const right = formatIp(firstOf(subnet));
-    throw refuse(
-      `Network has host bits set. For a subnet mask of length ${subnet.length} the network address is ${right}`,
+    const networkAddress = formatIp(firstOf(subnet));
+    throw rangeError(
+      `Network has host bits set. For a subnet mask of length ${subnet.length} the network address is ${networkAddress}`,
     );
   }
   const defaults = defaultRange(subnet);
   const [start, end] = [config.rangeStart ?? defaults.start, config.rangeEnd ?? defaults.end];
   const gateway = config.gateway ?? defaults.gateway;
-  if (gateway !== undefined && gateway.family !== subnet.ip.family) throw refuse("mixed address families");
-  if (!contains(subnet, start)) throw refuse(`RangeStart ${formatIp(start)} not in network ${formatPrefix(subnet)}`);
-  if (!contains(subnet, end)) throw refuse(`RangeEnd ${formatIp(end)} not in network ${formatPrefix(subnet)}`);
-  if (end.value < start.value) throw refuse(`RangeEnd ${formatIp(end)} is before RangeStart ${formatIp(start)}`);
+  if (gateway !== undefined && gateway.family !== subnet.ip.family) throw rangeError("mixed address families");
+  if (!contains(subnet, start))
+    throw rangeError(`RangeStart ${formatIp(start)} not in network ${formatPrefix(subnet)}`);
+  if (!contains(subnet, end)) throw rangeError(`RangeEnd ${formatIp(end)} not in network ${formatPrefix(subnet)}`);
+  if (end.value < start.value) throw rangeError(`RangeEnd ${formatIp(end)} is before RangeStart ${formatIp(start)}`);
   if (subnet.ip.family === 6) return { subnet, start, end, gateway };
-  const usable = { subnet, start: later(start, defaults.start), end: earlier(end, defaults.end), gateway };
+  const usable = { subnet, start: maxIp(start, defaults.start), end: minIp(end, defaults.end), gateway };
   if (usable.end.value < usable.start.value) {
-    throw refuse(`${formatIp(start)}-${formatIp(end)} has no address that a container can use`);
+    throw rangeError(`${formatIp(start)}-${formatIp(end)} has no address that a container can use`);
   }
   return usable;
 }
 
-function later(a: Ip, b: Ip): Ip {
+function maxIp(a: Ip, b: Ip): Ip {
   return a.value > b.value ? a : b;
 }
 
-function earlier(a: Ip, b: Ip): Ip {
+function minIp(a: Ip, b: Ip): Ip {
   return a.value < b.value ? a : b;
 }
 
@@ -140,13 +142,13 @@ export function sizeOfSet(set: RangeSet): bigint {
  * ending with `last`. If `last` is not in the set, starts at the first address.
  */
 export function spansAfter(set: RangeSet, last: Ip | undefined): readonly Span[] {
-  const whole = set.map((range) => ({ range, from: range.start, to: range.end }));
+  const spans = set.map((range) => ({ range, from: range.start, to: range.end }));
   const at = last === undefined ? -1 : set.findIndex((range) => inSpan({ from: range.start, to: range.end }, last));
-  const current = whole[at];
-  if (current === undefined || last === undefined) return whole;
+  const current = spans[at];
+  if (current === undefined || last === undefined) return spans;
   const next = offsetIp(last, 1);
   const head = next === undefined || equalIp(last, current.to) ? [] : [{ ...current, from: next }];
-  return [...head, ...whole.slice(at + 1), ...whole.slice(0, at), { ...current, to: last }];
+  return [...head, ...spans.slice(at + 1), ...spans.slice(0, at), { ...current, to: last }];
 }
 
 /** Formats a set like the reference plugin: `10.1.0.1-10.1.0.254,10.2.0.1-10.2.0.9`. */
@@ -170,6 +172,6 @@ function setsOverlap(a: RangeSet, b: RangeSet): boolean {
   return a.some((range) => b.some((other) => rangesOverlap(range, other)));
 }
 
-function invalid(said: string): NetError {
+function configError(said: string): NetError {
   return new NetError("invalid", { tried: "use the configured address ranges", said });
 }

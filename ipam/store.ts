@@ -3,7 +3,7 @@ import { NetError } from "../lib/error.ts";
 import type { Files } from "../lib/files.ts";
 import { type HeldLease, NetworkDirectory, type Scan } from "./directory.ts";
 import { type Owner, sameHolder } from "./lease.ts";
-import { earlierBootLeases, isFromEarlierBoot, LeaseIndex } from "./lease-index.ts";
+import { findPreviousBootLeases, isFromEarlierBoot, LeaseIndex } from "./lease-index.ts";
 import { isGateway, type RangeSet, rangeFor, sizeOfSet } from "./range.ts";
 
 export interface StoreOptions {
@@ -90,7 +90,7 @@ export class LeaseStore {
     try {
       const scan = this.#directory.scan();
       const { bootId } = this.#options;
-      const earlierBoot = earlierBootLeases(this.#files, this.#indexPath, this.#directory, bootId, scan.held);
+      const earlierBoot = findPreviousBootLeases(this.#files, this.#indexPath, this.#directory, bootId, scan.held);
       return { ...scan, earlierBoot };
     } finally {
       lock.release();
@@ -189,7 +189,7 @@ export class Leases {
   #scan(): { index: LeaseIndex; held: readonly HeldLease[] } {
     const scan = this.#directory.scan();
     for (const ip of scan.empty) this.#directory.remove(ip);
-    if (isFromEarlierBoot(this.#files, this.#indexPath, this.#bootId)) return this.#endEarlierBoot(scan);
+    if (isFromEarlierBoot(this.#files, this.#indexPath, this.#bootId)) return this.#releasePreviousBootLeases(scan);
     return { index: LeaseIndex.fromScan(this.#files, this.#indexPath, scan), held: scan.held };
   }
 
@@ -197,9 +197,9 @@ export class Leases {
    * Releases the previous boot's leases and saves the index immediately. A failure to save aborts the operation.
    * Otherwise a container could get its old address again, and the old index would mark that new lease as stale.
    */
-  #endEarlierBoot(scan: Scan): { index: LeaseIndex; held: readonly HeldLease[] } {
+  #releasePreviousBootLeases(scan: Scan): { index: LeaseIndex; held: readonly HeldLease[] } {
     const files = this.#files;
-    const old = new Set(earlierBootLeases(files, this.#indexPath, this.#directory, this.#bootId, scan.held));
+    const old = new Set(findPreviousBootLeases(files, this.#indexPath, this.#directory, this.#bootId, scan.held));
     for (const { ip } of old) this.#directory.remove(ip);
     const held = scan.held.filter((lease) => !old.has(lease));
     const index = LeaseIndex.fromScan(files, this.#indexPath, { ...scan, held });

@@ -1,6 +1,6 @@
 import type { Ip } from "../lib/address.ts";
 import type { Files } from "../lib/files.ts";
-import { type HolderCount, largestHolders } from "./holders.ts";
+import { findLargestHolders, type HolderCount } from "./holders.ts";
 import { formatSet, isGateway, type RangeSet, rangeFor, sizeOfSet } from "./range.ts";
 import type { LeaseStore } from "./store.ts";
 
@@ -29,13 +29,13 @@ export interface Usage {
 }
 
 /** Returns the sorted names of all networks that have a lease directory. */
-export function networks(files: Files, dataDir: string): readonly string[] {
+export function listNetworks(files: Files, dataDir: string): readonly string[] {
   const names = files.list(dataDir).filter((name) => !name.startsWith("."));
   return names.filter((name) => files.stat(`${dataDir}/${name}`)?.type === "directory").sort();
 }
 
 /** Counts a network's addresses without modifying leases. If `sets` is empty, reports only totals. */
-export function usage(store: LeaseStore, sets: readonly RangeSet[] = []): Usage {
+export function computeUsage(store: LeaseStore, sets: readonly RangeSet[] = []): Usage {
   const survey = store.survey() ?? { held: [], empty: [], foreign: [], earlierBoot: [] };
   const old = new Set(survey.earlierBoot);
   const live = survey.held.filter((lease) => !old.has(lease));
@@ -46,11 +46,11 @@ export function usage(store: LeaseStore, sets: readonly RangeSet[] = []): Usage 
     network: store.network,
     used: used.length,
     orphaned: orphaned.length,
-    holders: largestHolders(live, writtenAt),
+    holders: findLargestHolders(live, writtenAt),
     sets: sets.map((set) => {
-      const counts = { used: inSet(set, used), orphaned: inSet(set, orphaned) };
+      const counts = { used: countInSet(set, used), orphaned: countInSet(set, orphaned) };
       const size = sizeOfSet(set);
-      const holders = largestHolders(
+      const holders = findLargestHolders(
         live.filter(({ ip }) => rangeFor(set, ip) !== undefined),
         writtenAt,
       );
@@ -60,6 +60,6 @@ export function usage(store: LeaseStore, sets: readonly RangeSet[] = []): Usage 
 }
 
 /** Excludes gateways, as the set's size does. Only another program can have leased a gateway address. */
-function inSet(set: RangeSet, ips: readonly Ip[]): number {
+function countInSet(set: RangeSet, ips: readonly Ip[]): number {
   return ips.filter((ip) => rangeFor(set, ip) !== undefined && !isGateway(set, ip)).length;
 }

@@ -26,12 +26,12 @@ export function scopeName(scope: number): Scope {
 }
 
 /** Encodes `ip address add|replace|delete` for a link index. `add` fails if the address exists. */
-export function addressMessage(verb: "add" | "replace" | "delete", index: number, spec: AddressSpec): Uint8Array {
+export function encodeAddressMessage(verb: "add" | "replace" | "delete", index: number, spec: AddressSpec): Uint8Array {
   const { ip, length } = spec.address;
-  const creation = verb === "add" ? NLM_F_CREATE | NLM_F_EXCL : NLM_F_CREATE | NLM_F_REPLACE;
+  const createFlags = verb === "add" ? NLM_F_CREATE | NLM_F_EXCL : NLM_F_CREATE | NLM_F_REPLACE;
   const writer = new MessageWriter(
     verb === "delete" ? RTM_DELADDR : RTM_NEWADDR,
-    NLM_F_REQUEST | (verb === "delete" ? 0 : creation),
+    NLM_F_REQUEST | (verb === "delete" ? 0 : createFlags),
   );
   const bytes = ipBytes(ip);
   writer
@@ -48,7 +48,7 @@ export function addressMessage(verb: "add" | "replace" | "delete", index: number
 }
 
 /** Encodes `ip address show` for one link, or for all links if `index` is 0. */
-export function addressDump(index: number): Uint8Array {
+export function encodeAddressDump(index: number): Uint8Array {
   return new MessageWriter(RTM_GETADDR, NLM_F_REQUEST).u8(0).u8(0).u8(0).u8(0).u32(index).finish();
 }
 

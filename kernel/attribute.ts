@@ -140,11 +140,11 @@ export function readAttributes(bytes: Uint8Array, start = 0, wanted?: readonly n
 export function forEachAttribute(
   bytes: Uint8Array,
   start: number,
-  each: (type: number, payload: Uint8Array) => void,
+  visit: (type: number, payload: Uint8Array) => void,
 ): void {
   for (let offset = start; offset + NLA_HEADER <= bytes.length; ) {
     const length = attributeLength(bytes, offset);
-    each(readU16(bytes, offset + 2) & NLA_TYPE_MASK, bytes.subarray(offset + NLA_HEADER, offset + length));
+    visit(readU16(bytes, offset + 2) & NLA_TYPE_MASK, bytes.subarray(offset + NLA_HEADER, offset + length));
     offset += (length + 3) & ~3;
   }
 }
@@ -152,11 +152,11 @@ export function forEachAttribute(
 function attributeLength(bytes: Uint8Array, offset: number): number {
   const length = readU16(bytes, offset);
   if (length >= NLA_HEADER && offset + length <= bytes.length) return length;
-  throw malformed(`invalid attribute length ${length} at offset ${offset} of ${bytes.length} bytes`);
+  throw malformedReplyError(`invalid attribute length ${length} at offset ${offset} of ${bytes.length} bytes`);
 }
 
 /** Creates the error for a malformed netlink reply. */
-export function malformed(said: string): NetError {
+export function malformedReplyError(said: string): NetError {
   return new NetError("kernel", {
     tried: "read a netlink reply",
     said,
@@ -167,7 +167,7 @@ export function malformed(said: string): NetError {
 /** The integer readers are little-endian by default and throw a `kernel` NetError if the offset is out of bounds. */
 export function readU8(bytes: Uint8Array, offset = 0): number {
   const value = bytes[offset];
-  if (value === undefined) throw malformed(`expected at least ${offset + 1} bytes, got ${bytes.length}`);
+  if (value === undefined) throw malformedReplyError(`expected at least ${offset + 1} bytes, got ${bytes.length}`);
   return value;
 }
 

@@ -27,13 +27,13 @@ export function beginConnect(ip: Ip, port: number): ConnectAttempt {
   const family = ip.family === 4 ? AF_INET : AF_INET6;
   const tried = `connect to ${formatIp(ip)} port ${port}`;
   const fd = systemCall(tried, "socket", family, SOCK_STREAM | SOCK_NONBLOCK | SOCK_CLOEXEC, 0);
-  const address = socketAddress(family, ip, port);
+  const address = encodeSocketAddress(family, ip, port);
   const result = -trySystemCall("connect", fd, address, address.length);
-  let known = result === EINPROGRESS ? undefined : outcomeOf(result);
+  let finalOutcome = result === EINPROGRESS ? undefined : outcomeOf(result);
   return {
     outcome() {
-      if (known === undefined && isReady(fd)) known = outcomeOf(errorOf(fd));
-      return known;
+      if (finalOutcome === undefined && isReady(fd)) finalOutcome = outcomeOf(readSocketError(fd));
+      return finalOutcome;
     },
     close() {
       trySystemCall("close", fd);
@@ -56,7 +56,7 @@ function isReady(fd: number): boolean {
 }
 
 /** Returns the errno of the connection attempt, or 0 on success. */
-function errorOf(fd: number): number {
+function readSocketError(fd: number): number {
   const value = new Uint8Array(4);
   const length = new Uint8Array(Uint32Array.of(4).buffer);
   systemCall("get a socket's error status", "getsockopt", fd, SOL_SOCKET, SO_ERROR, value, length);
@@ -64,7 +64,7 @@ function errorOf(fd: number): number {
 }
 
 /** struct sockaddr_in or sockaddr_in6. */
-function socketAddress(family: number, ip: Ip, port: number): Uint8Array {
+function encodeSocketAddress(family: number, ip: Ip, port: number): Uint8Array {
   const bytes = new Uint8Array(ip.family === 4 ? 16 : 28);
   bytes[0] = family;
   bytes[2] = port >> 8;

@@ -42,18 +42,21 @@ export function openConntrack(enter: <T>(action: () => T) => T): Conntrack & { c
     return opened;
   };
   return {
-    list: (family) => socket().dump(dumpRequest(family), (answer) => decodeFlow(attributesOf(answer))),
+    list: (family) => socket().dump(buildDumpRequest(family), (answer) => decodeFlow(attributesOf(answer))),
     delete(family, match, only) {
-      const deleteRequests = socket().dump(dumpRequest(family, only), deletions(family, match));
+      const deleteRequests = socket().dump(buildDumpRequest(family, only), createDeleteMapper(family, match));
       return deleteRequests.length === 0 ? 0 : countDeleted(socket().transact(deleteRequests));
     },
     async deleteAsync(family, match, only) {
-      const own = enter(() => Netlink.open(NETLINK_NETFILTER));
+      const dedicatedSocket = enter(() => Netlink.open(NETLINK_NETFILTER));
       try {
-        const deleteRequests = await own.dumpAsync(dumpRequest(family, only), deletions(family, match));
-        return deleteRequests.length === 0 ? 0 : countDeleted(own.transact(deleteRequests));
+        const deleteRequests = await dedicatedSocket.dumpAsync(
+          buildDumpRequest(family, only),
+          createDeleteMapper(family, match),
+        );
+        return deleteRequests.length === 0 ? 0 : countDeleted(dedicatedSocket.transact(deleteRequests));
       } finally {
-        own.close();
+        dedicatedSocket.close();
       }
     },
     close() {
@@ -64,7 +67,7 @@ export function openConntrack(enter: <T>(action: () => T) => T): Conntrack & { c
 }
 
 /** Builds a dump request, optionally filtered by destination. */
-function dumpRequest(family: 4 | 6, only?: FlowDestination): Request {
+function buildDumpRequest(family: 4 | 6, only?: FlowDestination): Request {
   const writer = new MessageWriter(IPCTNL_MSG_CT_GET, NLM_F_REQUEST).u8(AF[family]).u8(0).u16(0);
   if (only !== undefined) writeFilter(writer, family, only);
   return { message: writer.finish(), tried: () => `list tracked IPv${family} connections` };
@@ -75,11 +78,11 @@ function attributesOf({ payload }: Message): Attributes {
 }
 
 /** Returns a decoder that maps each matching flow to a delete request. */
-function deletions(family: 4 | 6, match: (flow: Flow) => boolean): (answer: Message) => Request | undefined {
+function createDeleteMapper(family: 4 | 6, match: (flow: Flow) => boolean): (answer: Message) => Request | undefined {
   return (answer) => {
     const attributes = attributesOf(answer);
     const flow = decodeFlow(attributes);
-    return flow !== undefined && match(flow) ? deletion(family, attributes) : undefined;
+    return flow !== undefined && match(flow) ? buildDeleteRequest(family, attributes) : undefined;
   };
 }
 
@@ -134,7 +137,7 @@ function decodeTuple(bytes: Uint8Array | undefined): Tuple | undefined {
 }
 
 /** Includes the flow ID, so that a newer flow with the same addresses and ports is not deleted. */
-function deletion(family: 4 | 6, attributes: Attributes): Request {
+function buildDeleteRequest(family: 4 | 6, attributes: Attributes): Request {
   const writer = new MessageWriter(IPCTNL_MSG_CT_DELETE, NLM_F_REQUEST).u8(AF[family]).u8(0).u16(0);
   for (const type of [CTA_TUPLE_ORIG, CTA_ID, CTA_ZONE]) {
     const payload = attributes.get(type);

@@ -62,7 +62,7 @@ export function openDatagram({ ip, port, receiveBytes, waitMs }: DatagramOptions
     const wait = bytesOf(toTimeval(waitMs));
     systemCall(tried, "setsockopt", fd, SOL_SOCKET, SO_RCVTIMEO, wait, wait.length);
     if (ip.family === 6) set(SOL_IPV6, IPV6_V6ONLY, 1);
-    const address = socketAddress(ip, port);
+    const address = encodeSocketAddress(ip, port);
     systemCall(tried, "bind", fd, address, address.length);
     return fd;
   } catch (error) {
@@ -77,9 +77,9 @@ export function openDatagram({ ip, port, receiveBytes, waitMs }: DatagramOptions
  * socket's local address.
  */
 export function retireDatagram(fd: number, ip: Ip): void {
-  const isAny = ip.value === 0n;
-  const peer = isAny ? { family: ip.family, value: LOOPBACK[ip.family] } : ip;
-  const address = socketAddress(peer, SILENT_PORT);
+  const isWildcard = ip.value === 0n;
+  const peer = isWildcard ? { family: ip.family, value: LOOPBACK[ip.family] } : ip;
+  const address = encodeSocketAddress(peer, SILENT_PORT);
   trySystemCall("connect", fd, address, address.length);
 }
 
@@ -93,7 +93,7 @@ export function closeDatagram(fd: number): void {
 }
 
 /** Returns a socket's local port. */
-export function portOf(fd: number): number {
+export function readLocalPort(fd: number): number {
   const address = new Uint8Array(SOCKADDR_BYTES);
   const length = new Uint8Array(Uint32Array.of(SOCKADDR_BYTES).buffer);
   systemCall("get a socket's local port", "getsockname", fd, address, length);
@@ -173,8 +173,8 @@ export class DatagramBatch {
     this.#received = new Uint32Array(count * MMSGHDR_WORDS);
     this.#receivedAt = addressOf(bytesOf(this.#received));
     this.#written = count;
-    this.#vectors = vectorsFor(this.input, count, slot);
-    pointHeaders(this.#received, this.#vectors, count);
+    this.#vectors = buildIovecs(this.input, count, slot);
+    attachIovecs(this.#received, this.#vectors, count);
     const sourcesAt = addressOf(this.sources);
     for (let index = 0; index < count; index++) {
       setPointer(this.#received, index * MMSGHDR_WORDS + NAME, sourcesAt + index * SOURCE_BYTES);
@@ -229,7 +229,7 @@ export class DatagramBatch {
   }
 }
 
-function vectorsFor(buffer: Uint8Array, count: number, slot: number): Uint32Array {
+function buildIovecs(buffer: Uint8Array, count: number, slot: number): Uint32Array {
   const vectors = new Uint32Array(count * IOVEC_WORDS);
   const base = addressOf(buffer);
   for (let index = 0; index < count; index++) {
@@ -239,7 +239,7 @@ function vectorsFor(buffer: Uint8Array, count: number, slot: number): Uint32Arra
   return vectors;
 }
 
-function pointHeaders(headers: Uint32Array, vectors: Uint32Array, count: number): void {
+function attachIovecs(headers: Uint32Array, vectors: Uint32Array, count: number): void {
   const base = addressOf(bytesOf(vectors));
   for (let index = 0; index < count; index++) {
     setPointer(headers, index * MMSGHDR_WORDS + IOV, base + index * IOVEC_WORDS * 4);
@@ -247,7 +247,7 @@ function pointHeaders(headers: Uint32Array, vectors: Uint32Array, count: number)
   }
 }
 
-function socketAddress(ip: Ip, port: number): Uint8Array {
+function encodeSocketAddress(ip: Ip, port: number): Uint8Array {
   const bytes = new Uint8Array(ip.family === 4 ? 16 : SOCKADDR_BYTES);
   bytes[0] = ip.family === 4 ? AF_INET : AF_INET6;
   bytes[2] = port >> 8;

@@ -20,10 +20,10 @@ const IPPROTO_ICMP = 1;
 const SOL_IP = 0;
 const IP_MTU_DISCOVER = 10;
 /** Sets the DF bit and ignores the cached path MTU (IP_PMTUDISC_PROBE). */
-const PROBE = 3;
+const IP_PMTUDISC_PROBE = 3;
 const SOL_SOCKET = 1;
 /** Enables kernel receive timestamps (SO_TIMESTAMPNS). */
-const TIMESTAMP = 35;
+const SO_TIMESTAMPNS = 35;
 const MSG_DONTWAIT = 0x40;
 
 /** ICMP message types (RFC 792). */
@@ -32,7 +32,7 @@ const REQUEST = 8;
 const ICMP_HEADER = 8;
 const IP_HEADER = 20;
 /** Enough for the headers and `content`. The rest of a large packet is padding. */
-const KEPT_BYTES = 256;
+const RECEIVE_BYTES = 256;
 /** Size of a struct cmsghdr with a struct timespec, in 32-bit words. */
 const CONTROL_WORDS = 16;
 
@@ -54,7 +54,7 @@ export interface Echo {
 export class EchoSocket {
   readonly #fd: number;
   /** Without an explicit ArrayBuffer, the runtime moves a small array when a subarray is created. */
-  readonly #buffer = new Uint8Array(new ArrayBuffer(KEPT_BYTES));
+  readonly #buffer = new Uint8Array(new ArrayBuffer(RECEIVE_BYTES));
   readonly #control = new Uint32Array(CONTROL_WORDS);
   readonly #vector = new Uint32Array(IOVEC_WORDS);
   readonly #header = new Uint32Array(MMSGHDR_WORDS);
@@ -76,9 +76,9 @@ export class EchoSocket {
       const set = (level: number, option: number, value: number): void => {
         systemCall(tried, "setsockopt", fd, level, option, new Uint8Array(Int32Array.of(value).buffer), 4);
       };
-      set(SOL_IP, IP_MTU_DISCOVER, PROBE);
-      set(SOL_SOCKET, TIMESTAMP, 1);
-      const address = addressBytes(from);
+      set(SOL_IP, IP_MTU_DISCOVER, IP_PMTUDISC_PROBE);
+      set(SOL_SOCKET, SO_TIMESTAMPNS, 1);
+      const address = encodeSocketAddress(from);
       systemCall(tried, "bind", fd, address, address.length);
       return new EchoSocket(fd);
     } catch (error) {
@@ -98,7 +98,7 @@ export class EchoSocket {
     view.setUint16(4, identifier);
     message.set(content, ICMP_HEADER);
     view.setUint16(2, checksum(message));
-    const result = trySendDatagram(this.#fd, message, addressBytes(to));
+    const result = trySendDatagram(this.#fd, message, encodeSocketAddress(to));
     return result < 0 ? errnoName(-result) : undefined;
   }
 
@@ -108,7 +108,7 @@ export class EchoSocket {
     for (;;) {
       this.#header[CONTROL_LENGTH] = this.#control.byteLength;
       if (trySystemCall("recvmmsg", this.#fd, bytesOf(this.#header), 1, MSG_DONTWAIT, null) !== 1) return echoes;
-      const echo = echoOf(this.#buffer, this.#arrival());
+      const echo = decodeEcho(this.#buffer, this.#readTimestamp());
       if (echo !== undefined) echoes.push(echo);
     }
   }
@@ -118,13 +118,13 @@ export class EchoSocket {
   }
 
   /** Reads the struct timespec that follows the 16-byte struct cmsghdr. */
-  #arrival(): number {
+  #readTimestamp(): number {
     const view = new DataView(this.#control.buffer);
     return Number(view.getBigInt64(16, true)) * 1000 + Number(view.getBigInt64(24, true)) / 1e6;
   }
 }
 
-function echoOf(packet: Uint8Array, at: number): Echo | undefined {
+function decodeEcho(packet: Uint8Array, at: number): Echo | undefined {
   const start = ((packet[0] ?? 0) & 0xf) * 4;
   const type = packet[start];
   if (type !== REPLY && type !== REQUEST) return undefined;
@@ -135,7 +135,7 @@ function echoOf(packet: Uint8Array, at: number): Echo | undefined {
 }
 
 /** struct sockaddr_in, without a port. */
-function addressBytes(ip: Ip): Uint8Array {
+function encodeSocketAddress(ip: Ip): Uint8Array {
   const bytes = new Uint8Array(16);
   bytes[0] = AF_INET;
   bytes.set(ipBytes(ip), 4);

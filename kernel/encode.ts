@@ -1,11 +1,11 @@
 import { formatIp, formatPrefix } from "../lib/address.ts";
-import { addressMessage } from "./address.ts";
+import { encodeAddressMessage } from "./address.ts";
 import type { FdbEntry, Neighbor, Operation, Route } from "./kernel.ts";
-import { linkAdd, linkDelete, linkSet, portSet } from "./link.ts";
-import { fdbMessage, neighborMessage } from "./neighbor.ts";
-import { RT_TABLE_MAIN, routeMessage } from "./route.ts";
-import { ruleMessage } from "./rule.ts";
-import { vlanAdd, vlanDelete } from "./vlan.ts";
+import { encodeLinkAdd, encodeLinkDelete, encodeLinkSet, encodePortSet } from "./link.ts";
+import { encodeFdbMessage, encodeNeighborMessage } from "./neighbor.ts";
+import { encodeRouteMessage, RT_TABLE_MAIN } from "./route.ts";
+import { encodeRuleMessage } from "./rule.ts";
+import { encodeVlanAdd, encodeVlanDelete } from "./vlan.ts";
 
 /** The link properties needed to encode an operation. */
 export interface ResolvedLink {
@@ -18,37 +18,37 @@ export interface ResolvedLink {
 export function encodeOperation(operation: Operation, resolve: (dev: string) => ResolvedLink): Uint8Array {
   switch (operation.do) {
     case "link.add":
-      return linkAdd(operation.link);
+      return encodeLinkAdd(operation.link);
     case "link.set":
-      return linkSet(resolve(operation.dev).index, operation.set, masterIndex(operation.set.master, resolve));
+      return encodeLinkSet(resolve(operation.dev).index, operation.set, masterIndex(operation.set.master, resolve));
     case "link.delete":
-      return linkDelete(operation.dev);
+      return encodeLinkDelete(operation.dev);
     case "port.set":
-      return portSet(resolve(operation.dev).index, operation.set);
+      return encodePortSet(resolve(operation.dev).index, operation.set);
     case "vlan.add":
-      return vlanAdd(resolve(operation.dev).index, operation, resolve(operation.dev).bridge);
+      return encodeVlanAdd(resolve(operation.dev).index, operation, resolve(operation.dev).bridge);
     case "vlan.delete":
-      return vlanDelete(resolve(operation.dev).index, operation.vid, resolve(operation.dev).bridge);
+      return encodeVlanDelete(resolve(operation.dev).index, operation.vid, resolve(operation.dev).bridge);
     case "address.add":
     case "address.replace":
     case "address.delete":
-      return addressMessage(verbOf(operation.do), resolve(operation.address.dev).index, operation.address);
+      return encodeAddressMessage(verbOf(operation.do), resolve(operation.address.dev).index, operation.address);
     case "route.add":
     case "route.append":
     case "route.replace":
     case "route.delete":
-      return routeMessage(verbOf(operation.do), operation.route, routeDev(operation.route, resolve));
+      return encodeRouteMessage(verbOf(operation.do), operation.route, routeDev(operation.route, resolve));
     case "rule.add":
     case "rule.delete":
-      return ruleMessage(verbOf(operation.do), operation.rule);
+      return encodeRuleMessage(verbOf(operation.do), operation.rule);
     case "neighbor.add":
     case "neighbor.replace":
     case "neighbor.delete":
-      return neighborMessage(verbOf(operation.do), resolve(operation.neighbor.dev).index, operation.neighbor);
+      return encodeNeighborMessage(verbOf(operation.do), resolve(operation.neighbor.dev).index, operation.neighbor);
     case "fdb.add":
     case "fdb.replace":
     case "fdb.delete":
-      return fdbMessage(verbOf(operation.do), resolve(operation.entry.dev).index, operation.entry);
+      return encodeFdbMessage(verbOf(operation.do), resolve(operation.entry.dev).index, operation.entry);
   }
 }
 
@@ -70,13 +70,13 @@ function routeDev(route: Route, resolve: (dev: string) => ResolvedLink): number 
 export function describeOperation(operation: Operation): string {
   switch (operation.do) {
     case "link.add":
-      return `add ${operation.link.kind} link ${operation.link.name}${peerText(operation.link)}`;
+      return `add ${operation.link.kind} link ${operation.link.name}${describePeer(operation.link)}`;
     case "link.set":
-      return `set link ${operation.dev} ${settings(operation.set)}`;
+      return `set link ${operation.dev} ${describeSettings(operation.set)}`;
     case "link.delete":
       return `delete link ${operation.dev}`;
     case "port.set":
-      return `set bridge port ${operation.dev} ${settings(operation.set)}`;
+      return `set bridge port ${operation.dev} ${describeSettings(operation.set)}`;
     case "vlan.add":
     case "vlan.delete":
       return `${verbOf(operation.do)} vlan ${operation.vid} dev ${operation.dev}`;
@@ -107,7 +107,7 @@ export function describeOperation(operation: Operation): string {
   }
 }
 
-function peerText(link: Extract<Operation, { do: "link.add" }>["link"]): string {
+function describePeer(link: Extract<Operation, { do: "link.add" }>["link"]): string {
   if (link.kind !== "veth") return "";
   return ` peer ${link.peer.name}${link.peer.netns === undefined ? "" : ` in ${link.peer.netns.path}`}`;
 }
@@ -123,11 +123,11 @@ function describeFdb({ mac, dev, remote }: FdbEntry): string {
 /** Formats a route like `ip route`. */
 export function describeRoute({ dst, gateway, dev, table, local }: Route): string {
   const via = gateway === undefined ? "" : ` via ${formatIp(gateway)}`;
-  const where = table === undefined || table === RT_TABLE_MAIN ? "" : ` table ${table}`;
-  return `${local === true ? "local " : ""}${formatPrefix(dst)}${via}${dev === undefined ? "" : ` dev ${dev}`}${where}`;
+  const tableSuffix = table === undefined || table === RT_TABLE_MAIN ? "" : ` table ${table}`;
+  return `${local === true ? "local " : ""}${formatPrefix(dst)}${via}${dev === undefined ? "" : ` dev ${dev}`}${tableSuffix}`;
 }
 
-function settings(set: object): string {
+function describeSettings(set: object): string {
   return Object.entries(set)
     .map(([key, value]) => `${key} ${typeof value === "object" && value !== null ? "given" : String(value)}`)
     .join(" ");

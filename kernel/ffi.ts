@@ -9,7 +9,7 @@ export type Argument = number | Uint8Array | null;
  * System call numbers for [x86-64 (asm/unistd_64.h), arm64 (asm-generic/unistd.h)]. Each call must exist on both
  * architectures, which rules out `open`, `unlink` and `poll`.
  */
-const NUMBER = {
+const SYSCALL_NUMBERS = {
   read: [0, 63],
   write: [1, 64],
   close: [3, 57],
@@ -48,7 +48,7 @@ const NUMBER = {
   statx: [332, 291],
 } as const;
 
-export type SystemCall = keyof typeof NUMBER;
+export type SystemCall = keyof typeof SYSCALL_NUMBERS;
 
 const ARCHITECTURE = process.arch === "arm64" ? 1 : 0;
 
@@ -83,7 +83,14 @@ export function trySystemCall(
 ): number {
   for (;;) {
     const result = Number(
-      libc.syscall(NUMBER[name][ARCHITECTURE], a as Pointer, b as Pointer, c as Pointer, d as Pointer, e as Pointer),
+      libc.syscall(
+        SYSCALL_NUMBERS[name][ARCHITECTURE],
+        a as Pointer,
+        b as Pointer,
+        c as Pointer,
+        d as Pointer,
+        e as Pointer,
+      ),
     );
     if (result !== -1) return result;
     const errno = read.i32(errnoLocation, 0);
@@ -177,8 +184,8 @@ function loadNftables(): LibNftables {
     setJsonOutput: (context, on) => symbols.nft_ctx_output_set_flags(context as Pointer, on ? NFT_CTX_OUTPUT_JSON : 0),
     showHandles: (context) => symbols.nft_ctx_output_set_flags(context as Pointer, NFT_CTX_OUTPUT_HANDLE),
     run: (context, commands) => symbols.nft_run_cmd_from_buffer(context as Pointer, commands),
-    output: (context) => textAt(symbols.nft_ctx_get_output_buffer(context as Pointer)),
-    errors: (context) => textAt(symbols.nft_ctx_get_error_buffer(context as Pointer)),
+    output: (context) => readCString(symbols.nft_ctx_get_output_buffer(context as Pointer)),
+    errors: (context) => readCString(symbols.nft_ctx_get_error_buffer(context as Pointer)),
   };
 }
 
@@ -187,12 +194,12 @@ function loadNftables(): LibNftables {
  * where an untrusted user could have planted one.
  */
 function inRootDirectory<T>(load: () => T): T {
-  const here = process.cwd();
+  const previousDirectory = process.cwd();
   process.chdir("/");
   try {
     return load();
   } finally {
-    process.chdir(here);
+    process.chdir(previousDirectory);
   }
 }
 
@@ -219,6 +226,6 @@ function openNftables() {
   }).symbols;
 }
 
-function textAt(pointer: Pointer | bigint | null): string {
+function readCString(pointer: Pointer | bigint | null): string {
   return pointer === null ? "" : new CString(pointer as Pointer).toString();
 }

@@ -44,7 +44,7 @@ function openOrThrow(tried: string, path: string, flags: number, mode = 0): numb
 }
 
 /** Runs `action` and closes `descriptor`, even if `action` throws. */
-function closing<T>(descriptor: number, action: () => T): T {
+function withDescriptor<T>(descriptor: number, action: () => T): T {
   try {
     return action();
   } finally {
@@ -84,7 +84,7 @@ export function writeAll(descriptor: number, what: string, content: string | Uin
 
 function writeNew(path: string, flags: number, content: string | Uint8Array, mode: number): void {
   const descriptor = openOrThrow("write", path, O_WRONLY | O_CREAT | flags, mode);
-  closing(descriptor, () => writeAll(descriptor, path, content));
+  withDescriptor(descriptor, () => writeAll(descriptor, path, content));
 }
 
 /**
@@ -94,7 +94,7 @@ function writeNew(path: string, flags: number, content: string | Uint8Array, mod
 function write(path: string, content: string | Uint8Array, mode = 0o600): void {
   const descriptor = openOrThrow("write", path, O_WRONLY | O_CREAT, mode);
   const bytes = bytesOf(content);
-  closing(descriptor, () => {
+  withDescriptor(descriptor, () => {
     writeAll(descriptor, path, bytes);
     systemCall(`truncate ${path}`, "ftruncate", descriptor, bytes.length);
   });
@@ -105,14 +105,14 @@ function read(path: string, limit = READ_LIMIT): Uint8Array | undefined {
   const descriptor = open(path, O_NONBLOCK);
   if (descriptor === -ENOENT || descriptor === -ENOTDIR) return undefined;
   if (descriptor < 0) throw errnoError(-descriptor, { tried: `read ${path}` });
-  return closing(descriptor, () => readAll(descriptor, path, limit));
+  return withDescriptor(descriptor, () => readAll(descriptor, path, limit));
 }
 
 function create(path: string, content: string | Uint8Array, mode = 0o600): boolean {
   const descriptor = open(path, O_WRONLY | O_CREAT | O_EXCL, mode);
   if (descriptor === -EEXIST) return false;
   if (descriptor < 0) throw errnoError(-descriptor, { tried: `create ${path}` });
-  closing(descriptor, () => writeAll(descriptor, path, content));
+  withDescriptor(descriptor, () => writeAll(descriptor, path, content));
   return true;
 }
 
@@ -169,7 +169,7 @@ function list(path: string): string[] {
   const descriptor = open(path, O_DIRECTORY);
   if (descriptor === -ENOENT) return [];
   if (descriptor < 0) throw errnoError(-descriptor, { tried: `list ${path}` });
-  return closing(descriptor, () => {
+  return withDescriptor(descriptor, () => {
     const names: string[] = [];
     const buffer = new Uint8Array(LIST_BUFFER);
     const view = new DataView(buffer.buffer);
@@ -237,21 +237,21 @@ function touch(path: string, modifiedNs: bigint): void {
 const LOCK_RETRY_MS = 3;
 
 function lock(path: string, waitMs: number): FileLock {
-  return polledLock(path, waitMs, (descriptor) => trySystemCall("flock", descriptor, LOCK_EX | LOCK_NB));
+  return pollForLock(path, waitMs, (descriptor) => trySystemCall("flock", descriptor, LOCK_EX | LOCK_NB));
 }
 
 /** Builds a struct flock (asm-generic/fcntl.h): type, whence, start, length and PID. OFD locks require PID 0. */
 function lockByte(path: string, offset: number, waitMs: number): FileLock {
   const range = new BigInt64Array([BigInt(F_WRLCK), BigInt(offset), 1n, 0n]);
   const request = new Uint8Array(range.buffer);
-  return polledLock(path, waitMs, (descriptor) => trySystemCall("fcntl", descriptor, F_OFD_SETLK, request));
+  return pollForLock(path, waitMs, (descriptor) => trySystemCall("fcntl", descriptor, F_OFD_SETLK, request));
 }
 
 /**
  * Polls because blocking lock calls have no timeout and could hang the container runtime. `attempt` returns a negative
  * errno on failure.
  */
-function polledLock(path: string, waitMs: number, attempt: (descriptor: number) => number): FileLock {
+function pollForLock(path: string, waitMs: number, attempt: (descriptor: number) => number): FileLock {
   const descriptor = openOrThrow("lock", path, O_RDWR | O_CREAT, 0o600);
   for (let waited = 0; ; waited += LOCK_RETRY_MS) {
     const result = attempt(descriptor);

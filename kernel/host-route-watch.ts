@@ -17,13 +17,13 @@ const IPV6_BITS = 128;
 export function openHostRouteWatch(dev: string): Watch {
   const socket = Netlink.open(NETLINK_ROUTE, GROUPS);
   return {
-    changed: () => socket.drain((message) => isAbout(dev, message)),
+    changed: () => socket.drain((message) => isRelevantChange(dev, message)),
     close: () => socket.close(),
   };
 }
 
 /** In struct rtmsg, byte 0 is the family, byte 1 the prefix length and byte 4 the table ID (if below 256). */
-function isAbout(dev: string, message: Message): boolean {
+function isRelevantChange(dev: string, message: Message): boolean {
   if (message.type === RTM_NEWLINK || message.type === RTM_DELLINK) return decodeLink(message).name === dev;
   if (readU8(message.payload, 4) !== RT_TABLE_MAIN) return false;
   return readU8(message.payload, 1) === (readU8(message.payload, 0) === AF_INET ? IPV4_BITS : IPV6_BITS);

@@ -1,26 +1,26 @@
-import { genericFamily } from "./genetlink.ts";
+import { resolveGenericFamily } from "./genetlink.ts";
 import type { Ipvs } from "./ipvs.ts";
 import {
   decodeIpvsDestination,
   decodeIpvsService,
   describeIpvs,
-  ipvsDestinationDump,
-  ipvsMessage,
-  ipvsServiceDump,
+  encodeIpvsDestinationDump,
+  encodeIpvsMessage,
+  encodeIpvsServiceDump,
 } from "./ipvs-message.ts";
 import { NETLINK_GENERIC, Netlink } from "./netlink.ts";
 
 const FAMILY = "IPVS";
 const REMEDY = "load the IPVS module (modprobe ip_vs), or choose another data plane for virtual IPs";
 
-interface Opened {
+interface IpvsConnection {
   readonly socket: Netlink;
   readonly family: number;
 }
 
 /** Returns an IPVS client for the namespace that `enter` switches to. The socket is opened on first use. */
 export function openIpvs(enter: <T>(action: () => T) => T): Ipvs & { close(): void } {
-  let opened: Opened | undefined;
+  let opened: IpvsConnection | undefined;
   const open = () => {
     opened ??= enter(openFamily);
     return opened;
@@ -30,21 +30,24 @@ export function openIpvs(enter: <T>(action: () => T) => T): Ipvs & { close(): vo
       const { socket, family } = open();
       return socket.transact(
         operations.map((operation) => ({
-          message: ipvsMessage(family, operation),
+          message: encodeIpvsMessage(family, operation),
           tried: () => describeIpvs(operation),
         })),
       );
     },
     services() {
       const { socket, family } = open();
-      return socket.dump({ message: ipvsServiceDump(family), tried: () => "list virtual services" }, decodeIpvsService);
+      return socket.dump(
+        { message: encodeIpvsServiceDump(family), tried: () => "list virtual services" },
+        decodeIpvsService,
+      );
     },
     destinations(service) {
       const { socket, family } = open();
       const tried = () => "list the destinations of a virtual service";
-      const of = "mark" in service ? service.family : service.ip.family;
-      return socket.dump({ message: ipvsDestinationDump(family, service), tried }, (message) =>
-        decodeIpvsDestination(message, of),
+      const addressFamily = "mark" in service ? service.family : service.ip.family;
+      return socket.dump({ message: encodeIpvsDestinationDump(family, service), tried }, (message) =>
+        decodeIpvsDestination(message, addressFamily),
       );
     },
     close() {
@@ -54,10 +57,10 @@ export function openIpvs(enter: <T>(action: () => T) => T): Ipvs & { close(): vo
   };
 }
 
-function openFamily(): Opened {
+function openFamily(): IpvsConnection {
   const socket = Netlink.open(NETLINK_GENERIC);
   try {
-    return { socket, family: genericFamily(socket, FAMILY, REMEDY) };
+    return { socket, family: resolveGenericFamily(socket, FAMILY, REMEDY) };
   } catch (error) {
     socket.close();
     throw error;

@@ -4,13 +4,13 @@ import { AF } from "./address.ts";
 import {
   type Attributes,
   type MessageWriter,
-  malformed,
+  malformedReplyError,
   readAttributes,
   readU16,
   readU16Network,
   readU32,
 } from "./attribute.ts";
-import { GENL_HEADER_LENGTH, genericMessage } from "./genetlink.ts";
+import { GENL_HEADER_LENGTH, startGenericMessage } from "./genetlink.ts";
 import type {
   IpvsCounters,
   IpvsDestination,
@@ -79,8 +79,8 @@ const COMMAND = {
 const FORWARDING: readonly IpvsForwarding[] = ["masquerade", "local", "tunnel", "route", "bypass"];
 
 /** Encodes an operation. `type` is the ID of the `IPVS` generic netlink family. */
-export function ipvsMessage(type: number, operation: IpvsOperation): Uint8Array {
-  const writer = genericMessage(type, COMMAND[operation.do], IPVS_GENL_VERSION);
+export function encodeIpvsMessage(type: number, operation: IpvsOperation): Uint8Array {
+  const writer = startGenericMessage(type, COMMAND[operation.do], IPVS_GENL_VERSION);
   switch (operation.do) {
     case "service.add":
     case "service.set": {
@@ -106,13 +106,13 @@ export function ipvsMessage(type: number, operation: IpvsOperation): Uint8Array 
 }
 
 /** Encodes a request to list all services, like `ipvsadm --list`. */
-export function ipvsServiceDump(type: number): Uint8Array {
-  return genericMessage(type, IPVS_CMD_GET_SERVICE, IPVS_GENL_VERSION).finish();
+export function encodeIpvsServiceDump(type: number): Uint8Array {
+  return startGenericMessage(type, IPVS_CMD_GET_SERVICE, IPVS_GENL_VERSION).finish();
 }
 
 /** Encodes a request to list a service's destinations. */
-export function ipvsDestinationDump(type: number, service: IpvsServiceKey): Uint8Array {
-  return genericMessage(type, IPVS_CMD_GET_DEST, IPVS_GENL_VERSION)
+export function encodeIpvsDestinationDump(type: number, service: IpvsServiceKey): Uint8Array {
+  return startGenericMessage(type, IPVS_CMD_GET_DEST, IPVS_GENL_VERSION)
     .nest(IPVS_CMD_ATTR_SERVICE, (nest) => writeKey(nest, service))
     .finish();
 }
@@ -126,7 +126,7 @@ function writeKey(writer: MessageWriter, key: IpvsServiceKey): MessageWriter {
   if ("mark" in key) return writer.attributeU32(IPVS_SVC_ATTR_FWMARK, key.mark);
   return writer
     .attributeU16(IPVS_SVC_ATTR_PROTOCOL, key.protocol)
-    .attribute(IPVS_SVC_ATTR_ADDR, addressUnion(key.ip))
+    .attribute(IPVS_SVC_ATTR_ADDR, encodeAddressUnion(key.ip))
     .attributeU16Network(IPVS_SVC_ATTR_PORT, key.port);
 }
 
@@ -151,7 +151,7 @@ function writeSettings(writer: MessageWriter, service: IpvsService): MessageWrit
 function writeEndpoint(writer: MessageWriter, { ip, port }: Pick<IpvsDestination, "ip" | "port">): MessageWriter {
   return writer
     .attributeU16(IPVS_DEST_ATTR_ADDR_FAMILY, AF[ip.family])
-    .attribute(IPVS_DEST_ATTR_ADDR, addressUnion(ip))
+    .attribute(IPVS_DEST_ATTR_ADDR, encodeAddressUnion(ip))
     .attributeU16Network(IPVS_DEST_ATTR_PORT, port);
 }
 
@@ -163,7 +163,7 @@ function writeDestinationSettings(writer: MessageWriter, { forwarding, weight }:
     .attributeU32(IPVS_DEST_ATTR_L_THRESH, 0);
 }
 
-function addressUnion(ip: Ip): Uint8Array {
+function encodeAddressUnion(ip: Ip): Uint8Array {
   const union = new Uint8Array(ADDRESS_BYTES);
   union.set(ipBytes(ip));
   return union;
@@ -200,12 +200,14 @@ function decodeKey(service: Attributes): IpvsServiceKey {
  */
 export function decodeIpvsDestination({ payload }: Message, family: 4 | 6): IpvsDestinationState {
   const destination = readAttributes(requireAttribute(readAttributes(payload, GENL_HEADER_LENGTH), IPVS_CMD_ATTR_DEST));
-  const own = destination.has(IPVS_DEST_ATTR_ADDR_FAMILY) ? familyAt(destination, IPVS_DEST_ATTR_ADDR_FAMILY) : family;
+  const destinationFamily = destination.has(IPVS_DEST_ATTR_ADDR_FAMILY)
+    ? familyAt(destination, IPVS_DEST_ATTR_ADDR_FAMILY)
+    : family;
   const method = readU32(requireAttribute(destination, IPVS_DEST_ATTR_FWD_METHOD)) & IP_VS_CONN_F_FWD_MASK;
   const forwarding = FORWARDING[method];
-  if (forwarding === undefined) throw malformed(`unknown forwarding method ${method}`);
+  if (forwarding === undefined) throw malformedReplyError(`unknown forwarding method ${method}`);
   return {
-    ip: addressAt(destination, IPVS_DEST_ATTR_ADDR, own),
+    ip: addressAt(destination, IPVS_DEST_ATTR_ADDR, destinationFamily),
     port: readU16Network(requireAttribute(destination, IPVS_DEST_ATTR_PORT)),
     forwarding,
     weight: readU32(requireAttribute(destination, IPVS_DEST_ATTR_WEIGHT)),
@@ -216,8 +218,8 @@ export function decodeIpvsDestination({ payload }: Message, family: 4 | 6): Ipvs
 }
 
 /** Kernels before 4.1 send only the legacy attribute, which has 32-bit packet and connection counters. */
-function decodeCounters(attributes: Attributes, wide: number, narrow: number): IpvsCounters {
-  const stats = readAttributes(attributes.get(wide) ?? requireAttribute(attributes, narrow));
+function decodeCounters(attributes: Attributes, stats64Type: number, stats32Type: number): IpvsCounters {
+  const stats = readAttributes(attributes.get(stats64Type) ?? requireAttribute(attributes, stats32Type));
   const count = (type: number) => {
     const bytes = requireAttribute(stats, type);
     return bytes.length < 8 ? readU32(bytes) : readU32(bytes) + readU32(bytes, 4) * 2 ** 32;
@@ -233,7 +235,7 @@ function decodeCounters(attributes: Attributes, wide: number, narrow: number): I
 
 function requireAttribute(attributes: Attributes, type: number): Uint8Array {
   const bytes = attributes.get(type);
-  if (bytes === undefined) throw malformed(`missing IPVS attribute ${type}`);
+  if (bytes === undefined) throw malformedReplyError(`missing IPVS attribute ${type}`);
   return bytes;
 }
 
@@ -241,7 +243,7 @@ function familyAt(attributes: Attributes, type: number): 4 | 6 {
   const number = readU16(requireAttribute(attributes, type));
   if (number === AF[4]) return 4;
   if (number === AF[6]) return 6;
-  throw malformed(`unknown address family ${number}`);
+  throw malformedReplyError(`unknown address family ${number}`);
 }
 
 function addressAt(attributes: Attributes, type: number, family: 4 | 6): Ip {
@@ -254,15 +256,15 @@ export function describeIpvs(operation: IpvsOperation): string {
   const service = describeKey(operation.service);
   if (!("destination" in operation)) return `${verb} virtual ${noun} ${service}`;
   const { ip, port } = operation.destination;
-  return `${verb} ${noun} ${endpoint(ip, port)} of virtual service ${service}`;
+  return `${verb} ${noun} ${formatEndpoint(ip, port)} of virtual service ${service}`;
 }
 
 function describeKey(key: IpvsServiceKey): string {
   if ("mark" in key) return `mark ${key.mark} (IPv${key.family})`;
   const protocol = { 6: "tcp", 17: "udp", 132: "sctp" }[key.protocol] ?? `protocol ${key.protocol}`;
-  return `${protocol} ${endpoint(key.ip, key.port)}`;
+  return `${protocol} ${formatEndpoint(key.ip, key.port)}`;
 }
 
-function endpoint(ip: Ip, port: number): string {
+function formatEndpoint(ip: Ip, port: number): string {
   return ip.family === 6 ? `[${formatIp(ip)}]:${port}` : `${formatIp(ip)}:${port}`;
 }

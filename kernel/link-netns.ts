@@ -1,6 +1,6 @@
 import { MessageWriter, readAttributes, readU32 } from "./attribute.ts";
 import type { Netns } from "./kernel.ts";
-import { linkGet, type OpenNetns } from "./link.ts";
+import { encodeLinkGet, type OpenNetns } from "./link.ts";
 import { type Message, NETLINK_ROUTE, Netlink, NLM_F_REQUEST } from "./netlink.ts";
 
 /** Constants from linux/if_link.h, linux/rtnetlink.h and linux/net_namespace.h. */
@@ -19,16 +19,19 @@ const HEADER = 4;
 export function isPeerInNetns(index: number, netns: Netns): boolean {
   const socket = Netlink.open(NETLINK_ROUTE);
   const tried = () => "find the namespace of a link's peer";
-  const numberIn = (header: number, type: number) => (message: Message) => {
+  const createU32Decoder = (header: number, type: number) => (message: Message) => {
     const bytes = readAttributes(message.payload, header).get(type);
     return bytes === undefined ? undefined : readU32(bytes);
   };
   try {
-    const end = socket.get({ message: linkGet(index), tried }, numberIn(LINK_HEADER, IFLA_LINK_NETNSID));
+    const peerNsid = socket.get(
+      { message: encodeLinkGet(index), tried },
+      createU32Decoder(LINK_HEADER, IFLA_LINK_NETNSID),
+    );
     const request = new MessageWriter(RTM_GETNSID, NLM_F_REQUEST).u32(0);
     request.attributeU32(NETNSA_FD, (netns as OpenNetns).descriptor);
-    const known = socket.get({ message: request.finish(), tried }, numberIn(HEADER, NETNSA_NSID));
-    return end !== undefined && end === known;
+    const expectedNsid = socket.get({ message: request.finish(), tried }, createU32Decoder(HEADER, NETNSA_NSID));
+    return peerNsid !== undefined && peerNsid === expectedNsid;
   } finally {
     socket.close();
   }

@@ -1,6 +1,6 @@
 import { readU32 } from "./attribute.ts";
 import type { Kernel } from "./kernel.ts";
-import { linkDelete, RTM_DELLINK } from "./link.ts";
+import { encodeLinkDelete, RTM_DELLINK } from "./link.ts";
 import { NETLINK_ROUTE, Netlink } from "./netlink.ts";
 
 /** linux/rtnetlink.h */
@@ -17,7 +17,7 @@ export function deleteLinkPromptly(kernel: Kernel, dev: string): void {
   if (index === undefined) return;
   const socket = kernel.enter(() => Netlink.open(NETLINK_ROUTE, RTMGRP_LINK));
   socket.finishWith(
-    { message: linkDelete(index), tried: () => `delete link ${dev}` },
+    { message: encodeLinkDelete(index), tried: () => `delete link ${dev}` },
     // An AF_BRIDGE notification means only that the link has left its bridge.
     ({ type, payload }) => type === RTM_DELLINK && payload[0] === AF_UNSPEC && readU32(payload, 4) === index,
   );

@@ -57,7 +57,7 @@ export interface OpenNetns extends Netns {
 }
 
 /** Writes struct ifinfomsg. `change` is the mask of flags to modify. */
-function ifinfo(writer: MessageWriter, index: number, flags = 0, change = 0): MessageWriter {
+function writeIfinfo(writer: MessageWriter, index: number, flags = 0, change = 0): MessageWriter {
   return writer.u8(AF_UNSPEC).u8(0).u16(0).u32(index).u32(flags).u32(change);
 }
 
@@ -65,18 +65,18 @@ function ifinfo(writer: MessageWriter, index: number, flags = 0, change = 0): Me
  * Encodes `ip link add`, which fails with EEXIST if the link exists. The kernel ignores an alias at creation, so the
  * alias is only validated here and must be applied with {@link encodeLinkSet}.
  */
-export function linkAdd(spec: LinkSpec): Uint8Array {
-  if (spec.alias !== undefined) aliasBytes(spec.alias);
+export function encodeLinkAdd(spec: LinkSpec): Uint8Array {
+  if (spec.alias !== undefined) encodeAlias(spec.alias);
   const writer = new MessageWriter(RTM_NEWLINK, NLM_F_REQUEST | NLM_F_CREATE | NLM_F_EXCL);
   const up = spec.up === true ? IFF_UP : 0;
-  ifinfo(writer, 0, up, up).attributeText(IFLA_IFNAME, spec.name);
+  writeIfinfo(writer, 0, up, up).attributeText(IFLA_IFNAME, spec.name);
   if (spec.mac !== undefined) writer.attribute(IFLA_ADDRESS, macBytes(spec.mac));
   if (spec.mtu !== undefined) writer.attributeU32(IFLA_MTU, spec.mtu);
   writer.nest(IFLA_LINKINFO, (info) => {
     info.attributeText(IFLA_INFO_KIND, spec.kind);
     if (spec.kind === "veth")
-      info.nest(IFLA_INFO_DATA, (data) => data.nest(VETH_INFO_PEER, (peer) => vethPeer(peer, spec)));
-    if (spec.kind === "vxlan") info.nest(IFLA_INFO_DATA, (data) => vxlanData(data, spec));
+      info.nest(IFLA_INFO_DATA, (data) => data.nest(VETH_INFO_PEER, (peer) => writeVethPeer(peer, spec)));
+    if (spec.kind === "vxlan") info.nest(IFLA_INFO_DATA, (data) => writeVxlanData(data, spec));
     if (spec.kind === "bridge" && spec.vlanFiltering === true) {
       info.nest(IFLA_INFO_DATA, (data) => data.attributeU8(IFLA_BR_VLAN_FILTERING, 1));
     }
@@ -84,14 +84,14 @@ export function linkAdd(spec: LinkSpec): Uint8Array {
   return writer.finish();
 }
 
-function vethPeer(writer: MessageWriter, { peer }: VethSpec): void {
-  ifinfo(writer, 0).attributeText(IFLA_IFNAME, peer.name);
+function writeVethPeer(writer: MessageWriter, { peer }: VethSpec): void {
+  writeIfinfo(writer, 0).attributeText(IFLA_IFNAME, peer.name);
   if (peer.mac !== undefined) writer.attribute(IFLA_ADDRESS, macBytes(peer.mac));
   if (peer.mtu !== undefined) writer.attributeU32(IFLA_MTU, peer.mtu);
   if (peer.netns !== undefined) writer.attributeU32(IFLA_NET_NS_FD, descriptorOf(peer.netns));
 }
 
-function vxlanData(writer: MessageWriter, spec: VxlanSpec): void {
+function writeVxlanData(writer: MessageWriter, spec: VxlanSpec): void {
   writer.attributeU32(IFLA_VXLAN_ID, spec.vni);
   if (spec.local !== undefined) {
     writer.attribute(spec.local.family === 4 ? IFLA_VXLAN_LOCAL : IFLA_VXLAN_LOCAL6, ipBytes(spec.local));
@@ -104,23 +104,23 @@ function vxlanData(writer: MessageWriter, spec: VxlanSpec): void {
 }
 
 /** Encodes `ip link set`. `master` is the index of the bridge to join, or 0 to leave the current bridge. */
-export function linkSet(index: number, changes: LinkChanges, master: number | undefined): Uint8Array {
+export function encodeLinkSet(index: number, changes: LinkChanges, master: number | undefined): Uint8Array {
   const writer = new MessageWriter(RTM_NEWLINK, NLM_F_REQUEST);
   const flags = (changes.up === true ? IFF_UP : 0) | (changes.promiscuous === true ? IFF_PROMISC : 0);
   const mask = (changes.up === undefined ? 0 : IFF_UP) | (changes.promiscuous === undefined ? 0 : IFF_PROMISC);
-  ifinfo(writer, index, flags, mask);
+  writeIfinfo(writer, index, flags, mask);
   if (changes.mac !== undefined) writer.attribute(IFLA_ADDRESS, macBytes(changes.mac));
   if (changes.name !== undefined) writer.attributeText(IFLA_IFNAME, changes.name);
   if (changes.mtu !== undefined) writer.attributeU32(IFLA_MTU, changes.mtu);
   if (master !== undefined) writer.attributeU32(IFLA_MASTER, master);
-  if (changes.alias !== undefined) writer.attribute(IFLA_IFALIAS, aliasBytes(changes.alias));
-  if (changes.arpNotify !== undefined) inetSetting(writer, IPV4_DEVCONF_ARP_NOTIFY, changes.arpNotify ? 1 : 0);
+  if (changes.alias !== undefined) writer.attribute(IFLA_IFALIAS, encodeAlias(changes.alias));
+  if (changes.arpNotify !== undefined) writeInetSetting(writer, IPV4_DEVCONF_ARP_NOTIFY, changes.arpNotify ? 1 : 0);
   if (changes.netns !== undefined) writer.attributeU32(IFLA_NET_NS_FD, descriptorOf(changes.netns));
   return writer.finish();
 }
 
 /** Omits the NUL terminator, which would count against the 255-byte limit (IFALIASZ). */
-function aliasBytes(alias: string): Uint8Array {
+function encodeAlias(alias: string): Uint8Array {
   const bytes = utf8.encode(alias);
   if (bytes.length <= ALIAS_BYTES_MAX) return bytes;
   throw new NetError("invalid", {
@@ -131,16 +131,16 @@ function aliasBytes(alias: string): Uint8Array {
 }
 
 /** Sets net.ipv4.conf.<link>.<setting> over netlink, which avoids entering the link's namespace. */
-function inetSetting(writer: MessageWriter, setting: number, value: number): void {
+function writeInetSetting(writer: MessageWriter, setting: number, value: number): void {
   writer.nest(IFLA_AF_SPEC, (families) =>
     families.nest(AF_INET, (inet) => inet.nest(IFLA_INET_CONF, (settings) => settings.attributeU32(setting, value))),
   );
 }
 
 /** Encodes `ip link set dev … type bridge_slave`. */
-export function portSet(index: number, changes: PortChanges): Uint8Array {
+export function encodePortSet(index: number, changes: PortChanges): Uint8Array {
   const writer = new MessageWriter(RTM_NEWLINK, NLM_F_REQUEST);
-  ifinfo(writer, index).nest(IFLA_LINKINFO, (info) => {
+  writeIfinfo(writer, index).nest(IFLA_LINKINFO, (info) => {
     info.attributeText(IFLA_INFO_SLAVE_KIND, "bridge");
     info.nest(IFLA_INFO_SLAVE_DATA, (data) => {
       if (changes.hairpin !== undefined) data.attributeU8(IFLA_BRPORT_MODE, changes.hairpin ? 1 : 0);
@@ -151,25 +151,25 @@ export function portSet(index: number, changes: PortChanges): Uint8Array {
 }
 
 /** Encodes `ip link delete` for a link index or name. */
-export function linkDelete(link: number | string): Uint8Array {
-  return named(new MessageWriter(RTM_DELLINK, NLM_F_REQUEST), link).finish();
+export function encodeLinkDelete(link: number | string): Uint8Array {
+  return writeLinkSelector(new MessageWriter(RTM_DELLINK, NLM_F_REQUEST), link).finish();
 }
 
 /** Encodes `ip link show` for one link. */
-export function linkGet(link: number | string): Uint8Array {
+export function encodeLinkGet(link: number | string): Uint8Array {
   const writer = new MessageWriter(RTM_GETLINK, NLM_F_REQUEST);
-  return named(writer, link).attributeU32(IFLA_EXT_MASK, RTEXT_FILTER_SKIP_STATS).finish();
+  return writeLinkSelector(writer, link).attributeU32(IFLA_EXT_MASK, RTEXT_FILTER_SKIP_STATS).finish();
 }
 
 /** Encodes `ip link show` for all links. */
-export function linkDump(): Uint8Array {
-  return ifinfo(new MessageWriter(RTM_GETLINK, NLM_F_REQUEST), 0)
+export function encodeLinkDump(): Uint8Array {
+  return writeIfinfo(new MessageWriter(RTM_GETLINK, NLM_F_REQUEST), 0)
     .attributeU32(IFLA_EXT_MASK, RTEXT_FILTER_SKIP_STATS)
     .finish();
 }
 
-function named(writer: MessageWriter, link: number | string): MessageWriter {
-  return typeof link === "number" ? ifinfo(writer, link) : ifinfo(writer, 0).attributeText(IFLA_IFNAME, link);
+function writeLinkSelector(writer: MessageWriter, link: number | string): MessageWriter {
+  return typeof link === "number" ? writeIfinfo(writer, link) : writeIfinfo(writer, 0).attributeText(IFLA_IFNAME, link);
 }
 
 /** The attribute types to decode at each nesting level. */
@@ -190,7 +190,7 @@ const PORT_ATTRIBUTES = [IFLA_BRPORT_MODE, IFLA_BRPORT_ISOLATED, IFLA_BRPORT_STA
 /** Decodes an RTM_NEWLINK message. */
 export function decodeLink({ payload }: Message): Link {
   const attributes = readAttributes(payload, IFINFOMSG_LENGTH, LINK_ATTRIBUTES);
-  const info = nested(attributes, IFLA_LINKINFO, INFO_ATTRIBUTES);
+  const info = readNested(attributes, IFLA_LINKINFO, INFO_ATTRIBUTES);
   const kind = optionalString(info.get(IFLA_INFO_KIND));
   const flags = readU32(payload, 8);
   const operState = optionalNumber(attributes.get(IFLA_OPERSTATE), readU8) ?? IF_OPER_UNKNOWN;
@@ -207,18 +207,21 @@ export function decodeLink({ payload }: Message): Link {
     alias: optionalString(attributes.get(IFLA_IFALIAS)),
     master: optionalNumber(attributes.get(IFLA_MASTER), readU32),
     peer: optionalNumber(attributes.get(IFLA_LINK), readU32),
-    vxlan: kind === "vxlan" ? decodeVxlan(nested(info, IFLA_INFO_DATA)) : undefined,
+    vxlan: kind === "vxlan" ? decodeVxlan(readNested(info, IFLA_INFO_DATA)) : undefined,
     bridge:
       kind === "bridge"
         ? {
             vlanFiltering:
-              optionalNumber(nested(info, IFLA_INFO_DATA, BRIDGE_ATTRIBUTES).get(IFLA_BR_VLAN_FILTERING), readU8) === 1,
+              optionalNumber(
+                readNested(info, IFLA_INFO_DATA, BRIDGE_ATTRIBUTES).get(IFLA_BR_VLAN_FILTERING),
+                readU8,
+              ) === 1,
             active: operState === IF_OPER_UP,
           }
         : undefined,
     bridgePort:
       optionalString(info.get(IFLA_INFO_SLAVE_KIND)) === "bridge"
-        ? decodePort(nested(info, IFLA_INFO_SLAVE_DATA, PORT_ATTRIBUTES))
+        ? decodePort(readNested(info, IFLA_INFO_SLAVE_DATA, PORT_ATTRIBUTES))
         : undefined,
   };
 }
@@ -228,7 +231,7 @@ function decodeVxlan(data: Attributes): NonNullable<Link["vxlan"]> {
     vni: optionalNumber(data.get(IFLA_VXLAN_ID), readU32) ?? 0,
     port: optionalNumber(data.get(IFLA_VXLAN_PORT), readU16Network) ?? 0,
     learning: optionalNumber(data.get(IFLA_VXLAN_LEARNING), readU8) === 1,
-    local: ipOf(data.get(IFLA_VXLAN_LOCAL) ?? data.get(IFLA_VXLAN_LOCAL6)),
+    local: decodeOptionalIp(data.get(IFLA_VXLAN_LOCAL) ?? data.get(IFLA_VXLAN_LOCAL6)),
   };
 }
 
@@ -280,7 +283,7 @@ function descriptorOf(netns: Netns): number {
   return (netns as OpenNetns).descriptor;
 }
 
-function nested(attributes: Attributes, type: number, wanted?: readonly number[]): Attributes {
+function readNested(attributes: Attributes, type: number, wanted?: readonly number[]): Attributes {
   const bytes = attributes.get(type);
   return bytes === undefined ? new Map() : readAttributes(bytes, 0, wanted);
 }
@@ -294,7 +297,7 @@ function optionalNumber(bytes: Uint8Array | undefined, read: (bytes: Uint8Array)
 }
 
 /** In link attributes, an all-zero address means "not set". */
-function ipOf(bytes: Uint8Array | undefined): Ip | undefined {
+function decodeOptionalIp(bytes: Uint8Array | undefined): Ip | undefined {
   if (bytes === undefined) return undefined;
   const ip = ipFromBytes(bytes);
   return ip.value === 0n ? undefined : ip;

@@ -1,6 +1,6 @@
 import { fromCString } from "../lib/bytes.ts";
 import { hasErrno, NetError } from "../lib/error.ts";
-import { addressDump, decodeAddress } from "./address.ts";
+import { decodeAddress, encodeAddressDump } from "./address.ts";
 import type { Conntrack } from "./conntrack.ts";
 import { describeOperation, encodeOperation, type ResolvedLink } from "./encode.ts";
 import { linuxFiles } from "./file.ts";
@@ -18,14 +18,14 @@ import type {
   Rule,
   Watch,
 } from "./kernel.ts";
-import { decodeLink, linkDump, linkGet, type OpenNetns } from "./link.ts";
-import { decodeFdb, decodeNeighbor, fdbDump, linkOfNeighbor, neighborDump } from "./neighbor.ts";
+import { decodeLink, encodeLinkDump, encodeLinkGet, type OpenNetns } from "./link.ts";
+import { decodeFdb, decodeNeighbor, encodeFdbDump, encodeNeighborDump, linkOfNeighbor } from "./neighbor.ts";
 import { NETLINK_ROUTE, Netlink, type Request } from "./netlink.ts";
-import { createNetns, deleteNetns, inNetns, openNetns, ownNetns } from "./netns.ts";
+import { createNetns, deleteNetns, inNetns, openCurrentNetns, openNetns } from "./netns.ts";
 import type { Nftables } from "./nft/nftables.ts";
-import { decodeRoutes, RT_TABLE_MAIN, routeDump } from "./route.ts";
-import { decodeRule, ruleDump } from "./rule.ts";
-import { decodeVlans, type VlanEntry, vlanDump } from "./vlan.ts";
+import { decodeRoutes, encodeRouteDump, RT_TABLE_MAIN } from "./route.ts";
+import { decodeRule, encodeRuleDump } from "./rule.ts";
+import { decodeVlans, encodeVlanDump, type VlanEntry } from "./vlan.ts";
 
 /**
  * Multicast groups for links, neighbors, and IPv4 and IPv6 addresses, routes and rules. Group n is bit n − 1
@@ -54,7 +54,7 @@ class LinuxKernel implements Kernel {
 
   attempt(operations: readonly Operation[]): (Error | undefined)[] {
     const outcome: (Error | undefined)[] = [];
-    const known = new Map<string, ResolvedLink>();
+    const linkCache = new Map<string, ResolvedLink>();
     let pending: Request[] = [];
     let pendingIndexes: number[] = [];
     const flush = () => {
@@ -63,12 +63,12 @@ class LinuxKernel implements Kernel {
       pendingIndexes = [];
     };
     const resolve = (dev: string) => {
-      const before = known.get(dev);
-      if (before !== undefined) return before;
+      const cached = linkCache.get(dev);
+      if (cached !== undefined) return cached;
       // A pending operation may create the link.
       flush();
       const found = this.resolve(dev);
-      known.set(dev, found);
+      linkCache.set(dev, found);
       return found;
     };
     const send = (index: number, operation: Operation) => {
@@ -81,10 +81,10 @@ class LinuxKernel implements Kernel {
       outcome.push(undefined);
       try {
         send(index, operation);
-        if (movesLinks(operation)) known.clear();
+        if (invalidatesLinkCache(operation)) linkCache.clear();
         if (operation.do === "link.add" && operation.link.alias !== undefined) {
           flush();
-          if (outcome[index] === undefined) send(index, aliasAfter(operation.link));
+          if (outcome[index] === undefined) send(index, buildAliasOperation(operation.link));
         }
       } catch (error) {
         outcome[index] = operationError(operation, error);
@@ -99,7 +99,7 @@ class LinuxKernel implements Kernel {
   }
 
   links(): Link[] {
-    return this.route.dump({ message: linkDump(), tried: () => "list links" }, decodeLink);
+    return this.route.dump({ message: encodeLinkDump(), tried: () => "list links" }, decodeLink);
   }
 
   link(name: string): Link | undefined {
@@ -111,10 +111,13 @@ class LinuxKernel implements Kernel {
   }
 
   addresses(dev?: string): LinkAddress[] {
-    const only = dev === undefined ? undefined : this.link(dev);
-    if (dev !== undefined && only === undefined) return [];
-    const names = only === undefined ? this.names() : new Map([[only.index, only.name]]);
-    const request = { message: addressDump(only?.index ?? 0), tried: () => `list addresses of ${dev ?? "all links"}` };
+    const selectedLink = dev === undefined ? undefined : this.link(dev);
+    if (dev !== undefined && selectedLink === undefined) return [];
+    const names = selectedLink === undefined ? this.names() : new Map([[selectedLink.index, selectedLink.name]]);
+    const request = {
+      message: encodeAddressDump(selectedLink?.index ?? 0),
+      tried: () => `list addresses of ${dev ?? "all links"}`,
+    };
     const found = this.listOrEmpty(() => this.route.dump(request, decodeAddress));
     return found.flatMap(({ index, ...address }) => {
       const name = names.get(index);
@@ -124,18 +127,22 @@ class LinuxKernel implements Kernel {
 
   routes(filter: Parameters<Kernel["routes"]>[0] = {}): Route[] {
     const { table = RT_TABLE_MAIN, family, dev, local = false } = filter;
-    const only = dev === undefined ? undefined : this.link(dev);
-    if (dev !== undefined && only === undefined) return [];
-    const names = only === undefined ? this.names() : new Map([[only.index, only.name]]);
+    const selectedLink = dev === undefined ? undefined : this.link(dev);
+    if (dev !== undefined && selectedLink === undefined) return [];
+    const names = selectedLink === undefined ? this.names() : new Map([[selectedLink.index, selectedLink.name]]);
     const families: readonly (4 | 6)[] = family === undefined ? [4, 6] : [family];
     return families.flatMap((each) => {
       const request = {
-        message: routeDump(each, table, only?.index, local),
+        message: encodeRouteDump(each, table, selectedLink?.index, local),
         tried: () => `list IPv${each} ${local ? "local " : ""}routes of table ${table}`,
       };
       const found = this.listOrEmpty(() => this.route.dump(request, decodeRoutes).flat());
       return found.flatMap(({ index, ...route }) => {
-        if (route.table !== table || (route.local ?? false) !== local || (only !== undefined && index !== only.index))
+        if (
+          route.table !== table ||
+          (route.local ?? false) !== local ||
+          (selectedLink !== undefined && index !== selectedLink.index)
+        )
           return [];
         const name = index === undefined ? undefined : names.get(index);
         return [name === undefined ? route : { ...route, dev: name }];
@@ -144,14 +151,17 @@ class LinuxKernel implements Kernel {
   }
 
   rules(family: 4 | 6): Rule[] {
-    const rules = this.route.dump({ message: ruleDump(family), tried: () => `list IPv${family} rules` }, decodeRule);
+    const rules = this.route.dump(
+      { message: encodeRuleDump(family), tried: () => `list IPv${family} rules` },
+      decodeRule,
+    );
     return rules.filter((rule) => rule.family === family);
   }
 
   neighbors(dev: string): Neighbor[] {
     const link = this.link(dev);
     if (link === undefined) return [];
-    const request = { message: neighborDump(link.index), tried: () => `list neighbors of ${dev}` };
+    const request = { message: encodeNeighborDump(link.index), tried: () => `list neighbors of ${dev}` };
     return this.route.dump(request, (message) => {
       const entry = decodeNeighbor(message, link.index);
       return entry && { dev, ...entry };
@@ -162,7 +172,7 @@ class LinuxKernel implements Kernel {
     const link = this.link(dev);
     if (link === undefined) return [];
     return this.route.dump(
-      { message: fdbDump(link.index), tried: () => `list forwarding entries of ${dev}` },
+      { message: encodeFdbDump(link.index), tried: () => `list forwarding entries of ${dev}` },
       (message) => {
         const entry = decodeFdb(message, link.index);
         return entry && { dev, ...entry };
@@ -173,7 +183,7 @@ class LinuxKernel implements Kernel {
   vlans(dev: string): VlanEntry[] {
     const link = this.link(dev);
     if (link === undefined) return [];
-    const ports = this.route.dump({ message: vlanDump(), tried: () => "list bridge VLANs" }, decodeVlans);
+    const ports = this.route.dump({ message: encodeVlanDump(), tried: () => "list bridge VLANs" }, decodeVlans);
     return ports.find((port) => port.index === link.index)?.vlans ?? [];
   }
 
@@ -221,7 +231,7 @@ class LinuxKernel implements Kernel {
   }
 
   netns(): Netns {
-    return this.enter(ownNetns);
+    return this.enter(openCurrentNetns);
   }
 
   createNetns(path: string): void {
@@ -273,7 +283,7 @@ class LinuxKernel implements Kernel {
 
   private getLink(link: string | number): Link | undefined {
     try {
-      return this.route.get({ message: linkGet(link), tried: () => `show link ${link}` }, decodeLink);
+      return this.route.get({ message: encodeLinkGet(link), tried: () => `show link ${link}` }, decodeLink);
     } catch (error) {
       if (hasErrno(error, "ENODEV")) return undefined;
       throw error;
@@ -308,13 +318,13 @@ class LinuxKernel implements Kernel {
 }
 
 /** Returns true if the operation invalidates cached link names. Deleting a veth link also deletes its peer. */
-function movesLinks(operation: Operation): boolean {
+function invalidatesLinkCache(operation: Operation): boolean {
   if (operation.do === "link.delete") return true;
   return operation.do === "link.set" && (operation.set.name !== undefined || operation.set.netns !== undefined);
 }
 
 /** The kernel ignores an alias in the message that creates a link, so it is set afterwards. */
-function aliasAfter({ name, alias = "" }: LinkSpec): Operation {
+function buildAliasOperation({ name, alias = "" }: LinkSpec): Operation {
   return { do: "link.set", dev: name, set: { alias } };
 }
 

@@ -12,7 +12,7 @@ export interface Mount {
 }
 
 /** Lists the mounts visible to the calling thread, oldest first. */
-export function mounts(): Mount[] {
+export function listMounts(): Mount[] {
   const text = new TextDecoder().decode(linuxFiles.read("/proc/thread-self/mountinfo") ?? new Uint8Array());
   return parseMountinfo(text);
 }
@@ -38,8 +38,8 @@ export function parseMountinfo(text: string): Mount[] {
  * Returns the cgroup v2 mount point. If the host uses only cgroup v1, mounts the v2 hierarchy at `directory`. Every
  * process belongs to that hierarchy even while it is not mounted.
  */
-export function cgroupRoot(directory: string): string {
-  const found = mounts().find(({ type }) => type === "cgroup2");
+export function ensureCgroupRoot(directory: string): string {
+  const found = listMounts().find(({ type }) => type === "cgroup2");
   if (found !== undefined) return found.path;
   linuxFiles.makeDirectory(directory);
   mount("cgroup2", directory, "use a kernel built with CONFIG_CGROUPS");
@@ -50,7 +50,7 @@ export function cgroupRoot(directory: string): string {
  * Mounts the BPF file system at `directory`. Returns false if it is already mounted, and throws a NetError on failure.
  */
 export function mountBpfFilesystem(directory: string): boolean {
-  if (mounts().findLast(({ path }) => path === directory)?.type === "bpf") return false;
+  if (listMounts().findLast(({ path }) => path === directory)?.type === "bpf") return false;
   mount("bpf", directory, "check that the directory exists and the kernel has CONFIG_BPF_SYSCALL");
   return true;
 }

@@ -21,48 +21,48 @@ const NDMSG_LENGTH = 12;
 
 type Verb = "add" | "replace" | "delete";
 
-const CREATION: Readonly<Record<Verb, number>> = {
+const VERB_FLAGS: Readonly<Record<Verb, number>> = {
   add: NLM_F_CREATE | NLM_F_EXCL,
   replace: NLM_F_CREATE | NLM_F_REPLACE,
   delete: 0,
 };
 
-function header(verb: Verb, family: number, index: number, state: number, flags: number): MessageWriter {
-  const writer = new MessageWriter(verb === "delete" ? RTM_DELNEIGH : RTM_NEWNEIGH, NLM_F_REQUEST | CREATION[verb]);
+function startMessage(verb: Verb, family: number, index: number, state: number, flags: number): MessageWriter {
+  const writer = new MessageWriter(verb === "delete" ? RTM_DELNEIGH : RTM_NEWNEIGH, NLM_F_REQUEST | VERB_FLAGS[verb]);
   return writer.u8(family).u8(0).u16(0).u32(index).u16(state).u8(flags).u8(0);
 }
 
 /** Encodes `ip neighbor add|replace|delete` for a link index. */
-export function neighborMessage(
+export function encodeNeighborMessage(
   verb: Verb,
   index: number,
   { ip, mac, permanent }: Pick<Neighbor, "ip"> & Partial<Neighbor>,
 ): Uint8Array {
   const state = verb === "delete" ? 0 : permanent === true ? NUD_PERMANENT : NUD_REACHABLE;
-  const writer = header(verb, AF[ip.family], index, state, 0).attribute(NDA_DST, ipBytes(ip));
+  const writer = startMessage(verb, AF[ip.family], index, state, 0).attribute(NDA_DST, ipBytes(ip));
   if (mac !== undefined) writer.attribute(NDA_LLADDR, macBytes(mac));
   return writer.finish();
 }
 
 /** Encodes `bridge fdb add|replace|delete MAC dev VXLAN dst REMOTE self permanent`. */
-export function fdbMessage(verb: Verb, index: number, { mac, remote }: FdbEntry): Uint8Array {
-  return header(verb, AF_BRIDGE, index, NUD_NOARP | NUD_PERMANENT, NTF_SELF)
+export function encodeFdbMessage(verb: Verb, index: number, { mac, remote }: FdbEntry): Uint8Array {
+  return startMessage(verb, AF_BRIDGE, index, NUD_NOARP | NUD_PERMANENT, NTF_SELF)
     .attribute(NDA_LLADDR, macBytes(mac))
     .attribute(NDA_DST, ipBytes(remote))
     .finish();
 }
 
 /** Encodes `ip neighbor show dev …`. Family 0 selects both IPv4 and IPv6. */
-export function neighborDump(index: number): Uint8Array {
-  return dump(0, index);
+export function encodeNeighborDump(index: number): Uint8Array {
+  return encodeDump(0, index);
 }
 
 /** Encodes `bridge fdb show dev …`. */
-export function fdbDump(index: number): Uint8Array {
-  return dump(AF_BRIDGE, index);
+export function encodeFdbDump(index: number): Uint8Array {
+  return encodeDump(AF_BRIDGE, index);
 }
 
-function dump(family: number, index: number): Uint8Array {
+function encodeDump(family: number, index: number): Uint8Array {
   const writer = new MessageWriter(RTM_GETNEIGH, NLM_F_REQUEST);
   return writer.u8(family).u8(0).u16(0).u32(0).u16(0).u8(0).u8(0).attributeU32(NDA_IFINDEX, index).finish();
 }

@@ -1,6 +1,6 @@
 import { fromCString } from "../lib/bytes.ts";
 import { NetError } from "../lib/error.ts";
-import { HEADER_LENGTH, malformed, readAttributes, readU16, readU32 } from "./attribute.ts";
+import { HEADER_LENGTH, malformedReplyError, readAttributes, readU16, readU32 } from "./attribute.ts";
 import { errnoError, namedErrnoError } from "./errno.ts";
 import { systemCall, trySystemCall } from "./ffi.ts";
 
@@ -68,7 +68,7 @@ export function decodeMessages(bytes: Uint8Array): Message[] {
   for (let offset = 0; offset + HEADER_LENGTH <= bytes.length; ) {
     const length = readU32(bytes, offset);
     if (length < HEADER_LENGTH || offset + length > bytes.length) {
-      throw malformed(`invalid message length ${length} at offset ${offset} of ${bytes.length} bytes`);
+      throw malformedReplyError(`invalid message length ${length} at offset ${offset} of ${bytes.length} bytes`);
     }
     messages.push({
       type: readU16(bytes, offset + 4),
@@ -163,17 +163,17 @@ export class Netlink {
     if (last === undefined) return;
     new DataView(last.buffer, last.byteOffset).setUint16(6, readU16(last, 6) | NLM_F_ACK, true);
     const first = this.send([begin, ...messages, end], 0);
-    let refused: Error | undefined;
+    let firstError: Error | undefined;
     this.receiveUntil(first, (message) => {
       if (message.type !== NLMSG_ERROR) return false;
       const { errno, text } = decodeError(message);
       const index = message.sequence - first - 1;
       // Errors for the whole batch, such as a failed commit, carry the sequence number of `begin`.
       const tried = requests[index]?.tried ?? (() => `commit ${requests.length} changes`);
-      if (errno !== 0) refused ??= errnoError(errno, { tried: tried(), said: text });
+      if (errno !== 0) firstError ??= errnoError(errno, { tried: tried(), said: text });
       return index < 0 || index === requests.length - 1;
     });
-    if (refused !== undefined) throw refused;
+    if (firstError !== undefined) throw firstError;
   }
 
   /** Sends a request that has a single reply and no acknowledgment. Throws if the kernel rejects it. */
@@ -241,11 +241,11 @@ export class Netlink {
 
   /** Consumes queued notifications. Returns true if any satisfies `isRelevant` or the receive buffer overflowed. */
   drain(isRelevant: (message: Message) => boolean = () => true): boolean {
-    for (let any = false; ; ) {
+    for (let hasChanges = false; ; ) {
       const length = trySystemCall("recvfrom", this.descriptor, this.buffer, this.buffer.length, MSG_DONTWAIT, null);
-      if (length === -EAGAIN) return any;
+      if (length === -EAGAIN) return hasChanges;
       if (length < 0 && length !== -ENOBUFS) throw errnoError(-length, { tried: "read netlink notifications" });
-      any ||= length < 0 || decodeMessages(this.buffer.subarray(0, length)).some(isRelevant);
+      hasChanges ||= length < 0 || decodeMessages(this.buffer.subarray(0, length)).some(isRelevant);
     }
   }
 
@@ -319,7 +319,7 @@ export class Netlink {
       });
     }
     if (length < 0) throw errnoError(-length, { tried: "read a netlink reply" });
-    if (length > this.buffer.length) throw malformed(`the datagram is too large (${length} bytes)`);
+    if (length > this.buffer.length) throw malformedReplyError(`the datagram is too large (${length} bytes)`);
     return decodeMessages(this.buffer.subarray(0, length));
   }
 }

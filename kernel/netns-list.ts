@@ -2,7 +2,7 @@ import { NetError } from "../lib/error.ts";
 import { systemCall, trySystemCall } from "./ffi.ts";
 import { linuxFiles } from "./file.ts";
 import type { OpenNetns } from "./link.ts";
-import { mounts } from "./mounts.ts";
+import { listMounts } from "./mounts.ts";
 import { inNetns, openNetns } from "./netns.ts";
 
 const AF_INET = 2;
@@ -17,7 +17,7 @@ const SO_NETNS_COOKIE = 71;
  */
 export function openAllNetns(): OpenNetns[] {
   const found = new Map<string, OpenNetns>();
-  for (const path of netnsPaths()) {
+  for (const path of listNetnsPaths()) {
     const netns = tryOpen(path);
     if (netns === undefined) continue;
     if (found.has(netns.id)) netns.close();
@@ -26,10 +26,10 @@ export function openAllNetns(): OpenNetns[] {
   return [...found.values()];
 }
 
-function netnsPaths(): string[] {
+function listNetnsPaths(): string[] {
   const processes = linuxFiles.list("/proc").filter((name) => /^\d+$/.test(name));
-  const kept = mounts().filter(({ type }) => type === "nsfs");
-  return [...processes.map((pid) => `/proc/${pid}/ns/net`), ...kept.map(({ path }) => path)];
+  const netnsMounts = listMounts().filter(({ type }) => type === "nsfs");
+  return [...processes.map((pid) => `/proc/${pid}/ns/net`), ...netnsMounts.map(({ path }) => path)];
 }
 
 /** Returns undefined if the process is exiting or access is denied. */

@@ -37,7 +37,7 @@ export function openNetns(path: string): OpenNetns | undefined {
   let open = true;
   return {
     path,
-    id: identity(descriptor, path),
+    id: readNetnsId(descriptor, path),
     descriptor,
     close() {
       if (open) trySystemCall("close", descriptor);
@@ -47,7 +47,7 @@ export function openNetns(path: string): OpenNetns | undefined {
 }
 
 /** Opens the calling thread's namespace. */
-export function ownNetns(): OpenNetns {
+export function openCurrentNetns(): OpenNetns {
   const netns = openNetns(OWN_NETNS);
   if (netns === undefined) {
     throw new NetError("unavailable", {
@@ -59,7 +59,7 @@ export function ownNetns(): OpenNetns {
   return netns;
 }
 
-function identity(descriptor: number, path: string): string {
+function readNetnsId(descriptor: number, path: string): string {
   const buffer = new Uint8Array(256);
   systemCall(
     `identify network namespace ${path}`,
@@ -82,24 +82,24 @@ let current: OpenNetns | undefined;
  * after an await would run in the wrong namespace.
  */
 export function inNetns<T>(netns: OpenNetns, action: () => T): T {
-  current ??= ownNetns();
-  const home = current;
-  if (home.id === netns.id) return action();
+  current ??= openCurrentNetns();
+  const original = current;
+  if (original.id === netns.id) return action();
   systemCall(`enter network namespace ${netns.path}`, "setns", netns.descriptor, CLONE_NEWNET);
   current = netns;
   try {
     return action();
   } finally {
-    restoreNetns(home);
+    restoreNetns(original);
   }
 }
 
 /** Aborts the process on failure, because continuing would configure the wrong namespace. */
-function restoreNetns(home: OpenNetns): void {
-  const result = trySystemCall("setns", home.descriptor, CLONE_NEWNET);
-  current = home;
+function restoreNetns(original: OpenNetns): void {
+  const result = trySystemCall("setns", original.descriptor, CLONE_NEWNET);
+  current = original;
   if (result < 0) {
-    const { message } = errnoError(-result, { tried: `return to network namespace ${home.path}` });
+    const { message } = errnoError(-result, { tried: `return to network namespace ${original.path}` });
     writeAll(2, "standard error", `${message}\n`);
     process.abort();
   }
@@ -107,13 +107,13 @@ function restoreNetns(home: OpenNetns): void {
 
 /** Runs `action` in a new namespace, which is destroyed afterwards unless `action` retains a reference. */
 export function inNewNetns<T>(action: () => T): T {
-  current ??= ownNetns();
-  const home = current;
+  current ??= openCurrentNetns();
+  const original = current;
   systemCall("create a network namespace", "unshare", CLONE_NEWNET);
   try {
     return action();
   } finally {
-    restoreNetns(home);
+    restoreNetns(original);
   }
 }
 

@@ -20,16 +20,16 @@ const U32_MAX = 0xffffffff;
 const QUEUE_S = 0.025;
 const DELAYED_PACKETS = 100_000;
 
-const words = (...values: number[]) =>
+const encodeWords = (...values: number[]) =>
   new Uint8Array(Uint32Array.from(values, (each) => Math.min(each, U32_MAX)).buffer);
 
 /** Limits egress to `rate` bytes per second with bursts of `burst` bytes: `tc qdisc replace dev … root tbf`. */
 export function limitRate(kernel: Kernel, dev: string, rate: number, burst: number): void {
   // struct tc_tbf_qopt: rate and peak rate of three words each, then limit, buffer and mtu.
-  const parameters = words(TC_LINKLAYER_ETHERNET << 8, 0, rate, 0, 0, 0, rate * QUEUE_S + burst, 0, 0);
+  const parameters = encodeWords(TC_LINKLAYER_ETHERNET << 8, 0, rate, 0, 0, 0, rate * QUEUE_S + burst, 0, 0);
   replaceRoot(kernel, dev, "tbf", (message) =>
     message.nest(TCA_OPTIONS, (options) => {
-      options.attribute(TCA_TBF_PARMS, parameters).attribute(TCA_TBF_BURST, words(burst));
+      options.attribute(TCA_TBF_PARMS, parameters).attribute(TCA_TBF_BURST, encodeWords(burst));
       options.attribute(TCA_TBF_RATE64, new Uint8Array(BigUint64Array.of(BigInt(rate)).buffer));
     }),
   );
@@ -38,7 +38,7 @@ export function limitRate(kernel: Kernel, dev: string, rate: number, burst: numb
 /** Delays all egress packets: `tc qdisc replace dev … root netem delay …`. */
 export function delayPackets(kernel: Kernel, dev: string, ms: number): void {
   // struct tc_netem_qopt: latency, limit, loss, gap, duplicate, jitter.
-  const parameters = words(ms * TICKS_PER_MS, DELAYED_PACKETS, 0, 0, 0, 0);
+  const parameters = encodeWords(ms * TICKS_PER_MS, DELAYED_PACKETS, 0, 0, 0, 0);
   replaceRoot(kernel, dev, "netem", (message) => message.attribute(TCA_OPTIONS, parameters));
 }
 

@@ -102,7 +102,7 @@ export class ReplyBatch {
 
   /** Sends the queued replies, dropping any that the kernel rejects. Returns the number of combined messages. */
   send(fd: number): number {
-    const messages = this.#join();
+    const messages = this.#groupReplies();
     this.#write(messages);
     for (let done = 0; done < messages; ) {
       const sent = this.#sendFrom(fd, done, messages);
@@ -118,13 +118,13 @@ export class ReplyBatch {
   }
 
   /** Groups replies into messages and returns the message count. */
-  #join(): number {
+  #groupReplies(): number {
     let messages = 0;
     this.#recent.fill(NONE);
     for (let reply = 0; reply < this.#replies; reply++) {
       const bucket = this.#bucketOf(reply);
       let message = this.#recent[bucket] ?? NONE;
-      if (message === NONE || !this.#canJoin(reply, this.#first[message] ?? 0)) {
+      if (message === NONE || !this.#canCombine(reply, this.#first[message] ?? 0)) {
         message = messages++;
         this.#first[message] = reply;
         this.#size[message] = 0;
@@ -142,7 +142,7 @@ export class ReplyBatch {
     return Math.imul(port ^ ((this.#length[reply] ?? 0) << 16), HASH_MULTIPLIER) >>> (32 - BUCKETS_LOG2);
   }
 
-  #canJoin(reply: number, first: number): boolean {
+  #canCombine(reply: number, first: number): boolean {
     const length = this.#length[reply] ?? 0;
     if (length > MAX_SEGMENT || length !== this.#length[first]) return false;
     return this.#isSamePeer(this.#peer[first] ?? 0, this.#peer[reply] ?? 0);

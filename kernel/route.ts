@@ -1,6 +1,14 @@
 import { type Ip, ipBytes, ipFromBytes } from "../lib/address.ts";
 import { AF, SCOPE_NUMBER, scopeName } from "./address.ts";
-import { type Attributes, MessageWriter, malformed, readAttributes, readU8, readU16, readU32 } from "./attribute.ts";
+import {
+  type Attributes,
+  MessageWriter,
+  malformedReplyError,
+  readAttributes,
+  readU8,
+  readU16,
+  readU32,
+} from "./attribute.ts";
 import type { Route, Scope } from "./kernel.ts";
 import { type Message, NLM_F_APPEND, NLM_F_CREATE, NLM_F_EXCL, NLM_F_REPLACE, NLM_F_REQUEST } from "./netlink.ts";
 
@@ -32,7 +40,7 @@ const RTNEXTHOP_LENGTH = 8;
 /** The default metric of IPv6 routes (IP6_RT_PRIO_USER). */
 const IPV6_PRIORITY = 1024;
 
-const CREATION = {
+const VERB_FLAGS = {
   add: NLM_F_CREATE | NLM_F_EXCL,
   append: NLM_F_CREATE | NLM_F_APPEND,
   replace: NLM_F_CREATE | NLM_F_REPLACE,
@@ -40,11 +48,11 @@ const CREATION = {
 } as const;
 
 /** Encodes `ip route add|append|replace|delete`. `index` identifies the egress link, if any. */
-export function routeMessage(verb: keyof typeof CREATION, route: Route, index: number | undefined): Uint8Array {
+export function encodeRouteMessage(verb: keyof typeof VERB_FLAGS, route: Route, index: number | undefined): Uint8Array {
   const { dst, gateway, source } = route;
   const table = route.table ?? RT_TABLE_MAIN;
   const removing = verb === "delete";
-  const writer = new MessageWriter(removing ? RTM_DELROUTE : RTM_NEWROUTE, NLM_F_REQUEST | CREATION[verb]);
+  const writer = new MessageWriter(removing ? RTM_DELROUTE : RTM_NEWROUTE, NLM_F_REQUEST | VERB_FLAGS[verb]);
   writer
     .u8(AF[dst.ip.family])
     .u8(dst.length)
@@ -62,11 +70,11 @@ export function routeMessage(verb: keyof typeof CREATION, route: Route, index: n
   if (index !== undefined) writer.attributeU32(RTA_OIF, index);
   if (table >= 256) writer.attributeU32(RTA_TABLE, table);
   if (route.mtu !== undefined || route.advmss !== undefined)
-    writer.nest(RTA_METRICS, (metrics) => routeMetrics(metrics, route));
+    writer.nest(RTA_METRICS, (metrics) => writeRouteMetrics(metrics, route));
   return writer.finish();
 }
 
-function routeMetrics(writer: MessageWriter, { mtu, lockedMtu, advmss }: Route): void {
+function writeRouteMetrics(writer: MessageWriter, { mtu, lockedMtu, advmss }: Route): void {
   if (lockedMtu === true) writer.attributeU32(RTAX_LOCK, 1 << RTAX_MTU);
   if (mtu !== undefined) writer.attributeU32(RTAX_MTU, mtu);
   if (advmss !== undefined) writer.attributeU32(RTAX_ADVMSS, advmss);
@@ -80,7 +88,7 @@ function scopeOf(route: Route): Scope {
 }
 
 /** Encodes `ip route show table …` for one family, optionally filtered by egress link. */
-export function routeDump(family: 4 | 6, table: number, index: number | undefined, local: boolean): Uint8Array {
+export function encodeRouteDump(family: 4 | 6, table: number, index: number | undefined, local: boolean): Uint8Array {
   const writer = new MessageWriter(RTM_GETROUTE, NLM_F_REQUEST);
   writer
     .u8(AF[family])
@@ -109,8 +117,8 @@ export function decodeRoutes({ payload }: Message): (Omit<Route, "dev"> & NextHo
   const local = readU8(payload, 7) === RTN_LOCAL;
   if (local ? readU8(payload, 5) === RTPROT_KERNEL : readU8(payload, 7) !== RTN_UNICAST) return [];
   const attributes = readAttributes(payload, RTMSG_LENGTH);
-  const bits = family === AF[4] ? 4 : 16;
-  const dst = ipFromBytes(attributes.get(RTA_DST) ?? new Uint8Array(bits));
+  const addressBytes = family === AF[4] ? 4 : 16;
+  const dst = ipFromBytes(attributes.get(RTA_DST) ?? new Uint8Array(addressBytes));
   const source = ipAt(attributes, RTA_PREFSRC);
   const priority = numberAt(attributes, RTA_PRIORITY);
   const metrics = attributes.get(RTA_METRICS);
@@ -129,11 +137,11 @@ export function decodeRoutes({ payload }: Message): (Omit<Route, "dev"> & NextHo
     ...(advmss === undefined ? {} : { advmss }),
   };
   const multipath = attributes.get(RTA_MULTIPATH);
-  const single = () => [nextHop(numberAt(attributes, RTA_OIF), readU32(payload, 8), attributes)];
+  const single = () => [decodeNextHop(numberAt(attributes, RTA_OIF), readU32(payload, 8), attributes)];
   return (multipath === undefined ? single() : decodeMultipath(multipath)).map((hop) => ({ ...common, ...hop }));
 }
 
-function nextHop(index: number | undefined, flags: number, attributes: Attributes): NextHop {
+function decodeNextHop(index: number | undefined, flags: number, attributes: Attributes): NextHop {
   const gateway = ipAt(attributes, RTA_GATEWAY);
   return { index, onlink: (flags & RTNH_F_ONLINK) !== 0, ...(gateway === undefined ? {} : { gateway }) };
 }
@@ -144,9 +152,9 @@ function decodeMultipath(bytes: Uint8Array): NextHop[] {
   for (let offset = 0; offset + RTNEXTHOP_LENGTH <= bytes.length; ) {
     const length = readU16(bytes, offset);
     if (length < RTNEXTHOP_LENGTH || offset + length > bytes.length)
-      throw malformed(`invalid next hop length ${length}`);
+      throw malformedReplyError(`invalid next hop length ${length}`);
     const hop = bytes.subarray(offset, offset + length);
-    hops.push(nextHop(readU32(hop, 4), readU8(hop, 2), readAttributes(hop, RTNEXTHOP_LENGTH)));
+    hops.push(decodeNextHop(readU32(hop, 4), readU8(hop, 2), readAttributes(hop, RTNEXTHOP_LENGTH)));
     offset += (length + 3) & ~3;
   }
   return hops;

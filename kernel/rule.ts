@@ -16,7 +16,7 @@ const FR_ACT_TO_TBL = 1;
 const FIB_RULE_HEADER_LENGTH = 12;
 
 /** Encodes `ip rule add|delete`. `add` fails if the rule exists. */
-export function ruleMessage(verb: "add" | "delete", { family, from, to, table, priority }: Rule): Uint8Array {
+export function encodeRuleMessage(verb: "add" | "delete", { family, from, to, table, priority }: Rule): Uint8Array {
   const writer = new MessageWriter(
     verb === "add" ? RTM_NEWRULE : RTM_DELRULE,
     NLM_F_REQUEST | (verb === "add" ? NLM_F_CREATE | NLM_F_EXCL : 0),
@@ -39,7 +39,7 @@ export function ruleMessage(verb: "add" | "delete", { family, from, to, table, p
 }
 
 /** Encodes `ip rule show` for one family. */
-export function ruleDump(family: 4 | 6): Uint8Array {
+export function encodeRuleDump(family: 4 | 6): Uint8Array {
   const writer = new MessageWriter(RTM_GETRULE, NLM_F_REQUEST);
   return writer.u8(AF[family]).u8(0).u8(0).u8(0).u8(0).u8(0).u8(0).u8(0).u32(0).finish();
 }
@@ -49,8 +49,8 @@ export function decodeRule({ payload }: Message): Rule | undefined {
   const family = readU8(payload, 0) === AF[4] ? 4 : 6;
   if (readU8(payload, 7) !== FR_ACT_TO_TBL) return undefined;
   const attributes = readAttributes(payload, FIB_RULE_HEADER_LENGTH);
-  const to = prefixOf(attributes.get(FRA_DST), readU8(payload, 1));
-  const from = prefixOf(attributes.get(FRA_SRC), readU8(payload, 2));
+  const to = decodePrefix(attributes.get(FRA_DST), readU8(payload, 1));
+  const from = decodePrefix(attributes.get(FRA_SRC), readU8(payload, 2));
   const table = attributes.get(FRA_TABLE);
   const priority = attributes.get(FRA_PRIORITY);
   return {
@@ -62,6 +62,6 @@ export function decodeRule({ payload }: Message): Rule | undefined {
   };
 }
 
-function prefixOf(bytes: Uint8Array | undefined, length: number): Prefix | undefined {
+function decodePrefix(bytes: Uint8Array | undefined, length: number): Prefix | undefined {
   return bytes === undefined ? undefined : { ip: ipFromBytes(bytes), length };
 }

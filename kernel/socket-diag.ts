@@ -76,16 +76,16 @@ export class SocketDiag {
    */
   connected(protocol: "tcp" | "udp", destinations: readonly Destination[]): ConnectedSocket[] {
     if (destinations.length === 0) return [];
-    const filter = destinations.length > DESTINATIONS_MAX ? undefined : destinationFilter(destinations);
+    const filter = destinations.length > DESTINATIONS_MAX ? undefined : buildDestinationFilter(destinations);
     // IPv6 sockets can be connected to IPv4-mapped addresses.
     const families = destinations.some(({ ip }) => ip.family === 4) ? [AF_INET, AF_INET6] : [AF_INET6];
     return families.flatMap((family) =>
       this.netlink.dump(
         {
-          message: request(SOCK_DIAG_BY_FAMILY, family, protocol, noId, filter),
+          message: encodeRequest(SOCK_DIAG_BY_FAMILY, family, protocol, noId, filter),
           tried: () => `list ${protocol} sockets`,
         },
-        (message) => socketOf(message, protocol),
+        (message) => decodeConnectedSocket(message, protocol),
       ),
     );
   }
@@ -95,11 +95,11 @@ export class SocketDiag {
    * reports as owned by root.
    */
   owners(source: Destination, peerPort: number): number[] {
-    const filter = sourceFilter(source);
+    const filter = buildSourceFilter(source);
     return (source.ip.family === 4 ? [AF_INET, AF_INET6] : [AF_INET6]).flatMap((family) =>
       this.netlink
         .dump(
-          { message: request(SOCK_DIAG_BY_FAMILY, family, "tcp", noId, filter), tried: () => "list tcp sockets" },
+          { message: encodeRequest(SOCK_DIAG_BY_FAMILY, family, "tcp", noId, filter), tried: () => "list tcp sockets" },
           ({ payload }) => ({
             port: (readU8(payload, ID_AT + PEER_PORT_AT) << 8) | readU8(payload, ID_AT + PEER_PORT_AT + 1),
             user: readU32(payload, USER_AT),
@@ -116,7 +116,7 @@ export class SocketDiag {
       [AF_INET, AF_INET6].flatMap((family) =>
         this.netlink.dump(
           {
-            message: request(SOCK_DIAG_BY_FAMILY, family, protocol, noId, undefined, LISTENING_STATES[protocol]),
+            message: encodeRequest(SOCK_DIAG_BY_FAMILY, family, protocol, noId, undefined, LISTENING_STATES[protocol]),
             tried: () => `list ${protocol} sockets`,
           },
           (message) => decodeListeningSocket(message, protocol),
@@ -132,7 +132,7 @@ export class SocketDiag {
   destroy(sockets: readonly ConnectedSocket[]): number {
     const requests = sockets.map(
       ({ family, protocol, id }): Request => ({
-        message: request(SOCK_DESTROY, family, protocol, id),
+        message: encodeRequest(SOCK_DESTROY, family, protocol, id),
         tried: () => `abort the connection of a ${protocol} socket`,
       }),
     );
@@ -152,7 +152,7 @@ export class SocketDiag {
 const noId = new Uint8Array(ID_BYTES);
 
 /** struct inet_diag_req_v2: family, protocol, extensions, padding, states, id. */
-function request(
+function encodeRequest(
   type: number,
   family: number,
   protocol: "tcp" | "udp",
@@ -167,7 +167,7 @@ function request(
 }
 
 /** struct inet_diag_msg: family, state, timer, retransmissions, id. */
-function socketOf({ payload }: Message, protocol: "tcp" | "udp"): ConnectedSocket {
+function decodeConnectedSocket({ payload }: Message, protocol: "tcp" | "udp"): ConnectedSocket {
   const id = payload.slice(ID_AT, ID_AT + ID_BYTES);
   const cookie = BigInt(readU32(id, COOKIE_AT)) | (BigInt(readU32(id, COOKIE_AT + 4)) << 32n);
   return { protocol, cookie, family: readU8(payload), id };
@@ -177,8 +177,8 @@ function decodeListeningSocket({ payload }: Message, protocol: "tcp" | "udp"): L
   const isIpv4 = readU8(payload) === AF_INET;
   const source = ID_AT + 4;
   const ip = ipFromBytes(payload.slice(source, source + (isIpv4 ? 4 : 16)));
-  const only = isIpv4 ? undefined : readAttributes(payload, MESSAGE_BYTES).get(INET_DIAG_SKV6ONLY);
-  return { protocol, ip, port: readU16Network(payload, ID_AT), isDual: only !== undefined && readU8(only) === 0 };
+  const v6Only = isIpv4 ? undefined : readAttributes(payload, MESSAGE_BYTES).get(INET_DIAG_SKV6ONLY);
+  return { protocol, ip, port: readU16Network(payload, ID_AT), isDual: v6Only !== undefined && readU8(v6Only) === 0 };
 }
 
 /**
@@ -186,8 +186,8 @@ function decodeListeningSocket({ payload }: Message, protocol: "tcp" | "udp"): L
  * Landing exactly at the end accepts the socket, and landing four bytes past it rejects the socket. Because `yes` is
  * only 8 bits, a match falls through to a jump whose offset is in `no`. Exported for tests.
  */
-export function destinationFilter(destinations: readonly Destination[]): Uint8Array {
-  const conditions = destinations.map(conditionOf);
+export function buildDestinationFilter(destinations: readonly Destination[]): Uint8Array {
+  const conditions = destinations.map(encodeCondition);
   const JUMP = 4;
   const total = conditions.reduce((sum, condition) => sum + condition.length + JUMP, 0) - JUMP;
   const filter = new Uint8Array(total);
@@ -210,8 +210,8 @@ export function destinationFilter(destinations: readonly Destination[]): Uint8Ar
 }
 
 /** Builds inet_diag bytecode that matches one source address and port. */
-function sourceFilter(source: Destination): Uint8Array {
-  const condition = conditionOf(source);
+function buildSourceFilter(source: Destination): Uint8Array {
+  const condition = encodeCondition(source);
   const view = new DataView(condition.buffer);
   view.setUint8(0, INET_DIAG_BC_S_COND);
   view.setUint8(1, condition.length);
@@ -223,7 +223,7 @@ function sourceFilter(source: Destination): Uint8Array {
  * Encodes a blank struct inet_diag_bc_op followed by struct inet_diag_hostcond: family, prefix length, port in host
  * byte order, and address.
  */
-function conditionOf({ ip, port }: Destination): Uint8Array {
+function encodeCondition({ ip, port }: Destination): Uint8Array {
   const address = ipBytes(ip);
   const bytes = new Uint8Array(12 + address.length);
   bytes[4] = ip.family === 4 ? AF_INET : AF_INET6;

@@ -1,4 +1,4 @@
-import { forEachAttribute, MessageWriter, malformed, readAttributes, readU16, readU32 } from "./attribute.ts";
+import { forEachAttribute, MessageWriter, malformedReplyError, readAttributes, readU16, readU32 } from "./attribute.ts";
 import { type Message, NLM_F_REQUEST } from "./netlink.ts";
 
 /** Constants from linux/rtnetlink.h and linux/if_bridge.h. VLAN membership is set and read through link messages of
@@ -29,16 +29,16 @@ export interface VlanEntry {
 }
 
 /** Encodes `bridge vlan add`. Set `self` if the link is the bridge itself. */
-export function vlanAdd(index: number, entry: VlanEntry, self: boolean): Uint8Array {
-  return vlanMessage(RTM_SETLINK, index, entry, self);
+export function encodeVlanAdd(index: number, entry: VlanEntry, self: boolean): Uint8Array {
+  return encodeVlanMessage(RTM_SETLINK, index, entry, self);
 }
 
 /** Encodes `bridge vlan delete`. */
-export function vlanDelete(index: number, vid: number, self: boolean): Uint8Array {
-  return vlanMessage(RTM_DELLINK, index, { vid, pvid: false, untagged: false }, self);
+export function encodeVlanDelete(index: number, vid: number, self: boolean): Uint8Array {
+  return encodeVlanMessage(RTM_DELLINK, index, { vid, pvid: false, untagged: false }, self);
 }
 
-function vlanMessage(type: number, index: number, { vid, pvid, untagged }: VlanEntry, self: boolean): Uint8Array {
+function encodeVlanMessage(type: number, index: number, { vid, pvid, untagged }: VlanEntry, self: boolean): Uint8Array {
   const flags = (pvid ? BRIDGE_VLAN_INFO_PVID : 0) | (untagged ? BRIDGE_VLAN_INFO_UNTAGGED : 0);
   const writer = new MessageWriter(type, NLM_F_REQUEST).u8(AF_BRIDGE).u8(0).u16(0).u32(index).u32(0).u32(0);
   writer.nest(IFLA_AF_SPEC, (spec) => {
@@ -49,7 +49,7 @@ function vlanMessage(type: number, index: number, { vid, pvid, untagged }: VlanE
 }
 
 /** Encodes `bridge vlan show` for all ports. */
-export function vlanDump(): Uint8Array {
+export function encodeVlanDump(): Uint8Array {
   return new MessageWriter(RTM_GETLINK, NLM_F_REQUEST)
     .u8(AF_BRIDGE)
     .u8(0)
@@ -73,7 +73,8 @@ export function decodeVlans({ payload }: Message): { readonly index: number; rea
         return;
       }
       const first = (flags & BRIDGE_VLAN_INFO_RANGE_END) !== 0 ? (rangeStart ?? vid) : vid;
-      if (vlans.length + vid - first >= VLANS_MAX) throw malformed(`more than ${VLANS_MAX} VLANs on one port`);
+      if (vlans.length + vid - first >= VLANS_MAX)
+        throw malformedReplyError(`more than ${VLANS_MAX} VLANs on one port`);
       for (let id = first; id <= vid; id++) {
         vlans.push({
           vid: id,
@@ -86,8 +87,8 @@ export function decodeVlans({ payload }: Message): { readonly index: number; rea
   return { index: readU32(payload, 4), vlans };
 }
 
-function forEachVlan(spec: Uint8Array, each: (flags: number, vid: number) => void): void {
+function forEachVlan(spec: Uint8Array, visit: (flags: number, vid: number) => void): void {
   forEachAttribute(spec, 0, (type, payload) => {
-    if (type === IFLA_BRIDGE_VLAN_INFO) each(readU16(payload), readU16(payload, 2));
+    if (type === IFLA_BRIDGE_VLAN_INFO) visit(readU16(payload), readU16(payload, 2));
   });
 }

@@ -25,7 +25,7 @@ export class AddressBook {
   readonly #pool: VipPool;
   readonly #claims = new Claims();
   readonly #probing: ProbingAllocator;
-  readonly #wanted = new Set<string>();
+  readonly #requestedNames = new Set<string>();
   #changed = new Set<string>();
 
   constructor(pool: VipPool) {
@@ -53,15 +53,15 @@ export class AddressBook {
 
   /** Requests an address for a name. */
   addName(name: string): void {
-    if (this.#wanted.has(name)) return;
-    this.#wanted.add(name);
+    if (this.#requestedNames.has(name)) return;
+    this.#requestedNames.add(name);
     if (this.#claims.held(name) === undefined) this.#probing.add(name);
     this.#changed.add(name);
   }
 
   /** Cancels a name's request. Any claims continue to reserve its address. */
   removeName(name: string): void {
-    if (!this.#wanted.delete(name)) return;
+    if (!this.#requestedNames.delete(name)) return;
     this.#probing.remove(name);
     this.#changed.add(name);
   }
@@ -77,11 +77,11 @@ export class AddressBook {
 
   /** Returns the address of a requested name, or undefined if the pool is full. */
   assignment(name: string): NameAssignment | undefined {
-    if (!this.#wanted.has(name)) return undefined;
-    const held = this.#claims.held(name);
-    const value = held?.address ?? this.#probing.addressOf(name);
+    if (!this.#requestedNames.has(name)) return undefined;
+    const winningClaim = this.#claims.held(name);
+    const value = winningClaim?.address ?? this.#probing.addressOf(name);
     if (value === undefined) return undefined;
-    return { address: { family: this.#pool.min.family, value }, since: held?.since };
+    return { address: { family: this.#pool.min.family, value }, since: winningClaim?.since };
   }
 
   /** Applies pending updates and returns the names whose assignment may have changed. */
@@ -91,7 +91,7 @@ export class AddressBook {
     for (const [name, { before, after }] of changes) this.#release(name, before, after);
     for (const [, { before, after }] of changes) this.#occupy(before, after);
     for (const name of changes.keys()) {
-      if (this.#wanted.has(name) && this.#claims.held(name) === undefined) this.#probing.add(name);
+      if (this.#requestedNames.has(name) && this.#claims.held(name) === undefined) this.#probing.add(name);
     }
     const names = [...changes.keys()].filter((name) => !name.startsWith(NODE_PREFIX));
     const changed = new Set([...this.#changed, ...names, ...this.#probing.settle()]);

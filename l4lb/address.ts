@@ -12,7 +12,7 @@ export interface VipPool {
  * name's hash modulo (pool size - 1), so only probing reaches the last address. IPv4 uses lookup2; IPv6 uses SHA-1 as a
  * 160-bit integer.
  */
-export function firstAddress(name: string, { min, max }: VipPool): Ip {
+export function computePreferredAddress(name: string, { min, max }: VipPool): Ip {
   const spread = max.value - min.value;
   const hash = min.family === 4 ? BigInt(lookup2(name)) : sha1(name);
   return { family: min.family, value: spread === 0n ? min.value : min.value + (hash % spread) };

@@ -33,10 +33,10 @@ export interface PassResult {
 export class VipReconciler {
   readonly #options: VipReconcilerOptions;
   /** The last known kernel state. */
-  readonly #known = new Map<string, Service>();
+  readonly #kernelServices = new Map<string, Service>();
   /** The error for each service that the kernel rejected. */
-  readonly #refused = new Map<string, Error>();
-  #isTakenOver = false;
+  readonly #rejections = new Map<string, Error>();
+  #hasReconciled = false;
 
   constructor(options: VipReconcilerOptions) {
     this.#options = options;
@@ -44,39 +44,39 @@ export class VipReconciler {
 
   /** True after the first reconciliation, which incremental updates need as a baseline. */
   get isTakenOver(): boolean {
-    return this.#isTakenOver;
+    return this.#hasReconciled;
   }
 
   /** Returns true if the service exists in the kernel, even if it is out of sync. `name` comes from `serviceName`. */
   has(name: string): boolean {
-    return this.#known.has(name);
+    return this.#kernelServices.has(name);
   }
 
   /** Returns a service's last known kernel state. */
   known(name: string): Service | undefined {
-    return this.#known.get(name);
+    return this.#kernelServices.get(name);
   }
 
   /** Returns the error for each rejected service. */
   refusals(): ReadonlyMap<string, Error> {
-    return this.#refused;
+    return this.#rejections;
   }
 
   /**
    * Applies table changes. While the table may be incomplete, set `allowRemoval` to false to keep existing services and
    * backends. The next pass retries rejected changes.
    */
-  change(services: Iterable<readonly [string, ServiceChange]>, removing: boolean): readonly RejectedService[] {
+  change(services: Iterable<readonly [string, ServiceChange]>, allowRemoval: boolean): readonly RejectedService[] {
     const changes: Change[] = [];
     for (const [name, { after }] of services) {
-      const have = this.#known.get(name);
-      const want = removing ? after : mergeWithExisting(have, after);
+      const have = this.#kernelServices.get(name);
+      const want = allowRemoval ? after : mergeWithExisting(have, after);
       if (want !== undefined && (have === undefined || !equalServices(have, want)))
         changes.push({ do: "put", service: want, before: have });
       else if (want === undefined && have !== undefined) changes.push({ do: "delete", key: have, before: have });
-      if (want === undefined && have === undefined) this.#refused.delete(name);
+      if (want === undefined && have === undefined) this.#rejections.delete(name);
     }
-    return this.#apply(deletesFirst(changes));
+    return this.#apply(sortDeletesFirst(changes));
   }
 
   /**
@@ -84,27 +84,29 @@ export class VipReconciler {
    * that it has not applied yet.
    */
   isQuiet(): boolean {
-    return this.#isTakenOver && this.#refused.size === 0 && this.#options.dataplane.isQuiet?.() === true;
+    return this.#hasReconciled && this.#rejections.size === 0 && this.#options.dataplane.isQuiet?.() === true;
   }
 
   /**
    * Prepares the data plane, reads the kernel and corrects all differences. Throws a NetError if the kernel cannot be
    * read or does not support virtual IPs.
    */
-  reconcile(wanted: ReadonlyMap<string, Service>, removing: boolean): PassResult {
+  reconcile(wanted: ReadonlyMap<string, Service>, allowRemoval: boolean): PassResult {
     const { dataplane, metrics, monotonic } = this.#options;
     const startedAt = monotonic();
     metrics.passes += 1;
     try {
       const { made } = dataplane.prepare();
-      const before = new Map(this.#known);
-      const unsettled = new Set(this.#refused.keys());
+      const before = new Map(this.#kernelServices);
+      const previouslyRejected = new Set(this.#rejections.keys());
       this.#resetKnown(dataplane.read());
-      const kept = removing ? wanted.values() : this.#union(wanted);
-      const changes = planServices(this.#known.values(), kept);
-      const damaged = this.#isTakenOver ? changes.flatMap((change) => describeDrift(change, before, unsettled)) : [];
-      const repaired = this.#isTakenOver ? [...made, ...damaged] : [];
-      this.#isTakenOver = true;
+      const targetServices = allowRemoval ? wanted.values() : this.#mergeServices(wanted);
+      const changes = planServices(this.#kernelServices.values(), targetServices);
+      const drifted = this.#hasReconciled
+        ? changes.flatMap((change) => describeDrift(change, before, previouslyRejected))
+        : [];
+      const repaired = this.#hasReconciled ? [...made, ...drifted] : [];
+      this.#hasReconciled = true;
       const refused = this.#apply(changes);
       metrics.repairs += repaired.length;
       if (refused.length > 0) metrics.failedPasses += 1;
@@ -118,16 +120,16 @@ export class VipReconciler {
   }
 
   #resetKnown(services: readonly Service[]): void {
-    this.#known.clear();
-    this.#refused.clear();
+    this.#kernelServices.clear();
+    this.#rejections.clear();
     this.#options.metrics.pending = 0;
-    for (const service of services) this.#known.set(serviceName(service), service);
+    for (const service of services) this.#kernelServices.set(serviceName(service), service);
   }
 
   /** Merges the desired and existing services. */
-  *#union(wanted: ReadonlyMap<string, Service>): Generator<Service> {
-    for (const name of new Set([...wanted.keys(), ...this.#known.keys()])) {
-      const service = mergeWithExisting(this.#known.get(name), wanted.get(name));
+  *#mergeServices(wanted: ReadonlyMap<string, Service>): Generator<Service> {
+    for (const name of new Set([...wanted.keys(), ...this.#kernelServices.keys()])) {
+      const service = mergeWithExisting(this.#kernelServices.get(name), wanted.get(name));
       if (service !== undefined) yield service;
     }
   }
@@ -145,17 +147,17 @@ export class VipReconciler {
       if (error === undefined) this.#recordApplied(service, change);
       else refused.push({ service, error });
     }
-    for (const { service, error } of refused) this.#refused.set(service, error);
+    for (const { service, error } of refused) this.#rejections.set(service, error);
     metrics.changes += changes.length - refused.length;
     metrics.refusals += refused.length;
-    metrics.pending = this.#refused.size;
+    metrics.pending = this.#rejections.size;
     return refused;
   }
 
   #recordApplied(name: string, change: Change): void {
-    this.#refused.delete(name);
-    if (change.do === "put") this.#known.set(name, change.service);
-    else this.#known.delete(name);
+    this.#rejections.delete(name);
+    if (change.do === "put") this.#kernelServices.set(name, change.service);
+    else this.#kernelServices.delete(name);
   }
 }
 
@@ -173,7 +175,7 @@ function tryApply(dataplane: Dataplane, changes: readonly Change[]): (Error | un
 }
 
 /** Combines rejections into one NetError, with the first as its cause. Returns undefined if there are none. */
-export function refusalError(refused: readonly RejectedService[]): NetError | undefined {
+export function combineRejections(refused: readonly RejectedService[]): NetError | undefined {
   const [first] = refused;
   if (first === undefined) return undefined;
   const more = refused.length === 1 ? "" : `; ${refused.length - 1} more services were refused`;
@@ -185,16 +187,20 @@ export function refusalError(refused: readonly RejectedService[]): NetError | un
 }
 
 /** Deletions free resources that additions may need. */
-function deletesFirst(changes: readonly Change[]): Change[] {
+function sortDeletesFirst(changes: readonly Change[]): Change[] {
   return [...changes.filter((change) => change.do === "delete"), ...changes.filter((change) => change.do === "put")];
 }
 
 /** Describes the drift that a change repairs. Retrying a rejected service is not a repair. */
-function describeDrift(change: Change, before: ReadonlyMap<string, Service>, unsettled: ReadonlySet<string>): string[] {
+function describeDrift(
+  change: Change,
+  before: ReadonlyMap<string, Service>,
+  previouslyRejected: ReadonlySet<string>,
+): string[] {
   const service = change.do === "put" ? change.service : change.key;
   const name = serviceName(service);
-  const was = before.get(name);
-  if (unsettled.has(name)) return [];
-  if (change.do === "delete") return was === undefined ? [`unexpected service ${name}`] : [];
-  return was !== undefined && equalServices(was, change.service) ? [`service ${name}`] : [];
+  const previous = before.get(name);
+  if (previouslyRejected.has(name)) return [];
+  if (change.do === "delete") return previous === undefined ? [`unexpected service ${name}`] : [];
+  return previous !== undefined && equalServices(previous, change.service) ? [`service ${name}`] : [];
 }

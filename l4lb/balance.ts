@@ -25,18 +25,18 @@ export function readBalance(
 ): BalanceOptions {
   if (labels === undefined) return DEFAULT_OPTIONS;
   const { scheduler, affinity, weight } = labels;
-  const known = SCHEDULERS.find((name) => name === scheduler);
-  if (scheduler !== undefined && known === undefined)
+  const validScheduler = SCHEDULERS.find((name) => name === scheduler);
+  if (scheduler !== undefined && validScheduler === undefined)
     onProblem("L4LB_SCHEDULER", `${JSON.stringify(scheduler)} is not one of ${SCHEDULERS.join(", ")}`);
-  const number = (label: string, text: string | undefined, max: number): number | undefined => {
+  const parseInteger = (label: string, text: string | undefined, max: number): number | undefined => {
     if (text === undefined) return undefined;
     if (/^\d{1,6}$/.test(text) && Number(text) <= max) return Number(text);
     onProblem(label, `${JSON.stringify(text)} is not an integer from 0 to ${max}`);
     return undefined;
   };
   return {
-    scheduler: known,
-    affinity: number("L4LB_AFFINITY", affinity, MAX_AFFINITY),
-    weight: number("L4LB_WEIGHT", weight, MAX_WEIGHT) ?? 1,
+    scheduler: validScheduler,
+    affinity: parseInteger("L4LB_AFFINITY", affinity, MAX_AFFINITY),
+    weight: parseInteger("L4LB_WEIGHT", weight, MAX_WEIGHT) ?? 1,
   };
 }

@@ -3,7 +3,7 @@ import { messageOf, NetError } from "../lib/error.ts";
 import type { Dataplane, DataplaneKind } from "./dataplane.ts";
 
 /** Data plane factories in order of preference. */
-export type Openers = ReadonlyMap<DataplaneKind, (kernel: Kernel) => Dataplane>;
+export type DataplaneFactories = ReadonlyMap<DataplaneKind, (kernel: Kernel) => Dataplane>;
 
 /** The data plane in use. */
 export interface ChosenDataplane {
@@ -16,15 +16,19 @@ export interface ChosenDataplane {
  * Opens the data plane selected by the `l4lb` setting, or the first supported one for `auto`. If none is available,
  * throws a NetError that lists each failure.
  */
-export function chooseDataplane(openers: Openers, kernel: Kernel, wanted: "auto" | DataplaneKind): ChosenDataplane {
+export function chooseDataplane(
+  factories: DataplaneFactories,
+  kernel: Kernel,
+  wanted: "auto" | DataplaneKind,
+): ChosenDataplane {
   const skipped: string[] = [];
-  for (const [kind, open] of openers) {
+  for (const [kind, open] of factories) {
     if (wanted !== "auto" && wanted !== kind) continue;
     try {
       const { dataplane, lacking } = prepareOrClose(open(kernel));
       const reason = wanted === "auto" ? "selected automatically" : "selected by the l4lb setting";
-      const without = lacking.map((what) => `running without ${what}`);
-      return { dataplane, reason: [reason, ...without, ...skipped].join("; ") };
+      const limitations = lacking.map((feature) => `running without ${feature}`);
+      return { dataplane, reason: [reason, ...limitations, ...skipped].join("; ") };
     } catch (error) {
       if (wanted !== "auto") throw error;
       skipped.push(`${kind} is unavailable: ${messageOf(error)}`);

@@ -30,48 +30,48 @@ export class Claims {
   readonly #claims = new Map<string, readonly Claim[]>();
   /** The names with an eligible claim to each address. */
   readonly #names = new Map<bigint, readonly string[]>();
-  readonly #held = new Map<string, ClaimedAddress>();
+  readonly #winners = new Map<string, ClaimedAddress>();
   readonly #dirty = new Set<string>();
 
   put(claim: Claim): void {
-    this.#change(claim.name, claim.owner, [claim]);
+    this.#replaceClaim(claim.name, claim.owner, [claim]);
   }
 
   drop(owner: string, name: string): void {
-    this.#change(name, owner, []);
+    this.#replaceClaim(name, owner, []);
   }
 
   held(name: string): ClaimedAddress | undefined {
-    return this.#held.get(name);
+    return this.#winners.get(name);
   }
 
   /** Resolves pending updates and returns the old and new assignment of each changed name. */
   settle(): Map<string, { readonly before: ClaimedAddress | undefined; readonly after: ClaimedAddress | undefined }> {
-    const names = this.#connected();
-    const decided = this.#decide(names);
+    const names = this.#findAffectedNames();
+    const decided = this.#selectWinners(names);
     this.#dirty.clear();
     const changes = new Map<string, { before: ClaimedAddress | undefined; after: ClaimedAddress | undefined }>();
     for (const name of names) {
-      const [before, after] = [this.#held.get(name), decided.get(name)];
+      const [before, after] = [this.#winners.get(name), decided.get(name)];
       if (before?.address === after?.address && before?.since === after?.since) continue;
       changes.set(name, { before, after });
-      if (after === undefined) this.#held.delete(name);
-      else this.#held.set(name, after);
+      if (after === undefined) this.#winners.delete(name);
+      else this.#winners.set(name, after);
     }
     return changes;
   }
 
-  #change(name: string, owner: string, replacements: readonly Claim[]): void {
-    for (const { address } of this.#eligibleClaims(name)) this.#leave(address, name);
+  #replaceClaim(name: string, owner: string, replacements: readonly Claim[]): void {
+    for (const { address } of this.#eligibleClaims(name)) this.#removeClaimant(address, name);
     const others = (this.#claims.get(name) ?? []).filter((claim) => claim.owner !== owner);
     const claims = [...others, ...replacements];
     if (claims.length === 0) this.#claims.delete(name);
     else this.#claims.set(name, claims);
-    for (const { address } of this.#eligibleClaims(name)) this.#enter(address, name);
+    for (const { address } of this.#eligibleClaims(name)) this.#addClaimant(address, name);
     this.#dirty.add(name);
   }
 
-  #leave(address: bigint, name: string): void {
+  #removeClaimant(address: bigint, name: string): void {
     const others = (this.#names.get(address) ?? []).filter((other) => other !== name);
     if (others.length === 0) this.#names.delete(address);
     else this.#names.set(address, others);
@@ -79,7 +79,7 @@ export class Claims {
     for (const other of others) this.#dirty.add(other);
   }
 
-  #enter(address: bigint, name: string): void {
+  #addClaimant(address: bigint, name: string): void {
     const names = this.#names.get(address) ?? [];
     if (!names.includes(name)) this.#names.set(address, [...names, name]);
   }
@@ -91,7 +91,7 @@ export class Claims {
   }
 
   /** Returns the changed names and all names that compete with them, directly or transitively. */
-  #connected(): Set<string> {
+  #findAffectedNames(): Set<string> {
     const names = new Set(this.#dirty);
     for (const name of names) {
       for (const { address } of this.#eligibleClaims(name)) {
@@ -101,10 +101,12 @@ export class Claims {
     return names;
   }
 
-  #decide(names: ReadonlySet<string>): Map<string, ClaimedAddress> {
+  #selectWinners(names: ReadonlySet<string>): Map<string, ClaimedAddress> {
     const held = new Map<string, ClaimedAddress>();
     const taken = new Set<bigint>();
-    for (const { name, address, since } of [...names].flatMap((each) => this.#eligibleClaims(each)).sort(byAge)) {
+    for (const { name, address, since } of [...names]
+      .flatMap((each) => this.#eligibleClaims(each))
+      .sort(compareClaims)) {
       if (held.has(name) || taken.has(address)) continue;
       held.set(name, { address, since });
       taken.add(address);
@@ -114,7 +116,7 @@ export class Claims {
 }
 
 /** Breaks timestamp ties by name and owner to give a total order. */
-function byAge(a: Claim, b: Claim): number {
+function compareClaims(a: Claim, b: Claim): number {
   if (a.reachable !== b.reachable) return a.reachable ? -1 : 1;
   if (a.since !== b.since) return a.since - b.since;
   if (a.name !== b.name) return a.name < b.name ? -1 : 1;

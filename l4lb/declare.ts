@@ -40,13 +40,13 @@ export function parseTaskVips(task: Task, isOwn: boolean, families: ReadonlySet<
     const balance = readBalance(port.balance, (label, problem) => problems.push(`label ${label}: ${problem}`));
     const places = taskEndpoints(task, port, isOwn);
     for (const label of port.vips) {
-      const found = vipOf(label, protocol, task.framework.name);
-      if ("problem" in found) problems.push(`VIP label ${JSON.stringify(label.slice(0, 100))} ${found.problem}`);
+      const parsed = parseVip(label, protocol, task.framework.name);
+      if ("problem" in parsed) problems.push(`VIP label ${JSON.stringify(label.slice(0, 100))} ${parsed.problem}`);
       else
-        join(memberships, {
-          id: formatVip(found),
-          vip: found,
-          places: filterByFamily(places, found, families),
+        mergeMembership(memberships, {
+          id: formatVip(parsed),
+          vip: parsed,
+          places: filterByFamily(places, parsed, families),
           balance,
         });
     }
@@ -57,17 +57,17 @@ export function parseTaskVips(task: Task, isOwn: boolean, families: ReadonlySet<
   return { memberships: [...memberships.values()], problems };
 }
 
-function vipOf(label: string, protocol: VipProtocol, framework: string): Vip | { readonly problem: string } {
-  const found = readVipLabel(label, framework);
-  return "problem" in found ? found : { protocol, ...found };
+function parseVip(label: string, protocol: VipProtocol, framework: string): Vip | { readonly problem: string } {
+  const parsed = readVipLabel(label, framework);
+  return "problem" in parsed ? parsed : { protocol, ...parsed };
 }
 
 /** If two ports share a virtual IP, both become backends and the first port's options apply. */
-function join(memberships: Map<string, Membership>, more: Membership): void {
-  const existing = memberships.get(more.id);
+function mergeMembership(memberships: Map<string, Membership>, membership: Membership): void {
+  const existing = memberships.get(membership.id);
   memberships.set(
-    more.id,
-    existing === undefined ? more : { ...existing, places: [...existing.places, ...more.places] },
+    membership.id,
+    existing === undefined ? membership : { ...existing, places: [...existing.places, ...membership.places] },
   );
 }
 

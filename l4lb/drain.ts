@@ -35,22 +35,22 @@ export class Drains {
       this.#drains.delete(task);
       return;
     }
-    const began = this.#drains.get(task)?.since ?? Math.min(since, now);
-    this.#drains.set(task, { cause, since: began, isOver: this.#isOver(began, now) });
+    const startedAt = this.#drains.get(task)?.since ?? Math.min(since, now);
+    this.#drains.set(task, { cause, since: startedAt, isOver: this.#hasTimedOut(startedAt, now) });
   }
 
   /** Returns the tasks whose drain has timed out since the last call. */
   expire(now: number): string[] {
-    const over: string[] = [];
+    const expired: string[] = [];
     for (const [task, drain] of this.#drains) {
-      if (drain.isOver || !this.#isOver(drain.since, now)) continue;
+      if (drain.isOver || !this.#hasTimedOut(drain.since, now)) continue;
       this.#drains.set(task, { ...drain, isOver: true });
-      over.push(task);
+      expired.push(task);
     }
-    return over;
+    return expired;
   }
 
-  #isOver(since: number, now: number): boolean {
+  #hasTimedOut(since: number, now: number): boolean {
     return now - since >= this.#limitMs;
   }
 }

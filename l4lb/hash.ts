@@ -1,4 +1,4 @@
-const GOLDEN = 0x9e3779b9;
+const GOLDEN_RATIO = 0x9e3779b9;
 
 /**
  * The unsigned 32-bit name hash that DC/OS uses: lookup2 (Bob Jenkins, "Hash Functions", 1996), seeded as Erlang's
@@ -6,23 +6,23 @@ const GOLDEN = 0x9e3779b9;
  */
 export function lookup2(text: string): number {
   const bytes = new TextEncoder().encode(text);
-  const initial = Math.imul(13, GOLDEN) >>> 0;
+  const initial = Math.imul(13, GOLDEN_RATIO) >>> 0;
   if (bytes.length === 0) return initial;
-  let state: State = [GOLDEN, GOLDEN, initial];
+  let state: State = [GOLDEN_RATIO, GOLDEN_RATIO, initial];
   let start = 0;
   for (; bytes.length - start >= 12; start += 12) {
     const [a, b, c] = state;
-    state = mix([a + word(bytes, start), b + word(bytes, start + 4), c + word(bytes, start + 8)]);
+    state = mix([a + readWord(bytes, start), b + readWord(bytes, start + 4), c + readWord(bytes, start + 8)]);
   }
   const [a, b, c] = state;
-  const last = (word(bytes, start + 8) << 8) >>> 0;
-  return mix([a + word(bytes, start), b + word(bytes, start + 4), c + bytes.length + last])[2];
+  const last = (readWord(bytes, start + 8) << 8) >>> 0;
+  return mix([a + readWord(bytes, start), b + readWord(bytes, start + 4), c + bytes.length + last])[2];
 }
 
 type State = readonly [number, number, number];
 
 /** Reads a little-endian 32-bit word, padding with zeros past the end. */
-function word(bytes: Uint8Array, at: number): number {
+function readWord(bytes: Uint8Array, at: number): number {
   const [a = 0, b = 0, c = 0, d = 0] = bytes.subarray(at, at + 4);
   return (a | (b << 8) | (c << 16) | (d << 24)) >>> 0;
 }

@@ -18,7 +18,7 @@ export class VipNames {
   readonly families: ReadonlySet<Family>;
   readonly #books: ReadonlyMap<Family, AddressBook>;
   /** The number of virtual IPs that use each name, per address book. */
-  readonly #wanted = new Map<AddressBook, Map<string, number>>();
+  readonly #referenceCounts = new Map<AddressBook, Map<string, number>>();
   /** By owner, then key. */
   readonly #claims = new Map<string, Map<string, VipFact>>();
   readonly #unreachable = new Set<string>();
@@ -32,7 +32,7 @@ export class VipNames {
     });
     this.#books = new Map(books);
     this.families = new Set(this.#books.keys());
-    for (const book of this.#books.values()) this.#wanted.set(book, new Map());
+    for (const book of this.#books.values()) this.#referenceCounts.set(book, new Map());
   }
 
   /** Applies the claim and node changes from a view delta. */
@@ -50,7 +50,7 @@ export class VipNames {
 
   addName({ name, family }: NameKey): void {
     const book = this.#books.get(family);
-    const counts = book && this.#wanted.get(book);
+    const counts = book && this.#referenceCounts.get(book);
     if (book === undefined || counts === undefined) return;
     const count = counts.get(name) ?? 0;
     counts.set(name, count + 1);
@@ -59,7 +59,7 @@ export class VipNames {
 
   removeName({ name, family }: NameKey): void {
     const book = this.#books.get(family);
-    const counts = book && this.#wanted.get(book);
+    const counts = book && this.#referenceCounts.get(book);
     const count = counts?.get(name) ?? 0;
     if (count > 1) counts?.set(name, count - 1);
     else if (counts?.delete(name)) book?.removeName(name);
@@ -86,7 +86,7 @@ export class VipNames {
   #claim(fact: VipFact): void {
     const claims = this.#claims.get(fact.owner) ?? new Map<string, VipFact>();
     this.#claims.set(fact.owner, claims.set(fact.key, fact));
-    this.#enter(fact);
+    this.#registerClaim(fact);
   }
 
   #withdraw({ owner, key, body: { name, address } }: VipFact): void {
@@ -96,7 +96,7 @@ export class VipNames {
     this.#books.get(parseIp(address).family)?.withdraw(owner, name);
   }
 
-  #enter({ owner, body: { name, address, since } }: VipFact): void {
+  #registerClaim({ owner, body: { name, address, since } }: VipFact): void {
     const ip = parseIp(address);
     this.#books.get(ip.family)?.claim({ owner, name, address: ip, since, reachable: !this.#unreachable.has(owner) });
   }
@@ -122,6 +122,6 @@ export class VipNames {
     if (isUnreachable === this.#unreachable.has(node)) return;
     if (isUnreachable) this.#unreachable.add(node);
     else this.#unreachable.delete(node);
-    for (const fact of this.#claims.get(node)?.values() ?? []) this.#enter(fact);
+    for (const fact of this.#claims.get(node)?.values() ?? []) this.#registerClaim(fact);
   }
 }

@@ -26,9 +26,9 @@ export interface ClaimView {
  * Delay before a losing claim is replaced. A returning node is marked alive before its updates arrive, and its stale
  * claims must not change a name's address in the meantime.
  */
-const GIVE_UP_MS = 5000;
+const REPLACE_DELAY_MS = 5000;
 /** Delay before an unused claim is withdrawn. A deployment may stop a name's last task before it starts the next. */
-const KEEP_MS = 60_000;
+const WITHDRAW_DELAY_MS = 60_000;
 
 interface HeldClaim {
   readonly claim: OwnClaim;
@@ -41,53 +41,53 @@ interface HeldClaim {
  * so the address survives the loss of any one of them.
  */
 export class OwnClaims {
-  readonly #kept = new Map<string, HeldClaim>();
+  readonly #claims = new Map<string, HeldClaim>();
 
   /** Restores the claims from the agent's previous run. Call before any other method. */
   resume(claims: Iterable<OwnClaim>): void {
-    for (const claim of claims) this.#kept.set(formatNameKey(claim), { claim, unfit: undefined });
+    for (const claim of claims) this.#claims.set(formatNameKey(claim), { claim, unfit: undefined });
   }
 
   /** Returns the claim updates for one name. `now` is Unix time and `at` is monotonic time, both in milliseconds. */
   evaluate(key: NameKey, view: ClaimView, now: number, at: number): ClaimUpdate[] {
-    const text = formatNameKey(key);
-    const kept = this.#kept.get(text);
-    const wanted = view.hosts ? wantedClaim(key, view.standing, kept?.claim, now) : undefined;
-    if (kept === undefined) return wanted === undefined ? [] : this.#setClaim(text, wanted);
-    if (wanted !== undefined && equalIp(wanted.address, kept.claim.address)) {
-      this.#kept.set(text, { claim: kept.claim, unfit: undefined });
-      return wanted.since === kept.claim.since ? [] : this.#setClaim(text, wanted);
+    const mapKey = formatNameKey(key);
+    const current = this.#claims.get(mapKey);
+    const wanted = view.hosts ? buildDesiredClaim(key, view.standing, current?.claim, now) : undefined;
+    if (current === undefined) return wanted === undefined ? [] : this.#setClaim(mapKey, wanted);
+    if (wanted !== undefined && equalIp(wanted.address, current.claim.address)) {
+      this.#claims.set(mapKey, { claim: current.claim, unfit: undefined });
+      return wanted.since === current.claim.since ? [] : this.#setClaim(mapKey, wanted);
     }
     const reason = wanted === undefined ? ("gone" as const) : ("address" as const);
-    const unfit = kept.unfit?.reason === reason ? kept.unfit : { since: at, reason };
-    this.#kept.set(text, { claim: kept.claim, unfit });
-    if (at - unfit.since < (reason === "gone" ? KEEP_MS : GIVE_UP_MS)) return [];
-    if (wanted !== undefined) return this.#setClaim(text, wanted);
-    this.#kept.delete(text);
+    const unfit = current.unfit?.reason === reason ? current.unfit : { since: at, reason };
+    this.#claims.set(mapKey, { claim: current.claim, unfit });
+    if (at - unfit.since < (reason === "gone" ? WITHDRAW_DELAY_MS : REPLACE_DELAY_MS)) return [];
+    if (wanted !== undefined) return this.#setClaim(mapKey, wanted);
+    this.#claims.delete(mapKey);
     return [{ key: { name: key.name, family: key.family }, claim: undefined }];
   }
 
   /** Returns the names with stale claims, which the caller must reevaluate periodically. */
   unfit(): NameKey[] {
     const keys: NameKey[] = [];
-    for (const { claim, unfit } of this.#kept.values()) if (unfit !== undefined) keys.push(claim);
+    for (const { claim, unfit } of this.#claims.values()) if (unfit !== undefined) keys.push(claim);
     return keys;
   }
 
-  #setClaim(text: string, claim: OwnClaim): ClaimUpdate[] {
-    this.#kept.set(text, { claim, unfit: undefined });
+  #setClaim(mapKey: string, claim: OwnClaim): ClaimUpdate[] {
+    this.#claims.set(mapKey, { claim, unfit: undefined });
     return [{ key: { name: claim.name, family: claim.family }, claim }];
   }
 }
 
-function wantedClaim(
+function buildDesiredClaim(
   { name, family }: NameKey,
-  standing: NameAssignment | undefined,
+  assignment: NameAssignment | undefined,
   own: OwnClaim | undefined,
   now: number,
 ): OwnClaim | undefined {
-  if (standing === undefined) return undefined;
-  const { address, since } = standing;
+  if (assignment === undefined) return undefined;
+  const { address, since } = assignment;
   // A claim that this node just published may not be in the view yet.
   const ownSince = own !== undefined && equalIp(own.address, address) ? own.since : now;
   return { name, family, address, since: since ?? ownSince };

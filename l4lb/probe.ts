@@ -24,15 +24,15 @@ const POLL_INTERVAL_MS = 2;
  */
 export async function probe({ kernel, clock }: Prober, ip: Ip, port: number, limitMs: number): Promise<ProbeResult> {
   const start = clock.monotonic();
-  const took = (): number => clock.monotonic() - start;
+  const elapsedMs = (): number => clock.monotonic() - start;
   const connecting = kernel.enter(() => beginConnect(ip, port));
   try {
     for (;;) {
       const outcome = connecting.outcome();
-      if (outcome !== undefined) return { result: outcome, milliseconds: took() };
+      if (outcome !== undefined) return { result: outcome, milliseconds: elapsedMs() };
       // Callers compare this value and it appears in JSON output, so it must not be reworded.
-      if (took() > limitMs) return { result: "no answer", milliseconds: took() };
-      await Bun.sleep(Math.max(POLL_INTERVAL_MS, took() / 10));
+      if (elapsedMs() > limitMs) return { result: "no answer", milliseconds: elapsedMs() };
+      await Bun.sleep(Math.max(POLL_INTERVAL_MS, elapsedMs() / 10));
     }
   } finally {
     connecting.close();

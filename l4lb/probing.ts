@@ -1,4 +1,4 @@
-import { firstAddress, nextAddress, poolHas, poolSize, type VipPool } from "./address.ts";
+import { computePreferredAddress, nextAddress, poolHas, poolSize, type VipPool } from "./address.ts";
 
 /**
  * Allocates addresses to unclaimed names by ordered linear probing. In sorted order, each name gets the first free
@@ -8,7 +8,7 @@ import { firstAddress, nextAddress, poolHas, poolSize, type VipPool } from "./ad
 export class ProbingAllocator {
   readonly #pool: VipPool;
   /** Reference counts of reserved addresses. */
-  readonly #taken = new Map<bigint, number>();
+  readonly #reserved = new Map<bigint, number>();
   readonly #names = new Map<bigint, string>();
   readonly #addresses = new Map<string, bigint>();
   /** Names without an address because the pool is full. */
@@ -38,24 +38,24 @@ export class ProbingAllocator {
     this.#waiting.delete(name);
     const address = this.#addresses.get(name);
     if (address === undefined) return;
-    this.#unplace(name, address);
-    this.#close(address);
+    this.#unassign(name, address);
+    this.#handleFreedAddress(address);
   }
 
   take(address: bigint): void {
     if (!this.#isInPool(address)) return;
-    const times = this.#taken.get(address) ?? 0;
-    this.#taken.set(address, times + 1);
+    const referenceCount = this.#reserved.get(address) ?? 0;
+    this.#reserved.set(address, referenceCount + 1);
     const name = this.#names.get(address);
-    if (times > 0 || name === undefined) return;
-    this.#unplace(name, address);
+    if (referenceCount > 0 || name === undefined) return;
+    this.#unassign(name, address);
     this.#insert(name);
   }
 
   free(address: bigint): void {
-    const times = this.#taken.get(address) ?? 0;
-    if (times > 1) this.#taken.set(address, times - 1);
-    else if (this.#taken.delete(address)) this.#close(address);
+    const referenceCount = this.#reserved.get(address) ?? 0;
+    if (referenceCount > 1) this.#reserved.set(address, referenceCount - 1);
+    else if (this.#reserved.delete(address)) this.#handleFreedAddress(address);
   }
 
   #insert(name: string): void {
@@ -63,31 +63,31 @@ export class ProbingAllocator {
       this.#waiting.add(name);
       return;
     }
-    let carried = name;
-    for (let address = this.#start(carried); ; address = this.#next(address)) {
-      if (this.#taken.has(address)) continue;
+    let pendingName = name;
+    for (let address = this.#preferredAddress(pendingName); ; address = this.#next(address)) {
+      if (this.#reserved.has(address)) continue;
       const occupant = this.#names.get(address);
-      if (occupant !== undefined && occupant < carried) continue;
-      if (occupant !== undefined) this.#unplace(occupant, address);
-      this.#place(carried, address);
+      if (occupant !== undefined && occupant < pendingName) continue;
+      if (occupant !== undefined) this.#unassign(occupant, address);
+      this.#assign(pendingName, address);
       if (occupant === undefined) return;
-      carried = occupant;
+      pendingName = occupant;
     }
   }
 
   /** If the pool is full, evicts the name that sorts last. Returns false if `name` itself would sort last. */
   #makeRoom(name: string): boolean {
-    if (this.#taken.size + this.#names.size < Number(poolSize(this.#pool))) return true;
+    if (this.#reserved.size + this.#names.size < Number(poolSize(this.#pool))) return true;
     const last = [...this.#addresses].reduce((a, b) => (b[0] > a[0] ? b : a), ["", 0n]);
     if (name > last[0]) return false;
-    this.#unplace(...last);
+    this.#unassign(...last);
     this.#waiting.add(last[0]);
     this.#repack(last[1]);
     return true;
   }
 
   /** Handles a freed address: reinserts the names that probed past it, then admits one waiting name. */
-  #close(gap: bigint): void {
+  #handleFreedAddress(gap: bigint): void {
     this.#repack(gap);
     const [first] = [...this.#waiting].sort();
     if (first === undefined) return;
@@ -97,31 +97,31 @@ export class ProbingAllocator {
 
   /** Reinserts the names between a gap and the next free address. */
   #repack(gap: bigint): void {
-    const behind: string[] = [];
+    const displaced: string[] = [];
     for (let address = this.#next(gap); address !== gap; address = this.#next(address)) {
       const name = this.#names.get(address);
-      if (name === undefined && !this.#taken.has(address)) break;
+      if (name === undefined && !this.#reserved.has(address)) break;
       if (name === undefined) continue;
-      this.#unplace(name, address);
-      behind.push(name);
+      this.#unassign(name, address);
+      displaced.push(name);
     }
-    for (const name of behind) this.#insert(name);
+    for (const name of displaced) this.#insert(name);
   }
 
-  #place(name: string, address: bigint): void {
+  #assign(name: string, address: bigint): void {
     this.#names.set(address, name);
     this.#addresses.set(name, address);
     this.#changed.add(name);
   }
 
-  #unplace(name: string, address: bigint): void {
+  #unassign(name: string, address: bigint): void {
     this.#names.delete(address);
     this.#addresses.delete(name);
     this.#changed.add(name);
   }
 
-  #start(name: string): bigint {
-    return firstAddress(name, this.#pool).value;
+  #preferredAddress(name: string): bigint {
+    return computePreferredAddress(name, this.#pool).value;
   }
 
   #next(address: bigint): bigint {

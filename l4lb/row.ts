@@ -51,14 +51,14 @@ export function buildRow(vip: Vip, ip: Ip, all: Iterable<Member>): VipRow | unde
     resolveOption<Scheduler>("L4LB_SCHEDULER", members, ({ scheduler }) => scheduler, problems) ?? "wlc";
   const affinity = resolveOption<number>("L4LB_AFFINITY", members, ({ affinity }) => affinity, problems) ?? NO_AFFINITY;
   const { protocol, port } = vip;
-  const plain = backendsOf({ members, lost, service: { protocol, ip } }).map(({ ip, port, weight }) => ({
+  const serviceBackends = collectBackends({ members, lost, service: { protocol, ip } }).map(({ ip, port, weight }) => ({
     ip,
     port,
     weight,
   }));
   return {
     vip,
-    service: { protocol, ip, port, scheduler, affinity, backends: plain },
+    service: { protocol, ip, port, scheduler, affinity, backends: serviceBackends },
     members,
     lost,
     problems: problems.length === 0 ? NO_PROBLEMS : problems,
@@ -66,7 +66,7 @@ export function buildRow(vip: Vip, ip: Ip, all: Iterable<Member>): VipRow | unde
 }
 
 /** Returns a row's sorted backends with their tasks. */
-export function backendsOf({
+export function collectBackends({
   members,
   lost,
   service,

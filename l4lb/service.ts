@@ -41,15 +41,15 @@ export interface Service extends ServiceKey {
 
 /** Formats a service for map keys and messages: `tcp 11.0.0.1:80`, `udp [fd01:c::1]:53`. */
 export function serviceName({ protocol, ip, port }: ServiceKey): string {
-  return `${protocol} ${endpoint(ip, port)}`;
+  return `${protocol} ${formatEndpoint(ip, port)}`;
 }
 
 /** Formats a backend as a key that is unique within its service: `9.0.1.5:8080`. */
 export function backendName({ ip, port }: Pick<Backend, "ip" | "port">): string {
-  return endpoint(ip, port);
+  return formatEndpoint(ip, port);
 }
 
-function endpoint(ip: Ip, port: number): string {
+function formatEndpoint(ip: Ip, port: number): string {
   return ip.family === 6 ? `[${formatIp(ip)}]:${port}` : `${formatIp(ip)}:${port}`;
 }
 

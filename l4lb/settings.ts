@@ -17,7 +17,7 @@ export interface VipSettings {
 }
 
 /** Throws an `invalid` NetError that names the offending setting. */
-export function vipSettings({ l4lb_pool: v4, l4lb_pool6: v6, l4lb_drain_ms: drainMs }: RawSettings): VipSettings {
+export function parseVipSettings({ l4lb_pool: v4, l4lb_pool6: v6, l4lb_drain_ms: drainMs }: RawSettings): VipSettings {
   return { pools: { 4: parsePool("l4lb_pool", v4, 4), 6: parsePool("l4lb_pool6", v6, 6) }, drainMs };
 }
 

@@ -1,5 +1,5 @@
 import type { Entry } from "../facts/delta.ts";
-import { Drained } from "../facts/drained.ts";
+import { DrainIndex } from "../facts/drained.ts";
 import type { TaskFact } from "../facts/fact.ts";
 import type { TrieMap } from "../facts/trie.ts";
 import type { Snapshot, ViewDelta } from "../facts/view.ts";
@@ -56,8 +56,8 @@ export class VipTable {
   readonly #options: VipTableOptions;
   readonly #names: VipNames;
   readonly #drains: Drains;
-  readonly #drained = new Drained();
-  readonly #own: readonly string[];
+  readonly #drained = new DrainIndex();
+  readonly #localAddresses: readonly string[];
   /** Members, indexed by task and by virtual IP. */
   readonly #tasks = new Map<string, readonly Member[]>();
   readonly #members = new IndexedKeys<Member>();
@@ -72,7 +72,7 @@ export class VipTable {
 
   constructor(options: VipTableOptions) {
     this.#options = options;
-    this.#own = options.addresses;
+    this.#localAddresses = options.addresses;
     this.#names = new VipNames(options.pools);
     this.#drains = new Drains(options.drainMs);
   }
@@ -92,20 +92,20 @@ export class VipTable {
   change({ tasks, lostTasks, vips, drains, nodes }: ViewDelta): VipChanges {
     const now = this.#options.now();
     this.#names.change(vips, nodes);
-    const isDrained = this.#drained.change(drains, nodes);
-    const stays = new Set([...tasks.added, ...lostTasks.added].map(({ key }) => key));
-    for (const { key } of [...tasks.removed, ...lostTasks.removed]) if (!stays.has(key)) this.#removeTask(key);
+    const haveDrainsChanged = this.#drained.change(drains, nodes);
+    const addedKeys = new Set([...tasks.added, ...lostTasks.added].map(({ key }) => key));
+    for (const { key } of [...tasks.removed, ...lostTasks.removed]) if (!addedKeys.has(key)) this.#removeTask(key);
     for (const { key, value } of lostTasks.added) this.#putTask(key, value, true, now);
     for (const { key, after } of lostTasks.changed) this.#putTask(key, after, true, now);
     for (const { key, value } of tasks.added) this.#putTask(key, value, false, now);
     for (const { key, after } of tasks.changed) this.#putTask(key, after, false, now);
-    if (isDrained) this.#drainAll(now);
+    if (haveDrainsChanged) this.#updateAllDrains(now);
     return this.#settle();
   }
 
   /** Removes backends whose drain has timed out. */
   tick(): VipChanges {
-    for (const key of this.#drains.expire(this.#options.now())) this.#drain(key, this.#drains.of(key));
+    for (const key of this.#drains.expire(this.#options.now())) this.#applyDrain(key, this.#drains.of(key));
     return this.#settle();
   }
 
@@ -166,26 +166,26 @@ export class VipTable {
       this.#removeTask(key);
       return;
     }
-    const isOwn = fact.body.agent.addresses.some((address) => this.#own.includes(address));
+    const isOwn = fact.body.agent.addresses.some((address) => this.#localAddresses.includes(address));
     const { memberships, problems } = parseTaskVips(fact.body, isOwn, this.#names.families);
     if (problems.length > 0) this.#labelProblems.set(key, { fact, problems });
     else this.#labelProblems.delete(key);
     const drain = this.#updateDrain(key, fact, now);
     const members = memberships.map(({ places, balance, ...declared }) => {
       // Share one object among all members to save memory.
-      const { id, vip } = this.#vips.get(declared.id) ?? this.#create(declared.id, declared.vip);
+      const { id, vip } = this.#vips.get(declared.id) ?? this.#createVip(declared.id, declared.vip);
       return { id, vip, places, balance, task: key, fact, lost, drain };
     });
-    this.#replace(key, members);
+    this.#replaceMembers(key, members);
   }
 
   #removeTask(key: string): void {
     this.#drains.update(key, undefined, 0, 0);
-    this.#replace(key, []);
+    this.#replaceMembers(key, []);
     this.#labelProblems.delete(key);
   }
 
-  #replace(task: string, members: readonly Member[]): void {
+  #replaceMembers(task: string, members: readonly Member[]): void {
     for (const member of this.#tasks.get(task) ?? []) {
       this.#members.delete(member.id, member);
       this.#dirty.add(member.id);
@@ -198,7 +198,7 @@ export class VipTable {
     else this.#tasks.set(task, members);
   }
 
-  #create(id: string, vip: Vip): KnownVip {
+  #createVip(id: string, vip: Vip): KnownVip {
     const known: KnownVip = { id, vip, rows: [], families: [] };
     this.#vips.set(id, known);
     const { place } = vip;
@@ -207,7 +207,7 @@ export class VipTable {
     return known;
   }
 
-  #forget({ id, vip: { place } }: KnownVip): void {
+  #removeVip({ id, vip: { place } }: KnownVip): void {
     this.#vips.delete(id);
     if (place.kind === "ip") return;
     const others = this.vipsOf(place.name).filter((each) => each !== id);
@@ -215,16 +215,16 @@ export class VipTable {
     else this.#byName.set(place.name, others);
   }
 
-  #drainAll(now: number): void {
+  #updateAllDrains(now: number): void {
     for (const [key, [member]] of this.#tasks) {
-      if (member !== undefined) this.#drain(key, this.#updateDrain(key, member.fact, now));
+      if (member !== undefined) this.#applyDrain(key, this.#updateDrain(key, member.fact, now));
     }
   }
 
-  #drain(task: string, drain: Drain | undefined): void {
+  #applyDrain(task: string, drain: Drain | undefined): void {
     const members = this.#tasks.get(task) ?? [];
     if (members.every((member) => Bun.deepEquals(member.drain, drain))) return;
-    this.#replace(
+    this.#replaceMembers(
       task,
       members.map((member) => ({ ...member, drain })),
     );
@@ -233,27 +233,32 @@ export class VipTable {
   /** Updates a task's drain, which starts at `since` or at the operator's request, whichever is earlier. */
   #updateDrain(key: string, fact: TaskFact, since: number): Drain | undefined {
     const requestedAt = this.#drained.since(key, fact);
-    this.#drains.update(key, causeOf(fact, requestedAt), Math.min(since, requestedAt ?? since), this.#options.now());
+    this.#drains.update(
+      key,
+      findDrainCause(fact, requestedAt),
+      Math.min(since, requestedAt ?? since),
+      this.#options.now(),
+    );
     return this.#drains.of(key);
   }
 
   #settle(): VipChanges {
-    const own = new Set<string>();
+    const dirtyNames = new Set<string>();
     for (const id of this.#dirty) {
       const known = this.#vips.get(id);
       if (known === undefined) continue;
-      if (known.vip.place.kind === "name") own.add(known.vip.place.name);
-      this.#wantAddresses(known);
+      if (known.vip.place.kind === "name") dirtyNames.add(known.vip.place.name);
+      this.#updateAddressRequests(known);
     }
     const names = this.#names.settle();
     for (const { name } of names) for (const id of this.vipsOf(name)) this.#dirty.add(id);
     for (const id of this.#dirty) this.#rebuild(id);
     this.#dirty.clear();
-    const touched = [...own].flatMap((name) => [...this.#names.families].map((family) => ({ name, family })));
+    const touched = [...dirtyNames].flatMap((name) => [...this.#names.families].map((family) => ({ name, family })));
     return { services: this.rows.settle(), names: [...names, ...touched] };
   }
 
-  #wantAddresses(known: KnownVip): void {
+  #updateAddressRequests(known: KnownVip): void {
     const { place } = known.vip;
     if (place.kind === "ip") {
       if (!this.#members.has(known.id)) this.#names.free(place.ip);
@@ -286,7 +291,7 @@ export class VipTable {
       return row === undefined ? [] : reuseService(row, known.rows);
     });
     for (const row of known.rows) this.rows.put(row);
-    if (members.length === 0) this.#forget(known);
+    if (members.length === 0) this.#removeVip(known);
   }
 
   #addressOf({ place }: Vip, family: Family): Ip | undefined {
@@ -303,7 +308,10 @@ function reuseService(row: VipRow, before: readonly VipRow[]): VipRow {
 }
 
 /** Returns the most severe reason to drain a task, if any. */
-function causeOf({ body: { state, health } }: TaskFact, requestedAt: number | undefined): DrainCause | undefined {
+function findDrainCause(
+  { body: { state, health } }: TaskFact,
+  requestedAt: number | undefined,
+): DrainCause | undefined {
   if (state === "killing") return "killing";
   if (health === "unhealthy") return "unhealthy";
   return requestedAt === undefined ? undefined : "drained";

@@ -1,7 +1,7 @@
 import type { TaskFact } from "../facts/fact.ts";
 import type { Task } from "../facts/task.ts";
 import { formatIp } from "../lib/address.ts";
-import { age } from "../lib/age.ts";
+import { formatAge } from "../lib/age.ts";
 import { readVipLabel, type Vip } from "./label.ts";
 import type { Member, VipRow } from "./row.ts";
 import type { VipTable } from "./table.ts";
@@ -13,34 +13,39 @@ import { fail, formatNode, type TraceHop, type VipTraceInput, type VipTraceQuery
  */
 export function explainMissingVip(
   name: string,
-  question: VipTraceQuery,
+  query: VipTraceQuery,
   others: readonly VipRow[],
   input: VipTraceInput,
 ): TraceHop {
-  if (others.length > 0) return otherPorts(name, question, others);
-  return unserved(name, input) ?? idle(name, question, input) ?? unreadable(name, input) ?? unknown(name, input);
+  if (others.length > 0) return explainPortMismatch(name, query, others);
+  return (
+    explainUnservedVip(name, input) ??
+    explainIneligibleTask(name, query, input) ??
+    explainInvalidLabel(name, input) ??
+    explainUnknownName(name, input)
+  );
 }
 
-function otherPorts(name: string, { port, protocol }: VipTraceQuery, others: readonly VipRow[]): TraceHop {
+function explainPortMismatch(name: string, { port, protocol }: VipTraceQuery, others: readonly VipRow[]): TraceHop {
   const available = [...new Set(others.map(({ vip }) => `${vip.protocol} port ${vip.port}`))].join(", ");
   const requested = [protocol, port === undefined ? undefined : `port ${port}`].flatMap((word) => word ?? []).join(" ");
   return fail("label", `${name} has ${available}, but not ${requested}: no task has a matching VIP label`);
 }
 
 /** Explains a virtual IP that has running tasks but no backend, no address or a conflict. */
-function unserved(name: string, { table }: VipTraceInput): TraceHop | undefined {
+function explainUnservedVip(name: string, { table }: VipTraceInput): TraceHop | undefined {
   for (const { id, vip, members } of table.unserved()) {
     if (!namesOf(vip).includes(name)) continue;
     const conflict = [...table.rows.conflicts()].find((each) => each.vip === id);
     if (conflict !== undefined) return fail("address", conflict.message);
     if (members.every(({ places }) => places.length === 0))
-      return fail("task", `${id} gets no backend: ${reasonsOf(members, table)}`);
+      return fail("task", `${id} gets no backend: ${formatReasons(members, table)}`);
     return fail("address", `${id} has no address: the address pool is full`);
   }
   return undefined;
 }
 
-function reasonsOf(members: readonly Member[], table: VipTable): string {
+function formatReasons(members: readonly Member[], table: VipTable): string {
   const reasons = members.flatMap(({ task, fact: { body } }) => {
     return table.problemsOf(task).map((problem) => `${body.id}: ${problem}`);
   });
@@ -48,10 +53,10 @@ function reasonsOf(members: readonly Member[], table: VipTable): string {
 }
 
 /** Explains a matching label on a task that is not running or uses an unsupported protocol. */
-function idle(name: string, { port }: VipTraceQuery, input: VipTraceInput): TraceHop | undefined {
+function explainIneligibleTask(name: string, { port }: VipTraceQuery, input: VipTraceInput): TraceHop | undefined {
   for (const fact of input.tasks) {
     const { body, owner, observedAt } = fact;
-    const match = labelsOf(body).find(
+    const match = parseLabels(body).find(
       ({ vip }) => vip && namesOf(vip).includes(name) && (port ?? vip.port) === vip.port,
     );
     if (match === undefined) continue;
@@ -60,40 +65,40 @@ function idle(name: string, { port }: VipTraceQuery, input: VipTraceInput): Trac
         "label",
         `${formatTask(fact)} has that VIP label on an SCTP port; virtual IPs support only TCP and UDP`,
       );
-    const reported = `reported by ${formatNode(owner, input.nodeOf)} ${age(input.now - observedAt)} ago`;
+    const reported = `reported by ${formatNode(owner, input.nodeOf)} ${formatAge(input.now - observedAt)} ago`;
     return fail("task", `${formatTask(fact)} is ${body.state}, ${reported}`);
   }
   return undefined;
 }
 
 /** Finds an invalid label that resembles the requested name. */
-function unreadable(name: string, { tasks }: VipTraceInput): TraceHop | undefined {
+function explainInvalidLabel(name: string, { tasks }: VipTraceInput): TraceHop | undefined {
   const [first = name] = name.split(".");
   for (const fact of tasks) {
-    const bad = labelsOf(fact.body).find(({ label, problem }) => problem && label.toLowerCase().includes(first));
+    const bad = parseLabels(fact.body).find(({ label, problem }) => problem && label.toLowerCase().includes(first));
     if (bad !== undefined)
       return fail("label", `${formatTask(fact)}: VIP label ${JSON.stringify(bad.label.slice(0, 100))} ${bad.problem}`);
   }
   return undefined;
 }
 
-function unknown(name: string, { tasks, suggest }: VipTraceInput): TraceHop {
+function explainUnknownName(name: string, { tasks, suggest }: VipTraceInput): TraceHop {
   const names = new Set<string>();
   for (const { body } of tasks)
-    for (const { vip } of labelsOf(body)) for (const each of vip ? namesOf(vip) : []) names.add(each);
-  const near = suggest(name, names);
-  const hint = near === undefined ? "" : `; did you mean ${near}?`;
+    for (const { vip } of parseLabels(body)) for (const each of vip ? namesOf(vip) : []) names.add(each);
+  const suggestion = suggest(name, names);
+  const hint = suggestion === undefined ? "" : `; did you mean ${suggestion}?`;
   return fail("label", `no task known to this node has a VIP label for ${name}${hint}`);
 }
 
-interface ReadLabel {
+interface ParsedLabel {
   readonly label: string;
   readonly protocol: string;
   readonly vip?: Pick<Vip, "place" | "port">;
   readonly problem?: string;
 }
 
-function labelsOf({ ports, framework }: Task): ReadLabel[] {
+function parseLabels({ ports, framework }: Task): ParsedLabel[] {
   return ports.flatMap(({ vips, protocol }) =>
     vips.map((label) => {
       const found = readVipLabel(label, framework.name);

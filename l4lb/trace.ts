@@ -1,6 +1,6 @@
 import { formatIp, tryParseIp } from "../lib/address.ts";
-import { age } from "../lib/age.ts";
-import { count } from "../lib/count.ts";
+import { formatAge } from "../lib/age.ts";
+import { formatCount } from "../lib/count.ts";
 import { VIP_ZONE } from "../lib/dcos-names.ts";
 import { formatVip, type Vip } from "./label.ts";
 import { equalServices } from "./plan.ts";
@@ -24,18 +24,21 @@ import {
  * Traces a virtual IP from task labels to the kernel. The first failed hop locates the problem. The caller probes the
  * backends.
  */
-export function traceVip(question: VipTraceQuery, input: VipTraceInput): VipTrace {
-  const name = question.name.replace(/\.$/, "").toLowerCase();
-  const short = name.endsWith(`.${VIP_ZONE}`) ? name.slice(0, -VIP_ZONE.length - 1) : name;
-  const rows = [...input.table.rows].filter((row) => isNamed(row, short));
-  const matching = rows.filter(({ vip }) => fits(vip, question));
-  if (matching.length === 0) return { hops: [explainMissingVip(short, question, rows, input)], rows: [] };
-  const conflictHops = tryParseIp(short) === undefined ? [] : conflictsAt(matching, input.table);
-  return { hops: inOrder([...conflictHops, ...matching.flatMap((row) => rowHops(row, input))]), rows: matching };
+export function traceVip(query: VipTraceQuery, input: VipTraceInput): VipTrace {
+  const name = query.name.replace(/\.$/, "").toLowerCase();
+  const shortName = name.endsWith(`.${VIP_ZONE}`) ? name.slice(0, -VIP_ZONE.length - 1) : name;
+  const rows = [...input.table.rows].filter((row) => isNamed(row, shortName));
+  const matching = rows.filter(({ vip }) => matchesQuery(vip, query));
+  if (matching.length === 0) return { hops: [explainMissingVip(shortName, query, rows, input)], rows: [] };
+  const conflictHops = tryParseIp(shortName) === undefined ? [] : traceConflicts(matching, input.table);
+  return {
+    hops: sortUniqueHops([...conflictHops, ...matching.flatMap((row) => traceRow(row, input))]),
+    rows: matching,
+  };
 }
 
 /** Reports virtual IPs that lost a conflict with these rows. */
-function conflictsAt(rows: readonly VipRow[], table: VipTable): TraceHop[] {
+function traceConflicts(rows: readonly VipRow[], table: VipTable): TraceHop[] {
   const services = rows.map(({ service }) => serviceName(service));
   const conflicts = [...table.rows.conflicts()].filter(({ service }) => services.includes(service));
   return conflicts.map(({ message }) => fail("address", message));
@@ -43,10 +46,10 @@ function conflictsAt(rows: readonly VipRow[], table: VipTable): TraceHop[] {
 
 const ORDER: readonly TraceHop["hop"][] = ["label", "task", "address", "name", "kernel", "route", "backend"];
 
-function inOrder(hops: readonly TraceHop[]): TraceHop[] {
+function sortUniqueHops(hops: readonly TraceHop[]): TraceHop[] {
   const seen = new Set<string>();
-  const once = hops.filter(({ text }) => !seen.has(text) && seen.add(text));
-  return ORDER.flatMap((hop) => once.filter((each) => each.hop === hop));
+  const uniqueHops = hops.filter(({ text }) => !seen.has(text) && seen.add(text));
+  return ORDER.flatMap((hop) => uniqueHops.filter((each) => each.hop === hop));
 }
 
 function isNamed({ vip: { place }, service }: VipRow, name: string): boolean {
@@ -55,30 +58,30 @@ function isNamed({ vip: { place }, service }: VipRow, name: string): boolean {
   return place.kind === "name" && (place.name === name || place.label === name);
 }
 
-function fits(vip: Vip, { port, protocol }: VipTraceQuery): boolean {
+function matchesQuery(vip: Vip, { port, protocol }: VipTraceQuery): boolean {
   return (port === undefined || port === vip.port) && (protocol === undefined || protocol === vip.protocol);
 }
 
-function rowHops(row: VipRow, input: VipTraceInput): TraceHop[] {
+function traceRow(row: VipRow, input: VipTraceInput): TraceHop[] {
   const labels = row.members.map(({ fact: { body } }) => body.id);
   return [
-    pass("label", `${formatVip(row.vip)}: VIP label of ${count(labels.length, "task")}: ${formatList(labels)}`),
-    ...row.members.map((member) => taskHop(member, input)),
-    ...serviceHops(row, input),
-    addressHop(row, input),
-    ...nameHops(row, input),
-    kernelHop(row, input),
+    pass("label", `${formatVip(row.vip)}: VIP label of ${formatCount(labels.length, "task")}: ${formatList(labels)}`),
+    ...row.members.map((member) => traceTask(member, input)),
+    ...traceService(row, input),
+    traceAddress(row, input),
+    ...traceDnsName(row, input),
+    traceKernel(row, input),
   ];
 }
 
-function taskHop({ fact, lost, drain }: Member, input: VipTraceInput): TraceHop {
+function traceTask({ fact, lost, drain }: Member, input: VipTraceInput): TraceHop {
   const { body, owner, observedAt } = fact;
   const health = body.health === "unknown" ? "" : `, ${body.health}`;
-  const reported = `reported by ${formatNode(owner, input.nodeOf)} ${age(input.now - observedAt)} ago`;
+  const reported = `reported by ${formatNode(owner, input.nodeOf)} ${formatAge(input.now - observedAt)} ago`;
   const drained =
-    drain === undefined ? "" : `; draining for ${age(input.now - drain.since)} because ${CAUSES[drain.cause]}`;
-  const gone = lost ? "; that node is unreachable" : "";
-  return pass("task", `task ${body.id} is ${body.state}${health}, ${reported}${drained}${gone}`);
+    drain === undefined ? "" : `; draining for ${formatAge(input.now - drain.since)} because ${CAUSES[drain.cause]}`;
+  const unreachableNote = lost ? "; that node is unreachable" : "";
+  return pass("task", `task ${body.id} is ${body.state}${health}, ${reported}${drained}${unreachableNote}`);
 }
 
 const CAUSES = {
@@ -88,7 +91,7 @@ const CAUSES = {
 } as const;
 
 /** Returns a failed hop if no backend can accept connections. */
-function serviceHops(row: VipRow, input: VipTraceInput): TraceHop[] {
+function traceService(row: VipRow, input: VipTraceInput): TraceHop[] {
   const { service, members, lost } = row;
   const name = serviceName(service);
   if (lost) {
@@ -101,45 +104,45 @@ function serviceHops(row: VipRow, input: VipTraceInput): TraceHop[] {
     ];
   }
   if (service.backends.some(({ weight }) => weight > 0)) return [];
-  const why = members.map(({ fact: { body }, drain, balance }) => {
+  const reasons = members.map(({ fact: { body }, drain, balance }) => {
     if (drain !== undefined) return `${body.id}: ${CAUSES[drain.cause]}`;
     return balance.weight === 0 ? `${body.id}: its label L4LB_WEIGHT is 0` : `${body.id}: its node is unreachable`;
   });
-  return [fail("task", `${name}: no task accepts new connections: ${formatList(why)}`)];
+  return [fail("task", `${name}: no task accepts new connections: ${formatList(reasons)}`)];
 }
 
-function addressHop({ vip: { place }, service }: VipRow, { table, now }: VipTraceInput): TraceHop {
+function traceAddress({ vip: { place }, service }: VipRow, { table, now }: VipTraceInput): TraceHop {
   const name = serviceName(service);
   if (place.kind === "ip") return pass("address", `${name}: the address is in the label`);
   const since = table.assignment({ name: place.name, family: service.ip.family })?.since;
-  const claimed = since === undefined ? "no node has claimed it yet" : `claimed ${age(now - since)} ago`;
+  const claimed = since === undefined ? "no node has claimed it yet" : `claimed ${formatAge(now - since)} ago`;
   return pass("address", `${name} for ${place.name}, ${claimed}`);
 }
 
-function nameHops({ vip: { place }, service: { ip } }: VipRow, { hasDns, isNamed }: VipTraceInput): TraceHop[] {
+function traceDnsName({ vip: { place }, service: { ip } }: VipRow, { hasDns, isNamed }: VipTraceInput): TraceHop[] {
   if (place.kind === "ip") return [];
-  const full = `${place.name}.${VIP_ZONE}`;
+  const fqdn = `${place.name}.${VIP_ZONE}`;
   if (!hasDns) return [pass("name", "the DNS server is disabled on this node (setting dns)")];
-  if (isNamed(place.name, ip)) return [pass("name", `${full} resolves to ${formatIp(ip)} on this node`)];
+  if (isNamed(place.name, ip)) return [pass("name", `${fqdn} resolves to ${formatIp(ip)} on this node`)];
   return [
     fail(
       "name",
-      `${full} does not resolve to ${formatIp(ip)} on this node: a name is published only after its service is in the kernel`,
+      `${fqdn} does not resolve to ${formatIp(ip)} on this node: a name is published only after its service is in the kernel`,
     ),
   ];
 }
 
-function kernelHop({ service }: VipRow, { kernel }: VipTraceInput): TraceHop {
+function traceKernel({ service }: VipRow, { kernel }: VipTraceInput): TraceHop {
   const name = serviceName(service);
   const have = kernel.services.get(name);
   if (kernel.missing.length > 0)
     return fail("kernel", `restored missing kernel objects: ${formatList(kernel.missing)}`);
-  if (have === undefined) return fail("kernel", `service ${name} is not in the kernel${because(kernel)}`);
+  if (have === undefined) return fail("kernel", `service ${name} is not in the kernel${formatCause(kernel)}`);
   if (!equalServices(have, service))
-    return fail("kernel", `service ${name} is out of sync in the kernel${because(kernel)}`);
-  return pass("kernel", `service ${name} with ${count(have.backends.length, "backend")} is in the kernel`);
+    return fail("kernel", `service ${name} is out of sync in the kernel${formatCause(kernel)}`);
+  return pass("kernel", `service ${name} with ${formatCount(have.backends.length, "backend")} is in the kernel`);
 }
 
-function because({ problem }: KernelView): string {
+function formatCause({ problem }: KernelView): string {
   return problem === undefined ? "; the agent will restore it within seconds" : `: ${problem}`;
 }

@@ -6,7 +6,7 @@ import { messageOf } from "../lib/error.ts";
 import { every } from "../lib/every.ts";
 import { type Log, truncateList } from "../lib/log.ts";
 import { type Loop, startLoop } from "../lib/loop.ts";
-import { refusalError, VipReconciler } from "./apply.ts";
+import { combineRejections, VipReconciler } from "./apply.ts";
 import type { ChosenDataplane } from "./choose-dataplane.ts";
 import { CounterCache } from "./counter-cache.ts";
 import type { ServiceCounters } from "./dataplane.ts";
@@ -32,7 +32,7 @@ const TICK_MS = 250;
  * The delay between drift checks, chosen to repair drift within 5 s. With very many services, the delay grows to
  * `IDLE_GAP_FACTOR` times the duration of an idle check, which limits checks to 1% of a CPU.
  */
-const REPAIR_MS = 2000;
+const DRIFT_CHECK_MS = 2000;
 const IDLE_GAP_FACTOR = 100;
 const MIN_GAP_MS = 200;
 const FIRST_RETRY_MS = 500;
@@ -77,15 +77,15 @@ export class Vips implements VipReport {
   readonly #loop: Loop;
   readonly #cancels: Cancel[];
   /** Changes waiting for the next batch. */
-  readonly #services = new Map<string, ServiceChange>();
+  readonly #pendingChanges = new Map<string, ServiceChange>();
   readonly #changedNames = new Map<string, NameKey>();
-  #gathering: Cancel | undefined;
+  #cancelBatch: Cancel | undefined;
   #firstUpdateAt = 0;
   #wasComplete = false;
   #isSettled = false;
   #failure: string | undefined;
   #repairs: readonly VipRepair[] = [];
-  #nextPass: Cancel | undefined;
+  #cancelNextPass: Cancel | undefined;
   /** Forces a full pass even if the data plane reports no drift. */
   #isPassRequested = true;
 
@@ -110,14 +110,14 @@ export class Vips implements VipReport {
       every(clock, TICK_MS, () => this.#tick()),
     ];
     this.#loop = startLoop({
-      run: () => this.#pass(),
+      run: () => this.#runPass(),
       clock,
       random,
       minGapMs: MIN_GAP_MS,
       maxGapMs: 3_600_000,
       firstRetryMs: FIRST_RETRY_MS,
       maxRetryMs: MAX_RETRY_MS,
-      onFailure: (error) => this.#failed(error),
+      onFailure: (error) => this.#handleFailure(error),
     });
   }
 
@@ -144,7 +144,7 @@ export class Vips implements VipReport {
   }
 
   get waiting(): number {
-    return this.#services.size;
+    return this.#pendingChanges.size;
   }
 
   isNamed(name: string, ip: Ip): boolean {
@@ -181,16 +181,16 @@ export class Vips implements VipReport {
     return this.#options.chosen.dataplane.counters();
   }
 
-  trace(question: VipTraceQuery, facts: VipTraceFacts): VipTrace {
+  trace(query: VipTraceQuery, facts: VipTraceFacts): VipTrace {
     const isNamed = (name: string, ip: Ip): boolean => this.isNamed(name, ip);
-    return traceVip(question, { ...facts, table: this.#table, kernel: this.#examine(), isNamed });
+    return traceVip(query, { ...facts, table: this.#table, kernel: this.#inspectKernel(), isNamed });
   }
 
   /**
    * Restores missing shared objects, reads the services and requests a pass to repair them. Throws a NetError if the
    * kernel cannot be read.
    */
-  #examine(): KernelView {
+  #inspectKernel(): KernelView {
     const { dataplane } = this.#options.chosen;
     const { made } = dataplane.prepare();
     const services = new Map(dataplane.read().map((service) => [serviceName(service), service]));
@@ -207,8 +207,8 @@ export class Vips implements VipReport {
   /** Stops without changing kernel state. */
   async stop(): Promise<void> {
     for (const cancel of this.#cancels) cancel();
-    this.#gathering?.();
-    this.#nextPass?.();
+    this.#cancelBatch?.();
+    this.#cancelNextPass?.();
     await this.#loop.stop();
     this.#options.chosen.dataplane.close();
   }
@@ -217,11 +217,11 @@ export class Vips implements VipReport {
   #queueChanges({ services, names }: ReturnType<VipTable["change"]>): void {
     if (services.size === 0 && names.length === 0) return;
     const { clock } = this.#options;
-    if (this.#services.size === 0) this.#firstUpdateAt = clock.monotonic();
-    for (const [name, change] of services) this.#services.set(name, change);
+    if (this.#pendingChanges.size === 0) this.#firstUpdateAt = clock.monotonic();
+    for (const [name, change] of services) this.#pendingChanges.set(name, change);
     for (const key of names) this.#changedNames.set(`${key.family}/${key.name}`, key);
-    this.#gathering ??= clock.schedule(BATCH_DELAY_MS, () => {
-      this.#gathering = undefined;
+    this.#cancelBatch ??= clock.schedule(BATCH_DELAY_MS, () => {
+      this.#cancelBatch = undefined;
       this.#applyBatch();
     });
   }
@@ -235,9 +235,9 @@ export class Vips implements VipReport {
     this.#changedNames.clear();
     name(this.#names.before(names));
     const complete = isComplete();
-    const refused = this.#reconciler.change(this.#services, complete);
-    const hasUpdates = this.#services.size > 0;
-    this.#services.clear();
+    const refused = this.#reconciler.change(this.#pendingChanges, complete);
+    const hasUpdates = this.#pendingChanges.size > 0;
+    this.#pendingChanges.clear();
     name(this.#names.after(names));
     // A later full pass performs the deferred removals.
     if (!complete) this.#isPassRequested = true;
@@ -252,17 +252,17 @@ export class Vips implements VipReport {
   }
 
   /** Periodic passes skip the full comparison unless the kernel may have drifted. */
-  #pass(): void {
+  #runPass(): void {
     const { clock } = this.#options;
     const startedAt = clock.monotonic();
-    if (this.#isPassRequested || this.#failure !== undefined || !this.#reconciler.isQuiet()) this.#compare();
+    if (this.#isPassRequested || this.#failure !== undefined || !this.#reconciler.isQuiet()) this.#reconcile();
     else this.#scheduleNextPass(clock.monotonic() - startedAt);
   }
 
-  #compare(): void {
+  #reconcile(): void {
     const { name, isComplete, log, clock } = this.#options;
     const { changes } = this.metrics;
-    this.#nextPass?.();
+    this.#cancelNextPass?.();
     const complete = isComplete();
     const names = new Set([...this.#names.names(), ...[...this.#changedNames.values()].map((key) => key.name)]);
     for (const { vip } of this.#table.rows) if (vip.place.kind === "name") names.add(vip.place.name);
@@ -270,7 +270,7 @@ export class Vips implements VipReport {
     const wanted = new Map<string, Service>();
     for (const { service } of this.#table.rows) wanted.set(serviceName(service), service);
     const { repaired, refused } = this.#reconciler.reconcile(wanted, complete);
-    this.#services.clear();
+    this.#pendingChanges.clear();
     name(this.#names.after(names));
     if (repaired.length > 0) {
       this.#repairs = [
@@ -282,17 +282,17 @@ export class Vips implements VipReport {
         objects: truncateList(repaired, MAX_REPAIR_OBJECTS),
       });
     }
-    const error = refusalError(refused);
+    const error = combineRejections(refused);
     if (error !== undefined) throw error;
     this.#failure = undefined;
     this.#isPassRequested = !complete;
     const wasIdle = repaired.length === 0 && this.metrics.changes === changes;
     this.#scheduleNextPass(wasIdle ? this.metrics.lastPassMs : 0);
-    if (complete && !this.#isSettled) this.#settled(wanted);
+    if (complete && !this.#isSettled) this.#handleSettled(wanted);
     this.#options.onChange();
   }
 
-  #settled(wanted: ReadonlyMap<string, Service>): void {
+  #handleSettled(wanted: ReadonlyMap<string, Service>): void {
     const { onSettled, log, chosen } = this.#options;
     this.#isSettled = true;
     log.info("virtual IPs in the kernel", { dataplane: chosen.dataplane.kind, services: this.#table.rows.size });
@@ -305,11 +305,11 @@ export class Vips implements VipReport {
    * the next check.
    */
   #scheduleNextPass(idleCheckMs: number): void {
-    const gap = Math.max(REPAIR_MS, IDLE_GAP_FACTOR * idleCheckMs);
-    this.#nextPass = this.#options.clock.schedule(gap, () => this.#loop.request());
+    const gap = Math.max(DRIFT_CHECK_MS, IDLE_GAP_FACTOR * idleCheckMs);
+    this.#cancelNextPass = this.#options.clock.schedule(gap, () => this.#loop.request());
   }
 
-  #failed(error: unknown): void {
+  #handleFailure(error: unknown): void {
     const failure = messageOf(error);
     // Log each error once, not on every retry.
     if (failure !== this.#failure) this.#options.log.error("virtual IPs not as they should be", { problem: failure });
@@ -320,21 +320,21 @@ export class Vips implements VipReport {
   #tick(): void {
     if (this.#table.draining > 0) this.#queueChanges(this.#table.tick());
     const complete = this.#options.isComplete();
-    if (complete && !this.#wasComplete) this.#completed();
+    if (complete && !this.#wasComplete) this.#handleInitialSync();
     else if (complete) this.#updateClaims(this.#claims.unfit());
   }
 
   /** Runs after the initial sync, when it becomes safe to claim names and remove stale services. */
-  #completed(): void {
+  #handleInitialSync(): void {
     this.#wasComplete = true;
     const { view, node } = this.#options;
     const own = [...view.snapshot().vips.values()].filter(({ owner }) => owner === node);
-    this.#claims.resume(own.map(claimOf));
-    this.#options.publish(own.map((fact) => ({ key: claimOf(fact), claim: claimOf(fact) })));
+    this.#claims.resume(own.map(toOwnClaim));
+    this.#options.publish(own.map((fact) => ({ key: toOwnClaim(fact), claim: toOwnClaim(fact) })));
     const named = [...this.#table.rows].flatMap(({ vip, service: { ip } }) => {
       return vip.place.kind === "name" ? [{ name: vip.place.name, family: ip.family }] : [];
     });
-    this.#updateClaims([...named, ...own.map(claimOf)]);
+    this.#updateClaims([...named, ...own.map(toOwnClaim)]);
     this.request();
   }
 
@@ -364,7 +364,7 @@ export class Vips implements VipReport {
   }
 }
 
-function claimOf({ body: { name, address, since } }: VipFact) {
+function toOwnClaim({ body: { name, address, since } }: VipFact) {
   const ip = parseIp(address);
   return { name, family: ip.family, address: ip, since };
 }

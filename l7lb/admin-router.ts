@@ -38,22 +38,22 @@ const RETRIES: readonly Directive[] = [
   directive`default-server on-marked-down shutdown-sessions`,
 ];
 
-const WHOLE_URL = directive`'^https?://[^/]+(/.*)?$'`;
-const HERE = directive`'https://%[var(txn.authority)]\\1'`;
+const ABSOLUTE_URL_PATTERN = directive`'^https?://[^/]+(/.*)?$'`;
+const BALANCER_URL = directive`'https://%[var(txn.authority)]\\1'`;
 
 /**
  * Admin Router redirects to absolute URLs that combine the requested hostname with Admin Router's own scheme and port.
  * Rewrite these URLs so that browsers stay on the load balancer.
  */
-const LOCATIONS: readonly Directive[] = [
+const LOCATION_REWRITES: readonly Directive[] = [
   directive`http-request set-var(txn.authority) req.hdr(host)`,
   directive`http-request set-var(txn.name) req.hdr(host),host_only,lower`,
   directive`http-response set-var(txn.target) res.hdr(location),field(3,/),host_only,lower`,
-  directive`http-response replace-header Location ${WHOLE_URL} ${HERE} if { var(txn.target),strcmp(txn.name) eq 0 }`,
+  directive`http-response replace-header Location ${ABSOLUTE_URL_PATTERN} ${BALANCER_URL} if { var(txn.target),strcmp(txn.name) eq 0 }`,
 ];
 
 /** Builds the pool that terminates TLS with the operator's certificate and proxies requests to the masters. */
-export function adminRouterPool(options: AdminRouterOptions, masters: readonly Master[]): Pool {
+export function buildAdminRouterPool(options: AdminRouterOptions, masters: readonly Master[]): Pool {
   const { address, port, httpPort, tls } = options;
   const common = { address, mode: "http", by: "fallback", fallback: ADMIN_ROUTER } as const;
   const frontends: Frontend[] = [
@@ -62,11 +62,11 @@ export function adminRouterPool(options: AdminRouterOptions, masters: readonly M
       ? []
       : [{ ...common, name: "http", port: httpPort, redirectUnless: [], httpsPort: port, challenges: true }]),
   ];
-  const backend = adminRouterBackend(options, masters);
+  const backend = buildAdminRouterBackend(options, masters);
   return { frontends, backends: new Map([[backend.name, backend]]), routes: [], applications: new Map() };
 }
 
-export function adminRouterBackend(options: AdminRouterOptions, masters: readonly Master[]): Backend {
+export function buildAdminRouterBackend(options: AdminRouterOptions, masters: readonly Master[]): Backend {
   const { authorities, masterName, masterPort } = options;
   return {
     name: ADMIN_ROUTER,
@@ -75,7 +75,7 @@ export function adminRouterBackend(options: AdminRouterOptions, masters: readonl
     check: { kind: "tcp", intervalSeconds: 1, timeoutSeconds: 2, fall: 2 },
     http: { forwarded: { for: true, port: true, proto: true } },
     serverTls: { authorities, ...(masterName !== "" && { name: masterName }) },
-    extra: [...RETRIES, ...LOCATIONS],
+    extra: [...RETRIES, ...LOCATION_REWRITES],
     servers: masters.map(
       ({ id, address: ip }): Server => ({ ip, port: masterPort, weight: 1, task: id, mustProve: true }),
     ),

@@ -3,23 +3,23 @@ import { messageOf, NetError } from "../lib/error.ts";
 import type { Files } from "../lib/files.ts";
 import type { Log } from "../lib/log.ts";
 import { type Loop, startLoop } from "../lib/loop.ts";
-import { buildConfig, type Config, configText, readConfig } from "./config.ts";
+import { buildConfig, type Config, readConfig, renderConfigFile } from "./config.ts";
 import type { Control, Worker } from "./control.ts";
 import { type HaproxyEnvironment, MAPS, type MapName, mapFile } from "./environment.ts";
 import { type BalancerMetrics, newBalancerMetrics } from "./metric.ts";
 import { type Backend, endpointOf, type Frontend, type Pool } from "./pool.ts";
 import { findRejectedBackend, withoutBackend } from "./rejected-backend.ts";
 import { ReloadLimiter } from "./reload-limiter.ts";
-import { buildMaps, type Maps, mapText, type RoutingState } from "./routes.ts";
-import { planSlots, type Slot, slotsFor } from "./slots.ts";
+import { buildMaps, type Maps, type RoutingState, renderMap } from "./routes.ts";
+import { computeSlotCount, planSlots, type Slot } from "./slots.ts";
 
 /** Changes within this interval are applied together. */
 const DEBOUNCE_MS = 3;
 /** A reload fails if the new worker has not taken over within this time. */
-const RELOAD_LIMIT_MS = 30_000;
-const POLL_MS = 20;
+const RELOAD_TIMEOUT_MS = 30_000;
+const WORKER_POLL_MS = 20;
 /** Minimum time between drift checks. Slow checks lengthen the interval. */
-const POLL_INTERVAL_MS = 5000;
+const DRIFT_INTERVAL_MS = 5000;
 const DRIFT_INTERVAL_FACTOR = 100;
 const FIRST_RETRY_MS = 250;
 const MAX_RETRY_MS = 5000;
@@ -103,10 +103,10 @@ export class Balancer {
       clock,
       random,
       minGapMs: DEBOUNCE_MS,
-      maxGapMs: POLL_INTERVAL_MS,
+      maxGapMs: DRIFT_INTERVAL_MS,
       firstRetryMs: FIRST_RETRY_MS,
       maxRetryMs: MAX_RETRY_MS,
-      onFailure: (error) => this.#failed(error),
+      onFailure: (error) => this.#handleFailure(error),
     });
   }
 
@@ -148,7 +148,7 @@ export class Balancer {
   async stop(): Promise<void> {
     this.#reloadTimer?.();
     await this.#loop.stop();
-    if (!this.#isSaved) this.#save();
+    if (!this.#isSaved) this.#saveServers();
   }
 
   async #reconcile(): Promise<void> {
@@ -164,11 +164,11 @@ export class Balancer {
     if (pendingSince !== undefined) {
       this.metrics.lastDelayMs = clock.monotonic() - pendingSince;
       this.metrics.longestDelayMs = Math.max(this.metrics.longestDelayMs, this.metrics.lastDelayMs);
-    } else if (!this.#isSaved) this.#save();
+    } else if (!this.#isSaved) this.#saveServers();
     this.#options.onChange();
   }
 
-  #failed(error: unknown): void {
+  #handleFailure(error: unknown): void {
     const failure = messageOf(error);
     // Do not log the same error on every retry.
     if (failure !== this.#failure) {
@@ -200,7 +200,7 @@ export class Balancer {
     const { host, log, name } = this.#options;
     this.#slots = new Map();
     this.#setRunning({ structure: "", sections: [] });
-    const config = await this.#write();
+    const config = await this.#writeConfig();
     await host.start();
     await this.#waitForWorker(config);
     log.info("balancer started", { pool: name, backends: this.#slots.size });
@@ -233,7 +233,7 @@ export class Balancer {
 
   #scheduleDriftCheck(tookMs: number): void {
     this.#nextDriftCheckAt =
-      this.#options.clock.monotonic() + Math.max(POLL_INTERVAL_MS, DRIFT_INTERVAL_FACTOR * tookMs) - DEBOUNCE_MS;
+      this.#options.clock.monotonic() + Math.max(DRIFT_INTERVAL_MS, DRIFT_INTERVAL_FACTOR * tookMs) - DEBOUNCE_MS;
   }
 
   /** Applies changes to routes, options and the set of backends. */
@@ -241,7 +241,7 @@ export class Balancer {
     const { source, clock } = this.#options;
     this.#isPoolNew = false;
     const pool = source.pool();
-    const { sections } = this.#configOf(pool);
+    const { sections } = this.#buildConfig(pool);
     if (sections.every((section) => this.#sections.has(section))) this.#refusals = [];
     else if (this.#reloadLimiter.wait() === 0) await this.#reload();
     else {
@@ -255,17 +255,18 @@ export class Balancer {
     await this.#syncRoutes(pool);
   }
 
-  #configOf(pool: Pool): Config {
-    const count = ({ name, servers }: Backend): number => slotsFor(servers.length, this.#slots.get(name)?.length ?? 0);
+  #buildConfig(pool: Pool): Config {
+    const count = ({ name, servers }: Backend): number =>
+      computeSlotCount(servers.length, this.#slots.get(name)?.length ?? 0);
     return buildConfig(pool, this.#options.environment, count);
   }
 
   /** Updates the maps, omitting routes to backends that HAProxy does not have yet. */
   async #syncRoutes(pool: Pool): Promise<void> {
     const { control, files, environment } = this.#options;
-    const maps = buildMaps(this.#present(pool));
+    const maps = buildMaps(this.#filterLoadedRoutes(pool));
     for (const name of MAPS) {
-      const text = mapText(maps[name]);
+      const text = renderMap(maps[name]);
       if (this.#maps[name] === text) continue;
       await control.setMap(name, maps[name]);
       files.replace(mapFile(environment, name), text, 0o644);
@@ -274,7 +275,7 @@ export class Balancer {
     }
   }
 
-  #present({ routes, applications, challenges = new Map() }: Pool): RoutingState {
+  #filterLoadedRoutes({ routes, applications, challenges = new Map() }: Pool): RoutingState {
     const has = (backend: string): boolean => this.#slots.has(backend);
     return {
       routes: routes.filter(({ backend }) => has(backend)),
@@ -305,7 +306,7 @@ export class Balancer {
     const { control, clock, log, name, files, environment } = this.#options;
     const startedAt = clock.monotonic();
     const before = files.read(environment.config);
-    const config = await this.#write();
+    const config = await this.#writeConfig();
     if (config.structure === this.#running?.structure) return;
     this.#reloadLimiter.take();
     this.metrics.reloads += 1;
@@ -322,31 +323,31 @@ export class Balancer {
   }
 
   /** Validates and writes the configuration file. Omits any backend that HAProxy rejects. */
-  async #write(): Promise<Config> {
+  async #writeConfig(): Promise<Config> {
     const { source, environment, files, host } = this.#options;
     const refusals: Refusal[] = [];
     let pool = this.#withFreePorts(source.pool(), refusals);
     const candidate = `${environment.config}.new`;
     for (;;) {
-      const config = this.#configOf(pool);
+      const config = this.#buildConfig(pool);
       this.#writeMaps(buildMaps(pool));
-      const text = configText(config, this.#layoutFor(pool));
+      const text = renderConfigFile(config, this.#planLayout(pool));
       files.replace(candidate, text, 0o600);
-      const said = await this.#syncServersDuring(host.check(candidate));
-      if (said === undefined) {
+      const errors = await this.#syncServersDuring(host.check(candidate));
+      if (errors === undefined) {
         // Recompute the slots, because tasks may have changed during validation.
-        files.replace(environment.config, configText(config, this.#layoutFor(pool)), 0o600);
+        files.replace(environment.config, renderConfigFile(config, this.#planLayout(pool)), 0o600);
         files.remove(candidate);
         this.#refusals = refusals;
         return config;
       }
-      const culprit = findRejectedBackend(said, text, pool);
-      if (culprit === undefined) {
-        throw new NetError("invalid", { tried: `configure pool ${this.#options.name}`, said: said.slice(0, 500) });
+      const rejected = findRejectedBackend(errors, text, pool);
+      if (rejected === undefined) {
+        throw new NetError("invalid", { tried: `configure pool ${this.#options.name}`, said: errors.slice(0, 500) });
       }
-      const problem = `HAProxy rejected the backend: ${said.slice(0, 300)}`;
-      refusals.push({ backend: culprit, problem, remedy: "check the backend's labels or pool definition" });
-      pool = withoutBackend(pool, culprit);
+      const problem = `HAProxy rejected the backend: ${errors.slice(0, 300)}`;
+      refusals.push({ backend: rejected, problem, remedy: "check the backend's labels or pool definition" });
+      pool = withoutBackend(pool, rejected);
     }
   }
 
@@ -354,18 +355,21 @@ export class Balancer {
     const { files, environment } = this.#options;
     files.makeDirectory(environment.maps, 0o755);
     for (const name of MAPS) {
-      this.#maps[name] = mapText(maps[name]);
-      files.replace(mapFile(environment, name), mapText(maps[name]), 0o644);
+      this.#maps[name] = renderMap(maps[name]);
+      files.replace(mapFile(environment, name), renderMap(maps[name]), 0o644);
     }
   }
 
   /** Omits frontends whose port is in use, because a single bind failure prevents a worker from starting. */
   #withFreePorts(pool: Pool, refusals: Refusal[]): Pool {
-    const own = new Set([...this.#sections].flatMap((section) => /^ {2}bind (\S+)/m.exec(section)?.[1] ?? []));
-    const isOwn = ({ port }: Frontend): boolean => [...own].some((bound) => bound.endsWith(`:${port}`));
+    const boundAddresses = new Set(
+      [...this.#sections].flatMap((section) => /^ {2}bind (\S+)/m.exec(section)?.[1] ?? []),
+    );
+    const isAlreadyBound = ({ port }: Frontend): boolean =>
+      [...boundAddresses].some((bound) => bound.endsWith(`:${port}`));
     const frontends = pool.frontends.filter((frontend) => {
       const { address, port, fallback = frontend.name } = frontend;
-      if (isOwn(frontend) || this.#options.host.isFree(address, port)) return true;
+      if (isAlreadyBound(frontend) || this.#options.host.isFree(address, port)) return true;
       const problem = `port ${port} on this node is in use by another program`;
       refusals.push({ backend: fallback, problem, remedy: "stop that program, or choose another port" });
       return false;
@@ -374,12 +378,12 @@ export class Balancer {
   }
 
   /** Returns a new worker's initial slots: the current assignments, plus capacity for new servers. */
-  #layoutFor(pool: Pool): Map<string, readonly (Slot | undefined)[]> {
+  #planLayout(pool: Pool): Map<string, readonly (Slot | undefined)[]> {
     return new Map(
       [...pool.backends.keys()].map((name) => {
         const servers = this.#options.source.backend(name)?.servers ?? [];
         const slots = this.#slots.get(name) ?? [];
-        const count = slotsFor(pool.backends.get(name)?.servers.length ?? 0, slots.length);
+        const count = computeSlotCount(pool.backends.get(name)?.servers.length ?? 0, slots.length);
         return [
           name,
           planSlots(
@@ -412,15 +416,15 @@ export class Balancer {
     const { control, clock, name } = this.#options;
     const startedAt = clock.monotonic();
     while ((await control.structure().catch(() => undefined)) !== config.structure) {
-      if (clock.monotonic() - startedAt > RELOAD_LIMIT_MS) {
+      if (clock.monotonic() - startedAt > RELOAD_TIMEOUT_MS) {
         throw new NetError("timeout", {
           tried: `load the HAProxy configuration for pool ${name}`,
-          said: `no worker loaded the configuration within ${RELOAD_LIMIT_MS / 1000} s`,
+          said: `no worker loaded the configuration within ${RELOAD_TIMEOUT_MS / 1000} s`,
           remedy: "check the HAProxy log with `journalctl -t haproxy`",
         });
       }
       const { promise, resolve } = Promise.withResolvers<void>();
-      clock.schedule(POLL_MS, resolve);
+      clock.schedule(WORKER_POLL_MS, resolve);
       await promise;
     }
     this.#slots = await control.slots();
@@ -431,10 +435,10 @@ export class Balancer {
   }
 
   /** Writes the current servers to haproxy.cfg, so that HAProxy can restart correctly without the agent. */
-  #save(): void {
+  #saveServers(): void {
     if (this.#running === undefined || this.#running.sections.length === 0) return;
     const { files, environment } = this.#options;
-    files.replace(environment.config, configText(this.#running, this.#slots), 0o600);
+    files.replace(environment.config, renderConfigFile(this.#running, this.#slots), 0o600);
     this.#isSaved = true;
   }
 }

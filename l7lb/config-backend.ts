@@ -1,21 +1,21 @@
-import { type Directive, directive, joined, literal, word } from "./directive.ts";
+import { type Directive, directive, joinDirectives, literal, word } from "./directive.ts";
 import type { Backend, Check, HttpOptions } from "./pool.ts";
 
 /** The number of IPv6 prefixes that fit in one ACL line. HAProxy limits lines to 64 words and 2048 bytes. */
 const PREFIXES_PER_LINE = 40;
 
 /** Renders a backend section without its servers. */
-export function backendLines(backend: Backend): Directive[] {
+export function renderBackend(backend: Backend): Directive[] {
   const { name, mode, balance, check, http, http2, sticky, serverTls, allowed = [], extra = [] } = backend;
   return [
     directive`backend ${word(name)}`,
     mode === "http" ? directive`  mode http` : directive`  mode tcp`,
     directive`  balance ${balance}`,
-    ...allowedLines(allowed, mode),
-    ...(http === undefined || mode === "tcp" ? [] : httpLines(http, name)),
-    ...(sticky === undefined || mode === "tcp" ? [] : stickyLines(sticky)),
-    ...(check === undefined ? [] : checkLines(check)),
-    ...(serverTls === undefined ? [] : [serverTlsLine(serverTls)]),
+    ...renderAllowList(allowed, mode),
+    ...(http === undefined || mode === "tcp" ? [] : renderHttpOptions(http, name)),
+    ...(sticky === undefined || mode === "tcp" ? [] : renderStickyCookie(sticky)),
+    ...(check === undefined ? [] : renderHealthCheck(check)),
+    ...(serverTls === undefined ? [] : [renderServerTls(serverTls)]),
     // HTTP/2 streams can be idle for a long time.
     ...(http2 === true ? [directive`  default-server proto h2`, directive`  timeout server 1h`] : []),
     ...extra.map((line) => directive`  ${line}`),
@@ -23,25 +23,25 @@ export function backendLines(backend: Backend): Directive[] {
 }
 
 /** Renders the `userlist` section for a backend with basic authentication. */
-export function backendUsers({ name, http }: Backend): Directive[] {
+export function renderUserList({ name, http }: Backend): Directive[] {
   if (http?.auth === undefined) return [];
   const { user, hash } = http.auth;
   return [directive`userlist ${word(name)}`, directive`  user ${word(user)} password ${word(hash)}`];
 }
 
-function allowedLines(allowed: readonly string[], mode: Backend["mode"]): Directive[] {
+function renderAllowList(allowed: readonly string[], mode: Backend["mode"]): Directive[] {
   if (allowed.length === 0) return [];
   const lines: Directive[] = [];
   for (let index = 0; index < allowed.length; index += PREFIXES_PER_LINE) {
-    const some = allowed.slice(index, index + PREFIXES_PER_LINE).map((prefix) => directive`${word(prefix)}`);
-    lines.push(directive`  acl allowed src ${joined(some)}`);
+    const batch = allowed.slice(index, index + PREFIXES_PER_LINE).map((prefix) => directive`${word(prefix)}`);
+    lines.push(directive`  acl allowed src ${joinDirectives(batch)}`);
   }
   const refuse = mode === "http" ? directive`http-request deny` : directive`tcp-request content reject`;
   return [...lines, directive`  ${refuse} unless allowed`];
 }
 
 /** Order matters: HAProxy evaluates rules in sequence, and a denied request must not reach later rules. */
-function httpLines(http: HttpOptions, name: string): Directive[] {
+function renderHttpOptions(http: HttpOptions, name: string): Directive[] {
   const { forwarded, auth, host, hstsSeconds, rootRedirect, rewrite, locationBelow } = http;
   const lines: Directive[] = [
     // A terminating task rejects requests on reused connections and may drop a request that it just accepted. Avoid
@@ -85,7 +85,7 @@ function httpLines(http: HttpOptions, name: string): Directive[] {
     lines.push(directive`  http-request set-header X-Forwarded-Proto https if { ssl_fc }`);
   }
   if (host !== undefined) lines.push(directive`  http-request set-header Host ${literal(host)}`);
-  if (rewrite !== undefined) lines.push(rewriteLine(rewrite));
+  if (rewrite !== undefined) lines.push(renderPathRewrite(rewrite));
   if (locationBelow !== undefined) {
     const pattern = word("^(?:https?://[^/]+)?(/.*)$");
     lines.push(directive`  http-response replace-header Location ${pattern} ${literal(`${locationBelow}\\1`)}`);
@@ -101,7 +101,7 @@ function httpLines(http: HttpOptions, name: string): Directive[] {
  * Replaces a path prefix. For example, with `from` = `/shop` and `to` = `/`, `/shop/cart` becomes `/cart` and `/shop`
  * becomes `/`. `/shopping` is unchanged.
  */
-function rewriteLine({ from, to }: { readonly from: string; readonly to: string }): Directive {
+function renderPathRewrite({ from, to }: { readonly from: string; readonly to: string }): Directive {
   const [old, target] = [from.replace(/\/+$/, ""), to.replace(/\/+$/, "")];
   const [pattern, result] = from.endsWith("/")
     ? [`^${escapeRegex(old)}/(.*)$`, `${to.endsWith("/") ? to : `${to}/`}\\1`]
@@ -112,17 +112,17 @@ function rewriteLine({ from, to }: { readonly from: string; readonly to: string 
 }
 
 /** The cookie derives from the server address, so it is identical across load balancers and slots. */
-function stickyLines(cookie: string): Directive[] {
+function renderStickyCookie(cookie: string): Directive[] {
   return [
     directive`  dynamic-cookie-key dcos-net`,
     directive`  cookie ${word(cookie)} insert indirect nocache httponly dynamic`,
   ];
 }
 
-function checkLines({ kind, path, intervalSeconds, timeoutSeconds, fall, port }: Check): Directive[] {
+function renderHealthCheck({ kind, path, intervalSeconds, timeoutSeconds, fall, port }: Check): Directive[] {
   // Check new and failed servers frequently, so that they receive traffic as soon as they are ready.
-  const pace = directive`inter ${intervalSeconds}s fastinter 1s downinter 500ms fall ${fall} rise 1`;
-  const server = directive`  default-server check ${pace}`;
+  const timing = directive`inter ${intervalSeconds}s fastinter 1s downinter 500ms fall ${fall} rise 1`;
+  const server = directive`  default-server check ${timing}`;
   return [
     ...(kind === "http" ? [directive`  option httpchk GET ${word(path ?? "/")}`] : []),
     directive`  timeout check ${timeoutSeconds}s`,
@@ -130,7 +130,7 @@ function checkLines({ kind, path, intervalSeconds, timeoutSeconds, fall, port }:
   ];
 }
 
-function serverTlsLine({ authorities, name }: NonNullable<Backend["serverTls"]>): Directive {
+function renderServerTls({ authorities, name }: NonNullable<Backend["serverTls"]>): Directive {
   if (authorities === undefined) return directive`  default-server ssl verify none`;
   const line = directive`  default-server ssl verify required ca-file ${word(authorities)}`;
   return name === undefined ? line : directive`${line} sni str(${word(name)}) verifyhost ${word(name)}`;
@@ -138,5 +138,7 @@ function serverTlsLine({ authorities, name }: NonNullable<Backend["serverTls"]>)
 
 /** Escapes text for a literal match in a regular expression. */
 export function escapeRegex(text: string): string {
-  return text.replace(/[\\^$.*+?()[\]{}|/-]/g, (sign) => (sign === "/" || sign === "-" ? sign : `\\${sign}`));
+  return text.replace(/[\\^$.*+?()[\]{}|/-]/g, (character) =>
+    character === "/" || character === "-" ? character : `\\${character}`,
+  );
 }

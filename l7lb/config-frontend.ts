@@ -1,21 +1,21 @@
-import { type Directive, directive, joined, word } from "./directive.ts";
+import { type Directive, directive, joinDirectives, word } from "./directive.ts";
 import { type HaproxyEnvironment, mapFile } from "./environment.ts";
 import type { Condition, Frontend, FrontendTls } from "./pool.ts";
 
-export function frontendLines(frontend: Frontend, environment: HaproxyEnvironment): Directive[] {
+export function renderFrontend(frontend: Frontend, environment: HaproxyEnvironment): Directive[] {
   const { name, mode, by, fallback, redirectUnless, httpsPort = 443, rules = [], extra = [] } = frontend;
   return [
     directive`frontend ${word(name)}`,
-    ...bindLines(frontend, environment),
+    ...renderBinds(frontend, environment),
     ...(frontend.tls?.revision ? [directive`  # certificates ${word(frontend.tls.revision)}`] : []),
     ...(mode === "http" ? [directive`  mode http`, directive`  option httplog`] : [directive`  mode tcp`]),
     ...(mode === "tcp" ? [directive`  option tcplog`] : []),
-    ...(frontend.challenges === true ? [challengeLine(environment)] : []),
+    ...(frontend.challenges === true ? [renderChallengeRule(environment)] : []),
     ...extra.map((line) => directive`  ${line}`),
-    ...(redirectUnless === undefined ? [] : redirectLines(redirectUnless, httpsPort)),
-    ...(by === "routes" ? routeLines(environment) : []),
-    ...(by === "application" ? applicationLines(environment) : []),
-    ...rules.map((rule) => directive`  use_backend ${word(rule.backend)}${when(rule, mode)}`),
+    ...(redirectUnless === undefined ? [] : renderHttpsRedirect(redirectUnless, httpsPort)),
+    ...(by === "routes" ? renderRouteLookups(environment) : []),
+    ...(by === "application" ? renderApplicationLookup(environment) : []),
+    ...rules.map((rule) => directive`  use_backend ${word(rule.backend)}${renderCondition(rule, mode)}`),
     ...(fallback === undefined ? [] : [directive`  default_backend ${word(fallback)}`]),
   ];
 }
@@ -24,47 +24,52 @@ export function frontendLines(frontend: Frontend, environment: HaproxyEnvironmen
  * Binds to IPv6 only if the host supports it. Uses one socket per family, because a dual-stack socket reports IPv4
  * clients with IPv4-mapped addresses.
  */
-function bindLines({ address, port, tls, bindOptions }: Frontend, { ipv6 }: HaproxyEnvironment): Directive[] {
-  const any = [directive`*:${port}`, ...(ipv6 ? [directive`:::${port} v6only`] : [])];
-  const own = directive`${word(address.includes(":") ? `[${address}]` : address)}:${port}`;
-  const options = [...(tls === undefined ? [] : [tlsWords(tls)]), ...(bindOptions === undefined ? [] : [bindOptions])];
-  return (address === "" ? any : [own]).map((at) => directive`  bind ${joined([at, ...options])}`);
+function renderBinds({ address, port, tls, bindOptions }: Frontend, { ipv6 }: HaproxyEnvironment): Directive[] {
+  const wildcardBinds = [directive`*:${port}`, ...(ipv6 ? [directive`:::${port} v6only`] : [])];
+  const addressBind = directive`${word(address.includes(":") ? `[${address}]` : address)}:${port}`;
+  const options = [
+    ...(tls === undefined ? [] : [renderTlsOptions(tls)]),
+    ...(bindOptions === undefined ? [] : [bindOptions]),
+  ];
+  return (address === "" ? wildcardBinds : [addressBind]).map(
+    (at) => directive`  bind ${joinDirectives([at, ...options])}`,
+  );
 }
 
-function tlsWords({ certificates = [], list, clientAuthorities: clients }: FrontendTls): Directive {
+function renderTlsOptions({ certificates = [], list, clientAuthorities: clients }: FrontendTls): Directive {
   const files = certificates.map((path) => directive`crt ${word(path)}`);
   const all = list === undefined ? files : [...files, directive`crt-list ${word(list)}`];
   const verify = clients === undefined ? directive`` : directive` ca-file ${word(clients)} verify optional`;
-  return directive`ssl ${joined(all)} alpn h2,http/1.1${verify}`;
+  return directive`ssl ${joinDirectives(all)} alpn h2,http/1.1${verify}`;
 }
 
 /**
  * Routes by the Host header, never by SNI, because browsers reuse one connection for all names in a certificate. Exact
  * names take precedence over wildcards, and wildcards over `*`.
  */
-function routeLines(environment: HaproxyEnvironment): Directive[] {
+function renderRouteLookups(environment: HaproxyEnvironment): Directive[] {
   const file = (name: Parameters<typeof mapFile>[1]) => word(mapFile(environment, name));
-  const lookup = (host: Directive, loose: boolean, condition: Directive): Directive => {
-    const key = loose ? directive`${host},concat(,txn.path),lower` : directive`${host},concat(,txn.path)`;
-    return directive`  http-request set-var(txn.to) ${key},map_beg(${file(loose ? "loose" : "routes")})${condition}`;
+  const lookup = (host: Directive, ignoreCase: boolean, condition: Directive): Directive => {
+    const key = ignoreCase ? directive`${host},concat(,txn.path),lower` : directive`${host},concat(,txn.path)`;
+    return directive`  http-request set-var(txn.to) ${key},map_beg(${file(ignoreCase ? "loose" : "routes")})${condition}`;
   };
-  const open = directive` if !{ var(txn.to) -m found }`;
-  const wild = directive` if { var(txn.wild) -m found } !{ var(txn.to) -m found }`;
+  const ifUnrouted = directive` if !{ var(txn.to) -m found }`;
+  const ifWildcardUnrouted = directive` if { var(txn.wild) -m found } !{ var(txn.to) -m found }`;
   return [
     directive`  http-request set-var(txn.host) req.hdr(host),host_only,lower,rtrim(.)`,
     directive`  http-request set-var(txn.path) path`,
     lookup(directive`var(txn.host)`, true, directive``),
-    lookup(directive`var(txn.host)`, false, open),
-    directive`  http-request set-var(txn.wild) var(txn.host),map_end(${file("wildcards")})${open}`,
-    lookup(directive`var(txn.wild)`, true, wild),
-    lookup(directive`var(txn.wild)`, false, wild),
-    lookup(directive`str(*)`, true, open),
-    lookup(directive`str(*)`, false, open),
+    lookup(directive`var(txn.host)`, false, ifUnrouted),
+    directive`  http-request set-var(txn.wild) var(txn.host),map_end(${file("wildcards")})${ifUnrouted}`,
+    lookup(directive`var(txn.wild)`, true, ifWildcardUnrouted),
+    lookup(directive`var(txn.wild)`, false, ifWildcardUnrouted),
+    lookup(directive`str(*)`, true, ifUnrouted),
+    lookup(directive`str(*)`, false, ifUnrouted),
     directive`  use_backend %[var(txn.to)] if { var(txn.to) -m found }`,
   ];
 }
 
-function applicationLines(environment: HaproxyEnvironment): Directive[] {
+function renderApplicationLookup(environment: HaproxyEnvironment): Directive[] {
   const key = directive`req.hdr(x-marathon-app-id),lower,map(${word(mapFile(environment, "applications"))})`;
   return [
     directive`  http-request set-var(txn.to) ${key}`,
@@ -73,22 +78,24 @@ function applicationLines(environment: HaproxyEnvironment): Directive[] {
 }
 
 /** Must be the first rule, so that ACME validation requests are never redirected. */
-function challengeLine(environment: HaproxyEnvironment): Directive {
+function renderChallengeRule(environment: HaproxyEnvironment): Directive {
   const answer = directive`path,map(${word(mapFile(environment, "challenges"))})`;
-  const asked = directive`{ path_beg /.well-known/acme-challenge/ } { ${answer} -m found }`;
-  return directive`  http-request return status 200 content-type text/plain lf-string %[${answer}] if ${asked}`;
+  const isChallenge = directive`{ path_beg /.well-known/acme-challenge/ } { ${answer} -m found }`;
+  return directive`  http-request return status 200 content-type text/plain lf-string %[${answer}] if ${isChallenge}`;
 }
 
-function redirectLines(except: readonly Condition[], port: number): Directive[] {
+function renderHttpsRedirect(except: readonly Condition[], port: number): Directive[] {
   const to = directive`https://%[req.hdr(host),host_only]${port === 443 ? directive`` : directive`:${port}`}%[pathq]`;
   return [
-    ...except.map((condition) => directive`  http-request set-var(txn.plain) bool(true)${when(condition, "http")}`),
+    ...except.map(
+      (condition) => directive`  http-request set-var(txn.plain) bool(true)${renderCondition(condition, "http")}`,
+    ),
     directive`  http-request redirect location ${to} code 301 unless { var(txn.plain) -m bool }`,
   ];
 }
 
 /** Renders an `if` clause that requires every part of the condition. An empty condition renders nothing. */
-function when(condition: Condition, mode: Frontend["mode"]): Directive {
+function renderCondition(condition: Condition, mode: Frontend["mode"]): Directive {
   const { host, hostPattern, path, pathBegin, pathEnd, pathPattern } = condition;
   const name = mode === "http" ? directive`req.hdr(host),host_only,lower` : directive`ssl_fc_sni,lower`;
   const parts = [
@@ -99,11 +106,11 @@ function when(condition: Condition, mode: Frontend["mode"]): Directive {
     ...(pathEnd === undefined ? [] : [directive`{ path -m end -- ${word(pathEnd)} }`]),
     ...(pathPattern === undefined ? [] : [directive`{ path -m reg -- ${word(pathPattern)} }`]),
   ];
-  return parts.length === 0 ? directive`` : directive` if ${joined(parts)}`;
+  return parts.length === 0 ? directive`` : directive` if ${joinDirectives(parts)}`;
 }
 
 /** Serves statistics, metrics and the health check at the same paths as marathon-lb. */
-export function statisticsLines({ statistics }: HaproxyEnvironment): Directive[] {
+export function renderStatistics({ statistics }: HaproxyEnvironment): Directive[] {
   if (statistics === undefined) return [];
   const { address, port } = statistics;
   return [

@@ -1,5 +1,5 @@
-import { backendLines, backendUsers } from "./config-backend.ts";
-import { frontendLines, statisticsLines } from "./config-frontend.ts";
+import { renderBackend, renderUserList } from "./config-backend.ts";
+import { renderFrontend, renderStatistics } from "./config-frontend.ts";
 import { type Directive, directive, word } from "./directive.ts";
 import type { HaproxyEnvironment } from "./environment.ts";
 import type { Backend, Pool } from "./pool.ts";
@@ -30,12 +30,12 @@ export function buildConfig(
 ): Config {
   const backends = [...pool.backends.values()];
   const all = [
-    [...globalLines(environment), ...defaultsLines(environment)],
-    ...backends.map(backendUsers),
-    statisticsLines(environment),
-    ...pool.frontends.map((frontend) => frontendLines(frontend, environment)),
+    [...renderGlobal(environment), ...renderDefaults(environment)],
+    ...backends.map(renderUserList),
+    renderStatistics(environment),
+    ...pool.frontends.map((frontend) => renderFrontend(frontend, environment)),
     // The comment makes the slot count part of the hash.
-    ...backends.map((backend) => [...backendLines(backend), directive`  # ${slotsOf(backend)} slots`]),
+    ...backends.map((backend) => [...renderBackend(backend), directive`  # ${slotsOf(backend)} slots`]),
   ];
   const sections = all.flatMap((lines) => (lines.length === 0 ? [] : [lines.join("\n")]));
   return { sections, structure: hashSections(sections) };
@@ -48,20 +48,20 @@ function hashSections(sections: readonly string[]): string {
 }
 
 /** Renders the complete file, including servers, so that a new HAProxy process can serve traffic immediately. */
-export function configText({ sections, structure }: Config, layout: Layout): string {
+export function renderConfigFile({ sections, structure }: Config, layout: Layout): string {
   const head = [
     "# Written by dcos-net, which also changes the running process: edits are lost.",
     "global",
     `  set-var proc.structure str(${structure})`,
   ].join("\n");
-  const whole = sections.map((section) => {
+  const withServers = sections.map((section) => {
     const slots = layout.get(backendNameOf(section) ?? "") ?? [];
-    return slots.length === 0 ? section : `${section}\n${Array.from(slots, serverLine).join("\n")}`;
+    return slots.length === 0 ? section : `${section}\n${Array.from(slots, renderServer).join("\n")}`;
   });
-  return `${[head, ...whole].join("\n\n")}\n`;
+  return `${[head, ...withServers].join("\n\n")}\n`;
 }
 
-/** Parses the output of {@link configText}. Returns undefined for any other file. */
+/** Parses the output of {@link renderConfigFile}. Returns undefined for any other file. */
 export function readConfig(text: string): Config | undefined {
   const [head = "", ...parts] = text
     .replace(/\n {2}server .*/g, "")
@@ -76,7 +76,7 @@ export function backendNameOf(section: string): string | undefined {
   return /^backend (\S+)/.exec(section)?.[1];
 }
 
-function globalLines({ runtimeSocket, user }: HaproxyEnvironment): Directive[] {
+function renderGlobal({ runtimeSocket, user }: HaproxyEnvironment): Directive[] {
   return [
     directive`global`,
     directive`  stats socket ${word(runtimeSocket)} mode 600 level admin`,
@@ -93,7 +93,7 @@ function globalLines({ runtimeSocket, user }: HaproxyEnvironment): Directive[] {
   ];
 }
 
-function defaultsLines({ errorPages = [] }: HaproxyEnvironment): Directive[] {
+function renderDefaults({ errorPages = [] }: HaproxyEnvironment): Directive[] {
   return [
     directive`defaults`,
     directive`  log global`,
@@ -117,7 +117,7 @@ function defaultsLines({ errorPages = [] }: HaproxyEnvironment): Directive[] {
   ];
 }
 
-function serverLine(slot: Slot | undefined, index: number): Directive {
+function renderServer(slot: Slot | undefined, index: number): Directive {
   const { ip, port, weight, checkPort } = { ...FREE_SLOT, ...slot };
   const line = directive`  server ${word(slotName(index))} ${word(ip.includes(":") ? `[${ip}]` : ip)}:${port}`;
   const checked = checkPort === undefined ? line : directive`${line} port ${checkPort}`;

@@ -44,11 +44,11 @@ export class Control {
 
   /** Applies the steps to a backend and returns the resulting slots. */
   async change(backend: string, steps: readonly SlotStep[]): Promise<readonly (Slot | undefined)[]> {
-    const commands = steps.flatMap((step) => commandsFor(backend, step));
-    const question = `show servers state ${backend}`;
-    let answer = "";
-    for (const line of packCommands([...commands, question])) answer = await this.#runCommand(line);
-    return readSlots(answer).get(backend) ?? [];
+    const commands = steps.flatMap((step) => buildSlotCommands(backend, step));
+    const stateQuery = `show servers state ${backend}`;
+    let response = "";
+    for (const line of packCommands([...commands, stateQuery])) response = await this.#runCommand(line);
+    return readSlots(response).get(backend) ?? [];
   }
 
   /** Replaces all entries of a map atomically. */
@@ -97,19 +97,19 @@ export class Control {
   }
 }
 
-function commandsFor(backend: string, { index, to, weight, mustProve }: SlotStep): string[] {
+function buildSlotCommands(backend: string, { index, to, weight, mustProve }: SlotStep): string[] {
   const server = `${backend}/${slotName(index)}`;
   // Disable the server while its address changes, so that no request uses a partly updated address.
   const stop = `set server ${server} state maint`;
   const move = to === undefined ? [] : [stop, `set server ${server} addr ${to.ip} port ${to.port}`];
   const check = to?.checkPort === undefined ? [] : [`set server ${server} check-port ${to.checkPort}`];
   const ready = `set server ${server} state ready`;
-  const weigh = `set server ${server} weight ${weight}`;
+  const setWeight = `set server ${server} weight ${weight}`;
   if (weight === 0) return [...move, ...check, stop];
-  if (mustProve !== true) return [...move, ...check, weigh, ready];
+  if (mustProve !== true) return [...move, ...check, setWeight, ready];
   // HAProxy 2.6 assumes that a re-enabled server is healthy. Keep its weight at 0 until it is marked down.
   const markDown = [`set server ${server} weight 0`, ready, `set server ${server} health down`];
-  return [...move, ...check, ...markDown, weigh];
+  return [...move, ...check, ...markDown, setWeight];
 }
 
 /** Packs the commands, in order, into as few lines as possible. */
@@ -141,22 +141,22 @@ function readSlots(text: string): Map<string, (Slot | undefined)[]> {
     const index = /^s(\d+)$/.exec(field("srv_name"))?.[1];
     if (index === undefined) continue;
     const slots = found.get(field("be_name")) ?? [];
-    slots[Number(index) - 1] = slotOf(field);
+    slots[Number(index) - 1] = parseSlot(field);
     found.set(field("be_name"), slots);
   }
   return found;
 }
 
-function slotOf(field: (name: string) => string): Slot | undefined {
+function parseSlot(field: (name: string) => string): Slot | undefined {
   const address = tryParseIp(field("srv_addr"));
   const [ip, port] = [address === undefined ? "" : formatIp(address), Number(field("srv_port"))];
   if (ip === "" || (ip === FREE_SLOT.ip && port === FREE_SLOT.port)) return undefined;
-  const isOut = (Number(field("srv_admin_state")) & MAINTENANCE) !== 0;
+  const isInMaintenance = (Number(field("srv_admin_state")) & MAINTENANCE) !== 0;
   const checkPort = Number(field("srv_check_port"));
   return {
     ip,
     port,
-    weight: isOut ? 0 : Number(field("srv_uweight")),
+    weight: isInMaintenance ? 0 : Number(field("srv_uweight")),
     ...(checkPort > 0 && { checkPort }),
   };
 }
@@ -167,7 +167,7 @@ export function createSocketSender(clock: Clock): SendCommand {
     const { promise, resolve, reject } = Promise.withResolvers<string>();
     const chunks: Uint8Array[] = [];
     let rest = new TextEncoder().encode(`${command}\n`);
-    const failed = (said: string): void => {
+    const fail = (said: string): void => {
       reject(new NetError("unavailable", { tried: `query HAProxy at ${socket}`, said }));
     };
     const send = (to: Bun.Socket): void => {
@@ -183,15 +183,15 @@ export function createSocketSender(clock: Clock): SendCommand {
         drain: send,
         data: (_, chunk) => void chunks.push(Uint8Array.from(chunk)),
         close: () => resolve(Buffer.concat(chunks).toString()),
-        error: (_, error) => failed(error.message),
-        connectError: (_, error) => failed(error.message),
+        error: (_, error) => fail(error.message),
+        connectError: (_, error) => fail(error.message),
       },
     });
     const cancel = clock.schedule(RESPONSE_TIMEOUT_MS, () => {
-      failed(`no response within ${RESPONSE_TIMEOUT_MS / 1000} s`);
+      fail(`no response within ${RESPONSE_TIMEOUT_MS / 1000} s`);
       void connecting.then((open) => open.terminate()).catch(() => {});
     });
-    connecting.catch((error: unknown) => failed(error instanceof Error ? error.message : String(error)));
+    connecting.catch((error: unknown) => fail(error instanceof Error ? error.message : String(error)));
     return promise.finally(cancel);
   };
 }

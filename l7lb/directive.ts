@@ -1,16 +1,16 @@
-declare const made: unique symbol;
+declare const directiveBrand: unique symbol;
 
 /**
  * HAProxy configuration text. To prevent injection, only this module creates directives, and it quotes all user input
  * as single words.
  */
-export type Directive = string & { readonly [made]: true };
+export type Directive = string & { readonly [directiveBrand]: true };
 
 /** A template tag that builds all or part of a line. Quotes each interpolated Word and inserts directives unchanged. */
 export function directive(strings: TemplateStringsArray, ...values: readonly (Directive | Word | number)[]): Directive {
   const parts = strings.flatMap((text, index) => {
     const value = values[index];
-    return value === undefined ? [text] : [text, value instanceof Word ? quoted(value.text) : String(value)];
+    return value === undefined ? [text] : [text, value instanceof Word ? quoteWord(value.text) : String(value)];
   });
   return parts.join("") as Directive;
 }
@@ -36,16 +36,16 @@ export function literal(text: string): Word {
 }
 
 /** Accepts a line without quoting. Use only for input that the operator has allowed with `l7_templates`. */
-export function trusted(line: string): Directive {
+export function trustRawLine(line: string): Directive {
   return new Word(line).text as Directive;
 }
 
 /** Joins directives into one line. */
-export function joined(parts: readonly Directive[]): Directive {
+export function joinDirectives(parts: readonly Directive[]): Directive {
   return parts.join(" ") as Directive;
 }
 
 /** Inside single quotes, every character except the single quote is literal. */
-function quoted(text: string): string {
+function quoteWord(text: string): string {
   return /^[\w./:*@=,+-]+$/.test(text) ? text : `'${text.replaceAll("'", "'\\''")}'`;
 }

@@ -10,28 +10,28 @@ const GAP_MS = 300;
 /** A token bucket that limits the HAProxy reload rate. */
 export class ReloadLimiter {
   readonly #clock: Clock;
-  #left = BURST;
-  #countedAt: number;
+  #tokens = BURST;
+  #refilledAt: number;
   #lastAt = Number.NEGATIVE_INFINITY;
 
   constructor(clock: Clock) {
     this.#clock = clock;
-    this.#countedAt = clock.monotonic();
+    this.#refilledAt = clock.monotonic();
   }
 
   /** Returns the milliseconds until a reload is allowed, or 0 if one is allowed now. */
   wait(): number {
     const now = this.#clock.monotonic();
-    const gained = Math.floor((now - this.#countedAt) / REFILL_MS);
-    this.#left = Math.min(BURST, this.#left + gained);
-    this.#countedAt = this.#left === BURST ? now : this.#countedAt + gained * REFILL_MS;
-    const refill = this.#left > 0 ? 0 : this.#countedAt + REFILL_MS - now;
+    const gained = Math.floor((now - this.#refilledAt) / REFILL_MS);
+    this.#tokens = Math.min(BURST, this.#tokens + gained);
+    this.#refilledAt = this.#tokens === BURST ? now : this.#refilledAt + gained * REFILL_MS;
+    const refill = this.#tokens > 0 ? 0 : this.#refilledAt + REFILL_MS - now;
     return Math.max(0, refill, this.#lastAt + GAP_MS - now);
   }
 
   /** Records a reload. */
   take(): void {
-    this.#left -= 1;
+    this.#tokens -= 1;
     this.#lastAt = this.#clock.monotonic();
   }
 }

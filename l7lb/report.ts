@@ -48,26 +48,27 @@ export interface BackendEntry {
 }
 
 /** Lists a pool's backends and compares each server with HAProxy's state. */
-export function backendEntries({ pool, balancer }: Pick<PoolReport, "pool" | "balancer">): BackendEntry[] {
+export function listBackendEntries({ pool, balancer }: Pick<PoolReport, "pool" | "balancer">): BackendEntry[] {
   const { backends, routes, frontends } = pool();
-  const ways = new Map<string, string[]>();
-  const lead = (backend: string, way: string): void => void ways.set(backend, [...(ways.get(backend) ?? []), way]);
-  for (const { backend, host, path } of routes) lead(backend, path === "/" ? host : `${host}${path}`);
+  const routesByBackend = new Map<string, string[]>();
+  const addRoute = (backend: string, route: string): void =>
+    void routesByBackend.set(backend, [...(routesByBackend.get(backend) ?? []), route]);
+  for (const { backend, host, path } of routes) addRoute(backend, path === "/" ? host : `${host}${path}`);
   for (const { fallback, address, port, rules = [] } of frontends) {
-    const place = `${address}:${port}`;
-    if (fallback !== undefined) lead(fallback, place);
-    for (const { backend, host = "*", pathBegin = "" } of rules) lead(backend, `${place} ${host}${pathBegin}`);
+    const listener = `${address}:${port}`;
+    if (fallback !== undefined) addRoute(fallback, listener);
+    for (const { backend, host = "*", pathBegin = "" } of rules) addRoute(backend, `${listener} ${host}${pathBegin}`);
   }
   return [...backends.values()].map(({ name, mode, servers }) => {
     const slots = balancer()?.slotsOf(name);
     return {
       name,
       mode,
-      reachedBy: [...new Set(ways.get(name) ?? [])],
+      reachedBy: [...new Set(routesByBackend.get(name) ?? [])],
       servers: servers.map(({ task, ip, port, weight }) => {
         const slot = slots?.find((each) => each?.ip === ip && each.port === port);
-        const isThere = slot !== undefined && slot.weight === weight;
-        const haproxy = slots === undefined ? "unknown" : isThere ? "ok" : slot === undefined ? "missing" : "differs";
+        const isInSync = slot !== undefined && slot.weight === weight;
+        const haproxy = slots === undefined ? "unknown" : isInSync ? "ok" : slot === undefined ? "missing" : "differs";
         return { task, ip, port, weight, haproxy } as const;
       }),
     };

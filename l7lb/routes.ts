@@ -16,11 +16,11 @@ export function buildMaps({ routes, applications, challenges = new Map() }: Rout
   const byHost = Map.groupBy(routes, ({ host }) => host);
   const lines: Record<"routes" | "loose", [string, string][]> = { routes: [], loose: [] };
   for (const [host, hostRoutes] of byHost) {
-    const all = comparable(hostRoutes);
+    const all = normalizePathCase(hostRoutes);
     const seen = new Set<string>();
     for (const route of all) {
       const key = `${route.ignoreCase} ${route.path}`;
-      if (seen.has(key) || all.some((other) => hides(other, route))) continue;
+      if (seen.has(key) || all.some((other) => shadows(other, route))) continue;
       seen.add(key);
       lines[route.ignoreCase ? "loose" : "routes"].push([`${host}${route.path}`, route.backend]);
     }
@@ -29,24 +29,24 @@ export function buildMaps({ routes, applications, challenges = new Map() }: Rout
     .filter((host) => host.startsWith("*."))
     .sort((a, b) => b.length - a.length || (a < b ? -1 : 1))
     .map((host) => [host.slice(1), host] as const);
-  const named = [...applications].filter(([id]) => !/[\s\p{Cc}]/u.test(id));
-  return { ...lines, wildcards, applications: named, challenges: [...challenges] };
+  const validApplications = [...applications].filter(([id]) => !/[\s\p{Cc}]/u.test(id));
+  return { ...lines, wildcards, applications: validApplications, challenges: [...challenges] };
 }
 
 /**
  * HAProxy searches the case-insensitive map first. If a hostname has a path in that map, all its paths must go there.
  * Otherwise a short path could win over a longer one in the case-sensitive map.
  */
-function comparable(routes: readonly Route[]): readonly Route[] {
+function normalizePathCase(routes: readonly Route[]): readonly Route[] {
   if (!routes.some(({ ignoreCase }) => ignoreCase)) return routes;
   return routes.map((route) => ({ ...route, ignoreCase: true, path: route.path.toLowerCase() }));
 }
 
-function hides(other: Route, route: Route): boolean {
+function shadows(other: Route, route: Route): boolean {
   if (other.weight <= route.weight) return false;
   return other.ignoreCase ? route.path.toLowerCase().startsWith(other.path) : route.path.startsWith(other.path);
 }
 
-export function mapText(lines: Maps[MapName]): string {
+export function renderMap(lines: Maps[MapName]): string {
   return lines.map(([key, value]) => `${key} ${value}\n`).join("");
 }

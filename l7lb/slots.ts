@@ -9,7 +9,7 @@ export type Slot = Omit<Server, "task" | "mustProve">;
 export type Layout = ReadonlyMap<string, readonly (Slot | undefined)[]>;
 
 /** The minimum slot count, which leaves a small backend room for two overlapping deployments. */
-const MINIMUM = 8;
+const MIN_SLOTS = 8;
 
 /** Returns the slot's HAProxy server name. */
 export function slotName(index: number): string {
@@ -20,8 +20,8 @@ export function slotName(index: number): string {
  * Returns a backend's slot count. Allocates two slots per server, because a deployment starts new tasks before it stops
  * old ones. Keeps the current count if it is sufficient, because resizing requires a reload.
  */
-export function slotsFor(servers: number, present: number): number {
-  return servers <= present ? present : Math.max(MINIMUM, 2 * servers);
+export function computeSlotCount(servers: number, currentCount: number): number {
+  return servers <= currentCount ? currentCount : Math.max(MIN_SLOTS, 2 * servers);
 }
 
 /** An update to one slot. */
@@ -45,20 +45,20 @@ export interface SlotPlan {
 
 /** Plans the updates that make the slots match `servers`. Existing servers keep their slots. */
 export function planSlots(slots: readonly (Slot | undefined)[], servers: Backend["servers"]): SlotPlan {
-  const wanted = new Set(servers.map(endpointOf));
-  const held = new Map<string, number>();
-  for (const [index, slot] of slots.entries()) if (slot !== undefined) held.set(endpointOf(slot), index);
-  const free = freeSlots(slots, wanted);
-  const after = slots.map((slot) => (slot !== undefined && wanted.has(endpointOf(slot)) ? slot : undefined));
+  const desired = new Set(servers.map(endpointOf));
+  const indexByEndpoint = new Map<string, number>();
+  for (const [index, slot] of slots.entries()) if (slot !== undefined) indexByEndpoint.set(endpointOf(slot), index);
+  const free = listFreeSlots(slots, desired);
+  const after = slots.map((slot) => (slot !== undefined && desired.has(endpointOf(slot)) ? slot : undefined));
   const steps: SlotStep[] = [];
   let left = 0;
   for (const { task: _, mustProve, ...server } of servers) {
-    const index = held.get(endpointOf(server)) ?? free.shift();
+    const index = indexByEndpoint.get(endpointOf(server)) ?? free.shift();
     if (index === undefined) {
       left += 1;
       continue;
     }
-    const step = stepTo(server, index, after[index]);
+    const step = planSlotStep(server, index, after[index]);
     if (step !== undefined) steps.push(mustProve === true && step.to !== undefined ? { ...step, mustProve } : step);
     after[index] = server;
   }
@@ -66,22 +66,22 @@ export function planSlots(slots: readonly (Slot | undefined)[], servers: Backend
   const idle = slots.flatMap((slot, index) => {
     return slot !== undefined && slot.weight > 0 && after[index] === undefined ? [{ index, weight: 0 }] : [];
   });
-  const [starts, ends] = [steps.filter(({ weight }) => weight > 0), steps.filter(({ weight }) => weight === 0)];
-  return { steps: [...starts, ...ends, ...idle], after, left };
+  const [enabling, disabling] = [steps.filter(({ weight }) => weight > 0), steps.filter(({ weight }) => weight === 0)];
+  return { steps: [...enabling, ...disabling, ...idle], after, left };
 }
 
 /** Returns undefined if the slot is already up to date. */
-function stepTo({ weight, ...to }: Slot, index: number, before: Slot | undefined): SlotStep | undefined {
+function planSlotStep({ weight, ...to }: Slot, index: number, before: Slot | undefined): SlotStep | undefined {
   if (before === undefined || before.checkPort !== to.checkPort) return { index, to, weight };
   return before.weight === weight ? undefined : { index, weight };
 }
 
 /** Lists unused slots first, then the slots of removed servers. */
-function freeSlots(slots: readonly (Slot | undefined)[], wanted: ReadonlySet<string>): number[] {
+function listFreeSlots(slots: readonly (Slot | undefined)[], desired: ReadonlySet<string>): number[] {
   const indexes = slots.map((_, index) => index);
   const isGone = (index: number): boolean => {
     const slot = slots[index];
-    return slot !== undefined && !wanted.has(endpointOf(slot));
+    return slot !== undefined && !desired.has(endpointOf(slot));
   };
   return [...indexes.filter((index) => slots[index] === undefined), ...indexes.filter(isGone)];
 }

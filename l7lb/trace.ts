@@ -1,5 +1,5 @@
 import { endpointOf, type Pool, type Route } from "./pool.ts";
-import { backendEntries, type PoolReport, type ServerEntry } from "./report.ts";
+import { listBackendEntries, type PoolReport, type ServerEntry } from "./report.ts";
 
 /** One step on the path from a URL to a task. */
 export interface L7Hop {
@@ -35,11 +35,11 @@ export interface TraceInput {
 /** Traces a request through HAProxy's routing. The first hop that is not `ok` identifies the problem. */
 export function traceUrl(request: L7TraceRequest, input: TraceInput): L7Trace {
   const pools = [...input.pools];
-  if (pools.length === 0) return ends(fail("pool", "this node has no layer 7 load balancer (setting l7)"));
+  if (pools.length === 0) return singleHopTrace(fail("pool", "this node has no layer 7 load balancer (setting l7)"));
   const report = pools.find(({ pool }) => pool().frontends.some(({ port }) => port === request.port));
   const ports = pools.flatMap(({ pool }) => pool().frontends.map(({ port }) => port));
   if (report === undefined) {
-    return ends(
+    return singleHopTrace(
       fail(
         "frontend",
         `no load balancer on this node listens on port ${request.port}; configured ports: ${ports.join(", ")}`,
@@ -55,38 +55,38 @@ export function traceUrl(request: L7TraceRequest, input: TraceInput): L7Trace {
       : fail("pool", `HAProxy reconciliation failed for pool ${report.name}: ${failure}`),
   ];
   if (request.isTls !== (frontend?.tls !== undefined)) {
-    const speaks = request.isTls ? "without TLS" : "with TLS only";
-    hops.push(fail("frontend", `port ${request.port} is served ${speaks}`));
-  } else if (request.isTls) hops.push(certificateHop(request.host, input.certificates));
-  const found = frontend?.by === "routes" ? routeFor(request, pool.routes) : undefined;
+    const tlsMode = request.isTls ? "without TLS" : "with TLS only";
+    hops.push(fail("frontend", `port ${request.port} is served ${tlsMode}`));
+  } else if (request.isTls) hops.push(traceCertificate(request.host, input.certificates));
+  const found = frontend?.by === "routes" ? selectRoute(request, pool.routes) : undefined;
   const name = found?.backend ?? frontend?.fallback;
   if (name === undefined) return { hops: [...hops, explainMissingRoute(request, report, pool, input)], servers: [] };
-  hops.push(pass("route", found === undefined ? `port ${request.port} routes to ${name}` : routeText(found)));
-  const servers = backendEntries(report).find((entry) => entry.name === name)?.servers ?? [];
-  return { hops: [...hops, ...serverHops(name, servers)], servers: servers.filter(({ weight }) => weight > 0) };
+  hops.push(pass("route", found === undefined ? `port ${request.port} routes to ${name}` : describeRoute(found)));
+  const servers = listBackendEntries(report).find((entry) => entry.name === name)?.servers ?? [];
+  return { hops: [...hops, ...traceServers(name, servers)], servers: servers.filter(({ weight }) => weight > 0) };
 }
 
 /** Selects a route as HAProxy does: exact names before wildcards, wildcards before `*`, then the longest path. */
-export function routeFor(
+export function selectRoute(
   { host, path }: Pick<L7TraceRequest, "host" | "path">,
   routes: readonly Route[],
 ): Route | undefined {
-  const fits = (route: Route): boolean => {
+  const matchesPath = (route: Route): boolean => {
     return route.ignoreCase ? path.toLowerCase().startsWith(route.path) : path.startsWith(route.path);
   };
-  const wild = routes
+  const wildcards = routes
     .map((route) => route.host)
     .filter((name) => name.startsWith("*.") && host.endsWith(name.slice(1)));
-  const [longest] = wild.sort((a, b) => b.length - a.length);
-  for (const name of [host, longest, "*"]) {
-    const all = routes.filter((route) => route.host === name && fits(route));
+  const [bestWildcard] = wildcards.sort((a, b) => b.length - a.length);
+  for (const name of [host, bestWildcard, "*"]) {
+    const all = routes.filter((route) => route.host === name && matchesPath(route));
     const [best] = all.sort((a, b) => b.weight - a.weight || b.path.length - a.path.length);
     if (best !== undefined) return best;
   }
   return undefined;
 }
 
-function certificateHop(host: string, certificates: TraceInput["certificates"]): L7Hop {
+function traceCertificate(host: string, certificates: TraceInput["certificates"]): L7Hop {
   const parent = host.replace(/^[^.]+/, "*");
   for (const [file, names] of certificates) {
     if (names.includes(host) || names.includes(parent)) return pass("certificate", `${file} covers ${host}`);
@@ -96,7 +96,7 @@ function certificateHop(host: string, certificates: TraceInput["certificates"]):
 }
 
 function explainMissingRoute({ host, path }: L7TraceRequest, report: PoolReport, pool: Pool, input: TraceInput): L7Hop {
-  const problem = [...report.problems()].find(({ problem: said }) => said.includes(host));
+  const problem = [...report.problems()].find(({ problem: message }) => message.includes(host));
   if (problem !== undefined) {
     return fail("label", `${problem.object}, ${problem.at ?? ""}: ${problem.problem}; ${problem.remedy}`);
   }
@@ -108,11 +108,11 @@ function explainMissingRoute({ host, path }: L7TraceRequest, report: PoolReport,
   return fail("route", `no task in pool ${report.name} has a HAPROXY_0_VHOST label for ${host}${hint}`);
 }
 
-function routeText({ host, path, backend }: Route): string {
+function describeRoute({ host, path, backend }: Route): string {
   return `${host}${path} routes to ${backend}`;
 }
 
-function serverHops(name: string, servers: readonly ServerEntry[]): L7Hop[] {
+function traceServers(name: string, servers: readonly ServerEntry[]): L7Hop[] {
   if (servers.length === 0) return [fail("backend", `${name} has no running task`)];
   const usable = servers.filter(({ weight }) => weight > 0);
   if (usable.length === 0) {
@@ -126,7 +126,7 @@ function serverHops(name: string, servers: readonly ServerEntry[]): L7Hop[] {
   ];
 }
 
-function ends(hop: L7Hop): L7Trace {
+function singleHopTrace(hop: L7Hop): L7Trace {
   return { hops: [hop], servers: [] };
 }
 

@@ -11,26 +11,26 @@ const TRIES = MAX_STEP_MS / PAUSE_MS;
  * Returns the parent cgroup for a host's Docker containers. Cgroups are the only lab resources outside its namespaces
  * and directory. The name includes a hash of the directory to separate labs with the same name.
  */
-export function cgroupOf(layout: LabLayout, node: string): string {
-  return `${prefixOf(layout)}${node}`;
+export function cgroupName(layout: LabLayout, node: string): string {
+  return `${cgroupPrefix(layout)}${node}`;
 }
 
-function prefixOf({ dir, name }: LabLayout): string {
+function cgroupPrefix({ dir, name }: LabLayout): string {
   return `dcos-net-${name}-${Bun.hash.crc32(dir).toString(16)}-`;
 }
 
 /** Removes a lab's cgroups from all v1 and v2 hierarchies, waiting for killed processes to exit. */
 export async function removeCgroups(files: Files, layout: LabLayout): Promise<void> {
-  const prefix = prefixOf(layout);
-  for (const parent of [ROOT, ...childrenOf(files, ROOT)]) {
-    for (const path of childrenOf(files, parent)) {
+  const prefix = cgroupPrefix(layout);
+  for (const parent of [ROOT, ...listSubdirectories(files, ROOT)]) {
+    for (const path of listSubdirectories(files, parent)) {
       if (path.startsWith(`${parent}/${prefix}`)) await removeTree(files, path);
     }
   }
 }
 
 async function removeTree(files: Files, path: string): Promise<void> {
-  for (const child of childrenOf(files, path)) await removeTree(files, child);
+  for (const child of listSubdirectories(files, path)) await removeTree(files, child);
   for (let tries = 1; ; tries++) {
     try {
       files.removeDirectory(path);
@@ -43,7 +43,7 @@ async function removeTree(files: Files, path: string): Promise<void> {
 }
 
 /** Returns the paths of all subdirectories. */
-function childrenOf(files: Files, path: string): string[] {
+function listSubdirectories(files: Files, path: string): string[] {
   const paths = files.list(path).map((name) => `${path}/${name}`);
   return paths.filter((child) => files.stat(child)?.type === "directory");
 }

@@ -1,14 +1,14 @@
 import { closeSync, existsSync, openSync, readdirSync, rmSync } from "node:fs";
-import { netnsIdentity, type ProcessId, processesIn, processOf, terminateProcesses } from "../host/process.ts";
+import { listProcessesIn, netnsIdentity, type ProcessId, processOf, terminateProcesses } from "../host/process.ts";
 import { formatIp, parsePrefix } from "../lib/address.ts";
 import { NetError } from "../lib/error.ts";
 import type { Files } from "../lib/files.ts";
-import { listFile } from "../overlay/cni-config.ts";
+import { conflistFileName } from "../overlay/cni-config.ts";
 import { waitForDrain } from "./drain.ts";
-import { inNamespace, type Lab, type LabContext, locked } from "./lab.ts";
+import { inNamespace, type Lab, type LabContext, withLabLock } from "./lab.ts";
 import { type ContainerLayout, containerLayout, type LabLayout, type NodeLayout, nodeLayout } from "./layout.ts";
-import { type Attachment, attach, detach, type PortMapping, pluginConfigs } from "./runtime.ts";
-import { endTaskFile, removeTaskFile, writeTaskFile } from "./task-file.ts";
+import { type Attachment, attach, buildPluginConfigs, detach, type PortMapping } from "./runtime.ts";
+import { markTaskKilling, removeTaskFile, writeTaskFile } from "./task-file.ts";
 
 const IFNAME = "eth0";
 const GRACE_MS = 2000;
@@ -58,24 +58,24 @@ export interface RunningContainer {
  * command in a new session. Rolls back on failure.
  */
 export async function runContainer(context: LabContext, lab: Lab, options: RunOptions): Promise<RunningContainer> {
-  return locked(context, lab.layout, async () => {
+  return withLabLock(context, lab.layout, async () => {
     rejectDuplicateName(context.files, lab, options.name);
     const paths = containerLayout(options.node, options.name);
-    const record = recordOf(context.files, options, paths);
+    const record = buildRecord(context.files, options, paths);
     context.files.makeDirectory(paths.dir);
     writeRecord(context.files, paths, record);
     try {
       return await createContainer(context, lab, options, paths, record);
     } catch (error) {
-      await remove(context, lab.layout, record);
+      await removeContainer(context, lab.layout, record);
       throw error;
     }
   });
 }
 
-function recordOf(files: Files, options: RunOptions, paths: ContainerLayout): ContainerRecord {
+function buildRecord(files: Files, options: RunOptions, paths: ContainerLayout): ContainerRecord {
   const { name, node, overlay, command, publish, vips } = options;
-  const source = `${node.cniDir}/${listFile(overlay)}`;
+  const source = `${node.cniDir}/${conflistFileName(overlay)}`;
   const conflist = files.read(source);
   if (conflist === undefined) {
     const names = readdirSync(node.cniDir).flatMap((file) => /^(.*)-net\.conflist$/.exec(file)?.[1] ?? []);
@@ -85,7 +85,7 @@ function recordOf(files: Files, options: RunOptions, paths: ContainerLayout): Co
       remedy: "select an existing overlay with --overlay",
     });
   }
-  const plugins = pluginConfigs(new TextDecoder().decode(conflist), source, publish, node.cniLog);
+  const plugins = buildPluginConfigs(new TextDecoder().decode(conflist), source, publish, node.cniLog);
   const attachment = { containerId: name, netns: paths.netns, ifname: IFNAME, plugins };
   return { version: 1, name, node: node.name, overlay, command, publish, vips, attachment };
 }
@@ -160,25 +160,29 @@ export function findProgram(command: readonly string[], layout: LabLayout): stri
  * drained first, as it would be under Mesos.
  */
 export async function stopContainer(context: LabContext, lab: Lab, name: string): Promise<void> {
-  await locked(context, lab.layout, async () => {
-    const record = containerOf(context.files, lab, name);
+  await withLabLock(context, lab.layout, async () => {
+    const record = findContainer(context.files, lab, name);
     const { tasks } = nodeLayout(lab.layout, record.node);
-    if (record.vips.length > 0 && endTaskFile(context.files, tasks, name)) {
+    if (record.vips.length > 0 && markTaskKilling(context.files, tasks, name)) {
       await waitForDrain(context, lab, record.addresses ?? []);
       await Bun.sleep(FINISH_MS);
     }
-    await remove(context, lab.layout, record);
+    await removeContainer(context, lab.layout, record);
   });
 }
 
-async function remove({ kernel, files }: LabContext, layout: LabLayout, record: ContainerRecord): Promise<void> {
+async function removeContainer(
+  { kernel, files }: LabContext,
+  layout: LabLayout,
+  record: ContainerRecord,
+): Promise<void> {
   const node = nodeLayout(layout, record.node);
   // Deregister the task before stopping it.
   removeTaskFile(files, node.tasks, record.name);
   const paths = containerLayout(node, record.name);
   const identity = netnsIdentity(paths.netns);
   const inside = new Set(identity === undefined ? [] : [identity]);
-  if (!(await terminateProcesses(() => processesIn(inside), GRACE_MS))) {
+  if (!(await terminateProcesses(() => listProcessesIn(inside), GRACE_MS))) {
     throw new NetError("busy", {
       tried: `stop container ${record.name}`,
       said: "the container's processes did not exit",
@@ -191,7 +195,7 @@ async function remove({ kernel, files }: LabContext, layout: LabLayout, record: 
 }
 
 /** Lists a lab's containers, ordered by host and then by name. */
-export function containersOf(files: Files, lab: Lab): ContainerRecord[] {
+export function listContainers(files: Files, lab: Lab): ContainerRecord[] {
   return lab.nodes.flatMap((node) => {
     if (!existsSync(node.containers)) return [];
     return readdirSync(node.containers)
@@ -201,8 +205,8 @@ export function containersOf(files: Files, lab: Lab): ContainerRecord[] {
 }
 
 /** Finds a container by name. Throws `not-found` with a list of existing containers. */
-export function containerOf(files: Files, lab: Lab, name: string): ContainerRecord {
-  const all = containersOf(files, lab);
+export function findContainer(files: Files, lab: Lab, name: string): ContainerRecord {
+  const all = listContainers(files, lab);
   const found = all.find((record) => record.name === name);
   if (found !== undefined) return found;
   const names = all.map((record) => record.name).join(", ");
@@ -214,7 +218,7 @@ export function containerOf(files: Files, lab: Lab, name: string): ContainerReco
 }
 
 function rejectDuplicateName(files: Files, lab: Lab, name: string): void {
-  const other = containersOf(files, lab).find((record) => record.name === name);
+  const other = listContainers(files, lab).find((record) => record.name === name);
   if (other === undefined) return;
   throw new NetError("already-exists", {
     tried: `start container ${name}`,

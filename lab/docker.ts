@@ -4,7 +4,7 @@ import { isAlive, type ProcessId, processOf } from "../host/process.ts";
 import { NetError } from "../lib/error.ts";
 import { readWhole } from "../lib/stream.ts";
 import { readLastLines } from "../lib/text-file.ts";
-import { cgroupOf } from "./cgroup.ts";
+import { cgroupName } from "./cgroup.ts";
 import { inNamespace, type LabContext } from "./lab.ts";
 import { type LabLayout, type NodeLayout, nodeLayout } from "./layout.ts";
 import { MAX_STEP_MS } from "./limit.ts";
@@ -24,7 +24,7 @@ const PROGRAMS = { dockerd: "docker.io", docker: "docker.io", containerd: "conta
  * The script hides /run and /etc/docker to isolate dockerd from the machine's own Docker and containerd. It mounts the
  * lab host's links under /sys, where Docker 28 reads bridge state. Writes to /etc and /opt are discarded.
  */
-const HOST = `
+const DOCKER_HOST_SCRIPT = `
 set -e
 mkdir -p "$1/plugins" "$1/run"
 mount -t tmpfs -o mode=755 docker-host "$1/run"
@@ -92,8 +92,8 @@ export async function startEngines(
 ): Promise<void> {
   // Docker versions before 28 do not support IPv6-only networks.
   const networks = overlays.filter(({ subnet }) => subnet !== undefined).map(({ name }) => name);
-  const places = nodes.map(({ name }) => nodeLayout(layout, name));
-  await Promise.all(places.map((paths) => startEngine(context, layout, paths, networks, signal)));
+  const layouts = nodes.map(({ name }) => nodeLayout(layout, name));
+  await Promise.all(layouts.map((paths) => startEngine(context, layout, paths, networks, signal)));
   context.out.note(`Docker is running on every host, with networks: ${networks.join(" ")}`);
 }
 
@@ -109,7 +109,7 @@ async function startEngine(
   const log = openSync(`${paths.docker}/dockerd.log`, "a", 0o644);
   const options = [
     ...["--host=unix:///run/host/engine.sock", "--data-root=/run/host/data"],
-    ...["--exec-opt=native.cgroupdriver=cgroupfs", `--cgroup-parent=${cgroupOf(layout, paths.name)}`],
+    ...["--exec-opt=native.cgroupdriver=cgroupfs", `--cgroup-parent=${cgroupName(layout, paths.name)}`],
   ];
   try {
     const child = await inNamespace(kernel, paths.netns, (host) =>
@@ -117,7 +117,7 @@ async function startEngine(
         Bun.spawn(
           [
             ...["unshare", "--mount", "--pid", "--fork", "--mount-proc", "--kill-child"],
-            ...["sh", "-c", HOST, "docker-host", paths.docker, RESOLVER, ...options],
+            ...["sh", "-c", DOCKER_HOST_SCRIPT, "docker-host", paths.docker, RESOLVER, ...options],
           ],
           {
             cwd: "/",
@@ -129,13 +129,13 @@ async function startEngine(
       ),
     );
     child.unref();
-    await untilReady(paths, processOf(child.pid), networks, signal);
+    await waitForEngine(paths, processOf(child.pid), networks, signal);
   } finally {
     closeSync(log);
   }
 }
 
-async function untilReady(
+async function waitForEngine(
   paths: NodeLayout,
   engine: ProcessId | undefined,
   networks: readonly string[],
@@ -144,20 +144,20 @@ async function untilReady(
   const start = performance.now();
   while (engine !== undefined && isAlive(engine) && performance.now() - start < MAX_STEP_MS) {
     signal.throwIfAborted();
-    const present = await networksOf(engineSocket(paths.docker));
+    const present = await fetchNetworkNames(engineSocket(paths.docker));
     if (present !== undefined && networks.every((name) => present.includes(name))) return;
     await Bun.sleep(POLL_MS);
   }
-  const end = (readLastLines(`${paths.docker}/dockerd.log`, 3) ?? []).join(" | ");
+  const logTail = (readLastLines(`${paths.docker}/dockerd.log`, 3) ?? []).join(" | ");
   throw new NetError("unavailable", {
     tried: `start the Docker engine of host ${paths.name}`,
-    said: `the overlay networks were not created; last log lines: ${end}`,
+    said: `the overlay networks were not created; last log lines: ${logTail}`,
     remedy: "run `dcos-net preflight` to check this machine's requirements",
   });
 }
 
 /** Returns the engine's network names, or undefined if it does not respond. */
-async function networksOf(unix: string): Promise<readonly string[] | undefined> {
+async function fetchNetworkNames(unix: string): Promise<readonly string[] | undefined> {
   try {
     const response = await fetch("http://docker/networks", { unix, signal: AbortSignal.timeout(REQUEST_TIMEOUT_MS) });
     const answer = new TextDecoder().decode(await readWhole(response.body, MAX_RESPONSE_BYTES));

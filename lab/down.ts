@@ -1,8 +1,8 @@
 import { readFileSync, rmSync } from "node:fs";
-import { netnsIdentity, processesIn, terminateProcesses } from "../host/process.ts";
+import { listProcessesIn, netnsIdentity, terminateProcesses } from "../host/process.ts";
 import { hasErrno, NetError } from "../lib/error.ts";
 import { removeCgroups } from "./cgroup.ts";
-import { type LabContext, labNames, locked } from "./lab.ts";
+import { type LabContext, listLabNames, withLabLock } from "./lab.ts";
 import { labLayout } from "./layout.ts";
 
 const GRACE_MS = 2000;
@@ -20,15 +20,15 @@ export interface LabCleanupResult {
  */
 export async function labDown(context: LabContext, name: string): Promise<LabCleanupResult> {
   const layout = labLayout(context.root, name);
-  const present = labNames(context.root);
+  const present = listLabNames(context.root);
   if (!present.includes(name)) {
     const said = present.length === 0 ? "no lab is up" : `existing labs: ${present.join(", ")}`;
     const remedy = present.length === 0 ? "no cleanup is needed" : "select a lab with --lab";
     throw new NetError("not-found", { tried: `remove lab ${name}`, said, remedy });
   }
-  return locked(context, layout, async () => {
-    const namespaces = mountsBelow(layout.dir);
-    const processes = await endAll(namespaces, name);
+  return withLabLock(context, layout, async () => {
+    const namespaces = listMountsBelow(layout.dir);
+    const processes = await terminateLabProcesses(namespaces, name);
     await removeCgroups(context.files, layout);
     for (const path of namespaces) context.kernel.deleteNetns(path);
     rmSync(layout.dir, { recursive: true, force: true });
@@ -37,16 +37,16 @@ export async function labDown(context: LabContext, name: string): Promise<LabCle
   });
 }
 
-async function endAll(namespaces: readonly string[], name: string): Promise<number> {
+async function terminateLabProcesses(namespaces: readonly string[], name: string): Promise<number> {
   const identities = new Set(namespaces.flatMap((path) => netnsIdentity(path) ?? []));
   // An unmounted namespace file is a regular file and matches no process. Always exclude our own namespace.
   identities.delete(netnsIdentity("/proc/self/ns/net") ?? "");
-  const found = processesIn(identities).length;
-  if (await terminateProcesses(() => processesIn(identities), GRACE_MS)) return found;
-  const left = processesIn(identities).map(({ pid }) => pid);
+  const found = listProcessesIn(identities).length;
+  if (await terminateProcesses(() => listProcessesIn(identities), GRACE_MS)) return found;
+  const survivors = listProcessesIn(identities).map(({ pid }) => pid);
   throw new NetError("busy", {
     tried: `remove lab ${name}`,
-    said: `these processes did not exit: ${left.join(", ")}`,
+    said: `these processes did not exit: ${survivors.join(", ")}`,
     remedy: "kill the processes, then try again",
   });
 }
@@ -64,7 +64,7 @@ function removeIfEmpty({ files }: LabContext, directory: string): void {
  * Lists the mount points below a directory. They are field 5 of /proc/self/mountinfo, which escapes whitespace in octal
  * (proc(5)).
  */
-function mountsBelow(dir: string): string[] {
+function listMountsBelow(dir: string): string[] {
   const lines = readFileSync("/proc/self/mountinfo", "utf8").split("\n");
   const paths = lines.map((line) => line.split(" ")[4] ?? "");
   const decoded = paths.map((path) =>

@@ -23,10 +23,10 @@ export async function resolveUrl(server: string, url: URL): Promise<URL> {
   if (tryParseIp(url.hostname.replace(/^\[|\]$/g, "")) !== undefined) return url;
   const resolver = new Resolver({ timeout: RESOLVE_MS, tries: 4 });
   resolver.setServers([server]);
-  const said: string[] = [];
-  for (const ask of [() => resolver.resolve4(url.hostname), () => resolver.resolve6(url.hostname)]) {
-    const [address] = await ask().catch((error: unknown) => {
-      said.push(messageOf(error));
+  const errors: string[] = [];
+  for (const query of [() => resolver.resolve4(url.hostname), () => resolver.resolve6(url.hostname)]) {
+    const [address] = await query().catch((error: unknown) => {
+      errors.push(messageOf(error));
       return [];
     });
     if (address === undefined) continue;
@@ -36,7 +36,7 @@ export async function resolveUrl(server: string, url: URL): Promise<URL> {
   }
   throw new NetError("not-found", {
     tried: `resolve ${url.hostname} using ${server}`,
-    said: said.join("; "),
+    said: errors.join("; "),
     remedy: "see `dcos-net dns query`",
   });
 }
@@ -52,7 +52,7 @@ export async function fetchOnce(
   host = url.host,
   ca?: string,
 ): Promise<FetchResult> {
-  const giveUp = performance.now() + waitMs;
+  const deadline = performance.now() + waitMs;
   for (;;) {
     const start = performance.now();
     try {
@@ -64,7 +64,7 @@ export async function fetchOnce(
       const { bytes, text } = await readBody(response);
       return { status: response.status, bytes, milliseconds: performance.now() - start, text };
     } catch (error) {
-      if (performance.now() >= giveUp || !isRefused(error)) {
+      if (performance.now() >= deadline || !isRefused(error)) {
         throw new NetError("unavailable", {
           tried: `fetch ${url.href}`,
           said: messageOf(error),
@@ -94,7 +94,7 @@ function isRefused(error: unknown): boolean {
 }
 
 /** `200  10485760 bytes  0.123 s  81.3 MB/s` */
-export function fetchedLine({ status, bytes, milliseconds }: FetchResult): string {
+export function formatFetchResult({ status, bytes, milliseconds }: FetchResult): string {
   const seconds = milliseconds / 1000;
   return `${status}  ${bytes} bytes  ${seconds.toFixed(3)} s  ${(bytes / 1e6 / seconds).toFixed(1)} MB/s`;
 }

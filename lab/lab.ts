@@ -33,7 +33,7 @@ export interface Lab {
 }
 
 /** Returns the sorted names of all labs, including partially created ones. */
-export function labNames(root: string): string[] {
+export function listLabNames(root: string): string[] {
   try {
     return readdirSync(root).sort();
   } catch {
@@ -44,7 +44,7 @@ export function labNames(root: string): string[] {
 /** Opens a lab. Throws `not-found` with a list of existing labs, or `unavailable` if its startup is incomplete. */
 export function openLab(root: string, name: string): Lab {
   const layout = labLayout(root, name);
-  const present = labNames(root);
+  const present = listLabNames(root);
   if (!present.includes(name)) {
     throw new NetError("not-found", {
       tried: `find lab ${name}`,
@@ -72,7 +72,7 @@ function readRecord(layout: LabLayout): LabRecord | undefined {
 }
 
 /** Finds a host by number (`2`) or name (`n2`). Throws `not-found`. */
-export function nodeOf(lab: Lab, name: string): NodeLayout {
+export function findLabNode(lab: Lab, name: string): NodeLayout {
   const node = lab.nodes.find((candidate) => candidate.name === name || candidate.name === `n${name}`);
   if (node !== undefined) return node;
   const names = lab.nodes.map((candidate) => candidate.name).join(", ");
@@ -108,7 +108,7 @@ export async function inNamespace<T>(
 }
 
 /** Runs `action` while no other command changes the lab. */
-export async function locked<T>({ files }: LabContext, layout: LabLayout, action: () => Promise<T>): Promise<T> {
+export async function withLabLock<T>({ files }: LabContext, layout: LabLayout, action: () => Promise<T>): Promise<T> {
   const lock: FileLock = files.lock(layout.lock, MAX_STEP_MS);
   try {
     return await action();

@@ -8,23 +8,25 @@ const PROTOCOLS = ["tcp", "udp", "sctp"] as const;
 export function parsePublish(text: string): PortMapping {
   const match = /^(?:(?:\[([^\]]*)\]|([^:[\]]*)):)?(\d{1,5}):(\d{1,5})(?:\/([a-z]+))?$/.exec(text);
   const [, address6, address4, host = "", container = "", name = "tcp"] = match ?? [];
-  const hostPort = portOf(host, text);
-  const containerPort = portOf(container, text);
+  const hostPort = parsePort(host, text);
+  const containerPort = parsePort(container, text);
   const protocol = PROTOCOLS.find((known) => known === name);
-  if (protocol === undefined) throw refusal(text, `the protocol must be one of ${PROTOCOLS.join(", ")}`);
+  if (protocol === undefined) throw invalidMappingError(text, `the protocol must be one of ${PROTOCOLS.join(", ")}`);
   const hostIP = address6 ?? address4;
   if (hostIP === undefined) return { hostPort, containerPort, protocol };
-  if (tryParseIp(hostIP) === undefined) throw refusal(text, `${JSON.stringify(hostIP)} isn't an IP address`);
+  if (tryParseIp(hostIP) === undefined)
+    throw invalidMappingError(text, `${JSON.stringify(hostIP)} isn't an IP address`);
   return { hostPort, containerPort, protocol, hostIP };
 }
 
-function portOf(digits: string, text: string): number {
+function parsePort(digits: string, text: string): number {
   const port = Number(digits);
-  if (digits === "" || port < 1 || port > 65_535) throw refusal(text, "a port must be a number from 1 to 65535");
+  if (digits === "" || port < 1 || port > 65_535)
+    throw invalidMappingError(text, "a port must be a number from 1 to 65535");
   return port;
 }
 
-function refusal(text: string, said: string): NetError {
+function invalidMappingError(text: string, said: string): NetError {
   return new NetError("invalid", {
     tried: `publish ${JSON.stringify(text.slice(0, 100))}`,
     said,

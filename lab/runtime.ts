@@ -41,7 +41,7 @@ const PATH = "/usr/sbin:/usr/bin:/sbin:/bin";
  * Expands a network configuration list (CNI spec 1.0.0, section 1) into plugin configurations. Adds the list's name and
  * version, supported capability arguments and the log path. Throws `invalid` if the list has no plugins.
  */
-export function pluginConfigs(
+export function buildPluginConfigs(
   conflist: string,
   source: string,
   portMappings: readonly PortMapping[],
@@ -58,13 +58,13 @@ export function pluginConfigs(
   return list.plugins.map((plugin: PluginConfig) => {
     const { capabilities, ...rest } = plugin;
     const offered = capabilities as { portMappings?: boolean } | undefined;
-    const wanted = portMappings.length > 0 && offered?.portMappings === true;
+    const passesPorts = portMappings.length > 0 && offered?.portMappings === true;
     return {
       ...rest,
       type: plugin.type,
       cniVersion: list.cniVersion,
       name: list.name,
-      ...(wanted ? { runtimeConfig: { portMappings } } : {}),
+      ...(passesPorts ? { runtimeConfig: { portMappings } } : {}),
       dcosNet: { logFile },
     };
   });
@@ -75,17 +75,22 @@ export async function attach(host: PluginHost, attachment: Attachment): Promise<
   let result: unknown;
   for (const plugin of attachment.plugins) {
     const config = result === undefined ? plugin : { ...plugin, prevResult: result };
-    result = JSON.parse(await call(host, "ADD", attachment, config));
+    result = JSON.parse(await callPlugin(host, "ADD", attachment, config));
   }
   return result as AttachResult;
 }
 
 /** Runs DEL on each plugin in reverse order. Succeeds even if the container is not attached. */
 export async function detach(host: PluginHost, attachment: Attachment): Promise<void> {
-  for (const plugin of attachment.plugins.toReversed()) await call(host, "DEL", attachment, plugin);
+  for (const plugin of attachment.plugins.toReversed()) await callPlugin(host, "DEL", attachment, plugin);
 }
 
-async function call(host: PluginHost, verb: string, attachment: Attachment, config: PluginConfig): Promise<string> {
+async function callPlugin(
+  host: PluginHost,
+  verb: string,
+  attachment: Attachment,
+  config: PluginConfig,
+): Promise<string> {
   const { containerId, netns, ifname } = attachment;
   const child = host.kernel.enter(() =>
     Bun.spawn([`${host.bin}/${config.type}`], {
@@ -108,13 +113,13 @@ async function call(host: PluginHost, verb: string, attachment: Attachment, conf
   throw new NetError("unavailable", {
     tried: `run CNI ${verb} with plugin ${config.type} for container ${containerId}`,
     said:
-      refusalOf(output) ??
+      parsePluginError(output) ??
       (errors.trim() || `the plugin exited with ${child.signalCode ?? `status ${child.exitCode}`}`),
   });
 }
 
 /** Extracts the message from a plugin's error response (CNI spec 1.0.0, "Error"). */
-function refusalOf(output: string): string | undefined {
+function parsePluginError(output: string): string | undefined {
   try {
     const { code, msg, details } = JSON.parse(output) as { code?: number; msg?: string; details?: string };
     return `${msg ?? "no message"} (code ${code})${details ? `: ${details}` : ""}`;

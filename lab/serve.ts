@@ -20,7 +20,8 @@ export function serve({ port, text, out }: ServeOptions): { stop(): Promise<void
     Bun.serve({
       hostname,
       port,
-      fetch: (request, server) => answer(new URL(request.url).pathname, text, server.requestIP(request)?.address),
+      fetch: (request, server) =>
+        handleRequest(new URL(request.url).pathname, text, server.requestIP(request)?.address),
     });
   let server: ReturnType<typeof start>;
   try {
@@ -33,16 +34,16 @@ export function serve({ port, text, out }: ServeOptions): { stop(): Promise<void
   return { port: server.port ?? port, stop: () => server.stop(true) };
 }
 
-function answer(path: string, text: string, client: string | undefined): Response {
+function handleRequest(path: string, text: string, client: string | undefined): Response {
   const [, digits] = /^\/bytes\/(\d{1,12})$/.exec(path) ?? [];
-  if (digits !== undefined && Number(digits) <= MAX_BYTES) return bytes(Number(digits));
+  if (digits !== undefined && Number(digits) <= MAX_BYTES) return streamBytes(Number(digits));
   if (path !== "/") return new Response("not found; use / or /bytes/N\n", { status: 404 });
   const mapped = client?.replace(/^::ffff:/, "") ?? "unknown";
   return new Response(`${text}\nserver ${ownAddresses().join(" ")}\nclient ${mapped}\n`);
 }
 
 /** Streams `count` bytes on demand. */
-function bytes(count: number): Response {
+function streamBytes(count: number): Response {
   let left = count;
   const body = new ReadableStream<Uint8Array>({
     pull(controller) {

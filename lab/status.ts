@@ -1,10 +1,10 @@
 import { readFileSync } from "node:fs";
 import type { ClusterSummary } from "../cluster/source.ts";
-import { age, table } from "../host/output.ts";
+import { formatAge, table } from "../host/output.ts";
 import { isAlive } from "../host/process.ts";
-import { healthOf, readStatus } from "../host/status-file.ts";
+import { assessHealth, readStatus } from "../host/status-file.ts";
 import type { Kernel } from "../kernel/kernel.ts";
-import { containersOf } from "./container.ts";
+import { listContainers } from "./container.ts";
 import { inNamespace, type Lab, type LabContext } from "./lab.ts";
 import type { NodeLayout } from "./layout.ts";
 import type { PortMapping } from "./runtime.ts";
@@ -54,11 +54,11 @@ export interface LabStatus {
 }
 
 /** Collects a lab's status from each host's agent and network namespace. */
-export async function labStatus(context: LabContext, lab: Lab, now: number): Promise<LabStatus> {
+export async function collectLabStatus(context: LabContext, lab: Lab, now: number): Promise<LabStatus> {
   const nodes = await Promise.all(
-    lab.record.nodes.map((node, index) => nodeStatus(context, node, lab.nodes[index], now)),
+    lab.record.nodes.map((node, index) => collectNodeStatus(context, node, lab.nodes[index], now)),
   );
-  const containers = containersOf(context.files, lab).map((record): LabContainerStatus => {
+  const containers = listContainers(context.files, lab).map((record): LabContainerStatus => {
     const { name, node, overlay, addresses = [], publish, vips, process: started, command, attachment } = record;
     const state = started === undefined ? "half made" : isAlive(started) ? "running" : "ended";
     const { netns } = attachment;
@@ -68,15 +68,15 @@ export async function labStatus(context: LabContext, lab: Lab, now: number): Pro
   return { name: lab.layout.name, healthy, nodes, containers };
 }
 
-async function nodeStatus(
+async function collectNodeStatus(
   { kernel, files }: LabContext,
   node: LabNode,
-  place: NodeLayout | undefined,
+  paths: NodeLayout | undefined,
   now: number,
 ): Promise<LabNodeStatus> {
-  if (place === undefined) throw new Error("the lab host has no layout");
-  const status = readStatus(files, place.runDir);
-  const { healthy, news } = healthOf(status, place.runDir);
+  if (paths === undefined) throw new Error("the lab host has no layout");
+  const status = readStatus(files, paths.runDir);
+  const { healthy, news } = assessHealth(status, paths.runDir);
   return {
     ...node,
     agent: { pid: status?.process.pid, healthy, news },
@@ -85,21 +85,21 @@ async function nodeStatus(
     repairs: status?.counts.repairs ?? 0,
     lastSuccessAgeMs: status?.lastSuccess === undefined ? undefined : now - Date.parse(status.lastSuccess),
     mtu: status?.mtu?.bytes,
-    tunnel: await inNamespace(kernel, place.netns, tunnelCounters),
+    tunnel: await inNamespace(kernel, paths.netns, readTunnelCounters),
   };
 }
 
-function tunnelCounters(host: Kernel): LinkCounters | undefined {
+function readTunnelCounters(host: Kernel): LinkCounters | undefined {
   const device = host.links().find(({ kind }) => kind === "vxlan");
   if (device === undefined) return undefined;
-  return countersOf(
+  return parseLinkCounters(
     host.enter(() => readFileSync("/proc/thread-self/net/dev", "utf8")),
     device.name,
   );
 }
 
 /** Parses one link's counters from /proc/net/dev. Returns undefined if the link is not listed. */
-export function countersOf(text: string, link: string): LinkCounters | undefined {
+export function parseLinkCounters(text: string, link: string): LinkCounters | undefined {
   const line = text.split("\n").find((candidate) => candidate.trimStart().startsWith(`${link}:`));
   if (line === undefined) return undefined;
   const numbers = line
@@ -113,7 +113,7 @@ export function countersOf(text: string, link: string): LinkCounters | undefined
 }
 
 /** Formats the status for the terminal, with problems and unhealthy hosts first. */
-export function labStatusLines(status: LabStatus): string[] {
+export function formatLabStatus(status: LabStatus): string[] {
   const nodes = status.nodes.toSorted((a, b) => Number(a.agent.healthy) - Number(b.agent.healthy));
   const news = nodes.flatMap(({ name, agent }) => agent.news.map((line) => `${name}: ${line}`));
   const hosts = table(
@@ -122,9 +122,9 @@ export function labStatusLines(status: LabStatus): string[] {
       node.name,
       [node.address, node.address6].filter((text) => text !== undefined).join(" "),
       node.agent.healthy ? `healthy (${node.agent.pid})` : "NOT HEALTHY",
-      membersText(node.cluster),
+      formatMembers(node.cluster),
       String(node.peers),
-      node.lastSuccessAgeMs === undefined ? "never" : `${age(node.lastSuccessAgeMs)} ago`,
+      node.lastSuccessAgeMs === undefined ? "never" : `${formatAge(node.lastSuccessAgeMs)} ago`,
       String(node.repairs),
       node.mtu === undefined ? "-" : String(node.mtu),
       node.tunnel === undefined ? "no tunnel" : `${node.tunnel.receivedPackets} packets`,
@@ -149,11 +149,11 @@ export function labStatusLines(status: LabStatus): string[] {
   return [...news, ...hosts, "", ...containers];
 }
 
-function membersText(cluster: ClusterSummary | undefined): string {
+function formatMembers(cluster: ClusterSummary | undefined): string {
   if (cluster === undefined) return "static";
   const { alive, unreachable, leader } = cluster;
-  const gone = unreachable === 0 ? "" : `, ${unreachable} unreachable`;
-  return `${alive} alive${gone}${leader === undefined ? "" : leader.leads ? ", leader" : ", master"}`;
+  const unreachableText = unreachable === 0 ? "" : `, ${unreachable} unreachable`;
+  return `${alive} alive${unreachableText}${leader === undefined ? "" : leader.leads ? ", leader" : ", master"}`;
 }
 
 /** Formats a port mapping as `8080:80/tcp`, prefixed with the host address if one is set. */

@@ -29,7 +29,7 @@ export function writeTaskFile(files: Files, directory: string, task: LabTask): v
         // Overlay containers are reached at their own address, even if they publish ports.
         mode: "container",
         addresses: task.addresses,
-        ports: portsOf(task),
+        ports: buildTaskPorts(task),
         ...(Object.keys(task.labels).length > 0 && { labels: task.labels }),
       },
     ],
@@ -38,7 +38,7 @@ export function writeTaskFile(files: Files, directory: string, task: LabTask): v
 }
 
 /** Marks the task as `killing` so that virtual IPs drain it. Returns false if the task file does not exist. */
-export function endTaskFile(files: Files, directory: string, container: string): boolean {
+export function markTaskKilling(files: Files, directory: string, container: string): boolean {
   const bytes = files.read(taskPath(directory, container));
   if (bytes === undefined) return false;
   const definition = JSON.parse(new TextDecoder().decode(bytes)) as { readonly tasks: readonly object[] };
@@ -64,7 +64,7 @@ interface TaskFilePort {
 }
 
 /** Returns the published ports and the virtual IP target ports. */
-function portsOf({ publish, vips }: LabTask): TaskFilePort[] {
+function buildTaskPorts({ publish, vips }: LabTask): TaskFilePort[] {
   const ports = publish
     .filter(({ protocol }) => protocol !== "sctp")
     .map(({ hostPort, containerPort, protocol }): TaskFilePort => {

@@ -46,7 +46,7 @@ export type Underlay = (typeof UNDERLAYS)[number];
  * Returns the hosts `n1` to `n<count>`, with underlay addresses 10.77.0.x/24 and fd77::x/64. Throws a NetError
  * `invalid` if `count` is out of range.
  */
-export function labNodes(count: number, underlay: Underlay): LabNode[] {
+export function buildLabNodes(count: number, underlay: Underlay): LabNode[] {
   if (!Number.isInteger(count) || count < 1 || count > Math.min(MAX_NODES, LAST_NODE_ADDRESS)) {
     throw new NetError("invalid", {
       tried: `create a lab with ${count} hosts`,
@@ -62,11 +62,11 @@ export function labNodes(count: number, underlay: Underlay): LabNode[] {
   });
 }
 
-export const BEHIND_NAT = "10.78.0.2";
+export const NAT_HOST_ADDRESS = "10.78.0.2";
 
 /** Moves the last host to a separate subnet behind NAT. */
 export function withNat(nodes: readonly LabNode[]): LabNode[] {
-  return nodes.map((node) => (node === nodes.at(-1) ? { name: node.name, address: BEHIND_NAT } : node));
+  return nodes.map((node) => (node === nodes.at(-1) ? { name: node.name, address: NAT_HOST_ADDRESS } : node));
 }
 
 /** Parses `NAME=SUBNET[,SUBNET6][,isolated]`. Throws `invalid`. The nodes file parser validates the subnets later. */
@@ -80,18 +80,18 @@ export function parseOverlay(spec: string): LabOverlay {
       overlay = { ...overlay, subnet6: item, prefix6: NODE_PREFIX[6] };
     } else if (item === "isolated") overlay = { ...overlay, isolated: true };
     else
-      throw badOverlay(
+      throw invalidOverlayError(
         spec,
         `unexpected ${JSON.stringify(item)}: expected one subnet per address family or "isolated"`,
       );
   }
   if (name === "" || (overlay.subnet ?? overlay.subnet6) === undefined) {
-    throw badOverlay(spec, "a name and a subnet are needed");
+    throw invalidOverlayError(spec, "a name and a subnet are needed");
   }
   return overlay;
 }
 
-function badOverlay(spec: string, said: string): NetError {
+function invalidOverlayError(spec: string, said: string): NetError {
   return new NetError("invalid", {
     tried: `read overlay ${JSON.stringify(spec.slice(0, 100))}`,
     said,
@@ -100,23 +100,23 @@ function badOverlay(spec: string, said: string): NetError {
 }
 
 /** Returns the requested overlays or the default one. Omits IPv6 in an IPv4-only lab. */
-export function overlaysOf(overlays: readonly LabOverlay[], ipv4Only: boolean): readonly LabOverlay[] {
+export function selectOverlays(overlays: readonly LabOverlay[], ipv4Only: boolean): readonly LabOverlay[] {
   const wanted = overlays.length > 0 ? overlays : [DEFAULT_OVERLAY];
   return ipv4Only ? wanted.map(({ subnet6: _, prefix6: __, ...overlay }) => overlay) : wanted;
 }
 
 /** Generates the lab's nodes file. Uses the default overlay `dcos` if none is specified. */
-export function nodesFileOf(nodes: readonly LabNode[], overlays: readonly LabOverlay[], ipv4Only: boolean): string {
+export function renderNodesFile(nodes: readonly LabNode[], overlays: readonly LabOverlay[], ipv4Only: boolean): string {
   // Explicit indexes keep the other nodes' addresses stable if a node is removed from the file.
   const indexed = nodes.map((node, index) => ({ ...node, index }));
-  return `${JSON.stringify({ overlays: overlaysOf(overlays, ipv4Only), nodes: indexed }, null, 2)}\n`;
+  return `${JSON.stringify({ overlays: selectOverlays(overlays, ipv4Only), nodes: indexed }, null, 2)}\n`;
 }
 
-/** Generates `dcos_overlay_network` with the same overlays and tunnel endpoints as {@link nodesFileOf}. */
-export function overlayNetworkFileOf(overlays: readonly LabOverlay[], ipv4Only: boolean): string {
+/** Generates `dcos_overlay_network` with the same overlays and tunnel endpoints as {@link renderNodesFile}. */
+export function renderOverlayNetworkFile(overlays: readonly LabOverlay[], ipv4Only: boolean): string {
   const { vtep_subnet, vtep_subnet6, vtep_mac_oui } = DEFAULT_NETWORK;
   const endpoints = ipv4Only ? { vtep_subnet, vtep_mac_oui } : { vtep_subnet, vtep_subnet6, vtep_mac_oui };
-  return `${JSON.stringify({ ...endpoints, overlays: overlaysOf(overlays, ipv4Only) }, null, 2)}\n`;
+  return `${JSON.stringify({ ...endpoints, overlays: selectOverlays(overlays, ipv4Only) }, null, 2)}\n`;
 }
 
 /** Options for a lab that uses gossip. */

@@ -3,7 +3,7 @@ import { delayPackets } from "../kernel/qdisc.ts";
 import { parseIp, parsePrefix } from "../lib/address.ts";
 import { inNamespace, type LabContext } from "./lab.ts";
 import { type LabLayout, nodeLayout } from "./layout.ts";
-import { BEHIND_NAT, type LabNode, UNDERLAY_PREFIX } from "./topology.ts";
+import { type LabNode, NAT_HOST_ADDRESS, UNDERLAY_PREFIX } from "./topology.ts";
 
 export const UNDERLAY_BRIDGE = "underlay";
 /** The addresses of the optional NAT router. */
@@ -18,7 +18,7 @@ export interface Impairments {
 }
 
 /** Creates the underlay bridge in its own namespace, and one namespace per host with `eth0` attached to the bridge. */
-export async function makeUnderlay(
+export async function createUnderlay(
   context: LabContext,
   layout: LabLayout,
   nodes: readonly LabNode[],
@@ -32,23 +32,23 @@ export async function makeUnderlay(
       // Yield so that signal handlers can run.
       await Bun.sleep(0);
       signal.throwIfAborted();
-      await makeHost(context, layout, node, underlay);
-      if (node.address === BEHIND_NAT) await putBehindRouter(context, layout, node, underlay);
+      await createHost(context, layout, node, underlay);
+      if (node.address === NAT_HOST_ADDRESS) await putBehindRouter(context, layout, node, underlay);
       if (mtu !== undefined) underlay.apply([{ do: "link.set", dev: node.name, set: { mtu } }]);
       if (delay !== undefined) delayPackets(underlay, node.name, delay);
     }
   });
 }
 
-async function makeHost(context: LabContext, layout: LabLayout, node: LabNode, underlay: Kernel): Promise<void> {
+async function createHost(context: LabContext, layout: LabLayout, node: LabNode, underlay: Kernel): Promise<void> {
   const { kernel, files } = context;
-  const place = nodeLayout(layout, node.name);
-  files.makeDirectory(place.containers);
-  files.makeDirectory(place.cniDir);
-  files.makeDirectory(place.tasks);
-  kernel.createNetns(place.netns);
-  const netns = kernel.openNetns(place.netns);
-  if (netns === undefined) throw new Error(`${place.netns} disappeared after creation`);
+  const paths = nodeLayout(layout, node.name);
+  files.makeDirectory(paths.containers);
+  files.makeDirectory(paths.cniDir);
+  files.makeDirectory(paths.tasks);
+  kernel.createNetns(paths.netns);
+  const netns = kernel.openNetns(paths.netns);
+  if (netns === undefined) throw new Error(`${paths.netns} disappeared after creation`);
   try {
     underlay.apply([
       { do: "link.add", link: { kind: "veth", name: node.name, up: true, peer: { name: "eth0", netns } } },
@@ -57,7 +57,7 @@ async function makeHost(context: LabContext, layout: LabLayout, node: LabNode, u
   } finally {
     netns.close();
   }
-  await inNamespace(kernel, place.netns, (host) => {
+  await inNamespace(kernel, paths.netns, (host) => {
     host.apply([
       { do: "link.set", dev: "lo", set: { up: true } },
       { do: "link.set", dev: "eth0", set: { up: true } },

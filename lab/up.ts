@@ -1,33 +1,33 @@
 import { closeSync, mkdirSync, openSync, symlinkSync } from "node:fs";
-import { count } from "../host/output.ts";
+import { formatCount } from "../host/output.ts";
 import { isAlive, type ProcessId, processOf } from "../host/process.ts";
-import { healthOf, readStatus } from "../host/status-file.ts";
+import { assessHealth, readStatus } from "../host/status-file.ts";
 import { messageOf, NetError } from "../lib/error.ts";
 import { readLastLines } from "../lib/text-file.ts";
 import { parseOverlayNetworkText } from "../overlay/leader/network.ts";
 import { parseNodesFile } from "../overlay/nodes-file.ts";
 import { dockerSettings, requireDocker, startEngines } from "./docker.ts";
 import { labDown } from "./down.ts";
-import { inNamespace, type LabContext, type LabRecord, locked } from "./lab.ts";
+import { inNamespace, type LabContext, type LabRecord, withLabLock } from "./lab.ts";
 import { type LabLayout, labLayout, type NodeLayout, nodeLayout } from "./layout.ts";
 import { MAX_STEP_MS } from "./limit.ts";
 import {
+  buildLabNodes,
   checkMasters,
   type LabCluster,
   type LabNode,
   type LabOverlay,
-  labNodes,
-  nodesFileOf,
-  overlayNetworkFileOf,
-  overlaysOf,
+  renderNodesFile,
+  renderOverlayNetworkFile,
+  selectOverlays,
   type Underlay,
   withNat,
 } from "./topology.ts";
-import { type Impairments, makeUnderlay, UNDERLAY_BRIDGE } from "./underlay.ts";
+import { createUnderlay, type Impairments, UNDERLAY_BRIDGE } from "./underlay.ts";
 import { requireZooKeeper, startZooKeeper, ZOOKEEPER_URL } from "./zookeeper.ts";
 
 /** Symlinks to the executable, for commands in containers and for CNI plugins. */
-const NAMES = ["dcos-net", "dcos", "dcos-ipam", "dcos-portmap", "loopback"];
+const SYMLINK_NAMES = ["dcos-net", "dcos", "dcos-ipam", "dcos-portmap", "loopback"];
 const POLL_MS = 50;
 const LOG_LINES_SHOWN = 3;
 
@@ -59,29 +59,32 @@ export async function labUp(context: LabContext, options: LabUpOptions): Promise
   const { files, out } = context;
   const { overlays, ipv4Only } = options;
   const layout = labLayout(context.root, options.name);
-  const hosts = labNodes(options.nodes, ipv4Only || options.nat ? "ipv4" : options.underlay);
+  const hosts = buildLabNodes(options.nodes, ipv4Only || options.nat ? "ipv4" : options.underlay);
   const nodes = options.nat ? withNat(hosts) : hosts;
   const plan = planCluster(layout, nodes, options);
   // Load libnftables now to fail early if it is missing.
   context.kernel.nftables.table("inet", "dcos-net-lab");
-  claim(context, layout);
+  reserveLabName(context, layout);
   try {
-    await locked(context, layout, async () => {
+    await withLabLock(context, layout, async () => {
       for (const { path, content, mode } of plan.files) files.write(path, content, mode);
       const record: LabRecord = { version: 1, name: options.name, nodes };
       linkPlugins(context, layout);
       if (options.l7) files.makeDirectory(layout.certificates, 0o700);
-      await makeUnderlay(context, layout, nodes, options, options.signal);
-      out.note(`${count(nodes.length, "host")} on a bridge: ${nodes.map(addressesOf).join("; ")}`);
+      await createUnderlay(context, layout, nodes, options, options.signal);
+      out.note(`${formatCount(nodes.length, "host")} on a bridge: ${nodes.map(formatNodeAddresses).join("; ")}`);
       if (options.cluster?.zooKeeper === true) {
         await startZooKeeper(context, layout, UNDERLAY_BRIDGE);
         out.note(`ZooKeeper is listening at ${ZOOKEEPER_URL}`);
       }
       const agents = await Promise.all(nodes.map((node) => startAgent(context, layout, node, plan.settings(node))));
       // A host behind NAT is unreachable and may never receive its assignment.
-      const reached = options.nat ? agents.slice(0, -1) : agents;
-      await Promise.all(reached.map((agent) => waitForConvergence(context, agent, reached.length - 1, options.signal)));
-      if (options.docker) await startEngines(context, layout, nodes, overlaysOf(overlays, ipv4Only), options.signal);
+      const reachable = options.nat ? agents.slice(0, -1) : agents;
+      await Promise.all(
+        reachable.map((agent) => waitForConvergence(context, agent, reachable.length - 1, options.signal)),
+      );
+      if (options.docker)
+        await startEngines(context, layout, nodes, selectOverlays(overlays, ipv4Only), options.signal);
       files.replace(layout.record, `${JSON.stringify(record, null, 2)}\n`);
     });
   } catch (error) {
@@ -104,7 +107,7 @@ interface ClusterPlan {
 function planCluster(layout: LabLayout, nodes: readonly LabNode[], options: LabUpOptions): ClusterPlan {
   const { overlays, ipv4Only, cluster } = options;
   // The nodes file parser also checks for conflicts between overlays and host addresses.
-  const nodesFile = nodesFileOf(nodes, overlays, ipv4Only);
+  const nodesFile = renderNodesFile(nodes, overlays, ipv4Only);
   parseNodesFile(nodesFile, "the requested topology");
   if (options.docker) requireDocker();
   const extra = (node: LabNode) => ({
@@ -117,7 +120,7 @@ function planCluster(layout: LabLayout, nodes: readonly LabNode[], options: LabU
   }
   checkMasters(nodes.length, cluster);
   if (cluster.zooKeeper) requireZooKeeper();
-  const network = overlayNetworkFileOf(overlays, ipv4Only);
+  const network = renderOverlayNetworkFile(overlays, ipv4Only);
   parseOverlayNetworkText(network, "the requested topology");
   const secret = crypto.getRandomValues(new Uint8Array(32)).toBase64();
   return {
@@ -150,7 +153,7 @@ function memberSettings(
 }
 
 /** Reserves the lab's name atomically by creating its directory. */
-function claim({ files, root }: LabContext, layout: LabLayout): void {
+function reserveLabName({ files, root }: LabContext, layout: LabLayout): void {
   for (;;) {
     files.makeDirectory(root);
     try {
@@ -172,10 +175,10 @@ function claim({ files, root }: LabContext, layout: LabLayout): void {
 
 function linkPlugins({ executable }: LabContext, layout: LabLayout): void {
   mkdirSync(layout.bin);
-  for (const name of NAMES) symlinkSync(executable, `${layout.bin}/${name}`);
+  for (const name of SYMLINK_NAMES) symlinkSync(executable, `${layout.bin}/${name}`);
 }
 
-function addressesOf({ name, address, address6 }: LabNode): string {
+function formatNodeAddresses({ name, address, address6 }: LabNode): string {
   return `${name} ${[address, address6].filter((text) => text !== undefined).join(" ")}`;
 }
 
@@ -193,7 +196,7 @@ async function startAgent(
 ): Promise<StartedAgent> {
   const { kernel, files, executable } = context;
   const place = nodeLayout(layout, node.name);
-  const own = {
+  const hostSettings = {
     node: node.name,
     run_dir: place.runDir,
     state_dir: place.stateDir,
@@ -202,7 +205,7 @@ async function startAgent(
     task_dir: place.tasks,
   };
   // Hosts share the machine's cgroups, so use a data plane that is scoped to the network namespace.
-  const config = { ...own, lab_dir: context.root, dns: "on", l4lb: "nftables", ...settings };
+  const config = { ...hostSettings, lab_dir: context.root, dns: "on", l4lb: "nftables", ...settings };
   files.replace(place.config, `${JSON.stringify(config, null, 2)}\n`);
   const log = openSync(place.agentLog, "a", 0o644);
   try {
@@ -233,10 +236,10 @@ async function waitForConvergence(
   const start = performance.now();
   for (;;) {
     const status = readStatus(files, place.runDir);
-    if (status !== undefined && healthOf(status, place.runDir).isReady && status.counts.peers >= peers) {
-      const took = Math.round(performance.now() - start);
+    if (status !== undefined && assessHealth(status, place.runDir).isReady && status.counts.peers >= peers) {
+      const elapsedMs = Math.round(performance.now() - start);
       out.note(
-        `${place.name}: agent (process ${status.process.pid}) converged after ${took} ms, ${count(peers, "peer")}`,
+        `${place.name}: agent (process ${status.process.pid}) converged after ${elapsedMs} ms, ${formatCount(peers, "peer")}`,
       );
       return;
     }
@@ -244,9 +247,9 @@ async function waitForConvergence(
     if (agent === undefined || !isAlive(agent)) throw agentFailure(place, "the agent exited");
     if (performance.now() - start > MAX_STEP_MS) {
       const limit = `not healthy within ${MAX_STEP_MS / 1000} s`;
-      const [news] = status === undefined ? [] : healthOf(status, place.runDir).news;
-      if (news === undefined) throw agentFailure(place, limit);
-      throw new NetError("unavailable", { tried: `start host ${place.name}`, said: `${limit}: ${news}` });
+      const [problem] = status === undefined ? [] : assessHealth(status, place.runDir).news;
+      if (problem === undefined) throw agentFailure(place, limit);
+      throw new NetError("unavailable", { tried: `start host ${place.name}`, said: `${limit}: ${problem}` });
     }
     await Bun.sleep(POLL_MS);
   }
@@ -255,11 +258,11 @@ async function waitForConvergence(
 function agentFailure(place: NodeLayout, what: string): NetError {
   return new NetError("unavailable", {
     tried: `start host ${place.name}`,
-    said: `${what}; last log lines: ${lastLines(place.agentLog)}`,
+    said: `${what}; last log lines: ${readLogTail(place.agentLog)}`,
     remedy: "run `dcos-net preflight` to check this machine's requirements",
   });
 }
 
-function lastLines(path: string): string {
+function readLogTail(path: string): string {
   return (readLastLines(path, LOG_LINES_SHOWN) ?? []).join(" | ");
 }

@@ -1,6 +1,6 @@
 import { closeSync, existsSync, openSync, readFileSync } from "node:fs";
 import { isAlive, type ProcessId, processOf } from "../host/process.ts";
-import { socketRows } from "../host/socket-table.ts";
+import { parseSocketTable } from "../host/socket-table.ts";
 import { parsePrefix } from "../lib/address.ts";
 import { NetError } from "../lib/error.ts";
 import { readLastLines } from "../lib/text-file.ts";
@@ -68,31 +68,31 @@ export async function startZooKeeper(context: LabContext, layout: LabLayout, bri
     });
     child.unref();
     files.replace(`${dir}/pid`, `${child.pid}\n`, 0o644);
-    await untilListening(processOf(child.pid), dir);
+    await waitUntilListening(processOf(child.pid), dir);
   } finally {
     closeSync(log);
   }
 }
 
-async function untilListening(started: ProcessId | undefined, dir: string): Promise<void> {
+async function waitUntilListening(started: ProcessId | undefined, dir: string): Promise<void> {
   const start = performance.now();
   while (started !== undefined && isAlive(started) && performance.now() - start < MAX_STEP_MS) {
-    if (listens(started)) return;
+    if (isListening(started)) return;
     await Bun.sleep(POLL_MS);
   }
-  const end = (readLastLines(`${dir}/zookeeper.log`, 3) ?? []).join(" | ");
+  const logTail = (readLastLines(`${dir}/zookeeper.log`, 3) ?? []).join(" | ");
   throw new NetError("unavailable", {
     tried: "start ZooKeeper",
-    said: `the server is not listening; last log lines: ${end}`,
+    said: `the server is not listening; last log lines: ${logTail}`,
     remedy: "check that `java -version` works",
   });
 }
 
 /** Checks for a listener on ZooKeeper's port in the process's network namespace (proc_pid_net(5), `tcp`). */
-function listens({ pid }: ProcessId): boolean {
+function isListening({ pid }: ProcessId): boolean {
   return ["tcp", "tcp6"].some((table) => {
     if (!existsSync(`/proc/${pid}/net/${table}`)) return false;
     const lines = readFileSync(`/proc/${pid}/net/${table}`, "utf8").split("\n");
-    return socketRows(lines).some(({ port, state }) => port === PORT && state === LISTENING);
+    return parseSocketTable(lines).some(({ port, state }) => port === PORT && state === LISTENING);
   });
 }

@@ -36,7 +36,7 @@ export function tryParseIp(text: string): Ip | undefined {
 /** Like {@link tryParseIp}, but throws an `invalid` NetError. */
 export function parseIp(text: string): Ip {
   const ip = tryParseIp(text);
-  if (ip === undefined) throw invalid("IP address", text, "an address such as 10.1.0.5 or fd01::5");
+  if (ip === undefined) throw parseError("IP address", text, "an address such as 10.1.0.5 or fd01::5");
   return ip;
 }
 
@@ -55,7 +55,7 @@ export function tryParsePrefix(text: string): Prefix | undefined {
 export function parsePrefix(text: string): Prefix {
   const prefix = tryParsePrefix(text);
   if (prefix === undefined)
-    throw invalid("CIDR address", text, "an address with its prefix length such as 10.1.0.0/16");
+    throw parseError("CIDR address", text, "an address with its prefix length such as 10.1.0.0/16");
   return prefix;
 }
 
@@ -81,7 +81,8 @@ export function ipBytes(ip: Ip): Uint8Array {
 
 /** Decodes 4 or 16 bytes in network byte order. Throws an `invalid` NetError for any other length. */
 export function ipFromBytes(bytes: Uint8Array): Ip {
-  if (bytes.length !== 4 && bytes.length !== 16) throw invalid("address length", String(bytes.length), "4 or 16 bytes");
+  if (bytes.length !== 4 && bytes.length !== 16)
+    throw parseError("address length", String(bytes.length), "4 or 16 bytes");
   let value = 0n;
   // Every bigint operation allocates, so convert 32 bits at a time.
   for (let at = 0; at < bytes.length; at += 4) {
@@ -191,7 +192,7 @@ export function halves(prefix: Prefix): readonly [Prefix, Prefix] {
   const { family } = prefix.ip;
   const length = prefix.length + 1;
   if (length > WIDTH[family])
-    throw invalid("divisible prefix", formatPrefix(prefix), "a prefix with at least two addresses");
+    throw parseError("divisible prefix", formatPrefix(prefix), "a prefix with at least two addresses");
   const lower = firstValue(prefix);
   const upper = lower + (1n << BigInt(WIDTH[family] - length));
   return [
@@ -205,7 +206,7 @@ function firstValue({ ip, length }: Prefix): bigint {
   return (ip.value >> hostBits) << hostBits;
 }
 
-function invalid(kind: string, text: string, expected: string): NetError {
+function parseError(kind: string, text: string, expected: string): NetError {
   return new NetError("invalid", {
     tried: `read ${JSON.stringify(text.slice(0, 100))} as ${kind}`,
     said: `not a valid ${kind}`,
@@ -227,8 +228,8 @@ function parse4(text: string): bigint | undefined {
 function parse6(text: string): bigint | undefined {
   const halves = text.split("::");
   if (halves.length > 2) return undefined;
-  const head = groups6(halves[0] ?? "", halves.length === 1);
-  const tail = halves.length === 2 ? groups6(halves[1] ?? "", true) : [];
+  const head = parseIpv6Groups(halves[0] ?? "", halves.length === 1);
+  const tail = halves.length === 2 ? parseIpv6Groups(halves[1] ?? "", true) : [];
   if (head === undefined || tail === undefined) return undefined;
   const missing = 8 - head.length - tail.length;
   if (halves.length === 2 ? missing < 1 : missing !== 0) return undefined;
@@ -240,7 +241,7 @@ function parse6(text: string): bigint | undefined {
 /**
  * Parses the 16-bit groups on one side of `::`. Only the last side may end in dotted decimal (RFC 4291 section 2.2.3).
  */
-function groups6(text: string, last: boolean): number[] | undefined {
+function parseIpv6Groups(text: string, last: boolean): number[] | undefined {
   if (text === "") return [];
   const groups: number[] = [];
   const parts = text.split(":");

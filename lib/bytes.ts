@@ -1,5 +1,5 @@
 const utf8 = new TextEncoder();
-const text = new TextDecoder();
+const decoder = new TextDecoder();
 
 /** Encodes a NUL-terminated string for system calls and netlink attributes. */
 export function cString(value: string): Uint8Array {
@@ -9,7 +9,7 @@ export function cString(value: string): Uint8Array {
 /** Decodes a string up to the first NUL byte, if any. */
 export function fromCString(bytes: Uint8Array): string {
   const end = bytes.indexOf(0);
-  return text.decode(end < 0 ? bytes : bytes.subarray(0, end));
+  return decoder.decode(end < 0 ? bytes : bytes.subarray(0, end));
 }
 
 export function toHex(bytes: Uint8Array): string {

@@ -75,7 +75,7 @@ export function messageLength(bytes: Uint8Array): number | undefined {
   if (order !== "l" && order !== "B") throw new Error("invalid D-Bus message header");
   const view = new DataView(bytes.buffer, bytes.byteOffset, bytes.byteLength);
   const little = order === "l";
-  const length = FIXED_HEADER + aligned(view.getUint32(12, little), 8) + view.getUint32(4, little);
+  const length = FIXED_HEADER + alignUp(view.getUint32(12, little), 8) + view.getUint32(4, little);
   if (length > MAX_MESSAGE) throw new Error(`D-Bus message is too large (${length} bytes)`);
   return length;
 }
@@ -96,11 +96,11 @@ export function decodeReply(message: Uint8Array): DBusReply | undefined {
   return {
     serial: Number(fields.get(REPLY_SERIAL)),
     error: type === ERROR ? String(name) : undefined,
-    values: typesOf(String(fields.get(SIGNATURE) ?? "")).map((each) => reader.value(each)),
+    values: splitSignature(String(fields.get(SIGNATURE) ?? "")).map((each) => reader.value(each)),
   };
 }
 
-function aligned(length: number, to: number): number {
+function alignUp(length: number, to: number): number {
   return Math.ceil(length / to) * to;
 }
 
@@ -138,7 +138,7 @@ class Writer {
 }
 
 /** Size and reader for each fixed-width type. The size is also the alignment. */
-const NUMBERS: Readonly<
+const FIXED_WIDTH_TYPES: Readonly<
   Record<string, readonly [bytes: number, read: (view: DataView, at: number, little: boolean) => DBusValue]>
 > = {
   y: [1, (view, at) => view.getUint8(at)],
@@ -165,35 +165,35 @@ class Reader {
   }
 
   align(to: number): void {
-    this.at = aligned(this.at, to);
+    this.at = alignUp(this.at, to);
   }
 
   /** Reads a value of one complete type. */
   value(type: string): DBusValue {
-    const number = NUMBERS[type];
+    const number = FIXED_WIDTH_TYPES[type];
     if (number !== undefined) {
       const [size, read] = number;
       this.align(size);
       this.at += size;
       return read(this.#view, this.at - size, this.#little);
     }
-    if (type === "s" || type === "o") return this.#text(Number(this.value("u")));
-    if (type === "g") return this.#text(Number(this.value("y")));
+    if (type === "s" || type === "o") return this.#readString(Number(this.value("u")));
+    if (type === "g") return this.#readString(Number(this.value("y")));
     if (type === "v") return this.value(String(this.value("g")));
-    if (type.startsWith("a")) return this.#array(type.slice(1));
+    if (type.startsWith("a")) return this.#readArray(type.slice(1));
     if (!/^[({]/.test(type)) throw new Error(`unsupported D-Bus type ${JSON.stringify(type)}`);
     this.align(8);
-    return typesOf(type.slice(1, -1)).map((each) => this.value(each));
+    return splitSignature(type.slice(1, -1)).map((each) => this.value(each));
   }
 
-  #text(length: number): string {
+  #readString(length: number): string {
     const start = this.at;
     this.at += length + 1;
     if (this.at > this.#bytes.length) throw new Error("truncated D-Bus message");
     return fromUtf8.decode(this.#bytes.subarray(start, start + length));
   }
 
-  #array(type: string): DBusValue {
+  #readArray(type: string): DBusValue {
     const length = Number(this.value("u"));
     this.align(/^[({xtd]/.test(type) ? 8 : 1);
     const end = this.at + length;
@@ -204,7 +204,7 @@ class Reader {
 }
 
 /** Splits a signature into complete types. */
-function typesOf(signature: string): string[] {
+function splitSignature(signature: string): string[] {
   const types: string[] = [];
   for (let start = 0; start < signature.length; ) {
     let end = start;

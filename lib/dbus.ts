@@ -48,7 +48,7 @@ export async function openDBus(): Promise<DBus | undefined> {
       reject(new NetError("unavailable", { tried: `call a D-Bus method on ${SYSTEM_BUS}`, said }));
     waiting.clear();
   };
-  const take = (data: Uint8Array): void => {
+  const handleData = (data: Uint8Array): void => {
     received = concat(received, data);
     if (!authenticated) {
       // The authentication response is a single line of text.
@@ -74,7 +74,7 @@ export async function openDBus(): Promise<DBus | undefined> {
     socket: {
       data(self, data) {
         try {
-          take(data);
+          handleData(data);
         } catch (error) {
           fail(messageOf(error));
           self.end();
@@ -85,17 +85,17 @@ export async function openDBus(): Promise<DBus | undefined> {
     },
   }).catch(() => undefined);
   if (socket === undefined) return undefined;
-  const call: DBus["call"] = async (wanted) => {
+  const call: DBus["call"] = async (request) => {
     serial += 1;
-    const own = serial;
-    const answered = new Promise<DBusReply>((resolve, reject) => waiting.set(own, { resolve, reject }));
+    const callSerial = serial;
+    const pendingReply = new Promise<DBusReply>((resolve, reject) => waiting.set(callSerial, { resolve, reject }));
     const timer = setTimeout(
-      () => fail(`no reply to ${wanted.member} within ${REPLY_TIMEOUT_MS} ms`),
+      () => fail(`no reply to ${request.member} within ${REPLY_TIMEOUT_MS} ms`),
       REPLY_TIMEOUT_MS,
     );
     try {
-      socket.write(encodeCall(wanted, own));
-      const { error, values } = await answered;
+      socket.write(encodeCall(request, callSerial));
+      const { error, values } = await pendingReply;
       if (error === undefined) return values;
       throw new DBusError(error, typeof values[0] === "string" ? values[0] : "");
     } finally {

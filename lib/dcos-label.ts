@@ -1,7 +1,7 @@
 /** Maximum length of a DNS label (RFC 1035 section 2.3.4). */
 const LABEL_BYTES = 63;
 /** Fast path: most names are already valid labels. */
-const READY = /^(?!-)[-a-z0-9]*(?<!-)$/;
+const VALID_LABEL = /^(?!-)[-a-z0-9]*(?<!-)$/;
 
 /**
  * Converts a task or framework name to a DNS label, as DC/OS does (mesos_state:label/1). Applies {@link
@@ -9,14 +9,14 @@ const READY = /^(?!-)[-a-z0-9]*(?<!-)$/;
  * the following letters and digits replace them. The result may be empty.
  */
 export function dcosLabel(text: string): string {
-  if (text.length <= LABEL_BYTES && READY.test(text)) return text;
-  const all = labelCharacters(text).replace(/^-+/, "");
-  const cut = all.slice(0, LABEL_BYTES);
-  const label = cut.replace(/-+$/, "");
-  if (label.length === cut.length || all.length < LABEL_BYTES) return label;
+  if (text.length <= LABEL_BYTES && VALID_LABEL.test(text)) return text;
+  const sanitized = labelCharacters(text).replace(/^-+/, "");
+  const truncated = sanitized.slice(0, LABEL_BYTES);
+  const label = truncated.replace(/-+$/, "");
+  if (label.length === truncated.length || sanitized.length < LABEL_BYTES) return label;
   return (
     label +
-    all
+    sanitized
       .slice(LABEL_BYTES)
       .replaceAll("-", "")
       .slice(0, LABEL_BYTES - label.length)
@@ -25,7 +25,7 @@ export function dcosLabel(text: string): string {
 
 /** Converts each dot-separated part to a label and drops empty labels: `/api.hello` becomes `api.hello`. */
 export function dcosFragment(text: string): string {
-  return labelledParts(text, dcosLabel);
+  return mapLabels(text, dcosLabel);
 }
 
 /** Lowercases the text, replaces `_` and `.` with `-`, and removes all other characters that are invalid in a label. */
@@ -37,7 +37,7 @@ export function labelCharacters(text: string): string {
 }
 
 /** Applies `label` to each dot-separated part and drops empty results. */
-export function labelledParts(text: string, label: (part: string) => string): string {
+export function mapLabels(text: string, label: (part: string) => string): string {
   return text
     .split(".")
     .map(label)

@@ -18,16 +18,16 @@ export interface Document {
  * Returns a warning, with file and position, for each duplicate key in a JSON file. The last value wins, so that a
  * careless edit does not invalidate a file that is in use. In YAML, duplicate keys are a parse error.
  */
-export function repeatedKeys(content: Uint8Array | string, path: string): string[] {
+export function findDuplicateKeys(content: Uint8Array | string, path: string): string[] {
   if (syntaxOf(path) === "yaml") return [];
   const text = typeof content === "string" ? content : decodeText(content);
   const json = tryJson(text);
   if (json === undefined || !hasDuplicateKey(text, json.value)) return [];
   return loadJson()
-    .repeatedOffsets(text)
+    .findDuplicateKeyOffsets(text)
     .map(({ name, offset, first }) => {
-      const [again, before] = [positionAt(text, offset), positionAt(text, first)];
-      return `${path}, ${placeText(again)}: ${JSON.stringify(name)} is already defined on line ${before.line}; the last value is used`;
+      const [duplicate, original] = [positionAt(text, offset), positionAt(text, first)];
+      return `${path}, ${placeText(duplicate)}: ${JSON.stringify(name)} is already defined on line ${original.line}; the last value is used`;
     });
 }
 
@@ -44,10 +44,10 @@ export function syntaxOf(path: string): Syntax {
  */
 export function readDocument(content: Uint8Array | string, syntax: Syntax): Document {
   const text = typeof content === "string" ? content : decodeText(content);
-  const frame = /^\s*```/.exec(text);
-  if (frame !== null) {
+  const codeFence = /^\s*```/.exec(text);
+  if (codeFence !== null) {
     const said = "unexpected Markdown code fence: remove this line and the closing fence";
-    throw new DocumentError(said, positionAt(text, frame[0].length - 3));
+    throw new DocumentError(said, positionAt(text, codeFence[0].length - 3));
   }
   // The first character identifies most YAML, which avoids the cost of a failed JSON.parse.
   const json = syntax === "json" || /^\s*[[{]/.test(text) ? tryJson(text) : undefined;
@@ -56,10 +56,10 @@ export function readDocument(content: Uint8Array | string, syntax: Syntax): Docu
     return { value: json.value, positionOf: (key) => positionAt(text, loadJson().jsonOffset(text, splitKeyPath(key))) };
   }
   if (json !== undefined && !hasDuplicateKey(text, json.value)) {
-    let places: YamlText | undefined;
+    let parsedYaml: YamlText | undefined;
     const positionOf = (key: string): TextPosition => {
-      places ??= loadYaml().parseYamlText(text);
-      return places.positionOf(splitKeyPath(key));
+      parsedYaml ??= loadYaml().parseYamlText(text);
+      return parsedYaml.positionOf(splitKeyPath(key));
     };
     return { value: json.value, positionOf };
   }
@@ -82,13 +82,13 @@ export function parseFileContent(content: Uint8Array | string, path: string, syn
  * rejected, because YAML would read them as strings.
  */
 function readYaml(text: string): YamlText {
-  const isMeantAsJson = /^\s*[[{]\s*["/{]/.test(text) && tryJson(text) === undefined;
-  const withoutTexts = isMeantAsJson ? text.replace(/"(?:[^"\\]|\\.)*"/g, '""') : "";
-  if (/[\s,[{]\/[/*]/.test(withoutTexts)) throw loadJson().jsonSyntaxError(text);
+  const looksLikeJson = /^\s*[[{]\s*["/{]/.test(text) && tryJson(text) === undefined;
+  const withoutStrings = looksLikeJson ? text.replace(/"(?:[^"\\]|\\.)*"/g, '""') : "";
+  if (/[\s,[{]\/[/*]/.test(withoutStrings)) throw loadJson().jsonSyntaxError(text);
   try {
     return loadYaml().parseYamlText(text);
   } catch (error) {
-    throw isMeantAsJson ? loadJson().jsonSyntaxError(text) : error;
+    throw looksLikeJson ? loadJson().jsonSyntaxError(text) : error;
   }
 }
 
@@ -114,15 +114,15 @@ function hasDuplicateKey(text: string, content: unknown): boolean {
   const values = [content];
   for (let value = values.pop(); value !== undefined; value = values.pop()) {
     if (typeof value !== "object" || value === null) continue;
-    const inside: unknown[] = Object.values(value);
-    if (!Array.isArray(value)) keys -= inside.length;
-    for (const each of inside) if (typeof each === "object" && each !== null) values.push(each);
+    const children: unknown[] = Object.values(value);
+    if (!Array.isArray(value)) keys -= children.length;
+    for (const each of children) if (typeof each === "object" && each !== null) values.push(each);
   }
   return keys !== 0;
 }
 
 /** Recognizes other file formats by their first line that is neither blank nor a `#` comment. */
-const KINDS: readonly (readonly [first: RegExp, said: string])[] = [
+const OTHER_FORMATS: readonly (readonly [first: RegExp, said: string])[] = [
   [/^$/, "the file is empty: write {} to the file or remove it"],
   [/^</, "the file is HTML or XML, not JSON: check that you specified the right file"],
   [/^\[[\w. -]*[A-Za-z][\w. -]*\]$/, "the file is INI or TOML, not JSON: convert it to JSON"],
@@ -134,6 +134,6 @@ function wrongFormatError(text: string): DocumentError | undefined {
   const lines = text.split("\n").map((line) => line.trim());
   const index = lines.findIndex((line) => line !== "" && !line.startsWith("#"));
   const first = lines[index] ?? "";
-  const said = KINDS.find(([pattern]) => pattern.test(first))?.[1];
+  const said = OTHER_FORMATS.find(([pattern]) => pattern.test(first))?.[1];
   return said === undefined ? undefined : new DocumentError(said, { line: Math.max(0, index) + 1, column: 1 });
 }

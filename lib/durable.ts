@@ -11,20 +11,20 @@ export async function replaceDurably(
   content: string | Uint8Array,
   mode = 0o600,
 ): Promise<void> {
-  const part = `${path}.part`;
+  const temporaryPath = `${path}.part`;
   const directory = parentOf(path);
   files.makeDirectory(directory, 0o700);
   try {
     // A leftover temporary file could be a hard link to the target.
-    files.remove(part);
-    files.create(part, content, mode);
+    files.remove(temporaryPath);
+    files.create(temporaryPath, content, mode);
     // Flush first, or the rename could reach the disk without the content.
-    await files.flush(part);
+    await files.flush(temporaryPath);
     // Newly created parent directories must also reach the disk, or the file is lost with them.
     if (files.stat(path) === undefined) await flushAncestors(files, directory);
-    files.rename(part, path);
+    files.rename(temporaryPath, path);
   } catch (error) {
-    files.remove(part);
+    files.remove(temporaryPath);
     throw error;
   }
   await files.flush(directory);

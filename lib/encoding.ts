@@ -10,11 +10,11 @@ export class DocumentError extends Error {
   /** The message without the position. */
   readonly said: string;
 
-  constructor(said: string, place: TextPosition) {
-    super(`${placeText(place)}: ${said}`);
+  constructor(said: string, position: TextPosition) {
+    super(`${placeText(position)}: ${said}`);
     this.name = "DocumentError";
     this.said = said;
-    this.place = place;
+    this.place = position;
   }
 }
 
@@ -53,7 +53,7 @@ const BINARY: readonly (readonly [signature: readonly number[], kind: string])[]
 export function decodeText(bytes: Uint8Array): string {
   const binary = BINARY.find(([signature]) => signature.every((byte, index) => bytes[index] === byte));
   if (binary !== undefined) throw new DocumentError(`the file is ${binary[1]}`, START);
-  const encoding = encodingOf(bytes);
+  const encoding = detectEncoding(bytes);
   try {
     const text = new TextDecoder(encoding, { fatal: true }).decode(bytes);
     return text.includes("\n") ? text : text.replaceAll("\r", "\n");
@@ -67,7 +67,7 @@ export function decodeText(bytes: Uint8Array): string {
  * Detects the encoding from the byte order mark, or else from the zero bytes in leading ASCII characters (RFC 4627
  * section 3).
  */
-function encodingOf([first, second]: Uint8Array): "utf-8" | "utf-16le" | "utf-16be" {
+function detectEncoding([first, second]: Uint8Array): "utf-8" | "utf-16le" | "utf-16be" {
   if ((first === 0xff && second === 0xfe) || (first !== 0 && second === 0)) return "utf-16le";
   if ((first === 0xfe && second === 0xff) || (first === 0 && second !== 0)) return "utf-16be";
   return "utf-8";
@@ -75,6 +75,6 @@ function encodingOf([first, second]: Uint8Array): "utf-8" | "utf-16le" | "utf-16
 
 function invalidUtf8Error(bytes: Uint8Array): DocumentError {
   const text = new TextDecoder().decode(bytes);
-  const place = positionAt(text, text.indexOf("\uFFFD"));
-  return new DocumentError("invalid UTF-8 character: save the file as UTF-8", place);
+  const position = positionAt(text, text.indexOf("\uFFFD"));
+  return new DocumentError("invalid UTF-8 character: save the file as UTF-8", position);
 }

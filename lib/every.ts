@@ -6,16 +6,16 @@ import type { Cancel, Clock } from "./clock.ts";
  */
 export function every(clock: Clock, gapMs: number, action: (lateMs: number) => void): Cancel {
   let due = 0;
-  const plan = (): Cancel => {
+  const scheduleNext = (): Cancel => {
     const now = clock.monotonic();
     due = (Math.floor(Math.max(now, due) / gapMs) + 1) * gapMs;
-    return clock.schedule(due - now, turn);
+    return clock.schedule(due - now, tick);
   };
-  const turn = (): void => {
+  const tick = (): void => {
     const lateMs = Math.max(0, clock.monotonic() - due);
-    cancel = plan();
+    cancel = scheduleNext();
     action(lateMs);
   };
-  let cancel = plan();
+  let cancel = scheduleNext();
   return () => cancel();
 }

@@ -41,7 +41,7 @@ export interface RepeatedKey {
 }
 
 /** Finds keys that occur more than once in the same object. */
-export function repeatedOffsets(text: string): RepeatedKey[] {
+export function findDuplicateKeyOffsets(text: string): RepeatedKey[] {
   const found: RepeatedKey[] = [];
   const nodes = [parseTree(text)];
   for (let node = nodes.pop(); node !== undefined; node = nodes.pop()) {
@@ -64,19 +64,20 @@ interface Explanation {
 }
 
 function explainError(text: string, { error, offset, length }: ParseError): Explanation {
-  const here = text.slice(offset);
+  const remaining = text.slice(offset);
   const before = text.slice(0, offset).trimEnd();
-  const at = (said: string): Explanation => ({ said, offset });
-  if (before.endsWith(",") && /^\s*[\]}]/.test(here))
+  const explainHere = (said: string): Explanation => ({ said, offset });
+  if (before.endsWith(",") && /^\s*[\]}]/.test(remaining))
     return { said: "trailing comma: remove it", offset: before.length - 1 };
-  if (/^(?:\/\/|\/\*|#)/.test(here)) return at("JSON does not allow comments: remove this comment");
-  if (INVISIBLE.test(here.slice(0, 1)))
-    return at(`invisible character (${formatCodePoint(here)}): remove it or replace it with a space`);
-  if (TYPOGRAPHIC.test(here)) return at(`typographic quote (${here.slice(0, 1)}): replace it with "`);
-  if (here.startsWith("'")) return at("JSON strings require double quotes, not single quotes");
-  const word = /^[\p{L}_][\p{L}\p{N}_.-]*/u.exec(here)?.[0];
-  if (word !== undefined && /^\s*:/.test(here.slice(word.length)))
-    return at(`enclose the key ${word} in double quotes`);
+  if (/^(?:\/\/|\/\*|#)/.test(remaining)) return explainHere("JSON does not allow comments: remove this comment");
+  if (INVISIBLE.test(remaining.slice(0, 1)))
+    return explainHere(`invisible character (${formatCodePoint(remaining)}): remove it or replace it with a space`);
+  if (TYPOGRAPHIC.test(remaining))
+    return explainHere(`typographic quote (${remaining.slice(0, 1)}): replace it with "`);
+  if (remaining.startsWith("'")) return explainHere("JSON strings require double quotes, not single quotes");
+  const word = /^[\p{L}_][\p{L}\p{N}_.-]*/u.exec(remaining)?.[0];
+  if (word !== undefined && /^\s*:/.test(remaining.slice(word.length)))
+    return explainHere(`enclose the key ${word} in double quotes`);
   switch (printParseErrorCode(error)) {
     case "CommaExpected":
       return { said: "missing comma after this value", offset: before.length - 1 };
@@ -85,25 +86,25 @@ function explainError(text: string, { error, offset, length }: ParseError): Expl
     case "CloseBraceExpected":
     case "CloseBracketExpected":
     case "UnexpectedEndOfComment":
-      return at("unexpected end of file: a closing bracket is missing or the file is truncated");
+      return explainHere("unexpected end of file: a closing bracket is missing or the file is truncated");
     case "EndOfFileExpected":
-      return at("unexpected content after the end of the document: remove it or the extra closing bracket");
+      return explainHere("unexpected content after the end of the document: remove it or the extra closing bracket");
     case "UnexpectedEndOfString":
-      return at("unterminated string: add the closing quote");
+      return explainHere("unterminated string: add the closing quote");
     case "InvalidEscapeCharacter":
     case "InvalidUnicode":
-      return at("invalid escape sequence: write a backslash as \\\\");
+      return explainHere("invalid escape sequence: write a backslash as \\\\");
     case "InvalidCharacter":
-      return at("tab or other control character in a string: use \\t or a space");
+      return explainHere("tab or other control character in a string: use \\t or a space");
     case "PropertyNameExpected":
-      return at("expected a key in double quotes");
+      return explainHere("expected a key in double quotes");
     default:
-      if (here.trim() === "") return at("unexpected end of file: the file is truncated");
-      return at(wrongValue(word ?? here.slice(0, Math.max(1, length))));
+      if (remaining.trim() === "") return explainHere("unexpected end of file: the file is truncated");
+      return explainHere(describeInvalidValue(word ?? remaining.slice(0, Math.max(1, length))));
   }
 }
 
-function wrongValue(word: string): string {
+function describeInvalidValue(word: string): string {
   const literal = { true: "true", false: "false", null: "null", none: "null" }[word.toLowerCase()];
   if (literal !== undefined) return `${word} must be written as ${literal} in JSON`;
   return `${word.slice(0, 40)} is not a valid value: enclose strings in double quotes`;

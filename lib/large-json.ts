@@ -26,53 +26,54 @@ export async function parseLargeJson(bytes: Uint8Array, pieceBytes = PIECE_BYTES
 class Reader {
   readonly #bytes: Uint8Array;
   readonly #pieceBytes: number;
-  readonly #turn: TimeSlice;
+  readonly #slice: TimeSlice;
   #at = 0;
 
-  constructor(bytes: Uint8Array, pieceBytes: number, turn: TimeSlice) {
+  constructor(bytes: Uint8Array, pieceBytes: number, slice: TimeSlice) {
     this.#bytes = bytes;
     this.#pieceBytes = pieceBytes;
-    this.#turn = turn;
+    this.#slice = slice;
   }
 
   async document(): Promise<unknown> {
-    const value = await this.#value(0);
+    const value = await this.#readValue(0);
     this.#skipSpace();
-    if (this.#at < this.#bytes.length) throw this.#unexpected();
+    if (this.#at < this.#bytes.length) throw this.#syntaxError();
     return value;
   }
 
-  async #value(level: number): Promise<unknown> {
-    if (this.#turn.isOver) await this.#turn.next();
+  async #readValue(level: number): Promise<unknown> {
+    if (this.#slice.isOver) await this.#slice.next();
     this.#skipSpace();
     const end = this.#endOfValue(level < MAX_LEVELS ? this.#pieceBytes : this.#bytes.length);
-    if (end === undefined) return this.#bytes[this.#at] === LIST.open ? this.#list(level) : this.#object(level);
+    if (end === undefined)
+      return this.#bytes[this.#at] === LIST.open ? this.#readArray(level) : this.#readObject(level);
     const text = decoder.decode(this.#bytes.subarray(this.#at, end));
     this.#at = end;
     return JSON.parse(text);
   }
 
-  async #list(level: number): Promise<unknown[]> {
+  async #readArray(level: number): Promise<unknown[]> {
     const items: unknown[] = [];
     this.#at += 1;
-    if (this.#takes(LIST.close)) return items;
-    do items.push(await this.#value(level + 1));
-    while (this.#takes(COMMA));
+    if (this.#consume(LIST.close)) return items;
+    do items.push(await this.#readValue(level + 1));
+    while (this.#consume(COMMA));
     this.#expect(LIST.close);
     return items;
   }
 
-  async #object(level: number): Promise<object> {
+  async #readObject(level: number): Promise<object> {
     const entries: [string, unknown][] = [];
     this.#at += 1;
-    if (this.#takes(OBJECT.close)) return {};
+    if (this.#consume(OBJECT.close)) return {};
     do {
       this.#skipSpace();
-      if (this.#bytes[this.#at] !== QUOTE) throw this.#unexpected();
-      const key = await this.#value(level + 1);
+      if (this.#bytes[this.#at] !== QUOTE) throw this.#syntaxError();
+      const key = await this.#readValue(level + 1);
       this.#expect(COLON);
-      entries.push([String(key), await this.#value(level + 1)]);
-    } while (this.#takes(COMMA));
+      entries.push([String(key), await this.#readValue(level + 1)]);
+    } while (this.#consume(COMMA));
     this.#expect(OBJECT.close);
     return Object.fromEntries(entries);
   }
@@ -80,20 +81,20 @@ class Reader {
   /** Returns the end offset of the current value, or undefined for an array or object larger than `limit` bytes. */
   #endOfValue(limit: number): number | undefined {
     const first = this.#bytes[this.#at];
-    if (first === QUOTE) return this.#endOfText(this.#at);
+    if (first === QUOTE) return this.#endOfString(this.#at);
     if (first !== LIST.open && first !== OBJECT.open) return this.#endOfWord();
     const end = Math.min(this.#bytes.length, this.#at + limit);
     let depth = 0;
     for (let at = this.#at; at < end; at++) {
       const byte = this.#bytes[at];
-      if (byte === QUOTE) at = this.#endOfText(at) - 1;
+      if (byte === QUOTE) at = this.#endOfString(at) - 1;
       else if (byte === LIST.open || byte === OBJECT.open) depth += 1;
       else if ((byte === LIST.close || byte === OBJECT.close) && --depth === 0) return at + 1;
     }
     return end === this.#bytes.length ? end : undefined;
   }
 
-  #endOfText(start: number): number {
+  #endOfString(start: number): number {
     for (let at = start + 1; at < this.#bytes.length; at++) {
       const byte = this.#bytes[at];
       if (byte === BACKSLASH) at += 1;
@@ -117,7 +118,7 @@ class Reader {
     }
   }
 
-  #takes(byte: number): boolean {
+  #consume(byte: number): boolean {
     this.#skipSpace();
     if (this.#bytes[this.#at] !== byte) return false;
     this.#at += 1;
@@ -125,10 +126,10 @@ class Reader {
   }
 
   #expect(byte: number): void {
-    if (!this.#takes(byte)) throw this.#unexpected();
+    if (!this.#consume(byte)) throw this.#syntaxError();
   }
 
-  #unexpected(): SyntaxError {
+  #syntaxError(): SyntaxError {
     return new SyntaxError(`JSON Parse error: unexpected content at byte ${this.#at}`);
   }
 }

@@ -16,14 +16,19 @@ const RANK: Readonly<Record<Level, number>> = { debug: 0, info: 1, warn: 2, erro
  * Creates a logger that writes one JSON object per line: `time` (RFC 3339, UTC), `level`, `component`, `event` and the
  * fields. `write` receives each line with its newline.
  */
-export function jsonLog(component: string, minLevel: Level, now: () => Date, write: (line: string) => void): Log {
-  const at =
+export function createJsonLog(component: string, minLevel: Level, now: () => Date, write: (line: string) => void): Log {
+  const createLevelWriter =
     (level: Level) =>
     (event: string, fields: Fields = {}) => {
       if (RANK[level] < RANK[minLevel]) return;
       write(`${JSON.stringify({ time: now().toISOString(), level, component, event, ...fields })}\n`);
     };
-  return { debug: at("debug"), info: at("info"), warn: at("warn"), error: at("error") };
+  return {
+    debug: createLevelWriter("debug"),
+    info: createLevelWriter("info"),
+    warn: createLevelWriter("warn"),
+    error: createLevelWriter("error"),
+  };
 }
 
 /** Truncates a list to `max` items and appends the number omitted. */

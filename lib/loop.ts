@@ -76,7 +76,7 @@ class Runner implements Loop {
   request(): void {
     if (this.#requested) return;
     this.#requested = true;
-    if (this.#current === undefined) this.#plan();
+    if (this.#current === undefined) this.#scheduleNextPass();
   }
 
   async stop(): Promise<void> {
@@ -97,7 +97,7 @@ class Runner implements Loop {
   }
 
   /** Schedules the next pass. */
-  #plan(): void {
+  #scheduleNextPass(): void {
     const { clock, minGapMs, maxGapMs } = this.#options;
     const now = clock.monotonic();
     const earliest = Math.max(this.#startedAt + minGapMs, this.#notBefore);
@@ -112,15 +112,15 @@ class Runner implements Loop {
       const { promise, resolve } = Promise.withResolvers<void>();
       // Set this first, because the pass may call request() synchronously.
       this.#current = promise;
-      void this.#pass().then(() => {
+      void this.#runPass().then(() => {
         this.#current = undefined;
-        this.#plan();
+        this.#scheduleNextPass();
         resolve();
       });
     });
   }
 
-  async #pass(): Promise<void> {
+  async #runPass(): Promise<void> {
     const { clock, run } = this.#options;
     this.#requested = false;
     this.#startedAt = clock.monotonic();
@@ -129,18 +129,18 @@ class Runner implements Loop {
       this.#failuresInARow = 0;
       this.#lastSuccess = clock.now();
     } catch (error) {
-      this.#failed(error);
+      this.#handleFailure(error);
     }
     this.#runs += 1;
     this.#lastDurationMs = clock.monotonic() - this.#startedAt;
   }
 
-  #failed(error: unknown): void {
+  #handleFailure(error: unknown): void {
     const { clock, random, firstRetryMs, maxRetryMs, minGapMs, onFailure } = this.#options;
     this.#failures += 1;
     this.#failuresInARow += 1;
-    const longest = Math.min(maxRetryMs, firstRetryMs * 2 ** (this.#failuresInARow - 1));
-    const retryMs = Math.max(minGapMs, longest * (0.5 + random() / 2));
+    const backoffMs = Math.min(maxRetryMs, firstRetryMs * 2 ** (this.#failuresInARow - 1));
+    const retryMs = Math.max(minGapMs, backoffMs * (0.5 + random() / 2));
     this.#notBefore = clock.monotonic() + retryMs;
     onFailure(error, retryMs);
   }

@@ -2,7 +2,7 @@
  * Returns the candidate with the smallest Levenshtein distance to `word`, for spelling suggestions. Returns undefined
  * if that distance exceeds 2 or half the word's length.
  */
-export function nearest(word: string, candidates: Iterable<string>): string | undefined {
+export function findClosestMatch(word: string, candidates: Iterable<string>): string | undefined {
   let best: string | undefined;
   let minDistance = Math.min(2, Math.floor(word.length / 2)) + 1;
   for (const candidate of candidates) {

@@ -3,9 +3,9 @@ export function isObject(value: unknown): value is Readonly<Record<string, unkno
   return typeof value === "object" && value !== null && !Array.isArray(value);
 }
 
-const NOTHING: Readonly<Record<string, unknown>> = {};
+const EMPTY_OBJECT: Readonly<Record<string, unknown>> = {};
 
 /** Returns the value if it is an object, or else an empty object, so that a wrong type is treated as missing. */
 export function objectOf(value: unknown): Readonly<Record<string, unknown>> {
-  return isObject(value) ? value : NOTHING;
+  return isObject(value) ? value : EMPTY_OBJECT;
 }

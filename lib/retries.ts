@@ -18,8 +18,8 @@ export interface PendingRetry {
 export class Retries {
   readonly #clock: Clock;
   readonly #log: Log;
-  readonly #unfinished = new Map<string, PendingRetry>();
-  readonly #waits = new Map<string, Cancel>();
+  readonly #pending = new Map<string, PendingRetry>();
+  readonly #timers = new Map<string, Cancel>();
   #isStopped = false;
 
   constructor(clock: Clock, log: Log) {
@@ -32,42 +32,42 @@ export class Retries {
    * after the first attempt.
    */
   attempt(what: string, work: () => void | Promise<void>): Promise<void> {
-    this.#waits.get(what)?.();
-    this.#waits.delete(what);
-    return this.#try(what, work, FIRST_WAIT_MS);
+    this.#timers.get(what)?.();
+    this.#timers.delete(what);
+    return this.#runAttempt(what, work, FIRST_WAIT_MS);
   }
 
   /** Records the status of an operation that handles its own retries. Pass undefined once it succeeds. */
   note(what: string, problem: string | undefined): void {
-    const before = this.#unfinished.get(what);
+    const before = this.#pending.get(what);
     if (problem === undefined) {
-      if (this.#unfinished.delete(what)) this.#log.info("done at last", { what });
+      if (this.#pending.delete(what)) this.#log.info("done at last", { what });
       return;
     }
     if (before?.problem !== problem) this.#log.error("failed, and is tried again", { what, problem });
-    this.#unfinished.set(what, { what, problem, since: before?.since ?? this.#clock.now() });
+    this.#pending.set(what, { what, problem, since: before?.since ?? this.#clock.now() });
   }
 
   list(): readonly PendingRetry[] {
-    return [...this.#unfinished.values()];
+    return [...this.#pending.values()];
   }
 
   /** Cancels all retries. */
   stop(): void {
     this.#isStopped = true;
-    for (const cancel of this.#waits.values()) cancel();
-    this.#waits.clear();
+    for (const cancel of this.#timers.values()) cancel();
+    this.#timers.clear();
   }
 
-  async #try(what: string, work: () => void | Promise<void>, waitMs: number): Promise<void> {
+  async #runAttempt(what: string, work: () => void | Promise<void>, waitMs: number): Promise<void> {
     try {
       await work();
       this.note(what, undefined);
     } catch (error) {
       this.note(what, messageOf(error));
       if (this.#isStopped) return;
-      const again = () => void this.#try(what, work, Math.min(MAX_WAIT_MS, waitMs * 2));
-      this.#waits.set(what, this.#clock.schedule(waitMs, again));
+      const retry = () => void this.#runAttempt(what, work, Math.min(MAX_WAIT_MS, waitMs * 2));
+      this.#timers.set(what, this.#clock.schedule(waitMs, retry));
     }
   }
 }

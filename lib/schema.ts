@@ -1,5 +1,5 @@
 import * as v from "valibot";
-import { nearest } from "./nearest.ts";
+import { findClosestMatch } from "./nearest.ts";
 import { isObject } from "./object.ts";
 
 // Validates requests, protocol messages and state files. Errors name the field but never quote its value, which may be
@@ -56,7 +56,7 @@ export function strictObject<const Entries extends v.ObjectEntries>(
     const parent = issue.path?.[0].input;
     const unknown = isObject(parent) ? Object.keys(parent).find((key) => !known.includes(key)) : undefined;
     if (unknown === undefined) return describeIssue(issue);
-    const suggestion = nearest(unknown.slice(0, MAX_KEY_SHOWN), known);
+    const suggestion = findClosestMatch(unknown.slice(0, MAX_KEY_SHOWN), known);
     const hint = suggestion === undefined ? `known fields: ${known.join(", ")}` : `did you mean ${suggestion}?`;
     // Valibot reports a misspelled required field as missing.
     return issue.input === undefined
@@ -80,13 +80,13 @@ function describeIssue({ kind, type, input, expected, requirement }: v.BaseIssue
 
 function locateIssue({ path, message }: v.BaseIssue<unknown>): string {
   let field = "";
-  const located = (problem: string): string => (field === "" ? problem : `${field}: ${problem}`);
+  const withFieldPath = (problem: string): string => (field === "" ? problem : `${field}: ${problem}`);
   for (const { type, input, key } of path ?? []) {
     // Valibot treats an array as an object whose fields are missing.
-    if (type === "object" && Array.isArray(input)) return located("expected an object, got an array");
+    if (type === "object" && Array.isArray(input)) return withFieldPath("expected an object, got an array");
     field += typeof key === "number" ? `[${key}]` : `${field === "" ? "" : "."}${showKey(String(key))}`;
   }
-  return located(message);
+  return withFieldPath(message);
 }
 
 function showKey(key: string): string {

@@ -95,7 +95,7 @@ export function list<T>(item: Parser<T>, max: number, min = 0): Parser<readonly 
  * Reuses the previous result if the new one is equal. Consecutive facts then share common values in memory, such as the
  * agent of a node's tasks.
  */
-export function repeated<T>(parser: Parser<T>): Parser<T> {
+export function interned<T>(parser: Parser<T>): Parser<T> {
   let last: T | undefined;
   return (value, at) => {
     const found = parser(value, at);
@@ -127,13 +127,13 @@ export function object<T>(shape: Shape<T>, strict: "strict" | "lenient" = "lenie
   const fields = Object.entries(shape) as readonly [string, Parser<unknown> | Maybe<unknown>][];
   const known = new Set(fields.map(([name]) => name));
   return (value, at) => {
-    const given = plainObject(value, at);
-    const unknown = strict === "strict" ? Object.keys(given).find((name) => !known.has(name)) : undefined;
+    const input = plainObject(value, at);
+    const unknown = strict === "strict" ? Object.keys(input).find((name) => !known.has(name)) : undefined;
     if (unknown !== undefined)
       throw new ShapeError(join(at, unknown), `is not a known key; expected one of ${[...known].join(", ")}`);
     const found: Record<string, unknown> = {};
     for (const [name, parser] of fields) {
-      const field = fieldOf(given, name);
+      const field = fieldOf(input, name);
       if (field !== undefined)
         found[name] = (typeof parser === "function" ? parser : parser.maybe)(field, join(at, name));
       else if (typeof parser === "function") throw new ShapeError(join(at, name), "is missing");

@@ -32,11 +32,11 @@ export function listenAt<Server extends { stop(closeActive: boolean): unknown }>
   } finally {
     process.umask(umask);
   }
-  const own = inodeOf(path);
+  const ownInode = inodeOf(path);
   return {
     server,
     remove() {
-      if (own !== undefined && inodeOf(path) === own) rmSync(path, { force: true });
+      if (ownInode !== undefined && inodeOf(path) === ownInode) rmSync(path, { force: true });
     },
   };
 }

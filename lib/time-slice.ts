@@ -15,9 +15,9 @@ export class TimeSlice {
 
   /** Waits for the job's first time slice. */
   static async begin(): Promise<TimeSlice> {
-    const turn = new TimeSlice();
-    await turn.next();
-    return turn;
+    const slice = new TimeSlice();
+    await slice.next();
+    return slice;
   }
 
   get isOver(): boolean {

@@ -19,7 +19,7 @@ export function parseYamlText(text: string): YamlText {
   };
   const [error] = content.errors;
   if (error !== undefined) {
-    const spaced = error.code === "TAB_AS_INDENT" ? withSpaces(text) : undefined;
+    const spaced = error.code === "TAB_AS_INDENT" ? expandTabIndentation(text) : undefined;
     if (spaced !== undefined) return parseYamlText(spaced);
     const invisible = INVISIBLE.exec(text);
     if (invisible !== null)
@@ -27,28 +27,28 @@ export function parseYamlText(text: string): YamlText {
         `invisible character (${formatCodePoint(invisible[0])}): replace it with a space`,
         positionAt(invisible.index),
       );
-    throw new DocumentError(causeOf(error.code, firstLine(error.message)), positionAt(error.pos[0]));
+    throw new DocumentError(describeYamlError(error.code, firstLine(error.message)), positionAt(error.pos[0]));
   }
-  return { value: valueIn(content, positionAt(0)), positionOf: (path) => positionAt(offsetOf(content, path)) };
+  return { value: toPlainValue(content, positionAt(0)), positionOf: (path) => positionAt(offsetOf(content, path)) };
 }
 
 /**
  * Converts tab indentation, which YAML forbids, to spaces. Returns undefined if the indentation mixes tabs and spaces
  * so that the meaning depends on the tab width.
  */
-function withSpaces(text: string): string | undefined {
+function expandTabIndentation(text: string): string | undefined {
   if (/^ +\S/m.test(text) || /^\t* +\t/m.test(text)) return undefined;
   return text.replace(/^\t+/gm, (tabs) => "  ".repeat(tabs.length));
 }
 
-function causeOf(code: string, message: string): string {
+function describeYamlError(code: string, message: string): string {
   if (code === "TAB_AS_INDENT") return "indentation mixes tabs and spaces: use only spaces";
   if (code === "MULTIPLE_DOCS") return "a second document begins here: move it to a separate file";
   return message;
 }
 
 /** Limits aliases, because a small document could otherwise expand to a huge value. */
-function valueIn(content: Content, start: TextPosition): unknown {
+function toPlainValue(content: Content, start: TextPosition): unknown {
   try {
     return content.toJS({ maxAliasCount: 100 });
   } catch (cause) {

@@ -17,11 +17,11 @@ interface ConnectionManager {
 export function guardConnection(client: object): () => void {
   const manager: ConnectionManager = Reflect.get(client, "connectionManager");
   const { findNextServer, onSocketData } = manager;
-  let isOver = false;
+  let isClosed = false;
   manager.findNextServer = (connect) => {
     manager.pendingBuffer = null;
     findNextServer.call(manager, (server) => {
-      if (!isOver) connect(server);
+      if (!isClosed) connect(server);
     });
   };
   manager.onSocketData = (bytes) => {
@@ -33,7 +33,7 @@ export function guardConnection(client: object): () => void {
     }
   };
   return () => {
-    isOver = true;
+    isClosed = true;
     manager.socket?.destroy();
   };
 }

@@ -60,8 +60,8 @@ export class ZooKeeperSession {
   readonly #acl: ACL[];
   /** Notified when the session ends. A shared promise would retain a callback for every request ever made. */
   readonly #listeners = new Set<(reason: NetError) => void>();
-  #ended: NetError | undefined;
-  #disconnected: Cancel | undefined;
+  #endReason: NetError | undefined;
+  #cancelExpiryTimer: Cancel | undefined;
 
   private constructor(options: SessionOptions) {
     const { url, sessionMs } = options;
@@ -102,7 +102,7 @@ export class ZooKeeperSession {
    * session timeout. If the session has already ended, calls it immediately. Returns an unsubscribe function.
    */
   whenEnded(listener: (reason: NetError) => void): Cancel {
-    if (this.#ended !== undefined) listener(this.#ended);
+    if (this.#endReason !== undefined) listener(this.#endReason);
     else this.#listeners.add(listener);
     return () => this.#listeners.delete(listener);
   }
@@ -183,8 +183,8 @@ export class ZooKeeperSession {
    * timeout expires. Safe to call after the session has ended.
    */
   async close(): Promise<void> {
-    this.#disconnected?.();
-    this.#end(failure("unavailable", "use the ZooKeeper session", "the session was closed"));
+    this.#cancelExpiryTimer?.();
+    this.#end(sessionError("unavailable", "use the ZooKeeper session", "the session was closed"));
     const closed = Promise.withResolvers<void>();
     this.#client.once("disconnected", () => closed.resolve());
     if (this.#client.getState() !== State.SYNC_CONNECTED) closed.resolve();
@@ -196,24 +196,24 @@ export class ZooKeeperSession {
   }
 
   #onState(state: State): void {
-    this.#disconnected?.();
-    this.#disconnected = undefined;
-    if (this.#ended !== undefined) return;
+    this.#cancelExpiryTimer?.();
+    this.#cancelExpiryTimer = undefined;
+    if (this.#endReason !== undefined) return;
     if (state === State.EXPIRED)
-      this.#end(failure("unavailable", "use the ZooKeeper session", "the session has expired"));
+      this.#end(sessionError("unavailable", "use the ZooKeeper session", "the session has expired"));
     if (state === State.AUTH_FAILED) {
-      this.#end(failure("permission", "use ZooKeeper", "the server rejected the username or password"));
+      this.#end(sessionError("permission", "use ZooKeeper", "the server rejected the username or password"));
     }
     if (state !== State.DISCONNECTED) return;
     // A disconnected client is not notified when its session expires, so track the timeout locally.
-    this.#disconnected = this.#options.clock.schedule(this.#options.sessionMs, () => {
-      this.#end(failure("unavailable", "use the ZooKeeper session", "the connection was lost for too long"));
+    this.#cancelExpiryTimer = this.#options.clock.schedule(this.#options.sessionMs, () => {
+      this.#end(sessionError("unavailable", "use the ZooKeeper session", "the connection was lost for too long"));
     });
   }
 
   #end(reason: NetError): void {
-    if (this.#ended !== undefined) return;
-    this.#ended = reason;
+    if (this.#endReason !== undefined) return;
+    this.#endReason = reason;
     for (const listener of this.#listeners) listener(reason);
     this.#listeners.clear();
   }
@@ -231,19 +231,19 @@ export class ZooKeeperSession {
   async #withTimeout<T>(tried: string, promise: Promise<T>, limitMs: number, signal?: AbortSignal): Promise<T> {
     const limit = Promise.withResolvers<never>();
     const cancel = this.#options.clock.schedule(limitMs, () => {
-      limit.reject(failure("unavailable", tried, `no response within ${limitMs} ms`));
+      limit.reject(sessionError("unavailable", tried, `no response within ${limitMs} ms`));
     });
-    const abort = () => limit.reject(failure("unavailable", tried, "the request was canceled"));
+    const abort = () => limit.reject(sessionError("unavailable", tried, "the request was canceled"));
     if (signal?.aborted) abort();
     signal?.addEventListener("abort", abort);
-    const forgetEnd = this.whenEnded(limit.reject);
+    const unsubscribe = this.whenEnded(limit.reject);
     // Avoid an unhandled rejection if the request fails after the timeout.
     promise.catch(() => undefined);
     try {
       return await Promise.race([promise, limit.promise]);
     } finally {
       cancel();
-      forgetEnd();
+      unsubscribe();
       signal?.removeEventListener("abort", abort);
     }
   }
@@ -251,7 +251,7 @@ export class ZooKeeperSession {
 
 function zooKeeperError(tried: string, error: Error | Exception): NetError {
   const code = error instanceof Exception ? error.getCode() : undefined;
-  return failure(
+  return sessionError(
     (code === undefined ? undefined : ERROR_CODES[code]) ?? "io",
     tried,
     error instanceof Exception ? error.toString() : messageOf(error),
@@ -259,7 +259,7 @@ function zooKeeperError(tried: string, error: Error | Exception): NetError {
   );
 }
 
-function failure(code: ErrorCode, tried: string, said: string, cause?: unknown): NetError {
+function sessionError(code: ErrorCode, tried: string, said: string, cause?: unknown): NetError {
   const remedy = "check that the ZooKeeper servers are running, have a quorum and accept the credentials";
   return new NetError(code, { tried, said, remedy, cause });
 }

@@ -24,7 +24,7 @@ const DEFAULT_PORT = 2181;
 const MAX_SERVERS = 32;
 
 /** Redacts the passwords of all URLs in `text`. */
-export function withoutPasswords(text: string): string {
+export function redactPasswords(text: string): string {
   return text.replace(/(:\/\/[^:@/]*:)[^/]*@/g, "$1***@");
 }
 
@@ -34,26 +34,26 @@ export function withoutPasswords(text: string): string {
  * include the password.
  */
 export function parseZooKeeperUrl(text: string, rules: ZooKeeperUrlRules): ZooKeeperUrl {
-  const refuse = (said: string) => new NetError("invalid", { tried: rules.tried, said, remedy: rules.remedy });
+  const urlError = (said: string) => new NetError("invalid", { tried: rules.tried, said, remedy: rules.remedy });
   const parts = /^zk:\/\/(?:([^/]*)@)?([^/@]+)(\/[^?#]*)?$/.exec(text.trim());
-  if (parts === null) throw refuse("the URL must have the form zk://host:port,host:port/path");
+  if (parts === null) throw urlError("the URL must have the form zk://host:port,host:port/path");
   const [, credentials, hosts = "", path = ""] = parts;
   if (credentials !== undefined && !/^[^:]+:./.test(credentials)) {
-    throw refuse("the credentials before the @ must have the form user:password");
+    throw urlError("the credentials before the @ must have the form user:password");
   }
   const names = hosts.split(",");
   if (names.length > MAX_SERVERS)
-    throw refuse(`the URL lists ${names.length} servers, but at most ${MAX_SERVERS} are allowed`);
+    throw urlError(`the URL lists ${names.length} servers, but at most ${MAX_SERVERS} are allowed`);
   const servers = names.map((name) => {
-    const server = serverOf(name.trim(), rules.host);
+    const server = parseServer(name.trim(), rules.host);
     if (server !== undefined) return server;
-    throw refuse(
+    throw urlError(
       `${JSON.stringify(name.slice(0, 60))} must have the form host:port, with a hostname or an IPv4 address`,
     );
   });
   const [root, ...segments] = path.replace(/\/+$/, "").split("/");
   const isPath = root === "" && segments.length > 0 && segments.every((segment) => isSegment(segment, rules.segment));
-  if (!isPath) throw refuse("the URL path is missing or invalid");
+  if (!isPath) throw urlError("the URL path is missing or invalid");
   return { servers, path: `/${segments.join("/")}`, credentials };
 }
 
@@ -61,7 +61,7 @@ function isSegment(text: string, rule: RegExp): boolean {
   return text !== "" && text !== "." && text !== ".." && rule.test(text);
 }
 
-function serverOf(text: string, rule: RegExp): string | undefined {
+function parseServer(text: string, rule: RegExp): string | undefined {
   const [, host = "", digits = String(DEFAULT_PORT)] = /^([^:]+)(?::(\d{1,5}))?$/.exec(text) ?? [];
   const port = Number(digits);
   return rule.test(host) && port >= 1 && port <= 65_535 ? `${host}:${port}` : undefined;

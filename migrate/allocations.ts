@@ -4,10 +4,10 @@ import { NetError } from "../lib/error.ts";
 import type { Files } from "../lib/files.ts";
 import { ZooKeeperSession } from "../lib/zookeeper-session.ts";
 import type { DcosAllocations } from "../overlay/leader/dcos-state.ts";
-import { fileStore } from "../overlay/leader/file-store.ts";
-import { type Change, type NodeRecord, registryOf } from "../overlay/leader/registry.ts";
+import { createFileStore } from "../overlay/leader/file-store.ts";
+import { buildRegistry, type Change, type NodeRecord } from "../overlay/leader/registry.ts";
 import type { LeaderStore, Term } from "../overlay/leader/store.ts";
-import { zooKeeperStore } from "../overlay/leader/zookeeper-store.ts";
+import { createZooKeeperStore } from "../overlay/leader/zookeeper-store.ts";
 import { parseZooKeeperUrl } from "../overlay/leader/zookeeper-url.ts";
 
 /** ZooKeeper removes an election candidate after this session timeout. */
@@ -33,11 +33,11 @@ export async function importAllocations(
 ): Promise<number> {
   const { network, records } = allocations;
   if (await isStored(config, records)) return 0;
-  const term = await firstTerm(storeOf(config, files));
+  const term = await acquireLeadership(openLeaderStore(config, files));
   try {
     const known = new Set(term.stored.records.map(({ id }) => id));
     const missing = records.filter(({ id }) => !known.has(id));
-    registryOf(term.stored.network ?? network, [...term.stored.records, ...missing]);
+    buildRegistry(term.stored.network ?? network, [...term.stored.records, ...missing]);
     const changes: Change[] = missing.map((record) => ({ do: "put", record }));
     if (term.stored.network === undefined) changes.unshift({ do: "network", network });
     if (changes.length > 0) await term.commit(changes);
@@ -80,16 +80,16 @@ async function withSession<T>(
   }
 }
 
-async function firstTerm(store: LeaderStore): Promise<Term> {
-  const led = new AbortController();
+async function acquireLeadership(store: LeaderStore): Promise<Term> {
+  const otherLeader = new AbortController();
   const limit = AbortSignal.timeout(LIMIT_MS);
   let timer: ReturnType<typeof setTimeout> | undefined;
   try {
-    return await store.lead(AbortSignal.any([led.signal, limit]), () => {
-      timer ??= setTimeout(() => led.abort(), LEADER_WAIT_MS);
+    return await store.lead(AbortSignal.any([otherLeader.signal, limit]), () => {
+      timer ??= setTimeout(() => otherLeader.abort(), LEADER_WAIT_MS);
     });
   } catch (error) {
-    if (led.signal.aborted) throw ledBy(error);
+    if (otherLeader.signal.aborted) throw leaderExistsError(error);
     if (!limit.aborted) throw error;
     throw new NetError("timeout", {
       tried: "open the allocation store",
@@ -102,7 +102,7 @@ async function firstTerm(store: LeaderStore): Promise<Term> {
   }
 }
 
-function ledBy(cause: unknown): NetError {
+function leaderExistsError(cause: unknown): NetError {
   return new NetError("busy", {
     tried: "import nodes that joined DC/OS after the first master was migrated",
     said: "a migrated master is the leader, and only the leader can write allocations",
@@ -113,9 +113,9 @@ function ledBy(cause: unknown): NetError {
   });
 }
 
-function storeOf({ overlay_store: store, state_dir: dir }: StoreConfig, files: Files): LeaderStore {
-  if (store === "file") return fileStore(files, `${dir}/overlay.store`);
-  return zooKeeperStore({
+function openLeaderStore({ overlay_store: store, state_dir: dir }: StoreConfig, files: Files): LeaderStore {
+  if (store === "file") return createFileStore(files, `${dir}/overlay.store`);
+  return createZooKeeperStore({
     url: parseZooKeeperUrl(store),
     clock: systemClock,
     sessionMs: SESSION_MS,

@@ -44,14 +44,14 @@ export interface DcosNode {
 
 /** Reads the DC/OS configuration. Throws `not-found` if this is not a DC/OS host, or `invalid` for a malformed file. */
 export function readDcosNode(files: Files): DcosNode {
-  const role = roleOf(files);
+  const role = readRole(files);
   const address = readTextFile(files, OWN_ADDRESS)?.trim() ?? "";
-  if (tryParseIp(address)?.family !== 4) throw missing(OWN_ADDRESS, "this host's address");
-  const masters = listOf(readJsonFile(files, `${ETC}/master_list`));
-  if (masters.length === 0) throw missing(`${ETC}/master_list`, "the addresses of the masters");
+  if (tryParseIp(address)?.family !== 4) throw missingValueError(OWN_ADDRESS, "this host's address");
+  const masters = asStringList(readJsonFile(files, `${ETC}/master_list`));
+  if (masters.length === 0) throw missingValueError(`${ETC}/master_list`, "the addresses of the masters");
   const name = role === "master" ? "agent-master.json" : "agent.json";
-  const module = objectOf(readJsonFile(files, `${ETC}/overlay/config/${name}`));
-  const dns = objectOf(readJsonFile(files, `${ETC}/dcos-dns.json`));
+  const module = asObject(readJsonFile(files, `${ETC}/overlay/config/${name}`));
+  const dns = asObject(readJsonFile(files, `${ETC}/dcos-dns.json`));
   const token = /^SERVICE_AUTH_TOKEN=["']?([^"'\n]+)/m.exec(readTextFile(files, TOKEN) ?? "")?.[1];
   return {
     role,
@@ -60,23 +60,23 @@ export function readDcosNode(files: Files): DcosNode {
     overlay: {
       cniDir: nonEmptyString(module["cni_dir"]) ?? `${ETC}/dcos/network/cni`,
       leases: nonEmptyString(module["cni_data_dir"]) ?? "/var/run/dcos/cni/networks",
-      mtu: Number(objectOf(module["network_config"])["overlay_mtu"] ?? 1420),
+      mtu: Number(asObject(module["network_config"])["overlay_mtu"] ?? 1420),
     },
     dns: {
-      upstreams: listOf(dns["upstream_resolvers"]),
+      upstreams: asStringList(dns["upstream_resolvers"]),
       forwardZones: Object.fromEntries(
-        Object.entries(objectOf(dns["forward_zones"])).map(([zone, servers]) => [zone, listOf(servers)]),
+        Object.entries(asObject(dns["forward_zones"])).map(([zone, servers]) => [zone, asStringList(servers)]),
       ),
       everywhere: role === "master" && dns["bind_interface"] === undefined,
     },
-    vipPool: vipPoolOf(files),
+    vipPool: readVipPool(files),
     token: token === undefined ? undefined : `token=${token}`,
     tls: files.stat(`${DAEMON_CONFIG}/tls.config`) !== undefined,
     caFile: files.stat(CA_BUNDLE) === undefined ? undefined : CA_BUNDLE,
   };
 }
 
-function roleOf(files: Files): Role {
+function readRole(files: Files): Role {
   const roles = files.list(ROLES);
   if (roles.includes("master")) return "master";
   if (roles.some((role) => role.startsWith("slave"))) return "agent";
@@ -88,7 +88,7 @@ function roleOf(files: Files): Role {
 }
 
 /** Extracts the two pool boundaries from configuration files in Erlang term syntax. */
-function vipPoolOf(files: Files): string | undefined {
+function readVipPool(files: Files): string | undefined {
   const text = files
     .list(DAEMON_CONFIG)
     .sort()
@@ -123,11 +123,11 @@ function readJsonFile(files: Files, path: string): unknown {
   }
 }
 
-function objectOf(value: unknown): Readonly<Record<string, unknown>> {
+function asObject(value: unknown): Readonly<Record<string, unknown>> {
   return isObject(value) ? value : {};
 }
 
-function listOf(value: unknown): string[] {
+function asStringList(value: unknown): string[] {
   return Array.isArray(value) ? value.filter((each) => typeof each === "string") : [];
 }
 
@@ -135,7 +135,7 @@ function nonEmptyString(value: unknown): string | undefined {
   return typeof value === "string" && value !== "" ? value : undefined;
 }
 
-function missing(path: string, what: string): NetError {
+function missingValueError(path: string, what: string): NetError {
   return new NetError("not-found", {
     tried: `read ${path}`,
     said: `the file does not contain ${what}`,

@@ -2,7 +2,7 @@ import { readFileSync } from "node:fs";
 import { requestAnyDaemon } from "../api/client.ts";
 import { parseResolvConf } from "../dns/resolv-conf.ts";
 import type { Config } from "../host/config.ts";
-import { socketRows } from "../host/socket-table.ts";
+import { parseSocketTable } from "../host/socket-table.ts";
 import type { Kernel } from "../kernel/kernel.ts";
 import { equalIp, formatIp, type Ip, parseIp } from "../lib/address.ts";
 import { isObject } from "../lib/object.ts";
@@ -13,7 +13,7 @@ import { isObject } from "../lib/object.ts";
 const TABLE = "inet dcos_net_migration";
 const RESOLV_CONF = "/etc/resolv.conf";
 /** Maximum pause as a fraction of the resolver timeout, so that a final retry still succeeds. */
-const SHARE = 0.8;
+const MAX_PAUSE_FRACTION = 0.8;
 const POLL_INTERVAL_MS = 50;
 /** The maximum number of virtual IPs to wait for. Once these are in DNS, the rest are assumed to be ready. */
 const MAX_VIPS = 1000;
@@ -22,13 +22,11 @@ type ApiConfig = Pick<Config, "api_address" | "api_port">;
 type DnsConfig = Pick<Config, "dns" | "dns_addresses" | "dns_port">;
 
 /** Lists named virtual IPs and ports from the DC/OS daemon or the agent. Returns an empty list if neither responds. */
-export async function namedVips({ api_address: address, api_port: port }: ApiConfig): Promise<string[]> {
+export async function fetchNamedVips({ api_address: address, api_port: port }: ApiConfig): Promise<string[]> {
   try {
     const { answer: vips } = await requestAnyDaemon({ address, port }, "/v1/vips");
     if (!Array.isArray(vips)) return [];
-    return vips
-      .flatMap((entry) => (isObject(entry) && isAnswered(entry) ? String(entry["vip"]) : []))
-      .slice(0, MAX_VIPS);
+    return vips.flatMap((entry) => (isObject(entry) && isInDns(entry) ? String(entry["vip"]) : [])).slice(0, MAX_VIPS);
   } catch {
     // The daemon is still starting or has no virtual IPs.
     return [];
@@ -36,7 +34,7 @@ export async function namedVips({ api_address: address, api_port: port }: ApiCon
 }
 
 /** The agent reports whether each address is in DNS. The DC/OS daemon lists only entries that have a name. */
-function isAnswered({ vip, addresses }: Readonly<Record<string, unknown>>): boolean {
+function isInDns({ vip, addresses }: Readonly<Record<string, unknown>>): boolean {
   if (typeof vip !== "string" || !/^[^:]*[a-z][^:]*:\d+$/i.test(vip)) return false;
   return !Array.isArray(addresses) || addresses.some((each) => isObject(each) && each["inDns"] === true);
 }
@@ -48,11 +46,11 @@ export async function waitForDns(
   vips: readonly string[],
 ): Promise<void> {
   const [address] = dnsAddresses(config);
-  const until = performance.now() + SHARE * hostResolverTimeoutMs();
+  const deadline = performance.now() + MAX_PAUSE_FRACTION * hostResolverTimeoutMs();
   try {
-    while (address !== undefined && performance.now() < until) {
-      if (isServed(address, config.dns_port)) {
-        const known = new Set(await namedVips(config));
+    while (address !== undefined && performance.now() < deadline) {
+      if (isUdpBound(address, config.dns_port)) {
+        const known = new Set(await fetchNamedVips(config));
         if (vips.every((vip) => known.has(vip))) return;
       }
       await Bun.sleep(POLL_INTERVAL_MS);
@@ -74,7 +72,7 @@ export function dnsAddresses({ dns, dns_addresses: list }: DnsConfig): Ip[] {
 
 /** Drops DNS queries to these addresses. The block expires before clients time out, even if this process is killed. */
 export function pauseDns(kernel: Kernel, addresses: readonly Ip[]): void {
-  const timeout = Math.round(SHARE * hostResolverTimeoutMs());
+  const timeout = Math.round(MAX_PAUSE_FRACTION * hostResolverTimeoutMs());
   const commands = ([4, 6] as const).flatMap((family) => {
     const own = addresses.filter((ip) => ip.family === family).map(formatIp);
     if (own.length === 0) return [];
@@ -86,7 +84,7 @@ export function pauseDns(kernel: Kernel, addresses: readonly Ip[]): void {
     ];
   });
   kernel.nftables.run([
-    ...removal(),
+    ...buildDeleteTableCommands(),
     `add table ${TABLE}`,
     `add chain ${TABLE} input { type filter hook input priority -200 ; }`,
     ...commands,
@@ -112,16 +110,16 @@ export function resolverTimeoutMs(resolvConf: string): number {
 
 /** Unblocks DNS queries. Does nothing if they are not blocked. */
 function resumeDns(kernel: Kernel): void {
-  kernel.nftables.run(removal());
+  kernel.nftables.run(buildDeleteTableCommands());
 }
 
 /** Returns true if a UDP socket is bound to the address and port, according to /proc/net/udp (proc(5)). */
-function isServed(ip: Ip, port: number): boolean {
+function isUdpBound(ip: Ip, port: number): boolean {
   const lines = readFileSync(ip.family === 4 ? "/proc/net/udp" : "/proc/net/udp6", "latin1").split("\n");
-  return socketRows(lines).some((row) => row.port === port && equalIp(row.ip, ip));
+  return parseSocketTable(lines).some((row) => row.port === port && equalIp(row.ip, ip));
 }
 
 /** Adds the table before deleting it, because `delete` fails if the table does not exist. */
-function removal(): string[] {
+function buildDeleteTableCommands(): string[] {
   return [`add table ${TABLE}`, `delete table ${TABLE}`];
 }

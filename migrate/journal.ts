@@ -51,7 +51,7 @@ export class Journal {
 
   /** Returns undefined if no migration has started. */
   static open(files: Files, stateDir: string): Journal | undefined {
-    const path = pathOf(stateDir);
+    const path = journalPath(stateDir);
     const bytes = files.read(path);
     if (bytes === undefined) return undefined;
     const remedy = "repair the file or restore it from a backup; it is needed to undo the migration";
@@ -67,7 +67,7 @@ export class Journal {
 
   static async begin(files: Files, stateDir: string, before: OriginalState): Promise<Journal> {
     const content: Content = { version: VERSION, done: [], saved: {}, ...before };
-    const journal = new Journal(files, pathOf(stateDir), content);
+    const journal = new Journal(files, journalPath(stateDir), content);
     await journal.#write(journal.#content);
     return journal;
   }
@@ -118,6 +118,6 @@ export class Journal {
   }
 }
 
-function pathOf(stateDir: string): string {
+function journalPath(stateDir: string): string {
   return `${stateDir}/migration.json`;
 }

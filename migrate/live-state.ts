@@ -67,12 +67,12 @@ function readLinks(kernel: Kernel, names: readonly string[]): LinkState[] {
 }
 
 /** Describes removed or changed link properties. New addresses are allowed because the agent adds IPv6. */
-export function differences(before: readonly LinkState[], after: readonly LinkState[]): string[] {
+export function describeLinkChanges(before: readonly LinkState[], after: readonly LinkState[]): string[] {
   return before.flatMap((link) => {
-    const now = after.find(({ name }) => name === link.name);
-    if (now === undefined) return `${link.name} is gone`;
-    const lost = link.addresses.filter((address) => !now.addresses.includes(address));
-    const mac = now.mac === link.mac ? [] : [`${link.name} has MAC address ${now.mac}, not ${link.mac}`];
+    const current = after.find(({ name }) => name === link.name);
+    if (current === undefined) return `${link.name} is gone`;
+    const lost = link.addresses.filter((address) => !current.addresses.includes(address));
+    const mac = current.mac === link.mac ? [] : [`${link.name} has MAC address ${current.mac}, not ${link.mac}`];
     return [...lost.map((address) => `${link.name} has lost ${address}`), ...mac];
   });
 }

@@ -13,20 +13,20 @@ const MAX_BODY = 128 * 1024 * 1024;
  * with each master's error if none succeeds.
  */
 export async function readMasterState(node: DcosNode, ca: string | undefined): Promise<unknown> {
-  const said: string[] = [];
+  const errors: string[] = [];
   for (const master of node.masters) {
     const url = `${node.tls ? "https" : "http"}://${master}:5050/overlay-master/state`;
     try {
-      const state = await read(url, node, ca);
+      const state = await fetchJson(url, node, ca);
       if (isObject(state) && Array.isArray(state["agents"])) return state;
-      said.push(`${master} reports no nodes`);
+      errors.push(`${master} reports no nodes`);
     } catch (error) {
-      said.push(`${master}: ${messageOf(error)}`);
+      errors.push(`${master}: ${messageOf(error)}`);
     }
   }
   throw new NetError("unavailable", {
     tried: "read the DC/OS overlay allocations",
-    said: said.join("; "),
+    said: errors.join("; "),
     remedy:
       "check that Mesos has a leader and its overlay module is running; a new leader lists nodes " +
       "only after one has re-registered, which can take ten minutes",
@@ -34,7 +34,7 @@ export async function readMasterState(node: DcosNode, ca: string | undefined): P
 }
 
 /** Uses node:http because Bun's `fetch` honors proxy variables, and a proxy cannot reach cluster hosts. */
-async function read(url: string, { token, tls }: DcosNode, ca: string | undefined): Promise<unknown> {
+async function fetchJson(url: string, { token, tls }: DcosNode, ca: string | undefined): Promise<unknown> {
   const { promise, resolve, reject } = Promise.withResolvers<string>();
   const options = {
     agent: false,
@@ -42,18 +42,18 @@ async function read(url: string, { token, tls }: DcosNode, ca: string | undefine
     headers: token === undefined ? {} : { authorization: token },
     ...(ca === undefined ? {} : { ca }),
   };
-  const asked = (tls ? https : http).get(url, options, (response) => {
+  const request = (tls ? https : http).get(url, options, (response) => {
     let body = "";
     response.setEncoding("utf8");
     response.on("data", (part: string) => {
       body += part;
-      if (body.length > MAX_BODY) asked.destroy(new Error("the response is too large"));
+      if (body.length > MAX_BODY) request.destroy(new Error("the response is too large"));
     });
     response.on("end", () =>
       response.statusCode === 200 ? resolve(body) : reject(new Error(`status ${response.statusCode}`)),
     );
     response.on("error", reject);
   });
-  asked.on("error", reject);
+  request.on("error", reject);
   return JSON.parse(await promise);
 }

@@ -1,11 +1,11 @@
 import { OWN_PLUGINS } from "../host/cni-install.ts";
-import { count } from "../host/output.ts";
+import { formatCount } from "../host/output.ts";
 import type { Role } from "../host/settings/node.ts";
 import { formatIp, formatPrefix } from "../lib/address.ts";
 import { isObject } from "../lib/object.ts";
 import { AGENT_PATHS, type GivenSettings } from "./settings.ts";
 import { AGENT_UNIT, DCOS_UNIT, isComplete, RESOLV_CONF_UNITS, WATCHDOG } from "./steps.ts";
-import { type MigrationHost, ownRecord, type Survey } from "./survey.ts";
+import { findOwnRecord, type MigrationHost, type Survey } from "./survey.ts";
 
 /** A blocker or limitation with its suggested fix. */
 export interface PlanIssue {
@@ -30,25 +30,25 @@ export interface MigrationPlan {
 
 export function planMigration(
   found: Survey,
-  place: Pick<MigrationHost, "files" | "units" | "configFile" | "plugins" | "lacks">,
+  host: Pick<MigrationHost, "files" | "units" | "configFile" | "plugins" | "lacks">,
 ): MigrationPlan {
   const { node, settings, journal } = found;
   const stage = journal === undefined ? "not begun" : isComplete(journal) ? "done" : "begun";
   return {
     role: node.role,
     address: node.address,
-    keeps: keeps(found),
-    changes: stage === "done" ? [] : changes(found, place),
-    limits: limits(found),
-    obstacles: obstacles(found, place),
+    keeps: listKeptResources(found),
+    changes: stage === "done" ? [] : listChanges(found, host),
+    limits: listLimitations(found),
+    obstacles: obstacles(found, host),
     settings,
     stage,
   };
 }
 
-function keeps(found: Survey): string[] {
+function listKeptResources(found: Survey): string[] {
   const { living, node, allocations } = found;
-  const record = ownRecord(found);
+  const record = findOwnRecord(found);
   const subnets = [...(record?.subnets ?? [])].flatMap(([name, { v4, v6 }]) =>
     [v4, v6].flatMap((subnet) => (subnet === undefined ? [] : `subnet ${formatPrefix(subnet)} of overlay ${name}`)),
   );
@@ -57,10 +57,14 @@ function keeps(found: Survey): string[] {
     ...(record === undefined ? [] : [`tunnel endpoint ${formatIp(record.vtep.ip)}, ${record.vtep.mac}`]),
     ...subnets,
     ...living.links.map(({ name, addresses }) => `link ${name} with ${addresses.join(" and ") || "no address"}`),
-    ...leases.map(([network, number]) => `${count(number, "container")} on network ${network}, with address and ports`),
-    ...(living.virtualIps === 0 ? [] : [`${count(living.virtualIps, "virtual IP")} in IPVS, with their connections`]),
-    `tunnels to ${count(Math.max(0, allocations.records.length - 1), "other node")}, migrated or not`,
-    ...(living.hostPorts === 0 ? [] : [`${count(living.hostPorts, "host port")}, until their containers exit`]),
+    ...leases.map(
+      ([network, number]) => `${formatCount(number, "container")} on network ${network}, with address and ports`,
+    ),
+    ...(living.virtualIps === 0
+      ? []
+      : [`${formatCount(living.virtualIps, "virtual IP")} in IPVS, with their connections`]),
+    `tunnels to ${formatCount(Math.max(0, allocations.records.length - 1), "other node")}, migrated or not`,
+    ...(living.hostPorts === 0 ? [] : [`${formatCount(living.hostPorts, "host port")}, until their containers exit`]),
     ...(living.resolvers.length === 0
       ? []
       : [`resolv.conf with ${living.resolvers.join(", ")}, served by the dcos-net agent`]),
@@ -70,7 +74,10 @@ function keeps(found: Survey): string[] {
   ];
 }
 
-function changes({ node }: Survey, { configFile, plugins }: Pick<MigrationHost, "configFile" | "plugins">): string[] {
+function listChanges(
+  { node }: Survey,
+  { configFile, plugins }: Pick<MigrationHost, "configFile" | "plugins">,
+): string[] {
   const files = [
     configFile,
     ...(node.role === "master" ? [AGENT_PATHS.network] : []),
@@ -86,7 +93,7 @@ function changes({ node }: Survey, { configFile, plugins }: Pick<MigrationHost, 
   ];
 }
 
-function limits({ living, dockerNetworks, node, awaited, settings }: Survey): PlanIssue[] {
+function listLimitations({ living, dockerNetworks, node, awaited, settings }: Survey): PlanIssue[] {
   const found: PlanIssue[] = [
     {
       what: "unmigrated hosts do not discover tasks that start on migrated hosts",
@@ -111,10 +118,10 @@ function limits({ living, dockerNetworks, node, awaited, settings }: Survey): Pl
       remedy: "verify that at least one master is migrated",
     });
   }
-  const end = node.token === undefined ? undefined : tokenExpiry(node.token);
-  if (end !== undefined) {
+  const expiry = node.token === undefined ? undefined : tokenExpiry(node.token);
+  if (expiry !== undefined) {
     found.push({
-      what: `this host's Mesos token expires at ${end} and is not renewed without the DC/OS daemon`,
+      what: `this host's Mesos token expires at ${expiry} and is not renewed without the DC/OS daemon`,
       remedy: `write SERVICE_AUTH_TOKEN= followed by a new token to ${AGENT_PATHS.token} before then`,
     });
   }
@@ -131,8 +138,8 @@ function limits({ living, dockerNetworks, node, awaited, settings }: Survey): Pl
 function tokenExpiry(token: string): string | undefined {
   try {
     const claims: unknown = JSON.parse(Buffer.from(token.split(".")[1] ?? "", "base64url").toString());
-    const end = isObject(claims) ? claims["exp"] : undefined;
-    return typeof end === "number" && end > 0 ? new Date(end * 1000).toISOString() : undefined;
+    const expiry = isObject(claims) ? claims["exp"] : undefined;
+    return typeof expiry === "number" && expiry > 0 ? new Date(expiry * 1000).toISOString() : undefined;
   } catch {
     return undefined;
   }
@@ -145,7 +152,7 @@ function obstacles(
   const { node, config, journal } = found;
   // Skip the preflight checks once the migration has started, so that it can always be resumed.
   const obstacles: PlanIssue[] = journal === undefined ? [...lacks()] : [];
-  if (ownRecord(found) === undefined) {
+  if (findOwnRecord(found) === undefined) {
     obstacles.push({
       what: `DC/OS has no allocation for node ${node.address}`,
       remedy: "wait for the host to register with Mesos, or join it as a new host after the migration",
@@ -172,16 +179,16 @@ function obstacles(
 }
 
 /** Formats the plan for the terminal. */
-export function planLines(plan: MigrationPlan): string[] {
-  const remarks = (title: string, list: readonly PlanIssue[]) =>
+export function formatPlan(plan: MigrationPlan): string[] {
+  const formatIssues = (title: string, list: readonly PlanIssue[]) =>
     list.length === 0 ? [] : [title, ...list.map(({ what, remedy }) => `  ! ${what}: ${remedy}`)];
   return [
     `${plan.role} ${plan.address}, migration ${plan.stage}`,
     "unchanged:",
     ...plan.keeps.map((line) => `  ${line}`),
     ...(plan.changes.length === 0 ? [] : ["changes:", ...plan.changes.map((line) => `  ${line}`)]),
-    ...remarks("warnings:", plan.limits),
-    ...remarks("blockers:", plan.obstacles),
+    ...formatIssues("warnings:", plan.limits),
+    ...formatIssues("blockers:", plan.obstacles),
     ...(plan.stage === "done" ? [] : [plan.obstacles.length === 0 ? "ready: dcos-net migrate apply" : "not ready"]),
   ];
 }

@@ -14,7 +14,7 @@ export type GivenSettings = Partial<Readonly<Record<Key, string | number>>>;
  * Translates the DC/OS configuration into agent settings. The operator's existing settings take precedence. Set `ipvs`
  * if DC/OS has active IPVS services, so that the agent adopts them without breaking connections.
  */
-export function migratedSettings(node: DcosNode, ipvs: boolean, given: GivenSettings): GivenSettings {
+export function buildMigratedSettings(node: DcosNode, ipvs: boolean, given: GivenSettings): GivenSettings {
   const { role, address, masters, overlay, dns, token, caFile } = node;
   const scheme = node.tls ? "https" : "http";
   const others = masters.filter((master) => master !== address);

@@ -4,17 +4,17 @@ import { listContainerLinks } from "../host/cleanup/containers.ts";
 import { installPlugins, isInstalled, OWN_PLUGINS, uninstallPlugins } from "../host/cni-install.ts";
 import { executable } from "../host/self.ts";
 import type { Role } from "../host/settings/node.ts";
-import { healthOf, readStatus } from "../host/status-file.ts";
+import { assessHealth, readStatus } from "../host/status-file.ts";
 import type { Kernel, Operation } from "../kernel/kernel.ts";
 import { messageOf, NetError } from "../lib/error.ts";
 import { dcosNodeId } from "../overlay/leader/dcos-id.ts";
-import { storedNetwork } from "../overlay/leader/stored.ts";
+import { serializeNetwork } from "../overlay/leader/stored.ts";
 import { isOwnLink } from "../overlay/plan.ts";
-import { overlayRemains } from "../overlay/remains.ts";
+import { findOverlayLeftovers } from "../overlay/remains.ts";
 import { importAllocations } from "./allocations.ts";
 import { dnsAddresses, pauseDns, waitForDns } from "./dns-handover.ts";
 import type { Journal } from "./journal.ts";
-import { differences, type LinkState, readLiveState } from "./live-state.ts";
+import { describeLinkChanges, type LinkState, readLiveState } from "./live-state.ts";
 import { AGENT_PATHS, type GivenSettings } from "./settings.ts";
 import type { MigrationHost, Survey } from "./survey.ts";
 
@@ -44,9 +44,9 @@ export interface Step {
   readonly role?: Role;
   /** Runs even if already completed, because new work may have appeared. */
   readonly repeats?: boolean;
-  readonly apply: (work: StepContext) => unknown;
+  readonly apply: (context: StepContext) => unknown;
   /** Omitted if the step needs no rollback. */
-  readonly undo?: (work: StepContext) => void | Promise<void>;
+  readonly undo?: (context: StepContext) => void | Promise<void>;
 }
 
 /** Steps are applied in this order and undone in reverse. */
@@ -68,20 +68,20 @@ export const STEPS: readonly Step[] = [
   {
     name: "watchers",
     message: "DC/OS watchdog and resolv.conf generator stopped",
-    apply: (work) => stopUnits(work, [WATCHDOG, ...RESOLV_CONF_UNITS]),
-    undo: (work) => startUnits(work, [...RESOLV_CONF_UNITS, WATCHDOG]),
+    apply: (context) => stopUnits(context, [WATCHDOG, ...RESOLV_CONF_UNITS]),
+    undo: (context) => startUnits(context, [...RESOLV_CONF_UNITS, WATCHDOG]),
   },
   {
     name: "daemon",
     message: "DC/OS daemon stopped; DNS queries paused",
-    apply(work) {
-      pauseDns(work.place.kernel, dnsAddresses(work.found.config));
-      stopUnits(work, [DCOS_UNIT]);
+    apply(context) {
+      pauseDns(context.place.kernel, dnsAddresses(context.found.config));
+      stopUnits(context, [DCOS_UNIT]);
     },
-    async undo(work) {
-      startUnits(work, [DCOS_UNIT]);
-      await waitForDns(work.place.kernel, work.found.config, work.journal.before.vips);
-      await removeVips(work);
+    async undo(context) {
+      startUnits(context, [DCOS_UNIT]);
+      await waitForDns(context.place.kernel, context.found.config, context.journal.before.vips);
+      await removeVips(context);
     },
   },
   { name: "agent", message: "dcos-net agent started", apply: startAgent, undo: stopAgent },
@@ -94,7 +94,7 @@ async function writeSettings({ place, found, journal }: StepContext): Promise<vo
   if (place.units.isActive(AGENT_UNIT)) place.units.stop(AGENT_UNIT);
   const write = (path: string, value: object, mode: number) =>
     journal.replace(path, `${JSON.stringify(value, null, 2)}\n`, mode);
-  if (node.role === "master") await write(AGENT_PATHS.network, storedNetwork(allocations.network), 0o644);
+  if (node.role === "master") await write(AGENT_PATHS.network, serializeNetwork(allocations.network), 0o644);
   if (node.token !== undefined) await journal.replace(AGENT_PATHS.token, `${node.token}\n`, 0o600);
   // Imported allocations use this ID, so the node keeps its subnets.
   await journal.replace(`${config.state_dir}/node-id`, `${dcosNodeId(node.address)}\n`, 0o644);
@@ -147,16 +147,16 @@ async function stopAgent({ place: { units, kernel, files }, found: { config }, j
   pauseDns(kernel, dnsAddresses(config));
   units.stop(AGENT_UNIT);
   units.enable(AGENT_UNIT, false);
-  for (const path of overlayRemains(kernel, files, config.cni_dir).files) files.remove(path);
+  for (const path of findOverlayLeftovers(kernel, files, config.cni_dir).files) files.remove(path);
   for (const { remove } of dnsResources({ config, kernel, files })) await remove();
-  disown(kernel, journal.before.links);
+  releaseLinks(kernel, journal.before.links);
 }
 
 /**
  * Clears the ownership alias from pre-existing links so that `dcos-net cleanup` does not delete links that DC/OS needs.
  * Deletes links that the agent created, unless containers are attached.
  */
-function disown(kernel: Kernel, before: readonly LinkState[]): void {
+function releaseLinks(kernel: Kernel, before: readonly LinkState[]): void {
   const links = kernel.links();
   const operations = links.filter(isOwnLink).flatMap(({ name, index }): Operation[] => {
     if (before.some((link) => link.name === name)) return [{ do: "link.set", dev: name, set: { alias: "" } }];
@@ -173,15 +173,15 @@ async function removeVips({ place: { kernel, files }, found: { config } }: StepC
 
 async function checkHost({ place, found, journal }: StepContext): Promise<void> {
   const { config, node, allocations } = found;
-  const until = performance.now() + READY_MS;
+  const deadline = performance.now() + READY_MS;
   for (;;) {
-    const health = healthOf(readStatus(place.files, config.run_dir), config.run_dir);
+    const health = assessHealth(readStatus(place.files, config.run_dir), config.run_dir);
     if (health.isReady) break;
-    if (performance.now() > until) throw notReady(health.news, node.role === "agent");
+    if (performance.now() > deadline) throw notReadyError(health.news, node.role === "agent");
     await Bun.sleep(POLL_INTERVAL_MS);
   }
   const now = readLiveState(place.kernel, place.files, node, allocations.network);
-  const lost = differences(journal.before.links, now.links);
+  const lost = describeLinkChanges(journal.before.links, now.links);
   if (lost.length === 0) return;
   throw new NetError("conflict", {
     tried: "migrate this host",
@@ -190,7 +190,7 @@ async function checkHost({ place, found, journal }: StepContext): Promise<void> 
   });
 }
 
-function notReady(problems: readonly string[], isAgent: boolean): NetError {
+function notReadyError(problems: readonly string[], isAgent: boolean): NetError {
   const first = isAgent ? "migrate the masters first; " : "";
   return new NetError("timeout", {
     tried: "wait for the dcos-net agent to become ready",
@@ -204,22 +204,22 @@ export function isComplete(journal: Journal): boolean {
 }
 
 /** Runs the remaining steps. */
-export async function applySteps(work: StepContext, report: (text: string) => void, steps = STEPS): Promise<void> {
+export async function applySteps(context: StepContext, report: (text: string) => void, steps = STEPS): Promise<void> {
   for (const { name, message, apply, role, repeats = false } of steps) {
-    const isNeeded = role === undefined || role === work.found.node.role;
-    if (work.journal.isDone(name) && !(repeats && isNeeded)) continue;
-    if (isNeeded) await apply(work);
-    await work.journal.recordStep(name, true);
+    const isNeeded = role === undefined || role === context.found.node.role;
+    if (context.journal.isDone(name) && !(repeats && isNeeded)) continue;
+    if (isNeeded) await apply(context);
+    await context.journal.recordStep(name, true);
     if (isNeeded) report(message);
   }
 }
 
 /** Undoes all completed steps and any interrupted one. */
-export async function undoSteps(work: StepContext, report: (text: string) => void, steps = STEPS): Promise<void> {
-  const begun = steps.findLastIndex(({ name }) => work.journal.isDone(name)) + 1;
-  for (const { name, undo } of steps.slice(0, begun + 1).toReversed()) {
+export async function undoSteps(context: StepContext, report: (text: string) => void, steps = STEPS): Promise<void> {
+  const nextStepIndex = steps.findLastIndex(({ name }) => context.journal.isDone(name)) + 1;
+  for (const { name, undo } of steps.slice(0, nextStepIndex + 1).toReversed()) {
     try {
-      await undo?.(work);
+      await undo?.(context);
     } catch (error) {
       throw new NetError("unavailable", {
         tried: `undo step ${name}`,
@@ -228,8 +228,8 @@ export async function undoSteps(work: StepContext, report: (text: string) => voi
         cause: error,
       });
     }
-    await work.journal.recordStep(name, false);
+    await context.journal.recordStep(name, false);
     if (undo !== undefined) report(`undone: ${name}`);
   }
-  work.journal.remove();
+  context.journal.remove();
 }

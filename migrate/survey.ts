@@ -1,4 +1,4 @@
-import { dockerEngine } from "../cnm-driver/engine.ts";
+import { createDockerEngine } from "../cnm-driver/engine.ts";
 import { type Config, readConfig } from "../host/config.ts";
 import type { Kernel } from "../kernel/kernel.ts";
 import { messageOf, NetError } from "../lib/error.ts";
@@ -10,7 +10,7 @@ import { type DcosNode, readDcosNode, readTextFile } from "./dcos-node.ts";
 import { Journal } from "./journal.ts";
 import { type LiveState, readLiveState } from "./live-state.ts";
 import { readMasterState } from "./mesos-api.ts";
-import { type GivenSettings, migratedSettings } from "./settings.ts";
+import { buildMigratedSettings, type GivenSettings } from "./settings.ts";
 import type { Units } from "./units.ts";
 
 const ENGINE_LIMIT_MS = 5000;
@@ -52,24 +52,24 @@ export interface Survey {
 }
 
 /** Reads host and cluster state. Unless `refreshState` is set, reuses the overlay state saved in the journal. */
-export async function survey(place: MigrationHost, isNew: boolean): Promise<Survey> {
-  const { files, kernel, env, configFile } = place;
+export async function survey(host: MigrationHost, refreshState: boolean): Promise<Survey> {
+  const { files, kernel, env, configFile } = host;
   const node = readDcosNode(files);
-  const given = givenSettings(files, configFile);
+  const given = readExistingSettings(files, configFile);
   const journal = Journal.open(
     files,
     readConfig({ text: JSON.stringify(given), file: configFile, env }).config.state_dir,
   );
   const caFile = given["mesos_ca_file"] ?? node.caFile;
   const ca = typeof caFile === "string" && caFile !== "" ? readTextFile(files, caFile) : undefined;
-  const read = () => (place.state === undefined ? readMasterState(node, ca) : jsonFile(files, place.state));
-  const state = journal === undefined || isNew ? await read() : journal.before.state;
-  const allocations = parseDcosState(state, place.state ?? "/overlay-master/state");
+  const read = () => (host.state === undefined ? readMasterState(node, ca) : readJsonFile(files, host.state));
+  const state = journal === undefined || refreshState ? await read() : journal.before.state;
+  const allocations = parseDcosState(state, host.state ?? "/overlay-master/state");
   const living = readLiveState(kernel, files, node, allocations.network);
-  const settings = migratedSettings(node, living.virtualIps > 0, given);
+  const settings = buildMigratedSettings(node, living.virtualIps > 0, given);
   const { config } = readConfig({ text: JSON.stringify(settings), file: configFile, env });
   const overlays = allocations.network.overlays.map(({ name }) => name);
-  const dockerNetworks = await networksOfDocker(config.docker_socket, overlays);
+  const dockerNetworks = await listDockerNetworks(config.docker_socket, overlays);
   const awaited = node.role === "master" || journal !== undefined || (await checkMasterReady(config, node.address));
   return { awaited, node, allocations, state, living, dockerNetworks, settings, config, journal };
 }
@@ -82,7 +82,7 @@ async function checkMasterReady(config: Config, address: string): Promise<boolea
   }
 }
 
-function givenSettings(files: Files, path: string): GivenSettings {
+function readExistingSettings(files: Files, path: string): GivenSettings {
   const text = readTextFile(files, path);
   if (text === undefined) return {};
   // Validate the file so that the parsed JSON contains only known settings.
@@ -91,9 +91,9 @@ function givenSettings(files: Files, path: string): GivenSettings {
 }
 
 /** Returns an empty list if Docker is unavailable. */
-async function networksOfDocker(socket: string, overlays: readonly string[]): Promise<string[]> {
+async function listDockerNetworks(socket: string, overlays: readonly string[]): Promise<string[]> {
   try {
-    const networks = await dockerEngine(socket, ENGINE_LIMIT_MS).networks();
+    const networks = await createDockerEngine(socket, ENGINE_LIMIT_MS).networks();
     return networks
       .filter(({ name, driver }) => overlays.includes(name) && driver === "bridge")
       .map(({ name }) => name);
@@ -102,7 +102,7 @@ async function networksOfDocker(socket: string, overlays: readonly string[]): Pr
   }
 }
 
-function jsonFile(files: Files, path: string): unknown {
+function readJsonFile(files: Files, path: string): unknown {
   const text = readTextFile(files, path);
   try {
     if (text !== undefined) return JSON.parse(text);
@@ -117,6 +117,6 @@ function jsonFile(files: Files, path: string): unknown {
 }
 
 /** Returns this host's DC/OS allocation record, if any. */
-export function ownRecord({ allocations: { records }, node }: Pick<Survey, "allocations" | "node">) {
+export function findOwnRecord({ allocations: { records }, node }: Pick<Survey, "allocations" | "node">) {
   return records.find(({ id }) => id === dcosNodeId(node.address));
 }

@@ -1,18 +1,18 @@
 import type { Kernel, Operation } from "../kernel/kernel.ts";
-import { hasTable, tableReader } from "../kernel/nft/table-reader.ts";
+import { createTableReader, hasTable } from "../kernel/nft/table-reader.ts";
 import { messageOf, NetError } from "../lib/error.ts";
 import type { Files } from "../lib/files.ts";
 import { memoLast } from "../lib/memo.ts";
 import type { Cluster } from "./cluster.ts";
-import { cniFiles } from "./cni-config.ts";
-import { type CniFileChanges, cniFileChanges, removeCniFiles, writeCniFiles } from "./cni-files.ts";
-import { foreignLeases, foreignNetworkError, foreignOwner } from "./foreign.ts";
+import { generateCniFiles } from "./cni-config.ts";
+import { type CniFileChanges, planCniFileChanges, removeCniFiles, writeCniFiles } from "./cni-files.ts";
+import { findForeignLeases, findLinkConflicts, foreignNetworkError } from "./foreign.ts";
 import { ISOLATION_TABLE } from "./isolation.ts";
 import type { OverlayMetrics } from "./metric.ts";
 import { type HostNetworkState, observe, readHostNetwork } from "./observe.ts";
 import { type KernelState, type Plan, planOverlay } from "./plan.ts";
 import { computeDesiredState, type DesiredState } from "./table.ts";
-import { tableInputOf } from "./table-input.ts";
+import { collectDesiredStateInput } from "./table-input.ts";
 
 export interface OverlayOptions {
   readonly kernel: Kernel;
@@ -60,7 +60,7 @@ export function createOverlayReconciler(options: OverlayOptions): OverlayReconci
 class Reconciler implements OverlayReconciler {
   readonly #options: OverlayOptions;
   /** The cached desired state and its inputs. With thousands of peers, recomputing it would dominate an idle pass. */
-  #table:
+  #desiredCache:
     | { readonly key: string; readonly narrow: string; readonly cluster: Cluster; readonly desired: DesiredState }
     | undefined;
   /**
@@ -69,20 +69,20 @@ class Reconciler implements OverlayReconciler {
    */
   #isolation: { readonly commands: string; readonly listing: string | undefined } | undefined;
   /** The desired state of the last successful pass. While it is unchanged, any difference is drift. */
-  #settled: DesiredState | undefined;
-  readonly #list: () => string | undefined;
-  readonly #cniFiles = memoLast(cniFiles);
+  #lastApplied: DesiredState | undefined;
+  readonly #listIsolationTable: () => string | undefined;
+  readonly #cniFiles = memoLast(generateCniFiles);
 
   constructor(options: OverlayOptions) {
     this.#options = options;
-    this.#list = tableReader(options.kernel, ISOLATION_TABLE);
+    this.#listIsolationTable = createTableReader(options.kernel, ISOLATION_TABLE);
   }
 
   reconcile(cluster: Cluster, self: string, removing = true): OverlayReport {
     const { metrics } = this.#options;
     metrics.passes += 1;
     try {
-      return this.#pass(cluster, self, removing);
+      return this.#runPass(cluster, self, removing);
     } catch (error) {
       metrics.failedPasses += 1;
       throw error;
@@ -90,36 +90,36 @@ class Reconciler implements OverlayReconciler {
   }
 
   hasDrift(): boolean {
-    const desired = this.#table?.desired;
+    const desired = this.#desiredCache?.desired;
     if (desired === undefined) return false;
     const { kernel } = this.#options;
-    if (this.#table?.narrow !== this.#narrow().text) return true;
+    if (this.#desiredCache?.narrow !== this.#readPathMtus().text) return true;
     if (desired.sysctls.some(({ path, value }) => kernel.sysctl(path) !== value)) return true;
     if (this.#isolationState(desired) !== (desired.isolation.length > 0 ? "fits" : "absent")) return true;
-    const files = this.#fileChanges(desired);
+    const files = this.#planFileChanges(desired);
     return files !== undefined && files.write.length + files.remove.length + files.superseded.length > 0;
   }
 
-  #pass(cluster: Cluster, self: string, removing: boolean): OverlayReport {
+  #runPass(cluster: Cluster, self: string, removing: boolean): OverlayReport {
     const { kernel, metrics } = this.#options;
-    const around = readHostNetwork(kernel);
-    const desired = this.#desired(cluster, self, around);
-    const foreign = [...foreignOwner(cluster, self, desired, around), ...this.#foreignLeases(desired)];
+    const hostNetwork = readHostNetwork(kernel);
+    const desired = this.#getDesiredState(cluster, self, hostNetwork);
+    const foreign = [...findLinkConflicts(cluster, self, desired, hostNetwork), ...this.#foreignLeases(desired)];
     if (foreign.length > 0) {
       metrics.conflicts = foreign.length;
       throw foreignNetworkError(foreign);
     }
-    const whole = planOverlay(desired, observe(kernel, around, desired, this.#isolationState(desired)));
-    const plan = removing ? whole : withoutRemovals(whole, desired.isolation.length > 0);
+    const fullPlan = planOverlay(desired, observe(kernel, hostNetwork, desired, this.#isolationState(desired)));
+    const plan = removing ? fullPlan : withoutRemovals(fullPlan, desired.isolation.length > 0);
     const failures: FailedStep[] = [];
-    const changes = attempt(failures, "read CNI configuration", () => this.#fileChanges(desired));
+    const changes = attempt(failures, "read CNI configuration", () => this.#planFileChanges(desired));
     const files = changes === undefined || removing ? changes : { ...changes, remove: [] };
     this.#applyPlan(plan, desired, files, failures, removing);
-    this.#count(cluster, desired, plan, failures);
+    this.#updateMetrics(cluster, desired, plan, failures);
     const conflicts = [...plan.conflicts, ...(files?.conflicts ?? [])];
     metrics.conflicts = conflicts.length;
-    if (failures.length > 0) throw summary(failures);
-    this.#settled = desired;
+    if (failures.length > 0) throw summarizeFailures(failures);
+    this.#lastApplied = desired;
     const filesWritten = files?.write.map(({ path }) => path) ?? [];
     return {
       desired,
@@ -130,24 +130,24 @@ class Reconciler implements OverlayReconciler {
     };
   }
 
-  #desired(cluster: Cluster, name: string, around: HostNetworkState): DesiredState {
-    const input = tableInputOf(cluster, name, around);
-    const { nodes: narrow, text } = this.#narrow();
+  #getDesiredState(cluster: Cluster, name: string, hostNetwork: HostNetworkState): DesiredState {
+    const input = collectDesiredStateInput(cluster, name, hostNetwork);
+    const { nodes: narrow, text } = this.#readPathMtus();
     const key = JSON.stringify([name, input.underlay, input.ipv6, text]);
-    if (this.#table?.cluster !== cluster || this.#table.key !== key) {
-      this.#table = { key, narrow: text, cluster, desired: computeDesiredState({ ...input, narrow }) };
+    if (this.#desiredCache?.cluster !== cluster || this.#desiredCache.key !== key) {
+      this.#desiredCache = { key, narrow: text, cluster, desired: computeDesiredState({ ...input, narrow }) };
     }
-    return this.#table.desired;
+    return this.#desiredCache.desired;
   }
 
-  #narrow(): { readonly nodes: ReadonlyMap<string, number>; readonly text: string } {
+  #readPathMtus(): { readonly nodes: ReadonlyMap<string, number>; readonly text: string } {
     const nodes = this.#options.narrow?.() ?? new Map<string, number>();
     return { nodes, text: JSON.stringify([...nodes]) };
   }
 
   #foreignLeases(desired: DesiredState): string[] {
     const { files, cni } = this.#options;
-    return cni === undefined ? [] : foreignLeases(files, cni.dataDir, desired);
+    return cni === undefined ? [] : findForeignLeases(files, cni.dataDir, desired);
   }
 
   /**
@@ -158,7 +158,7 @@ class Reconciler implements OverlayReconciler {
     const wanted = desired.isolation.join("\n");
     if (wanted === "") return hasTable(this.#options.kernel, ISOLATION_TABLE) ? "differs" : "absent";
     try {
-      const listing = this.#list();
+      const listing = this.#listIsolationTable();
       if (listing === undefined) return "absent";
       return this.#isolation?.commands === wanted && this.#isolation.listing === listing ? "fits" : "differs";
     } catch {
@@ -167,11 +167,11 @@ class Reconciler implements OverlayReconciler {
     }
   }
 
-  #fileChanges(desired: DesiredState): CniFileChanges | undefined {
+  #planFileChanges(desired: DesiredState): CniFileChanges | undefined {
     const { files, cni } = this.#options;
     return cni === undefined
       ? undefined
-      : cniFileChanges(files, cni.dir, this.#cniFiles(desired.networks, cni.dataDir));
+      : planCniFileChanges(files, cni.dir, this.#cniFiles(desired.networks, cni.dataDir));
   }
 
   #applyPlan(
@@ -187,13 +187,13 @@ class Reconciler implements OverlayReconciler {
     if (removing || desired.isolation.length > 0) {
       attempt(failures, "set up isolation", () => this.#isolate(plan, desired));
     }
-    failures.push(...operate(kernel, plan.links));
+    failures.push(...applyOperations(kernel, plan.links));
     for (const { path, value } of plan.sysctls) {
       attempt(failures, `set ${path}`, () => kernel.setSysctl(path, value));
     }
-    failures.push(...operate(kernel, plan.local));
+    failures.push(...applyOperations(kernel, plan.local));
     const isLocalReady = failures.length === 0;
-    failures.push(...operate(kernel, plan.peers));
+    failures.push(...applyOperations(kernel, plan.peers));
     if (isLocalReady && files !== undefined && cni !== undefined) {
       attempt(failures, "write CNI configuration", () => writeCniFiles(disk, cni.dir, files));
       this.#options.metrics.files += files.write.length + files.remove.length + files.superseded.length;
@@ -207,11 +207,11 @@ class Reconciler implements OverlayReconciler {
     if (plan.isolation.length === 0 && this.#isolation?.commands === commands) return;
     this.#isolation = {
       commands,
-      listing: commands === "" ? undefined : this.#list(),
+      listing: commands === "" ? undefined : this.#listIsolationTable(),
     };
   }
 
-  #count(cluster: Cluster, desired: DesiredState, plan: Plan, failures: readonly FailedStep[]): void {
+  #updateMetrics(cluster: Cluster, desired: DesiredState, plan: Plan, failures: readonly FailedStep[]): void {
     const { metrics } = this.#options;
     const isolation = plan.isolation.length > 0 ? 1 : 0;
     const steps = isolation + plan.links.length + plan.sysctls.length + plan.local.length + plan.peers.length;
@@ -219,7 +219,7 @@ class Reconciler implements OverlayReconciler {
     metrics.changes += changes;
     metrics.refusals += failures.length;
     if (steps === 0) metrics.quietPasses += 1;
-    if (this.#settled === desired) metrics.repairs += changes;
+    if (this.#lastApplied === desired) metrics.repairs += changes;
     metrics.peers = cluster.nodes.length - 1;
     metrics.overlays = desired.networks.length;
     metrics.mtu = desired.mtu.mtu;
@@ -227,10 +227,10 @@ class Reconciler implements OverlayReconciler {
 }
 
 /** Drops all deletions from a plan. `hasIsolation` is true if any overlay is isolated. */
-function withoutRemovals(plan: Plan, isWanted: boolean): Plan {
+function withoutRemovals(plan: Plan, hasIsolation: boolean): Plan {
   const kept = (operations: readonly Operation[]) =>
     operations.filter((operation) => !operation.do.endsWith(".delete"));
-  const isolation = isWanted ? plan.isolation : [];
+  const isolation = hasIsolation ? plan.isolation : [];
   return { ...plan, isolation, links: kept(plan.links), local: kept(plan.local), peers: kept(plan.peers) };
 }
 
@@ -248,7 +248,7 @@ function attempt<T>(failures: FailedStep[], what: string, action: () => T): T | 
   }
 }
 
-function operate(kernel: Kernel, operations: readonly Operation[]): FailedStep[] {
+function applyOperations(kernel: Kernel, operations: readonly Operation[]): FailedStep[] {
   if (operations.length === 0) return [];
   const outcomes = kernel.attempt(operations);
   return operations.flatMap((operation, index) => {
@@ -261,13 +261,19 @@ function operate(kernel: Kernel, operations: readonly Operation[]): FailedStep[]
  * Errors that mean an object is already gone. After the kernel state was read, the CNI plugin or an operator may have
  * deleted the object or its link. ENXIO means that an MTU below 1280 has removed IPv6 from the link.
  */
-const GONE: ReadonlySet<string | undefined> = new Set(["ENOENT", "ESRCH", "ENODEV", "EADDRNOTAVAIL", "ENXIO"]);
+const ALREADY_DELETED_ERRNOS: ReadonlySet<string | undefined> = new Set([
+  "ENOENT",
+  "ESRCH",
+  "ENODEV",
+  "EADDRNOTAVAIL",
+  "ENXIO",
+]);
 
 function isAlreadyDeleted(operation: Operation, error: Error): boolean {
-  return operation.do.endsWith(".delete") && error instanceof NetError && GONE.has(error.errno);
+  return operation.do.endsWith(".delete") && error instanceof NetError && ALREADY_DELETED_ERRNOS.has(error.errno);
 }
 
-function summary(failures: readonly FailedStep[]): NetError {
+function summarizeFailures(failures: readonly FailedStep[]): NetError {
   const first = failures[0];
   const more = failures.length > 1 ? ` (and ${failures.length - 1} more steps failed)` : "";
   return new NetError("kernel", {

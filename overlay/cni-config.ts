@@ -16,7 +16,7 @@ export interface LocalNetwork {
  * Returns the conflist file name. It must sort before `<overlay>.conf`, because runtimes other than Podman use the
  * first matching file in byte order.
  */
-export function listFile(overlay: string): string {
+export function conflistFileName(overlay: string): string {
   return `${overlay}-net.conflist`;
 }
 
@@ -24,12 +24,12 @@ export function listFile(overlay: string): string {
  * Returns the conflist header. Old runtimes read `cniVersion` and support up to 0.4.0; newer ones select the highest of
  * `cniVersions`.
  */
-export function listHead(name: string) {
+export function buildConflistHeader(name: string) {
   return { cniVersion: "0.4.0", cniVersions: ["0.4.0", "1.0.0", "1.1.0"], name };
 }
 
 /** The ownership marker in generated files. */
-export const MARK = { dcosNet: { managed: true } } as const;
+export const OWNERSHIP_MARKER = { dcosNet: { managed: true } } as const;
 
 /** The capabilities that the plugin advertises in a conflist. */
 export const CAPABILITIES = { portMappings: true, ips: true, mac: true, bandwidth: true } as const;
@@ -41,28 +41,28 @@ export const CAPABILITIES = { portMappings: true, ips: true, mac: true, bandwidt
  * IP addresses and a MAC address. Mesos ignores conflists, so both can share a directory.
  * `dataDir` overrides the plugin's default lease directory.
  */
-export function cniFiles(networks: readonly LocalNetwork[], dataDir: string | undefined): Map<string, string> {
+export function generateCniFiles(networks: readonly LocalNetwork[], dataDir: string | undefined): Map<string, string> {
   const files = new Map<string, string>();
   for (const network of networks) {
-    const plugin = pluginConfig(network, dataDir);
+    const plugin = buildPluginConfig(network, dataDir);
     // Mesos accepts the file only if the IPAM plugin exists, and `dcos-ipam` is always installed with `dcos`.
-    const own = { ...plugin, ipam: { ...plugin.ipam, type: "dcos-ipam" } };
-    files.set(`${network.name}.conf`, json({ name: network.name, ...own, ...MARK }));
+    const mesosPlugin = { ...plugin, ipam: { ...plugin.ipam, type: "dcos-ipam" } };
+    files.set(`${network.name}.conf`, formatJson({ name: network.name, ...mesosPlugin, ...OWNERSHIP_MARKER }));
     // Disable GC: runtimes share this network and would collect each other's containers.
     files.set(
-      listFile(network.name),
-      json({
-        ...listHead(network.name),
+      conflistFileName(network.name),
+      formatJson({
+        ...buildConflistHeader(network.name),
         disableGC: true,
         plugins: [{ ...plugin, capabilities: CAPABILITIES }],
-        ...MARK,
+        ...OWNERSHIP_MARKER,
       }),
     );
   }
   return files;
 }
 
-function pluginConfig({ bridge, mtu, ranges, inside }: LocalNetwork, dataDir: string | undefined) {
+function buildPluginConfig({ bridge, mtu, ranges, inside }: LocalNetwork, dataDir: string | undefined) {
   return {
     type: "dcos",
     bridge,
@@ -80,6 +80,6 @@ function pluginConfig({ bridge, mtu, ranges, inside }: LocalNetwork, dataDir: st
   };
 }
 
-function json(value: object): string {
+function formatJson(value: object): string {
   return `${JSON.stringify(value, null, 2)}\n`;
 }

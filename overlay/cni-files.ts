@@ -21,7 +21,7 @@ export interface CniFileChanges {
  * of existing files may change: files with the ownership marker, and the DC/OS overlay module's file for the same
  * network. That module rewrites its file whenever the Mesos agent registers.
  */
-export function cniFileChanges(files: Files, dir: string, wanted: ReadonlyMap<string, string>): CniFileChanges {
+export function planCniFileChanges(files: Files, dir: string, wanted: ReadonlyMap<string, string>): CniFileChanges {
   const write: { path: string; text: string }[] = [];
   const conflicts: string[] = [];
   /** Networks that will have current files after these changes. */
@@ -29,7 +29,7 @@ export function cniFileChanges(files: Files, dir: string, wanted: ReadonlyMap<st
   for (const [name, text] of wanted) {
     const path = `${dir}/${name}`;
     const present = read(files, path);
-    if (present === undefined || present === text || isManaged(present)) networks.add(membersOf(text)["name"]);
+    if (present === undefined || present === text || isManaged(present)) networks.add(parseJsonObject(text)["name"]);
     if (present === text) continue;
     if (present === undefined || isManaged(present) || isDcosModuleFile(present)) write.push({ path, text });
     else
@@ -39,7 +39,7 @@ export function cniFileChanges(files: Files, dir: string, wanted: ReadonlyMap<st
   for (const name of files.list(dir)) {
     if (!/\.conf(list)?$/.test(name) || wanted.has(name)) continue;
     const text = read(files, `${dir}/${name}`) ?? "";
-    const network = membersOf(text)["name"];
+    const network = parseJsonObject(text)["name"];
     if (!isManaged(text)) continue;
     (network !== undefined && networks.has(network) ? superseded : remove).push(`${dir}/${name}`);
   }
@@ -63,13 +63,13 @@ function read(files: Files, path: string): string | undefined {
 }
 
 function isManaged(text: string): boolean {
-  const mark = membersOf(text)["dcosNet"];
+  const mark = parseJsonObject(text)["dcosNet"];
   return isObject(mark) && mark["managed"] === true;
 }
 
 /** Recognizes the DC/OS module's file: a port mapper whose chain and delegate bridge are named after the network. */
 function isDcosModuleFile(text: string): boolean {
-  const { type, name, chain, delegate } = membersOf(text);
+  const { type, name, chain, delegate } = parseJsonObject(text);
   const bridge = `m-${name}`;
   return (
     type === "mesos-cni-port-mapper" &&
@@ -80,7 +80,7 @@ function isDcosModuleFile(text: string): boolean {
 }
 
 /** Returns an empty object if the text is not a JSON object. */
-function membersOf(text: string): Readonly<Record<string, unknown>> {
+function parseJsonObject(text: string): Readonly<Record<string, unknown>> {
   try {
     return objectOf(JSON.parse(text));
   } catch {

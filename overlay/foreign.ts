@@ -21,26 +21,33 @@ interface HostLinks {
  * Describes overlay links that another program configured with conflicting values. While any exist, the overlay must
  * not be modified: correcting a gateway would disconnect running containers. The plan adopts links that already match.
  */
-export function foreignOwner(cluster: Cluster, self: string, desired: DesiredState, observed: HostLinks): string[] {
+export function findLinkConflicts(
+  cluster: Cluster,
+  self: string,
+  desired: DesiredState,
+  observed: HostLinks,
+): string[] {
   const subnets = cluster.nodes.find(({ name }) => name === self)?.subnets;
   const found = observed.links.filter(({ alias }) => alias?.startsWith(OUR_ALIAS) !== true);
   const link = (name: string, kind: Link["kind"]) => found.find((each) => each.name === name && each.kind === kind);
   const tunnel = desired.vtep && link(desired.vtep.name, "vxlan");
   return [
-    ...(tunnel === undefined ? [] : foreignTunnel(tunnel, desired, observed)),
+    ...(tunnel === undefined ? [] : findTunnelConflicts(tunnel, desired, observed)),
     ...cluster.overlays.flatMap((overlay) => {
       const cni = link(bridgeName("m", overlay.name), "bridge");
       const docker = link(bridgeName("d", overlay.name), "bridge");
       return [
-        ...(cni === undefined ? [] : unwanted(cni, desired, observed)),
-        ...(docker === undefined ? [] : outside(docker, overlay, subnets?.get(overlay.name), observed)),
+        ...(cni === undefined ? [] : findUnexpectedAddresses(cni, desired, observed)),
+        ...(docker === undefined
+          ? []
+          : findAddressesOutsideSubnet(docker, overlay, subnets?.get(overlay.name), observed)),
       ];
     }),
   ];
 }
 
 /** Describes DC/OS leases outside `dataDir`, whose addresses would otherwise be allocated twice. */
-export function foreignLeases(files: Files, dataDir: string | undefined, { networks }: DesiredState): string[] {
+export function findForeignLeases(files: Files, dataDir: string | undefined, { networks }: DesiredState): string[] {
   if (dataDir !== undefined && normalizeRunPath(dataDir) === normalizeRunPath(DCOS_LEASES)) return [];
   return networks.flatMap(({ name }) => {
     const leases = files.list(`${DCOS_LEASES}/${name}`).filter((file) => tryParseIp(file) !== undefined);
@@ -59,8 +66,8 @@ export function foreignNetworkError(found: readonly string[]): NetError {
   });
 }
 
-function foreignTunnel(link: Link, desired: DesiredState, observed: HostLinks): string[] {
-  const addresses = unwanted(link, desired, observed);
+function findTunnelConflicts(link: Link, desired: DesiredState, observed: HostLinks): string[] {
+  const addresses = findUnexpectedAddresses(link, desired, observed);
   const { vtep } = desired;
   const isUsed = observed.addresses.some(({ dev, scope }) => dev === link.name && scope !== "link");
   if (vtep === undefined || !isUsed) return addresses;
@@ -74,7 +81,7 @@ function foreignTunnel(link: Link, desired: DesiredState, observed: HostLinks): 
 }
 
 /** Describes addresses on the link that are not in the desired state. */
-function unwanted({ name }: Link, { addresses }: DesiredState, observed: HostLinks): string[] {
+function findUnexpectedAddresses({ name }: Link, { addresses }: DesiredState, observed: HostLinks): string[] {
   const wanted = [...addresses.values()].filter(({ dev }) => dev === name).map(({ address }) => formatPrefix(address));
   const instead = wanted.length === 0 ? "but should have no address" : `not ${wanted.join(" and ")}`;
   return observed.addresses
@@ -83,7 +90,12 @@ function unwanted({ name }: Link, { addresses }: DesiredState, observed: HostLin
 }
 
 /** Docker manages its own bridge, so only check that its addresses are in this node's subnet. */
-function outside({ name }: Link, overlay: Overlay, own: NodeSubnets | undefined, observed: HostLinks): string[] {
+function findAddressesOutsideSubnet(
+  { name }: Link,
+  overlay: Overlay,
+  own: NodeSubnets | undefined,
+  observed: HostLinks,
+): string[] {
   return observed.addresses.flatMap(({ dev, address }) => {
     const { family } = address.ip;
     const range = dev === name ? rangeOf(overlay, family) : undefined;

@@ -19,16 +19,16 @@ const DNS = {
  * Isolation also blocks inbound connections from other overlays. Host processes can connect, which allows health
  * checks.
  */
-export function isolationCommands(overlays: readonly Overlay[]): string[] {
+export function buildIsolationCommands(overlays: readonly Overlay[]): string[] {
   const isolated = overlays.filter((overlay) => overlay.isolated);
   if (isolated.length === 0) return [];
   const bridges = overlays.flatMap(bridgesOf);
   return [
-    ...isolationRemoval(),
+    ...buildIsolationRemoval(),
     `add table inet ${ISOLATION_TABLE}`,
-    set("bridges", "ifname", false, bridges.map(quoted)),
-    set("isolated_bridges", "ifname", false, isolated.flatMap(bridgesOf).map(quoted)),
-    ...([4, 6] as const).flatMap((family) => familySets(family, overlays, isolated)),
+    set("bridges", "ifname", false, bridges.map(quote)),
+    set("isolated_bridges", "ifname", false, isolated.flatMap(bridgesOf).map(quote)),
+    ...([4, 6] as const).flatMap((family) => buildFamilySets(family, overlays, isolated)),
     chain("forward", "{ type filter hook forward priority filter - 5 ; policy accept ; }"),
     chain("input", "{ type filter hook input priority filter - 5 ; policy accept ; }"),
     chain("from_container"),
@@ -58,7 +58,7 @@ export function isolationCommands(overlays: readonly Overlay[]): string[] {
 }
 
 /** Returns commands that remove the table. Adding it first prevents an error if it does not exist. */
-export function isolationRemoval(): string[] {
+export function buildIsolationRemoval(): string[] {
   return [`add table inet ${ISOLATION_TABLE}`, `delete table inet ${ISOLATION_TABLE}`];
 }
 
@@ -67,11 +67,11 @@ function bridgesOf(overlay: Overlay): string[] {
   return [bridgeName("m", overlay.name), bridgeName("d", overlay.name)];
 }
 
-function familySets(family: Family, overlays: readonly Overlay[], isolated: readonly Overlay[]): string[] {
+function buildFamilySets(family: Family, overlays: readonly Overlay[], isolated: readonly Overlay[]): string[] {
   const type = family === 4 ? "ipv4_addr" : "ipv6_addr";
   const own = overlays.flatMap((overlay) =>
     subnets(family, [overlay]).flatMap((subnet) =>
-      bridgesOf(overlay).map((bridge) => `${quoted(bridge)} . ${formatPrefix(subnet)}`),
+      bridgesOf(overlay).map((bridge) => `${quote(bridge)} . ${formatPrefix(subnet)}`),
     ),
   );
   const dns = DNS[family].map((address) => formatIp(parseIp(address)));
@@ -100,6 +100,6 @@ function rule(chainName: string, text: string): string {
   return `add rule inet ${ISOLATION_TABLE} ${chainName} ${text}`;
 }
 
-function quoted(name: string): string {
+function quote(name: string): string {
   return `"${name}"`;
 }

@@ -3,7 +3,7 @@ const OVERHEAD_IPV4 = 50;
 /** Overhead with a 40-byte outer IPv6 header. */
 const OVERHEAD_IPV6 = 70;
 /** The DC/OS container MTU: 1500 minus headroom for VXLAN and cloud provider encapsulation. */
-const FALLBACK = 1420;
+const DEFAULT_MTU = 1420;
 /** RFC 8200 section 5. The kernel disables IPv6 on a link with a lower MTU. */
 export const MIN_MTU_IPV6 = 1280;
 /** Minimum overlay MTU in bytes, as in DC/OS. */
@@ -35,12 +35,16 @@ export interface MtuChoice {
  */
 export function overlayMtu({ override, link, path, underlay }: MtuInput): MtuChoice {
   if (override !== undefined) return { mtu: override, reason: `${override} as configured` };
-  if (link === undefined) return { mtu: FALLBACK, reason: `${FALLBACK}, the default: no link has this node's address` };
+  if (link === undefined)
+    return { mtu: DEFAULT_MTU, reason: `${DEFAULT_MTU}, the default: no link has this node's address` };
   const overhead = underlay === 4 ? OVERHEAD_IPV4 : OVERHEAD_IPV6;
   const [limit, source] = path !== undefined && path < link ? [path, "path"] : [link, "link"];
-  const fitting = limit - overhead;
-  if (fitting < MIN_MTU) {
-    return { mtu: MIN_MTU, reason: `${MIN_MTU}, the minimum: ${source} MTU ${limit} leaves only ${fitting}` };
+  const payloadMtu = limit - overhead;
+  if (payloadMtu < MIN_MTU) {
+    return { mtu: MIN_MTU, reason: `${MIN_MTU}, the minimum: ${source} MTU ${limit} leaves only ${payloadMtu}` };
   }
-  return { mtu: fitting, reason: `${fitting} = ${source} MTU ${limit} - ${overhead} for VXLAN over IPv${underlay}` };
+  return {
+    mtu: payloadMtu,
+    reason: `${payloadMtu} = ${source} MTU ${limit} - ${overhead} for VXLAN over IPv${underlay}`,
+  };
 }

@@ -1,7 +1,7 @@
 import type { Family, Prefix } from "../lib/address.ts";
 import type { Overlay, OverlayRange } from "./cluster.ts";
 import type { Section } from "./section.ts";
-import { bridgeName, type NamedPrefix, overlayNameProblem, rangeProblems, unusableProblem } from "./subnet.ts";
+import { bridgeName, checkReservedOverlap, type NamedPrefix, overlayNameProblem, validateRange } from "./subnet.ts";
 
 const MAX_OVERLAYS = 64;
 const OVERLAY_KEYS = ["name", "subnet", "prefix", "subnet6", "prefix6", "enabled", "isolated"] as const;
@@ -29,7 +29,7 @@ export function readOverlays(file: Section): Definition[] | undefined {
 }
 
 /** Returns the overlays' address ranges with their configuration keys. */
-export function overlaySpaces(definitions: readonly Definition[]): NamedPrefix[] {
+export function listOverlayRanges(definitions: readonly Definition[]): NamedPrefix[] {
   return definitions.flatMap(({ key, overlay: { v4, v6 } }) => [
     ...(v4 === undefined ? [] : [{ key: `${key}.subnet`, prefix: v4.subnet }]),
     ...(v6 === undefined ? [] : [{ key: `${key}.subnet6`, prefix: v6.subnet }]),
@@ -40,7 +40,7 @@ export function overlaySpaces(definitions: readonly Definition[]): NamedPrefix[]
 export function readPool(file: Section, key: string, family: Family): Prefix | undefined {
   const prefix = file.network(key, family);
   if (prefix === undefined) return undefined;
-  const unusable = unusableProblem(prefix);
+  const unusable = checkReservedOverlap(prefix);
   if (unusable !== undefined) file.problem(key, unusable);
   // The MAC address contains 24 bits of the IPv4 endpoint, so a pool wider than /8 would produce duplicates.
   const [widest, narrowest] = family === 4 ? [8, 30] : [0, 126];
@@ -72,8 +72,8 @@ function readName(section: Section, names: Map<string, string>, devices: Map<str
   if (name === undefined) return undefined;
   const problem = overlayNameProblem(name);
   if (problem !== undefined) return section.problem("name", `${JSON.stringify(name)} ${problem}`);
-  const same = names.get(name);
-  if (same !== undefined) return section.problem("name", `"${name}" is already used by ${same}`);
+  const existingKey = names.get(name);
+  if (existingKey !== undefined) return section.problem("name", `"${name}" is already used by ${existingKey}`);
   names.set(name, section.path("name"));
   const device = bridgeName("m", name);
   const other = devices.get(device);
@@ -93,6 +93,6 @@ function readRange(section: Section, key: string, lengthKey: string, family: Fam
   }
   if (subnet === undefined || nodeLength === undefined) return undefined;
   const range = { subnet, nodeLength };
-  for (const problem of rangeProblems(range)) section.problem(key, problem);
+  for (const problem of validateRange(range)) section.problem(key, problem);
   return range;
 }

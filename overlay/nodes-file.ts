@@ -12,9 +12,17 @@ import {
 } from "../lib/address.ts";
 import type { Cluster, ClusterNode, NodeSubnets, Overlay, OverlayRange, Vtep } from "./cluster.ts";
 import { MAX_MTU, MIN_MTU } from "./mtu.ts";
-import { type Definition, overlaySpaces, readOui, readOverlays, readPool } from "./network-keys.ts";
-import { type Problem, readObject, refusal, Section } from "./section.ts";
-import { blockCount, type NamedPrefix, nthBlock, overlapProblems, overlayOf, rangeOf, vtepMac } from "./subnet.ts";
+import { type Definition, listOverlayRanges, readOui, readOverlays, readPool } from "./network-keys.ts";
+import { invalidConfigError, type Problem, readObject, Section } from "./section.ts";
+import {
+  blockCount,
+  findOverlaps,
+  findOverlayContaining,
+  type NamedPrefix,
+  nthBlock,
+  rangeOf,
+  vtepMac,
+} from "./subnet.ts";
 
 const MAX_NODES = 65_536;
 
@@ -71,12 +79,12 @@ interface TunnelPool {
  */
 export function parseNodesFile(content: Uint8Array | string, source = "nodes file"): Cluster {
   const problems: Problem[] = [];
-  const read = readObject(content, source);
-  const file = new Section("", read.values, problems);
+  const parsed = readObject(content, source);
+  const file = new Section("", parsed.values, problems);
   file.allow(FILE_KEYS);
-  const pool = tunnelPool(file);
+  const pool = readTunnelPool(file);
   const definitions = readOverlays(file) ?? defaultOverlays();
-  problems.push(...overlapProblems(spacesOf(pool, definitions)));
+  problems.push(...findOverlaps(listAddressRanges(pool, definitions)));
   const overlays = definitions.map(({ overlay }) => overlay).filter(({ enabled }) => enabled);
   file.required("nodes");
   const sections = file.sections("nodes", MAX_NODES) ?? [];
@@ -90,11 +98,11 @@ export function parseNodesFile(content: Uint8Array | string, source = "nodes fil
     overlays,
     nodes,
   };
-  if (problems.length > 0) throw refusal(source, problems, read);
+  if (problems.length > 0) throw invalidConfigError(source, problems, parsed);
   return cluster;
 }
 
-function tunnelPool(file: Section): TunnelPool {
+function readTunnelPool(file: Section): TunnelPool {
   return {
     v4: readPool(file, "vtep_subnet", 4) ?? DEFAULTS.vtepSubnet,
     v6: readPool(file, "vtep_subnet6", 6) ?? DEFAULTS.vtepSubnet6,
@@ -107,17 +115,17 @@ function defaultOverlays(): Definition[] {
 }
 
 /** Returns all address ranges. Includes disabled overlays, so that enabling one cannot cause an overlap. */
-function spacesOf(pool: TunnelPool, definitions: readonly Definition[]): NamedPrefix[] {
+function listAddressRanges(pool: TunnelPool, definitions: readonly Definition[]): NamedPrefix[] {
   return [
     { key: "vtep_subnet", prefix: pool.v4 },
     { key: "vtep_subnet6", prefix: pool.v6 },
-    ...overlaySpaces(definitions),
+    ...listOverlayRanges(definitions),
   ];
 }
 
 function readNodes(sections: readonly Section[], pool: TunnelPool, overlays: readonly Overlay[]): ClusterNode[] {
   const indices = assignIndices(sections);
-  const unique = new Uniqueness();
+  const unique = new DuplicateChecker();
   for (const section of sections) section.allow(NODE_KEYS);
   const subnets = overlays.map((overlay) => assignSubnets(sections, indices, overlay));
   const nodes: ClusterNode[] = [];
@@ -134,7 +142,7 @@ function readNodes(sections: readonly Section[], pool: TunnelPool, overlays: rea
 }
 
 /** Reports duplicate values along with the key that first used them. */
-class Uniqueness {
+class DuplicateChecker {
   readonly #users = new Map<string, string>();
 
   claim(section: Section, key: string, value: string): void {
@@ -148,7 +156,7 @@ type Identity = Pick<ClusterNode, "name" | "address" | "address6" | "pathMtu">;
 
 function readIdentity(
   section: Section,
-  unique: Uniqueness,
+  unique: DuplicateChecker,
   pool: TunnelPool,
   overlays: readonly Overlay[],
 ): Identity | undefined {
@@ -169,7 +177,7 @@ function readIdentity(
   ] as const) {
     if (ip === undefined) continue;
     unique.claim(section, key, formatIp(ip));
-    const overlay = overlayOf(overlays, ip);
+    const overlay = findOverlayContaining(overlays, ip);
     if (overlay !== undefined) section.problem(key, `${formatIp(ip)} lies inside overlay ${overlay.name}`);
     if (contains(pool.v4, ip) || contains(pool.v6, ip))
       section.problem(key, `${formatIp(ip)} lies inside the vtep subnet`);
@@ -233,7 +241,7 @@ function assignFamily(
   const key = subnetsKey(family);
   const owners = new Map<string, Section>();
   return sections.map((section, position) => {
-    const fixed = section.has(key) ? fixedSubnet(section, key, overlay.name, range) : undefined;
+    const fixed = section.has(key) ? readExplicitSubnet(section, key, overlay.name, range) : undefined;
     const subnet = fixed ?? nthBlock(range.subnet, range.nodeLength, indices[position] ?? 0);
     if (subnet === undefined) {
       const count = blockCount(range.subnet, range.nodeLength);
@@ -253,7 +261,7 @@ function assignFamily(
   });
 }
 
-function fixedSubnet(section: Section, key: string, overlay: string, range: OverlayRange): Prefix | undefined {
+function readExplicitSubnet(section: Section, key: string, overlay: string, range: OverlayRange): Prefix | undefined {
   const fixed = section.section(key);
   const subnet = fixed?.network(overlay, range.subnet.ip.family);
   if (fixed === undefined || subnet === undefined) return undefined;

@@ -24,16 +24,16 @@ export function readHostNetwork(kernel: Kernel): HostNetworkState {
 /** Reads the remaining kernel state needed for planning. */
 export function observe(
   kernel: Kernel,
-  around: HostNetworkState,
+  hostNetwork: HostNetworkState,
   desired: DesiredState,
   isolation: KernelState["isolation"],
 ): KernelState {
-  const vtep = around.links.find((link) => link.name === desired.vtep?.name);
+  const vtep = hostNetwork.links.find((link) => link.name === desired.vtep?.name);
   return {
-    links: around.links,
-    addresses: around.addresses,
-    routes: [...around.routes, ...kernel.routes({ table: AGENT_TABLE })],
-    rules: [...kernel.rules(4), ...(around.ipv6 ? kernel.rules(6) : [])],
+    links: hostNetwork.links,
+    addresses: hostNetwork.addresses,
+    routes: [...hostNetwork.routes, ...kernel.routes({ table: AGENT_TABLE })],
+    rules: [...kernel.rules(4), ...(hostNetwork.ipv6 ? kernel.rules(6) : [])],
     neighbors: vtep === undefined ? [] : kernel.neighbors(vtep.name),
     fdb: vtep?.kind === "vxlan" ? kernel.fdb(vtep.name) : [],
     sysctl: (path) => kernel.sysctl(path),

@@ -13,7 +13,7 @@ import type {
   VxlanSpec,
 } from "../kernel/kernel.ts";
 import { equalIp, firstOf, hostPrefix, type Ip } from "../lib/address.ts";
-import { isolationRemoval } from "./isolation.ts";
+import { buildIsolationRemoval } from "./isolation.ts";
 import { AGENT_TABLE, addressKey, fdbKey, neighborKey, routeKey, ruleKey } from "./key.ts";
 import { planPorts } from "./ports.ts";
 import { type DesiredState, OVER_IPV6, OWNER_ALIAS, ROUTE_PROTOCOL, RULE_PRIORITY, type Sysctl } from "./table.ts";
@@ -111,15 +111,15 @@ function planLinks(desired: DesiredState, observed: KernelState): LinkPlan {
   }
   for (const spec of wanted) {
     const link = byName.get(spec.name);
-    if (link === undefined) operations.push(...makeLink(spec));
+    if (link === undefined) operations.push(...planLinkCreation(spec));
     else if (link.kind !== spec.kind)
       conflicts.push(`${spec.name} is a ${link.kind ?? "hardware"} link, not a ${spec.kind}: rename it`);
-    else if (spec.kind === "vxlan" && !vxlanFits(spec, link)) {
-      operations.push({ do: "link.delete", dev: spec.name }, ...makeLink(spec));
+    else if (spec.kind === "vxlan" && !vxlanMatches(spec, link)) {
+      operations.push({ do: "link.delete", dev: spec.name }, ...planLinkCreation(spec));
     } else operations.push(...adjustLink(spec, link));
   }
   operations.push(...planPorts(desired.networks, observed.links));
-  return { operations, replaced: replacedBy(operations), conflicts };
+  return { operations, replaced: findReplacedLinks(operations), conflicts };
 }
 
 /** Also checks the kind, because a container's veth has the same alias prefix if its network is named `overlay`. */
@@ -131,14 +131,14 @@ export function isOwnLink({ kind, alias }: Link): boolean {
  * Plans the creation of a link. A bridge's MTU is set in a separate step: if the MTU is only given at creation, the
  * kernel still changes it to the lowest MTU of the bridge's ports.
  */
-function makeLink(spec: LinkSpec): Operation[] {
+function planLinkCreation(spec: LinkSpec): Operation[] {
   if (spec.kind !== "bridge") return [{ do: "link.add", link: spec }];
   const { mtu, ...link } = spec;
-  const added: Operation = { do: "link.add", link };
-  return mtu === undefined ? [added] : [added, { do: "link.set", dev: spec.name, set: { mtu } }];
+  const addOperation: Operation = { do: "link.add", link };
+  return mtu === undefined ? [addOperation] : [addOperation, { do: "link.set", dev: spec.name, set: { mtu } }];
 }
 
-function replacedBy(operations: readonly Operation[]): Set<string> {
+function findReplacedLinks(operations: readonly Operation[]): Set<string> {
   const names = new Set<string>();
   for (const operation of operations) {
     if (operation.do === "link.add") names.add(operation.link.name);
@@ -152,7 +152,7 @@ function hasPort(bridge: Link, observed: KernelState): boolean {
 }
 
 /** Compares the attributes that require recreating the device. Changing the MAC in place would flush its neighbors. */
-function vxlanFits(spec: VxlanSpec, link: Link): boolean {
+function vxlanMatches(spec: VxlanSpec, link: Link): boolean {
   const isOverIpv6 = link.alias?.endsWith(OVER_IPV6) === true;
   if (isOverIpv6 !== (spec.local?.family === 6)) return false;
   return link.vxlan?.vni === spec.vni && link.vxlan.port === spec.port && link.mac === spec.mac;
@@ -171,13 +171,13 @@ function adjustLink(spec: LinkSpec, link: Link): Operation[] {
 /** Drops the state observed on links that will be replaced. */
 function withoutLinks(observed: KernelState, replaced: ReadonlySet<string>): KernelState {
   if (replaced.size === 0) return observed;
-  const stays = ({ dev }: { readonly dev?: string }) => dev === undefined || !replaced.has(dev);
+  const isOnKeptLink = ({ dev }: { readonly dev?: string }) => dev === undefined || !replaced.has(dev);
   return {
     ...observed,
-    addresses: observed.addresses.filter(stays),
-    routes: observed.routes.filter(stays),
-    neighbors: observed.neighbors.filter(stays),
-    fdb: observed.fdb.filter(stays),
+    addresses: observed.addresses.filter(isOnKeptLink),
+    routes: observed.routes.filter(isOnKeptLink),
+    neighbors: observed.neighbors.filter(isOnKeptLink),
+    fdb: observed.fdb.filter(isOnKeptLink),
   };
 }
 
@@ -204,17 +204,17 @@ function keepRouterAdvertisements(observed: KernelState): Sysctl[] {
 function planAddresses(desired: DesiredState, observed: KernelState, replaced: ReadonlySet<string>): Operation[] {
   const present = new Map(observed.addresses.map((entry) => [addressKey(entry), entry]));
   const operations: Operation[] = [];
-  const ours = ownLinks(desired, observed);
+  const managedLinks = ownLinks(desired, observed);
   for (const [key, entry] of present) {
-    if (desired.addresses.has(key) || !ours.has(entry.dev) || entry.scope === "link") continue;
+    if (desired.addresses.has(key) || !managedLinks.has(entry.dev) || entry.scope === "link") continue;
     operations.push({ do: "address.delete", address: { dev: entry.dev, address: entry.address } });
   }
   for (const [key, address] of desired.addresses) {
     const entry = present.get(key);
     // An address that failed duplicate detection stays unusable until it is set again.
-    if (entry?.dadFailed === true) operations.push(...renewed(address));
+    if (entry?.dadFailed === true) operations.push(...planAddressReset(address));
     else if (entry === undefined)
-      operations.push(replaced.has(address.dev) ? added(address) : replacedAddress(address));
+      operations.push(replaced.has(address.dev) ? addOperation(address) : replaceOperation(address));
   }
   return operations;
 }
@@ -239,16 +239,16 @@ export function connectedRoute({ dev, address }: Pick<AddressSpec, "dev" | "addr
   return address.ip.family === 4 ? { ...route, source: address.ip } : { ...route, priority: IPV6_CONNECTED_METRIC };
 }
 
-function added(address: AddressSpec): Operation {
+function addOperation(address: AddressSpec): Operation {
   return { do: "address.add", address };
 }
 
-function replacedAddress(address: AddressSpec): Operation {
+function replaceOperation(address: AddressSpec): Operation {
   return { do: "address.replace", address };
 }
 
-function renewed(address: AddressSpec): Operation[] {
-  return [{ do: "address.delete", address }, added(address)];
+function planAddressReset(address: AddressSpec): Operation[] {
+  return [{ do: "address.delete", address }, addOperation(address)];
 }
 
 /** Returns the tunnel device and managed bridges. An adopted bridge is included one pass after it gets the alias. */
@@ -305,7 +305,7 @@ function planFdb(desired: DesiredState, observed: KernelState): Operation[] {
     if (others === undefined) present.set(key, [entry]);
     else others.push(entry);
   }
-  for (const [key, entry] of desired.fdb) operations.push(...fdbChanges(entry, present.get(key) ?? []));
+  for (const [key, entry] of desired.fdb) operations.push(...planFdbChanges(entry, present.get(key) ?? []));
   return operations;
 }
 
@@ -313,7 +313,7 @@ function planFdb(desired: DesiredState, observed: KernelState): Operation[] {
  * A MAC address can have several remotes, and frames use the first. A single stale remote is replaced atomically to
  * avoid packet loss. Multiple remotes need explicit deletion, because a replace affects only the first.
  */
-function fdbChanges(entry: FdbEntry, present: readonly FdbEntry[]): Operation[] {
+function planFdbChanges(entry: FdbEntry, present: readonly FdbEntry[]): Operation[] {
   const wrong = present.filter(({ remote }) => !equalIp(remote, entry.remote));
   if (wrong.length === present.length && wrong.length <= 1) return [{ do: "fdb.replace", entry }];
   const removals = wrong.map((other): Operation => ({ do: "fdb.delete", entry: other }));
@@ -332,7 +332,7 @@ function planRoutes(desired: DesiredState, observed: KernelState): Operation[] {
       else others.push(route);
     } else if (isOwnRoute(route, desired)) removals.push({ do: "route.delete", route });
   }
-  const changes = [...desired.routes].flatMap(([key, route]) => routeChanges(route, present.get(key) ?? []));
+  const changes = [...desired.routes].flatMap(([key, route]) => planRouteChanges(route, present.get(key) ?? []));
   return [...changes, ...removals];
 }
 
@@ -340,7 +340,7 @@ function planRoutes(desired: DesiredState, observed: KernelState): Operation[] {
  * Removes extra equal-cost paths, since a subnet belongs to one node. Replaces the first path atomically so that a
  * moved subnet stays routable.
  */
-function routeChanges(route: Route, present: readonly Route[]): Operation[] {
+function planRouteChanges(route: Route, present: readonly Route[]): Operation[] {
   const wrong = present.filter((other) => !sameRoute(route, other));
   const removed = wrong.length < present.length ? wrong : wrong.slice(1);
   const operations = removed.map((other): Operation => ({ do: "route.delete", route: other }));
@@ -364,5 +364,5 @@ function sameGateway(a: Ip | undefined, b: Ip | undefined): boolean {
 
 function planIsolation(desired: DesiredState, observed: KernelState): readonly string[] {
   if (desired.isolation.length > 0) return observed.isolation === "fits" ? [] : desired.isolation;
-  return observed.isolation === "absent" ? [] : isolationRemoval();
+  return observed.isolation === "absent" ? [] : buildIsolationRemoval();
 }

@@ -8,18 +8,20 @@ import type { LocalNetwork } from "./cni-config.ts";
  * `links` is the observed state, so the bridges may not exist yet.
  */
 export function planPorts(networks: readonly LocalNetwork[], links: readonly Link[]): Operation[] {
-  const free = links.filter(({ kind, master }) => kind === "veth" && master === undefined);
-  if (free.length === 0) return [];
-  const obstacles = new Set(links.filter(({ kind }) => kind !== "bridge").map(({ name }) => name));
+  const detached = links.filter(({ kind, master }) => kind === "veth" && master === undefined);
+  if (detached.length === 0) return [];
+  const nonBridgeNames = new Set(links.filter(({ kind }) => kind !== "bridge").map(({ name }) => name));
   return networks
-    .filter(({ bridge }) => !obstacles.has(bridge))
+    .filter(({ bridge }) => !nonBridgeNames.has(bridge))
     .flatMap(({ name, bridge }) =>
-      free.filter(({ alias }) => alias?.startsWith(`dcos-net ${name} `)).flatMap(({ name: dev }) => join(dev, bridge)),
+      detached
+        .filter(({ alias }) => alias?.startsWith(`dcos-net ${name} `))
+        .flatMap(({ name: dev }) => planAttachment(dev, bridge)),
     );
 }
 
 /** Enables hairpin mode, as the CNI configuration does, so that a container can reach its own host ports. */
-function join(dev: string, bridge: string): Operation[] {
+function planAttachment(dev: string, bridge: string): Operation[] {
   return [
     { do: "link.set", dev, set: { master: bridge } },
     { do: "port.set", dev, set: { hairpin: true } },

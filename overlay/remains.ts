@@ -1,7 +1,7 @@
 import type { Kernel, Operation } from "../kernel/kernel.ts";
 import { hasTable } from "../kernel/nft/table-reader.ts";
 import type { Files } from "../lib/files.ts";
-import { cniFileChanges } from "./cni-files.ts";
+import { planCniFileChanges } from "./cni-files.ts";
 import { ISOLATION_TABLE } from "./isolation.ts";
 import { observe, readHostNetwork } from "./observe.ts";
 import { isOwnLink, planOverlay } from "./plan.ts";
@@ -20,7 +20,7 @@ export interface OverlayLeftovers {
 }
 
 /** The desired state of a node without overlays. */
-const NOTHING: DesiredState = {
+const EMPTY_STATE: DesiredState = {
   vtep: undefined,
   bridges: [],
   addresses: new Map(),
@@ -36,14 +36,14 @@ const NOTHING: DesiredState = {
 };
 
 /** Finds leftover resources by their ownership markers. Read-only, and needs no cluster data. */
-export function overlayRemains(kernel: Kernel, files: Files, cniDir: string): OverlayLeftovers {
-  const around = readHostNetwork(kernel);
+export function findOverlayLeftovers(kernel: Kernel, files: Files, cniDir: string): OverlayLeftovers {
+  const hostNetwork = readHostNetwork(kernel);
   const isolation = hasTable(kernel, ISOLATION_TABLE);
-  const { links, local, peers } = planOverlay(NOTHING, observe(kernel, around, NOTHING, "absent"));
-  const doomed = new Set(links.flatMap((operation) => (operation.do === "link.delete" ? operation.dev : [])));
+  const { links, local, peers } = planOverlay(EMPTY_STATE, observe(kernel, hostNetwork, EMPTY_STATE, "absent"));
+  const linksToDelete = new Set(links.flatMap((operation) => (operation.do === "link.delete" ? operation.dev : [])));
   return {
-    files: cniFileChanges(files, cniDir, new Map()).remove,
-    inUse: around.links.filter((link) => isOwnLink(link) && !doomed.has(link.name)).map(({ name }) => name),
+    files: planCniFileChanges(files, cniDir, new Map()).remove,
+    inUse: hostNetwork.links.filter((link) => isOwnLink(link) && !linksToDelete.has(link.name)).map(({ name }) => name),
     operations: [...links, ...local, ...peers],
     isolation,
   };

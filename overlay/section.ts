@@ -144,7 +144,7 @@ export function readObject(content: Uint8Array | string, source: string): Object
 }
 
 /** Builds a NetError `invalid` that lists each distinct problem, with its position if `file` is given. */
-export function refusal(source: string, problems: readonly Problem[], file?: ObjectFile): NetError {
+export function invalidConfigError(source: string, problems: readonly Problem[], file?: ObjectFile): NetError {
   const distinct = [...new Map(problems.map((problem) => [problem.message, problem])).values()];
   const shown = distinct
     .slice(0, MAX_PROBLEMS_SHOWN)

@@ -17,10 +17,10 @@ const MAX_PLAIN_NAME = 13;
 const MAX_NAME = 63;
 
 /** Network names reserved by Docker and Mesos. DC/OS rejects them too. */
-const RESERVED: ReadonlySet<string> = new Set(["host", "bridge", "default", "none"]);
+const RESERVED_NAMES: ReadonlySet<string> = new Set(["host", "bridge", "default", "none"]);
 
 /** Ranges that cannot provide unicast container addresses. */
-const UNUSABLE: readonly (readonly [Prefix, string])[] = [
+const RESERVED_RANGES: readonly (readonly [Prefix, string])[] = [
   [parsePrefix("0.0.0.0/8"), '"this network" (RFC 1122)'],
   [parsePrefix("127.0.0.0/8"), "loopback (RFC 1122)"],
   [parsePrefix("169.254.0.0/16"), "link-local (RFC 3927)"],
@@ -35,7 +35,7 @@ const UNUSABLE: readonly (readonly [Prefix, string])[] = [
  * networks (CNI 1.1.0, section 1).
  */
 export function overlayNameProblem(name: string): string | undefined {
-  if (RESERVED.has(name)) return "is reserved by Docker or Mesos (host, bridge, default, none)";
+  if (RESERVED_NAMES.has(name)) return "is reserved by Docker or Mesos (host, bridge, default, none)";
   if (name.length > MAX_NAME) return `has ${name.length} characters, at most ${MAX_NAME} are allowed`;
   if (!/^[A-Za-z0-9][A-Za-z0-9_.-]*$/.test(name))
     return "must be letters, digits, '_', '.' or '-' and start with a letter or digit";
@@ -80,26 +80,26 @@ export function nthBlock(subnet: Prefix, length: number, index: number): Prefix 
 }
 
 /** Validates an overlay range. Each returned message is worded to follow the key name. */
-export function rangeProblems({ subnet, nodeLength }: OverlayRange): string[] {
+export function validateRange({ subnet, nodeLength }: OverlayRange): string[] {
   const problems: string[] = [];
-  const longest = widthOf(subnet.ip.family) - 3;
+  const maxPrefixLength = widthOf(subnet.ip.family) - 3;
   if (nodeLength < subnet.length) {
     problems.push(`has a node prefix /${nodeLength} wider than the overlay ${formatPrefix(subnet)}`);
   }
-  if (nodeLength > longest) {
+  if (nodeLength > maxPrefixLength) {
     problems.push(
-      `has a node prefix /${nodeLength}, but the prefix length must be at most /${longest}: ` +
+      `has a node prefix /${nodeLength}, but the prefix length must be at most /${maxPrefixLength}: ` +
         "the CNI and Docker halves of a node's subnet each need a gateway address and a container address",
     );
   }
-  const unusable = unusableProblem(subnet);
+  const unusable = checkReservedOverlap(subnet);
   if (unusable !== undefined) problems.push(unusable);
   return problems;
 }
 
 /** Returns an error message if `subnet` overlaps a reserved range. */
-export function unusableProblem(subnet: Prefix): string | undefined {
-  const unusable = UNUSABLE.find(([space]) => overlaps(space, subnet));
+export function checkReservedOverlap(subnet: Prefix): string | undefined {
+  const unusable = RESERVED_RANGES.find(([space]) => overlaps(space, subnet));
   if (unusable === undefined) return undefined;
   return `${formatPrefix(subnet)} overlaps ${formatPrefix(unusable[0])}, a special-purpose range: ${unusable[1]}`;
 }
@@ -115,23 +115,23 @@ export interface NamedPrefix {
  * Reports overlapping ranges in O(n log n). Sorts the ranges by first address, then compares each range with the
  * preceding range that extends furthest.
  */
-export function overlapProblems(spaces: readonly NamedPrefix[]): Problem[] {
+export function findOverlaps(spaces: readonly NamedPrefix[]): Problem[] {
   const problems: Problem[] = [];
   const sorted = [...spaces].sort(byFirstAddress);
-  let open: NamedPrefix | undefined;
+  let enclosing: NamedPrefix | undefined;
   for (const space of sorted) {
-    if (open !== undefined && overlaps(open.prefix, space.prefix)) {
-      const [one, other] = [space, open].map(({ key, prefix }) => `${key} ${formatPrefix(prefix)}`);
+    if (enclosing !== undefined && overlaps(enclosing.prefix, space.prefix)) {
+      const [one, other] = [space, enclosing].map(({ key, prefix }) => `${key} ${formatPrefix(prefix)}`);
       problems.push({ key: space.key, message: `${one} overlaps ${other}: use separate address ranges` });
     } else {
-      open = space;
+      enclosing = space;
     }
   }
   return problems;
 }
 
 /** Returns the overlay that contains `ip`. */
-export function overlayOf(overlays: readonly Overlay[], ip: Ip): Overlay | undefined {
+export function findOverlayContaining(overlays: readonly Overlay[], ip: Ip): Overlay | undefined {
   return overlays.find((overlay) => {
     const range = rangeOf(overlay, ip.family);
     return range !== undefined && contains(range.subnet, ip);

@@ -1,17 +1,26 @@
 import { NetError } from "../lib/error.ts";
 import type { Cluster } from "./cluster.ts";
 import type { HostNetworkState } from "./observe.ts";
-import { ROUTE_PROTOCOL, type TableInput } from "./table.ts";
-import { underlayOf } from "./underlay.ts";
+import { type DesiredStateInput, ROUTE_PROTOCOL } from "./table.ts";
+import { findUnderlay } from "./underlay.ts";
 
 /** Collects the inputs for a node's desired state. Throws a NetError `not-found` if the node is not in the cluster. */
-export function tableInputOf(cluster: Cluster, name: string, around: HostNetworkState): TableInput {
+export function collectDesiredStateInput(
+  cluster: Cluster,
+  name: string,
+  hostNetwork: HostNetworkState,
+): DesiredStateInput {
   const self = cluster.nodes.find((node) => node.name === name);
   if (self === undefined) throw unknownNode(name);
   const peers = cluster.nodes.filter((node) => node !== self);
   // Exclude overlay routes, which do not describe the underlay.
-  const foreign = around.routes.filter(({ protocol }) => protocol !== ROUTE_PROTOCOL);
-  return { cluster, self, underlay: underlayOf(self, peers, { ...around, routes: foreign }), ipv6: around.ipv6 };
+  const underlayRoutes = hostNetwork.routes.filter(({ protocol }) => protocol !== ROUTE_PROTOCOL);
+  return {
+    cluster,
+    self,
+    underlay: findUnderlay(self, peers, { ...hostNetwork, routes: underlayRoutes }),
+    ipv6: hostNetwork.ipv6,
+  };
 }
 
 function unknownNode(name: string): NetError {

@@ -3,7 +3,7 @@ import { type Family, firstOf, halves, hostPrefix, type Ip, offsetIp, type Prefi
 import { bridgeMac } from "../lib/bridge-mac.ts";
 import type { Cluster, ClusterNode, NodeSubnets, Overlay } from "./cluster.ts";
 import type { LocalNetwork } from "./cni-config.ts";
-import { isolationCommands } from "./isolation.ts";
+import { buildIsolationCommands } from "./isolation.ts";
 import { AGENT_TABLE, addressKey, fdbKey, neighborKey, routeKey, ruleKey } from "./key.ts";
 import { MIN_MTU_IPV6, type MtuChoice, overlayMtu } from "./mtu.ts";
 import { bridgeName, rangeOf } from "./subnet.ts";
@@ -46,7 +46,7 @@ export interface DesiredState {
   readonly omitted: readonly string[];
 }
 
-export interface TableInput {
+export interface DesiredStateInput {
   readonly cluster: Cluster;
   readonly self: ClusterNode;
   readonly underlay: Underlay;
@@ -82,7 +82,7 @@ export function gatewayOf(subnet: Prefix): Prefix {
 }
 
 /** Computes the desired state. Pure. A cluster without overlays yields an empty state, which tears down the overlay. */
-export function computeDesiredState({ cluster, self, underlay, ipv6, narrow }: TableInput): DesiredState {
+export function computeDesiredState({ cluster, self, underlay, ipv6, narrow }: DesiredStateInput): DesiredState {
   const mtu = overlayMtu({
     override: cluster.overlayMtu,
     link: underlay.linkMtu,
@@ -90,7 +90,7 @@ export function computeDesiredState({ cluster, self, underlay, ipv6, narrow }: T
     underlay: self.address.family,
   });
   const v6Problem = ipv6Problem(cluster, mtu, ipv6);
-  const overlays = cluster.overlays.flatMap((overlay) => usable(overlay, v6Problem === undefined));
+  const overlays = cluster.overlays.flatMap((overlay) => restrictToSupportedFamilies(overlay, v6Problem === undefined));
   const draft: StateMaps = {
     addresses: new Map(),
     rules: new Map(),
@@ -101,7 +101,7 @@ export function computeDesiredState({ cluster, self, underlay, ipv6, narrow }: T
   const dev = vtepName(cluster);
   const v6 = overlays.some((overlay) => overlay.v6 !== undefined);
   if (overlays.length > 0) {
-    addOwn(draft, self, dev, v6);
+    addVtepAddresses(draft, self, dev, v6);
     for (const overlay of overlays) addRules(draft, overlay);
     for (const peer of cluster.nodes) {
       if (peer.name !== self.name)
@@ -114,15 +114,17 @@ export function computeDesiredState({ cluster, self, underlay, ipv6, narrow }: T
     }
   }
   // A node without a subnet, such as a master, gets routes to the overlay but no bridge.
-  const own = overlays.filter((overlay) => listed(subnetsOf(self, overlay)).length > 0);
+  const own = overlays.filter((overlay) => listSubnets(subnetsOf(self, overlay)).length > 0);
   const bridges = own.map((overlay) => addBridge(draft, overlay, self, mtu.mtu));
   return {
     ...draft,
-    vtep: overlays.length > 0 ? vtepLink(cluster, self, mtu.mtu) : undefined,
+    vtep: overlays.length > 0 ? buildVtepLink(cluster, self, mtu.mtu) : undefined,
     bridges,
-    sysctls: overlays.length > 0 ? sysctlsFor(dev, own, v6) : [],
-    isolation: isolationCommands(overlays),
-    networks: own.filter(({ enabled }) => enabled).map((overlay) => networkOf(overlay, overlays, self, mtu.mtu)),
+    sysctls: overlays.length > 0 ? buildSysctls(dev, own, v6) : [],
+    isolation: buildIsolationCommands(overlays),
+    networks: own
+      .filter(({ enabled }) => enabled)
+      .map((overlay) => buildLocalNetwork(overlay, overlays, self, mtu.mtu)),
     mtu,
     omitted: [...(v6Problem === undefined ? [] : [v6Problem]), ...unreachablePeerWarnings(cluster, self)],
   };
@@ -141,20 +143,20 @@ function unreachablePeerWarnings({ nodes }: Cluster, self: ClusterNode): string[
 function ipv6Problem(cluster: Cluster, mtu: MtuChoice, ipv6: boolean): string | undefined {
   const names = cluster.overlays.filter((overlay) => overlay.v6 !== undefined).map((overlay) => overlay.name);
   if (names.length === 0) return undefined;
-  const without = `IPv6 is disabled for overlay ${names.join(", ")}`;
-  if (!ipv6) return `${without}: this kernel runs without IPv6`;
+  const summary = `IPv6 is disabled for overlay ${names.join(", ")}`;
+  if (!ipv6) return `${summary}: this kernel runs without IPv6`;
   const smallest = Math.min(mtu.mtu, cluster.vtepMtu ?? mtu.mtu);
-  if (smallest < MIN_MTU_IPV6) return `${without}: MTU ${smallest} is below ${MIN_MTU_IPV6}, the minimum for IPv6`;
+  if (smallest < MIN_MTU_IPV6) return `${summary}: MTU ${smallest} is below ${MIN_MTU_IPV6}, the minimum for IPv6`;
   return undefined;
 }
 
 /** Restricts the overlay to the supported families. Returns an empty list if none remains. */
-function usable(overlay: Overlay, ipv6: boolean): Overlay[] {
+function restrictToSupportedFamilies(overlay: Overlay, ipv6: boolean): Overlay[] {
   if (ipv6) return [overlay];
   return overlay.v4 === undefined ? [] : [{ ...overlay, v6: undefined }];
 }
 
-function vtepLink(cluster: Cluster, self: ClusterNode, mtu: number): VxlanSpec {
+function buildVtepLink(cluster: Cluster, self: ClusterNode, mtu: number): VxlanSpec {
   return {
     kind: "vxlan",
     name: vtepName(cluster),
@@ -171,7 +173,7 @@ function vtepLink(cluster: Cluster, self: ClusterNode, mtu: number): VxlanSpec {
   };
 }
 
-function addOwn(draft: StateMaps, self: ClusterNode, dev: string, v6: boolean): void {
+function addVtepAddresses(draft: StateMaps, self: ClusterNode, dev: string, v6: boolean): void {
   addAddress(draft, dev, self.vtep.ip);
   if (v6 && self.vtep.ip6 !== undefined) addAddress(draft, dev, self.vtep.ip6);
 }
@@ -187,7 +189,7 @@ function addAddress(draft: StateMaps, dev: string, address: Prefix): void {
 
 function addBridge(draft: StateMaps, overlay: Overlay, self: ClusterNode, mtu: number): BridgeSpec {
   const name = bridgeName("m", overlay.name);
-  const gateways = listed(subnetsOf(self, overlay)).map(gatewayOf);
+  const gateways = listSubnets(subnetsOf(self, overlay)).map(gatewayOf);
   for (const gateway of gateways) addAddress(draft, name, gateway);
   const mac = gateways[0] === undefined ? {} : { mac: bridgeMac(gateways[0].ip) };
   return { kind: "bridge", name, ...mac, mtu, up: true, alias: `${OWNER_ALIAS} ${overlay.name}` };
@@ -282,12 +284,12 @@ function subnetsOf(node: ClusterNode, overlay: Overlay): NodeSubnets {
   };
 }
 
-function listed({ v4, v6 }: NodeSubnets): Prefix[] {
+function listSubnets({ v4, v6 }: NodeSubnets): Prefix[] {
   return [v4, v6].flatMap((subnet) => subnet ?? []);
 }
 
-function networkOf(overlay: Overlay, all: readonly Overlay[], self: ClusterNode, mtu: number): LocalNetwork {
-  const ranges = listed(subnetsOf(self, overlay)).map((subnet) => ({
+function buildLocalNetwork(overlay: Overlay, all: readonly Overlay[], self: ClusterNode, mtu: number): LocalNetwork {
+  const ranges = listSubnets(subnetsOf(self, overlay)).map((subnet) => ({
     subnet: halves(subnet)[0],
     gateway: gatewayOf(subnet).ip,
   }));
@@ -296,7 +298,7 @@ function networkOf(overlay: Overlay, all: readonly Overlay[], self: ClusterNode,
 }
 
 /** Returns the required sysctls. `own` lists the overlays that have a bridge on this node. */
-function sysctlsFor(vtep: string, own: readonly Overlay[], v6: boolean): Sysctl[] {
+function buildSysctls(vtep: string, own: readonly Overlay[], v6: boolean): Sysctl[] {
   const list: Sysctl[] = [
     { path: "net/ipv4/ip_forward", value: "1" },
     // Use loose mode. Peers send through the tunnel from their underlay addresses. Strict mode (RFC 3704) would drop

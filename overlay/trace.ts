@@ -3,7 +3,7 @@ import { contains, equalIp, formatIp, formatPrefix, halves, hostPrefix, type Ip,
 import type { Cluster, ClusterNode, Overlay } from "./cluster.ts";
 import { AGENT_TABLE, addressKey, fdbKey, neighborKey, routeKey, ruleKey } from "./key.ts";
 import type { Plan } from "./plan.ts";
-import { bridgeName, overlayOf, rangeOf } from "./subnet.ts";
+import { bridgeName, findOverlayContaining, rangeOf } from "./subnet.ts";
 import { type DesiredState, gatewayOf, metricOf } from "./table.ts";
 
 /** A kernel object on a packet's path. */
@@ -39,7 +39,7 @@ export function traceAddress(ip: Ip, input: TraceInput): Trace {
   const { about, objects } = explain(ip, input);
   const planned = plannedObjects(input.plan);
   const wanted = wantedObjects(input.desired);
-  const steps = objects.map(({ id, object }) => ({ object, present: wanted(id) && !planned.has(idText(id)) }));
+  const steps = objects.map(({ id, object }) => ({ object, present: wanted(id) && !planned.has(formatObjectId(id)) }));
   return { about, steps, missing: steps.find((step) => !step.present)?.object };
 }
 
@@ -63,37 +63,37 @@ interface Explanation {
 function explain(ip: Ip, input: TraceInput): Explanation {
   const { cluster, self } = input;
   const text = formatIp(ip);
-  const overlay = overlayOf(cluster.overlays, ip);
-  if (overlay !== undefined) return inOverlay(ip, overlay, input);
+  const overlay = findOverlayContaining(cluster.overlays, ip);
+  if (overlay !== undefined) return explainOverlayAddress(ip, overlay, input);
   for (const node of cluster.nodes) {
-    const own = node === self ? "this node" : `node ${node.name}`;
+    const nodeLabel = node === self ? "this node" : `node ${node.name}`;
     if (isVtep(node, ip)) {
       return {
-        about: `${text} is the tunnel endpoint of ${own}`,
-        objects: node === self ? [] : tunnel(node, ip, input),
+        about: `${text} is the tunnel endpoint of ${nodeLabel}`,
+        objects: node === self ? [] : buildTunnelSteps(node, ip, input),
       };
     }
     if (equalIp(node.address, ip) || (node.address6 !== undefined && equalIp(node.address6, ip))) {
       return {
-        about: `${text} is the underlay address of ${own}`,
-        objects: node === self ? [] : toAgent(node, ip, input),
+        about: `${text} is the underlay address of ${nodeLabel}`,
+        objects: node === self ? [] : buildNodeAddressSteps(node, ip, input),
       };
     }
   }
   return { about: `${text} belongs to no overlay, tunnel endpoint or node of this cluster`, objects: [] };
 }
 
-function inOverlay(ip: Ip, overlay: Overlay, input: TraceInput): Explanation {
+function explainOverlayAddress(ip: Ip, overlay: Overlay, input: TraceInput): Explanation {
   const { cluster, self, desired } = input;
-  const node = cluster.nodes.find((each) => subnetWith(each, overlay, ip) !== undefined);
-  const subnet = node === undefined ? undefined : subnetWith(node, overlay, ip);
+  const node = cluster.nodes.find((each) => findSubnetContaining(each, overlay, ip) !== undefined);
+  const subnet = node === undefined ? undefined : findSubnetContaining(node, overlay, ip);
   if (node === undefined || subnet === undefined) {
     return { about: `${formatIp(ip)} is in overlay ${overlay.name}, in no node's subnet`, objects: [] };
   }
   const where = `${formatIp(ip)} is in overlay ${overlay.name} on`;
   if (node === self && contains(halves(subnet)[1], ip))
     return { about: `${where} this node, in Docker's half`, objects: [] };
-  if (node === self) return { about: `${where} this node`, objects: onBridge(overlay, subnet) };
+  if (node === self) return { about: `${where} this node`, objects: buildBridgeSteps(overlay, subnet) };
   const gateway = vtepAddress(node, ip);
   const dev = desired.vtep?.name;
   if (gateway === undefined || dev === undefined) return { about: `${where} node ${node.name}`, objects: [] };
@@ -101,11 +101,11 @@ function inOverlay(ip: Ip, overlay: Overlay, input: TraceInput): Explanation {
   const object = `route ${formatPrefix(subnet)} via ${formatIp(gateway)} dev ${dev}`;
   return {
     about: `${where} node ${node.name}`,
-    objects: [{ id: { kind: "route", key: routeKey(route) }, object }, ...tunnel(node, gateway, input)],
+    objects: [{ id: { kind: "route", key: routeKey(route) }, object }, ...buildTunnelSteps(node, gateway, input)],
   };
 }
 
-function onBridge(overlay: Overlay, subnet: Prefix): Step[] {
+function buildBridgeSteps(overlay: Overlay, subnet: Prefix): Step[] {
   const dev = bridgeName("m", overlay.name);
   const address = gatewayOf(subnet);
   return [
@@ -118,7 +118,7 @@ function onBridge(overlay: Overlay, subnet: Prefix): Step[] {
 }
 
 /** Returns the encapsulation steps: device, neighbor entry and FDB entry. */
-function tunnel(node: ClusterNode, endpoint: Ip, { desired }: TraceInput): Step[] {
+function buildTunnelSteps(node: ClusterNode, endpoint: Ip, { desired }: TraceInput): Step[] {
   const dev = desired.vtep?.name;
   if (dev === undefined) return [];
   const { mac } = node.vtep;
@@ -134,7 +134,7 @@ function tunnel(node: ClusterNode, endpoint: Ip, { desired }: TraceInput): Step[
 }
 
 /** The overlay's policy rule sends container traffic for another node's underlay address through the tunnel. */
-function toAgent(node: ClusterNode, ip: Ip, input: TraceInput): Step[] {
+function buildNodeAddressSteps(node: ClusterNode, ip: Ip, input: TraceInput): Step[] {
   const dev = input.desired.vtep?.name;
   const gateway = vtepAddress(node, ip);
   if (dev === undefined || gateway === undefined) return [];
@@ -142,14 +142,14 @@ function toAgent(node: ClusterNode, ip: Ip, input: TraceInput): Step[] {
     const from = rangeOf(overlay, ip.family)?.subnet;
     if (from === undefined) return [];
     const key = ruleKey({ family: ip.family, from, table: AGENT_TABLE });
-    return [{ id: { kind: "rule", key: key }, object: `rule from ${formatPrefix(from)} lookup ${AGENT_TABLE}` }];
+    return [{ id: { kind: "rule", key }, object: `rule from ${formatPrefix(from)} lookup ${AGENT_TABLE}` }];
   });
   const route = { dst: hostPrefix(ip), gateway, dev, table: AGENT_TABLE, ...metricOf(node, ip.family) };
   const object = `route ${formatIp(ip)} via ${formatIp(gateway)} dev ${dev} table ${AGENT_TABLE}`;
-  return [...rules, { id: { kind: "route", key: routeKey(route) }, object }, ...tunnel(node, gateway, input)];
+  return [...rules, { id: { kind: "route", key: routeKey(route) }, object }, ...buildTunnelSteps(node, gateway, input)];
 }
 
-function subnetWith(node: ClusterNode, overlay: Overlay, ip: Ip): Prefix | undefined {
+function findSubnetContaining(node: ClusterNode, overlay: Overlay, ip: Ip): Prefix | undefined {
   const subnets = node.subnets.get(overlay.name);
   const subnet = ip.family === 4 ? subnets?.v4 : subnets?.v6;
   return subnet !== undefined && contains(subnet, ip) ? subnet : undefined;
@@ -165,10 +165,10 @@ function isVtep(node: ClusterNode, ip: Ip): boolean {
 }
 
 function plannedObjects(plan: Plan): Set<string> {
-  return new Set([...plan.links, ...plan.local, ...plan.peers].flatMap(objectOf).map(idText));
+  return new Set([...plan.links, ...plan.local, ...plan.peers].flatMap(objectOf).map(formatObjectId));
 }
 
-function idText({ kind, key }: ObjectId): string {
+function formatObjectId({ kind, key }: ObjectId): string {
   return `${kind} ${key}`;
 }
 

@@ -13,7 +13,7 @@ export interface Underlay {
 }
 
 /** Finds the underlay of `self`. `routes` is the main table without the overlay's routes. */
-export function underlayOf(
+export function findUnderlay(
   self: ClusterNode,
   peers: readonly ClusterNode[],
   kernel: {

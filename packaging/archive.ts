@@ -2,7 +2,7 @@ import { mkdirSync, renameSync, rmSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import manifest from "../package.json" with { type: "json" };
 import { NOTICES } from "./notices.ts";
-import { commitTime, completions, datedManPages, manualFiles } from "./tree.ts";
+import { commitTime, datedManPages, generateCompletions, listManualFiles } from "./tree.ts";
 
 // Packs the output of `make build`, the systemd units, documentation and licenses into
 // dist/dcos-net-VERSION-linux-ARCH.tar.gz. The archive is reproducible, and a failure leaves no partial file.
@@ -20,7 +20,7 @@ function writeDirectory(name: string, texts: Readonly<Record<string, string>>): 
   for (const [file, text] of Object.entries(texts)) writeFileSync(join(directory, file), text);
 }
 
-const { bash, zsh, fish } = completions();
+const { bash, zsh, fish } = generateCompletions();
 writeDirectory("completions", { "dcos-net.bash": bash, "_dcos-net": zsh, "dcos-net.fish": fish });
 writeDirectory("man", Object.fromEntries(datedManPages().map(({ name, text }) => [name, text])));
 
@@ -46,7 +46,7 @@ const { exitCode } = Bun.spawnSync(
     "LICENSE",
     NOTICES,
     "scripts/packages",
-    ...manualFiles(),
+    ...listManualFiles(),
   ],
   { cwd: ROOT, stdio: ["ignore", "inherit", "inherit"] },
 );

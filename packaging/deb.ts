@@ -1,7 +1,7 @@
 import { chmodSync, mkdirSync, readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import manifest from "../package.json" with { type: "json" };
-import { DESCRIPTION, type Packing } from "./kinds.ts";
+import { DESCRIPTION, type PackageOptions } from "./kinds.ts";
 import { NOTICES } from "./notices.ts";
 import { run } from "./runtime.ts";
 import { DEB_SCRIPTS } from "./steps.ts";
@@ -16,7 +16,7 @@ const { DEBFULLNAME = "dcos-net developers", DEBEMAIL = "dcos-net@example.org" }
 const MAINTAINER = `${DEBFULLNAME} <${DEBEMAIL}>`;
 
 /** Builds the .deb and returns its path. */
-export function makeDeb({ arch, executable, revision, compress, work, to }: Packing): string {
+export function makeDeb({ arch, executable, revision, compress, work, to }: PackageOptions): string {
   const tree = join(work, "deb");
   const version = `${manifest.version}-${revision}`;
   const file = join(to, `dcos-net_${version}_${ARCHITECTURES[arch]}.deb`);

@@ -1,5 +1,5 @@
 /** The inputs of one package build. */
-export interface Packing {
+export interface PackageOptions {
   readonly arch: Arch;
   readonly executable: string;
   /** Orders packages of the same version; higher is newer. */

@@ -5,7 +5,7 @@ import { compile } from "../scripts/compile.ts";
 import { makeDeb } from "./deb.ts";
 import { ARCHES, type Arch } from "./kinds.ts";
 import { makeRpm } from "./rpm.ts";
-import { bunFor } from "./runtime.ts";
+import { fetchBunRuntime } from "./runtime.ts";
 import { queryGit } from "./tree.ts";
 
 // Builds the .deb and the .rpm for each architecture. Run `make build` first.
@@ -28,7 +28,7 @@ const { values } = parseArgs({
   },
 });
 
-function chosen<T extends string>(names: string, all: readonly T[]): T[] {
+function parseSelection<T extends string>(names: string, all: readonly T[]): T[] {
   const wanted = names.split(",");
   const unknown = wanted.find((name) => !all.some((known) => known === name));
   if (unknown !== undefined) throw new Error(`${JSON.stringify(unknown)} is not one of ${all.join(", ")}`);
@@ -36,19 +36,19 @@ function chosen<T extends string>(names: string, all: readonly T[]): T[] {
 }
 
 /** Returns the native executable, or cross-compiles one for another architecture. */
-function executableFor(arch: Arch): string {
+function prepareExecutable(arch: Arch): string {
   if (arch === process.arch) return join(DIST, "dcos-net");
   const path = join(DIST, `dcos-net-${arch}`);
-  const bun = bunFor(arch === "arm64" ? "aarch64" : "x64");
+  const bun = fetchBunRuntime(arch === "arm64" ? "aarch64" : "x64");
   compile(path, arch, [`--target=bun-linux-${arch}`, `--compile-executable-path=${bun}`]);
   return path;
 }
 
 const to = resolve(values.to);
 mkdirSync(to, { recursive: true });
-for (const arch of chosen(values.arch, ARCHES)) {
-  const executable = executableFor(arch);
-  for (const kind of chosen(values.kind, ["deb", "rpm"])) {
+for (const arch of parseSelection(values.arch, ARCHES)) {
+  const executable = prepareExecutable(arch);
+  for (const kind of parseSelection(values.kind, ["deb", "rpm"])) {
     const work = mkdtempSync(join(DIST, "packing-"));
     try {
       const revision = Number(values.revision);

@@ -1,7 +1,7 @@
 import { mkdirSync, renameSync, writeFileSync } from "node:fs";
 import { basename, dirname, join } from "node:path";
 import manifest from "../package.json" with { type: "json" };
-import { DESCRIPTION, type Packing } from "./kinds.ts";
+import { DESCRIPTION, type PackageOptions } from "./kinds.ts";
 import { NOTICES } from "./notices.ts";
 import { run } from "./runtime.ts";
 import { RPM_SCRIPTS } from "./steps.ts";
@@ -10,7 +10,7 @@ import { commitTime, RED_HAT, stage } from "./tree.ts";
 const ARCHITECTURES = { x64: "x86_64", arm64: "aarch64" } as const;
 
 /** Builds the .rpm and returns its path. */
-export function makeRpm({ arch, executable, revision, compress, work, to }: Packing): string {
+export function makeRpm({ arch, executable, revision, compress, work, to }: PackageOptions): string {
   const tree = join(work, "rpm");
   const files = stage(tree, executable, arch, RED_HAT, {
     "usr/share/licenses/dcos-net/LICENSE": { from: "LICENSE" },
@@ -36,7 +36,7 @@ cp --archive --link ${tree}/. %{buildroot}
 ${listOwnedDirectories(files).join("\n")}
 ${files.map(formatFileEntry).join("\n")}
 
-${Object.entries(RPM_SCRIPTS).map(section).join("\n")}`;
+${Object.entries(RPM_SCRIPTS).map(formatScriptlet).join("\n")}`;
   writeFileSync(join(work, "dcos-net.spec"), spec);
   const macros = {
     _topdir: join(work, "rpmbuild"),
@@ -56,19 +56,19 @@ ${Object.entries(RPM_SCRIPTS).map(section).join("\n")}`;
   const target = ["--target", `${ARCHITECTURES[arch]}-linux`];
   const time = `SOURCE_DATE_EPOCH=${commitTime()}`;
   run(["env", time, "rpmbuild", "--quiet", "-bb", ...target, ...defines, join(work, "dcos-net.spec")], work);
-  const [made = ""] = new Bun.Glob("**/*.rpm").scanSync({ cwd: join(work, "made") });
-  const file = join(to, basename(made));
-  renameSync(join(work, "made", made), file);
+  const [builtPackage = ""] = new Bun.Glob("**/*.rpm").scanSync({ cwd: join(work, "made") });
+  const file = join(to, basename(builtPackage));
+  renameSync(join(work, "made", builtPackage), file);
   return file;
 }
 
 /** Lists the directories that the package owns or shares, so that rpm removes them when they become empty. */
 function listOwnedDirectories(files: readonly string[]): string[] {
-  const ours = /(?:^|\/)(?:dcos-net|cni|netavark|vendor_completions\.d|site-functions)(?:\/|$)/;
+  const ownedPattern = /(?:^|\/)(?:dcos-net|cni|netavark|vendor_completions\.d|site-functions)(?:\/|$)/;
   const directories = new Set<string>();
   for (const file of files) {
     for (let directory = dirname(file); directory !== "."; directory = dirname(directory)) {
-      if (ours.test(directory)) directories.add(`%dir /${directory}`);
+      if (ownedPattern.test(directory)) directories.add(`%dir /${directory}`);
     }
   }
   return [...directories].sort();
@@ -80,6 +80,6 @@ function formatFileEntry(path: string): string {
 }
 
 /** Percent signs must be doubled in a spec file. */
-function section([name, text]: [string, string]): string {
+function formatScriptlet([name, text]: [string, string]): string {
   return `%${name}\n${text.replace(/^#!.*\n/, "").replaceAll("%", "%%")}`;
 }

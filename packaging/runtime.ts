@@ -5,7 +5,7 @@ import manifest from "../package.json" with { type: "json" };
 const CACHE = join(import.meta.dir, "../.cache");
 
 /** Returns the path of the Bun runtime for cross-compiling. Downloads its npm package on first use. */
-export function bunFor(arch: "x64" | "aarch64"): string {
+export function fetchBunRuntime(arch: "x64" | "aarch64"): string {
   const name = `@oven/bun-linux-${arch}`;
   const version = manifest.devDependencies.bun;
   const directory = join(CACHE, `bun-linux-${arch}-${version}`);

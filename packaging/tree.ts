@@ -11,11 +11,11 @@ import {
 import { dirname, join, normalize, relative } from "node:path";
 import { gzipSync } from "node:zlib";
 import { createApp } from "../bin/app.ts";
-import { commandTree } from "../bin/cli.ts";
+import { buildCommandTree } from "../bin/cli.ts";
 import { bashCompletion, fishCompletion, zshCompletion } from "../bin/completion.ts";
 import { OWN_PLUGINS } from "../host/cni-install.ts";
 import { compileRelay } from "../scripts/relay.ts";
-import { manPages } from "./man-pages.ts";
+import { generateManPages } from "./man-pages.ts";
 
 const ROOT = join(import.meta.dir, "..");
 const RELAY = "lib/dcos-net/cni-relay";
@@ -59,7 +59,7 @@ export function queryGit(...args: readonly string[]): string | undefined {
 }
 
 /** Lists the documentation and every file that it links to, so that links also work in an installed package. */
-export function manualFiles(): string[] {
+export function listManualFiles(): string[] {
   const readmes = `{${listSourceDirectories().join()}}/**/README.md`;
   const found = new Set([
     "README.md",
@@ -86,8 +86,8 @@ function listSourceDirectories(): string[] {
 }
 
 /** Generates the completion script for each shell. */
-export function completions(): Readonly<Record<"bash" | "zsh" | "fish", string>> {
-  const tree = commandTree(createApp({ line: () => {}, note: () => {} }, {}));
+export function generateCompletions(): Readonly<Record<"bash" | "zsh" | "fish", string>> {
+  const tree = buildCommandTree(createApp({ line: () => {}, note: () => {} }, {}));
   return {
     bash: `${bashCompletion(tree)}\n`,
     zsh: `${zshCompletion(tree)}\n`,
@@ -96,8 +96,8 @@ export function completions(): Readonly<Record<"bash" | "zsh" | "fish", string>>
 }
 
 /** Generates the man pages, dated by the last commit. */
-export function datedManPages(): ReturnType<typeof manPages> {
-  return manPages(new Date(commitTime() * 1000).toISOString().slice(0, 10));
+export function datedManPages(): ReturnType<typeof generateManPages> {
+  return generateManPages(new Date(commitTime() * 1000).toISOString().slice(0, 10));
 }
 
 /** Writes the package's files under `directory` and returns their relative paths. `executable` is hard-linked. */
@@ -136,7 +136,7 @@ export function stage(
   put("usr/lib/systemd/system/dcos-net-l7@.service", { from: "packaging/dcos-net-l7@.service" });
   put("etc/logrotate.d/dcos-net", { from: "packaging/dcos-net.logrotate" });
   mkdirSync(join(directory, "etc/dcos-net"));
-  const scripts = completions();
+  const scripts = generateCompletions();
   put("usr/share/bash-completion/completions/dcos-net", { text: scripts.bash });
   put(`${layout.zsh}/_dcos-net`, { text: scripts.zsh });
   put("usr/share/fish/vendor_completions.d/dcos-net.fish", { text: scripts.fish });
@@ -144,6 +144,6 @@ export function stage(
     put(`usr/share/man/man${name.slice(-1)}/${name}.gz`, gzip(text));
   }
   for (const [path, content] of Object.entries(extraFiles)) put(path, content);
-  for (const path of manualFiles()) put(`${DOC}/${path}`, { from: path });
+  for (const path of listManualFiles()) put(`${DOC}/${path}`, { from: path });
   return paths.sort();
 }

@@ -1,6 +1,6 @@
 import type { Command } from "commander";
 import { createApp } from "../bin/app.ts";
-import { commandTree } from "../bin/cli.ts";
+import { buildCommandTree } from "../bin/cli.ts";
 
 const HELP_COLUMNS = 100;
 
@@ -14,7 +14,7 @@ This page contains the help text of every command. The same text is available fr
 
 /** Renders docs/cli.md: an index of the top-level commands, then the help text of every visible command. */
 export function cliPage(): string {
-  const program = commandTree(createApp({ line: () => {}, note: () => {} }, {}));
+  const program = buildCommandTree(createApp({ line: () => {}, note: () => {} }, {}));
   const index = subcommands(program).map((command) => `[${command.name()}](#dcos-net-${command.name()})`);
   return [INTRODUCTION, `${index.join(" ·\n")}\n`, ...renderSections(program, [])].join("\n");
 }

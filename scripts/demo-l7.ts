@@ -1,5 +1,5 @@
 import { writeFileSync } from "node:fs";
-import { selfSigned } from "../l7lb/tls/make.ts";
+import { createSelfSigned } from "../l7lb/tls/make.ts";
 import { checkResponses, type DemoTools, LABELS, runUnderLoad } from "./demo-vip.ts";
 
 /** The virtual IP in front of all hosts' load balancers. */
@@ -12,7 +12,7 @@ export async function showL7(tools: DemoTools, certificates: string): Promise<vo
     "Layer 7 load balancing: HAProxy on each host routes HTTPS requests to the same instances, using their labels",
   );
   const certificate = `${certificates}/pool.pem`;
-  writeFileSync(certificate, selfSigned(POOL, Date.now()), { mode: 0o600 });
+  writeFileSync(certificate, createSelfSigned(POOL, Date.now()), { mode: 0o600 });
   console.log(`  saved a certificate for ${POOL} in ${certificates}; the client trusts only this certificate`);
   const target = ["--cacert", certificate, `https://${POOL}/`];
   const ask = inside("client", ...fetch("--resolver", "198.51.100.1", "--count", "30", ...target));

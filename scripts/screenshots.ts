@@ -3,7 +3,7 @@ import { join } from "node:path";
 import { FEATURES } from "../agent/features.ts";
 import { startApi } from "../api/server.ts";
 import { systemClock } from "../lib/clock.ts";
-import { jsonLog } from "../lib/log.ts";
+import { createJsonLog } from "../lib/log.ts";
 import { ANYONE } from "../test/support/api-state.ts";
 import { openBrowser } from "../test/support/browser.ts";
 import { PageCluster } from "../test/support/page-cluster.ts";
@@ -69,7 +69,7 @@ async function injectEvents(cluster: PageCluster): Promise<void> {
 }
 
 const cluster = new PageCluster({ nodes: 12, tasks: 60, vips: 10 });
-const log = jsonLog(
+const log = createJsonLog(
   "api",
   "error",
   () => new Date(),

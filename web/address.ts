@@ -9,7 +9,7 @@ export interface Address {
 export function readAddress(hash: string): Address {
   const text = hash.replace(/^#\/?/, "");
   const [path = "", query = ""] = splitOnce(text, "?");
-  const [view = "", ...parts] = path.split("/").map(decoded);
+  const [view = "", ...parts] = path.split("/").map(decodeSegment);
   return { view, parts, query: new URLSearchParams(query) };
 }
 
@@ -28,7 +28,7 @@ function splitOnce(text: string, separator: string): readonly [string, string] {
 }
 
 /** Tolerates invalid percent-encoding in manually entered URLs. */
-function decoded(text: string): string {
+function decodeSegment(text: string): string {
   try {
     return decodeURIComponent(text);
   } catch {

@@ -3,7 +3,7 @@ import { useContext, useEffect, useRef, useState } from "preact/hooks";
 import type { FactSource } from "../api/ui/shape.ts";
 import { COMMANDS } from "./commands.ts";
 import { UserText } from "./state.tsx";
-import { Age, dateText } from "./time.tsx";
+import { Age, formatDate } from "./time.tsx";
 
 /** The meaning and source of a displayed value. */
 export interface Explanation {
@@ -17,12 +17,12 @@ export interface Explanation {
   readonly command: string;
 }
 
-type Open = (explanation: readonly Explanation[]) => void;
-const Opener = createContext<Open>(() => {});
+type OpenPanel = (explanation: readonly Explanation[]) => void;
+const OpenPanelContext = createContext<OpenPanel>(() => {});
 
 /** Returns a function that opens the details panel for one or more values. */
-export function useExplain(): Open {
-  return useContext(Opener);
+export function useExplain(): OpenPanel {
+  return useContext(OpenPanelContext);
 }
 
 /** A value that opens its explanation when clicked. */
@@ -38,15 +38,15 @@ export function Value({ explanation, children }: { explanation: Explanation; chi
 /** Provides the details panel to its descendants. */
 export function ExplanationPanel({ children }: { readonly children: ComponentChildren }) {
   const [open, setOpen] = useState<readonly Explanation[]>([]);
-  const before = useRef<Element | null>(null);
+  const previousFocus = useRef<Element | null>(null);
   const panel = useRef<HTMLElement>(null);
-  const explain: Open = (explanation) => {
-    if (open.length === 0) before.current = document.activeElement;
+  const explain: OpenPanel = (explanation) => {
+    if (open.length === 0) previousFocus.current = document.activeElement;
     setOpen(explanation);
   };
   const close = (): void => {
     setOpen([]);
-    if (before.current instanceof HTMLElement) before.current.focus();
+    if (previousFocus.current instanceof HTMLElement) previousFocus.current.focus();
   };
   useEffect(() => {
     if (open.length > 0) panel.current?.focus();
@@ -57,7 +57,7 @@ export function ExplanationPanel({ children }: { readonly children: ComponentChi
     return () => removeEventListener("hashchange", onLeave);
   }, []);
   return (
-    <Opener.Provider value={explain}>
+    <OpenPanelContext.Provider value={explain}>
       {children}
       {open.length > 0 && (
         <aside
@@ -73,15 +73,15 @@ export function ExplanationPanel({ children }: { readonly children: ComponentChi
             ×
           </button>
           {open.map((each) => (
-            <Explained key={each.title} {...each} />
+            <ExplanationSection key={each.title} {...each} />
           ))}
         </aside>
       )}
-    </Opener.Provider>
+    </OpenPanelContext.Provider>
   );
 }
 
-function Explained({ title, of, meaning, fact, command }: Explanation) {
+function ExplanationSection({ title, of, meaning, fact, command }: Explanation) {
   return (
     <section>
       <h2>
@@ -101,7 +101,7 @@ function Source({ kind, owner, ownerName, at }: FactSource) {
   return (
     <p>
       From the <a href={`../v1/facts?${query}`}>{kind} fact</a> of node <UserText text={ownerName} />, observed{" "}
-      <Age at={at} /> ago <span class="faint">({dateText(at)})</span>; <code>{COMMANDS.facts(kind, owner)}</code>
+      <Age at={at} /> ago <span class="faint">({formatDate(at)})</span>; <code>{COMMANDS.facts(kind, owner)}</code>
     </p>
   );
 }

@@ -14,8 +14,8 @@ export function useKeys(views: string): boolean {
     const actions: Readonly<Record<string, () => void>> = {
       "?": () => setHelpOpen((was) => !was),
       "/": () => document.getElementById("search")?.focus(),
-      j: () => move(1),
-      k: () => move(-1),
+      j: () => moveFocus(1),
+      k: () => moveFocus(-1),
       ...Object.fromEntries(views.split(",").map((view, index) => [String(index + 1), () => navigate(linkTo([view]))])),
     };
     const onKey = (event: KeyboardEvent): void => {
@@ -37,10 +37,10 @@ export function useKeys(views: string): boolean {
 }
 
 /** Moves the focus between rows. Selects the first row if none has the focus. */
-function move(by: number): void {
+function moveFocus(by: number): void {
   const links = [...document.querySelectorAll<HTMLElement>("main tbody th a, main .found a, main .changes a")];
-  const now = links.findIndex((link) => link.closest("tr, li")?.contains(document.activeElement));
-  links[Math.min(links.length - 1, Math.max(0, now + by))]?.focus();
+  const currentIndex = links.findIndex((link) => link.closest("tr, li")?.contains(document.activeElement));
+  links[Math.min(links.length - 1, Math.max(0, currentIndex + by))]?.focus();
 }
 
 export function KeyHelp({ views }: { readonly views: readonly string[] }) {

@@ -6,7 +6,7 @@ import { ExplanationPanel } from "./explain.tsx";
 import { KeyHelp, useKeys } from "./keys.tsx";
 import { navigate } from "./navigate.ts";
 import { State, StatusIcon, UserText } from "./state.tsx";
-import { type Responses, useResponses, watched } from "./stream.ts";
+import { createSubscription, type Responses, useResponses } from "./stream.ts";
 import { Age, browserNow, toAgentTime } from "./time.tsx";
 import type { View } from "./view.ts";
 import { HISTORY } from "./views/history.tsx";
@@ -34,17 +34,17 @@ const LISTS: Readonly<Record<string, View>> = {
 const DETAILS: Readonly<Record<string, View>> = { nodes: NODE, networks: NETWORK, vips: VIP, tasks: TASKS };
 
 /** Returns the navigation entries. Layer 7 appears only if the node runs a load balancer. */
-function viewsOf(frame: Frame | undefined): (readonly [string, View])[] {
+function listNavigationViews(frame: Frame | undefined): (readonly [string, View])[] {
   return Object.entries(LISTS).filter(([name]) => name !== "l7" || frame?.hasL7 === true);
 }
 
-function viewOf({ view, parts }: Address): View {
+function selectView({ view, parts }: Address): View {
   if (view === "search") return SEARCH;
   const views = parts.length > 0 ? DETAILS : LISTS;
   return (Object.hasOwn(views, view) ? views[view] : undefined) ?? OVERVIEW;
 }
 
-const FRAME = watched("frame");
+const FRAME = createSubscription("frame");
 
 function useAddress(): Address {
   const [hash, setHash] = useState(location.hash);
@@ -58,17 +58,17 @@ function useAddress(): Address {
 
 function Page() {
   const address = useAddress();
-  const view = viewOf(address);
+  const view = selectView(address);
   const answers = useResponses([FRAME, ...view.asks(address)]);
   const frame = answers.of(FRAME);
-  const views = viewsOf(frame);
+  const views = listNavigationViews(frame);
   const isHelpOpen = useKeys(views.map(([name]) => name).join());
   const object = address.parts[0];
-  const bad = (frame?.failing ?? 0) + (frame?.degraded ?? 0);
+  const problemCount = (frame?.failing ?? 0) + (frame?.degraded ?? 0);
   useEffect(() => {
-    const place = object === undefined ? view.title : `${object} · ${view.title}`;
-    document.title = `${bad > 0 ? `(${bad}) ` : ""}${place} · dcos-net${frame === undefined ? "" : ` ${frame.node.name}`}`;
-  }, [view, object, bad, frame]);
+    const pageTitle = object === undefined ? view.title : `${object} · ${view.title}`;
+    document.title = `${problemCount > 0 ? `(${problemCount}) ` : ""}${pageTitle} · dcos-net${frame === undefined ? "" : ` ${frame.node.name}`}`;
+  }, [view, object, problemCount, frame]);
   const { Body } = view;
   return (
     <ExplanationPanel>
@@ -96,7 +96,7 @@ function Header({ address, frame }: { readonly address: Address; readonly frame:
         <UserText text={frame?.node.name ?? "dcos-net"} />
       </a>
       <nav aria-label="Views">
-        {viewsOf(frame).map(([name, { title }]) => (
+        {listNavigationViews(frame).map(([name, { title }]) => (
           <a key={name} href={linkTo([name])} aria-current={name === current ? "page" : undefined}>
             {title}
             {name === "now" && frame !== undefined && frame.failing > 0 && <Badge count={frame.failing} />}
@@ -129,10 +129,10 @@ function Badge({ count }: { readonly count: number }) {
 
 /** Shows the API errors for the current view. */
 function ApiErrors({ asked, answers }: { readonly asked: ReturnType<View["asks"]>; readonly answers: Responses }) {
-  const refusals = asked.flatMap((each) => (each.name === "name" ? [] : (answers.errorOf(each) ?? [])));
+  const errors = asked.flatMap((each) => (each.name === "name" ? [] : (answers.errorOf(each) ?? [])));
   return (
     <>
-      {refusals.map(({ tried, said, remedy }) => (
+      {errors.map(({ tried, said, remedy }) => (
         <p class="trouble" key={tried}>
           <State is="unknown">{[said ?? tried, remedy].filter(Boolean).join("; ")}</State>
         </p>

@@ -3,15 +3,15 @@ import type { Views } from "../api/ui/shape.ts";
 import { browserNow, setAgentClock } from "./time.tsx";
 
 /** A subscription to a view's data. `Name` determines the response type. */
-export interface Watched<Name extends keyof Views> {
+export interface Subscription<Name extends keyof Views> {
   readonly name: Name;
   readonly path: string;
 }
 
-export function watched<Name extends keyof Views>(
+export function createSubscription<Name extends keyof Views>(
   name: Name,
   query: Readonly<Record<string, string | undefined>> = {},
-): Watched<Name> {
+): Subscription<Name> {
   const parameters = new URLSearchParams();
   for (const [key, value] of Object.entries(query)) if (value !== undefined && value !== "") parameters.set(key, value);
   return { name, path: `/ui/data/${name}${parameters.size === 0 ? "" : `?${parameters}`}` };
@@ -46,12 +46,12 @@ export class Responses {
   }
 
   /** Returns undefined if no response has arrived or the response is an error. */
-  of<Name extends keyof Views>({ path }: Watched<Name>): Views[Name] | undefined {
+  of<Name extends keyof Views>({ path }: Subscription<Name>): Views[Name] | undefined {
     const message = this.#messages.get(path);
     return message?.status === 200 ? (message.body as Views[Name]) : undefined;
   }
 
-  errorOf({ path }: Watched<keyof Views>): ApiError | undefined {
+  errorOf({ path }: Subscription<keyof Views>): ApiError | undefined {
     const message = this.#messages.get(path);
     if (message === undefined || message.status === 200) return undefined;
     return (message.body as { readonly error: ApiError }).error;
@@ -79,15 +79,15 @@ const RETRY_MS = 3000;
  * Subscribes to all given paths over one stream. Hidden tabs disconnect, because browsers allow only a few connections
  * per server.
  */
-export function useResponses(asked: readonly Watched<keyof Views>[]): Responses {
-  const [answers, setAnswers] = useState(() => new Responses(new Map(), true, browserNow()));
-  const paths = asked.map(({ path }) => path);
+export function useResponses(subscriptions: readonly Subscription<keyof Views>[]): Responses {
+  const [responses, setResponses] = useState(() => new Responses(new Map(), true, browserNow()));
+  const paths = subscriptions.map(({ path }) => path);
   const url = `../v1/events?${new URLSearchParams(paths.map((path) => ["watch", path]))}`;
   useEffect(() => {
     let source: EventSource | undefined;
-    let again: ReturnType<typeof setTimeout> | undefined;
+    let retryTimer: ReturnType<typeof setTimeout> | undefined;
     const close = (): void => {
-      clearTimeout(again);
+      clearTimeout(retryTimer);
       source?.close();
       source = undefined;
     };
@@ -99,14 +99,14 @@ export function useResponses(asked: readonly Watched<keyof Views>[]): Responses 
       opened.onmessage = ({ data }: MessageEvent<string>) => {
         const message = JSON.parse(data) as Message;
         setAgentClock(message.at);
-        setAnswers((before) => before.with(message));
+        setResponses((before) => before.with(message));
       };
       opened.onerror = () => {
-        setAnswers((before) => before.disconnected());
-        if (opened.readyState === EventSource.CLOSED) again = setTimeout(open, RETRY_MS);
+        setResponses((before) => before.disconnected());
+        if (opened.readyState === EventSource.CLOSED) retryTimer = setTimeout(open, RETRY_MS);
       };
     };
-    setAnswers((before) => before.only(paths));
+    setResponses((before) => before.only(paths));
     open();
     document.addEventListener("visibilitychange", open);
     return () => {
@@ -114,5 +114,5 @@ export function useResponses(asked: readonly Watched<keyof Views>[]): Responses 
       close();
     };
   }, [url]);
-  return answers;
+  return responses;
 }

@@ -38,15 +38,15 @@ export interface TableProps<Row> {
  */
 export function Table<Row>(props: TableProps<Row>) {
   const { caption, columns, keyOf, empty } = props;
-  const [isPointed, setPointed] = useState(false);
+  const [isHovered, setHovered] = useState(false);
   const shown = useRef<readonly Row[]>(props.rows);
-  const rows = isPointed ? preserveOrder(shown.current, props.rows, keyOf) : props.rows;
+  const rows = isHovered ? preserveOrder(shown.current, props.rows, keyOf) : props.rows;
   shown.current = rows;
-  const present = new Set(isPointed ? props.rows.map(keyOf) : []);
+  const present = new Set(isHovered ? props.rows.map(keyOf) : []);
   if (rows.length === 0) return <p class="empty">{empty}</p>;
   return (
     <div class="scroll">
-      <table onPointerEnter={() => setPointed(true)} onPointerLeave={() => setPointed(false)}>
+      <table onPointerEnter={() => setHovered(true)} onPointerLeave={() => setHovered(false)}>
         <caption>{caption}</caption>
         <thead>
           <tr>
@@ -63,7 +63,7 @@ export function Table<Row>(props: TableProps<Row>) {
         <tbody>
           {rows.map((row) => {
             const key = keyOf(row);
-            return <Line key={key} row={row} isGone={isPointed && !present.has(key)} {...props} />;
+            return <TableRow key={key} row={row} isGone={isHovered && !present.has(key)} {...props} />;
           })}
         </tbody>
       </table>
@@ -71,10 +71,10 @@ export function Table<Row>(props: TableProps<Row>) {
   );
 }
 
-function Line<Row>({ row, isGone, ...table }: TableProps<Row> & { readonly row: Row; readonly isGone: boolean }) {
+function TableRow<Row>({ row, isGone, ...table }: TableProps<Row> & { readonly row: Row; readonly isGone: boolean }) {
   const explain = useExplain();
   const { columns, linkOf, nameOf } = table;
-  const explainAll = (): void => explain(columns.map((column) => explanationOf(column, row, table)));
+  const explainAll = (): void => explain(columns.map((column) => buildExplanation(column, row, table)));
   return (
     <tr
       class={isGone ? "gone" : undefined}
@@ -106,7 +106,7 @@ function Line<Row>({ row, isGone, ...table }: TableProps<Row> & { readonly row: 
               type="button"
               class="value"
               tabIndex={-1}
-              onClick={() => explain([explanationOf(column, row, table)])}
+              onClick={() => explain([buildExplanation(column, row, table)])}
             >
               {content}
             </button>
@@ -122,7 +122,7 @@ function Line<Row>({ row, isGone, ...table }: TableProps<Row> & { readonly row: 
   );
 }
 
-function explanationOf<Row>(column: Column<Row>, row: Row, table: TableProps<Row>): Explanation {
+function buildExplanation<Row>(column: Column<Row>, row: Row, table: TableProps<Row>): Explanation {
   const { head: title, meaning } = column;
   const fact = column.fact === undefined ? table.factOf?.(row) : column.fact(row);
   return { title, of: table.nameOf(row), meaning, fact, command: (column.command ?? table.commandOf)(row) };
@@ -130,14 +130,14 @@ function explanationOf<Row>(column: Column<Row>, row: Row, table: TableProps<Row
 
 /** Returns the new rows in the previous order. Removed rows keep their last values. */
 function preserveOrder<Row>(before: readonly Row[], now: readonly Row[], keyOf: (row: Row) => string): readonly Row[] {
-  const left = new Map(now.map((row) => [keyOf(row), row]));
+  const remaining = new Map(now.map((row) => [keyOf(row), row]));
   const kept = before.map((row) => {
     const key = keyOf(row);
-    const newest = left.get(key) ?? row;
-    left.delete(key);
+    const newest = remaining.get(key) ?? row;
+    remaining.delete(key);
     return newest;
   });
-  return [...kept, ...left.values()];
+  return [...kept, ...remaining.values()];
 }
 
 /** Pagination controls and a filter field. */

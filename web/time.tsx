@@ -22,7 +22,7 @@ function agentNow(): number {
 }
 
 /** Formats a duration, such as `12 s`, `3 min`, `5 h` or `2 d`. */
-export function ageText(milliseconds: number): string {
+export function formatAge(milliseconds: number): string {
   const seconds = Math.max(0, Math.round(milliseconds / 1000));
   if (seconds < 100) return `${seconds} s`;
   const minutes = Math.round(seconds / 60);
@@ -40,11 +40,11 @@ const CLOCK_WITH_SECONDS = new Intl.DateTimeFormat(undefined, {
 });
 const DATE = new Intl.DateTimeFormat(undefined, { dateStyle: "medium", timeStyle: "medium" });
 
-export function clockText(at: number, withSeconds = false): string {
+export function formatTime(at: number, withSeconds = false): string {
   return (withSeconds ? CLOCK_WITH_SECONDS : CLOCK).format(at);
 }
 
-export function dateText(at: number): string {
+export function formatDate(at: number): string {
   return DATE.format(at);
 }
 
@@ -53,9 +53,9 @@ let timer: ReturnType<typeof setInterval> | undefined;
 
 /** Re-renders the component every second while it is mounted. */
 function useSeconds(): void {
-  const [, draw] = useState(0);
+  const [, rerender] = useState(0);
   useEffect(() => {
-    const watcher = (): void => draw((count) => count + 1);
+    const watcher = (): void => rerender((count) => count + 1);
     watchers.add(watcher);
     timer ??= setInterval(() => {
       for (const each of watchers) each();
@@ -72,5 +72,5 @@ function useSeconds(): void {
 /** Shows the elapsed time since `at` and updates automatically. */
 export function Age({ at }: { readonly at: number }) {
   useSeconds();
-  return <time dateTime={new Date(at).toISOString()}>{ageText(agentNow() - at)}</time>;
+  return <time dateTime={new Date(at).toISOString()}>{formatAge(agentNow() - at)}</time>;
 }

@@ -1,7 +1,7 @@
 import type { ComponentType } from "preact";
 import type { Views } from "../api/ui/shape.ts";
 import type { Address } from "./address.ts";
-import type { Responses, Watched } from "./stream.ts";
+import type { Responses, Subscription } from "./stream.ts";
 
 export interface ViewProps {
   readonly address: Address;
@@ -11,6 +11,6 @@ export interface ViewProps {
 export interface View {
   readonly title: string;
   /** Returns the data to subscribe to while the view is visible. */
-  readonly asks: (address: Address) => readonly Watched<keyof Views>[];
+  readonly asks: (address: Address) => readonly Subscription<keyof Views>[];
   readonly Body: ComponentType<ViewProps>;
 }

@@ -2,7 +2,7 @@ import { existsSync, readFileSync } from "node:fs";
 import type { Access, Owner, Peer } from "../../api/access.ts";
 import { hostName } from "../../api/host.ts";
 import type { Config } from "../../host/config.ts";
-import { socketRows } from "../../host/socket-table.ts";
+import { parseSocketTable } from "../../host/socket-table.ts";
 import type { Kernel } from "../../kernel/kernel.ts";
 import { type Destination, SocketDiag } from "../../kernel/socket-diag.ts";
 import { equalIp, type Ip, parseIp } from "../../lib/address.ts";
@@ -20,11 +20,11 @@ export interface ApiAccessOptions {
 }
 
 /** Builds the API access policy from the settings. */
-export function apiAccess({ config, kernel, files, log }: ApiAccessOptions): Access {
-  const numbers = readUids(files);
+export function buildAccessPolicy({ config, kernel, files, log }: ApiAccessOptions): Access {
+  const uids = readUids(files);
   const users = splitWords(config.api_users).flatMap((user) => {
-    const number = /^\d{1,10}$/.test(user) ? Number(user) : numbers.get(user);
-    if (number !== undefined) return number;
+    const uid = /^\d{1,10}$/.test(user) ? Number(user) : uids.get(user);
+    if (uid !== undefined) return uid;
     log.warn("api_users names a user that isn't there", { user, remedy: `check ${USERS_FILE}, or use the UID` });
     return [];
   });
@@ -41,14 +41,14 @@ export function apiAccess({ config, kernel, files, log }: ApiAccessOptions): Acc
     names: new Set(names),
     users: new Set(users),
     remoteChanges: config.api_remote_changes === "yes",
-    ownerOf: (peer) => ownerOf(peer, config.api_port, kernel),
+    ownerOf: (peer) => identifyClient(peer, config.api_port, kernel),
   };
 }
 
 /** Maps local user names to UIDs (passwd(5)). */
 function readUids(files: Pick<Files, "read">): ReadonlyMap<string, number> {
   const lines = new TextDecoder().decode(files.read(USERS_FILE)).split("\n");
-  return new Map(lines.map((line) => line.split(":")).map(([name = "", , number]) => [name, Number(number)]));
+  return new Map(lines.map((line) => line.split(":")).map(([name = "", , uid]) => [name, Number(uid)]));
 }
 
 /**
@@ -56,32 +56,32 @@ function readUids(files: Pick<Files, "read">): ReadonlyMap<string, number> {
  * address does not belong to this host. Otherwise a local client could pose as a remote one by closing its connection
  * early.
  */
-function ownerOf({ address, port }: Peer, apiPort: number, kernel: Pick<Kernel, "addresses">): Owner {
-  const ip = unmapped(parseIp(address));
-  const [owner, ...others] = ownersOf({ ip, port }, apiPort);
+function identifyClient({ address, port }: Peer, apiPort: number, kernel: Pick<Kernel, "addresses">): Owner {
+  const ip = unmapIpv4(parseIp(address));
+  const [owner, ...others] = findSocketOwners({ ip, port }, apiPort);
   if (owner !== undefined && others.every((other) => other === owner)) return owner;
-  const isOwn = isLoopback(ip) || kernel.addresses().some(({ address: own }) => equalIp(own.ip, ip));
-  return isOwn ? "gone" : "remote";
+  const isLocal = isLoopback(ip) || kernel.addresses().some(({ address: own }) => equalIp(own.ip, ip));
+  return isLocal ? "gone" : "remote";
 }
 
-function ownersOf(source: Destination, peerPort: number): number[] {
+function findSocketOwners(source: Destination, peerPort: number): number[] {
   let diag: SocketDiag | undefined;
   try {
     diag = SocketDiag.open();
     return diag.owners(source, peerPort);
   } catch {
     // Fall back to /proc if the kernel lacks inet_diag or module loading is disabled.
-    return (["tcp", "tcp6"] as const).flatMap((table) => ownersIn(readSocketTable(table), source, peerPort));
+    return (["tcp", "tcp6"] as const).flatMap((table) => findOwnersInTable(readSocketTable(table), source, peerPort));
   } finally {
     diag?.close();
   }
 }
 
 /** Finds a socket's owners in a proc_net(5) table. Skips orphaned sockets, which the table attributes to root. */
-export function ownersIn(lines: readonly string[], { ip, port }: Destination, peerPort: number): number[] {
-  return socketRows(lines).flatMap((row) => {
+export function findOwnersInTable(lines: readonly string[], { ip, port }: Destination, peerPort: number): number[] {
+  return parseSocketTable(lines).flatMap((row) => {
     const matches = row.port === port && row.peerPort === peerPort && row.inode !== "0";
-    return matches && equalIp(unmapped(row.ip), ip) ? row.user : [];
+    return matches && equalIp(unmapIpv4(row.ip), ip) ? row.user : [];
   });
 }
 
@@ -95,6 +95,6 @@ function isLoopback({ family, value }: Ip): boolean {
 }
 
 /** Converts an IPv4-mapped IPv6 address to IPv4 (RFC 4291 section 2.5.5.2). */
-function unmapped(ip: Ip): Ip {
+function unmapIpv4(ip: Ip): Ip {
   return ip.family === 6 && ip.value >> 32n === 0xffffn ? { family: 4, value: ip.value & 0xffffffffn } : ip;
 }

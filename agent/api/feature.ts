@@ -1,6 +1,6 @@
 import { type Api, startApi } from "../../api/server.ts";
 import type { Feature } from "../feature.ts";
-import { apiAccess } from "./access.ts";
+import { buildAccessPolicy } from "./access.ts";
 import { PROCESS_METRICS } from "./metrics.ts";
 
 /** The HTTP server for the web UI and for the routes and metrics of all features. */
@@ -12,7 +12,15 @@ export const apiFeature: Feature = {
     const { api_address: address, api_port: port } = config;
     let api: Api | undefined;
     await retries.attempt("open the HTTP API", async () => {
-      api = await startApi({ state, extensions: features, address, port, access: apiAccess(context), clock, log });
+      api = await startApi({
+        state,
+        extensions: features,
+        address,
+        port,
+        access: buildAccessPolicy(context),
+        clock,
+        log,
+      });
     });
     return { stop: () => api?.stop() };
   },

@@ -1,4 +1,4 @@
-import { counter, gauge, type Metric, samplesOf } from "../../api/metric.ts";
+import { counter, gauge, type Metric, toHistogramSamples } from "../../api/metric.ts";
 import { VERSION } from "../../lib/version.ts";
 
 /** Process and HTTP API metrics. The `process_*` names follow the Prometheus client libraries. */
@@ -26,7 +26,7 @@ export const PROCESS_METRICS: readonly Metric[] = [
     type: "histogram",
     help: "Scheduling delay of the agent's event loop.",
     labels: [],
-    read: ({ loopDelays }) => samplesOf(loopDelays),
+    read: ({ loopDelays }) => toHistogramSamples(loopDelays),
   },
   gauge("process_resident_memory_bytes", "Resident memory size of the agent.", () => process.memoryUsage.rss()),
   counter("process_cpu_seconds_total", "User and system CPU time used by the agent.", () => {

@@ -45,7 +45,7 @@ export async function main(): Promise<void> {
 }
 
 function createHandler(host: SharedHost): Bun.SocketHandler<Exchange> {
-  const own = readNamespaces(process.pid);
+  const serverNamespaces = readNamespaces(process.pid);
   let connections = 0;
   /**
    * Accepts a relay only if it runs as root and shares the server's namespaces. A relay that was killed while waiting
@@ -53,7 +53,7 @@ function createHandler(host: SharedHost): Bun.SocketHandler<Exchange> {
    */
   const isTrustedPeer = (socket: Bun.Socket<Exchange>) => {
     const { pid, uid } = peerCredentials((socket as unknown as { readonly fd: number }).fd);
-    return uid === 0 && own !== undefined && readNamespaces(pid) === own;
+    return uid === 0 && serverNamespaces !== undefined && readNamespaces(pid) === serverNamespaces;
   };
   return {
     open(socket) {

@@ -24,7 +24,7 @@ export class CniServer {
   readonly #retries: Retries;
   readonly #log: Log;
   #child: Bun.Subprocess<"pipe", "pipe", "inherit"> | undefined;
-  #restart: Cancel | undefined;
+  #cancelRestart: Cancel | undefined;
   #isStopped = false;
 
   constructor(retries: Retries, log: Log) {
@@ -35,7 +35,7 @@ export class CniServer {
 
   async stop(): Promise<void> {
     this.#isStopped = true;
-    this.#restart?.();
+    this.#cancelRestart?.();
     const cancel = systemClock.schedule(STOP_TIMEOUT_MS, () => this.#child?.kill("SIGKILL"));
     await this.#child?.stdin.end();
     await this.#child?.exited;
@@ -63,7 +63,7 @@ export class CniServer {
     void child.exited.then((status) => {
       if (this.#isStopped) return;
       this.#log.warn("CNI server ended, and is started again", { status });
-      this.#restart = systemClock.schedule(RESTART_MS, () => this.#startWithRetry());
+      this.#cancelRestart = systemClock.schedule(RESTART_MS, () => this.#startWithRetry());
     });
   }
 }

@@ -23,20 +23,20 @@ export async function findContainerProblems(
   kernel: Kernel,
   { overlays }: Cluster,
   state: Observed,
-  leases: string,
+  leaseDir: string,
 ): Promise<Pick<Observations, "deaf" | "twins">> {
   const networks = overlays.map(({ name }) => name);
   const inspections: ContainerInspection[] = [];
   const bridges = networks.map((name) => bridgeName("m", name));
-  await forEachSliced(inspectContainers(kernel, bridges), (some) => inspections.push(...some));
+  await forEachSliced(inspectContainers(kernel, bridges), (batch) => inspections.push(...batch));
   return {
     deaf: findMissingListeners(inspections, state),
-    twins: findDuplicateAddresses(inspections, networks, leases),
+    twins: findDuplicateAddresses(inspections, networks, leaseDir),
   };
 }
 
 /** Returns a container's listening sockets with formatted addresses. */
-export function listeningIn({ sockets }: ContainerInspection): ListenerObservation[] {
+export function toListenerObservations({ sockets }: ContainerInspection): ListenerObservation[] {
   return sockets.map(({ ip, ...socket }) => ({ ...socket, ip: formatIp(ip) }));
 }
 
@@ -53,11 +53,11 @@ function findMissingListeners(
   for (const { body, observedAt } of facts().tasks.values()) {
     if (!body.addresses.some(({ address }) => byAddress.has(address))) continue;
     if (body.state !== "running" || now() - observedAt < LISTEN_GRACE_MS) continue;
-    for (const wanted of backendsOf(body)) {
-      const inspection = byAddress.get(wanted.address);
-      const listening = inspection && listeningIn(inspection);
-      if (listening && diagnoseListener(wanted, listening) !== undefined)
-        found.push({ ...wanted, task: body.id, listening });
+    for (const expected of listExpectedEndpoints(body)) {
+      const inspection = byAddress.get(expected.address);
+      const listening = inspection && toListenerObservations(inspection);
+      if (listening && diagnoseListener(expected, listening) !== undefined)
+        found.push({ ...expected, task: body.id, listening });
     }
   }
   return found;
@@ -67,7 +67,7 @@ function findMissingListeners(
  * Yields a task's IPv4 backends. Ports without a VIP label may be unused on purpose. IPv6 is skipped because clients
  * fall back to IPv4.
  */
-function* backendsOf({ addresses, ports }: Task): Generator<ExpectedEndpoint> {
+function* listExpectedEndpoints({ addresses, ports }: Task): Generator<ExpectedEndpoint> {
   for (const { address } of addresses) {
     if (tryParseIp(address)?.family !== 4) continue;
     for (const { protocol, container: port, vips } of ports) {
@@ -80,7 +80,7 @@ function* backendsOf({ addresses, ports }: Task): Generator<ExpectedEndpoint> {
 function findDuplicateAddresses(
   inspections: readonly ContainerInspection[],
   networks: readonly string[],
-  leases: string,
+  leaseDir: string,
 ): DuplicateAddress[] {
   const holders = Map.groupBy(
     inspections.flatMap(({ id, pid, link, addresses }) => {
@@ -90,7 +90,7 @@ function findDuplicateAddresses(
   );
   return [...holders].flatMap(([address, all]) => {
     if (all.length < 2) return [];
-    const owner = networks.map((network) => readLeaseHolder(`${leases}/${network}/${address}`)).find(Boolean);
+    const owner = networks.map((network) => readLeaseHolder(`${leaseDir}/${network}/${address}`)).find(Boolean);
     const containers = all
       .sort((a, b) => Number(b.id === owner) - Number(a.id === owner))
       .map(({ id, pid, dev, prefix }) => ({ id, pid, dev, prefix }));
@@ -99,12 +99,12 @@ function findDuplicateAddresses(
 }
 
 /** Maximum size of a lease file, in bytes. */
-const MAX_LEASE = 4096;
+const MAX_LEASE_BYTES = 4096;
 
 /** Reads the container ID from the first line of a lease file. */
 function readLeaseHolder(path: string): string | undefined {
   try {
-    return readText(path, MAX_LEASE)?.split(/\r?\n/, 1)[0];
+    return readText(path, MAX_LEASE_BYTES)?.split(/\r?\n/, 1)[0];
   } catch {
     return undefined;
   }

@@ -33,13 +33,13 @@ export function* inspectContainers(
   );
   if (ports.size === 0) return;
   const own = netnsIdentity("/proc/self/ns/net");
-  const home = kernel.netns();
+  const hostNetns = kernel.netns();
   try {
     for (const { identity, path, pid } of listActiveNetns()) {
-      if (identity !== own) yield inspectNamespace(kernel, home, { path, pid, ports });
+      if (identity !== own) yield inspectNamespace(kernel, hostNetns, { path, pid, ports });
     }
   } finally {
-    home.close();
+    hostNetns.close();
   }
 }
 
@@ -50,30 +50,35 @@ interface InspectionTarget {
   readonly ports: ReadonlyMap<number, Link>;
 }
 
-function inspectNamespace(kernel: Kernel, home: Netns, { path, pid, ports }: InspectionTarget): ContainerInspection[] {
+function inspectNamespace(
+  kernel: Kernel,
+  hostNetns: Netns,
+  { path, pid, ports }: InspectionTarget,
+): ContainerInspection[] {
   const netns = kernel.openNetns(path);
   if (netns === undefined) return [];
-  const inside = kernel.within(netns);
+  const containerKernel = kernel.within(netns);
   try {
-    const links = inside.links();
+    const links = containerKernel.links();
     const own = links.find(({ index, peer }) => peer !== undefined && ports.get(peer)?.peer === index);
     const port = own?.peer === undefined ? undefined : ports.get(own.peer);
-    if (own === undefined || port === undefined || !inside.enter(() => isPeerInNetns(own.index, home))) return [];
-    const addresses = inside.addresses().filter(({ scope }) => scope === "global");
-    const words = new Map(links.map((link) => [link.name, shellSafeLinkName(link)]));
+    if (own === undefined || port === undefined || !containerKernel.enter(() => isPeerInNetns(own.index, hostNetns)))
+      return [];
+    const addresses = containerKernel.addresses().filter(({ scope }) => scope === "global");
+    const safeNames = new Map(links.map((link) => [link.name, shellSafeLinkName(link)]));
     return [
       {
         id: port.alias?.split(" ")[2] ?? port.name,
         pid,
         link: shellSafeLinkName(own),
         addresses: addresses.map(({ address, dev }) => {
-          return { ip: formatIp(address.ip), prefix: formatPrefix(address), dev: words.get(dev) ?? "" };
+          return { ip: formatIp(address.ip), prefix: formatPrefix(address), dev: safeNames.get(dev) ?? "" };
         }),
-        sockets: inside.enter(listListeningSockets),
+        sockets: containerKernel.enter(listListeningSockets),
       },
     ];
   } finally {
-    inside.close();
+    containerKernel.close();
     netns.close();
   }
 }

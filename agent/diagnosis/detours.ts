@@ -37,14 +37,14 @@ export function findDetours(
 ): MisroutedSubnet[] {
   const tunnel = kernel.link(`vtep${cluster.vni}`);
   if (tunnel === undefined) return [];
-  const parts = Math.ceil(cluster.nodes.length / NODES_PER_POLL);
+  const batchCount = Math.ceil(cluster.nodes.length / NODES_PER_POLL);
   const nodes = cluster.nodes.filter(
-    ({ name }, index) => index % parts === turn % parts || name === self || previouslyMisrouted.has(name),
+    ({ name }, index) => index % batchCount === turn % batchCount || name === self || previouslyMisrouted.has(name),
   );
-  const paths = overlayPaths(kernel, { ...cluster, nodes }, self);
-  const taken = kernel.enter(() => lookUpRoutes(paths.map(({ packet }) => packet)));
+  const paths = buildOverlayPaths(kernel, { ...cluster, nodes }, self);
+  const lookup = kernel.enter(() => lookUpRoutes(paths.map(({ packet }) => packet)));
   const misrouted = paths.flatMap((path, index) => {
-    const route = taken[index];
+    const route = lookup[index];
     return route?.link === tunnel.index ? [] : [{ way: path, route }];
   });
   if (misrouted.length === 0) return [];
@@ -60,7 +60,7 @@ export function findDetours(
  * Builds a test packet for each overlay and peer. The packet goes from the first container address in this node's
  * subnet to the first container address in the peer's subnet.
  */
-function overlayPaths(kernel: Kernel, { overlays, nodes }: Cluster, self: string): OverlayPath[] {
+function buildOverlayPaths(kernel: Kernel, { overlays, nodes }: Cluster, self: string): OverlayPath[] {
   const own = nodes.find(({ name }) => name === self);
   return overlays.flatMap((overlay): OverlayPath[] => {
     const range = rangeOf(overlay, 4)?.subnet;
@@ -71,8 +71,9 @@ function overlayPaths(kernel: Kernel, { overlays, nodes }: Cluster, self: string
       const subnet = name === self ? undefined : subnets.get(overlay.name)?.v4;
       if (subnet === undefined) return [];
       const packet = {
-        to: hostIn(subnet),
-        ...(from !== undefined && bridge !== undefined && { from: hostIn(from), incoming: bridge.index }),
+        to: firstContainerAddress(subnet),
+        ...(from !== undefined &&
+          bridge !== undefined && { from: firstContainerAddress(from), incoming: bridge.index }),
       };
       return [{ node: name, overlay: overlay.name, range, subnet, packet }];
     });
@@ -80,39 +81,39 @@ function overlayPaths(kernel: Kernel, { overlays, nodes }: Cluster, self: string
 }
 
 /** The first address of a subnet after its gateway. */
-function hostIn({ ip }: Prefix): Ip {
+function firstContainerAddress({ ip }: Prefix): Ip {
   return { family: ip.family, value: ip.value + 2n };
 }
 
 function describeDetour(
   kernel: Kernel,
   { node, range, subnet, packet }: OverlayPath,
-  taken: RouteLookupResult | undefined,
+  lookup: RouteLookupResult | undefined,
   nameOf: (node: string) => string,
 ): MisroutedSubnet {
-  const link = taken && kernel.linkAt(taken.link)?.name;
-  const route = taken && routeFor(kernel, packet.to, taken.table);
+  const link = lookup && kernel.linkAt(lookup.link)?.name;
+  const route = lookup && findMatchingRoute(kernel, packet.to, lookup.table);
   const rule =
-    taken && taken.table !== MAIN_TABLE ? kernel.rules(4).find(({ table }) => table === taken.table) : undefined;
+    lookup && lookup.table !== MAIN_TABLE ? kernel.rules(4).find(({ table }) => table === lookup.table) : undefined;
   return {
     node,
     name: nameOf(node),
     subnet: formatPrefix(subnet),
     range: formatPrefix(range),
     ...(link !== undefined && { link }),
-    ...(taken && { table: taken.table }),
+    ...(lookup && { table: lookup.table }),
     ...(rule?.priority !== undefined && { rule: { priority: rule.priority } }),
-    ...(route && { route: routeText(route) }),
+    ...(route && { route: formatRoute(route) }),
   };
 }
 
-function routeFor(kernel: Kernel, to: Ip, table: number): Route | undefined {
+function findMatchingRoute(kernel: Kernel, to: Ip, table: number): Route | undefined {
   const routes = kernel.routes({ table, family: 4 }).filter(({ dst }) => contains(dst, to));
   return routes.sort((a, b) => b.dst.length - a.dst.length)[0];
 }
 
 /** Formats a route in `ip route` syntax. */
-function routeText({ dst, gateway, dev }: Route): string {
+function formatRoute({ dst, gateway, dev }: Route): string {
   const words = [
     dst.length === 0 ? "default" : formatPrefix(dst),
     ...(gateway === undefined ? [] : [`via ${formatIp(gateway)}`]),

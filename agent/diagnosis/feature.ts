@@ -1,6 +1,6 @@
-import { healthBody } from "../../api/health.ts";
+import { buildHealthBody } from "../../api/health.ts";
 import { readQuery } from "../../api/query.ts";
-import { plain, watchable } from "../../api/route-builders.ts";
+import { watchable, withoutQuery } from "../../api/route-builders.ts";
 import { clusterFeature } from "../cluster/feature.ts";
 import type { Feature } from "../feature.ts";
 import { overlayFeature } from "../overlay/feature.ts";
@@ -29,11 +29,11 @@ export const diagnosisFeature: Feature = {
   routes: (state) => [
     watchable(
       "/v1/findings",
-      plain(() => state.findings()),
+      withoutQuery(() => state.findings()),
     ),
     watchable("/health", ({ query }) => {
       readQuery(query, []);
-      const body = healthBody(state);
+      const body = buildHealthBody(state);
       return { status: body.healthy ? 200 : 503, body };
     }),
   ],

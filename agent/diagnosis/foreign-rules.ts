@@ -36,13 +36,13 @@ export class ForeignRules {
       overlayBridges(this.#kernel, name).map(({ bridge }) => bridge),
     );
     const found = new Map<string, BlockingRule>();
-    for (const { traffic, port, flow } of requiredFlows(this.#kernel, cluster, self, gossip)) {
+    for (const { traffic, port, flow } of listRequiredFlows(this.#kernel, cluster, self, gossip)) {
       const { dropper, suspects } = evaluateRuleset(this.#ruleset, flow);
       const isOutgoing = flow.hook === "output";
-      const note = (each: DropRule, isCertain: boolean): void => {
+      const recordRule = (each: DropRule, isCertain: boolean): void => {
         const key = `${traffic} ${each.family} ${each.table} ${each.chain} ${each.handle}`;
         if (found.has(key)) return;
-        const program = programOf(this.#ruleset, each);
+        const program = identifyFirewall(this.#ruleset, each);
         found.set(key, {
           ...each,
           traffic,
@@ -53,32 +53,34 @@ export class ForeignRules {
           isOutgoing,
         });
       };
-      if (dropper !== undefined) note(dropper, true);
-      for (const suspect of suspects) note(suspect, false);
+      if (dropper !== undefined) recordRule(dropper, true);
+      for (const suspect of suspects) recordRule(suspect, false);
     }
     return [...found.values()];
   }
 }
 
-function requiredFlows(kernel: Kernel, cluster: Cluster, self: string, gossip: number | undefined): RequiredFlow[] {
-  const own = cluster.nodes.find(({ name }) => name === self);
+function listRequiredFlows(kernel: Kernel, cluster: Cluster, self: string, gossip: number | undefined): RequiredFlow[] {
+  const localNode = cluster.nodes.find(({ name }) => name === self);
   const peer = cluster.nodes.find(({ name }) => name !== self);
-  if (own === undefined || peer === undefined) return [];
-  const underlay = kernel.addresses().find(({ address }) => equalIp(address.ip, own.address))?.dev;
-  const ways = [
-    { hook: "input", ...(underlay !== undefined && { incoming: underlay }), ...ends(peer, own) },
-    { hook: "output", ...(underlay !== undefined && { outgoing: underlay }), ...ends(own, peer) },
+  if (localNode === undefined || peer === undefined) return [];
+  const underlay = kernel.addresses().find(({ address }) => equalIp(address.ip, localNode.address))?.dev;
+  const directions = [
+    { hook: "input", ...(underlay !== undefined && { incoming: underlay }), ...toFlowAddresses(peer, localNode) },
+    { hook: "output", ...(underlay !== undefined && { outgoing: underlay }), ...toFlowAddresses(localNode, peer) },
   ] as const;
-  const bothWays = (traffic: RequiredFlow["traffic"], protocol: "tcp" | "udp", port: number): RequiredFlow[] =>
-    ways.map((way) => ({ traffic, port, flow: { ...way, protocol, port } }));
+  const buildFlowPair = (traffic: RequiredFlow["traffic"], protocol: "tcp" | "udp", port: number): RequiredFlow[] =>
+    directions.map((direction) => ({ traffic, port, flow: { ...direction, protocol, port } }));
   return [
-    ...bothWays("tunnel", "udp", cluster.port),
-    ...(gossip === undefined ? [] : [...bothWays("gossip", "udp", gossip), ...bothWays("gossip", "tcp", gossip)]),
-    ...containerFlows(kernel, cluster, own, peer),
+    ...buildFlowPair("tunnel", "udp", cluster.port),
+    ...(gossip === undefined
+      ? []
+      : [...buildFlowPair("gossip", "udp", gossip), ...buildFlowPair("gossip", "tcp", gossip)]),
+    ...listContainerFlows(kernel, cluster, localNode, peer),
   ];
 }
 
-function ends(from: ClusterNode, to: ClusterNode): Pick<Flow, "from" | "to"> {
+function toFlowAddresses(from: ClusterNode, to: ClusterNode): Pick<Flow, "from" | "to"> {
   return { from: formatIp(from.address), to: formatIp(to.address) };
 }
 
@@ -90,18 +92,18 @@ function overlayBridges(kernel: Kernel, overlay: string): { readonly bridge: str
 }
 
 /** Connections between containers of the two nodes, in both directions. */
-function containerFlows(
+function listContainerFlows(
   kernel: Kernel,
   { overlays, vni }: Cluster,
-  own: ClusterNode,
+  localNode: ClusterNode,
   peer: ClusterNode,
 ): RequiredFlow[] {
   const tunnel = `vtep${vni}`;
   return overlays.flatMap(({ name }): RequiredFlow[] => {
-    const [here, there] = [own, peer].map(({ subnets }) => subnets.get(name)?.v4);
-    if (here === undefined || there === undefined) return [];
+    const [localSubnet, peerSubnet] = [localNode, peer].map(({ subnets }) => subnets.get(name)?.v4);
+    if (localSubnet === undefined || peerSubnet === undefined) return [];
     return overlayBridges(kernel, name).flatMap(({ bridge, half }): RequiredFlow[] => {
-      const [from = "", to = ""] = [here, there].map((subnet) =>
+      const [from = "", to = ""] = [localSubnet, peerSubnet].map((subnet) =>
         formatIp({ family: 4, value: halves(subnet)[half].ip.value + 2n }),
       );
       return [
@@ -112,9 +114,9 @@ function containerFlows(
   });
 }
 
-function programOf({ chains }: Ruleset, { family, table, chain }: DropRule): BlockingRule["program"] {
+function identifyFirewall({ chains }: Ruleset, { family, table, chain }: DropRule): BlockingRule["program"] {
   if (table === "firewalld") return "firewalld";
-  const isOfIptables = family === "ip" && table === "filter" && /^(?:[A-Z]|ufw-)/.test(chain);
-  if (!isOfIptables) return "nftables";
+  const isIptablesChain = family === "ip" && table === "filter" && /^(?:[A-Z]|ufw-)/.test(chain);
+  if (!isIptablesChain) return "nftables";
   return chains.some(({ name }) => name.startsWith("ufw-")) ? "ufw" : "iptables";
 }

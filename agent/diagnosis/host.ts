@@ -2,7 +2,7 @@ import { readdirSync, readFileSync, statfsSync } from "node:fs";
 import { dirname } from "node:path";
 import type { HostResources, Observations, UnwritableDirectory } from "../../diagnosis/observations.ts";
 import type { Kernel } from "../../kernel/kernel.ts";
-import { mounts } from "../../kernel/mounts.ts";
+import { listMounts } from "../../kernel/mounts.ts";
 import { equalIp, tryParseIp } from "../../lib/address.ts";
 
 /** Free bytes needed to write a lease or the status file. */
@@ -10,11 +10,11 @@ const MIN_FREE_BYTES = 64 << 10;
 
 /** Finds directories that are not writable. Reports each file system once. */
 export function findUnwritableDirectories(directories: readonly string[]): UnwritableDirectory[] {
-  const all = mounts();
+  const all = listMounts();
   const found = new Map<string, UnwritableDirectory>();
   for (const path of directories) {
     // Later mounts hide earlier ones.
-    const mount = all.findLast((each) => isBelow(path, each.path));
+    const mount = all.findLast((each) => isWithinDirectory(path, each.path));
     const problem = mount?.isReadOnly === true ? "read-only" : checkFreeSpace(path);
     if (problem !== undefined && !found.has(mount?.path ?? "/"))
       found.set(mount?.path ?? "/", { path, problem, mount: mount?.path ?? "/" });
@@ -22,7 +22,7 @@ export function findUnwritableDirectories(directories: readonly string[]): Unwri
   return [...found.values()];
 }
 
-function isBelow(path: string, directory: string): boolean {
+function isWithinDirectory(path: string, directory: string): boolean {
   return directory === "/" || path === directory || path.startsWith(`${directory}/`);
 }
 
@@ -42,7 +42,7 @@ function checkFreeSpace(path: string): UnwritableDirectory["problem"] | undefine
  * Returns the file descriptor usage and limits of a process. Returns undefined if /proc is unreadable, which also
  * happens when the caller has run out of descriptors.
  */
-export function descriptors(pid: number): HostResources["descriptors"] {
+export function readDescriptorUsage(pid: number): HostResources["descriptors"] {
   try {
     const limits = readFileSync(`/proc/${pid}/limits`, "utf8");
     const [, soft, hard] = /^Max open files\s+(\d+)\s+(\d+)/m.exec(limits) ?? [];
@@ -53,7 +53,7 @@ export function descriptors(pid: number): HostResources["descriptors"] {
 }
 
 /** Returns the state of the link that has this address, if any. */
-export function uplink(kernel: Kernel, address: string): Observations["uplink"] {
+export function readUplinkState(kernel: Kernel, address: string): Observations["uplink"] {
   const ip = tryParseIp(address);
   const dev = ip && kernel.addresses().find((each) => equalIp(each.address.ip, ip))?.dev;
   const link = dev === undefined ? undefined : kernel.link(dev);

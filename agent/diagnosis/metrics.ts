@@ -5,7 +5,7 @@ import { lossOf } from "../../diagnosis/paths/loss.ts";
 
 const STATES = ["good", "lossy", "narrow", "silent"] as const;
 /** Loss ratio at which a path counts as lossy. */
-const LOSSY = 0.05;
+const LOSSY_THRESHOLD = 0.05;
 
 /**
  * Metrics for findings and tunnel paths. They have no per-peer label, because the number of series would then grow
@@ -28,23 +28,23 @@ export const DIAGNOSIS_METRICS: readonly Metric[] = [
     "dcos_net_tunnel_paths",
     "state",
     "Number of tunnel paths to other nodes (narrow: full-size packets are lost; silent: all packets are lost).",
-    ({ state }) => countBy(STATES, state.paths().map(stateOf)),
+    ({ state }) => countBy(STATES, state.paths().map(classifyPath)),
   ),
   gauge("dcos_net_tunnel_loss_ratio", "Highest recent probe loss ratio of any tunnel path.", ({ state }) =>
-    worst(state.paths().map(lossOf)),
+    maxOrZero(state.paths().map(lossOf)),
   ),
   gauge("dcos_net_tunnel_delay_seconds", "Highest smoothed round-trip time of any tunnel path.", ({ state }) =>
-    worst(state.paths().flatMap(({ delayMs }) => (delayMs === undefined ? [] : delayMs / 1000))),
+    maxOrZero(state.paths().flatMap(({ delayMs }) => (delayMs === undefined ? [] : delayMs / 1000))),
   ),
 ];
 
-function stateOf(path: PathObservation): (typeof STATES)[number] {
+function classifyPath(path: PathObservation): (typeof STATES)[number] {
   if (path.hidesPings === true) return "good";
   if (path.silentMs !== undefined) return "silent";
-  if (lossOf(path) >= LOSSY) return "lossy";
+  if (lossOf(path) >= LOSSY_THRESHOLD) return "lossy";
   return path.full?.passes === false ? "narrow" : "good";
 }
 
-function worst(values: readonly number[]): number {
+function maxOrZero(values: readonly number[]): number {
   return values.reduce((a, b) => Math.max(a, b), 0);
 }

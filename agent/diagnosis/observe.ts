@@ -18,7 +18,7 @@ export type Observed = Omit<ApiState, "findings" | "paths">;
 const REPAIR_WINDOW_MS = 120_000;
 
 /** Returns the core diagnosis rules, followed by the rules of each feature. */
-export function diagnosisRows(features: readonly Feature[]): DiagnosisRule<object>[] {
+export function collectDiagnosisRules(features: readonly Feature[]): DiagnosisRule<object>[] {
   return [...CORE_RULES, ...features.flatMap(({ findings }) => findings?.rules ?? [])];
 }
 
@@ -33,7 +33,7 @@ export function observe(
 }
 
 function observeCore(state: Observed, problem: string | undefined): Observations {
-  const reported = peerProblems(state.facts().nodes, state.self.id);
+  const reported = listPeerProblems(state.facts().nodes, state.self.id);
   return {
     overlay: observeOverlay(state),
     cluster: observeCluster(state, problem),
@@ -49,10 +49,10 @@ function observeCore(state: Observed, problem: string | undefined): Observations
 function observeOverlay({ overlay, facts, self, now }: Observed): OverlayObservation {
   const { loop, failure, warnings, repaired, repairedSysctls } = overlay();
   const { refusal, overlays = [] } = facts().assignments.get(self.id)?.body ?? {};
-  const times = new Map<string, number>();
+  const repairCounts = new Map<string, number>();
   for (const { at, objects } of repaired) {
     if (now() - Date.parse(at) > REPAIR_WINDOW_MS) continue;
-    for (const object of objects) times.set(object, (times.get(object) ?? 0) + 1);
+    for (const object of objects) repairCounts.set(object, (repairCounts.get(object) ?? 0) + 1);
   }
   return {
     failuresInARow: loop.failuresInARow,
@@ -63,7 +63,11 @@ function observeOverlay({ overlay, facts, self, now }: Observed): OverlayObserva
       ...(refusal === undefined ? [] : [{ said: refusal }]),
       ...overlays.flatMap(({ name, refusal: said }) => (said === undefined ? [] : { overlay: name, said })),
     ],
-    repairs: Array.from(times, ([object, count]) => ({ object, times: count, sysctl: repairedSysctls?.get(object) })),
+    repairs: Array.from(repairCounts, ([object, count]) => ({
+      object,
+      times: count,
+      sysctl: repairedSysctls?.get(object),
+    })),
   };
 }
 
@@ -89,7 +93,7 @@ export function isCurrentMember(status: MemberState["status"]): boolean {
   return status !== "left" && status !== "forgotten";
 }
 
-const peerProblems = memoLast((nodes: Snapshot["nodes"], self: string): readonly RemoteFinding[] =>
+const listPeerProblems = memoLast((nodes: Snapshot["nodes"], self: string): readonly RemoteFinding[] =>
   [...nodes].flatMap(([node, { fact }]) => {
     const { name, troubles = [] } = fact.body;
     return node === self ? [] : troubles.map((reported) => ({ node, name, ...reported }));

@@ -27,8 +27,8 @@ import type { Feature, HostObservations } from "../feature.ts";
 import { findContainerProblems } from "./container-problems.ts";
 import { findDetours } from "./detours.ts";
 import { ForeignRules } from "./foreign-rules.ts";
-import { descriptors, findUnwritableDirectories, uplink } from "./host.ts";
-import { diagnosisRows, isCurrentMember, type Observed, observe } from "./observe.ts";
+import { findUnwritableDirectories, readDescriptorUsage, readUplinkState } from "./host.ts";
+import { collectDiagnosisRules, isCurrentMember, type Observed, observe } from "./observe.ts";
 import { PathMtuTracker } from "./path-mtu.ts";
 import { findPortHolder } from "./port-holder.ts";
 import { ConnectionProbes, classifyPaths, Probes } from "./tunnel-probes.ts";
@@ -38,7 +38,7 @@ const POLL_INTERVAL_MS = 2000;
 /** Expensive checks run once per this many polls. */
 const POLLS_PER_SLOW_CHECK = 3;
 /** A reserved address (RFC 2544) that only a default route matches. */
-const OUTSIDE = parseIp("198.18.0.1");
+const EXTERNAL_TEST_ADDRESS = parseIp("198.18.0.1");
 /** Number of consecutive polls in which a detour must appear before it is reported. */
 const MIN_DETOUR_POLLS = 3;
 /** Maximum number of unreachable nodes to probe. */
@@ -67,70 +67,74 @@ export interface DiagnosisParts {
 /** Monitors the health of a running agent. */
 export class RunningDiagnosis {
   readonly #parts: DiagnosisParts;
-  readonly #tunnel: Probes;
-  readonly #underlay: Probes;
-  readonly #throughTunnel: ConnectionProbes;
-  readonly #toHosts: ConnectionProbes;
+  readonly #tunnelPings: Probes;
+  readonly #underlayPings: Probes;
+  readonly #tunnelTcpProbes: ConnectionProbes;
+  readonly #underlayTcpProbes: ConnectionProbes;
   readonly #rules: ForeignRules;
-  readonly #narrow = new PathMtuTracker();
-  readonly #tunnelEnds = memoLast(tunnelEnds);
-  readonly #problems = new Set<string>();
+  readonly #pathMtus = new PathMtuTracker();
+  readonly #listTunnelEndpoints = memoLast(listTunnelEndpoints);
+  readonly #failedChecks = new Set<string>();
   #holders = new Map<string, BoundProcess | undefined>();
-  #seen: Observations = {};
+  #checkResults: Observations = {};
   /** Endpoints that the agent could not bind. The next host check looks up the process that holds each endpoint. */
   readonly #contested = new Set<string>();
-  readonly #journal: FindingTracker;
-  readonly #stop: () => void;
+  readonly #findingTracker: FindingTracker;
+  readonly #stopPolling: () => void;
   #pollCount = 0;
   /** Number of consecutive polls in which each node was misrouted. */
   #detours = new Map<string, number>();
-  #isInContainers = false;
+  #isInspectingContainers = false;
   #hasDefaultRoute = false;
 
   constructor(parts: DiagnosisParts) {
     const { kernel, config, features, state } = parts;
     this.#parts = parts;
-    this.#tunnel = new Probes(kernel);
-    this.#underlay = new Probes(kernel);
-    this.#throughTunnel = new ConnectionProbes(kernel, config.gossip_port);
-    this.#toHosts = new ConnectionProbes(kernel, config.gossip_port);
+    this.#tunnelPings = new Probes(kernel);
+    this.#underlayPings = new Probes(kernel);
+    this.#tunnelTcpProbes = new ConnectionProbes(kernel, config.gossip_port);
+    this.#underlayTcpProbes = new ConnectionProbes(kernel, config.gossip_port);
     this.#rules = new ForeignRules(kernel);
-    this.#journal = new FindingTracker(() => this.#observations(state), systemClock, diagnosisRows(features));
-    this.#stop = every(systemClock, POLL_INTERVAL_MS, () => this.#poll(state));
+    this.#findingTracker = new FindingTracker(
+      () => this.#collectObservations(state),
+      systemClock,
+      collectDiagnosisRules(features),
+    );
+    this.#stopPolling = every(systemClock, POLL_INTERVAL_MS, () => this.#poll(state));
   }
 
   stop(): void {
-    this.#stop();
-    this.#tunnel.stop();
-    this.#underlay.stop();
+    this.#stopPolling();
+    this.#tunnelPings.stop();
+    this.#underlayPings.stop();
   }
 
   /** Returns the current findings, most severe first. */
   findings(): readonly Finding[] {
-    return this.#journal.findings();
+    return this.#findingTracker.findings();
   }
 
   /** Invalidates cached findings, for example after an overlay reconciliation pass. */
   expire(): void {
-    this.#journal.expire();
+    this.#findingTracker.expire();
   }
 
   /** Returns the tunnel probe results for each node. */
   paths(): readonly PathObservation[] {
-    return classifyPaths(this.#tunnel.report(), this.#throughTunnel);
+    return classifyPaths(this.#tunnelPings.report(), this.#tunnelTcpProbes);
   }
 
   /** Returns the path MTUs that are below the link MTU, in bytes, keyed by node. */
   narrow(): ReadonlyMap<string, number> {
-    return this.#narrow.most;
+    return this.#pathMtus.most;
   }
 
-  #observations(state: ApiState): Observations {
+  #collectObservations(state: ApiState): Observations {
     const { source, features } = this.#parts;
     // Skip the per-node report if all paths are healthy; it is expensive in a large cluster.
-    const isCalm = this.#tunnel.isCalm && this.#narrow.most.size === 0;
-    const paths = classifyPaths(isCalm ? [] : this.#tunnel.report(), this.#throughTunnel);
-    this.#narrow.update(paths);
+    const allPathsHealthy = this.#tunnelPings.isCalm && this.#pathMtus.most.size === 0;
+    const paths = classifyPaths(allPathsHealthy ? [] : this.#tunnelPings.report(), this.#tunnelTcpProbes);
+    this.#pathMtus.update(paths);
     const host: HostObservations = {
       hasDefaultRoute: this.#hasDefaultRoute,
       portHolder: (endpoint) => {
@@ -141,8 +145,8 @@ export class RunningDiagnosis {
     this.#contested.clear();
     return {
       ...observe(features, state, host, source.problem()),
-      ...this.#seen,
-      missing: this.#missing(state),
+      ...this.#checkResults,
+      missing: this.#describeUnreachableNodes(state),
       paths,
     };
   }
@@ -150,45 +154,45 @@ export class RunningDiagnosis {
   #poll(state: Observed): void {
     const { source, kernel, config } = this.#parts;
     const cluster = source.current()?.cluster;
-    const isRare = this.#pollCount % POLLS_PER_SLOW_CHECK === 0;
+    const isSlowCheckDue = this.#pollCount % POLLS_PER_SLOW_CHECK === 0;
     this.#pollCount += 1;
-    this.#attempt("own address", () => {
-      const link = uplink(kernel, state.self.address);
+    this.#runCheck("own address", () => {
+      const link = readUplinkState(kernel, state.self.address);
       if (link !== undefined) this.#record({ uplink: link });
-      this.#hasDefaultRoute = kernel.enter(() => lookUpRoutes([{ to: OUTSIDE }]))[0] !== undefined;
+      this.#hasDefaultRoute = kernel.enter(() => lookUpRoutes([{ to: EXTERNAL_TEST_ADDRESS }]))[0] !== undefined;
     });
-    if (isRare) this.#attempt("host", () => this.#inspectHost());
+    if (isSlowCheckDue) this.#runCheck("host", () => this.#inspectHost());
     if (cluster !== undefined) {
-      if (isRare) void this.#inspectContainers(cluster, state);
+      if (isSlowCheckDue) void this.#inspectContainers(cluster, state);
       const isGossiping = state.gossip() !== undefined;
-      this.#attempt("tunnel", () => this.#followTunnel(cluster, state));
-      this.#attempt("routes", () => {
+      this.#runCheck("tunnel", () => this.#updateTunnelProbes(cluster, state));
+      this.#runCheck("routes", () => {
         const pollState = { turn: this.#pollCount, previouslyMisrouted: new Set(this.#detours.keys()) };
-        const detours = findDetours(kernel, cluster, source.self.id, nameIn(state.facts()), pollState);
-        this.#record({ detours: this.#persistentDetours(detours) });
+        const detours = findDetours(kernel, cluster, source.self.id, createNameLookup(state.facts()), pollState);
+        this.#record({ detours: this.#filterPersistentDetours(detours) });
       });
-      this.#attempt("firewall", () => {
+      this.#runCheck("firewall", () => {
         const gossip = isGossiping ? config.gossip_port : undefined;
         this.#record({ droppers: this.#rules.droppers(cluster, source.self.id, gossip) });
       });
     }
-    this.#attempt("missing nodes", () => this.#probeMissing(state));
+    this.#runCheck("missing nodes", () => this.#probeMissing(state));
     source.publishProblems(problemsToPublish(this.findings()));
   }
 
   /** Ignores a detour until it has lasted several polls, so that reconciliation can first restore a deleted route. */
-  #persistentDetours(detours: readonly MisroutedSubnet[]): MisroutedSubnet[] {
+  #filterPersistentDetours(detours: readonly MisroutedSubnet[]): MisroutedSubnet[] {
     this.#detours = new Map(detours.map(({ node }) => [node, (this.#detours.get(node) ?? 0) + 1]));
     return detours.filter(({ node }) => (this.#detours.get(node) ?? 0) >= MIN_DETOUR_POLLS);
   }
 
   #record(update: Partial<Observations>): void {
-    this.#seen = { ...this.#seen, ...update };
+    this.#checkResults = { ...this.#checkResults, ...update };
   }
 
   #inspectHost(): void {
     const { state_dir, run_dir, data_dir } = this.#parts.config;
-    const open = descriptors(process.pid);
+    const open = readDescriptorUsage(process.pid);
     this.#record({
       host: { folders: findUnwritableDirectories([state_dir, run_dir, data_dir]), ...(open && { descriptors: open }) },
     });
@@ -202,75 +206,75 @@ export class RunningDiagnosis {
 
   /** Runs asynchronously because a node can have many containers. */
   async #inspectContainers(cluster: Cluster, state: Observed): Promise<void> {
-    if (this.#isInContainers) return;
-    this.#isInContainers = true;
+    if (this.#isInspectingContainers) return;
+    this.#isInspectingContainers = true;
     try {
       this.#record(await findContainerProblems(this.#parts.kernel, cluster, state, this.#parts.config.data_dir));
     } catch (error) {
       this.#logFailure("containers", error);
     } finally {
-      this.#isInContainers = false;
+      this.#isInspectingContainers = false;
     }
   }
 
-  #followTunnel(cluster: Cluster, state: Observed): void {
+  #updateTunnelProbes(cluster: Cluster, state: Observed): void {
     const { kernel, source } = this.#parts;
     const members = state.gossip() === undefined ? undefined : state.members();
-    const { own, peers } = this.#tunnelEnds(cluster, source.self.id, state.facts().nodes, members);
+    const { own, peers } = this.#listTunnelEndpoints(cluster, source.self.id, state.facts().nodes, members);
     const link = kernel.link(`vtep${cluster.vni}`);
-    if (own !== undefined && link !== undefined) this.#tunnel.follow(own, link.mtu, peers);
+    if (own !== undefined && link !== undefined) this.#tunnelPings.follow(own, link.mtu, peers);
   }
 
   /** Pings unreachable nodes to distinguish a failed host from a stopped agent or a firewall. */
   #probeMissing(state: Observed): void {
     const own = tryParseIp(state.self.address);
-    const sought = missingMembers(state).slice(0, MAX_PROBED_HOSTS);
-    if (sought.length === 0 || own?.family !== 4) {
-      this.#underlay.stop();
+    const unreachable = listMissingMembers(state).slice(0, MAX_PROBED_HOSTS);
+    if (unreachable.length === 0 || own?.family !== 4) {
+      this.#underlayPings.stop();
       return;
     }
-    const nameOf = nameIn(state.facts());
-    const targets = sought.flatMap(({ id, ip }): Peer[] =>
+    const nameOf = createNameLookup(state.facts());
+    const targets = unreachable.flatMap(({ id, ip }): Peer[] =>
       ip?.family === 4 ? [{ node: id, name: nameOf(id), endpoint: ip }] : [],
     );
-    this.#underlay.follow(own, PING_BYTES, targets);
+    this.#underlayPings.follow(own, PING_BYTES, targets);
   }
 
-  #missing(state: Observed): UnreachableNode[] {
+  #describeUnreachableNodes(state: Observed): UnreachableNode[] {
     const { gossip_port: gossipPort } = this.#parts.config;
-    const pinged = new Map(this.#underlay.report().map((path) => [path.node, path]));
-    const nameOf = nameIn(state.facts());
-    return missingMembers(state).map(({ id, ip, since }) => {
+    const pinged = new Map(this.#underlayPings.report().map((path) => [path.node, path]));
+    const nameOf = createNameLookup(state.facts());
+    return listMissingMembers(state).map(({ id, ip, since }) => {
       const address = ip === undefined ? "" : formatIp(ip);
       const path = pinged.get(id);
-      const isJudged = path !== undefined && (path.silentMs !== undefined || path.lost < path.sent);
-      const port = path === undefined ? undefined : this.#toHosts.resultOf(address);
+      const hasPingResult = path !== undefined && (path.silentMs !== undefined || path.lost < path.sent);
+      const port = path === undefined ? undefined : this.#underlayTcpProbes.resultOf(address);
       return {
         node: id,
         name: nameOf(id),
         address,
         since,
         gossipPort,
-        tasks: tasksOn(state, id),
-        ...(isJudged && { answersPings: path.silentMs === undefined }),
+        tasks: countLostTasks(state, id),
+        ...(hasPingResult && { answersPings: path.silentMs === undefined }),
         ...(port !== undefined && { port }),
       };
     });
   }
 
   /** Runs a check. If it fails, keeps the previous observation and logs the error once. */
-  #attempt(what: string, action: () => void): void {
+  #runCheck(what: string, action: () => void): void {
     try {
       action();
-      this.#problems.delete(what);
+      this.#failedChecks.delete(what);
     } catch (error) {
       this.#logFailure(what, error);
     }
   }
 
   #logFailure(what: string, error: unknown): void {
-    if (!this.#problems.has(what)) this.#parts.log.debug("not diagnosed", { what, problem: messageOf(error) });
-    this.#problems.add(what);
+    if (!this.#failedChecks.has(what)) this.#parts.log.debug("not diagnosed", { what, problem: messageOf(error) });
+    this.#failedChecks.add(what);
   }
 }
 
@@ -278,11 +282,11 @@ interface MissingMember extends Pick<MemberState, "id" | "since"> {
   readonly ip: Ip | undefined;
 }
 
-function missingMembers({ members, self, isSettled }: Observed): readonly MissingMember[] {
-  return isSettled() ? missingAmong(members(), self.id) : [];
+function listMissingMembers({ members, self, isSettled }: Observed): readonly MissingMember[] {
+  return isSettled() ? filterMissingMembers(members(), self.id) : [];
 }
 
-const missingAmong = memoLast((members: Iterable<MemberState>, self: string) =>
+const filterMissingMembers = memoLast((members: Iterable<MemberState>, self: string) =>
   [...members].flatMap(({ id, status, since, address }) => {
     if (id === self || !isCurrentMember(status) || status === "alive") return [];
     return [{ id, since, ip: tryParseIp(parseEndpoint(address).host) }];
@@ -290,25 +294,25 @@ const missingAmong = memoLast((members: Iterable<MemberState>, self: string) =>
 );
 
 /** Returns the tunnel endpoints of this node and its live peers. In a static cluster, all peers count as live. */
-function tunnelEnds(
+function listTunnelEndpoints(
   cluster: Cluster,
   self: string,
   nodes: Snapshot["nodes"],
   members: Iterable<MemberState> | undefined,
 ) {
-  const heard = members && new Set([...members].flatMap(({ id, status }) => (status === "alive" ? id : [])));
-  const nameOf = nameIn({ nodes });
+  const aliveIds = members && new Set([...members].flatMap(({ id, status }) => (status === "alive" ? id : [])));
+  const nameOf = createNameLookup({ nodes });
   const peers = cluster.nodes
-    .filter(({ name }) => name !== self && heard?.has(name) !== false)
+    .filter(({ name }) => name !== self && aliveIds?.has(name) !== false)
     .map(({ name, vtep }): Peer => ({ node: name, name: nameOf(name), endpoint: vtep.ip.ip }));
   return { own: cluster.nodes.find(({ name }) => name === self)?.vtep.ip.ip, peers };
 }
 
-function nameIn({ nodes }: Pick<Snapshot, "nodes">): (node: string) => string {
+function createNameLookup({ nodes }: Pick<Snapshot, "nodes">): (node: string) => string {
   return (node) => nodes.get(node)?.fact.body.name ?? node;
 }
 
-function tasksOn({ facts }: Observed, node: string): number {
+function countLostTasks({ facts }: Observed, node: string): number {
   let count = 0;
   for (const { owner } of facts().lostTasks.values()) if (owner === node) count += 1;
   return count;

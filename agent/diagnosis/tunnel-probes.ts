@@ -7,7 +7,7 @@ import { formatIp, type Ip, parseIp } from "../../lib/address.ts";
 import { systemClock } from "../../lib/clock.ts";
 
 /** Timeout for a connection probe. */
-const CONNECT_MS = 1000;
+const CONNECT_TIMEOUT_MS = 1000;
 /** How long a connection probe result stays valid. */
 const RESULT_TTL_MS = 10_000;
 
@@ -69,9 +69,9 @@ export class ConnectionProbes {
    * stale, starts a new probe in the background.
    */
   resultOf(address: string): string | undefined {
-    const known = this.#results.get(address);
-    if (known === undefined || systemClock.monotonic() - known.at > RESULT_TTL_MS) void this.#try(address);
-    return known?.result;
+    const cached = this.#results.get(address);
+    if (cached === undefined || systemClock.monotonic() - cached.at > RESULT_TTL_MS) void this.#runProbe(address);
+    return cached?.result;
   }
 
   /** Discards the result for every address that is not in `addresses`. */
@@ -79,12 +79,12 @@ export class ConnectionProbes {
     for (const address of this.#results.keys()) if (!addresses.has(address)) this.#results.delete(address);
   }
 
-  async #try(address: string): Promise<void> {
+  async #runProbe(address: string): Promise<void> {
     if (this.#running.has(address)) return;
     this.#running.add(address);
     try {
       const from = { kernel: this.#kernel, clock: systemClock };
-      const { result } = await probe(from, parseIp(address), this.#port, CONNECT_MS);
+      const { result } = await probe(from, parseIp(address), this.#port, CONNECT_TIMEOUT_MS);
       this.#results.set(address, { at: systemClock.monotonic(), result: isNoRoute(result) ? "no answer" : result });
     } catch {
       // The socket could not be created. Another check reports the cause.

@@ -6,7 +6,7 @@ import { readTextFile } from "../../lib/text-file.ts";
 import { splitWords } from "../../lib/words.ts";
 
 /** Defaults based on the DC/OS configuration (gen/dcos-config.yaml). */
-const DCOS = {
+const DCOS_DEFAULTS = {
   port: MESOS_DNS_PORT,
   refreshSeconds: 30,
   // A short TTL lets other nodes see task and leader changes quickly.
@@ -22,7 +22,7 @@ const DCOS = {
  * Returns the embedded Mesos-DNS configuration: `mesos_dns_file` if set, otherwise the DC/OS defaults with the masters
  * from `mesos_master`. Throws a NetError `invalid` or `not-found`.
  */
-export function agentMesosDns(config: Config, nowSeconds: number): MesosDnsConfig {
+export function loadEmbeddedMesosDnsConfig(config: Config, nowSeconds: number): MesosDnsConfig {
   const { mesos_dns_file: path, mesos_master: masters } = config;
   if (path !== "") {
     const content = readTextFile(path);
@@ -36,13 +36,18 @@ export function agentMesosDns(config: Config, nowSeconds: number): MesosDnsConfi
     const said = "no Mesos masters are configured";
     throw new NetError("invalid", { tried: "start Mesos-DNS", said, remedy: "set mesos_master" });
   }
-  const place = masters.startsWith("zk://") ? { zk: masters } : { masters: hostPorts(masters) };
+  const discovery = masters.startsWith("zk://") ? { zk: masters } : { masters: toHostPorts(masters) };
   const https = masters.startsWith("https:") || (masters.startsWith("zk://") && config.mesos_scheme === "https");
-  const text = JSON.stringify({ ...DCOS, ...place, mesosHTTPSOn: https, CACertFile: config.mesos_ca_file });
+  const text = JSON.stringify({
+    ...DCOS_DEFAULTS,
+    ...discovery,
+    mesosHTTPSOn: https,
+    CACertFile: config.mesos_ca_file,
+  });
   return readMesosDnsConfig(text, "the setting mesos_master", nowSeconds);
 }
 
 /** Converts URLs such as `http://10.0.0.5:5050` to `10.0.0.5:5050`. */
-function hostPorts(urls: string): string[] {
+function toHostPorts(urls: string): string[] {
   return splitWords(urls).flatMap((url) => URL.parse(url)?.host ?? []);
 }

@@ -6,11 +6,11 @@ export const DNS_FINDINGS: FeatureFindings<DnsObservations> = {
   rules: DNS_RULES,
   observe(state, host) {
     const report = state.dns()?.report();
-    return report === undefined ? {} : { dns: dnsSeen(report, host) };
+    return report === undefined ? {} : { dns: observeDns(report, host) };
   },
 };
 
-function dnsSeen({ waiting, problems, forwarding }: DnsReport, host: HostObservations): ObservedDns {
+function observeDns({ waiting, problems, forwarding }: DnsReport, host: HostObservations): ObservedDns {
   const hasOutside = host.hasDefaultRoute;
   return {
     hasOutside,

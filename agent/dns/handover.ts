@@ -1,5 +1,5 @@
 import type { Handover } from "../../dns/agent-dns.ts";
-import { endpointText, tryParseUpstream } from "../../dns/endpoint.ts";
+import { formatEndpoint, tryParseUpstream } from "../../dns/endpoint.ts";
 import type { DnsRecord } from "../../dns/record.ts";
 import type { Zones } from "../../dns/zones.ts";
 import { executable } from "../../host/self.ts";
@@ -12,7 +12,7 @@ import type { Log } from "../../lib/log.ts";
  * How long a stopping agent waits for the standby responder. A busy host can take seconds to start a process. The value
  * must stay well below systemd's 90 s stop timeout.
  */
-const READY_MS = 15_000;
+const READY_TIMEOUT_MS = 15_000;
 const POLL_INTERVAL_MS = 5;
 /** Number of records per write. */
 const RECORDS_PER_WRITE = 2000;
@@ -51,10 +51,11 @@ export async function startStandby({ handover, zones, runDir, files, log }: Stan
       await stdin.flush();
     });
     await stdin.end();
-    const deadline = performance.now() + READY_MS;
+    const deadline = performance.now() + READY_TIMEOUT_MS;
     while (findStandby(files, runDir)?.pid !== child.pid) {
       if (child.exitCode !== null) throw new Error(`the standby responder exited with status ${child.exitCode}`);
-      if (performance.now() > deadline) throw new Error(`the standby responder did not start within ${READY_MS} ms`);
+      if (performance.now() > deadline)
+        throw new Error(`the standby responder did not start within ${READY_TIMEOUT_MS} ms`);
       await Bun.sleep(POLL_INTERVAL_MS);
     }
     log.info("names are answered until the next agent does", { pid: child.pid });
@@ -69,7 +70,7 @@ export async function writeHandover(
   zones: Zones,
   write: (part: string) => Promise<void>,
 ): Promise<void> {
-  let lines = [`${JSON.stringify(lineOf(handover))}\n`];
+  let lines = [`${JSON.stringify(encodeHandover(handover))}\n`];
   for (const { data } of zones) {
     for (const { name, ttl, data: content } of data.sets.flatMap(({ records }) => records)) {
       lines.push(`${JSON.stringify({ name, ttl, data: content })}\n`);
@@ -81,11 +82,11 @@ export async function writeHandover(
   await write(lines.join(""));
 }
 
-function lineOf({ listen, forwardZones, ...rest }: Handover): HandoverLine {
+function encodeHandover({ listen, forwardZones, ...rest }: Handover): HandoverLine {
   return {
     ...rest,
-    listen: listen.map(endpointText),
-    forwardZones: forwardZones.map(({ zone, upstreams }) => ({ zone, upstreams: upstreams.map(endpointText) })),
+    listen: listen.map(formatEndpoint),
+    forwardZones: forwardZones.map(({ zone, upstreams }) => ({ zone, upstreams: upstreams.map(formatEndpoint) })),
   };
 }
 
@@ -95,24 +96,24 @@ export async function readHandover(
 ): Promise<{ readonly handover: Handover; readonly records: readonly DnsRecord[] }> {
   const records: DnsRecord[] = [];
   let handover: Handover | undefined;
-  for await (const line of linesOf(stream)) {
-    if (handover === undefined) handover = handoverOf(JSON.parse(line) as HandoverLine);
+  for await (const line of readLines(stream)) {
+    if (handover === undefined) handover = decodeHandover(JSON.parse(line) as HandoverLine);
     else records.push(JSON.parse(line) as DnsRecord);
   }
   if (handover === undefined) throw new Error("the DNS handover is empty");
   return { handover, records };
 }
 
-function handoverOf({ listen, forwardZones, ...rest }: HandoverLine): Handover {
-  const endpoints = (texts: readonly string[]) => texts.flatMap((text) => tryParseUpstream(text) ?? []);
+function decodeHandover({ listen, forwardZones, ...rest }: HandoverLine): Handover {
+  const parseEndpoints = (texts: readonly string[]) => texts.flatMap((text) => tryParseUpstream(text) ?? []);
   return {
     ...rest,
-    listen: endpoints(listen),
-    forwardZones: forwardZones.map(({ zone, upstreams }) => ({ zone, upstreams: endpoints(upstreams) })),
+    listen: parseEndpoints(listen),
+    forwardZones: forwardZones.map(({ zone, upstreams }) => ({ zone, upstreams: parseEndpoints(upstreams) })),
   };
 }
 
-async function* linesOf(stream: AsyncIterable<Uint8Array>): AsyncGenerator<string> {
+async function* readLines(stream: AsyncIterable<Uint8Array>): AsyncGenerator<string> {
   const decoder = new TextDecoder();
   let rest = "";
   for await (const bytes of stream) {

@@ -1,10 +1,15 @@
 import { resolveHosts } from "../../dns/hosts.ts";
 import { MesosDnsApi } from "../../dns/mesos/api.ts";
 import { labelModeOf, listensEverywhere, type MesosDnsConfig } from "../../dns/mesos/config.ts";
-import { type MesosRecords, mesosRecords, type RecordOptions, type SourceRule } from "../../dns/mesos/records.ts";
+import {
+  generateMesosRecords,
+  type MesosRecords,
+  type RecordOptions,
+  type SourceRule,
+} from "../../dns/mesos/records.ts";
 import { ServedNames } from "../../dns/mesos/served-names.ts";
 import type { HostPort, MesosState } from "../../dns/mesos/state.ts";
-import { mesosZone } from "../../dns/mesos/zone.ts";
+import { buildMesosZone } from "../../dns/mesos/zone.ts";
 import type { Name } from "../../dns/name.ts";
 import type { DnsRecord } from "../../dns/record.ts";
 import type { Zone } from "../../dns/zone.ts";
@@ -15,9 +20,9 @@ import type { Files } from "../../lib/files.ts";
 import type { Log } from "../../lib/log.ts";
 import { type Loop, startLoop } from "../../lib/loop.ts";
 import { VERSION } from "../../lib/version.ts";
-import { type MesosMasters, mesosMasters } from "./mesos-masters.ts";
+import { createMasterDiscovery, type MesosMasters } from "./mesos-masters.ts";
 import { fetchState } from "./mesos-state.ts";
-import { ownAddresses } from "./own-addresses.ts";
+import { listHostAddresses } from "./own-addresses.ts";
 
 /**
  * Delay between a change notification and the refresh. It batches changes and gives the masters time to receive updates
@@ -58,8 +63,8 @@ export class MesosDns {
   constructor(options: MesosDnsOptions) {
     const { config, files } = options;
     this.#options = options;
-    this.#masters = mesosMasters(config, files);
-    this.zone = mesosZone(config, config.SOASerial);
+    this.#masters = createMasterDiscovery(config, files);
+    this.zone = buildMesosZone(config, config.SOASerial);
     this.#served = new ServedNames(config);
     const { serial } = this.zone.soa;
     this.#api = new MesosDnsApi(() => ({ config, made: this.#generated, serial, version: VERSION }));
@@ -110,7 +115,7 @@ export class MesosDns {
     const onSkipped = (what: string): void => log.warn("left out of the state", { what });
     const masters = await this.#masters.list();
     const state = await fetchState({ config, masters, caller, onSkipped });
-    this.#generated = await mesosRecords(state, await this.#recordOptions(masters, state));
+    this.#generated = await generateMesosRecords(state, await this.#buildRecordOptions(masters, state));
     log.debug("state read", { records: this.#generated.records.length });
     await this.#served.take(this.#generated.records, onName);
     onRead();
@@ -118,7 +123,7 @@ export class MesosDns {
     if (config.HttpOn) this.#http ??= this.#serve();
   }
 
-  async #recordOptions(masters: readonly HostPort[], state: MesosState): Promise<RecordOptions> {
+  async #buildRecordOptions(masters: readonly HostPort[], state: MesosState): Promise<RecordOptions> {
     const { config, sourceRule } = this.#options;
     const resolve = await resolveHosts([
       state.leader.host,
@@ -133,7 +138,7 @@ export class MesosDns {
       sourceRule,
       masters,
       server: config.SOAMname,
-      serverAddresses: listensEverywhere(config) ? ownAddresses() : [config.Listener],
+      serverAddresses: listensEverywhere(config) ? listHostAddresses() : [config.Listener],
       resolve,
     };
   }

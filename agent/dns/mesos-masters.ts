@@ -1,6 +1,6 @@
 import { type MesosDnsConfig, parseHostPort } from "../../dns/mesos/config.ts";
 import type { HostPort } from "../../dns/mesos/state.ts";
-import { zooKeeperLeader } from "../../facts/sources/mesos-zookeeper.ts";
+import { createZooKeeperLeaderFinder } from "../../facts/sources/mesos-zookeeper.ts";
 import { parseZooKeeperUrl } from "../../facts/sources/mesos-zookeeper-url.ts";
 import { systemClock } from "../../lib/clock.ts";
 import { NetError } from "../../lib/error.ts";
@@ -15,7 +15,7 @@ export interface MesosMasters {
    */
   list(): Promise<readonly HostPort[]>;
   /** Registers the single listener for changes to the master list. */
-  watch(changed: () => void): void;
+  watch(onChange: () => void): void;
   stop(): Promise<void>;
 }
 
@@ -24,12 +24,12 @@ export interface MesosMasters {
  * `file://` URL of a file that contains such a value. `Masters` applies if `Zk` is empty or has not yielded a leader
  * yet. Throws a NetError if `Zk` is invalid or its file does not exist.
  */
-export function mesosMasters(config: MesosDnsConfig, files: Files): MesosMasters {
+export function createMasterDiscovery(config: MesosDnsConfig, files: Files): MesosMasters {
   const listed = (config.Masters ?? []).flatMap((master) => parseHostPort(master) ?? []);
   const location = resolveZkSetting(config.Zk.trim(), files);
   const master = parseHostPort(location);
-  if (location === "" || master !== undefined) return fixed(master === undefined ? listed : [master]);
-  return elected(location, config.MesosHTTPSOn ? "https" : "http", listed);
+  if (location === "" || master !== undefined) return createStaticDiscovery(master === undefined ? listed : [master]);
+  return createZooKeeperDiscovery(location, config.MesosHTTPSOn ? "https" : "http", listed);
 }
 
 function resolveZkSetting(zk: string, files: Files): string {
@@ -44,20 +44,20 @@ function resolveZkSetting(zk: string, files: Files): string {
   });
 }
 
-function fixed(masters: readonly HostPort[]): MesosMasters {
+function createStaticDiscovery(masters: readonly HostPort[]): MesosMasters {
   return { list: async () => masters, watch: () => {}, stop: async () => {} };
 }
 
-function elected(url: string, scheme: "http" | "https", listed: readonly HostPort[]): MesosMasters {
+function createZooKeeperDiscovery(url: string, scheme: "http" | "https", listed: readonly HostPort[]): MesosMasters {
   let masters = listed;
-  let changed = (): void => {};
-  const finder = zooKeeperLeader({
+  let onChange = (): void => {};
+  const finder = createZooKeeperLeaderFinder({
     place: parseZooKeeperUrl(url),
     scheme,
     clock: systemClock,
     onMasters: (bases) => {
-      masters = bases.flatMap(hostPortOf);
-      changed();
+      masters = bases.flatMap(parseMasterUrl);
+      onChange();
     },
   });
   let watching = false;
@@ -66,17 +66,17 @@ function elected(url: string, scheme: "http" | "https", listed: readonly HostPor
       if (!watching) finder.watch(() => {});
       watching = true;
       if (masters.length > 0) return masters;
-      const leader = hostPortOf(await finder.find(new AbortController().signal));
+      const leader = parseMasterUrl(await finder.find(new AbortController().signal));
       return masters.length > 0 ? masters : leader;
     },
     watch: (action) => {
-      changed = action;
+      onChange = action;
     },
     stop: () => finder.stop(),
   };
 }
 
-function hostPortOf(base: string): HostPort[] {
+function parseMasterUrl(base: string): HostPort[] {
   const { hostname, port, protocol } = new URL(base);
   const host = hostname.replace(/^\[(.*)\]$/, "$1");
   return [{ host, port: port === "" ? (protocol === "https:" ? 443 : 80) : Number(port) }];

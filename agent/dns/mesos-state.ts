@@ -1,18 +1,18 @@
 import type { MesosDnsConfig } from "../../dns/mesos/config.ts";
 import { type HostPort, type MesosState, readState } from "../../dns/mesos/state.ts";
-import { type Caller, networkHttp, readBody, readHttpError, sendRequest } from "../../facts/sources/mesos-http.ts";
+import { type Caller, createHttpClient, readBody, readHttpError, sendRequest } from "../../facts/sources/mesos-http.ts";
 import { redirectTarget } from "../../facts/sources/mesos-leader.ts";
-import { basicLogin } from "../../facts/sources/mesos-login.ts";
+import { formatBasicAuth } from "../../facts/sources/mesos-login.ts";
 import { formatEndpoint } from "../../gossip/endpoint.ts";
 import { systemClock } from "../../lib/clock.ts";
 import { messageOf, NetError } from "../../lib/error.ts";
 import { parseLargeJson } from "../../lib/large-json.ts";
 
 /** Maximum size of a state response. */
-const STATE_BYTES = 512 * 1024 * 1024;
+const MAX_STATE_BYTES = 512 * 1024 * 1024;
 
 /** Maximum number of redirects. Standby masters redirect to the leader. */
-const REDIRECTS = 3;
+const MAX_REDIRECTS = 3;
 
 export interface FetchOptions {
   readonly config: MesosDnsConfig;
@@ -29,33 +29,34 @@ export interface FetchOptions {
  * NetError `unavailable` that lists each master's error.
  */
 export async function fetchState(options: FetchOptions): Promise<MesosState> {
-  const said: string[] = [];
+  const errors: string[] = [];
   for (const master of options.masters) {
     try {
-      const state = await stateOf(master, options);
+      const state = await fetchMasterState(master, options);
       if (state.leader.host === master.host) return state;
-      return await stateOf({ host: state.leader.host, port: master.port }, options);
+      return await fetchMasterState({ host: state.leader.host, port: master.port }, options);
     } catch (error) {
-      said.push(`${master.host}:${master.port}: ${messageOf(error)}`);
+      errors.push(`${master.host}:${master.port}: ${messageOf(error)}`);
     }
   }
   const remedy = "check the masters; existing records are served until a retry succeeds";
-  throw new NetError("unavailable", { tried: "read the state of the Mesos masters", said: said.join("; "), remedy });
+  throw new NetError("unavailable", { tried: "read the state of the Mesos masters", said: errors.join("; "), remedy });
 }
 
-async function stateOf({ host, port }: HostPort, options: FetchOptions): Promise<MesosState> {
-  const { config, onSkipped, caller = callerOf(config) } = options;
+async function fetchMasterState({ host, port }: HostPort, options: FetchOptions): Promise<MesosState> {
+  const { config, onSkipped, caller = createCaller(config) } = options;
   const scheme = config.MesosHTTPSOn ? "https" : "http";
   let url = `${scheme}://${formatEndpoint(host, port)}/master/state`;
   const timeoutMs = config.StateTimeoutSeconds * 1000;
   const signal = AbortSignal.timeout(timeoutMs);
   for (let redirects = 0; ; redirects++) {
-    const answer = await sendRequest(caller, { method: "GET", url, signal, timeoutMs });
-    if (answer.status === 200) {
-      return await readState(await parseLargeJson(await readBody(answer, url, STATE_BYTES)), onSkipped);
+    const response = await sendRequest(caller, { method: "GET", url, signal, timeoutMs });
+    if (response.status === 200) {
+      return await readState(await parseLargeJson(await readBody(response, url, MAX_STATE_BYTES)), onSkipped);
     }
-    const target = redirects < REDIRECTS ? redirectTarget(url, answer.status, answer.header("location")) : undefined;
-    if (target === undefined) throw await readHttpError(answer, url);
+    const target =
+      redirects < MAX_REDIRECTS ? redirectTarget(url, response.status, response.header("location")) : undefined;
+    if (target === undefined) throw await readHttpError(response, url);
     url = target;
   }
 }
@@ -64,10 +65,16 @@ async function stateOf({ host, port }: HostPort, options: FetchOptions): Promise
  * Builds an HTTP client from the configured credentials and certificates. As in Mesos-DNS, the master's certificate is
  * verified only if a CA file is set.
  */
-function callerOf({ MesosAuthentication, MesosCredentials, CACertFile, CertFile, KeyFile }: MesosDnsConfig): Caller {
-  const login = basicLogin(MesosCredentials.Principal, MesosCredentials.Secret);
+function createCaller({
+  MesosAuthentication,
+  MesosCredentials,
+  CACertFile,
+  CertFile,
+  KeyFile,
+}: MesosDnsConfig): Caller {
+  const login = formatBasicAuth(MesosCredentials.Principal, MesosCredentials.Secret);
   return {
-    http: networkHttp({
+    http: createHttpClient({
       ...(CACertFile !== "" && { caFile: CACertFile }),
       ...(CertFile !== "" && { certFile: CertFile }),
       ...(KeyFile !== "" && { keyFile: KeyFile }),
@@ -83,11 +90,11 @@ function callerOf({ MesosAuthentication, MesosCredentials, CACertFile, CertFile,
  * Returns the HTTP client for embedded Mesos-DNS. Credentials or a CA file in the Mesos-DNS configuration override the
  * task sources' settings in `own`.
  */
-export function agentCaller(config: MesosDnsConfig, own: Caller): Caller {
-  const stated = callerOf(config);
+export function createEmbeddedCaller(config: MesosDnsConfig, own: Caller): Caller {
+  const configured = createCaller(config);
   return {
-    ...(config.CACertFile === "" ? own : stated),
+    ...(config.CACertFile === "" ? own : configured),
     ...(own.authorization && { authorization: own.authorization }),
-    ...(stated.authorization && { authorization: stated.authorization }),
+    ...(configured.authorization && { authorization: configured.authorization }),
   };
 }

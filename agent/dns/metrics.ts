@@ -28,7 +28,7 @@ export const DNS_METRICS: readonly Metric[] = [
     "dcos_net_dns_zone_records",
     "zone",
     "Number of records in each local zone. May lag by a few seconds.",
-    ({ state }) => mapped(state.dns()?.zoneCounts(), ({ records }) => records),
+    ({ state }) => mapZones(state.dns()?.zoneCounts(), ({ records }) => records),
   ),
   gauge(
     "dcos_net_dns_fast_names",
@@ -56,14 +56,14 @@ export const DNS_METRICS: readonly Metric[] = [
     "dcos_net_dns_forwarder_requests_duration_seconds",
     "zone",
     "Response time of queries for external names, by forward zone.",
-    ({ state }) => mapped(state.dns()?.times(), ({ durations }) => durations),
+    ({ state }) => mapZones(state.dns()?.times(), ({ durations }) => durations),
   ),
   labelled(
     "counter",
     "dcos_net_dns_forwarder_failures_total",
     "zone",
     "Number of queries that no upstream resolver answered, by forward zone.",
-    ({ state }) => mapped(state.dns()?.times(), ({ failures }) => failures),
+    ({ state }) => mapZones(state.dns()?.times(), ({ failures }) => failures),
   ),
   gauge(
     "dcos_net_dns_cache_entries",
@@ -80,40 +80,55 @@ export const DNS_METRICS: readonly Metric[] = [
     "Number of DNS cache entries evicted before they expired.",
     report((r) => r.forwarding.cache.evicted),
   ),
-  upstream("counter", "requests_total", "Number of queries sent to each upstream resolver.", ({ asked }) => asked),
+  defineUpstreamMetric(
+    "counter",
+    "requests_total",
+    "Number of queries sent to each upstream resolver.",
+    ({ asked }) => asked,
+  ),
   {
     name: "dcos_net_dns_worker_failures_total",
     type: "counter",
     help: "Number of failed queries to each upstream resolver.",
     labels: ["upstream_address", "reason"],
     *read({ state }) {
-      for (const { upstream: upstream_address, failures } of upstreamsOf(state.dns()?.report())) {
+      for (const { upstream: upstream_address, failures } of listUpstreams(state.dns()?.report())) {
         for (const [reason, value] of Object.entries(failures)) yield { labels: { upstream_address, reason }, value };
       }
     },
   },
-  upstream("gauge", "latency_seconds", "Smoothed upstream latency, or 0 before the first response.", (each) => {
-    return (each.latencyMs ?? 0) / 1000;
-  }),
-  upstream("gauge", "up", "1 if the upstream resolver is healthy or untested, otherwise 0.", ({ health }) => {
-    return health === "good" || health === "unknown" ? 1 : 0;
-  }),
+  defineUpstreamMetric(
+    "gauge",
+    "latency_seconds",
+    "Smoothed upstream latency, or 0 before the first response.",
+    (each) => {
+      return (each.latencyMs ?? 0) / 1000;
+    },
+  ),
+  defineUpstreamMetric(
+    "gauge",
+    "up",
+    "1 if the upstream resolver is healthy or untested, otherwise 0.",
+    ({ health }) => {
+      return health === "good" || health === "unknown" ? 1 : 0;
+    },
+  ),
 ];
 
-function upstream(
+function defineUpstreamMetric(
   type: "counter" | "gauge",
   name: string,
   help: string,
   value: (status: UpstreamStatus) => number,
 ): Metric {
   return labelled(type, `dcos_net_dns_worker_${name}`, "upstream_address", help, ({ state }) => {
-    return upstreamsOf(state.dns()?.report()).map((each) => [each.upstream, value(each)] as const);
+    return listUpstreams(state.dns()?.report()).map((each) => [each.upstream, value(each)] as const);
   });
 }
 
 /** Returns the distinct upstream resolvers. Several zones may share one. */
-function upstreamsOf(given: DnsReport | undefined): UpstreamStatus[] {
-  const all = given?.forwarding.zones.flatMap(({ upstreams }) => upstreams) ?? [];
+function listUpstreams(dnsReport: DnsReport | undefined): UpstreamStatus[] {
+  const all = dnsReport?.forwarding.zones.flatMap(({ upstreams }) => upstreams) ?? [];
   return [...new Map(all.map((each) => [each.upstream, each])).values()];
 }
 
@@ -125,6 +140,9 @@ function report(value: (report: DnsReport) => number): (sources: MetricSources) 
 }
 
 /** Yields a value for each zone. Zone names have a trailing dot, as in DC/OS. */
-function* mapped<T, V>(by: ReadonlyMap<Name, T> | undefined, value: (each: T) => V): Generator<readonly [string, V]> {
-  for (const [zone, each] of by ?? []) yield [`${zone}.`, value(each)];
+function* mapZones<T, V>(
+  byZone: ReadonlyMap<Name, T> | undefined,
+  value: (each: T) => V,
+): Generator<readonly [string, V]> {
+  for (const [zone, each] of byZone ?? []) yield [`${zone}.`, value(each)];
 }

@@ -1,5 +1,5 @@
 import { ResolvConfFile } from "../../dns/resolv-conf-file.ts";
-import { dnsSettings } from "../../dns/settings.ts";
+import { parseDnsSettings } from "../../dns/settings.ts";
 import type { ManagedResource } from "../../host/cleanup/resource.ts";
 import type { Config } from "../../host/config.ts";
 import type { Files } from "../../lib/files.ts";
@@ -11,7 +11,7 @@ const RESOLVER_PORT = 53;
 /** Restores a resolv.conf that the agent managed under previous settings. A file that the operator wrote with
  *  `dns resolvconf --apply` is not recorded, so it is left alone. */
 export function releasePreviousResolvConf(config: Config, files: Files): void {
-  const { resolvConf, port } = dnsSettings(config);
+  const { resolvConf, port } = parseDnsSettings(config);
   const current = resolvConf.isKept && port === RESOLVER_PORT ? resolvConf.path : undefined;
   const history = openHistory(config, files);
   if (current !== undefined) history.add(current);
@@ -23,7 +23,7 @@ export function releasePreviousResolvConf(config: Config, files: Files): void {
 
 /** Lists the managed resolv.conf files, at the configured path and at previous ones. */
 export function resolvConfResources(config: Config, files: Files): ManagedResource[] {
-  const { resolvConf } = dnsSettings(config);
+  const { resolvConf } = parseDnsSettings(config);
   return [resolvConf.path, ...openHistory(config, files).previous(resolvConf.path)].flatMap((path) => {
     const file = new ResolvConfFile({ ...resolvConf, path });
     return file.isManaged() ? [{ what: `our ${path}`, remove: () => void file.restore() }] : [];

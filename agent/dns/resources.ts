@@ -1,5 +1,5 @@
 import { DnsReconciler } from "../../dns/apply.ts";
-import { dnsSettings } from "../../dns/settings.ts";
+import { parseDnsSettings } from "../../dns/settings.ts";
 import type { Host } from "../../host/cleanup/host.ts";
 import type { ManagedResource } from "../../host/cleanup/resource.ts";
 import { isAlive, terminateProcesses } from "../../host/process.ts";
@@ -13,13 +13,15 @@ const GRACE_MS = 5000;
 /** Lists resolv.conf first so that cleanup restores it before removing the DNS addresses. */
 export function dnsResources(host: Host): ManagedResource[] {
   const { config, kernel } = host;
-  const { device, port, addresses, untracked } = dnsSettings(config);
+  const { device, port, addresses, untracked } = parseDnsSettings(config);
   const reconciler = new DnsReconciler({ kernel, device, addresses, untracked, port });
-  const kept = reconciler.listResources();
+  const kernelResources = reconciler.listResources();
   return [
     ...resolvConfResources(config, host.files),
     ...standbyResources(host),
-    ...(kept.length === 0 ? [] : [{ what: kept.join(" and "), remove: () => void reconciler.remove() }]),
+    ...(kernelResources.length === 0
+      ? []
+      : [{ what: kernelResources.join(" and "), remove: () => void reconciler.remove() }]),
   ];
 }
 

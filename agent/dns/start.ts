@@ -1,14 +1,14 @@
 import type { FeatureState } from "../../api/state.ts";
-import { mesosCaller } from "../../cluster/mesos-sources.ts";
+import { createMesosCaller } from "../../cluster/mesos-sources.ts";
 import type { ClusterSource } from "../../cluster/source.ts";
 import { AgentDns } from "../../dns/agent-dns.ts";
-import { listenOf, type MesosDnsConfig } from "../../dns/mesos/config.ts";
-import { dnsSettings } from "../../dns/settings.ts";
+import { getListenEndpoints, type MesosDnsConfig } from "../../dns/mesos/config.ts";
+import { parseDnsSettings } from "../../dns/settings.ts";
 import type { NodeFact } from "../../facts/fact.ts";
 import type { Config } from "../../host/config.ts";
 import { findStandby, stopStandby } from "../../host/standby.ts";
 import type { Kernel } from "../../kernel/kernel.ts";
-import { vipRanges, vipSettings } from "../../l4lb/settings.ts";
+import { parseVipSettings, vipRanges } from "../../l4lb/settings.ts";
 import { formatPrefix } from "../../lib/address.ts";
 import { systemClock } from "../../lib/clock.ts";
 import type { Files } from "../../lib/files.ts";
@@ -16,10 +16,10 @@ import type { Log } from "../../lib/log.ts";
 import type { Retries } from "../../lib/retries.ts";
 import { waitAtMost } from "../../lib/time-limit.ts";
 import type { AppliedOverlay, RunningFeature, StopReason } from "../feature.ts";
-import { agentMesosDns } from "./agent-mesos-dns.ts";
+import { loadEmbeddedMesosDnsConfig } from "./agent-mesos-dns.ts";
 import { startStandby } from "./handover.ts";
 import { MesosDns } from "./mesos-dns.ts";
-import { agentCaller } from "./mesos-state.ts";
+import { createEmbeddedCaller } from "./mesos-state.ts";
 import { releasePreviousResolvConf } from "./resolv-conf.ts";
 
 export interface DnsParts {
@@ -41,11 +41,11 @@ export class RunningDns implements RunningFeature {
   readonly state: Pick<FeatureState, "dns">;
   readonly #parts: DnsParts;
   readonly #mesosDns: MesosDns | undefined;
-  readonly #mesosNamed = Promise.withResolvers<void>();
-  readonly #expectedNames: Promise<unknown>[] = [this.#mesosNamed.promise];
+  readonly #mesosNamesLoaded = Promise.withResolvers<void>();
+  readonly #expectedNames: Promise<unknown>[] = [this.#mesosNamesLoaded.promise];
   readonly #unsubscribe: () => void;
-  readonly #ending = Promise.withResolvers<void>();
-  #hasEnded = false;
+  readonly #stopRequested = Promise.withResolvers<void>();
+  #isStopped = false;
   /** The overlay ranges last passed to the server. */
   #overlays: string | undefined;
 
@@ -55,27 +55,29 @@ export class RunningDns implements RunningFeature {
     const { view } = source.facts;
     this.#parts = parts;
     const mesosConfig =
-      config.mesos_dns === "on" ? agentMesosDns(config, Math.floor(systemClock.now() / 1000)) : undefined;
+      config.mesos_dns === "on" ? loadEmbeddedMesosDnsConfig(config, Math.floor(systemClock.now() / 1000)) : undefined;
     const mesosDns = mesosConfig && this.#makeMesosDns(mesosConfig);
     this.#mesosDns = mesosDns;
-    const settings = dnsSettings(config);
+    const settings = parseDnsSettings(config);
     void retries.attempt("restore the previous dns_resolv_conf", () => releasePreviousResolvConf(config, files));
     this.dns = new AgentDns({
       settings,
-      vipRanges: vipRanges(vipSettings(config)),
+      vipRanges: vipRanges(parseVipSettings(config)),
       kernel,
       log,
       node: source.self.id,
       view,
       ...(mesosDns &&
-        mesosConfig && { mesos: { zone: mesosDns.zone, listen: mesosConfig.DnsOn ? listenOf(mesosConfig) : [] } }),
+        mesosConfig && {
+          mesos: { zone: mesosDns.zone, listen: mesosConfig.DnsOn ? getListenEndpoints(mesosConfig) : [] },
+        }),
     });
     const state = this.dns.state();
     this.state = { dns: () => state };
     const known = source.current()?.cluster;
     if (known !== undefined) this.overlayApplied({ cluster: known });
     mesosDns?.start();
-    if (mesosDns === undefined) this.#mesosNamed.resolve();
+    if (mesosDns === undefined) this.#mesosNamesLoaded.resolve();
     // Refresh ahead of the polling interval when gossip reports a leader or task change.
     this.#unsubscribe = view.subscribe(({ tasks, nodes }) => {
       if (nodes.changed.some(({ before, after }) => hasLeaderChanged(before.fact, after.fact))) mesosDns?.refresh();
@@ -106,22 +108,22 @@ export class RunningDns implements RunningFeature {
     const { files, config } = this.#parts;
     const hasStandby = findStandby(files, config.run_dir) !== undefined;
     const all = Promise.all(this.#expectedNames);
-    if (hasStandby) await waitAtMost(TAKEOVER_TIMEOUT_MS, Promise.race([all, this.#ending.promise]));
-    if (this.#hasEnded) return;
+    if (hasStandby) await waitAtMost(TAKEOVER_TIMEOUT_MS, Promise.race([all, this.#stopRequested.promise]));
+    if (this.#isStopped) return;
     this.dns.listen();
     if (!hasStandby) return;
     const deadline = systemClock.monotonic() + TAKEOVER_TIMEOUT_MS;
-    while (!this.#hasEnded && !this.dns.isListening() && systemClock.monotonic() < deadline)
+    while (!this.#isStopped && !this.dns.isListening() && systemClock.monotonic() < deadline)
       await Bun.sleep(POLL_INTERVAL_MS);
-    if (!this.#hasEnded) stopStandby(files, config.run_dir);
+    if (!this.#isStopped) stopStandby(files, config.run_dir);
   }
 
   /** On a restart, starts a standby responder that answers queries until the next agent takes over. */
   async stop(reason: StopReason): Promise<void> {
     const { config, files, log } = this.#parts;
     const { run_dir: runDir } = config;
-    this.#hasEnded = true;
-    this.#ending.resolve();
+    this.#isStopped = true;
+    this.#stopRequested.resolve();
     this.#unsubscribe();
     await this.#mesosDns?.stop();
     // If this agent never started serving, leave the existing standby running.
@@ -140,12 +142,12 @@ export class RunningDns implements RunningFeature {
       sourceRule: "together",
       files,
       log,
-      caller: agentCaller(config, mesosCaller(this.#parts.config, files, systemClock)),
+      caller: createEmbeddedCaller(config, createMesosCaller(this.#parts.config, files, systemClock)),
       onProblem: (problem) => this.dns.noteProblem("Mesos-DNS", problem),
       onName: (name, records) => this.dns.setMesosName(name, records),
       onRead: () => {
         this.dns.completeMesosNames();
-        this.#mesosNamed.resolve();
+        this.#mesosNamesLoaded.resolve();
       },
     });
   }

@@ -8,7 +8,11 @@ import { bridgeName, rangeOf } from "../../overlay/subnet.ts";
  * Returns the Docker address pools of node `self`. Docker gets the upper half of each subnet and CNI the lower half.
  * `networks` describes the overlays as applied on this node, without any unsupported address family.
  */
-export function dockerOverlays(cluster: Cluster, self: string, networks: readonly LocalNetwork[]): DockerOverlay[] {
+export function buildDockerOverlays(
+  cluster: Cluster,
+  self: string,
+  networks: readonly LocalNetwork[],
+): DockerOverlay[] {
   const node = cluster.nodes.find(({ name }) => name === self);
   return cluster.overlays.flatMap((overlay) => {
     const network = networks.find(({ name }) => name === overlay.name);
@@ -16,7 +20,7 @@ export function dockerOverlays(cluster: Cluster, self: string, networks: readonl
     if (network === undefined || subnets === undefined) return [];
     const families = new Set(network.ranges.map(({ subnet }) => subnet.ip.family));
     const pools = [subnets.v4, subnets.v6].flatMap((subnet) =>
-      subnet !== undefined && families.has(subnet.ip.family) ? poolOf(overlay, subnet) : [],
+      subnet !== undefined && families.has(subnet.ip.family) ? buildDockerPool(overlay, subnet) : [],
     );
     if (pools.length === 0) return [];
     const { name, mtu, inside } = network;
@@ -24,7 +28,7 @@ export function dockerOverlays(cluster: Cluster, self: string, networks: readonl
   });
 }
 
-function poolOf(overlay: Overlay, subnet: Prefix): DockerPool[] {
+function buildDockerPool(overlay: Overlay, subnet: Prefix): DockerPool[] {
   const [, pool] = halves(subnet);
   const gateway = offsetIp(firstOf(pool), 1);
   const range = rangeOf(overlay, subnet.ip.family)?.subnet;

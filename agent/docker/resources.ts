@@ -1,5 +1,5 @@
 import { DockerDriver } from "../../cnm-driver/driver.ts";
-import { DRIVER, dockerEngine, type Engine, type EngineNetwork, MANAGED } from "../../cnm-driver/engine.ts";
+import { createDockerEngine, DRIVER, type Engine, type EngineNetwork, MANAGED } from "../../cnm-driver/engine.ts";
 import { openPluginSocket } from "../../cnm-driver/socket.ts";
 import type { Host } from "../../host/cleanup/host.ts";
 import type { ManagedResource } from "../../host/cleanup/resource.ts";
@@ -8,7 +8,7 @@ import { systemClock } from "../../lib/clock.ts";
 import { messageOf } from "../../lib/error.ts";
 import type { Log } from "../../lib/log.ts";
 
-const USER_NETWORK = 'a user created this network; set "docker" to "on" and run `docker network rm` first';
+const USER_NETWORK_REASON = 'a user created this network; set "docker" to "on" and run `docker network rm` first';
 
 /** Lists the driver's Docker networks and stored records. Empty if the driver has never run. */
 export async function dockerResources(
@@ -20,14 +20,14 @@ export async function dockerResources(
   const { docker_dir: stateDir, data_dir: dataDir, docker_socket: socket } = config;
   if (files.stat(stateDir) === undefined) return [];
   const driver = new DockerDriver({ kernel, files, clock: systemClock, log, stateDir, dataDir, bootId: bootId() });
-  const engine = dockerEngine(socket);
+  const engine = createDockerEngine(socket);
   const listed = await listNetworks(engine);
-  const known = typeof listed === "string" ? [] : listed.filter((network) => network.driver === DRIVER);
-  const records = driver.store.networks().filter(({ id }) => known.every((network) => network.id !== id));
+  const driverNetworks = typeof listed === "string" ? [] : listed.filter((network) => network.driver === DRIVER);
+  const records = driver.store.networks().filter(({ id }) => driverNetworks.every((network) => network.id !== id));
   return [
-    ...known.map((network) => ({
+    ...driverNetworks.map((network) => ({
       ...networkResource(network, engine, driver, config.docker_plugin_socket),
-      ...(keepUserNetworks && network.labels[MANAGED] === undefined && { inUse: USER_NETWORK }),
+      ...(keepUserNetworks && network.labels[MANAGED] === undefined && { inUse: USER_NETWORK_REASON }),
     })),
     ...records.map(
       ({ id, overlay }): ManagedResource => ({

@@ -1,5 +1,5 @@
 import { DockerDriver } from "../../cnm-driver/driver.ts";
-import { dockerEngine } from "../../cnm-driver/engine.ts";
+import { createDockerEngine } from "../../cnm-driver/engine.ts";
 import { Reconciler } from "../../cnm-driver/reconcile.ts";
 import { Repairer } from "../../cnm-driver/repair.ts";
 import { openPluginSocket, type PluginSocket } from "../../cnm-driver/socket.ts";
@@ -14,7 +14,7 @@ import type { Retries } from "../../lib/retries.ts";
 import { listListeningSockets } from "../diagnosis/containers.ts";
 import { findPortHolder } from "../diagnosis/port-holder.ts";
 import type { AppliedOverlay, RunningFeature } from "../feature.ts";
-import { dockerOverlays } from "./overlays.ts";
+import { buildDockerOverlays } from "./overlays.ts";
 
 const MIN_GAP_MS = 500;
 const MAX_GAP_MS = 5000;
@@ -54,7 +54,7 @@ export async function startDocker(parts: DockerParts): Promise<DockerService> {
     dataDir: config.data_dir,
     bootId,
     listeners: () => kernel.enter(listListeningSockets),
-    portHolder,
+    portHolder: describePortHolder,
   });
   files.makeDirectory(config.docker_plugin_socket.replace(/\/[^/]*$/, "") || "/");
   const socket = openPluginSocket(config.docker_plugin_socket, (method, text) => driver.answer(method, text));
@@ -62,7 +62,7 @@ export async function startDocker(parts: DockerParts): Promise<DockerService> {
   return new Service(parts, clock, driver, socket);
 }
 
-function portHolder(address: string, port: number): string | undefined {
+function describePortHolder(address: string, port: number): string | undefined {
   const holder = findPortHolder(address, port);
   return holder && `${holder.program} (process ${holder.pid})`;
 }
@@ -72,7 +72,7 @@ class Service implements DockerService {
   readonly #socket: PluginSocket;
   /** Two separate loops, so that an unresponsive engine cannot delay kernel repairs. */
   readonly #loops: readonly Loop[];
-  #key = "";
+  #overlaysKey = "";
 
   constructor(
     { config, kernel, files, log, retries }: DockerParts,
@@ -83,7 +83,7 @@ class Service implements DockerService {
     this.#driver = driver;
     this.#socket = socket;
     const repairer = new Repairer({ kernel, files, log, driver });
-    const reconciler = new Reconciler(dockerEngine(config.docker_socket), driver, log);
+    const reconciler = new Reconciler(createDockerEngine(config.docker_socket), driver, log);
     this.#loops = [
       startReconcileLoop(clock, retries, "reconcile the kernel state of Docker networks", async () => {
         const overlays = driver.overlays.current();
@@ -99,10 +99,10 @@ class Service implements DockerService {
   }
 
   overlayApplied({ cluster, node, networks }: AppliedOverlay): void {
-    const overlays = dockerOverlays(cluster, node, networks);
+    const overlays = buildDockerOverlays(cluster, node, networks);
     const key = JSON.stringify(overlays, (_key, value) => (typeof value === "bigint" ? String(value) : value));
-    if (key === this.#key) return;
-    this.#key = key;
+    if (key === this.#overlaysKey) return;
+    this.#overlaysKey = key;
     this.#driver.overlays.set(overlays);
     for (const loop of this.#loops) loop.request();
   }

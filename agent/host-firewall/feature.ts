@@ -1,7 +1,7 @@
 import { clusterFeature } from "../cluster/feature.ts";
 import { dockerFeature } from "../docker/feature.ts";
 import type { Feature } from "../feature.ts";
-import { mappedBridges } from "./mapped-bridges.ts";
+import { listPortMapperBridges } from "./mapped-bridges.ts";
 
 /** Allows cluster and container traffic through firewalld, ufw and iptables. */
 export const hostFirewallFeature: Feature = {
@@ -14,7 +14,7 @@ export const hostFirewallFeature: Feature = {
     const { startHostFirewall } = await import("./start.ts");
     const firewall = startHostFirewall({
       ...context,
-      otherBridges: () => [...(docker?.bridges() ?? []), ...mappedBridges(files, config.cni_dir)],
+      otherBridges: () => [...(docker?.bridges() ?? []), ...listPortMapperBridges(files, config.cni_dir)],
     });
     return {
       overlayApplied: ({ cluster, networks }) => firewall.update(cluster, networks, source.self.addresses),

@@ -1,21 +1,21 @@
 import {
   closeFirewalld,
-  firewalldEntries,
   firewalldMarkerDir,
+  listFirewalldEntries,
   podmanMarkerDir,
 } from "../../firewall/host/firewalld.ts";
-import { iptablesRemovals } from "../../firewall/host/iptables.ts";
+import { buildIptablesRemovals } from "../../firewall/host/iptables.ts";
 import type { Host } from "../../host/cleanup/host.ts";
 import type { ManagedResource } from "../../host/cleanup/resource.ts";
 import { openDBus } from "../../lib/dbus.ts";
 
 /** Lists the managed host firewall rules. Running containers need them, so remove container links first. */
 export function firewallResources({ config, kernel, files }: Host): ManagedResource[] {
-  const notes = [firewalldMarkerDir(config.state_dir), podmanMarkerDir(config.state_dir)];
-  const entries = notes.flatMap((directory) => firewalldEntries(files, directory));
+  const markerDirs = [firewalldMarkerDir(config.state_dir), podmanMarkerDir(config.state_dir)];
+  const entries = markerDirs.flatMap((directory) => listFirewalldEntries(files, directory));
   return [
     ...(["ip", "ip6"] as const).flatMap((family) => {
-      const commands = iptablesRemovals(kernel, family);
+      const commands = buildIptablesRemovals(kernel, family);
       if (commands.length === 0) return [];
       return { what: `dcos-net chains in table ${family} filter`, remove: () => kernel.nftables.run(commands) };
     }),
@@ -27,7 +27,7 @@ export function firewallResources({ config, kernel, files }: Host): ManagedResou
             async remove() {
               const bus = await openDBus();
               try {
-                for (const directory of notes) await closeFirewalld(bus, files, directory);
+                for (const directory of markerDirs) await closeFirewalld(bus, files, directory);
               } finally {
                 bus?.close();
               }

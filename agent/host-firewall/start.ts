@@ -1,6 +1,6 @@
 import { firewalldMarkerDir, hasFirewalld, openFirewalld } from "../../firewall/host/firewalld.ts";
 import { openIptables } from "../../firewall/host/iptables.ts";
-import type { Opening } from "../../firewall/host/opening.ts";
+import type { AllowedTraffic } from "../../firewall/host/opening.ts";
 import type { Config } from "../../host/config.ts";
 import type { Kernel } from "../../kernel/kernel.ts";
 import { formatIp } from "../../lib/address.ts";
@@ -39,21 +39,21 @@ export interface HostFirewall {
 
 export function startHostFirewall(parts: HostFirewallParts): HostFirewall {
   const { config, kernel, files, log, clock = systemClock, otherBridges } = parts;
-  let known: Parameters<HostFirewall["update"]> | undefined;
+  let lastUpdate: Parameters<HostFirewall["update"]> | undefined;
   const bridges = new BridgesInUse(kernel);
   /** Ruleset generation and desired state after the last successful pass. A pass is skipped if neither has changed. */
-  let settled = "";
-  const pass = async (): Promise<void> => {
-    if (known === undefined) return;
-    const opening = openingOf(config, kernel, known, [...otherBridges(), ...bridges.scan()]);
+  let appliedState = "";
+  const runPass = async (): Promise<void> => {
+    if (lastUpdate === undefined) return;
+    const opening = buildOpening(config, kernel, lastUpdate, [...otherBridges(), ...bridges.scan()]);
     const state = () => `${kernel.nftables.generation()} ${JSON.stringify(opening)}`;
-    if (state() === settled) return;
+    if (state() === appliedState) return;
     if (openIptables(kernel, opening)) log.info("iptables opened for the overlays", { links: opening.links });
     if (hasFirewalld(kernel)) await reconcileFirewalld(files, log, firewalldMarkerDir(config.state_dir), opening);
-    settled = state();
+    appliedState = state();
   };
   const loop = startLoop({
-    run: pass,
+    run: runPass,
     clock,
     random: Math.random,
     minGapMs: MIN_GAP_MS,
@@ -68,41 +68,41 @@ export function startHostFirewall(parts: HostFirewallParts): HostFirewall {
   });
   return {
     update(...next) {
-      known = next;
+      lastUpdate = next;
       loop.request();
     },
     stop: () => loop.stop(),
   };
 }
 
-async function reconcileFirewalld(files: Files, log: Log, notes: string, opening: Opening): Promise<void> {
+async function reconcileFirewalld(files: Files, log: Log, markerDir: string, opening: AllowedTraffic): Promise<void> {
   const bus = await openDBus();
   if (bus === undefined) return;
   try {
-    const changes = await openFirewalld(bus, files, notes, opening);
+    const changes = await openFirewalld(bus, files, markerDir, opening);
     if (changes.length > 0) log.info("firewalld opened for the overlays", { changes });
   } finally {
     bus.close();
   }
 }
 
-function openingOf(
+function buildOpening(
   config: Config,
   kernel: Kernel,
   [cluster, networks, addresses]: Parameters<HostFirewall["update"]>,
   others: readonly string[],
-): Opening {
+): AllowedTraffic {
   const docker = config.docker === "on" ? networks.map(({ name }) => bridgeName("d", name)) : [];
   const bridges = [...new Set([...networks.map(({ bridge }) => bridge), ...docker, ...others])].sort();
-  const own = kernel.addresses().filter(({ address }) => addresses.includes(formatIp(address.ip)));
-  const isAlone = config.cluster_secret_file === "";
+  const underlayAddresses = kernel.addresses().filter(({ address }) => addresses.includes(formatIp(address.ip)));
+  const isStaticCluster = config.cluster_secret_file === "";
   return {
     links: networks.length === 0 ? bridges : [...bridges, `vtep${cluster.vni}`],
     ports: [
       { protocol: "udp", port: cluster.port },
-      ...(isAlone ? [] : (["udp", "tcp"] as const).map((protocol) => ({ protocol, port: config.gossip_port }))),
+      ...(isStaticCluster ? [] : (["udp", "tcp"] as const).map((protocol) => ({ protocol, port: config.gossip_port }))),
     ],
-    uplinks: [...new Set(own.map(({ dev }) => dev))].sort(),
+    uplinks: [...new Set(underlayAddresses.map(({ dev }) => dev))].sort(),
   };
 }
 

@@ -38,13 +38,13 @@ function findAttachedNetns(kernel: Kernel, container: string): string | undefine
 function hasLink(kernel: Kernel, path: string, index: number, peer: number): boolean {
   const netns = kernel.openNetns(path);
   if (netns === undefined) return false;
-  const inside = kernel.within(netns);
-  const home = kernel.netns();
+  const containerKernel = kernel.within(netns);
+  const hostNetns = kernel.netns();
   try {
-    return inside.linkAt(index)?.peer === peer && inside.enter(() => isPeerInNetns(index, home));
+    return containerKernel.linkAt(index)?.peer === peer && containerKernel.enter(() => isPeerInNetns(index, hostNetns));
   } finally {
-    inside.close();
+    containerKernel.close();
     netns.close();
-    home.close();
+    hostNetns.close();
   }
 }

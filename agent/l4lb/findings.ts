@@ -28,7 +28,8 @@ function* findIdleVips(rows: Iterable<VipRow>): Generator<IdleVip> {
   for (const { vip, service, members, lost } of rows) {
     if (!lost && service.backends.some(({ weight }) => weight > 0)) continue;
     const { place, port } = vip;
-    const count = (is: (member: VipRow["members"][number]) => boolean): number => members.filter(is).length;
+    const count = (predicate: (member: VipRow["members"][number]) => boolean): number =>
+      members.filter(predicate).length;
     yield {
       vip: `${place.kind === "name" ? place.name : place.ip}:${port}`,
       tasks: members.length,

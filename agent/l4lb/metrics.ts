@@ -1,7 +1,7 @@
 import { countBy, counter, gauge, labelled, type Metric, type MetricSources } from "../../api/metric.ts";
 import type { VipMetrics } from "../../l4lb/metric.ts";
 import type { VipReport } from "../../l4lb/report.ts";
-import { backendsOf, type VipRow } from "../../l4lb/row.ts";
+import { collectBackends, type VipRow } from "../../l4lb/row.ts";
 import { serviceName } from "../../l4lb/service.ts";
 
 const DATAPLANES = ["nftables", "socket", "ipvs"] as const;
@@ -52,8 +52,10 @@ export const VIP_METRICS: readonly Metric[] = [
   ),
   gauge("dcos_net_l4lb_local_backends", "Number of backends that run on this node.", (sources) => {
     const self = sources.state.self.id;
-    const isHere = ({ members }: Pick<VipRow, "members">): boolean => members.some(({ fact }) => fact.owner === self);
-    return fromReport((vips) => sum(vips, (row) => (isHere(row) ? backendsOf(row).filter(isHere).length : 0)))(sources);
+    const isLocal = ({ members }: Pick<VipRow, "members">): boolean => members.some(({ fact }) => fact.owner === self);
+    return fromReport((vips) => sum(vips, (row) => (isLocal(row) ? collectBackends(row).filter(isLocal).length : 0)))(
+      sources,
+    );
   }),
   labelled("gauge", "dcos_net_l4lb_drained_backends", "cause", "Number of drained backends.", ({ state }) => {
     const vips = state.vips()?.current();
@@ -133,7 +135,7 @@ export const VIP_METRICS: readonly Metric[] = [
     "dcos_net_l4lb_connections",
     "vip",
     `Number of active connections for each of the ${MAX_VIP_SERIES} busiest services.`,
-    connections,
+    countConnections,
   ),
 ];
 
@@ -154,7 +156,7 @@ function sum(vips: VipReport, value: (row: VipRow) => number): number {
   return total;
 }
 
-function connections({ state }: MetricSources): [string, number][] {
+function countConnections({ state }: MetricSources): [string, number][] {
   const vips = state.vips()?.current();
   if (vips === undefined || !vips.isSettled) return [];
   const all = vips.cachedCounters().map(({ key, backends }): [string, number] => {

@@ -1,7 +1,7 @@
 import type { Config } from "../../host/config.ts";
 import type { Kernel } from "../../kernel/kernel.ts";
 import type { DataplaneKind } from "../../l4lb/dataplane.ts";
-import { openersOf } from "../../l4lb/dataplanes/openers.ts";
+import { createDataplaneFactories } from "../../l4lb/dataplanes/openers.ts";
 import type { Files } from "../../lib/files.ts";
 import { PathHistory } from "../../lib/path-history.ts";
 
@@ -33,7 +33,7 @@ export function releaseBpfDirs(environment: Environment, current: string | undef
 }
 
 function removeObjects(config: Config, kernel: Kernel, kind: DataplaneKind): void {
-  const dataplane = openersOf(config).get(kind)?.(kernel);
+  const dataplane = createDataplaneFactories(config).get(kind)?.(kernel);
   try {
     dataplane?.remove();
   } finally {

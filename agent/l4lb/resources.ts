@@ -1,10 +1,10 @@
 import type { Host } from "../../host/cleanup/host.ts";
 import type { ManagedResource } from "../../host/cleanup/resource.ts";
-import { outlineOf } from "../../host/cleanup/tables.ts";
+import { readTableOutline } from "../../host/cleanup/tables.ts";
 import type { DataplaneKind } from "../../l4lb/dataplane.ts";
 import { IPVS_TABLE } from "../../l4lb/dataplanes/ipvs-firewall.ts";
 import { L4LB_TABLE } from "../../l4lb/dataplanes/nftables-table.ts";
-import { openersOf } from "../../l4lb/dataplanes/openers.ts";
+import { createDataplaneFactories } from "../../l4lb/dataplanes/openers.ts";
 import { UsedDataplanes } from "../../l4lb/used-dataplanes.ts";
 import { removeDataplane } from "./remove-dataplane.ts";
 
@@ -15,13 +15,13 @@ export function vipResources({
   files,
 }: Host): (ManagedResource & { readonly dataplane: DataplaneKind })[] {
   const used = new UsedDataplanes(files, config.state_dir);
-  const signs: Readonly<Record<DataplaneKind, boolean>> = {
-    nftables: outlineOf(kernel, "inet", L4LB_TABLE) !== undefined,
-    ipvs: outlineOf(kernel, "inet", IPVS_TABLE) !== undefined,
+  const hasKernelObjects: Readonly<Record<DataplaneKind, boolean>> = {
+    nftables: readTableOutline(kernel, "inet", L4LB_TABLE) !== undefined,
+    ipvs: readTableOutline(kernel, "inet", IPVS_TABLE) !== undefined,
     socket: files.stat(config.l4lb_bpf_dir) !== undefined,
   };
-  return [...openersOf(config).keys()]
-    .filter((kind) => signs[kind] || used.others(undefined).includes(kind))
+  return [...createDataplaneFactories(config).keys()]
+    .filter((kind) => hasKernelObjects[kind] || used.others(undefined).includes(kind))
     .map((kind) => ({
       dataplane: kind,
       what: `virtual IPs in data plane ${kind}`,

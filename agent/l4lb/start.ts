@@ -5,11 +5,11 @@ import type { Config } from "../../host/config.ts";
 import type { Kernel } from "../../kernel/kernel.ts";
 import { chooseDataplane } from "../../l4lb/choose-dataplane.ts";
 import type { DataplaneKind } from "../../l4lb/dataplane.ts";
-import { openersOf } from "../../l4lb/dataplanes/openers.ts";
+import { createDataplaneFactories } from "../../l4lb/dataplanes/openers.ts";
 import type { ClaimUpdate } from "../../l4lb/own-claims.ts";
 import type { PublishedName } from "../../l4lb/published.ts";
 import type { VipState } from "../../l4lb/report.ts";
-import { type VipSettings, vipSettings } from "../../l4lb/settings.ts";
+import { parseVipSettings, type VipSettings } from "../../l4lb/settings.ts";
 import { UsedDataplanes } from "../../l4lb/used-dataplanes.ts";
 import { Vips } from "../../l4lb/vips.ts";
 import { formatIp } from "../../lib/address.ts";
@@ -40,7 +40,7 @@ type RemovalDependencies = Omit<VipDependencies, "source" | "dns">;
 
 /** Removes the kernel objects of all recorded data planes when virtual IPs are disabled. */
 export function removeVips(parts: RemovalDependencies): void {
-  removeOthers(parts, new UsedDataplanes(parts.files, parts.config.state_dir), undefined);
+  removeOtherDataplanes(parts, new UsedDataplanes(parts.files, parts.config.state_dir), undefined);
 }
 
 /** Runs the agent's virtual IPs. Retries periodically until a data plane is available. */
@@ -50,21 +50,21 @@ export class RunningVips implements VipState {
   readonly #used: UsedDataplanes;
   #vips: Vips | undefined;
   #problem: string | undefined;
-  #retry: Cancel | undefined;
-  readonly #named = Promise.withResolvers<void>();
+  #cancelRetry: Cancel | undefined;
+  readonly #namesPublished = Promise.withResolvers<void>();
   #onChange = () => {};
 
   /** Throws an `invalid` NetError if a setting is invalid. */
   constructor(parts: VipDependencies) {
     this.#parts = parts;
-    this.#settings = vipSettings(parts.config);
+    this.#settings = parseVipSettings(parts.config);
     this.#used = new UsedDataplanes(parts.files, parts.config.state_dir);
     this.#tryStart();
   }
 
   /** Resolves once all virtual IP names are published, or when startup fails. */
   get named(): Promise<void> {
-    return this.#named.promise;
+    return this.#namesPublished.promise;
   }
 
   current(): Vips | undefined {
@@ -81,7 +81,7 @@ export class RunningVips implements VipState {
   }
 
   async stop(): Promise<void> {
-    this.#retry?.();
+    this.#cancelRetry?.();
     await this.#vips?.stop();
   }
 
@@ -94,8 +94,8 @@ export class RunningVips implements VipState {
       const problem = messageOf(error);
       if (problem !== this.#problem) log.error("no virtual IPs", { problem });
       this.#problem = problem;
-      this.#named.resolve();
-      this.#retry = systemClock.schedule(RETRY_MS, () => this.#tryStart());
+      this.#namesPublished.resolve();
+      this.#cancelRetry = systemClock.schedule(RETRY_MS, () => this.#tryStart());
     }
     this.#onChange();
   }
@@ -103,8 +103,8 @@ export class RunningVips implements VipState {
   #start(): Vips {
     const { config, kernel, log, source, dns, retries } = this.#parts;
     // Skip the self-test if nftables has worked on this node before. The test would delay every restart.
-    const isNew = config.l4lb === "auto" && !this.#used.others(undefined).includes("nftables");
-    const openers = isNew ? withSelfTest(openersOf(config)) : openersOf(config);
+    const needsSelfTest = config.l4lb === "auto" && !this.#used.others(undefined).includes("nftables");
+    const openers = needsSelfTest ? withSelfTest(createDataplaneFactories(config)) : createDataplaneFactories(config);
     const chosen = chooseDataplane(openers, kernel, config.l4lb === "off" ? "auto" : config.l4lb);
     const { kind } = chosen.dataplane;
     this.#used.add(kind);
@@ -120,14 +120,14 @@ export class RunningVips implements VipState {
       view: source.facts.view,
       log,
       isComplete: () => source.isSettled,
-      publish: (updates) => publish(source.facts, updates, log),
+      publish: (updates) => publishClaims(source.facts, updates, log),
       name: (names) => publishNames(dns, names),
       onSettled: () => {
-        this.#named.resolve();
+        this.#namesPublished.resolve();
         void retries.attempt("clean up the previous l4lb_bpf_dir", () =>
           releaseBpfDirs(this.#parts, config.l4lb_bpf_dir),
         );
-        return removeOthers(this.#parts, this.#used, kind);
+        return removeOtherDataplanes(this.#parts, this.#used, kind);
       },
       onChange: () => this.#onChange(),
       clock: systemClock,
@@ -137,7 +137,11 @@ export class RunningVips implements VipState {
 }
 
 /** Removes all recorded data planes except `kept`. Returns true if there were any. */
-function removeOthers(parts: RemovalDependencies, used: UsedDataplanes, kept: DataplaneKind | undefined): boolean {
+function removeOtherDataplanes(
+  parts: RemovalDependencies,
+  used: UsedDataplanes,
+  kept: DataplaneKind | undefined,
+): boolean {
   const { log, retries } = parts;
   const others = used.others(kept);
   for (const kind of others) {
@@ -150,7 +154,7 @@ function removeOthers(parts: RemovalDependencies, used: UsedDataplanes, kept: Da
   return others.length > 0;
 }
 
-function publish({ publisher }: NodeFacts, updates: readonly ClaimUpdate[], log: Log): void {
+function publishClaims({ publisher }: NodeFacts, updates: readonly ClaimUpdate[], log: Log): void {
   for (const { key, claim } of updates) {
     const { name, family } = key;
     try {

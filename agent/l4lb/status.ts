@@ -4,7 +4,7 @@ import type { VipState } from "../../l4lb/report.ts";
 const MAX_PROBLEMS = 20;
 
 /** Builds the virtual IP section of the agent status. */
-export function vipStatusOf(state: VipState): VipStatus {
+export function buildVipStatus(state: VipState): VipStatus {
   const vips = state.current();
   const failure = state.problem();
   const { changes, repairs } = vips?.metrics ?? { changes: 0, repairs: 0 };

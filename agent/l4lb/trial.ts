@@ -1,13 +1,13 @@
 import { ScratchNamespaces, TrialNetwork } from "../../host/trial-network.ts";
 import type { Kernel } from "../../kernel/kernel.ts";
-import type { Openers } from "../../l4lb/choose-dataplane.ts";
+import type { DataplaneFactories } from "../../l4lb/choose-dataplane.ts";
 
 /**
  * Makes the nftables opener test a connection in scratch namespaces first, so that `auto` falls back to the next data
  * plane if the test fails. The other data planes cannot be tested in isolation because they affect the cgroup and
  * containers.
  */
-export function withSelfTest(openers: Openers): Openers {
+export function withSelfTest(openers: DataplaneFactories): DataplaneFactories {
   const open = openers.get("nftables");
   if (open === undefined) return openers;
   return new Map(openers).set("nftables", (kernel: Kernel) => {

@@ -3,7 +3,7 @@ import type { Config } from "../../host/config.ts";
 import { AcmeClient, type AcmeOptions, newAccountKey } from "../../l7lb/acme/client.ts";
 import { AcmeManager } from "../../l7lb/acme/manager.ts";
 import { parsePeerRequest } from "../../l7lb/acme/peer-request.ts";
-import { isCertificate, pemBlocks } from "../../l7lb/tls/pem.ts";
+import { isCertificate, parsePemBlocks } from "../../l7lb/tls/pem.ts";
 import { systemClock } from "../../lib/clock.ts";
 import { NetError } from "../../lib/error.ts";
 import type { Files } from "../../lib/files.ts";
@@ -18,7 +18,7 @@ const DIRECTORIES: Readonly<Record<string, string>> = {
 };
 const REQUEST_TIMEOUT_MS = 30_000;
 const PROBE_TIMEOUT_MS = 2000;
-const NAME = /^[a-z0-9_-]{1,63}(?:\.[a-z0-9_-]{1,63})+$/;
+const HOSTNAME_PATTERN = /^[a-z0-9_-]{1,63}(?:\.[a-z0-9_-]{1,63})+$/;
 
 export interface AcmeParts {
   readonly config: Config;
@@ -40,10 +40,10 @@ export class RunningAcme {
   constructor(parts: AcmeParts) {
     const { config, files, log, source } = parts;
     this.#parts = parts;
-    const directory = directoryOf(config.l7_acme);
+    const directory = resolveDirectoryUrl(config.l7_acme);
     const server = new URL(directory).host;
-    const folder = `${config.state_dir}/l7/acme/${server.replace(/[^\w.-]/g, "_")}`;
-    this.folder = `${folder}/certificates`;
+    const serverDir = `${config.state_dir}/l7/acme/${server.replace(/[^\w.-]/g, "_")}`;
+    this.folder = `${serverDir}/certificates`;
     files.makeDirectory(this.folder, 0o700);
     const store = {
       read: (name: string) => readTextIfExists(files, `${this.folder}/${name}.pem`),
@@ -64,17 +64,17 @@ export class RunningAcme {
           directory,
           email: config.l7_acme_email,
           clock: systemClock,
-          accountKey: loadAccountKey(files, `${folder}/account.pem`),
+          accountKey: loadAccountKey(files, `${serverDir}/account.pem`),
           sendRequest: createTransport(files, config.l7_acme_authorities),
         });
         return client.obtain(name, publish);
       },
       fetch: (node, name) => source.peerRpc.ask(node, JSON.stringify({ node: source.self.id, certificate: name })),
-      isServed: (address, name, token, answer) => isServed(address, portOf(config), name, token, answer),
+      isServed: (address, name, token, answer) => isServed(address, selectChallengePort(config), name, token, answer),
     });
     source.peerRpc.listen((request) => {
       const { node, certificate: name } = parsePeerRequest(request);
-      if (!NAME.test(name)) return undefined;
+      if (!HOSTNAME_PATTERN.test(name)) return undefined;
       // Send the private key only to a node that serves this hostname.
       const isBalancer = source.facts.view.snapshot().certificates.get(`${node}/${name}`) !== undefined;
       log.info("certificate handed on", { name, node, given: isBalancer });
@@ -86,9 +86,9 @@ export class RunningAcme {
   setHostnames(hosts: Iterable<string>): void {
     const { config, source, isCovered } = this.#parts;
     const allowed = config.l7_acme_names.split(/[\s,]+/).map((name) => name.toLowerCase());
-    const below = allowed.flatMap((name) => (name.startsWith("*.") ? [name.slice(1)] : []));
-    const used = [...hosts].filter((host) => below.some((end) => host.endsWith(end)));
-    const names = [...allowed, ...used].filter((name) => NAME.test(name) && !isCovered(name));
+    const wildcardSuffixes = allowed.flatMap((name) => (name.startsWith("*.") ? [name.slice(1)] : []));
+    const matchedHosts = [...hosts].filter((host) => wildcardSuffixes.some((suffix) => host.endsWith(suffix)));
+    const names = [...allowed, ...matchedHosts].filter((name) => HOSTNAME_PATTERN.test(name) && !isCovered(name));
     this.#manager.setHostnames(new Set(names));
     // Withdraw certificate facts left over from the agent's previous run.
     source.facts.withdrawStale(["certificate"]);
@@ -103,7 +103,7 @@ export class RunningAcme {
   }
 }
 
-function directoryOf(text: string): string {
+function resolveDirectoryUrl(text: string): string {
   const url = DIRECTORIES[text.toLowerCase()] ?? text;
   if (URL.parse(url)?.protocol === "https:") return url;
   throw new NetError("invalid", {
@@ -115,11 +115,11 @@ function directoryOf(text: string): string {
 
 /** Loads or creates the account key. The key grants full access to the account, so it never leaves this node. */
 function loadAccountKey(files: Files, path: string): string {
-  const known = readTextIfExists(files, path);
-  if (known !== undefined) return known;
-  const made = newAccountKey();
-  files.replace(path, made, 0o600);
-  return made;
+  const existingKey = readTextIfExists(files, path);
+  if (existingKey !== undefined) return existingKey;
+  const generatedKey = newAccountKey();
+  files.replace(path, generatedKey, 0o600);
+  return generatedKey;
 }
 
 /** `authorities` is the CA file that verifies the ACME server. If empty, the default trust store is used. */
@@ -129,7 +129,7 @@ function createTransport(files: Files, authorities: string): AcmeOptions["sendRe
       throw new NetError("invalid", { tried: `request ${url.slice(0, 200)}`, said: "ACME requires HTTPS" });
     }
     const ca =
-      authorities === "" ? undefined : pemBlocks(readTextIfExists(files, authorities) ?? "").filter(isCertificate);
+      authorities === "" ? undefined : parsePemBlocks(readTextIfExists(files, authorities) ?? "").filter(isCertificate);
     const response = await fetch(url, {
       method,
       redirect: "manual",
@@ -164,7 +164,7 @@ async function isServed(address: string, port: number, name: string, token: stri
   }
 }
 
-function portOf(config: Config): number {
+function selectChallengePort(config: Config): number {
   return config.l7 === "on" ? config.l7_http_port : config.l7_admin_router_http_port;
 }
 

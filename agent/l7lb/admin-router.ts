@@ -1,16 +1,16 @@
 import type { ClusterSource } from "../../cluster/source.ts";
 import type { Snapshot } from "../../facts/view.ts";
 import type { Config } from "../../host/config.ts";
-import { challengesIn, hasChallenges } from "../../l7lb/acme/manager.ts";
+import { affectsChallenges, collectChallenges } from "../../l7lb/acme/manager.ts";
 import {
   ADMIN_ROUTER,
   type AdminRouterOptions,
-  adminRouterBackend,
-  adminRouterPool,
+  buildAdminRouterBackend,
+  buildAdminRouterPool,
   type Master,
 } from "../../l7lb/admin-router.ts";
 import type { Balancer } from "../../l7lb/balancer.ts";
-import { isCertificate, pemBlocks } from "../../l7lb/tls/pem.ts";
+import { isCertificate, parsePemBlocks } from "../../l7lb/tls/pem.ts";
 import type { CertificateStore } from "../../l7lb/tls/store.ts";
 import { tryParseIp } from "../../lib/address.ts";
 import { type Cancel, systemClock } from "../../lib/clock.ts";
@@ -20,7 +20,7 @@ import type { Files } from "../../lib/files.ts";
 import type { Log } from "../../lib/log.ts";
 import { startBalancer } from "./start-balancer.ts";
 
-const WAIT_MS = 500;
+const POLL_INTERVAL_MS = 500;
 
 export interface AdminRouterParts {
   readonly config: Config;
@@ -35,7 +35,7 @@ export interface AdminRouterParts {
 /** Runs the `admin-router` pool, which terminates TLS with the operator's certificate and proxies to the masters. */
 export class RunningAdminRouter {
   readonly #parts: AdminRouterParts;
-  readonly #waiting: Cancel;
+  readonly #stopWaiting: Cancel;
   #balancer: Balancer | undefined;
   #unsubscribe = (): void => {};
   #masters: readonly Master[] = [];
@@ -49,11 +49,11 @@ export class RunningAdminRouter {
       const said = `${JSON.stringify(address)} is not an IP address`;
       throw new NetError("invalid", { tried: "use the setting l7_admin_router_address", said });
     }
-    this.#waiting = every(systemClock, WAIT_MS, () => {
+    this.#stopWaiting = every(systemClock, POLL_INTERVAL_MS, () => {
       if (!parts.canStart() || parts.certificateStore.lines.length === 0) return;
       this.#problem = this.#checkCaFile();
       if (this.#problem !== undefined) return;
-      this.#waiting();
+      this.#stopWaiting();
       this.#start();
     });
   }
@@ -70,7 +70,7 @@ export class RunningAdminRouter {
 
   /** Leaves HAProxy running. */
   async stop(): Promise<void> {
-    this.#waiting();
+    this.#stopWaiting();
     this.#unsubscribe();
     await this.#balancer?.stop();
   }
@@ -80,7 +80,7 @@ export class RunningAdminRouter {
     const { config, files, log } = this.#parts;
     const path = config.l7_admin_router_authorities;
     const text = new TextDecoder().decode(files.read(path) ?? new Uint8Array(0));
-    if (pemBlocks(text).some(isCertificate)) return undefined;
+    if (parsePemBlocks(text).some(isCertificate)) return undefined;
     const problem = `${path} contains no CA certificate, so the masters cannot be verified`;
     const remedy = "set l7_admin_router_authorities to the CA file for the masters' certificates";
     if (this.#problem === undefined) log.error("no pool admin-router", { problem, remedy });
@@ -90,7 +90,7 @@ export class RunningAdminRouter {
   #start(): void {
     const { config, files, log, source, certificateStore } = this.#parts;
     const { view } = source.facts;
-    this.#masters = mastersOf(view.snapshot());
+    this.#masters = listMasters(view.snapshot());
     const options = (): AdminRouterOptions => ({
       address: config.l7_admin_router_address,
       port: config.l7_admin_router_port,
@@ -107,14 +107,17 @@ export class RunningAdminRouter {
       certificateStore,
       name: ADMIN_ROUTER,
       source: {
-        pool: () => ({ ...adminRouterPool(options(), this.#masters), challenges: challengesIn(view.snapshot()) }),
-        backend: () => adminRouterBackend(options(), this.#masters),
+        pool: () => ({
+          ...buildAdminRouterPool(options(), this.#masters),
+          challenges: collectChallenges(view.snapshot()),
+        }),
+        backend: () => buildAdminRouterBackend(options(), this.#masters),
       },
     });
     this.#balancer = balancer;
     this.#unsubscribe = view.subscribe((delta, snapshot) => {
-      if (hasChallenges(delta)) balancer.change([], true);
-      const masters = mastersOf(snapshot);
+      if (affectsChallenges(delta)) balancer.change([], true);
+      const masters = listMasters(snapshot);
       if (Bun.deepEquals(masters, this.#masters)) return;
       this.#masters = masters;
       balancer.change([ADMIN_ROUTER], false);
@@ -123,7 +126,7 @@ export class RunningAdminRouter {
 }
 
 /** Ignores gossip liveness, because a master can serve requests while its agent is down. HAProxy checks health. */
-function mastersOf({ nodes }: Snapshot): Master[] {
+function listMasters({ nodes }: Snapshot): Master[] {
   const masters = [...nodes.values()].flatMap(({ fact: { body, key } }) => {
     const [address] = body.addresses;
     return body.role === "master" && address !== undefined ? [{ id: key, address }] : [];

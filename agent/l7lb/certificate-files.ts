@@ -4,7 +4,7 @@ import { messageOf } from "../../lib/error.ts";
 
 /** Common certificate and key extensions, including the ones used by certbot, lego, dehydrated and acme.sh. */
 const EXTENSION = /\.(?:pem|crt|cer|cert|key|chain|bundle)$/i;
-const MAX_FILE = 1 << 20;
+const MAX_FILE_BYTES = 1 << 20;
 const MAX_FILES = 5000;
 
 /** The result of a directory scan: a change signature for each file, keyed by relative path. */
@@ -18,17 +18,17 @@ export interface CertificateFiles {
 export function scanDirectory(directory: string): CertificateFiles {
   const signatures = new Map<string, string>();
   const directories = [directory];
-  const visit = (below: string, deep: boolean): void => {
-    for (const name of namesIn(`${directory}/${below}`)) {
-      const path = `${below}${name}`;
-      const isNamed = EXTENSION.test(name);
-      if (signatures.size >= MAX_FILES || (!isNamed && !deep)) continue;
-      const stat = statOf(`${directory}/${path}`);
+  const visit = (prefix: string, recurse: boolean): void => {
+    for (const name of listVisibleEntries(`${directory}/${prefix}`)) {
+      const path = `${prefix}${name}`;
+      const hasCertificateExtension = EXTENSION.test(name);
+      if (signatures.size >= MAX_FILES || (!hasCertificateExtension && !recurse)) continue;
+      const stat = tryStat(`${directory}/${path}`);
       if (stat?.isDirectory() === true) {
-        if (!deep) continue;
+        if (!recurse) continue;
         directories.push(`${directory}/${path}`);
         visit(`${path}/`, false);
-      } else if (isNamed) signatures.set(path, statSignature(stat));
+      } else if (hasCertificateExtension) signatures.set(path, statSignature(stat));
     }
   };
   visit("", true);
@@ -38,7 +38,7 @@ export function scanDirectory(directory: string): CertificateFiles {
 /** Reads certificate files and caches them until they change. */
 export class CertificateReader {
   readonly #directory: string;
-  #known: ReadonlyMap<string, { readonly sign: string; readonly content: FileContent }> = new Map();
+  #cache: ReadonlyMap<string, { readonly sign: string; readonly content: FileContent }> = new Map();
 
   constructor(directory: string) {
     this.#directory = directory;
@@ -46,20 +46,20 @@ export class CertificateReader {
 
   read({ signatures }: CertificateFiles): Map<string, FileContent> {
     const known = [...signatures].map(([path, sign]) => {
-      const before = this.#known.get(path);
+      const before = this.#cache.get(path);
       return [
         path,
         before?.sign === sign ? before : { sign, content: readContent(`${this.#directory}/${path}`) },
       ] as const;
     });
-    this.#known = new Map(known);
+    this.#cache = new Map(known);
     return new Map(known.map(([path, { content }]) => [path, content]));
   }
 }
 
 /** Returns a signature that changes whenever the file does. */
 export function fileSignature(path: string): string {
-  return statSignature(statOf(path));
+  return statSignature(tryStat(path));
 }
 
 function statSignature(stat: Stats | undefined): string {
@@ -67,20 +67,20 @@ function statSignature(stat: Stats | undefined): string {
 }
 
 /** Returns undefined for a missing file or a dangling symlink. */
-function statOf(path: string): Stats | undefined {
+function tryStat(path: string): Stats | undefined {
   return statSync(path, { throwIfNoEntry: false });
 }
 
 export function readContent(path: string): FileContent {
   try {
-    if (statSync(path).size > MAX_FILE) return { problem: "the file is larger than 1 MiB" };
+    if (statSync(path).size > MAX_FILE_BYTES) return { problem: "the file is larger than 1 MiB" };
     return { text: readFileSync(path, "latin1") };
   } catch (error) {
     return { problem: messageOf(error).replace(/,.*/, "") };
   }
 }
 
-function namesIn(directory: string): string[] {
+function listVisibleEntries(directory: string): string[] {
   try {
     return readdirSync(directory)
       .filter((name) => !name.startsWith("."))

@@ -60,16 +60,19 @@ export class RunningCertificates {
   /** The problems already logged. Logging waits for a stable scan, because a partly written file looks invalid. */
   #logged: readonly string[] = [];
   /** The hostnames of operator-supplied certificates, cached for one version of the store's reports. */
-  #own: { readonly of: unknown; readonly names: ReadonlySet<string> } = { of: undefined, names: new Set() };
+  #operatorHostnames: { readonly of: unknown; readonly names: ReadonlySet<string> } = {
+    of: undefined,
+    names: new Set(),
+  };
 
   constructor(options: CertificateOptions) {
     const { files, stateDir, haproxy, log, directory, acmeDirectory } = options;
     this.#options = options;
-    const places = [
+    const sources = [
       { directory, prefix: "" },
       ...(acmeDirectory === undefined ? [] : [{ directory: acmeDirectory, prefix: ACME_PREFIX }]),
     ];
-    this.#sources = places.map((place) => ({ ...place, reader: new CertificateReader(place.directory) }));
+    this.#sources = sources.map((source) => ({ ...source, reader: new CertificateReader(source.directory) }));
     this.certificateStore = new CertificateStore({
       directory: `${stateDir}/certificates`,
       files,
@@ -110,17 +113,17 @@ export class RunningCertificates {
   /** Returns true if an operator-supplied certificate covers the hostname for at least another day. */
   hasOwn(name: string): boolean {
     const { reports } = this.certificateStore;
-    if (this.#own.of !== reports) {
+    if (this.#operatorHostnames.of !== reports) {
       const soon = systemClock.now() + DAY_MS;
-      const good = reports.filter(({ file, until }) => !file.startsWith(ACME_PREFIX) && until > soon);
-      this.#own = { of: reports, names: new Set(good.flatMap(({ names }) => names)) };
+      const usable = reports.filter(({ file, until }) => !file.startsWith(ACME_PREFIX) && until > soon);
+      this.#operatorHostnames = { of: reports, names: new Set(usable.flatMap(({ names }) => names)) };
     }
-    return this.#own.names.has(name) || this.#own.names.has(name.replace(/^[^.]*/, "*"));
+    return this.#operatorHostnames.names.has(name) || this.#operatorHostnames.names.has(name.replace(/^[^.]*/, "*"));
   }
 
   async stop(): Promise<void> {
     this.#cancel();
-    for (const end of this.#watched.values()) end();
+    for (const unwatch of this.#watched.values()) unwatch();
     await this.#loop.stop();
   }
 
@@ -136,20 +139,23 @@ export class RunningCertificates {
   }
 
   #scan() {
-    const { clientAuthorities: clients } = this.#options;
-    const looks = this.#sources.map((place) => ({ ...place, found: scanDirectory(place.directory) }));
-    const signs = looks.map(({ found }) => [...found.signatures].join("\n"));
-    return { looks, signature: [...signs, clients === "" ? "" : fileSignature(clients)].join("\n\n") };
+    const { clientAuthorities: clientCaFile } = this.#options;
+    const scans = this.#sources.map((source) => ({ ...source, found: scanDirectory(source.directory) }));
+    const signatures = scans.map(({ found }) => [...found.signatures].join("\n"));
+    return {
+      looks: scans,
+      signature: [...signatures, clientCaFile === "" ? "" : fileSignature(clientCaFile)].join("\n\n"),
+    };
   }
 
   async #load(): Promise<void> {
-    const { clientAuthorities: clients, onChange } = this.#options;
-    const { looks, signature } = this.#scan();
-    this.#watch(looks.flatMap(({ found }) => found.directories));
-    const contents = looks.flatMap(({ prefix, reader, found }) =>
+    const { clientAuthorities: clientCaFile, onChange } = this.#options;
+    const { looks: scans, signature } = this.#scan();
+    this.#watch(scans.flatMap(({ found }) => found.directories));
+    const contents = scans.flatMap(({ prefix, reader, found }) =>
       [...reader.read(found)].map(([path, content]) => [`${prefix}${path}`, content] as const),
     );
-    await this.certificateStore.update(new Map(contents), clients === "" ? undefined : readContent(clients));
+    await this.certificateStore.update(new Map(contents), clientCaFile === "" ? undefined : readContent(clientCaFile));
     this.#signature = signature;
     this.#checkedAt = systemClock.now();
     this.#isReady = true;
@@ -158,9 +164,9 @@ export class RunningCertificates {
   }
 
   #watch(directories: readonly string[]): void {
-    for (const [directory, end] of this.#watched) {
+    for (const [directory, unwatch] of this.#watched) {
       if (directories.includes(directory)) continue;
-      end();
+      unwatch();
       this.#watched.delete(directory);
     }
     for (const directory of directories.slice(0, MAX_WATCHES)) {

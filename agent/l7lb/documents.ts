@@ -17,7 +17,7 @@ import { balancerResources } from "./resources.ts";
 import { startBalancer } from "./start-balancer.ts";
 
 /** Interval between DNS lookups of backend hostnames. */
-const LOOKUP_MS = 5000;
+const LOOKUP_INTERVAL_MS = 5000;
 
 export interface DocumentParts {
   readonly config: Config;
@@ -60,7 +60,7 @@ export class RunningDocuments {
         // Deferred, because view subscribers must not publish facts.
         if (added.length + changed.length + removed.length > 0) queueMicrotask(() => this.#sync());
       }),
-      every(systemClock, LOOKUP_MS, () => void this.#lookUp()),
+      every(systemClock, LOOKUP_INTERVAL_MS, () => void this.#resolveHostnames()),
     ];
     this.#sync();
   }
@@ -105,7 +105,7 @@ export class RunningDocuments {
         const running = this.#pools.get(name);
         if (running?.at !== fact.body.at || running.problem !== undefined) await this.#replace(name, fact);
       }
-      void this.#lookUp();
+      void this.#resolveHostnames();
       onChange();
     });
   }
@@ -128,7 +128,7 @@ export class RunningDocuments {
     try {
       const table = new DocumentTable(readDocument(JSON.parse(document)), {
         addresses: source.self.addresses,
-        compile: () => compileOptions(certificateStore),
+        compile: () => buildCompileOptions(certificateStore),
         addressOf: (host) => this.#addresses.get(host),
       });
       table.begin(source.facts.view.snapshot());
@@ -161,7 +161,7 @@ export class RunningDocuments {
     }
   }
 
-  async #lookUp(): Promise<void> {
+  async #resolveHostnames(): Promise<void> {
     for (const name of new Set([...this.#pools.values()].flatMap(({ table }) => [...(table?.names() ?? [])]))) {
       const found = await lookup(name).catch(() => undefined);
       if (found === undefined || found.address === this.#addresses.get(name)) continue;
@@ -178,7 +178,7 @@ const RESERVED_NAME =
   "the pool name is reserved for this node's label or Admin Router load balancer; choose another name";
 const EMPTY_POOL = { frontends: [], backends: new Map(), routes: [], applications: new Map() };
 
-export function compileOptions(certificateStore: CertificateStore): CompileOptions {
+export function buildCompileOptions(certificateStore: CertificateStore): CompileOptions {
   const { list, revision, clientAuthorities } = certificateStore;
   return {
     tls: { list, revision, ...(clientAuthorities !== undefined && { clientAuthorities }) },

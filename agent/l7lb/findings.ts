@@ -9,17 +9,17 @@ export const L7_FINDINGS: FeatureFindings<TlsObservations & BalancerObservations
   rules: [...CERTIFICATE_RULES, ...BALANCER_RULES],
   observe(state) {
     const tls = state.tls();
-    return { ...(tls && { tls }), balancers: [...(state.l7()?.pools() ?? [])].map(balancerSeen) };
+    return { ...(tls && { tls }), balancers: [...(state.l7()?.pools() ?? [])].map(observeBalancer) };
   },
 };
 
-function balancerSeen({ name, balancer, problems }: PoolReport): ObservedBalancer {
+function observeBalancer({ name, balancer, problems }: PoolReport): ObservedBalancer {
   const problem = balancer()?.failure;
   return {
     pool: name,
     ...(problem !== undefined && { problem }),
-    refused: [...problems()].slice(0, MAX_PROBLEMS_PER_POOL).map(({ object, at, problem: said, remedy }) => {
-      return { object, cause: at === undefined ? said : `${at} ${said}`, remedy };
+    refused: [...problems()].slice(0, MAX_PROBLEMS_PER_POOL).map(({ object, at, problem: message, remedy }) => {
+      return { object, cause: at === undefined ? message : `${at} ${message}`, remedy };
     }),
   };
 }

@@ -7,10 +7,10 @@ import { readStart } from "../../lib/stream.ts";
 
 /** Exists only if systemd is the init process. See sd_booted(3). */
 const SYSTEMD = "/run/systemd/system";
-const ANY = { ipv4: "0.0.0.0", ipv6: "::" };
+const WILDCARD_ADDRESSES = { ipv4: "0.0.0.0", ipv6: "::" };
 
 /** Returns the worker user that Debian's haproxy package creates, or undefined if that user does not exist. */
-export function workerUser(): string | undefined {
+export function findWorkerUser(): string | undefined {
   return /^haproxy:/m.test(readFileSync("/etc/passwd", "utf8")) ? "haproxy" : undefined;
 }
 
@@ -42,7 +42,8 @@ export function createHaproxyHost(
     },
     isFree(address, port) {
       try {
-        const hostname = address === "" ? (environment.ipv6 ? ANY.ipv6 : ANY.ipv4) : address;
+        const hostname =
+          address === "" ? (environment.ipv6 ? WILDCARD_ADDRESSES.ipv6 : WILDCARD_ADDRESSES.ipv4) : address;
         Bun.listen({ hostname, port, exclusive: true, socket: { data() {} } }).stop(true);
         return true;
       } catch {

@@ -4,7 +4,7 @@ import { basename, resolve } from "node:path";
 import { LocalFacts } from "../../cluster/local-facts.ts";
 import { PoolDocuments } from "../../cluster/pool-documents.ts";
 import type { ClusterSource } from "../../cluster/source.ts";
-import { publishingSink } from "../../facts/publish-source.ts";
+import { createPublishingSink } from "../../facts/publish-source.ts";
 import { type MarathonApp, tasksOfApp } from "../../facts/sources/marathon-apps.ts";
 import type { Task } from "../../facts/task.ts";
 import type { Config } from "../../host/config.ts";
@@ -44,7 +44,7 @@ export interface MarathonLbParts {
 /** Starts a standalone replacement for marathon-lb. It joins no cluster and reads all tasks from Marathon. */
 export function startMarathonLb({ config: settings, files, log, options }: MarathonLbParts): RunningL7 {
   const certificates = `${settings.state_dir}/marathon-lb`;
-  const areGiven = gatherCertificates(certificates, options.certificates);
+  const hasCertificates = gatherCertificates(certificates, options.certificates);
   const config: Config = {
     ...settings,
     l7: "on",
@@ -52,7 +52,7 @@ export function startMarathonLb({ config: settings, files, log, options }: Marat
     l7_marathon: options.marathon.join(","),
     l7_strict: options.strictMode ? "on" : "off",
     ...(!options.sharedPorts && { l7_http_port: 0, l7_https_port: 0 }),
-    ...(areGiven && { l7_certificates: certificates }),
+    ...(hasCertificates && { l7_certificates: certificates }),
     // ACME and the Admin Router pool both need a cluster.
     l7_acme: "",
     l7_admin_router: "off",
@@ -62,19 +62,19 @@ export function startMarathonLb({ config: settings, files, log, options }: Marat
   // The lock is released when the process exits.
   lockStandalone({ config, files }, labelPoolName(config));
   const facts = new LocalFacts({ id: ID, clock: systemClock, log });
-  const sink = publishingSink(facts.publisher, (error) => log.warn("task left out", { problem: error.message }));
+  const sink = createPublishingSink(facts.publisher, (error) => log.warn("task left out", { problem: error.message }));
   const addresses = new Map<string, string>();
-  const known: Partial<ClusterSource> = { facts, pools: new PoolDocuments(facts, () => systemClock.now()) };
+  const partialSource: Partial<ClusterSource> = { facts, pools: new PoolDocuments(facts, () => systemClock.now()) };
   return new RunningL7({
     config,
     files,
     log,
-    source: { ...known, isSettled: true, self: { id: ID, addresses: [] } } as unknown as ClusterSource,
+    source: { ...partialSource, isSettled: true, self: { id: ID, addresses: [] } } as unknown as ClusterSource,
     async onApps(apps) {
       const all = apps as readonly MarathonApp[];
       const hosts = new Set(all.flatMap(({ tasks }) => (tasks ?? []).map(({ host }) => host)));
       await Promise.all([...hosts].map((host) => resolveHost(host, addresses)));
-      sink.replace(all.flatMap((app) => tasksOf(app, addresses, log)));
+      sink.replace(all.flatMap((app) => readAppTasks(app, addresses, log)));
     },
   });
 }
@@ -88,14 +88,14 @@ export function gatherCertificates(directory: string, { texts, paths }: GivenCer
     // Like marathon-lb's container, treat a literal `\n` in an environment variable as a line break.
     writeFileSync(`${directory}/${name}`, text.replaceAll("\\n", "\n"), { mode: 0o600 });
   }
-  const taken = new Set(texts.keys());
+  const usedNames = new Set(texts.keys());
   for (const [index, path] of paths.entries()) {
-    const name = taken.has(basename(path)) ? `${index}-${basename(path)}` : basename(path);
-    taken.add(name);
+    const name = usedNames.has(basename(path)) ? `${index}-${basename(path)}` : basename(path);
+    usedNames.add(name);
     // Use a symlink, so that renewals take effect.
     symlinkSync(resolve(path), `${directory}/${name}`);
   }
-  return taken.size > 0;
+  return usedNames.size > 0;
 }
 
 /** Keeps the last known address if the lookup fails. */
@@ -105,7 +105,7 @@ async function resolveHost(host: string, addresses: Map<string, string>): Promis
 }
 
 /** Skips a malformed application, so that it cannot affect the others. */
-function tasksOf(app: MarathonApp, addresses: ReadonlyMap<string, string>, log: Log): Task[] {
+function readAppTasks(app: MarathonApp, addresses: ReadonlyMap<string, string>, log: Log): Task[] {
   try {
     return tasksOfApp(app, (host) => addresses.get(host));
   } catch (error) {

@@ -1,4 +1,4 @@
-import { mesosCaller } from "../../cluster/mesos-sources.ts";
+import { createMesosCaller } from "../../cluster/mesos-sources.ts";
 import type { Config } from "../../host/config.ts";
 import { Marathon } from "../../l7lb/marathon-lb/marathon.ts";
 import { systemClock } from "../../lib/clock.ts";
@@ -38,7 +38,7 @@ export function startMarathonClient({ config, files, log, onChange, onApps }: Ma
       remedy: "remove the credentials from the URL, and set mesos_token_file to a file that contains them",
     });
   }
-  const caller = mesosCaller(config, files, systemClock);
+  const caller = createMesosCaller(config, files, systemClock);
   const directory = `${config.state_dir}/l7`;
   return new Marathon({
     urls,

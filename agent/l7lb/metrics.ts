@@ -3,34 +3,42 @@ import type { BalancerMetrics } from "../../l7lb/metric.ts";
 
 /** These metrics are zero if layer 7 is disabled. HAProxy exports its own metrics (see `l7_statistics`). */
 export const L7_METRICS: readonly Metric[] = [
-  gauge("dcos_net_l7_balancers", "Number of local layer 7 load balancers.", (sources) => reports(sources).length),
+  gauge(
+    "dcos_net_l7_balancers",
+    "Number of local layer 7 load balancers.",
+    (sources) => listPoolReports(sources).length,
+  ),
   gauge(
     "dcos_net_l7_failing_balancers",
     "Number of load balancers whose HAProxy reconciliation is failing.",
-    (sources) => reports(sources).filter(({ balancer }) => balancer()?.failure !== undefined).length,
+    (sources) => listPoolReports(sources).filter(({ balancer }) => balancer()?.failure !== undefined).length,
   ),
   gauge("dcos_net_l7_problems", "Number of labels and pool settings that could not be applied.", (sources) =>
-    reports(sources).reduce((sum, { problems }) => sum + [...problems()].length, 0),
+    listPoolReports(sources).reduce((sum, { problems }) => sum + [...problems()].length, 0),
   ),
   gauge("dcos_net_l7_newest_event_seconds", "Time since any load balancer last received an update.", (sources) => {
-    const newest = reports(sources).flatMap(({ balancer }) => balancer()?.newestAt ?? []);
+    const newest = listPoolReports(sources).flatMap(({ balancer }) => balancer()?.newestAt ?? []);
     return newest.length === 0 ? 0 : Math.max(0, (sources.state.now() - Math.max(...newest)) / 1000);
   }),
   gauge("dcos_net_l7_last_delay_seconds", "Delay in applying the last task update to HAProxy.", (sources) =>
-    Math.max(0, ...reports(sources).map(({ balancer }) => (balancer()?.metrics.lastDelayMs ?? 0) / 1000)),
+    Math.max(0, ...listPoolReports(sources).map(({ balancer }) => (balancer()?.metrics.lastDelayMs ?? 0) / 1000)),
   ),
-  counter("dcos_net_l7_changes_total", "Number of HAProxy server changes applied without a reload.", total("changes")),
-  counter("dcos_net_l7_reloads_total", "Number of HAProxy reloads.", total("reloads")),
-  counter("dcos_net_l7_failed_reloads_total", "Number of failed HAProxy reloads.", total("failedReloads")),
-  counter("dcos_net_l7_repairs_total", "Number of HAProxy backends restored after drift.", total("repairs")),
+  counter(
+    "dcos_net_l7_changes_total",
+    "Number of HAProxy server changes applied without a reload.",
+    sumOverPools("changes"),
+  ),
+  counter("dcos_net_l7_reloads_total", "Number of HAProxy reloads.", sumOverPools("reloads")),
+  counter("dcos_net_l7_failed_reloads_total", "Number of failed HAProxy reloads.", sumOverPools("failedReloads")),
+  counter("dcos_net_l7_repairs_total", "Number of HAProxy backends restored after drift.", sumOverPools("repairs")),
 ];
 
-function reports({ state }: MetricSources) {
+function listPoolReports({ state }: MetricSources) {
   return [...(state.l7()?.pools() ?? [])];
 }
 
-function total(name: keyof BalancerMetrics) {
+function sumOverPools(name: keyof BalancerMetrics) {
   return (sources: MetricSources): number => {
-    return reports(sources).reduce((sum, { balancer }) => sum + (balancer()?.metrics[name] ?? 0), 0);
+    return listPoolReports(sources).reduce((sum, { balancer }) => sum + (balancer()?.metrics[name] ?? 0), 0);
   };
 }

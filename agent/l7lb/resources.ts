@@ -24,8 +24,8 @@ export interface BalancerResource extends ManagedResource {
  */
 export function balancerResources({ config }: Pick<Host, "config">): BalancerResource[] {
   const state = `${config.state_dir}/l7`;
-  const configured = subdirectories(state).filter((pool) => existsSync(`${state}/${pool}/haproxy.cfg`));
-  return [...new Set([...subdirectories(`${config.run_dir}/l7`), ...configured])].map((pool) => ({
+  const configured = listSubdirectories(state).filter((pool) => existsSync(`${state}/${pool}/haproxy.cfg`));
+  return [...new Set([...listSubdirectories(`${config.run_dir}/l7`), ...configured])].map((pool) => ({
     pool,
     what: `balancer of pool ${pool}`,
     remove: () => removeBalancer(config, pool),
@@ -48,7 +48,7 @@ async function removeBalancer(config: Config, pool: string): Promise<void> {
   for (const name of GENERATED_FILES) rmSync(`${state}/${name}`, { recursive: true, force: true });
   if (existsSync(state) && readdirSync(state).length === 0) rmdirSync(state);
   rmSync(`${run}/${pool}`, { recursive: true, force: true });
-  if (subdirectories(run).length === 0) rmSync(run, { recursive: true, force: true });
+  if (listSubdirectories(run).length === 0) rmSync(run, { recursive: true, force: true });
 }
 
 /** Checks the process name, because the PID in a stale file can belong to another program. */
@@ -58,7 +58,7 @@ function findMaster(pidFile: string): ProcessId[] {
   return master === undefined ? [] : [master];
 }
 
-function subdirectories(directory: string): string[] {
+function listSubdirectories(directory: string): string[] {
   if (!existsSync(directory)) return [];
   return readdirSync(directory, { withFileTypes: true }).flatMap((entry) => (entry.isDirectory() ? entry.name : []));
 }

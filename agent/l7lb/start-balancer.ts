@@ -9,7 +9,7 @@ import type { CertificateStore } from "../../l7lb/tls/store.ts";
 import { systemClock } from "../../lib/clock.ts";
 import type { Files } from "../../lib/files.ts";
 import type { Log } from "../../lib/log.ts";
-import { createHaproxyHost, workerUser } from "./haproxy.ts";
+import { createHaproxyHost, findWorkerUser } from "./haproxy.ts";
 
 export interface StartBalancerOptions {
   readonly config: Config;
@@ -41,7 +41,7 @@ export function startBalancer({
     maps: `${state}/maps`,
     runtimeSocket: `${run}/runtime.sock`,
     masterSocket: `${run}/master.sock`,
-    user: workerUser(),
+    user: findWorkerUser(),
     ipv6: hasIpv6(),
     statistics,
     errorPages: copyErrorPages(files, config.l7_error_pages, `${state}/error-pages`, (problem) =>

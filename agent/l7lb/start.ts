@@ -1,15 +1,15 @@
 import type { ClusterSource } from "../../cluster/source.ts";
-import { type PublishingSink, publishingSink } from "../../facts/publish-source.ts";
+import { createPublishingSink, type PublishingSink } from "../../facts/publish-source.ts";
 import { type LocalAgent, localFrameworkId, nodePorts, publishedPorts } from "../../facts/sources/agent.ts";
 import type { Task, TaskPort } from "../../facts/task.ts";
 import type { Config } from "../../host/config.ts";
-import { challengesIn, hasChallenges } from "../../l7lb/acme/manager.ts";
+import { affectsChallenges, collectChallenges } from "../../l7lb/acme/manager.ts";
 import { ADMIN_ROUTER } from "../../l7lb/admin-router.ts";
 import type { Balancer } from "../../l7lb/balancer.ts";
 import type { HaproxyEnvironment } from "../../l7lb/environment.ts";
 import type { SharedPorts } from "../../l7lb/marathon-lb/assemble.ts";
 import type { Marathon } from "../../l7lb/marathon-lb/marathon.ts";
-import { groupsOf } from "../../l7lb/marathon-lb/port.ts";
+import { parseGroups } from "../../l7lb/marathon-lb/port.ts";
 import { LabelTable, type TableChange } from "../../l7lb/marathon-lb/table.ts";
 import type { Pool } from "../../l7lb/pool.ts";
 import type { L7State, PoolProblem, PoolReport } from "../../l7lb/report.ts";
@@ -29,9 +29,9 @@ import { startMarathonClient } from "./marathon.ts";
 import { startBalancer } from "./start-balancer.ts";
 
 /** Interval between checks for completion of the initial sync. */
-const WAIT_MS = 100;
+const POLL_INTERVAL_MS = 100;
 /** Maximum wait for Marathon's first response. */
-const MARATHON_MS = 10_000;
+const MARATHON_TIMEOUT_MS = 10_000;
 
 export interface L7Parts {
   readonly config: Config;
@@ -53,10 +53,10 @@ export class RunningL7 implements L7State {
   readonly #marathon: Marathon | undefined;
   #balancer: Balancer | undefined;
   #documents: RunningDocuments | undefined;
-  readonly #published: PublishingSink;
+  readonly #taskSink: PublishingSink;
   readonly #adminRouter: RunningAdminRouter | undefined;
   #unsubscribe = (): void => {};
-  readonly #waiting: Cancel;
+  readonly #stopWaiting: Cancel;
   #removing: Promise<void> | undefined;
   #arePortsReleased = false;
   #hasStarted = false;
@@ -66,7 +66,7 @@ export class RunningL7 implements L7State {
     const { config, source } = parts;
     this.#parts = parts;
     const statistics = parseStatisticsAddress(config.l7_statistics);
-    this.#published = publishingSink(source.facts.publisher, (error) => {
+    this.#taskSink = createPublishingSink(source.facts.publisher, (error) => {
       parts.log.error("virtual IP of a pool not published", { problem: error.message });
     });
     if (config.l7_acme !== "") {
@@ -83,11 +83,11 @@ export class RunningL7 implements L7State {
       onChange: () => this.#applyCertificates(),
     });
     this.#table = new LabelTable({
-      groups: groupsOf(config.l7_groups),
+      groups: parseGroups(config.l7_groups),
       templates: config.l7_templates === "on",
       strict: config.l7_strict === "on",
       addresses: source.self.addresses,
-      shared: () => sharedPorts(config, statistics, this.#certificates.certificateStore),
+      shared: () => buildSharedPorts(config, statistics, this.#certificates.certificateStore),
       certificate: (name) => this.#certificates.certificateStore.pathOf(name),
       definitionOf: (application) => this.#marathon?.definitionOf(application),
     });
@@ -101,12 +101,12 @@ export class RunningL7 implements L7State {
     this.#marathon = startMarathonClient({ ...parts, onChange: () => this.#applyChange(this.#table.refresh()) });
     const startedAt = systemClock.monotonic();
     // Leave HAProxy unchanged until the initial sync completes; a partial view would remove live backends.
-    this.#waiting = every(systemClock, WAIT_MS, () => {
-      const isLate = systemClock.monotonic() - startedAt > MARATHON_MS;
-      const knowsApps = this.#marathon === undefined || this.#marathon.isKnown || isLate;
+    this.#stopWaiting = every(systemClock, POLL_INTERVAL_MS, () => {
+      const hasTimedOut = systemClock.monotonic() - startedAt > MARATHON_TIMEOUT_MS;
+      const knowsApps = this.#marathon === undefined || this.#marathon.isKnown || hasTimedOut;
       if (source.isSettled) this.#removing ??= this.#removeObsolete();
       if (!this.#arePortsReleased || !this.#certificates.isReady || !knowsApps) return;
-      this.#waiting();
+      this.#stopWaiting();
       this.#hasStarted = true;
       if (config.l7 === "on") {
         this.#startLabelPool(statistics);
@@ -125,7 +125,7 @@ export class RunningL7 implements L7State {
       name: labelPoolName(this.#parts.config),
       pool: () => this.#table.assembled().pool,
       balancer: () => this.#balancer,
-      problems: () => this.#problems(),
+      problems: () => this.#listProblems(),
     };
   }
 
@@ -133,7 +133,7 @@ export class RunningL7 implements L7State {
     return new Map(this.#certificates.certificateStore.reports.map(({ file, names }) => [file, names]));
   }
 
-  *#problems(): Generator<PoolProblem> {
+  *#listProblems(): Generator<PoolProblem> {
     for (const { application: object, label: at, problem, remedy } of this.#table.problems()) {
       yield { object, at, problem, remedy };
     }
@@ -151,7 +151,7 @@ export class RunningL7 implements L7State {
 
   /** Leaves the HAProxy processes running. */
   async stop(): Promise<void> {
-    this.#waiting();
+    this.#stopWaiting();
     this.#unsubscribe();
     await this.#removing;
     await this.#marathon?.stop();
@@ -178,7 +178,7 @@ export class RunningL7 implements L7State {
   #publish(): void {
     const { id, addresses } = this.#parts.source.self;
     const agent = { id, addresses: [...addresses] };
-    this.#published.replace([...this.pools()].map(({ name, pool }) => taskOfPool(name, pool(), agent)));
+    this.#taskSink.replace([...this.pools()].map(({ name, pool }) => buildPoolTask(name, pool(), agent)));
   }
 
   /** Reevaluates labels too, because they may refer to a certificate that was missing before. */
@@ -210,13 +210,13 @@ export class RunningL7 implements L7State {
       statistics,
       certificateStore: this.#certificates.certificateStore,
       source: {
-        pool: () => ({ ...this.#table.assembled().pool, challenges: challengesIn(view.snapshot()) }),
+        pool: () => ({ ...this.#table.assembled().pool, challenges: collectChallenges(view.snapshot()) }),
         backend: (backend) => this.#table.backend(backend),
       },
     });
     this.#unsubscribe = view.subscribe((delta) => {
       this.#applyChange(this.#table.change(delta));
-      if (hasChallenges(delta)) this.#balancer?.change([], true);
+      if (affectsChallenges(delta)) this.#balancer?.change([], true);
     });
   }
 
@@ -230,11 +230,11 @@ export class RunningL7 implements L7State {
 
 /** The label pool is named after its first group. */
 export function labelPoolName({ l7_groups: groups }: Config): string {
-  const [first = ""] = groupsOf(groups);
+  const [first = ""] = parseGroups(groups);
   return /^[a-z0-9][a-z0-9-]{0,62}$/.test(first) ? first : "all";
 }
 
-function sharedPorts(
+function buildSharedPorts(
   config: Config,
   statistics: HaproxyEnvironment["statistics"],
   certificateStore: CertificateStore,
@@ -262,7 +262,7 @@ function parseStatisticsAddress(text: string): HaproxyEnvironment["statistics"] 
 }
 
 /** Describes a pool as a task with the virtual IP `<pool>.dcos-net` on each frontend port. */
-function taskOfPool(name: string, { frontends }: Pool, agent: LocalAgent): Task {
+function buildPoolTask(name: string, { frontends }: Pool, agent: LocalAgent): Task {
   const ports = frontends.map(({ port }): TaskPort => {
     return { protocol: "tcp", container: port, vips: [`/${name}:${port}`] };
   });

@@ -1,7 +1,7 @@
 import type { Config } from "../../host/config.ts";
 import type { Files } from "../../lib/files.ts";
 import { PathHistory } from "../../lib/path-history.ts";
-import { cniFileChanges } from "../../overlay/cni-files.ts";
+import { planCniFileChanges } from "../../overlay/cni-files.ts";
 
 /**
  * Removes the agent's CNI configuration files from directories that `cni_dir` previously named. Those files are no
@@ -21,7 +21,7 @@ export function listPreviousCniFiles(config: Config, files: Files): string[] {
 }
 
 function listManagedFiles(files: Files, directory: string): readonly string[] {
-  return cniFileChanges(files, directory, new Map()).remove;
+  return planCniFileChanges(files, directory, new Map()).remove;
 }
 
 function openHistory(config: Config, files: Files): PathHistory {

@@ -113,10 +113,10 @@ export const LEADER_METRICS: readonly Metric[] = [
     ({ state }) => state.master()?.leading?.registry.refusals.size ?? 0,
   ),
   labelled("gauge", "dcos_net_overlay_pool_size", "pool", "Total addresses or subnets in each pool.", (sources) =>
-    pools(sources).map(({ key, size }) => [key, Number(size)] as const),
+    listPoolUsage(sources).map(({ key, size }) => [key, Number(size)] as const),
   ),
   labelled("gauge", "dcos_net_overlay_pool_used", "pool", "Allocated addresses or subnets in each pool.", (sources) =>
-    pools(sources).map(({ key, used }) => [key, Number(used)] as const),
+    listPoolUsage(sources).map(({ key, used }) => [key, Number(used)] as const),
   ),
 ];
 
@@ -124,7 +124,7 @@ function fromMetrics(value: (metrics: ReturnType<MetricSources["state"]["overlay
   return ({ state }: MetricSources): number => value(state.overlay().metrics);
 }
 
-function pools({ state }: MetricSources): ReturnType<typeof poolUsage> {
+function listPoolUsage({ state }: MetricSources): ReturnType<typeof poolUsage> {
   const leading = state.master()?.leading;
   return leading === undefined ? [] : poolUsage(leading.registry);
 }

@@ -1,13 +1,13 @@
 import type { Host } from "../../host/cleanup/host.ts";
 import type { ManagedResource } from "../../host/cleanup/resource.ts";
 import { describeOperation } from "../../kernel/encode.ts";
-import { ISOLATION_TABLE, isolationRemoval } from "../../overlay/isolation.ts";
-import { overlayRemains } from "../../overlay/remains.ts";
+import { buildIsolationRemoval, ISOLATION_TABLE } from "../../overlay/isolation.ts";
+import { findOverlayLeftovers } from "../../overlay/remains.ts";
 import { listPreviousCniFiles } from "./cni-dir.ts";
 
 /** Lists the CNI configuration files first, so that no container attaches during removal. */
 export function overlayResources({ config, kernel, files }: Host): ManagedResource[] {
-  const { files: current, inUse, operations, isolation } = overlayRemains(kernel, files, config.cni_dir);
+  const { files: current, inUse, operations, isolation } = findOverlayLeftovers(kernel, files, config.cni_dir);
   const paths = [...current, ...listPreviousCniFiles(config, files)];
   return [
     ...paths.map((path): ManagedResource => ({ what: path, remove: () => void files.remove(path) })),
@@ -25,7 +25,7 @@ export function overlayResources({ config, kernel, files }: Host): ManagedResour
       }),
     ),
     ...(isolation
-      ? [{ what: `table inet ${ISOLATION_TABLE}`, remove: () => kernel.nftables.run(isolationRemoval()) }]
+      ? [{ what: `table inet ${ISOLATION_TABLE}`, remove: () => kernel.nftables.run(buildIsolationRemoval()) }]
       : []),
   ];
 }

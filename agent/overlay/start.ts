@@ -19,7 +19,7 @@ import type { FeatureContext, RunningFeature } from "../feature.ts";
  */
 const MIN_GAP_MS = 2000;
 /** Poll interval for sysctls and files, which produce no netlink notifications. */
-const READ_BACK_MS = 2000;
+const DRIFT_CHECK_INTERVAL_MS = 2000;
 const FIRST_RETRY_MS = 500;
 /** Must be shorter than the 5 s deadline for repairing drift. */
 const MAX_RETRY_MS = 4000;
@@ -32,8 +32,8 @@ const NO_PASS_YET: LoopStatus = {
   running: false,
 };
 const NO_PATH_MTUS: ReadonlyMap<string, number> = new Map();
-const REPAIRS_KEPT = 20;
-const OBJECTS_NAMED = 20;
+const MAX_REPAIR_HISTORY = 20;
+const MAX_LISTED_OBJECTS = 20;
 
 export interface OverlayOptions
   extends Pick<
@@ -50,21 +50,21 @@ type OverlayStatus = Pick<
 
 /** Reconciles the kernel and the CNI configuration files with the cluster's overlays. */
 export class RunningOverlay implements RunningFeature {
-  readonly state: Pick<FeatureState, "overlay"> = { overlay: () => this.#progress() };
+  readonly state: Pick<FeatureState, "overlay"> = { overlay: () => this.#buildState() };
   readonly #parts: OverlayOptions;
   readonly #metrics: OverlayMetrics = newOverlayMetrics();
   readonly #reconciler: OverlayReconciler;
   /** Starts only once the cluster is known, so that an empty pass cannot delay the first real one. */
   #loop: Loop | undefined;
-  readonly #poll: Cancel;
+  readonly #stopPolling: Cancel;
   #pathMtus = (): ReadonlyMap<string, number> => NO_PATH_MTUS;
   #failure: string | undefined;
   #problem: ErrorSummary | undefined;
   #report: OverlayReport | undefined;
   /** The cluster that the last successful pass applied. */
-  #settled: KnownCluster | undefined;
+  #appliedCluster: KnownCluster | undefined;
   #lastSuccess: string | undefined;
-  #noted: KnownCluster | undefined;
+  #lastSeenCluster: KnownCluster | undefined;
   #repaired: AgentStatus["repaired"] = [];
   readonly #repairedSysctls = new Map<string, string>();
   #repairs = 0;
@@ -81,7 +81,7 @@ export class RunningOverlay implements RunningFeature {
       cni,
       narrow: () => this.#pathMtus(),
     });
-    this.#poll = every(clock, config.kernel_poll_ms, () => this.#pollKernel());
+    this.#stopPolling = every(clock, config.kernel_poll_ms, () => this.#pollKernel());
     this.stateChanged();
   }
 
@@ -98,17 +98,17 @@ export class RunningOverlay implements RunningFeature {
   stateChanged(): void {
     const known = this.#parts.source.current();
     if (known !== undefined && this.#loop === undefined) this.#loop = this.#startLoop();
-    else if (known !== this.#noted) this.#loop?.request();
-    this.#noted = known;
+    else if (known !== this.#lastSeenCluster) this.#loop?.request();
+    this.#lastSeenCluster = known;
   }
 
   async stop(): Promise<void> {
-    this.#poll();
+    this.#stopPolling();
     await this.#loop?.stop();
   }
 
   status(): OverlayStatus {
-    const { loop, warnings, repaired } = this.#progress();
+    const { loop, warnings, repaired } = this.#buildState();
     const { peers, passes, changes, files } = this.#metrics;
     const mtu = this.#report?.desired.mtu;
     return {
@@ -123,11 +123,11 @@ export class RunningOverlay implements RunningFeature {
     };
   }
 
-  #progress(): OwnOverlayState {
+  #buildState(): OwnOverlayState {
     const loopStatus = this.#loop?.status() ?? NO_PASS_YET;
     // The status is written during a successful pass, before the loop has recorded the success.
-    const isGood = this.#report !== undefined && this.#failure === undefined;
-    const loop = isGood
+    const lastPassSucceeded = this.#report !== undefined && this.#failure === undefined;
+    const loop = lastPassSucceeded
       ? { ...loopStatus, failuresInARow: 0, lastSuccess: loopStatus.lastSuccess ?? this.#parts.clock.now() }
       : loopStatus;
     const { desired, conflicts = [] } = this.#report ?? {};
@@ -151,7 +151,7 @@ export class RunningOverlay implements RunningFeature {
       maxGapMs: this.#parts.config.resync_ms,
       firstRetryMs: FIRST_RETRY_MS,
       maxRetryMs: MAX_RETRY_MS,
-      onFailure: (error, retryMs) => this.#failed(error, retryMs),
+      onFailure: (error, retryMs) => this.#handleFailure(error, retryMs),
     });
   }
 
@@ -163,16 +163,16 @@ export class RunningOverlay implements RunningFeature {
     const report = this.#reconciler.reconcile(cluster, source.self.id, isComplete);
     const objects = describeChanges(report);
     if (objects.length > 0)
-      log.info("overlay changed", { count: objects.length, objects: truncateList(objects, OBJECTS_NAMED) });
+      log.info("overlay changed", { count: objects.length, objects: truncateList(objects, MAX_LISTED_OBJECTS) });
     // The desired state is unchanged since the last successful pass, so any change is a drift repair.
-    if (this.#settled === known && this.#report?.desired === report.desired && objects.length > 0) {
-      const repair = { at: this.#now(), objects: truncateList(objects, OBJECTS_NAMED) };
+    if (this.#appliedCluster === known && this.#report?.desired === report.desired && objects.length > 0) {
+      const repair = { at: this.#now(), objects: truncateList(objects, MAX_LISTED_OBJECTS) };
       for (const sysctl of report.plan.sysctls) this.#repairedSysctls.set(describeSysctl(sysctl), sysctl.path);
       this.#repairs += objects.length;
-      this.#repaired = [repair, ...this.#repaired].slice(0, REPAIRS_KEPT);
+      this.#repaired = [repair, ...this.#repaired].slice(0, MAX_REPAIR_HISTORY);
       log.warn("foreign change repaired", { count: objects.length, objects: repair.objects });
     }
-    this.#settled = known;
+    this.#appliedCluster = known;
     this.#report = report;
     this.#failure = undefined;
     this.#problem = undefined;
@@ -181,7 +181,7 @@ export class RunningOverlay implements RunningFeature {
     this.#parts.notifyOverlayApplied({ cluster, node: source.self.id, networks: report.desired.networks });
   }
 
-  #failed(error: unknown, retryMs: number): void {
+  #handleFailure(error: unknown, retryMs: number): void {
     this.#failure = messageOf(error);
     this.#problem = summarizeError(error);
     this.#parts.log.error("overlay not as it should be", { problem: this.#failure, retryMs: Math.round(retryMs) });
@@ -193,9 +193,9 @@ export class RunningOverlay implements RunningFeature {
   #pollKernel(): void {
     const { config, kernel, log } = this.#parts;
     try {
-      const isThorough = ++this.#polls * config.kernel_poll_ms >= READ_BACK_MS;
-      if (isThorough) this.#polls = 0;
-      if (kernel.changed() || (isThorough && this.#reconciler.hasDrift())) this.#loop?.request();
+      const isDriftCheckDue = ++this.#polls * config.kernel_poll_ms >= DRIFT_CHECK_INTERVAL_MS;
+      if (isDriftCheckDue) this.#polls = 0;
+      if (kernel.changed() || (isDriftCheckDue && this.#reconciler.hasDrift())) this.#loop?.request();
     } catch (error) {
       // A pass rereads all kernel state, so it covers any lost notifications.
       log.warn("can't ask the kernel for changes", { problem: messageOf(error) });

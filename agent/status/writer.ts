@@ -5,7 +5,7 @@ import type { Cancel } from "../../lib/clock.ts";
 import { messageOf } from "../../lib/error.ts";
 import { every } from "../../lib/every.ts";
 import type { FeatureContext, RunningFeature } from "../feature.ts";
-import { vipStatusOf } from "../l4lb/status.ts";
+import { buildVipStatus } from "../l4lb/status.ts";
 import type { RunningOverlay } from "../overlay/start.ts";
 
 /** Readers detect a hung agent by the age of the file. */
@@ -27,10 +27,10 @@ export class StatusWriter implements RunningFeature {
   #pending: Cancel | undefined;
 
   constructor(options: StatusOptions) {
-    const own = processOf(process.pid);
-    if (own === undefined) throw new Error("the agent process has no entry in /proc");
+    const agentProcess = processOf(process.pid);
+    if (agentProcess === undefined) throw new Error("the agent process has no entry in /proc");
     this.#options = options;
-    this.#process = own;
+    this.#process = agentProcess;
     this.#startedAt = this.#now();
   }
 
@@ -59,14 +59,14 @@ export class StatusWriter implements RunningFeature {
     if (this.#heartbeat === undefined) return;
     const { config, files, log } = this.#options;
     try {
-      writeStatus(files, config.run_dir, this.#status());
+      writeStatus(files, config.run_dir, this.#buildStatus());
     } catch (error) {
       // A full disk must not stop the network.
       log.warn("can't write the status", { problem: messageOf(error) });
     }
   }
 
-  #status(): Omit<AgentStatus, "version"> {
+  #buildStatus(): Omit<AgentStatus, "version"> {
     const { source, state } = this.#options;
     const overlay = this.#options.overlay.status();
     const clusterProblem = source.problem();
@@ -81,9 +81,9 @@ export class StatusWriter implements RunningFeature {
       ...overlay,
       ...(clusterProblem !== undefined && { clusterProblem }),
       ...(cluster && { cluster }),
-      ...(vips && { vips: vipStatusOf(vips) }),
+      ...(vips && { vips: buildVipStatus(vips) }),
       findings: state.findings(),
-      warnings: [...overlay.warnings, ...sourceProblems(source)],
+      warnings: [...overlay.warnings, ...listSourceProblems(source)],
     };
   }
 
@@ -92,7 +92,7 @@ export class StatusWriter implements RunningFeature {
   }
 }
 
-function sourceProblems(source: ClusterSource): string[] {
+function listSourceProblems(source: ClusterSource): string[] {
   return source
     .taskSources()
     .flatMap(({ name, problem }) => (problem === undefined ? [] : `task source ${name}: ${problem}`));

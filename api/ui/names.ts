@@ -1,23 +1,23 @@
 import type { UpstreamStatus } from "../../dns/forward/upstream.ts";
-import { dnsOf, type OriginEntry, queryBody } from "../dns.ts";
+import { buildQueryBody, type OriginEntry, requireDns } from "../dns.ts";
 import { readQuery } from "../query.ts";
 import type { ApiState } from "../state.ts";
 import type { FactSource, NameOrigin, NamesView, NameView, Upstream } from "./shape.ts";
-import { byText } from "./window.ts";
+import { compareText } from "./window.ts";
 
 /** Returns the DNS server's status. Throws a NetError if DNS is disabled. */
 export function namesView(state: ApiState, query: URLSearchParams): NamesView {
   readQuery(query, []);
-  const dns = dnsOf(state);
+  const dns = requireDns(state);
   const { listening, waiting, problems, forwarding } = dns.report();
   const zones = Array.from(dns.zoneCounts(), ([zone, { names, records }]) => ({ zone, names, records }));
   return {
     listening,
     waiting,
     problems,
-    zones: zones.sort((a, b) => byText(a.zone, b.zone)),
+    zones: zones.sort((a, b) => compareText(a.zone, b.zone)),
     forwarded: forwarding.zones.map(({ zone, upstreams }) => {
-      return { zone: zone === "" ? "." : zone, upstreams: upstreams.map(upstreamOf) };
+      return { zone: zone === "" ? "." : zone, upstreams: upstreams.map(toUpstream) };
     }),
   };
 }
@@ -25,24 +25,24 @@ export function namesView(state: ApiState, query: URLSearchParams): NamesView {
 /** Resolves the `name` and `type` parameters and reports the origin of each record. */
 export function nameView(state: ApiState, query: URLSearchParams): NameView {
   const { name = "", type } = readQuery(query, ["name", "type"]);
-  const { forwarded, records, ...answer } = queryBody(state, dnsOf(state), name, type);
+  const { forwarded, records, ...answer } = buildQueryBody(state, requireDns(state), name, type);
   return {
     ...answer,
     records: records.map(({ origins, ...record }) => {
-      return { ...record, origins: origins.map((origin) => originOf(origin)) };
+      return { ...record, origins: origins.map((origin) => toNameOrigin(origin)) };
     }),
-    upstreams: forwarded?.upstreams.map(upstreamOf) ?? [],
+    upstreams: forwarded?.upstreams.map(toUpstream) ?? [],
   };
 }
 
 /** Replaces the fact's age with a timestamp, so that the response does not change every second. */
-function originOf({ fact, ...origin }: OriginEntry): NameOrigin {
+function toNameOrigin({ fact, ...origin }: OriginEntry): NameOrigin {
   if (fact === undefined) return origin;
   const { kind, key, owner, ownerName, observedAt } = fact;
   return { ...origin, fact: { kind: kind as FactSource["kind"], key, owner, ownerName, at: Date.parse(observedAt) } };
 }
 
-function upstreamOf({ upstream, health, latencyMs }: UpstreamStatus): Upstream {
+function toUpstream({ upstream, health, latencyMs }: UpstreamStatus): Upstream {
   const condition = { good: "ok", down: "failing", loop: "failing", unknown: "unknown" } as const;
   return { upstream, condition: condition[health], ...(latencyMs !== undefined && { latencyMs }) };
 }

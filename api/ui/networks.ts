@@ -4,43 +4,43 @@ import { parsePrefix } from "../../lib/address.ts";
 import { readQuery } from "../query.ts";
 import type { ApiState } from "../state.ts";
 import { listNodes } from "./nodes.ts";
-import { type Overlay, overlaysOf } from "./overlays.ts";
+import { listOverlays, type Overlay } from "./overlays.ts";
 import type { NetworkRow, NetworksView, NetworkView, SubnetRow } from "./shape.ts";
 import { getTaskIndex } from "./task-index.ts";
-import { byText, hasWords, readWindow, rowsOf, sourceOf, WINDOW_KEYS } from "./window.ts";
+import { compareText, hasWords, paginateRows, readWindow, toFactSource, WINDOW_KEYS } from "./window.ts";
 
 /** Each half of a node's subnet reserves the network, gateway and broadcast addresses. */
 const RESERVED_ADDRESSES = 3;
 
 /** Lists all networks that nodes or tasks use, overlays first. */
-export function networkRows(state: ApiState): readonly NetworkRow[] {
+export function listNetworkRows(state: ApiState): readonly NetworkRow[] {
   const snapshot = state.facts();
   const tasks = getTaskIndex(state).networks;
-  const overlays = overlaysOf(snapshot.assignments);
-  const own = new Set(overlays.map(({ name }) => name));
-  const others = [...tasks].filter(([name]) => !own.has(name)).sort(([a], [b]) => byText(a, b));
+  const overlays = listOverlays(snapshot.assignments);
+  const overlayNames = new Set(overlays.map(({ name }) => name));
+  const others = [...tasks].filter(([name]) => !overlayNames.has(name)).sort(([a], [b]) => compareText(a, b));
   return [
-    ...overlays.map((overlay) => overlayRow(overlay, tasks.get(overlay.name) ?? 0, snapshot)),
+    ...overlays.map((overlay) => toOverlayRow(overlay, tasks.get(overlay.name) ?? 0, snapshot)),
     ...others.map(([name, count]): NetworkRow => {
       return { name, kind: "other", ranges: [], isolated: false, tasks: count, failing: 0 };
     }),
   ];
 }
 
-function overlayRow({ name, any, parts }: Overlay, tasks: number, snapshot: Snapshot): NetworkRow {
-  const held = parts.filter(({ overlay }) => (overlay.subnet ?? overlay.subnet6) !== undefined);
+function toOverlayRow({ name, any, parts }: Overlay, tasks: number, snapshot: Snapshot): NetworkRow {
+  const allocated = parts.filter(({ overlay }) => (overlay.subnet ?? overlay.subnet6) !== undefined);
   const failing = parts.filter(({ fact, overlay }) => isFailing(fact.key, overlay, snapshot));
-  const [first] = held;
+  const [first] = allocated;
   return {
     name,
     kind: "overlay",
     ranges: [any.range, any.range6].flatMap((range) => (range ? [range.subnet] : [])),
     isolated: any.isolated,
-    nodes: held.length,
+    nodes: allocated.length,
     ...(any.range && { capacity: 2 ** (any.range.prefix - parsePrefix(any.range.subnet).length) }),
     tasks,
     failing: failing.length,
-    ...(first && { fact: sourceOf(first.fact, snapshot) }),
+    ...(first && { fact: toFactSource(first.fact, snapshot) }),
   };
 }
 
@@ -50,22 +50,22 @@ function isFailing(node: string, { name, refusal }: OverlayAssignment, { statuse
 
 export function networksView(state: ApiState, query: URLSearchParams): NetworksView {
   readQuery(query, []);
-  return { networks: networkRows(state) };
+  return { networks: listNetworkRows(state) };
 }
 
 /** Returns the network selected by `name` and its per-node subnets, failing nodes first. */
 export function networkView(state: ApiState, query: URLSearchParams): NetworkView {
-  const given = readQuery(query, [...WINDOW_KEYS, "name"]);
-  const window = readWindow(given);
+  const params = readQuery(query, [...WINDOW_KEYS, "name"]);
+  const window = readWindow(params);
   const snapshot = state.facts();
-  const network = networkRows(state).find(({ name }) => name === given.name);
-  const parts = overlaysOf(snapshot.assignments).find(({ name }) => name === given.name)?.parts ?? [];
+  const network = listNetworkRows(state).find(({ name }) => name === params.name);
+  const parts = listOverlays(snapshot.assignments).find(({ name }) => name === params.name)?.parts ?? [];
   const nodes = new Map(listNodes(state).map((node) => [node.id, node]));
   const all = parts.map(({ fact, overlay }): SubnetRow => {
     const node = nodes.get(fact.key);
     const status = snapshot.statuses.get(`${fact.key}/${overlay.name}`)?.body;
     const error = overlay.refusal ?? status?.error;
-    const size = sizeOf(overlay);
+    const size = countUsableAddresses(overlay);
     return {
       node: node?.name ?? fact.key,
       nodeId: fact.key,
@@ -75,18 +75,19 @@ export function networkView(state: ApiState, query: URLSearchParams): NetworkVie
       ...(size !== undefined && { size }),
       status: overlay.refusal === undefined ? (status?.state ?? "unknown") : "refused",
       ...(error !== undefined && { error }),
-      fact: sourceOf(fact, snapshot),
+      fact: toFactSource(fact, snapshot),
     };
   });
-  const rank = ({ error, state: is }: SubnetRow): number => Number(error === undefined) + Number(is === "alive");
+  const rank = ({ error, state: nodeState }: SubnetRow): number =>
+    Number(error === undefined) + Number(nodeState === "alive");
   const found = all
     .filter((row) => hasWords(window.words, [row.node, row.nodeId, ...row.subnets]))
-    .sort((a, b) => rank(a) - rank(b) || byText(a.node, b.node));
-  return { ...(network && { network }), ...rowsOf(found, window, (row) => row) };
+    .sort((a, b) => rank(a) - rank(b) || compareText(a.node, b.node));
+  return { ...(network && { network }), ...paginateRows(found, window, (row) => row) };
 }
 
 /** Returns the number of IPv4 addresses for containers. Mesos and CNI use the lower half, Docker the upper. */
-function sizeOf({ subnet, mesosBridge, dockerBridge }: OverlayAssignment): number | undefined {
+function countUsableAddresses({ subnet, mesosBridge, dockerBridge }: OverlayAssignment): number | undefined {
   if (subnet === undefined) return undefined;
   const half = 2 ** (31 - parsePrefix(subnet).length);
   return (Number(mesosBridge) + Number(dockerBridge)) * Math.max(0, half - RESERVED_ADDRESSES);

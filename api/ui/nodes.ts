@@ -1,12 +1,12 @@
 import type { PathObservation } from "../../diagnosis/observations.ts";
 import type { Snapshot } from "../../facts/view.ts";
-import { leaderOf } from "../nodes.ts";
+import { findLeader } from "../nodes.ts";
 import { readQuery } from "../query.ts";
 import type { ApiState, MemberState } from "../state.ts";
 import type { NodePath, NodeRow, NodeState, NodesView, NodeView } from "./shape.ts";
 import { getTaskIndex } from "./task-index.ts";
-import { drainOf, nodeKeys } from "./tasks.ts";
-import { byText, hasWords, readWindow, rowsOf, sourceOf, WINDOW_KEYS } from "./window.ts";
+import { findDrain, nodeKeys } from "./tasks.ts";
+import { compareText, hasWords, paginateRows, readWindow, toFactSource, WINDOW_KEYS } from "./window.ts";
 
 /** Sort order, most urgent first. */
 const ORDER: readonly NodeState[] = ["unreachable", "unknown", "left", "remembered", "alive"];
@@ -30,14 +30,14 @@ export function listNodes(state: ApiState): ListedNode[] {
     const refusal = body.refusal ?? body.overlays.find((overlay) => overlay.refusal !== undefined)?.refusal;
     if (refusal !== undefined) failures.set(id, refusal);
   }
-  const members = membersOf(state);
+  const members = indexMembers(state);
   const ids = new Set([...members.keys(), ...nodes.keys(), ...assignments.keys()]);
   return Array.from(ids, (id) => {
     const name = nodes.get(id)?.fact.body.name ?? id;
     const listed = { id, name, state: members.get(id)?.status ?? "unknown", trouble: failures.get(id) } as const;
     return { listed, rank: rankOf(listed), sortable: sortable(name) };
   })
-    .sort((a, b) => a.rank - b.rank || byText(a.sortable, b.sortable))
+    .sort((a, b) => a.rank - b.rank || compareText(a.sortable, b.sortable))
     .map(({ listed }) => listed);
 }
 
@@ -51,7 +51,7 @@ function sortable(name: string): string {
 }
 
 /** Returns the gossip members by ID. */
-function membersOf(state: ApiState): ReadonlyMap<string, MemberState & { readonly status: NodeState }> {
+function indexMembers(state: ApiState): ReadonlyMap<string, MemberState & { readonly status: NodeState }> {
   const members = new Map<string, MemberState & { readonly status: NodeState }>();
   for (const member of state.members()) {
     const { status } = member;
@@ -72,7 +72,7 @@ export function nodesView(state: ApiState, query: URLSearchParams): NodesView {
   const snapshot = state.facts();
   const found =
     window.words.length === 0 ? all : all.filter((node) => hasWords(window.words, nodeSearchTerms(node, snapshot)));
-  return { states: countStates(all), ...rowsOf(found, window, rowMaker(state)) };
+  return { states: countStates(all), ...paginateRows(found, window, createRowBuilder(state)) };
 }
 
 /** Returns a node's search terms. */
@@ -87,7 +87,7 @@ export function nodeView(state: ApiState, query: URLSearchParams): NodeView {
   const { id = "" } = readQuery(query, ["id"]);
   const snapshot = state.facts();
   const listed = listNodes(state).find((each) => each.id === id);
-  const node = listed && rowMaker(state)(listed);
+  const node = listed && createRowBuilder(state)(listed);
   const fact = snapshot.nodes.get(id)?.fact;
   const assignment = snapshot.assignments.get(id);
   return {
@@ -105,47 +105,47 @@ export function nodeView(state: ApiState, query: URLSearchParams): NodeView {
         ...(status?.containers !== undefined && { containers: status.containers }),
       };
     }),
-    ...(assignment && { assignment: sourceOf(assignment, snapshot) }),
+    ...(assignment && { assignment: toFactSource(assignment, snapshot) }),
   };
 }
 
 /** Returns a function that builds node rows from the current state. */
-export function rowMaker(state: ApiState): (node: ListedNode) => NodeRow {
+export function createRowBuilder(state: ApiState): (node: ListedNode) => NodeRow {
   const snapshot = state.facts();
-  const board = getTaskIndex(state);
-  const members = membersOf(state);
-  const leader = leaderOf(state)?.id;
+  const taskIndex = getTaskIndex(state);
+  const members = indexMembers(state);
+  const leader = findLeader(state)?.id;
   const paths = new Map(state.paths().map((path) => [path.node, path]));
-  return ({ id, name, state: is, trouble: problem }) => {
+  return ({ id, name, state: nodeState, trouble: problem }) => {
     const fact = snapshot.nodes.get(id)?.fact;
     const assignment = snapshot.assignments.get(id);
     const member = members.get(id);
     const path = paths.get(id);
-    const drained = drainOf(`node/${id}`, snapshot)?.body.since;
+    const drained = findDrain(`node/${id}`, snapshot)?.body.since;
     const { vtep, overlays = [] } = assignment?.body ?? {};
     return {
       id,
       name,
-      state: is,
+      state: nodeState,
       role: fact?.body.role ?? "unknown",
       ...(member && { since: member.since }),
       address: fact?.body.addresses[0] ?? "",
       subnets: overlays.flatMap(({ subnet, subnet6 }) => [subnet, subnet6].flatMap((each) => each ?? [])),
       ...(vtep && { tunnel: vtep.ip }),
-      tasks: board.countOnNodes(nodeKeys(id, fact)),
+      tasks: taskIndex.countOnNodes(nodeKeys(id, fact)),
       version: fact?.body.versions["dcos-net"] ?? "",
       ...(drained !== undefined && { drained }),
       ...(id === leader && { leader: true }),
       ...(id === state.self.id && { self: true }),
       ...(problem !== undefined && { trouble: problem }),
-      ...(path && { path: pathOf(path, state.now()) }),
-      ...(fact && { fact: sourceOf(fact, snapshot) }),
-      ...(assignment && { assignment: sourceOf(assignment, snapshot) }),
+      ...(path && { path: toNodePath(path, state.now()) }),
+      ...(fact && { fact: toFactSource(fact, snapshot) }),
+      ...(assignment && { assignment: toFactSource(assignment, snapshot) }),
     };
   };
 }
 
-function pathOf({ sent, lost, delayMs, silentMs, full }: PathObservation, now: number): NodePath {
+function toNodePath({ sent, lost, delayMs, silentMs, full }: PathObservation, now: number): NodePath {
   const isNarrow = full?.passes === false;
   const condition = silentMs !== undefined ? "failing" : lost > 0 || isNarrow ? "degraded" : "ok";
   return {

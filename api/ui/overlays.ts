@@ -2,7 +2,7 @@ import type { AssignmentFact, OverlayAssignment, TaskFact } from "../../facts/fa
 import type { Snapshot } from "../../facts/view.ts";
 import { contains, type Prefix, parsePrefix, tryParseIp } from "../../lib/address.ts";
 import { memoByObject } from "../page.ts";
-import { byText } from "./window.ts";
+import { compareText } from "./window.ts";
 
 /** An overlay and its per-node assignments. */
 export interface Overlay {
@@ -12,7 +12,7 @@ export interface Overlay {
   readonly parts: readonly { readonly fact: AssignmentFact; readonly overlay: OverlayAssignment }[];
 }
 
-export const overlaysOf = memoByObject((assignments: Snapshot["assignments"]): readonly Overlay[] => {
+export const listOverlays = memoByObject((assignments: Snapshot["assignments"]): readonly Overlay[] => {
   const parts = new Map<string, Overlay["parts"][number][]>();
   for (const fact of assignments.values())
     for (const overlay of fact.body.overlays) {
@@ -27,7 +27,7 @@ export const overlaysOf = memoByObject((assignments: Snapshot["assignments"]): r
       const ranges = [any.range, any.range6].flatMap((range) => (range ? [parsePrefix(range.subnet)] : []));
       return [{ name, ranges, any, parts: all }];
     })
-    .sort((a, b) => byText(a.name, b.name));
+    .sort((a, b) => compareText(a.name, b.name));
 });
 
 /** Returns a task's networks. If the runtime does not name one, infers the overlay from the address. */
@@ -35,15 +35,15 @@ export function networkNames(fact: TaskFact, { assignments }: Pick<Snapshot, "as
   const names = new Set<string>();
   for (const { address, network } of fact.body.addresses) {
     if (network !== undefined) names.add(network);
-    else for (const name of overlaysWith(address, assignments)) names.add(name);
+    else for (const name of findOverlaysContaining(address, assignments)) names.add(name);
   }
   return [...names];
 }
 
-function overlaysWith(address: string, assignments: Snapshot["assignments"]): string[] {
+function findOverlaysContaining(address: string, assignments: Snapshot["assignments"]): string[] {
   const ip = tryParseIp(address);
   if (ip === undefined) return [];
-  const found = overlaysOf(assignments).filter(({ ranges }) =>
+  const found = listOverlays(assignments).filter(({ ranges }) =>
     ranges.some((range) => range.ip.family === ip.family && contains(range, ip)),
   );
   return found.map(({ name }) => name);

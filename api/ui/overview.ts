@@ -1,10 +1,10 @@
-import { count } from "../../lib/count.ts";
+import { formatCount } from "../../lib/count.ts";
 import { VIP_ZONE } from "../../lib/dcos-names.ts";
 import { VERSION } from "../../lib/version.ts";
-import { leaderOf } from "../nodes.ts";
+import { findLeader } from "../nodes.ts";
 import { readQuery } from "../query.ts";
 import type { ApiState } from "../state.ts";
-import { networkRows } from "./networks.ts";
+import { listNetworkRows } from "./networks.ts";
 import { countStates, type ListedNode, listNodes } from "./nodes.ts";
 import type { AttentionItem, Condition, Frame, NodeState, OverviewView } from "./shape.ts";
 import { getTaskIndex, type TaskIndex } from "./task-index.ts";
@@ -19,12 +19,12 @@ export function frame(state: ApiState, query: URLSearchParams): Frame {
   readQuery(query, []);
   const { id, name, role, address } = state.self;
   const findings = state.findings();
-  const countOf = (severity: string): number => findings.filter((each) => each.severity === severity).length;
+  const countFindings = (severity: string): number => findings.filter((each) => each.severity === severity).length;
   return {
     node: { id, name, role, address },
     version: VERSION,
-    failing: countOf("failing"),
-    degraded: countOf("degraded"),
+    failing: countFindings("failing"),
+    degraded: countFindings("degraded"),
     hasL7: [...(state.l7()?.pools() ?? [])].length > 0,
   };
 }
@@ -33,8 +33,8 @@ export function frame(state: ApiState, query: URLSearchParams): Frame {
 export function overviewView(state: ApiState, query: URLSearchParams): OverviewView {
   readQuery(query, []);
   const nodes = listNodes(state);
-  const board = getTaskIndex(state);
-  const leader = leaderOf(state);
+  const taskIndex = getTaskIndex(state);
+  const leader = findLeader(state);
   const vips = state.vips()?.current();
   const served = vips === undefined ? [] : listVips(vips);
   const history = state.history();
@@ -45,10 +45,10 @@ export function overviewView(state: ApiState, query: URLSearchParams): OverviewV
     nodes: countStates(nodes),
     needs: [...findAttentionItems(state, nodes, served)].slice(0, MAX_ATTENTION_ITEMS),
     ...(leader && { leader }),
-    tasks: { running: board.in("ok"), unhealthy: board.in("failing"), lost: board.in("unknown") },
+    tasks: { running: taskIndex.in("ok"), unhealthy: taskIndex.in("failing"), lost: taskIndex.in("unknown") },
     ...(vips && { vips: countConditions(served) }),
     ...(dns && { dns: { names: dns.fastNames, listening: dns.listening.length, waiting: dns.waiting.length } }),
-    networks: networkRows(state).length,
+    networks: listNetworkRows(state).length,
     sources: Array.from(state.sources(), ({ name, tasks, problem }) => {
       return { name, tasks, ...(problem !== undefined && { problem }) };
     }),
@@ -64,14 +64,14 @@ function* findAttentionItems(
   vips: readonly ListedVip[],
 ): Generator<AttentionItem> {
   const snapshot = state.facts();
-  const board = getTaskIndex(state);
+  const taskIndex = getTaskIndex(state);
   const findings = state.findings();
   const hasFinding = (id: string, name: string): boolean =>
     findings.some(({ owner, object, cause }) => owner === id || `${object} ${cause}`.includes(name));
   for (const node of nodes) {
-    const tasks = board.countOnNodes(nodeKeys(node.id, snapshot.nodes.get(node.id)?.fact));
-    const need = nodeAttentionItem(node, tasks);
-    if (need !== undefined && !hasFinding(node.id, node.name)) yield need;
+    const tasks = taskIndex.countOnNodes(nodeKeys(node.id, snapshot.nodes.get(node.id)?.fact));
+    const item = nodeAttentionItem(node, tasks);
+    if (item !== undefined && !hasFinding(node.id, node.name)) yield item;
   }
   const impaired = vips.filter(({ condition }) => condition === "failing" || condition === "degraded");
   for (const { name: vip, protocol, condition, state: text } of impaired) {
@@ -79,8 +79,8 @@ function* findAttentionItems(
     const link = `vips/${encodeURIComponent(vip)}/${protocol}`;
     if (!hasFinding(vip, name)) yield { kind: "vip", condition, object: name, text, link };
   }
-  for (const need of unhealthyTasks(board))
-    if (!hasFinding(need.object, need.object) && !impaired.some(({ name }) => name.startsWith(need.object))) yield need;
+  for (const item of groupUnhealthyTasks(taskIndex))
+    if (!hasFinding(item.object, item.object) && !impaired.some(({ name }) => name.startsWith(item.object))) yield item;
 }
 
 const NODE_CONDITION: Readonly<Record<NodeState, Condition>> = {
@@ -96,7 +96,7 @@ function nodeAttentionItem(
   tasks: number,
 ): AttentionItem | undefined {
   if (state === "alive" && problem === undefined) return undefined;
-  const text = problem ?? (tasks === 0 ? state : `${state}, with ${count(tasks, "task")}`);
+  const text = problem ?? (tasks === 0 ? state : `${state}, with ${formatCount(tasks, "task")}`);
   return {
     kind: "node",
     condition: NODE_CONDITION[state],
@@ -107,7 +107,7 @@ function nodeAttentionItem(
 }
 
 /** Groups unhealthy tasks by name, because instances of an application often fail together. */
-function* unhealthyTasks({ sorted }: TaskIndex): Generator<AttentionItem> {
+function* groupUnhealthyTasks({ sorted }: TaskIndex): Generator<AttentionItem> {
   const names = new Map<string, number>();
   for (const { fact, condition } of sorted) {
     if (condition !== "failing") break;
@@ -115,6 +115,6 @@ function* unhealthyTasks({ sorted }: TaskIndex): Generator<AttentionItem> {
   }
   for (const [name, tasks] of names) {
     const link = `tasks?${new URLSearchParams({ search: name })}`;
-    yield { kind: "task", condition: "degraded", object: name, text: `${count(tasks, "task")} unhealthy`, link };
+    yield { kind: "task", condition: "degraded", object: name, text: `${formatCount(tasks, "task")} unhealthy`, link };
   }
 }

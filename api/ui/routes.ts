@@ -2,7 +2,7 @@ import { NetError } from "../../lib/error.ts";
 import { readQuery } from "../query.ts";
 import type { Route, RouteRequest, RouteResponse } from "../route.ts";
 import type { ApiState } from "../state.ts";
-import { viewBody } from "./views.ts";
+import { buildViewBody } from "./views.ts";
 
 /** The Content Security Policy. Allows only same-origin files, and blocks inline code, framing and DOM injection. */
 const POLICY = [
@@ -30,19 +30,19 @@ export function pageRoutes(state: ApiState): Route[] {
         return { status: 308, body: "", headers: { Location: "ui/" } };
       },
     },
-    { method: "GET", path: "/ui/", answer: fileAnswer },
-    { method: "GET", path: "/ui/{name}", answer: fileAnswer },
+    { method: "GET", path: "/ui/", answer: serveAsset },
+    { method: "GET", path: "/ui/{name}", answer: serveAsset },
     {
       method: "GET",
       path: "/ui/data/{name}",
       isWatchable: true,
-      answer: async ({ name, query }) => ({ status: 200, body: await viewBody(state, name, query) }),
+      answer: async ({ name, query }) => ({ status: 200, body: await buildViewBody(state, name, query) }),
     },
   ];
 }
 
 /** Reads the asset on each request, so that an unused web UI consumes no memory. */
-async function fileAnswer({ name, query, acceptsGzip }: RouteRequest): Promise<RouteResponse> {
+async function serveAsset({ name, query, acceptsGzip }: RouteRequest): Promise<RouteResponse> {
   readQuery(query, []);
   const { PAGE_FILES } = await import("./files.ts");
   const file = PAGE_FILES.get(name);
@@ -52,7 +52,8 @@ async function fileAnswer({ name, query, acceptsGzip }: RouteRequest): Promise<R
   }
   const compressed = Bun.file(file.path);
   const headers = { "Content-Security-Policy": POLICY, "Referrer-Policy": "no-referrer", Vary: "Accept-Encoding" };
-  const answer = { status: 200, contentType: file.type };
-  if (acceptsGzip === true) return { ...answer, body: compressed, headers: { ...headers, "Content-Encoding": "gzip" } };
-  return { ...answer, body: new Blob([Bun.gunzipSync(await compressed.bytes())]), headers };
+  const response = { status: 200, contentType: file.type };
+  if (acceptsGzip === true)
+    return { ...response, body: compressed, headers: { ...headers, "Content-Encoding": "gzip" } };
+  return { ...response, body: new Blob([Bun.gunzipSync(await compressed.bytes())]), headers };
 }

@@ -2,9 +2,9 @@ import type { TaskFact } from "../../facts/fact.ts";
 import type { Task } from "../../facts/task.ts";
 import type { Snapshot } from "../../facts/view.ts";
 import type { ApiState } from "../state.ts";
-import { networkNames, overlaysOf } from "./overlays.ts";
+import { listOverlays, networkNames } from "./overlays.ts";
 import type { Condition } from "./shape.ts";
-import { byText } from "./window.ts";
+import { compareText } from "./window.ts";
 
 /** A task with the fields needed for sorting and filtering. */
 export interface IndexedTask {
@@ -26,75 +26,75 @@ const SORT_RANK: Readonly<Record<Condition, number>> = { failing: 0, unknown: 1,
 export class TaskIndex {
   /** Sorted by urgency, then by name. */
   readonly sorted: IndexedTask[] = [];
-  readonly #placed = new Map<string, IndexedTask>();
-  readonly #onPlace = new Map<string, number>();
-  readonly #onNetwork = new Map<string, number>();
-  readonly #inCondition = new Map<string, number>();
+  readonly #byKey = new Map<string, IndexedTask>();
+  readonly #countByNode = new Map<string, number>();
+  readonly #countByNetwork = new Map<string, number>();
+  readonly #countByCondition = new Map<string, number>();
   #snapshot: Pick<Snapshot, "tasks" | "lostTasks"> | undefined;
   #ranges = "";
 
   update(snapshot: Snapshot): void {
-    const ranges = overlaysOf(snapshot.assignments)
+    const ranges = listOverlays(snapshot.assignments)
       .map(({ name, any }) => `${name} ${any.range?.subnet} ${any.range6?.subnet}`)
       .join();
     // Rebuild if the overlay ranges changed, because they determine each task's networks.
     if (this.#snapshot === undefined || ranges !== this.#ranges) this.#rebuild(snapshot, ranges);
     else {
-      for (const { key } of snapshot.tasks.since(this.#snapshot.tasks)) this.#put(key, snapshot);
-      for (const { key } of snapshot.lostTasks.since(this.#snapshot.lostTasks)) this.#put(key, snapshot);
+      for (const { key } of snapshot.tasks.since(this.#snapshot.tasks)) this.#updateTask(key, snapshot);
+      for (const { key } of snapshot.lostTasks.since(this.#snapshot.lostTasks)) this.#updateTask(key, snapshot);
     }
     // Keep only these two tables so that the rest of the snapshot can be garbage collected.
     this.#snapshot = { tasks: snapshot.tasks, lostTasks: snapshot.lostTasks };
   }
 
-  countOnNodes(places: Iterable<string>): number {
+  countOnNodes(nodeKeys: Iterable<string>): number {
     let tasks = 0;
-    for (const place of new Set(places)) tasks += this.#onPlace.get(place) ?? 0;
+    for (const place of new Set(nodeKeys)) tasks += this.#countByNode.get(place) ?? 0;
     return tasks;
   }
 
   get networks(): ReadonlyMap<string, number> {
-    return this.#onNetwork;
+    return this.#countByNetwork;
   }
 
   in(condition: Condition): number {
-    return this.#inCondition.get(condition) ?? 0;
+    return this.#countByCondition.get(condition) ?? 0;
   }
 
   #rebuild(snapshot: Snapshot, ranges: string): void {
     this.#ranges = ranges;
-    for (const map of [this.#placed, this.#onPlace, this.#onNetwork, this.#inCondition]) map.clear();
-    for (const [key, fact] of snapshot.tasks) this.#place(key, fact, false, snapshot);
-    for (const [key, fact] of snapshot.lostTasks) this.#place(key, fact, true, snapshot);
-    this.sorted.splice(0, this.sorted.length, ...[...this.#placed.values()].sort(compare));
+    for (const map of [this.#byKey, this.#countByNode, this.#countByNetwork, this.#countByCondition]) map.clear();
+    for (const [key, fact] of snapshot.tasks) this.#indexTask(key, fact, false, snapshot);
+    for (const [key, fact] of snapshot.lostTasks) this.#indexTask(key, fact, true, snapshot);
+    this.sorted.splice(0, this.sorted.length, ...[...this.#byKey.values()].sort(compare));
   }
 
   /** Checks both tables, because a task can move between them and the two changes arrive in either order. */
-  #put(key: string, { tasks, lostTasks, ...others }: Snapshot): void {
-    const before = this.#placed.get(key);
+  #updateTask(key: string, { tasks, lostTasks, ...others }: Snapshot): void {
+    const before = this.#byKey.get(key);
     if (before !== undefined) {
       this.sorted.splice(this.#indexOf(before), 1);
-      this.#placed.delete(key);
+      this.#byKey.delete(key);
       this.#count(before, -1);
     }
     const fact = tasks.get(key) ?? lostTasks.get(key);
     if (fact === undefined) return;
-    const task = this.#place(key, fact, !tasks.has(key), others);
+    const task = this.#indexTask(key, fact, !tasks.has(key), others);
     this.sorted.splice(this.#indexOf(task), 0, task);
   }
 
-  #place(key: string, fact: TaskFact, lost: boolean, snapshot: Pick<Snapshot, "assignments">): IndexedTask {
-    const condition = conditionOf(fact.body, lost);
+  #indexTask(key: string, fact: TaskFact, lost: boolean, snapshot: Pick<Snapshot, "assignments">): IndexedTask {
+    const condition = assessTask(fact.body, lost);
     const task = { fact, lost, condition, place: nodeKeyOf(fact), networks: networkNames(fact, snapshot) };
-    this.#placed.set(key, task);
+    this.#byKey.set(key, task);
     this.#count(task, 1);
     return task;
   }
 
-  #count({ place, networks, condition }: IndexedTask, by: number): void {
-    add(this.#onPlace, place, by);
-    add(this.#inCondition, condition, by);
-    for (const network of networks) add(this.#onNetwork, network, by);
+  #count({ place, networks, condition }: IndexedTask, delta: number): void {
+    add(this.#countByNode, place, delta);
+    add(this.#countByCondition, condition, delta);
+    for (const network of networks) add(this.#countByNetwork, network, delta);
   }
 
   /** Returns the task's position or insertion point, using binary search. */
@@ -102,16 +102,16 @@ export class TaskIndex {
     let [low, high] = [0, this.sorted.length];
     while (low < high) {
       const middle = (low + high) >> 1;
-      const there = this.sorted[middle];
-      if (there !== undefined && compare(there, task) < 0) low = middle + 1;
+      const candidate = this.sorted[middle];
+      if (candidate !== undefined && compare(candidate, task) < 0) low = middle + 1;
       else high = middle;
     }
     return low;
   }
 }
 
-function add(counts: Map<string, number>, key: string, by: number): void {
-  const count = (counts.get(key) ?? 0) + by;
+function add(counts: Map<string, number>, key: string, delta: number): void {
+  const count = (counts.get(key) ?? 0) + delta;
   if (count === 0) counts.delete(key);
   else counts.set(key, count);
 }
@@ -119,12 +119,12 @@ function add(counts: Map<string, number>, key: string, by: number): void {
 function compare(a: IndexedTask, b: IndexedTask): number {
   return (
     SORT_RANK[a.condition] - SORT_RANK[b.condition] ||
-    byText(a.fact.body.name, b.fact.body.name) ||
-    byText(a.fact.key, b.fact.key)
+    compareText(a.fact.body.name, b.fact.body.name) ||
+    compareText(a.fact.key, b.fact.key)
   );
 }
 
-function conditionOf({ health, state }: Task, lost: boolean): Condition {
+function assessTask({ health, state }: Task, lost: boolean): Condition {
   if (lost) return "unknown";
   if (health === "unhealthy") return "failing";
   return state === "running" ? "ok" : "degraded";
@@ -135,15 +135,15 @@ function nodeKeyOf({ owner, body: { agent, observer } }: TaskFact): string {
 }
 
 /** One index per agent, kept only while the web UI is in use. */
-const boards = new WeakMap<ApiState["facts"], TaskIndex>();
+const indexes = new WeakMap<ApiState["facts"], TaskIndex>();
 
 export function getTaskIndex({ facts }: Pick<ApiState, "facts">): TaskIndex {
-  const board = boards.get(facts) ?? new TaskIndex();
-  boards.set(facts, board);
-  board.update(facts());
-  return board;
+  const index = indexes.get(facts) ?? new TaskIndex();
+  indexes.set(facts, index);
+  index.update(facts());
+  return index;
 }
 
 export function releaseTaskIndex({ facts }: Pick<ApiState, "facts">): void {
-  boards.delete(facts);
+  indexes.delete(facts);
 }

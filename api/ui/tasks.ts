@@ -6,13 +6,13 @@ import { readQuery } from "../query.ts";
 import type { ApiState } from "../state.ts";
 import type { Rows, TaskRow } from "./shape.ts";
 import { getTaskIndex, type IndexedTask } from "./task-index.ts";
-import { hasWords, readWindow, rowsOf, sourceOf, WINDOW_KEYS } from "./window.ts";
+import { hasWords, paginateRows, readWindow, toFactSource, WINDOW_KEYS } from "./window.ts";
 
 /** Maps node IDs, Mesos agent IDs and addresses to node IDs. */
 const nodesByKey = memoByObject((nodes: Snapshot["nodes"]): ReadonlyMap<string, string> => {
-  const places = new Map<string, string>();
-  for (const [id, { fact }] of nodes) for (const place of nodeKeys(id, fact)) places.set(place, id);
-  return places;
+  const nodeIds = new Map<string, string>();
+  for (const [id, { fact }] of nodes) for (const place of nodeKeys(id, fact)) nodeIds.set(place, id);
+  return nodeIds;
 });
 
 /** Returns all identifiers by which a task may refer to the node. */
@@ -21,27 +21,29 @@ export function nodeKeys(id: string, fact: NodeFact | undefined): readonly strin
 }
 
 /** Returns the ID of the task's node, or the Mesos agent ID if no node matches. */
-export function nodeOfTask({ owner, body: { agent, observer } }: TaskFact, nodes: Snapshot["nodes"]): string {
+export function findTaskNode({ owner, body: { agent, observer } }: TaskFact, nodes: Snapshot["nodes"]): string {
   if (observer === "node") return owner;
-  const places = nodesByKey(nodes);
-  return [agent.id, ...agent.addresses].flatMap((place) => places.get(place) ?? [])[0] ?? agent.id;
+  const nodeIds = nodesByKey(nodes);
+  return [agent.id, ...agent.addresses].flatMap((place) => nodeIds.get(place) ?? [])[0] ?? agent.id;
 }
 
 /** Lists tasks, most urgent first. Supports the filters `node` (ID), `network` (name) and `key`. */
 export function tasksView(state: ApiState, query: URLSearchParams): Rows<TaskRow> {
-  const given = readQuery(query, [...WINDOW_KEYS, "node", "network", "key"]);
-  const window = readWindow(given);
+  const params = readQuery(query, [...WINDOW_KEYS, "node", "network", "key"]);
+  const window = readWindow(params);
   const snapshot = state.facts();
-  const { key, network, node } = given;
-  const places = node === undefined ? undefined : nodeKeys(node, snapshot.nodes.get(node)?.fact);
+  const { key, network, node } = params;
+  const nodeIds = node === undefined ? undefined : nodeKeys(node, snapshot.nodes.get(node)?.fact);
   const { sorted } = getTaskIndex(state);
-  const isWanted = ({ fact, place, networks }: IndexedTask): boolean =>
+  const matchesFilters = ({ fact, place, networks }: IndexedTask): boolean =>
     (key === undefined || fact.key === key) &&
-    (places === undefined || places.includes(place)) &&
+    (nodeIds === undefined || nodeIds.includes(place)) &&
     (network === undefined || networks.includes(network)) &&
     (window.words.length === 0 || hasWords(window.words, taskSearchTerms(fact.body)));
-  const isAll = [key, node, network].every((each) => each === undefined) && window.words.length === 0;
-  return rowsOf(isAll ? sorted : sorted.filter(isWanted), window, (task) => rowOf(task, snapshot));
+  const isUnfiltered = [key, node, network].every((each) => each === undefined) && window.words.length === 0;
+  return paginateRows(isUnfiltered ? sorted : sorted.filter(matchesFilters), window, (task) =>
+    toTaskRow(task, snapshot),
+  );
 }
 
 /** Returns a task's search terms. */
@@ -53,10 +55,10 @@ export function taskSearchTerms({ name, id, framework, addresses, ports }: Task)
   ];
 }
 
-function rowOf({ fact, lost, condition, networks }: IndexedTask, snapshot: Snapshot): TaskRow {
-  const node = nodeOfTask(fact, snapshot.nodes);
+function toTaskRow({ fact, lost, condition, networks }: IndexedTask, snapshot: Snapshot): TaskRow {
+  const node = findTaskNode(fact, snapshot.nodes);
   const { name, framework, state, health, addresses, ports } = fact.body;
-  const drained = drainOf(`task/${fact.key}`, snapshot) ?? drainOf(`node/${node}`, snapshot);
+  const drained = findDrain(`task/${fact.key}`, snapshot) ?? findDrain(`node/${node}`, snapshot);
   return {
     key: fact.key,
     name,
@@ -68,11 +70,11 @@ function rowOf({ fact, lost, condition, networks }: IndexedTask, snapshot: Snaps
     nodeId: node,
     addresses: addresses.map(({ address }) => address),
     networks,
-    ports: ports.map(portText),
+    ports: ports.map(formatPort),
     vips: [...new Set(ports.flatMap(({ vips }) => vips))],
     ...(drained && { drained: drained.body.since }),
     ...(lost && { lost }),
-    fact: sourceOf(fact, snapshot),
+    fact: toFactSource(fact, snapshot),
   };
 }
 
@@ -81,12 +83,12 @@ const drainsByTarget = memoByObject(
   (drains: Snapshot["drains"]): ReadonlyMap<string, DrainFact> => new Map([...drains.values()].map((d) => [d.key, d])),
 );
 
-export function drainOf(target: string, { drains }: Snapshot): DrainFact | undefined {
+export function findDrain(target: string, { drains }: Snapshot): DrainFact | undefined {
   return drainsByTarget(drains).get(target);
 }
 
 /** Formats the host port, container port, protocol and name, as in `8080→80/tcp http`. */
-function portText({ protocol, host, container, name }: TaskPort): string {
+function formatPort({ protocol, host, container, name }: TaskPort): string {
   const numbers = [host, container].filter((number) => number !== undefined).join("→");
   return `${numbers}/${protocol}${name === undefined ? "" : ` ${name}`}`;
 }

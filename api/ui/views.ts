@@ -33,18 +33,18 @@ const VIEWS: { readonly [Name in keyof Views]: View<Views[Name]> } = {
 };
 
 /** Rejects with a NetError `not-found` if the view does not exist. */
-export async function viewBody(state: ApiState, name: string, query: URLSearchParams): Promise<object> {
+export async function buildViewBody(state: ApiState, name: string, query: URLSearchParams): Promise<object> {
   if (Object.hasOwn(VIEWS, name)) return VIEWS[name as keyof Views](state, query);
   const remedy = `use one of ${Object.keys(VIEWS).join(", ")}`;
   throw new NetError("not-found", { tried: "load a web UI view", said: "no such view", remedy });
 }
 
-const LATEST = 8_640_000_000;
+const MAX_UNIX_SECONDS = 8_640_000_000;
 
 /** The `until` parameter selects the last minute to show, in Unix seconds. */
 function historyView(state: ApiState, query: URLSearchParams): HistoryView {
-  const { until, ...given } = readQuery(query, [...WINDOW_KEYS, "until"]);
-  const { words, limit } = readWindow(given);
-  const seconds = readNumber("until", until, { least: 0, most: LATEST, fallback: LATEST });
+  const { until, ...params } = readQuery(query, [...WINDOW_KEYS, "until"]);
+  const { words, limit } = readWindow(params);
+  const seconds = readNumber("until", until, { least: 0, most: MAX_UNIX_SECONDS, fallback: MAX_UNIX_SECONDS });
   return state.history().view(seconds * 1000, limit, ({ object, text }) => hasWords(words, [object, text]));
 }

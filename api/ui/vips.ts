@@ -1,17 +1,17 @@
 import { parseEndpoint } from "../../gossip/endpoint.ts";
 import type { BackendCounters } from "../../l4lb/dataplane.ts";
 import type { VipReport } from "../../l4lb/report.ts";
-import { backendsOf, type Member, type VipBackend, type VipRow } from "../../l4lb/row.ts";
+import { collectBackends, type Member, type VipBackend, type VipRow } from "../../l4lb/row.ts";
 import { backendName, serviceName } from "../../l4lb/service.ts";
 import { formatIp } from "../../lib/address.ts";
-import { count } from "../../lib/count.ts";
+import { formatCount } from "../../lib/count.ts";
 import { readQuery } from "../query.ts";
 import type { ApiState } from "../state.ts";
-import { vipTraceBody } from "../vip-trace.ts";
-import { currentVips, vipName } from "../vips.ts";
+import { buildVipTraceBody } from "../vip-trace.ts";
+import { requireVips, vipName } from "../vips.ts";
 import { type BackendRow, CONDITIONS, type Condition, type VipRowView, type VipsView, type VipView } from "./shape.ts";
-import { nodeOfTask } from "./tasks.ts";
-import { byText, hasWords, readWindow, rowsOf, sourceOf, WINDOW_KEYS } from "./window.ts";
+import { findTaskNode } from "./tasks.ts";
+import { compareText, hasWords, paginateRows, readWindow, toFactSource, WINDOW_KEYS } from "./window.ts";
 
 /** Connection counters, keyed by service and backend. */
 type CounterMap = ReadonlyMap<string, BackendCounters>;
@@ -23,7 +23,7 @@ interface Group {
   readonly rows: readonly VipRow[];
 }
 
-function groupsOf(vips: VipReport): Group[] {
+function groupRowsByVip(vips: VipReport): Group[] {
   const groups = new Map<string, { name: string; protocol: string; rows: VipRow[] }>();
   for (const row of vips.rows()) {
     const [name, { protocol }] = [vipName(row.vip), row.vip];
@@ -43,12 +43,12 @@ export interface ListedVip extends Group {
 
 /** Lists all virtual IPs, failing ones first. */
 export function listVips(vips: VipReport): ListedVip[] {
-  return groupsOf(vips)
+  return groupRowsByVip(vips)
     .map((group) => {
       const [condition, state] = assessVip(group.rows, vips);
       return { ...group, condition, state };
     })
-    .sort((a, b) => CONDITIONS.indexOf(a.condition) - CONDITIONS.indexOf(b.condition) || byText(a.name, b.name));
+    .sort((a, b) => CONDITIONS.indexOf(a.condition) - CONDITIONS.indexOf(b.condition) || compareText(a.name, b.name));
 }
 
 export function addressesOf({ rows }: Group): string[] {
@@ -63,31 +63,31 @@ export function countConditions(rows: readonly { readonly condition: Condition }
 
 export function vipsView(state: ApiState, query: URLSearchParams): VipsView {
   const window = readWindow(readQuery(query, WINDOW_KEYS));
-  const vips = currentVips(state.vips());
+  const vips = requireVips(state.vips());
   const all = listVips(vips);
-  const wordsOf = (vip: ListedVip): string[] => [vip.name, vip.protocol, vip.state, ...addressesOf(vip)];
-  const found = window.words.length === 0 ? all : all.filter((vip) => hasWords(window.words, wordsOf(vip)));
-  const carried = readCounters(vips);
+  const listSearchTerms = (vip: ListedVip): string[] => [vip.name, vip.protocol, vip.state, ...addressesOf(vip)];
+  const found = window.words.length === 0 ? all : all.filter((vip) => hasWords(window.words, listSearchTerms(vip)));
+  const counters = readCounters(vips);
   const { kind, reason } = vips.dataplane;
   return {
     conditions: countConditions(all),
     dataplane: `${kind}: ${reason}`,
-    ...rowsOf(found, window, (vip) => rowOf(vip, carried)),
+    ...paginateRows(found, window, (vip) => toVipRow(vip, counters)),
   };
 }
 
 /** Returns the details and trace of the virtual IP selected by `vip` and `protocol`. */
 export function vipView(state: ApiState, query: URLSearchParams): VipView {
   const { vip = "", protocol = "tcp" } = readQuery(query, ["vip", "protocol"]);
-  const vips = currentVips(state.vips());
+  const vips = requireVips(state.vips());
   const group = listVips(vips).find((each) => each.name === vip && each.protocol === protocol);
   const { host: name, port } = parseEndpoint(vip);
-  const question = new URLSearchParams({ name, port: String(port), protocol });
-  const { hops } = vipTraceBody(state, question);
+  const traceQuery = new URLSearchParams({ name, port: String(port), protocol });
+  const { hops } = buildVipTraceBody(state, traceQuery);
   const service = group?.rows[0]?.service;
-  const carried = readCounters(vips);
+  const counters = readCounters(vips);
   return {
-    ...(group && { vip: rowOf(group, carried) }),
+    ...(group && { vip: toVipRow(group, counters) }),
     scheduler: service?.scheduler ?? "",
     affinity: service?.affinity ?? 0,
     problems: group?.rows.flatMap(({ problems }) => problems) ?? [],
@@ -97,7 +97,7 @@ export function vipView(state: ApiState, query: URLSearchParams): VipView {
       ...(row.vip.place.kind === "name" && { inDns: vips.isNamed(row.vip.place.name, row.service.ip) }),
     })),
     backends: (group?.rows ?? []).flatMap((row) =>
-      listEndpoints(row).map((each) => backendOf(each, row, state, carried)),
+      listEndpoints(row).map((each) => toBackendRow(each, row, state, counters)),
     ),
     hops,
   };
@@ -114,24 +114,24 @@ function readCounters(vips: VipReport): CounterMap {
 /** Returns the row's backends, plus task endpoints that are currently excluded from load balancing. */
 function listEndpoints(row: VipRow): readonly VipBackend[] {
   const { members, service } = row;
-  const places = new Map(backendsOf(row).map((backend) => [backendName(backend), backend]));
+  const endpoints = new Map(collectBackends(row).map((backend) => [backendName(backend), backend]));
   for (const member of members)
     for (const place of member.places) {
       const name = backendName(place);
-      const there = places.get(name);
-      if (place.ip.family !== service.ip.family || there?.members.includes(member)) continue;
-      places.set(name, { ...place, weight: 0, ...there, members: [...(there?.members ?? []), member] });
+      const existing = endpoints.get(name);
+      if (place.ip.family !== service.ip.family || existing?.members.includes(member)) continue;
+      endpoints.set(name, { ...place, weight: 0, ...existing, members: [...(existing?.members ?? []), member] });
     }
-  return [...places.values()];
+  return [...endpoints.values()];
 }
 
-function activeOf({ service }: VipRow, backend: VipBackend, carried: CounterMap): number | undefined {
-  return carried.get(`${serviceName(service)} ${backendName(backend)}`)?.active;
+function getActiveConnections({ service }: VipRow, backend: VipBackend, counters: CounterMap): number | undefined {
+  return counters.get(`${serviceName(service)} ${backendName(backend)}`)?.active;
 }
 
-function rowOf({ name, protocol, rows, condition, state }: ListedVip, carried: CounterMap): VipRowView {
+function toVipRow({ name, protocol, rows, condition, state }: ListedVip, counters: CounterMap): VipRowView {
   const backends = rows.flatMap((row) => listEndpoints(row).map((backend) => ({ row, backend })));
-  const connections = backends.flatMap(({ row, backend }) => activeOf(row, backend, carried) ?? []);
+  const connections = backends.flatMap(({ row, backend }) => getActiveConnections(row, backend, counters) ?? []);
   return {
     vip: name,
     protocol,
@@ -161,7 +161,7 @@ function assessVip(rows: readonly VipRow[], vips: VipReport): readonly [Conditio
   if (unnamed) return ["degraded", "not in DNS"];
   if (rows.some(({ problems }) => problems.length > 0)) return ["degraded", "conflicting labels"];
   const unhealthy = new Set(members.filter(isUnhealthy).map(({ task }) => task)).size;
-  if (unhealthy > 0) return ["degraded", `${count(unhealthy, "backend")} unhealthy`];
+  if (unhealthy > 0) return ["degraded", `${formatCount(unhealthy, "backend")} unhealthy`];
   if (kernel.includes("unknown")) return ["unknown", "not reconciled yet"];
   return ["ok", "ok"];
 }
@@ -170,15 +170,15 @@ function isUnhealthy({ drain }: Member): boolean {
   return drain?.cause === "unhealthy";
 }
 
-function backendOf(backend: VipBackend, row: VipRow, state: ApiState, carried: CounterMap): BackendRow {
+function toBackendRow(backend: VipBackend, row: VipRow, state: ApiState, counters: CounterMap): BackendRow {
   const snapshot = state.facts();
-  const connections = activeOf(row, backend, carried);
+  const connections = getActiveConnections(row, backend, counters);
   return {
     address: backendName(backend),
     weight: backend.weight,
     ...(connections !== undefined && { connections }),
     tasks: backend.members.map(({ fact, lost, drain }) => {
-      const node = nodeOfTask(fact, snapshot.nodes);
+      const node = findTaskNode(fact, snapshot.nodes);
       return {
         key: fact.key,
         name: fact.body.name,
@@ -188,7 +188,7 @@ function backendOf(backend: VipBackend, row: VipRow, state: ApiState, carried: C
         health: fact.body.health,
         lost,
         ...(drain && { drain: drain.cause }),
-        fact: sourceOf(fact, snapshot),
+        fact: toFactSource(fact, snapshot),
       };
     }),
   };

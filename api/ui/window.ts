@@ -17,11 +17,11 @@ const FROM = { least: 0, most: 10_000_000, fallback: 0 } as const;
 /** The query parameters that every list accepts. */
 export const WINDOW_KEYS = ["search", "from", "limit"] as const;
 
-export function readWindow(given: Readonly<Partial<Record<(typeof WINDOW_KEYS)[number], string>>>): Window {
+export function readWindow(params: Readonly<Partial<Record<(typeof WINDOW_KEYS)[number], string>>>): Window {
   return {
-    from: readNumber("from", given.from, FROM),
-    limit: readNumber("limit", given.limit, LIMIT),
-    words: (given.search ?? "")
+    from: readNumber("from", params.from, FROM),
+    limit: readNumber("limit", params.limit, LIMIT),
+    words: (params.search ?? "")
       .toLowerCase()
       .split(/\s+/)
       .filter((word) => word !== ""),
@@ -34,19 +34,22 @@ export function hasWords(words: readonly string[], texts: readonly string[]): bo
 }
 
 /** Returns the requested page, or the last page if the offset is past the end of the list. */
-export function rowsOf<T, R>(all: readonly T[], { from, limit }: Window, show: (each: T) => R): Rows<R> {
+export function paginateRows<T, R>(all: readonly T[], { from, limit }: Window, toRow: (each: T) => R): Rows<R> {
   const last = Math.floor(Math.max(0, all.length - 1) / limit) * limit;
   const start = Math.min(from, last);
-  return { rows: all.slice(start, start + limit).map(show), from: start, total: all.length };
+  return { rows: all.slice(start, start + limit).map(toRow), from: start, total: all.length };
 }
 
-export function byText(a: string, b: string): number {
+export function compareText(a: string, b: string): number {
   if (a === b) return 0;
   return a < b ? -1 : 1;
 }
 
 /** Builds the reference to a fact that the UI shows as a value's source. */
-export function sourceOf(fact: FactHead & Pick<FactSource, "kind">, { nodes }: Pick<Snapshot, "nodes">): FactSource {
+export function toFactSource(
+  fact: FactHead & Pick<FactSource, "kind">,
+  { nodes }: Pick<Snapshot, "nodes">,
+): FactSource {
   const { kind, key, owner, observedAt } = fact;
   return { kind, key, owner, ownerName: nodes.get(owner)?.fact.body.name ?? owner, at: observedAt };
 }

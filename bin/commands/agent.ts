@@ -4,7 +4,7 @@ import type { Config } from "../../host/config.ts";
 import { requireRoot } from "../../host/self.ts";
 import { ROLES, type Role } from "../../host/settings/node.ts";
 import { systemClock } from "../../lib/clock.ts";
-import { jsonLog } from "../../lib/log.ts";
+import { createJsonLog } from "../../lib/log.ts";
 import { Retries } from "../../lib/retries.ts";
 import type { App } from "../app.ts";
 
@@ -45,7 +45,7 @@ async function run(app: App, options: Options): Promise<void> {
   requireRoot("start the agent");
   const { config: settings, warnings } = app.settings();
   const config = withOptions(settings, options);
-  const log = jsonLog(
+  const log = createJsonLog(
     "agent",
     config.log_level,
     () => new Date(),

@@ -4,7 +4,7 @@ import { classifyApiError } from "../../api/error-cause.ts";
 import { tryParseIp } from "../../lib/address.ts";
 import { NetError } from "../../lib/error.ts";
 import type { App } from "../app.ts";
-import { checked, UsageError } from "../checked.ts";
+import { UsageError, withUsageErrors } from "../checked.ts";
 
 /** Options shared by all commands that query the agent. */
 export interface ApiOptions {
@@ -17,7 +17,7 @@ export function withApi(command: Command): Command {
     .option(
       "--api <address>",
       "agent API address (overrides the api_address and api_port settings)",
-      checked(parseApiAddress),
+      withUsageErrors(parseApiAddress),
     )
     .option("--json", "print JSON");
 }
@@ -71,8 +71,8 @@ function parseApiAddress(text: string): ApiAddress {
   const [, bracketed, plain, digits] = /^(?:\[([^\]]+)\]|([^:]+)):(\d{1,5})$/.exec(text) ?? [];
   const address = bracketed ?? plain ?? "";
   const port = Number(digits);
-  const fits = bracketed === undefined ? 4 : 6;
-  if (tryParseIp(address)?.family === fits && port >= 1 && port <= 65_535) return { address, port };
+  const expectedFamily = bracketed === undefined ? 4 : 6;
+  if (tryParseIp(address)?.family === expectedFamily && port >= 1 && port <= 65_535) return { address, port };
   throw new NetError("invalid", {
     tried: `use ${JSON.stringify(text.slice(0, 100))} as the API address`,
     said: "expected an IP address and a port",

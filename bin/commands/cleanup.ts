@@ -2,15 +2,15 @@ import { resolve } from "node:path";
 import type { Command } from "commander";
 import { holdRunDir } from "../../agent/run-dir.ts";
 import { storePath } from "../../cluster/store.ts";
-import { isClean, stepLines } from "../../host/cleanup/resource.ts";
+import { formatCleanupSteps, isClean } from "../../host/cleanup/resource.ts";
 import { DEFAULT_PLUGIN_DIR } from "../../host/cni-install.ts";
 import { show } from "../../host/output.ts";
 import { requireRoot } from "../../host/self.ts";
-import { jsonLog, type Log } from "../../lib/log.ts";
+import { createJsonLog, type Log } from "../../lib/log.ts";
 import { type App, EXIT } from "../app.ts";
 
 /** The warning for `--state` on a master that keeps its allocations in a local file. */
-const LAST_STORE =
+const LAST_STORE_WARNING =
   "note: --state also removes the only store of this cluster's overlay allocations. A new master can recover them " +
   "from running nodes. If no other node will be running, first run: dcos-net overlay backup FILE";
 
@@ -60,9 +60,12 @@ async function cleanup(app: App, options: Options): Promise<void> {
     const { cleanHost } = await import("../../agent/clean-host.ts");
     const { dryRun = false, force = false, state = false, cniBinDir } = options;
     const plugins = resolve(cniBinDir);
-    if (state && files.stat(storePath(config.state_dir)) !== undefined) app.out.note(LAST_STORE);
-    const steps = await cleanHost({ config, kernel, files }, { dryRun, force, state, plugins, log: cleanupLog(app) });
-    show(app.out, options.json === true, steps, stepLines);
+    if (state && files.stat(storePath(config.state_dir)) !== undefined) app.out.note(LAST_STORE_WARNING);
+    const steps = await cleanHost(
+      { config, kernel, files },
+      { dryRun, force, state, plugins, log: createCleanupLog(app) },
+    );
+    show(app.out, options.json === true, steps, formatCleanupSteps);
     if (!dryRun && !isClean(steps)) app.exitCode = EXIT.bad;
   } finally {
     lock.release();
@@ -70,8 +73,8 @@ async function cleanup(app: App, options: Options): Promise<void> {
 }
 
 /** Logs to standard error, so that JSON on standard output stays valid. */
-export function cleanupLog(app: App): Log {
-  return jsonLog(
+export function createCleanupLog(app: App): Log {
+  return createJsonLog(
     "cleanup",
     app.settings().config.log_level,
     () => new Date(),

@@ -12,10 +12,10 @@ import { show } from "../../host/output.ts";
 import { executable } from "../../host/self.ts";
 import { type Prefix, parsePrefix } from "../../lib/address.ts";
 import { NetError } from "../../lib/error.ts";
-import { nearest } from "../../lib/nearest.ts";
+import { findClosestMatch } from "../../lib/nearest.ts";
 import type { App } from "../app.ts";
-import { checked, repeatable } from "../checked.ts";
-import { CONSUMERS, type Consumer, sampleConfig } from "../cni-samples.ts";
+import { repeatable, withUsageErrors } from "../checked.ts";
+import { buildSampleConfig, RUNTIMES, type Runtime } from "../cni-samples.ts";
 import { findFreeSubnet, findSubnetConflicts } from "../cni-subnet.ts";
 
 interface InstallOptions {
@@ -30,13 +30,17 @@ export function addCni(program: Command, app: App): void {
     .command("install")
     .description("install the plugins in a directory, replacing each file atomically")
     .option("--dir <dir>", "the runtime's plugin directory", DEFAULT_PLUGIN_DIR)
-    .option("--as <names>", "also replace these reference plugins: bridge,host-local,portmap", checked(referenceNames))
+    .option(
+      "--as <names>",
+      "also replace these reference plugins: bridge,host-local,portmap",
+      withUsageErrors(parseReferenceNames),
+    )
     .option("--json", "print JSON")
     .addHelpText("after", "\nExisting files are backed up. To restore them, run `dcos-net cni uninstall`.")
     .action(({ dir, as = [], json = false }: InstallOptions) => {
       const names = [...OWN_PLUGINS, ...as];
       const steps = installPlugins(app.files, executable(), resolve(dir), names);
-      show(app.out, json, steps, stepLines);
+      show(app.out, json, steps, formatSteps);
     });
   cni
     .command("uninstall")
@@ -44,7 +48,7 @@ export function addCni(program: Command, app: App): void {
     .option("--dir <dir>", "the runtime's plugin directory", DEFAULT_PLUGIN_DIR)
     .option("--json", "print JSON")
     .action(({ dir, json = false }: InstallOptions) => {
-      show(app.out, json, uninstallPlugins(resolve(dir)), stepLines);
+      show(app.out, json, uninstallPlugins(resolve(dir)), formatSteps);
     });
   addConfig(cni, app);
 }
@@ -59,18 +63,18 @@ function addConfig(cni: Command, app: App): void {
   cni
     .command("config")
     .description("print a sample network configuration")
-    .addArgument(new Argument("<for>", "container runtime").choices(CONSUMERS))
-    .option("--name <name>", "network name", checked(networkName), "mynet")
+    .addArgument(new Argument("<for>", "container runtime").choices(RUNTIMES))
+    .option("--name <name>", "network name", withUsageErrors(parseNetworkName), "mynet")
     .option(
       "--subnet <prefix>",
       "container subnet; repeat for IPv4 and IPv6 (default: an unused subnet)",
       repeatable(parsePrefix),
     )
     .option("--json", "print the configuration and its path as JSON")
-    .action((consumer: Consumer, { name, subnet, json = false }: ConfigOptions) => {
+    .action((runtime: Runtime, { name, subnet, json = false }: ConfigOptions) => {
       const { files, kernel } = app;
       const context = { files, kernel, cniDir: app.inspectSettings().config.cni_dir };
-      const sample = sampleConfig(consumer, name, subnet ?? [findFreeSubnet(name, context)]);
+      const sample = buildSampleConfig(runtime, name, subnet ?? [findFreeSubnet(name, context)]);
       for (const problem of findSubnetConflicts(name, subnet ?? [], context)) app.out.note(`! ${problem}`);
       // Standard output contains only the configuration, so that it can be redirected to a file.
       if (!json) app.out.note(`save as ${sample.path}`);
@@ -78,7 +82,7 @@ function addConfig(cni: Command, app: App): void {
     });
 }
 
-function networkName(name: string): string {
+function parseNetworkName(name: string): string {
   if (/^[A-Za-z0-9][A-Za-z0-9_.-]{0,62}$/.test(name)) return name;
   throw new NetError("invalid", {
     tried: `use ${JSON.stringify(name.slice(0, 80))} as a network name`,
@@ -87,11 +91,11 @@ function networkName(name: string): string {
   });
 }
 
-function referenceNames(list: string): string[] {
+function parseReferenceNames(list: string): string[] {
   const names = list.split(",").map((name) => name.trim());
   for (const name of names) {
     if (REFERENCE_PLUGINS.some((known) => known === name)) continue;
-    const suggestion = nearest(name, REFERENCE_PLUGINS);
+    const suggestion = findClosestMatch(name, REFERENCE_PLUGINS);
     throw new NetError("invalid", {
       tried: `install as ${JSON.stringify(name.slice(0, 60))}`,
       said: `the supported names are ${REFERENCE_PLUGINS.join(", ")}`,
@@ -101,6 +105,6 @@ function referenceNames(list: string): string[] {
   return names;
 }
 
-function stepLines(steps: readonly InstallStep[]): string[] {
+function formatSteps(steps: readonly InstallStep[]): string[] {
   return steps.map(({ name, did }) => `${name}: ${did}`);
 }

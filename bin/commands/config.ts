@@ -1,7 +1,7 @@
 import type { Command } from "commander";
 import { isKey, KEYS, type Key, SCHEMA, suggestKey, variableOf } from "../../host/config.ts";
 import { show, table } from "../../host/output.ts";
-import { withoutPasswords } from "../../lib/zookeeper-url.ts";
+import { redactPasswords } from "../../lib/zookeeper-url.ts";
 import { type App, EXIT } from "../app.ts";
 import { UsageError } from "../checked.ts";
 
@@ -24,7 +24,7 @@ export function addConfig(program: Command, app: App): void {
       show(app.out, json, settings, (rows) =>
         table(
           ["KEY", "VALUE", "FROM"],
-          rows.map(({ key, value, unit, origin }) => [key, valueText(value, unit), origin]),
+          rows.map(({ key, value, unit, origin }) => [key, formatValue(value, unit), origin]),
         ),
       );
       if (problems.length > 0) app.exitCode = EXIT.bad;
@@ -42,10 +42,10 @@ export function addConfig(program: Command, app: App): void {
           remedy: "run `dcos-net config show` to list the settings",
         });
       }
-      show(app.out, json, explanation(key), ({ doc, type, unit, fallback, variable }) => [
+      show(app.out, json, describeSetting(key), ({ doc, type, unit, fallback, variable }) => [
         `${key}: ${doc}`,
-        `  type         ${type}${unitText(unit) === "" ? "" : `, in ${unit}`}`,
-        `  default      ${valueText(fallback, unit)}`,
+        `  type         ${type}${formatUnit(unit) === "" ? "" : `, in ${unit}`}`,
+        `  default      ${formatValue(fallback, unit)}`,
         `  environment  ${variable}`,
       ]);
     });
@@ -53,24 +53,24 @@ export function addConfig(program: Command, app: App): void {
 
 /** Redacts the password in a URL such as `zk://user:…@host`, because output may be pasted into a bug report. */
 export function withoutPassword(value: string | number): string | number {
-  return typeof value === "string" ? withoutPasswords(value) : value;
+  return typeof value === "string" ? redactPasswords(value) : value;
 }
 
-function explanation(key: Key) {
+function describeSetting(key: Key) {
   const { doc, type, unit, fallback } = SCHEMA[key];
   return { key, doc, type, unit, fallback, variable: variableOf(key) };
 }
 
 /** Returns the unit suffix, or an empty string for ports and counts. */
-function unitText(unit: string | undefined): string {
+function formatUnit(unit: string | undefined): string {
   return unit === undefined || unit === "port" || unit === "number" ? "" : ` ${unit}`;
 }
 
 /** Formats the raw value followed by a readable equivalent: `300000 ms (5 min)`. */
-function valueText(value: string | number, unit: string | undefined): string {
+function formatValue(value: string | number, unit: string | undefined): string {
   if (value === "") return "(empty)";
-  const said = typeof value === "number" ? toLargerUnit(value, unit) : undefined;
-  return `${value}${unitText(unit)}${said === undefined ? "" : ` (${said})`}`;
+  const readable = typeof value === "number" ? toLargerUnit(value, unit) : undefined;
+  return `${value}${formatUnit(unit)}${readable === undefined ? "" : ` (${readable})`}`;
 }
 
 const LARGER_UNITS: Readonly<Record<string, readonly (readonly [size: number, name: string])[]>> = {

@@ -1,10 +1,10 @@
-import { jsonLog, type Log } from "../../lib/log.ts";
+import { createJsonLog, type Log } from "../../lib/log.ts";
 import type { App } from "../app.ts";
 
 /** A log on standard output at the configured level. */
-export function daemonLog(app: App, component: string): Log {
+export function createDaemonLog(app: App, component: string): Log {
   const { log_level } = app.settings().config;
-  return jsonLog(
+  return createJsonLog(
     component,
     log_level,
     () => new Date(),

@@ -10,7 +10,7 @@ import { findStandby, standbyPath } from "../../host/standby.ts";
 import { systemClock } from "../../lib/clock.ts";
 import { waitAtMost } from "../../lib/time-limit.ts";
 import type { App } from "../app.ts";
-import { daemonLog, waitForShutdownSignal } from "./daemon.ts";
+import { createDaemonLog, waitForShutdownSignal } from "./daemon.ts";
 
 /** How long to serve without an agent. After that, the records are too stale. */
 const LINGER_MS = 30_000;
@@ -18,7 +18,7 @@ const POLL_INTERVAL_MS = 5;
 /**
  * How long to wait for all listen addresses to be bound. After that, the responder starts with the addresses it has.
  */
-const BIND_MS = 1000;
+const BIND_TIMEOUT_MS = 1000;
 
 /** `dns linger` is the standby responder, which answers DNS queries while the agent restarts. */
 export function addDnsLinger(dns: Command, app: App): void {
@@ -30,11 +30,11 @@ export function addDnsLinger(dns: Command, app: App): void {
       "after",
       `\nReads the records from standard input. Exits when an agent takes over, or after ${LINGER_MS / 1000} s.`,
     )
-    .action(({ runDir }: { readonly runDir: string }) => linger(app, resolve(runDir)));
+    .action(({ runDir }: { readonly runDir: string }) => runStandby(app, resolve(runDir)));
 }
 
-async function linger(app: App, runDir: string): Promise<void> {
-  const log = daemonLog(app, "dns-linger");
+async function runStandby(app: App, runDir: string): Promise<void> {
+  const log = createDaemonLog(app, "dns-linger");
   const { handover, records } = await readHandover(Bun.stdin.stream());
   const { listen, aliases, workers, cacheBytes, forwardZones } = handover;
   const zones = new Zones(handover.zones);
@@ -50,12 +50,12 @@ async function linger(app: App, runDir: string): Promise<void> {
     clock: systemClock,
     log,
   });
-  const deadline = performance.now() + BIND_MS;
+  const deadline = performance.now() + BIND_TIMEOUT_MS;
   while (server.bound().length < listen.length && performance.now() < deadline) await Bun.sleep(POLL_INTERVAL_MS);
   const path = standbyPath(runDir);
-  const ended = waitForShutdownSignal();
+  const shutdown = waitForShutdownSignal();
   app.files.replace(path, `${JSON.stringify(processOf(process.pid))}\n`, 0o644);
-  await waitAtMost(LINGER_MS, ended);
+  await waitAtMost(LINGER_MS, shutdown);
   // A newer standby may have replaced the file.
   if (findStandby(app.files, runDir)?.pid === process.pid) app.files.remove(path);
   await server.stop();

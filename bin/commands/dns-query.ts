@@ -2,7 +2,7 @@ import type { Command } from "commander";
 import type { OriginEntry, QueryBody, TracedEntry, ZonesBody } from "../../api/dns.ts";
 import type { ForwardExplanation } from "../../dns/forward/forwarder.ts";
 import type { UpstreamStatus } from "../../dns/forward/upstream.ts";
-import { age, count, show, table } from "../../host/output.ts";
+import { formatAge, formatCount, show, table } from "../../host/output.ts";
 import { type App, EXIT } from "../app.ts";
 import { type ApiOptions, queryAgent, withApi } from "./api-option.ts";
 
@@ -21,32 +21,32 @@ export function addDnsQueries(dns: Command, app: App): void {
 async function query(app: App, name: string, type: string, options: ApiOptions): Promise<void> {
   const asked = new URLSearchParams({ name, type });
   const body = (await queryAgent(app, options, `/v1/dns/query?${asked}`)) as QueryBody;
-  show(app.out, options.json === true, body, queryLines);
+  show(app.out, options.json === true, body, formatQuery);
   if (body.records.length === 0 && body.forwarded === undefined) app.exitCode = EXIT.bad;
 }
 
-function queryLines({ asked, name, type, status, zone, records, reason, forwarded }: QueryBody): string[] {
+function formatQuery({ asked, name, type, status, zone, records, reason, forwarded }: QueryBody): string[] {
   return [
     `${asked} ${type}: ${status}${reason === undefined ? "" : `, ${reason}`}`,
     ...(name === asked ? [] : [`  is an alias for ${name}`]),
     ...(zone === undefined ? ["  not in a local zone"] : [`  in zone ${zone}`]),
-    ...records.flatMap(recordLines),
-    ...(forwarded === undefined ? [] : forwardedLines(forwarded)),
+    ...records.flatMap(formatRecord),
+    ...(forwarded === undefined ? [] : formatForwarding(forwarded)),
   ];
 }
 
-function forwardedLines({ zone, kept, upstreams }: ForwardExplanation): string[] {
+function formatForwarding({ zone, kept, upstreams }: ForwardExplanation): string[] {
   const state = kept?.expired === true ? "expired, served only if no upstream responds" : "cached";
   return [
     `  forwarded to the upstreams for zone ${zone === "" ? "." : zone}`,
     kept === undefined
       ? "  no cached answer"
-      : `  ${kept.from} answered ${age(kept.ageSeconds * 1000)} ago, TTL ${kept.lifetimeSeconds} s; ${state}`,
-    ...upstreamLines(upstreams).map((line) => `  ${line}`),
+      : `  ${kept.from} answered ${formatAge(kept.ageSeconds * 1000)} ago, TTL ${kept.lifetimeSeconds} s; ${state}`,
+    ...formatUpstreams(upstreams).map((line) => `  ${line}`),
   ];
 }
 
-function upstreamLines(upstreams: readonly UpstreamStatus[]): string[] {
+function formatUpstreams(upstreams: readonly UpstreamStatus[]): string[] {
   const rows = upstreams.map(({ upstream, health, latencyMs, asked, answered, lastFailure }) => [
     upstream,
     health,
@@ -58,39 +58,41 @@ function upstreamLines(upstreams: readonly UpstreamStatus[]): string[] {
   return table(["UPSTREAM", "HEALTH", "LATENCY", "QUERIES", "ANSWERS", "LAST FAILURE"], rows, [2, 3, 4]);
 }
 
-function recordLines({ name, type, ttl, data, origins, originCount }: TracedEntry): string[] {
+function formatRecord({ name, type, ttl, data, origins, originCount }: TracedEntry): string[] {
   const more = originCount - origins.length;
   return [
     `${name}  ${ttl}  ${type}  ${data}`,
-    ...origins.map((origin) => `  ${originText(origin)}`),
+    ...origins.map((origin) => `  ${formatOrigin(origin)}`),
     ...(originCount === 0 ? ["  defined by the zone"] : []),
-    ...(more > 0 ? [`  and ${count(more, "more source")}`] : []),
+    ...(more > 0 ? [`  and ${formatCount(more, "more source")}`] : []),
   ];
 }
 
-function originText({ rule, form, of, fact }: OriginEntry): string {
-  const made = `by rule ${rule} (${form}) from ${of}`;
-  return fact === undefined ? made : `${made}: ${fact.kind} fact from ${fact.ownerName}, ${age(fact.age * 1000)} old`;
+function formatOrigin({ rule, form, of, fact }: OriginEntry): string {
+  const description = `by rule ${rule} (${form}) from ${of}`;
+  return fact === undefined
+    ? description
+    : `${description}: ${fact.kind} fact from ${fact.ownerName}, ${formatAge(fact.age * 1000)} old`;
 }
 
 async function zones(app: App, options: ApiOptions): Promise<void> {
   const body = (await queryAgent(app, options, "/v1/dns/zones")) as ZonesBody;
-  show(app.out, options.json === true, body, zonesLines);
+  show(app.out, options.json === true, body, formatZones);
   if (body.waiting.length + body.problems.length > 0) app.exitCode = EXIT.bad;
 }
 
-function zonesLines({ zones: list, aliases, listening, waiting, problems, ...server }: ZonesBody): string[] {
+function formatZones({ zones: list, aliases, listening, waiting, problems, ...server }: ZonesBody): string[] {
   const rows = list.map(({ zone, names, records }) => [zone, String(names), String(records)]);
   return [
     ...problems.map((problem) => `! ${problem}`),
     ...waiting.map((endpoint) => `! not yet listening on ${endpoint}`),
-    `listening on ${listening.join(", ") || "nothing"}, ${count(server.workers, "worker")}`,
-    `${count(server.fastNames, "name")} on the fast path, ${server.fastAnswers} queries answered`,
+    `listening on ${listening.join(", ") || "nothing"}, ${formatCount(server.workers, "worker")}`,
+    `${formatCount(server.fastNames, "name")} on the fast path, ${server.fastAnswers} queries answered`,
     ...table(["ZONE", "NAMES", "RECORDS"], rows, [1, 2]),
     ...aliases.map(({ from, to }) => `${from} is an alias for ${to}`),
     ...server.forwarding.zones.flatMap(({ zone, upstreams }) => [
       `upstreams for ${zone === "" ? "all other zones" : zone}:${upstreams.length === 0 ? " none" : ""}`,
-      ...(upstreams.length === 0 ? [] : upstreamLines(upstreams).map((line) => `  ${line}`)),
+      ...(upstreams.length === 0 ? [] : formatUpstreams(upstreams).map((line) => `  ${line}`)),
     ]),
   ];
 }

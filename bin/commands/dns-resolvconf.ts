@@ -1,10 +1,10 @@
 import { resolve } from "node:path";
 import type { Command } from "commander";
 import { dnsResources } from "../../agent/dns/resources.ts";
-import { parseResolvConf, renderResolvConf, upstreamsOf } from "../../dns/resolv-conf.ts";
+import { parseResolvConf, renderResolvConf, selectUpstreams } from "../../dns/resolv-conf.ts";
 import { DEFAULT_RESOLV_CONF, ResolvConfFile } from "../../dns/resolv-conf-file.ts";
-import { type DnsSettings, dnsSettings } from "../../dns/settings.ts";
-import { cleanUp, isClean, stepLines } from "../../host/cleanup/resource.ts";
+import { type DnsSettings, parseDnsSettings } from "../../dns/settings.ts";
+import { cleanUp, formatCleanupSteps, isClean } from "../../host/cleanup/resource.ts";
 import { show } from "../../host/output.ts";
 import { requireRoot } from "../../host/self.ts";
 import { formatIp } from "../../lib/address.ts";
@@ -38,7 +38,7 @@ If the link points to a file elsewhere, --apply keeps the link and rewrites that
     )
     .action((options: Options, self: Command) => {
       if (options.apply === true && options.restore === true) self.error("error: specify either --apply or --restore");
-      resolvConf(app, options);
+      runResolvConf(app, options);
     });
   dns
     .command("remove")
@@ -48,24 +48,24 @@ If the link points to a file elsewhere, --apply keeps the link and rewrites that
     .action(({ json = false }: { json?: boolean }) => remove(app, json));
 }
 
-function resolvConf(app: App, options: Options): void {
-  const settings = dnsSettings(app.settings().config);
+function runResolvConf(app: App, options: Options): void {
+  const settings = parseDnsSettings(app.settings().config);
   const path = resolve(options.file ?? settings.resolvConf.path);
   const file = new ResolvConfFile({ ...settings.resolvConf, path });
   let did = "nothing";
   if (options.apply === true || options.restore === true) requireRoot("change resolv.conf");
-  if (options.apply === true) did = file.apply(wanted(file, settings)) ? "applied" : "was so already";
+  if (options.apply === true) did = file.apply(renderDesiredFile(file, settings)) ? "applied" : "was so already";
   if (options.restore === true) did = file.restore() ? "restored" : "left alone, it isn't ours";
   const shown = {
     file: path,
     own: file.isOwn(),
     did,
     servers: parseResolvConf(file.text() ?? "").servers,
-    upstreams: upstreamsOf(
+    upstreams: selectUpstreams(
       file.before(),
       settings.listen.map(({ ip }) => ip),
     ).map(formatIp),
-    wanted: wanted(file, settings),
+    wanted: renderDesiredFile(file, settings),
   };
   show(app.out, options.json === true, shown, ({ own, servers, upstreams, wanted: text }) => [
     `${path} ${own ? "points to this node's DNS server" : "is not managed by dcos-net"}: ${servers.join(" ") || "no name server"}`,
@@ -75,7 +75,7 @@ function resolvConf(app: App, options: Options): void {
   ]);
 }
 
-function wanted(file: ResolvConfFile, { addresses, listen, search }: DnsSettings): string {
+function renderDesiredFile(file: ResolvConfFile, { addresses, listen, search }: DnsSettings): string {
   const servers = addresses.length > 0 ? addresses : listen.map(({ ip }) => ip);
   return renderResolvConf({ servers, search, before: file.before() });
 }
@@ -85,6 +85,6 @@ async function remove(app: App, json: boolean): Promise<void> {
   const { kernel, files } = app;
   const { config } = app.settings();
   const steps = await cleanUp(dnsResources({ config, kernel, files }), { dryRun: false, force: false });
-  show(app.out, json, steps, stepLines);
+  show(app.out, json, steps, formatCleanupSteps);
   if (!isClean(steps)) app.exitCode = EXIT.bad;
 }

@@ -1,23 +1,23 @@
 import { hostname } from "node:os";
 import { resolve } from "node:path";
 import { type Command, InvalidArgumentError } from "commander";
-import { ownAddresses } from "../../agent/dns/own-addresses.ts";
-import { taskView } from "../../cluster/task-view.ts";
+import { listHostAddresses } from "../../agent/dns/own-addresses.ts";
+import { createTaskView } from "../../cluster/task-view.ts";
 import { TABLE_BYTES } from "../../dns/agent-dns.ts";
 import { tryParseUpstream } from "../../dns/endpoint.ts";
 import type { Forwarder } from "../../dns/forward/forwarder.ts";
 import { type ForwardZone, tryParseForwardZone } from "../../dns/forward/route.ts";
 import { startForwarder } from "../../dns/forwarding.ts";
 import { DCOS_RANGES, Names } from "../../dns/names.ts";
-import { aliases } from "../../dns/naming.ts";
+import { buildDomainAliases } from "../../dns/naming.ts";
 import { DnsServer, type Endpoint } from "../../dns/server.ts";
 import { defaultWorkers } from "../../dns/settings.ts";
 import { formatIp, parseIp, tryParseIp } from "../../lib/address.ts";
 import { systemClock } from "../../lib/clock.ts";
 import type { Log } from "../../lib/log.ts";
 import type { App } from "../app.ts";
-import { checked, integerInRange, repeatable } from "../checked.ts";
-import { daemonLog, waitForShutdownSignal } from "./daemon.ts";
+import { integerInRange, repeatable, withUsageErrors } from "../checked.ts";
+import { createDaemonLog, waitForShutdownSignal } from "./daemon.ts";
 import { addDnsLinger } from "./dns-linger.ts";
 import { addDnsQueries } from "./dns-query.ts";
 import { addDnsHost } from "./dns-resolvconf.ts";
@@ -66,12 +66,12 @@ The server logs JSON lines to standard output and stops on SIGTERM or SIGINT.`,
 }
 
 async function serve(app: App, options: Options): Promise<void> {
-  const log = daemonLog(app, "dns");
+  const log = createDaemonLog(app, "dns");
   const forwarder = createForwarder(options, log);
   const node = options.node ?? hostname();
-  const addresses = options.address ?? ownAddresses();
+  const addresses = options.address ?? listHostAddresses();
   const names = new Names({ node, publicAddresses: [], custom: [], ranges: DCOS_RANGES, forwarded: [], zones: [] });
-  const { view, stop } = taskView({
+  const { view, stop } = createTaskView({
     directory: resolve(options.tasks),
     node,
     addresses,
@@ -83,7 +83,7 @@ async function serve(app: App, options: Options): Promise<void> {
   const server = new DnsServer({
     listen: options.listen,
     zones: names.zones,
-    authority: { aliases: aliases() },
+    authority: { aliases: buildDomainAliases() },
     forward: forwarder,
     workers: options.workers,
     tableBytes: TABLE_BYTES,
@@ -101,22 +101,22 @@ async function serve(app: App, options: Options): Promise<void> {
 }
 
 function createForwarder({ upstream, forward, cache, listen }: Options, log: Log): Forwarder | undefined {
-  const rest = upstream === undefined ? [] : [{ zone: "", upstreams: upstream }];
-  const zones = [...(forward ?? []), ...rest];
+  const defaultZone = upstream === undefined ? [] : [{ zone: "", upstreams: upstream }];
+  const zones = [...(forward ?? []), ...defaultZone];
   return zones.length === 0 ? undefined : startForwarder({ zones, listen, cacheBytes: cache << 20, log });
 }
 
 /** Parses `10.1.0.5:53` or `[fd01::5]:53`. */
 export function parseEndpoint(text: string): Endpoint {
-  const [, six, four, digits] = /^(?:\[([^\]]+)\]|([^:]+)):(\d{1,5})$/.exec(text) ?? [];
-  const ip = tryParseIp(six ?? four ?? "");
+  const [, ipv6Text, ipv4Text, digits] = /^(?:\[([^\]]+)\]|([^:]+)):(\d{1,5})$/.exec(text) ?? [];
+  const ip = tryParseIp(ipv6Text ?? ipv4Text ?? "");
   const port = Number(digits);
-  if (ip === undefined || (six !== undefined) !== (ip.family === 6) || port > 65_535)
+  if (ip === undefined || (ipv6Text !== undefined) !== (ip.family === 6) || port > 65_535)
     throw new InvalidArgumentError("expected <IPv4>:<port> or [<IPv6>]:<port>");
   return { ip, port };
 }
 
-const parseAddress = checked((text: string) => formatIp(parseIp(text)));
+const parseAddress = withUsageErrors((text: string) => formatIp(parseIp(text)));
 
 /** Parses `10.0.0.1:53`. The port defaults to 53. */
 function parseUpstream(text: string): Endpoint {

@@ -3,7 +3,7 @@ import type { DrainEntry } from "../../api/drains.ts";
 import type { NodeEntry } from "../../api/nodes.ts";
 import type { TaskEntry, TaskPage } from "../../api/tasks.ts";
 import { type TaskRef, taskKey } from "../../facts/task.ts";
-import { age, show, table } from "../../host/output.ts";
+import { formatAge, show, table } from "../../host/output.ts";
 import { NetError } from "../../lib/error.ts";
 import type { App } from "../app.ts";
 import { type ApiOptions, queryAgent, queryAgentPages, withApi } from "./api-option.ts";
@@ -39,15 +39,15 @@ node where you requested it.`,
 
 async function drainNode(app: App, selector: string, options: Options): Promise<void> {
   const nodes = (await queryAgent(app, options, "/v1/nodes")) as readonly NodeEntry[];
-  await change(app, { target: "node", id: resolveNodeId(selector, nodes), drain: options.off !== true }, options);
+  await setDrain(app, { target: "node", id: resolveNodeId(selector, nodes), drain: options.off !== true }, options);
 }
 
 async function drainTask(app: App, selector: string, options: Options): Promise<void> {
   const tasks = await queryAgentPages(app, options, "/v1/tasks", {}, (page: TaskPage) => page.tasks);
-  await change(app, { target: "task", id: taskKey(findTask(selector, tasks)), drain: options.off !== true }, options);
+  await setDrain(app, { target: "task", id: taskKey(findTask(selector, tasks)), drain: options.off !== true }, options);
 }
 
-async function change(
+async function setDrain(
   app: App,
   body: { readonly target: string; readonly id: string; readonly drain: boolean },
   options: Options,
@@ -61,7 +61,12 @@ async function change(
 async function list(app: App, options: ApiOptions): Promise<void> {
   const drains = (await queryAgent(app, options, "/v1/drains")) as readonly DrainEntry[];
   show(app.out, options.json === true, drains, (shown) => {
-    const rows = shown.map(({ target, id, since, owner }) => [target, id, age(Date.now() - Date.parse(since)), owner]);
+    const rows = shown.map(({ target, id, since, owner }) => [
+      target,
+      id,
+      formatAge(Date.now() - Date.parse(since)),
+      owner,
+    ]);
     return rows.length === 0 ? ["nothing is drained"] : table(["DRAINED", "ID", "AGE", "REQUESTED ON"], rows);
   });
 }

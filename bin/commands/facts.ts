@@ -1,7 +1,7 @@
 import { type Command, Option } from "commander";
 import type { FactPage } from "../../api/facts.ts";
 import { FACT_KINDS, type Fact, type FactKind } from "../../facts/fact.ts";
-import { age, count, show, table } from "../../host/output.ts";
+import { formatAge, formatCount, show, table } from "../../host/output.ts";
 import type { App } from "../app.ts";
 import { type ApiOptions, queryAgentPages, withApi } from "./api-option.ts";
 
@@ -21,18 +21,18 @@ export function addFacts(program: Command, app: App): void {
 async function list(app: App, options: Options): Promise<void> {
   const { kind, owner } = options;
   const facts = await queryAgentPages(app, options, "/v1/facts", { kind, owner }, (page: FactPage) => page.facts);
-  show(app.out, options.json === true, facts, (shown) => factLines(shown, Date.now()));
+  show(app.out, options.json === true, facts, (shown) => formatFacts(shown, Date.now()));
 }
 
 /** Formats one line per fact, then the total. `now` is Unix time in milliseconds. */
-export function factLines(facts: readonly Fact[], now: number): string[] {
+export function formatFacts(facts: readonly Fact[], now: number): string[] {
   const rows = facts.map(({ kind, key, owner, version, observedAt }) => [
     kind,
     key,
     owner,
     String(version),
-    age(now - observedAt),
+    formatAge(now - observedAt),
   ]);
   const header = ["KIND", "KEY", "OWNER", "VERSION", "AGE"];
-  return [...(rows.length === 0 ? [] : table(header, rows, [3])), count(facts.length, "fact")];
+  return [...(rows.length === 0 ? [] : table(header, rows, [3])), formatCount(facts.length, "fact")];
 }

@@ -4,10 +4,10 @@ import { parsePrefix } from "../../lib/address.ts";
 import type { App } from "../app.ts";
 import { integerInRange, repeatable } from "../checked.ts";
 import { checkNewHost, selectAdvertiseAddress } from "../membership/new-host.ts";
-import { chooseRanges, overlayNetworkText, usedRanges } from "../membership/ranges.ts";
+import { chooseRanges, listUsedRanges, renderOverlayNetwork } from "../membership/ranges.ts";
 import { type PlannedFile, planFile, planSettings } from "../membership/settings-file.ts";
-import { describeFiles, fileLines, offeredSettings, type SetupPlan, startMember } from "../membership/start.ts";
-import { createInvitation, invitationLines, ttlOption } from "./token.ts";
+import { defaultTaskSettings, describeFiles, formatFiles, type SetupPlan, startMember } from "../membership/start.ts";
+import { createInvitation, formatInvitation, ttlOption } from "./token.ts";
 
 interface Options {
   readonly advertiseAddr?: string;
@@ -48,11 +48,11 @@ async function init(app: App, options: Options): Promise<void> {
   const host = checkNewHost(app, "create a cluster");
   const address = selectAdvertiseAddress(kernel, options.advertiseAddr, "dcos-net init --advertise-addr");
   const avoided = (options.avoid ?? []).map((prefix) => ({ prefix, by: "another host (--avoid)" }));
-  const ranges = chooseRanges([...avoided, ...usedRanges(kernel)]);
+  const ranges = chooseRanges([...avoided, ...listUsedRanges(kernel)]);
   for (const reason of ranges.reasons) out.note(reason);
-  const secret = secretFile(app, `${host.dir}/secret`);
-  const network = overlayNetworkText(ranges);
-  const overlays = network === undefined ? [] : [overlayFile(app, `${host.dir}/overlay.json`, network)];
+  const secret = planSecretFile(app, `${host.dir}/secret`);
+  const network = renderOverlayNetwork(ranges);
+  const overlays = network === undefined ? [] : [planOverlayFile(app, `${host.dir}/overlay.json`, network)];
   const [overlay] = overlays;
   const needed = {
     cluster_secret_file: secret.path,
@@ -62,35 +62,35 @@ async function init(app: App, options: Options): Promise<void> {
     l4lb_pool: ranges.pool,
     ...(overlay === undefined ? {} : { overlay_network_file: overlay.path }),
   };
-  const settings = planSettings(files, host.configFile, needed, offeredSettings(host));
-  const setUp: SetupPlan = { settings, others: [secret, ...overlays] };
-  const shown = { address, ranges: ranges.reasons, files: describeFiles(setUp) };
+  const settings = planSettings(files, host.configFile, needed, defaultTaskSettings(host));
+  const setupPlan: SetupPlan = { settings, others: [secret, ...overlays] };
+  const shown = { address, ranges: ranges.reasons, files: describeFiles(setupPlan) };
   if (dryRun) {
-    show(out, json, shown, (plan) => fileLines(plan.files));
+    show(out, json, shown, (plan) => formatFiles(plan.files));
     return;
   }
   const status = await startMember(
     app,
     host,
-    setUp,
+    setupPlan,
     1,
     "check `dcos-net status`, or undo the setup with `dcos-net leave`",
   );
   const invitation = createInvitation(app, host.config, address, options.ttl, options.uses);
   show(out, json, { node: status.node, ...shown, invitation }, () => [
     `${status.node} at ${address} is healthy and is the first node of a new cluster.`,
-    ...invitationLines(invitation),
+    ...formatInvitation(invitation),
     `Allow TCP and UDP port ${host.config.gossip_port} and UDP port ${host.config.vxlan_port} between the hosts.`,
   ]);
 }
 
 /** Reuses the secret file if it exists. */
-function secretFile({ files }: App, path: string): PlannedFile {
+function planSecretFile({ files }: App, path: string): PlannedFile {
   const present = files.read(path);
-  const made = `${crypto.getRandomValues(new Uint8Array(32)).toBase64()}\n`;
-  return { path, content: present ?? made, mode: 0o600, isSecret: true, isThere: present !== undefined };
+  const generated = `${crypto.getRandomValues(new Uint8Array(32)).toBase64()}\n`;
+  return { path, content: present ?? generated, mode: 0o600, isSecret: true, isThere: present !== undefined };
 }
 
-function overlayFile({ files }: App, path: string, content: string): PlannedFile {
+function planOverlayFile({ files }: App, path: string, content: string): PlannedFile {
   return planFile(files, { path, content, mode: 0o644 }, "the file already defines different overlays");
 }

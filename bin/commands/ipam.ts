@@ -1,5 +1,5 @@
 import type { Command } from "commander";
-import { count, show, table } from "../../host/output.ts";
+import { formatCount, show, table } from "../../host/output.ts";
 import { bootId } from "../../host/process.ts";
 import type { HeldLease } from "../../ipam/directory.ts";
 import { collectGarbage } from "../../ipam/gc.ts";
@@ -7,14 +7,14 @@ import { formatHolders } from "../../ipam/holders.ts";
 import { leasesForInterface, type Owner } from "../../ipam/lease.ts";
 import { type RangeSet, rangeFor } from "../../ipam/range.ts";
 import { type LeaseStore, openStore } from "../../ipam/store.ts";
-import { networks, type Usage, usage } from "../../ipam/usage.ts";
+import { computeUsage, listNetworks, type Usage } from "../../ipam/usage.ts";
 import { formatIp } from "../../lib/address.ts";
 import { readDocument, syntaxOf } from "../../lib/document.ts";
 import { DocumentError } from "../../lib/encoding.ts";
 import { messageOf, NetError } from "../../lib/error.ts";
 import { readTextFile } from "../../lib/text-file.ts";
 import { type App, EXIT } from "../app.ts";
-import { configuredNetworks } from "../cni-networks.ts";
+import { readConfiguredNetworks } from "../cni-networks.ts";
 
 const LOCK_WAIT_MS = 10_000;
 
@@ -29,10 +29,10 @@ export function addIpam(program: Command, app: App): void {
   const ipam = program.command("ipam").description("inspect and clean up this node's address leases");
   withLeases(withRanges(ipam.command("show")))
     .description("show each network's used, free and orphaned addresses, and the containers that hold the most")
-    .action((given: Options) => showUsage(app, given));
+    .action((options: Options) => showUsage(app, options));
   withLeases(withRanges(ipam.command("check")))
     .description("check for invalid leases; exits 1 if any are found")
-    .action((given: Options) => check(app, given));
+    .action((options: Options) => check(app, options));
   withLeases(ipam.command("gc"))
     .description("release addresses left by crashes and earlier boots")
     .requiredOption("--network <name>", "network name")
@@ -45,7 +45,7 @@ The --valid file is a JSON list in the CNI format cni.dev/valid-attachments:
   [{"containerID": "…", "ifname": "eth0"}]
 Without --valid, the command releases only empty lease files and leases from earlier boots.`,
     )
-    .action((given: GcOptions) => collect(app, given));
+    .action((options: GcOptions) => runGarbageCollection(app, options));
 }
 
 function withLeases(command: Command): Command {
@@ -71,12 +71,12 @@ interface LeaseDirectory {
 function resolveLeaseDirectory(app: App, options: Options): LeaseDirectory {
   const { config } = app.settings();
   const dataDir = options.dataDir ?? config.data_dir;
-  const { networks: all, problems } = configuredNetworks(app.files, options.cniDir ?? config.cni_dir);
+  const { networks: all, problems } = readConfiguredNetworks(app.files, options.cniDir ?? config.cni_dir);
   const here = [...all.values()].filter((network) => network.dataDir === dataDir);
   return { dataDir, ranges: new Map(here.map(({ name, sets }) => [name, sets])), problems };
 }
 
-function storeOf({ files }: App, dataDir: string, network: string): LeaseStore {
+function openLeaseStore({ files }: App, dataDir: string, network: string): LeaseStore {
   return openStore(files, { dataDir, network, bootId: bootId(), lockWaitMs: LOCK_WAIT_MS });
 }
 
@@ -85,7 +85,7 @@ function storeOf({ files }: App, dataDir: string, network: string): LeaseStore {
  * it is unknown.
  */
 function selectNetworks(app: App, { dataDir, ranges }: LeaseDirectory, only: string | undefined): string[] {
-  const all = [...new Set([...networks(app.files, dataDir), ...ranges.keys()])].sort();
+  const all = [...new Set([...listNetworks(app.files, dataDir), ...ranges.keys()])].sort();
   if (only === undefined) return all;
   if (all.includes(only)) return [only];
   const said = all.length === 0 ? `${dataDir} contains no networks` : `known networks: ${all.join(", ")}`;
@@ -113,17 +113,17 @@ function showUsage(app: App, options: Options): void {
   const directory = resolveLeaseDirectory(app, options);
   for (const problem of directory.problems) app.out.note(`skipped: ${problem}`);
   const usages = inspectEach(app, selectNetworks(app, directory, options.network), (name) =>
-    usage(storeOf(app, directory.dataDir, name), directory.ranges.get(name)),
+    computeUsage(openLeaseStore(app, directory.dataDir, name), directory.ranges.get(name)),
   );
-  show(app.out, options.json === true, usages.map(plainUsage), () => usageLines(usages));
+  show(app.out, options.json === true, usages.map(toJsonUsage), () => formatUsage(usages));
 }
 
 /** Converts sizes to strings, because IPv6 range sizes exceed the precision of JSON numbers. */
-function plainUsage({ sets, ...rest }: Usage) {
+function toJsonUsage({ sets, ...rest }: Usage) {
   return { ...rest, sets: sets.map((set) => ({ ...set, size: String(set.size), free: String(set.free) })) };
 }
 
-function usageLines(usages: readonly Usage[]): string[] {
+function formatUsage(usages: readonly Usage[]): string[] {
   if (usages.length === 0) return ["no leases or configured networks on this node"];
   const rows = usages.flatMap(({ network, used, orphaned, holders, sets }) => {
     if (sets.length === 0) {
@@ -157,28 +157,30 @@ function check(app: App, options: Options): void {
   const every = inspected.length < names.length ? "every readable lease" : "every lease";
   show(app.out, options.json === true, findings, (rows) => [
     ...rows.map(({ network, address, problem }) => `${network} ${address}: ${problem}`),
-    rows.length === 0 ? `${every} is valid` : `${count(rows.length, "problem")} with leases`,
+    rows.length === 0 ? `${every} is valid` : `${formatCount(rows.length, "problem")} with leases`,
   ]);
   if (findings.length > 0 || inspected.length < names.length) app.exitCode = EXIT.bad;
 }
 
 function checkLeases(app: App, { dataDir, ranges }: LeaseDirectory, network: string): Finding[] {
-  const survey = storeOf(app, dataDir, network).survey();
+  const survey = openLeaseStore(app, dataDir, network).survey();
   if (survey === undefined) return [];
   const sets = ranges.get(network);
   const outside = survey.held.filter(({ ip }) => sets?.every((set) => rangeFor(set, ip) === undefined) === true);
-  const found = (ips: readonly { readonly ip: HeldLease["ip"] }[], problem: (index: number) => string): Finding[] =>
-    ips.map(({ ip }, index) => ({ network, address: formatIp(ip), problem: problem(index) }));
-  const bare = (ips: readonly HeldLease["ip"][]) => ips.map((ip) => ({ ip }));
+  const toFindings = (
+    ips: readonly { readonly ip: HeldLease["ip"] }[],
+    problem: (index: number) => string,
+  ): Finding[] => ips.map(({ ip }, index) => ({ network, address: formatIp(ip), problem: problem(index) }));
+  const toLeases = (ips: readonly HeldLease["ip"][]) => ips.map((ip) => ({ ip }));
   const { earlierBoot } = survey;
   return [
-    ...found(
+    ...toFindings(
       earlierBoot,
       (index) => `held since an earlier boot by ${earlierBoot[index]?.holder.id}: release it with ipam gc`,
     ),
-    ...found(bare(survey.empty), () => "a crash left the lease file empty: release it with ipam gc"),
-    ...found(bare(survey.foreign), () => "the directory entry is not a lease file: remove it"),
-    ...found(outside, (index) => `outside the network's ranges, held by ${outside[index]?.holder.id}`),
+    ...toFindings(toLeases(survey.empty), () => "a crash left the lease file empty: release it with ipam gc"),
+    ...toFindings(toLeases(survey.foreign), () => "the directory entry is not a lease file: remove it"),
+    ...toFindings(outside, (index) => `outside the network's ranges, held by ${outside[index]?.holder.id}`),
   ];
 }
 
@@ -188,9 +190,9 @@ interface GcOptions extends Options {
   readonly dryRun?: boolean;
 }
 
-function collect(app: App, options: GcOptions): void {
+function runGarbageCollection(app: App, options: GcOptions): void {
   const dataDir = options.dataDir ?? app.settings().config.data_dir;
-  const store = storeOf(app, dataDir, options.network);
+  const store = openLeaseStore(app, dataDir, options.network);
   const survey = store.survey();
   if (survey === undefined) {
     throw new NetError("not-found", {
@@ -199,7 +201,7 @@ function collect(app: App, options: GcOptions): void {
       remedy: "see `dcos-net ipam show`",
     });
   }
-  const valid = options.valid === undefined ? undefined : readValid(options.valid);
+  const valid = options.valid === undefined ? undefined : readValidAttachments(options.valid);
   const old = new Set(survey.earlierBoot);
   const unwanted = valid === undefined ? [] : survey.held.filter((lease) => !old.has(lease) && !isValid(lease, valid));
   const addresses = [...survey.empty, ...[...old, ...unwanted].map(({ ip }) => ip)].map(formatIp);
@@ -207,7 +209,7 @@ function collect(app: App, options: GcOptions): void {
   show(app.out, options.json === true, { network: options.network, addresses, failures }, () => [
     ...addresses.map((address) => `${options.dryRun === true ? "would release" : "released"} ${address}`),
     ...failures.map((failure) => `failed: ${failure}`),
-    `${count(addresses.length, "address")} in ${options.network}`,
+    `${formatCount(addresses.length, "address")} in ${options.network}`,
   ]);
   if (failures.length > 0) app.exitCode = EXIT.bad;
 }
@@ -226,14 +228,14 @@ function isValid(lease: HeldLease, valid: readonly Owner[]): boolean {
   return valid.some(({ id, ifname }) => id === lease.holder.id && leasesForInterface([lease], ifname).length > 0);
 }
 
-function readValid(path: string): Owner[] {
-  const refuse = (said: string) =>
+function readValidAttachments(path: string): Owner[] {
+  const invalidFileError = (said: string) =>
     new NetError("invalid", { tried: `read valid attachments from ${path}`, said, remedy: "see `ipam gc --help`" });
   const text = readTextFile(path);
-  if (text === undefined) throw refuse("the file does not exist");
+  if (text === undefined) throw invalidFileError("the file does not exist");
   try {
     const { value: list, positionOf } = readDocument(text, syntaxOf(path));
-    if (!Array.isArray(list)) throw refuse("expected a JSON list");
+    if (!Array.isArray(list)) throw invalidFileError("expected a JSON list");
     return list.map((entry: unknown, index) => {
       const { containerID, ifname } = (entry ?? {}) as { containerID?: unknown; ifname?: unknown };
       if (typeof containerID === "string" && typeof ifname === "string") return { id: containerID, ifname };
@@ -241,6 +243,6 @@ function readValid(path: string): Owner[] {
       throw new DocumentError(said, positionOf(`[${index}]`));
     });
   } catch (error) {
-    throw error instanceof DocumentError ? refuse(error.message) : error;
+    throw error instanceof DocumentError ? invalidFileError(error.message) : error;
   }
 }

@@ -14,11 +14,11 @@ import { VERSION } from "../../lib/version.ts";
 import type { App } from "../app.ts";
 import { checkClock } from "../membership/clock.ts";
 import { checkNewHost, type NewHost, selectAdvertiseAddress } from "../membership/new-host.ts";
-import { usedRanges } from "../membership/ranges.ts";
+import { listUsedRanges } from "../membership/ranges.ts";
 import { type ClusterPorts, checkTcp, checkUdp, firewallRemedy } from "../membership/reach.ts";
 import { type PlannedFile, planSettings, type Settings } from "../membership/settings-file.ts";
-import { checkRanges, seedsText, sharedSettings } from "../membership/shared-settings.ts";
-import { describeFiles, fileLines, offeredSettings, type SetupPlan, startMember } from "../membership/start.ts";
+import { checkRanges, formatSeeds, parseSharedSettings } from "../membership/shared-settings.ts";
+import { defaultTaskSettings, describeFiles, formatFiles, type SetupPlan, startMember } from "../membership/start.ts";
 import { hideArgument, promptForToken } from "../membership/token-input.ts";
 import { checkTunnel } from "../membership/tunnel.ts";
 
@@ -59,9 +59,9 @@ async function join(app: App, address: string, options: Options): Promise<void> 
   const { kernel, out } = app;
   const { json = false, dryRun = false, advertiseAddr } = options;
   const host = checkNewHost(app, "join");
-  const endpoint = memberEndpoint(app, address, host.config.gossip_port);
+  const endpoint = parseMemberEndpoint(app, address, host.config.gossip_port);
   const command = `dcos-net join ${address} --advertise-addr`;
-  const named =
+  const addressSettings =
     advertiseAddr === undefined ? {} : { advertise_address: selectAdvertiseAddress(kernel, advertiseAddr, command) };
   const { port: gossip } = parseEndpoint(endpoint);
   await checkTcp(kernel, endpoint, { gossip, vxlan: host.config.vxlan_port });
@@ -74,10 +74,10 @@ async function join(app: App, address: string, options: Options): Promise<void> 
   };
   // Start with a trial request, so that a failed check does not consume the token.
   const offer = await sendRequest(true);
-  const plan = await planJoin(app, host, endpoint, offer, named);
+  const plan = await planJoin(app, host, endpoint, offer, addressSettings);
   const shown = { member: offer.node, files: describeFiles(plan) };
   if (dryRun) {
-    show(out, json, shown, ({ files }) => fileLines(files));
+    show(out, json, shown, ({ files }) => formatFiles(files));
     return;
   }
   const { secret } = await sendRequest(false);
@@ -93,17 +93,17 @@ async function planJoin(
   host: NewHost,
   endpoint: string,
   offer: JoinResponse,
-  named: Settings,
+  addressSettings: Settings,
 ): Promise<SetupPlan> {
   checkClock(offer.time, Date.now(), parseEndpoint(endpoint).host);
-  const shared = sharedSettings(offer);
-  checkRanges(offer, shared, usedRanges(app.kernel));
+  const shared = parseSharedSettings(offer);
+  checkRanges(offer, shared, listUsedRanges(app.kernel));
   await checkUdp(endpoint, portsOf(offer));
   const path = `${host.dir}/secret`;
-  const join = seedsText(endpoint, offer, shared.gossip_port);
-  const needed = { role: "agent", cluster_secret_file: path, join, ...shared, ...named };
-  const settings = planSettings(app.files, host.configFile, needed, offeredSettings(host));
-  return { settings, others: [secretFile(app, path, offer, shared.cluster_identity)] };
+  const join = formatSeeds(endpoint, offer, shared.gossip_port);
+  const needed = { role: "agent", cluster_secret_file: path, join, ...shared, ...addressSettings };
+  const settings = planSettings(app.files, host.configFile, needed, defaultTaskSettings(host));
+  return { settings, others: [planSecretFile(app, path, offer, shared.cluster_identity)] };
 }
 
 /** Starts this host as a cluster member. Returns its node ID and the IDs of its live peers. */
@@ -117,7 +117,7 @@ async function completeJoin(app: App, host: NewHost, endpoint: string, offer: Jo
 }
 
 function portsOf(offer: JoinResponse): ClusterPorts {
-  const { gossip_port: gossip, vxlan_port: vxlan } = sharedSettings(offer);
+  const { gossip_port: gossip, vxlan_port: vxlan } = parseSharedSettings(offer);
   return { gossip, vxlan };
 }
 
@@ -126,7 +126,7 @@ function randomBytes(count: number): Uint8Array {
 }
 
 /** Returns the member's address and port. Throws a NetError if the address is invalid or local. */
-function memberEndpoint({ kernel }: App, text: string, port: number): string {
+function parseMemberEndpoint({ kernel }: App, text: string, port: number): string {
   const [endpoint, ...others] = parseSeeds(text, port);
   if (endpoint === undefined || others.length > 0) {
     const remedy = "use the address that `dcos-net init` printed";
@@ -142,9 +142,9 @@ function memberEndpoint({ kernel }: App, text: string, port: number): string {
 }
 
 /** Plans the secret file; {@link withSecret} adds the content. Throws a NetError if a different secret exists. */
-function secretFile({ files }: App, path: string, { fingerprint }: JoinResponse, identity: string): PlannedFile {
+function planSecretFile({ files }: App, path: string, { fingerprint }: JoinResponse, identity: string): PlannedFile {
   const isThere = files.stat(path) !== undefined;
-  if (isThere && !isSame(readSecret(files, path), fingerprint, identity)) {
+  if (isThere && !matchesFingerprint(readSecret(files, path), fingerprint, identity)) {
     throw new NetError("conflict", {
       tried: "join",
       said: `${path} contains another cluster's secret`,
@@ -154,7 +154,7 @@ function secretFile({ files }: App, path: string, { fingerprint }: JoinResponse,
   return { path, content: "", mode: 0o600, isSecret: true, isThere };
 }
 
-function isSame(secret: Uint8Array, fingerprint: string, identity: string): boolean {
+function matchesFingerprint(secret: Uint8Array, fingerprint: string, identity: string): boolean {
   try {
     return secretFingerprint(secret, identity) === fingerprint;
   } catch (error) {

@@ -1,10 +1,10 @@
 import { type Command, Option } from "commander";
 import { balancerResources } from "../../agent/l7lb/resources.ts";
 import type { PoolEntry } from "../../api/l7.ts";
-import { age, show, table } from "../../host/output.ts";
+import { formatAge, show, table } from "../../host/output.ts";
 import { requireRoot } from "../../host/self.ts";
 import type { BackendEntry } from "../../l7lb/report.ts";
-import { jsonLog } from "../../lib/log.ts";
+import { createJsonLog } from "../../lib/log.ts";
 import { type App, EXIT } from "../app.ts";
 import { type ApiOptions, queryAgent, withApi } from "./api-option.ts";
 
@@ -53,7 +53,7 @@ async function runMarathonLb(app: App, options: RunOptions): Promise<void> {
   requireRoot("start the load balancer");
   const { config } = app.settings();
   const now = () => new Date();
-  const log = jsonLog("l7", config.log_level, now, (line) => void process.stdout.write(line));
+  const log = createJsonLog("l7", config.log_level, now, (line) => void process.stdout.write(line));
   const texts = ["", ...Array(101).keys()].flatMap((number) => {
     const text = app.env[`HAPROXY_SSL_CERT${number}`];
     return text ? [[`cert${number}.pem`, text] as const] : [];
@@ -74,31 +74,31 @@ async function runMarathonLb(app: App, options: RunOptions): Promise<void> {
   await new Promise((end) => process.once("SIGTERM", end).once("SIGINT", end));
   await running.stop();
   // Remove only this process's pools, because an agent may also run load balancers on this host.
-  const own = new Set([...running.pools()].map(({ name }) => name));
-  for (const { pool, remove } of balancerResources({ config })) if (own.has(pool)) await remove();
+  const ownPools = new Set([...running.pools()].map(({ name }) => name));
+  for (const { pool, remove } of balancerResources({ config })) if (ownPools.has(pool)) await remove();
 }
 
 async function list(app: App, options: ApiOptions): Promise<void> {
   const pools = (await queryAgent(app, options, "/v1/l7")) as readonly PoolEntry[];
-  show(app.out, options.json === true, pools, poolLines);
+  show(app.out, options.json === true, pools, formatPools);
   if (!pools.every(isServed)) app.exitCode = EXIT.bad;
 }
 
 function isServed({ failure, backends }: PoolEntry): boolean {
-  return failure === undefined && backends.every((backend) => stateOf(backend) === "ok");
+  return failure === undefined && backends.every((backend) => summarizeBackendState(backend) === "ok");
 }
 
 /** Formats one line per service, followed by the pool's problems. */
-export function poolLines(pools: readonly PoolEntry[]): string[] {
+export function formatPools(pools: readonly PoolEntry[]): string[] {
   if (pools.length === 0) return ["no layer 7 load balancer is running on this node (setting l7)"];
   return pools.flatMap((pool) => {
     const { name, failure, newestEvent, counters, backends, problems } = pool;
-    const event = newestEvent === undefined ? "no event yet" : `last event ${age(newestEvent * 1000)} ago`;
+    const event = newestEvent === undefined ? "no event yet" : `last event ${formatAge(newestEvent * 1000)} ago`;
     const rows = backends.map((backend) => [
       backend.name,
       backend.mode,
       `${backend.servers.filter(({ weight }) => weight > 0).length}/${backend.servers.length}`,
-      stateOf(backend),
+      summarizeBackendState(backend),
       backend.reachedBy.join(" "),
     ]);
     return [
@@ -110,7 +110,7 @@ export function poolLines(pools: readonly PoolEntry[]): string[] {
   });
 }
 
-function stateOf({ servers }: BackendEntry): string {
+function summarizeBackendState({ servers }: BackendEntry): string {
   const states = new Set(servers.map(({ haproxy }) => haproxy).filter((state) => state !== "ok"));
   return states.size === 0 ? "ok" : [...states].join(" ");
 }

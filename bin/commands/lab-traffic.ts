@@ -1,10 +1,10 @@
 import { type Command, InvalidArgumentError } from "commander";
-import { type FetchResult, fetchedLine, fetchOnce, resolveUrl } from "../../lab/fetch.ts";
+import { type FetchResult, fetchOnce, formatFetchResult, resolveUrl } from "../../lab/fetch.ts";
 import { serve } from "../../lab/serve.ts";
 import { formatIp, parseIp } from "../../lib/address.ts";
 import { readText } from "../../lib/text-file.ts";
 import { type App, EXIT } from "../app.ts";
-import { checked, integerInRange } from "../checked.ts";
+import { integerInRange, withUsageErrors } from "../checked.ts";
 
 interface ServeOptions {
   readonly port: number;
@@ -39,12 +39,16 @@ export function addTrafficCommands(lab: Command, app: App): void {
   lab
     .command("fetch")
     .description("request a URL and print status, size, time and rate; exits 1 unless all responses are 2xx")
-    .argument("<url>", "HTTP or HTTPS URL; enclose an IPv6 address in brackets", asUrl)
+    .argument("<url>", "HTTP or HTTPS URL; enclose an IPv6 address in brackets", parseHttpUrl)
     .option("--count <number>", "number of requests", integerInRange(1, 1_000_000), 1)
     .option("--timeout <seconds>", "timeout per request", integerInRange(1, 3600), 10)
     .option("--wait <seconds>", "how long to retry refused connections", integerInRange(0, 3600), 0)
-    .option("--resolver <address>", "DNS server to use instead of the system resolver", checked(asAddress))
-    .option("--cacert <file>", "CA certificates to use instead of the system trust store", checked(asContent))
+    .option("--resolver <address>", "DNS server to use instead of the system resolver", withUsageErrors(parseAddress))
+    .option(
+      "--cacert <file>",
+      "CA certificates to use instead of the system trust store",
+      withUsageErrors(readOptionFile),
+    )
     .option("--json", "print one line of JSON per response")
     .action((url: URL, options: FetchOptions) => fetchAll(app, url, options));
 }
@@ -55,26 +59,26 @@ async function fetchAll(app: App, url: URL, options: FetchOptions): Promise<void
     const target = resolver === undefined ? url : await resolveUrl(resolver, url);
     const fetched = await fetchOnce(target, timeout * 1000, wait * 1000, url.host, options.cacert);
     if (fetched.status < 200 || fetched.status > 299) app.exitCode = EXIT.bad;
-    app.out.line(json ? JSON.stringify(fetched) : lines(fetched));
+    app.out.line(json ? JSON.stringify(fetched) : formatResponse(fetched));
   }
 }
 
-function lines(fetched: FetchResult): string {
+function formatResponse(fetched: FetchResult): string {
   const text = fetched.text?.trimEnd();
-  return text ? `${fetchedLine(fetched)}\n${text}` : fetchedLine(fetched);
+  return text ? `${formatFetchResult(fetched)}\n${text}` : formatFetchResult(fetched);
 }
 
-function asAddress(text: string): string {
+function parseAddress(text: string): string {
   return formatIp(parseIp(text));
 }
 
-function asContent(path: string): string {
+function readOptionFile(path: string): string {
   const text = readText(path);
   if (text === undefined) throw new InvalidArgumentError("the file does not exist");
   return text;
 }
 
-function asUrl(text: string): URL {
+function parseHttpUrl(text: string): URL {
   const url = URL.parse(text);
   if (url !== null && /^https?:$/.test(url.protocol)) return url;
   throw new InvalidArgumentError("expected an http:// or https:// URL");

@@ -1,27 +1,27 @@
 import { type Command, InvalidArgumentError, Option } from "commander";
-import { count, show } from "../../host/output.ts";
+import { formatCount, show } from "../../host/output.ts";
 import { executable, requireRoot } from "../../host/self.ts";
 import { NODE_SETTINGS } from "../../host/settings/node.ts";
-import { containerEnvironment, containerOf, findProgram, runContainer, stopContainer } from "../../lab/container.ts";
+import { containerEnvironment, findContainer, findProgram, runContainer, stopContainer } from "../../lab/container.ts";
 import { dockerEnvironment } from "../../lab/docker.ts";
 import { labDown } from "../../lab/down.ts";
-import { inNamespace, type LabContext, labNames, nodeOf, openLab } from "../../lab/lab.ts";
+import { findLabNode, inNamespace, type LabContext, listLabNames, openLab } from "../../lab/lab.ts";
 import { checkName } from "../../lab/layout.ts";
 import { serveLabPage } from "../../lab/page.ts";
 import { parsePublish } from "../../lab/ports.ts";
 import type { PortMapping } from "../../lab/runtime.ts";
-import { formatPort, labStatus, labStatusLines } from "../../lab/status.ts";
+import { collectLabStatus, formatLabStatus, formatPort } from "../../lab/status.ts";
 import { type LabOverlay, MAX_NODES, parseOverlay, UNDERLAYS, type Underlay } from "../../lab/topology.ts";
 import { labUp } from "../../lab/up.ts";
 import { NetError } from "../../lib/error.ts";
 import { type App, CONFIG_VARIABLE, EXIT } from "../app.ts";
-import { checked, integerInRange, repeatable } from "../checked.ts";
+import { integerInRange, repeatable, withUsageErrors } from "../checked.ts";
 import { addTrafficCommands } from "./lab-traffic.ts";
 
 const DEFAULT_LAB = "lab";
 const DEFAULT_OVERLAY = "dcos";
-const labName = checked((name) => checkName("lab", name));
-const containerName = checked((name) => checkName("container", name));
+const labName = withUsageErrors((name) => checkName("lab", name));
+const containerName = withUsageErrors((name) => checkName("container", name));
 
 export function addLab(program: Command, app: App): void {
   const lab = program
@@ -41,7 +41,7 @@ export function addLab(program: Command, app: App): void {
   addTrafficCommands(lab, app);
 }
 
-function contextOf(app: App): LabContext {
+function createLabContext(app: App): LabContext {
   requireRoot("manage a lab");
   const { kernel, files, out } = app;
   return { root: app.settings().config.lab_dir, kernel, files, out, executable: executable() };
@@ -112,7 +112,7 @@ function addUp(lab: Command, app: App): void {
         stop.abort(new NetError("unavailable", { tried: `bring up lab ${name}`, said: `stopped by ${by}` }));
       process.on("SIGINT", interrupt).on("SIGTERM", interrupt).on("SIGHUP", interrupt);
       const { signal } = stop;
-      const context = contextOf(app);
+      const context = createLabContext(app);
       await labUp(context, { name, nodes, overlays, ipv4Only, underlay, nat, mtu, delay, cluster, docker, l7, signal });
       const { record } = openLab(context.root, name);
       show(app.out, options.json === true, { name, nodes: record.nodes }, () => [`lab ${name} is up`]);
@@ -156,11 +156,11 @@ function addRun(lab: Command, app: App): void {
     .option("--json", "print JSON")
     .argument("<command...>", "command to run in the container, after --")
     .action(async (command: string[], options: RunOptions) => {
-      const context = contextOf(app);
+      const context = createLabContext(app);
       const opened = openLab(context.root, options.lab);
       const { name, overlay, publish = [], vip: vips = [], attach = false, json = false } = options;
       const labels = Object.fromEntries(options.label ?? []);
-      const node = nodeOf(opened, options.node);
+      const node = findLabNode(opened, options.node);
       const container = { name, task: options.task ?? name, node, overlay, command, publish, vips, labels, attach };
       const { record, exited } = await runContainer(context, opened, container);
       if (attach) {
@@ -215,10 +215,10 @@ function addExec(lab: Command, app: App): void {
     .argument("<command...>", "command to run, after --")
     .action(async (command: string[], { lab: labName, name, node }: ExecOptions, self: Command) => {
       if ((name === undefined) === (node === undefined)) self.error("error: specify either --name or --node");
-      const context = contextOf(app);
+      const context = createLabContext(app);
       const opened = openLab(context.root, labName);
-      const host = name === undefined ? nodeOf(opened, node ?? "") : undefined;
-      const netnsPath = host?.netns ?? containerOf(context.files, opened, name ?? "").attachment.netns;
+      const host = name === undefined ? findLabNode(opened, node ?? "") : undefined;
+      const netnsPath = host?.netns ?? findContainer(context.files, opened, name ?? "").attachment.netns;
       const program = findProgram(command, opened.layout);
       const child = await inNamespace(context.kernel, netnsPath, (inside) =>
         inside.enter(() =>
@@ -244,9 +244,9 @@ function addStatus(lab: Command, app: App): void {
     .option("--lab <name>", "lab name", labName, DEFAULT_LAB)
     .option("--json", "print JSON")
     .action(async ({ lab: name, json = false }: { lab: string; json?: boolean }) => {
-      const context = contextOf(app);
-      const status = await labStatus(context, openLab(context.root, name), Date.now());
-      show(app.out, json, status, labStatusLines);
+      const context = createLabContext(app);
+      const status = await collectLabStatus(context, openLab(context.root, name), Date.now());
+      show(app.out, json, status, formatLabStatus);
       if (!status.healthy) app.exitCode = EXIT.bad;
     });
   lab
@@ -254,7 +254,7 @@ function addStatus(lab: Command, app: App): void {
     .description("list running and partially started labs")
     .option("--json", "print JSON")
     .action(({ json = false }: { json?: boolean }) => {
-      const names = labNames(app.settings().config.lab_dir);
+      const names = listLabNames(app.settings().config.lab_dir);
       show(app.out, json, names, () => (names.length === 0 ? ["no lab is up"] : names));
     });
 }
@@ -267,7 +267,7 @@ function addStop(lab: Command, app: App): void {
     .option("--lab <name>", "lab name", labName, DEFAULT_LAB)
     .option("--json", "print JSON")
     .action(async ({ lab: labName, name, json = false }: { lab: string; name: string; json?: boolean }) => {
-      const context = contextOf(app);
+      const context = createLabContext(app);
       await stopContainer(context, openLab(context.root, labName), name);
       show(app.out, json, { name, stopped: true }, () => [`${name} is stopped`]);
     });
@@ -289,8 +289,8 @@ function addUi(lab: Command, app: App): void {
     .option("--lab <name>", "lab name", labName, DEFAULT_LAB)
     .option("--json", "print JSON")
     .action(async ({ lab: labName, node, port, json = false }: UiOptions) => {
-      const { kernel, root } = contextOf(app);
-      const { netns } = nodeOf(openLab(root, labName), node);
+      const { kernel, root } = createLabContext(app);
+      const { netns } = findLabNode(openLab(root, labName), node);
       const apiPort = NODE_SETTINGS.api_port.fallback;
       const server = await inNamespace(kernel, netns, (inside) =>
         serveLabPage((action) => inside.enter(action), apiPort, port),
@@ -311,9 +311,9 @@ function addDown(lab: Command, app: App): void {
     .option("--lab <name>", "lab name", labName, DEFAULT_LAB)
     .option("--json", "print JSON")
     .action(async ({ lab: name, json = false }: { lab: string; json?: boolean }) => {
-      const { processes, namespaces } = await labDown(contextOf(app), name);
+      const { processes, namespaces } = await labDown(createLabContext(app), name);
       show(app.out, json, { name, processes, namespaces }, () => [
-        `lab ${name} is down: ${count(processes, "process")} stopped, ${count(namespaces, "namespace")} removed`,
+        `lab ${name} is down: ${formatCount(processes, "process")} stopped, ${formatCount(namespaces, "namespace")} removed`,
       ]);
     });
 }

@@ -2,7 +2,7 @@ import type { Command } from "commander";
 import { holdRunDir } from "../../agent/run-dir.ts";
 import { requestApi } from "../../api/client.ts";
 import type { NodeEntry } from "../../api/nodes.ts";
-import { type CleanupStep, isClean, stepLines } from "../../host/cleanup/resource.ts";
+import { type CleanupStep, formatCleanupSteps, isClean } from "../../host/cleanup/resource.ts";
 import { DEFAULT_PLUGIN_DIR } from "../../host/cni-install.ts";
 import type { Config } from "../../host/config.ts";
 import { show } from "../../host/output.ts";
@@ -12,7 +12,7 @@ import { NetError } from "../../lib/error.ts";
 import type { App } from "../app.ts";
 import { stopService } from "../membership/service.ts";
 import { readMembership, removeAll } from "../membership/settings-file.ts";
-import { cleanupLog } from "./cleanup.ts";
+import { createCleanupLog } from "./cleanup.ts";
 
 interface Options {
   readonly force?: boolean;
@@ -42,12 +42,12 @@ async function leave(app: App, { force = false, json = false }: Options): Promis
   const membership = readMembership(files, config);
   if (membership === undefined) throw noMembershipError(config, tried);
   const { cleanHost } = await import("../../agent/clean-host.ts");
-  const options = { state: true, plugins: DEFAULT_PLUGIN_DIR, log: cleanupLog(app) };
+  const options = { state: true, plugins: DEFAULT_PLUGIN_DIR, log: createCleanupLog(app) };
   const agent = readStatus(files, config.run_dir);
   const peers = await listPeers(config);
   if (!force) {
-    if (config.role === "master") refuseLastMaster(peers, agent, tried);
-    refuseUsed(await cleanHost({ config, kernel, files }, { ...options, dryRun: true, force }), tried);
+    if (config.role === "master") rejectIfLastMaster(peers, agent, tried);
+    rejectIfInUse(await cleanHost({ config, kernel, files }, { ...options, dryRun: true, force }), tried);
   }
   await stopService(agent?.process);
   const lock = holdRunDir(files, config.run_dir, process.pid, { tried, remedy: "stop the agent first" });
@@ -60,17 +60,17 @@ async function leave(app: App, { force = false, json = false }: Options): Promis
     lock.release();
   }
   if (!isClean(steps)) {
-    const said = stepLines(steps.filter(({ did }) => did !== "removed")).join("; ");
+    const said = formatCleanupSteps(steps.filter(({ did }) => did !== "removed")).join("; ");
     throw new NetError("busy", { tried, said, remedy: "fix the cause, then run `dcos-net leave` again" });
   }
   // A stale status file would be reported as an agent failure.
   files.remove(statusPath(config.run_dir));
-  const left = { node: agent?.node, steps };
+  const result = { node: agent?.node, steps };
   const wasAlone = (peers?.length ?? countPeers(agent)) === 0;
-  const rest = `To release its subnets, run this on the master: dcos-net node forget ${agent?.node}`;
-  show(app.out, json, left, () => [
-    ...stepLines(left.steps),
-    `This host has left its cluster. ${wasAlone ? "It was the only node." : rest}`,
+  const forgetHint = `To release its subnets, run this on the master: dcos-net node forget ${agent?.node}`;
+  show(app.out, json, result, () => [
+    ...formatCleanupSteps(result.steps),
+    `This host has left its cluster. ${wasAlone ? "It was the only node." : forgetHint}`,
   ]);
 }
 
@@ -80,7 +80,7 @@ function countPeers(agent: AgentStatus | undefined): number | undefined {
 }
 
 /** The last master must stay, because it stores the allocations. A node that is merely down still uses its subnets. */
-function refuseLastMaster(
+function rejectIfLastMaster(
   peers: readonly NodeEntry[] | undefined,
   agent: AgentStatus | undefined,
   tried: string,
@@ -111,7 +111,7 @@ async function listPeers({ api_address: address, api_port: port }: Config): Prom
   return (reply as readonly NodeEntry[] | undefined)?.filter(({ self, status }) => self !== true && status !== "left");
 }
 
-function refuseUsed(steps: readonly CleanupStep[], tried: string): void {
+function rejectIfInUse(steps: readonly CleanupStep[], tried: string): void {
   const used = steps.filter(({ reason }) => reason !== undefined);
   if (used.length === 0) return;
   throw new NetError("busy", {

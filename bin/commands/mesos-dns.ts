@@ -3,8 +3,8 @@ import { MesosDns } from "../../agent/dns/mesos-dns.ts";
 import { TABLE_BYTES } from "../../dns/agent-dns.ts";
 import { tryParseUpstream } from "../../dns/endpoint.ts";
 import type { Forwarder } from "../../dns/forward/forwarder.ts";
-import { hostResolvers, startForwarder } from "../../dns/forwarding.ts";
-import { listenOf, type MesosDnsConfig, readMesosDnsConfig } from "../../dns/mesos/config.ts";
+import { readHostResolvers, startForwarder } from "../../dns/forwarding.ts";
+import { getListenEndpoints, type MesosDnsConfig, readMesosDnsConfig } from "../../dns/mesos/config.ts";
 import type { SourceRule } from "../../dns/mesos/records.ts";
 import { withoutWildcards } from "../../dns/mesos/zone.ts";
 import { parseName } from "../../dns/name.ts";
@@ -12,14 +12,14 @@ import { DnsServer } from "../../dns/server.ts";
 import { defaultWorkers } from "../../dns/settings.ts";
 import { Zones } from "../../dns/zones.ts";
 import { systemClock } from "../../lib/clock.ts";
-import { repeatedKeys } from "../../lib/document.ts";
+import { findDuplicateKeys } from "../../lib/document.ts";
 import { NetError } from "../../lib/error.ts";
 import type { Files } from "../../lib/files.ts";
 import type { Log } from "../../lib/log.ts";
 import { readTextFile } from "../../lib/text-file.ts";
 import type { App } from "../app.ts";
 import { UsageError } from "../checked.ts";
-import { daemonLog, waitForShutdownSignal } from "./daemon.ts";
+import { createDaemonLog, waitForShutdownSignal } from "./daemon.ts";
 
 /** The cache size for upstream responses. */
 const CACHE_BYTES = 64 << 20;
@@ -60,7 +60,7 @@ async function run(app: App, { ipSourceRule }: Options): Promise<void> {
   }
   // The --config file is in Mesos-DNS format, so load the dcos-net settings from their default location.
   app.configFile = undefined;
-  const log = daemonLog(app, "mesos-dns");
+  const log = createDaemonLog(app, "mesos-dns");
   const config = readConfigFile(file, log);
   const forwarder = createForwarder(config, app.files, log);
   if (!config.SetTruncateBit) log.warn("SetTruncateBit is not heeded: an answer that was cut always says so");
@@ -92,16 +92,16 @@ function readConfigFile(file: string, log: Log): MesosDnsConfig {
     throw new NetError("not-found", { tried: `read ${file}`, said: "the file does not exist", remedy });
   }
   const config = readMesosDnsConfig(content, file, Math.floor(Date.now() / 1000));
-  for (const problem of repeatedKeys(content, file)) log.warn("odd configuration", { problem });
+  for (const problem of findDuplicateKeys(content, file)) log.warn("odd configuration", { problem });
   return config;
 }
 
 /** Starts a forwarder for external names. Returns undefined if `DnsOn` or `ExternalOn` is false. */
 function createForwarder(config: MesosDnsConfig, files: Files, log: Log): Forwarder | undefined {
   if (!config.DnsOn || !config.ExternalOn) return undefined;
-  const listen = listenOf(config);
+  const listen = getListenEndpoints(config);
   const resolvers = config.Resolvers.flatMap((text) => tryParseUpstream(text) ?? []);
-  const rest = resolvers.length > 0 ? resolvers : hostResolvers(files, listen);
+  const rest = resolvers.length > 0 ? resolvers : readHostResolvers(files, listen);
   const zones = Object.entries(config.ZoneResolvers).map(([zone, list]) => ({
     zone: parseName(zone) ?? "",
     upstreams: list.flatMap((text) => tryParseUpstream(text) ?? []),
@@ -111,7 +111,7 @@ function createForwarder(config: MesosDnsConfig, files: Files, log: Log): Forwar
 
 function startServer(config: MesosDnsConfig, zones: Zones, forward: Forwarder | undefined, log: Log): DnsServer {
   return new DnsServer({
-    listen: listenOf(config),
+    listen: getListenEndpoints(config),
     zones,
     authority: { aliases: [], rewrite: withoutWildcards },
     forward,

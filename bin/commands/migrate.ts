@@ -30,10 +30,10 @@ Migrate one host at a time, masters first. The node, its containers and virtual 
 addresses, and connections stay open. Migrated and unmigrated hosts can reach each other.
 If a command is interrupted, run it again to resume.`,
     );
-  const add = (name: string, about: string, run: (options: Options) => Promise<void>) =>
+  const add = (name: string, description: string, run: (options: Options) => Promise<void>) =>
     migrate
       .command(name)
-      .description(about)
+      .description(description)
       .option("--cni-bin-dir <dir>", "first directory in the Mesos CNI plugin path", DCOS_PLUGINS)
       .option("--state <file>", "saved /overlay-master/state response to use instead of querying the masters")
       .option("--json", "print JSON")
@@ -48,13 +48,13 @@ If a command is interrupted, run it again to resume.`,
 async function plan(app: App, options: Options): Promise<void> {
   requireRoot("inspect this host");
   const { place, found } = await surveyHost(app, options);
-  const { planLines, planMigration } = await import("../../migrate/plan.ts");
-  const made = planMigration(found, place);
+  const { formatPlan: planLines, planMigration } = await import("../../migrate/plan.ts");
+  const migrationPlan = planMigration(found, place);
   const settings = Object.fromEntries(
-    Object.entries(made.settings).map(([key, value]) => [key, withoutPassword(value)]),
+    Object.entries(migrationPlan.settings).map(([key, value]) => [key, withoutPassword(value)]),
   );
-  show(app.out, options.json === true, { ...made, settings }, planLines);
-  if (made.obstacles.length > 0) app.exitCode = EXIT.bad;
+  show(app.out, options.json === true, { ...migrationPlan, settings }, planLines);
+  if (migrationPlan.obstacles.length > 0) app.exitCode = EXIT.bad;
 }
 
 async function apply(app: App, options: Options): Promise<void> {
@@ -71,7 +71,7 @@ async function apply(app: App, options: Options): Promise<void> {
     });
   }
   const { Journal } = await import("../../migrate/journal.ts");
-  const { namedVips } = await import("../../migrate/dns-handover.ts");
+  const { fetchNamedVips: namedVips } = await import("../../migrate/dns-handover.ts");
   const { applySteps } = await import("../../migrate/steps.ts");
   const { living, config, state } = found;
   const begin = async () =>
@@ -128,7 +128,7 @@ function listMissingFeatures(results: readonly CheckResult[], alsoNeeded: string
 async function surveyHost(
   app: App,
   { cniBinDir, state }: Options,
-  isNew = true,
+  refreshState = true,
 ): Promise<{ place: MigrationHost; found: Survey }> {
   const { preflight, CONDITIONS_OF_HOST_PORTS } = await import("../preflight.ts");
   const { systemdUnits } = await import("../../migrate/units.ts");
@@ -143,5 +143,5 @@ async function surveyHost(
     state: state === undefined ? undefined : resolve(state),
     lacks: () => listMissingFeatures(preflight(app.kernel), CONDITIONS_OF_HOST_PORTS),
   };
-  return { place, found: await survey(place, isNew) };
+  return { place, found: await survey(place, refreshState) };
 }

@@ -1,8 +1,8 @@
 import type { Command } from "commander";
 import type { NodeEntry } from "../../api/nodes.ts";
-import { age, fields, show, table } from "../../host/output.ts";
+import { fields, formatAge, show, table } from "../../host/output.ts";
 import { NetError } from "../../lib/error.ts";
-import { nearest } from "../../lib/nearest.ts";
+import { findClosestMatch } from "../../lib/nearest.ts";
 import type { App } from "../app.ts";
 import { type ApiOptions, queryAgent, withApi } from "./api-option.ts";
 
@@ -30,7 +30,7 @@ A node is removed automatically three days after it was last seen, but its subne
 
 async function list(app: App, options: ApiOptions): Promise<void> {
   const nodes = (await queryAgent(app, options, "/v1/nodes")) as readonly NodeEntry[];
-  show(app.out, options.json === true, nodes, nodeLines);
+  show(app.out, options.json === true, nodes, formatNodes);
 }
 
 /** The JSON output is a list, so that it has the same format as `node ls`. */
@@ -39,16 +39,16 @@ async function showOne(app: App, selector: string | undefined, options: ApiOptio
   const nodes = (await queryAgent(app, options, "/v1/nodes")) as readonly NodeEntry[];
   const id = resolveNodeId(selector, nodes);
   const found = nodes.filter((node) => node.id === id);
-  show(app.out, options.json === true, found, (shown) => shown.flatMap(detailLines));
+  show(app.out, options.json === true, found, (shown) => shown.flatMap(formatNodeDetails));
 }
 
-function detailLines(node: NodeEntry): string[] {
+function formatNodeDetails(node: NodeEntry): string[] {
   const { hostname, id, status, age: seconds, subnets = {}, versions = {} } = node;
   return [
     `${hostname || "?"} (${id})${node.self ? ", this node" : ""}`,
     ...fields({
       role: node.leader ? "master, leader" : node.role,
-      status: seconds === undefined ? status : `${status} for ${age(seconds * 1000)}`,
+      status: seconds === undefined ? status : `${status} for ${formatAge(seconds * 1000)}`,
       addresses: node.addresses.join(" "),
       tunnel: node.vtep?.join(" "),
       ...Object.fromEntries(Object.entries(subnets).map(([overlay, held]) => [overlay, held.join(" ")])),
@@ -56,39 +56,39 @@ function detailLines(node: NodeEntry): string[] {
         .map((pair) => pair.join(" "))
         .join(", "),
     }),
-    ...refusalLines(node).map((line) => `  ${line}`),
+    ...formatRejections(node).map((line) => `  ${line}`),
   ];
 }
 
 /** Formats one line per node, followed by any rejected allocation requests. */
-export function nodeLines(nodes: readonly NodeEntry[]): string[] {
+export function formatNodes(nodes: readonly NodeEntry[]): string[] {
   const hasPaths = nodes.some(({ path }) => path !== undefined);
   const rows = nodes.map((node) => [
     node.hostname === "" ? "?" : node.hostname,
     node.id,
     node.leader === true ? "master, leader" : (node.role ?? "?"),
     node.private_ip,
-    node.age === undefined ? node.status : `${node.status} ${age(node.age * 1000)}`,
+    node.age === undefined ? node.status : `${node.status} ${formatAge(node.age * 1000)}`,
     node.vtep?.[0] ?? "-",
-    ...(hasPaths ? [pathText(node)] : []),
+    ...(hasPaths ? [formatPath(node)] : []),
     Object.values(node.subnets ?? {})
       .flat()
       .join(" ") || "-",
   ]);
   const pathColumns = hasPaths ? ["DELAY"] : [];
   const header = ["NODE", "ID", "ROLE", "ADDRESS", "STATUS", "TUNNEL", ...pathColumns, "SUBNETS"];
-  return [...table(header, rows), ...nodes.flatMap(refusalLines)];
+  return [...table(header, rows), ...nodes.flatMap(formatRejections)];
 }
 
 /** Formats the tunnel's round-trip time and packet loss: `0.3 ms` or `0.3 ms, 20 % lost`. */
-function pathText({ path }: NodeEntry): string {
+function formatPath({ path }: NodeEntry): string {
   if (path === undefined) return "-";
   const { delayMs, loss } = path;
   const lost = loss === 0 ? [] : [`${Math.round(loss * 100)} % lost`];
   return [...(delayMs === undefined ? [] : [`${delayMs.toFixed(1)} ms`]), ...lost].join(", ") || "-";
 }
 
-function refusalLines({ hostname, id, refusal, refused = {} }: NodeEntry): string[] {
+function formatRejections({ hostname, id, refusal, refused = {} }: NodeEntry): string[] {
   return [
     ...(refusal === undefined ? [] : [`! ${hostname || id}: ${refusal}`]),
     ...Object.entries(refused).map(([overlay, reason]) => `! ${hostname || id} has no subnet in ${overlay}: ${reason}`),
@@ -113,8 +113,8 @@ export function resolveNodeId(selector: string, nodes: readonly NodeEntry[]): st
   const named = nodes.filter(({ hostname }) => hostname === selector).map(({ id }) => id);
   const [only] = named;
   if (only !== undefined && named.length === 1) return only;
-  const near = nearest(selector, new Set(nodes.flatMap(({ id, hostname }) => [id, hostname])));
-  const hint = near === undefined ? "" : `, did you mean ${JSON.stringify(near)}?`;
+  const suggestion = findClosestMatch(selector, new Set(nodes.flatMap(({ id, hostname }) => [id, hostname])));
+  const hint = suggestion === undefined ? "" : `, did you mean ${JSON.stringify(suggestion)}?`;
   throw new NetError("not-found", {
     tried: `find node ${JSON.stringify(selector)}`,
     said: named.length > 1 ? `several nodes have this name: ${named.join(", ")}` : `no node has this ID or name${hint}`,

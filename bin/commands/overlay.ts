@@ -4,23 +4,23 @@ import type { Command } from "commander";
 import type { FactPage } from "../../api/facts.ts";
 import { readCluster } from "../../cluster/nodes.ts";
 import { lockStateDir } from "../../cluster/prepare.ts";
-import { clusterFromAgentFacts, savedAllocations, savedCluster } from "../../cluster/saved-cluster.ts";
-import { plainStore, storePath } from "../../cluster/store.ts";
+import { clusterFromAgentFacts, loadSavedAllocations, loadSavedCluster } from "../../cluster/saved-cluster.ts";
+import { openUncheckedStore, storePath } from "../../cluster/store.ts";
 import type { Fact } from "../../facts/fact.ts";
-import { count, show, table } from "../../host/output.ts";
+import { formatCount, show, table } from "../../host/output.ts";
 import { describeOperation } from "../../kernel/encode.ts";
 import { formatIp, formatPrefix, type Ip, parseIp } from "../../lib/address.ts";
 import { systemClock } from "../../lib/clock.ts";
 import { NetError } from "../../lib/error.ts";
 import type { ClusterNode, Overlay } from "../../overlay/cluster.ts";
-import { backupText, parseBackup, restoreAllocations } from "../../overlay/leader/backup.ts";
+import { parseBackup, restoreAllocations, serializeBackup } from "../../overlay/leader/backup.ts";
 import { isEmpty, type Plan } from "../../overlay/plan.ts";
 import { bridgeName, rangeOf } from "../../overlay/subnet.ts";
 import { gatewayOf } from "../../overlay/table.ts";
 import { traceAddress } from "../../overlay/trace.ts";
 import { type App, EXIT } from "../app.ts";
-import { checked } from "../checked.ts";
-import { type OverlayView, overlayView, peerViews } from "../overlay-view.ts";
+import { withUsageErrors } from "../checked.ts";
+import { buildOverlayView, buildPeerViews, type OverlayView } from "../overlay-view.ts";
 import { queryAgentPages } from "./api-option.ts";
 
 /** Limits how long `overlay restore` waits for an unavailable ZooKeeper. */
@@ -50,7 +50,7 @@ export function addOverlay(program: Command, app: App): void {
     .action((given: Options) => showPeers(app, given));
   options(overlay.command("explain"))
     .description("show an address's owner and the kernel objects on its path; exits 1 if any are missing")
-    .argument("<address>", "an IPv4 or IPv6 address", checked(parseIp))
+    .argument("<address>", "an IPv4 or IPv6 address", withUsageErrors(parseIp))
     .action((address: Ip, given: Options) => explain(app, address, given));
   overlay
     .command("backup")
@@ -68,8 +68,8 @@ export function addOverlay(program: Command, app: App): void {
 
 function backUp(app: App, file: string, { json = false }: Options): void {
   const { config } = app.settings();
-  const allocations = savedAllocations(app.files, config);
-  const text = backupText(allocations);
+  const allocations = loadSavedAllocations(app.files, config);
+  const text = serializeBackup(allocations);
   if (file === "-") {
     app.out.line(text.trimEnd());
     return;
@@ -80,7 +80,7 @@ function backUp(app: App, file: string, { json = false }: Options): void {
     throw new NetError("already-exists", { tried: `write ${path}`, said: "the file already exists", remedy });
   }
   show(app.out, json, { file: path, nodes: allocations.records.length }, ({ nodes }) => [
-    `saved the allocations of ${count(nodes, "node")} to ${path}`,
+    `saved the allocations of ${formatCount(nodes, "node")} to ${path}`,
   ]);
 }
 
@@ -97,7 +97,7 @@ async function restore(app: App, file: string, { json = false }: Options): Promi
   const lock = lockStateDir(config, files);
   try {
     const { overlay_store: store, state_dir: dir } = config;
-    const opened = plainStore({
+    const opened = openUncheckedStore({
       store,
       path: storePath(dir),
       self: "dcos-net overlay restore",
@@ -109,7 +109,7 @@ async function restore(app: App, file: string, { json = false }: Options): Promi
     lock.release();
   }
   show(app.out, json, { nodes: allocations.records.length }, ({ nodes }) => [
-    `restored the allocations of ${count(nodes, "node")}; start the agent on each master`,
+    `restored the allocations of ${formatCount(nodes, "node")}; start the agent on each master`,
   ]);
 }
 
@@ -118,12 +118,12 @@ async function loadView(app: App, options: Options): Promise<OverlayView> {
   if (options.nodes === undefined && config.cluster_secret_file !== "") {
     const facts = await fetchFacts(app);
     const live = facts && clusterFromAgentFacts(app.files, config, facts);
-    const { cluster, node } = live ?? savedCluster(app.files, config);
-    return overlayView(app.kernel, cluster, options.node ?? node);
+    const { cluster, node } = live ?? loadSavedCluster(app.files, config);
+    return buildOverlayView(app.kernel, cluster, options.node ?? node);
   }
   const nodesFile = options.nodes === undefined ? config.nodes_file : resolve(options.nodes);
   const node = options.node ?? (config.node === "" ? hostname() : config.node);
-  return overlayView(app.kernel, readCluster(nodesFile, node), node);
+  return buildOverlayView(app.kernel, readCluster(nodesFile, node), node);
 }
 
 /** Fetches the current facts. Returns undefined if the agent is unreachable; the caller then uses the saved view. */
@@ -142,18 +142,18 @@ async function showOverlay(app: App, options: Options): Promise<void> {
   const { self, desired, plan, cluster } = view;
   const shown = {
     node: self.name,
-    tunnel: desired.vtep === undefined ? undefined : tunnelOf(view),
+    tunnel: desired.vtep === undefined ? undefined : describeTunnel(view),
     mtu: desired.mtu,
     peers: cluster.nodes.length - 1,
-    overlays: cluster.overlays.map((overlay) => overlayOf(overlay, self)),
-    missing: missingOf(plan),
+    overlays: cluster.overlays.map((overlay) => describeOverlay(overlay, self)),
+    missing: describePendingChanges(plan),
     conflicts: [...desired.omitted, ...plan.conflicts],
   };
-  show(app.out, options.json === true, shown, overlayLines);
+  show(app.out, options.json === true, shown, formatOverlays);
   if (!isEmpty(plan)) app.exitCode = EXIT.bad;
 }
 
-function tunnelOf({ self, cluster }: OverlayView) {
+function describeTunnel({ self, cluster }: OverlayView) {
   const { ip, ip6, mac } = self.vtep;
   return {
     link: `vtep${cluster.vni}`,
@@ -164,22 +164,22 @@ function tunnelOf({ self, cluster }: OverlayView) {
   };
 }
 
-function overlayOf(overlay: Overlay, self: ClusterNode) {
+function describeOverlay(overlay: Overlay, self: ClusterNode) {
   const { v4, v6 } = self.subnets.get(overlay.name) ?? {};
-  const own = [v4, v6].flatMap((prefix) => prefix ?? []);
+  const localSubnets = [v4, v6].flatMap((prefix) => prefix ?? []);
   const ranges = ([4, 6] as const).flatMap((family) => rangeOf(overlay, family) ?? []);
   return {
     name: overlay.name,
     subnets: ranges.map(({ subnet }) => formatPrefix(subnet)),
-    here: own.map(formatPrefix),
+    here: localSubnets.map(formatPrefix),
     bridge: bridgeName("m", overlay.name),
-    gateways: own.map((prefix) => formatIp(gatewayOf(prefix).ip)),
+    gateways: localSubnets.map((prefix) => formatIp(gatewayOf(prefix).ip)),
     isolated: overlay.isolated,
   };
 }
 
 /** Describes the operations needed to bring the kernel in sync. */
-function missingOf({ isolation, links, sysctls, local, peers }: Plan): string[] {
+function describePendingChanges({ isolation, links, sysctls, local, peers }: Plan): string[] {
   return [
     ...(isolation.length > 0 ? ["set up the isolation table"] : []),
     ...[...links, ...local, ...peers].map(describeOperation),
@@ -189,12 +189,12 @@ function missingOf({ isolation, links, sysctls, local, peers }: Plan): string[] 
 
 const MAX_MISSING_SHOWN = 20;
 
-function overlayLines(shown: {
+function formatOverlays(shown: {
   readonly node: string;
-  readonly tunnel: ReturnType<typeof tunnelOf> | undefined;
+  readonly tunnel: ReturnType<typeof describeTunnel> | undefined;
   readonly mtu: { readonly reason: string };
   readonly peers: number;
-  readonly overlays: readonly ReturnType<typeof overlayOf>[];
+  readonly overlays: readonly ReturnType<typeof describeOverlay>[];
   readonly missing: readonly string[];
   readonly conflicts: readonly string[];
 }): string[] {
@@ -212,7 +212,7 @@ function overlayLines(shown: {
     ...conflicts.map((line) => `! ${line}`),
     ...missing.slice(0, MAX_MISSING_SHOWN).map((line) => `! pending kernel change: ${line}`),
     ...(more > 0 ? [`! and ${more} more`] : []),
-    `node    ${node}, ${count(peers, "peer")}`,
+    `node    ${node}, ${formatCount(peers, "peer")}`,
     ...(tunnel === undefined
       ? ["tunnel  none, because no overlay is enabled"]
       : [`tunnel  ${tunnel.link}, UDP port ${tunnel.port}, ${tunnel.mac}, ${tunnel.addresses.join(" ")}`]),
@@ -222,7 +222,7 @@ function overlayLines(shown: {
 }
 
 async function showPeers(app: App, options: Options): Promise<void> {
-  const peers = peerViews(await loadView(app, options));
+  const peers = buildPeerViews(await loadView(app, options));
   show(app.out, options.json === true, peers, (views) =>
     table(
       ["NODE", "ADDRESS", "ENDPOINT", "MAC", "SUBNETS", "KERNEL"],

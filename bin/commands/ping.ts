@@ -41,20 +41,20 @@ async function ping(app: App, destination: string, options: Options): Promise<vo
   for (let round = 0; round < options.count && app.out.isClosed?.() !== true; round++) {
     if (round > 0) await Bun.sleep(INTERVAL_MS);
     for (const { ip, port } of services) {
-      const made = {
+      const attempt = {
         ip: formatIp(parseIp(ip)),
         port,
         ...(await probe({ kernel, clock: systemClock }, parseIp(ip), port, CONNECT_TIMEOUT_MS)),
       };
-      pings.push(made);
-      if (options.json !== true) app.out.line(pingLine(made));
+      pings.push(attempt);
+      if (options.json !== true) app.out.line(formatPing(attempt));
     }
   }
   if (kernel !== app.kernel) kernel.close();
-  const good = pings.filter(({ result }) => result === "connected");
+  const succeeded = pings.filter(({ result }) => result === "connected");
   if (options.json === true) show(app.out, true, pings, () => []);
-  else app.out.line(`${good.length} of ${pings.length} connections succeeded`);
-  if (good.length < pings.length) app.exitCode = EXIT.bad;
+  else app.out.line(`${succeeded.length} of ${pings.length} connections succeeded`);
+  if (succeeded.length < pings.length) app.exitCode = EXIT.bad;
 }
 
 async function fetchServices(app: App, destination: string, options: Options): Promise<readonly TracedService[]> {
@@ -70,6 +70,6 @@ async function fetchServices(app: App, destination: string, options: Options): P
   });
 }
 
-function pingLine({ ip, port, result, milliseconds }: Ping): string {
+function formatPing({ ip, port, result, milliseconds }: Ping): string {
   return `${ip.includes(":") ? `[${ip}]` : ip} port ${port}: ${result}, ${milliseconds.toFixed(1)} ms`;
 }

@@ -8,7 +8,7 @@ import { NetError } from "../../lib/error.ts";
 import { readTextFile } from "../../lib/text-file.ts";
 import { type App, EXIT } from "../app.ts";
 import { type ApiOptions, queryAgent, withApi } from "./api-option.ts";
-import { poolLines } from "./l7.ts";
+import { formatPools } from "./l7.ts";
 
 interface WriteOptions extends ApiOptions {
   readonly dryRun?: boolean;
@@ -49,11 +49,11 @@ export function addPool(program: Command, app: App): void {
   withApi(pool.command("status"))
     .description("show a pool's state on this node; exits 1 if the pool has problems")
     .argument("<name>")
-    .action((name: string, options: ApiOptions) => status(app, options, name));
+    .action((name: string, options: ApiOptions) => showStatus(app, options, name));
   withApi(pool.command("endpoints"))
     .description("show a pool's ports, load balancer addresses and virtual IP")
     .argument("<name>")
-    .action((name: string, options: ApiOptions) => endpoints(app, options, name));
+    .action((name: string, options: ApiOptions) => showEndpoints(app, options, name));
 }
 
 function readDefinition(file: string): unknown {
@@ -65,10 +65,10 @@ function readDefinition(file: string): unknown {
 
 async function write(app: App, { dryRun, ...options }: WriteOptions, body: object): Promise<void> {
   const answer = await queryAgent(app, options, "/v1/pools", { ...body, ...(dryRun && { dryRun }) });
-  show(app.out, options.json === true, answer as WrittenPool, writtenLines);
+  show(app.out, options.json === true, answer as WrittenPool, formatWriteResult);
 }
 
-function writtenLines({ name, did, live, reload }: WrittenPool): string[] {
+function formatWriteResult({ name, did, live, reload }: WrittenPool): string[] {
   const done = did === "nothing" ? `pool ${name} would change` : `pool ${name} ${did}`;
   return [
     live.length + reload.length === 0 ? `${done}: no difference` : done,
@@ -81,10 +81,10 @@ function writtenLines({ name, did, live, reload }: WrittenPool): string[] {
 
 async function diff(app: App, options: ApiOptions, pool: unknown): Promise<void> {
   const name = typeof pool === "object" && pool !== null && "name" in pool ? pool.name : undefined;
-  const known = ((await queryAgent(app, options, "/v1/pools")) as readonly DocumentEntry[]).some(
+  const exists = ((await queryAgent(app, options, "/v1/pools")) as readonly DocumentEntry[]).some(
     (each) => each.name === name,
   );
-  return write(app, { ...options, dryRun: true }, { action: known ? "update" : "create", pool });
+  return write(app, { ...options, dryRun: true }, { action: exists ? "update" : "create", pool });
 }
 
 async function list(app: App, options: ApiOptions): Promise<void> {
@@ -105,18 +105,18 @@ async function fetchDefinition(app: App, options: ApiOptions, name: string): Pro
   throw new NetError("not-found", { tried: `show pool ${name}`, said, remedy: "see `dcos-net pool list`" });
 }
 
-async function status(app: App, options: ApiOptions, name: string): Promise<void> {
+async function showStatus(app: App, options: ApiOptions, name: string): Promise<void> {
   const pools = (await queryAgent(app, options, "/v1/l7")) as readonly PoolEntry[];
   const found = pools.filter((each) => each.name === name);
   if (found.length === 0) {
     const remedy = "check `dcos-net pool list`, and make sure that l7 is enabled on this node";
     throw new NetError("not-found", { tried: `show pool ${name}`, said: "this node does not serve the pool", remedy });
   }
-  show(app.out, options.json === true, found, poolLines);
+  show(app.out, options.json === true, found, formatPools);
   if (found.some(({ failure, problems }) => failure !== undefined || problems.length > 0)) app.exitCode = EXIT.bad;
 }
 
-async function endpoints(app: App, options: ApiOptions, name: string): Promise<void> {
+async function showEndpoints(app: App, options: ApiOptions, name: string): Promise<void> {
   const query = new URLSearchParams({ framework: "dcos-net", name });
   const { tasks } = (await queryAgent(app, options, `/v1/tasks?${query}`)) as TaskPage;
   const ports = [...new Set(tasks.flatMap((task) => task.ports.flatMap(({ container }) => container ?? [])))];

@@ -13,18 +13,18 @@ export function addPreflight(program: Command, app: App): void {
       requireRoot("test the kernel's features");
       const { config } = app.inspectSettings();
       const results = [...preflight(app.kernel), checkFirewall(app.kernel, config.host_firewall === "on")];
-      show(app.out, json, results, resultLines);
+      show(app.out, json, results, formatResults);
       if (results.some(({ works, required }) => required && !works)) app.exitCode = EXIT.bad;
     });
 }
 
 /** Lists missing required features first, then missing optional ones, then working ones. */
-function resultLines(results: readonly CheckResult[]): string[] {
+function formatResults(results: readonly CheckResult[]): string[] {
   const rank = ({ works, required }: CheckResult) => (works ? 2 : required ? 0 : 1);
-  return results.toSorted((a, b) => rank(a) - rank(b)).flatMap(lines);
+  return results.toSorted((a, b) => rank(a) - rank(b)).flatMap(formatResult);
 }
 
-function lines({ name, works, required, needed, problem, remedy }: CheckResult): string[] {
+function formatResult({ name, works, required, needed, problem, remedy }: CheckResult): string[] {
   if (works) return [`ok       ${name}: ${needed}`];
   return [`${required ? "MISSING " : "without "} ${name}: ${needed}`, `           ${problem}`, `           ${remedy}`];
 }

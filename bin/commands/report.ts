@@ -3,18 +3,18 @@ import { resolve } from "node:path";
 import type { Command } from "commander";
 import type { NodeEntry } from "../../api/nodes.ts";
 import { KEYS } from "../../host/config.ts";
-import { count, show } from "../../host/output.ts";
+import { formatCount, show } from "../../host/output.ts";
 import { requireRoot } from "../../host/self.ts";
-import { healthOf, readStatus } from "../../host/status-file.ts";
+import { assessHealth, readStatus } from "../../host/status-file.ts";
 import { type Prefix, tryParsePrefix } from "../../lib/address.ts";
 import { NetError } from "../../lib/error.ts";
 import { COMMIT, VERSION } from "../../lib/version.ts";
 import type { App } from "../app.ts";
 import { collect } from "../report/collect.ts";
-import { redactor } from "../report/redact.ts";
+import { createRedactor } from "../report/redact.ts";
 import { queryAgent, resolveApiAddress } from "./api-option.ts";
 import { withoutPassword } from "./config.ts";
-import { statusLines } from "./status.ts";
+import { formatStatus } from "./status.ts";
 
 interface Options {
   readonly full?: boolean;
@@ -47,14 +47,17 @@ async function report(app: App, file: string | undefined, { full = false, json =
   const status = readStatus(app.files, config.run_dir);
   const files: Record<string, string> = {
     "about.txt": `${ABOUT}\n${now.toISOString()}, dcos-net ${VERSION}, commit ${COMMIT}\n`,
-    "status.txt": `${statusLines({ ...healthOf(status, config.run_dir), agent: status }, now.getTime()).join("\n")}\n`,
+    "status.txt": `${formatStatus({ ...assessHealth(status, config.run_dir), agent: status }, now.getTime()).join("\n")}\n`,
     "settings.txt": KEYS.map((key) => `${key}  ${withoutPassword(config[key])}\n`).join(""),
     ...(await collect({ kernel: app.kernel, config, api, status })),
   };
   const nodes = (await queryAgent(app, {}, "/v1/nodes").catch(() => [])) as readonly NodeEntry[];
   const names = full ? [] : [hostname(), ...nodes.map((node) => node.hostname)];
-  const clean = redactor({ names, ranges: full ? EVERYTHING : rangesOf(nodes, [config.l4lb_pool]) });
-  const entries = Object.entries(files).map(([name, text]) => [`dcos-net-report/${name}`, clean(text)] as const);
+  const redact = createRedactor({
+    names,
+    ranges: full ? ALL_ADDRESSES : listInternalRanges(nodes, [config.l4lb_pool]),
+  });
+  const entries = Object.entries(files).map(([name, text]) => [`dcos-net-report/${name}`, redact(text)] as const);
   const archive = await new Bun.Archive(Object.fromEntries(entries), { compress: "gzip" }).bytes();
   if (!app.files.create(path, archive, 0o600)) {
     throw new NetError("already-exists", {
@@ -64,14 +67,14 @@ async function report(app: App, file: string | undefined, { full = false, json =
     });
   }
   show(app.out, json, { file: path, bytes: archive.length, entries: entries.length }, ({ bytes }) => [
-    `${path}: ${count(entries.length, "file")}, ${Math.ceil(bytes / 1024)} KiB; see about.txt for redaction details`,
+    `${path}: ${formatCount(entries.length, "file")}, ${Math.ceil(bytes / 1024)} KiB; see about.txt for redaction details`,
   ]);
 }
 
-const EVERYTHING = ["0.0.0.0/0", "::/0"].flatMap((text) => tryParsePrefix(text) ?? []);
+const ALL_ADDRESSES = ["0.0.0.0/0", "::/0"].flatMap((text) => tryParsePrefix(text) ?? []);
 
 /** The cluster's internal ranges need no redaction, even if they are public space like the DC/OS 9.0.0.0/8. */
-function rangesOf(nodes: readonly NodeEntry[], pools: readonly string[]): Prefix[] {
+function listInternalRanges(nodes: readonly NodeEntry[], pools: readonly string[]): Prefix[] {
   const texts = nodes.flatMap(({ subnets = {}, vtep = [] }) => [...Object.values(subnets).flat(), ...vtep]);
   return [...texts, ...pools, "9.0.0.0/8", "11.0.0.0/8", "44.128.0.0/20"].flatMap((text) => tryParsePrefix(text) ?? []);
 }

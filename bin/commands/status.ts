@@ -1,11 +1,17 @@
 import { resolve } from "node:path";
 import type { Command } from "commander";
-import { descriptors, findUnwritableDirectories } from "../../agent/diagnosis/host.ts";
+import { findUnwritableDirectories, readDescriptorUsage } from "../../agent/diagnosis/host.ts";
 import type { ClusterSummary } from "../../cluster/source.ts";
 import { type Finding, formatFinding } from "../../diagnosis/finding.ts";
 import { foreignNetworkOf } from "../../diagnosis/foreign-networks.ts";
-import { age, count, show } from "../../host/output.ts";
-import { type AgentHealth, type AgentStatus, healthOf, readStatus, type VipStatus } from "../../host/status-file.ts";
+import { formatAge, formatCount, show } from "../../host/output.ts";
+import {
+  type AgentHealth,
+  type AgentStatus,
+  assessHealth,
+  readStatus,
+  type VipStatus,
+} from "../../host/status-file.ts";
 import { type App, EXIT } from "../app.ts";
 
 const REPAIRS_SHOWN = 5;
@@ -27,68 +33,68 @@ export function addStatus(program: Command, app: App): void {
       const agent = readStatus(app.files, directory);
       // Check disk space and file descriptors here, because an agent that has run out of either cannot write its status
       // file.
-      const open = agent && descriptors(agent.process.pid);
+      const open = agent && readDescriptorUsage(agent.process.pid);
       const host = { folders: findUnwritableDirectories([directory]), ...(open && { descriptors: open }) };
-      const { isReady: _, ...health } = healthOf(agent, directory, Date.now(), { host });
+      const { isReady: _, ...health } = assessHealth(agent, directory, Date.now(), { host });
       const beside = [...new Set(app.kernel.links().flatMap(({ name }) => foreignNetworkOf(name) ?? []))];
-      show(app.out, json, { ...health, agent, beside }, (shown) => statusLines(shown, Date.now()));
+      show(app.out, json, { ...health, agent, beside }, (shown) => formatStatus(shown, Date.now()));
       if (!health.healthy) app.exitCode = EXIT.bad;
     });
 }
 
 /** Formats the client impact, findings, current state and recent repairs. `now` is Unix time in milliseconds. */
-export function statusLines(
+export function formatStatus(
   { healthy, findings, agent, beside = [] }: Omit<StatusOutput, "news">,
   now: number,
 ): string[] {
   const [impact] = findings.flatMap((finding) => finding.impact ?? []);
   const lines = [
     healthy ? "healthy" : ["NOT HEALTHY", ...(impact === undefined ? [] : [impact])].join(": "),
-    ...findings.flatMap((finding) => findingLines(finding, now)),
+    ...findings.flatMap((finding) => formatFindingWithFix(finding, now)),
   ];
   if (agent === undefined) return lines;
-  const ago = (at: string) => `${age(now - Date.parse(at))} ago`;
-  const { node, process: own, startedAt, lastSuccess, origin, overlays, mtu, counts, repaired } = agent;
+  const ago = (at: string) => `${formatAge(now - Date.parse(at))} ago`;
+  const { node, process: agentProcess, startedAt, lastSuccess, origin, overlays, mtu, counts, repaired } = agent;
   return [
     ...lines,
-    `node            ${node}, agent process ${own.pid}, started ${ago(startedAt)}`,
+    `node            ${node}, agent process ${agentProcess.pid}, started ${ago(startedAt)}`,
     `last good pass  ${lastSuccess === undefined ? "never" : ago(lastSuccess)}`,
-    `cluster         ${count(counts.peers, "peer")}, overlays ${overlays.join(", ") || "none"}, from ${origin}`,
-    ...(agent.cluster === undefined ? [] : [`members         ${membersText(agent.cluster)}`]),
+    `cluster         ${formatCount(counts.peers, "peer")}, overlays ${overlays.join(", ") || "none"}, from ${origin}`,
+    ...(agent.cluster === undefined ? [] : [`members         ${formatMembers(agent.cluster)}`]),
     ...(beside.length === 0 ? [] : [`other networks  ${beside.join(", ")}`]),
     ...(mtu === undefined ? [] : [`MTU             ${mtu.reason}`]),
-    `since start     ${count(counts.passes, "pass")}, ${count(counts.changes, "change")}, ${repairsOf(counts.repairs)}`,
-    ...(agent.vips === undefined ? [] : vipLines(agent.vips, ago)),
+    `since start     ${formatCount(counts.passes, "pass")}, ${formatCount(counts.changes, "change")}, ${formatRepairCount(counts.repairs)}`,
+    ...(agent.vips === undefined ? [] : formatVipStatus(agent.vips, ago)),
     ...repaired.slice(0, REPAIRS_SHOWN).map(({ at, objects }) => `repaired        ${ago(at)}: ${objects.join("; ")}`),
   ];
 }
 
 /** Formats `! object: cause`, then the suggested fix. Notices use `-` instead of `!`. */
-function findingLines(finding: Finding, now: number): string[] {
+function formatFindingWithFix(finding: Finding, now: number): string[] {
   const { severity, remedy, since } = finding;
-  const lasted = now - Date.parse(since);
-  const time = lasted < 1000 ? "" : ` (for ${age(lasted)})`;
+  const durationMs = now - Date.parse(since);
+  const time = durationMs < 1000 ? "" : ` (for ${formatAge(durationMs)})`;
   return [`  ${severity === "notice" ? "-" : "!"} ${formatFinding(finding)}${time}`, `      ${remedy}`];
 }
 
-function repairsOf(number: number): string {
+function formatRepairCount(number: number): string {
   return number === 1 ? "1 of them a repair" : `${number} of them repairs`;
 }
 
-function vipLines(
+function formatVipStatus(
   { dataplane, services, changes, repairs, repaired }: VipStatus,
   ago: (at: string) => string,
 ): string[] {
-  const how = dataplane === undefined ? "not served" : `using ${dataplane.kind}: ${dataplane.reason}`;
+  const dataplaneText = dataplane === undefined ? "not served" : `using ${dataplane.kind}: ${dataplane.reason}`;
   return [
-    `virtual IPs     ${count(services, "service")}, ${how}`,
-    `                since start ${count(changes, "change")}, ${count(repairs, "repair")}`,
+    `virtual IPs     ${formatCount(services, "service")}, ${dataplaneText}`,
+    `                since start ${formatCount(changes, "change")}, ${formatCount(repairs, "repair")}`,
     ...repaired.slice(0, REPAIRS_SHOWN).map(({ at, objects }) => `repaired        ${ago(at)}: ${objects.join("; ")}`),
   ];
 }
 
-function membersText({ alive, unreachable, isSettled, epoch, leader }: ClusterSummary): string {
-  const reached = isSettled ? "" : ", initial sync in progress";
-  const word = epoch === undefined ? "no overlay leader seen yet" : `overlay epoch ${epoch}`;
-  return `${alive} alive, ${unreachable} unreachable${reached}; ${word}${leader?.leads ? ", this node is the leader" : ""}`;
+function formatMembers({ alive, unreachable, isSettled, epoch, leader }: ClusterSummary): string {
+  const syncText = isSettled ? "" : ", initial sync in progress";
+  const epochText = epoch === undefined ? "no overlay leader seen yet" : `overlay epoch ${epoch}`;
+  return `${alive} alive, ${unreachable} unreachable${syncText}; ${epochText}${leader?.leads ? ", this node is the leader" : ""}`;
 }

@@ -1,9 +1,9 @@
 import type { Command } from "commander";
 import type { TaskEntry, TaskPage } from "../../api/tasks.ts";
 import { discoveryName, type TaskPort, taskKey } from "../../facts/task.ts";
-import { age, count, fields, show, table } from "../../host/output.ts";
+import { fields, formatAge, formatCount, show, table } from "../../host/output.ts";
 import { NetError } from "../../lib/error.ts";
-import { nearest } from "../../lib/nearest.ts";
+import { findClosestMatch } from "../../lib/nearest.ts";
 import type { App } from "../app.ts";
 import { type ApiOptions, queryAgentPages, withApi } from "./api-option.ts";
 
@@ -14,7 +14,7 @@ interface Options extends ApiOptions {
 }
 
 /** Explains why the task list can be empty while containers are running. */
-const SOURCES = [
+const TASK_SOURCES_HINT = [
   "the task sources are Mesos (mesos_agent, mesos_master), Docker (docker_tasks) and task files (task_dir);",
   "Podman 4 and containerd containers appear only if you define them in a task file",
 ].join(" ");
@@ -39,7 +39,7 @@ async function showTasks(app: App, selector: string | undefined, options: ApiOpt
     selector,
     await queryAgentPages(app, options, "/v1/tasks", {}, (page: TaskPage) => page.tasks),
   );
-  show(app.out, options.json === true, tasks, (shown) => shown.flatMap(detailLines));
+  show(app.out, options.json === true, tasks, (shown) => shown.flatMap(formatTaskDetails));
 }
 
 /** Finds tasks by ID, or else by name. Throws a NetError `not-found` if none match. */
@@ -50,32 +50,32 @@ function findTasks(selector: string, tasks: readonly TaskEntry[]): readonly Task
   if (found.length > 0) return found;
   const named = tasks.filter((task) => task.name === selector || discoveryName(task) === selector);
   if (named.length > 0) return named;
-  const near = nearest(selector, new Set(tasks.flatMap(({ id, name }) => [id, name])));
+  const suggestion = findClosestMatch(selector, new Set(tasks.flatMap(({ id, name }) => [id, name])));
   throw new NetError("not-found", {
     tried: `find task ${JSON.stringify(selector.slice(0, 100))}`,
-    said: `no task has this ID or name${near === undefined ? "" : `, did you mean ${JSON.stringify(near)}?`}`,
+    said: `no task has this ID or name${suggestion === undefined ? "" : `, did you mean ${JSON.stringify(suggestion)}?`}`,
     remedy: "run `dcos-net task ls` to list the tasks",
   });
 }
 
-function detailLines(task: TaskEntry): string[] {
+function formatTaskDetails(task: TaskEntry): string[] {
   const { addresses, agent, ports } = task;
   return [
     `${task.name} (${task.id})`,
     ...fields({
       framework: task.framework.name,
-      state: stateText(task),
+      state: formatState(task),
       node: [agent.id, ...agent.addresses].join(" "),
       addresses: addresses.map(({ address, network }) => (network ? `${address} on ${network}` : address)).join(", "),
       network: task.mode,
       runtime: task.runtime,
-      ports: ports.map((port) => [portText(port), ...port.vips].join(" ")).join(", "),
-      owner: `${task.owner}, ${age(Date.now() - Date.parse(task.observedAt))} ago`,
+      ports: ports.map((port) => [formatPort(port), ...port.vips].join(" ")).join(", "),
+      owner: `${task.owner}, ${formatAge(Date.now() - Date.parse(task.observedAt))} ago`,
     }),
   ];
 }
 
-function stateText({ state, health }: TaskEntry): string {
+function formatState({ state, health }: TaskEntry): string {
   return health === "unknown" ? state : `${state}, ${health}`;
 }
 
@@ -83,30 +83,30 @@ async function list(app: App, options: Options): Promise<void> {
   const { framework, name, node } = options;
   const filters = { framework, name, node };
   const tasks = await queryAgentPages(app, options, "/v1/tasks", filters, (page: TaskPage) => page.tasks);
-  show(app.out, options.json === true, tasks, taskLines);
-  if (tasks.length === 0 && options.json !== true) app.out.note(SOURCES);
+  show(app.out, options.json === true, tasks, formatTasks);
+  if (tasks.length === 0 && options.json !== true) app.out.note(TASK_SOURCES_HINT);
 }
 
 /** Formats one line per task, then the total. */
-function taskLines(tasks: readonly TaskEntry[]): string[] {
+function formatTasks(tasks: readonly TaskEntry[]): string[] {
   const rows = tasks.map((task) => {
     const { id, name, framework, agent, addresses, mode, ports } = task;
     return [
       name,
       framework.name,
       id,
-      stateText(task),
+      formatState(task),
       agent.addresses[0] ?? agent.id,
       mode === "host" ? "(host mode)" : addresses.map(({ address }) => address).join(" ") || "-",
-      ports.map(portText).join(" ") || "-",
+      ports.map(formatPort).join(" ") || "-",
     ];
   });
   const header = ["NAME", "FRAMEWORK", "ID", "STATE", "NODE", "ADDRESSES", "PORTS"];
-  return [...(rows.length === 0 ? [] : table(header, rows)), count(tasks.length, "task")];
+  return [...(rows.length === 0 ? [] : table(header, rows)), formatCount(tasks.length, "task")];
 }
 
 /** Formats a port as `8080→80/tcp(http)`, with the host port first. */
-function portText({ host, container, protocol, name }: TaskPort): string {
+function formatPort({ host, container, protocol, name }: TaskPort): string {
   const numbers = [host, container].flatMap((port) => port ?? []).join("→");
   return `${numbers}/${protocol}${name === undefined ? "" : `(${name})`}`;
 }

@@ -1,11 +1,11 @@
 import { type Command, InvalidArgumentError, Option } from "commander";
 import { JoinTokens } from "../../cluster/join/tokens.ts";
-import { ownAddresses } from "../../cluster/own-address.ts";
+import { selectOwnAddresses } from "../../cluster/own-address.ts";
 import { addressCriteria } from "../../cluster/prepare.ts";
 import { parseSeeds } from "../../cluster/seeds.ts";
 import { formatEndpoint } from "../../gossip/endpoint.ts";
 import type { Config } from "../../host/config.ts";
-import { age, show, table } from "../../host/output.ts";
+import { formatAge, show, table } from "../../host/output.ts";
 import { requireRoot } from "../../host/self.ts";
 import { formatIp } from "../../lib/address.ts";
 import { NetError } from "../../lib/error.ts";
@@ -72,20 +72,20 @@ export function createInvitation(
   return { token, id: record.id, expires: record.expires, command };
 }
 
-export function invitationLines({ command, expires }: Invitation): string[] {
-  const time = age(Date.parse(expires) - Date.now());
+export function formatInvitation({ command, expires }: Invitation): string[] {
+  const time = formatAge(Date.parse(expires) - Date.now());
   return [`To add a host, run this command on it within ${time}:`, "", `  ${command}`, ""];
 }
 
 async function create(app: App, { ttl, uses, json = false }: { ttl: number; uses?: number; json?: boolean }) {
-  const config = memberConfig(app, "create a token");
+  const config = requireMemberConfig(app, "create a token");
   const seeds = parseSeeds(config.join, config.gossip_port);
-  const { address } = await ownAddresses(app.kernel, addressCriteria(config, seeds));
-  show(app.out, json, createInvitation(app, config, formatIp(address), ttl, uses), invitationLines);
+  const { address } = await selectOwnAddresses(app.kernel, addressCriteria(config, seeds));
+  show(app.out, json, createInvitation(app, config, formatIp(address), ttl, uses), formatInvitation);
 }
 
 function list(app: App, json: boolean): void {
-  const tokens = new JoinTokens(app.files, memberConfig(app, "list tokens").state_dir, Date.now);
+  const tokens = new JoinTokens(app.files, requireMemberConfig(app, "list tokens").state_dir, Date.now);
   const shown = tokens
     .list()
     .map(({ key: _, ...record }) => ({ ...record, state: tokens.problemOf(record) ?? "works" }));
@@ -93,14 +93,14 @@ function list(app: App, json: boolean): void {
     table(
       ["ID", "STATE", "EXPIRES", "USES LEFT", "USED BY"],
       rows.map(({ id, state, expires, left, joined }) => [
-        ...[id, state, whenText(expires), left === undefined ? "any" : String(left), joined.join(" ") || "-"],
+        ...[id, state, formatExpiry(expires), left === undefined ? "any" : String(left), joined.join(" ") || "-"],
       ]),
     ),
   );
 }
 
 function revoke(app: App, id: string | undefined, json: boolean): void {
-  const tokens = new JoinTokens(app.files, memberConfig(app, "revoke a token").state_dir, Date.now);
+  const tokens = new JoinTokens(app.files, requireMemberConfig(app, "revoke a token").state_dir, Date.now);
   const revoked = tokens.revoke(id);
   if (id !== undefined && revoked.length === 0) {
     throw new NetError("not-found", {
@@ -115,7 +115,7 @@ function revoke(app: App, id: string | undefined, json: boolean): void {
 }
 
 /** Returns the settings. Throws a NetError unless the user is root and this host is in a gossip cluster. */
-function memberConfig(app: App, tried: string): Config {
+function requireMemberConfig(app: App, tried: string): Config {
   requireRoot(tried);
   const { config } = app.settings();
   if (config.cluster_secret_file !== "") return config;
@@ -126,15 +126,15 @@ function memberConfig(app: App, tried: string): Config {
   });
 }
 
-function whenText(expires: string): string {
+function formatExpiry(expires: string): string {
   const left = Date.parse(expires) - Date.now();
-  return left > 0 ? `in ${age(left)}` : `${age(-left)} ago`;
+  return left > 0 ? `in ${formatAge(left)}` : `${formatAge(-left)} ago`;
 }
 
 /** Converts a duration such as `30m`, `2h` or `1d` to milliseconds. */
 function parseTtl(text: string): number {
   const [, digits, unit = ""] = /^(\d{1,6})([smhd])$/.exec(text) ?? [];
-  const life = Number(digits) * (UNITS[unit] ?? 0);
-  if (life > 0 && life <= MAX_LIFETIME_MS) return life;
+  const lifetimeMs = Number(digits) * (UNITS[unit] ?? 0);
+  if (lifetimeMs > 0 && lifetimeMs <= MAX_LIFETIME_MS) return lifetimeMs;
   throw new InvalidArgumentError("expected a duration of up to 30 days, such as 30m, 2h or 1d");
 }

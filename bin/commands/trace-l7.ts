@@ -10,7 +10,7 @@ import { showHops } from "../trace/hop.ts";
 import { type ApiOptions, queryAgent, withApi } from "./api-option.ts";
 
 /** The connection timeout per task. */
-const PROBE_MS = 2000;
+const PROBE_TIMEOUT_MS = 2000;
 const MAX_PROBED_TASKS = 50;
 
 export function addTraceL7(trace: Command, app: App): void {
@@ -26,13 +26,15 @@ export function addTraceL7(trace: Command, app: App): void {
 async function traceL7(app: App, url: string, options: ApiOptions): Promise<void> {
   const query = new URLSearchParams({ url });
   const { hops, servers } = (await queryAgent(app, options, `/v1/l7/trace?${query}`)) as L7Trace;
-  const tried = await Promise.all(servers.slice(0, MAX_PROBED_TASKS).map((server) => probeTask(app.kernel, server)));
-  showHops(app, options.json === true, [...hops, ...tried.flatMap((hop) => hop ?? [])]);
+  const probeHops = await Promise.all(
+    servers.slice(0, MAX_PROBED_TASKS).map((server) => probeTask(app.kernel, server)),
+  );
+  showHops(app, options.json === true, [...hops, ...probeHops.flatMap((hop) => hop ?? [])]);
 }
 
 /** Returns a failed hop, or undefined if the task accepts connections. */
 async function probeTask(kernel: Kernel, server: L7Trace["servers"][number]): Promise<L7Hop | undefined> {
-  const { result } = await probe({ kernel, clock: systemClock }, parseIp(server.ip), server.port, PROBE_MS);
+  const { result } = await probe({ kernel, clock: systemClock }, parseIp(server.ip), server.port, PROBE_TIMEOUT_MS);
   if (result === "connected") return undefined;
   const text = `task ${server.task} at ${endpointOf(server)} does not accept connections from this node: ${result}`;
   return { hop: "task", ok: false, text };

@@ -6,7 +6,7 @@ import type { App } from "../app.ts";
 import { type Destination, traceAny } from "../trace/any.ts";
 import { showHops } from "../trace/hop.ts";
 import { openOrigin, type TraceOrigin } from "../trace/origin.ts";
-import { vipHops } from "../trace/vip.ts";
+import { traceVipBackends } from "../trace/vip.ts";
 import { type ApiOptions, queryAgent, withApi } from "./api-option.ts";
 import { addTraceL7 } from "./trace-l7.ts";
 
@@ -15,31 +15,31 @@ interface Options extends ApiOptions {
   readonly protocol?: "tcp" | "udp";
 }
 
-const FROM = "trace from a container, specified by PID, namespace path or CNI ID";
+const FROM_HELP = "trace from a container, specified by PID, namespace path or CNI ID";
 
 export function addTrace(program: Command, app: App): void {
   const trace = withApi(program.command("trace"))
     .description("trace the path to a task, virtual IP, node, address or URL; exits 1 if a hop fails")
     .argument("[what]", "destination with an optional port, such as web.shop or 9.0.1.7:80")
-    .option("--from <container>", FROM)
-    .action(async (what: string | undefined, options: Options) => {
-      if (what === undefined) trace.help({ error: true });
+    .option("--from <container>", FROM_HELP)
+    .action(async (selector: string | undefined, options: Options) => {
+      if (selector === undefined) trace.help({ error: true });
       else
         await withOrigin(app, options, async (origin) =>
-          showHops(app, options.json === true, await traceDestination(app, what, options, origin)),
+          showHops(app, options.json === true, await traceDestination(app, selector, options, origin)),
         );
     });
   withApi(trace.command("vip"))
     .description("trace a virtual IP from its labels to its backends; exits 1 if a hop fails")
     .argument("<name>", "NAME[:PORT] or ADDRESS[:PORT]; the suffix .l4lb.thisdcos.directory is optional")
-    .option("--from <container>", FROM)
+    .option("--from <container>", FROM_HELP)
     .addOption(new Option("--protocol <protocol>", "filter by protocol").choices(["tcp", "udp"]))
     .action((name: string, _: object, command: Command) => {
       // The parent command defines the same options, so commander stores their values there.
       const options = command.optsWithGlobals<Options>();
       return withOrigin(app, options, async (origin) => {
         const body = await fetchVipTrace(app, name, options);
-        showHops(app, options.json === true, await vipHops(app, options, origin, body));
+        showHops(app, options.json === true, await traceVipBackends(app, options, origin, body));
       });
     });
   addTraceL7(trace, app);
@@ -54,15 +54,15 @@ async function withOrigin(app: App, { from }: Options, action: (origin: TraceOri
   }
 }
 
-async function traceDestination(app: App, what: string, options: Options, origin: TraceOrigin) {
-  const destination = parseDestination(what);
+async function traceDestination(app: App, selector: string, options: Options, origin: TraceOrigin) {
+  const destination = parseDestination(selector);
   if (destination.url === undefined) {
-    const body = await fetchVipTrace(app, what, options).catch((error: unknown) => {
+    const body = await fetchVipTrace(app, selector, options).catch((error: unknown) => {
       // Other destinations can still be traced if virtual IPs are unavailable.
       if (classifyApiError(error) === "l4lb-unavailable") return undefined;
       throw error;
     });
-    if (body !== undefined && body.services.length > 0) return vipHops(app, options, origin, body);
+    if (body !== undefined && body.services.length > 0) return traceVipBackends(app, options, origin, body);
   }
   return traceAny(app, options, origin, destination);
 }

@@ -1,7 +1,7 @@
 import type { Command } from "commander";
 import type { VipAddressEntry, VipBackendEntry, VipEntry } from "../../api/vips.ts";
 import { formatEndpoint } from "../../gossip/endpoint.ts";
-import { age, show, table } from "../../host/output.ts";
+import { formatAge, show, table } from "../../host/output.ts";
 import { NetError } from "../../lib/error.ts";
 import { type App, EXIT } from "../app.ts";
 import { type ApiOptions, queryAgent, withApi } from "./api-option.ts";
@@ -19,7 +19,7 @@ export function addVip(program: Command, app: App): void {
 
 async function list(app: App, options: ApiOptions): Promise<void> {
   const vips = (await queryAgent(app, options, "/v1/vips")) as readonly VipEntry[];
-  show(app.out, options.json === true, vips, vipLines);
+  show(app.out, options.json === true, vips, formatVips);
   if (!vips.every(isServed)) app.exitCode = EXIT.bad;
 }
 
@@ -33,7 +33,7 @@ async function showOne(app: App, name: string, options: ApiOptions): Promise<voi
       remedy: "list the virtual IPs with `dcos-net vip ls`, or diagnose a missing one with `dcos-net trace vip`",
     });
   }
-  show(app.out, options.json === true, vips, (shown) => shown.flatMap(detailLines));
+  show(app.out, options.json === true, vips, (shown) => shown.flatMap(formatVipDetails));
   if (!vips.every(isServed)) app.exitCode = EXIT.bad;
 }
 
@@ -42,59 +42,59 @@ function isServed({ addresses }: VipEntry): boolean {
 }
 
 /** Formats one line per virtual IP, followed by any conflicts. */
-export function vipLines(vips: readonly VipEntry[]): string[] {
+export function formatVips(vips: readonly VipEntry[]): string[] {
   const rows = vips.map(({ vip, protocol, backend, addresses, scheduler }) => [
     vip,
     protocol,
     addresses.map(({ ip }) => ip).join(" "),
     `${backend.filter(({ weight }) => weight > 0).length}/${backend.length}`,
     scheduler,
-    stateText(addresses),
+    formatKernelState(addresses),
   ]);
   const problems = vips.flatMap(({ problems: all }) => all.map((problem) => `! ${problem}`));
   return [...table(["VIP", "PROTOCOL", "ADDRESSES", "BACKENDS", "BALANCE", "KERNEL"], rows), ...problems];
 }
 
-function stateText(addresses: readonly VipAddressEntry[]): string {
+function formatKernelState(addresses: readonly VipAddressEntry[]): string {
   const states = [...new Set(addresses.map(({ kernel }) => kernel))].join(" ");
   const lost = addresses.some((address) => address.lost) ? ", all backend nodes unreachable" : "";
   const unnamed = addresses.some(({ inDns }) => inDns === false) ? ", not in DNS" : "";
   return `${states}${lost}${unnamed}`;
 }
 
-function detailLines({ vip, protocol, backend, addresses, scheduler, affinity, problems }: VipEntry): string[] {
-  const stays = affinity === 0 ? "" : `, client affinity ${affinity} s`;
+function formatVipDetails({ vip, protocol, backend, addresses, scheduler, affinity, problems }: VipEntry): string[] {
+  const affinityText = affinity === 0 ? "" : `, client affinity ${affinity} s`;
   return [
-    `${vip} ${protocol}, scheduler ${scheduler}${stays}`,
+    `${vip} ${protocol}, scheduler ${scheduler}${affinityText}`,
     ...problems.map((problem) => `  ! ${problem}`),
-    ...addresses.map((address) => `  ${address.ip}: ${stateText([address])}${reasonOf(address)}`),
+    ...addresses.map((address) => `  ${address.ip}: ${formatKernelState([address])}${formatRejection(address)}`),
     ...table(
       ["  BACKEND", "WEIGHT", "TASK", "STATE", "HEALTH", "ACTIVE", "TOTAL", "IN", "OUT", "OWNER"],
-      backend.map(row),
+      backend.map(formatBackendRow),
       [1, 5, 6, 7, 8],
     ),
   ];
 }
 
-function reasonOf({ refusal }: VipAddressEntry): string {
+function formatRejection({ refusal }: VipAddressEntry): string {
   return refusal === undefined ? "" : `: ${refusal}`;
 }
 
-function row({ ip, port, weight, tasks, counters = {} }: VipBackendEntry): string[] {
+function formatBackendRow({ ip, port, weight, tasks, counters = {} }: VipBackendEntry): string[] {
   const { active, total, bytesIn, bytesOut } = counters;
   const number = (value: number | undefined): string => (value === undefined ? "-" : String(value));
   return [
     `  ${formatEndpoint(ip, port)}`,
     String(weight),
     tasks.map(({ task }) => task).join(" "),
-    tasks.map(stateOf).join(" "),
+    tasks.map(formatTaskState).join(" "),
     tasks.map(({ health }) => health).join(" "),
     ...[active, total, bytesIn, bytesOut].map(number),
-    tasks.map(({ owner, age: seconds }) => `${owner} ${age(seconds * 1000)} ago`).join(" "),
+    tasks.map(({ owner, age: seconds }) => `${owner} ${formatAge(seconds * 1000)} ago`).join(" "),
   ];
 }
 
-function stateOf({ state, drain, lost }: VipBackendEntry["tasks"][number]): string {
-  const drained = drain === undefined ? "" : ` (${drain.cause}, drained ${age(drain.age * 1000)})`;
+function formatTaskState({ state, drain, lost }: VipBackendEntry["tasks"][number]): string {
+  const drained = drain === undefined ? "" : ` (${drain.cause}, drained ${formatAge(drain.age * 1000)})`;
   return `${state}${drained}${lost ? " (lost)" : ""}`;
 }

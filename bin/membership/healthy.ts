@@ -1,10 +1,10 @@
 import { isAlive } from "../../host/process.ts";
-import { type AgentStatus, healthOf, readStatus } from "../../host/status-file.ts";
+import { type AgentStatus, assessHealth, readStatus } from "../../host/status-file.ts";
 import { NetError } from "../../lib/error.ts";
 import type { Files } from "../../lib/files.ts";
 import type { Service } from "./service.ts";
 
-const LIMIT_MS = 120_000;
+const TIMEOUT_MS = 120_000;
 const POLL_MS = 100;
 
 export interface WaitOptions {
@@ -34,11 +34,11 @@ export async function waitUntilHealthy({
   let lastReported = "";
   for (;;) {
     const status = readStatus(files, runDir);
-    const isOurs = status !== undefined && isAlive(status.process);
-    const { isReady, news } = healthOf(status, runDir);
+    const isAgentAlive = status !== undefined && isAlive(status.process);
+    const { isReady, news } = assessHealth(status, runDir);
     const alive = status?.cluster?.alive ?? 0;
-    if (isOurs && isReady && alive >= members) return status;
-    const waitsFor = !isOurs ? "the agent is starting" : isReady ? "no peers found yet" : (news[0] ?? "");
+    if (isAgentAlive && isReady && alive >= members) return status;
+    const waitReason = !isAgentAlive ? "the agent is starting" : isReady ? "no peers found yet" : (news[0] ?? "");
     if (!service.isRunning()) {
       throw new NetError("unavailable", {
         tried: "start the agent",
@@ -46,12 +46,12 @@ export async function waitUntilHealthy({
         remedy: `check the log: ${service.log}; then undo the setup: dcos-net leave`,
       });
     }
-    if (performance.now() - start > LIMIT_MS) {
-      const said = `still waiting after ${LIMIT_MS / 1000} s: ${waitsFor}; the agent keeps retrying`;
+    if (performance.now() - start > TIMEOUT_MS) {
+      const said = `still waiting after ${TIMEOUT_MS / 1000} s: ${waitReason}; the agent keeps retrying`;
       throw new NetError("timeout", { tried: "complete the node setup", said, remedy });
     }
-    if (waitsFor !== lastReported) note(`waiting: ${waitsFor}`);
-    lastReported = waitsFor;
+    if (waitReason !== lastReported) note(`waiting: ${waitReason}`);
+    lastReported = waitReason;
     await Bun.sleep(POLL_MS);
   }
 }

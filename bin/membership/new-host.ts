@@ -62,9 +62,9 @@ function checkMachine({ kernel, out }: App, tried: string): void {
       remedy: missing.map(({ remedy }) => remedy).join("; "),
     });
   }
-  const without = results.filter(({ works }) => !works).map(({ name }) => name);
+  const missingOptional = results.filter(({ works }) => !works).map(({ name }) => name);
   out.note(
-    `this machine has all required features${without.length === 0 ? "" : `; missing optional features: ${without.join(", ")}`}`,
+    `this machine has all required features${missingOptional.length === 0 ? "" : `; missing optional features: ${missingOptional.join(", ")}`}`,
   );
 }
 
@@ -75,17 +75,17 @@ function checkMachine({ kernel, out }: App, tried: string): void {
 export function selectAdvertiseAddress(kernel: Kernel, named: string | undefined, command: string): string {
   const links = kernel.links();
   // Other hosts cannot reach the addresses on container bridges.
-  const isInside = (dev: string): boolean =>
+  const isContainerLink = (dev: string): boolean =>
     links.some(
       ({ name, kind, alias }) => name === dev && (kind === "bridge" || alias?.startsWith("dcos-net") === true),
     );
   const all = kernel.addresses().filter(({ dev, scope }) => {
-    return scope === "global" && dev !== "lo" && (named !== undefined || !isInside(dev));
+    return scope === "global" && dev !== "lo" && (named !== undefined || !isContainerLink(dev));
   });
   const v4 = all.filter(({ address }) => address.ip.family === 4);
-  const own = named?.includes(":") === true || v4.length === 0 ? all : v4;
-  const texts = own.map(({ address }) => formatIp(address.ip));
-  const shown = own.map(({ dev }, index) => `${texts[index]} (${dev})`).join(", ") || "no address";
+  const candidates = named?.includes(":") === true || v4.length === 0 ? all : v4;
+  const texts = candidates.map(({ address }) => formatIp(address.ip));
+  const shown = candidates.map(({ dev }, index) => `${texts[index]} (${dev})`).join(", ") || "no address";
   const tried = "choose an address to advertise";
   if (named !== undefined) {
     const ip = tryParseIp(named);

@@ -30,7 +30,7 @@ export interface ChosenRanges {
 }
 
 /** Routes with a shorter prefix are ignored: the default route, and the two /1 routes with which VPNs override it. */
-const MIN_LENGTH = 2;
+const MIN_PREFIX_LENGTH = 2;
 /**
  * Private and shared address space (RFC 1918, RFC 6598) in search order. 172.16.0.0/12 is last because Docker allocates
  * from it.
@@ -46,10 +46,14 @@ const DEFAULT_RANGES = {
 const PURPOSE = { overlay: "containers", pool: "virtual IPs", endpoints: "tunnel endpoints" } as const;
 
 /** Returns the IPv4 ranges of this host's addresses and routes, excluding default routes and dcos-net links. */
-export function usedRanges(kernel: Pick<Kernel, "links" | "addresses" | "routes">): UsedRange[] {
-  const ours = new Set(kernel.links().flatMap(({ name, alias }) => (alias?.startsWith("dcos-net") ? name : [])));
-  const isForeign = (dev: string | undefined): boolean => dev === undefined || !ours.has(dev);
-  const routes = kernel.routes({ family: 4 }).filter(({ dst, dev }) => dst.length >= MIN_LENGTH && isForeign(dev));
+export function listUsedRanges(kernel: Pick<Kernel, "links" | "addresses" | "routes">): UsedRange[] {
+  const managedLinks = new Set(
+    kernel.links().flatMap(({ name, alias }) => (alias?.startsWith("dcos-net") ? name : [])),
+  );
+  const isForeign = (dev: string | undefined): boolean => dev === undefined || !managedLinks.has(dev);
+  const routes = kernel
+    .routes({ family: 4 })
+    .filter(({ dst, dev }) => dst.length >= MIN_PREFIX_LENGTH && isForeign(dev));
   const addresses = kernel.addresses().filter(({ address, dev }) => address.ip.family === 4 && isForeign(dev));
   return [
     ...addresses.map(({ address, dev }) => ({ prefix: networkOf(address), by: `${formatPrefix(address)} on ${dev}` })),
@@ -62,9 +66,9 @@ export function chooseRanges(used: readonly UsedRange[]): ChosenRanges {
   const taken = [...used];
   const reasons: string[] = [];
   const choose = (purpose: keyof typeof DEFAULT_RANGES): Prefix => {
-    const usual = DEFAULT_RANGES[purpose];
-    const user = taken.find(({ prefix }) => overlaps(prefix, usual));
-    const chosen = user === undefined ? usual : freeRange(LENGTHS[purpose], taken);
+    const builtIn = DEFAULT_RANGES[purpose];
+    const conflict = taken.find(({ prefix }) => overlaps(prefix, builtIn));
+    const chosen = conflict === undefined ? builtIn : findFreeRange(LENGTHS[purpose], taken);
     if (chosen === undefined) {
       throw new NetError("exhausted", {
         tried: `find addresses for ${PURPOSE[purpose]}`,
@@ -72,31 +76,31 @@ export function chooseRanges(used: readonly UsedRange[]): ChosenRanges {
         remedy: "pass fewer subnets to --avoid, or write overlay_network_file yourself (docs/configuration.md)",
       });
     }
-    if (user !== undefined) {
+    if (conflict !== undefined) {
       reasons.push(
-        `${PURPOSE[purpose]} will use ${formatPrefix(chosen)}, because ${formatPrefix(usual)} is used by ${user.by}`,
+        `${PURPOSE[purpose]} will use ${formatPrefix(chosen)}, because ${formatPrefix(builtIn)} is used by ${conflict.by}`,
       );
     }
     taken.push({ prefix: chosen, by: PURPOSE[purpose] });
     return chosen;
   };
   const [overlay, pool, endpoints] = [choose("overlay"), choose("pool"), choose("endpoints")];
-  return { overlay, endpoints, pool: poolText(pool), reasons };
+  return { overlay, endpoints, pool: formatPool(pool), reasons };
 }
 
 /** Returns the overlay configuration for these ranges, or undefined if it equals the built-in default. */
-export function overlayNetworkText({ overlay, endpoints }: ChosenRanges): string | undefined {
-  const [usual, ...others] = DEFAULT_NETWORK.overlays;
+export function renderOverlayNetwork({ overlay, endpoints }: ChosenRanges): string | undefined {
+  const [builtIn, ...others] = DEFAULT_NETWORK.overlays;
   const [subnet, vtep_subnet] = [formatPrefix(overlay), formatPrefix(endpoints)];
-  if (subnet === usual.subnet && vtep_subnet === DEFAULT_NETWORK.vtep_subnet) return undefined;
-  const network = { ...DEFAULT_NETWORK, vtep_subnet, overlays: [{ ...usual, subnet }, ...others] };
+  if (subnet === builtIn.subnet && vtep_subnet === DEFAULT_NETWORK.vtep_subnet) return undefined;
+  const network = { ...DEFAULT_NETWORK, vtep_subnet, overlays: [{ ...builtIn, subnet }, ...others] };
   return `${JSON.stringify(network, null, 2)}\n`;
 }
 
 /**
  * Tries each prefix length in turn and returns the highest free range, because sites usually allocate from the bottom.
  */
-function freeRange(lengths: readonly number[], taken: readonly UsedRange[]): Prefix | undefined {
+function findFreeRange(lengths: readonly number[], taken: readonly UsedRange[]): Prefix | undefined {
   for (const length of lengths) {
     for (const space of SPACES) {
       const size = 1n << BigInt(32 - length);
@@ -109,7 +113,7 @@ function freeRange(lengths: readonly number[], taken: readonly UsedRange[]): Pre
   return undefined;
 }
 
-function poolText(pool: Prefix): string {
+function formatPool(pool: Prefix): string {
   if (formatPrefix(pool) === formatPrefix(DEFAULT_RANGES.pool)) return SCHEMA.l4lb_pool.fallback;
   return `${formatIp(pool.ip)}-${formatIp(lastOf(pool))}`;
 }

@@ -19,38 +19,38 @@ export async function checkTcp(kernel: Kernel, endpoint: string, ports: ClusterP
   const { host, port } = parseEndpoint(endpoint);
   const { result } = await probe({ kernel, clock: systemClock }, parseIp(host), port, CONNECT_LIMIT_MS);
   if (result === "connected") return;
-  const refuse = (code: ErrorCode, said: string, remedy: string): never => {
+  const fail = (code: ErrorCode, said: string, remedy: string): never => {
     throw new NetError(code, { tried: `connect to ${endpoint}`, said, remedy });
   };
   switch (result) {
     case "ENETUNREACH":
-      return refuse("unavailable", `this host has no route to ${host}`, routeRemedy(kernel, host));
+      return fail("unavailable", `this host has no route to ${host}`, routeRemedy(kernel, host));
     case "EHOSTUNREACH":
       return isNeighborUnresolved(kernel, host)
-        ? refuse("unavailable", `no host answers at ${host}`, "check the address, and that the host is running")
-        : refuse("unavailable", "a firewall rejected the connection", firewallRemedy(host, ports));
+        ? fail("unavailable", `no host answers at ${host}`, "check the address, and that the host is running")
+        : fail("unavailable", "a firewall rejected the connection", firewallRemedy(host, ports));
     case "ECONNREFUSED":
-      return refuse(
+      return fail(
         "unavailable",
         "the port is closed, or a firewall rejected the connection",
         `run \`dcos-net status\` on ${host}; if the agent is running, then ${firewallRemedy(host, ports)}`,
       );
     case "no answer":
-      return refuse(
+      return fail(
         "timeout",
         "the connection timed out; a firewall is probably dropping packets",
         firewallRemedy(host, ports),
       );
     default:
-      return refuse("unavailable", result, "check the address");
+      return fail("unavailable", result, "check the address");
   }
 }
 
 /** Throws a NetError if UDP is blocked. Call this after the TCP check has passed. */
 export async function checkUdp(endpoint: string, ports: ClusterPorts): Promise<void> {
-  let pass: boolean;
+  let isReachable: boolean;
   try {
-    pass = await checkUdpConnectivity(endpoint, ports.gossip);
+    isReachable = await checkUdpConnectivity(endpoint, ports.gossip);
   } catch (cause) {
     throw new NetError("busy", {
       tried: `bind UDP port ${ports.gossip} on this host`,
@@ -59,7 +59,7 @@ export async function checkUdp(endpoint: string, ports: ClusterPorts): Promise<v
       cause,
     });
   }
-  if (pass) return;
+  if (isReachable) return;
   throw new NetError("timeout", {
     tried: `reach ${endpoint} over UDP`,
     said: "TCP works, but UDP is blocked",
@@ -85,8 +85,10 @@ export function firewallRemedy(host: string, { gossip, vxlan }: ClusterPorts): s
  */
 function isNeighborUnresolved(kernel: Kernel, host: string): boolean {
   const ip = parseIp(host);
-  const near = kernel.addresses().find(({ address }) => contains(address, ip));
-  return near !== undefined && !kernel.neighbors(near.dev).some((neighbor) => equalIp(neighbor.ip, ip));
+  const onLinkAddress = kernel.addresses().find(({ address }) => contains(address, ip));
+  return (
+    onLinkAddress !== undefined && !kernel.neighbors(onLinkAddress.dev).some((neighbor) => equalIp(neighbor.ip, ip))
+  );
 }
 
 function routeRemedy(kernel: Kernel, host: string): string {

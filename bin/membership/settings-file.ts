@@ -30,40 +30,42 @@ export interface SettingsPlan {
  */
 export function planSettings(files: Files, path: string, needed: Settings, offered: Settings): SettingsPlan {
   const present = readSettings(files, path);
-  const wrong = (Object.keys(needed) as Key[]).filter((key) => (present[key] ?? needed[key]) !== needed[key]);
-  if (wrong.length > 0) {
-    const said = wrong.map((key) => `${key} is ${JSON.stringify(present[key])}, not ${JSON.stringify(needed[key])}`);
+  const conflicting = (Object.keys(needed) as Key[]).filter((key) => (present[key] ?? needed[key]) !== needed[key]);
+  if (conflicting.length > 0) {
+    const said = conflicting.map(
+      (key) => `${key} is ${JSON.stringify(present[key])}, not ${JSON.stringify(needed[key])}`,
+    );
     throw new NetError("conflict", {
       tried: `update the settings in ${path}`,
       said: `in that file, ${said.join("; ")}`,
-      remedy: `remove ${wrong.join(", ")}, or rename the file: mv ${path} ${path}.old`,
+      remedy: `remove ${conflicting.join(", ")}, or rename the file: mv ${path} ${path}.old`,
     });
   }
   const isMissing = ([key, value]: [string, unknown]): boolean => !(key in present) && value !== undefined;
-  const isUsual = ([key, value]: [string, unknown]): boolean => SCHEMA[key as Key].fallback === value;
+  const isDefault = ([key, value]: [string, unknown]): boolean => SCHEMA[key as Key].fallback === value;
   const added: Settings = Object.fromEntries([
     ...Object.entries(offered).filter(isMissing),
-    ...Object.entries(needed).filter((entry) => isMissing(entry) && !isUsual(entry)),
+    ...Object.entries(needed).filter((entry) => isMissing(entry) && !isDefault(entry)),
   ]);
-  const content = jsonText({ ...present, ...added });
+  const content = formatJson({ ...present, ...added });
   const mode = files.stat(path) === undefined ? 0o644 : statSync(path).mode & 0o777;
   return { file: { path, content, mode, isThere: Object.keys(added).length === 0 }, added };
 }
 
 /** Plans a new file. Throws a NetError `conflict` if it exists with different content. */
-export function planFile(files: Files, file: Omit<PlannedFile, "isThere">, what: string): PlannedFile {
+export function planFile(files: Files, file: Omit<PlannedFile, "isThere">, conflictMessage: string): PlannedFile {
   const present = files.read(file.path);
-  const isThere = present !== undefined && trimmed(present) === trimmed(file.content);
+  const isThere = present !== undefined && trimContent(present) === trimContent(file.content);
   if (present === undefined || isThere) return { ...file, isThere };
   throw new NetError("conflict", {
     tried: `write ${file.path}`,
-    said: what,
+    said: conflictMessage,
     remedy: `rename the file: mv ${file.path} ${file.path}.old`,
   });
 }
 
 /** Trailing whitespace is insignificant in all planned files. */
-function trimmed(content: string | Uint8Array): string {
+function trimContent(content: string | Uint8Array): string {
   return Buffer.from(content as string)
     .toString("latin1")
     .trimEnd();
@@ -99,7 +101,7 @@ export async function writeAll(
     files: missing.flatMap(({ path }) => (files.stat(path) === undefined ? [path] : [])),
   };
   files.makeDirectory(config.state_dir, 0o700);
-  await replaceDurably(files, membershipPath(config), jsonText(membership));
+  await replaceDurably(files, membershipPath(config), formatJson(membership));
   for (const { path, content, mode } of missing) {
     files.makeDirectory(path.slice(0, path.lastIndexOf("/")));
     await replaceDurably(files, path, content, mode);
@@ -113,18 +115,18 @@ export function readMembership(files: Files, config: Config): Membership | undef
 }
 
 /** Undoes {@link writeAll}, keeping modified settings and preexisting files. Returns a description of each removal. */
-export function removeAll(files: Files, { configFile, settings, files: made }: Membership): string[] {
+export function removeAll(files: Files, { configFile, settings, files: createdFiles }: Membership): string[] {
   const present = readSettings(files, configFile);
-  const own = (Object.keys(settings) as Key[]).filter((key) => key in present && present[key] === settings[key]);
-  const left = Object.fromEntries(Object.entries(present).filter(([key]) => !own.includes(key as Key)));
-  const isEmpty = Object.keys(left).length === 0;
-  const gone = made.filter((path) => (path !== configFile || isEmpty) && files.remove(path));
+  const addedKeys = (Object.keys(settings) as Key[]).filter((key) => key in present && present[key] === settings[key]);
+  const remaining = Object.fromEntries(Object.entries(present).filter(([key]) => !addedKeys.includes(key as Key)));
+  const isEmpty = Object.keys(remaining).length === 0;
+  const removed = createdFiles.filter((path) => (path !== configFile || isEmpty) && files.remove(path));
   const { task_dir } = settings;
   // Task files belong to the user, so remove the directory only if it is empty.
   if (typeof task_dir === "string" && files.list(task_dir).length === 0) files.removeDirectory(task_dir);
-  if (gone.includes(configFile) || own.length === 0) return gone;
-  files.replace(configFile, jsonText(left), statSync(configFile).mode & 0o777);
-  return [...gone, `${own.join(", ")} in ${configFile}`];
+  if (removed.includes(configFile) || addedKeys.length === 0) return removed;
+  files.replace(configFile, formatJson(remaining), statSync(configFile).mode & 0o777);
+  return [...removed, `${addedKeys.join(", ")} in ${configFile}`];
 }
 
 /**
@@ -144,6 +146,6 @@ function readSettings(files: Files, path: string): Settings {
   return text === undefined ? {} : (parseFileContent(text, path) as Settings);
 }
 
-function jsonText(value: object): string {
+function formatJson(value: object): string {
   return `${JSON.stringify(value, null, 2)}\n`;
 }

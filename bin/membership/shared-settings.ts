@@ -13,7 +13,7 @@ type SharedSettings = { readonly [K in (typeof SHARED_SETTINGS)[number]]: (typeo
  * Validates the cluster-wide settings that a new node must adopt. Keys that an older member omits get their defaults.
  * Throws a NetError `unsupported` for a value that this release does not accept.
  */
-export function sharedSettings({ settings, release }: JoinResponse): SharedSettings {
+export function parseSharedSettings({ settings, release }: JoinResponse): SharedSettings {
   const entries = SHARED_SETTINGS.map((key) => {
     const value = settings[key] ?? SCHEMA[key].fallback;
     if (SCHEMA[key].accept(value) !== undefined) return [key, value];
@@ -27,9 +27,10 @@ export function sharedSettings({ settings, release }: JoinResponse): SharedSetti
 }
 
 /** Builds the `join` setting: the contacted member first, then other seed nodes as fallbacks. */
-export function seedsText(asked: string, { seeds }: JoinResponse, port: number): string {
-  const plain = (seed: string): string => (parseEndpoint(seed).port === port ? parseEndpoint(seed).host : seed);
-  return [...new Set([asked, ...seeds].map(plain))].join(",");
+export function formatSeeds(contacted: string, { seeds }: JoinResponse, port: number): string {
+  const omitDefaultPort = (seed: string): string =>
+    parseEndpoint(seed).port === port ? parseEndpoint(seed).host : seed;
+  return [...new Set([contacted, ...seeds].map(omitDefaultPort))].join(",");
 }
 
 /** Throws a NetError `conflict` if this host uses addresses in one of the cluster's ranges. */
@@ -37,14 +38,14 @@ export function checkRanges({ ranges }: JoinResponse, { l4lb_pool }: Settings, u
   const pool = poolPrefixes(String(l4lb_pool)).map((prefix) => ({ what: "virtual IPs", prefix }));
   const needed = [...ranges.map(({ what, prefix }) => ({ what, prefix: parsePrefix(prefix) })), ...pool];
   for (const { what, prefix } of needed) {
-    const user = used.find((range) => overlaps(range.prefix, prefix));
-    if (user === undefined) continue;
+    const conflict = used.find((range) => overlaps(range.prefix, prefix));
+    if (conflict === undefined) continue;
     throw new NetError("conflict", {
       tried: "join",
-      said: `the cluster reserves ${formatPrefix(prefix)} for ${what}, but this host uses ${user.by}`,
+      said: `the cluster reserves ${formatPrefix(prefix)} for ${what}, but this host uses ${conflict.by}`,
       remedy:
         "remove the conflicting address or route, or recreate the cluster with other ranges: on its first host, run " +
-        `\`dcos-net leave\`, then \`dcos-net init --avoid ${formatPrefix(user.prefix)}\``,
+        `\`dcos-net leave\`, then \`dcos-net init --avoid ${formatPrefix(conflict.prefix)}\``,
     });
   }
 }

@@ -10,7 +10,7 @@ import { bootInstructions, startService } from "./service.ts";
 import { type PlannedFile, type Settings, type SettingsPlan, writeAll } from "./settings-file.ts";
 
 /** Returns the default task sources for a new node. Existing settings take precedence. */
-export function offeredSettings({ config, dir }: NewHost): Settings {
+export function defaultTaskSettings({ config, dir }: NewHost): Settings {
   const hasDocker = existsSync(config.docker_socket) || Bun.which("dockerd") !== null;
   return { task_dir: `${dir}/tasks`, ...(hasDocker ? { docker: "on", docker_tasks: "on" } : {}) };
 }
@@ -55,7 +55,7 @@ export function describeFiles({ settings, others }: SetupPlan) {
   }));
 }
 
-export function fileLines(files: ReturnType<typeof describeFiles>): string[] {
+export function formatFiles(files: ReturnType<typeof describeFiles>): string[] {
   return files.flatMap(({ path, mode, isNew, content }) => [
     `${path}, mode ${mode}, ${isNew ? "new or changed" : "unchanged"}:`,
     ...content

@@ -41,7 +41,7 @@ export async function promptForToken({ note }: Output): Promise<string> {
       if (/[\r\n]/.test(typed) || typed.length > MAX_LENGTH) break;
     }
     const [token = ""] = typed.split(/[\r\n]/);
-    if (token === "" || token.length > MAX_LENGTH) throw noToken();
+    if (token === "" || token.length > MAX_LENGTH) throw missingTokenError();
     return token;
   } finally {
     if (isTerminal) stdin.setRawMode(false);
@@ -59,7 +59,7 @@ function applyKeystrokes(line: string, keys: string): string {
   return text;
 }
 
-function noToken(): NetError {
+function missingTokenError(): NetError {
   return new NetError("invalid", {
     tried: "read the token",
     said: "no token was provided",

@@ -5,7 +5,7 @@ import { systemClock } from "../../lib/clock.ts";
 import { NetError } from "../../lib/error.ts";
 import type { App } from "../app.ts";
 import { executeCall, pluginFor } from "../plugins.ts";
-import { cniConfigOf, type PodmanNetwork } from "./network.ts";
+import { buildCniConfig, type PodmanNetwork } from "./network.ts";
 
 /** The input of netavark's `setup` and `teardown` calls. */
 export interface Attachment {
@@ -46,8 +46,8 @@ export function attach(app: App, config: Config, attachment: Attachment, netns: 
     readonly interfaces: readonly { readonly name: string; readonly mac: string; readonly sandbox?: string }[];
     readonly ips: Attached["ips"];
   };
-  const own = result.interfaces.find(({ sandbox }) => sandbox === netns);
-  return { mac: own?.mac ?? "", ips: result.ips };
+  const containerInterface = result.interfaces.find(({ sandbox }) => sandbox === netns);
+  return { mac: containerInterface?.mac ?? "", ips: result.ips };
 }
 
 export function detach(app: App, config: Config, attachment: Attachment, netns: string): void {
@@ -57,9 +57,9 @@ export function detach(app: App, config: Config, attachment: Attachment, netns: 
 function callPlugin(verb: "ADD" | "DEL", app: App, config: Config, attachment: Attachment, netns: string): string {
   const { container_id: container, network, network_options: options } = attachment;
   const input = {
-    ...cniConfigOf(network, app.files, config.cni_dir),
+    ...buildCniConfig(network, app.files, config.cni_dir),
     runtimeConfig: {
-      portMappings: (attachment.port_mappings ?? []).flatMap(mappingsOf),
+      portMappings: (attachment.port_mappings ?? []).flatMap(expandPortMapping),
       ips: options.static_ips ?? [],
       ...(options.static_mac ? { mac: options.static_mac } : {}),
     },
@@ -89,7 +89,7 @@ function callPlugin(verb: "ADD" | "DEL", app: App, config: Config, attachment: A
   throw new NetError("kernel", { tried: `${tried} ${network.name}`, said: details ? `${msg} (${details})` : msg });
 }
 
-function mappingsOf({ container_port, host_port, host_ip, protocol, range }: PortMapping) {
+function expandPortMapping({ container_port, host_port, host_ip, protocol, range }: PortMapping) {
   const protocols = (protocol || "tcp").split(",");
   return Array.from({ length: Math.max(range ?? 1, 1) }, (_, offset) =>
     protocols.map((word) => ({

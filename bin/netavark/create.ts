@@ -8,17 +8,17 @@ import type { App } from "../app.ts";
 import { findFreeSubnet, findSubnetConflicts } from "../cni-subnet.ts";
 import {
   NETWORK_OPTIONS,
-  overlayConfig,
   overlayOf,
   type PodmanNetwork,
   type PodmanSubnet,
-  podmanSubnets,
-  subnetsOf,
+  readOverlayConfig,
+  readPodmanSubnets,
+  toPodmanSubnets,
   withGateway,
 } from "./network.ts";
 
 /** Podman's directory for rootful network definitions. */
-const NETWORKS = "/etc/containers/networks";
+const PODMAN_NETWORK_DIR = "/etc/containers/networks";
 
 /**
  * Completes a `podman network create` request. The network uses the overlay given by the `overlay` option, or else the
@@ -26,9 +26,11 @@ const NETWORKS = "/etc/containers/networks";
  */
 export async function createNetwork(app: App, config: Config, request: PodmanNetwork): Promise<PodmanNetwork> {
   checkOptions(request);
-  const overlay = overlayOf(request) ?? (overlayConfig(app.files, config.cni_dir, request.name) && request.name);
+  const overlay = overlayOf(request) ?? (readOverlayConfig(app.files, config.cni_dir, request.name) && request.name);
   const network =
-    overlay === undefined ? localNetwork(app, config, request) : overlayNetwork(app, config, request, overlay);
+    overlay === undefined
+      ? buildLocalNetwork(app, config, request)
+      : buildOverlayNetwork(app, config, request, overlay);
   const bridge = network.network_interface;
   if (bridge !== undefined && overlay === undefined) await trustBridge(app, config, bridge);
   return { ...network, ipam_options: { ...request.ipam_options, driver: "host-local" } };
@@ -58,16 +60,16 @@ function checkOptions({ name, options, ipam_options: ipam }: PodmanNetwork): voi
   });
 }
 
-function overlayNetwork({ files }: App, config: Config, request: PodmanNetwork, overlay: string): PodmanNetwork {
+function buildOverlayNetwork({ files }: App, config: Config, request: PodmanNetwork, overlay: string): PodmanNetwork {
   const tried = `create network ${request.name} on overlay ${overlay}`;
-  const cni = overlayConfig(files, config.cni_dir, overlay);
+  const cni = readOverlayConfig(files, config.cni_dir, overlay);
   if (cni === undefined) {
     const said = "this host has no such overlay";
     throw new NetError("not-found", { tried, said, remedy: "run `dcos-net overlay show` to list the overlays" });
   }
-  const subnets = subnetsOf(cni);
-  const isOther = ({ subnet }: PodmanSubnet): boolean => subnets.every((own) => own.subnet !== subnet);
-  if (request.subnets?.some(isOther) === true || request.internal === true) {
+  const subnets = toPodmanSubnets(cni);
+  const isOutsideOverlay = ({ subnet }: PodmanSubnet): boolean => subnets.every((own) => own.subnet !== subnet);
+  if (request.subnets?.some(isOutsideOverlay) === true || request.internal === true) {
     const said = "the overlay determines the network's addresses and routes";
     throw new NetError("invalid", { tried, said, remedy: "omit --subnet, --gateway and --internal" });
   }
@@ -80,9 +82,9 @@ function overlayNetwork({ files }: App, config: Config, request: PodmanNetwork, 
   };
 }
 
-function localNetwork({ files, kernel }: App, config: Config, request: PodmanNetwork): PodmanNetwork {
+function buildLocalNetwork({ files, kernel }: App, config: Config, request: PodmanNetwork): PodmanNetwork {
   const { name } = request;
-  const context = { files, kernel, cniDir: config.cni_dir, others: podmanSubnets(files, NETWORKS, name) };
+  const context = { files, kernel, cniDir: config.cni_dir, others: readPodmanSubnets(files, PODMAN_NETWORK_DIR, name) };
   const given = (request.subnets ?? []).map(({ subnet }) => parsePrefix(subnet));
   const [problem] = findSubnetConflicts(name, given, context);
   if (problem !== undefined) {
@@ -94,7 +96,7 @@ function localNetwork({ files, kernel }: App, config: Config, request: PodmanNet
   }
   const missing = given.length > 0 ? [] : [findFreeSubnet(name, context)];
   if (request.ipv6_enabled === true && !given.some(({ ip }) => ip.family === 6))
-    missing.push(uniqueLocal(context.others));
+    missing.push(generateUlaSubnet(context.others));
   const subnets = [...(request.subnets ?? []), ...missing.map((subnet) => ({ subnet: formatPrefix(subnet) }))];
   return {
     ...request,
@@ -105,12 +107,12 @@ function localNetwork({ files, kernel }: App, config: Config, request: PodmanNet
 }
 
 /** Returns a random unique local subnet (RFC 4193). */
-function uniqueLocal(others: readonly Prefix[]): Prefix {
+function generateUlaSubnet(others: readonly Prefix[]): Prefix {
   const digits = Buffer.from(crypto.getRandomValues(new Uint8Array(7))).toString("hex");
   const subnet = parsePrefix(
     `fd${digits.slice(0, 2)}:${digits.slice(2, 6)}:${digits.slice(6, 10)}:${digits.slice(10)}::/64`,
   );
-  return others.some((other) => overlaps(other, subnet)) ? uniqueLocal(others) : subnet;
+  return others.some((other) => overlaps(other, subnet)) ? generateUlaSubnet(others) : subnet;
 }
 
 /**

@@ -21,11 +21,11 @@ type Verb = (app: App, config: Config, netns: string) => unknown;
 /** The netavark plugin commands. If a handler returns undefined, nothing is printed. */
 const VERBS: Readonly<Record<string, Verb>> = {
   info: () => ({ version: VERSION, api_version: API_VERSION }),
-  create: (app, config) => createNetwork(app, config, input<PodmanNetwork>("the network")),
+  create: (app, config) => createNetwork(app, config, readInput<PodmanNetwork>("the network")),
   setup(app, config, netns) {
-    const attachment = input<Attachment>("the container");
+    const attachment = readInput<Attachment>("the container");
     const attached = attach(app, config, attachment, netns);
-    const server = attachment.network.dns_enabled === false ? undefined : nameServer(app, config);
+    const server = attachment.network.dns_enabled === false ? undefined : findNameServer(app, config);
     if (server !== undefined) {
       try {
         new ContainerNames(app.files, config).add(attachment, attached);
@@ -44,7 +44,7 @@ const VERBS: Readonly<Record<string, Verb>> = {
     };
   },
   teardown(app, config, netns) {
-    const attachment = input<Attachment>("the container");
+    const attachment = readInput<Attachment>("the container");
     try {
       new ContainerNames(app.files, config).remove(attachment);
     } finally {
@@ -75,7 +75,7 @@ export function isNetavarkVerb(word: string | undefined): word is string {
   return word !== undefined && Object.hasOwn(VERBS, word);
 }
 
-function input<T extends object>(what: string): T {
+function readInput<T extends object>(what: string): T {
   const value = parseObject(new TextDecoder().decode(readAll(0, "standard input", STDIN_LIMIT)), what);
   const network = "network" in value ? value["network"] : value;
   if (typeof network === "object" && network !== null && "name" in network) return value as T;
@@ -83,7 +83,7 @@ function input<T extends object>(what: string): T {
 }
 
 /** Returns the first DNS server address that is currently assigned to this node. */
-function nameServer({ kernel }: App, { dns, dns_addresses: addresses }: Config): string | undefined {
+function findNameServer({ kernel }: App, { dns, dns_addresses: addresses }: Config): string | undefined {
   if (dns === "off") return undefined;
   const present = new Set(kernel.addresses().map(({ address }) => formatIp(address.ip)));
   return splitWords(addresses).find((address) => present.has(address));

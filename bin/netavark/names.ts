@@ -16,7 +16,7 @@ export class ContainerNames {
   readonly #files: Files;
   readonly #directory: string;
   /** File names include the boot ID, because a reboot removes containers without a teardown call. */
-  readonly #start = `${FRAMEWORK}-${bootId().slice(0, 8)}-`;
+  readonly #filePrefix = `${FRAMEWORK}-${bootId().slice(0, 8)}-`;
 
   constructor(files: Files, { task_dir }: Config) {
     this.#files = files;
@@ -26,25 +26,25 @@ export class ContainerNames {
   /** Adds the container's addresses on one network to its task file. */
   add({ container_id: id, container_name: name, network_options }: Attachment, { ips }: Attached): void {
     if (this.#directory === "") return;
-    this.#sweep();
+    this.#removeStaleFiles();
     const aliases = (network_options.aliases ?? []).filter((alias) => !SHORT_ID.test(alias));
     const addresses = ips.map(({ address }) => formatIp(parsePrefix(address).ip));
-    this.#write(id, [...new Set([name, ...aliases])], [...new Set([...this.#addresses(id), ...addresses])]);
+    this.#write(id, [...new Set([name, ...aliases])], [...new Set([...this.#readAddresses(id), ...addresses])]);
   }
 
   /** Removes the container's addresses on one network from its task file. */
   remove({ container_id: id, container_name: name, network_options, network }: Attachment): void {
     if (this.#directory === "") return;
     const subnets = (network.subnets ?? []).map(({ subnet }) => parsePrefix(subnet));
-    const isHere = (text: string): boolean => subnets.some((subnet) => isWithin(subnet, text));
-    const left = this.#addresses(id).filter((address) => !isHere(address));
+    const isOnNetwork = (text: string): boolean => subnets.some((subnet) => isWithin(subnet, text));
+    const remaining = this.#readAddresses(id).filter((address) => !isOnNetwork(address));
     const aliases = (network_options.aliases ?? []).filter((alias) => !SHORT_ID.test(alias));
-    if (left.length === 0) this.#files.remove(this.#path(id));
-    else this.#write(id, [...new Set([name, ...aliases])], left);
+    if (remaining.length === 0) this.#files.remove(this.#path(id));
+    else this.#write(id, [...new Set([name, ...aliases])], remaining);
   }
 
   #path(id: string): string {
-    return `${this.#directory}/${this.#start}${id.slice(0, 12)}.json`;
+    return `${this.#directory}/${this.#filePrefix}${id.slice(0, 12)}.json`;
   }
 
   #write(id: string, names: readonly string[], addresses: readonly string[]): void {
@@ -53,7 +53,7 @@ export class ContainerNames {
     this.#files.replace(this.#path(id), `${JSON.stringify({ framework: FRAMEWORK, tasks }, null, 2)}\n`, 0o644);
   }
 
-  #addresses(id: string): string[] {
+  #readAddresses(id: string): string[] {
     const bytes = this.#files.read(this.#path(id));
     const file: unknown = bytes === undefined ? undefined : JSON.parse(new TextDecoder().decode(bytes));
     const task: unknown = isObject(file) && Array.isArray(file["tasks"]) ? file["tasks"][0] : undefined;
@@ -61,8 +61,9 @@ export class ContainerNames {
     return addresses.filter((address): address is string => typeof address === "string");
   }
 
-  #sweep(): void {
-    const isOld = (name: string) => /^podman-[0-9a-f]{8}-[0-9a-f]+\.json$/.test(name) && !name.startsWith(this.#start);
+  #removeStaleFiles(): void {
+    const isOld = (name: string) =>
+      /^podman-[0-9a-f]{8}-[0-9a-f]+\.json$/.test(name) && !name.startsWith(this.#filePrefix);
     for (const name of this.#files.list(this.#directory).filter(isOld))
       this.#files.remove(`${this.#directory}/${name}`);
   }

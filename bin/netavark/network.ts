@@ -4,7 +4,7 @@ import { formatIp, formatPrefix, networkOf, offsetIp, type Prefix, parsePrefix }
 import { NetError } from "../../lib/error.ts";
 import type { Files } from "../../lib/files.ts";
 import { isObject } from "../../lib/object.ts";
-import { listFile } from "../../overlay/cni-config.ts";
+import { conflistFileName } from "../../overlay/cni-config.ts";
 
 /** A Podman network definition (netavark's `plugin-API.md`). Other fields are passed through unchanged. */
 export interface PodmanNetwork {
@@ -37,19 +37,23 @@ export function overlayOf({ options }: PodmanNetwork): string | undefined {
 }
 
 /** Returns the network's CNI configuration. For an overlay, this is the configuration that the agent wrote. */
-export function cniConfigOf(network: PodmanNetwork, files: Files, cniDir: string): Readonly<Record<string, unknown>> {
+export function buildCniConfig(
+  network: PodmanNetwork,
+  files: Files,
+  cniDir: string,
+): Readonly<Record<string, unknown>> {
   const overlay = overlayOf(network);
   if (overlay !== undefined) {
-    const found = overlayConfig(files, cniDir, overlay);
+    const found = readOverlayConfig(files, cniDir, overlay);
     if (found !== undefined) return found;
     throw new NetError("not-found", {
       tried: `attach a container to overlay ${overlay}`,
-      said: `${cniDir}/${listFile(overlay)} does not exist`,
+      said: `${cniDir}/${conflistFileName(overlay)} does not exist`,
       remedy: "run `dcos-net status` to check that the agent is running and has this overlay",
     });
   }
   const { name, network_interface: bridge, subnets, internal = false, options } = network;
-  const isOpen = !internal;
+  const hasExternalAccess = !internal;
   return {
     cniVersion: "1.0.0",
     name,
@@ -59,7 +63,7 @@ export function cniConfigOf(network: PodmanNetwork, files: Files, cniDir: string
     // The bridge may still have an address from an earlier network with the same name.
     forceAddress: true,
     hairpinMode: true,
-    ipMasq: isOpen,
+    ipMasq: hasExternalAccess,
     ...(options?.["mtu"] === undefined ? {} : { mtu: Number(options["mtu"]) }),
     ...(options?.["isolate"] === "true" ? { portIsolation: true } : {}),
     ipam: {
@@ -67,27 +71,29 @@ export function cniConfigOf(network: PodmanNetwork, files: Files, cniDir: string
       ranges: (subnets ?? []).map(({ subnet, gateway, lease_range: range }) => [
         { subnet, gateway, rangeStart: range?.start_ip, rangeEnd: range?.end_ip },
       ]),
-      routes: isOpen ? (subnets ?? []).map(({ subnet }) => ({ dst: subnet.includes(":") ? "::/0" : "0.0.0.0/0" })) : [],
+      routes: hasExternalAccess
+        ? (subnets ?? []).map(({ subnet }) => ({ dst: subnet.includes(":") ? "::/0" : "0.0.0.0/0" }))
+        : [],
     },
   };
 }
 
 /** Reads the plugin configuration that the agent wrote for an overlay. Returns undefined if it does not exist. */
-export function overlayConfig(
+export function readOverlayConfig(
   files: Files,
   cniDir: string,
   overlay: string,
 ): Readonly<Record<string, unknown>> | undefined {
-  const bytes = files.read(`${cniDir}/${listFile(overlay)}`);
+  const bytes = files.read(`${cniDir}/${conflistFileName(overlay)}`);
   if (bytes === undefined) return undefined;
-  const list = parseObject(new TextDecoder().decode(bytes), listFile(overlay));
+  const list = parseObject(new TextDecoder().decode(bytes), conflistFileName(overlay));
   const plugin = Array.isArray(list["plugins"]) ? (list["plugins"][0] as unknown) : undefined;
-  const isOurs = isObject(list["dcosNet"]) && isObject(plugin);
-  return isOurs ? { ...plugin, cniVersion: "1.0.0", name: list["name"] } : undefined;
+  const isManaged = isObject(list["dcosNet"]) && isObject(plugin);
+  return isManaged ? { ...plugin, cniVersion: "1.0.0", name: list["name"] } : undefined;
 }
 
 /** Converts a CNI configuration's subnets to Podman's format. */
-export function subnetsOf(config: Readonly<Record<string, unknown>>): PodmanSubnet[] {
+export function toPodmanSubnets(config: Readonly<Record<string, unknown>>): PodmanSubnet[] {
   const top: ConfigObject = { at: "", fields: config };
   const ipam = optional(top, "ipam", (value, at) => ({ at, fields: value as ConfigObject["fields"] }));
   const sets = ipam === undefined ? [] : listOf(ipam, "ranges", asRangeSet);
@@ -107,7 +113,7 @@ export function withGateway(subnet: PodmanSubnet): PodmanSubnet {
 }
 
 /** Reads the subnets of other Podman networks, which may not have a link or route yet. */
-export function podmanSubnets(files: Files, directory: string, except: string): Prefix[] {
+export function readPodmanSubnets(files: Files, directory: string, except: string): Prefix[] {
   return files.list(directory).flatMap((file) => {
     const bytes = file.endsWith(".json") && file !== `${except}.json` ? files.read(`${directory}/${file}`) : undefined;
     if (bytes === undefined) return [];

@@ -11,7 +11,7 @@ import { readLastLines, readText } from "../../lib/text-file.ts";
 /** Only the end of each log is collected, because it is the most relevant to a current problem. */
 const LOG_LINES = 3000;
 const MISSING = "(the file does not exist)";
-const API_MS = 10_000;
+const TIMEOUT_MS = 10_000;
 const UNIT = "dcos-net-agent";
 const CNI_LOG = "/var/log/dcos-net/cni.log";
 
@@ -30,11 +30,11 @@ export interface Sources {
 export async function collect({ kernel, config, api, status }: Sources): Promise<Record<string, string>> {
   const files: Record<string, string> = {
     "agent/status.json": collectFile(statusPath(config.run_dir)),
-    "agent/log.txt": await agentLog(status?.process.pid),
+    "agent/log.txt": await collectAgentLog(status?.process.pid),
     "agent/cni-log.txt": collectLogTail(CNI_LOG),
     "system/resolv.conf": collectFile("/etc/resolv.conf"),
-    "kernel/firewall.txt": attempt(() => kernel.enter(firewallText)),
-    ...kernelFiles(kernel),
+    "kernel/firewall.txt": readOrExplain(() => kernel.enter(dumpRuleset)),
+    ...collectKernelState(kernel),
   };
   for (const path of SYSTEM_FILES) files[`system/${path.split("/").at(-1)}`] = collectFile(path);
   if (api === undefined) return files;
@@ -46,7 +46,7 @@ export async function collect({ kernel, config, api, status }: Sources): Promise
   return files;
 }
 
-function kernelFiles(kernel: Kernel): Record<string, string> {
+function collectKernelState(kernel: Kernel): Record<string, string> {
   const tables = (family: 4 | 6) => [...new Set(kernel.rules(family).map(({ table }) => table))];
   const lists: Record<string, () => readonly unknown[]> = {
     links: () => kernel.links(),
@@ -57,23 +57,23 @@ function kernelFiles(kernel: Kernel): Record<string, string> {
     neighbors: () => kernel.links().flatMap(({ name }) => kernel.neighbors(name)),
   };
   return Object.fromEntries(
-    Object.entries(lists).map(([name, read]) => [`kernel/${name}.json`, attempt(() => toJsonLines(read()))]),
+    Object.entries(lists).map(([name, read]) => [`kernel/${name}.json`, readOrExplain(() => toJsonLines(read()))]),
   );
 }
 
 /** Writes one object per line, so that reports can be compared with diff. */
 function toJsonLines(list: readonly unknown[]): string {
-  return list.map((each) => `${JSON.stringify(each, (_, value) => addressText(value))}\n`).join("");
+  return list.map((each) => `${JSON.stringify(each, (_, value) => stringifyAddress(value))}\n`).join("");
 }
 
 /** Converts addresses to text, so that they are readable and can be redacted. */
-function addressText(value: unknown): unknown {
+function stringifyAddress(value: unknown): unknown {
   const { family, value: number, ip, length } = (value ?? {}) as Partial<Ip & Prefix>;
   if (typeof number === "bigint" && family !== undefined) return formatIp({ family, value: number });
   return ip !== undefined && length !== undefined ? formatPrefix({ ip, length }) : value;
 }
 
-function firewallText(): string {
+function dumpRuleset(): string {
   const listing = NftListing.open();
   try {
     return listing.text("ruleset");
@@ -83,42 +83,42 @@ function firewallText(): string {
 }
 
 /** Reads the agent's log from its output file or from the systemd journal. */
-async function agentLog(pid: number | undefined): Promise<string> {
-  const output = attempt(() => readlinkSync(`/proc/${pid}/fd/1`));
+async function collectAgentLog(pid: number | undefined): Promise<string> {
+  const output = readOrExplain(() => readlinkSync(`/proc/${pid}/fd/1`));
   if (output.startsWith("/") && !output.startsWith("/dev/")) return collectLogTail(output);
   if (Bun.which("journalctl") === null) return "(no log file or journal found)";
   const child = Bun.spawn(["journalctl", "-u", UNIT, "-n", String(LOG_LINES), "-o", "cat", "--no-pager"], {
     stdio: ["ignore", "pipe", "ignore"],
-    timeout: API_MS,
+    timeout: TIMEOUT_MS,
   });
   return child.stdout.text();
 }
 
 function collectLogTail(path: string): string {
-  return attempt(() => readLastLines(path, LOG_LINES)?.join("\n") ?? MISSING);
+  return readOrExplain(() => readLastLines(path, LOG_LINES)?.join("\n") ?? MISSING);
 }
 
 function collectFile(path: string): string {
-  return attempt(() => readText(path) ?? MISSING);
+  return readOrExplain(() => readText(path) ?? MISSING);
 }
 
-function attempt(read: () => string): string {
+function readOrExplain(read: () => string): string {
   try {
     return read();
   } catch (error) {
-    return missing(error);
+    return formatUnavailable(error);
   }
 }
 
 /** Returns the raw response body, even for an error status. */
 async function get(api: ApiAddress, path: string): Promise<string> {
   try {
-    return (await exchange(api, path, undefined, API_MS)).text;
+    return (await exchange(api, path, undefined, TIMEOUT_MS)).text;
   } catch (error) {
-    return missing(error);
+    return formatUnavailable(error);
   }
 }
 
-function missing(error: unknown): string {
+function formatUnavailable(error: unknown): string {
   return `(unavailable: ${messageOf(error)})`;
 }

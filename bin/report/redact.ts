@@ -1,5 +1,5 @@
 import { contains, formatIp, type Prefix, parsePrefix, tryParseIp } from "../../lib/address.ts";
-import { withoutPasswords } from "../../lib/zookeeper-url.ts";
+import { redactPasswords } from "../../lib/zookeeper-url.ts";
 
 /** Ranges that do not identify a site: private, loopback, link-local, documentation and multicast (RFC 6890). */
 const NON_PUBLIC_RANGES = [
@@ -30,17 +30,17 @@ export interface RedactOptions {
  * Returns a function that redacts secrets, hostnames and public addresses. Each name or address always gets the same
  * placeholder, so that files can still be correlated.
  */
-export function redactor({ names, ranges }: RedactOptions): (text: string) => string {
-  const shown = [...NON_PUBLIC_RANGES, ...ranges];
-  const known = new Map<string, string>();
+export function createRedactor({ names, ranges }: RedactOptions): (text: string) => string {
+  const visibleRanges = [...NON_PUBLIC_RANGES, ...ranges];
+  const placeholders = new Map<string, string>();
   const redactAddress = (address: string): string => {
     const ip = tryParseIp(address);
     if (ip === undefined) return address;
     const isShown = ip.family === 6 && !contains(GLOBAL6, ip);
-    if (isShown || shown.some((range) => contains(range, ip))) return address;
-    const word = known.get(formatIp(ip)) ?? `public-address-${known.size + 1}`;
-    known.set(formatIp(ip), word);
-    return word;
+    if (isShown || visibleRanges.some((range) => contains(range, ip))) return address;
+    const placeholder = placeholders.get(formatIp(ip)) ?? `public-address-${placeholders.size + 1}`;
+    placeholders.set(formatIp(ip), placeholder);
+    return placeholder;
   };
   const hosts = [...new Set(names)].filter((name) => name !== "" && name !== "localhost");
   const aliases = new Map(hosts.map((name, index) => [name, `node-${index + 1}`]));
@@ -55,7 +55,7 @@ export function redactor({ names, ranges }: RedactOptions): (text: string) => st
   // Replace all identifiers in one pass: a second pass could mistake an alias for a hostname.
   const identifier = new RegExp(patterns.join("|"), "g");
   return (text) =>
-    withoutPasswords(text)
+    redactPasswords(text)
       .replace(PEM, "(removed)")
       .replace(SECRET, (_, key: string, value: string) => `${key}${/^["']/.test(value) ? '"(removed)"' : "(removed)"}`)
       .replace(identifier, (match) => aliases.get(match) ?? redactAddress(match));

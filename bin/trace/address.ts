@@ -8,7 +8,7 @@ import { probe } from "../../l4lb/probe.ts";
 import { formatIp, type Ip } from "../../lib/address.ts";
 import { systemClock } from "../../lib/clock.ts";
 import type { Hop } from "./hop.ts";
-import { gatewayFor, type TraceOrigin } from "./origin.ts";
+import { findGateway, type TraceOrigin } from "./origin.ts";
 import { type PingResult, pingAll } from "./ping.ts";
 import { explainFailure, findNodeByAddress, type TraceContext } from "./reasons.ts";
 
@@ -30,22 +30,22 @@ export interface Target {
  */
 export async function traceTarget(context: TraceContext, origin: TraceOrigin, target: Target): Promise<Hop[]> {
   const address = formatIp(target.ip);
-  const hops: Hop[] = [ownerHop(context, target)];
-  const taken = origin.kernel.enter(() => lookUpRoutes([{ to: target.ip }]))[0];
-  hops.push(routeHop(context, origin, address, taken));
-  if (taken === undefined) return hops;
-  hops.push(...firewallHops(context, origin, target));
-  const full = origin.kernel.linkAt(taken.link)?.mtu ?? 1280;
+  const hops: Hop[] = [buildOwnerHop(context, target)];
+  const route = origin.kernel.enter(() => lookUpRoutes([{ to: target.ip }]))[0];
+  hops.push(buildRouteHop(context, origin, address, route));
+  if (route === undefined) return hops;
+  hops.push(...buildFirewallHops(context, origin, target));
+  const full = origin.kernel.linkAt(route.link)?.mtu ?? 1280;
   const connected = await Promise.all(target.ports.map((port) => connect(context, origin, target.ip, port)));
   const isReached = connected.some(({ ok }) => ok);
   if (target.ip.family === 4) {
     const pinged = await pingAll(origin.kernel, target.ip, Math.min(full, 9000));
-    hops.push(...pingHops(context, address, pinged, isReached));
+    hops.push(...buildPingHops(context, address, pinged, isReached));
   }
   return [...hops, ...connected];
 }
 
-function ownerHop({ nodes, kernel }: TraceContext, { ip, tasks }: Target): Hop {
+function buildOwnerHop({ nodes, kernel }: TraceContext, { ip, tasks }: Target): Hop {
   const address = formatIp(ip);
   const node = findNodeByAddress(nodes, address);
   const [task] = tasks;
@@ -55,25 +55,25 @@ function ownerHop({ nodes, kernel }: TraceContext, { ip, tasks }: Target): Hop {
   if (node?.addresses.includes(address)) return { hop: "node", ok: true, text: `${address} is node ${node.hostname}` };
   if (node !== undefined)
     return { hop: "address", ok: true, text: `${address} is in the overlay${on}; no task uses this address` };
-  const foreign = foreignNetworkOf(linkTo(kernel, ip) ?? "");
+  const foreign = foreignNetworkOf(findOutgoingLink(kernel, ip) ?? "");
   const where = foreign === undefined ? "" : `, in a network managed by ${foreign}`;
   return { hop: "address", ok: true, text: `${address} is outside the cluster${where}` };
 }
 
 /** Returns this node's outgoing interface for an address. */
-function linkTo(kernel: TraceContext["kernel"], to: Ip): string | undefined {
-  const [way] = kernel.enter(() => lookUpRoutes([{ to }]));
-  return way && kernel.linkAt(way.link)?.name;
+function findOutgoingLink(kernel: TraceContext["kernel"], to: Ip): string | undefined {
+  const [route] = kernel.enter(() => lookUpRoutes([{ to }]));
+  return route && kernel.linkAt(route.link)?.name;
 }
 
-function routeHop(
+function buildRouteHop(
   context: TraceContext,
   origin: TraceOrigin,
   address: string,
-  taken: RouteLookupResult | undefined,
+  route: RouteLookupResult | undefined,
 ): Hop {
-  if (taken === undefined) {
-    const gateway = gatewayFor(context.kernel, origin);
+  if (route === undefined) {
+    const gateway = findGateway(context.kernel, origin);
     const remedy =
       gateway === undefined
         ? "add a default route: `ip route add default via GATEWAY`"
@@ -83,15 +83,15 @@ function routeHop(
   const detour = context.findings.find(({ kind }) => kind === "detour");
   const reason = detour && explainFailure({ ...context, findings: [detour] }, address, undefined);
   if (reason !== undefined) return { hop: "route", ok: false, text: reason.cause, remedy: reason.remedy };
-  const name = origin.kernel.linkAt(taken.link)?.name ?? `link ${taken.link}`;
+  const name = origin.kernel.linkAt(route.link)?.name ?? `link ${route.link}`;
   return { hop: "route", ok: true, text: `packets from ${origin.name} leave through ${name}` };
 }
 
 /** Evaluates other programs' firewall rules on this node for the target address and port. */
-function firewallHops({ kernel }: TraceContext, origin: TraceOrigin, { ip, ports }: Target): Hop[] {
+function buildFirewallHops({ kernel }: TraceContext, origin: TraceOrigin, { ip, ports }: Target): Hop[] {
   const [port] = ports;
-  const outgoing = linkTo(kernel, ip);
-  const incoming = origin.address && linkTo(kernel, origin.address);
+  const outgoing = findOutgoingLink(kernel, ip);
+  const incoming = origin.address && findOutgoingLink(kernel, origin.address);
   const flow: Flow = {
     hook: incoming === undefined ? "output" : "forward",
     to: formatIp(ip),
@@ -115,7 +115,7 @@ function firewallHops({ kernel }: TraceContext, origin: TraceOrigin, { ip, ports
   ];
 }
 
-function pingHops(context: TraceContext, address: string, pinged: PingResult, isReached: boolean): Hop[] {
+function buildPingHops(context: TraceContext, address: string, pinged: PingResult, isReached: boolean): Hop[] {
   const { sent, answered, full, delayMs = 0 } = pinged;
   const broken = (text: string): Hop => {
     const reason = explainFailure(context, address, undefined);
@@ -138,7 +138,8 @@ async function connect(context: TraceContext, origin: TraceOrigin, ip: Ip, port:
   const name = `port ${port} of ${address}`;
   if (result === "connected")
     return { hop: "connect", ok: true, text: `${name} accepted a connection in ${milliseconds.toFixed(1)} ms` };
-  const said = result === "ECONNREFUSED" ? "refuses connections" : result === "no answer" ? "does not respond" : result;
+  const outcome =
+    result === "ECONNREFUSED" ? "refuses connections" : result === "no answer" ? "does not respond" : result;
   const reason = explainFailure(context, address, port);
   const node = findNodeByAddress(context.nodes, address);
   const fallbackRemedy =
@@ -148,7 +149,7 @@ async function connect(context: TraceContext, origin: TraceOrigin, ip: Ip, port:
   return {
     hop: "connect",
     ok: false,
-    text: `${name} ${said}${reason === undefined ? "" : `: ${reason.cause}`}`,
+    text: `${name} ${outcome}${reason === undefined ? "" : `: ${reason.cause}`}`,
     remedy: reason?.remedy ?? fallbackRemedy,
   };
 }

@@ -14,12 +14,21 @@ export function isHttpPort(port: number): boolean {
 
 /** Requests a URL from a child process in the origin's network namespace, and reports the result as a hop. */
 export async function probeHttp(origin: TraceOrigin, url: string, resolver: string | undefined): Promise<Hop> {
-  const asked = resolver === undefined ? [] : ["--resolver", resolver];
-  const command = [executable(), "lab", "fetch", url, "--timeout", String(RESPONSE_TIMEOUT_S), "--json", ...asked];
+  const resolverArgs = resolver === undefined ? [] : ["--resolver", resolver];
+  const command = [
+    executable(),
+    "lab",
+    "fetch",
+    url,
+    "--timeout",
+    String(RESPONSE_TIMEOUT_S),
+    "--json",
+    ...resolverArgs,
+  ];
   const child = origin.kernel.enter(() =>
     Bun.spawn(command, { env: {}, stdio: ["ignore", "pipe", "pipe"], timeout: 3 * RESPONSE_TIMEOUT_S * 1000 }),
   );
-  const [text, refusal] = await Promise.all([readStart(child.stdout), readStart(child.stderr), child.exited]);
+  const [text, errorText] = await Promise.all([readStart(child.stdout), readStart(child.stderr), child.exited]);
   const { status, bytes, milliseconds } = parseFetchOutput(text);
   if (status !== undefined) {
     const summary = `${url} returned ${status} with ${bytes} bytes in ${Math.round(milliseconds)} ms`;
@@ -30,18 +39,18 @@ export async function probeHttp(origin: TraceOrigin, url: string, resolver: stri
       ...(status >= 500 && { remedy: "check the application's log" }),
     };
   }
-  return failedHop(url, refusal);
+  return interpretFetchError(url, errorText);
 }
 
 /** Interprets the error output of `lab fetch --json`. */
-export function failedHop(url: string, stderr: string): Hop {
+export function interpretFetchError(url: string, stderr: string): Hop {
   const { code, said = stderr.trim().split("\n")[0] || "no answer" } = parseFetchOutput(stderr).error ?? {};
   // Match only the runtime's own message: the rest of the error contains the URL and display text.
-  const refusal = code === "unavailable" ? said.replace(/https?:\/\/\S+/g, "") : "";
+  const errorText = code === "unavailable" ? said.replace(/https?:\/\/\S+/g, "") : "";
   // A certificate error still proves that the server is reachable.
-  if (/certificate|ERR_TLS_CERT/i.test(refusal))
+  if (/certificate|ERR_TLS_CERT/i.test(errorText))
     return { hop: "answer", ok: true, text: `${url} presented a certificate` };
-  if (/timed out|timeout/i.test(refusal)) {
+  if (/timed out|timeout/i.test(errorText)) {
     return {
       hop: "answer",
       ok: false,

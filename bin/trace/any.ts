@@ -19,7 +19,7 @@ const MAX_TARGETS = 4;
 const MAX_PORTS = 3;
 const RESOLVE_MS = 2000;
 /** The DNS zone for container addresses. */
-const CONTAINERS = "containerip.dcos.thisdcos.directory";
+const CONTAINER_ZONE = "containerip.dcos.thisdcos.directory";
 
 /** A parsed destination, such as `web.shop`, `9.0.1.7:80` or `https://example.org/`. */
 export interface Destination {
@@ -40,10 +40,11 @@ export async function fetchTraceContext(app: App, options: ApiOptions): Promise<
 export async function traceAny(app: App, options: ApiOptions, place: TraceOrigin, wanted: Destination): Promise<Hop[]> {
   const known = await fetchTraceContext(app, options);
   const tasks = await queryAgentPages<TaskPage, TaskEntry>(app, options, "/v1/tasks", {}, (page) => page.tasks);
-  const found = await find(app, options, { wanted, known, tasks, place });
-  const walks: Hop[] = [];
-  for (const target of found.targets.slice(0, MAX_TARGETS)) walks.push(...(await traceTarget(known, place, target)));
-  const all = [...found.hops, ...walks];
+  const found = await resolveDestination(app, options, { wanted, known, tasks, place });
+  const targetHops: Hop[] = [];
+  for (const target of found.targets.slice(0, MAX_TARGETS))
+    targetHops.push(...(await traceTarget(known, place, target)));
+  const all = [...found.hops, ...targetHops];
   if (all.some(({ ok }) => !ok)) return all;
   return [...all, ...(await probeHttpTargets(place, wanted, found))];
 }
@@ -62,16 +63,16 @@ interface Resolution {
   readonly resolver?: string;
 }
 
-async function find(app: App, options: ApiOptions, search: Search): Promise<Resolution> {
+async function resolveDestination(app: App, options: ApiOptions, search: Search): Promise<Resolution> {
   const { wanted, known, tasks } = search;
   const { host } = wanted;
-  if (tryParseIp(host) !== undefined) return { hops: [], targets: [targetAt(host, wanted, tasks)] };
+  if (tryParseIp(host) !== undefined) return { hops: [], targets: [buildAddressTarget(host, wanted, tasks)] };
   const node = known.nodes.find(({ hostname, id }) => hostname === host || id === host);
-  if (node !== undefined) return { hops: [], targets: [targetAt(node.private_ip, wanted, [])] };
+  if (node !== undefined) return { hops: [], targets: [buildAddressTarget(node.private_ip, wanted, [])] };
   const named = tasks.filter((task) => isNamed(task, host));
   if (named.length > 0) {
     const text = `${host} is ${named.length === 1 ? "a task" : `${named.length} tasks`} in this cluster`;
-    const targets = named.flatMap((task) => targetOf(task, wanted, tasks));
+    const targets = named.flatMap((task) => buildTaskTargets(task, wanted, tasks));
     return { hops: [{ hop: "name", ok: targets.length > 0, text }], targets };
   }
   return resolveWithDns(app, options, search);
@@ -84,25 +85,25 @@ function isNamed({ id, name, framework, discovery }: TaskEntry, selector: string
 }
 
 /** Targets the task's own address if it is on an overlay, or else its node's address. */
-function targetOf(task: TaskEntry, wanted: Destination, tasks: readonly TaskEntry[]): Target[] {
+function buildTaskTargets(task: TaskEntry, wanted: Destination, tasks: readonly TaskEntry[]): Target[] {
   const { mode, addresses, agent, ports } = task;
-  const isOwn = mode === "container";
-  const address = isOwn ? addresses.find((each) => !each.address.includes(":"))?.address : agent.addresses[0];
+  const hasOwnAddress = mode === "container";
+  const address = hasOwnAddress ? addresses.find((each) => !each.address.includes(":"))?.address : agent.addresses[0];
   if (address === undefined) return [];
-  if (isOwn || mode === "host") return [targetAt(address, wanted, tasks)];
-  const hosts = ports.flatMap(({ protocol, host }) => (protocol === "tcp" && host !== undefined ? host : []));
-  return [{ ip: parseIp(address), ports: portsOf(wanted, hosts), tasks: [task] }];
+  if (hasOwnAddress || mode === "host") return [buildAddressTarget(address, wanted, tasks)];
+  const hostPorts = ports.flatMap(({ protocol, host }) => (protocol === "tcp" && host !== undefined ? host : []));
+  return [{ ip: parseIp(address), ports: selectPorts(wanted, hostPorts), tasks: [task] }];
 }
 
-function targetAt(address: string, wanted: Destination, tasks: readonly TaskEntry[]): Target {
-  const here = tasks.filter(({ addresses }) => addresses.some((each) => each.address === address));
-  const ports = here.flatMap((task) =>
+function buildAddressTarget(address: string, wanted: Destination, tasks: readonly TaskEntry[]): Target {
+  const tasksAtAddress = tasks.filter(({ addresses }) => addresses.some((each) => each.address === address));
+  const ports = tasksAtAddress.flatMap((task) =>
     task.ports.flatMap(({ protocol, container }) => (protocol === "tcp" ? (container ?? []) : [])),
   );
-  return { ip: parseIp(address), ports: portsOf(wanted, ports), tasks: here };
+  return { ip: parseIp(address), ports: selectPorts(wanted, ports), tasks: tasksAtAddress };
 }
 
-function portsOf({ port }: Destination, others: readonly number[]): number[] {
+function selectPorts({ port }: Destination, others: readonly number[]): number[] {
   return port === undefined ? [...new Set(others)].slice(0, MAX_PORTS) : [port];
 }
 
@@ -113,35 +114,38 @@ async function resolveWithDns(
   { wanted, known, place, tasks }: Search,
 ): Promise<Resolution> {
   const { host } = wanted;
-  for (const name of [host, `${host}.${CONTAINERS}`]) {
+  for (const name of [host, `${host}.${CONTAINER_ZONE}`]) {
     const path = `/v1/dns/query?${new URLSearchParams({ name })}`;
     const body = (await queryAgent(app, options, path).catch(() => undefined)) as QueryBody | undefined;
     const addresses = (body?.records ?? []).flatMap(({ type, data }) => (type === "A" ? data : []));
     if (addresses.length === 0) continue;
     const text = `${name} resolves to ${addresses.join(", ")} in a local zone`;
-    return { hops: [{ hop: "name", ok: true, text }], targets: addresses.map((each) => targetAt(each, wanted, tasks)) };
+    return {
+      hops: [{ hop: "name", ok: true, text }],
+      targets: addresses.map((each) => buildAddressTarget(each, wanted, tasks)),
+    };
   }
-  const server = place.resolver ?? (await ownServer(app, options));
+  const server = place.resolver ?? (await findLocalDnsServer(app, options));
   const resolver = new Resolver({ timeout: RESOLVE_MS, tries: 1 });
   if (server !== undefined) resolver.setServers([server]);
-  const by = server ?? "this host's resolver";
+  const resolverName = server ?? "this host's resolver";
   try {
     const addresses = await resolver.resolve4(host);
-    const targets = addresses.slice(0, 1).map((each) => targetAt(each, wanted, tasks));
-    const text = `${host} resolves to ${addresses.join(", ")} using ${by}`;
+    const targets = addresses.slice(0, 1).map((each) => buildAddressTarget(each, wanted, tasks));
+    const text = `${host} resolves to ${addresses.join(", ")} using ${resolverName}`;
     return { hops: [{ hop: "name", ok: true, text }], targets, ...(server !== undefined && { resolver: server }) };
   } catch (error) {
     const cause = known.findings.find(({ kind }) => /^(?:upstream|dns)/.test(kind));
     const why = cause === undefined ? messageOf(error) : `${cause.object}: ${cause.cause}`;
     const remedy = cause?.remedy ?? `inspect the lookup: \`dcos-net dns query ${host}\``;
     return {
-      hops: [{ hop: "name", ok: false, text: `cannot resolve ${host} using ${by}: ${why}`, remedy }],
+      hops: [{ hop: "name", ok: false, text: `cannot resolve ${host} using ${resolverName}: ${why}`, remedy }],
       targets: [],
     };
   }
 }
 
-async function ownServer(app: App, options: ApiOptions): Promise<string | undefined> {
+async function findLocalDnsServer(app: App, options: ApiOptions): Promise<string | undefined> {
   const body = (await queryAgent(app, options, "/v1/dns/zones").catch(() => undefined)) as ZonesBody | undefined;
   const [first] = body?.listening ?? [];
   return first === undefined ? undefined : parseEndpoint(first).host;

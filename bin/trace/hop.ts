@@ -24,11 +24,11 @@ interface TraceOutput {
 /** Prints a trace, and sets exit status 1 if a hop failed. */
 export function showHops(app: App, json: boolean, hops: readonly Hop[]): void {
   const broken = hops.find(({ ok }) => !ok);
-  show(app.out, json, { hops, ...(broken && { broken }) }, hopLines);
+  show(app.out, json, { hops, ...(broken && { broken }) }, formatHops);
   if (broken !== undefined) app.exitCode = EXIT.bad;
 }
 
-function hopLines({ hops, broken }: TraceOutput): string[] {
+function formatHops({ hops, broken }: TraceOutput): string[] {
   const width = Math.max(MIN_WIDTH, ...hops.map(({ hop }) => hop.length));
   const lines = hops.map(({ hop, ok, text }) => `  ${ok ? "ok    " : "BROKEN"}  ${hop.padEnd(width)}  ${text}`);
   if (broken === undefined) return [...lines, "all hops are ok"];

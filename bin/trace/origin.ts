@@ -21,7 +21,7 @@ export function openOrigin({ kernel }: App, from: string | undefined): TraceOrig
   if (from === undefined) return { name: "this node", kernel, close: () => {} };
   const inside = openContainerKernel(kernel, from);
   const address = inside.addresses().find(({ scope, address: { ip } }) => scope === "global" && ip.family === 4);
-  const resolver = resolverOf(from);
+  const resolver = readContainerResolver(from);
   return {
     name: `container ${from}`,
     kernel: inside,
@@ -35,7 +35,7 @@ export function openOrigin({ kernel }: App, from: string | undefined): TraceOrig
  * Returns the first name server in the container's resolv.conf, or undefined if the container shares the host's mount
  * namespace.
  */
-function resolverOf(container: string): string | undefined {
+function readContainerResolver(container: string): string | undefined {
   const [, pid] = /^(?:\/proc\/)?(\d+)(?:\/ns\/net)?$/.exec(container) ?? [];
   if (pid === undefined) return undefined;
   try {
@@ -47,11 +47,11 @@ function resolverOf(container: string): string | undefined {
 }
 
 /** Returns the gateway on the container's bridge, or undefined if the origin is not a container. */
-export function gatewayFor(host: Kernel, { address }: TraceOrigin): string | undefined {
+export function findGateway(host: Kernel, { address }: TraceOrigin): string | undefined {
   if (address === undefined) return undefined;
-  const near = host.addresses().find(({ address: { ip, length } }) => {
+  const bridgeAddress = host.addresses().find(({ address: { ip, length } }) => {
     const shift = BigInt(32 - length);
     return ip.family === 4 && length < 32 && ip.value >> shift === address.value >> shift;
   });
-  return near && formatIp(near.address.ip);
+  return bridgeAddress && formatIp(bridgeAddress.address.ip);
 }

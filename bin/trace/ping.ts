@@ -20,7 +20,7 @@ export interface PingResult {
 }
 
 /** Pings an address from the namespace of `kernel`, with small packets and with unfragmentable full-size packets. */
-export async function pingAll(kernel: Kernel, to: Ip, full: number): Promise<PingResult> {
+export async function pingAll(kernel: Kernel, to: Ip, mtu: number): Promise<PingResult> {
   const socket = kernel.enter(() => EchoSocket.open(ANY));
   const identifier = Math.floor(Math.random() * 65_536);
   const delays: number[] = [];
@@ -38,7 +38,7 @@ export async function pingAll(kernel: Kernel, to: Ip, full: number): Promise<Pin
     const content = new DataView(new ArrayBuffer(9));
     content.setFloat64(0, performance.timeOrigin + performance.now());
     content.setUint8(8, isFull ? 1 : 0);
-    socket.send(to, identifier, new Uint8Array(content.buffer), isFull ? full : SMALL.bytes);
+    socket.send(to, identifier, new Uint8Array(content.buffer), isFull ? mtu : SMALL.bytes);
   };
   try {
     for (let count = 0; count < SMALL.count + LARGE_COUNT; count++) {
@@ -57,7 +57,7 @@ export async function pingAll(kernel: Kernel, to: Ip, full: number): Promise<Pin
   return {
     sent: SMALL.count,
     answered: answered.small,
-    full: { bytes: full, sent: LARGE_COUNT, answered: answered.full },
+    full: { bytes: mtu, sent: LARGE_COUNT, answered: answered.full },
     delayMs: delays.sort((a, b) => a - b)[Math.floor(delays.length / 2)],
   };
 }

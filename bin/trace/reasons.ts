@@ -1,4 +1,4 @@
-import { listeningIn } from "../../agent/diagnosis/container-problems.ts";
+import { toListenerObservations } from "../../agent/diagnosis/container-problems.ts";
 import { type ContainerInspection, inspectContainers } from "../../agent/diagnosis/containers.ts";
 import type { NodeEntry } from "../../api/nodes.ts";
 import type { Finding } from "../../diagnosis/finding.ts";
@@ -32,18 +32,20 @@ export function findNodeByAddress(nodes: readonly NodeEntry[], address: string):
 
 /** Explains why an address or TCP port does not respond. Returns undefined if the cause is unknown. */
 export function explainFailure(context: TraceContext, address: string, port: number | undefined): Reason | undefined {
-  return reasonInContainer(context.kernel, address, port) ?? reasonFromFindings(context, address);
+  return diagnoseContainer(context.kernel, address, port) ?? findRelatedFinding(context, address);
 }
 
-function reasonInContainer(kernel: Kernel, address: string, port: number | undefined): Reason | undefined {
+function diagnoseContainer(kernel: Kernel, address: string, port: number | undefined): Reason | undefined {
   const bridges = kernel.links().flatMap(({ kind, name }) => (kind === "bridge" ? name : []));
   const matches = [...inspectContainers(kernel, bridges)]
     .flat()
     .filter(({ addresses }) => addresses.some(({ ip }) => ip === address));
-  const [look, other] = matches;
-  if (look === undefined) return undefined;
-  if (other !== undefined) return duplicateAddressReason(address, other, look);
-  return port === undefined ? undefined : diagnoseListener({ address, port, protocol: "tcp" }, listeningIn(look));
+  const [container, other] = matches;
+  if (container === undefined) return undefined;
+  if (other !== undefined) return duplicateAddressReason(address, other, container);
+  return port === undefined
+    ? undefined
+    : diagnoseListener({ address, port, protocol: "tcp" }, toListenerObservations(container));
 }
 
 function duplicateAddressReason(address: string, one: ContainerInspection, other: ContainerInspection): Reason {
@@ -56,10 +58,10 @@ function duplicateAddressReason(address: string, one: ContainerInspection, other
 }
 
 /** Returns the most severe finding about the address or its node. */
-function reasonFromFindings({ nodes, findings }: TraceContext, address: string): Reason | undefined {
+function findRelatedFinding({ nodes, findings }: TraceContext, address: string): Reason | undefined {
   const node = findNodeByAddress(nodes, address);
   const found = findings.find(({ object, owner, impact = "" }) => {
-    const named = addressesIn(object);
+    const named = extractAddresses(object);
     if (named.includes(address)) return true;
     if (node === undefined || node.self === true || named.length > 0) return false;
     return owner === node.id || subnetContains(object, address) || mentions(`${object} ${impact}`, node.hostname);
@@ -71,7 +73,7 @@ function reasonFromFindings({ nodes, findings }: TraceContext, address: string):
  * Extracts IPv4 addresses from a finding's object. A finding about a single container includes that container's
  * address.
  */
-function addressesIn(text: string): string[] {
+function extractAddresses(text: string): string[] {
   return text.match(/(?<![\w.:])(?:\d+\.){3}\d+(?![\w./])/g) ?? [];
 }
 

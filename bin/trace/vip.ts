@@ -21,29 +21,34 @@ const MAX_HTTP_PROBES = 4;
 type Backend = TracedService["backends"][number];
 
 /** Extends the agent's trace, which ends at the kernel, by probing each backend and then the virtual IP itself. */
-export async function vipHops(app: App, options: ApiOptions, origin: TraceOrigin, body: VipTraceBody): Promise<Hop[]> {
+export async function traceVipBackends(
+  app: App,
+  options: ApiOptions,
+  origin: TraceOrigin,
+  body: VipTraceBody,
+): Promise<Hop[]> {
   const { hops, services } = body;
   if (hops.some(({ ok }) => !ok)) return [...hops];
   const context = await fetchTraceContext(app, options);
-  const tried = (await Promise.all(services.map((service) => probeBackends(context, service)))).flat();
-  const judged = tolerateIpv4Only(tried);
-  const all = [...hops, ...judged.map(({ hop }) => hop)];
+  const probes = (await Promise.all(services.map((service) => probeBackends(context, service)))).flat();
+  const results = tolerateIpv4Only(probes);
+  const all = [...hops, ...results.map(({ hop }) => hop)];
   if (all.some(({ ok }) => !ok)) return all;
-  const asked = services.flatMap(({ protocol, port, backends }) =>
+  const httpBackends = services.flatMap(({ protocol, port, backends }) =>
     protocol === "tcp" ? backends.filter((backend) => isHttpPort(port) || isHttpPort(backend.port)) : [],
   );
-  const answered = judged.filter(({ isConnected }) => isConnected).map(({ backend }) => backend);
-  const urls = asked.filter((backend) => answered.includes(backend)).slice(0, MAX_HTTP_PROBES);
+  const connectedBackends = results.filter(({ isConnected }) => isConnected).map(({ backend }) => backend);
+  const httpTargets = httpBackends.filter((backend) => connectedBackends.includes(backend)).slice(0, MAX_HTTP_PROBES);
   const host: TraceOrigin = { name: "this node", kernel: app.kernel, close: () => {} };
   const answers = await Promise.all(
-    urls.map(({ ip, port }) => probeHttp(host, `http://${formatEndpoint(ip, port)}/`, undefined)),
+    httpTargets.map(({ ip, port }) => probeHttp(host, `http://${formatEndpoint(ip, port)}/`, undefined)),
   );
   if (answers.some(({ ok }) => !ok)) return [...all, ...answers];
-  const served = new Set(judged.flatMap(({ isConnected, family }) => (isConnected ? family : [])));
-  const own = await Promise.all(
+  const served = new Set(results.flatMap(({ isConnected, family }) => (isConnected ? family : [])));
+  const serviceHops = await Promise.all(
     services.filter(({ family }) => served.has(family)).map((each) => probeService(origin, each)),
   );
-  return [...all, ...answers, ...own.flat()];
+  return [...all, ...answers, ...serviceHops.flat()];
 }
 
 interface BackendProbe {
@@ -80,9 +85,9 @@ async function probeBackends(
  * An IPv4-only task is not a failure, because dual-stack clients fall back to IPv4. An IPv6-only task is a failure,
  * because most clients have no IPv6.
  */
-function tolerateIpv4Only(tried: readonly BackendProbe[]): BackendProbe[] {
-  const serving = new Set(tried.flatMap(({ isConnected, backend }) => (isConnected ? backend.task : [])));
-  return tried.map((each) => {
+function tolerateIpv4Only(probes: readonly BackendProbe[]): BackendProbe[] {
+  const serving = new Set(probes.flatMap(({ isConnected, backend }) => (isConnected ? backend.task : [])));
+  return probes.map((each) => {
     const { hop, backend, family } = each;
     if (hop.ok || family === 4 || !serving.has(backend.task)) return each;
     const text = `backend ${formatEndpoint(backend.ip, backend.port)} (${backend.task}) serves IPv4 only, so clients fall back to IPv4`;
@@ -117,7 +122,7 @@ async function probeService(origin: TraceOrigin, { protocol, ip, port }: TracedS
     return [{ hop: "route", ok: false, text: `${origin.name} has no route to ${name}: add a default route` }];
   if (result === "connected")
     return [{ hop: "backend", ok: true, text: `${name} ${describeProbe(probed, origin.name)}` }];
-  const said = result === "no answer" ? result : `refused with ${result}`;
-  const text = `${name}, probed from ${origin.name}: ${said}, although this node can reach the backends`;
+  const outcome = result === "no answer" ? result : `refused with ${result}`;
+  const text = `${name}, probed from ${origin.name}: ${outcome}, although this node can reach the backends`;
   return [{ hop: "backend", ok: false, text }];
 }

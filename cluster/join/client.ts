@@ -41,14 +41,14 @@ export async function requestJoin({
   const { promise, resolve, reject } = Promise.withResolvers<Uint8Array>();
   const timer = setTimeout(() => reject(notANodeError(endpoint, "the join handshake timed out")), limitMs);
   const { host: hostname, port } = parseEndpoint(endpoint);
-  let early: Uint8Array | undefined = new Uint8Array(0);
+  let initialBytes: Uint8Array | undefined = new Uint8Array(0);
   const receive = (bytes: Uint8Array): void => {
-    early = early && Buffer.concat([early, bytes]);
-    if (early !== undefined && early.length <= RPC_MAGIC.length) return;
-    const reason = early && parseRejection(early);
-    if (reason !== undefined) throw refusal(endpoint, reason);
-    const [answer] = connection.receive(early ?? bytes);
-    early = undefined;
+    initialBytes = initialBytes && Buffer.concat([initialBytes, bytes]);
+    if (initialBytes !== undefined && initialBytes.length <= RPC_MAGIC.length) return;
+    const reason = initialBytes && parseRejection(initialBytes);
+    if (reason !== undefined) throw rejectionError(endpoint, reason);
+    const [answer] = connection.receive(initialBytes ?? bytes);
+    initialBytes = undefined;
     if (answer !== undefined) resolve(answer);
   };
   const socket = await Bun.connect({
@@ -64,8 +64,8 @@ export async function requestJoin({
           receive(new Uint8Array(bytes));
         } catch (error) {
           // Low-level stream errors would not help the user here.
-          const isOurs = error instanceof NetError && error.remedy !== undefined;
-          reject(isOurs ? error : notANodeError(endpoint, "unexpected response to the join handshake"));
+          const hasRemedy = error instanceof NetError && error.remedy !== undefined;
+          reject(hasRemedy ? error : notANodeError(endpoint, "unexpected response to the join handshake"));
         }
       },
       drain: () => connection.drain(),
@@ -89,8 +89,8 @@ function parseRejection(bytes: Uint8Array): RejectionReason | undefined {
   return isRefusal ? (REASONS[bytes[RPC_MAGIC.length] ?? 0] ?? "unknown") : undefined;
 }
 
-const NEW_TOKEN = "create a new token on that node: dcos-net token create";
-const REFUSALS: Readonly<
+const NEW_TOKEN_REMEDY = "create a new token on that node: dcos-net token create";
+const REJECTIONS: Readonly<
   Record<RejectionReason, { readonly code: ErrorCode; readonly said: string; readonly remedy: string }>
 > = {
   busy: {
@@ -101,15 +101,15 @@ const REFUSALS: Readonly<
   unknown: {
     code: "permission",
     said: "unknown token; a token is valid only on the node that created it",
-    remedy: NEW_TOKEN,
+    remedy: NEW_TOKEN_REMEDY,
   },
-  expired: { code: "permission", said: "the token has expired", remedy: NEW_TOKEN },
-  revoked: { code: "permission", said: "the token was revoked", remedy: NEW_TOKEN },
-  used: { code: "permission", said: "the token has no uses left", remedy: NEW_TOKEN },
+  expired: { code: "permission", said: "the token has expired", remedy: NEW_TOKEN_REMEDY },
+  revoked: { code: "permission", said: "the token was revoked", remedy: NEW_TOKEN_REMEDY },
+  used: { code: "permission", said: "the token has no uses left", remedy: NEW_TOKEN_REMEDY },
 };
 
-function refusal(endpoint: string, reason: RejectionReason): NetError {
-  const { code, ...details } = REFUSALS[reason];
+function rejectionError(endpoint: string, reason: RejectionReason): NetError {
+  const { code, ...details } = REJECTIONS[reason];
   return new NetError(code, { tried: `join through ${endpoint}`, ...details });
 }
 

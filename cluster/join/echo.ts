@@ -5,8 +5,8 @@ import { waitAtMost } from "../../lib/time-limit.ts";
 
 const NONCE_BYTES = 8;
 /** Datagrams can be lost, so send several. */
-const TRIES = 10;
-const GAP_MS = 300;
+const MAX_ATTEMPTS = 10;
+const RETRY_INTERVAL_MS = 300;
 
 /**
  * Tests UDP connectivity by sending echo requests to a member from this host's gossip port. Throws Bun's socket error
@@ -15,7 +15,7 @@ const GAP_MS = 300;
 export async function checkUdpConnectivity(endpoint: string, ownPort: number): Promise<boolean> {
   const { host, port } = parseEndpoint(endpoint);
   const nonce = crypto.getRandomValues(new Uint8Array(NONCE_BYTES));
-  const wanted = Buffer.concat([ECHO.answered, nonce]);
+  const expectedReply = Buffer.concat([ECHO.answered, nonce]);
   const { promise, resolve } = Promise.withResolvers<void>();
   let isAnswered = false;
   const socket = await Bun.udpSocket({
@@ -24,7 +24,7 @@ export async function checkUdpConnectivity(endpoint: string, ownPort: number): P
     binaryType: "uint8array",
     socket: {
       data(_socket, bytes) {
-        isAnswered ||= equalBytes(new Uint8Array(bytes), new Uint8Array(wanted));
+        isAnswered ||= equalBytes(new Uint8Array(bytes), new Uint8Array(expectedReply));
         if (isAnswered) resolve();
       },
       // Treat an ICMP error like a missing reply.
@@ -32,9 +32,9 @@ export async function checkUdpConnectivity(endpoint: string, ownPort: number): P
     },
   });
   try {
-    for (let tries = 0; tries < TRIES && !isAnswered; tries++) {
+    for (let tries = 0; tries < MAX_ATTEMPTS && !isAnswered; tries++) {
       socket.send(Buffer.concat([ECHO.asked, nonce]), port, host);
-      await waitAtMost(GAP_MS, promise);
+      await waitAtMost(RETRY_INTERVAL_MS, promise);
     }
     return isAnswered;
   } finally {

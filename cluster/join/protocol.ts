@@ -88,18 +88,18 @@ const responseSchema = v.object({
 });
 
 export function parseJoinRequest(content: Uint8Array): JoinRequest {
-  return validateJson(requestSchema, content, malformed);
+  return validateJson(requestSchema, content, malformedMessageError);
 }
 
 export function parseJoinEnvelope(content: Uint8Array): JoinEnvelope {
-  return validateJson(envelopeSchema, content, malformed);
+  return validateJson(envelopeSchema, content, malformedMessageError);
 }
 
 export function parseJoinResponse(content: string): JoinResponse {
-  return validateJson(responseSchema, content, malformed);
+  return validateJson(responseSchema, content, malformedMessageError);
 }
 
-function malformed(problem: string): NetError {
+function malformedMessageError(problem: string): NetError {
   return new NetError("unsupported", {
     tried: "read the peer's join message",
     said: `malformed message (${problem})`,

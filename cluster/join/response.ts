@@ -50,8 +50,8 @@ export function createJoinServer({ config, files, log, member, cluster }: Cluste
     randomBytes: (count) => crypto.getRandomValues(new Uint8Array(count)),
     log,
     buildResponse(request, from) {
-      const known = cluster()?.cluster;
-      if (known === undefined) {
+      const currentCluster = cluster()?.cluster;
+      if (currentCluster === undefined) {
         const remedy = "run `dcos-net status` on that node, and retry when it is healthy";
         throw new NetError("unavailable", {
           tried: "add the host to the cluster",
@@ -68,8 +68,8 @@ export function createJoinServer({ config, files, log, member, cluster }: Cluste
         secret: request.trial ? "" : secret.toBase64(),
         fingerprint: secretFingerprint(secret, String(config.cluster_identity)),
         settings: Object.fromEntries(SHARED_SETTINGS.map((key) => [key, config[key]])),
-        seeds: seedsOf(member()),
-        ranges: rangesOf(known),
+        seeds: selectSeeds(member()),
+        ranges: listClusterRanges(currentCluster),
       };
     },
   });
@@ -82,17 +82,17 @@ export function secretFingerprint(secret: Uint8Array, identity: string): string 
 
 /** Rejects a cloned host, because two nodes with the same ID would overwrite each other's state. */
 function rejectClone({ id }: JoinRequest, from: string, members: Iterable<KnownMember>): void {
-  const same = [...members].find((member) => member.id === id && member.status === "alive");
-  if (same === undefined || parseEndpoint(same.address).host === from) return;
+  const duplicate = [...members].find((member) => member.id === id && member.status === "alive");
+  if (duplicate === undefined || parseEndpoint(duplicate.address).host === from) return;
   throw new NetError("conflict", {
     tried: "add the host to the cluster",
-    said: `the node at ${parseEndpoint(same.address).host} already has ID ${id}: one host is a clone of the other`,
+    said: `the node at ${parseEndpoint(duplicate.address).host} already has ID ${id}: one host is a clone of the other`,
     remedy: "on the new host, run: dcos-net cleanup --state",
   });
 }
 
 /** Returns this node followed by the live masters, so that the new host can find the cluster if this node fails. */
-function seedsOf(member: ReturnType<ClusterJoinOptions["member"]>): string[] {
+function selectSeeds(member: ReturnType<ClusterJoinOptions["member"]>): string[] {
   const { nodes } = member.view.snapshot();
   const masters = [...member.members()].filter(({ id, status }) => {
     return status === "alive" && id !== member.id && nodes.get(id)?.fact.body.role === "master";
@@ -100,7 +100,7 @@ function seedsOf(member: ReturnType<ClusterJoinOptions["member"]>): string[] {
   return [member.address, ...masters.map(({ address }) => address)].slice(0, MAX_SEEDS);
 }
 
-function rangesOf({ overlays, nodes }: Cluster): ClusterRange[] {
+function listClusterRanges({ overlays, nodes }: Cluster): ClusterRange[] {
   const ranges = overlays.flatMap(({ name, v4, v6 }) =>
     [v4, v6].flatMap((range) =>
       range === undefined ? [] : [{ what: `overlay ${name}`, prefix: formatPrefix(range.subnet) }],

@@ -31,16 +31,16 @@ const CONNECTION_TIMEOUT_MS = 10_000;
 /** Limit per connection. A request takes a few hundred bytes. */
 const MAX_BYTES = 16 * 1024;
 /** An address is blocked for the rest of the minute after this many rejections. */
-const MAX_REFUSALS = 20;
-const REFUSALS_MS = 60_000;
+const MAX_REJECTIONS = 20;
+const REJECTION_WINDOW_MS = 60_000;
 const MAX_ADDRESSES = 1000;
 
 /** Serves join requests from hosts that hold a token, one request per connection. */
 export class JoinServer {
   readonly #options: JoinServerOptions;
   /** Rejection counts by address for the current minute. */
-  readonly #refusals = new Map<string, number>();
-  #minuteAt = Number.NEGATIVE_INFINITY;
+  readonly #rejections = new Map<string, number>();
+  #windowStartedAt = Number.NEGATIVE_INFINITY;
   #connections = 0;
 
   constructor(options: JoinServerOptions) {
@@ -54,12 +54,12 @@ export class JoinServer {
     let cancel: Cancel | undefined;
     this.#connections += 1;
     cancel = clock.schedule(CONNECTION_TIMEOUT_MS, () => wire.end());
-    const visit = new JoinSession(host, wire, this.#options, (reason) => this.#refuse(host, wire, reason));
-    const isBusy = this.#connections > MAX_CONNECTIONS || this.#refusalsOf(host) >= MAX_REFUSALS;
+    const session = new JoinSession(host, wire, this.#options, (reason) => this.#refuse(host, wire, reason));
+    const isBusy = this.#connections > MAX_CONNECTIONS || this.#countRejections(host) >= MAX_REJECTIONS;
     if (isBusy) this.#refuse(host, wire, "busy");
     return {
-      receive: (bytes) => (isBusy ? undefined : visit.receive(bytes)),
-      drain: () => visit.drain(),
+      receive: (bytes) => (isBusy ? undefined : session.receive(bytes)),
+      drain: () => session.drain(),
       closed: () => {
         if (cancel === undefined) return;
         cancel();
@@ -70,20 +70,20 @@ export class JoinServer {
   }
 
   #refuse(host: string, wire: Wire, reason: RejectionReason): void {
-    const refusals = this.#refusalsOf(host) + 1;
-    if (this.#refusals.size < MAX_ADDRESSES || this.#refusals.has(host)) this.#refusals.set(host, refusals);
-    if (refusals <= MAX_REFUSALS) this.#options.log.warn("host not let in", { address: host, token: reason });
+    const refusals = this.#countRejections(host) + 1;
+    if (this.#rejections.size < MAX_ADDRESSES || this.#rejections.has(host)) this.#rejections.set(host, refusals);
+    if (refusals <= MAX_REJECTIONS) this.#options.log.warn("host not let in", { address: host, token: reason });
     wire.write(Buffer.concat([RPC_MAGIC, Uint8Array.of(REASONS.indexOf(reason))]));
     wire.end();
   }
 
-  #refusalsOf(host: string): number {
+  #countRejections(host: string): number {
     const now = this.#options.clock.monotonic();
-    if (now - this.#minuteAt >= REFUSALS_MS) {
-      this.#minuteAt = now;
-      this.#refusals.clear();
+    if (now - this.#windowStartedAt >= REJECTION_WINDOW_MS) {
+      this.#windowStartedAt = now;
+      this.#rejections.clear();
     }
-    return this.#refusals.get(host) ?? 0;
+    return this.#rejections.get(host) ?? 0;
   }
 }
 
@@ -152,9 +152,9 @@ class JoinSession {
     const { name, release, trial } = request;
     const host = { address: this.#host, name, release, token: this.#fingerprint.toHex() };
     try {
-      const given = buildResponse(request, this.#host);
+      const response = buildResponse(request, this.#host);
       const agreement = new KeyAgreement();
-      const sealed = agreement.seal(JSON.stringify(given), request.key);
+      const sealed = agreement.seal(JSON.stringify(response), request.key);
       const problem = trial ? undefined : tokens.use(this.#fingerprint, name);
       if (problem !== undefined) {
         throw new NetError("permission", { tried: "use the token", said: `the token is ${problem}` });

@@ -66,7 +66,7 @@ export class JoinTokens {
    * never stored. Throws a NetError `exhausted` if too many tokens are valid.
    */
   create(lifeMs: number, uses: number | undefined, randomBytes: (count: number) => Uint8Array) {
-    return this.#change((records) => {
+    return this.#updateRecords((records) => {
       if (records.filter((record) => this.problemOf(record) === undefined).length >= MAX_TOKENS) {
         throw new NetError("exhausted", {
           tried: "create a token",
@@ -100,7 +100,7 @@ export class JoinTokens {
 
   /** Revokes one token, or all tokens if `id` is undefined. Returns the IDs of the newly revoked tokens. */
   revoke(id: string | undefined): readonly string[] {
-    return this.#change((records) => {
+    return this.#updateRecords((records) => {
       const revoked = new Date(this.#now()).toISOString();
       const selected = records.filter(
         (record) => (id ?? record.id) === record.id && this.problemOf(record) === undefined,
@@ -121,7 +121,7 @@ export class JoinTokens {
 
   /** Records a join. If the token has become invalid since the handshake, returns the reason instead. */
   use(fingerprint: Uint8Array, host: string): TokenProblem | undefined {
-    return this.#change<TokenProblem | undefined>((records) => {
+    return this.#updateRecords<TokenProblem | undefined>((records) => {
       const used = records.find(({ id }) => id === fingerprint.toHex());
       const result = used === undefined ? "unknown" : this.problemOf(used);
       const changed = records.map((record) => {
@@ -140,7 +140,7 @@ export class JoinTokens {
     return this.#now() >= Date.parse(expires) ? "expired" : undefined;
   }
 
-  #change<T>(change: (records: readonly TokenRecord[]) => { records: readonly TokenRecord[]; result: T }): T {
+  #updateRecords<T>(change: (records: readonly TokenRecord[]) => { records: readonly TokenRecord[]; result: T }): T {
     this.#files.makeDirectory(this.#path.slice(0, this.#path.lastIndexOf("/")), 0o700);
     const lock = this.#files.lock(`${this.#path}.lock`, LOCK_WAIT_MS);
     try {

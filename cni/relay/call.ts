@@ -11,12 +11,12 @@ import { DECLINED, type Outcome, type RelayedCall } from "./wire.ts";
 export type SharedHost = Omit<Host, "env" | "readStdin" | "writeStdout" | "writeStderr">;
 
 /** Matches paths that resolve differently in each process. */
-const PRIVATE_PATH = /^[^/]|\/(?:self|thread-self)\/|^\/+dev\/+(?:fd|std)/;
+const PROCESS_RELATIVE_PATH = /^[^/]|\/(?:self|thread-self)\/|^\/+dev\/+(?:fd|std)/;
 
 /** Executes a relayed call as a standalone plugin would, or declines it without side effects. */
 export function serveRelayed(call: RelayedCall, shared: SharedHost): Outcome {
   const { name, env, stdin } = call;
-  if (!isPluginName(name) || !suitsServer(call)) return DECLINED;
+  if (!isPluginName(name) || !canRunInServer(call)) return DECLINED;
   const printed = { stdout: "", stderr: "" };
   const status = serve(
     { name, via: "server", load: () => ({ plugin: pluginFor(name), answer: executeCall }) },
@@ -35,8 +35,8 @@ export function serveRelayed(call: RelayedCall, shared: SharedHost): Outcome {
   return { status, ...printed };
 }
 
-function suitsServer({ env, stdin }: RelayedCall): boolean {
-  if (stdin.length > STDIN_LIMIT || PRIVATE_PATH.test(env["CNI_NETNS"] ?? "")) return false;
+function canRunInServer({ env, stdin }: RelayedCall): boolean {
+  if (stdin.length > STDIN_LIMIT || PROCESS_RELATIVE_PATH.test(env["CNI_NETNS"] ?? "")) return false;
   try {
     return !needsOwnProcess(parseConfig(stdin).config);
   } catch {
@@ -54,7 +54,7 @@ function needsOwnProcess(config: ConfigObject): boolean {
   const type = optional(ipam, "type", asText);
   if ((type !== undefined && isExternalIpam(type)) || optional(config, "enabledad", asFlag) === true) return true;
   const paths = [optional(ipam, "resolvConf", asText), optional(child(config, "dcosNet"), "logFile", asText)];
-  if (paths.some((path = "") => PRIVATE_PATH.test(path))) return true;
+  if (paths.some((path = "") => PROCESS_RELATIVE_PATH.test(path))) return true;
   const delegate = optional(config, "delegate", asObject);
   if (delegate === undefined) return false;
   return !["bridge", "dcos"].includes(optional(delegate, "type", asText) ?? "") || needsOwnProcess(delegate);

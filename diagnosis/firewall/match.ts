@@ -31,12 +31,12 @@ export function evaluateMatch(match: unknown, flow: Flow): MatchResult {
   const value = readField(left, flow);
   if (value === undefined) return undefined;
   if (op === "==" || op === "in") return matchesValue(value, right);
-  if (op === "!=") return negated(matchesValue(value, right));
+  if (op === "!=") return negate(matchesValue(value, right));
   return undefined;
 }
 
-export function negated(truth: MatchResult): MatchResult {
-  return truth === undefined ? undefined : !truth;
+export function negate(result: MatchResult): MatchResult {
+  return result === undefined ? undefined : !result;
 }
 
 /**
@@ -92,7 +92,7 @@ function readMeta(key: string, flow: Flow): string | undefined {
 
 /** Tests whether the right-hand side of a match equals or contains the value. */
 function matchesValue(value: string, right: unknown): MatchResult {
-  if (typeof right === "number") return numberOf(value) === right;
+  if (typeof right === "number") return toNumber(value) === right;
   if (typeof right === "string") return matchesString(value, right);
   if (Array.isArray(right)) return anyOf(right.map((each) => matchesValue(value, each)));
   const { set, prefix, range } = (right ?? {}) as NftObject;
@@ -119,7 +119,7 @@ function isWithin(value: string, prefix: string): MatchResult {
 function isBetween(value: string, [min, max]: readonly unknown[]): MatchResult {
   const numbers = [value, min, max].map((each) => {
     const ip = typeof each === "string" ? tryParseIp(each) : undefined;
-    return ip === undefined ? numberOf(each) : Number(ip.value);
+    return ip === undefined ? toNumber(each) : Number(ip.value);
   });
   const [at = Number.NaN, from = 0, to = 0] = numbers;
   return numbers.some(Number.isNaN) ? undefined : at >= from && at <= to;
@@ -129,12 +129,12 @@ function isBetween(value: string, [min, max]: readonly unknown[]): MatchResult {
  * Converts a value or protocol name to a number. nft prints protocols as numbers inside ranges. If the host has no
  * /etc/protocols, nft prints all protocols as numbers.
  */
-function numberOf(value: unknown): number {
+function toNumber(value: unknown): number {
   if (value === "tcp") return 6;
   return value === "udp" ? 17 : Number(value);
 }
 
-function anyOf(truths: readonly MatchResult[]): MatchResult {
-  if (truths.includes(true)) return true;
-  return truths.includes(undefined) ? undefined : false;
+function anyOf(results: readonly MatchResult[]): MatchResult {
+  if (results.includes(true)) return true;
+  return results.includes(undefined) ? undefined : false;
 }

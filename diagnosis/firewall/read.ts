@@ -12,21 +12,21 @@ const MAX_CHAINS = 200;
 export function readForeignRules(): Ruleset {
   const listing = NftListing.open();
   try {
-    const bases = chainsIn(listing.json("chains")).filter(
+    const baseChains = extractChains(listing.json("chains")).filter(
       ({ family, table, hook, type }) =>
         FAMILIES.has(family) && HOOKS.has(hook) && type === "filter" && !OWN_TABLE.test(String(table)),
     );
     const chains: Chain[] = [];
-    const waiting = bases.map(chainSpec);
-    const seen = new Set(waiting);
-    for (const spec of waiting) {
+    const queue = baseChains.map(chainSpec);
+    const seen = new Set(queue);
+    for (const spec of queue) {
       if (chains.length === MAX_CHAINS) break;
       const chain = readChain(listing, spec);
       if (chain === undefined) continue;
       chains.push(chain);
-      for (const target of targetsOf(chain)) {
+      for (const target of listJumpTargets(chain)) {
         const next = `${chain.family} ${chain.table} ${target}`;
-        if (!seen.has(next)) waiting.push(next);
+        if (!seen.has(next)) queue.push(next);
         seen.add(next);
       }
     }
@@ -36,7 +36,7 @@ export function readForeignRules(): Ruleset {
   }
 }
 
-function chainsIn(objects: readonly unknown[]): NftObject[] {
+function extractChains(objects: readonly unknown[]): NftObject[] {
   return objects.flatMap((object) => (object as { readonly chain?: NftObject }).chain ?? []);
 }
 
@@ -46,7 +46,7 @@ function chainSpec({ family, table, name }: NftObject): string {
 
 function readChain(listing: NftListing, spec: string): Chain | undefined {
   const objects = listing.json(`chain ${spec}`);
-  const [chain] = chainsIn(objects);
+  const [chain] = extractChains(objects);
   if (chain === undefined) return undefined;
   const texts = parseRuleTexts(listing.text(`chain ${spec}`));
   const rules = objects.flatMap((object): Rule[] => {
@@ -73,7 +73,7 @@ function parseRuleTexts(listing: string): Map<number, string> {
 }
 
 /** Returns the chain's jump and goto targets, including those in verdict maps. */
-function targetsOf({ rules }: Chain): Set<string> {
+function listJumpTargets({ rules }: Chain): Set<string> {
   const text = JSON.stringify(rules.map(({ statements }) => statements));
   return new Set(
     Array.from(text.matchAll(/"(?:jump|goto)":\{"target":("(?:[^"\\]|\\.)*")\}/g), ([, name = '""']) =>

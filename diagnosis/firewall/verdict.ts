@@ -12,7 +12,7 @@ export interface Verdict {
   readonly suspects: readonly DropRule[];
 }
 
-type End = "accept" | "drop" | "on";
+type Outcome = "accept" | "drop" | "on";
 /** A verdict and its argument, such as `["jump", { target: "allowed" }]`. */
 type VerdictStatement = readonly [kind: string, value: unknown];
 
@@ -27,10 +27,10 @@ export function evaluateRuleset(ruleset: Ruleset, flow: Flow): Verdict {
   const evaluator = new RulesetEvaluator(ruleset, flow);
   // `ip` tables never see IPv6 packets. `ip6` tables are not evaluated.
   const families = flow.to?.includes(":") ? ["inet"] : ["ip", "inet"];
-  const bases = ruleset.chains
+  const baseChains = ruleset.chains
     .filter(({ family, hook }) => hook === flow.hook && families.includes(family))
     .sort((a, b) => (a.priority ?? 0) - (b.priority ?? 0));
-  for (const base of bases) if (evaluator.begin(base)) break;
+  for (const base of baseChains) if (evaluator.begin(base)) break;
   return { ...(evaluator.dropper && { dropper: evaluator.dropper }), suspects: evaluator.suspects };
 }
 
@@ -40,7 +40,7 @@ class RulesetEvaluator {
   readonly suspects: DropRule[] = [];
   dropper: DropRule | undefined;
   /** False if an earlier rule may have accepted or diverted the packet. */
-  #isSure = true;
+  #isCertain = true;
 
   constructor(ruleset: Ruleset, flow: Flow) {
     this.#ruleset = ruleset;
@@ -49,95 +49,107 @@ class RulesetEvaluator {
 
   /** Returns true if this base chain definitely drops the packet. */
   begin(base: Chain): boolean {
-    this.#isSure = true;
-    const end = this.#evaluateChain(base, 0);
-    if (end === "on" && base.drops === true) this.#drop(base, undefined);
+    this.#isCertain = true;
+    const outcome = this.#evaluateChain(base, 0);
+    if (outcome === "on" && base.drops === true) this.#recordDrop(base, undefined);
     return this.dropper !== undefined;
   }
 
-  #evaluateChain(chain: Chain, depth: number): End {
+  #evaluateChain(chain: Chain, depth: number): Outcome {
     for (const rule of chain.rules) {
-      const end = this.#apply(chain, rule, depth);
-      if (end === "return") return "on";
-      if (end !== "on") return end;
+      const outcome = this.#evaluateRule(chain, rule, depth);
+      if (outcome === "return") return "on";
+      if (outcome !== "on") return outcome;
     }
     return "on";
   }
 
-  #apply(chain: Chain, rule: Rule, depth: number): End | "return" {
-    let holds: MatchResult = true;
+  #evaluateRule(chain: Chain, rule: Rule, depth: number): Outcome | "return" {
+    let matches: MatchResult = true;
     for (const statement of rule.statements) {
       const step = classifyStatement(statement, rule, this.#flow);
       if (step === undefined) continue;
-      if ("map" in step) return this.#evaluateMap(chain, rule, step.map, holds, depth);
-      if ("verdict" in step) return this.#decide(chain, rule, step.verdict, holds, depth);
+      if ("map" in step) return this.#evaluateMap(chain, rule, step.map, matches, depth);
+      if ("verdict" in step) return this.#applyVerdict(chain, rule, step.verdict, matches, depth);
       if (step.truth === false) return "on";
-      holds = step.truth === undefined ? undefined : holds;
+      matches = step.truth === undefined ? undefined : matches;
     }
     return "on";
   }
 
   /** Evaluates a verdict map, such as `iifname vmap { "eth0" : jump trusted }`. */
-  #evaluateMap(chain: Chain, rule: Rule, { key, data }: NftObject, holds: MatchResult, depth: number): End | "return" {
+  #evaluateMap(
+    chain: Chain,
+    rule: Rule,
+    { key, data }: NftObject,
+    matches: MatchResult,
+    depth: number,
+  ): Outcome | "return" {
     const pairs = ((data ?? {}) as NftObject).set;
     if (!Array.isArray(pairs)) {
-      this.#isSure = false;
+      this.#isCertain = false;
       return "on";
     }
     for (const [element, verdict] of pairs as [unknown, NftObject][]) {
       const truth = evaluateMatch({ op: "==", left: key, right: element }, this.#flow);
       if (truth === false) continue;
       const [[kind, value] = ["", undefined]] = Object.entries(verdict);
-      const end = this.#decide(chain, rule, [kind, value], truth === true ? holds : undefined, depth);
-      if (end !== "on" || truth === true) return end;
+      const outcome = this.#applyVerdict(chain, rule, [kind, value], truth === true ? matches : undefined, depth);
+      if (outcome !== "on" || truth === true) return outcome;
     }
     return "on";
   }
 
-  #decide(
+  #applyVerdict(
     chain: Chain,
     rule: Rule,
     [kind, value]: VerdictStatement,
-    holds: MatchResult,
+    matches: MatchResult,
     depth: number,
-  ): End | "return" {
+  ): Outcome | "return" {
     if (kind === "drop" || kind === "reject") {
-      const wasSure = this.#isSure;
-      this.#isSure &&= holds === true;
-      this.#drop(chain, rule);
-      this.#isSure = wasSure;
+      const wasCertain = this.#isCertain;
+      this.#isCertain &&= matches === true;
+      this.#recordDrop(chain, rule);
+      this.#isCertain = wasCertain;
       return this.dropper === undefined ? "on" : "drop";
     }
-    if (kind === "jump" || kind === "goto") return this.#enter(chain, kind, value, holds, depth);
+    if (kind === "jump" || kind === "goto") return this.#followJump(chain, kind, value, matches, depth);
     // If this rule may have accepted or diverted the packet, all later verdicts are uncertain.
-    if (holds !== true) this.#isSure = false;
-    if (holds !== true || kind === "continue") return "on";
+    if (matches !== true) this.#isCertain = false;
+    if (matches !== true || kind === "continue") return "on";
     return kind === "return" ? "return" : "accept";
   }
 
-  #enter({ family, table }: Chain, kind: string, value: unknown, holds: MatchResult, depth: number): End | "return" {
+  #followJump(
+    { family, table }: Chain,
+    kind: string,
+    value: unknown,
+    matches: MatchResult,
+    depth: number,
+  ): Outcome | "return" {
     const name = ((value ?? {}) as NftObject).target;
     const next = this.#ruleset.chains.find(
       (each) => each.name === name && each.table === table && each.family === family,
     );
     if (next === undefined || depth === MAX_DEPTH) {
-      this.#isSure = false;
+      this.#isCertain = false;
       return "on";
     }
-    const wasSure = this.#isSure;
-    this.#isSure &&= holds === true;
-    const end = this.#evaluateChain(next, depth + 1);
-    if (holds !== true) {
+    const wasCertain = this.#isCertain;
+    this.#isCertain &&= matches === true;
+    const outcome = this.#evaluateChain(next, depth + 1);
+    if (matches !== true) {
       // The jump may not be taken, so the result stays certain only if the target chain reached no verdict.
-      this.#isSure = wasSure && end === "on" && this.#isSure;
+      this.#isCertain = wasCertain && outcome === "on" && this.#isCertain;
       return "on";
     }
-    return end === "on" && kind === "goto" ? "return" : end;
+    return outcome === "on" && kind === "goto" ? "return" : outcome;
   }
 
-  #drop({ family, table, name: chain }: Chain, rule: Rule | undefined): void {
+  #recordDrop({ family, table, name: chain }: Chain, rule: Rule | undefined): void {
     const dropper = { family, table, chain, ...(rule && { handle: rule.handle }), text: rule?.text ?? "policy drop" };
-    if (this.#isSure) this.dropper = dropper;
+    if (this.#isCertain) this.dropper = dropper;
     else this.suspects.push(dropper);
   }
 }

@@ -6,14 +6,14 @@ const PROBE_TIMEOUT_MS = 1000;
 /** Number of recent small probes used to calculate loss. */
 const LOSS_WINDOW = 40;
 /** Number of consecutive losses that indicates an outage. */
-const SILENT_AFTER = 4;
+const OUTAGE_THRESHOLD = 4;
 /** Number of consecutive full-size losses that indicates an MTU problem, provided that small probes succeed. */
-const BLOCKED_AFTER = 3;
+const MTU_LOSS_THRESHOLD = 3;
 /**
  * Common MTUs of tunnel, VPN and PPPoE paths, minus the VXLAN overhead. All are probed at once if full-size packets are
  * lost.
  */
-const USUAL_SIZES = [
+const COMMON_MTUS = [
   8950, 1442, 1430, 1412, 1400, 1390, 1370, 1350, 1320, 1300, 1280, 1250, 1200, 1100, 1000, 800, 576,
 ];
 /** Probes below this size in bytes count as small. */
@@ -23,20 +23,20 @@ const MAX_SEARCHES = 3;
 /** Maximum clock skew at which timestamps from different nodes remain comparable. */
 export const MAX_CLOCK_SKEW_MS = 30_000;
 
-interface Outstanding {
+interface PendingProbe {
   readonly at: number;
   readonly bytes: number;
 }
 
 /** Probe statistics for one peer. Performs no I/O; callers pass the monotonic time in milliseconds. */
 export class Path {
-  readonly #full: number;
-  readonly #pending = new Map<number, Outstanding>();
+  readonly #tunnelMtu: number;
+  readonly #pending = new Map<number, PendingProbe>();
   #sequence = 0;
   /** Sequence number of the last small probe that got a reply, or 0 if none has. */
   #lastReturned = 0;
   /** Outcomes of recent small probes, oldest first. */
-  #small: boolean[] = [];
+  #smallOutcomes: boolean[] = [];
   #lostInRow = 0;
   #silentSince: number | undefined;
   #delay: number | undefined;
@@ -48,21 +48,21 @@ export class Path {
 
   /** `full` is the tunnel MTU in bytes. */
   constructor(full: number) {
-    this.#full = full;
+    this.#tunnelMtu = full;
   }
 
   get full(): number {
-    return this.#full;
+    return this.#tunnelMtu;
   }
 
   /** True if extra probes are needed to confirm packet loss or recovery. */
   get needsExtraProbes(): boolean {
-    return this.#small.includes(false) && this.#lostInRow < 3 * SILENT_AFTER;
+    return this.#smallOutcomes.includes(false) && this.#lostInRow < 3 * OUTAGE_THRESHOLD;
   }
 
   /** True if small probes succeed and the full-size result is still unknown. */
   get needsMtuProbe(): boolean {
-    return this.#lostInRow === 0 && this.#small.length > 0 && this.#fullPassed === undefined;
+    return this.#lostInRow === 0 && this.#smallOutcomes.length > 0 && this.#fullPassed === undefined;
   }
 
   /** True if the path needs no work until its next scheduled probe. */
@@ -73,7 +73,7 @@ export class Path {
   /** True if no recent probe was lost and the clock skew is acceptable. */
   get isHealthy(): boolean {
     return (
-      !this.#small.includes(false) &&
+      !this.#smallOutcomes.includes(false) &&
       this.#fullPassed !== false &&
       Math.abs(this.#lastPeerProbe?.clockMs ?? 0) <= MAX_CLOCK_SKEW_MS
     );
@@ -83,7 +83,7 @@ export class Path {
   takeSizes(): readonly number[] {
     if (this.#fullPassed !== false || this.#pathMtu !== undefined || this.#searches === MAX_SEARCHES) return [];
     this.#searches += 1;
-    return USUAL_SIZES.filter((size) => size < this.#full);
+    return COMMON_MTUS.filter((size) => size < this.#tunnelMtu);
   }
 
   /** Records an outgoing probe and returns its sequence number. */
@@ -96,7 +96,7 @@ export class Path {
   /** Records a reply and its round-trip time. */
   returned({ sequence, bytes }: ProbePayload, delayMs: number): void {
     if (!this.#pending.delete(sequence)) return;
-    if (bytes === this.#full) {
+    if (bytes === this.#tunnelMtu) {
       this.#fullLostInRow = 0;
       this.#fullPassed = true;
       this.#pathMtu = undefined;
@@ -122,27 +122,27 @@ export class Path {
     for (const [sequence, { at, bytes }] of this.#pending) {
       if (now - at < PROBE_TIMEOUT_MS) return;
       this.#pending.delete(sequence);
-      if (bytes === this.#full) this.#fullLost();
-      else if (bytes < MIN_SIZE) this.#smallLost(at);
+      if (bytes === this.#tunnelMtu) this.#recordFullSizeLoss();
+      else if (bytes < MIN_SIZE) this.#recordSmallLoss(at);
     }
   }
 
   report(now: number): Omit<PathObservation, "node" | "name" | "endpoint"> {
-    const full = this.#fullReport();
+    const full = this.#buildMtuReport();
     return {
-      sent: this.#small.length,
-      lost: this.#small.filter((replied) => !replied).length,
+      sent: this.#smallOutcomes.length,
+      lost: this.#smallOutcomes.filter((replied) => !replied).length,
       ...(this.#delay !== undefined && { delayMs: this.#delay }),
-      ...(this.#lostInRow >= SILENT_AFTER && { silentMs: now - (this.#silentSince ?? now) }),
+      ...(this.#lostInRow >= OUTAGE_THRESHOLD && { silentMs: now - (this.#silentSince ?? now) }),
       ...(this.#lastPeerProbe && { heardMs: now - this.#lastPeerProbe.at, clockMs: this.#lastPeerProbe.clockMs }),
       ...(full && { full }),
     };
   }
 
-  #fullReport(): MtuObservation | undefined {
+  #buildMtuReport(): MtuObservation | undefined {
     if (this.#fullPassed === undefined) return undefined;
     return {
-      bytes: this.#full,
+      bytes: this.#tunnelMtu,
       passes: this.#fullPassed,
       ...(!this.#fullPassed && this.#pathMtu !== undefined && { most: this.#pathMtu }),
     };
@@ -155,26 +155,26 @@ export class Path {
   #forgetOutage(returned: number): void {
     const skipped = [...this.#pending].filter(([sequence]) => sequence > this.#lastReturned && sequence < returned);
     const inRow = this.#lostInRow + skipped.filter(([, { bytes }]) => bytes < MIN_SIZE).length;
-    if (inRow < SILENT_AFTER && this.#lastReturned > 0) return;
-    this.#small = [];
+    if (inRow < OUTAGE_THRESHOLD && this.#lastReturned > 0) return;
+    this.#smallOutcomes = [];
     for (const [sequence] of skipped) this.#pending.delete(sequence);
   }
 
-  #smallLost(at: number): void {
+  #recordSmallLoss(at: number): void {
     this.#recordOutcome(false);
     this.#lostInRow += 1;
     this.#silentSince ??= at;
   }
 
   /** A lost full-size probe indicates an MTU problem only if small probes succeed. */
-  #fullLost(): void {
+  #recordFullSizeLoss(): void {
     if (this.#lostInRow > 0) return;
     this.#fullLostInRow += 1;
-    if (this.#fullLostInRow >= BLOCKED_AFTER) this.#fullPassed = false;
+    if (this.#fullLostInRow >= MTU_LOSS_THRESHOLD) this.#fullPassed = false;
     else if (this.#fullPassed === true) this.#fullPassed = undefined;
   }
 
   #recordOutcome(replied: boolean): void {
-    this.#small = [...this.#small, replied].slice(-LOSS_WINDOW);
+    this.#smallOutcomes = [...this.#smallOutcomes, replied].slice(-LOSS_WINDOW);
   }
 }

@@ -38,7 +38,7 @@ export interface ProberOptions {
   readonly full: number;
 }
 
-interface Probed {
+interface ProbeTarget {
   readonly peer: Peer;
   /** `peer.endpoint`, formatted. */
   readonly endpoint: string;
@@ -59,10 +59,10 @@ class FineClock {
 
   now(): number {
     const monotonic = this.#clock.monotonic();
-    const distance = this.#clock.now() - monotonic;
+    const offset = this.#clock.now() - monotonic;
     // If the offset changes by more than 2 ms, the wall clock was stepped.
-    if (Math.abs(distance - this.#offset) > 2) this.#offset = distance;
-    this.#offset = Math.max(this.#offset, distance);
+    if (Math.abs(offset - this.#offset) > 2) this.#offset = offset;
+    this.#offset = Math.max(this.#offset, offset);
     return monotonic + this.#offset;
   }
 }
@@ -75,18 +75,18 @@ export class PathProber {
   readonly #options: ProberOptions;
   readonly #session: number;
   readonly #stop: () => void;
-  readonly #wall: FineClock;
+  readonly #wallClock: FineClock;
   #peers: readonly Peer[] = [];
-  #all: readonly Probed[] = [];
-  #byEndpoint = new Map<string, Probed>();
+  #targets: readonly ProbeTarget[] = [];
+  #byEndpoint = new Map<string, ProbeTarget>();
   /** Paths that need processing on the next tick. */
-  #busy = new Set<Probed>();
+  #busy = new Set<ProbeTarget>();
   #ticks = 0;
 
   constructor(options: ProberOptions) {
     this.#options = options;
     this.#session = Math.floor(options.random() * 2 ** 32);
-    this.#wall = new FineClock(options.clock);
+    this.#wallClock = new FineClock(options.clock);
     this.#stop = every(options.clock, TICK_MS, () => this.#tick());
   }
 
@@ -95,23 +95,28 @@ export class PathProber {
     const { full } = this.#options;
     if (peers === this.#peers) return;
     this.#peers = peers;
-    this.#all = peers.map((peer) => {
+    this.#targets = peers.map((peer) => {
       const endpoint = formatIp(peer.endpoint);
       const known = this.#byEndpoint.get(endpoint);
       return { peer, endpoint, path: known?.peer.node === peer.node ? known.path : new Path(full) };
     });
-    this.#byEndpoint = new Map(this.#all.map((each) => [each.endpoint, each]));
-    this.#busy = new Set(this.#all.filter(({ path }) => !path.isIdle));
+    this.#byEndpoint = new Map(this.#targets.map((each) => [each.endpoint, each]));
+    this.#busy = new Set(this.#targets.filter(({ path }) => !path.isIdle));
   }
 
   /** True if all paths are healthy. */
   get isHealthy(): boolean {
-    return this.#all.every(({ path }) => path.isHealthy);
+    return this.#targets.every(({ path }) => path.isHealthy);
   }
 
   report(): PathObservation[] {
     const now = this.#options.clock.monotonic();
-    return this.#all.map(({ peer: { node, name }, endpoint, path }) => ({ node, name, endpoint, ...path.report(now) }));
+    return this.#targets.map(({ peer: { node, name }, endpoint, path }) => ({
+      node,
+      name,
+      endpoint,
+      ...path.report(now),
+    }));
   }
 
   stop(): void {
@@ -123,22 +128,22 @@ export class PathProber {
     const now = this.#options.clock.monotonic();
     const busy = [...this.#busy];
     for (const { path } of busy) path.expire(now);
-    const first = this.#all[this.#ticks % this.#all.length];
-    if (first === undefined) return;
+    const scheduled = this.#targets[this.#ticks % this.#targets.length];
+    if (scheduled === undefined) return;
     this.#ticks += 1;
-    this.#send(first, SMALL_PROBE_BYTES);
-    const doubtful = busy.filter(({ path }) => path.needsExtraProbes).slice(0, EXTRA_PROBES.peers);
-    for (const each of doubtful)
+    this.#send(scheduled, SMALL_PROBE_BYTES);
+    const lossyTargets = busy.filter(({ path }) => path.needsExtraProbes).slice(0, EXTRA_PROBES.peers);
+    for (const each of lossyTargets)
       for (let count = 0; count < EXTRA_PROBES.probes; count++) this.#send(each, SMALL_PROBE_BYTES);
-    this.#sendFull(busy);
+    this.#sendMtuProbes(busy);
     for (const each of busy) if (each.path.isIdle) this.#busy.delete(each);
   }
 
-  #sendFull(busy: readonly Probed[]): void {
-    const all = this.#all;
+  #sendMtuProbes(busy: readonly ProbeTarget[]): void {
+    const all = this.#targets;
     const regular = this.#ticks % MTU_PROBE_TICKS === 0 ? all[(this.#ticks / MTU_PROBE_TICKS) % all.length] : undefined;
-    const wanting = busy.filter(({ path }) => path.needsMtuProbe).slice(0, EXTRA_PROBES.peers);
-    for (const each of new Set(regular === undefined ? wanting : [regular, ...wanting])) {
+    const unknownMtuTargets = busy.filter(({ path }) => path.needsMtuProbe).slice(0, EXTRA_PROBES.peers);
+    for (const each of new Set(regular === undefined ? unknownMtuTargets : [regular, ...unknownMtuTargets])) {
       this.#send(each, each.path.full);
     }
     for (const each of busy) {
@@ -147,12 +152,12 @@ export class PathProber {
     }
   }
 
-  #send(probed: Probed, bytes: number): void {
+  #send(probed: ProbeTarget, bytes: number): void {
     const { peer, path } = probed;
     this.#busy.add(probed);
     const { port, clock } = this.#options;
     const sequence = path.sent(clock.monotonic(), bytes);
-    const payload = encodeProbePayload({ session: this.#session, sequence, bytes, at: this.#wall.now() });
+    const payload = encodeProbePayload({ session: this.#session, sequence, bytes, at: this.#wallClock.now() });
     // Ignore send errors: the probe times out and counts as lost.
     port.send(peer.endpoint, this.#session & 0xffff, payload, bytes);
   }

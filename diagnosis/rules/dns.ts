@@ -44,7 +44,7 @@ export const DNS_RULES: readonly DiagnosisRule<DnsObservations>[] = [
           cause:
             holder === undefined
               ? "the DNS server cannot bind this address"
-              : `${holderText(holder)} is using the port`,
+              : `${formatProcess(holder)} is using the port`,
           remedy:
             holder === undefined
               ? "find the process that is using the port: `ss -lnptu sport = :53`"
@@ -109,7 +109,7 @@ export const DNS_RULES: readonly DiagnosisRule<DnsObservations>[] = [
   },
 ];
 
-function holderText({ program, pid }: BoundProcess): string {
+function formatProcess({ program, pid }: BoundProcess): string {
   return `${program} (process ${pid})`;
 }
 

@@ -13,7 +13,7 @@ const TRAFFIC: Readonly<Record<BlockingRule["traffic"], { readonly what: string;
   },
 };
 
-const OUT_OF_TUNNEL = {
+const OUTGOING_TUNNEL = {
   what: "outgoing tunnel traffic",
   impact: "local containers cannot reach containers on other nodes",
 };
@@ -25,15 +25,15 @@ export const FIREWALL_RULES: readonly DiagnosisRule[] = [
     severity: "failing",
     hides: ["tunnel-silent", "tunnel-lossy", "node-missing", "cut-off"],
     *find({ droppers = [] }) {
-      for (const seen of droppers) {
-        if (!seen.isCertain) continue;
-        const { traffic, family, table, chain, handle, text, port } = seen;
-        const { what, impact } = traffic === "tunnel" && seen.isOutgoing ? OUT_OF_TUNNEL : TRAFFIC[traffic];
+      for (const blockingRule of droppers) {
+        if (!blockingRule.isCertain) continue;
+        const { traffic, family, table, chain, handle, text, port } = blockingRule;
+        const { what, impact } = traffic === "tunnel" && blockingRule.isOutgoing ? OUTGOING_TUNNEL : TRAFFIC[traffic];
         const rule = handle === undefined ? "the policy" : `rule \`${text}\``;
         yield {
           object: "firewall",
           cause: `${rule} of chain ${chain} (table ${family} ${table}) drops ${what}${port === undefined ? "" : ` on port ${port}`}`,
-          remedy: `allow the traffic: ${allowCommand(seen)}`,
+          remedy: `allow the traffic: ${buildAllowCommand(blockingRule)}`,
           impact,
         };
       }
@@ -42,12 +42,17 @@ export const FIREWALL_RULES: readonly DiagnosisRule[] = [
 ];
 
 /** Returns a command that allows the traffic. Uses the host's firewall manager so that the change persists. */
-export function allowCommand(seen: BlockingRule): string {
-  const { traffic, bridges, port } = seen;
-  return traffic === "containers" ? allowBridgesCommand(seen, bridges) : allowPortCommand(seen, port ?? 0);
+export function buildAllowCommand(blockingRule: BlockingRule): string {
+  const { traffic, bridges, port } = blockingRule;
+  return traffic === "containers"
+    ? buildAllowBridgesCommand(blockingRule, bridges)
+    : buildAllowPortCommand(blockingRule, port ?? 0);
 }
 
-function allowPortCommand({ program, family, table, chain, traffic, isOutgoing }: BlockingRule, port: number): string {
+function buildAllowPortCommand(
+  { program, family, table, chain, traffic, isOutgoing }: BlockingRule,
+  port: number,
+): string {
   const protocols = traffic === "tunnel" ? ["udp"] : ["tcp", "udp"];
   const each = (command: (protocol: string) => string) => `\`${protocols.map(command).join(" && ")}\``;
   // Ports in firewalld zones apply only to incoming traffic.
@@ -63,7 +68,7 @@ function allowPortCommand({ program, family, table, chain, traffic, isOutgoing }
   }
 }
 
-function allowBridgesCommand({ program, family, table, chain }: BlockingRule, bridges: readonly string[]): string {
+function buildAllowBridgesCommand({ program, family, table, chain }: BlockingRule, bridges: readonly string[]): string {
   const each = (command: (bridge: string) => readonly string[]) => `\`${bridges.flatMap(command).join(" && ")}\``;
   switch (program) {
     case "firewalld":
@@ -71,10 +76,12 @@ function allowBridgesCommand({ program, family, table, chain }: BlockingRule, br
     case "ufw":
       return each((bridge) => [`ufw route allow in on ${bridge}`, `ufw route allow out on ${bridge}`]);
     case "iptables":
-      return each((bridge) => ["-i", "-o"].map((way) => `iptables -I ${chain} ${way} ${bridge} -j ACCEPT`));
+      return each((bridge) => ["-i", "-o"].map((direction) => `iptables -I ${chain} ${direction} ${bridge} -j ACCEPT`));
     default:
       return each((bridge) =>
-        ["iifname", "oifname"].map((way) => `nft insert rule ${family} ${table} ${chain} ${way} ${bridge} accept`),
+        ["iifname", "oifname"].map(
+          (direction) => `nft insert rule ${family} ${table} ${chain} ${direction} ${bridge} accept`,
+        ),
       );
   }
 }

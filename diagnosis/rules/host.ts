@@ -8,7 +8,7 @@ const DISK_CAUSES: Readonly<Record<UnwritableDirectory["problem"], string>> = {
 };
 
 /** Fraction of the file descriptor limit at which a finding is reported. */
-const DESCRIPTORS_USED = 0.9;
+const DESCRIPTOR_USAGE_THRESHOLD = 0.9;
 
 /** Rules for host resources. */
 export const HOST_RULES: readonly DiagnosisRule[] = [
@@ -36,12 +36,12 @@ export const HOST_RULES: readonly DiagnosisRule[] = [
     hides: ["agent-hung"],
     *find({ host }) {
       if (host?.descriptors === undefined) return;
-      const { pid, open, limit, most } = host.descriptors;
-      if (open < limit * DESCRIPTORS_USED) return;
+      const { pid, open, limit, most: hardLimit } = host.descriptors;
+      if (open < limit * DESCRIPTOR_USAGE_THRESHOLD) return;
       yield {
         object: "agent",
         cause: `${open} of ${limit} file descriptors are in use`,
-        remedy: `raise the ${most > limit ? "soft limit" : "soft and hard limits"}: \`prlimit --pid ${pid} --nofile=${suggestLimit(limit, most)}\``,
+        remedy: `raise the ${hardLimit > limit ? "soft limit" : "soft and hard limits"}: \`prlimit --pid ${pid} --nofile=${suggestLimit(limit, hardLimit)}\``,
         impact: "DNS forwarding and cluster updates may fail at any time",
       };
     },
@@ -80,7 +80,7 @@ export const HOST_RULES: readonly DiagnosisRule[] = [
 ];
 
 /** Returns a higher limit in prlimit(1) syntax. Raises only the soft limit if it is below the hard limit. */
-function suggestLimit(limit: number, most: number): string {
+function suggestLimit(limit: number, hardLimit: number): string {
   const wanted = Math.max(65_536, limit * 4);
-  return most > limit ? `${Math.min(wanted, most)}:` : String(wanted);
+  return hardLimit > limit ? `${Math.min(wanted, hardLimit)}:` : String(wanted);
 }

@@ -1,6 +1,6 @@
 import type { DiagnosisRule } from "../rule.ts";
 
-const NO_OVERLAY = "containers on this node may fail to attach to the overlay or to reach other nodes";
+const NO_OVERLAY_IMPACT = "containers on this node may fail to attach to the overlay or to reach other nodes";
 const SEE_LOG = "check the agent log: `journalctl -u dcos-net-agent -n 50`";
 /** Number of repairs to one resource within a few minutes that indicates persistent interference. */
 const MIN_REPEATED_REPAIRS = 3;
@@ -42,12 +42,12 @@ export const NODE_RULES: readonly DiagnosisRule[] = [
     *find({ overlay }) {
       if (overlay === undefined || overlay.failuresInARow === 0) return;
       const { failuresInARow: times, failure } = overlay;
-      const said = failure === undefined ? "" : `: ${failure.said}`;
+      const detail = failure === undefined ? "" : `: ${failure.said}`;
       yield {
         object: "overlay",
-        cause: `reconciliation failed ${times === 1 ? "on the last attempt" : `${times} times in a row`}${said}`,
+        cause: `reconciliation failed ${times === 1 ? "on the last attempt" : `${times} times in a row`}${detail}`,
         remedy: failure?.remedy ?? SEE_LOG,
-        impact: NO_OVERLAY,
+        impact: NO_OVERLAY_IMPACT,
       };
     },
   },
@@ -61,7 +61,7 @@ export const NODE_RULES: readonly DiagnosisRule[] = [
         object: "overlay",
         cause: "this node is waiting for a leader to allocate its subnets",
         remedy: "check that a master is alive: `dcos-net node ls`",
-        ...(overlay?.hasSucceeded === false && { severity: "failing", impact: NO_OVERLAY }),
+        ...(overlay?.hasSucceeded === false && { severity: "failing", impact: NO_OVERLAY_IMPACT }),
       };
     },
   },
@@ -74,7 +74,7 @@ export const NODE_RULES: readonly DiagnosisRule[] = [
         object: "overlay",
         cause: "the overlay has not been configured yet",
         remedy: `wait a few seconds, then ${SEE_LOG}`,
-        impact: NO_OVERLAY,
+        impact: NO_OVERLAY_IMPACT,
       };
     },
   },
@@ -82,10 +82,10 @@ export const NODE_RULES: readonly DiagnosisRule[] = [
     kind: "overlay-refused",
     severity: "degraded",
     *find({ overlay }) {
-      for (const { overlay: name, said } of overlay?.refusals ?? []) {
+      for (const { overlay: name, said: detail } of overlay?.refusals ?? []) {
         yield {
           object: name === undefined ? "overlay" : `overlay ${name}`,
-          cause: `the leader rejected this node's ${name === undefined ? "allocation" : "subnet"} request: ${said}`,
+          cause: `the leader rejected this node's ${name === undefined ? "allocation" : "subnet"} request: ${detail}`,
           remedy:
             "release the subnets of decommissioned nodes: find them with `dcos-net node ls`, then run `dcos-net node forget ID`",
         };

@@ -1,8 +1,8 @@
-import { age } from "../../lib/age.ts";
+import { formatAge } from "../../lib/age.ts";
 import type { BlockingRule, MisroutedSubnet, PathObservation, UnreachableNode } from "../observations.ts";
 import { MAX_CLOCK_SKEW_MS } from "../paths/path.ts";
 import type { DiagnosisRule, RuleMatch } from "../rule.ts";
-import { allowCommand } from "./firewall.ts";
+import { buildAllowCommand } from "./firewall.ts";
 
 /** Loss ratios at which clients start to notice (`degraded`) and at which transfers stall (`failing`). */
 const LOSS = { degraded: 0.05, failing: 0.1 } as const;
@@ -33,11 +33,17 @@ export const PATH_RULES: readonly DiagnosisRule[] = [
     severity: "degraded",
     hides: ["tunnel-silent"],
     *find({ missing = [] }) {
-      for (const seen of missing) {
-        const { node, name, since, tasks } = seen;
-        const lost =
+      for (const observation of missing) {
+        const { node, name, since, tasks } = observation;
+        const taskImpact =
           tasks === 0 ? "" : `; virtual IPs no longer route to its ${tasks === 1 ? "task" : `${tasks} tasks`}`;
-        yield { object: `node ${name}`, ...diagnoseUnreachable(seen, lost), since, owner: node, scope: node };
+        yield {
+          object: `node ${name}`,
+          ...diagnoseUnreachable(observation, taskImpact),
+          since,
+          owner: node,
+          scope: node,
+        };
       }
     },
   },
@@ -46,13 +52,13 @@ export const PATH_RULES: readonly DiagnosisRule[] = [
     severity: "failing",
     hides: ["tunnel-silent", "tunnel-lossy", "tunnel-narrow"],
     *find({ detours = [] }) {
-      for (const seen of detours) {
+      for (const observation of detours) {
         yield {
-          object: seen.subnet,
-          cause: detourCause(seen),
-          remedy: detourRemedy(seen),
-          impact: `local containers cannot reach containers on ${seen.name}`,
-          scope: seen.node,
+          object: observation.subnet,
+          cause: describeDetour(observation),
+          remedy: suggestDetourFix(observation),
+          impact: `local containers cannot reach containers on ${observation.name}`,
+          scope: observation.node,
         };
       }
     },
@@ -84,8 +90,8 @@ export const PATH_RULES: readonly DiagnosisRule[] = [
     severity: "degraded",
     *find({ paths = [], droppers = [] }) {
       for (const path of paths) {
-        const share = path.lost / path.sent;
-        if (path.sent < MIN_PROBES || share < LOSS.degraded || path.hidesPings) continue;
+        const lossRatio = path.lost / path.sent;
+        if (path.sent < MIN_PROBES || lossRatio < LOSS.degraded || path.hidesPings) continue;
         yield {
           object: `tunnel to ${path.name}`,
           ...withSuspect(
@@ -95,7 +101,7 @@ export const PATH_RULES: readonly DiagnosisRule[] = [
             },
             droppers,
           ),
-          ...(share >= LOSS.failing && {
+          ...(lossRatio >= LOSS.failing && {
             severity: "failing",
             impact: `connections to containers on ${path.name} are slow or fail`,
           }),
@@ -132,10 +138,10 @@ export const PATH_RULES: readonly DiagnosisRule[] = [
     severity: "degraded",
     *find({ paths = [] }) {
       const known = paths.filter(({ clockMs }) => clockMs !== undefined);
-      const off = known.filter(({ clockMs = 0 }) => Math.abs(clockMs) > MAX_CLOCK_SKEW_MS);
+      const skewed = known.filter(({ clockMs = 0 }) => Math.abs(clockMs) > MAX_CLOCK_SKEW_MS);
       // If most peers disagree with the local clock, assume that the local clock is wrong.
-      const isOurs = off.length > 1 && off.length > known.length / 2;
-      for (const path of isOurs ? off.slice(0, 1) : off) yield clockFinding(path, isOurs);
+      const isLocalSkew = skewed.length > 1 && skewed.length > known.length / 2;
+      for (const path of isLocalSkew ? skewed.slice(0, 1) : skewed) yield buildClockFinding(path, isLocalSkew);
     },
   },
 ];
@@ -151,7 +157,7 @@ function withSuspect(found: Pick<RuleMatch, "cause" | "remedy">, droppers: reado
   if (handle === undefined) {
     return {
       cause: `${found.cause}; the policy of chain ${chain} (table ${family} ${table}) on this host may be the cause`,
-      remedy: `allow the traffic: ${allowCommand(suspect)}`,
+      remedy: `allow the traffic: ${buildAllowCommand(suspect)}`,
     };
   }
   return {
@@ -160,33 +166,36 @@ function withSuspect(found: Pick<RuleMatch, "cause" | "remedy">, droppers: reado
   };
 }
 
-function diagnoseUnreachable({ name, address, answersPings, port, gossipPort, node }: UnreachableNode, lost: string) {
+function diagnoseUnreachable(
+  { name, address, answersPings, port, gossipPort, node }: UnreachableNode,
+  taskImpact: string,
+) {
   if (answersPings === undefined) {
     return {
-      cause: `the node (${address}) is unreachable by gossip${lost}`,
+      cause: `the node (${address}) is unreachable by gossip${taskImpact}`,
       remedy: "wait a few seconds while the agent probes the node",
     };
   }
   if (!answersPings) {
     return {
-      cause: `the host does not respond at ${address} and may be powered off, disconnected or using a new address${lost}`,
+      cause: `the host does not respond at ${address} and may be powered off, disconnected or using a new address${taskImpact}`,
       remedy: `bring the host online; if it was decommissioned, run \`dcos-net node forget ${node}\``,
     };
   }
   if (port === "ECONNREFUSED") {
     return {
-      cause: `the host is up, but its agent is not running${lost}`,
+      cause: `the host is up, but its agent is not running${taskImpact}`,
       remedy: `on ${name}: \`systemctl restart dcos-net-agent\``,
     };
   }
-  const what = port === "connected" ? "UDP" : "TCP and UDP";
+  const protocols = port === "connected" ? "UDP" : "TCP and UDP";
   return {
-    cause: `the host is up, but ${what} traffic to port ${gossipPort} is blocked${lost}`,
+    cause: `the host is up, but ${protocols} traffic to port ${gossipPort} is blocked${taskImpact}`,
     remedy: `run \`dcos-net status\` on ${name} to check for a blocking rule; if none is reported, allow the port in the firewalls between the nodes`,
   };
 }
 
-function detourCause({ name, link, route, rule }: MisroutedSubnet): string {
+function describeDetour({ name, link, route, rule }: MisroutedSubnet): string {
   const how = [
     ...(rule === undefined ? [] : [`policy routing rule ${rule.priority}`]),
     ...(route === undefined ? [] : [`route \`${route}\``]),
@@ -196,7 +205,7 @@ function detourCause({ name, link, route, rule }: MisroutedSubnet): string {
 }
 
 /** Suggests a higher-priority rule, so that the conflicting rule (often from a VPN) still applies to other traffic. */
-function detourRemedy({ range, rule, route, table }: MisroutedSubnet): string {
+function suggestDetourFix({ range, rule, route, table }: MisroutedSubnet): string {
   if (rule !== undefined) {
     const priority = Math.max(1, rule.priority - 1);
     return `give overlay routes priority: \`ip rule add priority ${priority} to ${range} lookup main\`; then find the program that added rule ${rule.priority} (usually a VPN client) and configure it not to route ${range}`;
@@ -207,14 +216,14 @@ function detourRemedy({ range, rule, route, table }: MisroutedSubnet): string {
   return `delete the route: \`ip route del ${route}${table === undefined || table === 254 ? "" : ` table ${table}`}\`; then find the program that added the route and configure it not to route ${range}`;
 }
 
-function clockFinding({ name, node, clockMs = 0 }: PathObservation, isOurs: boolean) {
-  const by = age(Math.abs(clockMs));
-  const isAhead = isOurs ? clockMs < 0 : clockMs > 0;
+function buildClockFinding({ name, node, clockMs = 0 }: PathObservation, isLocalSkew: boolean) {
+  const skewText = formatAge(Math.abs(clockMs));
+  const isAhead = isLocalSkew ? clockMs < 0 : clockMs > 0;
   return {
-    object: isOurs ? "this node's clock" : `clock of ${name}`,
-    cause: `the clock is ${by} ${isAhead ? "ahead of" : "behind"} ${isOurs ? "the other nodes" : "this node"}`,
-    remedy: `${isOurs ? "" : `on ${name}: `}run \`timedatectl set-ntp true\` or set the time manually`,
-    ...(!isOurs && { owner: node }),
+    object: isLocalSkew ? "this node's clock" : `clock of ${name}`,
+    cause: `the clock is ${skewText} ${isAhead ? "ahead of" : "behind"} ${isLocalSkew ? "the other nodes" : "this node"}`,
+    remedy: `${isLocalSkew ? "" : `on ${name}: `}run \`timedatectl set-ntp true\` or set the time manually`,
+    ...(!isLocalSkew && { owner: node }),
     scope: node,
   };
 }

@@ -1,8 +1,8 @@
 import { FLAG, RCODE, TYPE } from "../codes.ts";
 import type { Answer } from "../forward/answer.ts";
-import { flagsOf, type Question } from "../forward/question.ts";
+import { packQuestionFlags, type Question } from "../forward/question.ts";
 import { u16 } from "../message.ts";
-import { nameBytes } from "../name.ts";
+import { encodeName } from "../name.ts";
 import { ANSWER, ANSWER_ENTRY, ENTRY_WORDS, KEY_TAIL_BYTES, LIFETIME_BITS } from "./layout.ts";
 
 /** Workers serve only UDP, so they cannot use larger responses. */
@@ -12,12 +12,12 @@ const MAX_BODY = 1232;
  * Builds the table key of a cached response from the name, type and flags. It cannot collide with a local name's key,
  * which ends at the root label.
  */
-export function answerKey({ name, type, dnssecOk, checkingDisabled }: Question): Uint8Array | undefined {
-  const bytes = nameBytes(name);
+export function encodeAnswerKey({ name, type, dnssecOk, checkingDisabled }: Question): Uint8Array | undefined {
+  const bytes = encodeName(name);
   if (bytes === undefined) return undefined;
   const key = new Uint8Array(bytes.length + KEY_TAIL_BYTES);
   key.set(bytes);
-  key.set([type >> 8, type & 0xff, flagsOf(dnssecOk, checkingDisabled)], bytes.length);
+  key.set([type >> 8, type & 0xff, packQuestionFlags(dnssecOk, checkingDisabled)], bytes.length);
   return key;
 }
 
@@ -26,12 +26,12 @@ export function encodeAnswer(
   key: Uint8Array,
   { type }: Question,
   { rcode, authenticated, answers, authority, additional, body, records, lifetime }: Answer,
-  bornSeconds: number,
+  receivedAtSeconds: number,
 ): Uint8Array | undefined {
   if (type === TYPE.ANY || body.length > MAX_BODY || rcode > RCODE.REFUSED) return undefined;
   const at = ENTRY_WORDS * 4 + key.length;
   const entry = new Uint8Array(at + ANSWER.bytes + 2 * records.length + body.length);
-  new Int32Array(entry.buffer, 0, ENTRY_WORDS).set([key.length | ANSWER_ENTRY, bornSeconds, lifetime]);
+  new Int32Array(entry.buffer, 0, ENTRY_WORDS).set([key.length | ANSWER_ENTRY, receivedAtSeconds, lifetime]);
   entry.set(key, ENTRY_WORDS * 4);
   const view = new DataView(entry.buffer, at);
   view.setUint16(ANSWER.flags, FLAG.QR | FLAG.RA | (authenticated ? FLAG.AD : 0) | rcode);

@@ -1,9 +1,9 @@
 import { CLASS, RCODE, TYPE } from "../codes.ts";
 import { HEADER_BYTES } from "../message.ts";
-import { isUnder, type Name, nameBytes, writeName } from "../name.ts";
+import { encodeName, isUnder, type Name, writeName } from "../name.ts";
 import { type AddressData, type DnsRecord, writeAddress } from "../record.ts";
 import { encodeReply } from "../reply.ts";
-import { negativeSoa, type Zone } from "../zone.ts";
+import { buildNegativeSoa, type Zone } from "../zone.ts";
 import type { NameData } from "../zones.ts";
 import { A_BYTES, AAAA_BYTES, ENTRY_WORDS, OTHER_TYPES } from "./layout.ts";
 
@@ -59,7 +59,7 @@ function put16(bytes: Uint8Array, offset: number, value: number): void {
 }
 
 /** Builds table entries from zone data. */
-export class EntryMaker {
+export class EntryBuilder {
   readonly #key = new Uint8Array(256);
   /** Offsets of encoded SOA records, by zone and query name length. */
   readonly #soas = new WeakMap<Zone, Map<number, number>>();
@@ -77,12 +77,13 @@ export class EntryMaker {
 
   /** Builds the entry for a valid name. Returns undefined if only the main thread can serve it. */
   entryOf(name: Name, { zone, sets }: NameData): LocalEntry | undefined {
-    const recordsOf = (type: number): readonly DnsRecord[] => sets.find((set) => set.type === type)?.records ?? NONE;
+    const recordsOf = (type: number): readonly DnsRecord[] =>
+      sets.find((set) => set.type === type)?.records ?? NO_RECORDS;
     const [a, aaaa] = [recordsOf(TYPE.A), recordsOf(TYPE.AAAA)];
     if (a.length > 0xffff || aaaa.length > 0xffff || recordsOf(TYPE.CNAME).length > 0) return undefined;
     const otherTypes = sets.some(({ type }) => type !== TYPE.A && type !== TYPE.AAAA);
     const { key, keyBytes } = this.keyOf(name);
-    const soa = this.#soaOf(name, keyBytes, zone);
+    const soa = this.#internSoa(name, keyBytes, zone);
     return soa === undefined ? undefined : { key, keyBytes, a, aaaa, soa, otherTypes };
   }
 
@@ -90,8 +91,8 @@ export class EntryMaker {
    * Returns the offset of the encoded SOA record. Names of equal length in a zone share one record, unless its
    * compression pointers refer to labels below the zone apex.
    */
-  #soaOf(name: Name, keyBytes: number, zone: Zone): number | undefined {
-    const child = childOf(name, zone.name);
+  #internSoa(name: Name, keyBytes: number, zone: Zone): number | undefined {
+    const child = truncateToZoneChild(name, zone.name);
     const { mname, rname } = zone.soa;
     if (child === undefined || isUnder(mname, child) || isUnder(rname, child))
       return this.#share(encodeSoa(name, zone));
@@ -100,18 +101,18 @@ export class EntryMaker {
       byLength = new Map();
       this.#soas.set(zone, byLength);
     }
-    const known = byLength.get(keyBytes);
-    if (known !== undefined) return known;
-    const made = this.#share(encodeSoa(name, zone));
-    if (made !== undefined) byLength.set(keyBytes, made);
-    return made;
+    const cachedOffset = byLength.get(keyBytes);
+    if (cachedOffset !== undefined) return cachedOffset;
+    const soaOffset = this.#share(encodeSoa(name, zone));
+    if (soaOffset !== undefined) byLength.set(keyBytes, soaOffset);
+    return soaOffset;
   }
 }
 
-const NONE: readonly DnsRecord[] = [];
+const NO_RECORDS: readonly DnsRecord[] = [];
 
 /** Truncates a name to one label below the zone apex. Returns undefined for the apex. */
-function childOf(name: Name, zone: Name): Name | undefined {
+function truncateToZoneChild(name: Name, zone: Name): Name | undefined {
   if (name === zone) return undefined;
   const above = zone === "" ? name.length : name.length - zone.length - 1;
   return name.slice(name.lastIndexOf(".", above - 1) + 1);
@@ -119,9 +120,9 @@ function childOf(name: Name, zone: Name): Name | undefined {
 
 /** Encodes the SOA record with compression pointers into a question for `name`. */
 function encodeSoa(name: Name, zone: Zone): Uint8Array {
-  const question = Uint8Array.from([...(nameBytes(name) ?? []), 0, TYPE.A, 0, CLASS.IN]);
+  const question = Uint8Array.from([...(encodeName(name) ?? []), 0, TYPE.A, 0, CLASS.IN]);
   const query = { id: 0, flags: 0, name, type: TYPE.A, question, edns: undefined };
-  const authority = [negativeSoa(zone)];
+  const authority = [buildNegativeSoa(zone)];
   const reply = { rcode: RCODE.NOERROR, authoritative: true, answers: [], authority, additional: [] };
   return encodeReply(query, reply, { limit: 1024, recursion: false }).slice(HEADER_BYTES + question.length);
 }

@@ -53,7 +53,7 @@ export const OTHER_TYPES = 0x10000;
 export const ANSWER_ENTRY = 0x20000;
 /** Number of low bits that hold the lifetime in seconds. The high bits count hits. */
 export const LIFETIME_BITS = 17;
-export const MAX_USES = 0x7fff;
+export const MAX_HITS = 0x7fff;
 /** Size of the type and flags that follow the name in a cache key. */
 export const KEY_TAIL_BYTES = 3;
 /** Byte offsets of the 16-bit fields after a cache key: header flags, record counts, body length and TTL count. */
@@ -64,8 +64,8 @@ export const A_BYTES = 16;
 export const AAAA_BYTES = 28;
 
 /** The 32-bit FNV-1a offset basis and prime. */
-export const HASH_START = 0x811c9dc5 | 0;
-export const HASH_FACTOR = 0x01000193;
+export const FNV_OFFSET_BASIS = 0x811c9dc5 | 0;
+export const FNV_PRIME = 0x01000193;
 
 /** Maximum number of queries waiting for the main thread. Further queries are dropped. */
 export const MAX_WAITING = 4096;

@@ -9,8 +9,8 @@ export interface DeferredQuery {
 /** Ring size; must be a power of two. 256 KiB holds about 2,500 typical queries. */
 const RING_WORDS = 1 << 16;
 /** Header words: the write and read positions (in words, modulo 2^32) and the wakeup flag. */
-const WRITTEN = 0;
-const TAKEN = 1;
+const WRITE_POSITION = 0;
+const READ_POSITION = 1;
 const WAKEUP = 2;
 const RING = 16;
 /** Size of struct sockaddr_in6, the larger address structure. */
@@ -42,11 +42,11 @@ export class QueryRing {
    */
   put(fd: number, input: Uint8Array, at: number, length: number, sources: Uint8Array, sourceAt: number): boolean {
     const words = this.#words;
-    const written = words[WRITTEN] ?? 0;
-    const needed = wordsOf(length);
+    const written = words[WRITE_POSITION] ?? 0;
+    const needed = countQueryWords(length);
     const position = written & (RING_WORDS - 1);
     const skipped = position + needed > RING_WORDS ? RING_WORDS - position : 0;
-    if (((written - Atomics.load(words, TAKEN)) >>> 0) + skipped + needed > RING_WORDS) return false;
+    if (((written - Atomics.load(words, READ_POSITION)) >>> 0) + skipped + needed > RING_WORDS) return false;
     if (skipped > 0) words[RING + position] = SKIP;
     const start = RING + ((position + skipped) & (RING_WORDS - 1));
     words[start] = fd;
@@ -56,7 +56,7 @@ export class QueryRing {
     const messageTo = (start + HEAD_WORDS) * 4;
     for (let index = 0; index < SOURCE_BYTES; index++) bytes[to + index] = sources[sourceAt + index] ?? 0;
     for (let index = 0; index < length; index++) bytes[messageTo + index] = input[at + index] ?? 0;
-    Atomics.store(words, WRITTEN, (written + skipped + needed) | 0);
+    Atomics.store(words, WRITE_POSITION, (written + skipped + needed) | 0);
     return true;
   }
 
@@ -69,8 +69,8 @@ export class QueryRing {
   *take(): Generator<DeferredQuery> {
     const words = this.#words;
     Atomics.store(words, WAKEUP, 0);
-    const end = Atomics.load(words, WRITTEN);
-    for (let taken = words[TAKEN] ?? 0; taken !== end; ) {
+    const end = Atomics.load(words, WRITE_POSITION);
+    for (let taken = words[READ_POSITION] ?? 0; taken !== end; ) {
       const position = taken & (RING_WORDS - 1);
       const start = RING + position;
       const fd = words[start] ?? SKIP;
@@ -81,8 +81,8 @@ export class QueryRing {
       const length = words[start + 1] ?? 0;
       const source = this.#copy(start + 2, SOURCE_BYTES);
       const message = this.#copy(start + HEAD_WORDS, length);
-      taken = (taken + wordsOf(length)) | 0;
-      Atomics.store(words, TAKEN, taken);
+      taken = (taken + countQueryWords(length)) | 0;
+      Atomics.store(words, READ_POSITION, taken);
       yield { fd, message, source };
     }
   }
@@ -94,6 +94,6 @@ export class QueryRing {
 }
 
 /** Returns the number of ring words needed for a query of `length` bytes. */
-function wordsOf(length: number): number {
+function countQueryWords(length: number): number {
   return HEAD_WORDS + ((length + 3) >>> 2);
 }

@@ -1,5 +1,5 @@
 import { EDNS_UDP_BYTES, FLAG, PLAIN_UDP_BYTES, TYPE } from "../codes.ts";
-import { flagsOf as questionFlags } from "../forward/question.ts";
+import { packQuestionFlags } from "../forward/question.ts";
 import {
   A_BYTES,
   AAAA_BYTES,
@@ -7,11 +7,11 @@ import {
   CONTROL,
   EMPTY,
   ENTRY_WORDS,
-  HASH_FACTOR,
-  HASH_START,
+  FNV_OFFSET_BASIS,
+  FNV_PRIME,
   KEY_TAIL_BYTES,
   LIFETIME_BITS,
-  MAX_USES,
+  MAX_HITS,
   OTHER_TYPES,
   REGION_WORDS,
   REMOVED,
@@ -59,21 +59,21 @@ export class Responder {
     if (!this.#chooseRecords(entry, u16(input, end))) return 0;
     const question = end + 4 - at;
     const base = out + question;
-    const limit = this.#limit();
+    const limit = this.#maxReplyBytes();
     const answers = Math.min(this.#count, Math.floor((limit - question) / this.#size));
     if (this.#count === 0 && this.#size > limit - question) return 0;
     // Copy the header and question. The flags and counts are overwritten below.
     for (let index = 0; index < question; index++) output[out + index] = input[at + index] ?? 0;
     const truncated = answers < this.#count ? FLAG.TC : 0;
-    const kept = u16(input, at + 2) & (FLAG.RD | FLAG.CD);
-    put16(output, out + 2, FLAG.QR | FLAG.AA | this.#recursion | truncated | kept);
+    const echoedFlags = u16(input, at + 2) & (FLAG.RD | FLAG.CD);
+    put16(output, out + 2, FLAG.QR | FLAG.AA | this.#recursion | truncated | echoedFlags);
     put16(output, out + 4, 1);
     put16(output, out + 6, answers);
     put16(output, out + 8, this.#count === 0 ? 1 : 0);
     put16(output, out + 10, this.#optSize === 0 ? 0 : 1);
     if (this.#count === 0) this.#copy(this.#from, this.#size, output, base);
     else this.#copyRotated(answers, u16(input, at), output, base);
-    return this.#withOpt(output, out, question + (this.#count === 0 ? this.#size : answers * this.#size));
+    return this.#appendOpt(output, out, question + (this.#count === 0 ? this.#size : answers * this.#size));
   }
 
   /** Strips the records from the last reply and sets TC so that the client retries over TCP. Returns the new length. */
@@ -82,7 +82,7 @@ export class Responder {
     output[out + 2] = (output[out + 2] ?? 0) | (FLAG.TC >> 8);
     for (let index = 6; index < HEADER; index++) output[out + index] = 0;
     output[out + 11] = this.#optSize === 0 ? 0 : 1;
-    return this.#withOpt(output, out, end);
+    return this.#appendOpt(output, out, end);
   }
 
   /**
@@ -134,20 +134,20 @@ export class Responder {
     if (entry === 0) return 0;
     const words = this.#words;
     const age = Math.max(0, Atomics.load(words, CONTROL.seconds) - (words[entry + 1] ?? 0));
-    const lived = words[entry + 2] ?? 0;
-    if (age >= (lived & LIFETIME_MASK)) return 0;
+    const lifetimeAndHits = words[entry + 2] ?? 0;
+    if (age >= (lifetimeAndHits & LIFETIME_MASK)) return 0;
     const fields = (entry + ENTRY_WORDS) * 4 + length + KEY_TAIL_BYTES;
     const bytes = this.#bytes;
     const size = u16(bytes, fields + ANSWER.body);
     const question = end + 4 - at;
-    const limit = this.#limit();
+    const limit = this.#maxReplyBytes();
     if (question + size > limit) return 0;
-    if (lived >>> LIFETIME_BITS < MAX_USES) words[entry + 2] = lived + (1 << LIFETIME_BITS);
+    if (lifetimeAndHits >>> LIFETIME_BITS < MAX_HITS) words[entry + 2] = lifetimeAndHits + (1 << LIFETIME_BITS);
     const ttls = u16(bytes, fields + ANSWER.ttls);
     for (let index = 0; index < question; index++) output[out + index] = input[at + index] ?? 0;
     const adFlag = (flags & FLAG.AD) !== 0 || (this.#optSize !== 0 && this.#dnssecOk !== 0) ? FLAG.AD : 0;
-    const own = u16(bytes, fields + ANSWER.flags) & (0xffff - FLAG.AD + adFlag);
-    put16(output, out + 2, own | (flags & (FLAG.RD | FLAG.CD)));
+    const cachedFlags = u16(bytes, fields + ANSWER.flags) & (0xffff - FLAG.AD + adFlag);
+    put16(output, out + 2, cachedFlags | (flags & (FLAG.RD | FLAG.CD)));
     put16(output, out + 4, 1);
     put16(output, out + 6, u16(bytes, fields + ANSWER.answers));
     put16(output, out + 8, u16(bytes, fields + ANSWER.authority));
@@ -155,7 +155,7 @@ export class Responder {
     const body = out + question;
     this.#copy(fields + ANSWER.bytes + 2 * ttls, size, output, body);
     if (age > 0) this.#ageTtls(fields + ANSWER.bytes, ttls, age, output, body);
-    return this.#withOpt(output, out, question + size);
+    return this.#appendOpt(output, out, question + size);
   }
 
   /** Appends the type and flags to the key and extends the hash. */
@@ -165,9 +165,9 @@ export class Responder {
     const at = this.#nameLength;
     name[at] = input[end] ?? 0;
     name[at + 1] = input[end + 1] ?? 0;
-    name[at + 2] = questionFlags(dnssecOk, (flags & FLAG.CD) !== 0);
+    name[at + 2] = packQuestionFlags(dnssecOk, (flags & FLAG.CD) !== 0);
     let hash = nameHash;
-    for (let index = at; index < at + KEY_TAIL_BYTES; index++) hash = Math.imul(hash ^ (name[index] ?? 0), HASH_FACTOR);
+    for (let index = at; index < at + KEY_TAIL_BYTES; index++) hash = Math.imul(hash ^ (name[index] ?? 0), FNV_PRIME);
     return hash;
   }
 
@@ -175,9 +175,9 @@ export class Responder {
     for (let index = 0; index < count; index++) {
       const at = body + u16(this.#bytes, offsets + 2 * index);
       const ttl = u16(output, at) * 65_536 + u16(output, at + 2);
-      const left = ttl > age ? ttl - age : 0;
-      put16(output, at, left >>> 16);
-      put16(output, at + 2, left & 0xffff);
+      const remainingTtl = ttl > age ? ttl - age : 0;
+      put16(output, at, remainingTtl >>> 16);
+      put16(output, at + 2, remainingTtl & 0xffff);
     }
   }
 
@@ -185,7 +185,7 @@ export class Responder {
   #readName(input: Uint8Array, start: number, end: number): number {
     const name = this.#name;
     this.#nameEnd = 0;
-    let hash = HASH_START;
+    let hash = FNV_OFFSET_BASIS;
     let offset = start;
     for (;;) {
       const size = input[offset] ?? 0;
@@ -194,7 +194,7 @@ export class Responder {
       for (let index = offset; index < next; index++) {
         const byte = LOWER[input[index] ?? 0] ?? 0;
         name[index - start] = byte;
-        hash = Math.imul(hash ^ byte, HASH_FACTOR);
+        hash = Math.imul(hash ^ byte, FNV_PRIME);
       }
       offset = next;
       if (size === 0) break;
@@ -224,11 +224,11 @@ export class Responder {
     for (let slot = hash & mask; ; slot = (slot + 1) & mask) {
       const entry = Atomics.load(words, first + slot * 2 + 1);
       if (entry === EMPTY) return 0;
-      if (entry !== REMOVED && words[first + slot * 2] === hash && this.#isName(entry, nameBytes)) return entry;
+      if (entry !== REMOVED && words[first + slot * 2] === hash && this.#matchesKey(entry, nameBytes)) return entry;
     }
   }
 
-  #isName(entry: number, nameBytes: number): boolean {
+  #matchesKey(entry: number, nameBytes: number): boolean {
     if (((this.#words[entry] ?? 0) & 0xffff) !== nameBytes) return false;
     const bytes = this.#bytes;
     const name = this.#name;
@@ -240,9 +240,9 @@ export class Responder {
   /** Copies `answers` of the selected records, rotated by query ID. */
   #copyRotated(answers: number, id: number, output: Uint8Array, to: number): void {
     const size = this.#size;
-    const turn = id % this.#count;
-    const first = Math.min(answers, this.#count - turn);
-    this.#copy(this.#from + turn * size, first * size, output, to);
+    const rotation = id % this.#count;
+    const first = Math.min(answers, this.#count - rotation);
+    this.#copy(this.#from + rotation * size, first * size, output, to);
     this.#copy(this.#from, (answers - first) * size, output, to + first * size);
   }
 
@@ -252,12 +252,12 @@ export class Responder {
   }
 
   /** Returns the maximum reply size, excluding the OPT record. */
-  #limit(): number {
+  #maxReplyBytes(): number {
     return this.#optSize === 0 ? PLAIN_UDP_BYTES : Math.min(this.#optSize, EDNS_UDP_BYTES) - OPT_BYTES;
   }
 
   /** Appends an OPT record if the query had one. Returns the total length. */
-  #withOpt(output: Uint8Array, out: number, length: number): number {
+  #appendOpt(output: Uint8Array, out: number, length: number): number {
     if (this.#optSize === 0) return length;
     const at = out + length;
     output[at] = 0;

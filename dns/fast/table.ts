@@ -4,8 +4,8 @@ import type { Question } from "../forward/question.ts";
 import type { Name } from "../name.ts";
 import { SIZE_CLASSES, sizeClass, wordsOfClass } from "../store/size-class.ts";
 import type { NameData } from "../zones.ts";
-import { answerBytes, answerKey, encodeAnswer } from "./answer-entry.ts";
-import { EntryMaker, sizeOfEntry, writeEntry } from "./entry.ts";
+import { answerBytes, encodeAnswer, encodeAnswerKey } from "./answer-entry.ts";
+import { EntryBuilder, sizeOfEntry, writeEntry } from "./entry.ts";
 import {
   A_BYTES,
   AAAA_BYTES,
@@ -14,8 +14,8 @@ import {
   CONTROL,
   EMPTY,
   ENTRY_WORDS,
-  HASH_FACTOR,
-  HASH_START,
+  FNV_OFFSET_BASIS,
+  FNV_PRIME,
   IDLE,
   LIFETIME_BITS,
   MAX_WORKERS,
@@ -26,7 +26,7 @@ import {
 const FIRST_SLOTS_LOG2 = 10;
 
 /** An unlinked block that a worker may still be reading. */
-interface Retired {
+interface RetiredBlock {
   readonly epoch: number;
   readonly offset: number;
   readonly words: number;
@@ -41,12 +41,12 @@ export class SharedTable implements AnswerTable {
   readonly memory: SharedArrayBuffer;
   readonly #words: Int32Array;
   readonly #bytes: Uint8Array;
-  readonly #entries = new EntryMaker((soa) => this.#shareSoa(soa));
+  readonly #entries = new EntryBuilder((soa) => this.#shareSoa(soa));
   /** SOA record offsets by content. Each zone has only a few distinct encodings, so the records are never freed. */
   readonly #soas = new Map<string, number>();
   /** Free blocks by size class. */
   readonly #free: number[][] = Array.from({ length: SIZE_CLASSES }, () => []);
-  #retired: Retired[] = [];
+  #retired: RetiredBlock[] = [];
   #end = ARENA;
   #live = 0;
   #used = 0;
@@ -79,34 +79,34 @@ export class SharedTable implements AnswerTable {
     const entry = data === undefined ? undefined : this.#entries.entryOf(name, data);
     const offset = entry === undefined ? undefined : this.#allocate(Math.ceil(sizeOfEntry(entry) / 4));
     if (entry !== undefined && offset !== undefined) writeEntry(entry, this.#words, this.#bytes, offset);
-    this.#refer(key, keyBytes, offset);
-    this.#collect();
+    this.#linkEntry(key, keyBytes, offset);
+    this.#reclaimRetiredBlocks();
   }
 
-  putAnswer(question: Question, answer: Answer, bornSeconds: number): void {
-    const key = answerKey(question);
-    const entry = key && encodeAnswer(key, question, answer, bornSeconds);
+  putAnswer(question: Question, answer: Answer, receivedAtSeconds: number): void {
+    const key = encodeAnswerKey(question);
+    const entry = key && encodeAnswer(key, question, answer, receivedAtSeconds);
     const offset = entry === undefined ? undefined : this.#store(entry);
     if (key === undefined) return;
-    this.#refer(key, key.length, offset);
-    this.#collect();
+    this.#linkEntry(key, key.length, offset);
+    this.#reclaimRetiredBlocks();
   }
 
   removeAnswer(question: Question): void {
-    const key = answerKey(question);
+    const key = encodeAnswerKey(question);
     if (key === undefined) return;
-    this.#refer(key, key.length, undefined);
-    this.#collect();
+    this.#linkEntry(key, key.length, undefined);
+    this.#reclaimRetiredBlocks();
   }
 
   takeUses(question: Question): number {
-    const key = answerKey(question);
+    const key = encodeAnswerKey(question);
     if (key === undefined) return 0;
-    const entry = this.#words[this.#slotOf(key, key.length, hashOf(key, key.length)) + 1] ?? EMPTY;
+    const entry = this.#words[this.#findSlot(key, key.length, hashKey(key, key.length)) + 1] ?? EMPTY;
     if (entry === EMPTY || entry === REMOVED) return 0;
-    const lived = this.#words[entry + 2] ?? 0;
-    this.#words[entry + 2] = lived & (2 ** LIFETIME_BITS - 1);
-    return lived >>> LIFETIME_BITS;
+    const lifetimeAndHits = this.#words[entry + 2] ?? 0;
+    this.#words[entry + 2] = lifetimeAndHits & (2 ** LIFETIME_BITS - 1);
+    return lifetimeAndHits >>> LIFETIME_BITS;
   }
 
   /** Publishes the monotonic time to the workers. */
@@ -130,12 +130,12 @@ export class SharedTable implements AnswerTable {
     return offset;
   }
 
-  #refer(key: Uint8Array, keyBytes: number, offset: number | undefined): void {
-    const hash = hashOf(key, keyBytes);
-    const slot = this.#slotOf(key, keyBytes, hash);
+  #linkEntry(key: Uint8Array, keyBytes: number, offset: number | undefined): void {
+    const hash = hashKey(key, keyBytes);
+    const slot = this.#findSlot(key, keyBytes, hash);
     const before = Atomics.load(this.#words, slot + 1);
     if (before === EMPTY && offset !== undefined && !this.#hasFreeSlots()) {
-      this.#free[sizeClass(this.#wordsOf(offset))]?.push(offset);
+      this.#free[sizeClass(this.#countEntryWords(offset))]?.push(offset);
       return;
     }
     if (offset === undefined) {
@@ -149,12 +149,12 @@ export class SharedTable implements AnswerTable {
       if (before === EMPTY) this.#used++;
       if (before === EMPTY || before === REMOVED) this.#live++;
     }
-    if (before !== EMPTY && before !== REMOVED) this.#retire(before, this.#wordsOf(before));
+    if (before !== EMPTY && before !== REMOVED) this.#retire(before, this.#countEntryWords(before));
     this.#growIfFull();
   }
 
   /** Returns the key's slot, or the first free slot if the key is absent. */
-  #slotOf(key: Uint8Array, keyBytes: number, hash: number): number {
+  #findSlot(key: Uint8Array, keyBytes: number, hash: number): number {
     const { first, mask } = this.#slots();
     let free: number | undefined;
     for (let index = hash & mask; ; index = (index + 1) & mask) {
@@ -177,10 +177,10 @@ export class SharedTable implements AnswerTable {
   #growIfFull(): void {
     const { first, log2, mask } = this.#slots();
     if (this.#used * 4 < (mask + 1) * 3) return;
-    const grown = this.#live * 2 > mask ? log2 + 1 : log2;
-    const region = this.#allocateSlots(grown);
+    const newLog2 = this.#live * 2 > mask ? log2 + 1 : log2;
+    const region = this.#allocateSlots(newLog2);
     if (region === undefined) return;
-    const newMask = 2 ** grown - 1;
+    const newMask = 2 ** newLog2 - 1;
     for (let index = 0; index <= mask; index++) {
       const entry = this.#words[first + index * 2 + 1] ?? 0;
       if (entry === EMPTY || entry === REMOVED) continue;
@@ -191,7 +191,7 @@ export class SharedTable implements AnswerTable {
       this.#words[region + to * 2 + 1] = entry;
     }
     this.#used = this.#live;
-    this.#setSlots(grown, region);
+    this.#setSlots(newLog2, region);
     this.#retire(first, (mask + 1) * 2);
   }
 
@@ -201,7 +201,7 @@ export class SharedTable implements AnswerTable {
     return this.#used * 8 < (mask + 1) * 7;
   }
 
-  #wordsOf(entry: number): number {
+  #countEntryWords(entry: number): number {
     const [head = 0, counts = 0] = this.#words.subarray(entry, entry + ENTRY_WORDS);
     const key = ENTRY_WORDS * 4 + (head & 0xffff);
     if ((head & ANSWER_ENTRY) !== 0) return Math.ceil((key + answerBytes(this.#bytes, entry * 4 + key)) / 4);
@@ -243,21 +243,21 @@ export class SharedTable implements AnswerTable {
     this.#retired.push({ epoch: Atomics.add(this.#words, CONTROL.epoch, 1), offset, words });
   }
 
-  #collect(): void {
+  #reclaimRetiredBlocks(): void {
     if (this.#retired.length < 64) return;
     let oldest = Number.POSITIVE_INFINITY;
     for (let worker = 0; worker < MAX_WORKERS; worker++) {
       const epoch = Atomics.load(this.#words, CONTROL.workers + worker);
       if (epoch !== IDLE) oldest = Math.min(oldest, epoch);
     }
-    const unread = this.#retired.filter(({ epoch }) => epoch < oldest);
-    for (const { offset, words } of unread) this.#free[sizeClass(words)]?.push(offset);
-    if (unread.length > 0) this.#retired = this.#retired.filter(({ epoch }) => epoch >= oldest);
+    const reclaimable = this.#retired.filter(({ epoch }) => epoch < oldest);
+    for (const { offset, words } of reclaimable) this.#free[sizeClass(words)]?.push(offset);
+    if (reclaimable.length > 0) this.#retired = this.#retired.filter(({ epoch }) => epoch >= oldest);
   }
 }
 
-function hashOf(key: Uint8Array, keyBytes: number): number {
-  let hash = HASH_START;
-  for (let index = 0; index < keyBytes; index++) hash = Math.imul(hash ^ (key[index] ?? 0), HASH_FACTOR);
+function hashKey(key: Uint8Array, keyBytes: number): number {
+  let hash = FNV_OFFSET_BASIS;
+  for (let index = 0; index < keyBytes; index++) hash = Math.imul(hash ^ (key[index] ?? 0), FNV_PRIME);
   return hash;
 }

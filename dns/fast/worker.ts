@@ -44,23 +44,23 @@ class QueryWorker {
   readonly #control: Int32Array;
   readonly #worker: number;
   readonly #responder: Responder;
-  readonly #handed: QueryRing;
+  readonly #deferredQueries: QueryRing;
   readonly #batch = new DatagramBatch(BATCH, SLOT_BYTES);
   readonly #poll = new DatagramPoll(MAX_SOCKETS);
-  readonly #limit = new RateLimit(crypto.getRandomValues(new Int32Array(1))[0] ?? 0);
+  readonly #rateLimit = new RateLimit(crypto.getRandomValues(new Int32Array(1))[0] ?? 0);
   #shouldPause = false;
 
   constructor({ memory, worker, recursion, handed }: WorkerStart) {
     this.#control = new Int32Array(memory);
     this.#worker = worker;
     this.#responder = new Responder(memory, recursion);
-    this.#handed = new QueryRing(handed);
+    this.#deferredQueries = new QueryRing(handed);
   }
 
   serve(): void {
     const { fds } = this.#poll;
     while (Atomics.load(this.#control, CONTROL.stop) === 0) {
-      this.#takeSockets();
+      this.#addNewSockets();
       // With a single socket, a blocking receive saves the poll call.
       if (fds.length === 1) this.#answerBatch(fds[0] ?? -1, true);
       else if (this.#poll.wait(POLL_INTERVAL_MS)) this.#answerReady();
@@ -68,12 +68,12 @@ class QueryWorker {
       this.#shouldPause = false;
     }
     // The sockets no longer receive queries. Answer the ones already queued.
-    this.#takeSockets();
+    this.#addNewSockets();
     for (const fd of fds) while (this.#answerBatch(fd, false) > 0);
   }
 
   /** Picks up new sockets. Sockets are never removed while workers run. */
-  #takeSockets(): void {
+  #addNewSockets(): void {
     const row = CONTROL.sockets + this.#worker * SOCKET_ROW;
     const count = Atomics.load(this.#control, row);
     while (this.#poll.fds.length < count) this.#poll.add(this.#control[row + 1 + this.#poll.fds.length] ?? -1);
@@ -89,12 +89,12 @@ class QueryWorker {
   #answerBatch(fd: number, wait: boolean): number {
     const batch = this.#batch;
     const received = batch.receive(fd, wait);
-    let isHanding = false;
+    let hasDeferred = false;
     Atomics.store(this.#control, CONTROL.workers + this.#worker, Atomics.load(this.#control, CONTROL.epoch));
     for (let index = 0; index < received; index++) {
       const reply = this.#respond(index);
       if (reply > 0) batch.reply(index, reply);
-      else if (batch.lengthOf(index) > 0) isHanding = this.#handOver(fd, index) || isHanding;
+      else if (batch.lengthOf(index) > 0) hasDeferred = this.#deferQuery(fd, index) || hasDeferred;
     }
     Atomics.store(this.#control, CONTROL.workers + this.#worker, IDLE);
     if (batch.nextReply > 0) {
@@ -103,7 +103,7 @@ class QueryWorker {
       if (received > PAUSE_THRESHOLD && received < BATCH && messages * 1.25 <= received) this.#shouldPause = true;
       Atomics.add(this.#control, CONTROL.answered + this.#worker, batch.nextReply);
     }
-    if (isHanding && this.#handed.requestWakeup()) notifyMainThread("handed");
+    if (hasDeferred && this.#deferredQueries.requestWakeup()) notifyMainThread("handed");
     return received;
   }
 
@@ -113,19 +113,19 @@ class QueryWorker {
     const out = this.#batch.offsetOf(nextReply);
     const reply = this.#responder.respond(input, this.#batch.offsetOf(index), this.#batch.lengthOf(index), output, out);
     if (reply <= LARGE_BYTES) return reply;
-    const allowed = this.#limit.allows(sources, this.#batch.sourceOffset(index), systemClock.monotonic());
+    const allowed = this.#rateLimit.allows(sources, this.#batch.sourceOffset(index), systemClock.monotonic());
     return allowed ? reply : this.#responder.truncate(output, out);
   }
 
   /** Queues a query for the main thread. If the queue is full, drops the query and returns false. */
-  #handOver(fd: number, index: number): boolean {
+  #deferQuery(fd: number, index: number): boolean {
     const control = this.#control;
     const batch = this.#batch;
     if (Atomics.load(control, CONTROL.waiting) >= MAX_WAITING) return false;
     Atomics.add(control, CONTROL.waiting, 1);
     const at = batch.offsetOf(index);
     const from = batch.sourceOffset(index);
-    if (this.#handed.put(fd, batch.input, at, batch.lengthOf(index), batch.sources, from)) return true;
+    if (this.#deferredQueries.put(fd, batch.input, at, batch.lengthOf(index), batch.sources, from)) return true;
     Atomics.sub(control, CONTROL.waiting, 1);
     return false;
   }

@@ -1,4 +1,4 @@
-import { closeDatagram, openDatagram, portOf, retireDatagram } from "../../kernel/datagram.ts";
+import { closeDatagram, openDatagram, readLocalPort, retireDatagram } from "../../kernel/datagram.ts";
 import type { Ip } from "../../lib/address.ts";
 import { systemClock } from "../../lib/clock.ts";
 import { CONTROL, IDLE, MAX_SOCKETS, POLL_INTERVAL_MS, SOCKET_ROW } from "./layout.ts";
@@ -58,8 +58,8 @@ export class Workers {
     try {
       for (let worker = 0; worker < this.#options.count; worker++) {
         const first = opened[0];
-        const asked = first === undefined ? port : portOf(first);
-        opened.push(openDatagram({ ip, port: asked, receiveBytes: RECEIVE_BYTES, waitMs: POLL_INTERVAL_MS }));
+        const requestedPort = first === undefined ? port : readLocalPort(first);
+        opened.push(openDatagram({ ip, port: requestedPort, receiveBytes: RECEIVE_BYTES, waitMs: POLL_INTERVAL_MS }));
       }
     } catch (error) {
       for (const fd of opened) closeDatagram(fd);
@@ -67,7 +67,7 @@ export class Workers {
     }
     for (const [worker, fd] of opened.entries()) this.#assignSocket(worker, fd);
     this.#sockets.push(...opened.map((fd) => ({ fd, ip })));
-    return portOf(opened[0] ?? -1);
+    return readLocalPort(opened[0] ?? -1);
   }
 
   /** Marks one deferred query as completed. */
@@ -105,14 +105,14 @@ export class Workers {
   #start(worker: number, onEnded: () => void): void {
     const { table, recursion, onHanded, onFailure } = this.#options;
     const thread = new Worker(WORKER);
-    const handed = new QueryRing();
-    const take = (): void => {
-      for (const query of handed.take()) onHanded(query);
+    const ring = new QueryRing();
+    const drainRing = (): void => {
+      for (const query of ring.take()) onHanded(query);
     };
     let problem = "the DNS worker thread exited";
     thread.addEventListener("message", ({ data }: MessageEvent<WorkerEvent>) => {
       if (data === "ended") onEnded();
-      else take();
+      else drainRing();
     });
     thread.addEventListener("error", ({ message }) => {
       problem = message;
@@ -120,13 +120,13 @@ export class Workers {
     thread.addEventListener("close", () => {
       if (Atomics.load(this.#control, CONTROL.stop) !== 0) return onEnded();
       onFailure(problem);
-      take();
+      drainRing();
       // A dead worker must not block memory reclamation.
       Atomics.store(this.#control, CONTROL.workers + worker, IDLE);
       // The sockets keep receiving queries, which the replacement thread will answer.
       systemClock.schedule(RESTART_MS, () => this.#start(worker, onEnded));
     });
-    const start: WorkerStart = { memory: table.memory, worker, recursion, handed: handed.memory };
+    const start: WorkerStart = { memory: table.memory, worker, recursion, handed: ring.memory };
     thread.postMessage(start);
     this.#threads.set(worker, thread);
   }

@@ -44,17 +44,19 @@ export interface LifetimeInput {
  * response (RFC 2308 section 5). Errors and negative responses without an SOA are not cacheable. TTLs of 2^31 or more
  * count as 0 (RFC 2181 section 8).
  */
-export function lifetimeOf({ rcode, message, answers, authority }: LifetimeInput): number {
+export function computeLifetime({ rcode, message, answers, authority }: LifetimeInput): number {
   if (rcode !== RCODE.NOERROR && rcode !== RCODE.NXDOMAIN) return 0;
-  const chain = Math.min(...answers.map(({ ttl }) => (ttl >= 2 ** 31 ? 0 : ttl)));
-  const found = rcode === RCODE.NOERROR && answers.some(({ type }) => type !== TYPE.CNAME && type !== TYPE.RRSIG);
-  if (found) return Math.min(chain, MAX_CACHE_SECONDS.positive);
+  const minAnswerTtl = Math.min(...answers.map(({ ttl }) => (ttl >= 2 ** 31 ? 0 : ttl)));
+  const isPositive = rcode === RCODE.NOERROR && answers.some(({ type }) => type !== TYPE.CNAME && type !== TYPE.RRSIG);
+  if (isPositive) return Math.min(minAnswerTtl, MAX_CACHE_SECONDS.positive);
   const soa = authority.find(({ type }) => type === TYPE.SOA);
-  return soa === undefined ? 0 : Math.min(chain, soa.ttl, minimumOf(message, soa), MAX_CACHE_SECONDS.negative);
+  return soa === undefined
+    ? 0
+    : Math.min(minAnswerTtl, soa.ttl, readSoaMinimum(message, soa), MAX_CACHE_SECONDS.negative);
 }
 
 /** Reads MINIMUM, the last field of a validated SOA record. */
-function minimumOf(message: Uint8Array, { end }: WireRecord): number {
+function readSoaMinimum(message: Uint8Array, { end }: WireRecord): number {
   return new DataView(message.buffer, message.byteOffset).getUint32(end - 4);
 }
 
@@ -86,21 +88,21 @@ export function relay(query: Query, answer: Answer, options: RelayOptions): Uint
   const opt = query.edns === undefined ? EMPTY : encodeOpt(query, { rcode: answer.rcode, extendedError });
   const start = HEADER_BYTES + query.question.length;
   const room = options.limit - start - opt.length;
-  let kept = records.length;
-  while (kept > 0 && (records[kept - 1]?.end ?? 0) > room) kept--;
-  const truncated = kept < answers + authority;
-  const length = records[kept - 1]?.end ?? 0;
+  let recordCount = records.length;
+  while (recordCount > 0 && (records[recordCount - 1]?.end ?? 0) > room) recordCount--;
+  const truncated = recordCount < answers + authority;
+  const length = records[recordCount - 1]?.end ?? 0;
   const message = new Uint8Array(start + length + opt.length);
   const view = new DataView(message.buffer);
   view.setUint16(0, query.id);
-  view.setUint16(2, flagsOf(query, answer) | (truncated ? FLAG.TC : 0));
+  view.setUint16(2, buildReplyFlags(query, answer) | (truncated ? FLAG.TC : 0));
   view.setUint16(4, 1);
-  view.setUint16(6, Math.min(kept, answers));
-  view.setUint16(8, Math.min(Math.max(0, kept - answers), authority));
-  view.setUint16(10, Math.max(0, kept - answers - authority) + (opt.length === 0 ? 0 : 1));
+  view.setUint16(6, Math.min(recordCount, answers));
+  view.setUint16(8, Math.min(Math.max(0, recordCount - answers), authority));
+  view.setUint16(10, Math.max(0, recordCount - answers - authority) + (opt.length === 0 ? 0 : 1));
   message.set(query.question, HEADER_BYTES);
   message.set(body.subarray(0, length), start);
-  for (const { ttlAt } of records.slice(0, kept)) {
+  for (const { ttlAt } of records.slice(0, recordCount)) {
     const ttl = view.getUint32(start + ttlAt);
     view.setUint32(start + ttlAt, options.ttl ?? Math.max(0, ttl - options.ageSeconds));
   }
@@ -111,7 +113,7 @@ export function relay(query: Query, answer: Answer, options: RelayOptions): Uint
 const EMPTY = new Uint8Array(0);
 
 /** Sets AD only if the query had AD or DO set (RFC 6840 section 5.8). */
-function flagsOf({ flags, edns }: Query, { rcode, authenticated }: Answer): number {
+function buildReplyFlags({ flags, edns }: Query, { rcode, authenticated }: Answer): number {
   const setAd = authenticated && (edns?.dnssecOk === true || (flags & FLAG.AD) !== 0);
   return FLAG.QR | FLAG.RA | (flags & (FLAG.RD | FLAG.CD)) | (setAd ? FLAG.AD : 0) | (rcode & 0xf);
 }

@@ -2,7 +2,7 @@ import type { Answer } from "./answer.ts";
 import { type Question, questionKey } from "./question.ts";
 
 /** Seconds to retain an expired response for upstream outages. RFC 8767 section 5 suggests one to three days. */
-const MAX_STALE = 86_400;
+const MAX_STALE_SECONDS = 86_400;
 /** Estimated overhead per entry for objects, keys and the shared table slot. */
 const ENTRY_BYTES = 700;
 const RECORD_BYTES = 64;
@@ -64,8 +64,8 @@ export class AnswerCache {
     if (cached === undefined) return undefined;
     const ageSeconds = now - cached.bornSeconds;
     const expired = ageSeconds >= cached.answer.lifetime;
-    if (ageSeconds >= cached.answer.lifetime + MAX_STALE) {
-      this.#forget(key, cached);
+    if (ageSeconds >= cached.answer.lifetime + MAX_STALE_SECONDS) {
+      this.#removeEntry(key, cached);
       return undefined;
     }
     cached.uses++;
@@ -76,7 +76,7 @@ export class AnswerCache {
   put(question: Question, answer: Answer, from: string, now: number): void {
     const key = questionKey(question);
     const before = this.#entries.get(key);
-    if (before !== undefined) this.#forget(key, before);
+    if (before !== undefined) this.#removeEntry(key, before);
     const bytes = ENTRY_BYTES + 2 * (answer.body.length + question.name.length) + RECORD_BYTES * answer.records.length;
     if (answer.lifetime === 0 || bytes > this.#limit) return;
     this.#entries.set(key, { question, answer, from, bornSeconds: now, bytes, uses: 0 });
@@ -93,8 +93,8 @@ export class AnswerCache {
     for (let second = this.#dueUntil ?? now; second <= now; second++) {
       for (const key of this.#dueAt.get(second) ?? []) {
         const cached = this.#entries.get(key);
-        if (cached === undefined || dueSecond(cached) > now) continue;
-        if (this.#usesOf(cached) >= PREFETCH.uses) due.push(cached.question);
+        if (cached === undefined || computePrefetchTime(cached) > now) continue;
+        if (this.#collectHits(cached) >= PREFETCH.uses) due.push(cached.question);
       }
       this.#dueAt.delete(second);
     }
@@ -103,7 +103,7 @@ export class AnswerCache {
   }
 
   clear(): void {
-    for (const [key, cached] of this.#entries) this.#forget(key, cached);
+    for (const [key, cached] of this.#entries) this.#removeEntry(key, cached);
     this.#dueAt.clear();
   }
 
@@ -117,7 +117,7 @@ export class AnswerCache {
     else keys.add(key);
   }
 
-  #usesOf(cached: CachedAnswer): number {
+  #collectHits(cached: CachedAnswer): number {
     cached.uses += this.#table.takeUses(cached.question);
     return cached.uses;
   }
@@ -125,24 +125,24 @@ export class AnswerCache {
   #evict(): void {
     for (const [key, cached] of this.#entries) {
       if (this.#bytes <= this.#limit) return;
-      if (this.#usesOf(cached) > 0) {
+      if (this.#collectHits(cached) > 0) {
         cached.uses = 0;
         this.#entries.delete(key);
         this.#entries.set(key, cached);
       } else {
-        this.#forget(key, cached);
+        this.#removeEntry(key, cached);
         this.#evicted++;
       }
     }
   }
 
-  #forget(key: string, cached: CachedAnswer): void {
+  #removeEntry(key: string, cached: CachedAnswer): void {
     this.#entries.delete(key);
     this.#bytes -= cached.bytes;
     this.#table.removeAnswer(cached.question);
   }
 }
 
-function dueSecond({ bornSeconds, answer }: CachedAnswer): number {
+function computePrefetchTime({ bornSeconds, answer }: CachedAnswer): number {
   return bornSeconds + Math.floor(answer.lifetime * PREFETCH.share);
 }

@@ -20,31 +20,31 @@ interface CachedFailure {
  * milliseconds.
  */
 export class FailureCache {
-  readonly #remembered = new Map<string, CachedFailure>();
+  readonly #entries = new Map<string, CachedFailure>();
 
   add(key: string, failure: Failure, now: number): void {
-    const before = this.#remembered.get(key);
+    const before = this.#entries.get(key);
     const pauseMs = before === undefined ? BACKOFF_MS.first : Math.min(before.pauseMs * 2, BACKOFF_MS.longest);
-    if (this.#remembered.size >= MAX_QUESTIONS) this.#remembered.clear();
-    this.#remembered.set(key, { failure, pauseMs, until: now + pauseMs });
+    if (this.#entries.size >= MAX_QUESTIONS) this.#entries.clear();
+    this.#entries.set(key, { failure, pauseMs, until: now + pauseMs });
   }
 
   /** Returns the cached failure, or undefined if the query may be retried. */
   recent(key: string, now: number): Failure | undefined {
-    const found = this.#remembered.get(key);
+    const found = this.#entries.get(key);
     return found !== undefined && now < found.until ? found.failure : undefined;
   }
 
   /** Returns true if the last attempt failed, even if the backoff has expired. */
   has(key: string): boolean {
-    return this.#remembered.has(key);
+    return this.#entries.has(key);
   }
 
   delete(key: string): void {
-    this.#remembered.delete(key);
+    this.#entries.delete(key);
   }
 
   clear(): void {
-    this.#remembered.clear();
+    this.#entries.clear();
   }
 }

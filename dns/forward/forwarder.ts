@@ -2,17 +2,17 @@ import type { Cancel, Clock } from "../../lib/clock.ts";
 import { Histogram } from "../../lib/histogram.ts";
 import type { Log } from "../../lib/log.ts";
 import { EXTENDED_ERROR, FLAG, RCODE, TYPE } from "../codes.ts";
-import { type Endpoint, endpointText } from "../endpoint.ts";
+import { type Endpoint, formatEndpoint } from "../endpoint.ts";
 import type { Query } from "../message.ts";
 import type { Name } from "../name.ts";
 import { type ExtendedError, emptyReply, type Reply } from "../reply.ts";
-import { limitOf, type Transport } from "../respond.ts";
+import { maxResponseBytes, type Transport } from "../respond.ts";
 import { type Answer, capTtls, type RelayOptions, relay } from "./answer.ts";
 import { AnswerCache, type AnswerTable, type CacheHit, type CacheStatus } from "./cache.ts";
 import { FailureCache } from "./failures.ts";
 import type { UpstreamNetwork } from "./network.ts";
 import { Probes } from "./probe.ts";
-import { type Question, questionKey, questionOf } from "./question.ts";
+import { type Question, questionKey, toQuestion } from "./question.ts";
 import { type ForwardZone, Routes, rejectSelfForwarding } from "./route.ts";
 import { Upstream, type UpstreamStatus } from "./upstream.ts";
 import { type QueryOutcome, queryUpstreams } from "./upstream-query.ts";
@@ -55,7 +55,7 @@ export interface ForwarderOptions {
 }
 
 /** Histogram bucket bounds in seconds, matching DC/OS. */
-const BOUNDS = [0.001, 0.005, 0.01, 0.05, 0.1, 0.5, 1, 5];
+const LATENCY_BUCKETS = [0.001, 0.005, 0.01, 0.05, 0.1, 0.5, 1, 5];
 
 /** Response times and failure count for a forward zone. */
 export interface ZoneTimes {
@@ -101,10 +101,10 @@ export class Forwarder implements Forwarding {
   readonly #deadlineMs: number;
   readonly #upstreams = new Map<string, Upstream>();
   readonly #probes: Probes;
-  readonly #flights = new Map<string, Promise<QueryOutcome>>();
+  readonly #inFlight = new Map<string, Promise<QueryOutcome>>();
   readonly #failures = new FailureCache();
   /** Time of the last warning about each upstream, in milliseconds. */
-  readonly #logged = new Map<string, number>();
+  readonly #lastWarningAt = new Map<string, number>();
   readonly #counters: Record<ForwardCounter, number> = {
     queries: 0,
     hits: 0,
@@ -116,8 +116,8 @@ export class Forwarder implements Forwarding {
   };
   #routes: Routes;
   #cache: AnswerCache;
-  #tick: Cancel = () => {};
-  #beats = 0;
+  #cancelTick: Cancel = () => {};
+  #tickCount = 0;
   #stopped = false;
 
   /** Throws a NetError `invalid` for an upstream that is this server itself. */
@@ -127,8 +127,8 @@ export class Forwarder implements Forwarding {
     this.#cache = new AnswerCache(options.cacheBytes, NO_TABLE);
     const { network, clock, random } = options;
     this.#probes = new Probes({ network, clock, random, onChange: this.#onChange });
-    this.#routes = this.#routesFor(options.zones);
-    this.#beat();
+    this.#routes = this.#configureRoutes(options.zones);
+    this.#scheduleTick();
   }
 
   publishTo(table: AnswerTable): void {
@@ -141,7 +141,7 @@ export class Forwarder implements Forwarding {
    */
   setZones(zones: readonly ForwardZone[]): void {
     if (JSON.stringify(comparableZones(zones)) === JSON.stringify(comparableZones(this.#routes.zones()))) return;
-    this.#routes = this.#routesFor(zones);
+    this.#routes = this.#configureRoutes(zones);
     this.#cache.clear();
     this.#failures.clear();
   }
@@ -162,37 +162,37 @@ export class Forwarder implements Forwarding {
   }
 
   async #answer(query: Query, transport: Transport): Promise<Uint8Array | Reply> {
-    const refusal = this.#refusalOf(query, transport);
+    const refusal = this.#checkForwardable(query, transport);
     if (refusal !== undefined) return refusal;
     const route = this.#routes.routeOf(query.name);
     if (route === undefined)
-      return refused(EXTENDED_ERROR.NOT_AUTHORITATIVE, "no upstream is configured for this name");
+      return buildRefusedReply(EXTENDED_ERROR.NOT_AUTHORITATIVE, "no upstream is configured for this name");
     this.#counters.queries++;
-    const question = questionOf(query);
-    const found = this.#cache.get(question, this.#seconds());
-    const give = (answer: Answer, options: Omit<RelayOptions, "limit">): Uint8Array =>
-      relay(query, answer, { limit: limitOf(query, transport), ...options });
-    if (found !== undefined && !found.expired) {
+    const question = toQuestion(query);
+    const cacheHit = this.#cache.get(question, this.#seconds());
+    const relayAnswer = (answer: Answer, options: Omit<RelayOptions, "limit">): Uint8Array =>
+      relay(query, answer, { limit: maxResponseBytes(query, transport), ...options });
+    if (cacheHit !== undefined && !cacheHit.expired) {
       this.#counters.hits++;
-      return give(found.cached.answer, { ageSeconds: found.ageSeconds });
+      return relayAnswer(cacheHit.cached.answer, { ageSeconds: cacheHit.ageSeconds });
     }
-    const asked = await this.#askUnlessStale(question, route, found);
-    if (asked !== undefined && asked !== "busy" && asked.outcome === "answer")
-      return give(asked.answer, { ageSeconds: 0 });
-    if (found !== undefined) return give(found.cached.answer, this.#staleOptions(found));
+    const result = await this.#queryWithStaleFallback(question, route, cacheHit);
+    if (result !== undefined && result !== "busy" && result.outcome === "answer")
+      return relayAnswer(result.answer, { ageSeconds: 0 });
+    if (cacheHit !== undefined) return relayAnswer(cacheHit.cached.answer, this.#prepareStaleReply(cacheHit));
     this.#counters.failed++;
-    if (asked === undefined || asked === "busy")
-      return servfail(EXTENDED_ERROR.NOT_READY, "too many concurrent queries");
-    const error = { code: EXTENDED_ERROR.NO_REACHABLE_AUTHORITY, text: asked.said };
-    if (asked.unwanted === undefined) return emptyReply(RCODE.SERVFAIL, error);
-    return give(asked.unwanted, { ageSeconds: 0, extendedError: asked.unwanted.extendedError ?? error });
+    if (result === undefined || result === "busy")
+      return buildServfailReply(EXTENDED_ERROR.NOT_READY, "too many concurrent queries");
+    const error = { code: EXTENDED_ERROR.NO_REACHABLE_AUTHORITY, text: result.said };
+    if (result.unwanted === undefined) return emptyReply(RCODE.SERVFAIL, error);
+    return relayAnswer(result.unwanted, { ageSeconds: 0, extendedError: result.unwanted.extendedError ?? error });
   }
 
   status(): ForwarderStatus {
     return {
       zones: this.#routes.zones().map((zone) => ({ zone: zone.zone, upstreams: this.#statusOf(zone) })),
       cache: this.#cache.status(),
-      flights: this.#flights.size,
+      flights: this.#inFlight.size,
       counters: { ...this.#counters },
     };
   }
@@ -202,19 +202,19 @@ export class Forwarder implements Forwarding {
     const route = this.#routes.routeOf(name);
     if (route === undefined) return undefined;
     const question = { name, type, dnssecOk: false, checkingDisabled: false };
-    const found = this.#cache.get(question, this.#seconds());
-    const kept = found && {
-      from: found.cached.from,
-      ageSeconds: found.ageSeconds,
-      lifetimeSeconds: found.cached.answer.lifetime,
-      expired: found.expired,
+    const cacheHit = this.#cache.get(question, this.#seconds());
+    const kept = cacheHit && {
+      from: cacheHit.cached.from,
+      ageSeconds: cacheHit.ageSeconds,
+      lifetimeSeconds: cacheHit.cached.answer.lifetime,
+      expired: cacheHit.expired,
     };
     return { zone: route.zone, upstreams: this.#statusOf(route), kept };
   }
 
   stop(): void {
     this.#stopped = true;
-    this.#tick();
+    this.#cancelTick();
     this.#probes.stop();
   }
 
@@ -222,11 +222,11 @@ export class Forwarder implements Forwarding {
    * Rejects looped probes, zone transfers, other meta types and queries without RD. ANY over UDP gets a truncated reply
    * because the response would be large (RFC 8482).
    */
-  #refusalOf({ name, type, flags }: Query, transport: Transport): Reply | undefined {
-    if (this.#probes.detectLoop(name)) return refused(EXTENDED_ERROR.PROHIBITED, "forwarding loop detected");
+  #checkForwardable({ name, type, flags }: Query, transport: Transport): Reply | undefined {
+    if (this.#probes.detectLoop(name)) return buildRefusedReply(EXTENDED_ERROR.PROHIBITED, "forwarding loop detected");
     if (type === TYPE.OPT || (type >= 128 && type <= 254))
-      return refused(EXTENDED_ERROR.NOT_SUPPORTED, "this query type is not forwarded");
-    if ((flags & FLAG.RD) === 0) return refused(EXTENDED_ERROR.NOT_AUTHORITATIVE, "recursion is not desired");
+      return buildRefusedReply(EXTENDED_ERROR.NOT_SUPPORTED, "this query type is not forwarded");
+    if ((flags & FLAG.RD) === 0) return buildRefusedReply(EXTENDED_ERROR.NOT_AUTHORITATIVE, "recursion is not desired");
     if (type === TYPE.ANY && transport === "udp") return { ...emptyReply(RCODE.NOERROR), truncated: true };
     return undefined;
   }
@@ -235,21 +235,21 @@ export class Forwarder implements Forwarding {
    * Queries the upstreams unless a recent failure is cached. If a stale response is available, waits only briefly, or
    * not at all if the previous attempt failed.
    */
-  async #askUnlessStale(
+  async #queryWithStaleFallback(
     question: Question,
     route: ForwardZone,
-    found: CacheHit | undefined,
+    cacheHit: CacheHit | undefined,
   ): Promise<QueryOutcome | "busy" | undefined> {
     const key = questionKey(question);
     const recent = this.#failures.recent(key, this.#options.clock.monotonic());
     if (recent !== undefined) return recent;
     const hadNoAnswer = this.#failures.has(key);
-    const asking = this.#queryOnce(question, route);
-    if (found === undefined) return await asking;
+    const pendingResult = this.#queryOnce(question, route);
+    if (cacheHit === undefined) return await pendingResult;
     if (hadNoAnswer) return undefined;
     const { promise, resolve } = Promise.withResolvers<undefined>();
     const cancel = this.#options.clock.schedule(STALE_AFTER_MS, () => resolve(undefined));
-    const first = await Promise.race([asking, promise]);
+    const first = await Promise.race([pendingResult, promise]);
     cancel();
     return first;
   }
@@ -257,62 +257,62 @@ export class Forwarder implements Forwarding {
   /** Merges identical concurrent queries into one upstream query. */
   #queryOnce(question: Question, route: ForwardZone): Promise<QueryOutcome> | "busy" {
     const key = questionKey(question);
-    const flying = this.#flights.get(key);
-    if (flying !== undefined) {
+    const existingQuery = this.#inFlight.get(key);
+    if (existingQuery !== undefined) {
       this.#counters.joined++;
-      return flying;
+      return existingQuery;
     }
-    if (this.#flights.size >= MAX_IN_FLIGHT || this.#stopped) return "busy";
+    if (this.#inFlight.size >= MAX_IN_FLIGHT || this.#stopped) return "busy";
     this.#counters.asked++;
     const { network, clock, random } = this.#options;
-    const flight = queryUpstreams(question, this.#upstreamsOf(route), {
+    const newQuery = queryUpstreams(question, this.#upstreamsOf(route), {
       network,
       clock,
       random,
       deadlineMs: this.#deadlineMs,
       onChange: this.#onChange,
-    }).then((answered) => {
-      const asked = withinLimit(answered, route);
-      this.#flights.delete(key);
-      this.#cacheOutcome(question, route, asked);
-      return asked;
+    }).then((uncappedResult) => {
+      const result = applyTtlCap(uncappedResult, route);
+      this.#inFlight.delete(key);
+      this.#cacheOutcome(question, route, result);
+      return result;
     });
-    this.#flights.set(key, flight);
-    return flight;
+    this.#inFlight.set(key, newQuery);
+    return newQuery;
   }
 
-  #cacheOutcome(question: Question, route: ForwardZone, asked: QueryOutcome): void {
+  #cacheOutcome(question: Question, route: ForwardZone, result: QueryOutcome): void {
     const now = this.#seconds();
     const key = questionKey(question);
-    if (asked.outcome === "failed") {
-      this.#failures.add(key, asked, this.#options.clock.monotonic());
-      this.#options.log.debug("nobody answered", { name: question.name, said: asked.said });
+    if (result.outcome === "failed") {
+      this.#failures.add(key, result, this.#options.clock.monotonic());
+      this.#options.log.debug("nobody answered", { name: question.name, said: result.said });
       return;
     }
     this.#failures.delete(key);
     // Do not cache the response if the forward zones changed in the meantime.
     if (this.#routes.routeOf(question.name) !== route) return;
-    this.#cache.put(question, asked.answer, endpointText(asked.upstream.endpoint), now);
+    this.#cache.put(question, result.answer, formatEndpoint(result.upstream.endpoint), now);
   }
 
-  #staleOptions({ cached, ageSeconds }: CacheHit): Omit<RelayOptions, "limit"> {
+  #prepareStaleReply({ cached, ageSeconds }: CacheHit): Omit<RelayOptions, "limit"> {
     this.#counters.stale++;
     const code = cached.answer.rcode === RCODE.NXDOMAIN ? EXTENDED_ERROR.STALE_NXDOMAIN : EXTENDED_ERROR.STALE_ANSWER;
     const text = `no upstream answers; cached from ${cached.from} ${ageSeconds} s ago with TTL ${cached.answer.lifetime} s`;
     return { ageSeconds, ttl: STALE_TTL, extendedError: { code, text } };
   }
 
-  #beat(): void {
-    this.#tick = this.#options.clock.schedule(1000, () => {
+  #scheduleTick(): void {
+    this.#cancelTick = this.#options.clock.schedule(1000, () => {
       for (const question of this.#cache.takeDue(this.#seconds())) {
         const route = this.#routes.routeOf(question.name);
         if (route === undefined) continue;
         this.#counters.prefetched++;
         void this.#queryOnce(question, route);
       }
-      this.#beats += 1;
-      if (this.#beats % PROBE_INTERVAL_SECONDS === 0) this.#probeHealthy();
-      this.#beat();
+      this.#tickCount += 1;
+      if (this.#tickCount % PROBE_INTERVAL_SECONDS === 0) this.#probeHealthy();
+      this.#scheduleTick();
     });
   }
 
@@ -324,13 +324,13 @@ export class Forwarder implements Forwarding {
     for (const upstream of this.#upstreams.values()) if (!upstream.isDown) this.#probes.probeNow(upstream);
   }
 
-  #routesFor(zones: readonly ForwardZone[]): Routes {
+  #configureRoutes(zones: readonly ForwardZone[]): Routes {
     rejectSelfForwarding(zones, this.#options.own);
     const routes = new Routes(zones);
     for (const { zone } of zones) {
-      if (!this.#times.has(zone)) this.#times.set(zone, { durations: new Histogram(BOUNDS), failures: 0 });
+      if (!this.#times.has(zone)) this.#times.set(zone, { durations: new Histogram(LATENCY_BUCKETS), failures: 0 });
     }
-    const wanted = new Map(zones.flatMap(({ upstreams }) => upstreams.map((each) => [endpointText(each), each])));
+    const wanted = new Map(zones.flatMap(({ upstreams }) => upstreams.map((each) => [formatEndpoint(each), each])));
     for (const [text, upstream] of this.#upstreams) {
       if (wanted.has(text)) continue;
       this.#probes.forget(upstream);
@@ -346,7 +346,7 @@ export class Forwarder implements Forwarding {
   }
 
   #upstreamsOf({ upstreams }: ForwardZone): Upstream[] {
-    return upstreams.flatMap((endpoint) => this.#upstreams.get(endpointText(endpoint)) ?? []);
+    return upstreams.flatMap((endpoint) => this.#upstreams.get(formatEndpoint(endpoint)) ?? []);
   }
 
   #statusOf(zone: ForwardZone): UpstreamStatus[] {
@@ -357,7 +357,7 @@ export class Forwarder implements Forwarding {
 
   readonly #onChange = (upstream: Upstream, up: boolean): void => {
     const { upstream: name, lastFailure } = upstream.status();
-    const log = this.#logFor(name);
+    const log = this.#selectLogger(name);
     if (up) {
       this.#failures.clear();
       log("upstream answers again", { upstream: name });
@@ -368,12 +368,12 @@ export class Forwarder implements Forwarding {
   };
 
   /** Rate-limits warnings so that a flapping upstream cannot flood the log. */
-  #logFor(upstream: string): Log["warn"] {
+  #selectLogger(upstream: string): Log["warn"] {
     const { log, clock } = this.#options;
     const now = clock.monotonic();
-    const soon = now < (this.#logged.get(upstream) ?? Number.NEGATIVE_INFINITY) + LOG_GAP_MS;
-    if (soon) return (event, fields) => log.debug(event, fields);
-    this.#logged.set(upstream, now);
+    const isRateLimited = now < (this.#lastWarningAt.get(upstream) ?? Number.NEGATIVE_INFINITY) + LOG_GAP_MS;
+    if (isRateLimited) return (event, fields) => log.debug(event, fields);
+    this.#lastWarningAt.set(upstream, now);
     return (event, fields) => log.warn(event, fields);
   }
 
@@ -384,22 +384,22 @@ export class Forwarder implements Forwarding {
 
 const NO_TABLE: AnswerTable = { putAnswer() {}, removeAnswer() {}, takeUses: () => 0 };
 
-function refused(code: number, text: string): Reply {
+function buildRefusedReply(code: number, text: string): Reply {
   return emptyReply(RCODE.REFUSED, { code, text });
 }
 
-function servfail(code: number, text: string): Reply {
+function buildServfailReply(code: number, text: string): Reply {
   const error: ExtendedError = { code, text };
   return emptyReply(RCODE.SERVFAIL, error);
 }
 
-function withinLimit(asked: QueryOutcome, { keptMost }: ForwardZone): QueryOutcome {
-  if (asked.outcome !== "answer" || keptMost === undefined) return asked;
-  return { ...asked, answer: capTtls(asked.answer, keptMost) };
+function applyTtlCap(result: QueryOutcome, { keptMost }: ForwardZone): QueryOutcome {
+  if (result.outcome !== "answer" || keptMost === undefined) return result;
+  return { ...result, answer: capTtls(result.answer, keptMost) };
 }
 
 function comparableZones(zones: readonly ForwardZone[]): unknown {
-  return zones.map(({ zone, upstreams }) => [zone, upstreams.map(endpointText)]);
+  return zones.map(({ zone, upstreams }) => [zone, upstreams.map(formatEndpoint)]);
 }
 
 function rcodeOf(reply: Uint8Array | Reply): number {

@@ -1,6 +1,6 @@
 /** Maximum attempts per query, in total and per upstream (RFC 9520 section 3.1). */
 const MAX_ATTEMPTS = 6;
-const ATTEMPTS_EACH = 3;
+const MAX_ATTEMPTS_PER_UPSTREAM = 3;
 /** Minimum delay before retransmitting to the same upstream. */
 const MIN_RETRY_MS = 250;
 
@@ -20,7 +20,7 @@ export class Hedge<T> {
   readonly #waitingFor = new Set<T>();
   readonly #sent = new Map<T, number>();
   readonly #deadline: number;
-  #asked = 0;
+  #attemptCount = 0;
   #dueAt: number;
 
   /** `candidates` are in order of preference. `deadline` is the time at which the query fails. */
@@ -33,13 +33,13 @@ export class Hedge<T> {
   /** Returns the upstream to query now, if any. */
   due(now: number): T | undefined {
     if (now < this.#dueAt || this.isOver(now)) return undefined;
-    const next = this.#next();
+    const next = this.#selectNextCandidate();
     if (next === undefined) return undefined;
-    const round = Math.floor(this.#asked / this.#candidates.length);
-    this.#asked++;
-    this.#count(next.upstream);
+    const round = Math.floor(this.#attemptCount / this.#candidates.length);
+    this.#attemptCount++;
+    this.#countAttempt(next.upstream);
     this.#waitingFor.add(next.upstream);
-    const again = this.#asked >= this.#usable().length;
+    const again = this.#attemptCount >= this.#usableCandidates().length;
     const wait = next.patienceMs * 2 ** round;
     this.#dueAt = now + (again ? Math.max(MIN_RETRY_MS, wait) : wait);
     return next.upstream;
@@ -47,9 +47,9 @@ export class Hedge<T> {
 
   /** Counts a retry with different query options. Returns false if the upstream has no attempts left. */
   again(upstream: T): boolean {
-    const may = this.#mayAsk(upstream);
-    if (may) this.#count(upstream);
-    return may;
+    const canRetry = this.#hasAttemptsLeft(upstream);
+    if (canRetry) this.#countAttempt(upstream);
+    return canRetry;
   }
 
   /** Excludes a failed upstream from this query and makes the next one due immediately. */
@@ -61,12 +61,12 @@ export class Hedge<T> {
 
   /** Returns true if the deadline has passed or no upstream can still respond. */
   isOver(now: number): boolean {
-    return now >= this.#deadline || (this.#waitingFor.size === 0 && this.#next() === undefined);
+    return now >= this.#deadline || (this.#waitingFor.size === 0 && this.#selectNextCandidate() === undefined);
   }
 
   /** Returns the time of the next attempt or the deadline, whichever is first. */
   wakeAt(): number {
-    return this.#next() === undefined ? this.#deadline : Math.min(this.#dueAt, this.#deadline);
+    return this.#selectNextCandidate() === undefined ? this.#deadline : Math.min(this.#dueAt, this.#deadline);
   }
 
   /** Returns the upstreams with outstanding requests. */
@@ -74,23 +74,23 @@ export class Hedge<T> {
     return [...this.#waitingFor];
   }
 
-  #next(): Candidate<T> | undefined {
-    const usable = this.#usable();
-    if (usable.length === 0 || this.#asked >= MAX_ATTEMPTS) return undefined;
-    const fresh = usable.find(({ upstream }) => !this.#waitingFor.has(upstream));
-    const open = usable.filter(({ upstream }) => this.#mayAsk(upstream));
-    return fresh ?? open[this.#asked % open.length];
+  #selectNextCandidate(): Candidate<T> | undefined {
+    const usable = this.#usableCandidates();
+    if (usable.length === 0 || this.#attemptCount >= MAX_ATTEMPTS) return undefined;
+    const untried = usable.find(({ upstream }) => !this.#waitingFor.has(upstream));
+    const retryable = usable.filter(({ upstream }) => this.#hasAttemptsLeft(upstream));
+    return untried ?? retryable[this.#attemptCount % retryable.length];
   }
 
-  #mayAsk(upstream: T): boolean {
-    return (this.#sent.get(upstream) ?? 0) < ATTEMPTS_EACH;
+  #hasAttemptsLeft(upstream: T): boolean {
+    return (this.#sent.get(upstream) ?? 0) < MAX_ATTEMPTS_PER_UPSTREAM;
   }
 
-  #count(upstream: T): void {
+  #countAttempt(upstream: T): void {
     this.#sent.set(upstream, (this.#sent.get(upstream) ?? 0) + 1);
   }
 
-  #usable(): readonly Candidate<T>[] {
+  #usableCandidates(): readonly Candidate<T>[] {
     return this.#candidates.filter(({ upstream }) => !this.#failed.has(upstream));
   }
 }

@@ -6,7 +6,7 @@ import { TCP_BYTES } from "../codes.ts";
 import type { Endpoint } from "../endpoint.ts";
 
 /** Callbacks for one exchange. They are never called synchronously and may fire repeatedly until cancellation. */
-export interface Replies {
+export interface ExchangeCallbacks {
   message(bytes: Uint8Array): void;
   /** Reports that no further response can arrive. `said` is the cause. */
   failed(said: string): void;
@@ -17,25 +17,25 @@ export interface Replies {
  * filters other senders (RFC 5452 section 9.2). The returned function cancels the exchange.
  */
 export interface UpstreamNetwork {
-  udp(to: Endpoint, message: Uint8Array, replies: Replies): Cancel;
-  tcp(to: Endpoint, message: Uint8Array, replies: Replies): Cancel;
+  udp(to: Endpoint, message: Uint8Array, callbacks: ExchangeCallbacks): Cancel;
+  tcp(to: Endpoint, message: Uint8Array, callbacks: ExchangeCallbacks): Cancel;
 }
 
 /** The transport that uses real sockets. */
 export const systemNetwork: UpstreamNetwork = { udp, tcp };
 
-function udp({ ip, port }: Endpoint, message: Uint8Array, replies: Replies): Cancel {
+function udp({ ip, port }: Endpoint, message: Uint8Array, callbacks: ExchangeCallbacks): Cancel {
   let ended = false;
   let close = (): void => {};
   const fail = (error: unknown): void => {
-    if (!ended) replies.failed(messageOf(error));
+    if (!ended) callbacks.failed(messageOf(error));
   };
   const socket = {
     data(_: unknown, bytes: Uint8Array) {
-      if (!ended) replies.message(Uint8Array.from(bytes));
+      if (!ended) callbacks.message(Uint8Array.from(bytes));
     },
     // A connected socket receives ICMP port unreachable errors.
-    error: (...given: readonly unknown[]) => fail(given.at(-1)),
+    error: (...args: readonly unknown[]) => fail(args.at(-1)),
   };
   // Bun opens an IPv4 socket unless the hostname is IPv6. Promise.try is needed because Bun throws synchronously if
   // there is no route.
@@ -54,12 +54,12 @@ function udp({ ip, port }: Endpoint, message: Uint8Array, replies: Replies): Can
   };
 }
 
-function tcp({ ip, port }: Endpoint, message: Uint8Array, replies: Replies): Cancel {
+function tcp({ ip, port }: Endpoint, message: Uint8Array, callbacks: ExchangeCallbacks): Cancel {
   let ended = false;
   let close = (): void => {};
   let received: Uint8Array = new Uint8Array(0);
   const fail = (said: string): void => {
-    if (!ended) replies.failed(said);
+    if (!ended) callbacks.failed(said);
   };
   const socket = {
     open(opened: Socket) {
@@ -70,9 +70,9 @@ function tcp({ ip, port }: Endpoint, message: Uint8Array, replies: Replies): Can
       received = Buffer.concat([received, bytes]);
       const length = ((received[0] ?? 0) << 8) | (received[1] ?? 0);
       if (received.length >= 2 && received.length >= length + 2) {
-        const whole = Uint8Array.from(received.subarray(2, length + 2));
+        const response = Uint8Array.from(received.subarray(2, length + 2));
         received = received.subarray(length + 2);
-        replies.message(whole);
+        callbacks.message(response);
       } else if (received.length > TCP_BYTES + 2) fail("sent an oversized response");
     },
     close: () => fail("closed the connection"),

@@ -8,9 +8,9 @@ import { validateResponse } from "./validate.ts";
 
 /** Domain for probe queries. `.test` is reserved (RFC 6761 section 6.2). */
 const PROBE_ZONE: Name = "loop.dcos-net.test";
-const GOOD: ReadonlySet<number> = new Set([RCODE.NOERROR, RCODE.NXDOMAIN]);
+const DEFINITIVE_RCODES: ReadonlySet<number> = new Set([RCODE.NOERROR, RCODE.NXDOMAIN]);
 /** Probe timeout. */
-const PROBE_MS = 2000;
+const PROBE_TIMEOUT_MS = 2000;
 /**
  * If an upstream's first probe is slower than this limit, the probe is repeated once. The event loop is busy while the
  * agent starts, which can make a fast upstream appear slow.
@@ -35,7 +35,7 @@ interface Probe {
 /** Queries upstreams for random nonexistent names to detect recovery and forwarding loops. */
 export class Probes {
   readonly #options: ProbeOptions;
-  readonly #open = new Map<Name, Probe>();
+  readonly #pending = new Map<Name, Probe>();
   readonly #cancels = new Map<Upstream, Cancel>();
 
   constructor(options: ProbeOptions) {
@@ -53,38 +53,39 @@ export class Probes {
   probeNow(upstream: Upstream, isRepeat = false): void {
     const { network, clock, random, onChange } = this.#options;
     this.forget(upstream);
-    const name: Name = `${digits(random)}${digits(random)}.${PROBE_ZONE}`;
+    const name: Name = `${generateRandomHex(random)}${generateRandomHex(random)}.${PROBE_ZONE}`;
     const probe: Probe = { upstream, looped: false };
-    this.#open.set(name, probe);
+    this.#pending.set(name, probe);
     const question = { name, type: TYPE.A, dnssecOk: false, checkingDisabled: false };
     const sent = writeQuestion(question, upstream.featuresAt(clock.monotonic()), random);
-    const began = clock.monotonic();
+    const startedAt = clock.monotonic();
     const end = (): void => {
       stop();
       cancel();
-      this.#open.delete(name);
+      this.#pending.delete(name);
       this.#cancels.delete(upstream);
     };
-    const again = (): void => {
+    const retryLater = (): void => {
       end();
       this.scheduleProbe(upstream);
     };
-    const cancel = clock.schedule(PROBE_MS, () => {
-      if (upstream.failed(clock.monotonic(), "timeout", `no answer in ${PROBE_MS} ms`)) onChange(upstream, false);
-      again();
+    const cancel = clock.schedule(PROBE_TIMEOUT_MS, () => {
+      if (upstream.failed(clock.monotonic(), "timeout", `no answer in ${PROBE_TIMEOUT_MS} ms`))
+        onChange(upstream, false);
+      retryLater();
     });
     const stop = network.udp(upstream.endpoint, sent.message, {
       message: (bytes) => {
-        const judged = validateResponse(bytes, sent, true);
-        if (judged.verdict === "not-ours") return;
-        if (judged.verdict === "answer")
-          upstream.recordHijacking(judged.answer.rcode === RCODE.NOERROR && judged.answer.answers > 0);
+        const validation = validateResponse(bytes, sent, true);
+        if (validation.verdict === "not-ours") return;
+        if (validation.verdict === "answer")
+          upstream.recordHijacking(validation.answer.rcode === RCODE.NOERROR && validation.answer.answers > 0);
         // A looping upstream counts as recovered only when it resolves the probe.
-        const resolves = judged.verdict === "answer" && GOOD.has(judged.answer.rcode);
-        if (probe.looped || (upstream.isLooping && !resolves)) again();
+        const resolves = validation.verdict === "answer" && DEFINITIVE_RCODES.has(validation.answer.rcode);
+        if (probe.looped || (upstream.isLooping && !resolves)) retryLater();
         else {
           end();
-          const latencyMs = clock.monotonic() - began;
+          const latencyMs = clock.monotonic() - startedAt;
           const isFirst = !isRepeat && !upstream.isDown && upstream.status().latencyMs === undefined;
           if (isFirst && latencyMs > MAX_TRUSTED_FIRST_LATENCY_MS) this.probeNow(upstream, true);
           else if (upstream.answered(latencyMs)) onChange(upstream, true);
@@ -92,7 +93,7 @@ export class Probes {
       },
       failed: (said) => {
         if (upstream.failed(clock.monotonic(), "unreachable", said)) onChange(upstream, false);
-        again();
+        retryLater();
       },
     });
     this.#cancels.set(upstream, end);
@@ -100,7 +101,7 @@ export class Probes {
 
   /** Returns true if the name belongs to a pending probe, and marks that probe's upstream as looping. */
   detectLoop(name: Name): boolean {
-    const probe = this.#open.get(name);
+    const probe = this.#pending.get(name);
     if (probe === undefined) return false;
     if (!probe.looped) {
       const { clock, onChange } = this.#options;
@@ -123,7 +124,7 @@ export class Probes {
   }
 }
 
-function digits(random: () => number): string {
+function generateRandomHex(random: () => number): string {
   return Math.floor(random() * 2 ** 32)
     .toString(16)
     .padStart(8, "0");

@@ -1,6 +1,6 @@
 import { CLASS, EDNS_UDP_BYTES, FLAG, TYPE } from "../codes.ts";
 import type { Query } from "../message.ts";
-import { type Name, nameBytes } from "../name.ts";
+import { encodeName, type Name } from "../name.ts";
 
 /** The query fields that are forwarded upstream. Together they form the cache key. */
 export interface Question {
@@ -12,16 +12,16 @@ export interface Question {
   readonly checkingDisabled: boolean;
 }
 
-export function questionOf({ name, type, flags, edns }: Query): Question {
+export function toQuestion({ name, type, flags, edns }: Query): Question {
   return { name, type, dnssecOk: edns?.dnssecOk === true, checkingDisabled: (flags & FLAG.CD) !== 0 };
 }
 
 export function questionKey({ name, type, dnssecOk, checkingDisabled }: Question): string {
-  return `${name} ${type} ${flagsOf(dnssecOk, checkingDisabled)}`;
+  return `${name} ${type} ${packQuestionFlags(dnssecOk, checkingDisabled)}`;
 }
 
 /** Packs DO and CD into one number, which is also part of the shared table key. */
-export function flagsOf(dnssecOk: boolean, checkingDisabled: boolean): number {
+export function packQuestionFlags(dnssecOk: boolean, checkingDisabled: boolean): number {
   return (dnssecOk ? 1 : 0) | (checkingDisabled ? 2 : 0);
 }
 
@@ -48,10 +48,10 @@ export function writeQuestion(
   { edns, mixedCase }: QueryFeatures,
   random: () => number,
 ): SentQuestion {
-  const plain = nameBytes(question.name) ?? new Uint8Array(1);
+  const plain = encodeName(question.name) ?? new Uint8Array(1);
   const name = mixedCase ? mixCase(plain, random) : plain;
   const section = Uint8Array.from([...name, question.type >> 8, question.type & 0xff, 0, CLASS.IN]);
-  const opt = edns ? optRecord(question.dnssecOk) : [];
+  const opt = edns ? encodeOptRecord(question.dnssecOk) : [];
   const id = Math.floor(random() * 65_536);
   // Setting AD requests the DNSSEC validation result (RFC 6840 section 5.7).
   const flags = FLAG.RD | FLAG.AD | (question.checkingDisabled ? FLAG.CD : 0);
@@ -61,16 +61,16 @@ export function writeQuestion(
 
 function mixCase(name: Uint8Array, random: () => number): Uint8Array {
   let bits = 0;
-  let left = 0;
+  let bitsLeft = 0;
   return name.map((byte) => {
     const letter = (byte | 0x20) >= 0x61 && (byte | 0x20) <= 0x7a;
     if (!letter) return byte;
-    if (left-- === 0) [bits, left] = [Math.floor(random() * 2 ** 24), 23];
+    if (bitsLeft-- === 0) [bits, bitsLeft] = [Math.floor(random() * 2 ** 24), 23];
     bits >>>= 1;
     return (bits & 1) === 0 ? byte : byte ^ 0x20;
   });
 }
 
-function optRecord(dnssecOk: boolean): number[] {
+function encodeOptRecord(dnssecOk: boolean): number[] {
   return [0, 0, TYPE.OPT, EDNS_UDP_BYTES >> 8, EDNS_UDP_BYTES & 0xff, 0, 0, dnssecOk ? 0x80 : 0, 0, 0, 0];
 }

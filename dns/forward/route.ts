@@ -1,5 +1,5 @@
 import { NetError } from "../../lib/error.ts";
-import { type Endpoint, endpointText, tryParseUpstream } from "../endpoint.ts";
+import { type Endpoint, formatEndpoint, tryParseUpstream } from "../endpoint.ts";
 import { type Name, parentOf, parseName } from "../name.ts";
 
 /** Maximum number of upstreams per zone. */
@@ -23,8 +23,8 @@ export function tryParseForwardZone(text: string): ForwardZone | undefined {
   const zone = parseName(name);
   const words = list.split(",").filter(Boolean);
   const upstreams = words.flatMap((word) => tryParseUpstream(word) ?? []);
-  const isWhole = zone !== undefined && words.length > 0 && upstreams.length === words.length;
-  return isWhole ? { zone, upstreams } : undefined;
+  const isValid = zone !== undefined && words.length > 0 && upstreams.length === words.length;
+  return isValid ? { zone, upstreams } : undefined;
 }
 
 /** Selects the forward zone for a name by longest suffix match. */
@@ -60,12 +60,12 @@ export class Routes {
  * with wildcard addresses expanded.
  */
 export function rejectSelfForwarding(zones: readonly ForwardZone[], own: readonly Endpoint[]): void {
-  const mine = new Set(own.map(endpointText));
+  const localEndpoints = new Set(own.map(formatEndpoint));
   for (const { zone, upstreams } of zones) {
-    const looping = upstreams.find((upstream) => mine.has(endpointText(upstream)));
+    const looping = upstreams.find((upstream) => localEndpoints.has(formatEndpoint(upstream)));
     if (looping === undefined) continue;
     throw new NetError("invalid", {
-      tried: `forward ${zone === "" ? "external names" : `zone ${zone}`} to ${endpointText(looping)}`,
+      tried: `forward ${zone === "" ? "external names" : `zone ${zone}`} to ${formatEndpoint(looping)}`,
       said: "this server itself listens on that address, which would create a forwarding loop",
       remedy: "use your network's resolver as the upstream",
     });

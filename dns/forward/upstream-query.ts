@@ -1,6 +1,6 @@
 import type { Cancel, Clock } from "../../lib/clock.ts";
-import { RCODE, rcodeText } from "../codes.ts";
-import { endpointText } from "../endpoint.ts";
+import { formatRcode, RCODE } from "../codes.ts";
+import { formatEndpoint } from "../endpoint.ts";
 import type { Answer } from "./answer.ts";
 import { Hedge } from "./hedge.ts";
 import type { UpstreamNetwork } from "./network.ts";
@@ -50,9 +50,9 @@ class UpstreamQuery {
   readonly #result = Promise.withResolvers<QueryOutcome>();
   readonly #errors = new Map<Upstream, string>();
   readonly #upstreams: readonly Upstream[];
-  #unwanted: Answer | undefined;
+  #errorResponse: Answer | undefined;
   #settled = false;
-  #wake: Cancel = () => {};
+  #cancelTimer: Cancel = () => {};
 
   constructor(question: Question, upstreams: readonly Upstream[], options: QueryOptions) {
     const { clock, random, deadlineMs } = options;
@@ -79,29 +79,29 @@ class UpstreamQuery {
     for (;;) {
       const upstream = this.#hedge.due(clock.monotonic());
       if (upstream === undefined) break;
-      this.#overUdp(upstream);
+      this.#sendUdp(upstream);
     }
     const now = clock.monotonic();
     if (this.#hedge.isOver(now)) {
-      this.#settle({ outcome: "failed", unwanted: this.#unwanted, said: this.#describeFailures() });
+      this.#settle({ outcome: "failed", unwanted: this.#errorResponse, said: this.#describeFailures() });
       return;
     }
-    this.#wake();
-    this.#wake = clock.schedule(Math.max(1, this.#hedge.wakeAt() - now), () => this.#step());
+    this.#cancelTimer();
+    this.#cancelTimer = clock.schedule(Math.max(1, this.#hedge.wakeAt() - now), () => this.#step());
   }
 
-  #overUdp(upstream: Upstream, wanted: Partial<QueryFeatures> = {}): void {
+  #sendUdp(upstream: Upstream, overrides: Partial<QueryFeatures> = {}): void {
     const { clock, random } = this.#options;
-    const features = { ...upstream.featuresAt(clock.monotonic()), ...wanted };
+    const features = { ...upstream.featuresAt(clock.monotonic()), ...overrides };
     const sent = writeQuestion(this.#question, features, random);
     this.#exchange(upstream, "udp", sent, (message, latencyMs) => {
-      const judged = validateResponse(message, sent, true);
-      if (judged.verdict === "not-ours") return false;
-      if (judged.verdict === "answer") this.#handleUdpResponse(upstream, features, judged.answer, latencyMs);
-      else if (judged.verdict === "garbage") this.#recordFailure(upstream, "garbage", "sent a malformed response");
+      const validation = validateResponse(message, sent, true);
+      if (validation.verdict === "not-ours") return false;
+      if (validation.verdict === "answer") this.#handleUdpResponse(upstream, features, validation.answer, latencyMs);
+      else if (validation.verdict === "garbage") this.#recordFailure(upstream, "garbage", "sent a malformed response");
       else {
         this.#recordSuccess(upstream, latencyMs);
-        if (!this.#settled) this.#overTcp(upstream, sent, judged.verdict === "case");
+        if (!this.#settled) this.#sendTcp(upstream, sent, validation.verdict === "case");
       }
       return true;
     });
@@ -111,15 +111,15 @@ class UpstreamQuery {
    * Retries over TCP, which resists spoofing. `hasCaseMismatch` means that the UDP response changed the question's
    * letter case. If TCP then fails too, case randomization is disabled for the upstream.
    */
-  #overTcp(upstream: Upstream, sent: SentQuestion, hasCaseMismatch: boolean): void {
+  #sendTcp(upstream: Upstream, sent: SentQuestion, hasCaseMismatch: boolean): void {
     const onFailure = hasCaseMismatch ? () => this.#retryLowercase(upstream) : undefined;
     this.#exchange(
       upstream,
       "tcp",
       sent,
       (message, latencyMs) => {
-        const judged = validateResponse(message, sent, false);
-        if (judged.verdict === "answer") this.#take(upstream, judged.answer, latencyMs);
+        const validation = validateResponse(message, sent, false);
+        if (validation.verdict === "answer") this.#handleAnswer(upstream, validation.answer, latencyMs);
         else this.#recordFailure(upstream, "garbage", "sent a malformed response over TCP");
         return true;
       },
@@ -135,14 +135,14 @@ class UpstreamQuery {
       this.#retry(upstream);
     } else if (mixedCase && !hasRecords && DEFINITIVE_RCODES.has(answer.rcode) && !upstream.hasReadMixedCase) {
       // Some servers match names case-sensitively.
-      if (!this.#settled && this.#hedge.again(upstream)) this.#overUdp(upstream, { mixedCase: false });
-      else this.#take(upstream, answer, latencyMs);
+      if (!this.#settled && this.#hedge.again(upstream)) this.#sendUdp(upstream, { mixedCase: false });
+      else this.#handleAnswer(upstream, answer, latencyMs);
     } else {
       const now = this.#options.clock.monotonic();
       if (hasRecords && mixedCase) upstream.readMixedCase();
       // The lowercase retry found records that the mixed-case query did not.
       else if (hasRecords && upstream.featuresAt(now).mixedCase) upstream.disableMixedCase(now);
-      this.#take(upstream, answer, latencyMs);
+      this.#handleAnswer(upstream, answer, latencyMs);
     }
   }
 
@@ -153,7 +153,7 @@ class UpstreamQuery {
 
   #retry(upstream: Upstream): void {
     if (this.#settled) return;
-    if (this.#hedge.again(upstream)) this.#overUdp(upstream);
+    if (this.#hedge.again(upstream)) this.#sendUdp(upstream);
     else this.#recordFailure(upstream, "garbage", "sent no usable response");
   }
 
@@ -163,49 +163,49 @@ class UpstreamQuery {
    */
   #exchange(
     upstream: Upstream,
-    over: "udp" | "tcp",
+    transport: "udp" | "tcp",
     sent: SentQuestion,
     onMessage: (message: Uint8Array, latencyMs: number) => boolean,
     onFailure?: () => void,
   ): void {
     const { clock, network } = this.#options;
-    const began = clock.monotonic();
+    const startedAt = clock.monotonic();
     let mismatched = 0;
     upstream.asked();
-    const stop = network[over](upstream.endpoint, sent.message, {
+    const stop = network[transport](upstream.endpoint, sent.message, {
       message: (bytes) => {
-        if (onMessage(bytes, clock.monotonic() - began)) end();
+        if (onMessage(bytes, clock.monotonic() - startedAt)) end();
         else if (++mismatched >= MAX_MISMATCHED) fail("garbage", `sent ${mismatched} mismatched responses`);
       },
-      failed: (said) => fail("unreachable", said),
+      failed: (cause) => fail("unreachable", cause),
     });
     // A TCP retry may start when the deadline has already been reached.
-    const cancel = clock.schedule(Math.max(1, this.#deadline - began), () =>
-      fail("timeout", `no answer in ${Math.round(this.#deadline - began)} ms`),
+    const cancel = clock.schedule(Math.max(1, this.#deadline - startedAt), () =>
+      fail("timeout", `no answer in ${Math.round(this.#deadline - startedAt)} ms`),
     );
     const end = (): void => {
       cancel();
       stop();
     };
-    const fail = (reason: UpstreamFailure, said: string): void => {
+    const fail = (reason: UpstreamFailure, cause: string): void => {
       end();
-      if (onFailure === undefined) this.#recordFailure(upstream, reason, said);
+      if (onFailure === undefined) this.#recordFailure(upstream, reason, cause);
       else onFailure();
     };
   }
 
-  #take(upstream: Upstream, answer: Answer, latencyMs: number): void {
+  #handleAnswer(upstream: Upstream, answer: Answer, latencyMs: number): void {
     const { rcode } = answer;
     if (DEFINITIVE_RCODES.has(rcode)) {
       this.#recordSuccess(upstream, latencyMs);
       this.#settle({ outcome: "answer", answer, upstream });
     } else {
-      this.#unwanted ??= answer;
+      this.#errorResponse ??= answer;
       const text = answer.extendedError === undefined ? "" : ` (${answer.extendedError.text})`;
       this.#recordFailure(
         upstream,
         rcode === RCODE.SERVFAIL ? "servfail" : "refused",
-        `answered ${rcodeText(rcode)}${text}`,
+        `answered ${formatRcode(rcode)}${text}`,
       );
     }
   }
@@ -214,31 +214,32 @@ class UpstreamQuery {
     if (upstream.answered(latencyMs)) this.#options.onChange(upstream, true);
   }
 
-  #recordFailure(upstream: Upstream, reason: UpstreamFailure, said: string): void {
+  #recordFailure(upstream: Upstream, reason: UpstreamFailure, cause: string): void {
     const { clock, onChange } = this.#options;
     const now = clock.monotonic();
-    if (upstream.failed(now, reason, said)) onChange(upstream, false);
-    this.#errors.set(upstream, said);
+    if (upstream.failed(now, reason, cause)) onChange(upstream, false);
+    this.#errors.set(upstream, cause);
     if (this.#settled) return;
     this.#hedge.lost(upstream, now);
     this.#step();
   }
 
-  #settle(asked: QueryOutcome): void {
+  #settle(result: QueryOutcome): void {
     if (this.#settled) return;
     this.#settled = true;
-    this.#wake();
-    this.#result.resolve(asked);
+    this.#cancelTimer();
+    this.#result.resolve(result);
   }
 
   #describeFailures(): string {
     const all = this.#upstreams.map(
-      (upstream) => `${endpointText(upstream.endpoint)} ${this.#errors.get(upstream) ?? reasonOf(upstream)}`,
+      (upstream) =>
+        `${formatEndpoint(upstream.endpoint)} ${this.#errors.get(upstream) ?? explainMissingResponse(upstream)}`,
     );
     return all.join("; ");
   }
 }
 
-function reasonOf(upstream: Upstream): string {
+function explainMissingResponse(upstream: Upstream): string {
   return upstream.isLooping ? "has a forwarding loop" : "did not answer in time";
 }

@@ -1,18 +1,18 @@
-import { type Endpoint, endpointText } from "../endpoint.ts";
+import { type Endpoint, formatEndpoint } from "../endpoint.ts";
 import type { QueryFeatures } from "./question.ts";
 
 /** Number of consecutive failures after which an upstream is marked down. */
 const DOWN_AFTER = 3;
 /** Initial and maximum interval between probes of a failed upstream. */
-const PROBE_MS = { first: 1000, longest: 30_000 } as const;
+const PROBE_BACKOFF_MS = { first: 1000, longest: 30_000 } as const;
 /** Half-life of the failure penalty. */
 const HALF_LIFE_MS = 10_000;
 /** Penalty added to the expected latency for each failure. */
-const FAILURE_MS = 200;
+const FAILURE_PENALTY_MS = 200;
 /** How long EDNS or case randomization stays disabled for an upstream that does not support it. */
-const PLAIN_MS = 900_000;
+const FEATURE_DISABLE_MS = 900_000;
 /** Assumed latency before the first response. */
-const UNKNOWN_MS = 50;
+const INITIAL_LATENCY_MS = 50;
 /** Bounds on the delay before a hedged request goes to the next upstream. */
 const HEDGE_DELAY_MS = { least: 15, most: 400 } as const;
 
@@ -43,45 +43,45 @@ export type UpstreamFailure = "timeout" | "unreachable" | "garbage" | "servfail"
  */
 export class Upstream {
   readonly endpoint: Endpoint;
-  #smoothed: number | undefined;
+  #smoothedLatencyMs: number | undefined;
   #deviation = 0;
   #penalty = 0;
   #penaltyAt = 0;
-  #failedInRow = 0;
+  #consecutiveFailures = 0;
   #looping = false;
-  #backoff: number = PROBE_MS.first;
-  #asked = 0;
-  #answered = 0;
+  #backoff: number = PROBE_BACKOFF_MS.first;
+  #queryCount = 0;
+  #responseCount = 0;
   readonly #failures = new Map<UpstreamFailure, number>();
   #lastFailure: string | undefined;
-  #invents = false;
-  #plainUntil = Number.NEGATIVE_INFINITY;
-  #lowerUntil = Number.NEGATIVE_INFINITY;
-  #readsMixedCase = false;
+  #hijacksNxdomain = false;
+  #ednsDisabledUntil = Number.NEGATIVE_INFINITY;
+  #mixedCaseDisabledUntil = Number.NEGATIVE_INFINITY;
+  #supportsMixedCase = false;
 
   constructor(endpoint: Endpoint) {
     this.endpoint = endpoint;
   }
 
   asked(): void {
-    this.#asked++;
+    this.#queryCount++;
   }
 
   /** Records a response, smoothing latency as in RFC 6298 section 2. Returns true if the upstream just recovered. */
   answered(latencyMs: number): boolean {
-    this.#answered++;
-    if (this.#smoothed === undefined) {
-      this.#smoothed = latencyMs;
+    this.#responseCount++;
+    if (this.#smoothedLatencyMs === undefined) {
+      this.#smoothedLatencyMs = latencyMs;
       this.#deviation = latencyMs / 2;
     } else {
-      this.#deviation += (Math.abs(latencyMs - this.#smoothed) - this.#deviation) / 4;
-      this.#smoothed += (latencyMs - this.#smoothed) / 8;
+      this.#deviation += (Math.abs(latencyMs - this.#smoothedLatencyMs) - this.#deviation) / 4;
+      this.#smoothedLatencyMs += (latencyMs - this.#smoothedLatencyMs) / 8;
     }
     const recovered = this.isDown;
-    this.#failedInRow = 0;
+    this.#consecutiveFailures = 0;
     this.#penalty = 0;
     this.#looping = false;
-    this.#backoff = PROBE_MS.first;
+    this.#backoff = PROBE_BACKOFF_MS.first;
     return recovered;
   }
 
@@ -89,50 +89,50 @@ export class Upstream {
    * Records a failure. Returns true if the upstream just went down. SERVFAIL and REFUSED only lower its priority, since
    * they prove that it is reachable.
    */
-  failed(now: number, reason: UpstreamFailure, said: string): boolean {
-    const before = this.isDown;
+  failed(now: number, reason: UpstreamFailure, cause: string): boolean {
+    const wasDown = this.isDown;
     this.#failures.set(reason, (this.#failures.get(reason) ?? 0) + 1);
-    this.#lastFailure = said;
-    this.#penalty = this.#penaltyOf(now) + 1;
+    this.#lastFailure = cause;
+    this.#penalty = this.#computePenalty(now) + 1;
     this.#penaltyAt = now;
     if (reason === "loop") this.#looping = true;
-    if (reason !== "servfail" && reason !== "refused") this.#failedInRow++;
-    return !before && this.isDown;
+    if (reason !== "servfail" && reason !== "refused") this.#consecutiveFailures++;
+    return !wasDown && this.isDown;
   }
 
   /** Returns the query features currently enabled for this upstream. */
   featuresAt(now: number): QueryFeatures {
-    return { edns: now >= this.#plainUntil, mixedCase: now >= this.#lowerUntil };
+    return { edns: now >= this.#ednsDisabledUntil, mixedCase: now >= this.#mixedCaseDisabledUntil };
   }
 
   /** Disables EDNS (RFC 6891 section 7). This is temporary because the server may be upgraded. */
   disableEdns(now: number): void {
-    this.#plainUntil = now + PLAIN_MS;
+    this.#ednsDisabledUntil = now + FEATURE_DISABLE_MS;
   }
 
   /** True once a mixed-case query has succeeded. Until then, NXDOMAIN may be caused by case-sensitive matching. */
   get hasReadMixedCase(): boolean {
-    return this.#readsMixedCase;
+    return this.#supportsMixedCase;
   }
 
   /** Records that a mixed-case query succeeded. */
   readMixedCase(): void {
-    this.#readsMixedCase = true;
+    this.#supportsMixedCase = true;
   }
 
   /** Temporarily disables case randomization for an upstream that is case-sensitive or does not preserve case. */
   disableMixedCase(now: number): void {
-    this.#lowerUntil = now + PLAIN_MS;
-    this.#readsMixedCase = false;
+    this.#mixedCaseDisabledUntil = now + FEATURE_DISABLE_MS;
+    this.#supportsMixedCase = false;
   }
 
   get isDown(): boolean {
-    return this.#looping || this.#failedInRow >= DOWN_AFTER;
+    return this.#looping || this.#consecutiveFailures >= DOWN_AFTER;
   }
 
   /** Records whether the upstream returned records for a nonexistent name. */
-  recordHijacking(invents: boolean): void {
-    this.#invents = invents;
+  recordHijacking(hijacksNxdomain: boolean): void {
+    this.#hijacksNxdomain = hijacksNxdomain;
   }
 
   /** True while the upstream forwards queries back to this server. */
@@ -143,36 +143,36 @@ export class Upstream {
   /** Returns the delay before the next probe and doubles the backoff. */
   nextProbeMs(): number {
     const wait = this.#backoff;
-    this.#backoff = Math.min(this.#backoff * 2, PROBE_MS.longest);
+    this.#backoff = Math.min(this.#backoff * 2, PROBE_BACKOFF_MS.longest);
     return wait;
   }
 
   /** Returns the ranking cost: expected latency plus the failure penalty, in milliseconds. */
   costAt(now: number): number {
-    return (this.#smoothed ?? UNKNOWN_MS) + this.#penaltyOf(now) * FAILURE_MS;
+    return (this.#smoothedLatencyMs ?? INITIAL_LATENCY_MS) + this.#computePenalty(now) * FAILURE_PENALTY_MS;
   }
 
   /** Returns the hedge delay, within which nearly all of this upstream's responses arrive. */
   patienceMs(): number {
-    const usual = (this.#smoothed ?? UNKNOWN_MS) + 4 * this.#deviation;
-    return Math.min(HEDGE_DELAY_MS.most, Math.max(HEDGE_DELAY_MS.least, usual));
+    const delayMs = (this.#smoothedLatencyMs ?? INITIAL_LATENCY_MS) + 4 * this.#deviation;
+    return Math.min(HEDGE_DELAY_MS.most, Math.max(HEDGE_DELAY_MS.least, delayMs));
   }
 
   status(): UpstreamStatus {
-    const known = this.#answered + this.#failedInRow > 0;
+    const known = this.#responseCount + this.#consecutiveFailures > 0;
     return {
-      upstream: endpointText(this.endpoint),
+      upstream: formatEndpoint(this.endpoint),
       health: this.#looping ? "loop" : this.isDown ? "down" : known ? "good" : "unknown",
-      latencyMs: this.#smoothed,
-      asked: this.#asked,
-      answered: this.#answered,
+      latencyMs: this.#smoothedLatencyMs,
+      asked: this.#queryCount,
+      answered: this.#responseCount,
       failures: Object.fromEntries(this.#failures),
       lastFailure: this.#lastFailure,
-      invents: this.#invents,
+      invents: this.#hijacksNxdomain,
     };
   }
 
-  #penaltyOf(now: number): number {
+  #computePenalty(now: number): number {
     return this.#penalty * 2 ** ((this.#penaltyAt - now) / HALF_LIFE_MS);
   }
 }

@@ -2,7 +2,7 @@ import { CLASS, FLAG, OPTION, RCODE, TYPE } from "../codes.ts";
 import { HEADER_BYTES, readRecord, u16, type WireRecord } from "../message.ts";
 import { readName } from "../name.ts";
 import type { ExtendedError } from "../reply.ts";
-import { type Answer, type AnswerRecord, lifetimeOf } from "./answer.ts";
+import { type Answer, type AnswerRecord, computeLifetime } from "./answer.ts";
 import type { SentQuestion } from "./question.ts";
 
 /**
@@ -31,10 +31,10 @@ export function validateResponse(message: Uint8Array, sent: SentQuestion, overUd
   if (message.length < HEADER_BYTES || u16(message, 0) !== sent.id) return NOT_OURS;
   const flags = u16(message, 2);
   if ((flags & FLAG.QR) === 0 || (flags & OPCODE) !== 0) return NOT_OURS;
-  if (u16(message, 4) !== 1) return withoutQuestion(message, flags);
-  const same = compareQuestion(message, sent.question);
-  if (same === "other") return NOT_OURS;
-  if (overUdp && same === "case") return { verdict: "case" };
+  if (u16(message, 4) !== 1) return validateWithoutQuestion(message, flags);
+  const comparison = compareQuestion(message, sent.question);
+  if (comparison === "other") return NOT_OURS;
+  if (overUdp && comparison === "case") return { verdict: "case" };
   if (overUdp && (flags & FLAG.TC) !== 0) return { verdict: "truncated" };
   const answer = readAnswer(message, HEADER_BYTES + sent.question.length);
   return answer === undefined ? GARBAGE : { verdict: "answer", answer };
@@ -48,27 +48,27 @@ const GARBAGE: ValidationResult = { verdict: "garbage" };
  * Some servers omit the question when they reject a query. Only the port and ID can be checked then, so only error
  * codes are accepted.
  */
-function withoutQuestion(message: Uint8Array, flags: number): ValidationResult {
+function validateWithoutQuestion(message: Uint8Array, flags: number): ValidationResult {
   const rcode = flags & 0xf;
   if (u16(message, 4) !== 0 || (rcode !== RCODE.FORMERR && rcode !== RCODE.NOTIMP && rcode !== RCODE.REFUSED))
     return NOT_OURS;
-  const nothing = { authenticated: false, answers: 0, authority: 0, additional: 0, body: EMPTY, records: [] };
-  return { verdict: "answer", answer: { ...nothing, rcode, lifetime: 0, extendedError: undefined } };
+  const emptyAnswer = { authenticated: false, answers: 0, authority: 0, additional: 0, body: EMPTY, records: [] };
+  return { verdict: "answer", answer: { ...emptyAnswer, rcode, lifetime: 0, extendedError: undefined } };
 }
 
 const EMPTY = new Uint8Array(0);
 
 /** Names are case-insensitive, but an exact match proves that the sender saw the query. */
 function compareQuestion(message: Uint8Array, question: Uint8Array): "same" | "case" | "other" {
-  let same: "same" | "case" = "same";
+  let comparison: "same" | "case" = "same";
   const nameEnd = question.length - 4;
   for (const [index, byte] of question.entries()) {
-    const theirs = message[HEADER_BYTES + index];
-    if (theirs === byte) continue;
-    if (index >= nameEnd || theirs === undefined || lower(theirs) !== lower(byte)) return "other";
-    same = "case";
+    const receivedByte = message[HEADER_BYTES + index];
+    if (receivedByte === byte) continue;
+    if (index >= nameEnd || receivedByte === undefined || lower(receivedByte) !== lower(byte)) return "other";
+    comparison = "case";
   }
-  return same;
+  return comparison;
 }
 
 /**
@@ -83,17 +83,17 @@ function readAnswer(source: Uint8Array, start: number): Answer | undefined {
   if (total > MAX_RECORDS) return undefined;
   const records: (AnswerRecord & { readonly wire: WireRecord })[] = [];
   // Marks bytes that may be rewritten when relaying: the header and each record's fixed fields.
-  const changing = new Uint8Array(message.length).fill(1, 0, HEADER_BYTES);
+  const rewrittenBytes = new Uint8Array(message.length).fill(1, 0, HEADER_BYTES);
   let offset = start;
   let opt: WireRecord | undefined;
   for (let index = 0; index < total; index++) {
     const wire = readRecord(message, offset);
-    if (wire === undefined || !survivesRewrite(message, offset, changing)) return undefined;
-    changing.fill(1, wire.ttlAt - 4, wire.dataAt);
+    if (wire === undefined || !survivesRewrite(message, offset, rewrittenBytes)) return undefined;
+    rewrittenBytes.fill(1, wire.ttlAt - 4, wire.dataAt);
     if (wire.type === TYPE.OPT) {
       if (opt !== undefined || wire.name !== "" || index < answers + authority) return undefined;
       opt = wire;
-    } else if (wire.class !== CLASS.IN || !hasGoodNames(message, wire, changing)) return undefined;
+    } else if (wire.class !== CLASS.IN || !hasValidData(message, wire, rewrittenBytes)) return undefined;
     else if (opt === undefined) {
       lowerOwner(message, offset);
       records.push({ wire, ttlAt: wire.ttlAt - start, end: wire.end - start });
@@ -112,18 +112,18 @@ function readAnswer(source: Uint8Array, start: number): Answer | undefined {
     additional: records.length - answers - authority,
     body: message.slice(start, start + (records.at(-1)?.end ?? 0)),
     records: records.map(({ ttlAt, end }) => ({ ttlAt, end })),
-    lifetime: lifetimeOf({
+    lifetime: computeLifetime({
       rcode,
       message,
       answers: wires.slice(0, answers),
       authority: wires.slice(answers, answers + authority),
     }),
-    extendedError: opt === undefined ? undefined : extendedErrorIn(message, opt),
+    extendedError: opt === undefined ? undefined : readExtendedError(message, opt),
   };
 }
 
 /** Types whose data may contain compressed names (RFC 3597 section 4), with the byte counts around the names. */
-const NAMES_IN: ReadonlyMap<number, { readonly before: number; readonly names: number; readonly after: number }> =
+const NAME_LAYOUTS: ReadonlyMap<number, { readonly before: number; readonly names: number; readonly after: number }> =
   new Map([
     [TYPE.NS, { before: 0, names: 1, after: 0 }],
     [TYPE.CNAME, { before: 0, names: 1, after: 0 }],
@@ -138,26 +138,26 @@ const ADDRESS_BYTES: ReadonlyMap<number, number> = new Map([
   [TYPE.AAAA, 16],
 ]);
 
-function hasGoodNames(message: Uint8Array, { type, dataAt, end }: WireRecord, changing: Uint8Array): boolean {
+function hasValidData(message: Uint8Array, { type, dataAt, end }: WireRecord, rewrittenBytes: Uint8Array): boolean {
   const bytes = ADDRESS_BYTES.get(type);
   if (bytes !== undefined) return end - dataAt === bytes;
-  const form = NAMES_IN.get(type);
+  const form = NAME_LAYOUTS.get(type);
   if (form === undefined) return true;
   let offset = dataAt + form.before;
   for (let index = 0; index < form.names; index++) {
     const read = readName(message, offset);
-    if (read === undefined || !survivesRewrite(message, offset, changing)) return false;
+    if (read === undefined || !survivesRewrite(message, offset, rewrittenBytes)) return false;
     offset = read.end;
   }
   return offset + form.after === end;
 }
 
 /** Checks that a parsed name does not use any rewritten byte. A compression pointer can target any offset. */
-function survivesRewrite(message: Uint8Array, start: number, changing: Uint8Array): boolean {
+function survivesRewrite(message: Uint8Array, start: number, rewrittenBytes: Uint8Array): boolean {
   for (let offset = start; ; ) {
     const size = message[offset] ?? 0;
     const end = size >= 0xc0 ? offset + 1 : offset + size;
-    for (let index = offset; index <= end; index++) if (changing[index] === 1) return false;
+    for (let index = offset; index <= end; index++) if (rewrittenBytes[index] === 1) return false;
     if (size === 0) return true;
     offset = size >= 0xc0 ? u16(message, offset) & 0x3fff : end + 1;
   }
@@ -173,7 +173,7 @@ function lowerOwner(message: Uint8Array, start: number): void {
   }
 }
 
-function extendedErrorIn(message: Uint8Array, { dataAt, end }: WireRecord): ExtendedError | undefined {
+function readExtendedError(message: Uint8Array, { dataAt, end }: WireRecord): ExtendedError | undefined {
   for (let offset = dataAt; offset + 4 <= end; offset += 4 + u16(message, offset + 2)) {
     const [next, length] = [offset + 4, u16(message, offset + 2)];
     if (u16(message, offset) !== OPTION.EXTENDED_ERROR || length < 2 || next + length > end) continue;

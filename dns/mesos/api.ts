@@ -1,4 +1,4 @@
-import { withoutPasswords } from "../../lib/zookeeper-url.ts";
+import { redactPasswords } from "../../lib/zookeeper-url.ts";
 import { type MesosDnsConfig, redactConfig } from "./config.ts";
 import type { MesosRecord, MesosRecords, TaskRecords } from "./records.ts";
 
@@ -26,7 +26,7 @@ export interface ApiReply {
 }
 
 /** Clients may use this URL to identify the service. */
-const UPSTREAM = "https://github.com/mesosphere/mesos-dns";
+const MESOS_DNS_URL = "https://github.com/mesosphere/mesos-dns";
 
 /** Implements the Mesos-DNS HTTP API (its docs/http.md) without I/O. An unknown name returns one blank element. */
 export class MesosDnsApi {
@@ -42,27 +42,28 @@ export class MesosDnsApi {
     const [, version, kind = "", name, rest, ...more] = path.split("/");
     if (version !== "v1" || more.length > 0) return NOT_FOUND;
     const ports = kind === "hosts" && rest === "ports";
-    const shown = name === undefined ? this.#whole(kind) : this.#named(kind, decoded(name), rest);
-    if (shown === undefined && !ports) return NOT_FOUND;
-    if (method !== "GET") return plain(405, "405: Method Not Allowed");
-    if (ports) return plain(501, "To be implemented...");
-    if (!acceptsJson(accept)) return plain(406, "406: Not Acceptable");
-    return { status: 200, type: "application/json", body: `${JSON.stringify(shown, undefined, 2)}\n` };
+    const resource =
+      name === undefined ? this.#getResource(kind) : this.#getNamedResource(kind, decodePathSegment(name), rest);
+    if (resource === undefined && !ports) return NOT_FOUND;
+    if (method !== "GET") return buildTextReply(405, "405: Method Not Allowed");
+    if (ports) return buildTextReply(501, "To be implemented...");
+    if (!acceptsJson(accept)) return buildTextReply(406, "406: Not Acceptable");
+    return { status: 200, type: "application/json", body: `${JSON.stringify(resource, undefined, 2)}\n` };
   }
 
-  #whole(kind: string): unknown {
+  #getResource(kind: string): unknown {
     const { config, made, serial, version } = this.#state();
-    if (kind === "version") return { Service: "Mesos-DNS", URL: UPSTREAM, Version: version };
-    if (kind === "config") return { ...redactConfig(config), Zk: withoutPasswords(config.Zk) };
+    if (kind === "version") return { Service: "Mesos-DNS", URL: MESOS_DNS_URL, Version: version };
+    if (kind === "config") return { ...redactConfig(config), Zk: redactPasswords(config.Zk) };
     if (!config.EnumerationOn) return undefined;
-    if (kind === "enumerate") return enumeration(made?.tasks ?? []);
-    return kind === "axfr" ? transfer(config, made?.records ?? [], serial) : undefined;
+    if (kind === "enumerate") return buildEnumeration(made?.tasks ?? []);
+    return kind === "axfr" ? buildZoneTransfer(config, made?.records ?? [], serial) : undefined;
   }
 
-  #named(kind: string, name: string, rest: string | undefined): unknown {
+  #getNamedResource(kind: string, name: string, rest: string | undefined): unknown {
     if (rest !== undefined || name === "") return undefined;
-    if (kind === "hosts") return this.#hosts(name);
-    return kind === "services" ? this.#services(name) : undefined;
+    if (kind === "hosts") return this.#lookUpHosts(name);
+    return kind === "services" ? this.#lookUpServices(name) : undefined;
   }
 
   #find(rtype: MesosRecord["rtype"], name: string): readonly MesosRecord[] {
@@ -74,23 +75,23 @@ export class MesosDnsApi {
     return this.#index.records.get(`${rtype} ${name}`) ?? [];
   }
 
-  #addresses(name: string): readonly MesosRecord[] {
+  #findAddresses(name: string): readonly MesosRecord[] {
     return [...this.#find("A", name), ...this.#find("AAAA", name)];
   }
 
-  #hosts(asked: string): unknown {
-    const name = canonical(asked);
-    const found = this.#addresses(name).map(({ host }) => ({ host: name, ip: host }));
+  #lookUpHosts(requestedName: string): unknown {
+    const name = normalizeName(requestedName);
+    const found = this.#findAddresses(name).map(({ host }) => ({ host: name, ip: host }));
     return found.length > 0 ? found : [{ host: "", ip: "" }];
   }
 
-  #services(asked: string): unknown {
-    const found = this.#find("SRV", canonical(asked)).flatMap(({ host: target }) => {
+  #lookUpServices(requestedName: string): unknown {
+    const found = this.#find("SRV", normalizeName(requestedName)).flatMap(({ host: target }) => {
       const colon = target.lastIndexOf(":");
       const [host, port] = [target.slice(0, colon), target.slice(colon + 1)];
       const addresses = [this.#find("A", host)[0], this.#find("AAAA", host)[0]];
       return addresses.flatMap((address) =>
-        address === undefined ? [] : [{ service: asked, host, ip: address.host, port }],
+        address === undefined ? [] : [{ service: requestedName, host, ip: address.host, port }],
       );
     });
     return found.length > 0 ? found : [{ service: "", host: "", ip: "", port: "" }];
@@ -98,12 +99,12 @@ export class MesosDnsApi {
 }
 
 /** Returns the lowercase, fully qualified name with `.*` removed. */
-function canonical(asked: string): string {
-  return `${asked.toLowerCase().replaceAll(".*", "").replace(/\.$/, "")}.`;
+function normalizeName(requestedName: string): string {
+  return `${requestedName.toLowerCase().replaceAll(".*", "").replace(/\.$/, "")}.`;
 }
 
 /** Percent-decodes a path segment. Returns malformed input unchanged. */
-function decoded(text: string): string {
+function decodePathSegment(text: string): string {
   try {
     return decodeURIComponent(text);
   } catch {
@@ -111,7 +112,7 @@ function decoded(text: string): string {
   }
 }
 
-function enumeration(tasks: readonly TaskRecords[]): unknown {
+function buildEnumeration(tasks: readonly TaskRecords[]): unknown {
   const byFramework = Map.groupBy(tasks, ({ framework }) => framework);
   const frameworks = [...byFramework].map(([name, of]) => ({
     tasks: of.map(({ name, id, records }) => ({ name, id, records })),
@@ -120,7 +121,7 @@ function enumeration(tasks: readonly TaskRecords[]): unknown {
   return { frameworks };
 }
 
-function transfer(config: MesosDnsConfig, records: readonly MesosRecord[], serial: number): unknown {
+function buildZoneTransfer(config: MesosDnsConfig, records: readonly MesosRecord[], serial: number): unknown {
   const of = (rtype: MesosRecord["rtype"]): Record<string, string[]> => {
     const names = Map.groupBy(
       records.filter((record) => record.rtype === rtype),
@@ -143,8 +144,8 @@ function acceptsJson(accept: string): boolean {
   return accept === "" || /(?:^|[\s,])(?:application\/(?:json|\*)|\*\/\*)/.test(accept);
 }
 
-const NOT_FOUND = plain(404, "404: Page Not Found");
+const NOT_FOUND = buildTextReply(404, "404: Page Not Found");
 
-function plain(status: number, body: string): ApiReply {
+function buildTextReply(status: number, body: string): ApiReply {
   return { status, type: "text/plain; charset=utf-8", body: `${body}\n` };
 }

@@ -112,11 +112,11 @@ const SOURCES: readonly string[] = ["host", "docker", "mesos", "netinfo"];
  */
 export function readMesosDnsConfig(content: Uint8Array | string, file: string, start: number): MesosDnsConfig {
   const problems: string[] = [];
-  const given = openFile(content, file, problems);
+  const fileEntries = parseEntries(content, file, problems);
   const config = Object.fromEntries(
     Object.entries(DEFAULTS).map(([key, fallback]) => {
-      const { value, positionOf } = given.get(key.toLowerCase()) ?? {};
-      const accepted = value === undefined || value === null ? fallback : accept(key, value, fallback);
+      const { value, positionOf } = fileEntries.get(key.toLowerCase()) ?? {};
+      const accepted = value === undefined || value === null ? fallback : parseValue(key, value, fallback);
       if (accepted === undefined)
         problems.push(`${positionOf?.()}: ${key} has the invalid value ${JSON.stringify(value).slice(0, 100)}`);
       return [key, accepted ?? fallback];
@@ -131,8 +131,8 @@ export function readMesosDnsConfig(content: Uint8Array | string, file: string, s
     ...config,
     Domain: config.Domain.toLowerCase(),
     SOASerial: config.SOASerial === 0 ? start : config.SOASerial,
-    SOAMname: absolute(config.SOAMname),
-    SOARname: absolute(config.SOARname.replace("@", ".")),
+    SOAMname: toFqdn(config.SOAMname),
+    SOARname: toFqdn(config.SOARname.replace("@", ".")),
     Timeout: config.Timeout === 0 ? 5 : config.Timeout,
   };
 }
@@ -152,7 +152,7 @@ export function listensEverywhere({ Listener }: MesosDnsConfig): boolean {
 }
 
 /** Returns the DNS listen endpoints. */
-export function listenOf(config: MesosDnsConfig): readonly Endpoint[] {
+export function getListenEndpoints(config: MesosDnsConfig): readonly Endpoint[] {
   const { Listener, Port: port } = config;
   const addresses = Listener === "" || Listener === "::" ? ["0.0.0.0", "::"] : [Listener];
   return addresses.map((address) => ({ ip: parseIp(address), port }));
@@ -160,23 +160,23 @@ export function listenOf(config: MesosDnsConfig): readonly Endpoint[] {
 
 /** Parses `10.0.0.1:5050`, `[fd01::1]:5050` or `master-1:5050`. Returns undefined for invalid input. */
 export function parseHostPort(text: string): { readonly host: string; readonly port: number } | undefined {
-  const [, six, other, digits] = /^(?:\[([^\]]+)\]|([^:[\]]+)):(\d{1,5})$/.exec(text) ?? [];
-  const host = six ?? other;
+  const [, ipv6Host, plainHost, digits] = /^(?:\[([^\]]+)\]|([^:[\]]+)):(\d{1,5})$/.exec(text) ?? [];
+  const host = ipv6Host ?? plainHost;
   const port = Number(digits);
   return host === undefined || port < 1 || port > 65_535 ? undefined : { host, port };
 }
 
-interface Given {
+interface ConfigEntry {
   readonly value: unknown;
   readonly positionOf: () => string;
 }
 
 /** Returns the file's values by lowercase key. */
-function openFile(content: Uint8Array | string, file: string, problems: string[]): Map<string, Given> {
+function parseEntries(content: Uint8Array | string, file: string, problems: string[]): Map<string, ConfigEntry> {
   try {
     const { value, positionOf } = readDocument(content, syntaxOf(file));
     if (!isObject(value)) throw new DocumentError("the configuration is not a JSON object", positionOf(""));
-    const entries = Object.entries(value).map(([key, each]): [string, Given] => [
+    const entries = Object.entries(value).map(([key, each]): [string, ConfigEntry] => [
       key.toLowerCase(),
       { value: each, positionOf: () => placeText(positionOf(key)) },
     ]);
@@ -188,40 +188,41 @@ function openFile(content: Uint8Array | string, file: string, problems: string[]
   }
 }
 
-function accept(key: string, value: unknown, fallback: unknown): unknown {
+function parseValue(key: string, value: unknown, fallback: unknown): unknown {
   if (typeof fallback === "number") {
     const [min, max] = BOUNDS[key] ?? [0, 2 ** 32 - 1];
-    const fits = typeof value === "number" && Number.isInteger(value) && value >= min && value <= max;
-    return fits ? value : undefined;
+    const isInRange = typeof value === "number" && Number.isInteger(value) && value >= min && value <= max;
+    return isInRange ? value : undefined;
   }
-  if (key === "ZoneResolvers") return isObject(value) && Object.values(value).every(isTexts) ? value : undefined;
-  if (key === "MesosCredentials") return credentials(value);
-  if (Array.isArray(fallback) || key === "Masters") return isTexts(value) ? value : undefined;
+  if (key === "ZoneResolvers") return isObject(value) && Object.values(value).every(isStringArray) ? value : undefined;
+  if (key === "MesosCredentials") return parseCredentials(value);
+  if (Array.isArray(fallback) || key === "Masters") return isStringArray(value) ? value : undefined;
   return typeof value === typeof fallback ? value : undefined;
 }
 
-function credentials(value: unknown): MesosDnsConfig["MesosCredentials"] | undefined {
+function parseCredentials(value: unknown): MesosDnsConfig["MesosCredentials"] | undefined {
   if (!isObject(value)) return undefined;
-  const of = (name: string): unknown => Object.entries(value).find(([key]) => key.toLowerCase() === name)?.[1] ?? "";
-  const [principal, secret] = [of("principal"), of("secret")];
+  const readField = (name: string): unknown =>
+    Object.entries(value).find(([key]) => key.toLowerCase() === name)?.[1] ?? "";
+  const [principal, secret] = [readField("principal"), readField("secret")];
   if (typeof principal !== "string" || typeof secret !== "string") return undefined;
   return { Principal: principal, Secret: secret };
 }
 
-function isTexts(value: unknown): value is string[] {
+function isStringArray(value: unknown): value is string[] {
   return Array.isArray(value) && value.every((each) => typeof each === "string");
 }
 
 /** Checks constraints beyond the type and range of each value. */
 function validateConfig(config: MesosDnsConfig): string[] {
   const { Masters, Zk, Domain, Resolvers, IPSources, DnsOn, HttpOn, ExternalOn, ZoneResolvers } = config;
-  const faults: string[] = [];
-  const check = (good: boolean, fault: string): void => {
-    if (!good) faults.push(fault);
+  const problems: string[] = [];
+  const check = (isValid: boolean, problem: string): void => {
+    if (!isValid) problems.push(problem);
   };
   check(Zk !== "" || (Masters ?? []).length > 0, "neither Zk nor Masters is given");
   for (const master of Masters ?? []) check(parseHostPort(master) !== undefined, `${master} is not <host>:<port>`);
-  check(isUnique((Masters ?? []).map(normal)), "Masters contains a duplicate");
+  check(isUnique((Masters ?? []).map(normalizeMaster)), "Masters contains a duplicate");
   check(
     /^[A-Za-z0-9-]+(\.[A-Za-z0-9-]+)*$/.test(Domain) && parseName(Domain) !== undefined,
     `Domain ${Domain} is invalid`,
@@ -244,19 +245,19 @@ function validateConfig(config: MesosDnsConfig): string[] {
     ["", "basic"].includes(config.MesosAuthentication),
     `MesosAuthentication ${config.MesosAuthentication} is unknown`,
   );
-  return faults;
+  return problems;
 }
 
 function isUnique(list: readonly string[]): boolean {
   return new Set(list).size === list.length;
 }
 
-function normal(master: string): string {
+function normalizeMaster(master: string): string {
   const { host, port } = parseHostPort(master) ?? { host: master, port: 0 };
   const ip = tryParseIp(host);
   return `${ip === undefined ? host.toLowerCase() : formatIp(ip)} ${port}`;
 }
 
-function absolute(name: string): string {
+function toFqdn(name: string): string {
   return `${name.toLowerCase().replace(/\.+$/, "")}.`;
 }

@@ -1,5 +1,5 @@
 import { TimeSlice } from "../../lib/time-slice.ts";
-import { type LabelMode, mesosFragment, mesosLabel } from "../label.ts";
+import { type LabelMode, toMesosFragment, toMesosLabel } from "../label.ts";
 import { agentSuffix, taskHash } from "../zbase32.ts";
 import type { IpSource } from "./config.ts";
 import type { HostPort, MesosState, StateTask } from "./state.ts";
@@ -46,15 +46,15 @@ export interface MesosRecords {
 }
 
 /** Generates the records for a state in the same order as Mesos-DNS. Yields to the event loop periodically. */
-export async function mesosRecords(state: MesosState, options: RecordOptions): Promise<MesosRecords> {
-  const turn = await TimeSlice.begin();
+export async function generateMesosRecords(state: MesosState, options: RecordOptions): Promise<MesosRecords> {
+  const timeSlice = await TimeSlice.begin();
   const collector = new RecordCollector();
   const { domain, resolve } = options;
   for (const { name, scheduler } of state.frameworks) {
-    const fragment = mesosFragment(name, options.labels);
+    const fragment = toMesosFragment(name, options.labels);
     // A framework name without letters or digits would collide with the zone apex.
     if (scheduler === undefined || fragment === "") continue;
-    const host = `${under(fragment, domain)}.`;
+    const host = `${joinDomain(fragment, domain)}.`;
     collector.addresses(host, resolve(scheduler.host));
     if (scheduler.port !== undefined) collector.service(`_framework._tcp.${host}`, host, scheduler.port);
   }
@@ -68,7 +68,7 @@ export async function mesosRecords(state: MesosState, options: RecordOptions): P
   addMasters(collector, state.leader, options);
   const agents = new Map(state.agents.map(({ id, endpoint }) => [id, endpoint && resolve(endpoint.host)]));
   for (const framework of state.frameworks) {
-    await turn.each(framework.tasks, (task) => {
+    await timeSlice.each(framework.tasks, (task) => {
       if (!agents.has(task.agentId)) return;
       collector.task(framework.name, task, () =>
         addTask(collector, framework.name, task, agents.get(task.agentId) ?? [], options),
@@ -131,7 +131,7 @@ function addTask(
   agentAddresses: readonly string[],
   options: RecordOptions,
 ): void {
-  const label = mesosLabel(task.discovery?.name ?? task.name, options.labels);
+  const label = toMesosLabel(task.discovery?.name ?? task.name, options.labels);
   const names = task.discovery === undefined ? [label] : [...new Set([task.discovery.name, label])];
   for (const name of names) addNames(collector, name, framework, task, agentAddresses, options);
 }
@@ -145,11 +145,11 @@ function addNames(
   options: RecordOptions,
 ): void {
   const { domain, labels } = options;
-  const fragment = mesosFragment(framework, labels);
-  const host = under(fragment, domain);
-  const agentHost = under(fragment, `slave.${domain}`);
+  const fragment = toMesosFragment(framework, labels);
+  const host = joinDomain(fragment, domain);
+  const agentHost = joinDomain(fragment, `slave.${domain}`);
   const instance = `${name}-${taskHash(task.id)}-${agentSuffix(task.agentId)}`;
-  const addresses = taskAddresses(task, agentAddresses, options);
+  const addresses = selectTaskAddresses(task, agentAddresses, options);
   for (const each of [name, instance]) {
     collector.addresses(`${each}.${host}.`, addresses);
     collector.addresses(`${each}.${agentHost}.`, agentAddresses);
@@ -162,15 +162,15 @@ function addNames(
     }
   }
   for (const { number, protocol, name: port } of task.discovery?.ports ?? []) {
-    for (const each of protocol === "" ? ["tcp", "udp"] : [mesosLabel(protocol, labels)]) {
+    for (const each of protocol === "" ? ["tcp", "udp"] : [toMesosLabel(protocol, labels)]) {
       const service = `_${name}._${each}.${host}.`;
       collector.service(service, `${instance}.${host}.`, number);
-      if (port !== "") collector.service(`_${mesosLabel(port, labels)}.${service}`, `${instance}.${host}.`, number);
+      if (port !== "") collector.service(`_${toMesosLabel(port, labels)}.${service}`, `${instance}.${host}.`, number);
     }
   }
 }
 
-function taskAddresses(
+function selectTaskAddresses(
   { addresses }: StateTask,
   agentAddresses: readonly string[],
   { sources, sourceRule }: RecordOptions,
@@ -184,6 +184,6 @@ function taskAddresses(
 }
 
 /** A framework whose name has no letters or digits is left out of its tasks' names. */
-function under(fragment: string, domain: string): string {
+function joinDomain(fragment: string, domain: string): string {
   return fragment === "" ? domain : `${fragment}.${domain}`;
 }

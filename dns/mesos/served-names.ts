@@ -3,7 +3,7 @@ import type { Name } from "../name.ts";
 import type { DnsRecord } from "../record.ts";
 import type { MesosDnsConfig } from "./config.ts";
 import type { MesosRecord } from "./records.ts";
-import { servedRecord } from "./zone.ts";
+import { toServedRecord } from "./zone.ts";
 
 /** Remembers the served Mesos-DNS records to detect which names change on a refresh. */
 export class ServedNames {
@@ -19,20 +19,20 @@ export class ServedNames {
     records: readonly MesosRecord[],
     onName: (name: Name, records: readonly DnsRecord[]) => void,
   ): Promise<void> {
-    const turn = await TimeSlice.begin();
+    const timeSlice = await TimeSlice.begin();
     const before = this.#names;
     const names = new Map<Name, DnsRecord[]>();
-    await turn.each(records, (record) => {
-      const served = servedRecord(record, this.#config);
+    await timeSlice.each(records, (record) => {
+      const served = toServedRecord(record, this.#config);
       if (served === undefined) return;
       const all = names.get(served.name);
       if (all === undefined) names.set(served.name, [served]);
       else all.push(served);
     });
-    await turn.each(names, ([name, now]) => {
-      if (!Bun.deepEquals(before.get(name), now)) onName(name, now);
+    await timeSlice.each(names, ([name, currentRecords]) => {
+      if (!Bun.deepEquals(before.get(name), currentRecords)) onName(name, currentRecords);
     });
-    await turn.each(before.keys(), (name) => {
+    await timeSlice.each(before.keys(), (name) => {
       if (!names.has(name)) onName(name, []);
     });
     this.#names = names;

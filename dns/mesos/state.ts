@@ -57,21 +57,21 @@ type Json = Readonly<Record<string, unknown>>;
  * Parses a /master/state response, yielding to the event loop periodically. Invalid entries are skipped and reported to
  * `onSkipped`. Rejects with a NetError `invalid` if the response has no valid leader.
  */
-export async function readState(value: unknown, onSkipped: (what: string) => void): Promise<MesosState> {
+export async function readState(value: unknown, onSkipped: (description: string) => void): Promise<MesosState> {
   const state = objectOf(value);
-  const leader = parsePid(text(state["leader"]));
+  const leader = parsePid(asString(state["leader"]));
   if (leader === undefined) {
     const said = `the response has an invalid leader: ${JSON.stringify(state["leader"])?.slice(0, 100)}`;
     throw new NetError("invalid", { tried: "read the state of a Mesos master", said });
   }
-  const turn = await TimeSlice.begin();
+  const timeSlice = await TimeSlice.begin();
   const agents: StateAgent[] = [];
-  await turn.each(list(state["slaves"]), (each) => agents.push(...readAgent(objectOf(each), onSkipped)));
+  await timeSlice.each(asArray(state["slaves"]), (each) => agents.push(...readAgent(objectOf(each), onSkipped)));
   const frameworks: StateFramework[] = [];
-  for (const each of list(state["frameworks"])) {
+  for (const each of asArray(state["frameworks"])) {
     const framework = objectOf(each);
     const tasks: StateTask[] = [];
-    await turn.each(list(framework["tasks"]), (task) => tasks.push(...readTask(objectOf(task))));
+    await timeSlice.each(asArray(framework["tasks"]), (task) => tasks.push(...readTask(objectOf(task))));
     frameworks.push(...readFramework(framework, tasks, onSkipped));
   }
   return { leader, agents, frameworks };
@@ -79,34 +79,34 @@ export async function readState(value: unknown, onSkipped: (what: string) => voi
 
 /** Parses `slave(1)@10.0.0.1:5051` or `scheduler@[fd01::1]:2000`. Returns undefined for invalid input. */
 function parsePid(pid: string): HostPort | undefined {
-  const [, six, other, digits] = /@(?:\[([^\]]+)\]|([^:[\]@]+)):(\d{1,5})$/.exec(pid) ?? [];
-  const host = six ?? other;
+  const [, ipv6Host, plainHost, digits] = /@(?:\[([^\]]+)\]|([^:[\]@]+)):(\d{1,5})$/.exec(pid) ?? [];
+  const host = ipv6Host ?? plainHost;
   const port = Number(digits);
-  return host === undefined || port > 65_535 ? undefined : { host: canonical(host), port };
+  return host === undefined || port > 65_535 ? undefined : { host: normalizeHost(host), port };
 }
 
-function readAgent(agent: Json, onSkipped: (what: string) => void): StateAgent[] {
-  const id = text(agent["id"]);
+function readAgent(agent: Json, onSkipped: (description: string) => void): StateAgent[] {
+  const id = asString(agent["id"]);
   if (id === "") {
     onSkipped("a Mesos agent without an ID");
     return [];
   }
-  return [{ id, endpoint: parsePid(text(agent["pid"])) }];
+  return [{ id, endpoint: parsePid(asString(agent["pid"])) }];
 }
 
 function readFramework(
   framework: Json,
   tasks: readonly StateTask[],
-  onSkipped: (what: string) => void,
+  onSkipped: (description: string) => void,
 ): StateFramework[] {
-  const name = text(framework["name"]);
+  const name = asString(framework["name"]);
   if (name === "") {
     onSkipped("a framework without a name");
     return [];
   }
-  const pid = parsePid(text(framework["pid"]));
-  const hostname = text(framework["hostname"]);
-  const byName = hostname === "" ? undefined : { host: canonical(hostname), port: undefined };
+  const pid = parsePid(asString(framework["pid"]));
+  const hostname = asString(framework["hostname"]);
+  const byName = hostname === "" ? undefined : { host: normalizeHost(hostname), port: undefined };
   return [{ name, scheduler: pid ?? byName, tasks }];
 }
 
@@ -114,16 +114,16 @@ function readFramework(
 function readTask(task: Json): StateTask[] {
   if (task["state"] !== "TASK_RUNNING") return [];
   const discovery = objectOf(task["discovery"]);
-  const name = text(discovery["name"]);
+  const name = asString(discovery["name"]);
   return [
     {
-      id: text(task["id"]),
-      name: text(task["name"]),
-      agentId: text(task["slave_id"]),
-      ports: readPorts(text(objectOf(task["resources"])["ports"])),
+      id: asString(task["id"]),
+      name: asString(task["name"]),
+      agentId: asString(task["slave_id"]),
+      ports: readPorts(asString(objectOf(task["resources"])["ports"])),
       discovery:
-        name === "" ? undefined : { name, ports: list(objectOf(discovery["ports"])["ports"]).flatMap(readPort) },
-      addresses: readAddresses(list(task["statuses"]).map(objectOf)),
+        name === "" ? undefined : { name, ports: asArray(objectOf(discovery["ports"])["ports"]).flatMap(readPort) },
+      addresses: readAddresses(asArray(task["statuses"]).map(objectOf)),
     },
   ];
 }
@@ -132,7 +132,7 @@ function readPort(value: unknown): StatePort[] {
   const port = objectOf(value);
   const number = port["number"];
   if (typeof number !== "number" || !Number.isInteger(number) || number < 0 || number > 65_535) return [];
-  return [{ number, protocol: text(port["protocol"]), name: text(port["name"]) }];
+  return [{ number, protocol: asString(port["protocol"]), name: asString(port["name"]) }];
 }
 
 /** Expands ranges such as `[31000-31001, 31005]`. */
@@ -149,38 +149,40 @@ function readAddresses(statuses: readonly Json[]): StateTask["addresses"] {
   const running = statuses.filter((status) => status["state"] === "TASK_RUNNING");
   const time = (status: Json): number => (typeof status["timestamp"] === "number" ? status["timestamp"] : 0);
   const newest = running.reduce<Json>((a, b) => (time(b) > time(a) ? b : a), running[0] ?? {});
-  const labels = list(newest["labels"]).map(objectOf);
-  const ofLabel = (key: string): string[] =>
-    labels.filter((each) => each["key"] === key).map((each) => text(each["value"]));
+  const labels = asArray(newest["labels"]).map(objectOf);
+  const getLabelValues = (key: string): string[] =>
+    labels.filter((each) => each["key"] === key).map((each) => asString(each["value"]));
   return {
-    netinfo: addressesIn(list(objectOf(newest["container_status"])["network_infos"]).flatMap(networkAddresses)),
-    docker: addressesIn(ofLabel("Docker.NetworkSettings.IPAddress")),
-    mesos: addressesIn(ofLabel("MesosContainerizer.NetworkSettings.IPAddress")),
+    netinfo: parseAddresses(
+      asArray(objectOf(newest["container_status"])["network_infos"]).flatMap(readNetworkAddresses),
+    ),
+    docker: parseAddresses(getLabelValues("Docker.NetworkSettings.IPAddress")),
+    mesos: parseAddresses(getLabelValues("MesosContainerizer.NetworkSettings.IPAddress")),
   };
 }
 
-function networkAddresses(value: unknown): string[] {
+function readNetworkAddresses(value: unknown): string[] {
   const network = objectOf(value);
-  const addresses = list(network["ip_addresses"]).map((each) => text(objectOf(each)["ip_address"]));
-  return addresses.length > 0 ? addresses : [text(network["ip_address"])];
+  const addresses = asArray(network["ip_addresses"]).map((each) => asString(objectOf(each)["ip_address"]));
+  return addresses.length > 0 ? addresses : [asString(network["ip_address"])];
 }
 
-function addressesIn(texts: readonly string[]): string[] {
+function parseAddresses(texts: readonly string[]): string[] {
   return texts.flatMap((each) => {
     const ip = tryParseIp(each);
     return ip === undefined ? [] : [formatIp(ip)];
   });
 }
 
-function canonical(host: string): string {
+function normalizeHost(host: string): string {
   const ip = tryParseIp(host);
   return ip === undefined ? host.toLowerCase() : formatIp(ip);
 }
 
-function list(value: unknown): readonly unknown[] {
+function asArray(value: unknown): readonly unknown[] {
   return Array.isArray(value) ? value : [];
 }
 
-function text(value: unknown): string {
+function asString(value: unknown): string {
   return typeof value === "string" ? value : "";
 }

@@ -9,7 +9,7 @@ import type { MesosRecord } from "./records.ts";
 const LEADER_TTL = 5;
 
 /** Builds the Mesos-DNS zone. As in Mesos-DNS, negative responses use the record TTL and SOAMinttl is ignored. */
-export function mesosZone(config: MesosDnsConfig, serial: number): Zone {
+export function buildMesosZone(config: MesosDnsConfig, serial: number): Zone {
   const mname = config.SOAMname.slice(0, -1);
   return {
     name: config.Domain,
@@ -30,20 +30,20 @@ export function mesosZone(config: MesosDnsConfig, serial: number): Zone {
 }
 
 /** Converts a record to its served, lowercase form. Returns undefined if a name is invalid. */
-export function servedRecord({ name, rtype, host }: MesosRecord, config: MesosDnsConfig): DnsRecord | undefined {
-  const owner = servedName(name);
+export function toServedRecord({ name, rtype, host }: MesosRecord, config: MesosDnsConfig): DnsRecord | undefined {
+  const owner = toServedName(name);
   if (owner === undefined) return undefined;
   const ttl = owner === `leader.${config.Domain}` ? Math.min(config.TTL, LEADER_TTL) : config.TTL;
   if (rtype !== "SRV") return { name: owner, ttl, data: addressData(host) };
   const colon = host.lastIndexOf(":");
-  const target = servedName(host.slice(0, colon));
+  const target = toServedName(host.slice(0, colon));
   if (target === undefined) return undefined;
   const [weight, port] = [config.SRVRecordDefaultWeight, Number(host.slice(colon + 1))];
   return { name: owner, ttl: config.TTL, data: { type: "SRV", priority: 0, weight, port, target } };
 }
 
 /** Rejects names with spaces, backslashes or non-ASCII characters, which cannot be queried as written. */
-function servedName(name: string): string | undefined {
+function toServedName(name: string): string | undefined {
   return /^[\x21-\x5b\x5d-\x7e]+$/.test(name) ? parseName(name) : undefined;
 }
 

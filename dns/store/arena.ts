@@ -24,8 +24,8 @@ export class Words {
   }
 
   /** Increments the word at offset `at` and returns its new value. */
-  add(at: number, more: number): number {
-    const sum = this.get(at) + more;
+  add(at: number, delta: number): number {
+    const sum = this.get(at) + delta;
     this.set(at, sum);
     return sum;
   }

@@ -12,13 +12,13 @@ export class Lists {
   }
 
   length(list: number): number {
-    const held = this.#arena.get(list);
-    return held < 0 ? this.#arena.get(-held) : Number(held !== NULL);
+    const listWord = this.#arena.get(list);
+    return listWord < 0 ? this.#arena.get(-listWord) : Number(listWord !== NULL);
   }
 
   at(list: number, index: number): number {
-    const held = this.#arena.get(list);
-    return held < 0 ? this.#arena.get(-held + 1 + index) : held;
+    const listWord = this.#arena.get(list);
+    return listWord < 0 ? this.#arena.get(-listWord + 1 + index) : listWord;
   }
 
   items(list: number): number[] {

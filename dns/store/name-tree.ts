@@ -14,13 +14,13 @@ export class NameTree {
   readonly #arena: Arena;
   readonly #index: TextIndex;
   /** Offset of a node's reference count. */
-  readonly #holders: number;
+  readonly #refCountOffset: number;
   readonly #root: number;
 
   /** `fields` is the number of zero-initialized words reserved for the caller in each node. */
   constructor(arena: Arena, fields: number) {
     this.#arena = arena;
-    this.#holders = fields;
+    this.#refCountOffset = fields;
     this.#index = new TextIndex(arena, fields + 1);
     this.#root = this.hold(this.#index.add(NULL, TEXT, 0, 0));
   }
@@ -36,12 +36,12 @@ export class NameTree {
   }
 
   hold(node: number): number {
-    this.#arena.add(node + this.#holders, 1);
+    this.#arena.add(node + this.#refCountOffset, 1);
     return node;
   }
 
   release(node: number): void {
-    if (this.#arena.add(node + this.#holders, -1) > 0) return;
+    if (this.#arena.add(node + this.#refCountOffset, -1) > 0) return;
     const parent = this.parentOf(node);
     this.#index.delete(node);
     this.release(parent);

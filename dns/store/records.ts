@@ -7,7 +7,7 @@ import type { NameTree } from "./name-tree.ts";
 
 /** Word offsets in a record. `counted` holds the type in its low byte and the reference count in the rest. */
 const FIELD = { owner: 0, ttl: 1, counted: 2, data: 3 } as const;
-const ONE_HOLDER = 0x100;
+const ONE_REFERENCE = 0x100;
 
 /** Data layout of a record type: `numbers` integers followed by `names` name tree nodes. */
 interface Layout {
@@ -45,23 +45,23 @@ export class Records {
   /** Stores a valid record with a reference count of 1. */
   store({ name, ttl, data }: DnsRecord): number {
     const arena = this.#arena;
-    const words = this.#wordsOf(data);
+    const words = this.#encodeData(data);
     const record = arena.allocate(FIELD.data + words.length);
     arena.set(record + FIELD.owner, this.#tree.intern(name));
     arena.set(record + FIELD.ttl, ttl);
-    arena.set(record + FIELD.counted, ONE_HOLDER | typeOf(data));
+    arena.set(record + FIELD.counted, ONE_REFERENCE | typeOf(data));
     for (const [index, word] of words.entries()) arena.set(record + FIELD.data + index, word);
     return record;
   }
 
   /** Adjusts the reference count and returns the new value. */
   addHolders(record: number, count: number): number {
-    return Math.floor(this.#arena.add(record + FIELD.counted, count * ONE_HOLDER) / ONE_HOLDER);
+    return Math.floor(this.#arena.add(record + FIELD.counted, count * ONE_REFERENCE) / ONE_REFERENCE);
   }
 
   free(record: number): void {
     const { numbers, names } = this.#layoutOf(record);
-    for (let index = numbers; index < numbers + names; index++) this.#tree.release(this.#word(record, index));
+    for (let index = numbers; index < numbers + names; index++) this.#tree.release(this.#readWord(record, index));
     this.#tree.release(this.ownerOf(record));
     this.#arena.free(record, FIELD.data + numbers + names);
   }
@@ -73,7 +73,7 @@ export class Records {
 
   /** Decodes a record. The caller passes the owner name to avoid decoding it again. */
   read(record: number, name: Name): DnsRecord {
-    return { name, ttl: this.#arena.get(record + FIELD.ttl) >>> 0, data: this.#dataOf(record) };
+    return { name, ttl: this.#arena.get(record + FIELD.ttl) >>> 0, data: this.#decodeData(record) };
   }
 
   /**
@@ -85,15 +85,15 @@ export class Records {
     if (byType !== 0) return byType;
     const { numbers, names } = this.#layoutOf(a);
     for (let index = 0; index < numbers + names; index++) {
-      const difference = this.#word(a, index) - this.#word(b, index);
+      const difference = this.#readWord(a, index) - this.#readWord(b, index);
       if (difference === 0) continue;
       if (index < numbers) return difference;
-      return this.#name(a, index) < this.#name(b, index) ? -1 : 1;
+      return this.#readName(a, index) < this.#readName(b, index) ? -1 : 1;
     }
     return 0;
   }
 
-  #wordsOf(data: RecordData): number[] {
+  #encodeData(data: RecordData): number[] {
     const tree = this.#tree;
     switch (data.type) {
       case "A":
@@ -113,9 +113,9 @@ export class Records {
     }
   }
 
-  #dataOf(record: number): RecordData {
+  #decodeData(record: number): RecordData {
     const { type } = this.#layoutOf(record);
-    const word = (index: number): number => this.#word(record, index);
+    const word = (index: number): number => this.#readWord(record, index);
     const first = word(0);
     switch (type) {
       case "A":
@@ -124,26 +124,32 @@ export class Records {
         for (let index = 0; index < 4; index++) ADDRESS.writeUInt32BE(word(index), 4 * index);
         return { type, address: formatIp(ipFromBytes(ADDRESS)) };
       case "SRV":
-        return { type, priority: first >>> 16, weight: first & 0xffff, port: word(1), target: this.#name(record, 2) };
+        return {
+          type,
+          priority: first >>> 16,
+          weight: first & 0xffff,
+          port: word(1),
+          target: this.#readName(record, 2),
+        };
       case "SOA": {
         const times = { refresh: word(1), retry: word(2), expire: word(3), minimum: word(4) };
-        return { type, mname: this.#name(record, 5), rname: this.#name(record, 6), serial: first, ...times };
+        return { type, mname: this.#readName(record, 5), rname: this.#readName(record, 6), serial: first, ...times };
       }
       default:
-        return { type, target: this.#name(record, 0) };
+        return { type, target: this.#readName(record, 0) };
     }
   }
 
-  #word(record: number, index: number): number {
+  #readWord(record: number, index: number): number {
     return this.#arena.get(record + FIELD.data + index) >>> 0;
   }
 
-  #name(record: number, index: number): Name {
-    return this.#tree.nameOf(this.#word(record, index));
+  #readName(record: number, index: number): Name {
+    return this.#tree.nameOf(this.#readWord(record, index));
   }
 
   typeOf(record: number): number {
-    return this.#arena.get(record + FIELD.counted) % ONE_HOLDER;
+    return this.#arena.get(record + FIELD.counted) % ONE_REFERENCE;
   }
 
   #layoutOf(record: number): Layout {

@@ -1,7 +1,7 @@
 import { type Arena, NULL, Words } from "./arena.ts";
 
 /** Word offsets after the caller-defined fields. Text is packed four bytes per word. */
-const HEAD = { next: 0, scope: 1, bytes: 2, text: 3 } as const;
+const ENTRY_HEADER = { next: 0, scope: 1, bytes: 2, text: 3 } as const;
 
 /**
  * An arena hash table keyed by a numeric scope and a string. An entry is identified by the address of its
@@ -38,39 +38,39 @@ export class TextIndex {
     const entry = arena.allocate(this.#wordsFor(end - start));
     const head = entry + this.#fields;
     for (let at = entry; at < head; at++) arena.set(at, 0);
-    arena.set(head + HEAD.scope, scope);
-    arena.set(head + HEAD.bytes, end - start);
-    for (let at = start, to = head + HEAD.text; at < end; at += 4) arena.set(to++, wordAt(text, at, end));
+    arena.set(head + ENTRY_HEADER.scope, scope);
+    arena.set(head + ENTRY_HEADER.bytes, end - start);
+    for (let at = start, to = head + ENTRY_HEADER.text; at < end; at += 4) arena.set(to++, wordAt(text, at, end));
     this.#link(entry);
     if (++this.#size > this.#round + this.#split) this.#grow();
     return entry;
   }
 
   delete(entry: number): void {
-    const bucket = this.#bucketOf(this.#hashOf(entry));
+    const bucket = this.#bucketOf(this.#hashEntry(entry));
     let before = this.#buckets.get(bucket);
     if (before === entry) this.#buckets.set(bucket, this.#next(entry));
     else {
       while (this.#next(before) !== entry) before = this.#next(before);
-      this.#arena.set(before + this.#fields + HEAD.next, this.#next(entry));
+      this.#arena.set(before + this.#fields + ENTRY_HEADER.next, this.#next(entry));
     }
     this.#arena.free(entry, this.#wordsFor(this.bytesOf(entry)));
     this.#size--;
   }
 
   scopeOf(entry: number): number {
-    return this.#arena.get(entry + this.#fields + HEAD.scope);
+    return this.#arena.get(entry + this.#fields + ENTRY_HEADER.scope);
   }
 
   /** Length of an entry's text. */
   bytesOf(entry: number): number {
-    return this.#arena.get(entry + this.#fields + HEAD.bytes);
+    return this.#arena.get(entry + this.#fields + ENTRY_HEADER.bytes);
   }
 
   /** Copies an entry's text to offset `at` and returns the end offset. */
   copyText(entry: number, to: Uint8Array, at: number): number {
     const bytes = this.bytesOf(entry);
-    const text = entry + this.#fields + HEAD.text;
+    const text = entry + this.#fields + ENTRY_HEADER.text;
     for (let index = 0, word = 0; index < bytes; index++, word >>>= 8) {
       if (index % 4 === 0) word = this.#arena.get(text + index / 4);
       to[at + index] = word;
@@ -96,7 +96,7 @@ export class TextIndex {
 
   #matches(entry: number, scope: number, text: Uint8Array, start: number, end: number): boolean {
     if (this.scopeOf(entry) !== scope || this.bytesOf(entry) !== end - start) return false;
-    for (let at = start, from = entry + this.#fields + HEAD.text; at < end; at += 4) {
+    for (let at = start, from = entry + this.#fields + ENTRY_HEADER.text; at < end; at += 4) {
       if (this.#arena.get(from++) !== wordAt(text, at, end)) return false;
     }
     return true;
@@ -117,19 +117,19 @@ export class TextIndex {
   }
 
   #link(entry: number): void {
-    const bucket = this.#bucketOf(this.#hashOf(entry));
-    this.#arena.set(entry + this.#fields + HEAD.next, this.#buckets.get(bucket));
+    const bucket = this.#bucketOf(this.#hashEntry(entry));
+    this.#arena.set(entry + this.#fields + ENTRY_HEADER.next, this.#buckets.get(bucket));
     this.#buckets.set(bucket, entry);
   }
 
   #next(entry: number): number {
-    return this.#arena.get(entry + this.#fields + HEAD.next);
+    return this.#arena.get(entry + this.#fields + ENTRY_HEADER.next);
   }
 
-  #hashOf(entry: number): number {
+  #hashEntry(entry: number): number {
     const end = entry + this.#wordsFor(this.bytesOf(entry));
     let hash = this.scopeOf(entry);
-    for (let at = entry + this.#fields + HEAD.text; at < end; at++) hash = mix(hash, this.#arena.get(at));
+    for (let at = entry + this.#fields + ENTRY_HEADER.text; at < end; at++) hash = mix(hash, this.#arena.get(at));
     return hash;
   }
 
@@ -140,7 +140,7 @@ export class TextIndex {
   }
 
   #wordsFor(bytes: number): number {
-    return this.#fields + HEAD.text + Math.ceil(bytes / 4);
+    return this.#fields + ENTRY_HEADER.text + Math.ceil(bytes / 4);
   }
 }
 

@@ -39,7 +39,7 @@ const MAX_EVENT_BYTES = 1024 * 1024;
  * Connects to Docker on a Unix socket. The client library loads on first use because of its memory cost. `timeoutMs`
  * applies to each request.
  */
-export function dockerEngine(socketPath: string, timeoutMs: number): DockerEngine {
+export function createDockerEngine(socketPath: string, timeoutMs: number): DockerEngine {
   return new SocketEngine(socketPath, timeoutMs);
 }
 
@@ -64,9 +64,9 @@ class SocketEngine implements DockerEngine {
     const container = await this.#inspectOne(id);
     const [, other] = /^container:(.+)$/.exec(container?.HostConfig.NetworkMode ?? "") ?? [];
     if (container === undefined || other === undefined) return container;
-    const sharing = await this.#inspectOne(other);
-    if (sharing === undefined) return container;
-    const { NetworkSettings, HostConfig } = sharing;
+    const networkOwner = await this.#inspectOne(other);
+    if (networkOwner === undefined) return container;
+    const { NetworkSettings, HostConfig } = networkOwner;
     return { ...container, NetworkSettings, HostConfig };
   }
 
@@ -86,7 +86,7 @@ class SocketEngine implements DockerEngine {
     };
     const lines = new EventLines((event) => open && listener.event(event));
     stream.on("data", (chunk: Buffer) => lines.take(chunk, finish));
-    for (const over of ["end", "close", "aborted"]) stream.on(over, () => finish());
+    for (const eventName of ["end", "close", "aborted"]) stream.on(eventName, () => finish());
     stream.on("error", finish);
     return () => {
       open = false;
@@ -117,25 +117,25 @@ class SocketEngine implements DockerEngine {
     try {
       return await send(await this.#client, abort.signal);
     } catch (error) {
-      throw this.#failure(tried, error, abort.signal.aborted);
+      throw this.#toNetError(tried, error, abort.signal.aborted);
     } finally {
       clearTimeout(timer);
     }
   }
 
-  #failure(tried: string, error: unknown, timedOut: boolean): NetError {
-    const place = `${tried} of the Docker engine at ${this.#socketPath}`;
+  #toNetError(tried: string, error: unknown, timedOut: boolean): NetError {
+    const operation = `${tried} of the Docker engine at ${this.#socketPath}`;
     if (timedOut) {
       const [said, remedy] = [
         `no answer in ${this.#timeoutMs} ms`,
         "restart Docker; tasks keep their last known state",
       ];
-      return new NetError("timeout", { tried: place, said, remedy, cause: error });
+      return new NetError("timeout", { tried: operation, said, remedy, cause: error });
     }
     const status = typeof error === "object" && error !== null && "statusCode" in error ? error.statusCode : undefined;
-    if (status === 404) return new NetError("not-found", { tried: place, said: messageOf(error), cause: error });
+    if (status === 404) return new NetError("not-found", { tried: operation, said: messageOf(error), cause: error });
     const remedy = "start Docker or correct the socket path; tasks keep their last known state";
-    return new NetError("unavailable", { tried: place, said: messageOf(error), remedy, cause: error });
+    return new NetError("unavailable", { tried: operation, said: messageOf(error), remedy, cause: error });
   }
 }
 
@@ -143,17 +143,18 @@ class SocketEngine implements DockerEngine {
 class EventLines {
   readonly #emit: (event: EngineEvent) => void;
   readonly #decoder = new TextDecoder();
-  #rest = "";
+  #partialLine = "";
 
   constructor(onEvent: (event: EngineEvent) => void) {
     this.#emit = onEvent;
   }
 
   take(chunk: Uint8Array, fail: (error: unknown) => void): void {
-    const lines = (this.#rest + this.#decoder.decode(chunk, { stream: true })).split("\n");
-    this.#rest = lines.pop() ?? "";
+    const lines = (this.#partialLine + this.#decoder.decode(chunk, { stream: true })).split("\n");
+    this.#partialLine = lines.pop() ?? "";
     try {
-      if (this.#rest.length > MAX_EVENT_BYTES) throw new Error(`an event is longer than ${MAX_EVENT_BYTES} bytes`);
+      if (this.#partialLine.length > MAX_EVENT_BYTES)
+        throw new Error(`an event is longer than ${MAX_EVENT_BYTES} bytes`);
       for (const line of lines) if (line.trim() !== "") this.#handleMessage(JSON.parse(line) as EngineMessage);
     } catch (error) {
       fail(error);

@@ -1,5 +1,5 @@
 import { ShapeError } from "../../lib/shape.ts";
-import { balanceOf, type Protocol, type TaskPort } from "../task.ts";
+import { type Protocol, readBalanceLabels, type TaskPort } from "../task.ts";
 
 /** A container port before labels are applied. */
 export interface ContainerPort {
@@ -25,9 +25,9 @@ export type PortMap = Readonly<Record<string, readonly PortBinding[] | null | un
 export function containerPorts(map: PortMap, reachable: (hostIp: string) => boolean): ContainerPort[] {
   const ports = new Map<string, ContainerPort>();
   for (const [name, bindings] of Object.entries(map)) {
-    const port = tryPortName(name);
+    const port = tryParsePortName(name);
     if (port === undefined) continue;
-    const hosts = (bindings ?? []).filter(({ HostIp = "" }) => reachable(HostIp)).flatMap(hostPort);
+    const hosts = (bindings ?? []).filter(({ HostIp = "" }) => reachable(HostIp)).flatMap(parseHostPort);
     if (hosts.length === 0) ports.set(name, port);
     for (const host of hosts) ports.set(`${name} ${host}`, { ...port, host });
   }
@@ -41,25 +41,25 @@ export function containerPorts(map: PortMap, reachable: (hostIp: string) => bool
  * - `L4LB_SCHEDULER`, `L4LB_AFFINITY` and `L4LB_WEIGHT` configure load balancing for all ports.
  * - `dcos.port.8080/tcp=<name>` names a port. `/tcp` is optional.
  */
-export function labelledPorts(ports: readonly ContainerPort[], labels: Readonly<Record<string, string>>): TaskPort[] {
+export function applyPortLabels(ports: readonly ContainerPort[], labels: Readonly<Record<string, string>>): TaskPort[] {
   const drafts = ports.map((port) => ({ ...port, vips: new Set<string>(), name: undefined as string | undefined }));
-  const at = (wanted: ContainerPort) => {
+  const findOrAddPorts = (wanted: ContainerPort) => {
     const found = drafts.filter((port) => samePort(port, wanted));
     if (found.length > 0) return found;
     const added = { ...wanted, vips: new Set<string>(), name: undefined as string | undefined };
     drafts.push(added);
     return [added];
   };
-  for (const [label, value] of sorted(labels)) {
+  for (const [label, value] of sortLabels(labels)) {
     if (isVipLabel(label)) {
-      const vipPort = vipPortOf(label, value);
+      const vipPort = parseVipPort(label, value);
       for (const wanted of vipTargets(label, vipPort, drafts, labels))
-        for (const port of at(wanted)) port.vips.add(value);
+        for (const port of findOrAddPorts(wanted)) port.vips.add(value);
     } else if (label.startsWith(PORT_NAME)) {
-      for (const port of at(portName(label, label.slice(PORT_NAME.length)))) port.name = value;
+      for (const port of findOrAddPorts(parsePortName(label, label.slice(PORT_NAME.length)))) port.name = value;
     }
   }
-  const balance = balanceOf((name) => labels[name]);
+  const balance = readBalanceLabels((name) => labels[name]);
   return drafts.sort(byNumber).map(({ protocol, container, host, name, vips }) => ({
     protocol,
     ...(host !== undefined && { host }),
@@ -84,7 +84,7 @@ function vipTargets(
   labels: Readonly<Record<string, string>>,
 ): readonly ContainerPort[] {
   const named = labels[`${label}.port`];
-  if (named !== undefined) return [portName(`${label}.port`, named)];
+  if (named !== undefined) return [parsePortName(`${label}.port`, named)];
   const [only] = ports;
   const distinct = new Set(ports.map(({ protocol, container }) => `${container}/${protocol}`));
   if (only === undefined) return [{ protocol: "tcp", container: vipPort }];
@@ -98,7 +98,7 @@ function vipTargets(
 }
 
 /** Parses the port number after the last colon of a VIP label's value. */
-function vipPortOf(label: string, value: string): number {
+function parseVipPort(label: string, value: string): number {
   const colon = value.lastIndexOf(":");
   const digits = value.slice(colon + 1);
   const port = /^[1-9]\d{0,4}$/.test(digits) ? Number(digits) : 0;
@@ -110,21 +110,21 @@ function vipPortOf(label: string, value: string): number {
   return port;
 }
 
-function portName(label: string, text: string): ContainerPort {
-  const port = tryPortName(text);
+function parsePortName(label: string, text: string): ContainerPort {
+  const port = tryParsePortName(text);
   if (port === undefined)
     throw new ShapeError(label, `${JSON.stringify(text.slice(0, 100))} is not a port such as 8080 or 53/udp`);
   return port;
 }
 
-function tryPortName(text: string): ContainerPort | undefined {
+function tryParsePortName(text: string): ContainerPort | undefined {
   const [, digits, protocol = "tcp"] = /^([1-9]\d{0,4})(?:\/(tcp|udp|sctp))?$/.exec(text) ?? [];
   const container = Number(digits ?? 0);
   if (container < 1 || container > 65_535) return undefined;
   return { protocol: protocol as Protocol, container };
 }
 
-function hostPort({ HostPort = "" }: PortBinding): number[] {
+function parseHostPort({ HostPort = "" }: PortBinding): number[] {
   const port = /^[1-9]\d{0,4}$/.test(HostPort) ? Number(HostPort) : 0;
   return port > 0 && port <= 65_535 ? [port] : [];
 }
@@ -139,6 +139,6 @@ function byNumber(a: ContainerPort, b: ContainerPort): number {
   return (a.host ?? 0) - (b.host ?? 0);
 }
 
-function sorted(labels: Readonly<Record<string, string>>): [string, string][] {
+function sortLabels(labels: Readonly<Record<string, string>>): [string, string][] {
   return Object.entries(labels).sort(([a], [b]) => (a < b ? -1 : 1));
 }

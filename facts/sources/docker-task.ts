@@ -1,9 +1,9 @@
 import { formatIp, tryParseIp } from "../../lib/address.ts";
-import { l7LabelsOf } from "../l7-labels.ts";
+import { extractL7Labels } from "../l7-labels.ts";
 import type { Health, NetworkMode, Task, TaskAddress, TaskState } from "../task.ts";
 import { taskShape } from "../task-shape.ts";
 import { type LocalAgent, localFrameworkId, nodePorts, publishedPorts } from "./agent.ts";
-import { containerPorts, isVipLabel, labelledPorts, type PortMap } from "./docker-ports.ts";
+import { applyPortLabels, containerPorts, isVipLabel, type PortMap } from "./docker-ports.ts";
 
 /** The fields used from `GET /containers/{id}/json` (Docker Engine API 1.24 and later). */
 export interface ContainerInspection {
@@ -33,18 +33,18 @@ interface NetworkInspection {
  * Converts a container to a task. Returns undefined if it has no dcos-net labels, is not running, or belongs to Mesos,
  * which has its own source. `stopping` means that it received a stop signal. Throws a ShapeError for an invalid label.
  */
-export function taskOfContainer(
+export function containerToTask(
   container: ContainerInspection,
   agent: LocalAgent,
   stopping: boolean,
 ): Task | undefined {
   const labels = container.Config.Labels ?? {};
   const state = stateOf(container, stopping);
-  if (state === undefined || !isOurs(labels)) return undefined;
+  if (state === undefined || !shouldRegister(labels)) return undefined;
   const mode = modeOf(container);
-  const ports = labelledPorts(portsOf(container, mode, agent), labels);
+  const ports = applyPortLabels(portsOf(container, mode, agent), labels);
   const framework = labels["dcos.framework"] || "docker";
-  const l7 = l7LabelsOf(Object.entries(labels));
+  const l7 = extractL7Labels(Object.entries(labels));
   const task: Task = {
     id: container.Id,
     framework: { id: localFrameworkId("docker", agent, framework), name: framework },
@@ -64,9 +64,9 @@ export function taskOfContainer(
   return taskShape(task, "");
 }
 
-function isOurs(labels: Readonly<Record<string, string>>): boolean {
+function shouldRegister(labels: Readonly<Record<string, string>>): boolean {
   if (labels["MESOS_TASK_ID"] !== undefined) return false;
-  const isBalanced = l7LabelsOf(Object.entries(labels)) !== undefined;
+  const isBalanced = extractL7Labels(Object.entries(labels)) !== undefined;
   return isBalanced || labels["dcos.task"] !== undefined || Object.keys(labels).some(isVipLabel);
 }
 
@@ -100,7 +100,9 @@ function portsOf({ Config, NetworkSettings }: ContainerInspection, mode: Network
 
 /** Returns true if other nodes can reach a port bound to this address. */
 function isReachable(hostIp: string, agent: LocalAgent): boolean {
-  return hostIp === "" || hostIp === "0.0.0.0" || hostIp === "::" || agent.addresses.includes(canonical(hostIp) ?? "");
+  return (
+    hostIp === "" || hostIp === "0.0.0.0" || hostIp === "::" || agent.addresses.includes(canonicalizeIp(hostIp) ?? "")
+  );
 }
 
 function addressesOf({ NetworkSettings }: ContainerInspection): TaskAddress[] {
@@ -108,13 +110,13 @@ function addressesOf({ NetworkSettings }: ContainerInspection): TaskAddress[] {
     .sort(([a], [b]) => (a < b ? -1 : 1))
     .flatMap(([network, { IPAddress = "", GlobalIPv6Address = "" } = {}]) =>
       [IPAddress, GlobalIPv6Address].flatMap((text) => {
-        const address = canonical(text);
+        const address = canonicalizeIp(text);
         return address === undefined ? [] : [{ address, network }];
       }),
     );
 }
 
-function canonical(text: string): string | undefined {
+function canonicalizeIp(text: string): string | undefined {
   const ip = tryParseIp(text);
   return ip === undefined ? undefined : formatIp(ip);
 }

@@ -6,7 +6,7 @@ import { ShapeError } from "../../lib/shape.ts";
 import { keyOfTask, type Task } from "../task.ts";
 import type { LocalAgent } from "./agent.ts";
 import type { DockerEngine, EngineEvent } from "./docker-engine.ts";
-import { taskOfContainer } from "./docker-task.ts";
+import { containerToTask } from "./docker-task.ts";
 import { Problems } from "./problems.ts";
 import { diffTasks, isEmptyDelta, type Source, type SourceSink, type TaskMap } from "./source.ts";
 
@@ -30,7 +30,7 @@ export interface DockerSourceOptions {
 }
 
 /** Reports local Docker containers that have dcos-net labels as tasks. */
-export function dockerSource(options: DockerSourceOptions): Source {
+export function createDockerSource(options: DockerSourceOptions): Source {
   return new DockerSource(options);
 }
 
@@ -55,7 +55,7 @@ class DockerSource implements Source {
   #sink: SourceSink | undefined;
   #loop: Loop | undefined;
   #close: (() => void) | undefined;
-  #listNext = true;
+  #needsFullListing = true;
 
   constructor(options: DockerSourceOptions) {
     this.#options = options;
@@ -65,14 +65,14 @@ class DockerSource implements Source {
     const { clock, random, listEveryMs = 60_000, maxRetryMs = 5000 } = this.#options;
     this.#sink = sink;
     this.#loop = startLoop({
-      run: () => this.#pass(),
+      run: () => this.#runPass(),
       clock,
       random,
       minGapMs: 5,
       maxGapMs: listEveryMs,
       firstRetryMs: 100,
       maxRetryMs,
-      onFailure: (error) => this.#failed(error),
+      onFailure: (error) => this.#handleFailure(error),
     });
   }
 
@@ -83,7 +83,7 @@ class DockerSource implements Source {
     this.#disconnect();
   }
 
-  #failed(error: unknown): void {
+  #handleFailure(error: unknown): void {
     this.#disconnect();
     const tried = "watch Docker containers";
     const remedy = "check that Docker is running; tasks keep their last known state";
@@ -94,12 +94,12 @@ class DockerSource implements Source {
   #disconnect(): void {
     this.#close?.();
     this.#close = undefined;
-    this.#listNext = true;
+    this.#needsFullListing = true;
   }
 
-  async #pass(): Promise<void> {
+  async #runPass(): Promise<void> {
     if (this.#close === undefined) await this.#listen();
-    if (this.#listNext || this.#dirty.size === 0) await this.#inspectAll();
+    if (this.#needsFullListing || this.#dirty.size === 0) await this.#inspectAll();
     else await this.#inspectDirty();
     this.#problems.clear("engine");
     this.#report();
@@ -109,7 +109,7 @@ class DockerSource implements Source {
     const close = await this.#options.engine.listen({
       event: (event) => this.#onEvent(event),
       end: (error) => {
-        this.#failed(error ?? new Error("the event stream ended"));
+        this.#handleFailure(error ?? new Error("the event stream ended"));
         this.#loop?.request();
       },
     });
@@ -125,7 +125,7 @@ class DockerSource implements Source {
   }
 
   async #inspectAll(): Promise<void> {
-    this.#listNext = false;
+    this.#needsFullListing = false;
     this.#dirty.clear();
     const ids = await this.#options.engine.list();
     const found = new Map<string, Task>();
@@ -146,18 +146,18 @@ class DockerSource implements Source {
     const rest = ids.values();
     const worker = async (): Promise<void> => {
       for (const id of rest) {
-        const task = await this.#taskOf(id);
+        const task = await this.#inspectTask(id);
         if (task !== undefined) found.set(id, task);
       }
     };
     await Promise.all(Array.from({ length: Math.min(MAX_CONCURRENT_REQUESTS, ids.length) }, worker));
   }
 
-  async #taskOf(id: string): Promise<Task | undefined> {
+  async #inspectTask(id: string): Promise<Task | undefined> {
     const container = await this.#options.engine.inspect(id);
     try {
       const task =
-        container === undefined ? undefined : taskOfContainer(container, this.#options.agent, this.#stopping.has(id));
+        container === undefined ? undefined : containerToTask(container, this.#options.agent, this.#stopping.has(id));
       this.#problems.clear(id);
       return task;
     } catch (error) {

@@ -21,7 +21,7 @@ export class DefinedTasks {
   readonly #files = new Map<string, readonly Task[]>();
   /** The active definition of each task, by key. `#overridden` holds the other definitions in order of precedence. */
   readonly #active = new Map<string, Definition>();
-  readonly #overruled = new Map<string, readonly Definition[]>();
+  readonly #overridden = new Map<string, readonly Definition[]>();
   /** The last reported value of each task that may have changed. */
   readonly #reported = new Map<string, Task | undefined>();
 
@@ -48,7 +48,7 @@ export class DefinedTasks {
   /** Returns the first overridden task of each file, by file name. */
   duplicates(): Map<string, DuplicateTask> {
     const found = new Map<string, DuplicateTask>();
-    for (const [key, definitions] of this.#overruled) {
+    for (const [key, definitions] of this.#overridden) {
       const other = this.#active.get(key)?.file;
       for (const { file, task } of definitions) {
         if (other !== undefined && !found.has(file)) found.set(file, { id: task.id, other });
@@ -71,15 +71,15 @@ export class DefinedTasks {
   }
 
   #define(key: string, file: string, task: Task | undefined): void {
-    const counting = this.#active.get(key);
-    if (!this.#reported.has(key)) this.#reported.set(key, counting?.task);
-    const before = counting === undefined ? [] : [counting, ...(this.#overruled.get(key) ?? [])];
+    const active = this.#active.get(key);
+    if (!this.#reported.has(key)) this.#reported.set(key, active?.task);
+    const before = active === undefined ? [] : [active, ...(this.#overridden.get(key) ?? [])];
     const all = before.filter((each) => each.file !== file);
     if (task !== undefined) all.push({ file, task });
     const [first, ...others] = all.sort((a, b) => (a.file < b.file ? -1 : 1));
     if (first === undefined) this.#active.delete(key);
     else this.#active.set(key, first);
-    if (others.length === 0) this.#overruled.delete(key);
-    else this.#overruled.set(key, others);
+    if (others.length === 0) this.#overridden.delete(key);
+    else this.#overridden.set(key, others);
   }
 }

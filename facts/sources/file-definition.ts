@@ -12,9 +12,10 @@ import {
   textRecord,
   textSet,
 } from "../../lib/shape.ts";
-import { l7LabelsOf } from "../l7-labels.ts";
+import { extractL7Labels } from "../l7-labels.ts";
 import { LIMIT } from "../limit.ts";
 import {
+  buildTaskPort,
   type Framework,
   type Health,
   type NetworkMode,
@@ -25,7 +26,6 @@ import {
   type TaskAddress,
   type TaskPort,
   type TaskState,
-  taskPort,
 } from "../task.ts";
 import { portNumber, protocol } from "../task-shape.ts";
 import { type LocalAgent, localFrameworkId, nodePorts, publishedPorts } from "./agent.ts";
@@ -131,9 +131,9 @@ export function parseTaskDefinitions(content: unknown, stem: string, agent: Loca
     const at = `tasks[${index}]`;
     const id = textAt(entry, "id") ?? `${stem}.${index}`;
     try {
-      const made = taskOf(task(entry, at), id, framework, agent, at);
+      const parsedTask = buildTask(task(entry, at), id, framework, agent, at);
       if (tasks.has(id)) throw new ShapeError(`${at}.id`, `${JSON.stringify(id)} is the id of two tasks`);
-      tasks.set(id, made);
+      tasks.set(id, parsedTask);
     } catch (error) {
       if (!(error instanceof ShapeError)) throw error;
       refused.push({ mistake: error, id, name: textAt(entry, "name") });
@@ -147,11 +147,11 @@ function textAt(entry: unknown, key: string): string | undefined {
   return typeof found === "string" ? found : undefined;
 }
 
-function taskOf(definition: TaskDefinition, id: string, framework: Framework, agent: LocalAgent, at: string): Task {
-  const mode = definition.mode ?? modeOf(definition);
+function buildTask(definition: TaskDefinition, id: string, framework: Framework, agent: LocalAgent, at: string): Task {
+  const mode = definition.mode ?? inferNetworkMode(definition);
   const addresses = mode === "host" ? hostAddresses(definition, agent, at) : (definition.addresses ?? []);
-  const ports = (definition.ports ?? []).map((entry, index) => portOf(entry, mode, `${at}.ports[${index}]`));
-  const l7 = l7LabelsOf(Object.entries(definition.labels ?? {}));
+  const ports = (definition.ports ?? []).map((entry, index) => buildPort(entry, mode, `${at}.ports[${index}]`));
+  const l7 = extractL7Labels(Object.entries(definition.labels ?? {}));
   return {
     id,
     framework,
@@ -171,7 +171,7 @@ function taskOf(definition: TaskDefinition, id: string, framework: Framework, ag
 }
 
 /** Infers the network mode from the task's addresses and host ports. */
-function modeOf({ addresses = [], ports = [] }: TaskDefinition): NetworkMode {
+function inferNetworkMode({ addresses = [], ports = [] }: TaskDefinition): NetworkMode {
   if (addresses.length === 0) return "host";
   return ports.some(({ host }) => host !== undefined) ? "bridge" : "container";
 }
@@ -182,22 +182,22 @@ function hostAddresses(definition: TaskDefinition, agent: LocalAgent, at: string
   return agent.addresses.map((node) => ({ address: node }));
 }
 
-function portOf(definition: PortDefinition, mode: NetworkMode, at: string): TaskPort {
+function buildPort(definition: PortDefinition, mode: NetworkMode, at: string): TaskPort {
   const { container, host, name, vips = [] } = definition;
   if (container === undefined && host === undefined) throw new ShapeError(at, "needs 'container' or 'host'");
   if (mode === "host" && container !== undefined && host !== undefined && container !== host)
     throw new ShapeError(at, "must have equal 'container' and 'host' ports in host mode");
   const numbers = mode === "host" ? { container: container ?? host } : { host, container };
-  return taskPort({
+  return buildTaskPort({
     protocol: definition.protocol ?? "tcp",
     ...numbers,
     name,
     vips,
-    balance: balanceOfPort(definition),
+    balance: buildPortBalance(definition),
   });
 }
 
-function balanceOfPort({ scheduler, affinity, weight }: PortDefinition): PortBalance | undefined {
+function buildPortBalance({ scheduler, affinity, weight }: PortDefinition): PortBalance | undefined {
   const configured = Object.entries({ scheduler, affinity, weight }).filter(([, value]) => value !== undefined);
   return configured.length === 0
     ? undefined

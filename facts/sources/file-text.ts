@@ -29,17 +29,17 @@ export type FileContent =
 export function readDefinitions(bytes: Uint8Array, stem: string, agent: LocalAgent): FileContent {
   try {
     const document = readDocument(bytes, "yaml");
-    const problemOf = ({ at, problem }: ShapeError): FileProblem => ({
+    const toFileProblem = ({ at, problem }: ShapeError): FileProblem => ({
       ...document.positionOf(at),
       key: at,
       said: problem,
     });
     try {
       const { tasks, refused } = parseTaskDefinitions(document.value, stem, agent);
-      return { tasks, refused: refused.map(({ mistake: error, id, name }) => ({ ...problemOf(error), id, name })) };
+      return { tasks, refused: refused.map(({ mistake: error, id, name }) => ({ ...toFileProblem(error), id, name })) };
     } catch (cause) {
       if (!(cause instanceof ShapeError)) throw cause;
-      return { problem: problemOf(cause) };
+      return { problem: toFileProblem(cause) };
     }
   } catch (cause) {
     if (!(cause instanceof DocumentError)) throw cause;

@@ -17,7 +17,7 @@ const MAX_FILES = 4096;
 /** How long a file must be unchanged before it is read, to avoid reading a partial write. */
 const DEBOUNCE_MS = 30;
 /** Maximum invalid tasks reported individually per file. The rest are only counted. */
-const MAX_NAMED = 8;
+const MAX_REPORTED_TASKS = 8;
 /** Matches task files, but not editor backup and swap files. */
 const DEFINITION = /^[^.#].*\.(?:ya?ml|json)$/i;
 
@@ -40,7 +40,7 @@ export interface FileSourceOptions {
 }
 
 /** Watches a directory of YAML and JSON task files. */
-export function fileSource(options: FileSourceOptions): Source {
+export function createFileSource(options: FileSourceOptions): Source {
   return new FileSource(options);
 }
 
@@ -48,7 +48,7 @@ class FileSource implements Source {
   readonly name = "file";
   readonly #options: FileSourceOptions;
   /** File metadata at the last read. A file that becomes invalid keeps its last valid tasks. */
-  readonly #known = new Map<string, FileStat>();
+  readonly #fileStats = new Map<string, FileStat>();
   readonly #defined = new DefinedTasks();
   #sink: SourceSink | undefined;
   #problems = new Problems(() => {});
@@ -76,7 +76,7 @@ class FileSource implements Source {
       maxGapMs: pollIntervalMs,
       firstRetryMs: 100,
       maxRetryMs: pollIntervalMs,
-      onFailure: (error) => this.#problems.note("directory", this.#failure(error)),
+      onFailure: (error) => this.#problems.note("directory", this.#toNetError(error)),
     });
   }
 
@@ -86,7 +86,7 @@ class FileSource implements Source {
     await this.#loop?.stop();
   }
 
-  #failure(error: unknown): NetError {
+  #toNetError(error: unknown): NetError {
     if (error instanceof NetError) return error;
     const tried = `read task definitions in ${this.#options.directory}`;
     const remedy = "check that the directory is readable; tasks keep their last valid definitions";
@@ -96,8 +96,8 @@ class FileSource implements Source {
   /** Reads new and modified files and reports the resulting changes. */
   #scan(): void {
     this.#watchDirectory();
-    const names = this.#names();
-    for (const name of this.#known.keys()) if (!names.includes(name)) this.#forget(name);
+    const names = this.#listFiles();
+    for (const name of this.#fileStats.keys()) if (!names.includes(name)) this.#forget(name);
     for (const name of names) this.#readIfChanged(name);
     this.#problems.clear("directory");
     this.#report();
@@ -122,7 +122,7 @@ class FileSource implements Source {
     this.#watched = identity;
   }
 
-  #names(): string[] {
+  #listFiles(): string[] {
     const { directory, files } = this.#options;
     const names = files.list(directory).filter((name) => DEFINITION.test(name));
     if (names.length > MAX_FILES)
@@ -135,67 +135,68 @@ class FileSource implements Source {
   }
 
   #forget(name: string): void {
-    this.#known.delete(name);
+    this.#fileStats.delete(name);
     this.#defined.set(name, []);
     this.#problems.clear(name);
     this.#problems.clear(`${name} twice`);
-    this.#noteRefused(name, []);
+    this.#reportInvalidTasks(name, []);
   }
 
   #readIfChanged(name: string): void {
     const { clock, files } = this.#options;
     const stat = files.stat(this.#pathOf(name));
     if (stat === undefined || stat.type === "directory") return;
-    if (sameFile(this.#known.get(name), stat)) return;
-    const restedMs = clock.now() - Number(stat.modifiedNs / 1_000_000n);
-    if (restedMs >= 0 && restedMs < DEBOUNCE_MS) clock.schedule(DEBOUNCE_MS - restedMs, () => this.#loop?.request());
+    if (sameFile(this.#fileStats.get(name), stat)) return;
+    const unchangedMs = clock.now() - Number(stat.modifiedNs / 1_000_000n);
+    if (unchangedMs >= 0 && unchangedMs < DEBOUNCE_MS)
+      clock.schedule(DEBOUNCE_MS - unchangedMs, () => this.#loop?.request());
     else this.#reload(name, stat);
   }
 
   #reload(name: string, stat: FileStat): void {
     const tasks = this.#read(name, stat);
-    this.#known.set(name, stat);
+    this.#fileStats.set(name, stat);
     if (tasks !== undefined) this.#defined.set(name, tasks);
   }
 
   /** Returns a file's tasks, or undefined if the file has disappeared or is invalid. Reports any error. */
   #read(name: string, stat: FileStat): readonly Task[] | undefined {
     try {
-      if (stat.type !== "file") throw this.#refusal(name, `the path is a ${stat.type}`, "use a regular file");
+      if (stat.type !== "file") throw this.#invalidFileError(name, `the path is a ${stat.type}`, "use a regular file");
       const bytes = this.#options.files.read(this.#pathOf(name), MAX_FILE_BYTES);
       if (bytes === undefined) return undefined;
-      const tasks = this.#tasksIn(name, bytes);
+      const tasks = this.#parseTasks(name, bytes);
       this.#problems.clear(name);
       return tasks;
     } catch (error) {
-      this.#problems.note(name, this.#failure(error));
+      this.#problems.note(name, this.#toNetError(error));
       return undefined;
     }
   }
 
-  #tasksIn(name: string, bytes: Uint8Array): readonly Task[] {
+  #parseTasks(name: string, bytes: Uint8Array): readonly Task[] {
     const stem = name.replace(/\.[^.]+$/, "");
     const content = readDefinitions(bytes, stem, this.#options.agent);
-    this.#noteRefused(name, "problem" in content ? [] : content.refused);
+    this.#reportInvalidTasks(name, "problem" in content ? [] : content.refused);
     if ("problem" in content) {
       const remedy = "correct the file; its tasks keep their last valid definitions";
-      throw this.#refusal(formatLocation(name, content.problem), content.problem.said, remedy);
+      throw this.#invalidFileError(formatLocation(name, content.problem), content.problem.said, remedy);
     }
     const ids = new Set(content.tasks.map(({ id }) => id));
-    const kept = this.#lastRead(name, content.refused).filter(({ id }) => !ids.has(id));
+    const kept = this.#findLastValidTasks(name, content.refused).filter(({ id }) => !ids.has(id));
     return [...content.tasks, ...kept];
   }
 
-  #noteRefused(name: string, refused: readonly TaskProblem[]): void {
+  #reportInvalidTasks(name: string, refused: readonly TaskProblem[]): void {
     const remedy = "correct the task; it keeps its last valid definition, and the file's other tasks are loaded";
-    for (let index = 0; index < MAX_NAMED; index++) {
+    for (let index = 0; index < MAX_REPORTED_TASKS; index++) {
       const problem = refused[index];
-      const error = problem && this.#refusal(formatLocation(name, problem), problem.said, remedy);
+      const error = problem && this.#invalidFileError(formatLocation(name, problem), problem.said, remedy);
       this.#problems.set(`${name} task ${index}`, error);
     }
-    const more = refused.length - MAX_NAMED;
+    const more = refused.length - MAX_REPORTED_TASKS;
     const said = `${more} more tasks in the file are invalid`;
-    const rest = more > 0 ? this.#refusal(name, said, "correct the reported tasks first") : undefined;
+    const rest = more > 0 ? this.#invalidFileError(name, said, "correct the reported tasks first") : undefined;
     this.#problems.set(`${name} more`, rest);
   }
 
@@ -203,7 +204,7 @@ class FileSource implements Source {
    * Returns the last valid definitions of rejected tasks. Compares names too, because an index-based ID may now belong
    * to a different task.
    */
-  #lastRead(name: string, refused: readonly TaskProblem[]): Task[] {
+  #findLastValidTasks(name: string, refused: readonly TaskProblem[]): Task[] {
     if (refused.length === 0) return [];
     const before = new Map(this.#defined.definedIn(name).map((task) => [task.id, task]));
     return refused.flatMap((problem) => {
@@ -212,13 +213,13 @@ class FileSource implements Source {
     });
   }
 
-  #refusal(place: string, said: string, remedy: string): NetError {
-    return new NetError("invalid", { tried: `read task definitions in ${this.#pathOf(place)}`, said, remedy });
+  #invalidFileError(location: string, said: string, remedy: string): NetError {
+    return new NetError("invalid", { tried: `read task definitions in ${this.#pathOf(location)}`, said, remedy });
   }
 
   #report(): void {
     const twice = this.#defined.duplicates();
-    for (const name of this.#known.keys()) this.#reportDuplicate(name, twice.get(name));
+    for (const name of this.#fileStats.keys()) this.#reportDuplicate(name, twice.get(name));
     const delta = this.#defined.settle();
     if (!this.#hasReported) this.#sink?.replace(delta.put);
     else if (!isEmptyDelta(delta)) this.#sink?.change(delta);
@@ -231,7 +232,10 @@ class FileSource implements Source {
       return;
     }
     const said = `the task ${JSON.stringify(twice.id)} is also defined in ${twice.other}, which takes precedence`;
-    this.#problems.note(`${name} twice`, this.#refusal(name, said, "change the task's id or remove one definition"));
+    this.#problems.note(
+      `${name} twice`,
+      this.#invalidFileError(name, said, "change the task's id or remove one definition"),
+    );
   }
 
   #pathOf(name: string): string {

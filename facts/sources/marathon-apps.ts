@@ -1,4 +1,4 @@
-import { l7LabelsOf } from "../l7-labels.ts";
+import { extractL7Labels } from "../l7-labels.ts";
 import type { DiscoveryPort, Health, NetworkMode, Protocol, Task, TaskPort, TaskState } from "../task.ts";
 import { taskShape } from "../task-shape.ts";
 
@@ -50,23 +50,25 @@ const ENDED = /FINISHED|FAILED|KILLED|ERROR|DROPPED|GONE|LOST/;
  */
 export function tasksOfApp(app: MarathonApp, addressOf = (host: string): string | undefined => host): Task[] {
   return (app.tasks ?? []).flatMap((task) =>
-    ENDED.test(task.state ?? "") ? [] : taskOf(app, task, addressOf(task.host)),
+    ENDED.test(task.state ?? "") ? [] : convertTask(app, task, addressOf(task.host)),
   );
 }
 
-function taskOf(app: MarathonApp, task: MarathonTask, node: string | undefined): Task[] {
+function convertTask(app: MarathonApp, task: MarathonTask, node: string | undefined): Task[] {
   if (node === undefined) return [];
   const mode = modeOf(app);
   const ports = portsOf(app, task, mode);
-  const l7 = l7LabelsOf(Object.entries(app.labels ?? {}));
-  const own = (task.ipAddresses ?? []).flatMap(({ ipAddress }) => (ipAddress ? [{ address: ipAddress }] : []));
-  const made: Task = {
+  const l7 = extractL7Labels(Object.entries(app.labels ?? {}));
+  const containerAddresses = (task.ipAddresses ?? []).flatMap(({ ipAddress }) =>
+    ipAddress ? [{ address: ipAddress }] : [],
+  );
+  const converted: Task = {
     id: task.id,
     framework: { id: "F-0000", name: "marathon" },
     name: app.id.split("/").filter(Boolean).reverse().join("."),
-    discovery: { visibility: "framework", ports: ports.map((port) => published(port, mode)) },
+    discovery: { visibility: "framework", ports: ports.map((port) => toDiscoveryPort(port, mode)) },
     agent: { id: task.slaveId ?? task.host, addresses: [node] },
-    addresses: mode === "host" ? [{ address: node }] : own,
+    addresses: mode === "host" ? [{ address: node }] : containerAddresses,
     mode,
     runtime: app.container?.type === "DOCKER" ? "docker" : "mesos",
     ports,
@@ -76,24 +78,24 @@ function taskOf(app: MarathonApp, task: MarathonTask, node: string | undefined):
     health: healthOf(app, task),
     observer: "node",
   };
-  return [taskShape(made, "")];
+  return [taskShape(converted, "")];
 }
 
 function modeOf(app: MarathonApp): NetworkMode {
   const [network] = app.networks ?? [];
   if (network !== undefined) return network.mode === "container/bridge" ? "bridge" : network.mode;
-  const old = app.container?.docker?.network;
-  if (old === "BRIDGE") return "bridge";
-  return old === "USER" || (app.ipAddress && old !== "HOST") ? "container" : "host";
+  const legacyNetwork = app.container?.docker?.network;
+  if (legacyNetwork === "BRIDGE") return "bridge";
+  return legacyNetwork === "USER" || (app.ipAddress && legacyNetwork !== "HOST") ? "container" : "host";
 }
 
 /** Returns ports in definition order. A port with two protocols appears once, as TCP. */
 function portsOf(app: MarathonApp, task: MarathonTask, mode: NetworkMode): TaskPort[] {
-  const given: readonly number[] = task.ports ?? [];
+  const hostPorts: readonly number[] = task.ports ?? [];
   if (mode === "host") {
     const definitions: readonly Mapping[] = app.portDefinitions ?? (app.ports ?? []).map((port) => ({ port }));
     return definitions.map(({ port, protocol, name }, index) => {
-      return { ...common(protocol, name), container: given[index] ?? port ?? 0 };
+      return { ...buildPortFields(protocol, name), container: hostPorts[index] ?? port ?? 0 };
     });
   }
   const discovered = (app.ipAddress?.discovery?.ports ?? []).map((port) => ({
@@ -103,17 +105,17 @@ function portsOf(app: MarathonApp, task: MarathonTask, mode: NetworkMode): TaskP
   const lists = [app.container?.docker?.portMappings, app.container?.portMappings, discovered];
   const mappings: readonly Mapping[] = lists.find((list) => (list ?? []).length > 0) ?? [];
   return mappings.map(({ containerPort, hostPort, protocol, name }, index) => {
-    const host = mode === "bridge" || typeof hostPort === "number" ? given[index] : undefined;
-    return { ...common(protocol, name), ...(host && { host }), container: containerPort || host || 0 };
+    const host = mode === "bridge" || typeof hostPort === "number" ? hostPorts[index] : undefined;
+    return { ...buildPortFields(protocol, name), ...(host && { host }), container: containerPort || host || 0 };
   });
 }
 
-function common(protocol: string | undefined, name: string | undefined) {
+function buildPortFields(protocol: string | undefined, name: string | undefined) {
   const known: Protocol = protocol === "udp" ? "udp" : "tcp";
   return { protocol: known, ...(name && { name }), vips: [] };
 }
 
-function published({ protocol, name, host, container = 0 }: TaskPort, mode: NetworkMode): DiscoveryPort {
+function toDiscoveryPort({ protocol, name, host, container = 0 }: TaskPort, mode: NetworkMode): DiscoveryPort {
   const scope = mode === "host" || host === undefined ? "container" : "host";
   return { protocol, number: scope === "host" ? (host ?? 0) : container, scope, ...(name && { name }) };
 }

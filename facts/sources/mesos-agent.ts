@@ -67,12 +67,12 @@ export class MesosAgentSource implements Source {
   #loop: Loop | undefined;
   #agentId: string | undefined;
   /** Hashes of the last responses, used to skip parsing unchanged ones. */
-  #seenState: number | bigint | undefined;
-  #seenAgent: number | bigint | undefined;
+  #stateHash: number | bigint | undefined;
+  #agentHash: number | bigint | undefined;
   /** Monotonic time of the last GET_AGENT. */
   #agentAt = Number.NEGATIVE_INFINITY;
   /** Time just before the last GET_STATE request, as Unix time in microseconds. */
-  #moment = 0;
+  #polledAt = 0;
   #hasReported = false;
   /** Recent response times in milliseconds. */
   #responseTimes: readonly number[] = [];
@@ -110,7 +110,7 @@ export class MesosAgentSource implements Source {
     this.#sink = sink;
     const { pollMs, quickMs, maxRetryMs } = this.#limits;
     const { caller, random } = this.#options;
-    const gap = (): number => this.#gapMs();
+    const gap = (): number => this.#computePollIntervalMs();
     this.#loop = startLoop({
       run: () => this.#poll(),
       clock: caller.clock,
@@ -122,7 +122,7 @@ export class MesosAgentSource implements Source {
       },
       firstRetryMs: pollMs,
       maxRetryMs,
-      onFailure: (error) => this.#problems.note("poll", netErrorOf(error)),
+      onFailure: (error) => this.#problems.note("poll", toNetError(error)),
     });
   }
 
@@ -138,7 +138,7 @@ export class MesosAgentSource implements Source {
   }
 
   /** Adds jitter so that nodes do not poll in lockstep. */
-  #gapMs(): number {
+  #computePollIntervalMs(): number {
     const { pollMs, quickMs, rest } = this.#limits;
     const { random, hearsMaster } = this.#options;
     // The fastest response best reflects the cost; slower ones include scheduling delays.
@@ -153,10 +153,10 @@ export class MesosAgentSource implements Source {
     const requestedAt = clock.monotonic();
     const state = await this.#call("GET_STATE");
     this.#responseTimes = [clock.monotonic() - requestedAt, ...this.#responseTimes].slice(0, RESPONSE_TIME_SAMPLES);
-    const seenState = Bun.hash(state);
+    const stateHash = Bun.hash(state);
     const isAgentDue = clock.monotonic() - this.#agentAt >= this.#limits.pollMs / 2;
-    if (seenState !== this.#seenState || isAgentDue) await this.#read(state, moment);
-    this.#seenState = seenState;
+    if (stateHash !== this.#stateHash || isAgentDue) await this.#read(state, moment);
+    this.#stateHash = stateHash;
     this.#problems.clear("poll");
     if (this.#hasReported) this.#sink?.confirmComplete?.(moment);
   }
@@ -164,15 +164,15 @@ export class MesosAgentSource implements Source {
   async #read(state: Uint8Array, moment: number): Promise<void> {
     const agent = await this.#call("GET_AGENT");
     this.#agentAt = this.#options.caller.clock.monotonic();
-    const seenAgent = Bun.hash(agent);
-    if (Bun.hash(state) === this.#seenState && seenAgent === this.#seenAgent) return;
-    this.#moment = moment;
-    const entry = this.#entryOf(parse(agent, "GET_AGENT"));
+    const agentHash = Bun.hash(agent);
+    if (Bun.hash(state) === this.#stateHash && agentHash === this.#agentHash) return;
+    this.#polledAt = moment;
+    const entry = this.#parseAgentEntry(parse(agent, "GET_AGENT"));
     if (entry !== undefined) this.#applyState(entry, memberOf(parse(state, "GET_STATE"), "get_state"));
-    this.#seenAgent = seenAgent;
+    this.#agentHash = agentHash;
   }
 
-  #entryOf(answer: unknown): MesosAgentEntry | undefined {
+  #parseAgentEntry(answer: unknown): MesosAgentEntry | undefined {
     const entry = readAgent(memberOf(answer, "get_agent", "agent_info"), undefined);
     const { nodeAddress } = this.#options;
     return entry === undefined || nodeAddress === undefined ? entry : { ...entry, pidAddress: nodeAddress };
@@ -200,7 +200,7 @@ export class MesosAgentSource implements Source {
   #publish(): void {
     if (this.#sink === undefined) return;
     const { put, removed } = this.#cluster.publish();
-    const delta = { put, removed: removed.map((end) => ({ at: this.#moment, ...end })) };
+    const delta = { put, removed: removed.map((end) => ({ at: this.#polledAt, ...end })) };
     if (this.#hasReported) {
       if (!isEmptyDelta(delta)) this.#sink.change(delta);
     } else if (this.#cluster.allResolved()) {
@@ -213,16 +213,16 @@ export class MesosAgentSource implements Source {
     const { caller, base } = this.#options;
     const { answerMs, callMs, bodyBytes } = this.#limits;
     const url = `${base.replace(/\/+$/, "")}/api/v1`;
-    const late = new AbortController();
-    const cancel = caller.clock.schedule(callMs, () => late.abort(new Error(`timed out after ${callMs} ms`)));
-    const signal = AbortSignal.any([this.#stopping.signal, late.signal]);
+    const timeout = new AbortController();
+    const cancel = caller.clock.schedule(callMs, () => timeout.abort(new Error(`timed out after ${callMs} ms`)));
+    const signal = AbortSignal.any([this.#stopping.signal, timeout.signal]);
     try {
       const answer = await callMesos(caller, { url, type, timeoutMs: answerMs, signal });
       if (answer.status !== 200) throw await readHttpError(answer, url);
       return await readBody(answer, url, bodyBytes);
     } catch (error) {
       if (error instanceof NetError) throw error;
-      const said = messageOf(late.signal.aborted ? late.signal.reason : error);
+      const said = messageOf(timeout.signal.aborted ? timeout.signal.reason : error);
       const remedy = "check that the Mesos agent is running; tasks keep their last known state";
       throw new NetError("unavailable", { tried: `read the ${type} of ${url}`, said, remedy, cause: error });
     } finally {
@@ -241,7 +241,7 @@ function parse(body: Uint8Array, type: string): unknown {
   }
 }
 
-function netErrorOf(error: unknown): NetError {
+function toNetError(error: unknown): NetError {
   if (error instanceof NetError) return error;
   return new NetError("internal", { tried: "poll the Mesos agent", said: messageOf(error), cause: error });
 }

@@ -115,8 +115,8 @@ export class MesosCluster {
       return key;
     }
     this.#tasks.set(key, task);
-    indexed(this.#byAgent, task.agentId).add(key);
-    indexed(this.#byFramework, task.frameworkId).add(key);
+    getOrCreateSet(this.#byAgent, task.agentId).add(key);
+    getOrCreateSet(this.#byFramework, task.frameworkId).add(key);
     return key;
   }
 
@@ -202,7 +202,7 @@ export class MesosCluster {
       return taskShape(deriveTask(task, { frameworkName, agent: { id: task.agentId, addresses }, observer }), "task");
     } catch (error) {
       this.#refused.add(key);
-      onProblem(key, unpublishable(task, error));
+      onProblem(key, unpublishableTaskError(task, error));
       return undefined;
     }
   }
@@ -233,7 +233,7 @@ export function* readTasks(getState: unknown): Generator<MesosTask, void> {
   }
 }
 
-function unpublishable(task: MesosTask, error: unknown): NetError {
+function unpublishableTaskError(task: MesosTask, error: unknown): NetError {
   return new NetError("invalid", {
     tried: `publish task ${task.id.slice(0, 100)} of framework ${task.frameworkId.slice(0, 100)}`,
     said: messageOf(error),
@@ -242,7 +242,7 @@ function unpublishable(task: MesosTask, error: unknown): NetError {
   });
 }
 
-function indexed(index: Map<string, Set<string>>, id: string): Set<string> {
+function getOrCreateSet(index: Map<string, Set<string>>, id: string): Set<string> {
   const found = index.get(id);
   if (found !== undefined) return found;
   const added = new Set<string>();

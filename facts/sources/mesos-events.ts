@@ -46,12 +46,12 @@ export class MesosEvents {
     cluster: MesosCluster,
     clock: Clock,
     onExpiry: () => void,
-    patience: GracePeriods = DEFAULT_GRACE_PERIODS,
+    gracePeriods: GracePeriods = DEFAULT_GRACE_PERIODS,
   ) {
     this.#cluster = cluster;
     this.#clock = clock;
     this.#onExpiry = onExpiry;
-    this.#gracePeriods = patience;
+    this.#gracePeriods = gracePeriods;
   }
 
   /** Number of published tasks that the master has not confirmed. */
@@ -72,19 +72,19 @@ export class MesosEvents {
   *apply(event: JsonObject): Generator<void, void> {
     const type = stringOrUndefined(event["type"]) ?? "";
     const body = objectOf(event[type.toLowerCase()]);
-    if (type === "SUBSCRIBED") yield* this.#snapshot(body["get_state"]);
-    else if (type === "TASK_ADDED") this.#taskAdded(body["task"]);
-    else if (type === "TASK_UPDATED") this.#taskUpdated(body);
-    else if (type === "AGENT_ADDED") this.#agentAdded(objectOf(body["agent"]));
-    else if (type === "AGENT_REMOVED") this.#agentRemoved(idOf(body["agent_id"]) ?? "");
-    else if (type === "FRAMEWORK_ADDED" || type === "FRAMEWORK_UPDATED") this.#frameworkSeen(body["framework"]);
+    if (type === "SUBSCRIBED") yield* this.#applySnapshot(body["get_state"]);
+    else if (type === "TASK_ADDED") this.#handleTaskAdded(body["task"]);
+    else if (type === "TASK_UPDATED") this.#handleTaskUpdated(body);
+    else if (type === "AGENT_ADDED") this.#handleAgentAdded(objectOf(body["agent"]));
+    else if (type === "AGENT_REMOVED") this.#handleAgentRemoved(idOf(body["agent_id"]) ?? "");
+    else if (type === "FRAMEWORK_ADDED" || type === "FRAMEWORK_UPDATED") this.#updateFramework(body["framework"]);
     else if (type === "FRAMEWORK_REMOVED") {
       this.#cluster.removeFramework(readFramework(body["framework_info"])?.id ?? "");
     }
   }
 
   /** Applies the stream's initial snapshot. Missing tasks are removed only at the end. */
-  *#snapshot(getState: unknown): Generator<void, void> {
+  *#applySnapshot(getState: unknown): Generator<void, void> {
     const frameworks = listOf(memberOf(getState, "get_frameworks", "frameworks"))
       .map((framework) => readFramework(memberOf(framework, "framework_info")))
       .filter((framework) => framework !== undefined);
@@ -105,7 +105,7 @@ export class MesosEvents {
     }
     const gone = yield* endedTasks(getState);
     for (const key of this.#cluster.keys()) {
-      if (!listed.has(key)) this.#missing(key, gone.has(key), registered, recovered);
+      if (!listed.has(key)) this.#handleMissingTask(key, gone.has(key), registered, recovered);
     }
     const known = new Set([...registered, ...recovered]);
     this.#cluster.retain(known, new Set(frameworks.map(({ id }) => id)));
@@ -116,10 +116,10 @@ export class MesosEvents {
     this.#cancel();
   }
 
-  #putAgents(agents: readonly unknown[], ...toInfo: readonly string[]): Set<string> {
+  #putAgents(agents: readonly unknown[], ...infoPath: readonly string[]): Set<string> {
     const ids = new Set<string>();
     for (const agent of agents) {
-      const entry = readAgent(memberOf(agent, ...toInfo), memberOf(agent, "pid"));
+      const entry = readAgent(memberOf(agent, ...infoPath), memberOf(agent, "pid"));
       if (entry === undefined) continue;
       this.#cluster.putAgent(entry);
       ids.add(entry.id);
@@ -127,7 +127,12 @@ export class MesosEvents {
     return ids;
   }
 
-  #missing(key: string, ended: boolean, registered: ReadonlySet<string>, recovered: ReadonlySet<string>): void {
+  #handleMissingTask(
+    key: string,
+    ended: boolean,
+    registered: ReadonlySet<string>,
+    recovered: ReadonlySet<string>,
+  ): void {
     const agentId = this.#cluster.task(key)?.agentId ?? "";
     if (ended || registered.has(agentId)) this.#remove(key);
     else
@@ -137,12 +142,12 @@ export class MesosEvents {
       );
   }
 
-  #taskAdded(value: unknown): void {
+  #handleTaskAdded(value: unknown): void {
     const task = readTask(value);
     if (task !== undefined) this.#unconfirmed.delete(this.#cluster.putTask(task));
   }
 
-  #taskUpdated(body: JsonObject): void {
+  #handleTaskUpdated(body: JsonObject): void {
     const frameworkId = idOf(body["framework_id"]) ?? "";
     const key = taskKey({ frameworkId, taskId: idOf(memberOf(body, "status", "task_id")) ?? "" });
     const task = this.#cluster.task(key);
@@ -157,7 +162,7 @@ export class MesosEvents {
     this.#schedule();
   }
 
-  #agentAdded(agent: JsonObject): void {
+  #handleAgentAdded(agent: JsonObject): void {
     const entry = readAgent(agent["agent_info"], agent["pid"]);
     if (entry === undefined) return;
     this.#cluster.putAgent(entry);
@@ -171,13 +176,13 @@ export class MesosEvents {
     this.#schedule();
   }
 
-  #agentRemoved(id: string): void {
+  #handleAgentRemoved(id: string): void {
     this.#awaited.delete(id);
     this.#registered.delete(id);
     this.#cluster.removeAgent(id);
   }
 
-  #frameworkSeen(value: unknown): void {
+  #updateFramework(value: unknown): void {
     const framework = readFramework(memberOf(value, "framework_info"));
     if (framework !== undefined) this.#cluster.putFramework(framework);
   }

@@ -73,7 +73,7 @@ export class Hostnames {
       entry.cancel();
       if (this.#entries.get(hostname) !== entry) return;
       entry.cancel = clock.schedule(said === undefined ? REFRESH_MS : RETRY_MS, () => this.#refresh(hostname, entry));
-      this.#settled(hostname, entry, found, said);
+      this.#recordResult(hostname, entry, found, said);
     };
     entry.cancel = clock.schedule(MAX_RESOLVE_MS, () => settle([], "no answer"));
     resolve(hostname).then(
@@ -89,15 +89,15 @@ export class Hostnames {
   }
 
   /** Keeps the previous addresses after a failure, because a resolver outage does not mean that the host moved. */
-  #settled(hostname: string, entry: Entry, found: readonly string[], said: string | undefined): void {
+  #recordResult(hostname: string, entry: Entry, found: readonly string[], said: string | undefined): void {
     const before = entry.addresses;
     entry.addresses = said !== undefined && before !== undefined ? before : found;
-    this.#options.onProblem(hostname, said === undefined ? undefined : unresolved(hostname, said));
+    this.#options.onProblem(hostname, said === undefined ? undefined : resolutionError(hostname, said));
     if (before === undefined || before.join() !== entry.addresses.join()) this.#options.onChange(hostname);
   }
 }
 
-function unresolved(hostname: string, said: string): NetError {
+function resolutionError(hostname: string, said: string): NetError {
   return new NetError("not-found", {
     tried: `resolve the Mesos agent's host name ${hostname}`,
     said,

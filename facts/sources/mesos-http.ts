@@ -39,13 +39,13 @@ export interface TlsOptions {
 }
 
 /** Creates an HTTP client that applies `tls` to HTTPS requests. */
-export function networkHttp(tls: TlsOptions = {}): HttpSend {
+export function createHttpClient(tls: TlsOptions = {}): HttpSend {
   /** The certificate name that matched for each address. */
   const names = new Map<string, string>();
   return async (request) => {
     if (!request.url.startsWith("https:")) return send(request);
     const host = new URL(request.url).hostname.replace(/^\[(.*)\]$/, "$1");
-    const options = await tlsOf(tls);
+    const options = await loadTlsFiles(tls);
     const serverName = names.get(host);
     try {
       return await send(request, { ...options, ...(serverName !== undefined && { serverName }) });
@@ -75,7 +75,7 @@ async function send({ method, url, headers, body, signal }: HttpRequest, tls?: T
   return {
     status: response.status,
     header: (name) => response.headers.get(name) ?? undefined,
-    body: response.body ?? nothing(),
+    body: response.body ?? emptyBody(),
   };
 }
 
@@ -111,17 +111,17 @@ export async function sendRequest(
     ...(caller.userAgent !== undefined && { "user-agent": caller.userAgent }),
     ...(authorization !== undefined && { authorization }),
   };
-  const late = new AbortController();
+  const timeout = new AbortController();
   const cancel = caller.clock.schedule(request.timeoutMs, () =>
-    late.abort(new Error(`no answer within ${request.timeoutMs} ms`)),
+    timeout.abort(new Error(`no answer within ${request.timeoutMs} ms`)),
   );
-  const signal = AbortSignal.any([request.signal, late.signal]);
+  const signal = AbortSignal.any([request.signal, timeout.signal]);
   const { method, url, body } = request;
   try {
     return await caller.http({ method, url, headers, signal, ...(body !== undefined && { body }) });
   } catch (error) {
     if (error instanceof NetError) throw error;
-    const said = late.signal.aborted ? messageOf(late.signal.reason) : fetchErrorMessage(error);
+    const said = timeout.signal.aborted ? messageOf(timeout.signal.reason) : fetchErrorMessage(error);
     const remedy = REMEDIES[codeOf(error) ?? ""];
     throw new NetError("unavailable", { tried: `${method} ${url}`, said, cause: error, ...(remedy && { remedy }) });
   } finally {
@@ -179,8 +179,8 @@ interface TlsContent {
   readonly serverName?: string;
 }
 
-async function tlsOf({ caFile, certFile, keyFile, verify = true }: TlsOptions): Promise<TlsContent> {
-  const [ca, cert, key] = await Promise.all([caFile, certFile, keyFile].map(contentOf));
+async function loadTlsFiles({ caFile, certFile, keyFile, verify = true }: TlsOptions): Promise<TlsContent> {
+  const [ca, cert, key] = await Promise.all([caFile, certFile, keyFile].map(readPemFile));
   return {
     rejectUnauthorized: verify,
     ...(ca !== undefined && { ca }),
@@ -189,7 +189,7 @@ async function tlsOf({ caFile, certFile, keyFile, verify = true }: TlsOptions): 
   };
 }
 
-async function contentOf(path: string | undefined): Promise<string | undefined> {
+async function readPemFile(path: string | undefined): Promise<string | undefined> {
   if (path === undefined) return undefined;
   try {
     return await Bun.file(path).text();
@@ -221,4 +221,4 @@ function fetchErrorMessage(error: unknown): string {
   return messageOf(error).replace(/ For more information, pass `verbose: true`.*$/s, "");
 }
 
-async function* nothing(): AsyncGenerator<Uint8Array> {}
+async function* emptyBody(): AsyncGenerator<Uint8Array> {}

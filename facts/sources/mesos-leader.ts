@@ -16,7 +16,7 @@ export interface LeaderFinder {
 const REDIRECT_TIMEOUT_MS = 5_000;
 
 /** Queries `/redirect` on each base URL in turn. One shared URL, such as `http://leader.mesos:5050`, also works. */
-export function redirectingMasters(bases: readonly string[], caller: Caller): LeaderFinder {
+export function createRedirectLeaderFinder(bases: readonly string[], caller: Caller): LeaderFinder {
   const next = roundRobin(bases);
   return {
     async find(signal) {

@@ -6,20 +6,20 @@ import { memberOf, stringOrUndefined } from "../task-mesos-json.ts";
  * - a DC/OS `SERVICE_AUTH_TOKEN=…` line;
  * - a Mesos credential: `{"principal": "…", "secret": "…"}`.
  */
-export function authorizationOf(content: string): string | undefined {
+export function toAuthorizationHeader(content: string): string | undefined {
   const text = content.trim();
   const [, , token] = /^(?:export\s+)?SERVICE_AUTH_TOKEN=(["']?)(.*?)\1\s*$/m.exec(text) ?? [];
   if (token !== undefined) return token === "" ? undefined : `token=${token}`;
-  const credential = credentialOf(text);
-  if (credential !== undefined) return basicLogin(credential.principal, credential.secret);
+  const credential = parseCredential(text);
+  if (credential !== undefined) return formatBasicAuth(credential.principal, credential.secret);
   return text === "" ? undefined : text;
 }
 
-export function basicLogin(principal: string, secret: string): string {
+export function formatBasicAuth(principal: string, secret: string): string {
   return `Basic ${Buffer.from(`${principal}:${secret}`).toString("base64")}`;
 }
 
-function credentialOf(text: string): { readonly principal: string; readonly secret: string } | undefined {
+function parseCredential(text: string): { readonly principal: string; readonly secret: string } | undefined {
   if (!text.startsWith("{")) return undefined;
   try {
     const value: unknown = JSON.parse(text);

@@ -67,11 +67,11 @@ export class MesosMasterSource implements Source {
   #eventCount = 0;
   #failures = 0;
   /** True once the first snapshot has arrived. */
-  #known = false;
+  #hasSnapshot = false;
   /** True once the sink has received the complete set. */
   #complete = false;
   /** Cancels the scheduled publication of the remaining changes. */
-  #cancelRest: Cancel = () => {};
+  #cancelNextBatch: Cancel = () => {};
 
   constructor(options: MesosMasterOptions) {
     this.#options = options;
@@ -96,7 +96,7 @@ export class MesosMasterSource implements Source {
 
   start(sink: SourceSink): void {
     this.#sink = sink;
-    this.#options.leader.watch(() => this.#leaderChanged());
+    this.#options.leader.watch(() => this.#handleLeaderChange());
     this.#running = this.#run();
   }
 
@@ -104,7 +104,7 @@ export class MesosMasterSource implements Source {
     this.#sink = undefined;
     this.#stream.abort(new Error("stopped"));
     this.#wake();
-    this.#cancelRest();
+    this.#cancelNextBatch();
     this.#events.stop();
     this.#hostnames.stop();
     await this.#options.leader.stop();
@@ -114,10 +114,10 @@ export class MesosMasterSource implements Source {
   /** The claim survives a disconnect: this snapshot is authoritative until another node has a newer one. */
   authority(): SourceAuthority {
     const address = this.#leader === undefined ? undefined : this.#hostnames.lookup(this.#leader)?.[0];
-    const isElsewhere = address !== undefined && !/^(127\.|::1$)/.test(address);
+    const isNonLoopback = address !== undefined && !/^(127\.|::1$)/.test(address);
     return {
       masterSince: this.#complete ? this.#snapshotAt : undefined,
-      leading: isElsewhere && this.#leaderFoundAt !== undefined ? { address, since: this.#leaderFoundAt } : undefined,
+      leading: isNonLoopback && this.#leaderFoundAt !== undefined ? { address, since: this.#leaderFoundAt } : undefined,
     };
   }
 
@@ -140,14 +140,14 @@ export class MesosMasterSource implements Source {
     let failuresInARow = 0;
     while (this.#sink !== undefined) {
       this.#stream = new AbortController();
-      const subscribed = await this.#session(this.#stream.signal);
+      const subscribed = await this.#runSubscription(this.#stream.signal);
       failuresInARow = subscribed ? 1 : failuresInARow + 1;
       if (this.#sink !== undefined && !this.#stream.signal.aborted) await this.#wait(failuresInARow);
     }
   }
 
   /** Runs one subscription until it ends. Returns true if it delivered a snapshot. */
-  async #session(signal: AbortSignal): Promise<boolean> {
+  async #runSubscription(signal: AbortSignal): Promise<boolean> {
     const { caller, leader, limits } = this.#options;
     try {
       await subscribe({
@@ -163,7 +163,7 @@ export class MesosMasterSource implements Source {
         onPause: () => this.#publish(),
       });
     } catch (error) {
-      if (!signal.aborted) this.#failed(error);
+      if (!signal.aborted) this.#handleFailure(error);
     }
     const subscribed = this.#since !== undefined;
     this.#since = undefined;
@@ -179,7 +179,7 @@ export class MesosMasterSource implements Source {
     if (event["type"] !== "SUBSCRIBED") return;
     this.#since = now;
     this.#leaderFoundAt = now;
-    this.#known = true;
+    this.#hasSnapshot = true;
     this.#problems.clear("subscribe");
     this.#hostnames.retain(this.#cluster.hostnames().add(this.#leader ?? ""));
   }
@@ -189,50 +189,50 @@ export class MesosMasterSource implements Source {
    * agent lookups, because an incomplete set would mark tasks as ended.
    */
   #publish(): void {
-    if (!this.#known) return;
+    if (!this.#hasSnapshot) return;
     const { clock } = this.#options.caller;
-    this.#cancelRest();
+    this.#cancelNextBatch();
     const since = clock.monotonic();
     do {
       const delta = this.#cluster.publish(BATCH_SIZE);
       const isLast = !this.#cluster.hasChanges;
-      const isWhole = isLast && (this.#complete || this.#cluster.allResolved());
-      const isFirst = isWhole && !this.#complete;
+      const isFullList = isLast && (this.#complete || this.#cluster.allResolved());
+      const isFirst = isFullList && !this.#complete;
       // Update the claim first, because the sink reads it. A new leader's snapshot is incomplete until all agents have
       // reregistered.
-      if (isWhole && this.#events.isComplete && this.#since !== undefined) this.#snapshotAt = this.#since;
-      this.#complete ||= isWhole;
+      if (isFullList && this.#events.isComplete && this.#since !== undefined) this.#snapshotAt = this.#since;
+      this.#complete ||= isFullList;
       if (isFirst) this.#sink?.replace(this.#cluster.published());
       else if (!isEmptyDelta(delta)) this.#sink?.change(delta);
       if (isLast) return;
     } while (clock.monotonic() - since < TIME_SLICE_MS);
-    this.#cancelRest = clock.schedule(0, () => this.#publish());
+    this.#cancelNextBatch = clock.schedule(0, () => this.#publish());
   }
 
-  #failed(error: unknown): void {
+  #handleFailure(error: unknown): void {
     this.#failures += 1;
-    const named =
+    const netError =
       error instanceof NetError
         ? error
         : new NetError("internal", { tried: "follow the Mesos master", said: messageOf(error), cause: error });
-    this.#problems.note("subscribe", named);
+    this.#problems.note("subscribe", netError);
   }
 
-  #leaderChanged(): void {
+  #handleLeaderChange(): void {
     this.#stream.abort(new Error("the leading master changed"));
     this.#wake();
   }
 
   #wait(failuresInARow: number): Promise<void> {
     const { random, caller } = this.#options;
-    const longest = Math.min(MAX_WAIT_MS, FIRST_WAIT_MS * 2 ** (failuresInARow - 1));
+    const maxDelayMs = Math.min(MAX_WAIT_MS, FIRST_WAIT_MS * 2 ** (failuresInARow - 1));
     return new Promise((resolve) => {
       let cancel: Cancel = () => {};
       this.#wake = () => {
         cancel();
         resolve();
       };
-      cancel = caller.clock.schedule(longest * (0.5 + random() / 2), resolve);
+      cancel = caller.clock.schedule(maxDelayMs * (0.5 + random() / 2), resolve);
     });
   }
 }

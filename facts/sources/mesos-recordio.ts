@@ -28,11 +28,11 @@ export class RecordDecoder {
    * Yields the records that `chunk` completes. They may alias `chunk`. Throws a NetError `invalid` for a malformed
    * or excessive length. Framing is then lost, so all later calls throw too.
    */
-  *push(piece: Uint8Array): Generator<Uint8Array, void> {
+  *push(chunk: Uint8Array): Generator<Uint8Array, void> {
     let at = 0;
-    while (at < piece.length) {
+    while (at < chunk.length) {
       if (this.#failure !== undefined) throw this.#failure;
-      at = this.#missing === undefined ? this.#readHeader(piece, at) : this.#readContent(piece, at, this.#missing);
+      at = this.#missing === undefined ? this.#readHeader(chunk, at) : this.#readContent(chunk, at, this.#missing);
       if (this.#missing === 0) yield this.#finish();
     }
     if (this.#failure !== undefined) throw this.#failure;
@@ -43,9 +43,9 @@ export class RecordDecoder {
     return this.#missing === undefined && this.#headerDigits === 0;
   }
 
-  #readHeader(piece: Uint8Array, start: number): number {
-    for (let at = start; at < piece.length; at++) {
-      const byte = piece[at] ?? 0;
+  #readHeader(chunk: Uint8Array, start: number): number {
+    for (let at = start; at < chunk.length; at++) {
+      const byte = chunk[at] ?? 0;
       if (byte === NEWLINE && this.#headerDigits > 0) {
         this.#missing = this.#header;
         this.#header = 0;
@@ -58,12 +58,12 @@ export class RecordDecoder {
       if (this.#headerDigits > MAX_HEADER) this.#fail(`a length of more than ${MAX_HEADER} digits`);
       if (this.#header > this.#maxRecordBytes) this.#fail(`a record of more than ${this.#maxRecordBytes} bytes`);
     }
-    return piece.length;
+    return chunk.length;
   }
 
-  #readContent(piece: Uint8Array, start: number, missing: number): number {
-    const end = Math.min(piece.length, start + missing);
-    this.#parts.push(piece.subarray(start, end));
+  #readContent(chunk: Uint8Array, start: number, missing: number): number {
+    const end = Math.min(chunk.length, start + missing);
+    this.#parts.push(chunk.subarray(start, end));
     this.#missing = missing - (end - start);
     return end;
   }

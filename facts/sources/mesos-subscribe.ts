@@ -55,17 +55,17 @@ export async function subscribe(subscription: Subscription): Promise<never> {
   subscription.onOpen?.(new URL(url).origin);
   const { clock } = subscription.caller;
   const silence = new AbortController();
-  let allowedMs = subscription.limits.snapshotMs;
-  const onSilence = (): void => silence.abort(new Error(`no events for ${allowedMs} ms`));
-  let cancel = clock.schedule(allowedMs, onSilence);
+  let idleTimeoutMs = subscription.limits.snapshotMs;
+  const onSilence = (): void => silence.abort(new Error(`no events for ${idleTimeoutMs} ms`));
+  let cancel = clock.schedule(idleTimeoutMs, onSilence);
   const decoder = new RecordDecoder(subscription.limits.recordBytes);
-  const handleChunk = async (piece: Uint8Array): Promise<void> => {
-    for (const record of decoder.push(piece)) {
-      const event = await eventOf(record, url);
-      allowedMs = silenceAfter(event, subscription.limits) ?? allowedMs;
+  const handleChunk = async (chunk: Uint8Array): Promise<void> => {
+    for (const record of decoder.push(chunk)) {
+      const event = await parseEvent(record, url);
+      idleTimeoutMs = computeIdleTimeoutMs(event, subscription.limits) ?? idleTimeoutMs;
       cancel();
       await subscription.onEvent(event);
-      cancel = clock.schedule(allowedMs, onSilence);
+      cancel = clock.schedule(idleTimeoutMs, onSilence);
     }
     subscription.onPause();
   };
@@ -111,29 +111,29 @@ async function open({ caller, base, signal, limits }: Subscription): Promise<{ u
 async function readChunks(
   answer: HttpResponse,
   signal: AbortSignal,
-  take: (piece: Uint8Array) => Promise<void>,
+  onChunk: (chunk: Uint8Array) => Promise<void>,
 ): Promise<void> {
-  const pieces = answer.body[Symbol.asyncIterator]();
-  let giveUp: (reason: unknown) => void = () => {};
-  signal.addEventListener("abort", () => giveUp(signal.reason), { once: true });
+  const chunks = answer.body[Symbol.asyncIterator]();
+  let abortRead: (reason: unknown) => void = () => {};
+  signal.addEventListener("abort", () => abortRead(signal.reason), { once: true });
   try {
     for (;;) {
       signal.throwIfAborted();
       const next = await new Promise<IteratorResult<Uint8Array>>((resolve, reject) => {
-        giveUp = reject;
-        pieces.next().then(resolve, reject);
+        abortRead = reject;
+        chunks.next().then(resolve, reject);
       });
       if (next.done) return;
-      await take(next.value);
+      await onChunk(next.value);
     }
   } finally {
     // Not awaited, because it may never settle on a dead connection.
-    pieces.return?.()?.catch(() => {});
+    chunks.return?.()?.catch(() => {});
   }
 }
 
 /** Parses one event. The first event contains the whole cluster state, which can take 100 MB. */
-async function eventOf(record: Uint8Array, url: string): Promise<JsonObject> {
+async function parseEvent(record: Uint8Array, url: string): Promise<JsonObject> {
   if (record.length === 0) return {};
   try {
     return objectOf(await parseLargeJson(record));
@@ -143,7 +143,7 @@ async function eventOf(record: Uint8Array, url: string): Promise<JsonObject> {
   }
 }
 
-function silenceAfter(event: JsonObject, { heartbeats }: SubscribeLimits): number | undefined {
+function computeIdleTimeoutMs(event: JsonObject, { heartbeats }: SubscribeLimits): number | undefined {
   if (event["type"] !== "SUBSCRIBED") return undefined;
   const said = memberOf(event, "subscribed", "heartbeat_interval_seconds");
   const seconds = typeof said === "number" ? said : HEARTBEAT_SECONDS.usual;

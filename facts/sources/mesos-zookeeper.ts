@@ -22,7 +22,7 @@ const POLL_INTERVAL_MS = { known: 20_000, unknown: 1_000 };
 const FIND_MS = 5_000;
 
 /** Finds the leading master in ZooKeeper. Keeps the last leader during an outage, since it may still be running. */
-export function zooKeeperLeader(options: ZooKeeperLeaderOptions): LeaderFinder {
+export function createZooKeeperLeaderFinder(options: ZooKeeperLeaderOptions): LeaderFinder {
   return new ZooKeeperLeader(options);
 }
 
@@ -34,7 +34,7 @@ class ZooKeeperLeader implements LeaderFinder {
   #masters = "";
   /** Why there is no leader. */
   #problem: Pick<NetError, "said" | "remedy"> = { said: "no connection yet", remedy: undefined };
-  #changed: () => void = () => {};
+  #onLeaderChange: () => void = () => {};
   readonly #stopping = new AbortController();
   /** Called when a leader is found. */
   readonly #waiting = new Set<() => void>();
@@ -45,7 +45,7 @@ class ZooKeeperLeader implements LeaderFinder {
   }
 
   watch(changed: () => void): void {
-    this.#changed = changed;
+    this.#onLeaderChange = changed;
     void this.#run();
   }
 
@@ -87,16 +87,16 @@ class ZooKeeperLeader implements LeaderFinder {
   /** Rereads the masters on each change or poll. Throws when the session ends. */
   async #follow(session: ZooKeeperSession, signal: AbortSignal): Promise<void> {
     const changes = new Set<() => void>();
-    let isNew = false;
+    let hasChanged = false;
     const onChange = (): void => {
-      isNew = true;
+      hasChanged = true;
       for (const wake of changes) wake();
     };
     session.whenEnded(onChange);
     while (!signal.aborted) {
-      isNew = false;
+      hasChanged = false;
       const isKnown = await this.#readMasters(session, onChange);
-      if (!isNew) await this.#pause(isKnown ? POLL_INTERVAL_MS.known : POLL_INTERVAL_MS.unknown, signal, changes);
+      if (!hasChanged) await this.#pause(isKnown ? POLL_INTERVAL_MS.known : POLL_INTERVAL_MS.unknown, signal, changes);
     }
   }
 
@@ -106,9 +106,9 @@ class ZooKeeperLeader implements LeaderFinder {
     try {
       const names = await session.watchChildren(path, onChange);
       const znodes = candidatesAmong(names).map((name) => `${path}/${name}`);
-      const [leader, ...others] = await Promise.all(znodes.map((znode) => this.#baseOf(session, znode)));
+      const [leader, ...others] = await Promise.all(znodes.map((znode) => this.#readMasterUrl(session, znode)));
       this.#reportMasters([leader, ...others].filter((base) => base !== undefined));
-      if (leader !== undefined) this.#found(leader);
+      if (leader !== undefined) this.#setLeader(leader);
       else this.#problem = { said: explainMissingLeader(names), remedy: undefined };
       return leader !== undefined;
     } catch (error) {
@@ -126,7 +126,7 @@ class ZooKeeperLeader implements LeaderFinder {
   }
 
   /** Returns undefined if the znode has disappeared or contains no address. */
-  async #baseOf(session: ZooKeeperSession, znode: string): Promise<string | undefined> {
+  async #readMasterUrl(session: ZooKeeperSession, znode: string): Promise<string | undefined> {
     const content = await session.read(znode);
     try {
       return content && masterBase(JSON.parse(new TextDecoder().decode(content.data)), this.#options.scheme);
@@ -135,12 +135,12 @@ class ZooKeeperLeader implements LeaderFinder {
     }
   }
 
-  #found(leader: string): void {
+  #setLeader(leader: string): void {
     if (leader === this.#leader) return;
     const isFirst = this.#leader === undefined;
     this.#leader = leader;
     for (const wake of this.#waiting) wake();
-    if (!isFirst) this.#changed();
+    if (!isFirst) this.#onLeaderChange();
   }
 
   /** Sleeps until the timeout, an abort, `stop`, or a call to the function added to `wakes`. */

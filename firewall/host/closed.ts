@@ -2,7 +2,7 @@ import type { Kernel } from "../../kernel/kernel.ts";
 import { type DefaultDenyChain, readDefaultDenyChains } from "../../kernel/nft/default-deny.ts";
 
 /** The firewalld, ufw and iptables chains to which the agent adds accept rules automatically. */
-const OPENED: readonly { readonly table: string; readonly chain: RegExp }[] = [
+const MANAGED_CHAINS: readonly { readonly table: string; readonly chain: RegExp }[] = [
   { table: "firewalld", chain: /./ },
   { table: "filter", chain: /^(?:INPUT|FORWARD)$/ },
 ];
@@ -13,17 +13,17 @@ const TUNNEL = "vtep";
  * Returns the chains that drop container traffic until the operator changes them. With `isAgentOpening`, excludes the
  * chains to which the agent adds accept rules automatically.
  */
-export function closedChains(kernel: Kernel, isAgentOpening: boolean): DefaultDenyChain[] {
+export function findBlockingChains(kernel: Kernel, isAgentOpening: boolean): DefaultDenyChain[] {
   return readDefaultDenyChains((action) => kernel.enter(action)).filter(({ family, table, chain }) => {
-    if (isAgentOpening && OPENED.some((one) => one.table === table && one.chain.test(chain))) return false;
+    if (isAgentOpening && MANAGED_CHAINS.some((one) => one.table === table && one.chain.test(chain))) return false;
     return kernel.nftables.table(family, table)?.includes(TUNNEL) !== true;
   });
 }
 
 /** Returns shell commands that allow container traffic through the chain. */
-export function openingCommands({ family, table, chain, hook }: DefaultDenyChain): string[] {
+export function buildAllowCommands({ family, table, chain, hook }: DefaultDenyChain): string[] {
   const links = ['iifname "vtep*"', 'iifname "m-*"', 'iifname "d-*"'];
-  const more =
+  const hookMatches =
     hook === "forward" ? ['oifname "m-*"', 'oifname "d-*"'] : ["udp dport { 62501, 64000 }", "tcp dport 62501"];
-  return [...links, ...more].map((match) => `nft 'insert rule ${family} ${table} ${chain} ${match} accept'`);
+  return [...links, ...hookMatches].map((match) => `nft 'insert rule ${family} ${table} ${chain} ${match} accept'`);
 }

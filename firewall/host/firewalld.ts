@@ -2,9 +2,9 @@ import type { Kernel } from "../../kernel/kernel.ts";
 import { type DBus, DBusError } from "../../lib/dbus.ts";
 import type { DBusValue } from "../../lib/dbus-message.ts";
 import type { Files } from "../../lib/files.ts";
-import type { Opening, Port } from "./opening.ts";
+import type { AllowedTraffic, Port } from "./opening.ts";
 
-const NAME = "org.fedoraproject.FirewallD1";
+const BUS_NAME = "org.fedoraproject.FirewallD1";
 const PATH = "/org/fedoraproject/FirewallD1";
 const CONFIG_PATH = `${PATH}/config`;
 /** The directory in which firewalld stores customized zones. */
@@ -49,22 +49,22 @@ export async function openFirewalld(
   bus: DBus,
   files: Files,
   directory: string,
-  opening: Opening,
+  opening: AllowedTraffic,
   removing = true,
 ): Promise<string[]> {
   const firewalld = new Firewalld(bus);
   const zones = await firewalld.zones();
   if (zones === undefined) return [];
-  const outside = new Set(opening.uplinks.map((link) => zones.of.get(link) ?? zones.fallback));
+  const uplinkZones = new Set(opening.uplinks.map((link) => zones.of.get(link) ?? zones.fallback));
   const wanted: Entry[] = [
     ...opening.links.map((what) => ({ zone: TRUSTED, what })),
-    ...[...outside].flatMap((zone) => opening.ports.map((what) => ({ zone, what }))),
+    ...[...uplinkZones].flatMap((zone) => opening.ports.map((what) => ({ zone, what }))),
   ];
   const changes: string[] = [];
   for (const entry of wanted) {
-    const kept = `${directory}/${fileName(entry)}`;
+    const markerPath = `${directory}/${formatMarkerName(entry)}`;
     // Write the marker first, so that a crash cannot leave an untracked entry.
-    const isNoted = files.stat(kept) !== undefined;
+    const hasMarker = files.stat(markerPath) !== undefined;
     if (await firewalld.hasPermanent(entry)) {
       if (!(await firewalld.hasRuntime(entry, zones.of))) {
         await firewalld.addRuntime(entry);
@@ -72,23 +72,23 @@ export async function openFirewalld(
       }
       continue;
     }
-    if (!isNoted) {
+    if (!hasMarker) {
       files.makeDirectory(directory);
-      files.write(kept, "");
+      files.write(markerPath, "");
     }
     await firewalld.addPermanent(entry);
     if (!(await firewalld.hasRuntime(entry, zones.of))) await firewalld.addRuntime(entry);
     changes.push(describeEntry(entry));
   }
   if (!removing) return changes;
-  const names = new Set(wanted.map(fileName));
+  const names = new Set(wanted.map(formatMarkerName));
   return [...changes, ...(await removeEntries(firewalld, files, directory, (name) => !names.has(name)))];
 }
 
 /** Describes the entries that `openFirewalld` recorded in `directory`. */
-export function firewalldEntries(files: Files, directory: string): string[] {
+export function listFirewalldEntries(files: Files, directory: string): string[] {
   return files.list(directory).flatMap((name) => {
-    const entry = entryOf(name);
+    const entry = parseMarkerName(name);
     return entry === undefined ? [] : describeEntry(entry);
   });
 }
@@ -100,7 +100,7 @@ export async function closeFirewalld(bus: DBus | undefined, files: Files, direct
     await removeEntries(firewalld, files, directory, () => true);
   } else {
     for (const name of files.list(directory)) {
-      removeFromFile(files, entryOf(name));
+      removeFromFile(files, parseMarkerName(name));
       files.remove(`${directory}/${name}`);
     }
   }
@@ -136,7 +136,7 @@ async function removeEntries(
 ): Promise<string[]> {
   const removed: string[] = [];
   for (const name of files.list(directory).filter(isChosen)) {
-    const entry = entryOf(name);
+    const entry = parseMarkerName(name);
     if (entry === undefined) continue;
     await firewalld.remove(entry);
     files.remove(`${directory}/${name}`);
@@ -146,11 +146,11 @@ async function removeEntries(
 }
 
 /** Encodes an entry as a marker file name. Zone and interface names cannot contain colons. */
-function fileName({ zone, what }: Entry): string {
+function formatMarkerName({ zone, what }: Entry): string {
   return typeof what === "string" ? `link:${zone}:${what}` : `port:${zone}:${what.port}:${what.protocol}`;
 }
 
-function entryOf(name: string): Entry | undefined {
+function parseMarkerName(name: string): Entry | undefined {
   const [kind, zone, what, protocol] = name.split(":");
   if (zone === undefined || what === undefined) return undefined;
   if (kind === "link") return { zone, what };
@@ -181,11 +181,12 @@ class Firewalld {
     try {
       const fallback = await this.#callRuntime("", "getDefaultZone");
       const active = await this.#callRuntime(".zone", "getActiveZones");
-      const of = (active as readonly (readonly [string, readonly (readonly [string, readonly string[]])[]])[]).flatMap(
-        ([zone, members]) =>
-          members.flatMap(([kind, names]) => (kind === "interfaces" ? names.map((link) => [link, zone] as const) : [])),
+      const zoneByLink = (
+        active as readonly (readonly [string, readonly (readonly [string, readonly string[]])[]])[]
+      ).flatMap(([zone, members]) =>
+        members.flatMap(([kind, names]) => (kind === "interfaces" ? names.map((link) => [link, zone] as const) : [])),
       );
-      return { of: new Map(of), fallback: String(fallback) };
+      return { of: new Map(zoneByLink), fallback: String(fallback) };
     } catch (error) {
       if (error instanceof DBusError && /\.(?:ServiceUnknown|NameHasNoOwner)$/.test(error.errorName)) return undefined;
       throw error;
@@ -205,7 +206,7 @@ class Firewalld {
 
   /** Checks the permanent configuration. */
   async hasPermanent({ zone, what }: Entry): Promise<boolean> {
-    if (typeof what === "string") return (await this.#config("getZoneOfInterface", what)) !== "";
+    if (typeof what === "string") return (await this.#callConfig("getZoneOfInterface", what)) !== "";
     return (await this.#callPermanent(zone, "queryPort", String(what.port), what.protocol)) === true;
   }
 
@@ -218,28 +219,28 @@ class Firewalld {
   async remove({ zone, what }: Entry): Promise<void> {
     const member = typeof what === "string" ? "removeInterface" : "removePort";
     const values = typeof what === "string" ? [what] : [String(what.port), what.protocol];
-    await unlessGone(() => this.#callRuntime(".zone", member, zone, ...values));
-    await unlessGone(() => this.#callPermanent(zone, member, ...values));
+    await ignoreMissing(() => this.#callRuntime(".zone", member, zone, ...values));
+    await ignoreMissing(() => this.#callPermanent(zone, member, ...values));
   }
 
   #callRuntime(part: string, member: string, ...values: (string | number)[]): Promise<DBusValue | undefined> {
     return this.#call(PATH, part, member, values);
   }
 
-  #config(member: string, ...values: string[]): Promise<DBusValue | undefined> {
+  #callConfig(member: string, ...values: string[]): Promise<DBusValue | undefined> {
     return this.#call(CONFIG_PATH, ".config", member, values);
   }
 
   async #callPermanent(zone: string, member: string, ...values: string[]): Promise<DBusValue | undefined> {
-    const path = await this.#config("getZoneByName", zone);
+    const path = await this.#callConfig("getZoneByName", zone);
     return this.#call(String(path), ".config.zone", member, values);
   }
 
   async #call(path: string, part: string, member: string, values: (string | number)[]): Promise<DBusValue | undefined> {
     const [value] = await this.#bus.call({
-      destination: NAME,
+      destination: BUS_NAME,
       path,
-      interface: `${NAME}${part}`,
+      interface: `${BUS_NAME}${part}`,
       member,
       arguments: values,
     });
@@ -247,7 +248,7 @@ class Firewalld {
   }
 }
 
-async function unlessGone(removal: () => Promise<unknown>): Promise<void> {
+async function ignoreMissing(removal: () => Promise<unknown>): Promise<void> {
   try {
     await removal();
   } catch (error) {

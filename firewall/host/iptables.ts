@@ -1,11 +1,11 @@
 import type { Kernel } from "../../kernel/kernel.ts";
 import type { NftRule } from "../../kernel/nft/nftables.ts";
-import type { Opening } from "./opening.ts";
+import type { AllowedTraffic } from "./opening.ts";
 
 const TABLE = "filter";
 /** Maps built-in chains to the chains that dcos-net adds, which follow iptables naming conventions. */
 export const OWN_CHAINS = { FORWARD: "DCOS-NET", INPUT: "DCOS-NET-INPUT" } as const;
-type Caller = keyof typeof OWN_CHAINS;
+type BuiltInChain = keyof typeof OWN_CHAINS;
 /** Docker's bridge names. */
 const DOCKER_BRIDGES = ["docker0", "br-*"];
 /** The final ufw chains, which log and reject unmatched packets. */
@@ -24,13 +24,13 @@ export interface CallingChain {
  * overlay and container-to-host traffic. The dcos-net chain runs after all other rules, so it overrides only the
  * policy. Traffic to Docker's bridges remains subject to the policy, which preserves Docker's network isolation.
  */
-export function openIptables(kernel: Kernel, opening: Opening): boolean {
+export function openIptables(kernel: Kernel, opening: AllowedTraffic): boolean {
   const commands = (["ip", "ip6"] as const).flatMap((family) => {
     const listing = kernel.nftables.table(family, TABLE);
     if (listing === undefined) return [];
     return (["FORWARD", "INPUT"] as const).flatMap((caller) => {
       const rules = kernel.nftables.rules(family, TABLE, caller);
-      return iptablesCommands(family, caller, { listing, rules }, opening);
+      return buildIptablesCommands(family, caller, { listing, rules }, opening);
     });
   });
   if (commands.length > 0) kernel.nftables.run(commands);
@@ -38,60 +38,60 @@ export function openIptables(kernel: Kernel, opening: Opening): boolean {
 }
 
 /** Returns the nft commands that remove any dcos-net chains, and the jumps to them, from the `filter` table. */
-export function iptablesRemovals({ nftables }: Kernel, family: "ip" | "ip6"): string[] {
+export function buildIptablesRemovals({ nftables }: Kernel, family: "ip" | "ip6"): string[] {
   const chains = nftables.chains(family, TABLE) ?? [];
-  const place = `${family} ${TABLE}`;
+  const tableRef = `${family} ${TABLE}`;
   return Object.entries(OWN_CHAINS).flatMap(([caller, name]) => {
     if (!chains.includes(name)) return [];
     const calls = nftables.rules(family, TABLE, caller).filter(({ target }) => target === name);
     return [
-      ...calls.map(({ handle }) => `delete rule ${place} ${caller} handle ${handle}`),
-      `flush chain ${place} ${name}`,
-      `delete chain ${place} ${name}`,
+      ...calls.map(({ handle }) => `delete rule ${tableRef} ${caller} handle ${handle}`),
+      `flush chain ${tableRef} ${name}`,
+      `delete chain ${tableRef} ${name}`,
     ];
   });
 }
 
 /** Returns the nft commands needed to bring one built-in `filter` chain in sync. Has no side effects. */
-export function iptablesCommands(
+export function buildIptablesCommands(
   family: "ip" | "ip6",
-  caller: Caller,
+  caller: BuiltInChain,
   { listing, rules }: CallingChain,
-  opening: Opening,
+  opening: AllowedTraffic,
 ): string[] {
   const name = OWN_CHAINS[caller];
-  const calling = chainOf(listing, caller);
-  const own = chainOf(listing, name);
+  const calling = extractChainLines(listing, caller);
+  const own = extractChainLines(listing, name);
   const drops = calling?.some((line) => /\bpolicy drop;/.test(line)) === true;
   if (calling === undefined || (own === undefined && (!drops || opening.links.length === 0))) return [];
-  const place = `${family} ${TABLE}`;
+  const tableRef = `${family} ${TABLE}`;
   const wanted = opening.links.length === 0 ? [] : RULES[caller](opening);
-  const held = own?.map((line) => line.replace(/counter packets \d+ bytes \d+/, "counter")) ?? [];
+  const currentRules = own?.map((line) => line.replace(/counter packets \d+ bytes \d+/, "counter")) ?? [];
   return [
-    ...(own === undefined ? [`add chain ${place} ${name}`] : []),
-    ...(held.join() === wanted.join()
+    ...(own === undefined ? [`add chain ${tableRef} ${name}`] : []),
+    ...(currentRules.join() === wanted.join()
       ? []
-      : [`flush chain ${place} ${name}`, ...wanted.map((rule) => `add rule ${place} ${name} ${rule}`)]),
-    ...callCommands(`${place} ${caller}`, name, rules),
+      : [`flush chain ${tableRef} ${name}`, ...wanted.map((rule) => `add rule ${tableRef} ${name} ${rule}`)]),
+    ...buildJumpCommands(`${tableRef} ${caller}`, name, rules),
   ];
 }
 
 /** Places the jump after all rules except ufw's final chains. */
-function callCommands(chain: string, name: string, rules: readonly NftRule[]): string[] {
-  const call = rules.findLastIndex(({ target }) => target === name);
+function buildJumpCommands(chain: string, name: string, rules: readonly NftRule[]): string[] {
+  const jumpIndex = rules.findLastIndex(({ target }) => target === name);
   const isEnd = ({ target }: NftRule): boolean => target !== undefined && UFW_END.test(target);
-  if (call >= 0 && rules.slice(call + 1).every(isEnd)) return [];
+  if (jumpIndex >= 0 && rules.slice(jumpIndex + 1).every(isEnd)) return [];
   const end = rules.slice(rules.findLastIndex((rule) => !isEnd(rule)) + 1)[0];
-  const former = rules[call];
+  const existingJump = rules[jumpIndex];
   return [
-    ...(former === undefined ? [] : [`delete rule ${chain} handle ${former.handle}`]),
+    ...(existingJump === undefined ? [] : [`delete rule ${chain} handle ${existingJump.handle}`]),
     end === undefined
       ? `add rule ${chain} counter jump ${name}`
       : `insert rule ${chain} position ${end.handle} counter jump ${name}`,
   ];
 }
 
-const RULES: Readonly<Record<Caller, (opening: Opening) => string[]>> = {
+const RULES: Readonly<Record<BuiltInChain, (opening: AllowedTraffic) => string[]>> = {
   FORWARD: ({ links }) => [
     ...links.map((link) => `oifname "${link}" counter accept`),
     ...DOCKER_BRIDGES.map((bridge) => `oifname "${bridge}" counter return`),
@@ -104,7 +104,7 @@ const RULES: Readonly<Record<Caller, (opening: Opening) => string[]>> = {
 };
 
 /** The lines of a chain in nft's listing; undefined when it is missing. */
-function chainOf(listing: string, name: string): string[] | undefined {
+function extractChainLines(listing: string, name: string): string[] | undefined {
   const lines = listing.split("\n").map((line) => line.trim());
   const start = lines.indexOf(`chain ${name} {`);
   return start < 0 ? undefined : lines.slice(start + 1, lines.indexOf("}", start));

@@ -1,5 +1,5 @@
 /** The container and cluster traffic that host firewalls must allow. */
-export interface Opening {
+export interface AllowedTraffic {
   /** Bridges and tunnel devices, in a stable order. Traffic is allowed in both directions. */
   readonly links: readonly string[];
   /** Ports that receive traffic from other nodes. */

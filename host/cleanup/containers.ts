@@ -1,6 +1,6 @@
 import type { Link } from "../../kernel/kernel.ts";
 import { isInstalled, uninstallPlugins } from "../cni-install.ts";
-import { count } from "../output.ts";
+import { formatCount } from "../output.ts";
 import type { Host } from "./host.ts";
 import type { ManagedResource } from "./resource.ts";
 
@@ -15,7 +15,7 @@ export function containerResources(host: Host): ManagedResource[] {
   if (links.length === 0) return [];
   return [
     {
-      what: count(links.length, "container link"),
+      what: formatCount(links.length, "container link"),
       inUse: "in use by running containers",
       remove: () => {
         const operations = links.map(({ name }) => ({ do: "link.delete", dev: name }) as const);
@@ -38,7 +38,7 @@ export function pluginResources(host: Host, dir: string): ManagedResource[] {
   return [
     {
       what: `CNI plugins in ${dir}`,
-      ...(links === 0 ? {} : { inUse: `needed to disconnect ${count(links, "container")}` }),
+      ...(links === 0 ? {} : { inUse: `needed to disconnect ${formatCount(links, "container")}` }),
       remove: () => void uninstallPlugins(dir),
     },
   ];

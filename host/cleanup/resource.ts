@@ -29,7 +29,7 @@ export interface CleanupOptions {
 /** Removes the resources in order, and continues after a failure. */
 export async function cleanUp(resources: readonly ManagedResource[], options: CleanupOptions): Promise<CleanupStep[]> {
   const steps: CleanupStep[] = [];
-  for (const resource of resources) steps.push(await stepFor(resource, options));
+  for (const resource of resources) steps.push(await cleanUpResource(resource, options));
   return steps;
 }
 
@@ -43,7 +43,7 @@ export async function removeUnused(resources: readonly ManagedResource[], log: L
   if (remaining.length > 0) throw new Error(remaining.join("; "));
 }
 
-async function stepFor(
+async function cleanUpResource(
   { what, inUse, remove }: ManagedResource,
   { dryRun, force }: CleanupOptions,
 ): Promise<CleanupStep> {
@@ -63,7 +63,7 @@ export function isClean(steps: readonly CleanupStep[]): boolean {
   return steps.every(({ did }) => did === "removed");
 }
 
-export function stepLines(steps: readonly CleanupStep[]): string[] {
+export function formatCleanupSteps(steps: readonly CleanupStep[]): string[] {
   if (steps.length === 0) return ["no managed resources found"];
   return steps.map(({ what, did, reason }) => `${did}: ${what}${reason === undefined ? "" : ` (${reason})`}`);
 }

@@ -31,11 +31,11 @@ export const path = (fallback: string, doc: string): Setting<string> => ({
 
 /** An absolute path, or an empty string for none. */
 export const optionalPath = (doc: string): Setting<string> => {
-  const given = path("", doc);
+  const pathSetting = path("", doc);
   return {
-    ...given,
+    ...pathSetting,
     type: "absolute path, or empty",
-    accept: (value) => (value === "" ? "" : given.accept(value)),
+    accept: (value) => (value === "" ? "" : pathSetting.accept(value)),
   };
 };
 
@@ -48,9 +48,9 @@ const NO = ["no", "off", "false"];
  * Boolean are accepted too. For a setting such as `l4lb`, which has "off" but no "on", "yes" selects the default.
  */
 export const choice = <const T extends string>(words: readonly T[], fallback: T, doc: string): Setting<T> => {
-  const meaning = (all: readonly string[]): T | undefined => words.find((word) => all.includes(word));
-  const no = meaning(NO);
-  const yes = meaning(YES) ?? (no === undefined || no === fallback ? undefined : fallback);
+  const findChoice = (all: readonly string[]): T | undefined => words.find((word) => all.includes(word));
+  const no = findChoice(NO);
+  const yes = findChoice(YES) ?? (no === undefined || no === fallback ? undefined : fallback);
   const others = [...(yes === undefined ? [] : YES), ...(no === undefined ? [] : NO)];
   const synonyms = others.filter((word) => !words.some((known) => known === word));
   return {
@@ -71,12 +71,12 @@ export const choice = <const T extends string>(words: readonly T[], fallback: T,
 
 /** A list, given as a JSON array or as a string delimited by `separator`. */
 export const list = (fallback: string, doc: string, max: number, separator = ","): Setting<string> => {
-  const whole = text(fallback, doc, max);
+  const textSetting = text(fallback, doc, max);
   const isEntry = (entry: unknown): entry is string => typeof entry === "string" && entry.trim() !== "";
   return {
-    ...whole,
-    type: `${whole.type}, or a list`,
-    accept: (value) => whole.accept(Array.isArray(value) && value.every(isEntry) ? value.join(separator) : value),
+    ...textSetting,
+    type: `${textSetting.type}, or a list`,
+    accept: (value) => textSetting.accept(Array.isArray(value) && value.every(isEntry) ? value.join(separator) : value),
   };
 };
 

@@ -80,11 +80,11 @@ interface Instruction {
 export class BpfAssembler {
   readonly #instructions: Instruction[] = [];
   readonly #labels = new Map<string, number>();
-  #unique = 0;
+  #nextLabelId = 0;
 
   /** Returns a unique label name. */
   uniqueLabel(name: string): string {
-    return `${name}#${this.#unique++}`;
+    return `${name}#${this.#nextLabelId++}`;
   }
 
   /** Labels the next instruction. */
@@ -96,12 +96,12 @@ export class BpfAssembler {
 
   /** dst = dst `operator` src, in 64 bits. An immediate is sign-extended from 32 bits. */
   compute(operator: Operator, dst: Register, src: Register | number): this {
-    return this.#arithmetic(ALU64, operator, dst, src);
+    return this.#emitArithmetic(ALU64, operator, dst, src);
   }
 
   /** dst = dst `operator` src, in 32 bits. Clears the upper half of dst. */
   compute32(operator: Operator, dst: Register, src: Register | number): this {
-    return this.#arithmetic(ALU32, operator, dst, src);
+    return this.#emitArithmetic(ALU32, operator, dst, src);
   }
 
   move(dst: Register, src: Register | number): this {
@@ -110,33 +110,39 @@ export class BpfAssembler {
 
   /** Loads a 64-bit immediate into dst. */
   constant(dst: Register, value: bigint): this {
-    return this.#wide(dst, 0, Number(BigInt.asIntN(32, value)), Number(BigInt.asIntN(32, value >> 32n)));
+    return this.#emitWideLoad(dst, 0, Number(BigInt.asIntN(32, value)), Number(BigInt.asIntN(32, value >> 32n)));
   }
 
   /** Loads a reference to a map into dst. */
   map(dst: Register, descriptor: number): this {
-    return this.#wide(dst, PSEUDO_MAP_FD, descriptor, 0);
+    return this.#emitWideLoad(dst, PSEUDO_MAP_FD, descriptor, 0);
   }
 
   /** Loads `width` bytes from base + offset into dst, zero-extended. */
   load(width: Width, dst: Register, base: Register, offset: number): this {
-    return this.#add(LDX | MEM | WIDTH[width], number(dst), number(base), offset, 0);
+    return this.#emit(LDX | MEM | WIDTH[width], registerNumber(dst), registerNumber(base), offset, 0);
   }
 
   /** Stores `width` bytes of src at base + offset. */
   store(width: Width, base: Register, offset: number, src: Register | number): this {
-    if (typeof src === "number") return this.#add(ST | MEM | WIDTH[width], number(base), 0, offset, src);
-    return this.#add(STX | MEM | WIDTH[width], number(base), number(src), offset, 0);
+    if (typeof src === "number") return this.#emit(ST | MEM | WIDTH[width], registerNumber(base), 0, offset, src);
+    return this.#emit(STX | MEM | WIDTH[width], registerNumber(base), registerNumber(src), offset, 0);
   }
 
   /** Atomically adds src to the 64-bit value at base + offset. */
   atomicAdd(base: Register, offset: number, src: Register): this {
-    return this.#add(STX | ATOMIC | WIDTH[8], number(base), number(src), offset, ARITHMETIC.add);
+    return this.#emit(STX | ATOMIC | WIDTH[8], registerNumber(base), registerNumber(src), offset, ARITHMETIC.add);
   }
 
   /** Like {@link atomicAdd}, but returns the previous value in src and is a memory barrier. Requires Linux 5.12. */
   fetchAndAdd(base: Register, offset: number, src: Register): this {
-    return this.#add(STX | ATOMIC | WIDTH[8], number(base), number(src), offset, ARITHMETIC.add | FETCH);
+    return this.#emit(
+      STX | ATOMIC | WIDTH[8],
+      registerNumber(base),
+      registerNumber(src),
+      offset,
+      ARITHMETIC.add | FETCH,
+    );
   }
 
   /**
@@ -144,27 +150,27 @@ export class BpfAssembler {
    * Requires Linux 5.12.
    */
   compareAndSwap(base: Register, offset: number, src: Register): this {
-    return this.#add(STX | ATOMIC | WIDTH[8], number(base), number(src), offset, COMPARE_AND_SWAP);
+    return this.#emit(STX | ATOMIC | WIDTH[8], registerNumber(base), registerNumber(src), offset, COMPARE_AND_SWAP);
   }
 
   jump(label: string): this {
-    return this.#add(JMP | JUMP_ALWAYS, 0, 0, label, 0);
+    return this.#emit(JMP | JUMP_ALWAYS, 0, 0, label, 0);
   }
 
   /** Jumps if the 64-bit comparison is true. */
   jumpIf(dst: Register, comparison: Comparison, src: Register | number, label: string): this {
     const code = JMP | COMPARISON[comparison];
-    if (typeof src === "number") return this.#add(code, number(dst), 0, label, src);
-    return this.#add(code | FROM_REGISTER, number(dst), number(src), label, 0);
+    if (typeof src === "number") return this.#emit(code, registerNumber(dst), 0, label, src);
+    return this.#emit(code | FROM_REGISTER, registerNumber(dst), registerNumber(src), label, 0);
   }
 
   /** Calls a helper with the arguments in r1 to r5, which it clobbers. The result is in r0. */
   call(helper: Helper): this {
-    return this.#add(JMP | CALL, 0, 0, 0, HELPER[helper]);
+    return this.#emit(JMP | CALL, 0, 0, 0, HELPER[helper]);
   }
 
   exit(): this {
-    return this.#add(JMP | EXIT, 0, 0, 0, 0);
+    return this.#emit(JMP | EXIT, 0, 0, 0, 0);
   }
 
   /** Returns the bytecode: eight little-endian bytes per instruction. */
@@ -188,24 +194,24 @@ export class BpfAssembler {
     return position;
   }
 
-  #arithmetic(group: number, operator: Operator, dst: Register, src: Register | number): this {
+  #emitArithmetic(group: number, operator: Operator, dst: Register, src: Register | number): this {
     const code = group | ARITHMETIC[operator];
-    if (typeof src === "number") return this.#add(code, number(dst), 0, 0, src);
-    return this.#add(code | FROM_REGISTER, number(dst), number(src), 0, 0);
+    if (typeof src === "number") return this.#emit(code, registerNumber(dst), 0, 0, src);
+    return this.#emit(code | FROM_REGISTER, registerNumber(dst), registerNumber(src), 0, 0);
   }
 
-  #wide(dst: Register, src: number, low: number, high: number): this {
-    this.#add(LD | IMM64, number(dst), src, 0, low);
-    return this.#add(0, 0, 0, 0, high);
+  #emitWideLoad(dst: Register, src: number, low: number, high: number): this {
+    this.#emit(LD | IMM64, registerNumber(dst), src, 0, low);
+    return this.#emit(0, 0, 0, 0, high);
   }
 
-  #add(code: number, dst: number, src: number, offset: number | string, imm: number): this {
+  #emit(code: number, dst: number, src: number, offset: number | string, imm: number): this {
     if (imm !== (imm | 0)) throw new Error(`${imm} does not fit in a signed 32-bit integer`);
     this.#instructions.push({ code, dst, src, offset, imm });
     return this;
   }
 }
 
-function number(register: Register): number {
+function registerNumber(register: Register): number {
   return Number(register.slice(1));
 }

@@ -1,6 +1,6 @@
 import { trySystemCall } from "../ffi.ts";
 import { attachTypeOf, type CgroupHook } from "./program.ts";
-import { bpf, bpfAttribute, bpfError, bpfInfo, openPinnedBpf, pinBpf, tryBpf } from "./syscall.ts";
+import { bpf, bpfError, encodeBpfAttribute, openPinnedBpf, pinBpf, readBpfInfo, tryBpf } from "./syscall.ts";
 
 /** linux/bpf.h, enum bpf_link_type. */
 const BPF_LINK_TYPE_CGROUP = 3;
@@ -16,7 +16,7 @@ export class CgroupLink {
 
   /** Attaches a program to the cgroup whose directory is open as `cgroupFd`. */
   static attach(program: number, cgroupFd: number, hook: CgroupHook): CgroupLink {
-    const attribute = bpfAttribute({ u32: { 0: program, 4: cgroupFd, 8: attachTypeOf(hook) } });
+    const attribute = encodeBpfAttribute({ u32: { 0: program, 4: cgroupFd, 8: attachTypeOf(hook) } });
     const result = tryBpf("linkCreate", attribute);
     if (result >= 0) return new CgroupLink(result);
     const tried = `attach a BPF program to cgroup hook ${hook}`;
@@ -42,7 +42,7 @@ export class CgroupLink {
   info():
     | { readonly id: number; readonly program: number; readonly cgroup: bigint; readonly attachType: number }
     | undefined {
-    const info = bpfInfo(this.descriptor, LINK_INFO_BYTES);
+    const info = readBpfInfo(this.descriptor, LINK_INFO_BYTES);
     if (info.getUint32(0, true) !== BPF_LINK_TYPE_CGROUP) return undefined;
     return {
       id: info.getUint32(4, true),
@@ -54,12 +54,16 @@ export class CgroupLink {
 
   /** Atomically replaces the attached program. */
   update(program: number): void {
-    bpf("replace an attached BPF program", "linkUpdate", bpfAttribute({ u32: { 0: this.descriptor, 4: program } }));
+    bpf(
+      "replace an attached BPF program",
+      "linkUpdate",
+      encodeBpfAttribute({ u32: { 0: this.descriptor, 4: program } }),
+    );
   }
 
   /** Detaches the program, even if other processes have the link open. */
   detach(): void {
-    bpf("detach a BPF program", "linkDetach", bpfAttribute({ u32: { 0: this.descriptor } }));
+    bpf("detach a BPF program", "linkDetach", encodeBpfAttribute({ u32: { 0: this.descriptor } }));
   }
 
   pin(path: string): void {

@@ -1,6 +1,6 @@
 import { fromCString } from "../../lib/bytes.ts";
 import { addressOf, trySystemCall } from "../ffi.ts";
-import { BPF_NAME_MAX, bpfAttribute, bpfError, bpfInfo, openPinnedBpf, pinBpf, tryBpf } from "./syscall.ts";
+import { BPF_NAME_MAX, bpfError, encodeBpfAttribute, openPinnedBpf, pinBpf, readBpfInfo, tryBpf } from "./syscall.ts";
 
 /** Map types (linux/bpf.h, enum bpf_map_type). A full `lru-hash` evicts old elements automatically. */
 const TYPE = { hash: 1, array: 2, "lru-hash": 9 } as const;
@@ -41,7 +41,7 @@ export class BpfMap {
   /** The bpf_attr for single-element calls. It is built once, because the key and value buffers never move. */
   readonly #attribute: Uint8Array;
   /** The bpf_attr for deletions, which must not have a value pointer. */
-  readonly #deletion: Uint8Array;
+  readonly #deleteAttribute: Uint8Array;
 
   private constructor(
     readonly descriptor: number,
@@ -51,15 +51,15 @@ export class BpfMap {
     this.#key = new Uint8Array(new ArrayBuffer(spec.keyBytes));
     this.#value = new Uint8Array(new ArrayBuffer(spec.valueBytes));
     const key = addressOf(this.#key);
-    this.#attribute = bpfAttribute({ u32: { 0: descriptor }, u64: { 8: key, 16: addressOf(this.#value) } });
-    this.#deletion = bpfAttribute({ u32: { 0: descriptor }, u64: { 8: key } });
+    this.#attribute = encodeBpfAttribute({ u32: { 0: descriptor }, u64: { 8: key, 16: addressOf(this.#value) } });
+    this.#deleteAttribute = encodeBpfAttribute({ u32: { 0: descriptor }, u64: { 8: key } });
   }
 
   /**
    * Creates an empty map. Before Linux 5.11, maps count against RLIMIT_MEMLOCK, so this raises that limit if needed.
    */
   static create(spec: MapSpec): BpfMap {
-    const attribute = bpfAttribute({
+    const attribute = encodeBpfAttribute({
       u32: {
         0: TYPE[spec.type],
         4: spec.keyBytes,
@@ -86,7 +86,7 @@ export class BpfMap {
 
   /** The kernel's map ID, which is unique while the map exists. */
   get id(): number {
-    return bpfInfo(this.descriptor, MAP_INFO_BYTES).getUint32(4, true);
+    return readBpfInfo(this.descriptor, MAP_INFO_BYTES).getUint32(4, true);
   }
 
   pin(path: string): void {
@@ -113,7 +113,7 @@ export class BpfMap {
   /** Returns false if the key does not exist. */
   delete(key: Uint8Array): boolean {
     this.#key.set(key);
-    const result = tryBpf("mapDelete", this.#deletion);
+    const result = tryBpf("mapDelete", this.#deleteAttribute);
     if (result < 0 && result !== -ENOENT) throw bpfError(-result, { tried: `delete from BPF map ${this.spec.name}` });
     return result >= 0;
   }
@@ -122,14 +122,14 @@ export class BpfMap {
   setMany({ keys, values, count }: MapElements, onError: (index: number, error: Error) => void): void {
     const { keyBytes, valueBytes } = this.spec;
     for (let start = 0; start < count; ) {
-      const attribute = this.#batch(
+      const attribute = this.#buildBatchAttribute(
         keys.subarray(start * keyBytes),
         count - start,
         values.subarray(start * valueBytes),
       );
       const result = tryBpf("mapUpdateBatch", attribute);
       if (result >= 0) return;
-      start += countIn(attribute);
+      start += readBatchCount(attribute);
       onError(start++, this.#updateError(-result));
     }
   }
@@ -137,11 +137,11 @@ export class BpfMap {
   /** Deletes elements, ignoring missing keys. */
   deleteMany(keys: Uint8Array, count: number): void {
     for (let start = 0; start < count; ) {
-      const attribute = this.#batch(keys.subarray(start * this.spec.keyBytes), count - start);
+      const attribute = this.#buildBatchAttribute(keys.subarray(start * this.spec.keyBytes), count - start);
       const result = tryBpf("mapDeleteBatch", attribute);
       if (result >= 0) return;
       if (result !== -ENOENT) throw bpfError(-result, { tried: `delete from BPF map ${this.spec.name}` });
-      start += countIn(attribute) + 1;
+      start += readBatchCount(attribute) + 1;
     }
   }
 
@@ -155,14 +155,14 @@ export class BpfMap {
       const keys = new Uint8Array(size * keyBytes);
       const values = new Uint8Array(size * valueBytes);
       const next = new Uint8Array(Math.max(8, keyBytes));
-      const attribute = this.#batch(keys, size, values, position, next);
+      const attribute = this.#buildBatchAttribute(keys, size, values, position, next);
       const result = tryBpf("mapLookupBatch", attribute);
       if (result === -ENOSPC) {
         size *= 2;
         continue;
       }
       if (result < 0 && result !== -ENOENT) throw bpfError(-result, { tried: `read BPF map ${this.spec.name}` });
-      parts.push({ keys, values, count: countIn(attribute) });
+      parts.push({ keys, values, count: readBatchCount(attribute) });
       if (result === -ENOENT) return concatElements(parts, keyBytes, valueBytes);
       position = next;
     }
@@ -172,10 +172,16 @@ export class BpfMap {
     trySystemCall("close", this.descriptor);
   }
 
-  #batch(keys: Uint8Array, count: number, values?: Uint8Array, position?: Uint8Array, next?: Uint8Array): Uint8Array {
-    const at = (bytes: Uint8Array | undefined): number => (bytes === undefined ? 0 : addressOf(bytes));
-    return bpfAttribute({
-      u64: { 0: at(position), 8: at(next), 16: at(keys), 24: at(values) },
+  #buildBatchAttribute(
+    keys: Uint8Array,
+    count: number,
+    values?: Uint8Array,
+    position?: Uint8Array,
+    next?: Uint8Array,
+  ): Uint8Array {
+    const pointerTo = (bytes: Uint8Array | undefined): number => (bytes === undefined ? 0 : addressOf(bytes));
+    return encodeBpfAttribute({
+      u64: { 0: pointerTo(position), 8: pointerTo(next), 16: pointerTo(keys), 24: pointerTo(values) },
       u32: { 32: count, 36: this.descriptor },
     });
   }
@@ -188,7 +194,7 @@ export class BpfMap {
 }
 
 /** Returns the number of elements that a batch operation processed. */
-function countIn(attribute: Uint8Array): number {
+function readBatchCount(attribute: Uint8Array): number {
   return new DataView(attribute.buffer).getUint32(32, true);
 }
 
@@ -198,7 +204,7 @@ function flagsOf({ type }: MapSpec): number {
 
 /** struct bpf_map_info: type, id, key_size, value_size, max_entries, map_flags, name. */
 function matchesSpec(descriptor: number, spec: MapSpec): boolean {
-  const info = bpfInfo(descriptor, MAP_INFO_BYTES);
+  const info = readBpfInfo(descriptor, MAP_INFO_BYTES);
   const name = fromCString(new Uint8Array(info.buffer, 24, BPF_NAME_MAX + 1));
   const numbers = [0, 8, 12, 16, 20].map((offset) => info.getUint32(offset, true));
   const expected = [TYPE[spec.type], spec.keyBytes, spec.valueBytes, spec.capacity, flagsOf(spec)];

@@ -1,7 +1,7 @@
 import { fromCString } from "../../lib/bytes.ts";
 import { addressOf, trySystemCall } from "../ffi.ts";
 import { withoutSignals } from "../signal.ts";
-import { BPF_NAME_MAX, bpfAttribute, bpfError, bpfInfo, tryBpf } from "./syscall.ts";
+import { BPF_NAME_MAX, bpfError, encodeBpfAttribute, readBpfInfo, tryBpf } from "./syscall.ts";
 
 /** Program types (linux/bpf.h, enum bpf_prog_type). */
 const TYPE = { "cgroup-sock": 9, "cgroup-sock-addr": 18 } as const;
@@ -56,15 +56,15 @@ export function loadProgram(spec: ProgramSpec): number {
   const result = load(spec, undefined);
   if (result >= 0) return result;
   const log = new Uint8Array(new ArrayBuffer(LOG_BYTES));
-  const again = load(spec, log);
-  if (again >= 0) return again;
+  const retryResult = load(spec, log);
+  if (retryResult >= 0) return retryResult;
   throw loadError(spec, -result, fromCString(log));
 }
 
 function load({ name, hook, instructions }: ProgramSpec, log: Uint8Array | undefined): number {
   const license = Uint8Array.of(0);
   const { attach, type } = HOOK[hook];
-  const attribute = bpfAttribute({
+  const attribute = encodeBpfAttribute({
     u32: {
       0: type,
       4: instructions.length / INSTRUCTION_BYTES,
@@ -82,8 +82,8 @@ function load({ name, hook, instructions }: ProgramSpec, log: Uint8Array | undef
 function loadError({ name, hook }: ProgramSpec, errno: number, log: string): Error {
   const tried = `load BPF program ${name} for ${hook}`;
   const lines = log.trimEnd().split("\n");
-  const end = lines.slice(-LOG_LINES).map((line) => line.slice(0, LINE_MAX));
-  if (log !== "") return bpfError(errno, { tried, said: `verifier log:\n${end.join("\n")}` });
+  const logTail = lines.slice(-LOG_LINES).map((line) => line.slice(0, LINE_MAX));
+  if (log !== "") return bpfError(errno, { tried, said: `verifier log:\n${logTail.join("\n")}` });
   if (errno !== EINVAL) return bpfError(errno, { tried });
   return bpfError(errno, { tried, said: `the kernel does not support ${hook}`, remedy: "use Linux 5.9 or later" });
 }
@@ -95,7 +95,7 @@ export function closeProgram(descriptor: number): void {
 
 export function programInfo(descriptor: number): ProgramInfo {
   const maps = new Uint8Array(new ArrayBuffer(4 * MAPS_MAX));
-  const info = bpfInfo(descriptor, PROGRAM_INFO_BYTES, (view) => {
+  const info = readBpfInfo(descriptor, PROGRAM_INFO_BYTES, (view) => {
     view.setUint32(52, MAPS_MAX, true);
     view.setBigUint64(56, BigInt(addressOf(maps)), true);
   });
@@ -109,7 +109,7 @@ export function programInfo(descriptor: number): ProgramInfo {
 
 /** Returns undefined if the program no longer exists. */
 export function programInfoById(id: number): ProgramInfo | undefined {
-  const descriptor = tryBpf("programById", bpfAttribute({ u32: { 0: id } }));
+  const descriptor = tryBpf("programById", encodeBpfAttribute({ u32: { 0: id } }));
   if (descriptor < 0) return undefined;
   try {
     return programInfo(descriptor);

@@ -41,7 +41,7 @@ export interface BpfFields {
 }
 
 /** Encodes union bpf_attr. Unspecified fields are zero. */
-export function bpfAttribute({ u32 = {}, u64 = {}, name }: BpfFields): Uint8Array {
+export function encodeBpfAttribute({ u32 = {}, u64 = {}, name }: BpfFields): Uint8Array {
   const bytes = new Uint8Array(ATTRIBUTE_BYTES);
   const view = new DataView(bytes.buffer);
   for (const [offset, value] of Object.entries(u32)) view.setUint32(Number(offset), value, true);
@@ -81,14 +81,14 @@ export function pinBpf(descriptor: number, path: string): void {
   bpf(
     `pin a BPF object at ${path}`,
     "objectPin",
-    bpfAttribute({ u64: { 0: addressOf(text) }, u32: { 8: descriptor } }),
+    encodeBpfAttribute({ u64: { 0: addressOf(text) }, u32: { 8: descriptor } }),
   );
 }
 
 /** Returns a file descriptor for the object pinned at `path`, if any. */
 export function openPinnedBpf(path: string): number | undefined {
   const text = cString(path);
-  const result = tryBpf("objectGet", bpfAttribute({ u64: { 0: addressOf(text) } }));
+  const result = tryBpf("objectGet", encodeBpfAttribute({ u64: { 0: addressOf(text) } }));
   if (result === -ENOENT) return undefined;
   if (result < 0) throw bpfError(-result, { tried: `open the BPF object at ${path}` });
   return result;
@@ -98,11 +98,11 @@ export function openPinnedBpf(path: string): number | undefined {
  * Reads the first `size` bytes of an object's bpf_map_info, bpf_prog_info or bpf_link_info. Fields unknown to an older
  * kernel remain zero. `prepare` can set pointers to output buffers.
  */
-export function bpfInfo(descriptor: number, size: number, prepare?: (view: DataView) => void): DataView {
+export function readBpfInfo(descriptor: number, size: number, prepare?: (view: DataView) => void): DataView {
   const info = new Uint8Array(size);
   const view = new DataView(info.buffer);
   prepare?.(view);
-  const attribute = bpfAttribute({ u32: { 0: descriptor, 4: size }, u64: { 8: addressOf(info) } });
+  const attribute = encodeBpfAttribute({ u32: { 0: descriptor, 4: size }, u64: { 8: addressOf(info) } });
   bpf("query a BPF object", "objectInfo", attribute);
   return view;
 }

@@ -2,8 +2,8 @@ import { cString } from "../../lib/bytes.ts";
 import { MessageWriter } from "../attribute.ts";
 import { NLM_F_APPEND, NLM_F_CREATE, NLM_F_EXCL, NLM_F_REQUEST, type Request } from "../netlink.ts";
 import { LIST_ELEMENT, NESTED, u32, type Write } from "./expression.ts";
-import { concatenationNumber, type FieldType, fieldTypesNamed, parseValue, valueLength } from "./fields.ts";
-import { ruleExpressions, VERDICT_CODE, verdict } from "./rule.ts";
+import { concatenationNumber, type FieldType, parseFieldTypes, parseValue, valueLength } from "./fields.ts";
+import { compileRule, VERDICT_CODE, verdict } from "./rule.ts";
 
 // Compiles a subset of nft syntax to nf_tables messages (linux/netfilter/nfnetlink.h and nf_tables.h). The encoding
 // matches libnftables, so nft can list and modify the resulting objects.
@@ -60,7 +60,7 @@ export function encodeCommands(commands: readonly string[], typesOf: Context["ty
 }
 
 /** Returns the messages that begin and end a batch. */
-export function batchFrame(): readonly [Uint8Array, Uint8Array] {
+export function encodeBatchFrame(): readonly [Uint8Array, Uint8Array] {
   const frame = (type: number) =>
     new MessageWriter(type, NLM_F_REQUEST)
       .u8(0)
@@ -79,16 +79,17 @@ function encodeCommand(context: Context, command: string): Uint8Array | undefine
 }
 
 const ENCODERS: Readonly<Record<string, Encoder>> = {
-  "add table": (_, ref) => wholeTable(NEWTABLE, ref, [u32(2, 0)]),
-  "delete table": (_, ref) => wholeTable(DELTABLE, ref, []),
+  "add table": (_, ref) => encodeTableCommand(NEWTABLE, ref, [u32(2, 0)]),
+  "delete table": (_, ref) => encodeTableCommand(DELTABLE, ref, []),
   "add chain": (_, ref, rest) => addChain(ref, rest),
-  "flush chain": (_, ref, rest) => wholeChain(DELRULE, ref, rest, 2),
-  "delete chain": (_, ref, rest) => wholeChain(DELCHAIN, ref, rest, 3),
+  "flush chain": (_, ref, rest) => encodeChainCommand(DELRULE, ref, rest, 2),
+  "delete chain": (_, ref, rest) => encodeChainCommand(DELCHAIN, ref, rest, 3),
   "add rule": (_, ref, rest) => addRule(ref, rest),
   "add set": (context, ref, rest) => addSet(context, ref, rest, false),
   "add map": (context, ref, rest) => addSet(context, ref, rest, true),
-  "create element": (context, ref, rest) => element(NEWSETELEM, NLM_F_CREATE | NLM_F_EXCL, context, ref, rest),
-  "delete element": (context, ref, rest) => element(DELSETELEM, 0, context, ref, rest),
+  "create element": (context, ref, rest) =>
+    encodeElementCommand(NEWSETELEM, NLM_F_CREATE | NLM_F_EXCL, context, ref, rest),
+  "delete element": (context, ref, rest) => encodeElementCommand(DELSETELEM, 0, context, ref, rest),
 };
 
 function message(type: number, flags: number, { family }: ObjectRef, attributes: readonly Write[]): Uint8Array {
@@ -102,17 +103,17 @@ function message(type: number, flags: number, { family }: ObjectRef, attributes:
 }
 
 /** Returns undefined if anything, such as a table body, follows the name. */
-function wholeTable(type: number, ref: ObjectRef, more: readonly Write[]): Uint8Array | undefined {
+function encodeTableCommand(type: number, ref: ObjectRef, extraAttributes: readonly Write[]): Uint8Array | undefined {
   if (ref.table === "" || ref.name !== "") return undefined;
-  return message(type, 0, ref, [text(1, ref.table), ...more]);
+  return message(type, 0, ref, [textAttribute(1, ref.table), ...extraAttributes]);
 }
 
-function wholeChain(type: number, ref: ObjectRef, rest: string, nameAttribute: number): Uint8Array | undefined {
+function encodeChainCommand(type: number, ref: ObjectRef, rest: string, nameAttribute: number): Uint8Array | undefined {
   if (ref.name === "" || rest !== "") return undefined;
-  return message(type, 0, ref, [text(1, ref.table), text(nameAttribute, ref.name)]);
+  return message(type, 0, ref, [textAttribute(1, ref.table), textAttribute(nameAttribute, ref.name)]);
 }
 
-function text(type: number, value: string): Write {
+function textAttribute(type: number, value: string): Write {
   return (writer) => writer.attributeText(type, value);
 }
 
@@ -120,64 +121,69 @@ const CHAIN_BODY = /^\{ type (\w+) hook (\w+) priority (-?\d+); \}$/;
 
 function addChain(ref: ObjectRef, rest: string): Uint8Array | undefined {
   if (ref.name === "") return undefined;
-  const named = [text(1, ref.table), text(3, ref.name)];
-  if (rest === "") return message(NEWCHAIN, NLM_F_CREATE, ref, named);
+  const nameAttributes = [textAttribute(1, ref.table), textAttribute(3, ref.name)];
+  if (rest === "") return message(NEWCHAIN, NLM_F_CREATE, ref, nameAttributes);
   const [, type = "", hook = "", priority = ""] = CHAIN_BODY.exec(rest) ?? [];
   const number = HOOK[hook];
   if (number === undefined) return undefined;
-  const hooked: Write = (writer) =>
+  const writeHook: Write = (writer) =>
     writer.nest(4 | NESTED, (each) => {
       u32(1, number)(each);
       u32(2, Number(priority))(each);
     });
-  return message(NEWCHAIN, NLM_F_CREATE, ref, [...named, text(7, type), hooked]);
+  return message(NEWCHAIN, NLM_F_CREATE, ref, [...nameAttributes, textAttribute(7, type), writeHook]);
 }
 
 const RULE_COMMENT = /^(.*) comment "([^"]*)"$/;
 
 function addRule(ref: ObjectRef, rest: string): Uint8Array | undefined {
   const [, rule = rest, comment] = RULE_COMMENT.exec(rest) ?? [];
-  const expressions = ruleExpressions(rule, ref.family);
+  const expressions = compileRule(rule, ref.family);
   if (expressions === undefined) return undefined;
   const list: Write = (writer) =>
     writer.nest(4 | NESTED, (each) => {
       for (const write of expressions) write(each);
     });
   const userData: Write = (writer) => {
-    if (comment !== undefined) writer.attribute(7, commentUserData(comment));
+    if (comment !== undefined) writer.attribute(7, encodeComment(comment));
   };
-  return message(NEWRULE, NLM_F_CREATE | NLM_F_APPEND, ref, [text(1, ref.table), text(2, ref.name), list, userData]);
+  return message(NEWRULE, NLM_F_CREATE | NLM_F_APPEND, ref, [
+    textAttribute(1, ref.table),
+    textAttribute(2, ref.name),
+    list,
+    userData,
+  ]);
 }
 
 const SET_BODY = /^\{ type ([\w .]+?)(?: : ([\w .]+))?; \}$/;
 
 function addSet(context: Context, ref: ObjectRef, rest: string, map: boolean): Uint8Array | undefined {
   const [, keyNames = "", dataNames] = SET_BODY.exec(rest) ?? [];
-  const key = fieldTypesNamed(keyNames);
-  const data = dataNames === undefined || dataNames === "verdict" ? dataNames : fieldTypesNamed(dataNames);
+  const key = parseFieldTypes(keyNames);
+  const data = dataNames === undefined || dataNames === "verdict" ? dataNames : parseFieldTypes(dataNames);
   if (key === undefined || (data === undefined) === map) return undefined;
   const types = { key, data: data === "verdict" ? data : (data as readonly FieldType[] | undefined) } as const;
   context.sets.set(setKey(ref), types);
-  const mapped =
+  const dataAttributes =
     types.data === undefined
       ? []
       : types.data === "verdict"
         ? [u32(6, VERDICT_TYPE), u32(7, 0)]
         : [u32(6, concatenationNumber(types.data)), u32(7, valueLength(types.data))];
   return message(NEWSET, NLM_F_CREATE, ref, [
-    text(1, ref.table),
-    text(2, ref.name),
+    textAttribute(1, ref.table),
+    textAttribute(2, ref.name),
     u32(3, map ? SET_IS_MAP : 0),
     u32(4, concatenationNumber(key)),
     u32(5, valueLength(key)),
-    ...mapped,
+    ...dataAttributes,
     u32(10, context.sets.size),
-    (writer) => writer.attribute(13, setUserData(key, map)),
+    (writer) => writer.attribute(13, encodeSetUserData(key, map)),
   ]);
 }
 
 /** Encodes the byte orders that nft needs to print values, as TLV records (libnftnl udata.h). */
-function setUserData(key: readonly FieldType[], map: boolean): Uint8Array {
+function encodeSetUserData(key: readonly FieldType[], map: boolean): Uint8Array {
   const [only] = key;
   const order = key.length === 1 && only !== undefined ? only.order : 0;
   return new Uint8Array([0, 4, order, 0, 0, 0, ...(map ? [1, 4, 0, 0, 0, 0] : [])]);
@@ -185,24 +191,34 @@ function setUserData(key: readonly FieldType[], map: boolean): Uint8Array {
 
 const ELEMENT_BODY = /^\{ ([^{}]+?)(?: comment "([^"]*)")?(?: : ([^{}]+))? \}$/;
 
-function element(type: number, flags: number, context: Context, ref: ObjectRef, rest: string): Uint8Array | undefined {
+function encodeElementCommand(
+  type: number,
+  flags: number,
+  context: Context,
+  ref: ObjectRef,
+  rest: string,
+): Uint8Array | undefined {
   const [, keyText = "", comment, dataText] = ELEMENT_BODY.exec(rest) ?? [];
   const types = context.sets.get(setKey(ref)) ?? context.typesOf(ref.family, ref.table, ref.name);
   const key = types && parseValue(keyText.split(" . "), types.key);
-  const data = dataText === undefined ? NOTHING : types && elementData(dataText, types);
+  const data = dataText === undefined ? WRITE_NOTHING : types && encodeElementData(dataText, types);
   if (key === undefined || data === undefined) return undefined;
-  const one: Write = (writer) =>
+  const writeElement: Write = (writer) =>
     writer.nest(LIST_ELEMENT, (each) => {
       each.nest(1 | NESTED, (value) => value.attribute(1, key));
       data(each);
-      if (comment !== undefined) each.attribute(6, commentUserData(comment));
+      if (comment !== undefined) each.attribute(6, encodeComment(comment));
     });
-  return message(type, flags, ref, [text(1, ref.table), text(2, ref.name), (writer) => writer.nest(3 | NESTED, one)]);
+  return message(type, flags, ref, [
+    textAttribute(1, ref.table),
+    textAttribute(2, ref.name),
+    (writer) => writer.nest(3 | NESTED, writeElement),
+  ]);
 }
 
-const NOTHING: Write = () => undefined;
+const WRITE_NOTHING: Write = () => undefined;
 
-function elementData(words: string, { data }: SetTypes): Write | undefined {
+function encodeElementData(words: string, { data }: SetTypes): Write | undefined {
   if (data === undefined) return undefined;
   if (data === "verdict") {
     const [word = "", chain] = words.split(" ");
@@ -213,7 +229,7 @@ function elementData(words: string, { data }: SetTypes): Write | undefined {
   return value && ((writer) => writer.nest(2 | NESTED, (each) => each.attribute(1, value)));
 }
 
-function commentUserData(comment: string): Uint8Array {
+function encodeComment(comment: string): Uint8Array {
   const bytes = cString(comment);
   const data = new Uint8Array(bytes.length + 2);
   data.set([0, bytes.length]);

@@ -40,15 +40,17 @@ export function readDefaultDenyChains(enter: <T>(action: () => T) => T): Default
     });
   };
   try {
-    const chains = dump(GETCHAIN, baseChainOf);
-    const last = new Map(dump(GETRULE, (rule, family) => [keyOf(rule, RULE.chain, family), dropsAll(rule)] as const));
-    return chains.filter(({ key, drops }) => drops || last.get(key) === true).map(({ found }) => found);
+    const chains = dump(GETCHAIN, decodeBaseChain);
+    const lastRuleDrops = new Map(
+      dump(GETRULE, (rule, family) => [keyOf(rule, RULE.chain, family), dropsAll(rule)] as const),
+    );
+    return chains.filter(({ key, drops }) => drops || lastRuleDrops.get(key) === true).map(({ found }) => found);
   } finally {
     socket.close();
   }
 }
 
-function baseChainOf(chain: Attributes, family: string) {
+function decodeBaseChain(chain: Attributes, family: string) {
   const hook = HOOKS[numberAt(readAttributes(chain.get(CHAIN.hook) ?? new Uint8Array()), HOOK_NUMBER) ?? -1];
   if (hook === undefined || textAt(chain, CHAIN.type) !== "filter") return undefined;
   const found: DefaultDenyChain = { family, table: textAt(chain, CHAIN.table), chain: textAt(chain, CHAIN.name), hook };

@@ -3,7 +3,7 @@ import {
   type Attributes,
   forEachAttribute,
   MessageWriter,
-  malformed,
+  malformedReplyError,
   readAttributes,
   readU8,
   readU16Network,
@@ -11,7 +11,7 @@ import {
 import { type Message, type Netlink, NLM_F_REQUEST, type Request } from "../netlink.ts";
 import type { SetTypes } from "./batch.ts";
 import { readRawElements } from "./elements.ts";
-import { fieldTypesOf, formatValue, valueLength } from "./fields.ts";
+import { decodeFieldTypes, formatValue, valueLength } from "./fields.ts";
 import type { NftElement, NftRawElement } from "./nftables.ts";
 
 /** Constants from linux/netfilter/nfnetlink.h and linux/netfilter/nf_tables.h. */
@@ -57,12 +57,12 @@ const EMPTY = new Uint8Array();
  * the set is missing.
  */
 export function readSetTypes(socket: Netlink, family: string, table: string, set: string): SetTypes | undefined {
-  const message = setRequest(NFT_MSG_GETSET, family, table, set);
-  return socket.get({ message, tried: () => `list set ${family} ${table} ${set}` }, (answer) => {
-    const description = attributesOf(answer);
-    const key = fieldTypesOf(u32Of(description, NFTA_SET_KEY_TYPE) ?? 0);
+  const message = encodeSetRequest(NFT_MSG_GETSET, family, table, set);
+  return socket.get({ message, tried: () => `list set ${family} ${table} ${set}` }, (reply) => {
+    const description = attributesOf(reply);
+    const key = decodeFieldTypes(u32Of(description, NFTA_SET_KEY_TYPE) ?? 0);
     const dataNumber = u32Of(description, NFTA_SET_DATA_TYPE);
-    const data = dataNumber === NFT_DATA_VERDICT ? "verdict" : dataNumber && fieldTypesOf(dataNumber);
+    const data = dataNumber === NFT_DATA_VERDICT ? "verdict" : dataNumber && decodeFieldTypes(dataNumber);
     const interval = ((u32Of(description, NFTA_SET_FLAGS) ?? 0) & NFT_SET_INTERVAL) !== 0;
     if (key === undefined || interval || (dataNumber !== undefined && data === undefined)) return undefined;
     return { key, data: data === 0 ? undefined : data };
@@ -77,25 +77,25 @@ export function readElements(
   set: string,
   types: SetTypes,
 ): NftElement[] {
-  const request = elementsRequest(family, table, set);
+  const request = buildElementsRequest(family, table, set);
   return dumpUntilStable(
-    () => socket.dump(request, (answer) => decodeElements(answer, types)).flat(),
+    () => socket.dump(request, (reply) => decodeElements(reply, types)).flat(),
     ({ key }) => key.join(" "),
   );
 }
 
 /** Reads the raw elements of a set or map, without duplicates. Throws ENOENT if the set is missing. */
 export function readAllRawElements(socket: Netlink, family: string, table: string, set: string): NftRawElement[] {
-  const request = elementsRequest(family, table, set);
+  const request = buildElementsRequest(family, table, set);
   return dumpUntilStable(
     () => socket.dump(request, ({ payload }) => readRawElements(payload)).flat(),
     ({ key }) => key,
   );
 }
 
-function elementsRequest(family: string, table: string, set: string): Request {
+function buildElementsRequest(family: string, table: string, set: string): Request {
   return {
-    message: setRequest(NFT_MSG_GETSETELEM, family, table, set),
+    message: encodeSetRequest(NFT_MSG_GETSETELEM, family, table, set),
     tried: () => `list set ${family} ${table} ${set}`,
   };
 }
@@ -121,11 +121,11 @@ export function dumpUntilStable<T>(dump: () => T[], keyOf: (element: T) => strin
 export function readChains(socket: Netlink, family: string, table: string): string[] {
   const tried = () => `list chains of table ${family} ${table}`;
   // Query the table first, because dumping the chains of a missing table succeeds with an empty result.
-  const named = request(NFT_MSG_GETTABLE, family).attributeText(NFTA_TABLE_NAME, table).finish();
-  socket.get({ message: named, tried }, () => undefined);
+  const tableRequest = request(NFT_MSG_GETTABLE, family).attributeText(NFTA_TABLE_NAME, table).finish();
+  socket.get({ message: tableRequest, tried }, () => undefined);
   const message = request(NFT_MSG_GETCHAIN, family).attributeText(NFTA_CHAIN_TABLE, table).finish();
-  return socket.dump({ message, tried }, (answer) => {
-    const attributes = attributesOf(answer);
+  return socket.dump({ message, tried }, (reply) => {
+    const attributes = attributesOf(reply);
     const name = attributes.get(NFTA_CHAIN_NAME);
     const owner = attributes.get(NFTA_CHAIN_TABLE);
     return name !== undefined && owner !== undefined && fromCString(owner) === table ? fromCString(name) : undefined;
@@ -143,7 +143,7 @@ export function familyNumber(family: string): number {
   return number;
 }
 
-function setRequest(type: number, family: string, table: string, set: string): Uint8Array {
+function encodeSetRequest(type: number, family: string, table: string, set: string): Uint8Array {
   return request(type, family).attributeText(NFTA_SET_TABLE, table).attributeText(NFTA_SET_NAME, set).finish();
 }
 
@@ -171,25 +171,26 @@ function decodeElement(bytes: Uint8Array, { key, data }: SetTypes): NftElement {
   let dataFields: string[] = [];
   let comment: string | undefined;
   forEachAttribute(bytes, 0, (type, payload) => {
-    if (type === NFTA_ELEMENT_KEY) keyFields = valueFields(payload, key);
+    if (type === NFTA_ELEMENT_KEY) keyFields = decodeValueFields(payload, key);
     else if (type === NFTA_ELEMENT_DATA)
-      dataFields = data === "verdict" ? [verdict(payload)] : valueFields(payload, data);
-    else if (type === NFTA_ELEMENT_USERDATA) comment = commentOf(payload);
+      dataFields = data === "verdict" ? [decodeVerdict(payload)] : decodeValueFields(payload, data);
+    else if (type === NFTA_ELEMENT_USERDATA) comment = decodeComment(payload);
   });
   return { key: keyFields, data: dataFields, comment };
 }
 
-function valueFields(bytes: Uint8Array, types: SetTypes["key"] | undefined): string[] {
+function decodeValueFields(bytes: Uint8Array, types: SetTypes["key"] | undefined): string[] {
   let fields: string[] = [];
   forEachAttribute(bytes, 0, (type, value) => {
     if (type !== NFTA_DATA_VALUE || types === undefined) return;
-    if (value.length < valueLength(types)) throw malformed(`the element key is too short (${value.length} bytes)`);
+    if (value.length < valueLength(types))
+      throw malformedReplyError(`the element key is too short (${value.length} bytes)`);
     fields = formatValue(value, types);
   });
   return fields;
 }
 
-function verdict(bytes: Uint8Array): string {
+function decodeVerdict(bytes: Uint8Array): string {
   const attributes = readAttributes(readAttributes(bytes).get(NFTA_DATA_VERDICT) ?? EMPTY);
   const word = VERDICT[(u32Of(attributes, NFTA_VERDICT_CODE) ?? 0) | 0] ?? "unknown";
   const chain = attributes.get(NFTA_VERDICT_CHAIN);
@@ -197,7 +198,7 @@ function verdict(bytes: Uint8Array): string {
 }
 
 /** Extracts the comment, which is TLV type 0 in the element's user data (libnftnl udata.h). */
-function commentOf(bytes: Uint8Array): string | undefined {
+function decodeComment(bytes: Uint8Array): string | undefined {
   for (let offset = 0; offset + 2 <= bytes.length; offset += 2 + readU8(bytes, offset + 1)) {
     if (bytes[offset] === 0) return fromCString(bytes.subarray(offset + 2, offset + 2 + readU8(bytes, offset + 1)));
   }

@@ -22,12 +22,12 @@ const DATA_VALUE = 1;
 const EXPRESSION_DATA = 2;
 const COUNTER_PACKETS = 2;
 /** Length of an attribute's header, and of struct nfgenmsg. */
-const ATTRIBUTE = 4;
+const ATTRIBUTE_HEADER = 4;
 /** Attribute lengths are 16 bits, so longer element lists are split across messages. */
 const LIST_LIMIT = 60_000;
 
 /** Encodes element changes as the requests of one batch. */
-export function elementRequests(
+export function buildElementRequests(
   family: number,
   table: string,
   changes: readonly NftElementsChange[],
@@ -36,7 +36,7 @@ export function elementRequests(
   const requests: Request[] = [];
   for (const change of changes) {
     for (let start = 0; start < change.elements.length; ) {
-      const { message, end } = listMessage(family, table, change, start);
+      const { message, end } = encodeElementList(family, table, change, start);
       requests.push({ message, tried: () => tried(change) });
       start = end;
     }
@@ -45,7 +45,7 @@ export function elementRequests(
 }
 
 /** Encodes as many elements as fit in one message, beginning at `start`. */
-function listMessage(
+function encodeElementList(
   family: number,
   table: string,
   change: NftElementsChange,
@@ -60,7 +60,12 @@ function listMessage(
     if (length + added > LIST_LIMIT && end > start) break;
     length += added;
   }
-  const head = HEADER_LENGTH + ATTRIBUTE + padded(names[0].length) + padded(names[1].length) + 3 * ATTRIBUTE;
+  const head =
+    HEADER_LENGTH +
+    ATTRIBUTE_HEADER +
+    paddedLength(names[0].length) +
+    paddedLength(names[1].length) +
+    3 * ATTRIBUTE_HEADER;
   const writer = new Writer(head + length);
   const creating = change.do === "create";
   writer.header(creating ? NEWSETELEM : DELSETELEM, NLM_F_REQUEST | (creating ? NLM_F_CREATE | NLM_F_EXCL : 0), family);
@@ -76,28 +81,28 @@ function listMessage(
 
 function elementLength({ key, data, comment }: NftRawElement): number {
   return (
-    ATTRIBUTE +
+    ATTRIBUTE_HEADER +
     valueLength(key) +
     (data === undefined ? 0 : valueLength(data)) +
-    (comment === undefined ? 0 : ATTRIBUTE + padded(comment.length + 3))
+    (comment === undefined ? 0 : ATTRIBUTE_HEADER + paddedLength(comment.length + 3))
   );
 }
 
 /** Includes the two nested attribute headers. */
 function valueLength(value: string): number {
-  return 2 * ATTRIBUTE + padded(value.length / 2);
+  return 2 * ATTRIBUTE_HEADER + paddedLength(value.length / 2);
 }
 
 function writeElement(writer: Writer, element: NftRawElement): void {
   const { key, data, comment } = element;
-  writer.open(LIST_ELEMENT | NESTED, elementLength(element) - ATTRIBUTE);
+  writer.open(LIST_ELEMENT | NESTED, elementLength(element) - ATTRIBUTE_HEADER);
   writer.value(ELEMENT_KEY, key);
   if (data !== undefined) writer.value(ELEMENT_DATA, data);
-  if (comment !== undefined) writer.attribute(ELEMENT_USERDATA, commentBytes(comment));
+  if (comment !== undefined) writer.attribute(ELEMENT_USERDATA, encodeComment(comment));
 }
 
 /** Encodes a comment as user data (libnftnl udata.h): type 0, length and a NUL-terminated string. */
-function commentBytes(comment: string): Uint8Array {
+function encodeComment(comment: string): Uint8Array {
   const text = cString(comment);
   const bytes = new Uint8Array(text.length + 2);
   bytes[1] = text.length;
@@ -105,7 +110,7 @@ function commentBytes(comment: string): Uint8Array {
   return bytes;
 }
 
-function padded(length: number): number {
+function paddedLength(length: number): number {
   return (length + 3) & ~3;
 }
 
@@ -125,36 +130,36 @@ class Writer {
     this.view.setUint16(4, type, true);
     this.view.setUint16(6, flags, true);
     this.bytes[HEADER_LENGTH] = family;
-    this.offset = HEADER_LENGTH + ATTRIBUTE;
+    this.offset = HEADER_LENGTH + ATTRIBUTE_HEADER;
   }
 
   /** Writes an attribute header for a payload of `length` bytes. */
   open(type: number, length: number): void {
-    this.view.setUint16(this.offset, ATTRIBUTE + length, true);
+    this.view.setUint16(this.offset, ATTRIBUTE_HEADER + length, true);
     this.view.setUint16(this.offset + 2, type, true);
-    this.offset += ATTRIBUTE;
+    this.offset += ATTRIBUTE_HEADER;
   }
 
   attribute(type: number, payload: Uint8Array): void {
     this.open(type, payload.length);
     this.bytes.set(payload, this.offset);
-    this.offset += padded(payload.length);
+    this.offset += paddedLength(payload.length);
   }
 
   /** Writes a hex-encoded value inside two nested attributes. */
   value(type: number, digits: string): void {
     const length = digits.length / 2;
-    this.open(type | NESTED, ATTRIBUTE + padded(length));
+    this.open(type | NESTED, ATTRIBUTE_HEADER + paddedLength(length));
     this.open(DATA_VALUE, length);
     this.bytes.subarray(this.offset, this.offset + length).setFromHex(digits);
-    this.offset += padded(length);
+    this.offset += paddedLength(length);
   }
 }
 
 /** Decodes the elements in one dump message. */
 export function readRawElements(payload: Uint8Array): NftRawElement[] {
   const elements: NftRawElement[] = [];
-  const list = readAttributes(payload, ATTRIBUTE).get(LIST_ELEMENTS);
+  const list = readAttributes(payload, ATTRIBUTE_HEADER).get(LIST_ELEMENTS);
   if (list !== undefined) forEachAttribute(list, 0, (_, bytes) => elements.push(readElement(bytes)));
   return elements;
 }

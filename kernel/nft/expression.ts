@@ -26,7 +26,7 @@ export function expression(name: string, data: Write): Write {
 }
 
 /** Encodes an expression whose attributes are integers, numbered from 1. */
-export function numbers(name: string, values: readonly number[]): Write {
+export function integerExpression(name: string, values: readonly number[]): Write {
   return expression(name, (data) => {
     for (const [index, value] of values.entries()) u32(index + 1, value)(data);
   });

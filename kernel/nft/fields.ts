@@ -36,7 +36,7 @@ const FIELD_TYPES: readonly FieldType[] = [
 const TYPE_BITS = 6;
 
 /** Decodes a concatenation's type ID. Returns undefined if any field type is unsupported. */
-export function fieldTypesOf(concatenation: number): FieldType[] | undefined {
+export function decodeFieldTypes(concatenation: number): FieldType[] | undefined {
   const types: FieldType[] = [];
   for (let rest = concatenation; rest !== 0; rest >>>= TYPE_BITS) {
     const type = FIELD_TYPES.find(({ number }) => number === (rest & ((1 << TYPE_BITS) - 1)));
@@ -47,7 +47,7 @@ export function fieldTypesOf(concatenation: number): FieldType[] | undefined {
 }
 
 /** Parses a type such as `ipv4_addr . inet_service`. Returns undefined if any field type is unsupported. */
-export function fieldTypesNamed(concatenation: string): FieldType[] | undefined {
+export function parseFieldTypes(concatenation: string): FieldType[] | undefined {
   const types = concatenation.split(" . ").map((name) => FIELD_TYPES.find((type) => type.name === name));
   return types.every((type) => type !== undefined) ? types : undefined;
 }

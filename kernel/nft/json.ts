@@ -19,27 +19,27 @@ function readElement(element: unknown): NftElement {
   const wrapped = member(left, "elem");
   const comment = member(wrapped, "comment");
   return {
-    key: fields(wrapped === undefined ? left : member(wrapped, "val")),
-    data: data === undefined ? [] : fields(data),
+    key: formatFields(wrapped === undefined ? left : member(wrapped, "val")),
+    data: data === undefined ? [] : formatFields(data),
     comment: typeof comment === "string" ? comment : undefined,
   };
 }
 
-function fields(value: unknown): string[] {
+function formatFields(value: unknown): string[] {
   const parts = member(value, "concat");
-  return Array.isArray(parts) ? parts.map((part: unknown) => text(part)) : [text(value)];
+  return Array.isArray(parts) ? parts.map((part: unknown) => formatValue(part)) : [formatValue(value)];
 }
 
 /** Formats a value in nft syntax: `10.0.0.0/8`, `10.0.0.1-10.0.0.9`, `goto web` or `drop`. */
-function text(value: unknown): string {
+function formatValue(value: unknown): string {
   if (typeof value !== "object" || value === null) return String(value);
   const prefix = member(value, "prefix");
-  if (prefix !== undefined) return `${text(member(prefix, "addr"))}/${text(member(prefix, "len"))}`;
+  if (prefix !== undefined) return `${formatValue(member(prefix, "addr"))}/${formatValue(member(prefix, "len"))}`;
   const range = member(value, "range");
-  if (Array.isArray(range)) return range.map((end: unknown) => text(end)).join("-");
+  if (Array.isArray(range)) return range.map((end: unknown) => formatValue(end)).join("-");
   const [word = "", details]: readonly unknown[] = Object.entries(value)[0] ?? [];
   const target = member(details, "target");
-  return target === undefined ? String(word) : `${String(word)} ${text(target)}`;
+  return target === undefined ? String(word) : `${String(word)} ${formatValue(target)}`;
 }
 
 function member(value: unknown, key: string): unknown {

@@ -2,10 +2,10 @@ import { cString } from "../../lib/bytes.ts";
 import { type ErrorCode, hasErrno, NetError } from "../../lib/error.ts";
 import { type LibNftables, libNftables, type NftContext } from "../ffi.ts";
 import { NETLINK_NETFILTER, Netlink } from "../netlink.ts";
-import { batchFrame, encodeCommands } from "./batch.ts";
+import { encodeBatchFrame, encodeCommands } from "./batch.ts";
 import { readChainRules } from "./chain-rules.ts";
 import { familyNumber, readAllRawElements, readChains, readElements, readSetTypes } from "./dump.ts";
-import { elementRequests } from "./elements.ts";
+import { buildElementRequests } from "./elements.ts";
 import { readListing } from "./json.ts";
 import type { Nftables, NftElement, NftElementsChange } from "./nftables.ts";
 import { readGeneration, readOutline } from "./outline.ts";
@@ -31,13 +31,13 @@ const ERRNO_OF_TEXT: readonly (readonly [text: string, errno: string, code: Erro
 const QUOTE_LIMIT = 400;
 
 /** The loaded library and an open context. */
-interface Writer {
+interface LibrarySession {
   readonly library: LibNftables;
   readonly context: NftContext;
 }
 
 /** Maximum number of commands to encode directly, which keeps a batch well below the socket's send limit. */
-const DIRECT_LIMIT = 100;
+const MAX_DIRECT_COMMANDS = 100;
 
 /**
  * Returns an nftables client for the namespace that `enter` switches to. Everything is opened on first use, because
@@ -49,54 +49,54 @@ const DIRECT_LIMIT = 100;
  * Callers should therefore check the current state before they write.
  */
 export function openNftables(enter: <T>(action: () => T) => T): Nftables & { close(): void } {
-  let writer: Writer | undefined;
+  let session: LibrarySession | undefined;
   let socket: Netlink | undefined;
   const library = () => {
-    writer ??= openContext(enter);
-    return writer;
+    session ??= openContext(enter);
+    return session;
   };
-  const direct = () => {
+  const getSocket = () => {
     socket ??= enter(() => Netlink.open(NETLINK_NETFILTER));
     return socket;
   };
   const typesOf = (family: string, table: string, set: string) =>
-    orMissing(() => readSetTypes(direct(), family, table, set));
+    ignoreMissing(() => readSetTypes(getSocket(), family, table, set));
   return {
     run(commands) {
       if (commands.length === 0) return;
-      const requests = commands.length > DIRECT_LIMIT ? undefined : encodeCommands(commands, typesOf);
+      const requests = commands.length > MAX_DIRECT_COMMANDS ? undefined : encodeCommands(commands, typesOf);
       if (requests === undefined) runText(library(), `${commands.join("\n")}\n`);
-      else direct().transaction(requests, batchFrame());
+      else getSocket().transaction(requests, encodeBatchFrame());
     },
     elements: (family, table, set) =>
-      orMissing(() => {
-        const types = readSetTypes(direct(), family, table, set);
+      ignoreMissing(() => {
+        const types = readSetTypes(getSocket(), family, table, set);
         if (types === undefined) return listElements(library(), family, table, set);
-        return readElements(direct(), family, table, set, types);
+        return readElements(getSocket(), family, table, set, types);
       }),
-    chains: (family, table) => orMissing(() => readChains(direct(), family, table)),
-    table: (family, table) => orMissing(() => runText(library(), `list table ${family} ${table}\n`)),
+    chains: (family, table) => ignoreMissing(() => readChains(getSocket(), family, table)),
+    table: (family, table) => ignoreMissing(() => runText(library(), `list table ${family} ${table}\n`)),
     changeElements(family, table, changes) {
       const tried = (change: NftElementsChange) =>
         `${change.do} ${change.elements.length} elements of set ${family} ${table} ${change.set}`;
-      direct().transaction(elementRequests(familyNumber(family), table, changes, tried), batchFrame());
+      getSocket().transaction(buildElementRequests(familyNumber(family), table, changes, tried), encodeBatchFrame());
     },
-    rawElements: (family, table, set) => orMissing(() => readAllRawElements(direct(), family, table, set)),
+    rawElements: (family, table, set) => ignoreMissing(() => readAllRawElements(getSocket(), family, table, set)),
     watch: (family, table) => enter(() => openTableWatch(familyNumber(family), table)),
-    generation: () => readGeneration(direct()),
+    generation: () => readGeneration(getSocket()),
     rules: (family, table, chain) =>
-      orMissing(() => readChainRules(direct(), familyNumber(family), table, chain)) ?? [],
-    outline: (family, table) => orMissing(() => readOutline(direct(), familyNumber(family), table)),
+      ignoreMissing(() => readChainRules(getSocket(), familyNumber(family), table, chain)) ?? [],
+    outline: (family, table) => ignoreMissing(() => readOutline(getSocket(), familyNumber(family), table)),
     close() {
-      if (writer !== undefined) writer.library.freeContext(writer.context);
+      if (session !== undefined) session.library.freeContext(session.context);
       socket?.close();
-      writer = undefined;
+      session = undefined;
       socket = undefined;
     },
   };
 }
 
-function openContext(enter: <T>(action: () => T) => T): Writer {
+function openContext(enter: <T>(action: () => T) => T): LibrarySession {
   const library = libNftables();
   const context = enter(() => library.newContext());
   if (context === undefined) {
@@ -110,7 +110,7 @@ function openContext(enter: <T>(action: () => T) => T): Writer {
 }
 
 /** Runs `text` as one transaction and returns its output. */
-function runText({ library, context }: Writer, text: string): string {
+function runText({ library, context }: LibrarySession, text: string): string {
   const status = library.run(context, cString(text));
   if (status !== 0) throw nftError(text, library.errors(context));
   return library.output(context);
@@ -131,7 +131,7 @@ function quote(text: string): string {
   return line.length <= QUOTE_LIMIT ? line : `${line.slice(0, QUOTE_LIMIT)}…`;
 }
 
-function orMissing<T>(action: () => T): T | undefined {
+function ignoreMissing<T>(action: () => T): T | undefined {
   try {
     return action();
   } catch (error) {
@@ -141,11 +141,11 @@ function orMissing<T>(action: () => T): T | undefined {
 }
 
 /** Slow path for sets that `dump.ts` cannot decode, such as intervals and marks. */
-function listElements(nft: Writer, family: string, table: string, set: string): NftElement[] {
+function listElements(nft: LibrarySession, family: string, table: string, set: string): NftElement[] {
   nft.library.setJsonOutput(nft.context, true);
   try {
     // libnftables distinguishes sets from maps but our interface does not, so try both.
-    const listing = orMissing(() => runText(nft, `list set ${family} ${table} ${set}\n`));
+    const listing = ignoreMissing(() => runText(nft, `list set ${family} ${table} ${set}\n`));
     return readListing(JSON.parse(listing ?? runText(nft, `list map ${family} ${table} ${set}\n`)));
   } finally {
     nft.library.setJsonOutput(nft.context, false);

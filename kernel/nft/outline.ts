@@ -30,16 +30,16 @@ const FAMILY_HEADER = 4;
 export function readGeneration(socket: Netlink): number {
   const message = new MessageWriter(GETGEN, NLM_F_REQUEST).u8(0).u8(0).u16(0).finish();
   const tried = () => "read the nftables ruleset generation";
-  return socket.get({ message, tried }, generationIn);
+  return socket.get({ message, tried }, decodeGeneration);
 }
 
 /** Returns the generation in a message, or 0 if it has none. */
-export function generationIn(message: Message): number {
+export function decodeGeneration(message: Message): number {
   return numberAt(attributesOf(message), GENERATION) ?? 0;
 }
 
 /** Returns the table name in a message of any object type. */
-export function tableIn(message: Message): string {
+export function decodeTableName(message: Message): string {
   return textAt(attributesOf(message), TABLE);
 }
 
@@ -49,13 +49,13 @@ export function readOutline(socket: Netlink, family: number, table: string): Nft
     new MessageWriter(type, NLM_F_REQUEST).u8(family).u8(0).u16(0).attributeText(TABLE, table).finish();
   const tried = () => `list table ${table}`;
   const dump = <T>(type: number, decode: (attributes: Attributes) => T): T[] =>
-    socket.dump({ message: message(type), tried }, (answer) => {
-      const attributes = attributesOf(answer);
+    socket.dump({ message: message(type), tried }, (reply) => {
+      const attributes = attributesOf(reply);
       return textAt(attributes, TABLE) === table ? decode(attributes) : undefined;
     });
   const dormant = socket.get(
     { message: message(GETTABLE), tried },
-    (answer) => ((numberAt(attributesOf(answer), TABLE_FLAGS) ?? 0) & TABLE_DORMANT) !== 0,
+    (reply) => ((numberAt(attributesOf(reply), TABLE_FLAGS) ?? 0) & TABLE_DORMANT) !== 0,
   );
   const chains = dump(GETCHAIN, (chain) => ({
     name: textAt(chain, CHAIN_NAME),
@@ -63,11 +63,11 @@ export function readOutline(socket: Netlink, family: number, table: string): Nft
     rules: [] as (string | undefined)[],
   }));
   const rulesByChain = new Map(chains.map(({ name, rules }) => [name, rules]));
-  for (const { chain, comment } of dump(GETRULE, ruleOf)) rulesByChain.get(chain)?.push(comment);
+  for (const { chain, comment } of dump(GETRULE, decodeRule)) rulesByChain.get(chain)?.push(comment);
   return { dormant, chains, sets: dump(GETSET, (set) => textAt(set, SET_NAME)) };
 }
 
-function ruleOf(rule: Attributes): { readonly chain: string; readonly comment: string | undefined } {
+function decodeRule(rule: Attributes): { readonly chain: string; readonly comment: string | undefined } {
   return { chain: textAt(rule, RULE_CHAIN), comment: ruleComment(rule) };
 }
 

@@ -1,7 +1,7 @@
 import { ipBytes, tryParsePrefix, widthOf } from "../../lib/address.ts";
 import { expression, NESTED, REG_1, REG32_FIRST, u32, type Write } from "./expression.ts";
 import { IFNAME_BYTES, parseIfname } from "./fields.ts";
-import { loads, NETWORK_PROTOCOL, registersOf, type Selector, takeSelectors, takeWords } from "./selector.ts";
+import { compileLoads, countRegisters, NETWORK_PROTOCOL, type Selector, takeSelectors, takeWords } from "./selector.ts";
 
 // Compiles a subset of nft rule syntax to the same nf_tables expressions as libnftables. Constants are from
 // linux/netfilter/nf_tables.h.
@@ -34,7 +34,7 @@ interface ParserState {
 }
 
 /** Compiles a rule for a table of `family`. Returns undefined if the rule uses unsupported syntax. */
-export function ruleExpressions(rule: string, family: string): Write[] | undefined {
+export function compileRule(rule: string, family: string): Write[] | undefined {
   const state: ParserState = { words: rule.split(" "), family, known: undefined };
   const expressions: Write[] = [];
   while (state.words.length > 0) {
@@ -50,11 +50,11 @@ function takeStatement(state: ParserState): Write[] | undefined {
   const { words } = state;
   if (takeWords(words, "masquerade")) return [expression("masq", () => undefined)];
   if (takeWords(words, "fib daddr type local")) return [fibDestinationType(), compare(CMP_EQ, hostU32(TYPE_LOCAL))];
-  if (takeWords(words, "ct status dnat")) return statusDnat();
+  if (takeWords(words, "ct status dnat")) return compileDnatStatus();
   const verdict = takeVerdict(words);
   if (verdict !== undefined) return [immediate(verdict)];
-  for (const own of ["ip", "ip6"] as const) {
-    if (takeWords(words, `dnat ${own} to`)) return takeNat(state, own);
+  for (const ipFamily of ["ip", "ip6"] as const) {
+    if (takeWords(words, `dnat ${ipFamily} to`)) return takeNat(state, ipFamily);
   }
   return words[0] === "update" ? takeUpdate(state) : takeMatch(state);
 }
@@ -70,26 +70,26 @@ function takeVerdict(words: string[]): Write | undefined {
 function takeKey(state: ParserState): { readonly key: readonly Selector[]; readonly guard: Write[] } | undefined {
   const key = takeSelectors(state.words, state.family);
   if (key === undefined) return undefined;
-  const own = key.find(({ of }) => of !== undefined)?.of;
-  if (state.family !== "inet" || own === undefined || own === state.known) return { key, guard: [] };
-  state.known = own;
-  return { key, guard: [NETWORK_PROTOCOL.load(REG_1), compare(CMP_EQ, new Uint8Array([NFPROTO[own]]))] };
+  const ipFamily = key.find(({ of }) => of !== undefined)?.of;
+  if (state.family !== "inet" || ipFamily === undefined || ipFamily === state.known) return { key, guard: [] };
+  state.known = ipFamily;
+  return { key, guard: [NETWORK_PROTOCOL.load(REG_1), compare(CMP_EQ, new Uint8Array([NFPROTO[ipFamily]]))] };
 }
 
 /** Compiles `dnat ip to KEY map @NAME`. The map yields an address and a port. */
-function takeNat(state: ParserState, own: "ip" | "ip6"): Write[] | undefined {
-  if (state.family !== "inet" && state.family !== own) return undefined;
-  const taken = takeKey(state);
+function takeNat(state: ParserState, ipFamily: "ip" | "ip6"): Write[] | undefined {
+  if (state.family !== "inet" && state.family !== ipFamily) return undefined;
+  const parsedKey = takeKey(state);
   const map = takeWords(state.words, "map") ? takeReference(state.words) : undefined;
-  if (taken === undefined || map === undefined) return undefined;
-  const portRegister = own === "ip" ? REG32_FIRST + 1 : REG32_FIRST + 4;
+  if (parsedKey === undefined || map === undefined) return undefined;
+  const portRegister = ipFamily === "ip" ? REG32_FIRST + 1 : REG32_FIRST + 4;
   return [
-    ...taken.guard,
-    ...loads(taken.key),
+    ...parsedKey.guard,
+    ...compileLoads(parsedKey.key),
     lookup(map, REG_1),
     expression("nat", (data) => {
       u32(1, NAT_DNAT)(data);
-      u32(2, NFPROTO[own])(data);
+      u32(2, NFPROTO[ipFamily])(data);
       u32(3, REG_1)(data);
       u32(5, portRegister)(data);
     }),
@@ -101,12 +101,12 @@ function takeUpdate(state: ParserState): Write[] | undefined {
   const { words } = state;
   words.shift();
   const map = takeReference(words);
-  const taken = takeWords(words, "{") ? takeKey(state) : undefined;
+  const parsedKey = takeWords(words, "{") ? takeKey(state) : undefined;
   const [, seconds] = /^(\d+)s$/.exec(takeWords(words, "timeout") ? (words.shift() ?? "") : "") ?? [];
   const data = takeWords(words, ":") ? takeSelectors(words, state.family) : undefined;
-  if (map === undefined || taken === undefined || seconds === undefined || data === undefined) return undefined;
+  if (map === undefined || parsedKey === undefined || seconds === undefined || data === undefined) return undefined;
   if (!takeWords(words, "}")) return undefined;
-  const dataRegister = REG32_FIRST + registersOf(taken.key);
+  const dataRegister = REG32_FIRST + countRegisters(parsedKey.key);
   const update = expression("dynset", (attributes) => {
     attributes.attributeText(1, map);
     u32(3, DYNSET_UPDATE)(attributes);
@@ -114,22 +114,22 @@ function takeUpdate(state: ParserState): Write[] | undefined {
     u32(5, dataRegister)(attributes);
     attributes.attribute(6, networkU64(BigInt(seconds) * 1000n));
   });
-  return [...taken.guard, ...loads(taken.key), ...loads(data, dataRegister), update];
+  return [...parsedKey.guard, ...compileLoads(parsedKey.key), ...compileLoads(data, dataRegister), update];
 }
 
 /** Compiles a comparison, set lookup or verdict map lookup. */
 function takeMatch(state: ParserState): Write[] | undefined {
   const { words } = state;
-  const taken = takeKey(state);
-  if (taken === undefined) return undefined;
-  const { key, guard } = taken;
-  if (takeWords(words, "vmap")) return compileLookup(taken, takeReference(words), REG_VERDICT);
+  const parsedKey = takeKey(state);
+  if (parsedKey === undefined) return undefined;
+  const { key, guard } = parsedKey;
+  if (takeWords(words, "vmap")) return compileLookup(parsedKey, takeReference(words), REG_VERDICT);
   const inverted = takeWords(words, "!=");
-  if (words[0]?.startsWith("@") === true) return compileLookup(taken, takeReference(words), undefined, inverted);
+  if (words[0]?.startsWith("@") === true) return compileLookup(parsedKey, takeReference(words), undefined, inverted);
   const [selector] = key;
   const value = words.shift() ?? "";
   if (key.length !== 1 || selector === undefined) return undefined;
-  const compared = comparison(selector, value, inverted ? CMP_NEQ : CMP_EQ);
+  const compared = compileComparison(selector, value, inverted ? CMP_NEQ : CMP_EQ);
   return compared && [...guard, selector.load(REG_1), ...compared];
 }
 
@@ -139,11 +139,11 @@ function compileLookup(
   target: number | undefined,
   inverted = false,
 ): Write[] | undefined {
-  return set === undefined ? undefined : [...guard, ...loads(key), lookup(set, target, inverted)];
+  return set === undefined ? undefined : [...guard, ...compileLoads(key), lookup(set, target, inverted)];
 }
 
 /** Compiles a comparison with a transport protocol, interface name or address prefix. */
-function comparison({ bytes }: Selector, value: string, operator: number): Write[] | undefined {
+function compileComparison({ bytes }: Selector, value: string, operator: number): Write[] | undefined {
   if (bytes === 1) {
     const number = L4PROTO[value];
     return number === undefined ? undefined : [compare(operator, new Uint8Array([number]))];
@@ -177,7 +177,7 @@ function fibDestinationType(): Write {
   });
 }
 
-function statusDnat(): Write[] {
+function compileDnatStatus(): Write[] {
   const status = expression("ct", (data) => {
     u32(2, CT_STATUS)(data);
     u32(1, REG_1)(data);

@@ -1,4 +1,4 @@
-import { expression, numbers, REG_1, REG32_FIRST, REG32_LAST, u32, type Write } from "./expression.ts";
+import { expression, integerExpression, REG_1, REG32_FIRST, REG32_LAST, u32, type Write } from "./expression.ts";
 
 // Packet and connection fields that rules can match. Constants are from linux/netfilter/nf_tables.h.
 
@@ -28,38 +28,38 @@ export interface Selector {
 
 const IP = ["ip", "inet"];
 const IP6 = ["ip6", "inet"];
-const BOTH = ["ip", "ip6", "inet"];
+const IP_FAMILIES = ["ip", "ip6", "inet"];
 
 const SELECTORS: Readonly<Record<string, Selector & { readonly families: readonly string[] }>> = {
   "ip saddr": { families: IP, bytes: 4, load: payload(BASE_NETWORK, 12, 4), of: "ip" },
   "ip daddr": { families: IP, bytes: 4, load: payload(BASE_NETWORK, 16, 4), of: "ip" },
   "ip6 saddr": { families: IP6, bytes: 16, load: payload(BASE_NETWORK, 8, 16), of: "ip6" },
   "ip6 daddr": { families: IP6, bytes: 16, load: payload(BASE_NETWORK, 24, 16), of: "ip6" },
-  "meta l4proto": { families: BOTH, bytes: 1, load: meta(META_L4PROTO) },
-  "th dport": { families: BOTH, bytes: 2, load: payload(BASE_TRANSPORT, 2, 2) },
+  "meta l4proto": { families: IP_FAMILIES, bytes: 1, load: meta(META_L4PROTO) },
+  "th dport": { families: IP_FAMILIES, bytes: 2, load: payload(BASE_TRANSPORT, 2, 2) },
   "ether saddr": { families: ["bridge"], bytes: 6, load: payload(BASE_LINK, 6, 6) },
   iifname: { families: ["ip", "ip6", "bridge"], bytes: 16, load: meta(META_IIFNAME) },
   "ct original ip saddr": { families: IP, bytes: 4, load: tuple(CT_SRC_IP, "original") },
   "ct original ip daddr": { families: IP, bytes: 4, load: tuple(CT_DST_IP, "original") },
   "ct original ip6 saddr": { families: IP6, bytes: 16, load: tuple(CT_SRC_IP6, "original") },
   "ct original ip6 daddr": { families: IP6, bytes: 16, load: tuple(CT_DST_IP6, "original") },
-  "ct original proto-dst": { families: BOTH, bytes: 2, load: tuple(CT_PROTO_DST, "original") },
+  "ct original proto-dst": { families: IP_FAMILIES, bytes: 2, load: tuple(CT_PROTO_DST, "original") },
   "ct reply ip saddr": { families: IP, bytes: 4, load: tuple(CT_SRC_IP, "reply") },
   "ct reply ip6 saddr": { families: IP6, bytes: 16, load: tuple(CT_SRC_IP6, "reply") },
-  "ct reply proto-src": { families: BOTH, bytes: 2, load: tuple(CT_PROTO_SRC, "reply") },
+  "ct reply proto-src": { families: IP_FAMILIES, bytes: 2, load: tuple(CT_PROTO_SRC, "reply") },
 };
 const WORDS_MAX = 4;
 
 /** Selectors that generate a random number or a packet hash. */
-const NUMBERS: readonly (readonly [pattern: RegExp, selector: (parts: readonly string[]) => Selector])[] = [
+const NUMBER_GENERATORS: readonly (readonly [pattern: RegExp, selector: (parts: readonly string[]) => Selector])[] = [
   [/^numgen random mod (\d+)$/, ([, size]) => ({ bytes: 4, load: randomNumber(Number(size)) })],
   [
     /^jhash (ip6?) saddr mod (\d+) seed (0x[0-9a-f]+)$/,
-    ([, of, size, seed]) => ({ bytes: 4, load: addressHash(of === "ip6", Number(size), Number(seed)) }),
+    ([, ipFamily, size, seed]) => ({ bytes: 4, load: addressHash(ipFamily === "ip6", Number(size), Number(seed)) }),
   ],
 ];
 /** Tokens that end a selector. */
-const ENDS = new Set([".", "map"]);
+const TERMINATORS = new Set([".", "map"]);
 
 /** Consumes a dot-separated concatenation of selectors. Returns undefined if any is unsupported for `family`. */
 export function takeSelectors(words: string[], family: string): Selector[] | undefined {
@@ -83,9 +83,9 @@ function takeSelector(words: string[], family: string): Selector | undefined {
 }
 
 function takeNumber(words: string[]): Selector | undefined {
-  const end = words.findIndex((word) => ENDS.has(word));
+  const end = words.findIndex((word) => TERMINATORS.has(word));
   const text = words.slice(0, Math.max(end, 0)).join(" ");
-  for (const [pattern, selector] of NUMBERS) {
+  for (const [pattern, selector] of NUMBER_GENERATORS) {
     const parts = pattern.exec(text);
     if (parts === null) continue;
     words.splice(0, end);
@@ -103,7 +103,7 @@ export function takeWords(words: string[], phrase: string): boolean {
 }
 
 /** Loads a key's fields into consecutive 4-byte registers, beginning at `start`. */
-export function loads(key: readonly Selector[], start = REG32_FIRST): Write[] {
+export function compileLoads(key: readonly Selector[], start = REG32_FIRST): Write[] {
   let register = start;
   return key.map(({ bytes, load }) => {
     const write = load(register === REG32_FIRST ? REG_1 : register);
@@ -113,7 +113,7 @@ export function loads(key: readonly Selector[], start = REG32_FIRST): Write[] {
 }
 
 /** Counts the 4-byte registers that a key occupies. */
-export function registersOf(key: readonly Selector[]): number {
+export function countRegisters(key: readonly Selector[]): number {
   return key.reduce((sum, { bytes }) => sum + ((bytes + 3) >> 2), 0);
 }
 
@@ -121,7 +121,7 @@ export function registersOf(key: readonly Selector[]): number {
 export const NETWORK_PROTOCOL: Selector = { bytes: 1, load: meta(META_NFPROTO) };
 
 function payload(base: number, offset: number, length: number): Selector["load"] {
-  return (register) => numbers("payload", [register, base, offset, length]);
+  return (register) => integerExpression("payload", [register, base, offset, length]);
 }
 
 function meta(key: number): Selector["load"] {
@@ -143,16 +143,16 @@ function tuple(key: number, direction: keyof typeof DIRECTION): Selector["load"]
 }
 
 function randomNumber(size: number): Selector["load"] {
-  return (register) => numbers("numgen", [register, size, NUMGEN_RANDOM, 0]);
+  return (register) => integerExpression("numgen", [register, size, NUMGEN_RANDOM, 0]);
 }
 
 /** Loads the source address into the last registers, where it cannot overlap the key that ends with this hash. */
-function addressHash(wide: boolean, size: number, seed: number): Selector["load"] {
-  const bytes = wide ? 16 : 4;
+function addressHash(isIpv6: boolean, size: number, seed: number): Selector["load"] {
+  const bytes = isIpv6 ? 16 : 4;
   const source = REG32_LAST + 1 - bytes / 4;
-  const address = payload(BASE_NETWORK, wide ? 8 : 12, bytes)(source);
+  const address = payload(BASE_NETWORK, isIpv6 ? 8 : 12, bytes)(source);
   return (register) => (writer) => {
     address(writer);
-    numbers("hash", [source, register, bytes, size, seed, 0, HASH_JENKINS])(writer);
+    integerExpression("hash", [source, register, bytes, size, seed, 0, HASH_JENKINS])(writer);
   };
 }

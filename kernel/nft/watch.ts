@@ -1,7 +1,7 @@
 import { readU8 } from "../attribute.ts";
 import { type Message, NETLINK_NETFILTER, Netlink } from "../netlink.ts";
 import type { NftWatch } from "./nftables.ts";
-import { generationIn, NEWGEN, tableIn } from "./outline.ts";
+import { decodeGeneration, decodeTableName, NEWGEN } from "./outline.ts";
 
 /** Bit mask for the NFNLGRP_NFTABLES multicast group (linux/netfilter/nfnetlink.h). */
 const GROUP = 0x40;
@@ -13,14 +13,14 @@ const GROUP = 0x40;
 export function openTableWatch(family: number, table: string): NftWatch {
   const socket = Netlink.open(NETLINK_NETFILTER, GROUP);
   let isTouched = false;
-  const isAboutTable = (message: Message) => readU8(message.payload) === family && tableIn(message) === table;
+  const isAboutTable = (message: Message) => readU8(message.payload) === family && decodeTableName(message) === table;
   return {
     changed() {
       const generations: number[] = [];
       const isOverrun = socket.drain((message) => {
         if (message.type !== NEWGEN) isTouched ||= isAboutTable(message);
         else {
-          if (isTouched) generations.push(generationIn(message));
+          if (isTouched) generations.push(decodeGeneration(message));
           isTouched = false;
         }
         return false;

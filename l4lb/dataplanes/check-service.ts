@@ -9,7 +9,7 @@ const MAX_AFFINITY = 86_400;
 
 /** Throws an `invalid` NetError if the service is malformed. */
 export function checkService(service: Service): void {
-  const said = fault(service);
+  const said = findServiceProblem(service);
   if (said === undefined) return;
   throw new NetError("invalid", {
     tried: `configure service ${serviceName(service)}`,
@@ -18,20 +18,24 @@ export function checkService(service: Service): void {
   });
 }
 
-function fault(service: Service): string | undefined {
+function findServiceProblem(service: Service): string | undefined {
   const { port, affinity, backends } = service;
   if (!isIntegerInRange(port, 1, MAX_PORT)) return `${port} is not a valid port`;
   if (!isIntegerInRange(affinity, 0, MAX_AFFINITY))
     return `affinity ${affinity} s is not between 0 and ${MAX_AFFINITY}`;
   if (backends.length > MAX_BACKENDS) return `${backends.length} backends exceed the limit of ${MAX_BACKENDS}`;
   for (const [index, backend] of backends.entries()) {
-    const said = backendFault(service, backend, backends[index - 1]);
+    const said = findBackendProblem(service, backend, backends[index - 1]);
     if (said !== undefined) return `backend ${backendName(backend)} ${said}`;
   }
   return undefined;
 }
 
-function backendFault({ ip, port }: Service, backend: Backend, previous: Backend | undefined): string | undefined {
+function findBackendProblem(
+  { ip, port }: Service,
+  backend: Backend,
+  previous: Backend | undefined,
+): string | undefined {
   if (backend.ip.family !== ip.family) return "has a different address family";
   if (equalIp(backend.ip, ip) && backend.port === port) return "is the service itself";
   if (!isIntegerInRange(backend.port, 1, MAX_PORT)) return "has an invalid port";

@@ -12,7 +12,7 @@ const TABLE_LOCAL = 255;
  */
 export class IpvsAddresses {
   /** Routes by formatted address. */
-  readonly #present = new Map<string, Route>();
+  readonly #routes = new Map<string, Route>();
   /**
    * Addresses that had no service at the last `prepare`. They stay local until the next call, so that clients with open
    * connections receive a reset.
@@ -31,46 +31,48 @@ export class IpvsAddresses {
    * of the created objects.
    */
   prepare(wanted: readonly Ip[]): string[] {
-    const made = prepareVipDevice(this.kernel);
+    const created = prepareVipDevice(this.kernel);
     this.load();
-    const texts = new Set(wanted.map(formatIp));
+    const addressKeys = new Set(wanted.map(formatIp));
     this.#findSources();
-    const missing = wanted.filter((ip) => !this.#fits(ip));
+    const missing = wanted.filter((ip) => !this.#hasCorrectRoute(ip));
     this.#throwFirst(this.add(missing));
-    this.#throwFirst(this.#drop([...this.#present.keys()].filter((text) => !texts.has(text) && this.#idle.has(text))));
+    this.#throwFirst(
+      this.#deleteRoutes([...this.#routes.keys()].filter((text) => !addressKeys.has(text) && this.#idle.has(text))),
+    );
     this.#idle.clear();
-    for (const text of this.#present.keys()) if (!texts.has(text)) this.#idle.add(text);
-    return [...made, ...missing.map((ip) => `route to ${formatIp(ip)}`)];
+    for (const text of this.#routes.keys()) if (!addressKeys.has(text)) this.#idle.add(text);
+    return [...created, ...missing.map((ip) => `route to ${formatIp(ip)}`)];
   }
 
   /** Reads the routes from the kernel. */
   load(): void {
-    this.#present.clear();
+    this.#routes.clear();
     for (const route of this.kernel.routes({ table: TABLE_LOCAL, dev: VIP_DEVICE, local: true })) {
-      this.#present.set(formatIp(route.dst.ip), route);
+      this.#routes.set(formatIp(route.dst.ip), route);
     }
   }
 
   has(ip: Ip): boolean {
-    return this.#present.has(formatIp(ip));
+    return this.#routes.has(formatIp(ip));
   }
 
   /** Returns true if DC/OS created the route, and therefore also the IPVS services on this address. */
   isInherited(ip: Ip): boolean {
-    const route = this.#present.get(formatIp(ip));
+    const route = this.#routes.get(formatIp(ip));
     return route !== undefined && route.protocol !== VIP_ROUTE_PROTOCOL;
   }
 
   all(): Ip[] {
-    return [...this.#present.values()].map(({ dst }) => dst.ip);
+    return [...this.#routes.values()].map(({ dst }) => dst.ip);
   }
 
   /** Returns one error or undefined per address. */
   add(addresses: readonly Ip[]): (Error | undefined)[] {
-    const routes = addresses.map((ip) => this.#routeTo(ip));
+    const routes = addresses.map((ip) => this.#buildRoute(ip));
     const outcome = this.kernel.attempt(routes.map((route): Operation => ({ do: "route.replace", route })));
     for (const [index, route] of routes.entries()) {
-      if (outcome[index] === undefined) this.#present.set(formatIp(route.dst.ip), route);
+      if (outcome[index] === undefined) this.#routes.set(formatIp(route.dst.ip), route);
     }
     return outcome;
   }
@@ -78,26 +80,26 @@ export class IpvsAddresses {
   /** Removes all addresses, and the device if it has no other routes. */
   remove(): void {
     this.load();
-    this.#throwFirst(this.#drop([...this.#present.keys()]));
+    this.#throwFirst(this.#deleteRoutes([...this.#routes.keys()]));
     removeVipDevice(this.kernel);
     this.#idle.clear();
   }
 
-  #drop(texts: readonly string[]): (Error | undefined)[] {
-    const routes = texts.flatMap((text) => this.#present.get(text) ?? []);
+  #deleteRoutes(addressKeys: readonly string[]): (Error | undefined)[] {
+    const routes = addressKeys.flatMap((text) => this.#routes.get(text) ?? []);
     const outcome = this.kernel.attempt(routes.map((route): Operation => ({ do: "route.delete", route })));
-    for (const text of texts) this.#present.delete(text);
+    for (const text of addressKeys) this.#routes.delete(text);
     return outcome.map((error) => (hasErrno(error, "ESRCH") ? undefined : error));
   }
 
-  #fits(ip: Ip): boolean {
-    const route = this.#present.get(formatIp(ip));
+  #hasCorrectRoute(ip: Ip): boolean {
+    const route = this.#routes.get(formatIp(ip));
     if (route?.protocol !== VIP_ROUTE_PROTOCOL) return false;
     const source = this.#sources.get(ip.family);
     return source === undefined || route.source === undefined ? source === route.source : equalIp(source, route.source);
   }
 
-  #routeTo(ip: Ip): Route {
+  #buildRoute(ip: Ip): Route {
     const source = this.#sources.get(ip.family);
     return {
       dst: hostPrefix(ip),

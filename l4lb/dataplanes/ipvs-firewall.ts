@@ -34,8 +34,8 @@ const FAMILY_KEYWORD = { 4: "ip", 6: "ip6" } as const;
 const CHAINS: readonly Chain[] = [
   // An identity DNAT stops further NAT lookups. Virtual IPs are local addresses, so a host port with the same number
   // would otherwise capture their traffic.
-  { name: "prerouting", hook: "type nat hook prerouting priority -110 ;", rules: untranslated() },
-  { name: "output", hook: "type nat hook output priority -110 ;", rules: untranslated() },
+  { name: "prerouting", hook: "type nat hook prerouting priority -110 ;", rules: buildIdentityDnatRules() },
+  { name: "output", hook: "type nat hook output priority -110 ;", rules: buildIdentityDnatRules() },
   // Replies must pass through this node, which restores the virtual IP as their source.
   { name: "translated", rules: Object.fromEntries(MASQUERADE_RULES.map(({ name, text }) => [name, text])) },
   {
@@ -56,7 +56,7 @@ const CHAINS: readonly Chain[] = [
   },
 ];
 
-function untranslated(): Chain["rules"] {
+function buildIdentityDnatRules(): Chain["rules"] {
   return perFamily((family) => {
     const word = FAMILY_KEYWORD[family];
     return { keep: `${word} daddr @${SET[family]} dnat ${word} to ${word} daddr` };
@@ -93,7 +93,7 @@ export interface IpvsFirewall {
   remove(): void;
 }
 
-export function ipvsFirewall(kernel: Kernel): IpvsFirewall {
+export function createIpvsFirewall(kernel: Kernel): IpvsFirewall {
   return new Firewall(kernel);
 }
 
@@ -127,38 +127,38 @@ class Firewall implements IpvsFirewall {
 
   change(add: readonly Ip[], remove: readonly Ip[] = []): void {
     if (this.lacking !== undefined) return;
-    const commands = [...elementCommands("add", add), ...elementCommands("delete", remove)];
+    const commands = [...buildElementCommands("add", add), ...buildElementCommands("delete", remove)];
     if (commands.length > 0) this.kernel.nftables.run(commands);
   }
 
   remove(): void {
     if (this.lacking !== undefined) return;
     try {
-      if (this.#outline() !== undefined) this.kernel.nftables.run([`delete table ${TABLE}`]);
+      if (this.#readOutline() !== undefined) this.kernel.nftables.run([`delete table ${TABLE}`]);
     } catch (error) {
       if (!isUnsupported(error)) throw error;
     }
   }
 
   #prepare(addresses: readonly Ip[]): string[] {
-    const outline = this.#outline();
+    const outline = this.#readOutline();
     if (outline === undefined || !isIntact(outline)) {
       // Use a separate transaction to get a single clear error if the kernel lacks inet tables.
       if (outline === undefined) this.kernel.nftables.run([`add table ${TABLE}`]);
-      this.kernel.nftables.run([...TABLE_COMMANDS, ...elementCommands("add", addresses)]);
+      this.kernel.nftables.run([...TABLE_COMMANDS, ...buildElementCommands("add", addresses)]);
       return [`table ${TABLE}`];
     }
-    const present = new Set(this.#elements());
+    const present = new Set(this.#readAddresses());
     const missing = addresses.filter((ip) => !present.delete(formatIp(ip)));
     this.change(missing, [...present].map(parseIp));
     return missing.map((ip) => `${formatIp(ip)} in table ${TABLE}`);
   }
 
-  #outline(): NftOutline | undefined {
+  #readOutline(): NftOutline | undefined {
     return this.kernel.nftables.outline(...NAME);
   }
 
-  #elements(): string[] {
+  #readAddresses(): string[] {
     return FAMILIES.flatMap((family) => {
       const elements = this.kernel.nftables.elements(...NAME, SET[family]) ?? [];
       return elements.flatMap(({ key }) => key[0] ?? []);
@@ -168,7 +168,7 @@ class Firewall implements IpvsFirewall {
 
 /** Returns true if all chains, rules and sets exist and no foreign rule has been inserted. */
 function isIntact({ dormant, chains, sets }: NftOutline): boolean {
-  const fits = ({ name, rules }: Chain): boolean => {
+  const isChainIntact = ({ name, rules }: Chain): boolean => {
     const found = chains.find((chain) => chain.name === name);
     const names = Object.keys(rules);
     return (
@@ -177,7 +177,7 @@ function isIntact({ dormant, chains, sets }: NftOutline): boolean {
       names.every((rule, at) => found.rules[at] === rule)
     );
   };
-  return !dormant && CHAINS.every(fits) && Object.keys(SETS).every((name) => sets.includes(name));
+  return !dormant && CHAINS.every(isChainIntact) && Object.keys(SETS).every((name) => sets.includes(name));
 }
 
 /** Returns true if libnftables or kernel support for inet tables is missing. */
@@ -185,13 +185,13 @@ function isUnsupported(error: unknown): error is NetError {
   return error instanceof NetError && (error.code === "unavailable" || error.code === "unsupported");
 }
 
-function elementCommands(verb: "add" | "delete", addresses: readonly Ip[]): string[] {
+function buildElementCommands(verb: "add" | "delete", addresses: readonly Ip[]): string[] {
   return FAMILIES.flatMap((family) => {
     const texts = addresses.filter((ip) => ip.family === family).map(formatIp);
     const commands: string[] = [];
     for (let start = 0; start < texts.length; start += MAX_ELEMENTS) {
-      const some = texts.slice(start, start + MAX_ELEMENTS).join(", ");
-      commands.push(`${verb} element ${TABLE} ${SET[family]} { ${some} }`);
+      const batch = texts.slice(start, start + MAX_ELEMENTS).join(", ");
+      commands.push(`${verb} element ${TABLE} ${SET[family]} { ${batch} }`);
     }
     return commands;
   });

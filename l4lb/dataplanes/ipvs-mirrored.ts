@@ -34,7 +34,7 @@ export class MirroredIpvsDataplane implements Dataplane {
     const sums = new Map<string, ServiceCounters>();
     for (const each of all) {
       const before = sums.get(serviceName(each.key));
-      sums.set(serviceName(each.key), before === undefined ? each : sumOf(before, each));
+      sums.set(serviceName(each.key), before === undefined ? each : sumCounters(before, each));
     }
     return [...sums.values()];
   }
@@ -50,7 +50,7 @@ export class MirroredIpvsDataplane implements Dataplane {
   }
 }
 
-function sumOf(a: ServiceCounters, b: ServiceCounters): ServiceCounters {
+function sumCounters(a: ServiceCounters, b: ServiceCounters): ServiceCounters {
   const others = new Map(b.backends.map((backend) => [backendName(backend), backend]));
   const backends = a.backends.map((backend) => {
     const other = others.get(backendName(backend));

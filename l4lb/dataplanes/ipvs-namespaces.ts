@@ -10,7 +10,7 @@ import type { Service } from "../service.ts";
 const PATH_LIMIT = 4096;
 
 /** A namespace with its own copy of the virtual IPs. */
-interface Member {
+interface MirroredNamespace {
   readonly netns: Netns;
   readonly kernel: Kernel;
   readonly plane: Dataplane;
@@ -29,7 +29,7 @@ export interface IpvsNamespacesOptions {
 /** Mirrors virtual IPs into containers whose traffic does not pass through the node's namespace. */
 export class IpvsNamespaces {
   /** Keyed by namespace ID, because several files can refer to the same namespace. */
-  readonly #members = new Map<string, Member>();
+  readonly #members = new Map<string, MirroredNamespace>();
 
   constructor(private readonly options: IpvsNamespacesOptions) {}
 
@@ -43,7 +43,7 @@ export class IpvsNamespaces {
     const services = read();
     return [...this.#members.values()].flatMap(({ netns, plane }) => {
       try {
-        return repair(plane, services).map((what) => `${what} in ${netns.path}`);
+        return repair(plane, services).map((description) => `${description} in ${netns.path}`);
       } catch (error) {
         return [`${messageOf(error)} in ${netns.path}`];
       }
@@ -70,23 +70,23 @@ export class IpvsNamespaces {
 
   /** Closes all namespaces. If `removing` is set, removes their virtual IPs first. */
   close(removing = false): void {
-    for (const id of [...this.#members.keys()]) this.#leave(id, removing);
+    for (const id of [...this.#members.keys()]) this.#closeNamespace(id, removing);
   }
 
   #scan(): void {
     const found = new Set<string>();
-    for (const path of this.#paths()) {
+    for (const path of this.#readPaths()) {
       const netns = this.options.kernel.openNetns(path);
       if (netns === undefined) continue;
       found.add(netns.id);
       if (this.#members.has(netns.id)) netns.close();
-      else this.#enter(netns);
+      else this.#addNamespace(netns);
     }
-    for (const id of [...this.#members.keys()]) if (!found.has(id)) this.#leave(id, true);
+    for (const id of [...this.#members.keys()]) if (!found.has(id)) this.#closeNamespace(id, true);
   }
 
   /** Returns namespace paths sorted by file name, skipping the plugin's temporary files. */
-  #paths(): string[] {
+  #readPaths(): string[] {
     const { files, directory } = this.options;
     const names = files.list(directory).filter((name) => !name.startsWith(".") && !name.endsWith(".tmp"));
     return names.sort().flatMap((name) => {
@@ -96,12 +96,12 @@ export class IpvsNamespaces {
     });
   }
 
-  #enter(netns: Netns): void {
+  #addNamespace(netns: Netns): void {
     const kernel = this.options.kernel.within(netns);
     this.#members.set(netns.id, { netns, kernel, plane: this.options.open(kernel) });
   }
 
-  #leave(id: string, removing: boolean): void {
+  #closeNamespace(id: string, removing: boolean): void {
     const member = this.#members.get(id);
     if (member === undefined) return;
     this.#members.delete(id);

@@ -21,7 +21,7 @@ const PROTOCOL = { tcp: 6, udp: 17 } as const;
 const SCHEDULER: Readonly<Record<Scheduler, string>> = { wlc: "wlc", rr: "wrr", sh: "sh", mh: "mh" };
 
 /** Used if the requested scheduler is unavailable. */
-export const FALLBACK: Scheduler = "wlc";
+export const FALLBACK_SCHEDULER: Scheduler = "wlc";
 
 /**
  * IP_VS_SVC_F_SCHED3, used as an ownership mark. No scheduler reads this flag, and it has the same lifetime as the
@@ -46,12 +46,12 @@ export const MAX_BACKENDS_BY_SCHEDULER: Partial<Record<Scheduler, number>> = { s
 /** An IPVS service key that uses an address instead of a firewall mark. */
 export type AddressKey = Extract<IpvsServiceKey, { ip: unknown }>;
 
-export function ipvsKey({ protocol, ip, port }: ServiceKey): AddressKey {
+export function toIpvsKey({ protocol, ip, port }: ServiceKey): AddressKey {
   return { protocol: PROTOCOL[protocol], ip, port };
 }
 
 /** Returns undefined for firewall marks and unsupported protocols. */
-export function serviceKey(key: IpvsServiceKey): ServiceKey | undefined {
+export function toServiceKey(key: IpvsServiceKey): ServiceKey | undefined {
   if ("mark" in key) return undefined;
   const { ip, port } = key;
   if (key.protocol === PROTOCOL.tcp) return { protocol: "tcp", ip, port };
@@ -64,14 +64,14 @@ export function isMarked({ schedulerFlags }: IpvsService): boolean {
 }
 
 /** Returns a copy of the service with the ownership mark. */
-export function marked<T extends IpvsService>(service: T): T {
+export function withOwnershipMark<T extends IpvsService>(service: T): T {
   return { ...service, schedulerFlags: service.schedulerFlags | OWNERSHIP_FLAG };
 }
 
 /** Converts a service, excluding its backends, to IPVS form. */
-function ipvsService(service: Service, scheduler: Scheduler = service.scheduler): IpvsService {
+function toIpvsService(service: Service, scheduler: Scheduler = service.scheduler): IpvsService {
   return {
-    ...ipvsKey(service),
+    ...toIpvsKey(service),
     scheduler: SCHEDULER[scheduler],
     persistence: service.affinity,
     onePacket: false,
@@ -89,17 +89,17 @@ export function readService(
   const backends = destinations.map(({ ip, port, weight }): Backend => ({ ip, port, weight })).sort(compareBackends);
   const service: Service = {
     ...key,
-    scheduler: scheduler ?? FALLBACK,
+    scheduler: scheduler ?? FALLBACK_SCHEDULER,
     affinity: state.persistence,
     backends,
   };
-  const expected = ipvsService(service);
-  const fits =
+  const expected = toIpvsService(service);
+  const isInSync =
     scheduler !== undefined &&
     !state.onePacket &&
     state.schedulerFlags === expected.schedulerFlags &&
     destinations.every(({ forwarding }) => forwarding === "masquerade");
-  return fits ? service : { ...service, affinity: DRIFTED };
+  return isInSync ? service : { ...service, affinity: DRIFTED };
 }
 
 /**
@@ -107,22 +107,22 @@ export function readService(
  * backend.
  */
 export function planOperations(wanted: Service, before: Service | undefined, random: () => number): IpvsOperation[] {
-  const key = ipvsKey(wanted);
+  const key = toIpvsKey(wanted);
   const steps: IpvsOperation[] = [];
-  if (before === undefined) steps.push({ do: "service.add", service: ipvsService(wanted) });
+  if (before === undefined) steps.push({ do: "service.add", service: toIpvsService(wanted) });
   else if (before.scheduler !== wanted.scheduler || before.affinity !== wanted.affinity) {
-    steps.push({ do: "service.set", service: ipvsService(wanted) });
+    steps.push({ do: "service.set", service: toIpvsService(wanted) });
   }
   const present = new Map(before?.backends.map((backend) => [backendName(backend), backend]));
   // The forwarding methods of a drifted service are unknown, so rewrite every backend.
   const hasDrifted = before?.affinity === DRIFTED;
-  for (const backend of rotated(wanted.backends, random)) {
+  for (const backend of rotateRandomly(wanted.backends, random)) {
     const name = backendName(backend);
     const found = present.get(name);
     present.delete(name);
-    if (found === undefined) steps.push({ do: "destination.add", service: key, destination: destinationOf(backend) });
+    if (found === undefined) steps.push({ do: "destination.add", service: key, destination: toDestination(backend) });
     else if (hasDrifted || found.weight !== backend.weight) {
-      steps.push({ do: "destination.set", service: key, destination: destinationOf(backend) });
+      steps.push({ do: "destination.set", service: key, destination: toDestination(backend) });
     }
   }
   for (const { ip, port } of present.values()) {
@@ -131,11 +131,11 @@ export function planOperations(wanted: Service, before: Service | undefined, ran
   return steps;
 }
 
-function rotated<T>(list: readonly T[], random: () => number): T[] {
+function rotateRandomly<T>(list: readonly T[], random: () => number): T[] {
   const start = Math.floor(random() * list.length);
   return [...list.slice(start), ...list.slice(0, start)];
 }
 
-function destinationOf({ ip, port, weight }: Backend): IpvsDestination {
+function toDestination({ ip, port, weight }: Backend): IpvsDestination {
   return { ip, port, weight, forwarding: "masquerade" };
 }

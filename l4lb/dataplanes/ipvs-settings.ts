@@ -14,7 +14,7 @@ const REUSE_FIXED_IN = [5, 9] as const;
  * Returns the sysctls for a kernel release such as `6.1.0-30-amd64`. An unparsable release is treated as recent. See
  * Documentation/networking/ipvs-sysctl.rst in the kernel.
  */
-export function ipvsSettings(release: string): readonly IpvsSetting[] {
+export function getRequiredSysctls(release: string): readonly IpvsSetting[] {
   return [
     {
       path: "net/ipv4/vs/conntrack",
@@ -31,11 +31,11 @@ export function ipvsSettings(release: string): readonly IpvsSetting[] {
       value: "1",
       reason: "prevents session affinity from sending new connections to a backend with weight 0",
     },
-    reuse(release),
+    selectReuseMode(release),
   ];
 }
 
-function reuse(release: string): IpvsSetting {
+function selectReuseMode(release: string): IpvsSetting {
   const path = "net/ipv4/vs/conn_reuse_mode";
   if (isAtLeast(release, REUSE_FIXED_IN)) {
     return { path, value: "1", reason: "a client that reuses a port is rescheduled to an active backend" };

@@ -44,8 +44,8 @@ export class IpvsUdpCleanup {
 
   #recordBackend(service: AddressKey, { ip, port }: Pick<IpvsDestination, "ip" | "port">): void {
     const present = this.kernel.ipvs.destinations(service);
-    const busy = present.find((each) => each.port === port && each.ip.value === ip.value);
-    if (busy === undefined || busy.active + busy.inactive === 0) return;
+    const destinationState = present.find((each) => each.port === port && each.ip.value === ip.value);
+    if (destinationState === undefined || destinationState.active + destinationState.inactive === 0) return;
     this.#removed.add(formatFlowKey(service.ip, service.port, ip, port));
     this.#families.add(service.ip.family);
   }

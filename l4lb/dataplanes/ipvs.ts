@@ -7,20 +7,20 @@ import type { BackendCounters, Change, Dataplane, PrepareResult, ServiceCounters
 import { compareBackends, type Service, type ServiceKey, serviceName } from "../service.ts";
 import { checkService } from "./check-service.ts";
 import { IpvsAddresses } from "./ipvs-addresses.ts";
-import { type IpvsFirewall, ipvsFirewall, NO_FIREWALL } from "./ipvs-firewall.ts";
+import { createIpvsFirewall, type IpvsFirewall, NO_FIREWALL } from "./ipvs-firewall.ts";
 import { MirroredIpvsDataplane } from "./ipvs-mirrored.ts";
 import { IpvsNamespaces } from "./ipvs-namespaces.ts";
 import {
-  FALLBACK,
-  ipvsKey,
+  FALLBACK_SCHEDULER,
   isMarked,
   MAX_BACKENDS_BY_SCHEDULER,
-  marked,
   planOperations,
   readService,
-  serviceKey,
+  toIpvsKey,
+  toServiceKey,
+  withOwnershipMark,
 } from "./ipvs-service.ts";
-import { ipvsSettings } from "./ipvs-settings.ts";
+import { getRequiredSysctls } from "./ipvs-settings.ts";
 import { IpvsUdpCleanup } from "./ipvs-udp-cleanup.ts";
 
 export interface IpvsOptions {
@@ -58,23 +58,23 @@ class IpvsDataplane implements Dataplane {
   readonly #addresses: IpvsAddresses;
   readonly #firewall: IpvsFirewall;
   /** The names of managed services. Undefined before the first read. */
-  #own: Set<string> | undefined;
+  #managedNames: Set<string> | undefined;
 
   constructor(
     private readonly kernel: Kernel,
     private readonly options: IpvsOptions,
-    ownClients: boolean,
+    isContainer: boolean,
   ) {
     this.#addresses = new IpvsAddresses(kernel);
-    this.#firewall = ownClients ? NO_FIREWALL : ipvsFirewall(kernel);
+    this.#firewall = isContainer ? NO_FIREWALL : createIpvsFirewall(kernel);
   }
 
   prepare(): PrepareResult {
     this.#addresses.load();
-    const inherited = this.#inherit();
-    const own = this.#ownServices();
+    const inherited = this.#adoptDcosServices();
+    const own = this.#readManagedServices();
     // The sysctls exist only once the module is loaded, which listing the services has just triggered.
-    const made = [...this.#settings(), ...inherited];
+    const made = [...this.#applySysctls(), ...inherited];
     made.push(...this.#addresses.prepare(unique(own.map(({ key }) => key.ip))));
     made.push(...this.#firewall.prepare(this.#addresses.all()));
     const { lacking } = this.#firewall;
@@ -82,91 +82,97 @@ class IpvsDataplane implements Dataplane {
   }
 
   read(): Service[] {
-    return this.#ownServices().map(({ key, state }) => this.#readService(key, state));
+    return this.#readManagedServices().map(({ key, state }) => this.#readService(key, state));
   }
 
   apply(changes: readonly Change[]): (Error | undefined)[] {
-    const own = this.#known();
-    const tasks = changes.map((change): PendingChange => {
+    const own = this.#loadManagedNames();
+    const pendingChanges = changes.map((change): PendingChange => {
       const key = change.do === "put" ? change.service : change.key;
       const error = validateChange(change);
       if (error !== undefined) return { change, key, steps: [], error };
-      return { change, key, steps: this.#stepsOf(change, own), error: checkSchedulerLimit(change) };
+      return { change, key, steps: this.#planSteps(change, own), error: checkSchedulerLimit(change) };
     });
-    const senders = new IpvsUdpCleanup(
+    const udpCleanup = new IpvsUdpCleanup(
       this.kernel,
-      tasks.flatMap(({ steps }) => steps),
+      pendingChanges.flatMap(({ steps }) => steps),
     );
-    const toReplan = this.#attempt(tasks, needsReplan);
+    const toReplan = this.#attempt(pendingChanges, needsReplan);
     if (toReplan.length > 0) {
       this.#replan(toReplan);
       this.#attempt(toReplan, () => false);
     }
-    void senders.deleteFlows();
-    for (const { change, key, error } of tasks) {
+    void udpCleanup.deleteFlows();
+    for (const { change, key, error } of pendingChanges) {
       if (change.do === "delete" && error === undefined) own.delete(serviceName(key));
       if (change.do === "put" && !isConflict(error)) own.add(serviceName(key));
     }
-    this.#address(tasks);
-    return tasks.map(({ error }) => error);
+    this.#addLocalAddresses(pendingChanges);
+    return pendingChanges.map(({ error }) => error);
   }
 
   counters(): ServiceCounters[] {
-    return this.#ownServices().map(({ key }) => ({
+    return this.#readManagedServices().map(({ key }) => ({
       key,
-      backends: this.kernel.ipvs.destinations(ipvsKey(key)).sort(compareBackends).map(countersOf),
+      backends: this.kernel.ipvs.destinations(toIpvsKey(key)).sort(compareBackends).map(toBackendCounters),
     }));
   }
 
   remove(): void {
-    const deletions = this.#ownServices().map(({ key }) => ({ do: "service.delete", service: ipvsKey(key) }) as const);
+    const deletions = this.#readManagedServices().map(
+      ({ key }) => ({ do: "service.delete", service: toIpvsKey(key) }) as const,
+    );
     const outcome = this.kernel.ipvs.attempt(deletions);
     this.#addresses.remove();
     this.#firewall.remove();
-    this.#own = undefined;
+    this.#managedNames = undefined;
     for (const error of outcome) if (error !== undefined && !hasErrno(error, "ESRCH")) throw error;
   }
 
   close(): void {
-    this.#own = undefined;
+    this.#managedNames = undefined;
   }
 
-  #known(): Set<string> {
-    if (this.#own === undefined) {
+  #loadManagedNames(): Set<string> {
+    if (this.#managedNames === undefined) {
       this.#addresses.load();
-      this.#ownServices();
+      this.#readManagedServices();
     }
-    return this.#own ?? new Set();
+    return this.#managedNames ?? new Set();
   }
 
   /** Reads the services that have the ownership mark, plus managed services whose mark another program cleared. */
-  #ownServices(): Found[] {
+  #readManagedServices(): KernelService[] {
     const found = this.kernel.ipvs.services().flatMap((state) => {
-      const key = serviceKey(state);
+      const key = toServiceKey(state);
       if (key === undefined) return [];
-      return isMarked(state) || this.#own?.has(serviceName(key)) === true ? [{ key, state }] : [];
+      return isMarked(state) || this.#managedNames?.has(serviceName(key)) === true ? [{ key, state }] : [];
     });
-    this.#own = new Set(found.map(({ key }) => serviceName(key)));
+    this.#managedNames = new Set(found.map(({ key }) => serviceName(key)));
     return found;
   }
 
   #readService(key: ServiceKey, state: IpvsServiceState): Service {
-    return readService(key, state, this.kernel.ipvs.destinations(ipvsKey(key)));
+    return readService(key, state, this.kernel.ipvs.destinations(toIpvsKey(key)));
   }
 
   /** Adopts services left by DC/OS, recognized by their routes, by adding the ownership mark. */
-  #inherit(): string[] {
+  #adoptDcosServices(): string[] {
     if (!this.#addresses.all().some((ip) => this.#addresses.isInherited(ip))) return [];
     const inherited = this.kernel.ipvs.services().flatMap((state) => {
-      const key = serviceKey(state);
+      const key = toServiceKey(state);
       return key !== undefined && !isMarked(state) && this.#addresses.isInherited(key.ip) ? [{ key, state }] : [];
     });
-    throwFirst(this.kernel.ipvs.attempt(inherited.map(({ state }) => ({ do: "service.set", service: marked(state) }))));
+    throwFirst(
+      this.kernel.ipvs.attempt(
+        inherited.map(({ state }) => ({ do: "service.set", service: withOwnershipMark(state) })),
+      ),
+    );
     return inherited.map(({ key }) => `mark of virtual service ${serviceName(key)}`);
   }
 
-  #settings(): string[] {
-    return ipvsSettings(this.options.release).flatMap(({ path, value }) => {
+  #applySysctls(): string[] {
+    return getRequiredSysctls(this.options.release).flatMap(({ path, value }) => {
       const present = this.kernel.sysctl(path);
       if (present === undefined || present === value) return [];
       this.kernel.setSysctl(path, value);
@@ -175,54 +181,58 @@ class IpvsDataplane implements Dataplane {
   }
 
   /** Never deletes an unmanaged service. */
-  #stepsOf(change: Change, own: ReadonlySet<string>): IpvsOperation[] {
+  #planSteps(change: Change, own: ReadonlySet<string>): IpvsOperation[] {
     if (change.do === "put") {
       const { service } = change;
-      const wanted = checkSchedulerLimit(change) === undefined ? service : { ...service, scheduler: FALLBACK };
+      const wanted =
+        checkSchedulerLimit(change) === undefined ? service : { ...service, scheduler: FALLBACK_SCHEDULER };
       return planOperations(wanted, change.before, this.options.random);
     }
-    return own.has(serviceName(change.key)) ? [{ do: "service.delete", service: ipvsKey(change.key) }] : [];
+    return own.has(serviceName(change.key)) ? [{ do: "service.delete", service: toIpvsKey(change.key) }] : [];
   }
 
   /** Sends all steps and records errors. Returns the changes that failed with a retryable error. */
-  #attempt(tasks: readonly PendingChange[], isRetryable: (error: Error) => boolean): PendingChange[] {
-    const steps = tasks.flatMap((task) => task.steps.map((step) => ({ task, step })));
+  #attempt(pendingChanges: readonly PendingChange[], isRetryable: (error: Error) => boolean): PendingChange[] {
+    const steps = pendingChanges.flatMap((pending) => pending.steps.map((step) => ({ task: pending, step })));
     const outcome = this.kernel.ipvs.attempt(steps.map(({ step }) => step));
-    const again = new Set<PendingChange>();
-    for (const [index, { task, step }] of steps.entries()) {
+    const retries = new Set<PendingChange>();
+    for (const [index, { task: pending, step }] of steps.entries()) {
       const error = outcome[index];
       if (error === undefined || (step.do === "service.delete" && hasErrno(error, "ESRCH"))) continue;
-      if (step.do.startsWith("service.") && hasErrno(error, "ENOENT")) task.error ??= withoutScheduler(task, error);
-      if (isRetryable(error)) again.add(task);
-      else task.error ??= error;
+      if (step.do.startsWith("service.") && hasErrno(error, "ENOENT"))
+        pending.error ??= missingSchedulerError(pending, error);
+      if (isRetryable(error)) retries.add(pending);
+      else pending.error ??= error;
     }
-    return [...again];
+    return [...retries];
   }
 
   /** Replans changes from the actual kernel state after the cached state proved stale. */
-  #replan(tasks: readonly PendingChange[]): void {
+  #replan(pendingChanges: readonly PendingChange[]): void {
     const states = new Map(
       this.kernel.ipvs.services().flatMap((state) => {
-        const key = serviceKey(state);
+        const key = toServiceKey(state);
         return key === undefined ? [] : [[serviceName(key), { key, state }] as const];
       }),
     );
-    for (const task of tasks) {
-      const { change } = task;
+    for (const pending of pendingChanges) {
+      const { change } = pending;
       if (change.do === "delete") continue;
-      const found = states.get(serviceName(task.key));
-      const foreign = found !== undefined && !isMarked(found.state) && !this.#own?.has(serviceName(task.key));
-      if (foreign) task.error = conflict(task.key);
-      const wanted = task.error === undefined ? change.service : { ...change.service, scheduler: FALLBACK };
-      task.steps = foreign
+      const found = states.get(serviceName(pending.key));
+      const foreign =
+        found !== undefined && !isMarked(found.state) && !this.#managedNames?.has(serviceName(pending.key));
+      if (foreign) pending.error = conflictError(pending.key);
+      const wanted =
+        pending.error === undefined ? change.service : { ...change.service, scheduler: FALLBACK_SCHEDULER };
+      pending.steps = foreign
         ? []
         : planOperations(wanted, found && this.#readService(found.key, found.state), this.options.random);
     }
   }
 
   /** Makes new service addresses local. The services must exist first, or a host process could answer instead. */
-  #address(tasks: readonly PendingChange[]): void {
-    const put = tasks.filter(({ change, error }) => change.do === "put" && !isConflict(error));
+  #addLocalAddresses(pendingChanges: readonly PendingChange[]): void {
+    const put = pendingChanges.filter(({ change, error }) => change.do === "put" && !isConflict(error));
     const added = unique(put.map(({ key }) => key.ip)).filter((ip) => !this.#addresses.has(ip));
     if (added.length === 0) return;
     const refusals = new Map<string, Error>();
@@ -236,7 +246,7 @@ class IpvsDataplane implements Dataplane {
       const ip = added[index];
       if (error !== undefined && ip !== undefined) refusals.set(formatIp(ip), error);
     }
-    for (const task of put) task.error ??= refusals.get(formatIp(task.key.ip));
+    for (const pending of put) pending.error ??= refusals.get(formatIp(pending.key.ip));
   }
 }
 
@@ -258,17 +268,17 @@ function checkSchedulerLimit(change: Change): Error | undefined {
   if (backends.length <= max) return undefined;
   return new NetError("unsupported", {
     tried: `use scheduler ${scheduler} for ${serviceName(change.service)}`,
-    said: `${backends.length} backends exceed the IPVS scheduler's limit of ${max}, so ${FALLBACK} is used`,
+    said: `${backends.length} backends exceed the IPVS scheduler's limit of ${max}, so ${FALLBACK_SCHEDULER} is used`,
     remedy: "choose another scheduler",
   });
 }
 
-function countersOf({ ip, port, active, inactive, counters }: IpvsDestinationState): BackendCounters {
+function toBackendCounters({ ip, port, active, inactive, counters }: IpvsDestinationState): BackendCounters {
   const { connections, bytesIn, bytesOut } = counters;
   return { ip, port, active: active + inactive, total: connections, bytesIn, bytesOut };
 }
 
-interface Found {
+interface KernelService {
   readonly key: ServiceKey;
   readonly state: IpvsServiceState;
 }
@@ -278,18 +288,18 @@ function needsReplan(error: Error): boolean {
   return ["EEXIST", "ESRCH", "ENOENT"].some((errno) => hasErrno(error, errno));
 }
 
-function withoutScheduler({ change, key }: PendingChange, cause: Error): NetError {
-  const wanted = change.do === "put" ? change.service.scheduler : FALLBACK;
+function missingSchedulerError({ change, key }: PendingChange, cause: Error): NetError {
+  const wanted = change.do === "put" ? change.service.scheduler : FALLBACK_SCHEDULER;
   return new NetError("unsupported", {
     tried: `use scheduler ${wanted} for ${serviceName(key)}`,
-    said: `the kernel has no such scheduler, so ${FALLBACK} is used`,
+    said: `the kernel has no such scheduler, so ${FALLBACK_SCHEDULER} is used`,
     remedy: `load its module (modprobe ip_vs_${wanted === "rr" ? "wrr" : wanted})`,
     errno: "ENOENT",
     cause,
   });
 }
 
-function conflict(key: ServiceKey): NetError {
+function conflictError(key: ServiceKey): NetError {
   return new NetError("conflict", {
     tried: `add virtual service ${serviceName(key)}`,
     said: "another program owns an IPVS service with this address and port",

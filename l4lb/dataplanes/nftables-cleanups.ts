@@ -17,10 +17,10 @@ export class PendingCleanups {
     return this.#changes.size > 0 || this.#flows.problem !== undefined;
   }
 
-  add(owner: string, change: ServiceTransition): void {
-    const earlier = this.#changes.get(owner);
+  add(serviceKey: string, change: ServiceTransition): void {
+    const earlier = this.#changes.get(serviceKey);
     this.#changes.set(
-      owner,
+      serviceKey,
       earlier === undefined ? change : { ...change, before: earlier.before, damaged: earlier.damaged },
     );
   }
@@ -30,7 +30,7 @@ export class PendingCleanups {
     if (this.#changes.size === 0) return;
     const changes = [...this.#changes.values()];
     deleteStaleAffinities(kernel, changes);
-    for (const change of changes) this.#flows.add(change.key, change.after?.backends ?? [], endsFlows(change));
+    for (const change of changes) this.#flows.add(change.key, change.after?.backends ?? [], needsFlowCleanup(change));
     this.#changes.clear();
     void this.#flows.run(kernel.conntrack);
   }
@@ -45,11 +45,11 @@ export class PendingCleanups {
 }
 
 /** Returns true if backends may have been removed, or if untranslated flows may predate the service. */
-function endsFlows({ before, after }: ServiceTransition): boolean {
+function needsFlowCleanup({ before, after }: ServiceTransition): boolean {
   if (before === undefined || after === undefined) return true;
-  let hasLost = false;
+  let hasRemovedBackend = false;
   joinBackends(before.backends, after.backends, (_, to) => {
-    if (to === undefined) hasLost = true;
+    if (to === undefined) hasRemovedBackend = true;
   });
-  return hasLost;
+  return hasRemovedBackend;
 }

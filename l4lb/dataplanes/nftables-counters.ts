@@ -1,7 +1,7 @@
 import type { Kernel } from "../../kernel/kernel.ts";
 import type { BackendCounters, ServiceCounters } from "../dataplane.ts";
 import { backendName, type Service } from "../service.ts";
-import { decodeBackend, ownerKey, ownerOf } from "./nftables-elements.ts";
+import { decodeBackend, encodeServiceKey, extractServiceKey } from "./nftables-elements.ts";
 import { L4LB_TABLE } from "./nftables-table.ts";
 import { keyOfFlow, keyOfService } from "./vip-flows.ts";
 
@@ -14,7 +14,7 @@ export function readCounters(kernel: Kernel, services: readonly Service[]): Serv
   const active = new Map<string, number>();
   for (const family of [4, 6] as const) {
     for (const element of kernel.nftables.rawElements("inet", L4LB_TABLE, `backends${family}`) ?? []) {
-      const name = `${ownerOf(family, element.key)} ${backendName(decodeBackend(family, element))}`;
+      const name = `${extractServiceKey(family, element.key)} ${backendName(decodeBackend(family, element))}`;
       totals.set(name, element.packets ?? 0);
     }
     for (const flow of kernel.conntrack.list(family)) {
@@ -23,11 +23,11 @@ export function readCounters(kernel: Kernel, services: readonly Service[]): Serv
     }
   }
   return services.map((service) => {
-    const owner = ownerKey(service);
+    const serviceKey = encodeServiceKey(service);
     const flows = keyOfService(service);
     const backends = service.backends.map(({ ip, port }): BackendCounters => {
       const name = backendName({ ip, port });
-      return { ip, port, active: active.get(`${flows} ${name}`) ?? 0, total: totals.get(`${owner} ${name}`) ?? 0 };
+      return { ip, port, active: active.get(`${flows} ${name}`) ?? 0, total: totals.get(`${serviceKey} ${name}`) ?? 0 };
     });
     const { protocol, ip, port } = service;
     return { key: { protocol, ip, port }, backends };

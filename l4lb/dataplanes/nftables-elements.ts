@@ -2,7 +2,7 @@ import type { NftRawElement } from "../../kernel/nft/nftables.ts";
 import { type Family, type Ip, ipFromBytes, widthOf } from "../../lib/address.ts";
 import { fromHex } from "../../lib/bytes.ts";
 import { type Backend, compareBackends, type Scheduler, type Service, type ServiceKey } from "../service.ts";
-import { slotsOf } from "./nftables-slots.ts";
+import { buildSlots } from "./nftables-slots.ts";
 
 // Encodes a service as set and map elements of table `inet dcos_l4lb`. Keys and data are hex strings in kernel format,
 // with each field padded to four-byte registers (see kernel/nft/nftables.ts).
@@ -18,9 +18,9 @@ const PROTOCOL = { tcp: "06000000", udp: "11000000" } as const;
 const PROTOCOL_NAMES = { "06": "tcp", "11": "udp" } as const;
 const SCHEDULERS: ReadonlySet<string> = new Set<Scheduler>(["wlc", "rr", "sh", "mh"]);
 /** Hex digits per register. */
-const FIELD = 8;
+const REGISTER_DIGITS = 8;
 /** Produces flat strings. Padding and concatenation produce ropes, which are slower to read than to build. */
-const REGISTER = Buffer.alloc(FIELD / 2);
+const REGISTER = Buffer.alloc(REGISTER_DIGITS / 2);
 
 /** A service's backend selection: the map name and the backend (`encodeTarget`) in each slot. */
 export interface SlotMap {
@@ -30,7 +30,7 @@ export interface SlotMap {
 
 /** Builds the slot map of a small service. Returns undefined if no backend is active. */
 export function buildSlotMap(service: Service): SlotMap | undefined {
-  const slots = slotsOf(service);
+  const slots = buildSlots(service);
   if (slots === undefined) return undefined;
   const targets = service.backends.map(encodeTarget);
   const set = `${slots.by}${service.ip.family}_${slots.backends.length}`;
@@ -44,65 +44,65 @@ export interface ServiceEntry {
 }
 
 /** Returns all elements of a service except the address element, which services share. */
-export function elementsOf({ service, lead }: ServiceEntry): SetElement[] {
-  const key = ownerKey(service);
+export function buildElements({ service, lead }: ServiceEntry): SetElement[] {
+  const key = encodeServiceKey(service);
   return [
-    headElement(service),
-    ...service.backends.map((backend) => backendElement(service.ip.family, key, backend)),
-    ...(lead?.targets.map((_, number) => slotElement(key, lead, number)) ?? []),
-    ...(lead === undefined ? [] : affinityElements(service)),
+    buildHeaderElement(service),
+    ...service.backends.map((backend) => buildBackendElement(service.ip.family, key, backend)),
+    ...(lead?.targets.map((_, number) => buildSlotElement(key, lead, number)) ?? []),
+    ...(lead === undefined ? [] : buildAffinityElements(service)),
   ];
 }
 
 /** Returns the element that records the scheduler and affinity. */
-export function headElement(service: Service): SetElement {
+export function buildHeaderElement(service: Service): SetElement {
   const { scheduler, affinity, ip } = service;
-  const element = { key: ownerKey(service), comment: `${scheduler} ${affinity}` };
+  const element = { key: encodeServiceKey(service), comment: `${scheduler} ${affinity}` };
   return { set: `services${ip.family}`, element };
 }
 
 /** Returns the element that records a backend and its weight. `key` is the service key. */
-export function backendElement(family: Family, key: string, backend: Backend): SetElement {
+export function buildBackendElement(family: Family, key: string, backend: Backend): SetElement {
   const element = { key: `${key}${encodeTarget(backend)}`, comment: String(backend.weight) };
   return { set: `backends${family}`, element };
 }
 
 /** Returns the element that maps a slot number to a backend. `key` is the service key. */
-export function slotElement(key: string, { set, targets }: SlotMap, number: number): SetElement {
-  return { set, element: { key: `${key}${hostNumber(number)}`, data: targets[number] ?? "" } };
+export function buildSlotElement(key: string, { set, targets }: SlotMap, number: number): SetElement {
+  return { set, element: { key: `${key}${encodeSlotNumber(number)}`, data: targets[number] ?? "" } };
 }
 
 /** Returns the element that enables session affinity, if the service uses it. */
-export function affinityElements(service: Service): SetElement[] {
+export function buildAffinityElements(service: Service): SetElement[] {
   const { affinity, ip } = service;
-  return affinity === 0 ? [] : [{ set: `affine${ip.family}_${affinity}`, element: { key: ownerKey(service) } }];
+  return affinity === 0 ? [] : [{ set: `affine${ip.family}_${affinity}`, element: { key: encodeServiceKey(service) } }];
 }
 
 /** Returns an address's element in `vips4` or `vips6`. */
-export function addressElement(ip: Ip): SetElement {
+export function buildAddressElement(ip: Ip): SetElement {
   return { set: `vips${ip.family}`, element: { key: addressKey(ip) } };
 }
 
 /** Encodes an address in kernel format. */
 export function addressKey({ family, value }: Ip): string {
-  if (family === 6) return value.toString(16).padStart(digitsOf(family), "0");
+  if (family === 6) return value.toString(16).padStart(addressDigits(family), "0");
   REGISTER.writeUInt32BE(Number(value));
   return REGISTER.toHex();
 }
 
 /** Decodes the address at the start of a key. */
-export function addressOf(family: Family, key: string): Ip {
-  return ipFromBytes(fromHex(key.slice(0, digitsOf(family))));
+export function decodeAddress(family: Family, key: string): Ip {
+  return ipFromBytes(fromHex(key.slice(0, addressDigits(family))));
 }
 
 /** Encodes the service key (address, protocol, port), which prefixes the keys of all the service's elements. */
-export function ownerKey({ ip, protocol, port }: ServiceKey): string {
+export function encodeServiceKey({ ip, protocol, port }: ServiceKey): string {
   return `${addressKey(ip)}${PROTOCOL[protocol]}${encodePort(port)}`;
 }
 
 /** Extracts the service key from an element key. */
-export function ownerOf(family: Family, key: string): string {
-  return key.slice(0, digitsOf(family) + 2 * FIELD);
+export function extractServiceKey(family: Family, key: string): string {
+  return key.slice(0, addressDigits(family) + 2 * REGISTER_DIGITS);
 }
 
 /** Encodes a backend's address and port as map data. */
@@ -111,7 +111,7 @@ export function encodeTarget({ ip, port }: Pick<Backend, "ip" | "port">): string
 }
 
 /** Returns the number of hex digits in an address. */
-export function digitsOf(family: Family): number {
+export function addressDigits(family: Family): number {
   return widthOf(family) / 4;
 }
 
@@ -121,19 +121,19 @@ function encodePort(port: number): string {
 }
 
 /** `numgen` and `jhash` use host byte order, which is little-endian on both supported architectures. */
-function hostNumber(number: number): string {
+function encodeSlotNumber(number: number): string {
   REGISTER.writeUInt32LE(number);
   return REGISTER.toHex();
 }
 
 /** Decodes the slot number at the end of a key. */
-export function numberIn(key: string): number {
-  const digits = key.slice(-FIELD);
+export function decodeSlotNumber(key: string): number {
+  const digits = key.slice(-REGISTER_DIGITS);
   return Number.parseInt(`${digits.slice(6)}${digits.slice(4, 6)}${digits.slice(2, 4)}${digits.slice(0, 2)}`, 16);
 }
 
 /** Returns a comparison key that covers the element's set, key and content. */
-export function identity({ set, element: { key, data, comment } }: SetElement): string {
+export function toComparisonKey({ set, element: { key, data, comment } }: SetElement): string {
   return `${set} ${key} ${data ?? ""} ${comment ?? ""}`;
 }
 
@@ -141,12 +141,12 @@ export function identity({ set, element: { key, data, comment } }: SetElement): 
  * Decodes a service, or returns undefined if its header element is missing or invalid. The caller must check for
  * missing and extra elements.
  */
-export function decodeService(family: Family, placed: readonly SetElement[]): Service | undefined {
-  const named = placed.find(({ set }) => set === `services${family}`)?.element;
-  const [, scheduler = "", affinity = ""] = /^(\w+) (\d{1,5})$/.exec(named?.comment ?? "") ?? [];
-  const key = named && keyOf(family, named.key);
+export function decodeService(family: Family, elements: readonly SetElement[]): Service | undefined {
+  const header = elements.find(({ set }) => set === `services${family}`)?.element;
+  const [, scheduler = "", affinity = ""] = /^(\w+) (\d{1,5})$/.exec(header?.comment ?? "") ?? [];
+  const key = header && decodeServiceKey(family, header.key);
   if (key === undefined || !SCHEDULERS.has(scheduler)) return undefined;
-  const backends = placed
+  const backends = elements
     .filter(({ set }) => set === `backends${family}`)
     .map(({ element }) => decodeBackend(family, element))
     .sort(compareBackends);
@@ -154,20 +154,24 @@ export function decodeService(family: Family, placed: readonly SetElement[]): Se
 }
 
 /** Decodes the service at the start of a key. Returns undefined for an unsupported protocol. */
-export function keyOf(family: Family, key: string): ServiceKey | undefined {
-  const digits = digitsOf(family);
+export function decodeServiceKey(family: Family, key: string): ServiceKey | undefined {
+  const digits = addressDigits(family);
   const number = key.slice(digits, digits + 2);
   if (!Object.hasOwn(PROTOCOL_NAMES, number)) return undefined;
   const protocol = PROTOCOL_NAMES[number as keyof typeof PROTOCOL_NAMES];
-  return { protocol, ip: addressOf(family, key), port: portAt(key, digits + FIELD) };
+  return { protocol, ip: decodeAddress(family, key), port: decodePort(key, digits + REGISTER_DIGITS) };
 }
 
 /** Decodes an element of `backends4` or `backends6`. */
 export function decodeBackend(family: Family, { key, comment = "" }: NftRawElement): Backend {
-  const target = key.slice(ownerOf(family, key).length);
-  return { ip: addressOf(family, target), port: portAt(target, digitsOf(family)), weight: Number(comment) };
+  const target = key.slice(extractServiceKey(family, key).length);
+  return {
+    ip: decodeAddress(family, target),
+    port: decodePort(target, addressDigits(family)),
+    weight: Number(comment),
+  };
 }
 
-function portAt(digits: string, start: number): number {
+function decodePort(digits: string, start: number): number {
   return Number.parseInt(digits.slice(start, start + 4), 16);
 }

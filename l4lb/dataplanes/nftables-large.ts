@@ -2,8 +2,8 @@ import type { Family } from "../../lib/address.ts";
 import { joinBackends, type Service } from "../service.ts";
 import {
   buildSlotMap,
+  decodeSlotNumber,
   encodeTarget,
-  numberIn,
   type ServiceEntry,
   type SetElement,
   type SlotMap,
@@ -20,40 +20,40 @@ export function assignSlots(service: Service, before: ServiceEntry | undefined):
   if (!isLarge(service)) return { service, lead: buildSlotMap(service) };
   const known = before !== undefined && isLarge(before.service) ? before : undefined;
   const targets = rearrangeSlots(known?.lead?.targets ?? [], slotCountDeltas(known?.service, service));
-  return { service, lead: { set: largeMap(service.ip.family, targets.length), targets } };
+  return { service, lead: { set: formatLargeMapName(service.ip.family, targets.length), targets } };
 }
 
 /** Recovers a service's slots from its elements. Returns undefined if they do not match the backend weights. */
-export function recoverSlots(service: Service, placed: readonly SetElement[]): ServiceEntry | undefined {
+export function recoverSlots(service: Service, elements: readonly SetElement[]): ServiceEntry | undefined {
   if (!isLarge(service)) return { service, lead: buildSlotMap(service) };
-  const lead = readLargeSlotMap(service.ip.family, placed);
-  const left = slotCountDeltas(undefined, service);
-  for (const target of lead.targets) left.set(target, (left.get(target) ?? 0) - 1);
-  return [...left.values()].every((count) => count === 0) ? { service, lead } : undefined;
+  const lead = readLargeSlotMap(service.ip.family, elements);
+  const unmatchedCounts = slotCountDeltas(undefined, service);
+  for (const target of lead.targets) unmatchedCounts.set(target, (unmatchedCounts.get(target) ?? 0) - 1);
+  return [...unmatchedCounts.values()].every((count) => count === 0) ? { service, lead } : undefined;
 }
 
 /** Closes gaps in the slot numbers, so that a map with gaps fails the caller's comparison. */
-function readLargeSlotMap(family: Family, placed: readonly SetElement[]): SlotMap {
-  const found = placed.filter(({ set }) => set.startsWith("large")).map(({ element }) => element);
-  const numbered = found.map(({ key, data = "" }) => ({ number: numberIn(key), data }));
+function readLargeSlotMap(family: Family, elements: readonly SetElement[]): SlotMap {
+  const found = elements.filter(({ set }) => set.startsWith("large")).map(({ element }) => element);
+  const numbered = found.map(({ key, data = "" }) => ({ number: decodeSlotNumber(key), data }));
   const targets = numbered.sort((a, b) => a.number - b.number).map(({ data }) => data);
-  return { set: largeMap(family, targets.length), targets };
+  return { set: formatLargeMapName(family, targets.length), targets };
 }
 
 /** Returns the name of the smallest power-of-two map that fits the slots. */
-function largeMap(family: Family, slots: number): string {
+function formatLargeMapName(family: Family, slots: number): string {
   return `large${family}_${2 ** Math.ceil(Math.log2(slots))}`;
 }
 
 /** Returns the change in slot count for each backend, omitting unchanged ones. */
 function slotCountDeltas(before: Service | undefined, after: Service): Map<string, number> {
   const counts = (service: Service | undefined) => slotCounts(service?.backends.map(({ weight }) => weight) ?? []);
-  const [had, has] = [counts(before), counts(after)];
-  const more = new Map<string, number>();
+  const [oldCounts, newCounts] = [counts(before), counts(after)];
+  const deltas = new Map<string, number>();
   joinBackends(before?.backends ?? [], after.backends, (from, to) => {
-    const count = (has[to ?? -1] ?? 0) - (had[from ?? -1] ?? 0);
+    const count = (newCounts[to ?? -1] ?? 0) - (oldCounts[from ?? -1] ?? 0);
     const backend = after.backends[to ?? -1] ?? before?.backends[from ?? -1];
-    if (count !== 0 && backend !== undefined) more.set(encodeTarget(backend), count);
+    if (count !== 0 && backend !== undefined) deltas.set(encodeTarget(backend), count);
   });
-  return more;
+  return deltas;
 }

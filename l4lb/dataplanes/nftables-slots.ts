@@ -15,7 +15,7 @@ const EXACT_FACTOR = 4;
 const SIZES = [64, 128, 256, 512, 1024, 2048, 4096, 8192, 16_384, 32_768, 65_536, 131_072];
 const SHARE_ERROR = 0.02;
 /** Maglev table sizes, which must be prime, each with its minimum slots per backend. */
-const CLIENT_TABLES = [
+const MAGLEV_SIZES = [
   { prime: 251, each: 20 },
   { prime: 1021, each: 20 },
   { prime: 4093, each: 20 },
@@ -25,18 +25,18 @@ const CLIENT_TABLES = [
 ] as const;
 const MAX_TABLE = 262_139;
 /** A service with at least this many active backends is large. */
-const LARGE_FROM = 257;
+const MIN_LARGE_BACKENDS = 257;
 
 /**
  * Returns the slots of a small service, or undefined if no backend is active. The result is deterministic, so the
  * expected kernel state can be derived from the service alone.
  */
-export function slotsOf({ scheduler, backends }: Service): Slots | undefined {
+export function buildSlots({ scheduler, backends }: Service): Slots | undefined {
   if (!backends.some(({ weight }) => weight > 0)) return undefined;
-  if (scheduler === "sh" || scheduler === "mh") return { by: "hash", backends: maglev(backends) };
+  if (scheduler === "sh" || scheduler === "mh") return { by: "hash", backends: buildMaglevTable(backends) };
   // Fast path: nearly all services have equal weights.
-  const isEven = backends.every(({ weight }) => weight === backends[0]?.weight);
-  if (isEven) return { by: "random", backends: backends.map((_, index) => index) };
+  const hasEqualWeights = backends.every(({ weight }) => weight === backends[0]?.weight);
+  if (hasEqualWeights) return { by: "random", backends: backends.map((_, index) => index) };
   const counts = slotCounts(backends.map(({ weight }) => weight));
   return { by: "random", backends: counts.flatMap((count, index) => new Array<number>(count).fill(index)) };
 }
@@ -46,27 +46,27 @@ export function slotsOf({ scheduler, backends }: Service): Slots | undefined {
  * so an update writes only the changed slots.
  */
 export function isLarge({ scheduler, backends }: Service): boolean {
-  if (scheduler === "sh" || scheduler === "mh" || backends.length < LARGE_FROM) return false;
-  return backends.reduce((count, { weight }) => count + Number(weight > 0), 0) >= LARGE_FROM;
+  if (scheduler === "sh" || scheduler === "mh" || backends.length < MIN_LARGE_BACKENDS) return false;
+  return backends.reduce((count, { weight }) => count + Number(weight > 0), 0) >= MIN_LARGE_BACKENDS;
 }
 
 /**
  * Updates the slots of a large service. New backends reuse freed slots, and the last slots move into any remaining
  * gaps. `deltas` holds the change in slot count for each backend.
  */
-export function rearrangeSlots(present: readonly string[], more: ReadonlyMap<string, number>): string[] {
-  const going = new Map([...more].filter(([, count]) => count < 0));
-  const slots = present.map((holder) => {
-    const count = going.get(holder) ?? 0;
-    if (count < 0) going.set(holder, count + 1);
-    return count < 0 ? undefined : holder;
+export function rearrangeSlots(present: readonly string[], deltas: ReadonlyMap<string, number>): string[] {
+  const removals = new Map([...deltas].filter(([, count]) => count < 0));
+  const slots = present.map((target) => {
+    const count = removals.get(target) ?? 0;
+    if (count < 0) removals.set(target, count + 1);
+    return count < 0 ? undefined : target;
   });
-  const coming = [...more].flatMap(([holder, count]) => new Array<string>(Math.max(0, count)).fill(holder));
+  const additions = [...deltas].flatMap(([target, count]) => new Array<string>(Math.max(0, count)).fill(target));
   for (let index = 0; index < slots.length; index++) {
-    while (slots.length > index && coming.length === 0 && slots.at(-1) === undefined) slots.pop();
-    if (index < slots.length) slots[index] ??= coming.pop() ?? slots.pop();
+    while (slots.length > index && additions.length === 0 && slots.at(-1) === undefined) slots.pop();
+    if (index < slots.length) slots[index] ??= additions.pop() ?? slots.pop();
   }
-  return [...slots.filter((holder) => holder !== undefined), ...coming];
+  return [...slots.filter((target) => target !== undefined), ...additions];
 }
 
 /** Returns the slot count for each weight. Every positive weight gets at least one slot. */
@@ -75,12 +75,12 @@ export function slotCounts(weights: readonly number[]): number[] {
   const total = sum(weights) / divisor;
   const active = weights.filter((weight) => weight > 0).length;
   if (total <= Math.max(EXACT_LIMIT, EXACT_FACTOR * active)) return weights.map((weight) => weight / divisor);
-  const wide = SIZES.filter((size) => size >= active);
-  for (const size of wide) {
+  const candidateSizes = SIZES.filter((size) => size >= active);
+  for (const size of candidateSizes) {
     const counts = apportion(weights, size);
-    if (isClose(weights, counts)) return counts;
+    if (isWithinTolerance(weights, counts)) return counts;
   }
-  return apportion(weights, wide.at(-1) ?? active);
+  return apportion(weights, candidateSizes.at(-1) ?? active);
 }
 
 function greatestCommonDivisor(a: number, b: number): number {
@@ -108,7 +108,7 @@ function apportion(weights: readonly number[], size: number): number[] {
 }
 
 /** Returns true if each slot count is within `SHARE_ERROR` of its exact share. Ignores shares below one slot. */
-function isClose(weights: readonly number[], counts: readonly number[]): boolean {
+function isWithinTolerance(weights: readonly number[], counts: readonly number[]): boolean {
   const total = sum(weights);
   const size = sum(counts);
   return weights.every((weight, index) => {
@@ -121,9 +121,9 @@ function isClose(weights: readonly number[], counts: readonly number[]): boolean
  * Builds a weighted Maglev table (Eisenbud et al., NSDI 2016, section 3.4). Each backend has its own permutation of the
  * slots. Backends take turns, in proportion to their weights, claiming their next free slot.
  */
-function maglev(backends: readonly Backend[]): number[] {
+function buildMaglevTable(backends: readonly Backend[]): number[] {
   const active = backends.flatMap((backend, index) => (backend.weight > 0 ? [{ backend, index }] : []));
-  const fitting = CLIENT_TABLES.find(({ prime, each }) => prime >= each * active.length);
+  const fitting = MAGLEV_SIZES.find(({ prime, each }) => prime >= each * active.length);
   const size = fitting?.prime ?? MAX_TABLE;
   const total = sum(active.map(({ backend }) => backend.weight));
   const turns = active.map(({ backend, index }) => {
@@ -146,8 +146,8 @@ function maglev(backends: readonly Backend[]): number[] {
 }
 
 /** Seeded 32-bit FNV-1a (draft-eastlake-fnv) with a final avalanche step. */
-function hash(text: string, start: number): number {
-  let value = 0x811c9dc5 ^ start;
+function hash(text: string, seed: number): number {
+  let value = 0x811c9dc5 ^ seed;
   for (let index = 0; index < text.length; index++) {
     value = Math.imul(value ^ text.charCodeAt(index), 0x01000193);
   }

@@ -3,18 +3,18 @@ import type { NftRawElement } from "../../kernel/nft/nftables.ts";
 import type { Family, Ip } from "../../lib/address.ts";
 import type { Service, ServiceKey } from "../service.ts";
 import {
+  addressDigits,
   addressKey,
-  addressOf,
+  buildElements,
   buildSlotMap,
+  decodeAddress,
   decodeService,
-  digitsOf,
-  elementsOf,
-  identity,
-  keyOf,
-  ownerOf,
+  decodeServiceKey,
+  extractServiceKey,
   type ServiceEntry,
   type SetElement,
   type SlotMap,
+  toComparisonKey,
 } from "./nftables-elements.ts";
 import { recoverSlots } from "./nftables-large.ts";
 import { isLarge } from "./nftables-slots.ts";
@@ -30,7 +30,7 @@ export class NftablesState {
   /** The elements of incomplete or inconsistent services. */
   readonly damaged = new Map<string, SetElement[]>();
   /** The service keys that use each address. */
-  readonly #owners = new Map<string, readonly string[]>();
+  readonly #servicesByAddress = new Map<string, readonly string[]>();
   /** Addresses in `vips4` and `vips6`. */
   readonly addresses = new Set<string>();
   /** Addresses with a route. */
@@ -43,70 +43,71 @@ export class NftablesState {
    * backend. That state is never valid, so the next plan rewrites or removes the service.
    */
   services(): Service[] {
-    const whole = [...this.whole].map(([owner, service]) =>
-      this.#hasAddressAndRoute(owner) ? service : broken(service),
+    const whole = [...this.whole].map(([serviceKey, service]) =>
+      this.#hasAddressAndRoute(serviceKey) ? service : toInvalidService(service),
     );
-    const damaged = [...this.damaged.values()].flatMap((placed) => {
-      const key = nameOf(placed);
-      return key === undefined ? [] : [broken(key)];
+    const damaged = [...this.damaged.values()].flatMap((setElements) => {
+      const key = identifyService(setElements);
+      return key === undefined ? [] : [toInvalidService(key)];
     });
     return [...whole, ...damaged];
   }
 
   /** Returns a service if it is intact. */
-  held(owner: string): ServiceEntry | undefined {
-    const service = this.whole.get(owner);
-    return service && { service, lead: this.#slotMaps.get(owner) ?? buildSlotMap(service) };
+  held(serviceKey: string): ServiceEntry | undefined {
+    const service = this.whole.get(serviceKey);
+    return service && { service, lead: this.#slotMaps.get(serviceKey) ?? buildSlotMap(service) };
   }
 
-  put(owner: string, held: ServiceEntry): void {
+  put(serviceKey: string, held: ServiceEntry): void {
     const { ip } = held.service;
-    this.damaged.delete(owner);
-    this.#hold(owner, held);
-    this.#own(owner, ip);
+    this.damaged.delete(serviceKey);
+    this.#storeEntry(serviceKey, held);
+    this.#indexByAddress(serviceKey, ip);
     this.addresses.add(addressKey(ip));
   }
 
-  delete(owner: string, ip: Ip): void {
-    this.damaged.delete(owner);
-    this.whole.delete(owner);
-    this.#slotMaps.delete(owner);
+  delete(serviceKey: string, ip: Ip): void {
+    this.damaged.delete(serviceKey);
+    this.whole.delete(serviceKey);
+    this.#slotMaps.delete(serviceKey);
     const key = addressKey(ip);
-    const others = (this.#owners.get(key) ?? []).filter((each) => each !== owner);
-    if (others.length === 0) this.#owners.delete(key);
-    else this.#owners.set(key, others);
+    const others = (this.#servicesByAddress.get(key) ?? []).filter((each) => each !== serviceKey);
+    if (others.length === 0) this.#servicesByAddress.delete(key);
+    else this.#servicesByAddress.set(key, others);
   }
 
   isOwned(ip: Ip): boolean {
-    return this.#owners.has(addressKey(ip));
+    return this.#servicesByAddress.has(addressKey(ip));
   }
 
   /** Records the elements read for one service. Reuses the cached entry `expected` if it still matches. */
-  found(owner: string, family: Family, placed: SetElement[], expected: ServiceEntry | undefined): void {
-    const isExpected = expected !== undefined && isExactly(elementsOf(expected), placed);
-    const service = isExpected ? expected.service : decodeService(family, placed);
-    const held = isExpected ? expected : service && recoverSlots(service, placed);
-    if (held !== undefined && (isExpected || isExactly(elementsOf(held), placed))) this.#hold(owner, held);
-    else this.damaged.set(owner, placed);
-    const key = service ?? nameOf(placed);
-    if (key !== undefined) this.#own(owner, key.ip);
+  found(serviceKey: string, family: Family, setElements: SetElement[], expected: ServiceEntry | undefined): void {
+    const isExpected = expected !== undefined && equalElements(buildElements(expected), setElements);
+    const service = isExpected ? expected.service : decodeService(family, setElements);
+    const held = isExpected ? expected : service && recoverSlots(service, setElements);
+    if (held !== undefined && (isExpected || equalElements(buildElements(held), setElements)))
+      this.#storeEntry(serviceKey, held);
+    else this.damaged.set(serviceKey, setElements);
+    const key = service ?? identifyService(setElements);
+    if (key !== undefined) this.#indexByAddress(serviceKey, key.ip);
   }
 
-  #hold(owner: string, { service, lead }: ServiceEntry): void {
-    this.whole.set(owner, service);
-    if (lead !== undefined && isLarge(service)) this.#slotMaps.set(owner, lead);
-    else this.#slotMaps.delete(owner);
+  #storeEntry(serviceKey: string, { service, lead }: ServiceEntry): void {
+    this.whole.set(serviceKey, service);
+    if (lead !== undefined && isLarge(service)) this.#slotMaps.set(serviceKey, lead);
+    else this.#slotMaps.delete(serviceKey);
   }
 
-  #own(owner: string, ip: Ip): void {
+  #indexByAddress(serviceKey: string, ip: Ip): void {
     const key = addressKey(ip);
-    const owners = this.#owners.get(key) ?? [];
-    if (!owners.includes(owner)) this.#owners.set(key, [...owners, owner]);
+    const owners = this.#servicesByAddress.get(key) ?? [];
+    if (!owners.includes(serviceKey)) this.#servicesByAddress.set(key, [...owners, serviceKey]);
   }
 
   /** A service's key begins with its address. */
-  #hasAddressAndRoute(owner: string): boolean {
-    const address = owner.slice(0, digitsOf(owner.length < MIN_KEY_6 ? 4 : 6));
+  #hasAddressAndRoute(serviceKey: string): boolean {
+    const address = serviceKey.slice(0, addressDigits(serviceKey.length < IPV6_KEY_DIGITS ? 4 : 6));
     return this.addresses.has(address) && this.routes.has(address);
   }
 }
@@ -121,13 +122,14 @@ export function readState(kernel: Kernel, before: NftablesState | undefined): Nf
   for (const family of [4, 6] as const) {
     for (const { key } of elements(`vips${family}`)) state.addresses.add(key);
     const sets = [...state.sets].filter((set) => parseMapName(set)?.family === family);
-    const found = grouped(family, [`services${family}`, `backends${family}`, ...sets], elements);
-    for (const [owner, placed] of found) state.found(owner, family, placed, before?.held(owner));
+    const found = groupByService(family, [`services${family}`, `backends${family}`, ...sets], elements);
+    for (const [serviceKey, setElements] of found)
+      state.found(serviceKey, family, setElements, before?.held(serviceKey));
   }
   return state;
 }
 
-function grouped(
+function groupByService(
   family: Family,
   sets: readonly string[],
   elements: (set: string) => readonly NftRawElement[],
@@ -135,37 +137,39 @@ function grouped(
   const found = new Map<string, SetElement[]>();
   for (const set of sets) {
     for (const element of elements(set)) {
-      const owner = ownerOf(family, element.key);
-      const list = found.get(owner);
-      if (list === undefined) found.set(owner, [{ set, element }]);
+      const serviceKey = extractServiceKey(family, element.key);
+      const list = found.get(serviceKey);
+      if (list === undefined) found.set(serviceKey, [{ set, element }]);
       else list.push({ set, element });
     }
   }
   return found;
 }
 
-function isExactly(expected: readonly SetElement[], placed: readonly SetElement[]): boolean {
-  if (expected.length !== placed.length) return false;
-  const found = new Set(placed.map(identity));
-  return expected.every((each) => found.has(identity(each)));
+function equalElements(expected: readonly SetElement[], setElements: readonly SetElement[]): boolean {
+  if (expected.length !== setElements.length) return false;
+  const found = new Set(setElements.map(toComparisonKey));
+  return expected.every((each) => found.has(toComparisonKey(each)));
 }
 
 /** Hex digits in an IPv6 service key. The longest IPv4 element key has 40. */
-const MIN_KEY_6 = 48;
+const IPV6_KEY_DIGITS = 48;
 
 /** Every element key starts with the service key. */
-function nameOf([first]: readonly SetElement[]): ServiceKey | undefined {
+function identifyService([first]: readonly SetElement[]): ServiceKey | undefined {
   if (first === undefined) return undefined;
   const { key } = first.element;
-  return keyOf(key.length < MIN_KEY_6 ? 4 : 6, key);
+  return decodeServiceKey(key.length < IPV6_KEY_DIGITS ? 4 : 6, key);
 }
 
-function broken({ protocol, ip, port }: ServiceKey): Service {
+function toInvalidService({ protocol, ip, port }: ServiceKey): Service {
   return { protocol, ip, port, scheduler: "wlc", affinity: 0, backends: [{ ip, port, weight: 0 }] };
 }
 
 /** Returns the addresses in the kernel that no service uses. */
-export function idleAddresses(state: NftablesState): Ip[] {
+export function findUnusedAddresses(state: NftablesState): Ip[] {
   const known = new Set([...state.addresses, ...state.routes]);
-  return [...known].map((key) => addressOf(key.length === digitsOf(4) ? 4 : 6, key)).filter((ip) => !state.isOwned(ip));
+  return [...known]
+    .map((key) => decodeAddress(key.length === addressDigits(4) ? 4 : 6, key))
+    .filter((ip) => !state.isOwned(ip));
 }

@@ -3,7 +3,7 @@ import type { NftRawElement } from "../../kernel/nft/nftables.ts";
 import type { Family } from "../../lib/address.ts";
 import { hasErrno } from "../../lib/error.ts";
 import type { Service, ServiceKey } from "../service.ts";
-import { digitsOf, encodeTarget, ownerKey } from "./nftables-elements.ts";
+import { addressDigits, encodeServiceKey, encodeTarget } from "./nftables-elements.ts";
 import { L4LB_TABLE } from "./nftables-table.ts";
 
 /** A service change. `before` is undefined if unknown; `after` is undefined if the service was deleted. */
@@ -24,35 +24,35 @@ type ActiveTargets = ReadonlySet<string>;
  */
 export function deleteStaleAffinities(kernel: Kernel, changes: readonly ServiceTransition[]): void {
   const maps = new Map<string, Map<string, ActiveTargets>>();
-  const note = (map: string, { key, after }: ServiceTransition): void => {
+  const queueCleanup = (map: string, { key, after }: ServiceTransition): void => {
     const services = maps.get(map) ?? new Map<string, ActiveTargets>();
-    const stays = after !== undefined && map === stickyMap(after.ip.family, after.affinity);
-    services.set(ownerKey(key), stays ? activeTargets(after) : new Set());
+    const usesSameMap = after !== undefined && map === formatStickyMapName(after.ip.family, after.affinity);
+    services.set(encodeServiceKey(key), usesSameMap ? activeTargets(after) : new Set());
     maps.set(map, services);
   };
-  const all = changes.some(({ damaged }) => damaged) ? stickyMaps(kernel) : [];
+  const all = changes.some(({ damaged }) => damaged) ? listStickyMaps(kernel) : [];
   for (const change of changes) {
     const { key, before, after, damaged } = change;
-    if (damaged) for (const map of all) if (map.startsWith(`sticky${key.ip.family}_`)) note(map, change);
-    if (before !== undefined && before.affinity > 0 && loses(before, after)) {
-      note(stickyMap(before.ip.family, before.affinity), change);
+    if (damaged) for (const map of all) if (map.startsWith(`sticky${key.ip.family}_`)) queueCleanup(map, change);
+    if (before !== undefined && before.affinity > 0 && invalidatesAffinity(before, after)) {
+      queueCleanup(formatStickyMapName(before.ip.family, before.affinity), change);
     }
   }
-  for (const [map, services] of maps) forgetIn(kernel, map, services);
+  for (const [map, services] of maps) pruneAffinityMap(kernel, map, services);
 }
 
-function stickyMap(family: Family, seconds: number): string {
+function formatStickyMapName(family: Family, seconds: number): string {
   return `sticky${family}_${seconds}`;
 }
 
-function stickyMaps(kernel: Kernel): string[] {
+function listStickyMaps(kernel: Kernel): string[] {
   return (kernel.nftables.outline("inet", L4LB_TABLE)?.sets ?? []).filter((set) => set.startsWith("sticky"));
 }
 
-function loses(before: Service, after: Service | undefined): boolean {
+function invalidatesAffinity(before: Service, after: Service | undefined): boolean {
   if (after === undefined || after.affinity !== before.affinity) return true;
-  const left = activeTargets(after);
-  return [...activeTargets(before)].some((taker) => !left.has(taker));
+  const remainingTargets = activeTargets(after);
+  return [...activeTargets(before)].some((target) => !remainingTargets.has(target));
 }
 
 function activeTargets({ backends }: Service): ActiveTargets {
@@ -60,15 +60,15 @@ function activeTargets({ backends }: Service): ActiveTargets {
 }
 
 /** Entries are keyed by client address and service key. They can expire at any time, so ENOENT is not an error. */
-function forgetIn(kernel: Kernel, set: string, services: ReadonlyMap<string, ActiveTargets>): void {
+function pruneAffinityMap(kernel: Kernel, set: string, services: ReadonlyMap<string, ActiveTargets>): void {
   const stale = (kernel.nftables.rawElements("inet", L4LB_TABLE, set) ?? []).filter(({ key, data }) => {
-    const left = services.get(key.slice(digitsOf(set.startsWith("sticky6") ? 6 : 4)));
-    return left !== undefined && data !== undefined && !left.has(data);
+    const remainingTargets = services.get(key.slice(addressDigits(set.startsWith("sticky6") ? 6 : 4)));
+    return remainingTargets !== undefined && data !== undefined && !remainingTargets.has(data);
   });
-  forget(kernel, set, stale);
+  deleteElements(kernel, set, stale);
 }
 
-function forget(kernel: Kernel, set: string, elements: readonly NftRawElement[]): void {
+function deleteElements(kernel: Kernel, set: string, elements: readonly NftRawElement[]): void {
   if (elements.length === 0) return;
   try {
     kernel.nftables.changeElements("inet", L4LB_TABLE, [{ do: "delete", set, elements }]);
@@ -76,7 +76,7 @@ function forget(kernel: Kernel, set: string, elements: readonly NftRawElement[])
     if (!hasErrno(error, "ENOENT")) throw error;
     const middle = elements.length >> 1;
     if (middle === 0) return;
-    forget(kernel, set, elements.slice(0, middle));
-    forget(kernel, set, elements.slice(middle));
+    deleteElements(kernel, set, elements.slice(0, middle));
+    deleteElements(kernel, set, elements.slice(middle));
   }
 }

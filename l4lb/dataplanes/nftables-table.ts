@@ -66,25 +66,25 @@ function serviceFields(family: Family): string {
  * connection's first packet. A connection to a virtual IP costs one lookup per map size in use, regardless of the
  * number of services.
  */
-function chains(specs: readonly MapSpec[]): Chain[] {
-  const toVip = FAMILIES.map((family) => dispatchRule(family, `${FAMILY_KEYWORD[family]} daddr`, "choose"));
-  const unanswered = FAMILIES.map((family) => dispatchRule(family, `${FAMILY_KEYWORD[family]} daddr`, "refuse"));
+function buildChains(specs: readonly MapSpec[]): Chain[] {
+  const toVip = FAMILIES.map((family) => buildDispatchRule(family, `${FAMILY_KEYWORD[family]} daddr`, "choose"));
+  const rejectRules = FAMILIES.map((family) => buildDispatchRule(family, `${FAMILY_KEYWORD[family]} daddr`, "refuse"));
   const fromVip = (chain: string) =>
-    FAMILIES.map((family) => dispatchRule(family, `ct original ${FAMILY_KEYWORD[family]} daddr`, chain));
+    FAMILIES.map((family) => buildDispatchRule(family, `ct original ${FAMILY_KEYWORD[family]} daddr`, chain));
   return [
     { name: "refuse", rules: REFUSE },
-    ...FAMILIES.flatMap((family) => familyChains(family, specs)),
+    ...FAMILIES.flatMap((family) => buildFamilyChains(family, specs)),
     // Run before the host port chains (-100), so that they cannot capture virtual IP traffic.
     { name: "prerouting", hook: "type nat hook prerouting priority -110 ;", rules: toVip },
     { name: "output", hook: "type nat hook output priority -110 ;", rules: toVip },
     { name: "input", hook: "type nat hook input priority 90 ;", rules: fromVip("note") },
     { name: "postrouting", hook: "type nat hook postrouting priority 90 ;", rules: fromVip("translated") },
-    { name: "forward", hook: "type filter hook forward priority -10 ;", rules: unanswered },
-    { name: "sending", hook: "type filter hook output priority -10 ;", rules: unanswered },
+    { name: "forward", hook: "type filter hook forward priority -10 ;", rules: rejectRules },
+    { name: "sending", hook: "type filter hook output priority -10 ;", rules: rejectRules },
   ];
 }
 
-function dispatchRule(family: Family, address: string, chain: string): Rule {
+function buildDispatchRule(family: Family, address: string, chain: string): Rule {
   const target = chain === "refuse" ? chain : `${chain}${family}`;
   return { name: target, text: `${address} @vips${family} goto ${target}` };
 }
@@ -97,8 +97,8 @@ const REFUSE: readonly Rule[] = [
   { name: "other", text: "reject with icmpx type port-unreachable" },
 ];
 
-function familyChains(family: Family, specs: readonly MapSpec[]): Chain[] {
-  const of = (kind: MapSpec["kind"]) =>
+function buildFamilyChains(family: Family, specs: readonly MapSpec[]): Chain[] {
+  const listMapNumbers = (kind: MapSpec["kind"]) =>
     specs
       .filter((each) => each.kind === kind && each.family === family)
       .map(({ number }) => number)
@@ -108,17 +108,20 @@ function familyChains(family: Family, specs: readonly MapSpec[]): Chain[] {
     name: String(size),
     text: `dnat ${ip} to ${serviceFields(family)} . ${number} mod ${size}${by === "hash" ? ` seed ${SEED}` : ""} map @${by}${family}_${size}`,
   });
-  const seconds = of("affine");
+  const seconds = listMapNumbers("affine");
   return [
-    { name: `sticky${family}`, rules: seconds.map((each) => stickyRule(family, each)) },
-    { name: `random${family}`, rules: of("random").map(choose("random", "numgen random")) },
-    { name: `hash${family}`, rules: of("hash").map(choose("hash", `jhash ${ip} saddr`)) },
-    { name: `large${family}`, rules: of("large").flatMap((size) => largeRules(family, size)) },
+    { name: `sticky${family}`, rules: seconds.map((each) => buildStickyRule(family, each)) },
+    { name: `random${family}`, rules: listMapNumbers("random").map(choose("random", "numgen random")) },
+    { name: `hash${family}`, rules: listMapNumbers("hash").map(choose("hash", `jhash ${ip} saddr`)) },
+    { name: `large${family}`, rules: listMapNumbers("large").flatMap((size) => buildLargeRules(family, size)) },
     {
       name: `choose${family}`,
       rules: ["sticky", "random", "hash", "large"].map((each) => ({ name: each, text: `jump ${each}${family}` })),
     },
-    { name: `note${family}`, rules: [...countRules(family), ...seconds.flatMap((each) => noteRules(family, each))] },
+    {
+      name: `note${family}`,
+      rules: [...buildCountRules(family), ...seconds.flatMap((each) => buildAffinityUpdateRules(family, each))],
+    },
     { name: `translated${family}`, rules: [{ name: "note", text: `jump note${family}` }, ...MASQUERADE_RULES] },
   ];
 }
@@ -128,7 +131,7 @@ function familyChains(family: Family, specs: readonly MapSpec[]): Chain[] {
  * draws again. The last rule draws from the lower half, which is always full. Each backend's share is accurate to one
  * part in 2^LARGE_DRAWS, and the rules do not depend on the backend count.
  */
-function largeRules(family: Family, size: number): Rule[] {
+function buildLargeRules(family: Family, size: number): Rule[] {
   const draw = (name: string, below: number): Rule => ({
     name,
     text: `dnat ${FAMILY_KEYWORD[family]} to ${serviceFields(family)} . numgen random mod ${below} map @large${family}_${size}`,
@@ -140,7 +143,7 @@ function largeRules(family: Family, size: number): Rule[] {
 const LARGE_DRAWS = 6;
 
 /** Sends a returning client to its previous backend. */
-function stickyRule(family: Family, seconds: number): Rule {
+function buildStickyRule(family: Family, seconds: number): Rule {
   const ip = FAMILY_KEYWORD[family];
   return {
     name: String(seconds),
@@ -149,7 +152,7 @@ function stickyRule(family: Family, seconds: number): Rule {
 }
 
 /** nft needs the protocol to determine the type of the original destination port, so each protocol has a rule. */
-function eachProtocol(family: Family, name: string, text: (service: string) => string): Rule[] {
+function buildPerProtocolRules(family: Family, name: string, text: (service: string) => string): Rule[] {
   const service = `ct original ${FAMILY_KEYWORD[family]} daddr . meta l4proto . ct original proto-dst`;
   return ["tcp", "udp"].map((protocol) => ({
     name: `${name} ${protocol}`,
@@ -158,15 +161,15 @@ function eachProtocol(family: Family, name: string, text: (service: string) => s
 }
 
 /** Counts connections per backend. Each lookup increments the element's counter. */
-function countRules(family: Family): Rule[] {
+function buildCountRules(family: Family): Rule[] {
   const backend = `ct reply ${FAMILY_KEYWORD[family]} saddr . ct reply proto-src`;
-  return eachProtocol(family, "count", (service) => `${service} . ${backend} @backends${family}`);
+  return buildPerProtocolRules(family, "count", (service) => `${service} . ${backend} @backends${family}`);
 }
 
 /** Records a client's backend. Every new connection restarts the affinity timeout. */
-function noteRules(family: Family, seconds: number): Rule[] {
+function buildAffinityUpdateRules(family: Family, seconds: number): Rule[] {
   const ip = FAMILY_KEYWORD[family];
-  return eachProtocol(
+  return buildPerProtocolRules(
     family,
     `note ${seconds}`,
     (service) =>
@@ -192,22 +195,22 @@ export interface TableRepair {
 /** Plans the commands that repair the table and add `requiredMaps`. Correct objects and set elements are preserved. */
 export function planTableRepair(
   outline: NftOutline | undefined,
-  more: readonly MapSpec[],
+  requiredMaps: readonly MapSpec[],
   slots: SlotType = "integer",
 ): TableRepair {
-  const specs = collectMapSpecs(outline, more);
+  const specs = collectMapSpecs(outline, requiredMaps);
   const present = new Set(outline?.sets);
   const objects = [
     ...Object.entries(SETS).map(([name, body]) => ["set", name, body] as const),
-    ...specs.flatMap((each) => maps(each, slots)),
+    ...specs.flatMap((each) => buildMapObjects(each, slots)),
   ];
   const missing = objects.filter(([, name]) => !present.has(name));
-  const wrong = wrongChains(outline, chains(specs));
+  const outdated = findOutdatedChains(outline, buildChains(specs));
   const needsTable = outline === undefined || outline.dormant;
   const base = [
     ...(needsTable ? [`add table inet ${L4LB_TABLE}`] : []),
     ...missing.map(([object, name, body]) => `add ${object} inet ${L4LB_TABLE} ${name} { ${body} }`),
-    ...wrong.flatMap(({ name, hook }) => {
+    ...outdated.flatMap(({ name, hook }) => {
       const body = hook === undefined ? "" : ` { ${hook} policy accept ; }`;
       return [`add chain inet ${L4LB_TABLE} ${name}${body}`];
     }),
@@ -215,32 +218,32 @@ export function planTableRepair(
   const made = [
     ...(needsTable ? [`table inet ${L4LB_TABLE}`] : []),
     ...missing.map(([object, name]) => `${object} ${name}`),
-    ...wrong.map(({ name }) => `chain ${name}`),
+    ...outdated.map(({ name }) => `chain ${name}`),
   ];
   // Some chains get separate transactions so that the kernel layer can encode them without libnftables. Version 1.0.6
   // rejects rules that use an existing map with an integer key field, and aborts the process on IPv6 affinity rules.
-  const direct = wrong.filter(({ name }) => DIRECTLY_ENCODED.test(name));
-  const others = wrong.filter(({ name }) => !DIRECTLY_ENCODED.test(name));
-  const transactions = [[...base, ...others.flatMap(content)], ...direct.map(content)];
+  const direct = outdated.filter(({ name }) => DIRECTLY_ENCODED.test(name));
+  const others = outdated.filter(({ name }) => !DIRECTLY_ENCODED.test(name));
+  const transactions = [[...base, ...others.flatMap(buildChainCommands)], ...direct.map(buildChainCommands)];
   return { made, transactions: transactions.filter((commands) => commands.length > 0) };
 }
 
 /** Returns the names of the chains that do not belong in the table. */
-export function foreignChains(outline: NftOutline | undefined): string[] {
-  const own = new Set(chains([]).map(({ name }) => name));
+export function findForeignChains(outline: NftOutline | undefined): string[] {
+  const own = new Set(buildChains([]).map(({ name }) => name));
   return (outline?.chains ?? []).map(({ name }) => name).filter((name) => !own.has(name));
 }
 
 const DIRECTLY_ENCODED = /^(?:random|hash|large|sticky|note)[46]$/;
 
 /** Returns the existing and requested maps without duplicates. */
-function collectMapSpecs(outline: NftOutline | undefined, more: readonly MapSpec[]): MapSpec[] {
-  const all = [...(outline?.sets ?? []).flatMap((set) => parseMapName(set) ?? []), ...more];
+function collectMapSpecs(outline: NftOutline | undefined, requiredMaps: readonly MapSpec[]): MapSpec[] {
+  const all = [...(outline?.sets ?? []).flatMap((set) => parseMapName(set) ?? []), ...requiredMaps];
   return [...new Map(all.map((each) => [`${each.kind}${each.family}_${each.number}`, each])).values()];
 }
 
 /** Returns the nftables objects that implement a map spec. */
-function maps(
+function buildMapObjects(
   { kind, family, number }: MapSpec,
   slots: SlotType,
 ): (readonly [object: "set" | "map", name: string, body: string])[] {
@@ -262,7 +265,7 @@ function maps(
 /** Maximum affinity entries, shared by all services with the same timeout. */
 const MAX_CLIENTS = 262_144;
 
-function wrongChains(outline: NftOutline | undefined, wanted: readonly Chain[]): Chain[] {
+function findOutdatedChains(outline: NftOutline | undefined, wanted: readonly Chain[]): Chain[] {
   const present = new Map(outline?.chains.map((chain) => [chain.name, chain]));
   return wanted.filter(({ name, rules }) => {
     const chain = present.get(name);
@@ -271,9 +274,12 @@ function wrongChains(outline: NftOutline | undefined, wanted: readonly Chain[]):
   });
 }
 
-function content({ name, rules }: Chain): string[] {
-  const place = `inet ${L4LB_TABLE} ${name}`;
-  return [`flush chain ${place}`, ...rules.map((rule) => `add rule ${place} ${rule.text} comment "${rule.name}"`)];
+function buildChainCommands({ name, rules }: Chain): string[] {
+  const chainPath = `inet ${L4LB_TABLE} ${name}`;
+  return [
+    `flush chain ${chainPath}`,
+    ...rules.map((rule) => `add rule ${chainPath} ${rule.text} comment "${rule.name}"`),
+  ];
 }
 
 /** Removes the table idempotently. `delete` alone fails if the table does not exist. */

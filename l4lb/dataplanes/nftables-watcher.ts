@@ -2,14 +2,14 @@ import type { Nftables, NftWatch } from "../../kernel/nft/nftables.ts";
 import { L4LB_TABLE } from "./nftables-table.ts";
 
 /** Suspend the watch for transactions of this size or larger: the kernel sends a notification per element. */
-const UNWATCHED_FROM = 1000;
+const MIN_UNWATCHED_ELEMENTS = 1000;
 
 /** Detects changes that other programs make to the virtual IP table. Ignores other tables. */
 export class TableWatcher {
   #epoch = 0;
   #watch: NftWatch | undefined;
   /** The last ruleset generation that has been accounted for. */
-  #knownTo: number | undefined;
+  #lastGeneration: number | undefined;
 
   constructor(private readonly nftables: Nftables) {}
 
@@ -18,9 +18,9 @@ export class TableWatcher {
     const isNew = this.#watch === undefined;
     this.#watch ??= this.nftables.watch("inet", L4LB_TABLE);
     const generation = this.nftables.generation();
-    const isTouched = isNew ? generation !== this.#knownTo : this.#watch.changed()?.length !== 0;
+    const isTouched = isNew ? generation !== this.#lastGeneration : this.#watch.changed()?.length !== 0;
     if (isTouched) this.#epoch++;
-    this.#knownTo = generation;
+    this.#lastGeneration = generation;
     return this.#epoch;
   }
 
@@ -29,13 +29,13 @@ export class TableWatcher {
    */
   change(elements: number, action: () => void): void {
     this.epoch();
-    const before = this.#knownTo ?? 0;
-    if (elements >= UNWATCHED_FROM) this.close();
+    const before = this.#lastGeneration ?? 0;
+    if (elements >= MIN_UNWATCHED_ELEMENTS) this.close();
     action();
     const after = this.nftables.generation();
     const foreign = this.#watch?.changed()?.filter((generation) => generation !== after) ?? [];
     if (after - before > 1 || foreign.length > 0) this.#epoch++;
-    this.#knownTo = after;
+    this.#lastGeneration = after;
   }
 
   close(): void {

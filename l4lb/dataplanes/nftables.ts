@@ -9,19 +9,19 @@ import type { Service, ServiceKey } from "../service.ts";
 import { checkService } from "./check-service.ts";
 import { PendingCleanups } from "./nftables-cleanups.ts";
 import { readCounters } from "./nftables-counters.ts";
-import { type Difference, elementDifference, serviceDifference } from "./nftables-difference.ts";
+import { type Difference, diffElements, diffServices } from "./nftables-difference.ts";
 import {
-  addressElement,
   addressKey,
-  elementsOf,
-  ownerKey,
+  buildAddressElement,
+  buildElements,
+  encodeServiceKey,
   type ServiceEntry,
   type SetElement,
 } from "./nftables-elements.ts";
 import { assignSlots } from "./nftables-large.ts";
-import { idleAddresses, type NftablesState, readState } from "./nftables-state.ts";
+import { findUnusedAddresses, type NftablesState, readState } from "./nftables-state.ts";
 import {
-  foreignChains,
+  findForeignChains,
   L4LB_TABLE,
   type MapSpec,
   parseMapName,
@@ -50,7 +50,7 @@ const MAX_REJECTIONS = 64;
  * A minimal map that is created during setup. If libnftables is too old (before 1.0.2), setup fails early enough for
  * the agent to select another data plane.
  */
-const MINIMUM: MapSpec = { kind: "random", family: 4, number: 1 };
+const PROBE_MAP: MapSpec = { kind: "random", family: 4, number: 1 };
 
 /**
  * Opens the DNAT data plane. nftables selects a backend for a connection's first packet, and conntrack translates the
@@ -72,7 +72,7 @@ interface Step extends Difference {
   readonly damaged: boolean;
 }
 
-interface Refused {
+interface RejectedChange {
   readonly index: number;
   readonly error: Error;
 }
@@ -82,9 +82,9 @@ class NftablesDataplane implements Dataplane {
   /** The kernel state as last read, plus the changes applied since. Undefined before the first read. */
   #state: NftablesState | undefined;
   /** The `TableWatcher` epoch in which `#state` was read. */
-  #knownAt: number | undefined;
+  #stateEpoch: number | undefined;
   /** The last epoch in which the table was intact. */
-  #intactAt: number | undefined;
+  #intactEpoch: number | undefined;
   /** Unused addresses, oldest first, with the monotonic time at which each lost its last service. */
   readonly #unused = new Map<string, { readonly ip: Ip; readonly since: number }>();
   /** Reports changes to the device and its routes. */
@@ -103,8 +103,9 @@ class NftablesDataplane implements Dataplane {
 
   prepare(): PrepareResult {
     const epoch = this.#tableWatcher.epoch();
-    const table = this.#intactAt === epoch ? [] : [...this.#makeTable([MINIMUM]), ...this.#removeForeignChains()];
-    this.#intactAt = table.length === 0 ? epoch : undefined;
+    const table =
+      this.#intactEpoch === epoch ? [] : [...this.#ensureTable([PROBE_MAP]), ...this.#removeForeignChains()];
+    this.#intactEpoch = table.length === 0 ? epoch : undefined;
     const device = prepareVipDevice(this.kernel);
     this.#removeExpiredAddresses();
     this.#cleanups.retry(this.kernel);
@@ -112,24 +113,24 @@ class NftablesDataplane implements Dataplane {
   }
 
   read(): Service[] {
-    const isKnown = this.#state !== undefined && this.#knownAt === this.#tableWatcher.epoch();
+    const isKnown = this.#state !== undefined && this.#stateEpoch === this.#tableWatcher.epoch();
     this.#pollRouteWatch();
-    const state = isKnown && this.#hasItsRoutes() ? this.#state : undefined;
+    const state = isKnown && this.#verifyRoutes() ? this.#state : undefined;
     return (state ?? this.#readAll()).services();
   }
 
   isQuiet(): boolean {
     const epoch = this.#tableWatcher.epoch();
     this.#pollRouteWatch();
-    const isSame = this.#knownAt === epoch && this.#intactAt === epoch;
+    const isSame = this.#stateEpoch === epoch && this.#intactEpoch === epoch;
     return (
       isSame &&
       this.#state !== undefined &&
       !this.#cleanups.isStuck &&
-      this.#overdue().length === 0 &&
+      this.#findExpiredAddresses().length === 0 &&
       this.kernel.link(VIP_DEVICE)?.up === true &&
       // The agent's own route changes also trigger the watch. Reading the routes costs a tenth of a full pass.
-      this.#hasItsRoutes()
+      this.#verifyRoutes()
     );
   }
 
@@ -149,7 +150,7 @@ class NftablesDataplane implements Dataplane {
       valid.filter((index) => !finished.has(index)),
       error,
     );
-    this.#settle(done, fail);
+    this.#finishChanges(done, fail);
     return outcome;
   }
 
@@ -181,10 +182,10 @@ class NftablesDataplane implements Dataplane {
     this.#pollRouteWatch();
     const state = readState(this.kernel, this.#state);
     this.#state = state;
-    this.#knownAt = epoch;
+    this.#stateEpoch = epoch;
     this.#mayRoutesBeStale = false;
     const since = this.clock.monotonic();
-    const idle = new Map(idleAddresses(state).map((ip) => [addressKey(ip), ip]));
+    const idle = new Map(findUnusedAddresses(state).map((ip) => [addressKey(ip), ip]));
     for (const key of this.#unused.keys()) if (!idle.has(key)) this.#unused.delete(key);
     for (const [key, ip] of idle) if (!this.#unused.has(key)) this.#unused.set(key, { ip, since });
     return state;
@@ -198,30 +199,31 @@ class NftablesDataplane implements Dataplane {
     } else if (this.#watch.changed()) this.#mayRoutesBeStale = true;
   }
 
-  #hasItsRoutes(): boolean {
+  #verifyRoutes(): boolean {
     if (!this.#mayRoutesBeStale) return true;
-    if (this.#state === undefined || !hasItsRoutes(this.kernel, this.#state)) return false;
+    if (this.#state === undefined || !routesMatchState(this.kernel, this.#state)) return false;
     this.#mayRoutesBeStale = false;
     return true;
   }
 
   /** Returns the rejected changes and appends the successful ones to `done`. */
-  #applyChanges(changes: readonly Change[], indexes: readonly number[], done: Step[]): Refused[] {
+  #applyChanges(changes: readonly Change[], indexes: readonly number[], done: Step[]): RejectedChange[] {
     const state = this.#state ?? this.#readAll();
-    const late: number[] = [];
-    for (const part of splitIntoBatches(this.#steps(state, changes, indexes))) {
-      if (attempt(() => this.#transact(part)) === undefined) done.push(...part);
-      else late.push(...part.map(({ index }) => index));
+    const retryIndexes: number[] = [];
+    for (const batch of splitIntoBatches(this.#planSteps(state, changes, indexes))) {
+      if (attempt(() => this.#transact(batch)) === undefined) done.push(...batch);
+      else retryIndexes.push(...batch.map(({ index }) => index));
     }
-    if (late.length === 0) return [];
+    if (retryIndexes.length === 0) return [];
     // Another program may have changed the table, so read it again and replan.
-    const refused: Refused[] = [];
-    for (const part of splitIntoBatches(this.#steps(this.#readAll(), changes, late))) this.#bisect(part, done, refused);
+    const refused: RejectedChange[] = [];
+    for (const batch of splitIntoBatches(this.#planSteps(this.#readAll(), changes, retryIndexes)))
+      this.#bisect(batch, done, refused);
     return refused;
   }
 
   /** Splits a failing batch recursively to isolate the rejected steps. */
-  #bisect(steps: readonly Step[], done: Step[], refused: Refused[]): void {
+  #bisect(steps: readonly Step[], done: Step[], refused: RejectedChange[]): void {
     const error = attempt(() => this.#transact(steps));
     if (error === undefined) done.push(...steps);
     else if (steps.length === 1 || refused.length >= MAX_REJECTIONS) {
@@ -233,14 +235,14 @@ class NftablesDataplane implements Dataplane {
     }
   }
 
-  #steps(state: NftablesState, changes: readonly Change[], indexes: readonly number[]): Step[] {
+  #planSteps(state: NftablesState, changes: readonly Change[], indexes: readonly number[]): Step[] {
     return indexes.flatMap((index) => {
       const change = changes[index];
       if (change === undefined) return [];
-      const owner = ownerKey(keyOf(change));
-      const before = state.held(owner);
+      const serviceKey = encodeServiceKey(keyOf(change));
+      const before = state.held(serviceKey);
       const after = change.do === "put" ? assignSlots(change.service, before) : undefined;
-      const damaged = state.damaged.has(owner);
+      const damaged = state.damaged.has(serviceKey);
       return [
         {
           index,
@@ -248,7 +250,7 @@ class NftablesDataplane implements Dataplane {
           before: before?.service,
           after,
           damaged,
-          ...planElements(state.damaged.get(owner), before, after),
+          ...planElements(state.damaged.get(serviceKey), before, after),
         },
       ];
     });
@@ -257,12 +259,12 @@ class NftablesDataplane implements Dataplane {
   /** Applies the steps in one transaction and updates the cached state. */
   #transact(steps: readonly Step[]): void {
     const state = this.#state ?? this.#readAll();
-    const fresh = new Map<string, SetElement>();
+    const newAddresses = new Map<string, SetElement>();
     for (const { change } of steps) {
       if (change.do === "delete" || state.addresses.has(addressKey(change.service.ip))) continue;
-      fresh.set(addressKey(change.service.ip), addressElement(change.service.ip));
+      newAddresses.set(addressKey(change.service.ip), buildAddressElement(change.service.ip));
     }
-    const add = [...fresh.values(), ...steps.flatMap((step) => step.add)];
+    const add = [...newAddresses.values(), ...steps.flatMap((step) => step.add)];
     this.#ensureMaps(state, add);
     this.#changeElements(
       steps.flatMap((step) => step.remove),
@@ -270,8 +272,8 @@ class NftablesDataplane implements Dataplane {
     );
     for (const { change, after } of steps) {
       const key = keyOf(change);
-      if (after !== undefined) state.put(ownerKey(key), after);
-      else state.delete(ownerKey(key), key.ip);
+      if (after !== undefined) state.put(encodeServiceKey(key), after);
+      else state.delete(encodeServiceKey(key), key.ip);
       this.#trackUnused(state, key.ip);
     }
   }
@@ -280,20 +282,20 @@ class NftablesDataplane implements Dataplane {
   #ensureMaps(state: NftablesState, add: readonly SetElement[]): void {
     const missing = new Set(add.map(({ set }) => set).filter((set) => !state.sets.has(set)));
     if (missing.size === 0) return;
-    this.#makeTable([...missing].flatMap((set) => parseMapName(set) ?? []));
+    this.#ensureTable([...missing].flatMap((set) => parseMapName(set) ?? []));
     for (const set of missing) state.sets.add(set);
   }
 
   /** Returns descriptions of the created objects. */
-  #makeTable(growth: readonly MapSpec[], slots: SlotType = "integer"): string[] {
+  #ensureTable(requiredMaps: readonly MapSpec[], slots: SlotType = "integer"): string[] {
     const { nftables } = this.kernel;
-    const { made, transactions } = planTableRepair(nftables.outline("inet", L4LB_TABLE), growth, slots);
+    const { made, transactions } = planTableRepair(nftables.outline("inet", L4LB_TABLE), requiredMaps, slots);
     try {
       for (const commands of transactions) this.#tableWatcher.change(0, () => nftables.run(commands));
     } catch (error) {
       // An error without an errno comes from libnftables, not the kernel.
       if (slots === "mark" || !(error instanceof NetError) || error.errno !== undefined) throw error;
-      return this.#makeTable(growth, "mark");
+      return this.#ensureTable(requiredMaps, "mark");
     }
     return [...made];
   }
@@ -301,7 +303,7 @@ class NftablesDataplane implements Dataplane {
   /** A foreign chain can drop or redirect traffic. Returns a description of each removed chain. */
   #removeForeignChains(): string[] {
     const { nftables } = this.kernel;
-    const names = foreignChains(nftables.outline("inet", L4LB_TABLE));
+    const names = findForeignChains(nftables.outline("inet", L4LB_TABLE));
     if (names.length === 0) return [];
     const commands = ["flush", "delete"].flatMap((verb) =>
       names.map((name) => `${verb} chain inet ${L4LB_TABLE} ${name}`),
@@ -311,30 +313,30 @@ class NftablesDataplane implements Dataplane {
       // Deletion fails if a foreign map refers to the chain. Rebuild the table; the same pass restores the services.
       nftables.run(TABLE_REMOVAL);
       this.#state = undefined;
-      this.#makeTable([MINIMUM]);
+      this.#ensureTable([PROBE_MAP]);
     }
     return names.map((name) => `foreign chain ${name}`);
   }
 
   #changeElements(remove: readonly SetElement[], add: readonly SetElement[]): void {
-    const changes = [...bySet("delete", remove), ...bySet("create", add)];
+    const changes = [...groupBySet("delete", remove), ...groupBySet("create", add)];
     if (changes.length === 0) return;
     const { nftables } = this.kernel;
     this.#tableWatcher.change(remove.length + add.length, () => nftables.changeElements("inet", L4LB_TABLE, changes));
   }
 
   /** Adds routes for new services, and deletes the affinity and conntrack entries of removed backends. */
-  #settle(done: readonly Step[], fail: (indexes: readonly number[], error: Error | undefined) => void): void {
+  #finishChanges(done: readonly Step[], fail: (indexes: readonly number[], error: Error | undefined) => void): void {
     if (done.length === 0) return;
     const indexes = done.map(({ index }) => index);
     fail(
       indexes,
-      attempt(() => this.#settleAddresses(done, fail)),
+      attempt(() => this.#addMissingRoutes(done, fail)),
     );
     for (const { change, before, damaged } of done) {
       const key = keyOf(change);
       const after = change.do === "put" ? change.service : undefined;
-      this.#cleanups.add(ownerKey(key), { key, before, after, damaged });
+      this.#cleanups.add(encodeServiceKey(key), { key, before, after, damaged });
     }
     fail(
       indexes,
@@ -342,7 +344,7 @@ class NftablesDataplane implements Dataplane {
     );
   }
 
-  #settleAddresses(done: readonly Step[], fail: (indexes: readonly number[], error: Error | undefined) => void): void {
+  #addMissingRoutes(done: readonly Step[], fail: (indexes: readonly number[], error: Error | undefined) => void): void {
     const state = this.#state;
     if (state === undefined) return;
     const touched = Map.groupBy(done, ({ change }) => addressKey(keyOf(change).ip));
@@ -367,7 +369,7 @@ class NftablesDataplane implements Dataplane {
     for (const error of changeVipRoutes(this.kernel, "delete", routed)) if (error !== undefined) throw error;
     for (const ip of routed) state.routes.delete(addressKey(ip));
     const known = addresses.filter((ip) => state.addresses.has(addressKey(ip)));
-    this.#changeElements(known.map(addressElement), []);
+    this.#changeElements(known.map(buildAddressElement), []);
     for (const ip of known) state.addresses.delete(addressKey(ip));
   }
 
@@ -380,19 +382,19 @@ class NftablesDataplane implements Dataplane {
   /** Removes addresses that have been unused for `LINGER_MS`. */
   #removeExpiredAddresses(): void {
     const state = this.#state;
-    const overdue = this.#overdue();
+    const overdue = this.#findExpiredAddresses();
     if (state === undefined || overdue.length === 0) return;
     this.#dropAddresses(state, overdue);
     for (const ip of overdue) this.#unused.delete(addressKey(ip));
   }
 
-  #overdue(): Ip[] {
+  #findExpiredAddresses(): Ip[] {
     const last = this.clock.monotonic() - LINGER_MS;
     return [...this.#unused.values()].filter(({ since }) => since <= last).map(({ ip }) => ip);
   }
 }
 
-function hasItsRoutes(kernel: Kernel, state: NftablesState): boolean {
+function routesMatchState(kernel: Kernel, state: NftablesState): boolean {
   const routes = readVipRoutes(kernel);
   return routes.length === state.routes.size && routes.every((ip) => state.routes.has(addressKey(ip)));
 }
@@ -408,13 +410,13 @@ function keyOf(change: Change): ServiceKey {
 
 /** Computes a service's element changes. `damagedElements` is set if the service is inconsistent in the kernel. */
 function planElements(
-  pieces: readonly SetElement[] | undefined,
+  damagedElements: readonly SetElement[] | undefined,
   before: ServiceEntry | undefined,
   after: ServiceEntry | undefined,
 ): Difference {
-  if (before !== undefined && after !== undefined) return serviceDifference(before, after);
-  const elements = (held: ServiceEntry | undefined): SetElement[] => (held === undefined ? [] : elementsOf(held));
-  return elementDifference(pieces ?? elements(before), elements(after));
+  if (before !== undefined && after !== undefined) return diffServices(before, after);
+  const elements = (entry: ServiceEntry | undefined): SetElement[] => (entry === undefined ? [] : buildElements(entry));
+  return diffElements(damagedElements ?? elements(before), elements(after));
 }
 
 /** Splits steps into batches that each fit in one transaction. */
@@ -422,20 +424,20 @@ function splitIntoBatches(steps: readonly Step[]): Step[][] {
   const all: Step[][] = [];
   let size = 0;
   for (const step of steps) {
-    const own = step.add.length + step.remove.length;
-    if (all.length === 0 || size + own > TRANSACTION_ELEMENTS) {
+    const stepSize = step.add.length + step.remove.length;
+    if (all.length === 0 || size + stepSize > TRANSACTION_ELEMENTS) {
       all.push([]);
       size = 0;
     }
     all.at(-1)?.push(step);
-    size += own;
+    size += stepSize;
   }
   return all;
 }
 
-function bySet(verb: NftElementsChange["do"], placed: readonly SetElement[]): NftElementsChange[] {
+function groupBySet(verb: NftElementsChange["do"], setElements: readonly SetElement[]): NftElementsChange[] {
   const sets = new Map<string, NftRawElement[]>();
-  for (const { set, element } of placed) {
+  for (const { set, element } of setElements) {
     const list = sets.get(set);
     if (list === undefined) sets.set(set, [element]);
     else list.push(element);

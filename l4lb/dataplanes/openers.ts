@@ -3,11 +3,11 @@ import { basename, dirname } from "node:path";
 import { linuxFiles } from "../../kernel/file.ts";
 import type { Kernel } from "../../kernel/kernel.ts";
 import { systemClock } from "../../lib/clock.ts";
-import type { Openers } from "../choose-dataplane.ts";
+import type { DataplaneFactories } from "../choose-dataplane.ts";
 import { openIpvsDataplane } from "./ipvs.ts";
 import { openNftablesDataplane } from "./nftables.ts";
 import { openSocketDataplane } from "./socket.ts";
-import { nodeCgroup } from "./socket-resources.ts";
+import { ensureRootCgroup } from "./socket-resources.ts";
 
 /** The agent settings that data planes use. */
 interface DataplaneSettings {
@@ -17,11 +17,11 @@ interface DataplaneSettings {
 }
 
 /** Returns all data planes in order of preference. See docs/decisions/007-choice-of-dataplane.md. */
-export function openersOf(settings: DataplaneSettings): Openers {
+export function createDataplaneFactories(settings: DataplaneSettings): DataplaneFactories {
   const { l4lb_cgroup: cgroup, l4lb_bpf_dir: pins, l4lb_cni_dir: directory } = settings;
   const socket = () => {
-    const places = { bpffs: dirname(pins), folder: basename(pins) };
-    return openSocketDataplane({ ...places, cgroup: cgroup === "" ? nodeCgroup() : cgroup });
+    const paths = { bpffs: dirname(pins), folder: basename(pins) };
+    return openSocketDataplane({ ...paths, cgroup: cgroup === "" ? ensureRootCgroup() : cgroup });
   };
   const namespaces = { files: linuxFiles, directory };
   const ipvs = (kernel: Kernel) => openIpvsDataplane(kernel, { release: release(), random: Math.random, namespaces });

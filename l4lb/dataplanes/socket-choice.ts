@@ -4,20 +4,22 @@ import { MH_ENTRIES, type Slot } from "./socket-layout.ts";
 /** A slot without its connection counter. */
 export type NewSlot = Omit<Slot, "total">;
 
-const FULL = 0xffff_ffff;
+const MAX_THRESHOLD = 0xffff_ffff;
 
 /**
  * Returns true if this data plane implements the scheduler as weighted random selection, for which slot order is
  * irrelevant. The eBPF programs keep neither the per-backend count of open connections that `wlc` needs nor the shared
  * cursor that `rr` needs. On average, random selection still distributes new connections by weight.
  */
-export function isRandom(scheduler: Scheduler): boolean {
+export function usesRandomSelection(scheduler: Scheduler): boolean {
   return scheduler === "wlc" || scheduler === "rr";
 }
 
 /** Builds a slot for a service whose active backends all have the same weight. */
-export function evenSlot(backend: Backend, number: number): NewSlot {
-  return backend.weight > 0 ? { backend, threshold: FULL, alias: number } : { backend, threshold: 0, alias: 0 };
+export function buildEqualWeightSlot(backend: Backend, slotIndex: number): NewSlot {
+  return backend.weight > 0
+    ? { backend, threshold: MAX_THRESHOLD, alias: slotIndex }
+    : { backend, threshold: 0, alias: 0 };
 }
 
 /**
@@ -26,32 +28,36 @@ export function evenSlot(backend: Backend, number: number): NewSlot {
  * Uses Vose's variant of Walker's alias method, which selects a backend with at most two lookups. See {@link Slot} for
  * the selection procedure.
  */
-export function slotsOf(backends: readonly Backend[]): NewSlot[] {
-  const chosen = backends.filter(({ weight }) => weight > 0);
-  const total = chosen.reduce((sum, { weight }) => sum + weight, 0);
+export function buildAliasTable(backends: readonly Backend[]): NewSlot[] {
+  const active = backends.filter(({ weight }) => weight > 0);
+  const total = active.reduce((sum, { weight }) => sum + weight, 0);
   // Scale the probabilities so that 1 fills exactly one slot.
-  const share = chosen.map(({ weight }) => (weight * chosen.length) / total);
-  const threshold = share.map(() => FULL);
+  const share = active.map(({ weight }) => (weight * active.length) / total);
+  const threshold = share.map(() => MAX_THRESHOLD);
   const alias = share.map((_, index) => index);
-  const below = [...share.keys()].filter((index) => (share[index] ?? 0) < 1);
-  const above = [...share.keys()].filter((index) => (share[index] ?? 0) >= 1);
-  for (let small = below.pop(), large = above.at(-1); small !== undefined && large !== undefined; ) {
+  const underfull = [...share.keys()].filter((index) => (share[index] ?? 0) < 1);
+  const overfull = [...share.keys()].filter((index) => (share[index] ?? 0) >= 1);
+  for (let small = underfull.pop(), large = overfull.at(-1); small !== undefined && large !== undefined; ) {
     const part = share[small] ?? 0;
     threshold[small] = Math.floor(part * 2 ** 32);
     alias[small] = large;
     const rest = (share[large] ?? 0) - (1 - part);
     share[large] = rest;
     if (rest < 1) {
-      above.pop();
-      below.push(large);
+      overfull.pop();
+      underfull.push(large);
     }
-    small = below.pop();
-    large = above.at(-1);
+    small = underfull.pop();
+    large = overfull.at(-1);
   }
-  const idle = backends.filter(({ weight }) => weight === 0);
+  const inactive = backends.filter(({ weight }) => weight === 0);
   return [
-    ...chosen.map((backend, index) => ({ backend, threshold: threshold[index] ?? FULL, alias: alias[index] ?? index })),
-    ...idle.map((backend) => ({ backend, threshold: 0, alias: 0 })),
+    ...active.map((backend, index) => ({
+      backend,
+      threshold: threshold[index] ?? MAX_THRESHOLD,
+      alias: alias[index] ?? index,
+    })),
+    ...inactive.map((backend) => ({ backend, threshold: 0, alias: 0 })),
   ];
 }
 
@@ -62,21 +68,21 @@ export function slotsOf(backends: readonly Backend[]): NewSlot[] {
  * filling the next empty entry in their permutation, and a higher weight gets more turns. Adding or removing a backend
  * therefore changes few entries of other backends.
  */
-export function maglevTable(backends: readonly Backend[]): Uint16Array<ArrayBuffer> {
-  const table = new Uint16Array(MH_ENTRIES).fill(NONE);
+export function buildMaglevTable(backends: readonly Backend[]): Uint16Array<ArrayBuffer> {
+  const table = new Uint16Array(MH_ENTRIES).fill(EMPTY_ENTRY);
   if (backends.length === 0) return table;
   const maxWeight = Math.max(...backends.map(({ weight }) => weight));
-  const order = backends.map((backend) => {
+  const cursors = backends.map((backend) => {
     const hash = fnv1a(backendName(backend));
     return { at: hash % MH_ENTRIES, step: (Math.floor(hash / MH_ENTRIES) % (MH_ENTRIES - 1)) + 1, credit: 0 };
   });
   for (let filled = 0; filled < MH_ENTRIES; ) {
-    for (const [index, turn] of order.entries()) {
-      turn.credit += backends[index]?.weight ?? 0;
-      if (turn.credit < maxWeight || filled === MH_ENTRIES) continue;
-      turn.credit -= maxWeight;
-      while (table[turn.at] !== NONE) turn.at = (turn.at + turn.step) % MH_ENTRIES;
-      table[turn.at] = index;
+    for (const [index, cursor] of cursors.entries()) {
+      cursor.credit += backends[index]?.weight ?? 0;
+      if (cursor.credit < maxWeight || filled === MH_ENTRIES) continue;
+      cursor.credit -= maxWeight;
+      while (table[cursor.at] !== EMPTY_ENTRY) cursor.at = (cursor.at + cursor.step) % MH_ENTRIES;
+      table[cursor.at] = index;
       filled++;
     }
   }
@@ -84,7 +90,7 @@ export function maglevTable(backends: readonly Backend[]): Uint16Array<ArrayBuff
 }
 
 /** Larger than any backend index. */
-const NONE = 0xffff;
+const EMPTY_ENTRY = 0xffff;
 
 /** 32-bit FNV-1a with the MurmurHash3 finalizer, so that similar names do not get adjacent hashes. */
 function fnv1a(text: string): number {

@@ -1,5 +1,5 @@
 import type { ServiceKey } from "../service.ts";
-import { CELL_VALUE, CONNECTION_VALUE, ENDPOINT_BYTES, endpointAt, PAIR_BYTES, PART } from "./socket-layout.ts";
+import { CELL_VALUE, CONNECTION_VALUE, decodeEndpoint, ENDPOINT_BYTES, PAIR_BYTES, PART } from "./socket-layout.ts";
 import type { SocketMaps } from "./socket-resources.ts";
 
 /** A connected socket recorded by the eBPF programs. */
@@ -15,20 +15,20 @@ export interface Connection {
 }
 
 /** Yields the sockets in both the connection array and the overflow map. */
-export function* connectionsIn({ connections, crowded }: SocketMaps): Generator<Connection> {
+export function* readConnections({ connections, crowded }: SocketMaps): Generator<Connection> {
   const parts = connections.dump();
-  const places = viewOf(parts.values);
+  const cells = viewOf(parts.values);
   for (let part = 0; part < parts.count; part++) {
     const end = (part + 1) * PART.bytes;
-    for (let place = part * PART.bytes + PART.places; place < end; place += CELL_VALUE.bytes) {
-      const cookie = places.getBigUint64(place + CELL_VALUE.cookie, true);
-      if (cookie !== 0n) yield connectionAt(places, place + CELL_VALUE.connection, cookie);
+    for (let cellOffset = part * PART.bytes + PART.places; cellOffset < end; cellOffset += CELL_VALUE.bytes) {
+      const cookie = cells.getBigUint64(cellOffset + CELL_VALUE.cookie, true);
+      if (cookie !== 0n) yield decodeConnection(cells, cellOffset + CELL_VALUE.connection, cookie);
     }
   }
   const { keys, values, count } = crowded.dump();
   const [cookies, connected] = [viewOf(keys), viewOf(values)];
   for (let index = 0; index < count; index++) {
-    yield connectionAt(connected, index * CONNECTION_VALUE.bytes, cookies.getBigUint64(index * 8, true));
+    yield decodeConnection(connected, index * CONNECTION_VALUE.bytes, cookies.getBigUint64(index * 8, true));
   }
 }
 
@@ -36,12 +36,12 @@ function viewOf(bytes: Uint8Array): DataView {
   return new DataView(bytes.buffer, bytes.byteOffset, bytes.byteLength);
 }
 
-function connectionAt(view: DataView, offset: number, cookie: bigint): Connection {
+function decodeConnection(view: DataView, offset: number, cookie: bigint): Connection {
   const pair = offset + CONNECTION_VALUE.pair;
   return {
     cookie,
     pair: new Uint8Array(view.buffer, view.byteOffset + pair, PAIR_BYTES).toHex(),
     netns: view.getBigUint64(offset + CONNECTION_VALUE.netns, true),
-    backend: endpointAt(view, pair + ENDPOINT_BYTES),
+    backend: decodeEndpoint(view, pair + ENDPOINT_BYTES),
   };
 }

@@ -48,22 +48,22 @@ export class MapDump {
 }
 
 /** Returns the hex `members` key for a service and the backend in a slot. */
-export function pairName(service: string, slots: MapDump, place: number): string {
+export function buildMemberKey(service: string, slots: MapDump, place: number): string {
   return service + slots.valueDigits(place, PORT_AT + 2) + service.slice(2 * (PORT_AT + 2));
 }
 
 /** Indexes the dump by version, then by slot number. */
 export function indexSlots(slots: MapDump): ReadonlyMap<bigint, ReadonlyMap<number, number>> {
-  const places = new Map<bigint, Map<number, number>>();
+  const indexesByVersion = new Map<bigint, Map<number, number>>();
   for (let place = 0; place < slots.count; place++) {
     const offset = place * SLOT_KEY.bytes;
     const version = slots.keys.getBigUint64(offset + SLOT_KEY.version, true);
-    let own = places.get(version);
-    if (own === undefined) {
-      own = new Map();
-      places.set(version, own);
+    let versionIndexes = indexesByVersion.get(version);
+    if (versionIndexes === undefined) {
+      versionIndexes = new Map();
+      indexesByVersion.set(version, versionIndexes);
     }
-    own.set(slots.keys.getUint32(offset + SLOT_KEY.index, true), place);
+    versionIndexes.set(slots.keys.getUint32(offset + SLOT_KEY.index, true), place);
   }
-  return places;
+  return indexesByVersion;
 }

@@ -12,18 +12,18 @@ const SERVICE_MAPS: readonly (readonly [MapName, counter: number | undefined])[]
 ];
 
 /** Hashes the raw service maps, excluding counters, to detect drift without decoding them. */
-export function fingerprint(maps: SocketMaps): bigint {
-  let print = 0n;
+export function computeFingerprint(maps: SocketMaps): bigint {
+  let hash = 0n;
   for (const [name, counter] of SERVICE_MAPS) {
     const { keys, values, count } = maps[name].dump();
-    if (counter !== undefined) clear(values, count, MAPS[name].valueBytes, counter);
-    print = Bun.hash.wyhash(values, Bun.hash.wyhash(keys, print));
+    if (counter !== undefined) zeroCounters(values, count, MAPS[name].valueBytes, counter);
+    hash = Bun.hash.wyhash(values, Bun.hash.wyhash(keys, hash));
   }
-  return print;
+  return hash;
 }
 
 /** Zeroes a 64-bit field in each value. */
-function clear(values: Uint8Array, count: number, size: number, offset: number): void {
+function zeroCounters(values: Uint8Array, count: number, size: number, offset: number): void {
   const numbers = new BigUint64Array(values.buffer, values.byteOffset, (count * size) / 8);
   for (let index = offset / 8; index < numbers.length; index += size / 8) numbers[index] = 0n;
 }

@@ -1,18 +1,26 @@
 import type { Change } from "../dataplane.ts";
 import { type Backend, backendName, compareBackends, joinBackends, type Service, serviceName } from "../service.ts";
-import { evenSlot, isRandom } from "./socket-choice.ts";
-import { type ServiceValue, serviceAt, serviceKey, slotAt, slotKey, writeService, writeSlot } from "./socket-layout.ts";
-import { atOffset, endpointOf, MapWrites, numberOf, pairOf, slotOf } from "./socket-map-writes.ts";
-import { totalOf } from "./socket-read.ts";
+import { buildEqualWeightSlot, usesRandomSelection } from "./socket-choice.ts";
+import {
+  decodeService,
+  decodeSlot,
+  type ServiceValue,
+  serviceKey,
+  slotKey,
+  writeService,
+  writeSlot,
+} from "./socket-layout.ts";
+import { bindWriter, endpointWriter, MapWrites, pairWriter, slotKeyWriter, u32Writer } from "./socket-map-writes.ts";
+import { readAffinityTotal } from "./socket-read.ts";
 import type { SocketMaps } from "./socket-resources.ts";
 
 /** Minimum backend count for in-place updates. Rewriting a smaller service takes only about a millisecond. */
-const LARGE_FROM = 200;
+const MIN_LARGE_BACKENDS = 200;
 /** Maximum backend additions plus removals in an in-place update. A weight change counts as both. */
 const MAX_PATCH = 64;
 
 /** A service as last written to the maps. */
-interface Arrangement {
+interface SlotLayout {
   readonly service: Service;
   readonly value: ServiceValue;
   /** Backends in slot order. */
@@ -20,8 +28,8 @@ interface Arrangement {
 }
 
 interface Patch {
-  readonly before: Arrangement;
-  readonly after: Arrangement;
+  readonly before: SlotLayout;
+  readonly after: SlotLayout;
   readonly going: readonly Backend[];
   readonly coming: readonly Backend[];
   /** Indexes of the added, removed and changed slots. */
@@ -33,7 +41,7 @@ interface Patch {
  * that no slot aliases another. Clients always get a backend from either the old or the new state.
  */
 export class LargeServices {
-  readonly #known = new Map<string, Arrangement>();
+  readonly #known = new Map<string, SlotLayout>();
 
   /** Records a service after a full write. */
   written(service: Service, value: ServiceValue): void {
@@ -51,21 +59,23 @@ export class LargeServices {
     this.#known.delete(name);
     // A service that was found damaged has no `before`.
     if (known === undefined || change.do !== "put" || change.before === undefined) return undefined;
-    const patch = plan(known, change.service);
+    const patch = planPatch(known, change.service);
     const totals = patch && readTotals(maps, patch);
-    if (patch === undefined || totals === undefined || !write(maps, patch, totals)) return undefined;
+    if (patch === undefined || totals === undefined || !writePatch(maps, patch, totals)) return undefined;
     this.#known.set(name, patch.after);
-    return { isBereft: without(patch.going, patch.coming).some((gone) => totals.get(backendName(gone)) !== 0n) };
+    return {
+      isBereft: subtractBackends(patch.going, patch.coming).some((gone) => totals.get(backendName(gone)) !== 0n),
+    };
   }
 }
 
 function isPatchable({ scheduler, backends }: Service): boolean {
-  if (backends.length < LARGE_FROM || !isRandom(scheduler)) return false;
-  const usual = backends.find(({ weight }) => weight > 0)?.weight;
-  return usual !== undefined && backends.every(({ weight }) => weight === usual || weight === 0);
+  if (backends.length < MIN_LARGE_BACKENDS || !usesRandomSelection(scheduler)) return false;
+  const commonWeight = backends.find(({ weight }) => weight > 0)?.weight;
+  return commonWeight !== undefined && backends.every(({ weight }) => weight === commonWeight || weight === 0);
 }
 
-function plan(before: Arrangement, service: Service): Patch | undefined {
+function planPatch(before: SlotLayout, service: Service): Patch | undefined {
   const { scheduler, affinity, backends } = before.service;
   if (service.scheduler !== scheduler || service.affinity !== affinity || !isPatchable(service)) return undefined;
   const going: Backend[] = [];
@@ -78,7 +88,7 @@ function plan(before: Arrangement, service: Service): Patch | undefined {
   });
   const count = going.length + coming.length;
   if (count === 0 || count > MAX_PATCH) return undefined;
-  const { slots, choices } = rearranged(before, going, coming);
+  const { slots, choices } = rearrangeSlots(before, going, coming);
   const touched: number[] = [];
   for (let number = 0; number < Math.max(slots.length, before.slots.length); number++) {
     if (slots[number] !== before.slots[number]) touched.push(number);
@@ -88,7 +98,7 @@ function plan(before: Arrangement, service: Service): Patch | undefined {
 }
 
 /** Keeps active backends in the first slots. Each addition or removal moves at most two other backends. */
-function rearranged(before: Arrangement, going: readonly Backend[], coming: readonly Backend[]) {
+function rearrangeSlots(before: SlotLayout, going: readonly Backend[], coming: readonly Backend[]) {
   const slots = [...before.slots];
   let { choices } = before.value;
   const move = (from: number, to: number) => slots.copyWithin(to, from, from + 1);
@@ -114,13 +124,13 @@ function rearranged(before: Arrangement, going: readonly Backend[], coming: read
 function readTotals(maps: SocketMaps, { before, going, touched }: Patch): ReadonlyMap<string, bigint> | undefined {
   const { service, value, slots } = before;
   const present = maps.services.get(serviceKey(service));
-  if (present === undefined || !Bun.deepEquals(serviceAt(new DataView(present.buffer), 0), value)) return undefined;
-  const totals = new Map(going.map((backend) => [backendName(backend), totalOf(maps, service, backend)]));
+  if (present === undefined || !Bun.deepEquals(decodeService(new DataView(present.buffer), 0), value)) return undefined;
+  const totals = new Map(going.map((backend) => [backendName(backend), readAffinityTotal(maps, service, backend)]));
   for (const number of touched) {
     const expected = slots[number];
     if (expected === undefined) continue;
     const bytes = maps.slots.get(slotKey(value.version, number));
-    const slot = bytes && slotAt(new DataView(bytes.buffer), 0);
+    const slot = bytes && decodeSlot(new DataView(bytes.buffer), 0);
     if (slot === undefined || compareBackends(slot.backend, expected) !== 0) return undefined;
     totals.set(backendName(expected), slot.total + (totals.get(backendName(expected)) ?? 0n));
   }
@@ -128,7 +138,7 @@ function readTotals(maps: SocketMaps, { before, going, touched }: Patch): Readon
 }
 
 /** Returns false if the kernel rejects a write. */
-function write(maps: SocketMaps, patch: Patch, totals: ReadonlyMap<string, bigint>): boolean {
+function writePatch(maps: SocketMaps, patch: Patch, totals: ReadonlyMap<string, bigint>): boolean {
   const { before, after, going, coming, touched } = patch;
   const { service, value } = after;
   const refusals: (Error | undefined)[] = [];
@@ -137,26 +147,27 @@ function write(maps: SocketMaps, patch: Patch, totals: ReadonlyMap<string, bigin
     for (const number of touched) {
       const backend = after.slots[number];
       if (backend === undefined || number < from || number >= to) continue;
-      const slot = { ...evenSlot(backend, number), total: totals.get(backendName(backend)) ?? 0n };
-      writes.set("slots", 0, slotOf(value.version, number), atOffset(writeSlot, slot));
+      const slot = { ...buildEqualWeightSlot(backend, number), total: totals.get(backendName(backend)) ?? 0n };
+      writes.set("slots", 0, slotKeyWriter(value.version, number), bindWriter(writeSlot, slot));
     }
   };
-  const trim = ({ slots }: Arrangement, members: readonly Backend[]): void => {
-    for (const number of touched) if (number >= slots.length) writes.delete("slots", slotOf(value.version, number));
-    for (const backend of members) writes.delete("members", pairOf(service, backend));
+  const trim = ({ slots }: SlotLayout, members: readonly Backend[]): void => {
+    for (const number of touched)
+      if (number >= slots.length) writes.delete("slots", slotKeyWriter(value.version, number));
+    for (const backend of members) writes.delete("members", pairWriter(service, backend));
     writes.flush();
   };
   // Start with the writes that need map space. Clients cannot select these entries yet.
-  for (const backend of coming) writes.set("members", 0, pairOf(service, backend), numberOf(backend.weight));
+  for (const backend of coming) writes.set("members", 0, pairWriter(service, backend), u32Writer(backend.weight));
   setSlots(before.slots.length, value.backends);
   writes.flush();
   if (refusals.length > 0) {
-    trim(before, without(coming, going));
+    trim(before, subtractBackends(coming, going));
     return false;
   }
   const steps = [
     () => setSlots(0, Math.min(value.choices, before.slots.length)),
-    () => writes.set("services", 0, endpointOf(service), atOffset(writeService, value)),
+    () => writes.set("services", 0, endpointWriter(service), bindWriter(writeService, value)),
     () => setSlots(value.choices, before.slots.length),
   ];
   for (const step of steps) {
@@ -164,10 +175,10 @@ function write(maps: SocketMaps, patch: Patch, totals: ReadonlyMap<string, bigin
     writes.flush();
     if (refusals.length > 0) return false;
   }
-  trim(after, without(going, coming));
+  trim(after, subtractBackends(going, coming));
   return true;
 }
 
-function without(backends: readonly Backend[], others: readonly Backend[]): Backend[] {
+function subtractBackends(backends: readonly Backend[], others: readonly Backend[]): Backend[] {
   return backends.filter((backend) => !others.some((other) => compareBackends(backend, other) === 0));
 }

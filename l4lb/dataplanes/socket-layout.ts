@@ -8,7 +8,7 @@ import type { Backend, Scheduler, ServiceKey, VipProtocol } from "../service.ts"
  * numbers are little-endian. Increment this on any layout change. Map names include it, so maps with another layout are
  * not adopted.
  */
-const LAYOUT = 2;
+const LAYOUT_VERSION = 2;
 
 /** An endpoint: a 16-byte address (IPv4 as ::ffff:a.b.c.d), port, protocol and one zero byte. */
 export const ENDPOINT_BYTES = 20;
@@ -101,9 +101,9 @@ export const PART = {
 export const PARTS = 16;
 
 /** An endpoint, four bytes of padding, and a socket or network namespace cookie. */
-export const OWNED_KEY = { endpoint: 0, cookie: 24, bytes: 32 } as const;
+export const COOKIE_KEY = { endpoint: 0, cookie: 24, bytes: 32 } as const;
 /** An endpoint, four bytes of padding and, for affinity, the time of last use in nanoseconds since boot. */
-export const REMEMBERED_VALUE = { endpoint: 0, time: 24, bytes: 32 } as const;
+export const ENDPOINT_VALUE = { endpoint: 0, time: 24, bytes: 32 } as const;
 
 /** Map capacities. LRU maps are preallocated; other hash maps allocate on demand. */
 const MAX_SERVICES = 65_536;
@@ -128,53 +128,59 @@ export type MapName = keyof typeof MAPS;
  * - `affinities`: service and namespace cookie → backend
  */
 export const MAPS = {
-  state: map("state", "array", 4, 8, 1),
-  addresses: map("addresses", "hash", ADDRESS_BYTES, 4, MAX_SERVICES),
-  services: map("services", "hash", ENDPOINT_BYTES, SERVICE_VALUE.bytes, MAX_SERVICES),
-  slots: map("slots", "hash", SLOT_KEY.bytes, SLOT_VALUE.bytes, MAX_BACKENDS),
-  tables: map("tables", "hash", VERSION_BYTES, MH_BYTES, MAX_SERVICES),
-  members: map("members", "hash", PAIR_BYTES, MEMBER_VALUE.bytes, MAX_BACKENDS),
-  connections: map("connections", "array", 4, PART.bytes, PARTS),
-  crowded: map("crowded", "hash", 8, CONNECTION_VALUE.bytes, MAX_OVERFLOW),
-  flows: map("flows", "lru-hash", OWNED_KEY.bytes, REMEMBERED_VALUE.bytes, MAX_LRU_ENTRIES),
-  replies: map("replies", "lru-hash", OWNED_KEY.bytes, REMEMBERED_VALUE.bytes, MAX_LRU_ENTRIES),
-  affinities: map("affinities", "lru-hash", OWNED_KEY.bytes, REMEMBERED_VALUE.bytes, MAX_LRU_ENTRIES),
+  state: defineMap("state", "array", 4, 8, 1),
+  addresses: defineMap("addresses", "hash", ADDRESS_BYTES, 4, MAX_SERVICES),
+  services: defineMap("services", "hash", ENDPOINT_BYTES, SERVICE_VALUE.bytes, MAX_SERVICES),
+  slots: defineMap("slots", "hash", SLOT_KEY.bytes, SLOT_VALUE.bytes, MAX_BACKENDS),
+  tables: defineMap("tables", "hash", VERSION_BYTES, MH_BYTES, MAX_SERVICES),
+  members: defineMap("members", "hash", PAIR_BYTES, MEMBER_VALUE.bytes, MAX_BACKENDS),
+  connections: defineMap("connections", "array", 4, PART.bytes, PARTS),
+  crowded: defineMap("crowded", "hash", 8, CONNECTION_VALUE.bytes, MAX_OVERFLOW),
+  flows: defineMap("flows", "lru-hash", COOKIE_KEY.bytes, ENDPOINT_VALUE.bytes, MAX_LRU_ENTRIES),
+  replies: defineMap("replies", "lru-hash", COOKIE_KEY.bytes, ENDPOINT_VALUE.bytes, MAX_LRU_ENTRIES),
+  affinities: defineMap("affinities", "lru-hash", COOKIE_KEY.bytes, ENDPOINT_VALUE.bytes, MAX_LRU_ENTRIES),
 } as const satisfies Record<string, MapSpec>;
 
-function map(name: string, type: MapSpec["type"], keyBytes: number, valueBytes: number, capacity: number): MapSpec {
-  return { name: `vip${LAYOUT}_${name}`.slice(0, BPF_NAME_MAX), type, keyBytes, valueBytes, capacity };
+function defineMap(
+  name: string,
+  type: MapSpec["type"],
+  keyBytes: number,
+  valueBytes: number,
+  capacity: number,
+): MapSpec {
+  return { name: `vip${LAYOUT_VERSION}_${name}`.slice(0, BPF_NAME_MAX), type, keyBytes, valueBytes, capacity };
 }
 
 /** Encodes an address as 16 bytes. */
 export function addressKey(ip: Ip): Uint8Array {
-  return written(ADDRESS_BYTES, (view) => writeAddress(view, 0, ip));
+  return encodeBytes(ADDRESS_BYTES, (view) => writeAddress(view, 0, ip));
 }
 
 /** Encodes a service's endpoint. */
 export function serviceKey(key: ServiceKey): Uint8Array {
-  return written(ENDPOINT_BYTES, (view) => writeEndpoint(view, 0, key.protocol, key));
+  return encodeBytes(ENDPOINT_BYTES, (view) => writeEndpoint(view, 0, key.protocol, key));
 }
 
 /** Encodes a service and one of its backends. */
 export function pairKey(key: ServiceKey, backend: Pick<Backend, "ip" | "port">): Uint8Array {
-  return written(PAIR_BYTES, (view) => writePair(view, 0, key, backend));
+  return encodeBytes(PAIR_BYTES, (view) => writePair(view, 0, key, backend));
 }
 
 export function slotKey(version: bigint, index: number): Uint8Array {
-  return written(SLOT_KEY.bytes, (view) => writeSlotKey(view, 0, version, index));
+  return encodeBytes(SLOT_KEY.bytes, (view) => writeSlotKey(view, 0, version, index));
 }
 
 /** Encodes a 64-bit version or socket cookie. */
-export function numberKey(number: bigint): Uint8Array {
-  return written(8, (view) => view.setBigUint64(0, number, true));
+export function encodeU64(number: bigint): Uint8Array {
+  return encodeBytes(8, (view) => view.setBigUint64(0, number, true));
 }
 
 /** Encodes a 32-bit integer. */
-export function numberValue(number: number): Uint8Array {
-  return written(4, (view) => view.setUint32(0, number, true));
+export function encodeU32(number: number): Uint8Array {
+  return encodeBytes(4, (view) => view.setUint32(0, number, true));
 }
 
-function written(bytes: number, write: (view: DataView) => void): Uint8Array {
+function encodeBytes(bytes: number, write: (view: DataView) => void): Uint8Array {
   const buffer = new ArrayBuffer(bytes);
   write(new DataView(buffer));
   return new Uint8Array(buffer);
@@ -238,15 +244,15 @@ export function writeAddress(view: DataView, offset: number, { family, value }: 
 }
 
 /** Returns undefined for malformed data. */
-export function endpointAt(view: DataView, offset: number): ServiceKey | undefined {
+export function decodeEndpoint(view: DataView, offset: number): ServiceKey | undefined {
   const protocol = protocolOf(view.getUint8(offset + PROTOCOL_AT));
   const port = view.getUint16(offset + PORT_AT, false);
   if (protocol === undefined || port === 0) return undefined;
-  return { protocol, ip: addressAt(view, offset), port };
+  return { protocol, ip: decodeAddress(view, offset), port };
 }
 
 /** Returns undefined for malformed data. */
-export function serviceAt(view: DataView, offset: number): ServiceValue | undefined {
+export function decodeService(view: DataView, offset: number): ServiceValue | undefined {
   const scheduler = SCHEDULERS[view.getUint32(offset + SERVICE_VALUE.scheduler, true)];
   if (scheduler === undefined) return undefined;
   return {
@@ -258,10 +264,10 @@ export function serviceAt(view: DataView, offset: number): ServiceValue | undefi
   };
 }
 
-export function slotAt(view: DataView, offset: number): Slot {
+export function decodeSlot(view: DataView, offset: number): Slot {
   return {
     backend: {
-      ip: addressAt(view, offset + SLOT_VALUE.ip),
+      ip: decodeAddress(view, offset + SLOT_VALUE.ip),
       port: view.getUint16(offset + SLOT_VALUE.port, false),
       weight: view.getUint16(offset + SLOT_VALUE.weight, true),
     },
@@ -271,7 +277,7 @@ export function slotAt(view: DataView, offset: number): Slot {
   };
 }
 
-function addressAt(view: DataView, offset: number): Ip {
+function decodeAddress(view: DataView, offset: number): Ip {
   const high = view.getBigUint64(offset, false);
   if (high === 0n && view.getUint32(offset + 8, false) === MAPPED) {
     return { family: 4, value: BigInt(view.getUint32(offset + 12, false)) };

@@ -4,7 +4,7 @@ import { MAPS, type MapName, writeEndpoint, writePair, writeSlotKey } from "./so
 import type { SocketMaps } from "./socket-resources.ts";
 
 /** Writes a key or value at the given offset. */
-export type WriteKey = (view: DataView, offset: number) => void;
+export type FieldWriter = (view: DataView, offset: number) => void;
 
 /** Batches writes into one system call per map. */
 export class MapWrites {
@@ -16,15 +16,15 @@ export class MapWrites {
     private readonly outcome: (Error | undefined)[],
   ) {}
 
-  set(map: MapName, change: number, key: WriteKey, value: WriteKey): void {
-    const { keys, values, changes } = this.#of(map);
+  set(map: MapName, change: number, key: FieldWriter, value: FieldWriter): void {
+    const { keys, values, changes } = this.#getPending(map);
     keys.add(key);
     values.add(value);
     changes.push(change);
   }
 
-  delete(map: MapName, key: WriteKey): void {
-    this.#of(map).deletions.add(key);
+  delete(map: MapName, key: FieldWriter): void {
+    this.#getPending(map).deletions.add(key);
   }
 
   /** Applies the pending writes. In each map, updates precede deletions. */
@@ -43,11 +43,16 @@ export class MapWrites {
     if (deletions.count > 0) map.deleteMany(deletions.bytes, deletions.count);
   }
 
-  #of(map: MapName): Pending {
+  #getPending(map: MapName): Pending {
     let pending = this.#pending.get(map);
     if (pending === undefined) {
       const { keyBytes, valueBytes } = MAPS[map];
-      pending = { keys: new Rows(keyBytes), values: new Rows(valueBytes), changes: [], deletions: new Rows(keyBytes) };
+      pending = {
+        keys: new RecordBuffer(keyBytes),
+        values: new RecordBuffer(valueBytes),
+        changes: [],
+        deletions: new RecordBuffer(keyBytes),
+      };
       this.#pending.set(map, pending);
     }
     return pending;
@@ -55,15 +60,15 @@ export class MapWrites {
 }
 
 interface Pending {
-  readonly keys: Rows;
-  readonly values: Rows;
+  readonly keys: RecordBuffer;
+  readonly values: RecordBuffer;
   /** The change that each element belongs to. */
   readonly changes: number[];
-  readonly deletions: Rows;
+  readonly deletions: RecordBuffer;
 }
 
 /** A growable buffer of fixed-size records. */
-class Rows {
+class RecordBuffer {
   count = 0;
   #view: DataView<ArrayBuffer>;
 
@@ -75,33 +80,33 @@ class Rows {
     return new Uint8Array(this.#view.buffer, 0, this.count * this.size);
   }
 
-  add(write: WriteKey): void {
+  add(write: FieldWriter): void {
     const offset = this.count++ * this.size;
     if (offset === this.#view.byteLength) this.#view = new DataView(this.#view.buffer.transfer(offset * 2));
     write(this.#view, offset);
   }
 }
 
-export function endpointOf(key: ServiceKey): WriteKey {
+export function endpointWriter(key: ServiceKey): FieldWriter {
   return (view, offset) => writeEndpoint(view, offset, key.protocol, key);
 }
 
-export function pairOf(key: ServiceKey, backend: Backend): WriteKey {
+export function pairWriter(key: ServiceKey, backend: Backend): FieldWriter {
   return (view, offset) => writePair(view, offset, key, backend);
 }
 
-export function slotOf(version: bigint, number: number): WriteKey {
+export function slotKeyWriter(version: bigint, number: number): FieldWriter {
   return (view, offset) => writeSlotKey(view, offset, version, number);
 }
 
-export function versionOf(version: bigint): WriteKey {
+export function versionWriter(version: bigint): FieldWriter {
   return (view, offset) => view.setBigUint64(offset, version, true);
 }
 
-export function numberOf(number: number): WriteKey {
+export function u32Writer(number: number): FieldWriter {
   return (view, offset) => view.setUint32(offset, number, true);
 }
 
-export function atOffset<T>(write: (view: DataView, offset: number, value: T) => void, value: T): WriteKey {
+export function bindWriter<T>(write: (view: DataView, offset: number, value: T) => void, value: T): FieldWriter {
   return (view, offset) => write(view, offset, value);
 }

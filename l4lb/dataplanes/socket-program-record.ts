@@ -16,9 +16,9 @@ const SCRATCH = { held: 0, part: 8 } as const;
  * cleared first and written last. Jumps to "allow" if the array lookup fails.
  */
 export function recordConnection(writer: ProgramWriter, stack: RecordStack): void {
-  const held = stack.scratch + SCRATCH.held;
+  const countPointer = stack.scratch + SCRATCH.held;
   findCell(writer, stack);
-  writer.store(8, "r10", held, "r0");
+  writer.store(8, "r10", countPointer, "r0");
   if (writer.isRecent) {
     writer.move("r3", "r0").move("r0", 0).move("r1", 1).compareAndSwap("r3", 0, "r1").jumpIf("r0", "==", 0, "its own");
     jumpUnlessOwner(writer, stack, "taken");
@@ -28,19 +28,19 @@ export function recordConnection(writer: ProgramWriter, stack: RecordStack): voi
   }
   writer.update("crowded", stack.cookie, stack.connection, true).jumpIf("r0", "==", 0, "one more");
   writer.update("crowded", stack.cookie, stack.connection).jump("noted");
-  writer.label("one more").load(8, "r1", "r10", held).move("r2", 1).atomicAdd("r1", 0, "r2");
+  writer.label("one more").load(8, "r1", "r10", countPointer).move("r2", 1).atomicAdd("r1", 0, "r2");
   writer.label("noted");
 }
 
 /** Deletes a socket's connection record. Jumps to "allow" if the array lookup fails. */
-export function forgetConnection(writer: ProgramWriter, stack: RecordStack): void {
-  const held = stack.scratch + SCRATCH.held;
+export function deleteConnection(writer: ProgramWriter, stack: RecordStack): void {
+  const countPointer = stack.scratch + SCRATCH.held;
   findCell(writer, stack);
-  writer.load(8, "r1", "r0", 0).jumpIf("r1", "==", 0, "forgotten").store(8, "r10", held, "r0");
+  writer.load(8, "r1", "r0", 0).jumpIf("r1", "==", 0, "forgotten").store(8, "r10", countPointer, "r0");
   jumpUnlessOwner(writer, stack, "elsewhere");
   writer.store(8, "r2", CELL_VALUE.cookie, 0).jump("one less");
   writer.label("elsewhere").remove("crowded", stack.cookie).jumpIf("r0", "!=", 0, "forgotten");
-  writer.label("one less").load(8, "r1", "r10", held).move("r2", -1);
+  writer.label("one less").load(8, "r1", "r10", countPointer).move("r2", -1);
   // The cell must be cleared before another socket can acquire it.
   if (writer.isRecent) writer.fetchAndAdd("r1", 0, "r2");
   else writer.atomicAdd("r1", 0, "r2");

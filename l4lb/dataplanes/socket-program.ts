@@ -2,21 +2,21 @@ import type { CgroupHook } from "../../kernel/bpf/program.ts";
 import type { Family } from "../../lib/address.ts";
 import {
   CONNECTION_VALUE,
+  COOKIE_KEY,
   ENDPOINT_BYTES,
+  ENDPOINT_VALUE,
   MEMBER_VALUE,
   MH_ENTRIES,
-  OWNED_KEY,
   PORT_AT,
   PROTOCOL,
   PROTOCOL_AT,
-  REMEMBERED_VALUE,
   SCHEDULER_MH,
   SCHEDULER_SH,
   SERVICE_VALUE,
   SLOT_KEY,
   SLOT_VALUE,
 } from "./socket-layout.ts";
-import { findConnection, forgetConnection, recordConnection } from "./socket-program-record.ts";
+import { deleteConnection, findConnection, recordConnection } from "./socket-program-record.ts";
 import { type MapDescriptors, ProgramWriter } from "./socket-program-writer.ts";
 
 export interface ProgramOptions {
@@ -36,8 +36,8 @@ const PAIR = -48;
 const BACKEND = PAIR + ENDPOINT_BYTES;
 const NETNS = PAIR + CONNECTION_VALUE.netns;
 /** Key: the service with a cookie. */
-const OWNED = -80;
-const REMEMBERED = -112;
+const CLIENT_KEY = -80;
+const SAVED_ENDPOINT = -112;
 /** Key: the backend with the socket's cookie. */
 const REPLY = -144;
 const SLOT = -160;
@@ -48,17 +48,19 @@ const ALLOW = 1;
 const REFUSE = 0;
 const ECONNREFUSED = 111;
 /** Maximum selection attempts if the service is updated concurrently. */
-const TRIES = 4;
+const MAX_ATTEMPTS = 4;
 const NS_PER_SECOND = 1_000_000_000;
 
 /** Assembles the program for a hook. */
-export function socketProgram(hook: CgroupHook, options: ProgramOptions): Uint8Array {
+export function assembleSocketProgram(hook: CgroupHook, options: ProgramOptions): Uint8Array {
   const writer = new ProgramWriter(options.maps, options.isRecent);
-  if (hook === "release") return releaseProgram(writer);
+  if (hook === "release") return assembleReleaseProgram(writer);
   const family = hook.endsWith("4") ? 4 : 6;
-  if (hook === "connect4" || hook === "connect6") return choiceProgram(writer, family, "connect");
-  if (hook === "sendmsg4" || hook === "sendmsg6") return choiceProgram(writer, family, "sendmsg");
-  return hook === "recvmsg4" || hook === "recvmsg6" ? replyProgram(writer, family) : peerProgram(writer, family);
+  if (hook === "connect4" || hook === "connect6") return assembleSelectionProgram(writer, family, "connect");
+  if (hook === "sendmsg4" || hook === "sendmsg6") return assembleSelectionProgram(writer, family, "sendmsg");
+  return hook === "recvmsg4" || hook === "recvmsg6"
+    ? assembleReplyProgram(writer, family)
+    : assemblePeerProgram(writer, family);
 }
 
 /**
@@ -69,11 +71,11 @@ export function socketProgram(hook: CgroupHook, options: ProgramOptions): Uint8A
  * update therefore finds every client that used the old version. Other state is written after the loop, because the
  * verifier checks each iteration separately.
  */
-function choiceProgram(writer: ProgramWriter, family: Family, call: "connect" | "sendmsg"): Uint8Array {
-  destination(writer, family);
+function assembleSelectionProgram(writer: ProgramWriter, family: Family, call: "connect" | "sendmsg"): Uint8Array {
+  loadDestination(writer, family);
   writer.socketCookie(COOKIE);
   writer.move("r1", "r6").call("get_netns_cookie").store(8, "r10", NETNS, "r0");
-  writer.move("r9", TRIES);
+  writer.move("r9", MAX_ATTEMPTS);
   writer.label("again").lookUp("services", PAIR).jumpIf("r0", "==", 0, "no service");
   writer
     .move("r7", "r0")
@@ -81,14 +83,14 @@ function choiceProgram(writer: ProgramWriter, family: Family, call: "connect" | 
     .store(8, "r10", SLOT + SLOT_KEY.version, "r1");
   if (call === "sendmsg") keepFlow(writer);
   keepAffinity(writer);
-  choose(writer);
+  selectBackend(writer);
   if (call === "connect") recordConnection(writer, RECORD);
   writer.lookUp("services", PAIR).jumpIf("r0", "==", 0, "undo");
   writer.load(8, "r1", "r0", SERVICE_VALUE.version).load(8, "r2", "r10", SLOT + SLOT_KEY.version);
   writer.jumpIf("r1", "==", "r2", "count");
   writer.label("changed").compute("sub", "r9", 1).jumpIf("r9", "!=", 0, "again");
   writer.label("undo");
-  if (call === "connect") forgetConnection(writer, RECORD);
+  if (call === "connect") deleteConnection(writer, RECORD);
   writer.label("refuse");
   if (writer.isRecent) writer.move("r1", -ECONNREFUSED).call("set_retval");
   writer.finishWith(REFUSE);
@@ -96,16 +98,16 @@ function choiceProgram(writer: ProgramWriter, family: Family, call: "connect" | 
   rememberAffinity(writer);
   if (call === "sendmsg") rememberFlow(writer);
   else writer.load(1, "r1", "r10", PAIR + PROTOCOL_AT).jumpIf("r1", "!=", PROTOCOL.udp, "rewrite");
-  replyKey(writer);
+  buildReplyKey(writer);
   rememberReply(writer);
   writer.label("rewrite").rewrite(family, "r10", BACKEND);
   writer.label("allow").finishWith(ALLOW);
-  noService(writer, call);
+  rejectMissingService(writer, call);
   return writer.finish();
 }
 
 /** Stores the destination in PAIR. Jumps to "allow" unless it is a virtual IP. */
-function destination(writer: ProgramWriter, family: Family): void {
+function loadDestination(writer: ProgramWriter, family: Family): void {
   writer.move("r6", "r1").load(4, "r7", "r6", CTX_PROTOCOL);
   writer.jumpIf("r7", "==", PROTOCOL.tcp, "known").jumpIf("r7", "!=", PROTOCOL.udp, "allow").label("known");
   writer.endpoint(family, PAIR).store(2, "r10", PAIR + PROTOCOL_AT, "r7");
@@ -117,7 +119,7 @@ function destination(writer: ProgramWriter, family: Family): void {
  * Rejects a virtual IP port that has no service. UDP connect is allowed: it sends nothing, and getaddrinfo(3) uses it
  * to find source addresses when sorting results (RFC 6724 section 6).
  */
-function noService(writer: ProgramWriter, call: "connect" | "sendmsg"): void {
+function rejectMissingService(writer: ProgramWriter, call: "connect" | "sendmsg"): void {
   writer.label("no service");
   if (call === "connect") {
     writer.load(1, "r1", "r10", PAIR + PROTOCOL_AT).jumpIf("r1", "==", PROTOCOL.udp, "allow");
@@ -127,11 +129,11 @@ function noService(writer: ProgramWriter, call: "connect" | "sendmsg"): void {
 
 /** Keeps an unconnected UDP socket on its backend until that backend is removed. */
 function keepFlow(writer: ProgramWriter): void {
-  ownedBy(writer, COOKIE);
-  writer.lookUp("flows", OWNED).jumpIf("r0", "==", 0, "no flow");
-  writer.copy("r10", BACKEND, "r0", REMEMBERED_VALUE.endpoint, ENDPOINT_BYTES);
+  buildClientKey(writer, COOKIE);
+  writer.lookUp("flows", CLIENT_KEY).jumpIf("r0", "==", 0, "no flow");
+  writer.copy("r10", BACKEND, "r0", ENDPOINT_VALUE.endpoint, ENDPOINT_BYTES);
   writer.lookUp("members", PAIR).jumpIf("r0", "==", 0, "no flow");
-  replyKey(writer);
+  buildReplyKey(writer);
   writer.lookUp("replies", REPLY).jumpIf("r0", "!=", 0, "rewrite");
   // The reply entry was evicted.
   rememberReply(writer);
@@ -142,19 +144,19 @@ function keepFlow(writer: ProgramWriter): void {
 /** Reuses the client's previous backend if the affinity has not expired and the backend is active. */
 function keepAffinity(writer: ProgramWriter): void {
   writer.load(4, "r1", "r7", SERVICE_VALUE.affinity).jumpIf("r1", "==", 0, "choose");
-  ownedBy(writer, NETNS);
-  writer.lookUp("affinities", OWNED).jumpIf("r0", "==", 0, "choose");
-  writer.move("r8", "r0").call("ktime_get_ns").load(8, "r1", "r8", REMEMBERED_VALUE.time).compute("sub", "r0", "r1");
+  buildClientKey(writer, NETNS);
+  writer.lookUp("affinities", CLIENT_KEY).jumpIf("r0", "==", 0, "choose");
+  writer.move("r8", "r0").call("ktime_get_ns").load(8, "r1", "r8", ENDPOINT_VALUE.time).compute("sub", "r0", "r1");
   writer.load(4, "r1", "r7", SERVICE_VALUE.affinity).compute("mul", "r1", NS_PER_SECOND);
   writer.jumpIf("r0", ">", "r1", "choose");
-  writer.copy("r10", BACKEND, "r8", REMEMBERED_VALUE.endpoint, ENDPOINT_BYTES);
+  writer.copy("r10", BACKEND, "r8", ENDPOINT_VALUE.endpoint, ENDPOINT_BYTES);
   writer.lookUp("members", PAIR).jumpIf("r0", "==", 0, "choose");
   writer.move("r8", "r0").compute("add", "r8", MEMBER_VALUE.total);
   writer.load(4, "r1", "r0", MEMBER_VALUE.weight).jumpIf("r1", "!=", 0, "chosen");
 }
 
 /** Selects a slot at random or by hashing the client. */
-function choose(writer: ProgramWriter): void {
+function selectBackend(writer: ProgramWriter): void {
   writer.label("choose").load(4, "r1", "r7", SERVICE_VALUE.choices).jumpIf("r1", "==", 0, "undo");
   writer.zeros(SLOT + SLOT_KEY.index, 8);
   writer.load(4, "r1", "r7", SERVICE_VALUE.scheduler).jumpIf("r1", ">=", SCHEDULER_SH, "by client");
@@ -184,57 +186,57 @@ function choose(writer: ProgramWriter): void {
 }
 
 /** Builds CLIENT_KEY from the service and the cookie at the given stack offset. */
-function ownedBy(writer: ProgramWriter, cookie: number): void {
-  writer.copy("r10", OWNED, "r10", PAIR, ENDPOINT_BYTES).zeros(OWNED + ENDPOINT_BYTES, 4);
-  writer.load(8, "r1", "r10", cookie).store(8, "r10", OWNED + OWNED_KEY.cookie, "r1");
+function buildClientKey(writer: ProgramWriter, cookie: number): void {
+  writer.copy("r10", CLIENT_KEY, "r10", PAIR, ENDPOINT_BYTES).zeros(CLIENT_KEY + ENDPOINT_BYTES, 4);
+  writer.load(8, "r1", "r10", cookie).store(8, "r10", CLIENT_KEY + COOKIE_KEY.cookie, "r1");
 }
 
 /** Records the backend for the client's next connection. */
 function rememberAffinity(writer: ProgramWriter): void {
   writer.load(4, "r1", "r7", SERVICE_VALUE.affinity).jumpIf("r1", "==", 0, "no affinity");
-  ownedBy(writer, NETNS);
-  remembered(writer, BACKEND);
-  writer.call("ktime_get_ns").store(8, "r10", REMEMBERED + REMEMBERED_VALUE.time, "r0");
-  writer.update("affinities", OWNED, REMEMBERED).label("no affinity");
+  buildClientKey(writer, NETNS);
+  buildEndpointValue(writer, BACKEND);
+  writer.call("ktime_get_ns").store(8, "r10", SAVED_ENDPOINT + ENDPOINT_VALUE.time, "r0");
+  writer.update("affinities", CLIENT_KEY, SAVED_ENDPOINT).label("no affinity");
 }
 
 /** Copies an endpoint into SAVED_ENDPOINT with a zero timestamp. */
-function remembered(writer: ProgramWriter, endpoint: number): void {
-  writer.copy("r10", REMEMBERED, "r10", endpoint, ENDPOINT_BYTES).zeros(REMEMBERED + ENDPOINT_BYTES, 12);
+function buildEndpointValue(writer: ProgramWriter, endpoint: number): void {
+  writer.copy("r10", SAVED_ENDPOINT, "r10", endpoint, ENDPOINT_BYTES).zeros(SAVED_ENDPOINT + ENDPOINT_BYTES, 12);
 }
 
 /** Records the backend for an unconnected UDP socket's next datagram. */
 function rememberFlow(writer: ProgramWriter): void {
-  ownedBy(writer, COOKIE);
-  remembered(writer, BACKEND);
-  writer.update("flows", OWNED, REMEMBERED);
+  buildClientKey(writer, COOKIE);
+  buildEndpointValue(writer, BACKEND);
+  writer.update("flows", CLIENT_KEY, SAVED_ENDPOINT);
 }
 
 /** Records the service under the REPLY key, for reply translation. */
 function rememberReply(writer: ProgramWriter): void {
-  remembered(writer, PAIR);
-  writer.update("replies", REPLY, REMEMBERED);
+  buildEndpointValue(writer, PAIR);
+  writer.update("replies", REPLY, SAVED_ENDPOINT);
 }
 
-function replyKey(writer: ProgramWriter): void {
+function buildReplyKey(writer: ProgramWriter): void {
   writer.copy("r10", REPLY, "r10", BACKEND, ENDPOINT_BYTES).zeros(REPLY + ENDPOINT_BYTES, 4);
-  writer.load(8, "r1", "r10", COOKIE).store(8, "r10", REPLY + OWNED_KEY.cookie, "r1");
+  writer.load(8, "r1", "r10", COOKIE).store(8, "r10", REPLY + COOKIE_KEY.cookie, "r1");
 }
 
 /** recvmsg: rewrites a reply's source from the backend to the virtual IP. */
-function replyProgram(writer: ProgramWriter, family: Family): Uint8Array {
+function assembleReplyProgram(writer: ProgramWriter, family: Family): Uint8Array {
   writer
     .move("r6", "r1")
     .endpoint(family, REPLY)
     .store(2, "r10", REPLY + PROTOCOL_AT, PROTOCOL.udp);
-  writer.zeros(REPLY + ENDPOINT_BYTES, 4).socketCookie(REPLY + OWNED_KEY.cookie);
+  writer.zeros(REPLY + ENDPOINT_BYTES, 4).socketCookie(REPLY + COOKIE_KEY.cookie);
   writer.lookUp("replies", REPLY).jumpIf("r0", "==", 0, "allow");
-  writer.rewrite(family, "r0", REMEMBERED_VALUE.endpoint);
+  writer.rewrite(family, "r0", ENDPOINT_VALUE.endpoint);
   return writer.label("allow").finishWith(ALLOW).finish();
 }
 
 /** getpeername: reports the virtual IP, unless the socket has since connected to another peer. */
-function peerProgram(writer: ProgramWriter, family: Family): Uint8Array {
+function assemblePeerProgram(writer: ProgramWriter, family: Family): Uint8Array {
   writer.move("r6", "r1").endpoint(family, PAIR).socketCookie(COOKIE);
   findConnection(writer, RECORD);
   for (let offset = 0; offset < 16; offset += 4) {
@@ -247,8 +249,8 @@ function peerProgram(writer: ProgramWriter, family: Family): Uint8Array {
 }
 
 /** release: deletes the connection record of a closed socket. */
-function releaseProgram(writer: ProgramWriter): Uint8Array {
+function assembleReleaseProgram(writer: ProgramWriter): Uint8Array {
   writer.move("r6", "r1").socketCookie(COOKIE);
-  forgetConnection(writer, RECORD);
+  deleteConnection(writer, RECORD);
   return writer.label("allow").finishWith(ALLOW).finish();
 }

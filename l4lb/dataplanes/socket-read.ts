@@ -1,26 +1,26 @@
 import { compareIp } from "../../lib/address.ts";
 import type { BackendCounters, ServiceCounters } from "../dataplane.ts";
 import { type Backend, backendName, compareBackends, type Service, type ServiceKey } from "../service.ts";
-import { isRandom, maglevTable, type NewSlot, slotsOf } from "./socket-choice.ts";
-import { connectionsIn } from "./socket-connections.ts";
-import { indexSlots, MapDump, pairName } from "./socket-dump.ts";
+import { buildAliasTable, buildMaglevTable, type NewSlot, usesRandomSelection } from "./socket-choice.ts";
+import { readConnections } from "./socket-connections.ts";
+import { buildMemberKey, indexSlots, MapDump } from "./socket-dump.ts";
 import {
+  decodeEndpoint,
+  decodeService,
+  decodeSlot,
   ENDPOINT_BYTES,
-  endpointAt,
+  encodeU64,
   hasTable,
   MEMBER_VALUE,
-  numberKey,
   pairKey,
   SERVICE_VALUE,
   type ServiceValue,
   SLOT_VALUE,
-  serviceAt,
-  slotAt,
 } from "./socket-layout.ts";
 import type { SocketMaps } from "./socket-resources.ts";
 
 /** Snapshots of the maps that describe backends. */
-interface Contents {
+interface BackendDumps {
   readonly slots: MapDump;
   /** Indexes into `slots`, by version and slot number. */
   readonly places: ReadonlyMap<bigint, ReadonlyMap<number, number>>;
@@ -30,20 +30,20 @@ interface Contents {
 
 /** Reads the services from the maps, omitting inconsistent ones. */
 export function readServices(maps: SocketMaps): Service[] {
-  const found = new MapDump(maps.services);
+  const serviceDump = new MapDump(maps.services);
   const slots = new MapDump(maps.slots);
-  const contents: Contents = {
+  const dumps: BackendDumps = {
     slots,
     places: indexSlots(slots),
     tables: new MapDump(maps.tables),
     members: new MapDump(maps.members),
   };
   const services: Service[] = [];
-  for (let index = 0; index < found.count; index++) {
-    const key = endpointAt(found.keys, index * ENDPOINT_BYTES);
-    const value = serviceAt(found.values, index * SERVICE_VALUE.bytes);
+  for (let index = 0; index < serviceDump.count; index++) {
+    const key = decodeEndpoint(serviceDump.keys, index * ENDPOINT_BYTES);
+    const value = decodeService(serviceDump.values, index * SERVICE_VALUE.bytes);
     if (key === undefined || value === undefined) continue;
-    const backends = backendsOf(found.name(index), value, contents);
+    const backends = readBackends(serviceDump.name(index), value, dumps);
     if (backends === undefined) continue;
     services.push({ ...key, scheduler: value.scheduler, affinity: value.affinity, backends });
   }
@@ -51,35 +51,38 @@ export function readServices(maps: SocketMaps): Service[] {
 }
 
 /** Returns the sorted backends, or undefined if the service's entries are inconsistent. */
-function backendsOf(service: string, value: ServiceValue, contents: Contents): Backend[] | undefined {
+function readBackends(service: string, value: ServiceValue, dumps: BackendDumps): Backend[] | undefined {
   const present = new Map<number, NewSlot>();
-  const places = contents.places.get(value.version) ?? new Map<number, number>();
-  if (places.size !== value.backends) return undefined;
-  for (const [number, place] of places) {
-    const slot = slotAt(contents.slots.values, place * SLOT_VALUE.bytes);
-    const member = contents.members.place(pairName(service, contents.slots, place));
-    if (member === undefined || weightAt(contents.members, member) !== slot.backend.weight) return undefined;
+  const slotIndexes = dumps.places.get(value.version) ?? new Map<number, number>();
+  if (slotIndexes.size !== value.backends) return undefined;
+  for (const [number, entryIndex] of slotIndexes) {
+    const slot = decodeSlot(dumps.slots.values, entryIndex * SLOT_VALUE.bytes);
+    const member = dumps.members.place(buildMemberKey(service, dumps.slots, entryIndex));
+    if (member === undefined || weightAt(dumps.members, member) !== slot.backend.weight) return undefined;
     present.set(number, slot);
   }
   const backends = [...present.values()].map(({ backend }) => backend).sort(compareBackends);
   // In-place updates can leave the slots in any order.
   const inOrder = [...present].sort(([a], [b]) => a - b).map(([, { backend }]) => backend);
   if (new Set(inOrder.map(backendName)).size < inOrder.length) return undefined;
-  const due = slotsOf(isRandom(value.scheduler) ? inOrder : backends);
-  const chosen = backends.filter(({ weight }) => weight > 0);
-  if (chosen.length !== value.choices) return undefined;
-  if (!due.every((slot, number) => equalSlots(slot, present.get(number)))) return undefined;
-  if (hasTable(value) && !isTableOf(value.version, chosen, contents)) return undefined;
+  const expectedSlots = buildAliasTable(usesRandomSelection(value.scheduler) ? inOrder : backends);
+  const activeBackends = backends.filter(({ weight }) => weight > 0);
+  if (activeBackends.length !== value.choices) return undefined;
+  if (!expectedSlots.every((slot, number) => equalSlots(slot, present.get(number)))) return undefined;
+  if (hasTable(value) && !hasExpectedTable(value.version, activeBackends, dumps)) return undefined;
   return backends;
 }
 
-function isTableOf(version: bigint, chosen: readonly Backend[], { tables }: Contents): boolean {
-  const place = tables.place(numberKey(version).toHex());
-  return place !== undefined && tables.valueDigits(place) === new Uint8Array(maglevTable(chosen).buffer).toHex();
+function hasExpectedTable(version: bigint, activeBackends: readonly Backend[], { tables }: BackendDumps): boolean {
+  const entryIndex = tables.place(encodeU64(version).toHex());
+  return (
+    entryIndex !== undefined &&
+    tables.valueDigits(entryIndex) === new Uint8Array(buildMaglevTable(activeBackends).buffer).toHex()
+  );
 }
 
-function weightAt({ values }: MapDump, place: number): number {
-  return values.getUint32(place * MEMBER_VALUE.bytes + MEMBER_VALUE.weight, true);
+function weightAt({ values }: MapDump, entryIndex: number): number {
+  return values.getUint32(entryIndex * MEMBER_VALUE.bytes + MEMBER_VALUE.weight, true);
 }
 
 function equalSlots(a: NewSlot, b: NewSlot | undefined): boolean {
@@ -100,17 +103,17 @@ export function readCounters(maps: SocketMaps): ServiceCounters[] {
   const services = new MapDump(maps.services);
   const slots = new MapDump(maps.slots);
   const members = new MapDump(maps.members);
-  const places = indexSlots(slots);
-  const active = activeByPair(maps);
+  const slotIndexes = indexSlots(slots);
+  const active = countActiveConnections(maps);
   const counters: ServiceCounters[] = [];
-  for (let place = 0; place < services.count; place++) {
-    const key = endpointAt(services.keys, place * ENDPOINT_BYTES);
-    const value = serviceAt(services.values, place * SERVICE_VALUE.bytes);
+  for (let entryIndex = 0; entryIndex < services.count; entryIndex++) {
+    const key = decodeEndpoint(services.keys, entryIndex * ENDPOINT_BYTES);
+    const value = decodeService(services.values, entryIndex * SERVICE_VALUE.bytes);
     if (key === undefined || value === undefined) continue;
     const backends: BackendCounters[] = [];
-    for (const slot of places.get(value.version)?.values() ?? []) {
-      const pair = pairName(services.name(place), slots, slot);
-      const { backend, total } = slotAt(slots.values, slot * SLOT_VALUE.bytes);
+    for (const slot of slotIndexes.get(value.version)?.values() ?? []) {
+      const pair = buildMemberKey(services.name(entryIndex), slots, slot);
+      const { backend, total } = decodeSlot(slots.values, slot * SLOT_VALUE.bytes);
       const { ip, port } = backend;
       const connections = key.protocol === "tcp" ? { active: active.get(pair) ?? 0 } : {};
       backends.push({ ip, port, total: Number(total + totalAt(members, members.place(pair))), ...connections });
@@ -121,17 +124,19 @@ export function readCounters(maps: SocketMaps): ServiceCounters[] {
 }
 
 /** Returns the number of connections assigned to a backend by affinity. */
-export function totalOf(maps: SocketMaps, key: ServiceKey, backend: Backend): bigint {
+export function readAffinityTotal(maps: SocketMaps, key: ServiceKey, backend: Backend): bigint {
   const value = maps.members.get(pairKey(key, backend));
   return value === undefined ? 0n : new DataView(value.buffer).getBigUint64(MEMBER_VALUE.total, true);
 }
 
-function totalAt({ values }: MapDump, place: number | undefined): bigint {
-  return place === undefined ? 0n : values.getBigUint64(place * MEMBER_VALUE.bytes + MEMBER_VALUE.total, true);
+function totalAt({ values }: MapDump, entryIndex: number | undefined): bigint {
+  return entryIndex === undefined
+    ? 0n
+    : values.getBigUint64(entryIndex * MEMBER_VALUE.bytes + MEMBER_VALUE.total, true);
 }
 
-function activeByPair(maps: SocketMaps): ReadonlyMap<string, number> {
+function countActiveConnections(maps: SocketMaps): ReadonlyMap<string, number> {
   const active = new Map<string, number>();
-  for (const { pair } of connectionsIn(maps)) active.set(pair, (active.get(pair) ?? 0) + 1);
+  for (const { pair } of readConnections(maps)) active.set(pair, (active.get(pair) ?? 0) + 1);
   return active;
 }

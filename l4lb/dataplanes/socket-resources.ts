@@ -3,10 +3,10 @@ import { BpfMap } from "../../kernel/bpf/map.ts";
 import { attachTypeOf, type CgroupHook, closeProgram, loadProgram, programInfoById } from "../../kernel/bpf/program.ts";
 import { closeDirectory, openDirectory } from "../../kernel/directory.ts";
 import { linuxFiles } from "../../kernel/file.ts";
-import { cgroupRoot, mountBpfFilesystem } from "../../kernel/mounts.ts";
+import { ensureCgroupRoot, mountBpfFilesystem } from "../../kernel/mounts.ts";
 import { NetError } from "../../lib/error.ts";
 import { MAPS, type MapName } from "./socket-layout.ts";
-import { socketProgram } from "./socket-program.ts";
+import { assembleSocketProgram } from "./socket-program.ts";
 import type { MapDescriptors } from "./socket-program-writer.ts";
 
 /** The paths at which the programs are attached and pinned. */
@@ -20,11 +20,11 @@ export interface SocketPaths {
 }
 
 /** Returns the root cgroup. Mounts cgroup v2 if it is not mounted yet. */
-export function nodeCgroup(): string {
-  return cgroupRoot(OWN_CGROUPS);
+export function ensureRootCgroup(): string {
+  return ensureCgroupRoot(FALLBACK_CGROUP_MOUNT);
 }
 
-const OWN_CGROUPS = "/run/dcos-net/cgroup2";
+const FALLBACK_CGROUP_MOUNT = "/run/dcos-net/cgroup2";
 
 export type SocketMaps = Readonly<Record<MapName, BpfMap>>;
 
@@ -49,17 +49,17 @@ const HOOKS: readonly CgroupHook[] = [
 export class SocketResources {
   #maps: SocketMaps | undefined;
   readonly #links = new Map<CgroupHook, CgroupLink>();
-  #names: ReadonlyMap<string, readonly string[]> | undefined;
+  #programNames: ReadonlyMap<string, readonly string[]> | undefined;
 
-  readonly #pins: string;
+  readonly #pinDirectory: string;
 
   constructor(private readonly places: SocketPaths) {
-    this.#pins = `${places.bpffs}/${places.folder}`;
+    this.#pinDirectory = `${places.bpffs}/${places.folder}`;
   }
 
   /** Returns the maps, or undefined if any is missing. */
   maps(): SocketMaps | undefined {
-    this.#maps ??= this.#pinnedMaps();
+    this.#maps ??= this.#openPinnedMaps();
     return this.#maps;
   }
 
@@ -77,15 +77,15 @@ export class SocketResources {
       });
     }
     const { bpffs } = this.places;
-    const made = mountBpfFilesystem(bpffs) ? [`BPF file system ${bpffs}`] : [];
-    const isNew = linuxFiles.stat(this.#pins) === undefined;
+    const created = mountBpfFilesystem(bpffs) ? [`BPF file system ${bpffs}`] : [];
+    const isNew = linuxFiles.stat(this.#pinDirectory) === undefined;
     try {
-      this.#prepareAll(cgroup, made);
+      this.#prepareAll(cgroup, created);
     } catch (error) {
       if (isNew) this.remove();
       throw error;
     }
-    return made;
+    return created;
   }
 
   /** Returns true if `prepare` has nothing to repair. */
@@ -94,7 +94,8 @@ export class SocketResources {
     const maps = this.#maps;
     if (cgroup === undefined || maps === undefined) return false;
     return (
-      MAP_NAMES.every((name) => this.#isPinned(name, maps)) && HOOKS.every((hook) => this.#runs(hook, maps, cgroup))
+      MAP_NAMES.every((name) => this.#isPinned(name, maps)) &&
+      HOOKS.every((hook) => this.#isHookIntact(hook, maps, cgroup))
     );
   }
 
@@ -105,19 +106,19 @@ export class SocketResources {
 
   #isPinned(name: MapName, maps: SocketMaps): boolean {
     const pinned = BpfMap.pinned(this.#mapPath(name), MAPS[name]);
-    const is = pinned?.id === maps[name].id;
+    const isSameMap = pinned?.id === maps[name].id;
     pinned?.close();
-    return is;
+    return isSameMap;
   }
 
   /** Returns true if the expected program is attached through an open, pinned link. */
-  #runs(hook: CgroupHook, maps: SocketMaps, cgroup: bigint): boolean {
+  #isHookIntact(hook: CgroupHook, maps: SocketMaps, cgroup: bigint): boolean {
     const info = this.#links.get(hook)?.info();
     const pinned = CgroupLink.pinned(this.#linkPath(hook));
     const isPinned = pinned?.info()?.id === info?.id;
     pinned?.close();
     const isAttached = info?.cgroup === cgroup && info.attachType === attachTypeOf(hook);
-    return isPinned && isAttached && this.#isOurs(info.program, hook, maps);
+    return isPinned && isAttached && this.#isCurrentProgram(info.program, hook, maps);
   }
 
   /** Detaches the programs and removes all maps and pins. */
@@ -130,7 +131,7 @@ export class SocketResources {
     }
     for (const name of MAP_NAMES) linuxFiles.remove(this.#mapPath(name));
     for (const directory of ["maps", "links"] as const) linuxFiles.removeDirectory(this.#directory(directory));
-    linuxFiles.removeDirectory(this.#pins);
+    linuxFiles.removeDirectory(this.#pinDirectory);
     this.#links.clear();
     this.close();
   }
@@ -142,15 +143,15 @@ export class SocketResources {
     this.#links.clear();
   }
 
-  #prepareAll(cgroup: bigint, made: string[]): void {
+  #prepareAll(cgroup: bigint, created: string[]): void {
     linuxFiles.makeDirectory(this.#directory("maps"), 0o700);
     linuxFiles.makeDirectory(this.#directory("links"), 0o700);
-    const maps = this.#prepareMaps(made);
-    for (const hook of HOOKS) this.#prepareLink(hook, maps, cgroup, made);
+    const maps = this.#prepareMaps(created);
+    for (const hook of HOOKS) this.#prepareLink(hook, maps, cgroup, created);
   }
 
   #directory(name: "maps" | "links"): string {
-    return `${this.#pins}/${name}`;
+    return `${this.#pinDirectory}/${name}`;
   }
 
   #mapPath(name: MapName): string {
@@ -161,26 +162,26 @@ export class SocketResources {
     return `${this.#directory("links")}/${hook}`;
   }
 
-  #pinnedMaps(): SocketMaps | undefined {
+  #openPinnedMaps(): SocketMaps | undefined {
     const found = MAP_NAMES.map((name) => [name, BpfMap.pinned(this.#mapPath(name), MAPS[name])] as const);
     if (found.every((entry): entry is [MapName, BpfMap] => entry[1] !== undefined)) return byName(found);
     for (const [, map] of found) map?.close();
     return undefined;
   }
 
-  #prepareMaps(made: string[]): SocketMaps {
-    const held = this.#maps;
+  #prepareMaps(created: string[]): SocketMaps {
+    const cached = this.#maps;
     const entries = MAP_NAMES.map((name): [MapName, BpfMap] => {
       const path = this.#mapPath(name);
       const pinned = BpfMap.pinned(path, MAPS[name]);
-      const map = held?.[name] ?? pinned;
+      const map = cached?.[name] ?? pinned;
       if (map !== undefined && map.id === pinned?.id) {
         if (map !== pinned) pinned.close();
         return [name, map];
       }
       pinned?.close();
       linuxFiles.remove(path);
-      made.push(map === undefined ? `BPF map ${name}` : `pin of BPF map ${name}`);
+      created.push(map === undefined ? `BPF map ${name}` : `pin of BPF map ${name}`);
       const kept = map ?? BpfMap.create(MAPS[name]);
       kept.pin(path);
       return [name, kept];
@@ -193,8 +194,8 @@ export class SocketResources {
   #prepareLink(hook: CgroupHook, maps: SocketMaps, cgroup: bigint, made: string[]): void {
     const path = this.#linkPath(hook);
     const pinned = CgroupLink.pinned(path);
-    const held = this.#links.get(hook);
-    const link = held ?? pinned;
+    const cached = this.#links.get(hook);
+    const link = cached ?? pinned;
     const info = link?.info();
     const attached = info !== undefined && info.cgroup === cgroup && info.attachType === attachTypeOf(hook);
     if (link === undefined || !attached) {
@@ -214,7 +215,7 @@ export class SocketResources {
       made.push(`pin of BPF link ${hook}`);
     }
     if (link !== pinned) pinned?.close();
-    if (this.#isOurs(info.program, hook, maps)) return;
+    if (this.#isCurrentProgram(info.program, hook, maps)) return;
     this.#load(hook, maps, (program) => link.update(program));
     made.push(`BPF program ${hook}`);
   }
@@ -239,12 +240,14 @@ export class SocketResources {
   }
 
   /** Checks that a program uses the current maps and has the expected name, which is a checksum of its code. */
-  #isOurs(id: number, hook: CgroupHook, maps: SocketMaps): boolean {
+  #isCurrentProgram(id: number, hook: CgroupHook, maps: SocketMaps): boolean {
     const info = programInfoById(id);
     if (info === undefined) return false;
-    this.#names ??= new Map(HOOKS.map((each) => [each, VARIANTS.map((form) => nameOf(each, form))]));
+    this.#programNames ??= new Map(
+      HOOKS.map((each) => [each, VARIANTS.map((variant) => computeProgramName(each, variant))]),
+    );
     const ids = new Set(Object.values(maps).map((map) => map.id));
-    return this.#names.get(hook)?.includes(info.name) === true && info.maps.every((map) => ids.has(map));
+    return this.#programNames.get(hook)?.includes(info.name) === true && info.maps.every((map) => ids.has(map));
   }
 }
 
@@ -262,9 +265,9 @@ const VARIANTS = [true, false] as const;
 function loadSupportedVariant(hook: CgroupHook, maps: MapDescriptors): number {
   let refusal: unknown;
   for (const isRecent of VARIANTS) {
-    const instructions = socketProgram(hook, { maps, isRecent });
+    const instructions = assembleSocketProgram(hook, { maps, isRecent });
     try {
-      return loadProgram({ name: nameOf(hook, isRecent), hook, instructions });
+      return loadProgram({ name: computeProgramName(hook, isRecent), hook, instructions });
     } catch (error) {
       refusal ??= error;
     }
@@ -275,7 +278,7 @@ function loadSupportedVariant(hook: CgroupHook, maps: MapDescriptors): number {
 const NO_MAPS = Object.fromEntries(MAP_NAMES.map((name) => [name, 0])) as MapDescriptors;
 
 /** Derives the program name from a checksum of its instructions. */
-function nameOf(hook: CgroupHook, isRecent: boolean): string {
-  const instructions = socketProgram(hook, { maps: NO_MAPS, isRecent });
+function computeProgramName(hook: CgroupHook, isRecent: boolean): string {
+  const instructions = assembleSocketProgram(hook, { maps: NO_MAPS, isRecent });
   return `vip_${Bun.hash.crc32(instructions).toString(16).padStart(8, "0")}`;
 }

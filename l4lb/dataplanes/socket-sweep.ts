@@ -1,6 +1,6 @@
 import type { BpfMap } from "../../kernel/bpf/map.ts";
-import { indexSlots, MapDump, pairName } from "./socket-dump.ts";
-import { ADDRESS_BYTES, ENDPOINT_BYTES, numberValue, SERVICE_VALUE, SLOT_KEY, VERSION_BYTES } from "./socket-layout.ts";
+import { buildMemberKey, indexSlots, MapDump } from "./socket-dump.ts";
+import { ADDRESS_BYTES, ENDPOINT_BYTES, encodeU32, SERVICE_VALUE, SLOT_KEY, VERSION_BYTES } from "./socket-layout.ts";
 import type { SocketMaps } from "./socket-resources.ts";
 import { nextVersion, setNextVersion } from "./socket-version.ts";
 
@@ -20,74 +20,74 @@ export function sweep(maps: SocketMaps, brokenBefore: ReadonlySet<string>): Swee
   const services = new MapDump(maps.services);
   const slots = new MapDump(maps.slots);
   const members = new MapDump(maps.members);
-  const whole = completeServices(services, slots, members);
+  const complete = findCompleteServices(services, slots, members);
   const broken = new Set<string>();
   const isAbandoned = (service: string): boolean => {
-    if (whole.has(service)) return false;
+    if (complete.has(service)) return false;
     broken.add(service);
     return brokenBefore.has(service);
   };
-  const versions = new Set(services.names().map((_, place) => services.valueDigits(place, VERSION_BYTES)));
+  const versions = new Set(services.names().map((_, entryIndex) => services.valueDigits(entryIndex, VERSION_BYTES)));
   const isStray = (name: string): boolean => !versions.has(name.slice(0, 2 * VERSION_BYTES));
   const dropped = [
-    drop(maps.services, services, isAbandoned),
-    drop(maps.members, members, (pair) => {
+    deleteStaleEntries(maps.services, services, isAbandoned),
+    deleteStaleEntries(maps.members, members, (pair) => {
       const service = pair.slice(0, 2 * ENDPOINT_BYTES);
-      return isAbandoned(service) || whole.get(service)?.has(pair) === false;
+      return isAbandoned(service) || complete.get(service)?.has(pair) === false;
     }),
-    drop(maps.slots, slots, isStray),
-    drop(maps.tables, new MapDump(maps.tables), isStray),
+    deleteStaleEntries(maps.slots, slots, isStray),
+    deleteStaleEntries(maps.tables, new MapDump(maps.tables), isStray),
   ];
   const repaired = dropped.includes(true) ? ["leftovers in BPF maps"] : [];
-  if (countAddresses(maps)) repaired.push("BPF map addresses");
+  if (repairAddressCounts(maps)) repaired.push("BPF map addresses");
   if (advanceVersion(maps, services, slots)) repaired.push("next version in BPF map state");
   return { repaired, broken: new Set([...broken].filter((service) => !brokenBefore.has(service))) };
 }
 
 /** Returns the services that have all their backends, each with its `members` keys. */
-function completeServices(services: MapDump, slots: MapDump, members: MapDump): Map<string, ReadonlySet<string>> {
-  const places = indexSlots(slots);
-  const whole = new Map<string, ReadonlySet<string>>();
-  for (let place = 0; place < services.count; place++) {
-    const service = services.name(place);
-    const offset = place * SERVICE_VALUE.bytes;
-    const own = places.get(services.values.getBigUint64(offset + SERVICE_VALUE.version, true));
+function findCompleteServices(services: MapDump, slots: MapDump, members: MapDump): Map<string, ReadonlySet<string>> {
+  const slotIndexes = indexSlots(slots);
+  const complete = new Map<string, ReadonlySet<string>>();
+  for (let entryIndex = 0; entryIndex < services.count; entryIndex++) {
+    const service = services.name(entryIndex);
+    const offset = entryIndex * SERVICE_VALUE.bytes;
+    const serviceSlots = slotIndexes.get(services.values.getBigUint64(offset + SERVICE_VALUE.version, true));
     const pairs = new Set<string>();
-    for (const slot of own?.values() ?? []) pairs.add(pairName(service, slots, slot));
+    for (const slot of serviceSlots?.values() ?? []) pairs.add(buildMemberKey(service, slots, slot));
     if (pairs.size !== services.values.getUint32(offset + SERVICE_VALUE.backends, true)) continue;
-    if ([...pairs].every((pair) => members.place(pair) !== undefined)) whole.set(service, pairs);
+    if ([...pairs].every((pair) => members.place(pair) !== undefined)) complete.set(service, pairs);
   }
-  return whole;
+  return complete;
 }
 
 /** Corrects the service count of each address. Returns true if anything changed. */
-function countAddresses(maps: SocketMaps): boolean {
+function repairAddressCounts(maps: SocketMaps): boolean {
   const services = new MapDump(maps.services);
   const addresses = new MapDump(maps.addresses);
-  const due = new Map<string, number>();
-  for (let place = 0; place < services.count; place++) {
-    const address = services.name(place, ADDRESS_BYTES);
-    due.set(address, (due.get(address) ?? 0) + 1);
+  const expectedCounts = new Map<string, number>();
+  for (let entryIndex = 0; entryIndex < services.count; entryIndex++) {
+    const address = services.name(entryIndex, ADDRESS_BYTES);
+    expectedCounts.set(address, (expectedCounts.get(address) ?? 0) + 1);
   }
-  let wrong = drop(maps.addresses, addresses, (address) => !due.has(address));
-  for (const [address, number] of due) {
-    const place = addresses.place(address);
-    if (place !== undefined && addresses.values.getUint32(4 * place, true) === number) continue;
-    maps.addresses.set(Uint8Array.fromHex(address), numberValue(number));
-    wrong = true;
+  let hasChanged = deleteStaleEntries(maps.addresses, addresses, (address) => !expectedCounts.has(address));
+  for (const [address, number] of expectedCounts) {
+    const entryIndex = addresses.place(address);
+    if (entryIndex !== undefined && addresses.values.getUint32(4 * entryIndex, true) === number) continue;
+    maps.addresses.set(Uint8Array.fromHex(address), encodeU32(number));
+    hasChanged = true;
   }
-  return wrong;
+  return hasChanged;
 }
 
 /** Advances the version counter past all versions in use, in case `state` was lost. Returns true if it changed. */
 function advanceVersion({ state }: SocketMaps, services: MapDump, slots: MapDump): boolean {
   let minVersion = 0n;
-  for (let place = 0; place < services.count; place++) {
-    const version = services.values.getBigUint64(place * SERVICE_VALUE.bytes + SERVICE_VALUE.version, true);
+  for (let entryIndex = 0; entryIndex < services.count; entryIndex++) {
+    const version = services.values.getBigUint64(entryIndex * SERVICE_VALUE.bytes + SERVICE_VALUE.version, true);
     if (version >= minVersion) minVersion = version + 1n;
   }
-  for (let place = 0; place < slots.count; place++) {
-    const version = slots.keys.getBigUint64(place * SLOT_KEY.bytes + SLOT_KEY.version, true);
+  for (let entryIndex = 0; entryIndex < slots.count; entryIndex++) {
+    const version = slots.keys.getBigUint64(entryIndex * SLOT_KEY.bytes + SLOT_KEY.version, true);
     if (version >= minVersion) minVersion = version + 1n;
   }
   if (nextVersion(state) >= minVersion) return false;
@@ -96,7 +96,7 @@ function advanceVersion({ state }: SocketMaps, services: MapDump, slots: MapDump
 }
 
 /** Returns true if any entry was deleted. */
-function drop(map: BpfMap, dump: MapDump, isStale: (name: string) => boolean): boolean {
+function deleteStaleEntries(map: BpfMap, dump: MapDump, isStale: (name: string) => boolean): boolean {
   const stale = dump.names().filter(isStale);
   for (const name of stale) map.delete(Uint8Array.fromHex(name));
   return stale.length > 0;

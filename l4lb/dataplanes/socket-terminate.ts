@@ -3,7 +3,7 @@ import { netnsCookie, openAllNetns } from "../../kernel/netns-list.ts";
 import { type ConnectedSocket, SocketDiag } from "../../kernel/socket-diag.ts";
 import { hasErrno } from "../../lib/error.ts";
 import type { ServiceKey } from "../service.ts";
-import { type Connection, connectionsIn } from "./socket-connections.ts";
+import { type Connection, readConnections } from "./socket-connections.ts";
 import { ENDPOINT_BYTES } from "./socket-layout.ts";
 import type { SocketMaps } from "./socket-resources.ts";
 
@@ -19,7 +19,7 @@ export class ConnectionTerminator {
    * if two searches missed it (it is disconnected or inaccessible). Its BPF map entry stays until the socket closes,
    * because a deletion from user space could race with reuse of the entry.
    */
-  #settled = new Map<bigint, string>();
+  #handled = new Map<bigint, string>();
   #missed: ReadonlySet<bigint> = new Set();
 
   /** True if some sockets were not found and need a second search. */
@@ -31,47 +31,48 @@ export class ConnectionTerminator {
    * Terminates orphaned connections of the services whose hex key passes `isAffected`. Throws kernel errors. Without
    * CONFIG_INET_DIAG_DESTROY, connections stay open.
    */
-  end(maps: SocketMaps, concerns: (service: string) => boolean): void {
-    const orphaned = this.#findOrphaned(maps, concerns);
-    const found = new Set(orphaned.length > 0 ? endAll(orphaned) : []);
+  end(maps: SocketMaps, isAffected: (service: string) => boolean): void {
+    const orphaned = this.#findOrphaned(maps, isAffected);
+    const found = new Set(orphaned.length > 0 ? terminateInAllNamespaces(orphaned) : []);
     const missed = new Set<bigint>();
     for (const { cookie, pair } of orphaned) {
-      if (found.has(cookie) || this.#missed.has(cookie)) this.#settled.set(cookie, pair);
+      if (found.has(cookie) || this.#missed.has(cookie)) this.#handled.set(cookie, pair);
       else missed.add(cookie);
     }
     this.#missed = missed;
   }
 
   /** Returns the orphaned sockets that still need handling, and prunes outdated records of handled ones. */
-  #findOrphaned(maps: SocketMaps, concerns: (service: string) => boolean): OrphanedSocket[] {
-    const known = new Map<string, boolean>();
+  #findOrphaned(maps: SocketMaps, isAffected: (service: string) => boolean): OrphanedSocket[] {
+    const membershipCache = new Map<string, boolean>();
     const isMember = (pair: string): boolean => {
-      const is = known.get(pair) ?? maps.members.get(Uint8Array.fromHex(pair)) !== undefined;
-      known.set(pair, is);
-      return is;
+      const exists = membershipCache.get(pair) ?? maps.members.get(Uint8Array.fromHex(pair)) !== undefined;
+      membershipCache.set(pair, exists);
+      return exists;
     };
     const orphaned: OrphanedSocket[] = [];
-    const settled = new Map<bigint, string>();
-    for (const { cookie, pair, netns, backend } of connectionsIn(maps)) {
-      if (this.#settled.get(cookie) === pair) {
-        if (!isMember(pair)) settled.set(cookie, pair);
-      } else if (backend !== undefined && concerns(pair.slice(0, 2 * ENDPOINT_BYTES)) && !isMember(pair)) {
+    const handled = new Map<bigint, string>();
+    for (const { cookie, pair, netns, backend } of readConnections(maps)) {
+      if (this.#handled.get(cookie) === pair) {
+        if (!isMember(pair)) handled.set(cookie, pair);
+      } else if (backend !== undefined && isAffected(pair.slice(0, 2 * ENDPOINT_BYTES)) && !isMember(pair)) {
         orphaned.push({ cookie, pair, netns, backend });
       }
     }
-    this.#settled = settled;
+    this.#handled = handled;
     return orphaned;
   }
 }
 
 /** Terminates the sockets in all namespaces and returns the cookies of those found. */
-function endAll(sockets: readonly OrphanedSocket[]): bigint[] {
+function terminateInAllNamespaces(sockets: readonly OrphanedSocket[]): bigint[] {
   const found: bigint[] = [];
   for (const netns of openAllNetns()) {
     try {
       const cookie = netnsCookie(netns);
-      const here = cookie === undefined ? sockets : sockets.filter((socket) => socket.netns === cookie);
-      if (here.length > 0) found.push(...inNetns(netns, () => endHere(here)));
+      const namespaceSockets = cookie === undefined ? sockets : sockets.filter((socket) => socket.netns === cookie);
+      if (namespaceSockets.length > 0)
+        found.push(...inNetns(netns, () => terminateInCurrentNamespace(namespaceSockets)));
     } finally {
       netns.close();
     }
@@ -79,10 +80,10 @@ function endAll(sockets: readonly OrphanedSocket[]): bigint[] {
   return found;
 }
 
-function endHere(sockets: readonly OrphanedSocket[]): bigint[] {
+function terminateInCurrentNamespace(sockets: readonly OrphanedSocket[]): bigint[] {
   const diag = SocketDiag.open();
   try {
-    const found = connectedAmong(diag, sockets);
+    const found = findConnectedSockets(diag, sockets);
     diag.destroy(found);
     return found.map(({ cookie }) => cookie);
   } catch (error) {
@@ -93,7 +94,7 @@ function endHere(sockets: readonly OrphanedSocket[]): bigint[] {
   }
 }
 
-function connectedAmong(diag: SocketDiag, sockets: readonly OrphanedSocket[]): ConnectedSocket[] {
+function findConnectedSockets(diag: SocketDiag, sockets: readonly OrphanedSocket[]): ConnectedSocket[] {
   const cookies = new Set(sockets.map(({ cookie }) => cookie));
   return (["tcp", "udp"] as const).flatMap((protocol) => {
     const backends = sockets.map(({ backend }) => backend).filter((backend) => backend.protocol === protocol);

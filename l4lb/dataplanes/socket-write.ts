@@ -3,32 +3,32 @@ import { NetError } from "../../lib/error.ts";
 import type { Change } from "../dataplane.ts";
 import { type Backend, backendName, type Service, type ServiceKey, serviceName } from "../service.ts";
 import { checkService } from "./check-service.ts";
-import { maglevTable, slotsOf } from "./socket-choice.ts";
+import { buildAliasTable, buildMaglevTable } from "./socket-choice.ts";
 import type { LargeServices } from "./socket-large.ts";
 import {
   addressKey,
+  decodeService,
+  decodeSlot,
   hasTable,
   isMapped,
   type ServiceValue,
-  serviceAt,
   serviceKey,
-  slotAt,
   slotKey,
   writeAddress,
   writeService,
   writeSlot,
 } from "./socket-layout.ts";
 import {
-  atOffset,
-  endpointOf,
+  bindWriter,
+  endpointWriter,
+  type FieldWriter,
   MapWrites,
-  numberOf,
-  pairOf,
-  slotOf,
-  versionOf,
-  type WriteKey,
+  pairWriter,
+  slotKeyWriter,
+  u32Writer,
+  versionWriter,
 } from "./socket-map-writes.ts";
-import { totalOf } from "./socket-read.ts";
+import { readAffinityTotal } from "./socket-read.ts";
 import type { SocketMaps } from "./socket-resources.ts";
 import { reserveVersions } from "./socket-version.ts";
 
@@ -58,24 +58,24 @@ export function writeChanges(maps: SocketMaps, changes: readonly Change[], large
   const outcome = new Array<Error | undefined>(changes.length).fill(undefined);
   const orphaning: number[] = [];
   for (let start = 0; start < changes.length; ) {
-    const end = endOfRun(changes, start);
+    const end = findBatchEnd(changes, start);
     const steps: Step[] = [];
     for (const [offset, change] of changes.slice(start, end).entries()) {
       const index = start + offset;
       outcome[index] = validateChange(change);
       if (outcome[index] !== undefined) continue;
       const patched = large.patch(maps, change);
-      if (patched === undefined) steps.push(stepOf(maps, change, index));
+      if (patched === undefined) steps.push(prepareStep(maps, change, index));
       else if (patched.isBereft) orphaning.push(index);
     }
-    orphaning.push(...writeRun(maps, steps, outcome, large));
+    orphaning.push(...writeBatch(maps, steps, outcome, large));
     start = end;
   }
   return { outcome, orphaning };
 }
 
 /** Returns the end of the longest batch in which no service appears twice. */
-function endOfRun(changes: readonly Change[], start: number): number {
+function findBatchEnd(changes: readonly Change[], start: number): number {
   const seen = new Set<string>();
   for (let index = start; index < changes.length; index++) {
     const change = changes[index];
@@ -103,25 +103,25 @@ function validateChange(change: Change): NetError | undefined {
   return new NetError("invalid", { tried: `configure service ${serviceName(service)}`, said });
 }
 
-function stepOf(maps: SocketMaps, change: Change, index: number): Step {
+function prepareStep(maps: SocketMaps, change: Change, index: number): Step {
   const wanted = change.do === "put" ? change.service : undefined;
   const key = change.do === "put" ? change.service : change.key;
   const value = maps.services.get(serviceKey(key));
-  const present = value && serviceAt(new DataView(value.buffer), 0);
+  const present = value && decodeService(new DataView(value.buffer), 0);
   const before: Step["before"][number][] = [];
   for (let number = 0; number < (present?.backends ?? 0); number++) {
     const slot = maps.slots.get(slotKey(present?.version ?? 0n, number));
     if (slot === undefined) continue;
-    const { backend, total } = slotAt(new DataView(slot.buffer), 0);
+    const { backend, total } = decodeSlot(new DataView(slot.buffer), 0);
     // Connections assigned by affinity are counted in `members`.
-    const counted = present !== undefined && present.affinity > 0 ? totalOf(maps, key, backend) : 0n;
-    before.push({ ...backend, total: total + counted });
+    const affinityTotal = present !== undefined && present.affinity > 0 ? readAffinityTotal(maps, key, backend) : 0n;
+    before.push({ ...backend, total: total + affinityTotal });
   }
   return { index, key, exists: value !== undefined, present, before, wanted };
 }
 
 /** Returns the indexes of the changes that may have orphaned connections. */
-function writeRun(
+function writeBatch(
   maps: SocketMaps,
   steps: readonly Step[],
   outcome: (Error | undefined)[],
@@ -137,19 +137,20 @@ function writeRun(
   }
   writes.flush();
   for (const [{ index, key }, value] of values) {
-    if (outcome[index] === undefined) writes.set("services", index, endpointOf(key), atOffset(writeService, value));
+    if (outcome[index] === undefined)
+      writes.set("services", index, endpointWriter(key), bindWriter(writeService, value));
   }
   for (const { wanted, exists, key } of steps) {
-    if (wanted === undefined && exists) writes.delete("services", endpointOf(key));
+    if (wanted === undefined && exists) writes.delete("services", endpointWriter(key));
   }
   writes.flush();
-  countAddresses(maps, writes, steps, outcome);
+  updateAddressCounts(maps, writes, steps, outcome);
   const orphaning = steps.filter((step) => {
     const failed = outcome[step.index] !== undefined;
     const value = values.get(step);
     if (failed && value !== undefined) rollBack(writes, step, value);
     else if (step.wanted !== undefined && value !== undefined) large.written(step.wanted, value);
-    return !failed && deleteBefore(writes, step);
+    return !failed && deletePreviousVersion(writes, step);
   });
   writes.flush();
   return orphaning.map(({ index }) => index);
@@ -165,24 +166,24 @@ function writeBackends(
   { backends, scheduler, affinity }: Service,
   version: bigint,
 ): ServiceValue {
-  for (const backend of backends) writes.set("members", index, pairOf(key, backend), numberOf(backend.weight));
+  for (const backend of backends) writes.set("members", index, pairWriter(key, backend), u32Writer(backend.weight));
   const totals = new Map(before.map((backend) => [backendName(backend), backend.total]));
-  for (const [number, slot] of slotsOf(backends).entries()) {
+  for (const [number, slot] of buildAliasTable(backends).entries()) {
     const total = totals.get(backendName(slot.backend)) ?? 0n;
-    writes.set("slots", index, slotOf(version, number), atOffset(writeSlot, { ...slot, total }));
+    writes.set("slots", index, slotKeyWriter(version, number), bindWriter(writeSlot, { ...slot, total }));
   }
-  const chosen = backends.filter(({ weight }) => weight > 0);
-  if (hasTable({ scheduler, choices: chosen.length })) {
-    const table = maglevTable(chosen);
-    writes.set("tables", index, versionOf(version), (view, offset) => {
+  const active = backends.filter(({ weight }) => weight > 0);
+  if (hasTable({ scheduler, choices: active.length })) {
+    const table = buildMaglevTable(active);
+    writes.set("tables", index, versionWriter(version), (view, offset) => {
       for (const [entry, slot] of table.entries()) view.setUint16(offset + 2 * entry, slot, true);
     });
   }
-  return { version, choices: chosen.length, backends: backends.length, scheduler, affinity };
+  return { version, choices: active.length, backends: backends.length, scheduler, affinity };
 }
 
 /** Updates the per-address service counts for added and removed services. */
-function countAddresses(
+function updateAddressCounts(
   maps: SocketMaps,
   writes: MapWrites,
   steps: readonly Step[],
@@ -190,46 +191,46 @@ function countAddresses(
 ): void {
   const counts = new Map<string, { readonly ip: Ip; count: number; readonly index: number }>();
   for (const { index, key, exists, wanted } of steps) {
-    const more = Number(wanted !== undefined) - Number(exists);
-    if (more === 0 || outcome[index] !== undefined) continue;
+    const delta = Number(wanted !== undefined) - Number(exists);
+    if (delta === 0 || outcome[index] !== undefined) continue;
     const { ip } = key;
     const name = `${ip.family} ${ip.value}`;
-    const entry = counts.get(name) ?? { ip, count: countAt(maps.addresses.get(addressKey(ip))), index };
-    entry.count += more;
+    const entry = counts.get(name) ?? { ip, count: decodeCount(maps.addresses.get(addressKey(ip))), index };
+    entry.count += delta;
     counts.set(name, entry);
   }
   for (const { ip, count, index } of counts.values()) {
-    const address: WriteKey = (view, offset) => writeAddress(view, offset, ip);
-    if (count > 0) writes.set("addresses", index, address, numberOf(count));
+    const address: FieldWriter = (view, offset) => writeAddress(view, offset, ip);
+    if (count > 0) writes.set("addresses", index, address, u32Writer(count));
     else writes.delete("addresses", address);
   }
 }
 
-function countAt(value: Uint8Array | undefined): number {
+function decodeCount(value: Uint8Array | undefined): number {
   return value === undefined ? 0 : new DataView(value.buffer).getUint32(0, true);
 }
 
 /** Deletes the previous version. Returns true if a removed backend has ever had connections. */
-function deleteBefore(writes: MapWrites, { key, present, before, wanted }: Step): boolean {
+function deletePreviousVersion(writes: MapWrites, { key, present, before, wanted }: Step): boolean {
   if (present === undefined) return false;
   deleteVersion(writes, present);
-  const staying = new Set(wanted?.backends.map(backendName));
-  const gone = before.filter((backend) => !staying.has(backendName(backend)));
-  for (const backend of gone) writes.delete("members", pairOf(key, backend));
-  return gone.some(({ total }) => total > 0n);
+  const retained = new Set(wanted?.backends.map(backendName));
+  const removed = before.filter((backend) => !retained.has(backendName(backend)));
+  for (const backend of removed) writes.delete("members", pairWriter(key, backend));
+  return removed.some(({ total }) => total > 0n);
 }
 
 /** Rolls back a partly written change. */
 function rollBack(writes: MapWrites, { key, before, wanted }: Step, value: ServiceValue): void {
   deleteVersion(writes, value);
-  const staying = new Set(before.map(backendName));
+  const retained = new Set(before.map(backendName));
   for (const backend of wanted?.backends ?? []) {
-    if (!staying.has(backendName(backend))) writes.delete("members", pairOf(key, backend));
+    if (!retained.has(backendName(backend))) writes.delete("members", pairWriter(key, backend));
   }
 }
 
 function deleteVersion(writes: MapWrites, value: ServiceValue): void {
   const { version, backends } = value;
-  for (let number = 0; number < backends; number++) writes.delete("slots", slotOf(version, number));
-  if (hasTable(value)) writes.delete("tables", versionOf(version));
+  for (let number = 0; number < backends; number++) writes.delete("slots", slotKeyWriter(version, number));
+  if (hasTable(value)) writes.delete("tables", versionWriter(version));
 }

@@ -1,7 +1,7 @@
 import { NetError } from "../../lib/error.ts";
 import type { Change, Dataplane, PrepareResult, ServiceCounters } from "../dataplane.ts";
 import type { Service } from "../service.ts";
-import { fingerprint } from "./socket-fingerprint.ts";
+import { computeFingerprint } from "./socket-fingerprint.ts";
 import { LargeServices } from "./socket-large.ts";
 import { serviceKey } from "./socket-layout.ts";
 import { readCounters, readServices } from "./socket-read.ts";
@@ -14,53 +14,53 @@ import { writeChanges } from "./socket-write.ts";
  * Opens the eBPF data plane. Programs on socket system calls connect clients directly to a backend, so there is no
  * per-packet cost. Serves all processes in a cgroup, in any network namespace.
  */
-export function openSocketDataplane(places: SocketPaths): Dataplane {
-  return new SocketDataplane(new SocketResources(places));
+export function openSocketDataplane(paths: SocketPaths): Dataplane {
+  return new SocketDataplane(new SocketResources(paths));
 }
 
 class SocketDataplane implements Dataplane {
   readonly kind = "socket";
-  readonly #ender = new ConnectionTerminator();
+  readonly #terminator = new ConnectionTerminator();
   readonly #large = new LargeServices();
   #broken: ReadonlySet<string> = new Set();
   /** The map fingerprint at the last read. Cleared on every write. */
-  #read: bigint | undefined;
+  #lastFingerprint: bigint | undefined;
 
-  constructor(private readonly foundation: SocketResources) {}
+  constructor(private readonly resources: SocketResources) {}
 
   prepare(): PrepareResult {
-    const made = this.foundation.prepare();
-    const maps = this.foundation.maps();
+    const made = this.resources.prepare();
+    const maps = this.resources.maps();
     if (maps === undefined) return { made };
     const { repaired, broken } = sweep(maps, this.#broken);
     this.#broken = broken;
-    this.#ender.end(maps, (service) => !broken.has(service));
+    this.#terminator.end(maps, (service) => !broken.has(service));
     return { made: [...made, ...repaired] };
   }
 
   read(): Service[] {
-    const maps = this.foundation.maps();
+    const maps = this.resources.maps();
     if (maps === undefined) return [];
-    this.#read = fingerprint(maps);
+    this.#lastFingerprint = computeFingerprint(maps);
     return readServices(maps);
   }
 
   isQuiet(): boolean {
-    const maps = this.foundation.maps();
-    if (maps === undefined || this.#read === undefined) return false;
-    if (this.#broken.size > 0 || this.#ender.isLooking || !this.foundation.isIntact()) return false;
-    return fingerprint(maps) === this.#read;
+    const maps = this.resources.maps();
+    if (maps === undefined || this.#lastFingerprint === undefined) return false;
+    if (this.#broken.size > 0 || this.#terminator.isLooking || !this.resources.isIntact()) return false;
+    return computeFingerprint(maps) === this.#lastFingerprint;
   }
 
   apply(changes: readonly Change[]): (Error | undefined)[] {
-    const maps = this.foundation.maps();
-    if (maps === undefined) return changes.map(() => unprepared());
-    this.#read = undefined;
+    const maps = this.resources.maps();
+    if (maps === undefined) return changes.map(() => unpreparedError());
+    this.#lastFingerprint = undefined;
     const { outcome, orphaning } = writeChanges(maps, changes, this.#large);
     if (orphaning.length === 0) return outcome;
-    const concerned = new Set(orphaning.map((index) => keyOf(changes[index])));
+    const affected = new Set(orphaning.map((index) => keyOf(changes[index])));
     try {
-      this.#ender.end(maps, (service) => concerned.has(service));
+      this.#terminator.end(maps, (service) => affected.has(service));
     } catch (error) {
       if (!(error instanceof NetError)) throw error;
       for (const index of orphaning) outcome[index] ??= error;
@@ -69,21 +69,21 @@ class SocketDataplane implements Dataplane {
   }
 
   counters(): ServiceCounters[] {
-    const maps = this.foundation.maps();
+    const maps = this.resources.maps();
     return maps === undefined ? [] : readCounters(maps);
   }
 
   /** Existing connections survive, because they go directly to their backends. */
   remove(): void {
-    this.foundation.remove();
+    this.resources.remove();
   }
 
   close(): void {
-    this.foundation.close();
+    this.resources.close();
   }
 }
 
-function unprepared(): NetError {
+function unpreparedError(): NetError {
   return new NetError("unavailable", {
     tried: "change services of the socket data plane",
     said: "the BPF maps do not exist",

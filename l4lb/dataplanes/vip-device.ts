@@ -41,7 +41,7 @@ export function prepareVipDevice(kernel: Kernel): string[] {
 /** Removes the device if the agent created it and no virtual IP routes remain. Another data plane may still use it. */
 export function removeVipDevice(kernel: Kernel): void {
   removeRenamedDevices(kernel);
-  if (kernel.link(VIP_DEVICE)?.alias !== VIP_DEVICE_ALIAS || routesOf(kernel).length > 0) return;
+  if (kernel.link(VIP_DEVICE)?.alias !== VIP_DEVICE_ALIAS || listManagedRoutes(kernel).length > 0) return;
   if (kernel.routes({ table: LOCAL_TABLE, dev: VIP_DEVICE, local: true }).length > 0) return;
   kernel.apply([{ do: "link.delete", dev: VIP_DEVICE }]);
 }
@@ -53,20 +53,20 @@ function removeRenamedDevices(kernel: Kernel): void {
 
 /** Removes the virtual IP routes from the main table. */
 export function removeVipRoutes(kernel: Kernel): void {
-  kernel.apply(routesOf(kernel).map((route): Operation => ({ do: "route.delete", route })));
+  kernel.apply(listManagedRoutes(kernel).map((route): Operation => ({ do: "route.delete", route })));
 }
 
 /** Returns the addresses that have a virtual IP route. */
 export function readVipRoutes(kernel: Kernel): Ip[] {
-  return routesOf(kernel).map(({ dst }) => dst.ip);
+  return listManagedRoutes(kernel).map(({ dst }) => dst.ip);
 }
 
-function routesOf(kernel: Kernel): Route[] {
+function listManagedRoutes(kernel: Kernel): Route[] {
   const routes = kernel.routes({ table: MAIN_TABLE, dev: VIP_DEVICE });
-  return routes.filter(({ dst, protocol }) => protocol === VIP_ROUTE_PROTOCOL && isHost(dst));
+  return routes.filter(({ dst, protocol }) => protocol === VIP_ROUTE_PROTOCOL && isHostPrefix(dst));
 }
 
-function isHost({ ip, length }: Route["dst"]): boolean {
+function isHostPrefix({ ip, length }: Route["dst"]): boolean {
   return length === hostPrefix(ip).length;
 }
 
@@ -79,7 +79,7 @@ export function changeVipRoutes(
   verb: "add" | "delete",
   addresses: readonly Ip[],
 ): (Error | undefined)[] {
-  const outcome = kernel.attempt(addresses.map((ip) => operation(verb, ip)));
+  const outcome = kernel.attempt(addresses.map((ip) => buildRouteOperation(verb, ip)));
   return outcome.map((error, index) => {
     if (error === undefined) return undefined;
     if (verb === "delete" && ["ESRCH", "ENODEV"].some((errno) => hasErrno(error, errno))) return undefined;
@@ -94,7 +94,7 @@ export function changeVipRoutes(
   });
 }
 
-function operation(verb: "add" | "delete", ip: Ip): Operation {
+function buildRouteOperation(verb: "add" | "delete", ip: Ip): Operation {
   const route: Route = { dst: hostPrefix(ip), dev: VIP_DEVICE, protocol: VIP_ROUTE_PROTOCOL };
   return verb === "add" ? { do: "route.replace", route } : { do: "route.delete", route };
 }

@@ -11,12 +11,12 @@ const PROTOCOL = { tcp: 6, udp: 17 } as const;
 const MAX_FILTERED_QUERIES = 4;
 
 /** The backends (`backendName`) whose flows are kept, by service (`keyOfService`). */
-type Allowed = Map<string, ReadonlySet<string>>;
+type AllowedBackends = Map<string, ReadonlySet<string>>;
 
 /** Deletes all conntrack entries for removed services. */
 export function deleteFlows(conntrack: Conntrack, services: readonly ServiceKey[]): void {
   const isStale = staleFlowFilter(new Map(services.map((service) => [keyOfService(service), new Set()])));
-  for (const { family, only } of searchesFor(services)) conntrack.delete(family, isStale, only);
+  for (const { family, only } of planScans(services)) conntrack.delete(family, isStale, only);
 }
 
 /**
@@ -24,7 +24,7 @@ export function deleteFlows(conntrack: Conntrack, services: readonly ServiceKey[
  * next packet is then load balanced again: UDP moves to a current backend, and TCP gets a reset from the new backend.
  */
 export class FlowCleanup {
-  readonly #allowed: Allowed = new Map();
+  readonly #allowed: AllowedBackends = new Map();
   /** Services whose flows still need a scan. */
   readonly #pending = new Map<string, ServiceKey>();
   #isRunning = false;
@@ -48,7 +48,7 @@ export class FlowCleanup {
     if (this.#isRunning) return;
     this.#isRunning = true;
     try {
-      while (this.#pending.size > 0) await this.#forget(conntrack, new Map(this.#pending));
+      while (this.#pending.size > 0) await this.#deleteStaleFlows(conntrack, new Map(this.#pending));
       this.#problem = undefined;
     } catch (error) {
       this.#problem = error instanceof Error ? error : new Error(String(error));
@@ -57,8 +57,8 @@ export class FlowCleanup {
     }
   }
 
-  async #forget(conntrack: Conntrack, services: ReadonlyMap<string, ServiceKey>): Promise<void> {
-    for (const { family, only } of searchesFor([...services.values()])) {
+  async #deleteStaleFlows(conntrack: Conntrack, services: ReadonlyMap<string, ServiceKey>): Promise<void> {
+    for (const { family, only } of planScans([...services.values()])) {
       await conntrack.deleteAsync(family, staleFlowFilter(this.#allowed), only);
     }
     for (const [name, key] of services) {
@@ -69,23 +69,23 @@ export class FlowCleanup {
   }
 }
 
-function searchesFor(services: readonly ServiceKey[]): { readonly family: Family; readonly only?: FlowDestination }[] {
+function planScans(services: readonly ServiceKey[]): { readonly family: Family; readonly only?: FlowDestination }[] {
   return ([4, 6] as const).flatMap((family) => {
-    const own = services.filter(({ ip }) => ip.family === family);
-    return own.length > MAX_FILTERED_QUERIES
+    const familyServices = services.filter(({ ip }) => ip.family === family);
+    return familyServices.length > MAX_FILTERED_QUERIES
       ? [{ family }]
-      : own.map((service) => ({ family, only: destinationOf(service) }));
+      : familyServices.map((service) => ({ family, only: toFlowDestination(service) }));
   });
 }
 
-function staleFlowFilter(allowed: Allowed): (flow: Flow) => boolean {
+function staleFlowFilter(allowed: AllowedBackends): (flow: Flow) => boolean {
   return (flow) => {
     const backends = allowed.get(keyOfFlow(flow));
     return backends?.has(backendName({ ip: flow.replySource, port: flow.replySourcePort })) === false;
   };
 }
 
-function destinationOf({ protocol, ip, port }: ServiceKey): FlowDestination {
+function toFlowDestination({ protocol, ip, port }: ServiceKey): FlowDestination {
   return { protocol: PROTOCOL[protocol], destination: ip, destinationPort: port };
 }
 

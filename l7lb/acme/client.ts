@@ -3,7 +3,7 @@ import * as v from "valibot";
 import type { Clock } from "../../lib/clock.ts";
 import { NetError } from "../../lib/error.ts";
 import { validate, validateJson } from "../../lib/schema.ts";
-import { certificateRequest, newKey, pemOfKey } from "../tls/make.ts";
+import { createCertificateRequest, encodeKeyPem, newKey } from "../tls/make.ts";
 import {
   type Directory,
   directoryReply,
@@ -22,7 +22,7 @@ const MAX_BYTES = 1 << 20;
 /** Stale nonces are common. Each badNonce error supplies a fresh nonce for the retry. */
 const NONCE_TRIES = 5;
 const POLL_MS = 1000;
-const ORDER_LIMIT_MS = 180_000;
+const ORDER_TIMEOUT_MS = 180_000;
 const CHALLENGE = "http-01";
 
 export interface AcmeResponse {
@@ -59,19 +59,19 @@ export class AcmeError extends NetError {
   }
 }
 
-export interface Obtained {
+export interface ObtainedCertificate {
   /** PEM: certificate, chain and key. */
   readonly pem: string;
 }
 
 /** Publishes a challenge response. Resolves once every load balancer serves it. */
-export type Publish = (token: string, answer: string) => Promise<void>;
+export type PublishChallenge = (token: string, answer: string) => Promise<void>;
 
 type Json = Readonly<Record<string, unknown>>;
 
 /** Generates an account key in PEM format. */
 export function newAccountKey(): string {
-  return pemOfKey(newKey().privateKey);
+  return encodeKeyPem(newKey().privateKey);
 }
 
 export class AcmeClient {
@@ -91,26 +91,26 @@ export class AcmeClient {
   }
 
   /** Orders a certificate for a hostname. Rejects with an {@link AcmeError} if the server does not issue one. */
-  async obtain(name: string, publish: Publish): Promise<Obtained> {
+  async obtain(name: string, publish: PublishChallenge): Promise<ObtainedCertificate> {
     const { clock } = this.#options;
-    const until = clock.monotonic() + ORDER_LIMIT_MS;
+    const deadline = clock.monotonic() + ORDER_TIMEOUT_MS;
     const tried = `get a certificate for ${name}`;
     this.#account ??= await this.#register();
-    const endpoint = await this.#endpoint("newOrder");
-    const made = await this.#post(tried, endpoint, { identifiers: [{ type: "dns", value: name }] });
-    const order = locationOf(made, tried);
-    const { authorizations, finalize } = validateJson(newOrderReply, made.body, malformed);
+    const endpoint = await this.#resolveEndpoint("newOrder");
+    const orderResponse = await this.#post(tried, endpoint, { identifiers: [{ type: "dns", value: name }] });
+    const order = requireLocation(orderResponse, tried);
+    const { authorizations, finalize } = validateJson(newOrderReply, orderResponse.body, malformedReplyError);
     for (const authorization of authorizations) {
-      await this.#authorize(tried, authorization, publish, until);
+      await this.#authorize(tried, authorization, publish, deadline);
     }
-    await this.#pollUntil(tried, order, ["ready", "valid"], until);
+    await this.#pollUntil(tried, order, ["ready", "valid"], deadline);
     const pair = newKey();
-    const csr = certificateRequest([name], pair).toBase64({ alphabet: "base64url", omitPadding: true });
+    const csr = createCertificateRequest([name], pair).toBase64({ alphabet: "base64url", omitPadding: true });
     await this.#post(tried, finalize, { csr });
-    const ready = await this.#pollUntil(tried, order, ["valid"], until);
-    const { certificate } = validateJson(issuedOrderReply, ready.body, malformed);
+    const ready = await this.#pollUntil(tried, order, ["valid"], deadline);
+    const { certificate } = validateJson(issuedOrderReply, ready.body, malformedReplyError);
     const { body } = await this.#post(tried, certificate, undefined);
-    return { pem: `${body.trim()}\n${pemOfKey(pair.privateKey)}` };
+    return { pem: `${body.trim()}\n${encodeKeyPem(pair.privateKey)}` };
   }
 
   /** Returns the account URL. The server creates the account if the key is new. */
@@ -118,35 +118,35 @@ export class AcmeClient {
     const { email, directory } = this.#options;
     const contact = email === "" ? {} : { contact: [`mailto:${email}`] };
     const tried = `register an ACME account at ${directory}`;
-    const endpoint = await this.#endpoint("newAccount");
-    return locationOf(await this.#post(tried, endpoint, { termsOfServiceAgreed: true, ...contact }), tried);
+    const endpoint = await this.#resolveEndpoint("newAccount");
+    return requireLocation(await this.#post(tried, endpoint, { termsOfServiceAgreed: true, ...contact }), tried);
   }
 
-  async #authorize(tried: string, url: string, publish: Publish, until: number): Promise<void> {
+  async #authorize(tried: string, url: string, publish: PublishChallenge, deadline: number): Promise<void> {
     const { body } = await this.#post(tried, url, undefined);
-    const { status, challenges } = validateJson(statusReply, body, malformed);
+    const { status, challenges } = validateJson(statusReply, body, malformedReplyError);
     if (status === "valid") return;
     const challenge = challenges.find(({ type }) => type === CHALLENGE);
     if (challenge === undefined) throw new AcmeError(tried, "the ACME server offers no HTTP-01 challenge", undefined);
-    const { token, url: challengeUrl } = validate(httpChallenge, challenge, malformed);
-    const print = createHash("sha256").update(JSON.stringify(this.#jwk)).digest("base64url");
-    await publish(token, `${token}.${print}`);
+    const { token, url: challengeUrl } = validate(httpChallenge, challenge, malformedReplyError);
+    const thumbprint = createHash("sha256").update(JSON.stringify(this.#jwk)).digest("base64url");
+    await publish(token, `${token}.${thumbprint}`);
     await this.#post(tried, challengeUrl, {});
-    await this.#pollUntil(tried, url, ["valid"], until);
+    await this.#pollUntil(tried, url, ["valid"], deadline);
   }
 
   /** Polls an order or authorization until it reaches one of `states`. */
-  async #pollUntil(tried: string, url: string, states: readonly string[], limit: number): Promise<AcmeResponse> {
+  async #pollUntil(tried: string, url: string, states: readonly string[], deadline: number): Promise<AcmeResponse> {
     const { clock } = this.#options;
     for (;;) {
       const response = await this.#post(tried, url, undefined);
-      const { status: state, error, challenges } = validateJson(statusReply, response.body, malformed);
+      const { status: state, error, challenges } = validateJson(statusReply, response.body, malformedReplyError);
       if (states.includes(state)) return response;
       if (!["pending", "processing", "ready"].includes(state)) {
         const reason = describeProblem([error, ...challenges.map((challenge) => challenge.error)]);
         throw new AcmeError(tried, reason ?? `the server reports the status ${state}`, undefined);
       }
-      if (clock.monotonic() > limit)
+      if (clock.monotonic() > deadline)
         throw new AcmeError(tried, `the ACME order timed out with status ${state}`, undefined);
       const { promise, resolve } = Promise.withResolvers<void>();
       clock.schedule(Math.min(parseRetryAfter(response, clock) ?? POLL_MS, 10 * POLL_MS), resolve);
@@ -154,12 +154,12 @@ export class AcmeClient {
     }
   }
 
-  async #endpoint(name: keyof Directory): Promise<string> {
+  async #resolveEndpoint(name: keyof Directory): Promise<string> {
     const { directory, sendRequest } = this.#options;
     if (this.#endpoints === undefined) {
       const response = await sendRequest("GET", directory, "", MAX_BYTES);
       if (response.status !== 200) throw responseError(`read ${directory}`, response, this.#options.clock);
-      this.#endpoints = validateJson(directoryReply, response.body, malformed);
+      this.#endpoints = validateJson(directoryReply, response.body, malformedReplyError);
     }
     return this.#endpoints[name];
   }
@@ -167,12 +167,12 @@ export class AcmeClient {
   /** If `payload` is undefined, sends a POST-as-GET request. */
   async #post(tried: string, url: string, payload: object | undefined): Promise<AcmeResponse> {
     const { sendRequest, clock } = this.#options;
-    const content = payload === undefined ? "" : encoded(JSON.stringify(payload));
-    for (let left = NONCE_TRIES; ; left--) {
-      const nonce = this.#nonce ?? (await this.#newNonce());
+    const content = payload === undefined ? "" : encodeBase64Url(JSON.stringify(payload));
+    for (let retriesLeft = NONCE_TRIES; ; retriesLeft--) {
+      const nonce = this.#nonce ?? (await this.#fetchNonce());
       this.#nonce = undefined;
       const signer = this.#account === undefined ? { jwk: this.#jwk } : { kid: this.#account };
-      const head = encoded(JSON.stringify({ alg: "ES256", nonce, url, ...signer }));
+      const head = encodeBase64Url(JSON.stringify({ alg: "ES256", nonce, url, ...signer }));
       const signed = sign("sha256", Buffer.from(`${head}.${content}`), { key: this.#key, dsaEncoding: "ieee-p1363" });
       const message = { protected: head, payload: content, signature: signed.toString("base64url") };
       const response = await sendRequest("POST", url, JSON.stringify(message), MAX_BYTES);
@@ -180,14 +180,14 @@ export class AcmeClient {
       if (response.status < 300) return response;
       // The server may have lost its accounts. Register again on the next attempt.
       if (response.body.includes("urn:ietf:params:acme:error:accountDoesNotExist")) this.#account = undefined;
-      if (left === 0 || !response.body.includes("urn:ietf:params:acme:error:badNonce")) {
+      if (retriesLeft === 0 || !response.body.includes("urn:ietf:params:acme:error:badNonce")) {
         throw responseError(tried, response, clock);
       }
     }
   }
 
-  async #newNonce(): Promise<string> {
-    const endpoint = await this.#endpoint("newNonce");
+  async #fetchNonce(): Promise<string> {
+    const endpoint = await this.#resolveEndpoint("newNonce");
     const nonce = (await this.#options.sendRequest("HEAD", endpoint, "", 0)).headers.get("replay-nonce");
     if (nonce === null)
       throw new AcmeError(
@@ -199,15 +199,15 @@ export class AcmeClient {
   }
 }
 
-function encoded(text: string): string {
+function encodeBase64Url(text: string): string {
   return Buffer.from(text).toString("base64url");
 }
 
-function malformed(problem: string): AcmeError {
+function malformedReplyError(problem: string): AcmeError {
   return new AcmeError("read the ACME server's reply", `malformed ACME reply (${problem})`, undefined);
 }
 
-function locationOf({ headers }: AcmeResponse, tried: string): string {
+function requireLocation({ headers }: AcmeResponse, tried: string): string {
   const location = headers.get("location");
   if (location === null) throw new AcmeError(tried, "the ACME response has no Location header", undefined);
   return location;

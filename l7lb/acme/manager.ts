@@ -6,13 +6,13 @@ import { messageOf, NetError } from "../../lib/error.ts";
 import type { Log } from "../../lib/log.ts";
 import { type Loop, startLoop } from "../../lib/loop.ts";
 import { findIdentities } from "../tls/identities.ts";
-import { AcmeError, type Obtained, type Publish } from "./client.ts";
-import { backoffMs, nextStep, type PeerState } from "./plan.ts";
+import { AcmeError, type ObtainedCertificate, type PublishChallenge } from "./client.ts";
+import { backoffMs, type PeerState, planNextStep } from "./plan.ts";
 
 /** Time for a node's claim on an order to reach all load balancers. */
-const CLAIM_MS = 1000;
+const CLAIM_PROPAGATION_MS = 1000;
 /** Maximum wait for all load balancers to serve a challenge response. The order then continues regardless. */
-const SERVED_MS = 10_000;
+const CHALLENGE_TIMEOUT_MS = 10_000;
 const POLL_MS = 50;
 const MAX_GAP_MS = 60_000;
 
@@ -24,7 +24,7 @@ export interface AcmeManagerOptions {
   readonly view: Pick<FactView, "snapshot" | "subscribe">;
   readonly publisher: Pick<Publisher, "put" | "remove" | "flush">;
   /** Orders a certificate from the ACME server. */
-  readonly obtain: (name: string, publish: Publish) => Promise<Obtained>;
+  readonly obtain: (name: string, publish: PublishChallenge) => Promise<ObtainedCertificate>;
   /** Fetches a certificate and its key from another node, in PEM format. */
   readonly fetch: (node: string, name: string) => Promise<string>;
   /** Checks that the load balancer at `address` serves the challenge response. */
@@ -44,7 +44,7 @@ export class AcmeManager {
   readonly #options: AcmeManagerOptions;
   readonly #loop: Loop;
   readonly #unsubscribe: () => void;
-  readonly #own = new Map<string, CertificateBody>();
+  readonly #localStates = new Map<string, CertificateBody>();
   #isOrdering = false;
 
   constructor(options: AcmeManagerOptions) {
@@ -68,19 +68,20 @@ export class AcmeManager {
   /** Replaces the set of hostnames that need certificates. */
   setHostnames(names: ReadonlySet<string>): void {
     const { publisher } = this.#options;
-    for (const name of this.#own.keys()) {
+    for (const name of this.#localStates.keys()) {
       if (names.has(name)) continue;
-      this.#own.delete(name);
+      this.#localStates.delete(name);
       publisher.remove({ kind: "certificate", key: name });
     }
-    for (const name of names) if (!this.#own.has(name)) this.#publishState(this.#restoreState(name));
+    for (const name of names) if (!this.#localStates.has(name)) this.#publishState(this.#restoreState(name));
     publisher.flush();
     this.#loop.request();
   }
 
   /** Yields each hostname whose issuance or renewal failed, with the error. */
   *problems(): Generator<{ readonly name: string; readonly said: string }> {
-    for (const { name, refusal } of this.#own.values()) if (refusal !== undefined) yield { name, said: refusal.said };
+    for (const { name, refusal } of this.#localStates.values())
+      if (refusal !== undefined) yield { name, said: refusal.said };
   }
 
   async stop(): Promise<void> {
@@ -91,23 +92,23 @@ export class AcmeManager {
   /** Restores the certificate and backoff state from the agent's previous run. */
   #restoreState(name: string): CertificateBody {
     const { self, server, view, store } = this.#options;
-    const former = view.snapshot().certificates.get(`${self}/${name}`)?.body;
-    const has = summarizeCertificate(name, store.read(name));
-    const refusal = former?.server === server ? former.refusal : undefined;
-    return { name, server, ...(has && { has }), ...(refusal && { refusal }) };
+    const previous = view.snapshot().certificates.get(`${self}/${name}`)?.body;
+    const certificate = summarizeCertificate(name, store.read(name));
+    const refusal = previous?.server === server ? previous.refusal : undefined;
+    return { name, server, ...(certificate && { has: certificate }), ...(refusal && { refusal }) };
   }
 
   #publishState(body: CertificateBody): void {
     const { publisher } = this.#options;
-    this.#own.set(body.name, body);
+    this.#localStates.set(body.name, body);
     publisher.put({ kind: "certificate", key: body.name, body });
     publisher.flush();
   }
 
   async #reconcile(): Promise<void> {
     let failure: unknown;
-    for (const name of [...this.#own.keys()]) {
-      const step = this.#next(name);
+    for (const name of [...this.#localStates.keys()]) {
+      const step = this.#planNextStep(name);
       if (step.kind === "fetch") await this.#fetch(name, step.node, step.has).catch((error) => (failure = error));
       // Place one order at a time to limit load on the ACME server. Fetches from peers continue meanwhile.
       if (step.kind !== "ask" || this.#isOrdering) continue;
@@ -122,30 +123,30 @@ export class AcmeManager {
     if (failure !== undefined) throw failure;
   }
 
-  #next(name: string): ReturnType<typeof nextStep> {
+  #planNextStep(name: string): ReturnType<typeof planNextStep> {
     const { self, clock, view } = this.#options;
-    const own = this.#own.get(name);
-    return own === undefined
+    const localState = this.#localStates.get(name);
+    return localState === undefined
       ? { kind: "rest" }
-      : nextStep(self, own, peerStates(name, self, view.snapshot()), clock.now());
+      : planNextStep(self, localState, listPeerStates(name, self, view.snapshot()), clock.now());
   }
 
-  async #fetch(name: string, node: string, has: IssuedCertificate): Promise<void> {
+  async #fetch(name: string, node: string, certificate: IssuedCertificate): Promise<void> {
     const { log, fetch } = this.#options;
-    this.#store(name, await fetch(node, name), has.fingerprint);
+    this.#store(name, await fetch(node, name), certificate.fingerprint);
     log.info("certificate taken over", { name, node });
   }
 
   async #order(name: string): Promise<void> {
     const { clock, log, obtain } = this.#options;
-    const before = this.#own.get(name);
+    const before = this.#localStates.get(name);
     if (before === undefined) return;
     this.#publishState({ ...before, asking: clock.now() });
-    await this.#wait(CLAIM_MS);
-    if (this.#next(name).kind !== "ask") return this.#publishState(before);
+    await this.#wait(CLAIM_PROPAGATION_MS);
+    if (this.#planNextStep(name).kind !== "ask") return this.#publishState(before);
     log.info("certificate asked for", { name, server: before.server });
     try {
-      this.#store(name, (await obtain(name, (token, answer) => this.#publish(name, token, answer))).pem);
+      this.#store(name, (await obtain(name, (token, answer) => this.#publishChallenge(name, token, answer))).pem);
       log.info("certificate obtained", { name });
     } catch (error) {
       const times = this.#failureCount(name) + 1;
@@ -159,27 +160,30 @@ export class AcmeManager {
   /** All load balancers share one failure count. */
   #failureCount(name: string): number {
     const { self, view } = this.#options;
-    const states = peerStates(name, self, view.snapshot()).map(({ body }) => body);
-    return Math.max(0, ...[this.#own.get(name), ...states].map((body) => body?.refusal?.times ?? 0));
+    const states = listPeerStates(name, self, view.snapshot()).map(({ body }) => body);
+    return Math.max(0, ...[this.#localStates.get(name), ...states].map((body) => body?.refusal?.times ?? 0));
   }
 
   /** Publishes a challenge response and waits until every load balancer serves it. */
-  async #publish(name: string, token: string, answer: string): Promise<void> {
+  async #publishChallenge(name: string, token: string, answer: string): Promise<void> {
     const { self, view, clock, isServed } = this.#options;
-    const own = this.#own.get(name);
-    if (own === undefined)
+    const localState = this.#localStates.get(name);
+    if (localState === undefined)
       throw new NetError("unavailable", {
         tried: `get a certificate for ${name}`,
         said: "the hostname no longer needs a certificate",
       });
-    this.#publishState({ ...own, answers: [...(own.answers ?? []), answer] });
+    this.#publishState({ ...localState, answers: [...(localState.answers ?? []), answer] });
     const { nodes } = view.snapshot();
     const balancers = [
       self,
-      ...peerStates(name, self, view.snapshot()).flatMap((peer) => (peer.isAlive ? peer.node : [])),
+      ...listPeerStates(name, self, view.snapshot()).flatMap((peer) => (peer.isAlive ? peer.node : [])),
     ];
     let missing = balancers.flatMap((node) => nodes.get(node)?.fact.body.addresses[0] ?? []);
-    for (const limit = clock.monotonic() + SERVED_MS; missing.length > 0 && clock.monotonic() < limit; ) {
+    for (
+      const deadline = clock.monotonic() + CHALLENGE_TIMEOUT_MS;
+      missing.length > 0 && clock.monotonic() < deadline;
+    ) {
       const served = await Promise.all(missing.map((address) => isServed(address, name, token, answer)));
       missing = missing.filter((_, index) => served[index] !== true);
       if (missing.length > 0) await this.#wait(POLL_MS);
@@ -189,15 +193,15 @@ export class AcmeManager {
 
   #store(name: string, pem: string, fingerprint?: string): void {
     const { store, server } = this.#options;
-    const has = summarizeCertificate(name, pem);
-    if (has === undefined || (fingerprint !== undefined && has.fingerprint !== fingerprint)) {
+    const certificate = summarizeCertificate(name, pem);
+    if (certificate === undefined || (fingerprint !== undefined && certificate.fingerprint !== fingerprint)) {
       throw new NetError("invalid", {
         tried: `store the certificate for ${name}`,
         said: "the certificate is corrupt or is not the one requested",
       });
     }
     store.write(name, pem);
-    if (this.#own.has(name)) this.#publishState({ name, server, has });
+    if (this.#localStates.has(name)) this.#publishState({ name, server, has: certificate });
   }
 
   async #wait(ms: number): Promise<void> {
@@ -208,7 +212,7 @@ export class AcmeManager {
 }
 
 /** Returns the active ACME challenge responses, keyed by URL path. */
-export function challengesIn({ certificates, nodes }: Snapshot): Map<string, string> {
+export function collectChallenges({ certificates, nodes }: Snapshot): Map<string, string> {
   const answers = [...certificates.values()].flatMap(({ owner, body }) =>
     nodes.get(owner)?.liveness === "alive" ? (body.answers ?? []) : [],
   );
@@ -216,13 +220,13 @@ export function challengesIn({ certificates, nodes }: Snapshot): Map<string, str
 }
 
 /** Returns true if the delta may affect the challenge responses. */
-export function hasChallenges({ certificates: { added, changed, removed } }: ViewDelta): boolean {
+export function affectsChallenges({ certificates: { added, changed, removed } }: ViewDelta): boolean {
   const bodies = [...added.map(({ value }) => value), ...removed.map(({ value }) => value)];
   const both = changed.flatMap(({ before, after }) => [before, after]);
   return [...bodies, ...both].some(({ body }) => body.answers !== undefined);
 }
 
-function peerStates(name: string, self: string, { certificates, nodes }: Snapshot): PeerState[] {
+function listPeerStates(name: string, self: string, { certificates, nodes }: Snapshot): PeerState[] {
   return [...certificates.values()].flatMap(({ owner, body }) =>
     body.name === name && owner !== self
       ? [{ node: owner, isAlive: nodes.get(owner)?.liveness === "alive", body }]

@@ -18,26 +18,26 @@ export interface CompileOptions {
 }
 
 /** A compiled pool definition. Matchers select each backend's servers later. */
-export interface Compiled {
+export interface CompiledPool {
   readonly frontends: readonly Frontend[];
   readonly backends: readonly { readonly backend: Backend; readonly services: readonly Matcher[] }[];
 }
 
 /** Compiles a pool definition. Throws a ShapeError with the path of the invalid field. */
-export function compile({ haproxy }: PoolDocument, options: CompileOptions): Compiled {
+export function compile({ haproxy }: PoolDocument, options: CompileOptions): CompiledPool {
   const backends = haproxy.backends.map((backend, index) =>
-    within(`haproxy.backends[${index}]`, compileBackend, backend),
+    withFieldPath(`haproxy.backends[${index}]`, compileBackend, backend),
   );
   const names = new Set(backends.map(({ backend: { name } }) => name));
   if (names.size < backends.length) throw new ShapeError("haproxy.backends", "two backends have the same name");
   const frontends = haproxy.frontends.map((frontend, index) => {
     const at = `haproxy.frontends[${index}]`;
-    const made = within(at, (each) => compileFrontend(each, options), frontend);
-    const missing = [made.fallback, ...(made.rules ?? []).map(({ backend }) => backend)].find(
+    const compiled = withFieldPath(at, (each) => compileFrontend(each, options), frontend);
+    const missing = [compiled.fallback, ...(compiled.rules ?? []).map(({ backend }) => backend)].find(
       (name) => name !== undefined && !names.has(name),
     );
     if (missing !== undefined) throw new ShapeError(`${at}.linkBackend`, `backend ${missing} is not defined`);
-    return made;
+    return compiled;
   });
   const ports = new Set(frontends.map(({ address, port }) => `${address} ${port}`));
   if (ports.size < frontends.length) throw new ShapeError("haproxy.frontends", "two frontends use the same port");
@@ -45,9 +45,9 @@ export function compile({ haproxy }: PoolDocument, options: CompileOptions): Com
 }
 
 /** Prefixes validation errors with the field path `at`. */
-function within<T, R>(at: string, make: (part: T) => R, part: T): R {
+function withFieldPath<T, R>(at: string, compilePart: (part: T) => R, part: T): R {
   try {
-    return make(part);
+    return compilePart(part);
   } catch (error) {
     if (error instanceof values.BadValue) throw new ShapeError(at, `${error.message}; ${error.remedy}`);
     if (error instanceof ShapeError) throw new ShapeError(`${at}.${error.at}`, error.problem);
@@ -59,13 +59,13 @@ function compileFrontend(spec: FrontendDocument, options: CompileOptions): Front
   const { protocol, bindAddress = "0.0.0.0", redirectToHttps, linkBackend = {}, miscStrs = [] } = spec;
   rejectRawConfig("miscStrs", miscStrs);
   const isHttp = protocol === "HTTP" || protocol === "HTTPS";
-  const port = portOf(spec);
+  const port = resolveBindPort(spec);
   const ip = tryParseIp(bindAddress);
   if (ip === undefined) throw new ShapeError("bindAddress", `${JSON.stringify(bindAddress)} is not an IP address`);
   const address = bindAddress === "0.0.0.0" || bindAddress === "::" ? "" : formatIp(ip);
   const { defaultBackend, map = [] } = linkBackend;
   checkLinks(protocol, map);
-  const rules = map.map((link, index) => within(`linkBackend.map[${index}]`, ruleOf, link));
+  const rules = map.map((link, index) => withFieldPath(`linkBackend.map[${index}]`, compileRule, link));
   return {
     name: spec.name ?? `frontend_${bindAddress.replaceAll(":", "_")}_${port}`,
     address,
@@ -74,9 +74,9 @@ function compileFrontend(spec: FrontendDocument, options: CompileOptions): Front
     by: map.length > 0 ? "rules" : "fallback",
     ...(rules.length > 0 && { rules }),
     ...(defaultBackend !== undefined && { fallback: defaultBackend }),
-    ...((protocol === "HTTPS" || protocol === "TLS") && { tls: tlsOf(spec, options) }),
-    ...(redirectToHttps && { redirectUnless: (redirectToHttps.except ?? []).map(exceptionOf) }),
-    ...(spec.bindModifier && { bindOptions: values.bindOptions(spec.bindModifier) }),
+    ...((protocol === "HTTPS" || protocol === "TLS") && { tls: compileTls(spec, options) }),
+    ...(redirectToHttps && { redirectUnless: (redirectToHttps.except ?? []).map(compileRedirectException) }),
+    ...(spec.bindModifier && { bindOptions: values.parseBindOptions(spec.bindModifier) }),
   };
 }
 
@@ -89,7 +89,7 @@ function checkLinks(protocol: FrontendDocument["protocol"], map: readonly LinkDo
   }
 }
 
-function portOf({ bindPort = -1, protocol }: FrontendDocument): number {
+function resolveBindPort({ bindPort = -1, protocol }: FrontendDocument): number {
   if (bindPort > 0) return bindPort;
   if (bindPort < 0 && (protocol === "HTTP" || protocol === "HTTPS")) return DEFAULT_PORTS[protocol];
   throw new ShapeError("bindPort", "a fixed port is required, because clients must know where to connect");
@@ -99,7 +99,7 @@ function portOf({ bindPort = -1, protocol }: FrontendDocument): number {
  * `$SECRETS/shop.pem` and `$ENVFILE/…` refer to files in the certificate directory. `$AUTOCERT` selects the default
  * certificates.
  */
-function tlsOf({ certificates = [] }: FrontendDocument, { tls, certificate }: CompileOptions): FrontendTls {
+function compileTls({ certificates = [] }: FrontendDocument, { tls, certificate }: CompileOptions): FrontendTls {
   const files = certificates
     .filter((name) => name !== "$AUTOCERT")
     .map((path, index) => {
@@ -112,12 +112,12 @@ function tlsOf({ certificates = [] }: FrontendDocument, { tls, certificate }: Co
   return files.length === 0 ? tls : { certificates: files };
 }
 
-function exceptionOf({ host, pathBeg }: { readonly host?: string; readonly pathBeg?: string }): Condition {
+function compileRedirectException({ host, pathBeg }: { readonly host?: string; readonly pathBeg?: string }): Condition {
   return { ...(host && { host: host.toLowerCase() }), ...(pathBeg && { pathBegin: pathBeg }) };
 }
 
-function ruleOf({ backend, hostEq, hostReg, pathBeg, pathEnd, pathReg }: LinkDocument): Rule {
-  for (const [at, pattern] of Object.entries({ hostReg, pathReg })) if (pattern) patternOf(at, pattern);
+function compileRule({ backend, hostEq, hostReg, pathBeg, pathEnd, pathReg }: LinkDocument): Rule {
+  for (const [at, pattern] of Object.entries({ hostReg, pathReg })) if (pattern) compilePattern(at, pattern);
   return {
     backend,
     ...(hostEq && { host: hostEq.toLowerCase() }),
@@ -129,7 +129,7 @@ function ruleOf({ backend, hostEq, hostReg, pathBeg, pathEnd, pathReg }: LinkDoc
 }
 
 /** Throws a ShapeError if the regular expression is invalid. */
-export function patternOf(at: string, pattern: string): RegExp {
+export function compilePattern(at: string, pattern: string): RegExp {
   try {
     return new RegExp(pattern);
   } catch {
@@ -137,11 +137,11 @@ export function patternOf(at: string, pattern: string): RegExp {
   }
 }
 
-function compileBackend(spec: BackendDocument): Compiled["backends"][number] {
+function compileBackend(spec: BackendDocument): CompiledPool["backends"][number] {
   const { name, protocol, balance, miscStrs = [], rewriteHttp = {}, customCheck = {}, services = [] } = spec;
   rejectRawConfig("miscStrs", miscStrs);
   const isHttp = protocol === "HTTP" || protocol === "HTTPS";
-  const matchers = services.map((service, index) => within(`services[${index}]`, compileMatcher, service));
+  const matchers = services.map((service, index) => withFieldPath(`services[${index}]`, compileMatcher, service));
   const isChecked = services.some(({ endpoint }) => endpoint?.check?.enabled !== false);
   const path = /(\/\S*)/.exec(customCheck.httpchkMiscStr ?? "")?.[1];
   const check =
@@ -151,34 +151,39 @@ function compileBackend(spec: BackendDocument): Compiled["backends"][number] {
     backend: {
       name,
       mode: isHttp ? "http" : "tcp",
-      balance: balanceOf(balance),
+      balance: compileBalance(balance),
       servers: [],
       ...(isChecked && { check: { ...check, ...CHECK } }),
-      ...(isHttp && { http: httpOf(rewriteHttp) }),
+      ...(isHttp && { http: compileHttpOptions(rewriteHttp) }),
       ...(isHttp && rewriteHttp.sticky && rewriteHttp.sticky.enabled !== false && { sticky: COOKIE }),
       ...((protocol === "HTTPS" || protocol === "TLS") && { serverTls: {} }),
     },
   };
 }
 
-function balanceOf(text: string | undefined): Directive {
-  return text ? values.balance(text) : directive`roundrobin`;
+function compileBalance(text: string | undefined): Directive {
+  return text ? values.parseBalance(text) : directive`roundrobin`;
 }
 
 /** As in Edge-LB, omitted flags default to true. */
-function httpOf({ host, path: { fromPath, toPath } = {}, request = {}, response = {} }: RewriteDocument): HttpOptions {
+function compileHttpOptions({
+  host,
+  path: { fromPath, toPath } = {},
+  request = {},
+  response = {},
+}: RewriteDocument): HttpOptions {
   const rewrites = fromPath !== undefined && fromPath !== "" && request.rewritePath !== false;
-  const from = rewrites ? values.path(fromPath) : "";
-  const below = from.replace(/\/+$/, "");
+  const from = rewrites ? values.parsePath(fromPath) : "";
+  const locationPrefix = from.replace(/\/+$/, "");
   return {
     forwarded: {
       for: request.forwardfor !== false,
       port: request.xForwardedPort !== false,
       proto: request.xForwardedProtoHttpsIfTls !== false,
     },
-    ...(host && request.setHostHeader !== false && { host: values.hostName(host) }),
-    ...(rewrites && { rewrite: { from, to: toPath ? values.path(toPath) : "/" } }),
-    ...(rewrites && below !== "" && response.rewriteLocation !== false && { locationBelow: below }),
+    ...(host && request.setHostHeader !== false && { host: values.parseHostname(host) }),
+    ...(rewrites && { rewrite: { from, to: toPath ? values.parsePath(toPath) : "/" } }),
+    ...(rewrites && locationPrefix !== "" && response.rewriteLocation !== false && { locationBelow: locationPrefix }),
   };
 }
 

@@ -10,11 +10,11 @@ export interface DocumentDifference {
 }
 
 /** Accepts any certificate name, so that the comparison is the same on every node. */
-const ANYWHERE: CompileOptions = { tls: { list: "certificates" }, certificate: (name) => name };
+const NODE_INDEPENDENT_OPTIONS: CompileOptions = { tls: { list: "certificates" }, certificate: (name) => name };
 
 /** Compares two versions of a pool definition, either of which may be absent. Throws a ShapeError if one is invalid. */
 export function diffDocuments(before: PoolDocument | undefined, after: PoolDocument | undefined): DocumentDifference {
-  const [old, next] = [partsOf(before), partsOf(after)];
+  const [old, next] = [splitIntoParts(before), splitIntoParts(after)];
   return { live: listChanges(old.live, next.live), reload: listChanges(old.reload, next.reload) };
 }
 
@@ -24,15 +24,15 @@ type Parts = ReadonlyMap<string, unknown>;
 function listChanges(old: Parts, next: Parts): string[] {
   const names = [...new Set([...old.keys(), ...next.keys()])].sort();
   return names.flatMap((name) => {
-    const [was, is] = [old.get(name), next.get(name)];
-    if (Bun.deepEquals(was, is)) return [];
-    return [`${was === undefined ? "+" : is === undefined ? "-" : "~"} ${name}`];
+    const [oldPart, newPart] = [old.get(name), next.get(name)];
+    if (Bun.deepEquals(oldPart, newPart)) return [];
+    return [`${oldPart === undefined ? "+" : newPart === undefined ? "-" : "~"} ${name}`];
   });
 }
 
-function partsOf(document: PoolDocument | undefined): Record<keyof DocumentDifference, Parts> {
+function splitIntoParts(document: PoolDocument | undefined): Record<keyof DocumentDifference, Parts> {
   if (document === undefined) return { live: new Map(), reload: new Map() };
-  const { frontends, backends } = compile(document, ANYWHERE);
+  const { frontends, backends } = compile(document, NODE_INDEPENDENT_OPTIONS);
   return {
     live: new Map(document.haproxy.backends.map(({ name, services }) => [`services of ${name}`, services ?? []])),
     reload: new Map<string, unknown>([

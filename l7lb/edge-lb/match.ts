@@ -1,8 +1,8 @@
 import type { TaskFact } from "../../facts/fact.ts";
-import { atContainer, atNode } from "../../facts/reach.ts";
+import { reachViaContainer, reachViaNode } from "../../facts/reach.ts";
 import type { Task, TaskPort } from "../../facts/task.ts";
 import { ShapeError } from "../../lib/shape.ts";
-import { applicationOf, portsOf, selectEndpoint } from "../marathon-lb/application.ts";
+import { applicationOf, listTaskPorts, selectEndpoint } from "../marathon-lb/application.ts";
 import type { Server } from "../pool.ts";
 import type { EndpointDocument, ServiceDocument } from "./document.ts";
 
@@ -11,14 +11,14 @@ export interface Matcher {
   /** Set if the service is a static address or hostname instead of tasks. */
   readonly fixed?: { readonly address: string; readonly port: number; readonly weight: number };
   /** Returns one server per selected port, or none if the task does not match. */
-  readonly serversOf: (fact: TaskFact, isOwn: boolean) => Omit<Server, "weight">[];
+  readonly serversOf: (fact: TaskFact, isLocal: boolean) => Omit<Server, "weight">[];
   /** The weight of each server that is not draining. */
   readonly weight: number;
 }
 
 /** Throws a ShapeError with the path of the invalid field. */
 export function compileMatcher({ marathon, mesos, endpoint = {} }: ServiceDocument): Matcher {
-  const weight = weightOf(endpoint.miscStr);
+  const weight = parseWeight(endpoint.miscStr);
   if (endpoint.type === "ADDRESS") {
     const { address = "", port = -1 } = endpoint;
     if (!/^[\w.:-]{1,253}$/.test(address))
@@ -27,11 +27,11 @@ export function compileMatcher({ marathon, mesos, endpoint = {} }: ServiceDocume
     return { fixed: { address, port, weight }, serversOf: () => [], weight };
   }
   const tests = [
-    ...conditions("marathon", marathon ?? {}, {
+    ...compileSelector("marathon", marathon ?? {}, {
       serviceID: (task) => (isMarathon(task) ? applicationOf(task).id : undefined),
-      containerName: containerOf,
+      containerName: parseContainerName,
     }),
-    ...conditions("mesos", mesos ?? {}, {
+    ...compileSelector("mesos", mesos ?? {}, {
       frameworkName: ({ framework }) => framework.name,
       frameworkID: ({ framework }) => framework.id,
       taskName: ({ name }) => name,
@@ -41,25 +41,25 @@ export function compileMatcher({ marathon, mesos, endpoint = {} }: ServiceDocume
   if (tests.length === 0) throw new ShapeError("marathon", "a marathon or mesos task selector is required");
   return {
     weight,
-    serversOf(fact, isOwn) {
+    serversOf(fact, isLocal) {
       if (!tests.every((test) => test(fact.body))) return [];
-      return selectPorts(fact.body, endpoint).flatMap((port) => serverFor(fact, port, endpoint, isOwn) ?? []);
+      return selectPorts(fact.body, endpoint).flatMap((port) => buildServer(fact, port, endpoint, isLocal) ?? []);
     },
   };
 }
 
-type Read = (task: Task) => string | undefined;
+type FieldReader = (task: Task) => string | undefined;
 
 /** Builds an exact match for each field, and a regular expression match for its `Pattern` variant. */
-function conditions(
+function compileSelector(
   at: string,
   selector: Readonly<Partial<Record<string, string>>>,
-  readers: Readonly<Record<string, Read>>,
+  readers: Readonly<Record<string, FieldReader>>,
 ): ((task: Task) => boolean)[] {
   return Object.entries(readers).flatMap(([field, read]) => {
     const [exact, pattern] = [selector[field], selector[`${field}Pattern`]];
     const plain = field === "serviceID" && exact !== undefined ? `/${exact.replace(/^\/+/, "")}` : exact;
-    const expression = pattern ? regularExpression(`${at}.${field}Pattern`, pattern) : undefined;
+    const expression = pattern ? compilePattern(`${at}.${field}Pattern`, pattern) : undefined;
     return [
       ...(plain ? [(task: Task) => read(task) === plain] : []),
       ...(expression ? [(task: Task) => expression.test(read(task) ?? "")] : []),
@@ -67,7 +67,7 @@ function conditions(
   });
 }
 
-function regularExpression(at: string, pattern: string): RegExp {
+function compilePattern(at: string, pattern: string): RegExp {
   try {
     return new RegExp(pattern);
   } catch {
@@ -80,12 +80,12 @@ function isMarathon({ framework }: Task): boolean {
 }
 
 /** Extracts the container name from a pod task ID: `pod.instance-<uuid>.<container>`. */
-function containerOf({ id }: Task): string | undefined {
+function parseContainerName({ id }: Task): string | undefined {
   return /\.instance-[0-9a-f-]{36}\.([^.]+)$/.exec(id)?.[1];
 }
 
 function selectPorts(task: Task, { port = -1, portName, allPorts }: EndpointDocument): TaskPort[] {
-  const ports = portsOf(task).flatMap((each) => (each?.protocol === "tcp" ? [each] : []));
+  const ports = listTaskPorts(task).flatMap((each) => (each?.protocol === "tcp" ? [each] : []));
   if (allPorts === true) return ports;
   if (portName) return ports.filter(({ name }) => name === portName);
   if (port < 1) return ports.slice(0, 1);
@@ -93,19 +93,20 @@ function selectPorts(task: Task, { port = -1, portName, allPorts }: EndpointDocu
   return [known ?? { protocol: "tcp", host: port, container: port, vips: [] }];
 }
 
-function serverFor(fact: TaskFact, port: TaskPort, { type }: EndpointDocument, isOwn: boolean) {
+function buildServer(fact: TaskFact, port: TaskPort, { type }: EndpointDocument, isLocal: boolean) {
   const { body } = fact;
-  const reach = type === "AGENT_IP" ? atNode(body) : type === "CONTAINER_IP" ? atContainer(body) : undefined;
+  const reach =
+    type === "AGENT_IP" ? reachViaNode(body) : type === "CONTAINER_IP" ? reachViaContainer(body) : undefined;
   if (reach === undefined) {
-    const place = selectEndpoint(fact, port, isOwn);
-    return place && { ...place, task: body.id };
+    const endpoint = selectEndpoint(fact, port, isLocal);
+    return endpoint && { ...endpoint, task: body.id };
   }
   const [[ip], number] = [reach.addresses, reach.portOf(port)];
   return ip === undefined || number === undefined ? undefined : { ip, port: number, task: body.id };
 }
 
 /** Edge-LB accepts any HAProxy server option in `miscStr`. dcos-net supports only the most common option, `weight`. */
-function weightOf(text = ""): number {
+function parseWeight(text = ""): number {
   const [, digits] = /^\s*weight\s+(\d{1,3})\s*$/.exec(text) ?? [];
   if (text.trim() === "") return 1;
   if (digits !== undefined && Number(digits) <= 256) return Number(digits);

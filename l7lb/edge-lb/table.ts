@@ -1,9 +1,9 @@
-import { Drained } from "../../facts/drained.ts";
+import { DrainIndex } from "../../facts/drained.ts";
 import type { TaskFact } from "../../facts/fact.ts";
 import type { Snapshot, ViewDelta } from "../../facts/view.ts";
 import { formatIp, tryParseIp } from "../../lib/address.ts";
 import { type Backend, endpointOf, type Pool, type Server } from "../pool.ts";
-import { type Compiled, type CompileOptions, compile } from "./compile.ts";
+import { type CompiledPool, type CompileOptions, compile } from "./compile.ts";
 import type { PoolDocument } from "./document.ts";
 import type { Matcher } from "./match.ts";
 
@@ -26,9 +26,9 @@ interface Members {
 export class DocumentTable {
   readonly #options: DocumentTableOptions;
   readonly #document: PoolDocument;
-  readonly #drained = new Drained();
+  readonly #drained = new DrainIndex();
   readonly #facts = new Map<string, TaskFact>();
-  #compiled: Compiled;
+  #compiled: CompiledPool;
   #members = new Map<string, Members>();
 
   /** Throws a ShapeError with the path of the invalid field. */
@@ -92,19 +92,19 @@ export class DocumentTable {
     const { backend, services, tasks } = members;
     const all = [
       ...[...tasks].sort(([a], [b]) => (a < b ? -1 : 1)).flatMap(([, servers]) => servers),
-      ...this.#fixed(services),
+      ...this.#listStaticServers(services),
     ];
     // If an active and a draining server share an endpoint, the active one wins.
     const ordered = all.sort((a, b) => (a.weight > 0 ? 1 : 0) - (b.weight > 0 ? 1 : 0));
     return { ...backend, servers: [...new Map(ordered.map((server) => [endpointOf(server), server])).values()] };
   }
 
-  *#fixed(services: readonly Matcher[]): Generator<Server> {
+  *#listStaticServers(services: readonly Matcher[]): Generator<Server> {
     for (const { fixed } of services) {
       if (fixed === undefined) continue;
       const { address, port, weight } = fixed;
-      const own = tryParseIp(address);
-      const ip = own === undefined ? this.#options.addressOf(address) : formatIp(own);
+      const literalIp = tryParseIp(address);
+      const ip = literalIp === undefined ? this.#options.addressOf(address) : formatIp(literalIp);
       if (ip !== undefined) yield { ip, port, weight, task: address };
     }
   }
@@ -113,7 +113,7 @@ export class DocumentTable {
     if (fact === undefined) this.#facts.delete(key);
     else this.#facts.set(key, fact);
     for (const [name, { services, tasks }] of this.#members) {
-      const servers = fact === undefined ? [] : this.#serversOf(key, fact, services);
+      const servers = fact === undefined ? [] : this.#buildServers(key, fact, services);
       if (servers.length === 0 && !tasks.has(key)) continue;
       if (servers.length === 0) tasks.delete(key);
       else tasks.set(key, servers);
@@ -121,13 +121,13 @@ export class DocumentTable {
     }
   }
 
-  #serversOf(key: string, fact: TaskFact, services: readonly Matcher[]): Server[] {
+  #buildServers(key: string, fact: TaskFact, services: readonly Matcher[]): Server[] {
     const { state, health, agent } = fact.body;
     if (state !== "running" && state !== "killing") return [];
     const isDrained = state === "killing" || health === "unhealthy" || this.#drained.since(key, fact) !== undefined;
-    const isOwn = agent.addresses.some((address) => this.#options.addresses.includes(address));
+    const isLocal = agent.addresses.some((address) => this.#options.addresses.includes(address));
     return services.flatMap(({ serversOf, weight }) =>
-      serversOf(fact, isOwn).map((server) => ({
+      serversOf(fact, isLocal).map((server) => ({
         ...server,
         weight: isDrained ? 0 : weight,
         ...(health !== "healthy" && { mustProve: true }),

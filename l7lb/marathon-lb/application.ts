@@ -1,5 +1,5 @@
 import type { TaskFact } from "../../facts/fact.ts";
-import { atContainer, taskEndpoints } from "../../facts/reach.ts";
+import { reachViaContainer, taskEndpoints } from "../../facts/reach.ts";
 import type { DiscoveryPort, Task, TaskPort } from "../../facts/task.ts";
 import { formatIp } from "../../lib/address.ts";
 
@@ -51,7 +51,7 @@ export function applicationOf({ id, name, framework }: Task): Application {
  * Estimates a task's start as Unix time in microseconds. Uses the UUID timestamp in the task ID if there is one, or
  * else the time of the last status change.
  */
-export function startOf({ id, at = 0 }: Task): number {
+export function estimateStartTime({ id, at = 0 }: Task): number {
   const [, , uuid = "", version] = MARATHON_TASK.exec(id) ?? [];
   if (version !== "1") return at;
   const [low = "", middle = "", high = ""] = uuid.split("-");
@@ -63,27 +63,27 @@ export function startOf({ id, at = 0 }: Task): number {
  * Returns a task's ports in definition order. The index in a label such as `HAPROXY_0_PORT` refers to this order. A
  * port with two protocols counts once.
  */
-export function portsOf(task: Task): (TaskPort | undefined)[] {
+export function listTaskPorts(task: Task): (TaskPort | undefined)[] {
   const published = task.discovery?.ports ?? [];
   if (published.length === 0) return [...task.ports];
   const distinct = published.filter((port, index) => {
     const before = published[index - 1];
     return before === undefined || before.number !== port.number || before.name !== port.name;
   });
-  return distinct.map((port) => portFor(task, port));
+  return distinct.map((port) => findTaskPort(task, port));
 }
 
-function portFor({ ports, mode }: Task, { number, scope, protocol }: DiscoveryPort): TaskPort | undefined {
+function findTaskPort({ ports, mode }: Task, { number, scope, protocol }: DiscoveryPort): TaskPort | undefined {
   const atHost = mode !== "host" && scope === "host";
-  const same = ports.filter((port) => (atHost ? port.host : port.container) === number);
-  return same.find((port) => port.protocol === "tcp") ?? same.find((port) => port.protocol === protocol);
+  const matching = ports.filter((port) => (atHost ? port.host : port.container) === number);
+  return matching.find((port) => port.protocol === "tcp") ?? matching.find((port) => port.protocol === protocol);
 }
 
 /** Selects a single endpoint for a task port, so that a task with several addresses gets no extra traffic. */
-export function selectEndpoint({ body: task }: TaskFact, port: TaskPort, isOwn: boolean) {
-  const endpoints = taskEndpoints(task, port, isOwn);
+export function selectEndpoint({ body: task }: TaskFact, port: TaskPort, isLocal: boolean) {
+  const endpoints = taskEndpoints(task, port, isLocal);
   // Like marathon-lb, use the first address that the runtime reports.
-  const order = atContainer(task).addresses;
+  const order = reachViaContainer(task).addresses;
   const [first] = endpoints.sort((a, b) => order.indexOf(formatIp(a.ip)) - order.indexOf(formatIp(b.ip)));
   return first === undefined ? undefined : { ip: formatIp(first.ip), port: first.port };
 }

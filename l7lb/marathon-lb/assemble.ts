@@ -42,9 +42,9 @@ export function assemble(services: readonly Service[], shared: SharedPorts): Ass
   const frontends: Frontend[] = [];
   let fallback: Service | undefined;
   const holders = new Map<number, { readonly name: string; readonly address: string }[]>();
-  const own = [shared.http, shared.https, shared.application, ...shared.taken].filter((port) => port !== 0);
-  for (const port of own) holders.set(port, [{ name: "the load balancer itself", address: "" }]);
-  const refuse = (service: Service, holder: string): void => {
+  const reservedPorts = [shared.http, shared.https, shared.application, ...shared.taken].filter((port) => port !== 0);
+  for (const port of reservedPorts) holders.set(port, [{ name: "the load balancer itself", address: "" }]);
+  const reportPortConflict = (service: Service, holder: string): void => {
     const problem = `service port ${service.frontend?.port} is already used by ${holder}`;
     const remedy = `choose another port with the label HAPROXY_${service.index}_PORT`;
     conflicts.push({ service, label: "PORT", problem, remedy });
@@ -53,11 +53,11 @@ export function assemble(services: readonly Service[], shared: SharedPorts): Ass
     const { backend, frontend, application } = service;
     // Two ports of one application request the same service port.
     if (backends.has(backend.name)) {
-      refuse(service, application.id);
+      reportPortConflict(service, application.id);
       continue;
     }
     backends.set(backend.name, backend);
-    conflicts.push(...withoutAuthorities(service, shared));
+    conflicts.push(...checkClientCa(service, shared));
     routes.push(...service.routes);
     const id = application.id.toLowerCase();
     if (backend.mode === "http" && !applications.has(id)) applications.set(id, backend.name);
@@ -67,16 +67,16 @@ export function assemble(services: readonly Service[], shared: SharedPorts): Ass
       fallback = service;
       continue;
     }
-    const there = holders.get(frontend.port) ?? [];
-    const holder = there.find(
+    const portHolders = holders.get(frontend.port) ?? [];
+    const holder = portHolders.find(
       ({ address }) => address === "" || frontend.address === "" || address === frontend.address,
     );
     if (holder === undefined) {
       frontends.push(withClientVerification(frontend, backend, shared.tls));
-      holders.set(frontend.port, [...there, { name: application.id, address: frontend.address }]);
+      holders.set(frontend.port, [...portHolders, { name: application.id, address: frontend.address }]);
       continue;
     }
-    refuse(service, holder.name);
+    reportPortConflict(service, holder.name);
   }
   const common = {
     address: "",
@@ -97,7 +97,7 @@ export function assemble(services: readonly Service[], shared: SharedPorts): Ass
   return { pool: { frontends: all, backends, routes, applications }, backends, conflicts };
 }
 
-function withoutAuthorities(service: Service, { tls }: SharedPorts): Conflict[] {
+function checkClientCa(service: Service, { tls }: SharedPorts): Conflict[] {
   if (service.backend.http?.clientCertificate !== true || tls?.clientAuthorities !== undefined) return [];
   const problem = "rejects all clients because no client CA is configured";
   return [{ service, label: "CLIENT_CERTIFICATE", problem, remedy: "set l7_client_authorities to a CA file" }];

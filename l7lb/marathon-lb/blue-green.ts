@@ -33,7 +33,7 @@ export function mergeColors<T>(
     second.labels["HAPROXY_DEPLOYMENT_NEW_INSTANCES"] !== undefined && scaledAt(first) > scaledAt(second);
   const [old, next] = isReversed ? [second, first] : [first, second];
   const healthy = next.tasks.filter(isHealthy).length;
-  const spare = Math.max(0, healthy + instancesOf(old) - targetOf(next));
+  const spare = Math.max(0, healthy + countInstances(old) - readTargetInstances(next));
   const drained = old.tasks.slice(0, Math.min(old.tasks.length, healthy, spare));
   return { labels: old.labels, definition: old.definition, drained: new Set(drained) };
 }
@@ -46,12 +46,12 @@ function scaledAt({ definition }: DeploymentColor<unknown>): number {
   return definition?.scaledAt ?? 0;
 }
 
-function instancesOf({ definition, tasks }: DeploymentColor<unknown>): number {
+function countInstances({ definition, tasks }: DeploymentColor<unknown>): number {
   return definition?.instances ?? tasks.length;
 }
 
 /** Returns the final instance count of the deployment. */
-function targetOf({ labels }: DeploymentColor<unknown>): number {
+function readTargetInstances({ labels }: DeploymentColor<unknown>): number {
   const target = Number(labels["HAPROXY_DEPLOYMENT_TARGET_INSTANCES"] ?? 1);
   return labels["HAPROXY_DEPLOYMENT_NEW_INSTANCES"] === undefined || !Number.isInteger(target) ? 1 : target;
 }

@@ -13,7 +13,7 @@ export function readDefinition(app: unknown): { readonly id: string; readonly de
   return {
     id,
     definition: {
-      servicePorts: servicePortsOf(app),
+      servicePorts: readServicePorts(app),
       checks: asArray(fieldOf(app, "healthChecks")).map(readCheck),
       labels: asStringMap(fieldOf(app, "labels")),
       instances: asUnsigned(fieldOf(app, "instances")) ?? 0,
@@ -23,17 +23,17 @@ export function readDefinition(app: unknown): { readonly id: string; readonly de
 }
 
 /** With container networking, each port mapping has a `servicePort`. Otherwise the defined port is the service port. */
-function servicePortsOf(app: unknown): number[] {
+function readServicePorts(app: unknown): number[] {
   const container = fieldOf(app, "container");
   const docker = fieldOf(container, "docker");
   const mappings = [fieldOf(docker, "portMappings"), fieldOf(container, "portMappings")].map(asArray);
   const mapped = mappings.find((list) => list.length > 0) ?? [];
   if (!isHostMode(app, docker) && mapped.length > 0) {
-    return mapped.map((mapping) => portOf(fieldOf(mapping, "servicePort")) ?? 0);
+    return mapped.map((mapping) => asPort(fieldOf(mapping, "servicePort")) ?? 0);
   }
   const definitions = asArray(fieldOf(app, "portDefinitions"));
-  if (definitions.length > 0) return definitions.map((definition) => portOf(fieldOf(definition, "port")) ?? 0);
-  return asArray(fieldOf(app, "ports")).map((port) => portOf(port) ?? 0);
+  if (definitions.length > 0) return definitions.map((definition) => asPort(fieldOf(definition, "port")) ?? 0);
+  return asArray(fieldOf(app, "ports")).map((port) => asPort(port) ?? 0);
 }
 
 function isHostMode(app: unknown, docker: unknown): boolean {
@@ -44,7 +44,7 @@ function isHostMode(app: unknown, docker: unknown): boolean {
 }
 
 function readCheck(check: unknown): DefinedCheck {
-  const port = portOf(fieldOf(check, "port"));
+  const port = asPort(fieldOf(check, "port"));
   const index = asUnsigned(fieldOf(check, "portIndex"));
   const path = asString(fieldOf(check, "path"));
   return {
@@ -52,17 +52,17 @@ function readCheck(check: unknown): DefinedCheck {
     path: path !== undefined && /^\/[!-~]*$/.test(path) ? path : undefined,
     portIndex: index,
     port,
-    intervalSeconds: secondsOf(fieldOf(check, "intervalSeconds"), 60),
-    timeoutSeconds: secondsOf(fieldOf(check, "timeoutSeconds"), 20),
+    intervalSeconds: readSeconds(fieldOf(check, "intervalSeconds"), 60),
+    timeoutSeconds: readSeconds(fieldOf(check, "timeoutSeconds"), 20),
     maxConsecutiveFailures: Math.min(asUnsigned(fieldOf(check, "maxConsecutiveFailures")) ?? 3, 1000),
   };
 }
 
-function secondsOf(value: unknown, fallback: number): number {
+function readSeconds(value: unknown, fallback: number): number {
   return Math.min(Math.max(asUnsigned(value) ?? fallback, 1), 86_400);
 }
 
-function portOf(value: unknown): number | undefined {
+function asPort(value: unknown): number | undefined {
   const port = asUnsigned(value);
   return port !== undefined && port > 0 && port < 65_536 ? port : undefined;
 }

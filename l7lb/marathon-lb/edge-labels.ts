@@ -24,11 +24,11 @@ export function withEdgeLabels(
     (name) => /^edgelb\.([\w-]+)\.(?:frontend|backend)\./.exec(name)?.[1] ?? [],
   );
   const groups = names.length === 0 ? ["__default__"] : [...new Set(names)];
-  const made = groups.flatMap((group) => Object.entries(labelsOf(labels, group, ports, refuse)));
-  return { HAPROXY_GROUP: labels["edgelb.template"] ?? "default", ...Object.fromEntries(made), ...labels };
+  const translated = groups.flatMap((group) => Object.entries(translateGroup(labels, group, ports, refuse)));
+  return { HAPROXY_GROUP: labels["edgelb.template"] ?? "default", ...Object.fromEntries(translated), ...labels };
 }
 
-function labelsOf(
+function translateGroup(
   labels: Labels,
   group: string,
   ports: readonly (string | undefined)[],
@@ -42,15 +42,18 @@ function labelsOf(
     refuse({ label, problem: "does not match any task port", remedy: "use the name of a task port", closes: false });
     return {};
   }
-  const same = Object.entries(EQUIVALENT_LABELS).map(([field, label]) => [label, readField(field)] as const);
+  const equivalents = Object.entries(EQUIVALENT_LABELS).map(([field, label]) => [label, readField(field)] as const);
   const isTcp = /^(?:TCP|TLS)$/i.test(readField("frontend.protocol"));
-  const [unknown] = /\b(?:hostReg|pathEnd|pathReg)(?=:)/.exec(readField("frontend.rules")) ?? [];
-  if (unknown !== undefined) {
-    const [label, problem] = [`edgelb.${group}.frontend.rules`, `uses ${unknown}, which is not supported in labels`];
+  const [unsupported] = /\b(?:hostReg|pathEnd|pathReg)(?=:)/.exec(readField("frontend.rules")) ?? [];
+  if (unsupported !== undefined) {
+    const [label, problem] = [
+      `edgelb.${group}.frontend.rules`,
+      `uses ${unsupported}, which is not supported in labels`,
+    ];
     refuse({ label, problem, remedy: "use hostEq (*.example.com) and pathBeg, or a pool definition", closes: false });
     return {};
   }
-  const rules = isTcp ? { MODE: "tcp" } : rulesOf(readField("frontend.rules") || "pathBeg:/");
+  const rules = isTcp ? { MODE: "tcp" } : translateRules(readField("frontend.rules") || "pathBeg:/");
   if (rules === undefined) {
     const [label, problem] = [`edgelb.${group}.frontend.rules`, "uses different paths for different hostnames"];
     refuse({ label, problem, remedy: "use a separate label group for each hostname and path", closes: false });
@@ -58,7 +61,7 @@ function labelsOf(
   }
   const [from = "", to = ""] = readField("backend.rewriteHttp.path").split(":");
   const all = [
-    ...same,
+    ...equivalents,
     ...Object.entries(rules),
     ...Object.entries({ HTTP_BACKEND_PROXYPASS_PATH: from, HTTP_BACKEND_PROXYPASS_TO: to }),
   ];
@@ -70,7 +73,7 @@ function labelsOf(
 }
 
 /** Parses `hostEq:a.example|pathBeg:/a,hostEq:b.example|pathBeg:/a`. Returns undefined if paths differ by hostname. */
-function rulesOf(text: string): Labels | undefined {
+function translateRules(text: string): Labels | undefined {
   const rules = text.split(",").map((rule) => {
     const parts = rule.split("|").map((part) => [part.split(":")[0]?.trim(), part.slice(part.indexOf(":") + 1).trim()]);
     const { hostEq = "*", pathBeg = "/" } = Object.fromEntries(parts) as Partial<Record<string, string>>;

@@ -53,9 +53,9 @@ interface DefinitionCache {
 export class Marathon {
   readonly #options: MarathonOptions;
   readonly #loop: Loop;
-  readonly #ended = new AbortController();
-  #known: DefinitionCache;
-  #text = "";
+  readonly #stopController = new AbortController();
+  #cache: DefinitionCache;
+  #cacheJson = "";
   /** Selects the URL to use. Advances after each failure. */
   #urlIndex = 0;
   #problem: string | undefined;
@@ -65,7 +65,7 @@ export class Marathon {
   constructor(options: MarathonOptions) {
     this.#options = options;
     const saved = options.saved();
-    this.#known = saved === undefined ? { framework: "", definitions: new Map() } : parseCache(decodeUtf8(saved));
+    this.#cache = saved === undefined ? { framework: "", definitions: new Map() } : parseCache(decodeUtf8(saved));
     const { clock, random } = options;
     this.#loop = startLoop({
       run: () => this.#read(),
@@ -75,18 +75,18 @@ export class Marathon {
       maxGapMs: MAX_GAP_MS,
       firstRetryMs: FIRST_RETRY_MS,
       maxRetryMs: MAX_RETRY_MS,
-      onFailure: (error) => this.#failed(error),
+      onFailure: (error) => this.#handleFailure(error),
     });
     void this.#listen();
   }
 
   definitionOf({ framework, id }: Application): Definition | undefined {
-    return framework === this.#known.framework ? this.#known.definitions.get(id) : undefined;
+    return framework === this.#cache.framework ? this.#cache.definitions.get(id) : undefined;
   }
 
   /** True once definitions have been loaded from Marathon or from the cache. */
   get isKnown(): boolean {
-    return this.#known.framework !== "";
+    return this.#cache.framework !== "";
   }
 
   /** The last read error. If set, the definitions may be missing or stale. */
@@ -100,16 +100,16 @@ export class Marathon {
   }
 
   async stop(): Promise<void> {
-    this.#ended.abort();
+    this.#stopController.abort();
     this.#idleTimer?.();
     await this.#loop.stop();
   }
 
   async #read(): Promise<void> {
     const { clock, save, onChange, log } = this.#options;
-    const info = JSON.parse(await this.#body("/v2/info")) as unknown;
+    const info = JSON.parse(await this.#fetchText("/v2/info")) as unknown;
     const { onApps } = this.#options;
-    const apps = JSON.parse(await this.#body(onApps ? "/v2/apps?embed=apps.tasks" : "/v2/apps")) as unknown;
+    const apps = JSON.parse(await this.#fetchText(onApps ? "/v2/apps?embed=apps.tasks" : "/v2/apps")) as unknown;
     const framework = fieldOf(info, "name");
     const list = fieldOf(apps, "apps");
     if (!Array.isArray(list))
@@ -122,24 +122,24 @@ export class Marathon {
     this.#readAt = clock.now();
     if (this.#problem !== undefined) log.info("Marathon answers", { applications: definitions.length });
     this.#problem = undefined;
-    if (text !== this.#text) {
-      this.#text = text;
-      this.#known = parseCache(text);
+    if (text !== this.#cacheJson) {
+      this.#cacheJson = text;
+      this.#cache = parseCache(text);
       save(text);
       onChange();
     }
     await onApps?.(list);
   }
 
-  #failed(error: unknown): void {
+  #handleFailure(error: unknown): void {
     const problem = messageOf(error);
     if (problem !== this.#problem) this.#options.log.warn("Marathon's applications not read", { problem });
     this.#problem = problem;
     this.#urlIndex += 1;
   }
 
-  async #body(path: string): Promise<string> {
-    const signal = AbortSignal.any([this.#ended.signal, AbortSignal.timeout(REQUEST_TIMEOUT_MS)]);
+  async #fetchText(path: string): Promise<string> {
+    const signal = AbortSignal.any([this.#stopController.signal, AbortSignal.timeout(REQUEST_TIMEOUT_MS)]);
     const { body } = await this.#request(path, "application/json", signal);
     const parts: Uint8Array[] = [];
     let size = 0;
@@ -157,12 +157,12 @@ export class Marathon {
     const { urls, get } = this.#options;
     let url = `${(urls[this.#urlIndex % urls.length] ?? "").replace(/\/+$/, "")}${path}`;
     for (let count = 0; ; count++) {
-      const answer = await get(url, accept, signal);
-      const to = answer.status >= 300 && answer.status < 400 ? answer.header("location") : undefined;
-      if (answer.status === 200) return answer;
+      const response = await get(url, accept, signal);
+      const to = response.status >= 300 && response.status < 400 ? response.header("location") : undefined;
+      if (response.status === 200) return response;
       if (to === undefined || count === MAX_REDIRECTS) {
-        const remedy = answer.status === 401 ? "set mesos_token_file to a file with valid credentials" : undefined;
-        const said = `status ${answer.status}`;
+        const remedy = response.status === 401 ? "set mesos_token_file to a file with valid credentials" : undefined;
+        const said = `status ${response.status}`;
         throw new NetError("unavailable", { tried: `GET ${url}`, said, ...(remedy && { remedy }) });
       }
       url = new URL(to, url).href;
@@ -174,12 +174,12 @@ export class Marathon {
     const { clock, random, onApps } = this.#options;
     const events = onApps ? [...EVENTS, ...TASK_EVENTS] : EVENTS;
     const path = `/v2/events?plan-format=light&${events.map((event) => `event_type=${event}`).join("&")}`;
-    while (!this.#ended.signal.aborted) {
-      const silent = new AbortController();
-      const signal = AbortSignal.any([this.#ended.signal, silent.signal]);
+    while (!this.#stopController.signal.aborted) {
+      const idleController = new AbortController();
+      const signal = AbortSignal.any([this.#stopController.signal, idleController.signal]);
       const resetIdleTimer = (): void => {
         this.#idleTimer?.();
-        this.#idleTimer = clock.schedule(IDLE_TIMEOUT_MS, () => silent.abort());
+        this.#idleTimer = clock.schedule(IDLE_TIMEOUT_MS, () => idleController.abort());
       };
       try {
         resetIdleTimer();
@@ -195,7 +195,7 @@ export class Marathon {
       this.#idleTimer?.();
       const { promise, resolve } = Promise.withResolvers<void>();
       const cancel = clock.schedule(FIRST_RETRY_MS * (1 + 2 * random()), resolve);
-      this.#ended.signal.addEventListener("abort", () => resolve(), { once: true });
+      this.#stopController.signal.addEventListener("abort", () => resolve(), { once: true });
       await promise;
       cancel();
     }

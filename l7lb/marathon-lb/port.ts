@@ -56,78 +56,84 @@ const NEVER_EMPTY: ReadonlySet<string> = new Set(["ENABLED", "AUTH", "CLIENT_CER
 
 /** Parses the labels for port `index`. Invalid labels are reported to `refuse` and treated as absent. */
 export function readPort(labels: Labels, index: number, refuse: (problem: LabelProblem) => void): PortLabels {
-  const read = <T>(name: string, parse: (text: string) => T, fallback: T, closes = false, refused = fallback): T => {
+  const read = <T>(
+    name: string,
+    parse: (text: string) => T,
+    fallback: T,
+    closes = false,
+    valueIfInvalid = fallback,
+  ): T => {
     const label = `HAPROXY_${index}_${name}`;
     const text = Object.hasOwn(labels, label) ? labels[label] : undefined;
     if (text === undefined || (text.trim() === "" && !NEVER_EMPTY.has(name))) return fallback;
     if (text === UNREADABLE) {
       refuse({ label, problem: "is too long or is not plain text", remedy: "use a shorter, plain text value", closes });
-      return refused;
+      return valueIfInvalid;
     }
     try {
       return parse(text);
     } catch (error) {
       if (!(error instanceof values.BadValue)) throw error;
       refuse({ label, problem: error.message, remedy: error.remedy, closes });
-      return refused;
+      return valueIfInvalid;
     }
   };
-  const { paths, ignoreCase } = read("PATH", values.paths, { paths: [], ignoreCase: false }, true);
-  const weight = read("BACKEND_WEIGHT", (text) => values.wholeNumber(text, -1e9, 1e9), 0);
+  const { paths, ignoreCase } = read("PATH", values.parsePaths, { paths: [], ignoreCase: false }, true);
+  const weight = read("BACKEND_WEIGHT", (text) => values.parseInteger(text, -1e9, 1e9), 0);
   return {
     // Treat an invalid value as true. Otherwise strict mode would skip the port without reporting the error.
-    enabled: read<boolean | undefined>("ENABLED", values.flag, undefined, true, true),
-    groups: groupsOf(labels[`HAPROXY_${index}_GROUP`] ?? labels["HAPROXY_GROUP"] ?? ""),
-    port: read<number | undefined>("PORT", values.portNumber, undefined),
-    address: read("BIND_ADDR", bindAddress, "", true),
-    certificates: read("SSL_CERT", certificateNames, [], true),
-    bindOptions: read<Directive | undefined>("BIND_OPTIONS", values.bindOptions, undefined, true),
-    mode: read<Mode | undefined>("MODE", mode, undefined),
-    balance: read("BALANCE", values.balance, directive`roundrobin`),
-    hosts: read("VHOST", values.hostNames, []),
+    enabled: read<boolean | undefined>("ENABLED", values.parseFlag, undefined, true, true),
+    groups: parseGroups(labels[`HAPROXY_${index}_GROUP`] ?? labels["HAPROXY_GROUP"] ?? ""),
+    port: read<number | undefined>("PORT", values.parsePort, undefined),
+    address: read("BIND_ADDR", parseBindAddress, "", true),
+    certificates: read("SSL_CERT", parseCertificateNames, [], true),
+    bindOptions: read<Directive | undefined>("BIND_OPTIONS", values.parseBindOptions, undefined, true),
+    mode: read<Mode | undefined>("MODE", parseMode, undefined),
+    balance: read("BALANCE", values.parseBalance, directive`roundrobin`),
+    hosts: read("VHOST", values.parseHostnames, []),
     paths,
     ignoreCase,
     weight: weight === 0 && paths.length > 0 ? 1 : weight,
-    sticky: read("STICKY", values.flag, false),
-    redirectToHttps: read("REDIRECT_TO_HTTPS", values.flag, false),
-    hsts: read("USE_HSTS", values.flag, false),
-    http2: read("HTTP2", values.flag, false),
+    sticky: read("STICKY", values.parseFlag, false),
+    redirectToHttps: read("REDIRECT_TO_HTTPS", values.parseFlag, false),
+    hsts: read("USE_HSTS", values.parseFlag, false),
+    http2: read("HTTP2", values.parseFlag, false),
     rateLimit: read<number | undefined>(
       "RATE_LIMIT",
-      (text) => values.wholeNumber(text, 1, 1_000_000),
+      (text) => values.parseInteger(text, 1, 1_000_000),
       undefined,
       true,
     ),
-    compress: read("COMPRESS", values.flag, false),
-    clientCertificate: read("CLIENT_CERTIFICATE", values.flag, false, true),
-    auth: read<HttpOptions["auth"]>("AUTH", values.credentials, undefined, true),
-    allowed: read("BACKEND_NETWORK_ALLOWED_ACL", values.networks, [], true),
-    stripped: read<string | undefined>("HTTP_BACKEND_PROXYPASS_PATH", values.path, undefined),
-    strippedTo: read("HTTP_BACKEND_PROXYPASS_TO", values.path, "/"),
-    locationBelow: read<string | undefined>("HTTP_BACKEND_REVPROXY_PATH", values.path, undefined),
-    rootRedirect: read<string | undefined>("HTTP_BACKEND_REDIR", values.path, undefined),
+    compress: read("COMPRESS", values.parseFlag, false),
+    clientCertificate: read("CLIENT_CERTIFICATE", values.parseFlag, false, true),
+    auth: read<HttpOptions["auth"]>("AUTH", values.parseCredentials, undefined, true),
+    allowed: read("BACKEND_NETWORK_ALLOWED_ACL", values.parseNetworks, [], true),
+    stripped: read<string | undefined>("HTTP_BACKEND_PROXYPASS_PATH", values.parsePath, undefined),
+    strippedTo: read("HTTP_BACKEND_PROXYPASS_TO", values.parsePath, "/"),
+    locationBelow: read<string | undefined>("HTTP_BACKEND_REVPROXY_PATH", values.parsePath, undefined),
+    rootRedirect: read<string | undefined>("HTTP_BACKEND_REDIR", values.parsePath, undefined),
     checkIndex: read<number | undefined>(
       "BACKEND_HEALTHCHECK_PORT_INDEX",
-      (text) => values.wholeNumber(text, -100, 100),
+      (text) => values.parseInteger(text, -100, 100),
       undefined,
     ),
   };
 }
 
-export function groupsOf(text: string): string[] {
+export function parseGroups(text: string): string[] {
   return text
     .split(",")
     .map((group) => group.trim())
     .filter((group) => group !== "");
 }
 
-function mode(text: string): Mode {
+function parseMode(text: string): Mode {
   const trimmed = text.trim().toLowerCase();
   if (trimmed === "http" || trimmed === "tcp") return trimmed;
   throw new values.BadValue(`${values.quoteValue(text)} is not a valid mode`, "use http or tcp");
 }
 
-function bindAddress(text: string): string {
+function parseBindAddress(text: string): string {
   const trimmed = text.trim();
   if (trimmed === "*") return "";
   if (tryParseIp(trimmed) !== undefined) return trimmed;
@@ -138,7 +144,7 @@ function bindAddress(text: string): string {
 }
 
 /** Keeps only the base name of each path, so that labels cannot refer to files outside the certificate directory. */
-function certificateNames(text: string): string[] {
+function parseCertificateNames(text: string): string[] {
   const names = text.split(/[\s,]+/).filter((each) => each !== "" && each !== "crt");
   // Reject an empty list, so that a TLS port never falls back to plaintext.
   return (names.length === 0 ? [text] : names).map((each) => {

@@ -1,10 +1,10 @@
 import type { TaskFact } from "../../facts/fact.ts";
 import type { TaskPort } from "../../facts/task.ts";
 import type { Backend, Check, Frontend, HttpOptions, Mode, Route, Server } from "../pool.ts";
-import { type Application, type DefinedCheck, type Definition, portsOf, selectEndpoint } from "./application.ts";
+import { type Application, type DefinedCheck, type Definition, listTaskPorts, selectEndpoint } from "./application.ts";
 import { withEdgeLabels } from "./edge-labels.ts";
 import { type LabelProblem, type PortLabels, readPort } from "./port.ts";
-import { unreadTemplates, withTemplates } from "./templates.ts";
+import { findIgnoredTemplates, withTemplates } from "./templates.ts";
 
 /** The cookie that marathon-lb uses for sticky sessions. */
 const COOKIE = "mesosphere_server_id";
@@ -65,17 +65,17 @@ export interface Services {
  * Builds one service for each application port in the served groups. Invalid labels are reported and do not affect
  * other ports.
  */
-export function servicesOf(described: ApplicationState, options: ServiceOptions): Services {
-  const { definition, instances } = described;
+export function buildServices(appState: ApplicationState, options: ServiceOptions): Services {
+  const { definition, instances } = appState;
   const { templates = false } = options;
   const problems: LabelProblem[] = [];
   const refuse = (problem: LabelProblem) => void problems.push(problem);
   const [first] = instances;
-  const names = first === undefined ? [] : portsOf(first.fact.body).map((port) => port?.name);
-  const labels = withEdgeLabels(described.labels, names, refuse);
+  const names = first === undefined ? [] : listTaskPorts(first.fact.body).map((port) => port?.name);
+  const labels = withEdgeLabels(appState.labels, names, refuse);
   const count = Math.max(
     definition?.servicePorts.length ?? 0,
-    ...instances.map(({ fact }) => portsOf(fact.body).length),
+    ...instances.map(({ fact }) => listTaskPorts(fact.body).length),
   );
   const services: Service[] = [];
   for (let index = 0; index < count; index++) {
@@ -84,13 +84,13 @@ export function servicesOf(described: ApplicationState, options: ServiceOptions)
     if (!isServed(portLabels, options)) continue;
     problems.push(...own);
     if (own.some(({ closes }) => closes)) continue;
-    const service = serviceOf(described, index, portLabels, options, refuse);
+    const service = buildService(appState, index, portLabels, options, refuse);
     if (service === undefined) continue;
     services.push(templates ? { ...service, backend: withTemplates(service.backend, labels, index, refuse) } : service);
   }
   return {
     services,
-    problems: services.length === 0 ? problems : [...problems, ...unreadTemplates(labels, templates)],
+    problems: services.length === 0 ? problems : [...problems, ...findIgnoredTemplates(labels, templates)],
   };
 }
 
@@ -99,25 +99,26 @@ function isServed({ enabled, groups }: PortLabels, options: ServiceOptions): boo
   return options.groups.includes("*") || groups.some((group) => options.groups.includes(group));
 }
 
-function serviceOf(
-  described: ApplicationState,
+function buildService(
+  appState: ApplicationState,
   index: number,
   portLabels: PortLabels,
   options: ServiceOptions,
   refuse: (problem: LabelProblem) => void,
 ): Service | undefined {
-  const { application, definition, instances } = described;
+  const { application, definition, instances } = appState;
   const port = portLabels.port ?? (definition?.servicePorts[index] || undefined);
-  const checkIndex = portLabels.checkIndex === undefined ? index : wrapped(portLabels.checkIndex, definition, index);
-  const check = checkFor(definition?.checks ?? [], checkIndex);
-  const servers = serversOf(instances, index, checkIndex, check);
+  const checkIndex =
+    portLabels.checkIndex === undefined ? index : resolvePortIndex(portLabels.checkIndex, definition, index);
+  const check = findCheck(definition?.checks ?? [], checkIndex);
+  const servers = buildServers(instances, index, checkIndex, check);
   if (servers === undefined) return undefined;
-  const mode = portLabels.mode ?? impliedMode(portLabels, check, checkIndex !== index);
+  const mode = portLabels.mode ?? inferMode(portLabels, check, checkIndex !== index);
   // A TCP service without a service port is unreachable.
   if (mode === "tcp" && port === undefined) return undefined;
-  const unguarded = problemOfMode(mode, portLabels, index);
-  if (unguarded !== undefined) return void refuse(unguarded);
-  const name = nameOf(application, index, port);
+  const modeConflict = findModeConflict(mode, portLabels, index);
+  if (modeConflict !== undefined) return void refuse(modeConflict);
+  const name = formatBackendName(application, index, port);
   const certificates = portLabels.certificates.map((file) => [file, options.certificate(file)] as const);
   const missing = certificates.find(([, path]) => path === undefined)?.[0];
   if (missing !== undefined) {
@@ -138,8 +139,8 @@ function serviceOf(
     servers,
     ...(portLabels.sticky && mode === "http" && { sticky: COOKIE }),
     ...(portLabels.allowed.length > 0 && { allowed: portLabels.allowed }),
-    ...(check !== undefined && { check: checkOf(check, mode) }),
-    ...(mode === "http" && { http: httpOf(portLabels), ...(portLabels.http2 && { http2: true }) }),
+    ...(check !== undefined && { check: buildCheck(check, mode) }),
+    ...(mode === "http" && { http: buildHttpOptions(portLabels), ...(portLabels.http2 && { http2: true }) }),
   };
   const frontend: Frontend | undefined =
     port === undefined
@@ -154,19 +155,19 @@ function serviceOf(
           ...(paths.length > 0 && { tls: { certificates: paths } }),
           ...(portLabels.bindOptions !== undefined && { bindOptions: portLabels.bindOptions }),
         };
-  const routes = mode === "http" ? routesOf(portLabels, name) : [];
+  const routes = mode === "http" ? buildRoutes(portLabels, name) : [];
   return { application, index, backend, ...(frontend && { frontend }), routes };
 }
 
 /** Returns undefined if no task has a TCP port at this index. */
-function serversOf(
+function buildServers(
   instances: readonly Instance[],
   index: number,
   checkIndex: number,
   check: DefinedCheck | undefined,
 ): Server[] | undefined {
   const found = instances.flatMap(({ fact, isOwn, isDrained }) => {
-    const ports: readonly (TaskPort | undefined)[] = portsOf(fact.body);
+    const ports: readonly (TaskPort | undefined)[] = listTaskPorts(fact.body);
     const port = ports[index];
     const checked = check === undefined || checkIndex === index ? undefined : ports[checkIndex];
     return port?.protocol === "tcp" ? [{ fact, port, checked, isOwn, isDrained }] : [];
@@ -193,36 +194,37 @@ function serversOf(
 }
 
 /** Resolves a port index. Negative values count from the end, and out-of-range values fall back to `own`. */
-function wrapped(index: number, definition: Definition | undefined, own: number): number {
+function resolvePortIndex(index: number, definition: Definition | undefined, own: number): number {
   const count = definition?.servicePorts.length ?? 0;
   const found = index < 0 ? index + count : index;
   return found >= 0 && found < count ? found : own;
 }
 
-function checkFor(checks: readonly DefinedCheck[], index: number): DefinedCheck | undefined {
+function findCheck(checks: readonly DefinedCheck[], index: number): DefinedCheck | undefined {
   return checks.find(({ port, portIndex }) => port !== undefined || portIndex === index);
 }
 
 /** Returns the first access control label that requires HTTP mode, if any. */
-function guardOf({ auth, clientCertificate, rateLimit }: PortLabels): string | undefined {
+function findHttpAccessLabel({ auth, clientCertificate, rateLimit }: PortLabels): string | undefined {
   if (auth !== undefined) return "AUTH";
   if (clientCertificate) return "CLIENT_CERTIFICATE";
   return rateLimit === undefined ? undefined : "RATE_LIMIT";
 }
 
-function problemOfMode(mode: Mode, portLabels: PortLabels, index: number): LabelProblem | undefined {
-  const guard = guardOf(portLabels);
+function findModeConflict(mode: Mode, portLabels: PortLabels, index: number): LabelProblem | undefined {
+  const guard = findHttpAccessLabel(portLabels);
   if (mode === "http" || guard === undefined) return undefined;
   const problem = `requires HTTP, but HAPROXY_${index}_MODE is tcp`;
   return { label: `HAPROXY_${index}_${guard}`, problem, remedy: "remove one of the two labels", closes: true };
 }
 
-function impliedMode(portLabels: PortLabels, check: DefinedCheck | undefined, isOther: boolean): Mode {
-  if (portLabels.hosts.length > 0 || guardOf(portLabels) !== undefined || check?.protocol === "HTTP") return "http";
-  return isOther && check !== undefined && /HTTP/.test(check.protocol) ? "http" : "tcp";
+function inferMode(portLabels: PortLabels, check: DefinedCheck | undefined, checksOtherPort: boolean): Mode {
+  if (portLabels.hosts.length > 0 || findHttpAccessLabel(portLabels) !== undefined || check?.protocol === "HTTP")
+    return "http";
+  return checksOtherPort && check !== undefined && /HTTP/.test(check.protocol) ? "http" : "tcp";
 }
 
-function checkOf(check: DefinedCheck, mode: Mode): Check {
+function buildCheck(check: DefinedCheck, mode: Mode): Check {
   const { path, port, intervalSeconds, timeoutSeconds, maxConsecutiveFailures } = check;
   const isHttp = mode === "http" && !/TCP$/.test(check.protocol);
   return {
@@ -234,7 +236,7 @@ function checkOf(check: DefinedCheck, mode: Mode): Check {
   };
 }
 
-function httpOf(portLabels: PortLabels): HttpOptions {
+function buildHttpOptions(portLabels: PortLabels): HttpOptions {
   const {
     auth,
     clientCertificate,
@@ -265,7 +267,7 @@ function httpOf(portLabels: PortLabels): HttpOptions {
   };
 }
 
-function routesOf({ hosts, paths, ignoreCase, weight }: PortLabels, backend: string): Route[] {
+function buildRoutes({ hosts, paths, ignoreCase, weight }: PortLabels, backend: string): Route[] {
   return hosts.flatMap((host) =>
     (paths.length === 0 ? ["/"] : paths).map((path) => ({ host, path, ignoreCase, weight, backend })),
   );
@@ -275,7 +277,7 @@ function routesOf({ hosts, paths, ignoreCase, weight }: PortLabels, backend: str
  * Uses marathon-lb's backend names, such as `shop_web_10101`, so that statistics stay familiar. Other frameworks and
  * ports without a service port use formats that cannot collide with these names.
  */
-function nameOf({ framework, id }: Application, index: number, port: number | undefined): string {
+function formatBackendName({ framework, id }: Application, index: number, port: number | undefined): string {
   const isMarathon = framework === "marathon" && /^[\w./-]*$/.test(id);
   const path = isMarathon ? id.slice(1).replaceAll("/", "_") : `${escapeName(framework)}:${escapeName(id.slice(1))}`;
   return port === undefined ? `${path}.${index}` : `${path}_${port}`;
@@ -283,5 +285,5 @@ function nameOf({ framework, id }: Application, index: number, port: number | un
 
 /** Escapes the characters that HAProxy does not allow in names, keeping different names distinct. */
 function escapeName(text: string): string {
-  return text.replace(/[^\w.-]/gu, (sign) => `:${sign.codePointAt(0)?.toString(16)}:`).slice(0, 200);
+  return text.replace(/[^\w.-]/gu, (character) => `:${character.codePointAt(0)?.toString(16)}:`).slice(0, 200);
 }

@@ -1,12 +1,12 @@
-import { Drained } from "../../facts/drained.ts";
+import { DrainIndex } from "../../facts/drained.ts";
 import type { TaskFact } from "../../facts/fact.ts";
 import type { Snapshot, ViewDelta } from "../../facts/view.ts";
 import type { Backend } from "../pool.ts";
-import { type Application, applicationOf, type Definition, startOf } from "./application.ts";
+import { type Application, applicationOf, type Definition, estimateStartTime } from "./application.ts";
 import { type Assembled, assemble, type SharedPorts } from "./assemble.ts";
 import { mergeColors } from "./blue-green.ts";
 import { type LabelProblem, UNREADABLE } from "./port.ts";
-import { type Instance, type Service, type ServiceOptions, type Services, servicesOf } from "./service.ts";
+import { buildServices, type Instance, type Service, type ServiceOptions, type Services } from "./service.ts";
 
 export interface LabelTableOptions extends ServiceOptions {
   /** This node's addresses in canonical form. */
@@ -39,10 +39,10 @@ interface Unit extends Services {
 /** Maintains the services defined by task labels. A task update takes time proportional to its application's size. */
 export class LabelTable {
   readonly #options: LabelTableOptions;
-  readonly #drained = new Drained();
+  readonly #drained = new DrainIndex();
   readonly #units = new Map<string, Unit>();
   /** Maps task keys to unit names. */
-  readonly #unitOf = new Map<string, string>();
+  readonly #unitByTask = new Map<string, string>();
   #assembled: Assembled | undefined;
 
   constructor(options: LabelTableOptions) {
@@ -54,8 +54,8 @@ export class LabelTable {
     const none = { changed: [], removed: [] };
     const added = <T>(map: Iterable<readonly [string, T]>) => [...map].map(([key, value]) => ({ key, value }));
     this.#drained.change({ ...none, added: added(drains) }, { ...none, added: added(nodes) });
-    for (const [key, fact] of lostTasks) this.#enter(key, fact, true);
-    for (const [key, fact] of tasks) this.#enter(key, fact, false);
+    for (const [key, fact] of lostTasks) this.#addTask(key, fact, true);
+    for (const [key, fact] of tasks) this.#addTask(key, fact, false);
     this.#rebuild(this.#units.keys());
   }
 
@@ -63,12 +63,12 @@ export class LabelTable {
     const touched = new Set<string>();
     const touch = (unit: string | undefined): void => void (unit !== undefined && touched.add(unit));
     for (const [changes, lost] of [[lostTasks, true] as const, [tasks, false] as const]) {
-      for (const { key } of changes.removed) touch(this.#leave(key, lost));
+      for (const { key } of changes.removed) touch(this.#removeTask(key, lost));
       for (const { key, after } of changes.changed) {
-        touch(this.#leave(key, lost));
-        touch(this.#enter(key, after, lost));
+        touch(this.#removeTask(key, lost));
+        touch(this.#addTask(key, after, lost));
       }
-      for (const { key, value } of changes.added) touch(this.#enter(key, value, lost));
+      for (const { key, value } of changes.added) touch(this.#addTask(key, value, lost));
     }
     if (this.#drained.change(drains, nodes)) for (const unit of this.#units.keys()) touched.add(unit);
     return this.#rebuild(touched);
@@ -81,7 +81,7 @@ export class LabelTable {
   }
 
   assembled(): Assembled {
-    this.#assembled ??= assemble(this.#inOrder(), this.#options.shared());
+    this.#assembled ??= assemble(this.#listSortedServices(), this.#options.shared());
     return this.#assembled;
   }
 
@@ -91,7 +91,7 @@ export class LabelTable {
   readonly #backends = new Map<string, Backend>();
 
   services(): readonly Service[] {
-    return this.#inOrder();
+    return this.#listSortedServices();
   }
 
   *problems(): Generator<TableProblem> {
@@ -106,14 +106,14 @@ export class LabelTable {
     }
   }
 
-  #inOrder(): Service[] {
+  #listSortedServices(): Service[] {
     const key = ({ application }: Service): string => `${application.id} ${application.framework}`;
     return [...this.#units.values()]
       .flatMap(({ services }) => services)
       .sort((a, b) => (key(a) === key(b) ? a.index - b.index : key(a) < key(b) ? -1 : 1));
   }
 
-  #enter(key: string, fact: TaskFact, lost: boolean): string | undefined {
+  #addTask(key: string, fact: TaskFact, lost: boolean): string | undefined {
     const { l7, state } = fact.body;
     // Unlabeled tasks are served only if the load balancer serves all groups.
     if (l7 === undefined && !this.#options.groups.includes("*")) return undefined;
@@ -122,16 +122,16 @@ export class LabelTable {
     const unit = this.#units.get(name) ?? { tasks: new Map(), lost: new Map(), services: [], problems: [] };
     (lost ? unit.lost : unit.tasks).set(key, fact);
     this.#units.set(name, unit);
-    this.#unitOf.set(`${lost} ${key}`, name);
+    this.#unitByTask.set(`${lost} ${key}`, name);
     return name;
   }
 
-  #leave(key: string, lost: boolean): string | undefined {
-    const name = this.#unitOf.get(`${lost} ${key}`);
+  #removeTask(key: string, lost: boolean): string | undefined {
+    const name = this.#unitByTask.get(`${lost} ${key}`);
     const unit = name === undefined ? undefined : this.#units.get(name);
     if (unit === undefined) return undefined;
     (lost ? unit.lost : unit.tasks).delete(key);
-    this.#unitOf.delete(`${lost} ${key}`);
+    this.#unitByTask.delete(`${lost} ${key}`);
     return name;
   }
 
@@ -141,8 +141,8 @@ export class LabelTable {
     for (const name of [...names]) {
       const unit = this.#units.get(name);
       if (unit === undefined) continue;
-      const after = this.#describe(unit);
-      if (!Bun.deepEquals(shapeOf(unit), shapeOf(after))) pool = true;
+      const after = this.#buildUnitServices(unit);
+      if (!Bun.deepEquals(stripServers(unit), stripServers(after))) pool = true;
       for (const { backend } of unit.services) this.#backends.delete(backend.name);
       // If two backends share a name, the first wins, as in `assemble`.
       for (const { backend } of after.services.toReversed()) {
@@ -158,23 +158,23 @@ export class LabelTable {
     return { backends, pool };
   }
 
-  #describe({ tasks, lost }: Unit): Services {
+  #buildUnitServices({ tasks, lost }: Unit): Services {
     // If every task is on an unreachable node, keep using the last known tasks.
     const facts = [...(tasks.size > 0 ? tasks : lost)].sort(([a], [b]) => (a < b ? -1 : 1));
     const [first] = facts;
     if (first === undefined) return { services: [], problems: [] };
     const { addresses, definitionOf } = this.#options;
     const byApplication = Map.groupBy(facts, ([, fact]) => applicationOf(fact.body).id);
-    const colours = [...byApplication.values()].map((members) => {
-      const own = members.map(([, fact]) => fact);
-      const [application] = own.map(({ body }) => applicationOf(body));
+    const colors = [...byApplication.values()].map((members) => {
+      const appTasks = members.map(([, fact]) => fact);
+      const [application] = appTasks.map(({ body }) => applicationOf(body));
       const definition = application && definitionOf(application);
-      return { labels: definition?.labels ?? newestLabels(own), definition, tasks: own };
+      return { labels: definition?.labels ?? selectNewestLabels(appTasks), definition, tasks: appTasks };
     });
-    const [colour, ...others] = colours;
-    if (colour === undefined) return { services: [], problems: [] };
+    const [color, ...others] = colors;
+    if (color === undefined) return { services: [], problems: [] };
     const merged = mergeColors(
-      [colour, ...others],
+      [color, ...others],
       ({ body }) => body.state === "running" && body.health !== "unhealthy",
     );
     const instances = facts.map(([key, fact]): Instance => {
@@ -184,17 +184,20 @@ export class LabelTable {
       return { fact, isOwn, isDrained: isDrained || merged.drained.has(fact) };
     });
     const { labels, definition } = merged;
-    return servicesOf({ application: balancedAs(first[1]), labels, definition, instances }, this.#options);
+    return buildServices(
+      { application: resolveBalancedApplication(first[1]), labels, definition, instances },
+      this.#options,
+    );
   }
 }
 
 function unitName(fact: TaskFact): string {
-  const { framework, id } = balancedAs(fact);
+  const { framework, id } = resolveBalancedApplication(fact);
   return `${framework} ${id}`;
 }
 
 /** Returns the task's deployment group if it has one, or else its application. */
-function balancedAs({ body }: TaskFact): Application {
+function resolveBalancedApplication({ body }: TaskFact): Application {
   const application = applicationOf(body);
   const group = body.l7?.values["HAPROXY_DEPLOYMENT_GROUP"]?.trim();
   return group ? { ...application, id: `/${group.replace(/^\//, "")}` } : application;
@@ -204,21 +207,21 @@ function balancedAs({ body }: TaskFact): Application {
  * Returns the most recently deployed label set. During a deployment, old and new tasks have different labels. Each set
  * is dated by its oldest task, because a task's timestamp may only reflect its last health change.
  */
-function newestLabels(facts: readonly TaskFact[]): Readonly<Record<string, string>> {
-  const kinds = new Map<string, { readonly labels: Readonly<Record<string, string>>; since: number }>();
-  const starting = facts.filter(({ body }) => body.state === "running");
-  for (const { body } of starting.length > 0 ? starting : facts) {
+function selectNewestLabels(facts: readonly TaskFact[]): Readonly<Record<string, string>> {
+  const labelSets = new Map<string, { readonly labels: Readonly<Record<string, string>>; since: number }>();
+  const running = facts.filter(({ body }) => body.state === "running");
+  for (const { body } of running.length > 0 ? running : facts) {
     const { values = {}, omitted = [] } = body.l7 ?? {};
     const labels = { ...values, ...Object.fromEntries(omitted.map((name) => [name, UNREADABLE])) };
     const text = JSON.stringify(labels);
-    const since = Math.min(kinds.get(text)?.since ?? Number.POSITIVE_INFINITY, startOf(body));
-    kinds.set(text, { labels, since });
+    const since = Math.min(labelSets.get(text)?.since ?? Number.POSITIVE_INFINITY, estimateStartTime(body));
+    labelSets.set(text, { labels, since });
   }
-  const [newest] = [...kinds.values()].sort((a, b) => b.since - a.since);
+  const [newest] = [...labelSets.values()].sort((a, b) => b.since - a.since);
   return newest?.labels ?? {};
 }
 
 /** Strips the servers, so that a comparison detects only structural changes. */
-function shapeOf({ services, problems }: Services): unknown {
+function stripServers({ services, problems }: Services): unknown {
   return [problems, services.map(({ backend: { servers: _, ...backend }, ...service }) => ({ ...service, backend }))];
 }

@@ -1,4 +1,4 @@
-import { type Directive, trusted } from "../directive.ts";
+import { type Directive, trustRawLine } from "../directive.ts";
 import type { Backend } from "../pool.ts";
 import type { LabelProblem, Labels } from "./port.ts";
 import { BadValue, quoteValue } from "./values.ts";
@@ -52,7 +52,7 @@ export function withTemplates(
     try {
       result = {
         ...withoutGeneratedHeaders(result, name),
-        extra: [...(result.extra ?? []), ...linesOf(name, text, backend)],
+        extra: [...(result.extra ?? []), ...compileTemplate(name, text, backend)],
       };
     } catch (error) {
       if (!(error instanceof BadValue)) throw error;
@@ -68,7 +68,7 @@ function withoutGeneratedHeaders(backend: Backend, name: string): Backend {
   return { ...backend, http: { ...backend.http, forwarded: { for: false, port: false, proto: false } } };
 }
 
-function linesOf(name: string, text: string, backend: Backend): Directive[] {
+function compileTemplate(name: string, text: string, backend: Backend): Directive[] {
   // Marathon returns real line breaks, while facts encode them as `\n`.
   const lines = text.replaceAll("\t", " ").split(/\r?\n|\\n/);
   if (lines.some((line) => /\p{Cc}/u.test(line)))
@@ -76,18 +76,18 @@ function linesOf(name: string, text: string, backend: Backend): Directive[] {
   return lines
     .map((line) => line.trim())
     .filter((line) => !/^(?:|#.*|backend \{backend\}|mode \{mode\})$/.test(line))
-    .map((line) => expandPlaceholders(name.startsWith("SERVER_") ? forAllServers(line) : line, backend))
+    .map((line) => expandPlaceholders(name.startsWith("SERVER_") ? toDefaultServerLine(line) : line, backend))
     .map((line) => {
       const [keyword = ""] = line.split(" ");
       if (!KEYWORDS.has(keyword))
         throw new BadValue(`uses the unsupported keyword ${quoteValue(keyword)}`, "remove that line");
       // Slots have no static cookie values, so cookies must be dynamic.
-      return trusted(keyword === "cookie" ? `${line} dynamic` : line);
+      return trustRawLine(keyword === "cookie" ? `${line} dynamic` : line);
     });
 }
 
 /** Converts a server line to `default-server`. Keeps its options and drops the name, address and ID. */
-function forAllServers(line: string): string {
+function toDefaultServerLine(line: string): string {
   return `default-server ${line.replace(/^server +\S+ +\S+?\{port\}| id \{serverId\}/g, "").trim()}`;
 }
 
@@ -116,12 +116,12 @@ function expandPlaceholders(line: string, { name, mode, balance, check }: Backen
 }
 
 /** Reports ignored template labels. Only backend templates are supported, and only if `allowed` is true. */
-export function unreadTemplates(labels: Labels, allowed: boolean): LabelProblem[] {
+export function findIgnoredTemplates(labels: Labels, allowed: boolean): LabelProblem[] {
   return Object.keys(labels).flatMap((label) => {
-    const isOfBackend = Object.hasOwn(BACKEND_TEMPLATES, label.replace(/^HAPROXY_\d+_BACKEND_/, ""));
-    if (!TEMPLATE.test(label) || (allowed && isOfBackend)) return [];
+    const isBackendTemplate = Object.hasOwn(BACKEND_TEMPLATES, label.replace(/^HAPROXY_\d+_BACKEND_/, ""));
+    if (!TEMPLATE.test(label) || (allowed && isBackendTemplate)) return [];
     const problem = "contains raw HAProxy configuration, which is not allowed in this label";
-    const other = isOfBackend ? "enable the l7_templates setting" : "use a pool definition";
+    const other = isBackendTemplate ? "enable the l7_templates setting" : "use a pool definition";
     return [{ label, problem, remedy: `use the standard labels, or ${other}`, closes: false }];
   });
 }

@@ -1,5 +1,5 @@
 import { formatPrefix, tryParseIp, tryParsePrefix } from "../../lib/address.ts";
-import { type Directive, directive, joined, word } from "../directive.ts";
+import { type Directive, directive, joinDirectives, word } from "../directive.ts";
 import type { HttpOptions } from "../pool.ts";
 
 // Parsers for marathon-lb label values. Each returns the parsed value or throws a BadValue.
@@ -16,13 +16,13 @@ export class BadValue extends Error {
 }
 
 /** Parses a boolean. Rejects unrecognized values, which marathon-lb treats as false. */
-export function flag(text: string): boolean {
+export function parseFlag(text: string): boolean {
   if (/^(?:true|t|yes|y)$/i.test(text)) return true;
   if (/^(?:false|f|no|n|off|0)$/i.test(text)) return false;
   throw new BadValue(`${quoteValue(text)} is not a boolean`, "use true or false");
 }
 
-export function wholeNumber(text: string, min: number, max: number): number {
+export function parseInteger(text: string, min: number, max: number): number {
   const number = /^[+-]?\d{1,9}$/.test(text.trim()) ? Number(text) : Number.NaN;
   if (number >= min && number <= max) return number;
   throw new BadValue(
@@ -31,8 +31,8 @@ export function wholeNumber(text: string, min: number, max: number): number {
   );
 }
 
-export function portNumber(text: string): number {
-  return wholeNumber(text, 1, 65_535);
+export function parsePort(text: string): number {
+  return parseInteger(text, 1, 65_535);
 }
 
 const HOST = /^(?:\*|(?:\*\.)?[a-z0-9_](?:[a-z0-9_-]{0,62})(?:\.[a-z0-9_][a-z0-9_-]{0,62})*)$/;
@@ -41,12 +41,12 @@ const HOST = /^(?:\*|(?:\*\.)?[a-z0-9_](?:[a-z0-9_-]{0,62})(?:\.[a-z0-9_][a-z0-9
  * Parses hostnames separated by commas or spaces. `*.example.com` matches all subdomains, and `*` matches any name. A
  * port suffix is ignored, because the frontend determines the port.
  */
-export function hostNames(text: string): string[] {
+export function parseHostnames(text: string): string[] {
   const names = text.split(/[\s,]+/).filter((name) => name !== "");
-  return [...new Set(names.map(hostName))];
+  return [...new Set(names.map(parseHostname))];
 }
 
-export function hostName(text: string): string {
+export function parseHostname(text: string): string {
   const plain = text.toLowerCase().replace(/:\d+$/, "").replace(/\.$/, "");
   const ascii = /^[\x20-\x7e]*$/.test(plain) ? plain : (URL.parse(`http://${plain}`)?.hostname ?? plain);
   if (ascii.length <= 253 && HOST.test(ascii)) return ascii;
@@ -60,7 +60,7 @@ export function hostName(text: string): string {
 const PATH = /^\/[!$-~]*$/;
 
 /** Parses a path prefix in the encoded form that browsers send. */
-export function path(text: string): string {
+export function parsePath(text: string): string {
   const trimmed = text.trim();
   if (trimmed.length <= 512 && PATH.test(trimmed) && !trimmed.includes("?")) return trimmed;
   throw new BadValue(
@@ -70,17 +70,17 @@ export function path(text: string): string {
 }
 
 /** Parses space-separated paths. A leading `-i` makes them case-insensitive. */
-export function paths(text: string): { readonly paths: readonly string[]; readonly ignoreCase: boolean } {
+export function parsePaths(text: string): { readonly paths: readonly string[]; readonly ignoreCase: boolean } {
   const words = text.split(/\s+/).filter((each) => each !== "");
   const ignoreCase = words[0] === "-i";
-  const found = (ignoreCase ? words.slice(1) : words).map(path);
+  const found = (ignoreCase ? words.slice(1) : words).map(parsePath);
   if (found.length === 0)
     throw new BadValue(`${quoteValue(text)} has no path`, "add a path after -i, such as -i /cart");
   return { paths: ignoreCase ? found.map((each) => each.toLowerCase()) : found, ignoreCase };
 }
 
 /** Parses network prefixes separated by spaces or commas. */
-export function networks(text: string): string[] {
+export function parseNetworks(text: string): string[] {
   const words = text.split(/[\s,]+/).filter((each) => each !== "");
   // Reject an empty list, which would allow all clients.
   return (words.length === 0 ? [text] : words).map((each) => {
@@ -94,7 +94,7 @@ export function networks(text: string): string[] {
 const PASSWORD = /^(?:[./0-9A-Za-z]{13}|\$(?:1|2[abxy]|5|6|y)\$[./0-9A-Za-z$,=]{1,200})$/;
 
 /** Parses `realm:user:hash`. */
-export function credentials(text: string): NonNullable<HttpOptions["auth"]> {
+export function parseCredentials(text: string): NonNullable<HttpOptions["auth"]> {
   const remedy = "use realm:user:hash, with a hash made by `openssl passwd -6`";
   const [realm, user, hash, ...rest] = text.split(":").map((part) => part.trim());
   // The value is a secret, so errors must not include it.
@@ -113,15 +113,15 @@ const NAME = "[A-Za-z0-9_.-]{1,64}";
 const HASHED = new RegExp(`^(?:source|uri|url_param ${NAME}|hdr\\(${NAME}\\))$`);
 
 /** Parses the name of an HAProxy load balancing algorithm. */
-export function balance(text: string): Directive {
+export function parseBalance(text: string): Directive {
   const normalized = text.trim().replace(/\s+/g, " ");
   const [algorithm = "", ...rest] = normalized.split(" ");
-  const known = [algorithm.toLowerCase(), ...rest].join(" ");
+  const canonical = [algorithm.toLowerCase(), ...rest].join(" ");
   // static-rr is roundrobin with fixed weights, but slots need to change their weights at runtime.
-  if (known === "static-rr") return directive`roundrobin`;
-  if (["roundrobin", "leastconn", "first", "random"].includes(known)) return directive`${word(known)}`;
-  if (HASHED.test(known)) {
-    const [name = "", argument] = known.split(" ");
+  if (canonical === "static-rr") return directive`roundrobin`;
+  if (["roundrobin", "leastconn", "first", "random"].includes(canonical)) return directive`${word(canonical)}`;
+  if (HASHED.test(canonical)) {
+    const [name = "", argument] = canonical.split(" ");
     const header = /^hdr\((.*)\)$/.exec(name)?.[1];
     if (header !== undefined) return directive`hdr(${word(header)})${CONSISTENT}`;
     return argument === undefined
@@ -154,7 +154,7 @@ const BIND_OPTIONS: Readonly<Record<string, RegExp | undefined>> = {
 };
 
 /** Parses bind options in HAProxy syntax. */
-export function bindOptions(text: string): Directive {
+export function parseBindOptions(text: string): Directive {
   const words = text.split(/\s+/).filter((each) => each !== "");
   const options: Directive[] = [];
   while (words.length > 0) {
@@ -162,16 +162,16 @@ export function bindOptions(text: string): Directive {
     const remedy = `choose from ${Object.keys(BIND_OPTIONS).join(", ")}`;
     if (!Object.hasOwn(BIND_OPTIONS, name))
       throw new BadValue(`${quoteValue(name)} is not a supported bind option`, remedy);
-    const form = BIND_OPTIONS[name];
-    const value = form === undefined ? undefined : (words.shift() ?? "");
-    if (value !== undefined && form?.test(value) === false)
+    const valuePattern = BIND_OPTIONS[name];
+    const value = valuePattern === undefined ? undefined : (words.shift() ?? "");
+    if (value !== undefined && valuePattern?.test(value) === false)
       throw new BadValue(
         `${quoteValue(value)} is not a valid value for ${name}`,
         "use the syntax in the HAProxy manual",
       );
     options.push(value === undefined ? directive`${word(name)}` : directive`${word(name)} ${word(value)}`);
   }
-  return joined(options);
+  return joinDirectives(options);
 }
 
 const CONSISTENT = directive`\n  hash-type consistent`;

@@ -2,7 +2,7 @@ import type { FileProblem, Identity } from "./identities.ts";
 
 const DAY_MS = 86_400_000;
 /** Larger than any expiry time, so that priority outweighs expiry in `rank`. */
-const CENTURIES_MS = 1e15;
+const PRIORITY_STEP_MS = 1e15;
 /** Warn this long before expiry. Renewal starts earlier, so a certificate this close to expiry has failed to renew. */
 const WARN_MS = 14 * DAY_MS;
 const WARN_SHARE = 1 / 6;
@@ -34,38 +34,47 @@ export function selectCertificates(identities: readonly Identity[], now: number)
   }
   const names = Map.groupBy(best, ([, identity]) => identity);
   return {
-    fallback: fallbackOf([...names.keys()]),
+    fallback: selectFallback([...names.keys()]),
     names: new Map([...names].map(([identity, all]) => [identity, all.map(([key]) => key.split(" ")[1] ?? "").sort()])),
   };
 }
 
 /** Prefers `default.pem`, then a certificate for `*`, then the first file in name order. */
-function fallbackOf(identities: readonly Identity[]): Identity | undefined {
+function selectFallback(identities: readonly Identity[]): Identity | undefined {
   const order = ({ file, certificate }: Identity): string => {
-    const isNamed = /(?:^|\/)default(?:\.[^/]*)?$/.test(file) || file.startsWith("default/");
-    return `${isNamed ? 0 : certificate.names.includes("*") ? 1 : 2} ${file}`;
+    const isDefaultFile = /(?:^|\/)default(?:\.[^/]*)?$/.test(file) || file.startsWith("default/");
+    return `${isDefaultFile ? 0 : certificate.names.includes("*") ? 1 : 2} ${file}`;
   };
   return [...identities].sort((a, b) => (order(a) < order(b) ? -1 : 1))[0];
 }
 
 function rank({ file, certificate: { from, until } }: Identity, now: number): number {
-  const isGood = from <= now && now < until;
-  const isOwn = isGood && until > now + DAY_MS && !file.startsWith(ACME_PREFIX);
-  return (isOwn ? 2 : isGood ? 1 : 0) * CENTURIES_MS + until;
+  const isValid = from <= now && now < until;
+  const isUsableOperatorCertificate = isValid && until > now + DAY_MS && !file.startsWith(ACME_PREFIX);
+  return (isUsableOperatorCertificate ? 2 : isValid ? 1 : 0) * PRIORITY_STEP_MS + until;
 }
 
 /** Reports served certificates that have expired, expire soon or are not yet valid. */
-export function validityProblems({ names }: CertificateSelection, now: number): FileProblem[] {
-  return [...names].flatMap(([{ file, certificate }, own]) => {
+export function findValidityProblems({ names }: CertificateSelection, now: number): FileProblem[] {
+  return [...names].flatMap(([{ file, certificate }, hostnames]) => {
     const { from, until } = certificate;
-    const day = (time: number): string => new Date(time).toISOString().slice(0, 10);
+    const formatDate = (time: number): string => new Date(time).toISOString().slice(0, 10);
     const remedy = "renew the certificate; the agent loads the new file automatically";
     if (until <= now)
-      return [{ file, problem: `the certificate expired on ${day(until)}, so clients reject it`, remedy, names: own }];
+      return [
+        {
+          file,
+          problem: `the certificate expired on ${formatDate(until)}, so clients reject it`,
+          remedy,
+          names: hostnames,
+        },
+      ];
     if (from > now) {
-      return [{ file, problem: `the certificate is not valid before ${day(from)}`, remedy: "check this host's clock" }];
+      return [
+        { file, problem: `the certificate is not valid before ${formatDate(from)}`, remedy: "check this host's clock" },
+      ];
     }
     if (until - now > Math.min(WARN_MS, (until - from) * WARN_SHARE)) return [];
-    return [{ file, problem: `the certificate expires on ${day(until)}`, remedy }];
+    return [{ file, problem: `the certificate expires on ${formatDate(until)}`, remedy }];
   });
 }

@@ -1,5 +1,5 @@
 import { messageOf } from "../../lib/error.ts";
-import { isCertificate, type PemBlock, pemBlocks } from "./pem.ts";
+import { isCertificate, type PemBlock, parsePemBlocks } from "./pem.ts";
 import { type Certificate, ParseCache, type PrivateKey, readCertificate, readPrivateKey } from "./x509.ts";
 
 /** A file's text, or the error from reading it. */
@@ -58,7 +58,7 @@ export function findIdentities(files: ReadonlyMap<string, FileContent>, caches =
     .sort(([a], [b]) => (a < b ? -1 : 1))
     .flatMap(([file, content]) => readFile(file, content, caches, (problem) => problems.push(problem)));
   const byDirectory = Map.groupBy(found, ({ file }) => file.slice(0, file.lastIndexOf("/") + 1));
-  const identities = [...byDirectory.values()].flatMap((siblings) => identitiesIn(siblings, problems));
+  const identities = [...byDirectory.values()].flatMap((siblings) => pairCertificatesWithKeys(siblings, problems));
   return { identities, problems };
 }
 
@@ -72,7 +72,7 @@ function readFile(
     refuse({ file, problem: content.problem, remedy: "make the file readable, or remove it" });
     return [];
   }
-  const blocks = pemBlocks(content.text);
+  const blocks = parsePemBlocks(content.text);
   if (blocks.length === 0) {
     const problem = "the file contains no PEM certificate";
     refuse({
@@ -85,15 +85,17 @@ function readFile(
     if (!isCertificate(block)) return [];
     return attempt(
       () => caches.certificates.get(block.text, () => readCertificate(block)),
-      (said) =>
-        refuse({ file, problem: `the file contains a corrupt certificate: ${said}`, remedy: "replace the file" }),
+      (message) =>
+        refuse({ file, problem: `the file contains a corrupt certificate: ${message}`, remedy: "replace the file" }),
     );
   });
-  const keys = blocks.flatMap((block) => (/PRIVATE KEY$/.test(block.label) ? keyIn(file, block, caches, refuse) : []));
+  const keys = blocks.flatMap((block) =>
+    /PRIVATE KEY$/.test(block.label) ? parseKeyBlock(file, block, caches, refuse) : [],
+  );
   return [{ file, certificates, keys }];
 }
 
-function keyIn(
+function parseKeyBlock(
   file: string,
   block: PemBlock,
   caches: ParseCaches,
@@ -110,34 +112,34 @@ function keyIn(
   );
 }
 
-function attempt<T>(read: () => T, refused: (said: string) => void): T[] {
+function attempt<T>(read: () => T, onError: (message: string) => void): T[] {
   try {
     return [read()];
   } catch (error) {
-    refused(messageOf(error).slice(0, 200));
+    onError(messageOf(error).slice(0, 200));
     return [];
   }
 }
 
 /** Pairs the certificates and keys within one directory. */
-function identitiesIn(siblings: readonly ParsedFile[], problems: FileProblem[]): Identity[] {
+function pairCertificatesWithKeys(siblings: readonly ParsedFile[], problems: FileProblem[]): Identity[] {
   const keys = new Map(siblings.flatMap((each) => each.keys).map((key) => [key.key, key]));
   const all = siblings.flatMap(({ certificates }) => certificates);
   const bySubject = Map.groupBy(all, ({ subject }) => subject);
-  const signers = new Set(all.flatMap((other) => bySubject.get(other.issuer)?.filter((own) => own !== other) ?? []));
+  const issuers = new Set(all.flatMap((other) => bySubject.get(other.issuer)?.filter((own) => own !== other) ?? []));
   const occurrences = siblings.flatMap(({ file, certificates }) =>
     certificates.map((certificate, index) => ({ file, certificate, chain: certificates.slice(index + 1), index })),
   );
   const identities: Identity[] = [];
-  for (const same of Map.groupBy(occurrences, ({ certificate }) => certificate.fingerprint).values()) {
-    const [best] = same.sort(
+  for (const duplicates of Map.groupBy(occurrences, ({ certificate }) => certificate.fingerprint).values()) {
+    const [best] = duplicates.sort(
       (a, b) => a.index - b.index || b.chain.length - a.chain.length || a.file.length - b.file.length,
     );
     if (best === undefined) continue;
     const { file, certificate } = best;
     const key = keys.get(certificate.key);
     if (key === undefined) {
-      if (!certificate.isAuthority && !signers.has(certificate)) problems.push(withoutKey(file, siblings));
+      if (!certificate.isAuthority && !issuers.has(certificate)) problems.push(describeMissingKey(file, siblings));
       continue;
     }
     if (certificate.names.length === 0) {
@@ -145,18 +147,23 @@ function identitiesIn(siblings: readonly ParsedFile[], problems: FileProblem[]):
       problems.push({ file, problem: "the certificate has no hostname", remedy });
       continue;
     }
-    const chain = chainOf(certificate, (issuer) => [...best.chain, ...(bySubject.get(issuer) ?? [])]);
+    const chain = buildChain(certificate, (issuer) => [...best.chain, ...(bySubject.get(issuer) ?? [])]);
     const pem = [certificate, ...chain, key].map((part) => part.pem).join("");
-    identities.push({ file, files: same.map((occurrence) => occurrence.file), certificate, pem });
+    identities.push({ file, files: duplicates.map((occurrence) => occurrence.file), certificate, pem });
   }
   return identities;
 }
 
 /** Builds the chain of intermediate certificates. Omits the root, which clients already have. */
-function chainOf(certificate: Certificate, named: (subject: string) => readonly Certificate[]): Certificate[] {
+function buildChain(
+  certificate: Certificate,
+  findBySubject: (subject: string) => readonly Certificate[],
+): Certificate[] {
   const chain: Certificate[] = [];
   for (let last = certificate; chain.length < MAX_CHAIN; ) {
-    const next = named(last.issuer).find((other) => other.fingerprint !== last.fingerprint && last.isIssuedBy(other));
+    const next = findBySubject(last.issuer).find(
+      (other) => other.fingerprint !== last.fingerprint && last.isIssuedBy(other),
+    );
     if (next === undefined || next.isIssuedBy(next) || chain.includes(next)) break;
     chain.push(next);
     last = next;
@@ -164,13 +171,14 @@ function chainOf(certificate: Certificate, named: (subject: string) => readonly 
   return chain;
 }
 
-function withoutKey(file: string, siblings: readonly ParsedFile[]): FileProblem {
+function describeMissingKey(file: string, siblings: readonly ParsedFile[]): FileProblem {
   const stem = file.replace(/\.[^./]*$/, "");
-  const beside = siblings.filter(({ keys }) => keys.length > 0).map((each) => each.file);
-  const near = beside.find((other) => other === file) ?? beside.find((other) => other.startsWith(stem));
-  const wrong = near ?? (beside.length === 1 ? beside[0] : undefined);
+  const keyFiles = siblings.filter(({ keys }) => keys.length > 0).map((each) => each.file);
+  const relatedKeyFile = keyFiles.find((other) => other === file) ?? keyFiles.find((other) => other.startsWith(stem));
+  const mismatchedKeyFile = relatedKeyFile ?? (keyFiles.length === 1 ? keyFiles[0] : undefined);
   const remedy = "add the matching private key to the certificate file, or to a .key file in the same directory";
-  if (wrong === undefined) return { file, problem: "the certificate has no private key", remedy };
-  const whose = wrong === file ? "the private key in the file" : `the private key in ${wrong}`;
-  return { file, problem: `${whose} does not match the certificate`, remedy };
+  if (mismatchedKeyFile === undefined) return { file, problem: "the certificate has no private key", remedy };
+  const keyDescription =
+    mismatchedKeyFile === file ? "the private key in the file" : `the private key in ${mismatchedKeyFile}`;
+  return { file, problem: `${keyDescription} does not match the certificate`, remedy };
 }

@@ -1,8 +1,8 @@
 import { generateKeyPairSync, type KeyObject, randomBytes, sign } from "node:crypto";
 import { bits, der, identifier, integer, octets, sequence, set, time, utf8 } from "./der.ts";
-import { pemOf } from "./pem.ts";
+import { encodePem } from "./pem.ts";
 
-const YEARS_MS = 10 * 365 * 86_400_000;
+const SELF_SIGNED_LIFETIME_MS = 10 * 365 * 86_400_000;
 const ECDSA_SHA256 = sequence(identifier("1.2.840.10045.4.3.2"));
 const SUBJECT_ALTERNATIVE_NAME = identifier("2.5.29.17");
 
@@ -11,12 +11,12 @@ export function newKey(): { readonly publicKey: KeyObject; readonly privateKey: 
   return generateKeyPairSync("ec", { namedCurve: "P-256" });
 }
 
-export function pemOfKey(privateKey: KeyObject): string {
+export function encodeKeyPem(privateKey: KeyObject): string {
   return String(privateKey.export({ type: "pkcs8", format: "pem" }));
 }
 
 /** Creates a self-signed certificate and key, so that a TLS port works before a real certificate is available. */
-export function selfSigned(name: string, now: number): string {
+export function createSelfSigned(name: string, now: number): string {
   const { publicKey, privateKey } = newKey();
   const subject = sequence(set(sequence(identifier("2.5.4.3"), utf8(name))));
   const body = sequence(
@@ -24,26 +24,26 @@ export function selfSigned(name: string, now: number): string {
     integer(0x40, ...randomBytes(15)),
     ECDSA_SHA256,
     subject,
-    sequence(time(now - 86_400_000), time(now + YEARS_MS)),
+    sequence(time(now - 86_400_000), time(now + SELF_SIGNED_LIFETIME_MS)),
     subject,
     publicKey.export({ type: "spki", format: "der" }),
-    der(0xa3, sequence(alternativeNames([name]))),
+    der(0xa3, sequence(encodeAlternativeNames([name]))),
   );
-  return pemOf("CERTIFICATE", signed(body, privateKey)) + pemOfKey(privateKey);
+  return encodePem("CERTIFICATE", appendSignature(body, privateKey)) + encodeKeyPem(privateKey);
 }
 
 /** Creates a DER certificate signing request for the hostnames (PKCS #10, RFC 2986). */
-export function certificateRequest(names: readonly string[], pair: ReturnType<typeof newKey>): Uint8Array {
-  const extensions = sequence(identifier("1.2.840.113549.1.9.14"), set(sequence(alternativeNames(names))));
+export function createCertificateRequest(names: readonly string[], pair: ReturnType<typeof newKey>): Uint8Array {
+  const extensions = sequence(identifier("1.2.840.113549.1.9.14"), set(sequence(encodeAlternativeNames(names))));
   const publicKey = pair.publicKey.export({ type: "spki", format: "der" });
-  return signed(sequence(integer(0), sequence(), publicKey, der(0xa0, extensions)), pair.privateKey);
+  return appendSignature(sequence(integer(0), sequence(), publicKey, der(0xa0, extensions)), pair.privateKey);
 }
 
-function alternativeNames(names: readonly string[]): Uint8Array {
+function encodeAlternativeNames(names: readonly string[]): Uint8Array {
   const all = names.map((name) => der(0x82, new TextEncoder().encode(name)));
   return sequence(SUBJECT_ALTERNATIVE_NAME, octets(sequence(...all)));
 }
 
-function signed(body: Uint8Array, privateKey: KeyObject): Uint8Array {
+function appendSignature(body: Uint8Array, privateKey: KeyObject): Uint8Array {
   return sequence(body, ECDSA_SHA256, bits(sign("sha256", body, privateKey)));
 }

@@ -7,16 +7,16 @@ export interface PemBlock {
 }
 
 /** Returns the PEM blocks in order, ignoring any text between them. */
-export function pemBlocks(text: string): PemBlock[] {
+export function parsePemBlocks(text: string): PemBlock[] {
   const blocks: PemBlock[] = [];
-  let begun: { readonly label: string; readonly lines: string[] } | undefined;
+  let openBlock: { readonly label: string; readonly lines: string[] } | undefined;
   for (const line of text.split("\n").map((each) => each.trim())) {
-    const [, edge, label = ""] = /^-----(BEGIN|END) ([A-Z0-9 ]{1,40})-----$/.exec(line) ?? [];
-    if (edge === "BEGIN") begun = { label, lines: [line] };
-    else if (begun !== undefined && line !== "") begun.lines.push(line);
-    if (edge !== "END" || begun === undefined) continue;
-    if (begun.label === label) blocks.push({ label, text: `${begun.lines.join("\n")}\n` });
-    begun = undefined;
+    const [, boundary, label = ""] = /^-----(BEGIN|END) ([A-Z0-9 ]{1,40})-----$/.exec(line) ?? [];
+    if (boundary === "BEGIN") openBlock = { label, lines: [line] };
+    else if (openBlock !== undefined && line !== "") openBlock.lines.push(line);
+    if (boundary !== "END" || openBlock === undefined) continue;
+    if (openBlock.label === label) blocks.push({ label, text: `${openBlock.lines.join("\n")}\n` });
+    openBlock = undefined;
   }
   return blocks;
 }
@@ -26,7 +26,7 @@ export function isCertificate({ label }: PemBlock): boolean {
 }
 
 /** Encodes DER as a PEM block. */
-export function pemOf(label: string, der: Uint8Array): string {
+export function encodePem(label: string, der: Uint8Array): string {
   const lines = der.toBase64().match(/.{1,64}/g) ?? [];
   return `-----BEGIN ${label}-----\n${lines.join("\n")}\n-----END ${label}-----\n`;
 }
@@ -35,6 +35,6 @@ export function pemOf(label: string, der: Uint8Array): string {
 export function splitPem(text: string): { readonly chain: string; readonly key: string } {
   const isKey = ({ label }: PemBlock): boolean => label.endsWith("PRIVATE KEY");
   const join = (blocks: readonly PemBlock[]): string => blocks.map((block) => block.text).join("");
-  const blocks = pemBlocks(text);
+  const blocks = parsePemBlocks(text);
   return { chain: join(blocks.filter((block) => !isKey(block))), key: join(blocks.filter(isKey)) };
 }

@@ -8,7 +8,7 @@ import { type CertificateStore, isTooLong, type StoredCertificate } from "./stor
 const QUERY_BATCH_SIZE = 50;
 
 /** Matches HAProxy's success responses. */
-const DONE = /^(?:Success!|New empty|Transaction (?:created|updated)|Entry .* deleted)/m;
+const SUCCESS_PATTERN = /^(?:Success!|New empty|Transaction (?:created|updated)|Entry .* deleted)/m;
 
 export interface ProcessOptions {
   readonly certificateStore: CertificateStore;
@@ -44,17 +44,17 @@ export class ProcessCertificates {
     const { stored, lines } = certificateStore;
     this.#known ??= await this.#readLoaded();
     const known = this.#known;
-    const loaded = await this.#lines();
+    const loaded = await this.#readCrtList();
     // If HAProxy has not loaded the crt-list, no frontend uses it.
-    const wanted = loaded === undefined ? [] : lines;
-    const named = new Set(wanted.map(pathIn));
+    const desired = loaded === undefined ? [] : lines;
+    const listedPaths = new Set(desired.map(parseEntryPath));
     for (const [path, { text, fingerprint }] of stored) {
-      const has = known.get(path);
-      if (has === text || has === fingerprint || (has === undefined && !named.has(path))) continue;
+      const current = known.get(path);
+      if (current === text || current === fingerprint || (current === undefined && !listedPaths.has(path))) continue;
       if (!isTooLong(path, text)) await this.#replace(path, text, known);
     }
-    await this.#list(
-      wanted.filter((line) => known.has(pathIn(line))),
+    await this.#syncCrtList(
+      desired.filter((line) => known.has(parseEntryPath(line))),
       loaded ?? new Map(),
     );
     for (const path of known.keys()) {
@@ -65,12 +65,12 @@ export class ProcessCertificates {
   }
 
   /** Adds entries before removing old ones, so that every hostname always has a certificate. */
-  async #list(wanted: readonly string[], loaded: ReadonlyMap<string, string>): Promise<void> {
+  async #syncCrtList(desired: readonly string[], loaded: ReadonlyMap<string, string>): Promise<void> {
     const { list } = this.#options.certificateStore;
-    for (const line of wanted) if (!loaded.has(line)) await this.#runCommand(`add ssl crt-list ${list} <<\n${line}\n`);
-    const all = new Set(wanted);
-    for (const [line, place] of loaded) {
-      if (!all.has(line)) await this.#runCommand(`del ssl crt-list ${list} ${place}`);
+    for (const line of desired) if (!loaded.has(line)) await this.#runCommand(`add ssl crt-list ${list} <<\n${line}\n`);
+    const all = new Set(desired);
+    for (const [line, reference] of loaded) {
+      if (!all.has(line)) await this.#runCommand(`del ssl crt-list ${list} ${reference}`);
     }
   }
 
@@ -87,9 +87,9 @@ export class ProcessCertificates {
       `commit ssl cert ${path}`,
     ];
     for (const command of isNew ? [`new ssl cert ${path}`, ...commands] : commands) {
-      const said = await this.#send(command);
-      if (DONE.test(said)) continue;
-      log.error("certificate refused by the running balancer", { file, problem: said.trim().slice(0, 300) });
+      const response = await this.#send(command);
+      if (SUCCESS_PATTERN.test(response)) continue;
+      log.error("certificate refused by the running balancer", { file, problem: response.trim().slice(0, 300) });
       await this.#send(`abort ssl cert ${path}`);
       if (isNew) await this.#send(`del ssl cert ${path}`);
       return;
@@ -104,10 +104,12 @@ export class ProcessCertificates {
     const paths = (await this.#send("show ssl cert")).split("\n").filter((line) => line.startsWith(directory));
     const known = new Map(paths.map((path) => [path, ""]));
     for (let index = 0; index < paths.length; index += QUERY_BATCH_SIZE) {
-      const some = paths.slice(index, index + QUERY_BATCH_SIZE).map((path) => `show ssl cert ${path}`);
-      const said = await this.#send(some.join(";"));
-      for (const [, path = "", print = ""] of said.matchAll(/^Filename: (.*)$[\s\S]*?^SHA1 FingerPrint: (\w+)$/gm)) {
-        known.set(path, print);
+      const batch = paths.slice(index, index + QUERY_BATCH_SIZE).map((path) => `show ssl cert ${path}`);
+      const response = await this.#send(batch.join(";"));
+      for (const [, path = "", fingerprint = ""] of response.matchAll(
+        /^Filename: (.*)$[\s\S]*?^SHA1 FingerPrint: (\w+)$/gm,
+      )) {
+        known.set(path, fingerprint);
       }
     }
     return known;
@@ -117,23 +119,23 @@ export class ProcessCertificates {
    * Maps each loaded crt-list entry to the `path:line` reference that deletes it. Returns undefined if HAProxy has not
    * loaded the list.
    */
-  async #lines(): Promise<Map<string, string> | undefined> {
-    const said = await this.#send(`show ssl crt-list -n ${this.#options.certificateStore.list}`);
-    if (!said.startsWith("# ")) return undefined;
+  async #readCrtList(): Promise<Map<string, string> | undefined> {
+    const response = await this.#send(`show ssl crt-list -n ${this.#options.certificateStore.list}`);
+    if (!response.startsWith("# ")) return undefined;
     return new Map(
-      [...said.matchAll(/^(\/.*):(\d+) (.*)$/gm)].map(([, path, number, names]) => {
+      [...response.matchAll(/^(\/.*):(\d+) (.*)$/gm)].map(([, path, number, names]) => {
         return [`${path} ${names}`, `${path}:${number}`] as const;
       }),
     );
   }
 
   async #runCommand(command: string): Promise<void> {
-    const said = await this.#send(command);
-    if (DONE.test(said)) return;
+    const response = await this.#send(command);
+    if (SUCCESS_PATTERN.test(response)) return;
     const [tried = ""] = command.split("\n");
     throw new NetError("unavailable", {
       tried,
-      said: said.trim().slice(0, 300) || "HAProxy returned an empty response",
+      said: response.trim().slice(0, 300) || "HAProxy returned an empty response",
     });
   }
 
@@ -143,6 +145,6 @@ export class ProcessCertificates {
 }
 
 /** Returns the certificate path of a crt-list entry. */
-function pathIn(line: string): string {
+function parseEntryPath(line: string): string {
   return line.slice(0, line.indexOf(" "));
 }

@@ -1,5 +1,5 @@
 import type { Clock } from "../../lib/clock.ts";
-import { selectCertificates, validityProblems } from "./choice.ts";
+import { findValidityProblems, selectCertificates } from "./choice.ts";
 import {
   createParseCaches,
   type FileContent,
@@ -8,15 +8,15 @@ import {
   type Identities,
   type Identity,
 } from "./identities.ts";
-import { selfSigned } from "./make.ts";
-import { isCertificate, pemBlocks, splitPem } from "./pem.ts";
+import { createSelfSigned } from "./make.ts";
+import { isCertificate, parsePemBlocks, splitPem } from "./pem.ts";
 import type { CertificateReport } from "./report.ts";
 import { CertificateValidator, type ValidatorOptions } from "./validator.ts";
 import { readCertificate } from "./x509.ts";
 
 /** A reserved hostname (RFC 2606) for the self-signed certificate and the first crt-list entry. */
 const PLACEHOLDER_HOSTNAME = "nobody.invalid";
-const CLIENTS = "clients";
+const CLIENT_CA_FILE = "clients";
 
 export interface CertificateStoreOptions extends ValidatorOptions {
   readonly clock: Clock;
@@ -53,7 +53,7 @@ export class CertificateStore {
   #reports: readonly CertificateReport[] = [];
   #problems: readonly FileProblem[] = [];
   /** The client CA certificates in PEM format. */
-  #clients = "";
+  #clientCas = "";
 
   constructor(options: CertificateStoreOptions) {
     this.#options = options;
@@ -82,9 +82,9 @@ export class CertificateStore {
 
   /** Changes whenever a certificate update requires a reload. */
   get revision(): string {
-    const long = [...this.#stored].filter(([path, { text }]) => isTooLong(path, text));
-    const clients = this.#clients === "" ? [] : [Bun.hash(this.#clients).toString(16)];
-    return [...clients, ...long.map(([, { fingerprint }]) => fingerprint.slice(0, 8))].join(" ");
+    const oversized = [...this.#stored].filter(([path, { text }]) => isTooLong(path, text));
+    const clients = this.#clientCas === "" ? [] : [Bun.hash(this.#clientCas).toString(16)];
+    return [...clients, ...oversized.map(([, { fingerprint }]) => fingerprint.slice(0, 8))].join(" ");
   }
 
   get reports(): readonly CertificateReport[] {
@@ -102,7 +102,7 @@ export class CertificateStore {
 
   /** The path of the client CA file. Undefined if there are no client CAs. */
   get clientAuthorities(): string | undefined {
-    return this.#clients === "" ? undefined : `${this.#options.directory}/${CLIENTS}`;
+    return this.#clientCas === "" ? undefined : `${this.#options.directory}/${CLIENT_CA_FILE}`;
   }
 
   /** Updates the store from the current contents of the source files. */
@@ -113,15 +113,15 @@ export class CertificateStore {
     const found = findIdentities(contents, this.#caches);
     this.#caches.certificates.evictUnused();
     this.#caches.keys.evictUnused();
-    const former = this.#previousVersions(found);
-    await this.#validator.validate([...found.identities, ...former].map(({ pem }) => pem));
-    const isGood = ({ pem }: Identity): boolean => this.#validator.errorFor(pem) === undefined;
-    const accepted = found.identities.filter(isGood);
+    const previous = this.#previousVersions(found);
+    await this.#validator.validate([...found.identities, ...previous].map(({ pem }) => pem));
+    const isAccepted = ({ pem }: Identity): boolean => this.#validator.errorFor(pem) === undefined;
+    const accepted = found.identities.filter(isAccepted);
     const present = new Set(accepted.map(({ file }) => file));
-    const identities = [...accepted, ...former.filter((each) => !present.has(each.file) && isGood(each))];
-    const problems = [...found.problems, ...this.#refusals(found.identities)];
+    const identities = [...accepted, ...previous.filter((each) => !present.has(each.file) && isAccepted(each))];
+    const problems = [...found.problems, ...this.#listRejections(found.identities)];
     const choice = selectCertificates(identities, now);
-    const fallback = choice.fallback?.pem ?? this.#read(this.#fallback) ?? selfSigned(PLACEHOLDER_HOSTNAME, now);
+    const fallback = choice.fallback?.pem ?? this.#read(this.#fallback) ?? createSelfSigned(PLACEHOLDER_HOSTNAME, now);
     const clientProblems = await this.#updateClientCas(clients, fallback);
     const stored = new Map([
       [this.#fallback, { text: fallback, fingerprint: fingerprintOf(fallback) }],
@@ -130,12 +130,12 @@ export class CertificateStore {
       }),
     ]);
     const lines = [...choice.names].flatMap(([{ file }, names]) => {
-      const own = names.filter((name) => name !== "*");
-      return own.length === 0 ? [] : [[this.#pathFor(file), ...own].join(" ")];
+      const hostnames = names.filter((name) => name !== "*");
+      return hostnames.length === 0 ? [] : [[this.#pathFor(file), ...hostnames].join(" ")];
     });
     this.#write(stored, [`${this.#fallback} ${PLACEHOLDER_HOSTNAME}`, ...lines.sort()]);
     this.#paths = new Map(identities.flatMap(({ file, files: all }) => all.map((each) => [each, this.#pathFor(file)])));
-    this.#problems = [...clientProblems, ...problems, ...validityProblems(choice, now)];
+    this.#problems = [...clientProblems, ...problems, ...findValidityProblems(choice, now)];
     this.#reports = [...choice.names].map(([{ file, certificate }, names]) => {
       return { file, names, until: certificate.until };
     });
@@ -143,29 +143,29 @@ export class CertificateStore {
 
   /** Keeps the previous client CAs if the new ones are invalid. `pem` is any server certificate, for validation. */
   async #updateClientCas(clients: FileContent, pem: string): Promise<FileProblem[]> {
-    const path = `${this.#options.directory}/${CLIENTS}`;
+    const path = `${this.#options.directory}/${CLIENT_CA_FILE}`;
     const before = this.#read(path) ?? "";
-    const blocks = "text" in clients ? pemBlocks(clients.text).filter(isCertificate) : [];
+    const blocks = "text" in clients ? parsePemBlocks(clients.text).filter(isCertificate) : [];
     const text = blocks.map((block) => block.text).join("");
     let problem = "problem" in clients ? clients.problem : undefined;
     if ("text" in clients && clients.text !== "" && text === "") problem = "the CA file contains no certificate";
-    if (text !== "" && text !== this.#clients && (await this.#validator.validateClientCas(text, pem)) !== undefined) {
+    if (text !== "" && text !== this.#clientCas && (await this.#validator.validateClientCas(text, pem)) !== undefined) {
       problem = "HAProxy rejected the CA certificates";
     }
-    this.#clients = problem === undefined ? text : before;
-    if (this.#clients !== before) this.#replace(path, this.#clients);
+    this.#clientCas = problem === undefined ? text : before;
+    if (this.#clientCas !== before) this.#replace(path, this.#clientCas);
     if (problem === undefined) return [];
     const remedy = "set l7_client_authorities to a PEM file with the client CA certificates";
     return [{ file: "client authorities", problem, remedy }];
   }
 
-  #refusals(identities: readonly Identity[]): FileProblem[] {
+  #listRejections(identities: readonly Identity[]): FileProblem[] {
     return identities.flatMap(({ file, pem, certificate }) => {
-      const said = this.#validator.errorFor(pem);
-      if (said === undefined) return [];
-      const reason = /key too small|ca md too weak|unable to load SSL certificate/.test(said)
+      const error = this.#validator.errorFor(pem);
+      if (error === undefined) return [];
+      const reason = /key too small|ca md too weak|unable to load SSL certificate/.test(error)
         ? ""
-        : `: ${said.slice(0, 200)}`;
+        : `: ${error.slice(0, 200)}`;
       const problem = `HAProxy rejected the certificate (${certificate.algorithm})${reason}`;
       return [
         { file, problem, remedy: "reissue the certificate with an RSA key of 2048 bits or more, or an ECDSA key" },
@@ -191,7 +191,7 @@ export class CertificateStore {
     this.#lines = lines;
     for (const name of files.list(directory)) {
       const path = `${directory}/${name}`;
-      if (path === this.list || name === CLIENTS || stored.has(path) || isUsed(path)) continue;
+      if (path === this.list || name === CLIENT_CA_FILE || stored.has(path) || isUsed(path)) continue;
       files.remove(path);
       this.#texts.delete(path);
     }
@@ -216,7 +216,9 @@ export class CertificateStore {
    * treats a file with an extension such as `.key` as one part of another certificate.
    */
   #pathFor(file: string): string {
-    const plain = file.replace(/[^\w.-]/gu, (sign) => (sign === "/" ? ":" : `:${sign.codePointAt(0)?.toString(16)}:`));
+    const plain = file.replace(/[^\w.-]/gu, (character) =>
+      character === "/" ? ":" : `:${character.codePointAt(0)?.toString(16)}:`,
+    );
     return `${this.#options.directory}/${plain.endsWith(".pem") ? plain : `${plain}:.pem`}`;
   }
 }
@@ -227,6 +229,6 @@ export function isTooLong(path: string, text: string): boolean {
 }
 
 function fingerprintOf(pem: string): string {
-  const [first] = pemBlocks(pem);
+  const [first] = parsePemBlocks(pem);
   return first === undefined ? "" : readCertificate(first).fingerprint;
 }

@@ -39,15 +39,15 @@ export class CertificateValidator {
 
   /** Returns HAProxy's error for the client CA certificates, if any. */
   validateClientCas(authorities: string, pem: string): Promise<string | undefined> {
-    return this.#try([pem], authorities);
+    return this.#runConfigCheck([pem], authorities);
   }
 
   /** Validates the whole batch, and bisects it on failure. */
   async #validateBatch(pems: readonly string[]): Promise<void> {
     if (pems.length === 0) return;
-    const said = await this.#try(pems);
-    if (said === undefined || pems.length === 1) {
-      for (const pem of pems) this.#errors.set(pem, said);
+    const error = await this.#runConfigCheck(pems);
+    if (error === undefined || pems.length === 1) {
+      for (const pem of pems) this.#errors.set(pem, error);
       return;
     }
     const half = pems.length >> 1;
@@ -55,7 +55,7 @@ export class CertificateValidator {
     await this.#validateBatch(pems.slice(half));
   }
 
-  async #try(pems: readonly string[], authorities?: string): Promise<string | undefined> {
+  async #runConfigCheck(pems: readonly string[], authorities?: string): Promise<string | undefined> {
     const { files, directory, check } = this.#options;
     const [config, clients] = [`${directory}/trial`, `${directory}/trial.clients`];
     const paths = pems.map((_, index) => `${config}.${index}.pem`);

@@ -32,48 +32,48 @@ export interface PrivateKey {
 
 /** Caches parse results by text, because typically only one of many certificates changes at a time. */
 export class ParseCache<T> {
-  #before = new Map<string, T>();
-  #now = new Map<string, T>();
+  #previous = new Map<string, T>();
+  #current = new Map<string, T>();
 
   get(text: string, read: () => T): T {
-    const known = this.#now.get(text) ?? this.#before.get(text) ?? read();
-    this.#now.set(text, known);
+    const known = this.#current.get(text) ?? this.#previous.get(text) ?? read();
+    this.#current.set(text, known);
     return known;
   }
 
   /** Evicts the entries that were not used since the previous call. */
   evictUnused(): void {
-    this.#before = this.#now;
-    this.#now = new Map();
+    this.#previous = this.#current;
+    this.#current = new Map();
   }
 }
 
-const OF_CERTIFICATE = new WeakMap<Certificate, X509Certificate>();
-const NAME = /^(?:\*|(?:\*\.)?[a-z0-9_-]{1,63}(?:\.[a-z0-9_-]{1,63})*)$/;
+const PARSED_X509 = new WeakMap<Certificate, X509Certificate>();
+const HOSTNAME_PATTERN = /^(?:\*|(?:\*\.)?[a-z0-9_-]{1,63}(?:\.[a-z0-9_-]{1,63})*)$/;
 
 /** Throws if the block is not a valid certificate. */
 export function readCertificate({ text }: PemBlock): Certificate {
-  const found = new X509Certificate(text);
+  const parsed = new X509Certificate(text);
   const verified = new WeakMap<Certificate, boolean>();
   const certificate: Certificate = {
-    fingerprint: found.fingerprint.replaceAll(":", ""),
-    names: namesOf(found),
-    from: Date.parse(found.validFrom),
-    until: Date.parse(found.validTo),
-    isAuthority: found.ca,
-    algorithm: found.publicKey.asymmetricKeyType ?? "unknown",
-    key: hashPublicKey(found.publicKey),
-    subject: found.subject ?? "",
-    issuer: found.issuer ?? "",
+    fingerprint: parsed.fingerprint.replaceAll(":", ""),
+    names: readHostnames(parsed),
+    from: Date.parse(parsed.validFrom),
+    until: Date.parse(parsed.validTo),
+    isAuthority: parsed.ca,
+    algorithm: parsed.publicKey.asymmetricKeyType ?? "unknown",
+    key: hashPublicKey(parsed.publicKey),
+    subject: parsed.subject ?? "",
+    issuer: parsed.issuer ?? "",
     pem: text,
     isIssuedBy(other) {
       if (other.subject !== certificate.issuer) return false;
-      const known = verified.get(other) ?? isSignedBy(found, OF_CERTIFICATE.get(other));
+      const known = verified.get(other) ?? isSignedBy(parsed, PARSED_X509.get(other));
       verified.set(other, known);
       return known;
     },
   };
-  OF_CERTIFICATE.set(certificate, found);
+  PARSED_X509.set(certificate, parsed);
   return certificate;
 }
 
@@ -87,11 +87,11 @@ function isSignedBy(certificate: X509Certificate, issuer: X509Certificate | unde
 }
 
 /** Returns the subject alternative names, or the common name for legacy certificates without them. */
-function namesOf({ subjectAltName, subject }: X509Certificate): string[] {
+function readHostnames({ subjectAltName, subject }: X509Certificate): string[] {
   const alternative = [...(subjectAltName ?? "").matchAll(/(?:^|, )DNS:([^,]*)/g)].map(([, name = ""]) => name);
   const common = subjectAltName === undefined ? (/(?:^|\n)CN=(.*)/.exec(subject ?? "")?.[1] ?? "") : "";
   const names = [...alternative, common].map((name) => name.toLowerCase().replace(/\.$/, ""));
-  return [...new Set(names.filter((name) => NAME.test(name)))];
+  return [...new Set(names.filter((name) => HOSTNAME_PATTERN.test(name)))];
 }
 
 function hashPublicKey(publicKey: KeyObject): string {

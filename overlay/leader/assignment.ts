@@ -1,20 +1,26 @@
 import { formatPrefix } from "../../lib/address.ts";
 import type { OverlayNetwork } from "./network.ts";
-import { holdingsOf, type NodeRecord } from "./registry.ts";
+import { listAllocatedBlocks, type NodeRecord } from "./registry.ts";
 import type { Assignment, Refusal } from "./types.ts";
 
 const EMPTY_REQUEST = { allocateSubnet: false, mesosBridge: false, dockerBridge: false } as const;
 
 /** Builds a node's assignment from its record, if any, and its rejected requests. */
-export function assignmentOf(
+export function buildAssignment(
   node: string,
   record: NodeRecord | undefined,
   refused: readonly Refusal[],
   network: OverlayNetwork,
   epoch: number,
 ): Assignment {
-  const nothing = { address: undefined, address6: undefined, vtep: undefined, subnets: new Map(), wish: EMPTY_REQUEST };
-  if (record === undefined) return { node, epoch, ...nothing, refused };
+  const unallocated = {
+    address: undefined,
+    address6: undefined,
+    vtep: undefined,
+    subnets: new Map(),
+    wish: EMPTY_REQUEST,
+  };
+  if (record === undefined) return { node, epoch, ...unallocated, refused };
   const { ip, ip6, mac } = record.vtep;
   const length6 = network.vtepSubnet6?.length;
   return {
@@ -60,5 +66,5 @@ export function currentAssignments(all: Iterable<Assignment>): Assignment[] {
 function exclusiveResources({ vtep, subnets }: Assignment): string[] {
   if (vtep === undefined) return [];
   const endpoint = { ip: vtep.ip.ip, ip6: vtep.ip6?.ip, mac: vtep.mac };
-  return [vtep.mac, ...holdingsOf({ vtep: endpoint, subnets }).map(({ piece }) => formatPrefix(piece))];
+  return [vtep.mac, ...listAllocatedBlocks({ vtep: endpoint, subnets }).map(({ piece }) => formatPrefix(piece))];
 }

@@ -1,15 +1,15 @@
 import { NetError } from "../../lib/error.ts";
 import type { OverlayNetwork } from "./network.ts";
-import { type Change, type NodeRecord, registryOf } from "./registry.ts";
+import { buildRegistry, type Change, type NodeRecord } from "./registry.ts";
 import type { LeaderStore } from "./store.ts";
 import {
   parseStored,
   readNetwork,
   readRecord,
   STORED_FORMAT,
-  storedNetwork,
-  storedRecord,
-  unreadable,
+  serializeNetwork,
+  serializeRecord,
+  unreadableDataError,
 } from "./stored.ts";
 
 export interface Allocations {
@@ -20,9 +20,9 @@ export interface Allocations {
 }
 
 /** Serializes allocations as a human-readable backup. */
-export function backupText({ epoch, network, records }: Allocations): string {
-  const nodes = records.toSorted((a, b) => (a.id < b.id ? -1 : 1)).map(storedRecord);
-  return `${JSON.stringify({ format: STORED_FORMAT, epoch, network: storedNetwork(network), nodes }, null, 2)}\n`;
+export function serializeBackup({ epoch, network, records }: Allocations): string {
+  const nodes = records.toSorted((a, b) => (a.id < b.id ? -1 : 1)).map(serializeRecord);
+  return `${JSON.stringify({ format: STORED_FORMAT, epoch, network: serializeNetwork(network), nodes }, null, 2)}\n`;
 }
 
 /**
@@ -32,10 +32,10 @@ export function backupText({ epoch, network, records }: Allocations): string {
 export function parseBackup(bytes: Uint8Array, source: string): Allocations {
   const { epoch, network, nodes } = parseStored(bytes, source);
   if (typeof epoch !== "number" || !Number.isSafeInteger(epoch) || epoch < 0 || !Array.isArray(nodes)) {
-    throw unreadable(source, "epoch or nodes missing");
+    throw unreadableDataError(source, "epoch or nodes missing");
   }
   const allocations = { epoch, network: readNetwork(network), records: nodes.map(readRecord) };
-  registryOf(allocations.network, allocations.records);
+  buildRegistry(allocations.network, allocations.records);
   return allocations;
 }
 

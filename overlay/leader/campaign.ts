@@ -84,19 +84,19 @@ class Runner implements Campaign {
     const { signal } = this.#abort;
     for (let failures = 0; !signal.aborted; ) {
       try {
-        await this.#term(signal);
+        await this.#runTerm(signal);
         failures = 0;
         this.#problem = undefined;
       } catch (error) {
         failures += 1;
-        if (!signal.aborted) this.#failed(error);
+        if (!signal.aborted) this.#handleFailure(error);
       }
       if (!signal.aborted) await this.#pause(failures);
     }
   }
 
   /** One term from candidacy to its end. */
-  async #term(signal: AbortSignal): Promise<void> {
+  async #runTerm(signal: AbortSignal): Promise<void> {
     const { store, log, nodes } = this.#options;
     const term = await store.lead(signal, () => {
       this.#problem = undefined;
@@ -111,7 +111,7 @@ class Runner implements Campaign {
       this.#problem = undefined;
       log.info("leads the overlay", { epoch: term.epoch, nodes: leader.registry.records.size });
       for (const node of nodes()) this.observe(node);
-      this.#reviewNetwork(leader);
+      this.#scheduleReconfigureRetry(leader);
       const reason = await term.lost;
       log.info("no longer leads the overlay", { epoch: term.epoch, reason: reason.message });
     } finally {
@@ -122,16 +122,16 @@ class Runner implements Campaign {
   }
 
   /** Retries a rejected configuration, one attempt at a time, until the term ends. */
-  #reviewNetwork(leader: OverlayLeader): void {
+  #scheduleReconfigureRetry(leader: OverlayLeader): void {
     this.#options.clock.schedule(NETWORK_RETRY_MS, () => {
       if (this.#leader !== leader) return;
       const attempt = leader.networkProblem === undefined ? Promise.resolve() : leader.reconfigure(this.#network);
       // The leader records any new rejection in networkProblem.
-      void attempt.catch(() => undefined).then(() => this.#reviewNetwork(leader));
+      void attempt.catch(() => undefined).then(() => this.#scheduleReconfigureRetry(leader));
     });
   }
 
-  #failed(error: unknown): void {
+  #handleFailure(error: unknown): void {
     this.#problem = messageOf(error);
     this.#options.log.error("can't lead the overlay", { problem: this.#problem });
   }
@@ -139,9 +139,9 @@ class Runner implements Campaign {
   /** Exponential backoff. Jitter shortens the delay by up to half, so that candidates do not retry in lockstep. */
   #pause(failures: number): Promise<void> {
     const { clock, random } = this.#options;
-    const longest = Math.min(MAX_RETRY_MS, FIRST_RETRY_MS * 2 ** Math.max(0, failures - 1));
+    const maxDelayMs = Math.min(MAX_RETRY_MS, FIRST_RETRY_MS * 2 ** Math.max(0, failures - 1));
     const { promise, resolve } = Promise.withResolvers<void>();
-    const cancel = clock.schedule(longest * (0.5 + random() / 2), resolve);
+    const cancel = clock.schedule(maxDelayMs * (0.5 + random() / 2), resolve);
     const stop = () => {
       cancel();
       resolve();

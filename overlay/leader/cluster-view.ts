@@ -24,7 +24,7 @@ export interface NodeAddresses {
  * Builds the data plane's Cluster from facts, using node IDs as names. Returns undefined until a leader has published.
  * Includes a disabled overlay while any node has a subnet in it, so that its containers stay connected.
  */
-export function clusterOf(facts: ClusterFacts): Cluster | undefined {
+export function buildCluster(facts: ClusterFacts): Cluster | undefined {
   let newest: LeaderNetwork | undefined;
   for (const fact of facts.networks) if (newest === undefined || fact.epoch > newest.epoch) newest = fact;
   if (newest === undefined) return undefined;
@@ -36,7 +36,7 @@ export function clusterOf(facts: ClusterFacts): Cluster | undefined {
     overlayMtu: facts.overlayMtu,
     vtepMtu: network.vtepMtu,
     overlays: overlaysInUse(network, assignments),
-    nodes: nodesOf(network, assignments, facts.addressesOf),
+    nodes: buildNodes(network, assignments, facts.addressesOf),
   };
 }
 
@@ -46,28 +46,28 @@ function overlaysInUse(network: OverlayNetwork, assignments: readonly Assignment
 }
 
 /** If two nodes claim one address, prefers the node that the leader recorded at that address. */
-function nodesOf(
+function buildNodes(
   network: OverlayNetwork,
   assignments: readonly Assignment[],
   addressesOf: ClusterFacts["addressesOf"],
 ): ClusterNode[] {
   const byAddress = new Map<string, { node: ClusterNode; agreed: boolean }>();
   for (const assignment of assignments) {
-    const own = addressesOf(assignment.node);
-    const address = own?.address ?? assignment.address;
+    const reported = addressesOf(assignment.node);
+    const address = reported?.address ?? assignment.address;
     if (assignment.vtep === undefined || address === undefined) continue;
     const agreed = assignment.address !== undefined && equalIp(assignment.address, address);
     const node: ClusterNode = {
       name: assignment.node,
       address,
-      address6: own === undefined ? assignment.address6 : own.address6,
+      address6: reported === undefined ? assignment.address6 : reported.address6,
       vtep: assignment.vtep,
       subnets: subnetsWithin(network, assignment.subnets),
       pathMtu: undefined,
     };
     const key = formatIp(address);
-    const rival = byAddress.get(key);
-    if (rival === undefined || (agreed && !rival.agreed)) byAddress.set(key, { node, agreed });
+    const existing = byAddress.get(key);
+    if (existing === undefined || (agreed && !existing.agreed)) byAddress.set(key, { node, agreed });
   }
   return [...byAddress.values()].map(({ node }) => node).sort((a, b) => (a.name < b.name ? -1 : 1));
 }
@@ -81,12 +81,12 @@ function subnetsWithin(
   for (const overlay of network.overlays) {
     const held = subnets.get(overlay.name);
     if (held === undefined) continue;
-    kept.set(overlay.name, { v4: partOf(overlay.v4, held.v4), v6: partOf(overlay.v6, held.v6) });
+    kept.set(overlay.name, { v4: keepIfInRange(overlay.v4, held.v4), v6: keepIfInRange(overlay.v6, held.v6) });
   }
   return kept;
 }
 
-function partOf(range: OverlayRange | undefined, held: Prefix | undefined): Prefix | undefined {
+function keepIfInRange(range: OverlayRange | undefined, held: Prefix | undefined): Prefix | undefined {
   if (range === undefined || held === undefined) return undefined;
   return held.length === range.nodeLength && contains(range.subnet, held.ip) ? held : undefined;
 }

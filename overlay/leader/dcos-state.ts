@@ -1,10 +1,10 @@
 import { formatIp, isNetwork, networkOf, type Prefix, tryParseIp, tryParsePrefix } from "../../lib/address.ts";
 import { isObject } from "../../lib/object.ts";
 import type { NodeSubnets } from "../cluster.ts";
-import { type Problem, refusal, Section } from "../section.ts";
+import { invalidConfigError, type Problem, Section } from "../section.ts";
 import { dcosNodeId } from "./dcos-id.ts";
 import { type OverlayNetwork, parseOverlayNetwork } from "./network.ts";
-import { type NodeRecord, registryOf } from "./registry.ts";
+import { buildRegistry, type NodeRecord } from "./registry.ts";
 
 const MAX_NODES = 65_536;
 const MAX_OVERLAYS = 1000;
@@ -21,17 +21,17 @@ export interface DcosAllocations {
  * `conflict` if two nodes share an address or subnet.
  */
 export function parseDcosState(value: unknown, source: string): DcosAllocations {
-  if (!isObject(value)) throw refusal(source, [{ message: "must be an object with network and agents" }]);
+  if (!isObject(value)) throw invalidConfigError(source, [{ message: "must be an object with network and agents" }]);
   const network = parseOverlayNetwork(value["network"], `network in ${source}`);
   const problems: Problem[] = [];
   const agents = new Section("", value, problems).sections("agents", MAX_NODES) ?? [];
-  const records = agents.flatMap((agent) => recordOf(agent) ?? []);
-  if (problems.length > 0) throw refusal(source, problems);
-  registryOf(network, records);
+  const records = agents.flatMap((agent) => readAgentRecord(agent) ?? []);
+  if (problems.length > 0) throw invalidConfigError(source, problems);
+  buildRegistry(network, records);
   return { network, records };
 }
 
-function recordOf(agent: Section): NodeRecord | undefined {
+function readAgentRecord(agent: Section): NodeRecord | undefined {
   agent.required("ip");
   const address = agent.ip("ip", 4);
   const overlays = agent.sections("overlays", MAX_OVERLAYS) ?? [];
@@ -40,7 +40,7 @@ function recordOf(agent: Section): NodeRecord | undefined {
   if (address === undefined || first === undefined) return undefined;
   const vxlan = first.section("backend")?.section("vxlan");
   if (vxlan === undefined) return first.problem("backend", "must have a vxlan key with the tunnel endpoint");
-  const ip = endpoint(vxlan, "vtep_ip");
+  const ip = readEndpoint(vxlan, "vtep_ip");
   const mac = vxlan.text("vtep_mac")?.toLowerCase();
   if (ip === undefined || mac === undefined || !/^([0-9a-f]{2}:){5}[0-9a-f]{2}$/.test(mac)) {
     return vxlan.problem("vtep_mac", "and vtep_ip must be addresses");
@@ -48,7 +48,7 @@ function recordOf(agent: Section): NodeRecord | undefined {
   const subnets = new Map<string, NodeSubnets>();
   for (const overlay of overlays) {
     const name = overlay.section("info")?.text("name");
-    const held = { v4: subnet(overlay, "subnet", 4), v6: subnet(overlay, "subnet6", 6) };
+    const held = { v4: readSubnet(overlay, "subnet", 4), v6: readSubnet(overlay, "subnet6", 6) };
     if (name !== undefined && (held.v4 ?? held.v6) !== undefined) subnets.set(name, held);
   }
   const has = (key: string) => overlays.some((overlay) => overlay.has(key));
@@ -63,18 +63,18 @@ function recordOf(agent: Section): NodeRecord | undefined {
       mesosBridge: has("mesos_bridge"),
       dockerBridge: has("docker_bridge"),
     },
-    vtep: { ip, ip6: endpoint(vxlan, "vtep_ip6"), mac },
+    vtep: { ip, ip6: readEndpoint(vxlan, "vtep_ip6"), mac },
     subnets,
   };
 }
 
 /** Reads a tunnel endpoint address and discards any prefix length. */
-function endpoint(section: Section, key: string) {
+function readEndpoint(section: Section, key: string) {
   const text = section.text(key);
   return text === undefined ? undefined : (tryParsePrefix(text)?.ip ?? tryParseIp(text));
 }
 
-function subnet(section: Section, key: string, family: 4 | 6): Prefix | undefined {
+function readSubnet(section: Section, key: string, family: 4 | 6): Prefix | undefined {
   const text = section.text(key);
   const prefix = text === undefined ? undefined : tryParsePrefix(text);
   if (text === undefined) return undefined;

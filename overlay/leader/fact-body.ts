@@ -15,14 +15,15 @@ export interface Tunnel {
  * from its own assignment. If the node was rejected, the body contains the reason. Returns undefined if another node
  * has taken over this node's underlay address.
  */
-export function assignmentBody(
+export function toAssignmentBody(
   assignment: Assignment,
   network: OverlayNetwork,
   { vni, port }: Tunnel,
 ): AssignmentBody | undefined {
   const { node, epoch, vtep, address, refused } = assignment;
-  const whole = refused.find(({ overlay }) => overlay === undefined);
-  if (vtep === undefined && whole !== undefined) return { node, epoch, overlays: [], refusal: formatRefusal(whole) };
+  const nodeRejection = refused.find(({ overlay }) => overlay === undefined);
+  if (vtep === undefined && nodeRejection !== undefined)
+    return { node, epoch, overlays: [], refusal: formatRefusal(nodeRejection) };
   if (vtep === undefined || address === undefined) return undefined;
   return {
     node,
@@ -35,26 +36,26 @@ export function assignmentBody(
       mac: vtep.mac,
       ...(network.vtepMtu !== undefined && { mtu: network.vtepMtu }),
     },
-    overlays: network.overlays.map((overlay) => overlayPart(overlay, assignment)),
-    ...(whole && { refusal: formatRefusal(whole) }),
+    overlays: network.overlays.map((overlay) => buildOverlayAssignment(overlay, assignment)),
+    ...(nodeRejection && { refusal: formatRefusal(nodeRejection) }),
   };
 }
 
 /**
  * Converts a validated fact body to an assignment. Leaves the underlay addresses unset; the node fact supplies them.
  */
-export function assignmentOfBody({ node, epoch, vtep, overlays }: AssignmentBody): Assignment {
+export function assignmentFromBody({ node, epoch, vtep, overlays }: AssignmentBody): Assignment {
   const subnets = new Map<string, NodeSubnets>();
   for (const { name, subnet, subnet6 } of overlays) {
     if (subnet === undefined && subnet6 === undefined) continue;
-    subnets.set(name, { v4: prefixOf(subnet), v6: prefixOf(subnet6) });
+    subnets.set(name, { v4: parseOptionalPrefix(subnet), v6: parseOptionalPrefix(subnet6) });
   }
   return {
     node,
     epoch,
     address: undefined,
     address6: undefined,
-    vtep: vtep && { ip: parsePrefix(vtep.ip), ip6: prefixOf(vtep.ip6), mac: vtep.mac },
+    vtep: vtep && { ip: parsePrefix(vtep.ip), ip6: parseOptionalPrefix(vtep.ip6), mac: vtep.mac },
     subnets,
     wish: {
       allocateSubnet: subnets.size > 0,
@@ -66,9 +67,9 @@ export function assignmentOfBody({ node, epoch, vtep, overlays }: AssignmentBody
 }
 
 /** Derives the configuration from an assignment. Returns undefined if the node was rejected. */
-export function networkOfBody({ epoch, vtep, overlays }: AssignmentBody): LeaderNetwork | undefined {
+export function networkFromBody({ epoch, vtep, overlays }: AssignmentBody): LeaderNetwork | undefined {
   if (vtep === undefined) return undefined;
-  const ip6 = prefixOf(vtep.ip6);
+  const ip6 = parseOptionalPrefix(vtep.ip6);
   return {
     epoch,
     network: {
@@ -77,20 +78,20 @@ export function networkOfBody({ epoch, vtep, overlays }: AssignmentBody): Leader
       macOui: vtep.mac.slice(0, 8),
       vtepMtu: vtep.mtu,
       overlays: overlays.map(({ name, range, range6, enabled, isolated }) => {
-        return { name, v4: rangeOfText(range), v6: rangeOfText(range6), enabled, isolated };
+        return { name, v4: parseRange(range), v6: parseRange(range6), enabled, isolated };
       }),
     },
   };
 }
 
-function overlayPart(overlay: Overlay, { subnets, wish, refused }: Assignment): OverlayAssignment {
+function buildOverlayAssignment(overlay: Overlay, { subnets, wish, refused }: Assignment): OverlayAssignment {
   const { name, v4, v6, isolated, enabled } = overlay;
   const held = subnets.get(name);
   const refusal = refused.find((each) => each.overlay === name);
   return {
     name,
-    ...(v4 && { range: rangeText(v4) }),
-    ...(v6 && { range6: rangeText(v6) }),
+    ...(v4 && { range: formatRange(v4) }),
+    ...(v6 && { range6: formatRange(v6) }),
     ...(held?.v4 && { subnet: formatPrefix(held.v4) }),
     ...(held?.v6 && { subnet6: formatPrefix(held.v6) }),
     isolated,
@@ -105,14 +106,14 @@ function formatRefusal({ key, reason, remedy }: Refusal): string {
   return `${key}: ${reason}; ${remedy}`;
 }
 
-function rangeText({ subnet, nodeLength }: OverlayRange): { subnet: string; prefix: number } {
+function formatRange({ subnet, nodeLength }: OverlayRange): { subnet: string; prefix: number } {
   return { subnet: formatPrefix(subnet), prefix: nodeLength };
 }
 
-function rangeOfText(range: OverlayAssignment["range"]): OverlayRange | undefined {
+function parseRange(range: OverlayAssignment["range"]): OverlayRange | undefined {
   return range && { subnet: parsePrefix(range.subnet), nodeLength: range.prefix };
 }
 
-function prefixOf(text: string | undefined): Prefix | undefined {
+function parseOptionalPrefix(text: string | undefined): Prefix | undefined {
   return text === undefined ? undefined : parsePrefix(text);
 }

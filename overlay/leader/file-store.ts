@@ -10,9 +10,9 @@ import {
   readRecord,
   STORED_FORMAT,
   type StoredState,
-  storedNetwork,
-  storedRecord,
-  unreadable,
+  serializeNetwork,
+  serializeRecord,
+  unreadableDataError,
   withChanges,
 } from "./stored.ts";
 
@@ -26,7 +26,7 @@ const EMPTY: StoredState = { network: undefined, records: [] };
  * The first line is `{"format": 1, "checksum": …}`. The checksum covers the second line, which holds the state and an
  * epoch that increases with each term.
  */
-export function fileStore(files: Files, path: string): LeaderStore {
+export function createFileStore(files: Files, path: string): LeaderStore {
   return {
     async lead(signal, _onWaiting, above = () => 0) {
       signal.throwIfAborted();
@@ -47,7 +47,7 @@ export function fileStore(files: Files, path: string): LeaderStore {
 }
 
 /** Returns the epoch of the last term that used the file, or 0 for a new store. Throws if the file is unreadable. */
-export function storedEpoch(files: Files, path: string): number {
+export function readStoredEpoch(files: Files, path: string): number {
   return readContent(files, path).epoch;
 }
 
@@ -63,18 +63,18 @@ class FileTerm implements Term {
   readonly #files: Files;
   readonly #path: string;
   readonly #lock: FileLock;
-  readonly #lose: (reason: NetError) => void;
+  readonly #resolveLost: (reason: NetError) => void;
   #state: StoredState;
   /** The pending write. Hold the lock until it finishes, or it could overwrite the next leader's data. */
   #writing: Promise<void> = Promise.resolve();
   /** File metadata after the last write, used to detect replacement. */
-  #mark = "";
-  #over = false;
+  #signature = "";
+  #hasEnded = false;
 
   constructor(files: Files, path: string, lock: FileLock, above: number) {
     const { promise, resolve } = Promise.withResolvers<NetError>();
     this.lost = promise;
-    this.#lose = resolve;
+    this.#resolveLost = resolve;
     this.#files = files;
     this.#path = path;
     this.#lock = lock;
@@ -91,33 +91,33 @@ class FileTerm implements Term {
 
   async commit(changes: readonly Change[]): Promise<void> {
     try {
-      if (this.#over) throw foreign(this.#path, "this leadership term has ended");
-      if (markOf(this.#files.stat(this.#path)) !== this.#mark) {
-        throw foreign(this.#path, "another process has replaced the file");
+      if (this.#hasEnded) throw termEndedError(this.#path, "this leadership term has ended");
+      if (fileSignature(this.#files.stat(this.#path)) !== this.#signature) {
+        throw termEndedError(this.#path, "another process has replaced the file");
       }
       const next = withChanges(this.#state, changes);
       await this.#write(next);
       this.#state = next;
     } catch (error) {
-      void this.#end(error instanceof NetError ? error : foreign(this.#path, String(error)));
+      void this.#end(error instanceof NetError ? error : termEndedError(this.#path, String(error)));
       throw error;
     }
   }
 
   async resign(): Promise<void> {
-    await this.#end(foreign(this.#path, "the leader resigned"));
+    await this.#end(termEndedError(this.#path, "the leader resigned"));
   }
 
   async #write(state: StoredState): Promise<void> {
-    const written = replaceDurably(this.#files, this.#path, contentText({ epoch: this.epoch, state }));
+    const written = replaceDurably(this.#files, this.#path, serializeContent({ epoch: this.epoch, state }));
     this.#writing = written.catch(() => undefined);
     await written;
-    this.#mark = markOf(this.#files.stat(this.#path));
+    this.#signature = fileSignature(this.#files.stat(this.#path));
   }
 
   async #end(reason: NetError): Promise<void> {
-    this.#over = true;
-    this.#lose(reason);
+    this.#hasEnded = true;
+    this.#resolveLost(reason);
     await this.#writing;
     this.#lock.release();
   }
@@ -137,11 +137,11 @@ function takeLock(files: Files, path: string): FileLock {
   }
 }
 
-function contentText({ epoch, state }: Content): string {
+function serializeContent({ epoch, state }: Content): string {
   const body = JSON.stringify({
     epoch,
-    ...(state.network && { network: storedNetwork(state.network) }),
-    nodes: state.records.map(storedRecord),
+    ...(state.network && { network: serializeNetwork(state.network) }),
+    nodes: state.records.map(serializeRecord),
   });
   return `${JSON.stringify({ format: STORED_FORMAT, checksum: checksum(body) })}\n${body}\n`;
 }
@@ -151,22 +151,22 @@ function readContent(files: Files, path: string): Content {
   const bytes = files.read(path, MAX_FILE);
   if (bytes === undefined) return { epoch: 0, state: EMPTY };
   const newline = bytes.indexOf(10);
-  if (newline < 0) throw unreadable(path, "the file is truncated within its first line");
+  if (newline < 0) throw unreadableDataError(path, "the file is truncated within its first line");
   const header = parseStored(bytes.subarray(0, newline), path);
   const body = new TextDecoder().decode(bytes.subarray(newline + 1)).trimEnd();
-  if (header["checksum"] !== checksum(body)) throw unreadable(path, "the checksum does not match the content");
+  if (header["checksum"] !== checksum(body)) throw unreadableDataError(path, "the checksum does not match the content");
   const { epoch, network, nodes } = JSON.parse(body);
   if (!Number.isSafeInteger(epoch) || epoch < 1 || !Array.isArray(nodes))
-    throw unreadable(path, "epoch or nodes missing");
+    throw unreadableDataError(path, "epoch or nodes missing");
   const state = { network: network === undefined ? undefined : readNetwork(network), records: nodes.map(readRecord) };
   return { epoch, state };
 }
 
-function markOf(stat: FileStat | undefined): string {
+function fileSignature(stat: FileStat | undefined): string {
   return stat === undefined ? "missing" : `${stat.device}:${stat.inode}:${stat.size}:${stat.modifiedNs}`;
 }
 
-function foreign(path: string, said: string): NetError {
+function termEndedError(path: string, said: string): NetError {
   const remedy = "wait for the next leadership term, which reloads the store";
   return new NetError("conflict", { tried: `store allocations in ${path}`, said, remedy });
 }

@@ -1,6 +1,6 @@
 import { formatIp } from "../../lib/address.ts";
 import { releaseBlock } from "./pool.ts";
-import { type Draft, freeAddress, holdingsOf, type Registry } from "./registry.ts";
+import { type Draft, freeAddress, listAllocatedBlocks, type Registry } from "./registry.ts";
 
 const NAMES_SHOWN = 10;
 
@@ -12,7 +12,7 @@ export function forget(draft: Draft, id: string): void {
   draft.refusals.delete(id);
   const record = draft.records.get(id);
   if (record === undefined) return;
-  for (const { key, piece } of holdingsOf(record)) {
+  for (const { key, piece } of listAllocatedBlocks(record)) {
     const pool = draft.pools.get(key);
     if (pool === undefined) throw new Error(`node ${id} holds a piece of ${key}, which is not configured`);
     draft.pools.set(key, releaseBlock(pool, piece));
@@ -49,11 +49,11 @@ export function decideDelete(
     .map(({ id }) => id);
   const alive = ids.filter((id) => isAlive(id));
   // If a live node has taken over a dead node's address, the request refers to the dead node.
-  const meant = ids.filter((id) => !isAlive(id));
-  const hit = new Set(meant.map((id) => addressOf(registry, id)));
-  const refused = alive.filter((id) => !hit.has(addressOf(registry, id)));
+  const deadIds = ids.filter((id) => !isAlive(id));
+  const deadAddresses = new Set(deadIds.map((id) => addressOf(registry, id)));
+  const refused = alive.filter((id) => !deadAddresses.has(addressOf(registry, id)));
   if (refused.length > 0) return { status: 409, message: aliveMessage(registry, refused) };
-  return { forget: meant };
+  return { forget: deadIds };
 }
 
 function aliveMessage(registry: Registry, ids: readonly string[]): string {

@@ -1,11 +1,11 @@
 import { messageOf, NetError } from "../../lib/error.ts";
 import type { Log } from "../../lib/log.ts";
-import { assignmentOf } from "./assignment.ts";
+import { buildAssignment } from "./assignment.ts";
 import { forget } from "./forget.ts";
 import type { OverlayNetwork } from "./network.ts";
 import { type ContainerCount, reconfigure } from "./reconfigure.ts";
 import { type LiveNodes, register } from "./register.ts";
-import { type Change, type Draft, draftOf, type Registry, registryOf } from "./registry.ts";
+import { buildRegistry, type Change, createDraft, type Draft, type Registry } from "./registry.ts";
 import type { Term } from "./store.ts";
 import { type Assignment, isNodeId, type LeaderNetwork, type NodeRequest } from "./types.ts";
 
@@ -51,7 +51,7 @@ export class OverlayLeader {
   readonly #options: LeaderOptions;
   readonly #queue: Operation[] = [];
   #registry: Registry;
-  #pump: Promise<void> | undefined;
+  #processing: Promise<void> | undefined;
   #endReason: NetError | undefined;
   /** Aborts the wait for a commit. */
   #interrupt: (reason: NetError) => void = () => undefined;
@@ -61,7 +61,7 @@ export class OverlayLeader {
   constructor(options: LeaderOptions) {
     const { term, network } = options;
     this.#options = options;
-    this.#registry = registryOf(term.stored.network ?? network, term.stored.records);
+    this.#registry = buildRegistry(term.stored.network ?? network, term.stored.records);
     void term.lost.then((reason) => {
       this.#end(reason);
       this.#interrupt(reason);
@@ -102,7 +102,7 @@ export class OverlayLeader {
    * request was denied. Rejects with a NetError `invalid` for a malformed ID.
    */
   register(node: NodeRequest): Promise<void> {
-    if (!isNodeId(node.id)) return Promise.reject(badId(node.id));
+    if (!isNodeId(node.id)) return Promise.reject(invalidIdError(node.id));
     return this.#enqueue((draft) => register(draft, node, this.#options.live));
   }
 
@@ -124,7 +124,7 @@ export class OverlayLeader {
     try {
       await this.#enqueue((draft) => {
         reconfigure(draft, network, this.#options.containers);
-        this.#serveLive(draft);
+        this.#registerLiveNodes(draft);
       });
       this.#networkProblem = undefined;
     } catch (error) {
@@ -136,22 +136,23 @@ export class OverlayLeader {
   #enqueue(apply: (draft: Draft) => void): Promise<void> {
     const { promise, resolve, reject } = Promise.withResolvers<void>();
     if (this.#endReason !== undefined) reject(this.#endReason);
-    else if (this.#queue.length >= MAX_QUEUE) reject(tooMany());
+    else if (this.#queue.length >= MAX_QUEUE) reject(queueFullError());
     else this.#queue.push({ apply, done: resolve, failed: reject });
     // Defer processing so that simultaneous requests share one commit.
-    this.#pump ??= Promise.resolve().then(() => this.#work());
+    this.#processing ??= Promise.resolve().then(() => this.#processQueue());
     return promise;
   }
 
-  async #work(): Promise<void> {
-    while (this.#queue.length > 0 && this.#endReason === undefined) await this.#step(this.#queue.splice(0, MAX_BATCH));
-    this.#pump = undefined;
+  async #processQueue(): Promise<void> {
+    while (this.#queue.length > 0 && this.#endReason === undefined)
+      await this.#processBatch(this.#queue.splice(0, MAX_BATCH));
+    this.#processing = undefined;
   }
 
   /** Computes, stores, applies and publishes one batch, stopping at the first failed stage. */
-  async #step(batch: readonly Operation[]): Promise<void> {
-    const draft = draftOf(this.#registry);
-    const accepted = batch.filter((operation) => attempt(draft, operation));
+  async #processBatch(batch: readonly Operation[]): Promise<void> {
+    const draft = createDraft(this.#registry);
+    const accepted = batch.filter((operation) => tryApply(draft, operation));
     const before = this.#registry;
     try {
       if (draft.changes.length > 0) await this.#store(draft.changes);
@@ -186,7 +187,7 @@ export class OverlayLeader {
     const networkChanged = changes.some((change) => change.do === "network");
     if (touched.size === 0 && withdrawn.length === 0 && !networkChanged) return;
     this.#options.publish({
-      assignments: [...touched].flatMap((id) => this.#assignment(id)),
+      assignments: [...touched].flatMap((id) => this.#buildAssignment(id)),
       withdrawn,
       network: networkChanged ? { epoch: this.epoch, network } : undefined,
     });
@@ -196,18 +197,18 @@ export class OverlayLeader {
     const { records, refusals, network } = this.#registry;
     const ids = new Set([...records.keys(), ...refusals.keys()]);
     this.#options.publish({
-      assignments: [...ids].flatMap((id) => this.#assignment(id)),
+      assignments: [...ids].flatMap((id) => this.#buildAssignment(id)),
       withdrawn: [],
       network: { epoch: this.epoch, network },
     });
   }
 
-  #assignment(id: string): Assignment[] {
+  #buildAssignment(id: string): Assignment[] {
     const { records, refusals, network } = this.#registry;
     const refused = refusals.get(id) ?? [];
     const record = records.get(id);
     if (record === undefined && refused.length === 0) return [];
-    return [assignmentOf(id, record, refused, network, this.epoch)];
+    return [buildAssignment(id, record, refused, network, this.epoch)];
   }
 
   /** Retries rejected nodes, since resources may now be free. */
@@ -215,7 +216,7 @@ export class OverlayLeader {
     this.#registerAll(draft, [...draft.refusals.keys()]);
   }
 
-  #serveLive(draft: Draft): void {
+  #registerLiveNodes(draft: Draft): void {
     this.#registerAll(draft, [...draft.records.keys(), ...draft.refusals.keys()]);
   }
 
@@ -235,7 +236,7 @@ export class OverlayLeader {
 }
 
 /** Applies one request to the draft. Returns false if it was rejected, which leaves the draft unchanged. */
-function attempt(draft: Draft, { apply, failed }: Operation): boolean {
+function tryApply(draft: Draft, { apply, failed }: Operation): boolean {
   try {
     apply(draft);
     return true;
@@ -255,7 +256,7 @@ function aliveError(ids: readonly string[]): NetError {
 }
 
 /** IDs must be validated because they become part of a store path. */
-function badId(id: string): NetError {
+function invalidIdError(id: string): NetError {
   return new NetError("invalid", {
     tried: `register node ${JSON.stringify(id.slice(0, 140))}`,
     said: "a node ID must have 1 to 128 letters, digits, '_', '.' or '-' and start with a letter or digit",
@@ -263,7 +264,7 @@ function badId(id: string): NetError {
   });
 }
 
-function tooMany(): NetError {
+function queueFullError(): NetError {
   return new NetError("busy", {
     tried: "queue a request for the overlay leader",
     said: `${MAX_QUEUE} requests are waiting for the store`,

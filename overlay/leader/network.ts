@@ -2,9 +2,9 @@ import type { Prefix } from "../../lib/address.ts";
 import { isObject } from "../../lib/object.ts";
 import type { Overlay } from "../cluster.ts";
 import { MAX_MTU, MIN_MTU } from "../mtu.ts";
-import { overlaySpaces, readOui, readOverlays, readPool } from "../network-keys.ts";
-import { type ObjectFile, type Problem, readObject, refusal, Section } from "../section.ts";
-import { overlapProblems } from "../subnet.ts";
+import { listOverlayRanges, readOui, readOverlays, readPool } from "../network-keys.ts";
+import { invalidConfigError, type ObjectFile, type Problem, readObject, Section } from "../section.ts";
+import { findOverlaps } from "../subnet.ts";
 
 /** The leader's configuration, called `dcos_overlay_network` in DC/OS. */
 export interface OverlayNetwork {
@@ -45,7 +45,7 @@ export function parseOverlayNetwork(
   file?: ObjectFile,
 ): OverlayNetwork {
   if (!isObject(value))
-    throw refusal(source, [{ message: "must be an object with vtep_subnet, vtep_mac_oui and overlays" }]);
+    throw invalidConfigError(source, [{ message: "must be an object with vtep_subnet, vtep_mac_oui and overlays" }]);
   const problems: Problem[] = [];
   const section = new Section("", value, problems);
   section.allow(NETWORK_KEYS);
@@ -59,12 +59,13 @@ export function parseOverlayNetwork(
     section.problem("overlays", "must list at least one overlay; to disable an overlay, set enabled: false");
   }
   const overlays = definitions.map(({ overlay }) => overlay);
-  const spaces = overlaySpaces(definitions);
+  const spaces = listOverlayRanges(definitions);
   if (vtepSubnet !== undefined) spaces.push({ key: "vtep_subnet", prefix: vtepSubnet });
   if (vtepSubnet6 !== undefined) spaces.push({ key: "vtep_subnet6", prefix: vtepSubnet6 });
-  problems.push(...overlapProblems(spaces));
+  problems.push(...findOverlaps(spaces));
   requireVtepSubnet6(section, overlays);
-  if (problems.length > 0 || vtepSubnet === undefined || macOui === undefined) throw refusal(source, problems, file);
+  if (problems.length > 0 || vtepSubnet === undefined || macOui === undefined)
+    throw invalidConfigError(source, problems, file);
   return { vtepSubnet, vtepSubnet6, macOui, vtepMtu, overlays };
 }
 

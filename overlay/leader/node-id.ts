@@ -8,10 +8,10 @@ import { isNodeId } from "./types.ts";
  * reboots: the leader uses the ID to recognize the node after an address or hostname change. Fails like {@link
  * readNodeId}.
  */
-export async function nodeId(files: Files, path: string, fresh: () => string): Promise<string> {
-  const stored = storedNodeId(files, path);
+export async function loadOrCreateNodeId(files: Files, path: string, generateId: () => string): Promise<string> {
+  const stored = readNodeId(files, path);
   if (stored !== undefined) return stored;
-  const id = fresh();
+  const id = generateId();
   await replaceDurably(files, path, `${id}\n`, 0o644);
   return id;
 }
@@ -20,7 +20,7 @@ export async function nodeId(files: Files, path: string, fresh: () => string): P
  * Returns the stored ID, or undefined if the file is missing. Throws a NetError `invalid` for malformed content,
  * because silently generating a new ID would give the node a second allocation.
  */
-export function storedNodeId(files: Files, path: string): string | undefined {
+export function readNodeId(files: Files, path: string): string | undefined {
   const bytes = files.read(path, 1024);
   if (bytes === undefined) return undefined;
   const id = new TextDecoder().decode(bytes).trim();

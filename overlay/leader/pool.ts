@@ -34,11 +34,11 @@ export function poolKey(family: Family, overlay?: string): string {
 }
 
 /** Creates the configuration's address pools with no blocks allocated, indexed by pool key. */
-export function emptyPools(network: OverlayNetwork): Map<string, Pool> {
-  const pools = [endpoints(network.vtepSubnet, 4)];
-  if (network.vtepSubnet6 !== undefined) pools.push(endpoints(network.vtepSubnet6, 6));
+export function createEmptyPools(network: OverlayNetwork): Map<string, Pool> {
+  const pools = [createEndpointPool(network.vtepSubnet, 4)];
+  if (network.vtepSubnet6 !== undefined) pools.push(createEndpointPool(network.vtepSubnet6, 6));
   for (const overlay of network.overlays) {
-    pools.push(...([4, 6] as const).flatMap((family) => subnets(overlay, family)));
+    pools.push(...([4, 6] as const).flatMap((family) => createSubnetPools(overlay, family)));
   }
   return new Map(pools.map((pool) => [pool.key, pool]));
 }
@@ -51,23 +51,23 @@ export function allocateBlock(pool: Pool): { readonly piece: Prefix; readonly re
 }
 
 /** Returns an error message if `block` is not a valid block of this pool. */
-export function blockProblem(pool: Pool, piece: Prefix): string | undefined {
-  const number = numberOf(pool, piece);
+export function blockProblem(pool: Pool, block: Prefix): string | undefined {
+  const number = blockNumber(pool, block);
   if (number !== undefined && number >= pool.min && number <= pool.max) return undefined;
-  return `${formatPrefix(piece)} is not an allocatable /${pool.length} in ${formatPrefix(pool.space)}`;
+  return `${formatPrefix(block)} is not an allocatable /${pool.length} in ${formatPrefix(pool.space)}`;
 }
 
 /** Returns the pool with `block` allocated, or undefined if that block is invalid or in use. */
-export function reserve(pool: Pool, piece: Prefix): Pool | undefined {
-  const number = numberOf(pool, piece);
-  if (number === undefined || blockProblem(pool, piece) !== undefined || isTaken(pool.taken, number)) return undefined;
+export function reserve(pool: Pool, block: Prefix): Pool | undefined {
+  const number = blockNumber(pool, block);
+  if (number === undefined || blockProblem(pool, block) !== undefined || isTaken(pool.taken, number)) return undefined;
   return { ...pool, taken: take(pool.taken, number) };
 }
 
 /** Returns the pool with `block` released. Throws if it was not allocated, which indicates a bug. */
-export function releaseBlock(pool: Pool, piece: Prefix): Pool {
-  const number = numberOf(pool, piece);
-  if (number === undefined) throw new Error(`${formatPrefix(piece)} is not in pool ${pool.key}`);
+export function releaseBlock(pool: Pool, block: Prefix): Pool {
+  const number = blockNumber(pool, block);
+  if (number === undefined) throw new Error(`${formatPrefix(block)} is not in pool ${pool.key}`);
   return { ...pool, taken: release(pool.taken, number) };
 }
 
@@ -82,12 +82,12 @@ export function endpointBlock(ip: Ip): Prefix {
 }
 
 /** Excludes the network and broadcast addresses. As in DC/OS, IPv6 pools also exclude their first and last address. */
-function endpoints(space: Prefix, family: Family): Pool {
+function createEndpointPool(space: Prefix, family: Family): Pool {
   const max = sizeOf(space) - 2n;
   return { key: poolKey(family), space: networkOf(space), length: widthOf(family), min: 1n, max, taken: [] };
 }
 
-function subnets(overlay: Overlay, family: Family): Pool[] {
+function createSubnetPools(overlay: Overlay, family: Family): Pool[] {
   const range = rangeOf(overlay, family);
   if (range === undefined) return [];
   const max = blockCount(range.subnet, range.nodeLength) - 1n;
@@ -101,10 +101,10 @@ function blockAt({ space, length }: Pool, number: bigint): Prefix {
 }
 
 /** Returns undefined if `block` has the wrong length or family, starts before the pool, or is misaligned. */
-function numberOf({ space, length }: Pool, piece: Prefix): bigint | undefined {
+function blockNumber({ space, length }: Pool, block: Prefix): bigint | undefined {
   const { family, value } = space.ip;
-  if (piece.length !== length || piece.ip.family !== family || piece.ip.value < value) return undefined;
-  const offset = piece.ip.value - value;
+  if (block.length !== length || block.ip.family !== family || block.ip.value < value) return undefined;
+  const offset = block.ip.value - value;
   const bits = BigInt(widthOf(family) - length);
   return (offset >> bits) << bits === offset ? offset >> bits : undefined;
 }

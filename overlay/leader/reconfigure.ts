@@ -1,10 +1,10 @@
 import { contains, type Family, formatIp, formatPrefix, type Prefix } from "../../lib/address.ts";
 import { NetError } from "../../lib/error.ts";
 import type { NodeSubnets, Overlay, OverlayRange } from "../cluster.ts";
-import { overlayOf, rangeOf } from "../subnet.ts";
+import { findOverlayContaining, rangeOf } from "../subnet.ts";
 import type { OverlayNetwork } from "./network.ts";
-import { blockProblem, emptyPools, endpointBlock, poolKey } from "./pool.ts";
-import { type Draft, type NodeRecord, putRecord, type Registry, registryOf } from "./registry.ts";
+import { blockProblem, createEmptyPools, endpointBlock, poolKey } from "./pool.ts";
+import { buildRegistry, type Draft, type NodeRecord, putRecord, type Registry } from "./registry.ts";
 
 /** Returns a node's last reported container count for an overlay, if any. */
 export type ContainerCount = (node: string, overlay: string) => number | undefined;
@@ -29,9 +29,9 @@ const NODES_SHOWN = 20;
  * - removing an overlay or one of its families, if the overlay is disabled and has no containers.
  * An overlay must be disabled before removal so that its container count cannot increase.
  */
-export function obstaclesTo(registry: Registry, next: OverlayNetwork, containers: ContainerCount): Obstacle[] {
+export function findObstacles(registry: Registry, next: OverlayNetwork, containers: ContainerCount): Obstacle[] {
   const records = [...registry.records.values()].sort((a, b) => (a.id < b.id ? -1 : 1));
-  const found = [...endpointObstacles(records, next), ...addressObstacles(records, next)];
+  const found = [...findEndpointObstacles(records, next), ...findAddressObstacles(records, next)];
   for (const overlay of registry.network.overlays) {
     for (const family of [4, 6] as const) {
       const holders = records.filter((record) => subnetOf(record, overlay.name, family) !== undefined);
@@ -39,8 +39,8 @@ export function obstaclesTo(registry: Registry, next: OverlayNetwork, containers
       const range = rangeAfter(next, overlay.name, family);
       const more =
         range === undefined
-          ? withdrawalObstacles(overlay, family, holders, containers)
-          : misfitObstacles(overlay, family, range, holders, next);
+          ? findRemovalObstacles(overlay, family, holders, containers)
+          : findResizeObstacles(overlay, family, range, holders, next);
       found.push(...more);
     }
   }
@@ -53,21 +53,21 @@ export function obstaclesTo(registry: Registry, next: OverlayNetwork, containers
  * is consistent.
  */
 export function reconfigure(draft: Draft, next: OverlayNetwork, containers: ContainerCount): void {
-  const obstacles = obstaclesTo(draft, next, containers);
-  if (obstacles.length > 0) throw refusal(obstacles);
+  const obstacles = findObstacles(draft, next, containers);
+  if (obstacles.length > 0) throw reconfigureError(obstacles);
   for (const record of draft.records.values()) {
-    const kept = without(record, next);
+    const kept = dropObsoleteAllocations(record, next);
     if (kept !== record) putRecord(draft, kept);
   }
-  const { pools } = registryOf(next, draft.records.values());
+  const { pools } = buildRegistry(next, draft.records.values());
   draft.pools.clear();
   for (const [key, pool] of pools) draft.pools.set(key, pool);
   draft.network = next;
   draft.changes.push({ do: "network", network: next });
 }
 
-function endpointObstacles(records: readonly NodeRecord[], next: OverlayNetwork): Obstacle[] {
-  const pools = emptyPools(next);
+function findEndpointObstacles(records: readonly NodeRecord[], next: OverlayNetwork): Obstacle[] {
+  const pools = createEmptyPools(next);
   return ([4, 6] as const).flatMap((family): Obstacle[] => {
     const pool = pools.get(poolKey(family));
     // Validation ensures that no overlay uses IPv6 without vtep_subnet6, so the endpoint is not needed.
@@ -83,11 +83,11 @@ function endpointObstacles(records: readonly NodeRecord[], next: OverlayNetwork)
 }
 
 /** A range that contains a node's address would route encapsulated packets back into the tunnel. */
-function addressObstacles(records: readonly NodeRecord[], next: OverlayNetwork): Obstacle[] {
+function findAddressObstacles(records: readonly NodeRecord[], next: OverlayNetwork): Obstacle[] {
   const byReason = new Map<string, string[]>();
   for (const { id, address, address6 } of records) {
     for (const ip of [address, address6]) {
-      const overlay = ip === undefined ? undefined : overlayOf(next.overlays, ip);
+      const overlay = ip === undefined ? undefined : findOverlayContaining(next.overlays, ip);
       const pool = [next.vtepSubnet, next.vtepSubnet6].find(
         (subnet) => subnet !== undefined && ip !== undefined && contains(subnet, ip),
       );
@@ -102,7 +102,7 @@ function addressObstacles(records: readonly NodeRecord[], next: OverlayNetwork):
   return [...byReason].map(([reason, nodes]) => ({ key: "address", reason, remedy, nodes }));
 }
 
-function withdrawalObstacles(
+function findRemovalObstacles(
   overlay: Overlay,
   family: Family,
   holders: readonly NodeRecord[],
@@ -132,14 +132,14 @@ function withdrawalObstacles(
   ];
 }
 
-function misfitObstacles(
+function findResizeObstacles(
   overlay: Overlay,
   family: Family,
   range: OverlayRange,
   holders: readonly NodeRecord[],
   next: OverlayNetwork,
 ): Obstacle[] {
-  const pool = emptyPools(next).get(poolKey(family, overlay.name));
+  const pool = createEmptyPools(next).get(poolKey(family, overlay.name));
   const nodes = holders.filter((record) => {
     const held = subnetOf(record, overlay.name, family);
     return held !== undefined && (pool === undefined || blockProblem(pool, held) !== undefined);
@@ -150,7 +150,7 @@ function misfitObstacles(
 }
 
 /** Removes allocations whose pools no longer exist. Returns the same object if nothing changes. */
-function without(record: NodeRecord, next: OverlayNetwork): NodeRecord {
+function dropObsoleteAllocations(record: NodeRecord, next: OverlayNetwork): NodeRecord {
   const dropsIp6 = record.vtep.ip6 !== undefined && next.vtepSubnet6 === undefined;
   const subnets = new Map<string, NodeSubnets>();
   let dropped = dropsIp6;
@@ -176,7 +176,7 @@ function subnetOf(record: NodeRecord, overlay: string, family: Family): Prefix |
   return family === 4 ? subnets?.v4 : subnets?.v6;
 }
 
-function refusal(obstacles: readonly Obstacle[]): NetError {
+function reconfigureError(obstacles: readonly Obstacle[]): NetError {
   const sentences = obstacles.map(({ key, reason, remedy, nodes }) => {
     const shown = nodes.slice(0, NODES_SHOWN).join(", ");
     const more = nodes.length > NODES_SHOWN ? ` and ${nodes.length - NODES_SHOWN} more` : "";

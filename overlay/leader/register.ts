@@ -1,6 +1,6 @@
 import { contains, equalIp, type Family, formatIp, formatPrefix, type Ip, type Prefix } from "../../lib/address.ts";
 import type { NodeSubnets, Overlay } from "../cluster.ts";
-import { overlayOf, rangeOf, vtepMac } from "../subnet.ts";
+import { findOverlayContaining, rangeOf, vtepMac } from "../subnet.ts";
 import { allocateBlock, type Pool, poolKey } from "./pool.ts";
 import { type Draft, type NodeRecord, putRecord } from "./registry.ts";
 import type { NodeRequest, Refusal } from "./types.ts";
@@ -22,8 +22,9 @@ export function register(draft: Draft, node: NodeRequest, live: LiveNodes): void
   const refusals = problem === undefined ? [] : [problem];
   if (problem === undefined || known !== undefined) {
     const pools = new Map<string, Pool>();
-    const placed = problem === undefined ? allocateEndpoint(draft, pools, node, known, refusals) : known;
-    if (placed !== undefined) saveRecord(draft, pools, known, addSubnets(draft, pools, placed, node, refusals), node);
+    const withEndpoint = problem === undefined ? allocateEndpoint(draft, pools, node, known, refusals) : known;
+    if (withEndpoint !== undefined)
+      saveRecord(draft, pools, known, addSubnets(draft, pools, withEndpoint, node, refusals), node);
   }
   if (refusals.length === 0) draft.refusals.delete(node.id);
   else draft.refusals.set(node.id, refusals);
@@ -34,23 +35,26 @@ export function register(draft: Draft, node: NodeRequest, live: LiveNodes): void
  * moved loses its claim to an address.
  */
 function addressProblem({ network, byAddress }: Draft, node: NodeRequest, live: LiveNodes): Refusal | undefined {
-  const inside = ownSpace(network, node);
+  const inside = describeAddressOverlap(network, node);
   if (inside !== undefined) {
     const reason = `the node's address ${inside}`;
-    return refusal("invalid", "address", undefined, reason, "change the node's address or the overlay's range");
+    return buildRefusal("invalid", "address", undefined, reason, "change the node's address or the overlay's range");
   }
   const owner = byAddress.get(formatIp(node.address));
   if (owner === undefined || owner === node.id) return undefined;
   const other = live(owner);
   if (other === undefined || !equalIp(other.address, node.address)) return undefined;
   const reason = `${formatIp(node.address)} is the address of node ${owner}, which is alive`;
-  return refusal("conflict", "address", undefined, reason, "give each host a unique address and node ID");
+  return buildRefusal("conflict", "address", undefined, reason, "give each host a unique address and node ID");
 }
 
-function ownSpace({ vtepSubnet, vtepSubnet6, overlays }: Draft["network"], node: NodeRequest): string | undefined {
+function describeAddressOverlap(
+  { vtepSubnet, vtepSubnet6, overlays }: Draft["network"],
+  node: NodeRequest,
+): string | undefined {
   for (const ip of [node.address, node.address6]) {
     if (ip === undefined) continue;
-    const overlay = overlayOf(overlays, ip);
+    const overlay = findOverlayContaining(overlays, ip);
     if (overlay !== undefined) return `${formatIp(ip)} lies inside overlay ${overlay.name}`;
     const pool = [vtepSubnet, vtepSubnet6].find((subnet) => subnet !== undefined && contains(subnet, ip));
     if (pool !== undefined) return `${formatIp(ip)} lies inside the tunnel endpoint range ${formatPrefix(pool)}`;
@@ -73,14 +77,14 @@ function allocateEndpoint(
   const present = { id, address, address6, wish, superseded: false };
   const families: Family[] = known === undefined ? [4] : [];
   if (known?.vtep.ip6 === undefined && draft.network.vtepSubnet6 !== undefined) families.push(6);
-  const pieces = claim(draft, pools, families, undefined, refusals);
+  const blocks = allocateBlocks(draft, pools, families, undefined, refusals);
   if (known !== undefined) {
-    const ip6 = known.vtep.ip6 ?? pieces?.get(6)?.ip;
+    const ip6 = known.vtep.ip6 ?? blocks?.get(6)?.ip;
     return { ...known, ...present, vtep: { ...known.vtep, ip6 } };
   }
-  const ip = pieces?.get(4)?.ip;
+  const ip = blocks?.get(4)?.ip;
   if (ip === undefined) return undefined;
-  const vtep = { ip, ip6: pieces?.get(6)?.ip, mac: vtepMac(draft.network.macOui, ip) };
+  const vtep = { ip, ip6: blocks?.get(6)?.ip, mac: vtepMac(draft.network.macOui, ip) };
   return { ...present, vtep, subnets: new Map() };
 }
 
@@ -96,9 +100,9 @@ function addSubnets(
   for (const overlay of draft.network.overlays) {
     const held = subnets.get(overlay.name);
     const missing = overlay.enabled ? missingFamilies(overlay, held) : [];
-    const pieces = missing.length === 0 ? undefined : claim(draft, pools, missing, overlay.name, refusals);
-    if (pieces === undefined) continue;
-    subnets.set(overlay.name, { v4: held?.v4 ?? pieces.get(4), v6: held?.v6 ?? pieces.get(6) });
+    const blocks = missing.length === 0 ? undefined : allocateBlocks(draft, pools, missing, overlay.name, refusals);
+    if (blocks === undefined) continue;
+    subnets.set(overlay.name, { v4: held?.v4 ?? blocks.get(4), v6: held?.v6 ?? blocks.get(6) });
   }
   return { ...record, subnets };
 }
@@ -111,29 +115,29 @@ function missingFamilies(overlay: Overlay, held: NodeSubnets | undefined): Famil
 }
 
 /** Allocates one block per family. Updates `pools` only if all allocations succeed. */
-function claim(
+function allocateBlocks(
   draft: Draft,
   pools: Map<string, Pool>,
   families: readonly Family[],
   overlay: string | undefined,
   refusals: Refusal[],
 ): Map<Family, Prefix> | undefined {
-  const pieces = new Map<Family, Prefix>();
-  const rests = new Map<string, Pool>();
+  const blocks = new Map<Family, Prefix>();
+  const updatedPools = new Map<string, Pool>();
   for (const family of families) {
     const key = poolKey(family, overlay);
     const pool = pools.get(key) ?? draft.pools.get(key);
-    const got = pool === undefined ? undefined : allocateBlock(pool);
-    if (pool !== undefined && got === undefined) {
-      refusals.push(exhausted(pool, overlay));
+    const allocation = pool === undefined ? undefined : allocateBlock(pool);
+    if (pool !== undefined && allocation === undefined) {
+      refusals.push(poolExhaustedRefusal(pool, overlay));
       return undefined;
     }
-    if (got === undefined) throw new Error(`the configuration has no pool ${key}`);
-    pieces.set(family, got.piece);
-    rests.set(key, got.rest);
+    if (allocation === undefined) throw new Error(`the configuration has no pool ${key}`);
+    blocks.set(family, allocation.piece);
+    updatedPools.set(key, allocation.rest);
   }
-  for (const [key, rest] of rests) pools.set(key, rest);
-  return pieces;
+  for (const [key, rest] of updatedPools) pools.set(key, rest);
+  return blocks;
 }
 
 /** Writes the record to the draft if it has changed. */
@@ -147,8 +151,9 @@ function saveRecord(
   for (const [key, pool] of pools) draft.pools.set(key, pool);
   if (known !== undefined && sameRecord(known, record)) return;
   const owner = record.superseded ? undefined : draft.byAddress.get(formatIp(node.address));
-  const former = owner === undefined || owner === record.id ? undefined : draft.records.get(owner);
-  if (former !== undefined && equalIp(record.address, node.address)) putRecord(draft, { ...former, superseded: true });
+  const previousOwner = owner === undefined || owner === record.id ? undefined : draft.records.get(owner);
+  if (previousOwner !== undefined && equalIp(record.address, node.address))
+    putRecord(draft, { ...previousOwner, superseded: true });
   putRecord(draft, record);
 }
 
@@ -173,13 +178,13 @@ function sameIp(a: Ip | undefined, b: Ip | undefined): boolean {
   return a === undefined || b === undefined ? a === b : equalIp(a, b);
 }
 
-function exhausted({ key, space, max, min }: Pool, overlay: string | undefined): Refusal {
+function poolExhaustedRefusal({ key, space, max, min }: Pool, overlay: string | undefined): Refusal {
   const reason = `all ${max - min + 1n} entries of ${key} ${formatPrefix(space)} are allocated`;
   const remedy = "forget decommissioned nodes, or widen the range in the configuration";
-  return refusal("exhausted", key, overlay, reason, remedy);
+  return buildRefusal("exhausted", key, overlay, reason, remedy);
 }
 
-function refusal(
+function buildRefusal(
   code: Refusal["code"],
   key: string,
   overlay: string | undefined,

@@ -2,7 +2,7 @@ import { formatIp, type Ip, type Prefix } from "../../lib/address.ts";
 import { NetError } from "../../lib/error.ts";
 import type { NodeSubnets } from "../cluster.ts";
 import type { OverlayNetwork } from "./network.ts";
-import { emptyPools, endpointBlock, type Pool, poolKey, reserve } from "./pool.ts";
+import { createEmptyPools, endpointBlock, type Pool, poolKey, reserve } from "./pool.ts";
 import type { AllocationRequest, Refusal } from "./types.ts";
 
 /** A node's stored allocations. */
@@ -52,7 +52,7 @@ export interface Draft {
 }
 
 /** Copies the maps, so create one draft per batch of operations. */
-export function draftOf(registry: Registry): Draft {
+export function createDraft(registry: Registry): Draft {
   return {
     network: registry.network,
     records: new Map(registry.records),
@@ -67,26 +67,27 @@ export function draftOf(registry: Registry): Draft {
  * Builds a registry from stored records. Throws a NetError `conflict` for the first out-of-range or duplicate
  * allocation. Such a store is corrupt, and further allocation would make it worse.
  */
-export function registryOf(network: OverlayNetwork, records: Iterable<NodeRecord>): Registry {
-  const pools = emptyPools(network);
+export function buildRegistry(network: OverlayNetwork, records: Iterable<NodeRecord>): Registry {
+  const pools = createEmptyPools(network);
   const byId = new Map<string, NodeRecord>();
   const byAddress = new Map<string, string>();
   for (const record of records) {
     byId.set(record.id, record);
     if (!record.superseded) claimAddress(byAddress, record);
-    for (const { key, piece } of holdingsOf(record)) {
+    for (const { key, piece } of listAllocatedBlocks(record)) {
       const pool = pools.get(key);
-      const rest = pool === undefined ? undefined : reserve(pool, piece);
-      if (rest === undefined) throw damaged(record.id, `${formatIp(piece.ip)}/${piece.length} of ${key}`);
-      pools.set(key, rest);
+      const updatedPool = pool === undefined ? undefined : reserve(pool, piece);
+      if (updatedPool === undefined)
+        throw corruptStoreError(record.id, `${formatIp(piece.ip)}/${piece.length} of ${key}`);
+      pools.set(key, updatedPool);
     }
   }
   return { network, records: byId, pools, byAddress, refusals: new Map() };
 }
 
 /** Returns each allocated block with its pool key. */
-export function holdingsOf({ vtep, subnets }: Pick<NodeRecord, "vtep" | "subnets">): Holding[] {
-  const holdings: Holding[] = [{ key: poolKey(4), piece: endpointBlock(vtep.ip) }];
+export function listAllocatedBlocks({ vtep, subnets }: Pick<NodeRecord, "vtep" | "subnets">): AllocatedBlock[] {
+  const holdings: AllocatedBlock[] = [{ key: poolKey(4), piece: endpointBlock(vtep.ip) }];
   if (vtep.ip6 !== undefined) holdings.push({ key: poolKey(6), piece: endpointBlock(vtep.ip6) });
   for (const [overlay, { v4, v6 }] of subnets) {
     if (v4 !== undefined) holdings.push({ key: poolKey(4, overlay), piece: v4 });
@@ -95,7 +96,7 @@ export function holdingsOf({ vtep, subnets }: Pick<NodeRecord, "vtep" | "subnets
   return holdings;
 }
 
-interface Holding {
+interface AllocatedBlock {
   readonly key: string;
   readonly piece: Prefix;
 }
@@ -118,11 +119,11 @@ export function freeAddress(byAddress: Map<string, string>, { id, address }: Nod
 function claimAddress(byAddress: Map<string, string>, { id, address }: NodeRecord): void {
   const text = formatIp(address);
   const owner = byAddress.get(text);
-  if (owner !== undefined) throw damaged(id, `address ${text} (used by ${owner})`);
+  if (owner !== undefined) throw corruptStoreError(id, `address ${text} (used by ${owner})`);
   byAddress.set(text, id);
 }
 
-function damaged(id: string, what: string): NetError {
+function corruptStoreError(id: string, what: string): NetError {
   return new NetError("conflict", {
     tried: `load the stored allocations of node ${id}`,
     said: `the node holds ${what}, which is not available`,

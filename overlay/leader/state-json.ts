@@ -1,7 +1,7 @@
 import { formatIp, formatPrefix, halves, type Prefix } from "../../lib/address.ts";
 import type { NodeSubnets, Overlay } from "../cluster.ts";
 import { bridgeName } from "../subnet.ts";
-import { assignmentOf } from "./assignment.ts";
+import { buildAssignment } from "./assignment.ts";
 import type { OverlayNetwork } from "./network.ts";
 import { type PoolUsage, usageOf } from "./pool.ts";
 import type { Registry } from "./registry.ts";
@@ -20,26 +20,26 @@ const VNI = 1024;
  * agents sorted by address and overlays by name. A denied overlay has `STATUS_FAILED` and the reason. The extra key
  * `exhausted` appears only if a pool is full or a request was denied.
  */
-export function masterState(registry: Registry, epoch: number, statusOf: StatusOf): Json {
+export function buildMasterState(registry: Registry, epoch: number, statusOf: StatusOf): Json {
   const { network, records, refusals } = registry;
   const agents = [...records.values()]
     .sort((a, b) => (a.address.value < b.address.value ? -1 : 1))
     .map((record) => {
-      const assignment = assignmentOf(record.id, record, refusals.get(record.id) ?? [], network, epoch);
+      const assignment = buildAssignment(record.id, record, refusals.get(record.id) ?? [], network, epoch);
       return withoutEmpty({ ip: formatIp(record.address), overlays: overlayEntries(assignment, network, statusOf) });
     });
-  return withoutEmpty({ agents, exhausted: exhaustion(registry), network: networkJson(network) });
+  return withoutEmpty({ agents, exhausted: describeExhaustion(registry), network: networkJson(network) });
 }
 
 /** Builds a follower's response, which contains only the configuration, as in DC/OS. */
-export function followerState(network: OverlayNetwork): Json {
+export function buildFollowerState(network: OverlayNetwork): Json {
   return { network: networkJson(network) };
 }
 
 /**
  * Builds the `GET /overlay-agent/overlay` response. `attempts` counts attempts to apply the assignment to the kernel.
  */
-export function agentOverlay(
+export function buildAgentOverlay(
   assignment: Assignment,
   network: OverlayNetwork,
   ip: string,
@@ -56,7 +56,7 @@ export function poolUsage(registry: Registry): PoolUsage[] {
 }
 
 /** Returns one message per exhausted pool and per denied request. */
-function exhaustion(registry: Registry): string[] {
+function describeExhaustion(registry: Registry): string[] {
   const full = poolUsage(registry)
     .filter(({ size, used }) => used >= size)
     .map(({ key, space, size }) => {
@@ -64,8 +64,8 @@ function exhaustion(registry: Registry): string[] {
     });
   const refused = [...registry.refusals].flatMap(([node, list]) =>
     list.map(({ key, overlay, reason, remedy }) => {
-      const without = overlay === undefined ? "any overlay" : `overlay ${overlay}`;
-      return `node ${node} has no allocation in ${without}: ${key}: ${reason}; ${remedy}`;
+      const scope = overlay === undefined ? "any overlay" : `overlay ${overlay}`;
+      return `node ${node} has no allocation in ${scope}: ${key}: ${reason}; ${remedy}`;
     }),
   );
   return [...full, ...refused];

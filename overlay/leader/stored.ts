@@ -36,7 +36,7 @@ export function withChanges(state: StoredState, changes: readonly Change[]): Sto
 }
 
 /** Converts a node record to its stored JSON value. */
-export function storedRecord(record: NodeRecord): object {
+export function serializeRecord(record: NodeRecord): object {
   const { id, address, address6, superseded, wish, vtep } = record;
   const subnets = Object.fromEntries(
     [...record.subnets].map(([name, { v4, v6 }]) => [
@@ -57,21 +57,21 @@ export function storedRecord(record: NodeRecord): object {
 
 /** Parses {@link serializeRecord} output. Throws a NetError `invalid` that names the invalid field. */
 export function readRecord(value: unknown): NodeRecord {
-  const record = object(value, "a record");
-  const id = text(record["id"], "id");
-  if (!isNodeId(id)) throw invalid(`id ${JSON.stringify(id)}`);
-  const vtep = object(record["vtep"], `vtep of ${id}`);
-  const mac = text(vtep["mac"], `mac of ${id}`);
-  if (!/^([0-9a-f]{2}:){5}[0-9a-f]{2}$/.test(mac)) throw invalid(`mac of ${id}`);
+  const record = readObject(value, "a record");
+  const id = readString(record["id"], "id");
+  if (!isNodeId(id)) throw invalidFieldError(`id ${JSON.stringify(id)}`);
+  const vtep = readObject(record["vtep"], `vtep of ${id}`);
+  const mac = readString(vtep["mac"], `mac of ${id}`);
+  if (!/^([0-9a-f]{2}:){5}[0-9a-f]{2}$/.test(mac)) throw invalidFieldError(`mac of ${id}`);
   return {
     id,
-    address: ip(record["address"], `address of ${id}`),
-    address6: optional(record["address6"], (part) => ip(part, `address6 of ${id}`)),
+    address: readIp(record["address"], `address of ${id}`),
+    address6: optional(record["address6"], (part) => readIp(part, `address6 of ${id}`)),
     superseded: record["superseded"] === true,
     wish: readAllocationRequest(record["wish"], id),
     vtep: {
-      ip: ip(vtep["ip"], `endpoint of ${id}`, 4),
-      ip6: optional(vtep["ip6"], (part) => ip(part, `endpoint of ${id}`, 6)),
+      ip: readIp(vtep["ip"], `endpoint of ${id}`, 4),
+      ip6: optional(vtep["ip6"], (part) => readIp(part, `endpoint of ${id}`, 6)),
       mac,
     },
     subnets: readSubnets(record["subnets"], id),
@@ -79,7 +79,7 @@ export function readRecord(value: unknown): NodeRecord {
 }
 
 /** Serializes a configuration with the keys of the configuration file. */
-export function storedNetwork(network: OverlayNetwork): object {
+export function serializeNetwork(network: OverlayNetwork): object {
   const { vtepSubnet, vtepSubnet6, macOui, vtepMtu, overlays } = network;
   return {
     vtep_subnet: formatPrefix(vtepSubnet),
@@ -110,10 +110,10 @@ export function parseStored(bytes: Uint8Array, source: string): Readonly<Record<
   try {
     value = JSON.parse(new TextDecoder("utf-8", { fatal: true }).decode(bytes));
   } catch (error) {
-    throw unreadable(source, messageOf(error));
+    throw unreadableDataError(source, messageOf(error));
   }
   if (!isObject(value) || typeof value["format"] !== "number")
-    throw unreadable(source, "the data has no format number");
+    throw unreadableDataError(source, "the data has no format number");
   const format = value["format"];
   if (format === STORED_FORMAT) return value;
   throw new NetError("unsupported", {
@@ -124,13 +124,13 @@ export function parseStored(bytes: Uint8Array, source: string): Readonly<Record<
 }
 
 /** The error for stored content that can't be used. */
-export function unreadable(source: string, said: string): NetError {
+export function unreadableDataError(source: string, said: string): NetError {
   const remedy = "restore the data from a backup; nothing was changed, and allocation is suspended";
   return new NetError("invalid", { tried: `read ${source}`, said, remedy });
 }
 
 function readAllocationRequest(value: unknown, id: string): AllocationRequest {
-  const wish = object(value, `wish of ${id}`);
+  const wish = readObject(value, `wish of ${id}`);
   return {
     allocateSubnet: wish["allocateSubnet"] === true,
     mesosBridge: wish["mesosBridge"] === true,
@@ -140,11 +140,11 @@ function readAllocationRequest(value: unknown, id: string): AllocationRequest {
 
 function readSubnets(value: unknown, id: string): Map<string, NodeSubnets> {
   const subnets = new Map<string, NodeSubnets>();
-  for (const [name, held] of Object.entries(object(value, `subnets of ${id}`))) {
-    const { v4, v6 } = object(held, `subnets of ${id}`);
+  for (const [name, held] of Object.entries(readObject(value, `subnets of ${id}`))) {
+    const { v4, v6 } = readObject(held, `subnets of ${id}`);
     subnets.set(name, {
-      v4: optional(v4, (part) => subnet(part, `subnet of ${id} in ${name}`, 4)),
-      v6: optional(v6, (part) => subnet(part, `subnet of ${id} in ${name}`, 6)),
+      v4: optional(v4, (part) => readSubnet(part, `subnet of ${id} in ${name}`, 4)),
+      v6: optional(v6, (part) => readSubnet(part, `subnet of ${id} in ${name}`, 6)),
     });
   }
   return subnets;
@@ -154,28 +154,28 @@ function optional<T>(value: unknown, read: (value: unknown) => T): T | undefined
   return value === undefined ? undefined : read(value);
 }
 
-function object(value: unknown, what: string): Readonly<Record<string, unknown>> {
+function readObject(value: unknown, field: string): Readonly<Record<string, unknown>> {
   if (isObject(value)) return value;
-  throw invalid(what);
+  throw invalidFieldError(field);
 }
 
-function text(value: unknown, what: string): string {
+function readString(value: unknown, field: string): string {
   if (typeof value === "string") return value;
-  throw invalid(what);
+  throw invalidFieldError(field);
 }
 
-function ip(value: unknown, what: string, family?: 4 | 6): Ip {
-  const found = tryParseIp(text(value, what));
-  if (found === undefined || (family !== undefined && found.family !== family)) throw invalid(what);
+function readIp(value: unknown, field: string, family?: 4 | 6): Ip {
+  const found = tryParseIp(readString(value, field));
+  if (found === undefined || (family !== undefined && found.family !== family)) throw invalidFieldError(field);
   return found;
 }
 
-function subnet(value: unknown, what: string, family: 4 | 6): Prefix {
-  const found = tryParsePrefix(text(value, what));
-  if (found === undefined || found.ip.family !== family || !isNetwork(found)) throw invalid(what);
+function readSubnet(value: unknown, field: string, family: 4 | 6): Prefix {
+  const found = tryParsePrefix(readString(value, field));
+  if (found === undefined || found.ip.family !== family || !isNetwork(found)) throw invalidFieldError(field);
   return found;
 }
 
-function invalid(what: string): NetError {
-  return unreadable("a stored node", `${what} is missing or invalid`);
+function invalidFieldError(field: string): NetError {
+  return unreadableDataError("a stored node", `${field} is missing or invalid`);
 }

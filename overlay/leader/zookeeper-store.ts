@@ -9,8 +9,8 @@ import {
   readRecord,
   STORED_FORMAT,
   type StoredState,
-  storedNetwork,
-  storedRecord,
+  serializeNetwork,
+  serializeRecord,
 } from "./stored.ts";
 
 export interface ZooKeeperStoreOptions extends SessionOptions {
@@ -36,7 +36,7 @@ const PARALLEL_READS = 64;
  * or deposed without noticing. A new leader sets `epoch` before it reads the state, so no other process can modify
  * the state afterward.
  */
-export function zooKeeperStore(options: ZooKeeperStoreOptions): LeaderStore {
+export function createZooKeeperStore(options: ZooKeeperStoreOptions): LeaderStore {
   return {
     async lead(signal, onWaiting = () => {}, above = () => 0) {
       const session = await ZooKeeperSession.open(options, signal);
@@ -69,17 +69,17 @@ async function waitForElection(
   for (let watched = ""; ; ) {
     const names = (await session.children(election)).sort(bySequence);
     const position = names.indexOf(own);
-    if (position < 0) throw lost("join the leader election", `${candidate} was removed`);
+    if (position < 0) throw leadershipLostError("join the leader election", `${candidate} was removed`);
     const before = names[position - 1];
     if (before === undefined) return candidate;
     const changed = new Promise<void>((resolve) => {
       wake = resolve;
     });
     // The library retains each watch until it fires, so set only one per candidate.
-    const isThere = watched === before || (await session.watch(`${election}/${before}`, () => wake()));
+    const exists = watched === before || (await session.watch(`${election}/${before}`, () => wake()));
     watched = before;
     onWaiting();
-    if (isThere) await waitForChange(changed, session, clock, sessionMs / 2, signal);
+    if (exists) await waitForChange(changed, session, clock, sessionMs / 2, signal);
   }
 }
 
@@ -92,17 +92,17 @@ async function waitForChange(
   signal: AbortSignal,
 ): Promise<void> {
   const { promise, resolve, reject } = Promise.withResolvers<void>();
-  const abort = () => reject(lost("join the leader election", "the candidacy was canceled"));
+  const abort = () => reject(leadershipLostError("join the leader election", "the candidacy was canceled"));
   if (signal.aborted) abort();
   signal.addEventListener("abort", abort);
-  const forgetEnd = session.whenEnded(reject);
+  const unsubscribe = session.whenEnded(reject);
   const cancel = clock.schedule(timeoutMs, resolve);
   void changed.then(resolve);
   try {
     await promise;
   } finally {
     cancel();
-    forgetEnd();
+    unsubscribe();
     signal.removeEventListener("abort", abort);
   }
 }
@@ -139,7 +139,7 @@ async function readState(session: ZooKeeperSession, path: string): Promise<Store
 
 async function readNode(session: ZooKeeperSession, path: string): Promise<NodeRecord> {
   const content = await session.read(path);
-  if (content === undefined) throw lost(`read ${path}`, "another client removed the znode");
+  if (content === undefined) throw leadershipLostError(`read ${path}`, "another client removed the znode");
   return readRecord(parseStored(content.data, path)["node"]);
 }
 
@@ -150,11 +150,11 @@ class ZooKeeperTerm implements Term {
   readonly #session: ZooKeeperSession;
   readonly #options: ZooKeeperStoreOptions;
   readonly #candidate: string;
-  readonly #lose: (reason: NetError) => void;
+  readonly #resolveLost: (reason: NetError) => void;
   /** Existing znodes, tracked because ZooKeeper has separate create and set operations. */
-  readonly #present: Set<string>;
-  #beat: Cancel = () => undefined;
-  #over = false;
+  readonly #existingZnodes: Set<string>;
+  #cancelHeartbeat: Cancel = () => undefined;
+  #hasEnded = false;
 
   constructor(
     session: ZooKeeperSession,
@@ -165,46 +165,48 @@ class ZooKeeperTerm implements Term {
   ) {
     const { promise, resolve } = Promise.withResolvers<NetError>();
     this.lost = promise;
-    this.#lose = resolve;
+    this.#resolveLost = resolve;
     this.#session = session;
     this.#options = options;
     this.#candidate = candidate;
     this.epoch = epoch;
     this.stored = stored;
-    this.#present = new Set(stored.records.map(({ id }) => this.#nodePath(id)));
-    if (stored.network !== undefined) this.#present.add(`${options.url.path}/network`);
+    this.#existingZnodes = new Set(stored.records.map(({ id }) => this.#nodePath(id)));
+    if (stored.network !== undefined) this.#existingZnodes.add(`${options.url.path}/network`);
     session.whenEnded((reason) => this.#end(reason));
-    this.#heartbeat();
+    this.#scheduleHeartbeat();
   }
 
   async commit(changes: readonly Change[]): Promise<void> {
-    if (this.#over) throw lost("store allocations", "this leadership term has ended");
+    if (this.#hasEnded) throw leadershipLostError("store allocations", "this leadership term has ended");
     try {
-      for (const part of inParts(changes.map((change) => this.#write(change)))) {
+      for (const part of splitIntoTransactions(changes.map((change) => this.#buildWrite(change)))) {
         await this.#session.commit(`${this.#options.url.path}/epoch`, this.epoch, part);
       }
     } catch (error) {
-      this.#end(error instanceof NetError ? error : lost("store allocations", String(error)));
+      this.#end(error instanceof NetError ? error : leadershipLostError("store allocations", String(error)));
       throw error;
     }
   }
 
   async resign(): Promise<void> {
-    this.#end(lost("remain the leader", "the leader resigned"));
+    this.#end(leadershipLostError("remain the leader", "the leader resigned"));
     await this.#session.close();
   }
 
-  #write(change: Change): Write {
+  #buildWrite(change: Change): Write {
     const path = change.do === "network" ? `${this.#options.url.path}/network` : this.#nodePath(idOf(change));
     if (change.do === "remove") {
-      this.#present.delete(path);
+      this.#existingZnodes.delete(path);
       return { do: "remove", path };
     }
     const value =
-      change.do === "network" ? { network: storedNetwork(change.network) } : { node: storedRecord(change.record) };
+      change.do === "network"
+        ? { network: serializeNetwork(change.network) }
+        : { node: serializeRecord(change.record) };
     const data = encode({ format: STORED_FORMAT, ...value });
-    if (this.#present.has(path)) return { do: "set", path, data };
-    this.#present.add(path);
+    if (this.#existingZnodes.has(path)) return { do: "set", path, data };
+    this.#existingZnodes.add(path);
     return { do: "create", path, data };
   }
 
@@ -213,23 +215,23 @@ class ZooKeeperTerm implements Term {
   }
 
   /** Periodically checks the candidate znode. Otherwise a dead connection would look like an idle one. */
-  #heartbeat(): void {
+  #scheduleHeartbeat(): void {
     const { clock, sessionMs } = this.#options;
-    this.#beat = clock.schedule(sessionMs / 2, async () => {
+    this.#cancelHeartbeat = clock.schedule(sessionMs / 2, async () => {
       try {
         if (!(await this.#session.exists(this.#candidate)))
-          throw lost("remain the leader", "the candidate znode was removed");
-        if (!this.#over) this.#heartbeat();
+          throw leadershipLostError("remain the leader", "the candidate znode was removed");
+        if (!this.#hasEnded) this.#scheduleHeartbeat();
       } catch (error) {
-        this.#end(error instanceof NetError ? error : lost("remain the leader", String(error)));
+        this.#end(error instanceof NetError ? error : leadershipLostError("remain the leader", String(error)));
       }
     });
   }
 
   #end(reason: NetError): void {
-    this.#over = true;
-    this.#beat();
-    this.#lose(reason);
+    this.#hasEnded = true;
+    this.#cancelHeartbeat();
+    this.#resolveLost(reason);
   }
 }
 
@@ -237,7 +239,7 @@ function idOf(change: Exclude<Change, { readonly do: "network" }>): string {
   return change.do === "put" ? change.record.id : change.id;
 }
 
-function inParts(writes: readonly Write[]): Write[][] {
+function splitIntoTransactions(writes: readonly Write[]): Write[][] {
   const parts: Write[][] = [];
   let room = 0;
   for (const write of writes) {
@@ -261,7 +263,7 @@ function encode(value: object): Uint8Array {
   return new TextEncoder().encode(JSON.stringify(value));
 }
 
-function lost(tried: string, said: string): NetError {
+function leadershipLostError(tried: string, said: string): NetError {
   const remedy = "wait for the next leader election";
   return new NetError("conflict", { tried, said, remedy });
 }

@@ -13,11 +13,11 @@ import { parseIp } from "../../lib/address.ts";
 import { systemClock } from "../../lib/clock.ts";
 import { every } from "../../lib/every.ts";
 import type { Log } from "../../lib/log.ts";
-import { assignmentOf } from "../../overlay/leader/assignment.ts";
-import { assignmentBody } from "../../overlay/leader/fact-body.ts";
+import { buildAssignment } from "../../overlay/leader/assignment.ts";
+import { toAssignmentBody } from "../../overlay/leader/fact-body.ts";
 import { DEFAULT_NETWORK, parseOverlayNetwork } from "../../overlay/leader/network.ts";
 import { register } from "../../overlay/leader/register.ts";
-import { draftOf, registryOf } from "../../overlay/leader/registry.ts";
+import { buildRegistry, createDraft } from "../../overlay/leader/registry.ts";
 import { defaultAllocationRequest } from "../../overlay/leader/types.ts";
 import { sampleTask } from "../support/facts.ts";
 
@@ -174,13 +174,13 @@ export function tasksOf(node: number): Task[] {
 /** Returns the assignments that a leader would publish for these nodes. */
 function assignmentsFor(nodes: readonly Machine[]): Statement[] {
   const network = parseOverlayNetwork({ ...DEFAULT_NETWORK, vtep_subnet: VTEP_SUBNET });
-  const draft = draftOf(registryOf(network, []));
+  const draft = createDraft(buildRegistry(network, []));
   for (const { id, address } of nodes) {
     const node = { id, address: parseIp(address), address6: undefined, wish: defaultAllocationRequest("agent") };
     register(draft, node, () => undefined);
   }
   return nodes.flatMap(({ id }): Statement[] => {
-    const body = assignmentBody(assignmentOf(id, draft.records.get(id), [], network, EPOCH), network, TUNNEL);
+    const body = toAssignmentBody(buildAssignment(id, draft.records.get(id), [], network, EPOCH), network, TUNNEL);
     return body === undefined ? [] : [{ kind: "assignment", key: id, body }];
   });
 }

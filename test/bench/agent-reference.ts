@@ -1,7 +1,7 @@
 import { mkdirSync, writeFileSync } from "node:fs";
-import { recordsOf } from "../../dns/naming.ts";
-import { dataText } from "../../dns/record.ts";
-import { apexRecords, dcosZone } from "../../dns/zone.ts";
+import { generateRecords } from "../../dns/naming.ts";
+import { formatRecordData } from "../../dns/record.ts";
+import { buildApexRecords, createDcosZone } from "../../dns/zone.ts";
 import { eventually } from "../support/lab.ts";
 import { HANG_MS } from "../support/wait.ts";
 import { machineOf, tasksOf } from "./agent-cluster.ts";
@@ -42,9 +42,9 @@ async function startFlannel(nodes: number): Promise<number> {
 
 async function startDns(nodes: number): Promise<number> {
   const tasks = Array.from({ length: nodes }, (_, node) => tasksOf(node)).flat();
-  const records = tasks.flatMap((task) => recordsOf({ kind: "task", task }));
-  const lines = [...apexRecords(dcosZone("")), ...records].map(
-    ({ name, ttl, data }) => `${name}. ${ttl} ${data.type} ${dataText(data)}\n`,
+  const records = tasks.flatMap((task) => generateRecords({ kind: "task", task }));
+  const lines = [...buildApexRecords(createDcosZone("")), ...records].map(
+    ({ name, ttl, data }) => `${name}. ${ttl} ${data.type} ${formatRecordData(data)}\n`,
   );
   writeFileSync(`${DIRECTORY}/zone`, lines.join(""));
   const pid = killOnExit(startCoreDns(DIRECTORY, 53, ".", `file ${DIRECTORY}/zone`));

@@ -1,6 +1,6 @@
 import { startForwarder } from "../../dns/forwarding.ts";
 import { DnsServer } from "../../dns/server.ts";
-import { dcosZone } from "../../dns/zone.ts";
+import { createDcosZone } from "../../dns/zone.ts";
 import { Zones } from "../../dns/zones.ts";
 import { ipBytes, parseIp } from "../../lib/address.ts";
 import { systemClock } from "../../lib/clock.ts";
@@ -16,7 +16,7 @@ import { BENCH_ZONE, benchAddress, benchName } from "./dns-names.ts";
 const names = Number(process.argv[2]);
 const upstreamPort = Number(process.argv[3] ?? 0);
 const addressOf = (index: number, turn: number): string => benchAddress((index + turn) % 2 ** 24);
-const zones = new Zones(upstreamPort === 0 ? [dcosZone(BENCH_ZONE)] : []);
+const zones = new Zones(upstreamPort === 0 ? [createDcosZone(BENCH_ZONE)] : []);
 for (let index = 0; index < names; index++) {
   change(index, 0);
 }

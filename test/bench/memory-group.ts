@@ -1,6 +1,6 @@
 import { existsSync, mkdirSync, readFileSync, rmdirSync } from "node:fs";
 import { join } from "node:path";
-import { mounts } from "../../kernel/mounts.ts";
+import { listMounts } from "../../kernel/mounts.ts";
 import { inCgroup } from "../support/in-cgroup.ts";
 
 /** A cgroup that accounts for the kernel memory allocated by its processes, even after they exit. */
@@ -43,7 +43,7 @@ interface Root {
  * `kernel` field to memory.stat.
  */
 function findRoot(): Root | undefined {
-  for (const { path, type } of mounts()) {
+  for (const { path, type } of listMounts()) {
     if (type === "cgroup" && existsSync(join(path, "memory.kmem.usage_in_bytes"))) {
       return { path, kernelBytes: (group) => Number(readFileSync(join(group, "memory.kmem.usage_in_bytes"), "utf8")) };
     }

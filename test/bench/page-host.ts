@@ -2,7 +2,7 @@ import { FEATURES } from "../../agent/features.ts";
 import { startApi } from "../../api/server.ts";
 import { systemClock } from "../../lib/clock.ts";
 import { every } from "../../lib/every.ts";
-import { jsonLog } from "../../lib/log.ts";
+import { createJsonLog } from "../../lib/log.ts";
 import { ANYONE } from "../support/api-state.ts";
 import { PageCluster, type PageClusterSize } from "../support/page-cluster.ts";
 import { linesOf } from "./lines.ts";
@@ -20,7 +20,7 @@ const CHANGES_PER_GAP = 5;
 
 const size = JSON.parse(process.argv[2] ?? "") as PageClusterSize;
 const cluster = new PageCluster(size);
-const log = jsonLog(
+const log = createJsonLog(
   "api",
   "error",
   () => new Date(),

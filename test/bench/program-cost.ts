@@ -1,7 +1,7 @@
 import { readFileSync } from "node:fs";
 import { CgroupLink } from "../../kernel/bpf/link.ts";
 import { type CgroupHook, closeProgram } from "../../kernel/bpf/program.ts";
-import { bpf, bpfAttribute } from "../../kernel/bpf/syscall.ts";
+import { bpf, encodeBpfAttribute } from "../../kernel/bpf/syscall.ts";
 import { closeDirectory, openDirectory } from "../../kernel/directory.ts";
 import { systemCall, trySystemCall } from "../../kernel/ffi.ts";
 import { withPlainProgram } from "../support/bpf-sandbox.ts";
@@ -26,7 +26,7 @@ export async function programCost(
   count: number,
   action: () => Promise<unknown>,
 ): Promise<number> {
-  const counting = systemCall("enable BPF run time statistics", "bpf", BPF_ENABLE_STATS, bpfAttribute({}), 4);
+  const counting = systemCall("enable BPF run time statistics", "bpf", BPF_ENABLE_STATS, encodeBpfAttribute({}), 4);
   const cgroupDirectory = openDirectory(cgroup);
   const watched = hooks.map((hook) => {
     const link = CgroupLink.pinned(`${pins}/links/${hook}`);
@@ -59,7 +59,11 @@ function since(now: ProgramStats, before: ProgramStats | undefined): ProgramStat
 }
 
 function readStats(link: CgroupLink): ProgramStats {
-  const program = bpf("open a BPF program", "programById", bpfAttribute({ u32: { 0: link.info()?.program ?? 0 } }));
+  const program = bpf(
+    "open a BPF program",
+    "programById",
+    encodeBpfAttribute({ u32: { 0: link.info()?.program ?? 0 } }),
+  );
   const info = readFileSync(`/proc/self/fdinfo/${program}`, "utf8");
   closeProgram(program);
   const field = (name: string): number => Number(new RegExp(`^${name}:\\s+(\\d+)$`, "m").exec(info)?.[1]);

@@ -2,7 +2,7 @@ import { closeSync, existsSync, openSync, readdirSync, readFileSync, writeFileSy
 import { join } from "node:path";
 import { expect } from "chai";
 import type { PeerView } from "../../bin/overlay-view.ts";
-import { isAlive, majorityNetnsOf, processesIn, processOf } from "../../host/process.ts";
+import { findMajorityNetns, isAlive, listProcessesIn, processOf } from "../../host/process.ts";
 import type { LabStatus } from "../../lab/status.ts";
 import { printsLogsOfFailures } from "../support/failure-logs.ts";
 import { becomes, describeLab, eventually, Labs, mountsWith, sweepLabs } from "../support/lab.ts";
@@ -407,15 +407,15 @@ describeLab("labs", function () {
     await labs.ok("lab", "run", "--lab", "gone", "--node", "1", "--name", "stubborn", "--", ...stubborn);
     const { nodes, containers } = await labs.json<LabStatus>("lab", "status", "--lab", "gone");
     const pids = [...nodes.map(({ agent }) => agent.pid), ...containers.map(({ pid }) => pid)];
-    const namespaces = new Set(pids.flatMap((pid = 0) => majorityNetnsOf(pid) ?? []));
+    const namespaces = new Set(pids.flatMap((pid = 0) => findMajorityNetns(pid) ?? []));
     expect(namespaces.size).to.equal(3);
-    const processes = [...pids.flatMap((pid = 0) => processOf(pid) ?? []), ...processesIn(namespaces)];
+    const processes = [...pids.flatMap((pid = 0) => processOf(pid) ?? []), ...listProcessesIn(namespaces)];
     expect(mountsWith(labs.root)).to.have.lengthOf(4);
     // Open descriptors keep the kernel from reusing these inode numbers for another test's namespaces.
     const pinned = mountsWith(labs.root).map((path) => openSync(path, "r"));
     try {
       expect(await labs.ok("lab", "down", "--lab", "gone")).to.include("4 namespaces removed");
-      expect(processesIn(namespaces)).to.deep.equal([]);
+      expect(listProcessesIn(namespaces)).to.deep.equal([]);
     } finally {
       for (const descriptor of pinned) closeSync(descriptor);
     }

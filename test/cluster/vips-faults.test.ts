@@ -1,6 +1,6 @@
 import { expect } from "chai";
-import { CUT_OFF_MS } from "../../cluster/initial-sync.ts";
-import { firstAddress } from "../../l4lb/address.ts";
+import { NO_RESPONSE_TIMEOUT_MS } from "../../cluster/initial-sync.ts";
+import { computePreferredAddress } from "../../l4lb/address.ts";
 import { parseIp } from "../../lib/address.ts";
 import { printsLogsOfFailures } from "../support/failure-logs.ts";
 import { becomes, describeLab, eventually, sweepLabs } from "../support/lab.ts";
@@ -73,7 +73,7 @@ describeLab("virtual IPs in a cluster of three hosts", function () {
     await cluster.plug(2, false);
     lab.withdraw(a);
     // An isolated agent stops waiting for its peers at some point, which a very slow run may reach.
-    const waitsUntil = performance.now() + CUT_OFF_MS;
+    const waitsUntil = performance.now() + NO_RESPONSE_TIMEOUT_MS;
     await cluster.start(2);
     for (const start = performance.now(); performance.now() - start < HIDE_MS; await Bun.sleep(50)) {
       const services = lab.inKernel(2);
@@ -260,7 +260,7 @@ const LOOK = `
 function colliding(count: 3): [string, string, string];
 function colliding(count: number): string[];
 function colliding(count: number): string[] {
-  const begins = (label: string) => firstAddress(`${label}.lab`, POOL).value;
+  const begins = (label: string) => computePreferredAddress(`${label}.lab`, POOL).value;
   const all = Array.from({ length: 200 }, (_, index) => `name${index}`);
   return all.filter((label) => begins(label) === begins("name0")).slice(0, count);
 }

@@ -2,7 +2,7 @@ import { mkdtempSync, readdirSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { expect } from "chai";
-import { cgroupOf } from "../../lab/cgroup.ts";
+import { cgroupName } from "../../lab/cgroup.ts";
 import { labLayout } from "../../lab/layout.ts";
 import type { LabStatus } from "../../lab/status.ts";
 import { eventually, Labs, mountsWith, sweepLabs } from "../support/lab.ts";
@@ -43,7 +43,7 @@ describePeer("two hosts with a Docker engine each", NEEDS, function () {
     await labs.clear();
     rmSync(directory, { recursive: true });
     expect(mountsWith(labs.root), "mounts").to.deep.equal([]);
-    expect(controlGroups(cgroupOf(labLayout(labs.root, "lab"), "")), "control groups").to.deep.equal([]);
+    expect(controlGroups(cgroupName(labLayout(labs.root, "lab"), "")), "control groups").to.deep.equal([]);
   });
 
   const onHost = (host: number, ...command: string[]) =>
@@ -146,7 +146,7 @@ describePeer("two hosts with a Docker engine each", NEEDS, function () {
   });
 
   it("leave the machine's own Docker installation unchanged", async () => {
-    const groups = controlGroups(cgroupOf(labLayout(labs.root, "lab"), ""));
+    const groups = controlGroups(cgroupName(labLayout(labs.root, "lab"), ""));
     expect(new Set(groups).size, "control groups of the hosts").to.equal(2);
     expect(await docker(1, "info", "--format", "{{.DockerRootDir}}")).to.equal("/run/host/data");
     expect(machinesOwn()).to.equal(machineBefore);

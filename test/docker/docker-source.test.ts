@@ -1,6 +1,6 @@
 import { expect } from "chai";
-import { dockerSource } from "../../facts/sources/docker.ts";
-import { dockerEngine } from "../../facts/sources/docker-engine.ts";
+import { createDockerSource } from "../../facts/sources/docker.ts";
+import { createDockerEngine } from "../../facts/sources/docker-engine.ts";
 import type { Source } from "../../facts/sources/source.ts";
 import type { Task } from "../../facts/task.ts";
 import { systemClock } from "../../lib/clock.ts";
@@ -36,10 +36,10 @@ describeDocker("the Docker task source with a real engine", [], () => {
   });
 
   function start(): void {
-    const engine = dockerEngine(machine.socket, REPLY_MS);
+    const engine = createDockerEngine(machine.socket, REPLY_MS);
     // The poll interval is so long that only events can reveal changes.
     const options = { engine, agent: AGENT, clock: systemClock, random, listEveryMs: 3_600_000 };
-    source = dockerSource({ ...options, maxRetryMs: 500 });
+    source = createDockerSource({ ...options, maxRetryMs: 500 });
     source.start(sink);
   }
 

@@ -3,8 +3,8 @@ import { TaskSources } from "../../cluster/task-sources.ts";
 import { changesFromGossip } from "../../facts/gossiped.ts";
 import { Publisher } from "../../facts/publisher.ts";
 import { MesosAgentSource } from "../../facts/sources/mesos-agent.ts";
-import { networkHttp } from "../../facts/sources/mesos-http.ts";
-import { redirectingMasters } from "../../facts/sources/mesos-leader.ts";
+import { createHttpClient } from "../../facts/sources/mesos-http.ts";
+import { createRedirectLeaderFinder } from "../../facts/sources/mesos-leader.ts";
 import { MesosMasterSource } from "../../facts/sources/mesos-master.ts";
 import { FactView } from "../../facts/view.ts";
 import { systemClock } from "../../lib/clock.ts";
@@ -24,11 +24,11 @@ function listen(mesos: FakeMesos, token: string) {
     now: () => Date.now(),
     write: (values) => view.apply(changesFromGossip("node", values, refuse)),
   });
-  const caller = { http: networkHttp(), clock: systemClock, authorization: () => token };
+  const caller = { http: createHttpClient(), clock: systemClock, authorization: () => token };
   const common = { caller, resolve: async () => [], random: () => 0 };
   const sources = new TaskSources({
     sources: [
-      new MesosMasterSource({ ...common, leader: redirectingMasters([mesos.master.url], caller) }),
+      new MesosMasterSource({ ...common, leader: createRedirectLeaderFinder([mesos.master.url], caller) }),
       new MesosAgentSource({ ...common, base: mesos.agent.url, nodeAddress: "10.0.0.9", hearsMaster: () => true }),
     ],
     member: { id: "node", view, publisher, withdrawStale: () => {} },

@@ -1,10 +1,10 @@
 import { expect } from "chai";
 import { changesFromGossip } from "../../facts/gossiped.ts";
-import { publishingSink } from "../../facts/publish-source.ts";
+import { createPublishingSink } from "../../facts/publish-source.ts";
 import { Publisher } from "../../facts/publisher.ts";
 import { MesosMasterSource } from "../../facts/sources/mesos-master.ts";
 import { FactView } from "../../facts/view.ts";
-import { firstAddress, type VipPools } from "../../l4lb/address.ts";
+import { computePreferredAddress, type VipPools } from "../../l4lb/address.ts";
 import { backendName, type Service, serviceName } from "../../l4lb/service.ts";
 import { VipTable } from "../../l4lb/table.ts";
 import { formatIp, parseIp } from "../../lib/address.ts";
@@ -45,7 +45,7 @@ async function tableFrom(
     resolve: async () => [],
     random: () => 0,
   });
-  source.start(publishingSink(publisher, refuse));
+  source.start(createPublishingSink(publisher, refuse));
   for (let turn = 0; turn < (piece === bytes.length ? 50 : 20_000); turn++) await settled();
   await source.stop();
   expect([...table.problems()]).to.deep.equal([]);
@@ -98,7 +98,7 @@ function pairsOf(task: ExpectedTask, { port, host_port, protocol, vip = [] }: Ex
 /** Returns the name's virtual IP in the backend's address family. */
 function addressOf(name: string, backend: string): string {
   const pool = POOLS[backend.includes(":") ? 6 : 4];
-  return pool === undefined ? "none" : formatIp(firstAddress(name, pool));
+  return pool === undefined ? "none" : formatIp(computePreferredAddress(name, pool));
 }
 
 function bracketed(address: string): string {

@@ -1,6 +1,6 @@
 import { readFileSync } from "node:fs";
 import { expect } from "chai";
-import { rcodeText } from "../../dns/codes.ts";
+import { formatRcode } from "../../dns/codes.ts";
 import { queryBytes } from "../support/dns.ts";
 import { type ExpectedResponse, expectedResponse, faultOf, rcodeOf, type ServerModel } from "../support/dns-oracle.ts";
 import { DnsProcess } from "../support/dns-process.ts";
@@ -246,7 +246,7 @@ class Judge {
 
   #judge(reply: Uint8Array, { message, verdict }: Sent): void {
     const fault = faultOf(reply, message, verdict);
-    const code = rcodeText(rcodeOf(reply) ?? -1);
+    const code = formatRcode(rcodeOf(reply) ?? -1);
     this.codes[code] = (this.codes[code] ?? 0) + 1;
     if (fault !== undefined)
       this.#fault ??= `the answer ${fault}: ${reply.toHex()} to ${message.toHex()}; SEED=${SEED}`;

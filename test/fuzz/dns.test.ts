@@ -2,7 +2,7 @@ import { expect } from "chai";
 import fc from "fast-check";
 import { Responder } from "../../dns/fast/responder.ts";
 import { SharedTable } from "../../dns/fast/table.ts";
-import { aliases, recordsOf } from "../../dns/naming.ts";
+import { buildDomainAliases, generateRecords } from "../../dns/naming.ts";
 import { respond } from "../../dns/respond.ts";
 import { decoded, localZones, queryBytes, taskWith } from "../support/dns.ts";
 import { TEST_LIMIT_MS } from "../support/wait.ts";
@@ -31,12 +31,12 @@ const mutated = fc
 
 describe("DNS server with malformed queries", () => {
   const zones = localZones();
-  zones.put("fixed", recordsOf({ kind: "fixed" }));
-  zones.put("task", recordsOf({ kind: "task", task: taskWith() }));
+  zones.put("fixed", generateRecords({ kind: "fixed" }));
+  zones.put("task", generateRecords({ kind: "task", task: taskWith() }));
   const table = new SharedTable(1 << 20);
   for (const name of zones.settle()) table.put(name, zones.outline(name));
   const responder = new Responder(table.memory, false);
-  const authority = { zones, aliases: aliases(), recursion: false };
+  const authority = { zones, aliases: buildDomainAliases(), recursion: false };
 
   it("returns well-formed responses that match those of the workers", function () {
     this.timeout(TEST_LIMIT_MS + SECONDS * 1000);

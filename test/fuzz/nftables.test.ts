@@ -7,17 +7,17 @@ import { decodeElements } from "../../kernel/nft/dump.ts";
 import { readRawElements } from "../../kernel/nft/elements.ts";
 import {
   concatenationNumber,
-  fieldTypesNamed,
-  fieldTypesOf,
+  decodeFieldTypes,
   formatValue,
+  parseFieldTypes,
   parseValue,
 } from "../../kernel/nft/fields.ts";
 import { readListing } from "../../kernel/nft/json.ts";
 import { NetError } from "../../lib/error.ts";
 
 const RUNS = { numRuns: 2000 };
-const KEY = fieldTypesNamed("ipv4_addr . inet_proto . inet_service") ?? [];
-const DATA = fieldTypesNamed("ipv6_addr . inet_service") ?? [];
+const KEY = parseFieldTypes("ipv4_addr . inet_proto . inet_service") ?? [];
+const DATA = parseFieldTypes("ipv6_addr . inet_service") ?? [];
 
 /** Runs the decoder, which must return a value or throw a NetError. */
 function decoded<T>(decode: () => T): T | undefined {
@@ -126,9 +126,9 @@ describe("nftables and conntrack fuzzing", () => {
     const typed = name.chain((type) => field[type].map((text) => ({ type, text })));
     fc.assert(
       fc.property(fc.array(typed, { minLength: 1, maxLength: 4 }), (fields) => {
-        const types = fieldTypesNamed(fields.map(({ type }) => type).join(" . ")) ?? [];
+        const types = parseFieldTypes(fields.map(({ type }) => type).join(" . ")) ?? [];
         const texts = fields.map(({ text }) => text);
-        expect(fieldTypesOf(concatenationNumber(types))).to.deep.equal(types);
+        expect(decodeFieldTypes(concatenationNumber(types))).to.deep.equal(types);
         expect(formatValue(parseValue(texts, types) ?? new Uint8Array(), types)).to.deep.equal(texts);
       }),
       RUNS,

@@ -5,7 +5,7 @@ import type { MetricsPage } from "../../api/metrics.ts";
 import { routes } from "../../api/routes.ts";
 import type { ApiState } from "../../api/state.ts";
 import { createApp } from "../../bin/app.ts";
-import { commandTree } from "../../bin/cli.ts";
+import { buildCommandTree } from "../../bin/cli.ts";
 import { KEYS, SCHEMA } from "../../host/config.ts";
 
 /** The public interface that external programs may rely on. */
@@ -22,7 +22,7 @@ export interface Offered {
 
 /** Extracts the public interface from the current code. */
 export function offered(): Offered {
-  const program = commandTree(createApp({ line: () => {}, note: () => {} }, {}));
+  const program = buildCommandTree(createApp({ line: () => {}, note: () => {} }, {}));
   const settings = KEYS.map((key) => {
     const { fallback, type } = SCHEMA[key];
     return [key, { fallback, words: /^one of ([^(]*)/.exec(type)?.[1]?.trim().split(", ") ?? [] }];

@@ -6,7 +6,7 @@ import { vipResources } from "../../agent/l4lb/resources.ts";
 import { cleanUp, isClean } from "../../host/cleanup/resource.ts";
 import { readConfig } from "../../host/config.ts";
 import { linuxFiles } from "../../kernel/file.ts";
-import { openersOf } from "../../l4lb/dataplanes/openers.ts";
+import { createDataplaneFactories } from "../../l4lb/dataplanes/openers.ts";
 import { UsedDataplanes } from "../../l4lb/used-dataplanes.ts";
 import { runIn } from "../support/uml-masquerade.ts";
 import { openVipNetwork, type VipNetwork } from "../support/vip-network.ts";
@@ -32,7 +32,7 @@ describe("IPVS cleanup", () => {
     expect(vipResources(host)).to.deep.equal([]);
     runIn(node, "ipvsadm -A -t 192.0.2.1:80 -s rr");
     new UsedDataplanes(linuxFiles, state).add("ipvs");
-    const plane = openersOf(config).get("ipvs")?.(node);
+    const plane = createDataplaneFactories(config).get("ipvs")?.(node);
     plane?.prepare();
     const web = service("tcp 11.0.0.1:80", ["10.88.0.11"]);
     expect(plane?.apply([{ do: "put", service: web, before: undefined }])).to.deep.equal([undefined]);

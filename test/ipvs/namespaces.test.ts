@@ -1,6 +1,6 @@
 import { release } from "node:os";
 import { expect } from "chai";
-import { l4lbPlugin } from "../../cni/l4lb.ts";
+import { createL4lbPlugin } from "../../cni/l4lb.ts";
 import { linuxFiles } from "../../kernel/file.ts";
 import { openLinux } from "../../kernel/linux.ts";
 import type { Dataplane } from "../../l4lb/dataplane.ts";
@@ -31,7 +31,7 @@ describe("virtual IPs inside a container's namespace", () => {
 
   const call = (verb: "ADD" | "DEL") =>
     callPlugin(
-      l4lbPlugin(() => undefined),
+      createL4lbPlugin(() => undefined),
       {
         kernel: machine,
         files: linuxFiles,

@@ -8,7 +8,7 @@ import { BpfMap, type MapSpec } from "../../kernel/bpf/map.ts";
 import { attachTypeOf, closeProgram, loadProgram, programInfo, programInfoById } from "../../kernel/bpf/program.ts";
 import { closeDirectory, openDirectory } from "../../kernel/directory.ts";
 import { linuxFiles } from "../../kernel/file.ts";
-import { cgroupRoot, mountBpfFilesystem, mounts } from "../../kernel/mounts.ts";
+import { ensureCgroupRoot, listMounts, mountBpfFilesystem } from "../../kernel/mounts.ts";
 import { NetError } from "../../lib/error.ts";
 import {
   type BpfSandbox,
@@ -210,10 +210,10 @@ describe("eBPF on the real kernel", () => {
   it("finds the cgroup mount, or creates one", () => {
     const directory = mkdtempSync(join(tmpdir(), "dcos-net-cgroup-"));
     undo.push(() => rmdirSync(directory));
-    expect(cgroupRoot(directory)).to.equal(testCgroups());
+    expect(ensureCgroupRoot(directory)).to.equal(testCgroups());
     const program = `
-      import { cgroupRoot } from "${join(import.meta.dir, "../../kernel/mounts.ts")}";
-      console.log(cgroupRoot("${directory}"));`;
+      import { ensureCgroupRoot } from "${join(import.meta.dir, "../../kernel/mounts.ts")}";
+      console.log(ensureCgroupRoot("${directory}"));`;
     const script = 'for at in $(findmnt -rno TARGET -t cgroup2 | tac); do umount -l "$at"; done; "$@"; ls "$0"';
     const command = ["unshare", "--mount", "sh", "-c", script, directory, process.execPath, "-e", program];
     const { stdout, stderr } = Bun.spawnSync(command);
@@ -229,7 +229,7 @@ describe("eBPF on the real kernel", () => {
     mountBpfFilesystem(directory);
     undo.push(() => Bun.spawnSync(["umount", directory]));
     mountBpfFilesystem(directory);
-    expect(mounts().filter(({ path }) => path === directory)).to.deep.equal([
+    expect(listMounts().filter(({ path }) => path === directory)).to.deep.equal([
       { path: directory, type: "bpf", isReadOnly: false },
     ]);
     const error = refused(() => mountBpfFilesystem(`${directory}-missing`));

@@ -1,7 +1,7 @@
 import { addFirewall, removeFirewall } from "../../firewall/firewall.ts";
-import { MAC_SPOOF, macSpoofEntry } from "../../firewall/macspoof.ts";
-import { MASQUERADE, masqueradeEntries } from "../../firewall/masquerade.ts";
-import { HOST_PORTS, hostPortsEntries } from "../../firewall/portmap-rules.ts";
+import { buildMacSpoofEntry, MAC_SPOOF } from "../../firewall/macspoof.ts";
+import { buildMasqueradeEntries, MASQUERADE } from "../../firewall/masquerade.ts";
+import { buildHostPortEntries, HOST_PORTS } from "../../firewall/portmap-rules.ts";
 import { linuxFiles } from "../../kernel/file.ts";
 import { openLinux } from "../../kernel/linux.ts";
 import { parsePrefix } from "../../lib/address.ts";
@@ -20,7 +20,7 @@ const files = {
 const owner = { network: `net-${Number(number) % 3}`, containerId: `job-${number}`, ifname: "eth0" };
 const addresses = [parsePrefix(`10.77.${Number(number) % 3}.${number}/24`)];
 for (let round = 0; round < Number(rounds); round++) {
-  const ports = hostPortsEntries({
+  const ports = buildHostPortEntries({
     owner,
     addresses,
     mappings: [{ protocol: "tcp", hostPort: 8000 + Number(number), containerPort: 80 }],
@@ -30,9 +30,9 @@ for (let round = 0; round < Number(rounds); round++) {
     excludeDevices: [],
   });
   addFirewall(kernel, files, [
-    ...masqueradeEntries({ owner, addresses, excludes: [] }),
+    ...buildMasqueradeEntries({ owner, addresses, excludes: [] }),
     ...ports,
-    macSpoofEntry(owner, `veth${number}`, "02:00:00:00:00:05"),
+    buildMacSpoofEntry(owner, `veth${number}`, "02:00:00:00:00:05"),
   ]);
   const removed = removeFirewall(kernel, files, [MASQUERADE[4], HOST_PORTS[4], MAC_SPOOF], owner);
   if (removed.length !== 5) throw new Error(`${removed.length} elements were removed, 5 added`);

@@ -3,10 +3,10 @@ import { expect } from "chai";
 import type { FirewallEntry } from "../../firewall/commands.ts";
 import { addFirewall, checkFirewall, gcFirewall, removeFirewall } from "../../firewall/firewall.ts";
 import { allowLoopback, flushUdpFlows, openHostPorts } from "../../firewall/host-ports.ts";
-import { MAC_SPOOF, macSpoofEntry } from "../../firewall/macspoof.ts";
-import { MASQUERADE, masqueradeEntries } from "../../firewall/masquerade.ts";
+import { buildMacSpoofEntry, MAC_SPOOF } from "../../firewall/macspoof.ts";
+import { buildMasqueradeEntries, MASQUERADE } from "../../firewall/masquerade.ts";
 import type { Owner } from "../../firewall/owner.ts";
-import { HOST_PORTS, type HostPortsRequest, hostPortsEntries } from "../../firewall/portmap-rules.ts";
+import { buildHostPortEntries, HOST_PORTS, type HostPortsRequest } from "../../firewall/portmap-rules.ts";
 import { parseIp, parsePrefix } from "../../lib/address.ts";
 import { NetError } from "../../lib/error.ts";
 import { becomes } from "../support/lab.ts";
@@ -38,7 +38,7 @@ function mapping(protocol: Mapping["protocol"], hostPort: number, containerPort:
 function ports(owner: Owner, mappings: readonly Mapping[], changes: Partial<HostPortsRequest> = {}): FirewallEntry[] {
   const addresses = owner === WEB ? WEB_ADDRESSES : JOB_ADDRESSES;
   const conditions = { 4: undefined, 6: undefined };
-  const entries = hostPortsEntries({
+  const entries = buildHostPortEntries({
     owner,
     addresses,
     mappings,
@@ -93,7 +93,7 @@ describe("firewall on the real kernel", () => {
 
   it("masquerades outbound traffic, except to the container subnet and excluded networks", async () => {
     expect(await both("web", "192.0.2.2", 99, PROBE_MS), "no way back without").to.deep.equal(nobody);
-    add(masqueradeEntries({ owner: WEB, addresses: WEB_ADDRESSES, excludes: [parsePrefix("198.51.100.0/24")] }));
+    add(buildMasqueradeEntries({ owner: WEB, addresses: WEB_ADDRESSES, excludes: [parsePrefix("198.51.100.0/24")] }));
     expect(await both("web", "192.0.2.2", 99)).to.deep.equal(["outside sees 192.0.2.1", "outside sees 192.0.2.1"]);
     expect(await both("web", "2001:db8::2", 99)).to.deep.equal([
       "outside sees 2001:db8::1",
@@ -114,9 +114,9 @@ describe("firewall on the real kernel", () => {
     net.outside.apply([
       { do: "route.add", route: { dst: parsePrefix("10.77.0.0/24"), gateway: parseIp("192.0.2.1") } },
     ]);
-    add(masqueradeEntries({ owner: WEB, addresses: WEB_ADDRESSES, excludes: [] }));
+    add(buildMasqueradeEntries({ owner: WEB, addresses: WEB_ADDRESSES, excludes: [] }));
     expect(await askTcp(net.web, "198.51.100.9", 99)).to.equal("outside sees 192.0.2.1");
-    add(masqueradeEntries({ owner: JOB, addresses: JOB_ADDRESSES, excludes: [parsePrefix("198.51.100.0/24")] }));
+    add(buildMasqueradeEntries({ owner: JOB, addresses: JOB_ADDRESSES, excludes: [parsePrefix("198.51.100.0/24")] }));
     expect(await askTcp(net.web, "198.51.100.9", 99)).to.equal("outside sees 10.77.0.5");
     remove(WEB);
     remove(JOB);
@@ -212,7 +212,7 @@ describe("firewall on the real kernel", () => {
     add(ports(WEB, [mapping("tcp", 8080, 80)]));
     const before = ruleset(net.host);
     for (const hostIp of [undefined, "192.0.2.1"]) {
-      const masquerade = masqueradeEntries({ owner: JOB, addresses: JOB_ADDRESSES, excludes: [] });
+      const masquerade = buildMasqueradeEntries({ owner: JOB, addresses: JOB_ADDRESSES, excludes: [] });
       const wanted = ports(JOB, [mapping("udp", 53, 80), mapping("tcp", 8080, 80, hostIp)]);
       const error = caught(() => add(masquerade, wanted));
       expect(error.code).to.equal("conflict");
@@ -231,13 +231,13 @@ describe("firewall on the real kernel", () => {
   it("replaces stale entries on the container's next ADD or when its address is reused", async () => {
     add(ports(WEB, [mapping("tcp", 8080, 80), mapping("tcp", 8081, 80)]));
     add(
-      masqueradeEntries({ owner: WEB, addresses: WEB_ADDRESSES, excludes: [] }),
+      buildMasqueradeEntries({ owner: WEB, addresses: WEB_ADDRESSES, excludes: [] }),
       ports(WEB, [mapping("tcp", 8080, 80)]),
     );
     expect(net.host.nftables.elements("ip", "dcos_host_ports", "ports")).to.have.length(1);
     const heir = { ...WEB, containerId: "web-2" };
     add(
-      masqueradeEntries({ owner: heir, addresses: WEB_ADDRESSES, excludes: [] }),
+      buildMasqueradeEntries({ owner: heir, addresses: WEB_ADDRESSES, excludes: [] }),
       ports(WEB, [mapping("tcp", 8080, 80)], { owner: heir }),
     );
     expect(await askTcp(net.outside, "192.0.2.1", 8080)).to.equal("web sees 192.0.2.2");
@@ -272,7 +272,7 @@ describe("firewall on the real kernel", () => {
     net.outside.apply([
       { do: "route.add", route: { dst: parsePrefix("10.77.0.0/24"), gateway: parseIp("192.0.2.1") } },
     ]);
-    add(masqueradeEntries({ owner: JOB, addresses: JOB_ADDRESSES, excludes: [] }));
+    add(buildMasqueradeEntries({ owner: JOB, addresses: JOB_ADDRESSES, excludes: [] }));
     expect(await askUdp(net.job, "192.0.2.2", 99)).to.equal("outside sees 192.0.2.1");
     const flows = () => net.host.conntrack.list(4).filter(({ destinationPort }) => destinationPort === 99).length;
     expect(flows()).to.equal(1);
@@ -282,7 +282,7 @@ describe("firewall on the real kernel", () => {
 
   it("blocks MAC spoofing on a protected bridge port", async () => {
     const mac = net.web.link("eth0")?.mac ?? "";
-    add(macSpoofEntry(WEB, "vweb", mac));
+    add(buildMacSpoofEntry(WEB, "vweb", mac));
     expect(await askTcp(net.web, "10.77.0.6", 80)).to.equal("job sees 10.77.0.5");
     servers.push(await serve(net.host, "host", 7000));
     net.web.apply([{ do: "link.set", dev: "eth0", set: { mac: "02:00:00:00:00:99" } }]);
@@ -314,9 +314,9 @@ describe("firewall on the real kernel", () => {
 
   it("CHECK detects missing entries", () => {
     const entries = [
-      ...masqueradeEntries({ owner: WEB, addresses: WEB_ADDRESSES, excludes: [] }),
+      ...buildMasqueradeEntries({ owner: WEB, addresses: WEB_ADDRESSES, excludes: [] }),
       ...ports(WEB, [mapping("tcp", 8080, 80)]),
-      macSpoofEntry(WEB, "vweb", "02:00:00:00:00:05"),
+      buildMacSpoofEntry(WEB, "vweb", "02:00:00:00:00:05"),
     ];
     expect(caught(() => checkFirewall(net.host, entries)).code).to.equal("not-found");
     add(...entries);
@@ -330,10 +330,10 @@ describe("firewall on the real kernel", () => {
   it("GC removes only the network's orphaned entries", async () => {
     const other = { ...JOB, network: "dcos-2" };
     add(
-      masqueradeEntries({ owner: WEB, addresses: WEB_ADDRESSES, excludes: [] }),
+      buildMasqueradeEntries({ owner: WEB, addresses: WEB_ADDRESSES, excludes: [] }),
       ports(WEB, [mapping("udp", 8080, 80)]),
     );
-    add(masqueradeEntries({ owner: JOB, addresses: JOB_ADDRESSES, excludes: [] }));
+    add(buildMasqueradeEntries({ owner: JOB, addresses: JOB_ADDRESSES, excludes: [] }));
     add(ports(JOB, [mapping("tcp", 9090, 80)], { owner: other }));
     expect(gcFirewall(net.host, net.files, TABLES, "dcos", [WEB, JOB])).to.deep.equal([]);
     const removed = gcFirewall(net.host, net.files, TABLES, "dcos", [JOB]);

@@ -2,10 +2,10 @@ import { mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { expect } from "chai";
-import { addressDump, decodeAddress } from "../../kernel/address.ts";
+import { decodeAddress, encodeAddressDump } from "../../kernel/address.ts";
 import { trySystemCall } from "../../kernel/ffi.ts";
 import type { Kernel } from "../../kernel/kernel.ts";
-import { linkDelete } from "../../kernel/link.ts";
+import { encodeLinkDelete } from "../../kernel/link.ts";
 import { openLinux } from "../../kernel/linux.ts";
 import { NETLINK_ROUTE, Netlink } from "../../kernel/netlink.ts";
 import { hasErrno } from "../../lib/error.ts";
@@ -63,7 +63,7 @@ describe("real kernel", () => {
       const descriptor: unknown = Reflect.get(socket, "descriptor");
       if (typeof descriptor !== "number") throw new Error("a netlink socket has a descriptor");
       trySystemCall("setsockopt", descriptor, SOL_SOCKET, SO_RCVBUF, new Uint8Array(4), 4);
-      const requests = Array.from({ length: 600 }, () => ({ message: linkDelete("none"), tried: () => "try" }));
+      const requests = Array.from({ length: 600 }, () => ({ message: encodeLinkDelete("none"), tried: () => "try" }));
       const outcome = socket.transact(requests);
       expect(outcome.slice(0, 512).every((error) => hasErrno(error, "ENOBUFS"))).to.equal(true);
       expect(outcome.every((error) => error !== undefined)).to.equal(true);
@@ -84,7 +84,7 @@ describe("real kernel", () => {
     const read = (disturbed: number) => {
       const readings = new Set<number>();
       // The kernel detects the interruption only when it dumps the addresses of all links.
-      const found = socket.dump({ message: addressDump(0), tried: () => "list addresses" }, (message) => {
+      const found = socket.dump({ message: encodeAddressDump(0), tried: () => "list addresses" }, (message) => {
         if (!readings.has(message.sequence) && readings.size < disturbed) {
           kernel.apply([address("add", "br0", "192.0.2.1/24"), address("delete", "br0", "192.0.2.1/24")]);
         }

@@ -1,8 +1,8 @@
 import { expect } from "chai";
-import { additionCommands, type FirewallEntry, planRemoval } from "../../firewall/commands.ts";
-import { macSpoofEntry } from "../../firewall/macspoof.ts";
-import { masqueradeEntries } from "../../firewall/masquerade.ts";
-import { hostPortsEntries } from "../../firewall/portmap-rules.ts";
+import { buildAddCommands, type FirewallEntry, planRemoval } from "../../firewall/commands.ts";
+import { buildMacSpoofEntry } from "../../firewall/macspoof.ts";
+import { buildMasqueradeEntries } from "../../firewall/masquerade.ts";
+import { buildHostPortEntries } from "../../firewall/portmap-rules.ts";
 import { encodeCommands } from "../../kernel/nft/batch.ts";
 import { type MapSpec, planTableRepair } from "../../l4lb/dataplanes/nftables-table.ts";
 import { parseIp, parsePrefix } from "../../lib/address.ts";
@@ -16,14 +16,14 @@ const ADDRESSES = ["10.77.0.5/24", "fd77::5/64"].map(parsePrefix);
 function everyEntry(): FirewallEntry[] {
   const mapping = { hostPort: 8080, containerPort: 80 };
   return [
-    ...masqueradeEntries({
+    ...buildMasqueradeEntries({
       owner: OWNER,
       addresses: ADDRESSES,
       excludes: ["9.0.0.0/8", "172.16.0.0/12", "192.168.128.0/17", "192.0.2.7/32", "fd00::/8", "2001:db8::/33"].map(
         parsePrefix,
       ),
     }),
-    ...hostPortsEntries({
+    ...buildHostPortEntries({
       owner: OWNER,
       addresses: ADDRESSES,
       mappings: [
@@ -36,7 +36,7 @@ function everyEntry(): FirewallEntry[] {
       conditions: { 4: undefined, 6: undefined },
       excludeDevices: ["m-dcos", "br0"],
     }),
-    macSpoofEntry(OWNER, "veth01234567", "02:00:00:00:00:05"),
+    buildMacSpoofEntry(OWNER, "veth01234567", "02:00:00:00:00:05"),
   ];
 }
 
@@ -61,7 +61,7 @@ describe("nft commands encoded directly as netlink", () => {
   afterEach(() => net.close());
 
   it("produce the same ruleset as the nft tool", () => {
-    const commands = everyEntry().flatMap((entry) => additionCommands(entry, undefined));
+    const commands = everyEntry().flatMap((entry) => buildAddCommands(entry, undefined));
     expect(
       encodeCommands(commands, () => undefined),
       "none is left to libnftables",
@@ -93,17 +93,17 @@ describe("nft commands encoded directly as netlink", () => {
   });
 
   it("modify objects created by nft", () => {
-    const commands = everyEntry().flatMap((entry) => additionCommands(entry, undefined));
+    const commands = everyEntry().flatMap((entry) => buildAddCommands(entry, undefined));
     net.host.enter(() =>
       Bun.spawnSync(["nft", "-f", "-"], { stdin: new TextEncoder().encode(`${commands.join("\n")}\n`) }),
     );
     const before = ruleset(net.host);
     const { nftables } = net.host;
     const other = { ...OWNER, containerId: "web-2" };
-    const [more] = masqueradeEntries({ owner: other, addresses: [parsePrefix("10.88.0.9/24")], excludes: [] });
+    const [more] = buildMasqueradeEntries({ owner: other, addresses: [parsePrefix("10.88.0.9/24")], excludes: [] });
     if (more === undefined) throw new Error("there is no entry");
     const { family, name } = more.table;
-    nftables.run(additionCommands(more, nftables.chains(family, name)));
+    nftables.run(buildAddCommands(more, nftables.chains(family, name)));
     expect(ruleset(net.host)).to.include("10.88.0.9");
     const held = (nftables.elements(family, name, "containers") ?? []).map((each) => ({ ...each, set: "containers" }));
     const isGone = ({ comment }: { comment: string | undefined }) => comment === "dcos web-2 eth0";

@@ -1,5 +1,5 @@
 import { expect } from "chai";
-import { listActiveNetns, majorityNetnsOf, netnsIdentity, processesIn } from "../../host/process.ts";
+import { findMajorityNetns, listActiveNetns, listProcessesIn, netnsIdentity } from "../../host/process.ts";
 import { inNetns, openNetns } from "../../kernel/netns.ts";
 import { needsRoot } from "../support/needs-root.ts";
 
@@ -11,11 +11,11 @@ describe("network namespace process list", () => {
     await resident.stdout.getReader().read();
     const netns = openNetns(`/proc/${resident.pid}/ns/net`) ?? expect.fail("it has ended");
     try {
-      const [home, away = ""] = [process.pid, resident.pid].map(majorityNetnsOf);
+      const [home, away = ""] = [process.pid, resident.pid].map(findMajorityNetns);
       inNetns(netns, () => {
         expect(netnsIdentity("/proc/self/ns/net")).to.equal(away);
-        expect(majorityNetnsOf(process.pid)).to.equal(home);
-        expect(processesIn(new Set([away])).map(({ pid }) => pid)).to.deep.equal([resident.pid]);
+        expect(findMajorityNetns(process.pid)).to.equal(home);
+        expect(listProcessesIn(new Set([away])).map(({ pid }) => pid)).to.deep.equal([resident.pid]);
         expect([...listActiveNetns()].find(({ identity }) => identity === away)?.pid).to.equal(resident.pid);
       });
     } finally {

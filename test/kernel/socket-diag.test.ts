@@ -4,7 +4,7 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { expect } from "chai";
 import { openLinux } from "../../kernel/linux.ts";
-import { createNetns, deleteNetns, openNetns, ownNetns } from "../../kernel/netns.ts";
+import { createNetns, deleteNetns, openCurrentNetns, openNetns } from "../../kernel/netns.ts";
 import { netnsCookie, openAllNetns } from "../../kernel/netns-list.ts";
 import { type Destination, SocketDiag } from "../../kernel/socket-diag.ts";
 import { parseIp } from "../../lib/address.ts";
@@ -135,7 +135,7 @@ describe("socket diagnostics", () => {
       for (const netns of all) netns.close();
     });
     const kept = openNetns(path);
-    const own = ownNetns();
+    const own = openCurrentNetns();
     undo.push(
       () => kept?.close(),
       () => own.close(),

@@ -4,7 +4,7 @@ import { join } from "node:path";
 import { expect } from "chai";
 import { executeCall } from "../../cni/answer.ts";
 import { lockAttachment } from "../../cni/attachment-lock.ts";
-import { bridgePlugin } from "../../cni/bridge.ts";
+import { createBridgePlugin } from "../../cni/bridge.ts";
 import { hostLinkName } from "../../cni/container-link.ts";
 import { serve } from "../../cni/serve.ts";
 import { hostMac } from "../../firewall/mac.ts";
@@ -26,7 +26,7 @@ export interface Answer {
   readonly document: Record<string, unknown> | undefined;
 }
 
-const plugin = bridgePlugin("dcos", "under test", true);
+const plugin = createBridgePlugin("dcos", "under test", true);
 const PROGRAM = { name: "dcos", load: () => ({ plugin, answer: executeCall }) };
 
 /** A host namespace, a container namespace and the leases of one test. */

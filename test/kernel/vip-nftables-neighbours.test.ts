@@ -1,13 +1,13 @@
 import { expect } from "chai";
-import { additionCommands } from "../../firewall/commands.ts";
-import { HOST_PORTS, hostPortsEntries } from "../../firewall/portmap-rules.ts";
+import { buildAddCommands } from "../../firewall/commands.ts";
+import { buildHostPortEntries, HOST_PORTS } from "../../firewall/portmap-rules.ts";
 import { openNftablesDataplane } from "../../l4lb/dataplanes/nftables.ts";
 import { planServices } from "../../l4lb/plan.ts";
 import type { Service } from "../../l4lb/service.ts";
 import { parsePrefix } from "../../lib/address.ts";
 import { systemClock } from "../../lib/clock.ts";
 import type { Overlay } from "../../overlay/cluster.ts";
-import { isolationCommands } from "../../overlay/isolation.ts";
+import { buildIsolationCommands } from "../../overlay/isolation.ts";
 import { needsRoot } from "../support/needs-root.ts";
 import { withSyncConntrack } from "../support/sync-conntrack.ts";
 import { ADDRESS, BACKEND_PORT, openVipNetwork, type VipNetwork } from "../support/vip-network.ts";
@@ -45,7 +45,7 @@ describe("virtual IPs on nftables alongside other dcos-net tables", () => {
     const [web, job, elsewhere] = [await start("client"), await start("job"), await start("far")];
     await web.serve({ protocol: "tcp", address: client, port: 80 });
     await elsewhere.serve({ protocol: "tcp", address: FAR, port: BACKEND_PORT });
-    const entries = hostPortsEntries({
+    const entries = buildHostPortEntries({
       owner: { network: "dcos", containerId: "web-1", ifname: "eth0" },
       addresses: [parsePrefix(`${client}/24`)],
       mappings: [{ protocol: "tcp", hostPort: 80, containerPort: 80 }],
@@ -54,7 +54,7 @@ describe("virtual IPs on nftables alongside other dcos-net tables", () => {
       conditions: { 4: undefined, 6: undefined },
       excludeDevices: [],
     });
-    network.node.nftables.run(entries.flatMap((entry) => additionCommands(entry, undefined)));
+    network.node.nftables.run(entries.flatMap((entry) => buildAddCommands(entry, undefined)));
     expect(network.node.nftables.chains("ip", HOST_PORTS[4].name)).to.include("prerouting");
     want(service("tcp 11.0.0.1:80", [FAR]));
     for (const peer of [job, await start("node")]) {
@@ -71,7 +71,7 @@ describe("virtual IPs on nftables alongside other dcos-net tables", () => {
     network.node.apply([{ do: "link.set", dev: "m-shut", set: { up: true } }]);
     const v4 = { subnet: parsePrefix("10.77.0.0/16"), nodeLength: 24 };
     const overlay: Overlay = { name: "shut", enabled: true, isolated: true, v4, v6: undefined };
-    network.node.nftables.run(isolationCommands([overlay]));
+    network.node.nftables.run(buildIsolationCommands([overlay]));
     want(service("tcp 11.0.0.1:80", [FAR]));
     expect(await isolated.ask({ address: FAR, port: BACKEND_PORT }, 1), "directly").to.not.have.property(FAR);
     expect(await isolated.ask({ address: "11.0.0.1", port: 80 }, 3)).to.deep.equal({ [FAR]: 3 });

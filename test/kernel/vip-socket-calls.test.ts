@@ -9,9 +9,9 @@ import { BpfMap } from "../../kernel/bpf/map.ts";
 import { type CgroupHook, closeProgram, loadProgram } from "../../kernel/bpf/program.ts";
 import type { Change, Dataplane } from "../../l4lb/dataplane.ts";
 import { openSocketDataplane } from "../../l4lb/dataplanes/socket.ts";
-import { connectionsIn } from "../../l4lb/dataplanes/socket-connections.ts";
+import { readConnections } from "../../l4lb/dataplanes/socket-connections.ts";
 import { MAPS, type MapName, PART, pairKey, slotKey } from "../../l4lb/dataplanes/socket-layout.ts";
-import { socketProgram } from "../../l4lb/dataplanes/socket-program.ts";
+import { assembleSocketProgram } from "../../l4lb/dataplanes/socket-program.ts";
 import type { MapDescriptors } from "../../l4lb/dataplanes/socket-program-writer.ts";
 import type { SocketMaps } from "../../l4lb/dataplanes/socket-resources.ts";
 import { planServices } from "../../l4lb/plan.ts";
@@ -177,7 +177,7 @@ describe("socket-level load balancing", () => {
   const maps = (): SocketMaps =>
     Object.fromEntries((Object.keys(MAPS) as MapName[]).map((name) => [name, map(name)])) as SocketMaps;
   /** Lists the service and backend pair of each tracked connection. */
-  const noted = (): string[] => [...connectionsIn(maps())].map(({ pair }) => pair);
+  const noted = (): string[] => [...readConnections(maps())].map(({ pair }) => pair);
   const held = (): string[] => {
     const { values, count } = map("connections").dump();
     return Array.from({ length: count }, (_, part) =>
@@ -200,7 +200,7 @@ describe("socket-level load balancing", () => {
     const descriptors = Object.fromEntries(
       Object.entries(maps()).map(([name, { descriptor }]) => [name, descriptor]),
     ) as MapDescriptors;
-    const instructions = socketProgram(hook, { maps: descriptors, isRecent });
+    const instructions = assembleSocketProgram(hook, { maps: descriptors, isRecent });
     const program = loadProgram({ name: "next_version", hook, instructions });
     const link = CgroupLink.pinned(`${place.pins}/links/${hook}`);
     link?.update(program);

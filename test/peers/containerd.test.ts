@@ -1,5 +1,5 @@
 import { expect } from "chai";
-import { listFile } from "../../overlay/cni-config.ts";
+import { conflistFileName } from "../../overlay/cni-config.ts";
 import { PLUGIN_MODES } from "../support/cni-server.ts";
 import { nameServer, ROOTFS, ROOTFS_TAR, writeImage } from "../support/peer-image.ts";
 import { Machine, PLUGIN_PATH, type RunResult } from "../support/peer-machine.ts";
@@ -38,7 +38,7 @@ async function startContainerd(plugins: string): Promise<Machine> {
 
 async function openNerdctl(plugins: string, conflist: string): Promise<Runtime> {
   const machine = await startContainerd(plugins);
-  await machine.write(`/etc/cni/net.d/${listFile("peer")}`, conflist);
+  await machine.write(`/etc/cni/net.d/${conflistFileName("peer")}`, conflist);
   // nerdctl needs these plugins for its default network, which it creates first.
   await machine.must(["cp", `${REFERENCE}/firewall`, `${REFERENCE}/tuning`, PLUGIN_PATH]);
   const nerdctl = (...argv: readonly string[]) => machine.must([NERDCTL.path, "--cgroup-manager=cgroupfs", ...argv]);
@@ -76,7 +76,7 @@ async function openContainerd(plugins: string, bare: string, published: string):
     machine,
     run: async (name, isPublished) => {
       // On each run, ctr reads the first file in the default directory. It has no option to publish ports.
-      await machine.write(`/etc/cni/net.d/${listFile("peer")}`, isPublished ? published : bare);
+      await machine.write(`/etc/cni/net.d/${conflistFileName("peer")}`, isPublished ? published : bare);
       const rootfs = `/run/test/${name}`;
       await machine.script(`rm -rf ${rootfs}; cp -a ${ROOTFS} ${rootfs}`);
       // Run attached, because a detached ctr does not call DEL when the container exits.

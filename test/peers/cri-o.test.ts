@@ -1,4 +1,4 @@
-import { listFile, listHead } from "../../overlay/cni-config.ts";
+import { buildConflistHeader, conflistFileName } from "../../overlay/cni-config.ts";
 import { PLUGIN_MODES } from "../support/cni-server.ts";
 import { nameServer, ROOTFS_TAR, writeImage } from "../support/peer-image.ts";
 import { Machine } from "../support/peer-machine.ts";
@@ -28,7 +28,10 @@ enable_nri = false
 async function startCrio(plugins: string): Promise<Machine> {
   const machine = await Machine.start(plugins, [PROGRAMS.path]);
   const list = JSON.parse(networkCases("1.0.0", false).at(-1)?.conflist ?? "");
-  await machine.write(`/etc/cni/net.d/${listFile("peer")}`, JSON.stringify({ ...list, ...listHead("peer") }));
+  await machine.write(
+    `/etc/cni/net.d/${conflistFileName("peer")}`,
+    JSON.stringify({ ...list, ...buildConflistHeader("peer") }),
+  );
   // The agent writes a Mesos configuration next to the conflist. Other runtimes must not load it.
   await machine.write("/etc/cni/net.d/peer.conf", '{"name": "peer", "type": "for-mesos"}');
   await machine.write("/etc/crio/crio.conf", CONFIG);

@@ -9,7 +9,7 @@ import { deriveClusterKey } from "../../gossip/key.ts";
 import { type Config, SCHEMA } from "../../host/config.ts";
 import { linuxFiles } from "../../kernel/file.ts";
 import { systemClock } from "../../lib/clock.ts";
-import { jsonLog } from "../../lib/log.ts";
+import { createJsonLog } from "../../lib/log.ts";
 import { TestAuthority } from "../support/certificates.ts";
 import { nodeFact } from "../support/facts.ts";
 import { freePort } from "../support/free-port.ts";
@@ -39,7 +39,7 @@ class Node {
 
   async start(port: number, seeds: readonly string[], settings: Partial<Config>): Promise<void> {
     const write = (line: string): void => void this.log.push(line);
-    const log = jsonLog("test", "info", () => new Date(), write);
+    const log = createJsonLog("test", "info", () => new Date(), write);
     const endpoint = `${this.address}:${port}`;
     const common = { clock: systemClock, log };
     const peerRpc: PeerRpc = new PeerRpc(

@@ -4,12 +4,12 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { expect } from "chai";
 import fc from "fast-check";
-import { l7LabelsOf } from "../../facts/l7-labels.ts";
+import { extractL7Labels } from "../../facts/l7-labels.ts";
 import { FactView } from "../../facts/view.ts";
-import { buildConfig, configText } from "../../l7lb/config.ts";
+import { buildConfig, renderConfigFile } from "../../l7lb/config.ts";
 import { type HaproxyEnvironment, MAPS, mapFile } from "../../l7lb/environment.ts";
 import { LabelTable } from "../../l7lb/marathon-lb/table.ts";
-import { buildMaps, mapText } from "../../l7lb/routes.ts";
+import { buildMaps, renderMap } from "../../l7lb/routes.ts";
 import { planSlots } from "../../l7lb/slots.ts";
 import { sampleTask, taskFact } from "../support/facts.ts";
 import { describePeer } from "../support/peer-needs.ts";
@@ -148,7 +148,7 @@ function write(
   const view = new FactView();
   for (const [index, { name, labels }] of applications.entries()) {
     const all = Object.entries(labels).map(([label, text]) => [`HAPROXY_0_${label}`, text ?? ""] as const);
-    const l7 = l7LabelsOf([["HAPROXY_GROUP", "external"], ...all]);
+    const l7 = extractL7Labels([["HAPROXY_GROUP", "external"], ...all]);
     const ports = [{ protocol: "tcp" as const, container: 1000 + index, vips: [] }];
     const task = sampleTask({ id: `task-${index}`, name: `${name}${index}`, ports, ...(l7 && { l7 }) });
     view.apply([{ type: "put", fact: taskFact("n1", task) }]);
@@ -164,12 +164,12 @@ function write(
   table.begin(view.snapshot());
   const { pool } = table.assembled();
   const slots = [...pool.backends].map(([name, { servers }]) => [name, planSlots([undefined], servers).after] as const);
-  const text = configText(
+  const text = renderConfigFile(
     buildConfig(pool, places, () => 1),
     new Map(slots),
   );
   writeFileSync(places.config, text);
   const maps = buildMaps(pool);
-  for (const name of MAPS) writeFileSync(mapFile(places, name), mapText(maps[name]));
+  for (const name of MAPS) writeFileSync(mapFile(places, name), renderMap(maps[name]));
   return text;
 }

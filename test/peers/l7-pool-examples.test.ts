@@ -1,6 +1,6 @@
 import { expect } from "chai";
-import { documentEntries, writePool } from "../../api/pools.ts";
-import { selfSigned } from "../../l7lb/tls/make.ts";
+import { listDocumentEntries, writePool } from "../../api/pools.ts";
+import { createSelfSigned } from "../../l7lb/tls/make.ts";
 import { freePort } from "../support/free-port.ts";
 import { L7Balancer } from "../support/l7-balancer.ts";
 import { becomes } from "../support/lab.ts";
@@ -53,7 +53,7 @@ describePeer("layer 7: pool examples from the Edge-LB manual", { programs: ["hap
   /** Issues a certificate and returns the options that make curl trust it. */
   async function certify(file: string, name: string): Promise<string[]> {
     const path = `${balancer.certificates}/${file}.pem`;
-    await Bun.write(path, selfSigned(name, Date.now()));
+    await Bun.write(path, createSelfSigned(name, Date.now()));
     return ["--cacert", path];
   }
 
@@ -113,10 +113,10 @@ describePeer("layer 7: pool examples from the Edge-LB manual", { programs: ["hap
   });
 
   it("a certificate in an environment variable, whose key is not stored", async () => {
-    const environmentVariables = { ELB_FILE_SITE: selfSigned("site.example", Date.now()) };
+    const environmentVariables = { ELB_FILE_SITE: createSelfSigned("site.example", Date.now()) };
     const frontend = { protocol: "HTTPS", certificates: ["$ENVFILE/ELB_FILE_SITE"] };
     const port = await create(frontend, [backend("shop")], { environmentVariables });
-    expect(JSON.stringify(documentEntries(state)))
+    expect(JSON.stringify(listDocumentEntries(state)))
       .to.include("$ENVFILE")
       .and.not.include("PRIVATE KEY");
     await answers(`https://site.example:${port}/`, "shop /", ...(await certify("ELB_FILE_SITE", "site.example")));

@@ -1,5 +1,5 @@
 import { expect } from "chai";
-import { documentEntries, writePool } from "../../api/pools.ts";
+import { listDocumentEntries, writePool } from "../../api/pools.ts";
 import { freePort } from "../support/free-port.ts";
 import { HAPROXIES, L7Balancer } from "../support/l7-balancer.ts";
 import { describePeer } from "../support/peer-needs.ts";
@@ -124,7 +124,7 @@ for (const program of HAPROXIES) {
         said = error.message;
       });
       expect(said).to.contain("haproxy.backends[0].services[0].endpoint.address");
-      expect(JSON.stringify(documentEntries(state)[0]?.pool)).to.contain("weight 30");
+      expect(JSON.stringify(listDocumentEntries(state)[0]?.pool)).to.contain("weight 30");
     });
 
     it("have a virtual IP", () => {
@@ -142,7 +142,7 @@ for (const program of HAPROXIES) {
         () => balancer.masters.length === masters - 1,
         () => balancer.log.join(""),
       );
-      expect(documentEntries(state)).to.deep.equal([]);
+      expect(listDocumentEntries(state)).to.deep.equal([]);
     });
   });
 }

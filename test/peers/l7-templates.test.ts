@@ -1,5 +1,5 @@
 import { expect } from "chai";
-import { l7LabelsOf } from "../../facts/l7-labels.ts";
+import { extractL7Labels } from "../../facts/l7-labels.ts";
 import { HAPROXIES, L7Balancer } from "../support/l7-balancer.ts";
 import { describePeer } from "../support/peer-needs.ts";
 import { until } from "../support/wait.ts";
@@ -26,7 +26,7 @@ for (const program of HAPROXIES) {
       await Bun.write(`${balancer.directory}/error-pages/504.html`, "x".repeat(14_000));
       await Bun.write(`${balancer.directory}/error-pages/500.html`, "");
       for (const [app, head] of Object.entries(HEADS)) {
-        const l7 = l7LabelsOf(Object.entries({ HAPROXY_0_VHOST: `${app}.example`, HAPROXY_0_BACKEND_HEAD: head }));
+        const l7 = extractL7Labels(Object.entries({ HAPROXY_0_VHOST: `${app}.example`, HAPROXY_0_BACKEND_HEAD: head }));
         await balancer.serve(app, l7?.values ?? {}, (_, response) => void response.end(app));
       }
       await balancer.start({ l7_haproxy: program });

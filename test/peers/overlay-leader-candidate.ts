@@ -6,7 +6,7 @@ import { systemClock } from "../../lib/clock.ts";
 import { startCampaign } from "../../overlay/leader/campaign.ts";
 import { DEFAULT_NETWORK, parseOverlayNetwork } from "../../overlay/leader/network.ts";
 import { defaultAllocationRequest, type NodeRequest } from "../../overlay/leader/types.ts";
-import { zooKeeperStore } from "../../overlay/leader/zookeeper-store.ts";
+import { createZooKeeperStore } from "../../overlay/leader/zookeeper-store.ts";
 import { parseZooKeeperUrl } from "../../overlay/leader/zookeeper-url.ts";
 import { seededRandom } from "../support/random.ts";
 import { SEED } from "../support/seed.ts";
@@ -17,7 +17,7 @@ const say = (value: object) => console.log(JSON.stringify(value));
 const note = (event: string, fields: object = {}) => say({ event, ...fields });
 
 const campaign = startCampaign({
-  store: zooKeeperStore({
+  store: createZooKeeperStore({
     url: parseZooKeeperUrl(url),
     clock: systemClock,
     sessionMs: Number(sessionMs),

@@ -13,7 +13,7 @@ import { DEFAULT_NETWORK, parseOverlayNetwork } from "../../overlay/leader/netwo
 import type { Change, NodeRecord } from "../../overlay/leader/registry.ts";
 import type { Term } from "../../overlay/leader/store.ts";
 import { defaultAllocationRequest, type NodeRequest } from "../../overlay/leader/types.ts";
-import { zooKeeperStore } from "../../overlay/leader/zookeeper-store.ts";
+import { createZooKeeperStore } from "../../overlay/leader/zookeeper-store.ts";
 import { parseZooKeeperUrl } from "../../overlay/leader/zookeeper-url.ts";
 import { InterruptibleProxy } from "../support/interruptible-proxy.ts";
 import { skipBecause } from "../support/needs-root.ts";
@@ -89,7 +89,7 @@ describe("leader election with a real ZooKeeper", () => {
   });
 
   async function lead(name: string, at = url, signal = never, sessionMs = SESSION_MS): Promise<Term> {
-    const store = zooKeeperStore({ url: at, clock: systemClock, sessionMs, name });
+    const store = createZooKeeperStore({ url: at, clock: systemClock, sessionMs, name });
     const term = await store.lead(signal);
     cleanups.push(() => term.resign());
     return term;
@@ -120,7 +120,7 @@ describe("leader election with a real ZooKeeper", () => {
   function campaign(name: string, nodes: Map<string, NodeRequest>, at = url) {
     const publications: Publication[] = [];
     const running: Campaign = startCampaign({
-      store: zooKeeperStore({ url: at, clock: systemClock, sessionMs: SHORT_SESSION_MS, name }),
+      store: createZooKeeperStore({ url: at, clock: systemClock, sessionMs: SHORT_SESSION_MS, name }),
       network: NETWORK,
       live: (id) => nodes.get(id),
       containers: () => 0,
@@ -247,7 +247,7 @@ describe("leader election with a real ZooKeeper", () => {
 
   it("reports that no server is reachable", async () => {
     const nowhere = parseZooKeeperUrl("zk://127.0.0.1:1/x");
-    const store = zooKeeperStore({ url: nowhere, clock: systemClock, sessionMs: 500, name: "x" });
+    const store = createZooKeeperStore({ url: nowhere, clock: systemClock, sessionMs: 500, name: "x" });
     expect(await codeOf(store.lead(never))).to.equal("unavailable");
   });
 

@@ -1,8 +1,8 @@
 import { expect } from "chai";
-import { networkHttp } from "../../facts/sources/mesos-http.ts";
+import { createHttpClient } from "../../facts/sources/mesos-http.ts";
 import type { LeaderFinder } from "../../facts/sources/mesos-leader.ts";
 import { MesosMasterSource } from "../../facts/sources/mesos-master.ts";
-import { zooKeeperLeader } from "../../facts/sources/mesos-zookeeper.ts";
+import { createZooKeeperLeaderFinder } from "../../facts/sources/mesos-zookeeper.ts";
 import { parseZooKeeperUrl } from "../../facts/sources/mesos-zookeeper-url.ts";
 import { systemClock } from "../../lib/clock.ts";
 import { Candidate } from "../fake-mesos/candidate.ts";
@@ -21,7 +21,7 @@ const SECOND = "http://10.0.0.2:5050";
 const forever = new AbortController().signal;
 
 function finderFor(url: string): LeaderFinder {
-  return zooKeeperLeader({ place: parseZooKeeperUrl(url), scheme: "http", clock: systemClock });
+  return createZooKeeperLeaderFinder({ place: parseZooKeeperUrl(url), scheme: "http", clock: systemClock });
 }
 
 /** Returns a promise's rejection reason. */
@@ -157,7 +157,7 @@ describeWithZooKeeper("the leading master in a real ZooKeeper (skipped without D
     const [leading] = [await join(first.url), await join(second.url)];
     const sink = new Collector();
     const source = new MesosMasterSource({
-      caller: { http: networkHttp(), clock: systemClock },
+      caller: { http: createHttpClient(), clock: systemClock },
       leader: finderFor(url()),
       resolve: async () => [],
       random,

@@ -1,5 +1,5 @@
 import { writeFileSync } from "node:fs";
-import { selfSigned } from "../../l7lb/tls/make.ts";
+import { createSelfSigned } from "../../l7lb/tls/make.ts";
 import { withImage } from "../../scripts/demo-docker.ts";
 import { ClusterLab } from "../support/cluster-lab.ts";
 import { DcosCluster } from "../support/dcos-host.ts";
@@ -46,7 +46,7 @@ export async function recordState(recording: Recording): Promise<void> {
 /** Starts Pebble on the first node and restarts that node's agent as its client. `lab down` stops Pebble. */
 async function enableAcme(lab: ClusterLab): Promise<void> {
   const [pem, config] = [lab.path(1, "pebble.pem"), lab.path(1, "pebble.json")];
-  writeFileSync(pem, selfSigned("localhost", Date.now()));
+  writeFileSync(pem, createSelfSigned("localhost", Date.now()));
   const pebble = { listenAddress: "127.0.0.1:14000", certificate: pem, privateKey: pem };
   writeFileSync(config, JSON.stringify({ pebble }));
   const start = 'PEBBLE_VA_NOSLEEP=1 PEBBLE_VA_ALWAYS_VALID=1 setsid pebble -config "$0" >/dev/null 2>&1 &';

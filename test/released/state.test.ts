@@ -3,7 +3,7 @@ import { tmpdir } from "node:os";
 import { dirname, join } from "node:path";
 import { expect } from "chai";
 import { readMembership } from "../../bin/membership/settings-file.ts";
-import { savedId } from "../../cluster/identity.ts";
+import { readSavedId } from "../../cluster/identity.ts";
 import { deriveTokenKey } from "../../cluster/join/token.ts";
 import { JoinTokens } from "../../cluster/join/tokens.ts";
 import { DockerStore } from "../../cnm-driver/store.ts";
@@ -16,12 +16,12 @@ import { linuxFiles as files } from "../../kernel/file.ts";
 import { UsedDataplanes } from "../../l4lb/used-dataplanes.ts";
 import { readDocument } from "../../l7lb/edge-lb/document.ts";
 import { findIdentities } from "../../l7lb/tls/identities.ts";
-import { jsonLog } from "../../lib/log.ts";
+import { createJsonLog } from "../../lib/log.ts";
 import { Journal } from "../../migrate/journal.ts";
 import { isComplete } from "../../migrate/steps.ts";
-import { backupText, parseBackup } from "../../overlay/leader/backup.ts";
-import { fileStore } from "../../overlay/leader/file-store.ts";
-import { storedNetwork, storedRecord } from "../../overlay/leader/stored.ts";
+import { parseBackup, serializeBackup } from "../../overlay/leader/backup.ts";
+import { createFileStore } from "../../overlay/leader/file-store.ts";
+import { serializeNetwork, serializeRecord } from "../../overlay/leader/stored.ts";
 import { runCommand } from "../support/command-line.ts";
 import type { JoinCapture } from "./record-wire.ts";
 import { Recording, setCurrentBootId } from "./recording.ts";
@@ -70,19 +70,19 @@ describe("stored state of earlier releases", () => {
 
   itReads("the allocation store", "*/state/overlay.store", async (path) => {
     const { epoch, network, nodes } = JSON.parse(readText(path).split("\n")[1] ?? "");
-    const term = await fileStore(files, path).lead(new AbortController().signal);
+    const term = await createFileStore(files, path).lead(new AbortController().signal);
     await term.resign();
     expect(term.epoch).to.be.above(epoch);
-    expect(term.stored.network && storedNetwork(term.stored.network)).to.deep.equal(network);
-    expect(term.stored.records.map(storedRecord)).to.deep.equal(nodes);
+    expect(term.stored.network && serializeNetwork(term.stored.network)).to.deep.equal(network);
+    expect(term.stored.records.map(serializeRecord)).to.deep.equal(nodes);
   });
 
   itReads("the allocation backup", "backup.json", (path) => {
-    expect(backupText(parseBackup(readFileSync(path), path))).to.equal(readText(path));
+    expect(serializeBackup(parseBackup(readFileSync(path), path))).to.equal(readText(path));
   });
 
   itReads("the node IDs", "*/state/node-id", (path) => {
-    expect(savedId(files, dirname(path))).to.equal(readText(path).trim());
+    expect(readSavedId(files, dirname(path))).to.equal(readText(path).trim());
   });
 
   itReads("the list of data planes", "*/state/l4lb-dataplanes", (path) => {
@@ -102,7 +102,7 @@ describe("stored state of earlier releases", () => {
     const store = new DockerStore(
       files,
       dirname(path),
-      jsonLog("test", "warn", () => new Date(), expect.fail),
+      createJsonLog("test", "warn", () => new Date(), expect.fail),
     );
     expect([...store.networks(), ...store.endpoints()]).to.deep.include(content);
   });

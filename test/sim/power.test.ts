@@ -4,9 +4,9 @@ import { loadSnapshot, saveSnapshot, saveSnapshotInSteps } from "../../gossip/sn
 import { formatPrefix } from "../../lib/address.ts";
 import { messageOf } from "../../lib/error.ts";
 import type { Files } from "../../lib/files.ts";
-import { fileStore } from "../../overlay/leader/file-store.ts";
+import { createFileStore } from "../../overlay/leader/file-store.ts";
 import { OverlayLeader, type Publication } from "../../overlay/leader/leader.ts";
-import { nodeId } from "../../overlay/leader/node-id.ts";
+import { loadOrCreateNodeId } from "../../overlay/leader/node-id.ts";
 import type { Assignment } from "../../overlay/leader/types.ts";
 import { FakeDisk } from "../fake-kernel/files.ts";
 import { byLevel } from "../support/level.ts";
@@ -58,10 +58,10 @@ class Host {
   }
 
   async #lead(files: Files): Promise<never> {
-    const id = await nodeId(files, `${STATE}/node-id`, () => `master-${Math.floor(this.#random() * 1e9)}`);
+    const id = await loadOrCreateNodeId(files, `${STATE}/node-id`, () => `master-${Math.floor(this.#random() * 1e9)}`);
     this.#id ??= id;
     expect(id, "the host's id").to.equal(this.#id);
-    const term = await fileStore(files, `${STATE}/overlay.store`).lead(never);
+    const term = await createFileStore(files, `${STATE}/overlay.store`).lead(never);
     expect(term.epoch, "the epoch of a new term").to.be.greaterThan(this.#epoch);
     this.#epoch = term.epoch;
     const publish = (publication: Publication) => this.#publish(publication);

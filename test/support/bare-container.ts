@@ -1,6 +1,6 @@
 import { readFileSync } from "node:fs";
 import { fileURLToPath } from "node:url";
-import { type PluginConfig, pluginConfigs } from "../../lab/runtime.ts";
+import { buildPluginConfigs, type PluginConfig } from "../../lab/runtime.ts";
 import type { BareRoot } from "./bare-root.ts";
 import type { Running } from "./peer-machine.ts";
 import { until } from "./wait.ts";
@@ -42,7 +42,7 @@ export class BareContainer {
   /** Starts a container and waits for its first reply. `plugins` is the CNI plugin directory. */
   static async start(root: BareRoot, name: string, plugins: string): Promise<BareContainer> {
     const server = await root.start(["unshare", "--net", "perl", "-e", CONVERSATION, "serve", String(PORT)]);
-    const [plugin] = pluginConfigs(
+    const [plugin] = buildPluginConfigs(
       await root.must(`cat ${CONFLIST} 2>/dev/null || cat ${FORMER}`),
       CONFLIST,
       [],

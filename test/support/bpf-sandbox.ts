@@ -5,7 +5,7 @@ import { BpfAssembler } from "../../kernel/bpf/assembler.ts";
 import { attachTypeOf, type CgroupHook, closeProgram, loadProgram } from "../../kernel/bpf/program.ts";
 import { closeDirectory, openDirectory } from "../../kernel/directory.ts";
 import { addressOf, systemCall } from "../../kernel/ffi.ts";
-import { mountBpfFilesystem, mounts } from "../../kernel/mounts.ts";
+import { listMounts, mountBpfFilesystem } from "../../kernel/mounts.ts";
 import type { SocketPaths } from "../../l4lb/dataplanes/socket-resources.ts";
 
 const PREFIX = "dcos-net-socket";
@@ -25,7 +25,7 @@ let number = 0;
 /** Returns the reason this machine cannot provide the cgroup and BPF file system, or undefined if it can. */
 export function bpfSandboxUnavailable(): string | undefined {
   if (process.getuid?.() !== 0) return "making control groups and BPF file systems needs root";
-  return mounts().some(({ type }) => type === "cgroup2") ? undefined : "no cgroup2 is mounted";
+  return listMounts().some(({ type }) => type === "cgroup2") ? undefined : "no cgroup2 is mounted";
 }
 
 export function openBpfSandbox(): BpfSandbox {
@@ -50,7 +50,7 @@ export function openBpfSandbox(): BpfSandbox {
 
 /** Returns the cgroup root. Check {@link bpfSandboxUnavailable} first. */
 export function testCgroups(): string {
-  const found = mounts().find(({ type }) => type === "cgroup2");
+  const found = listMounts().find(({ type }) => type === "cgroup2");
   if (found === undefined) throw new Error("no cgroup2 is mounted");
   return found.path;
 }
@@ -73,7 +73,7 @@ function removeLeftovers(): void {
   for (const name of readdirSync(tmpdir()).filter(isDead)) {
     const directory = join(tmpdir(), name);
     attempt(() => {
-      if (mounts().some(({ path }) => path === directory)) run("umount", directory);
+      if (listMounts().some(({ path }) => path === directory)) run("umount", directory);
       rmSync(directory, { recursive: true });
     });
   }

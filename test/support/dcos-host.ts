@@ -1,6 +1,6 @@
 import { existsSync, readFileSync } from "node:fs";
 import { fileURLToPath } from "node:url";
-import { firstAddress } from "../../l4lb/address.ts";
+import { computePreferredAddress } from "../../l4lb/address.ts";
 import { formatIp, parseIp } from "../../lib/address.ts";
 import type { MesosSpec, MesosTask } from "./dcos-mesos.ts";
 import type { TrafficStats } from "./dcos-traffic.ts";
@@ -22,7 +22,9 @@ const REPORT = "/run/test/traffic.json";
 const OUR_UNIT = "dcos-net-agent.service";
 const CNI_DIR = "/opt/mesosphere/etc/dcos/network/cni";
 const LEASES = "/var/run/dcos/cni/networks";
-const VIP = formatIp(firstAddress("web.marathon", { min: parseIp("11.0.0.0"), max: parseIp("11.255.255.255") }));
+const VIP = formatIp(
+  computePreferredAddress("web.marathon", { min: parseIp("11.0.0.0"), max: parseIp("11.255.255.255") }),
+);
 const FORGET_VIPS = `iptables-save -t nat | grep -v 'd ${VIP}/32.*DNAT' | iptables-restore`;
 export const VIP_NAME = "web.marathon.l4lb.thisdcos.directory";
 /** The host port of each agent's container. */

@@ -20,7 +20,7 @@ const PATH: PathObservation = {
   clockMs: 0,
   full: { bytes: 1450, passes: true },
 };
-const MISSING: UnreachableNode = {
+const UNREACHABLE_NODE: UnreachableNode = {
   node: "n2-84c6",
   name: "n2",
   address: "192.168.7.12",
@@ -41,12 +41,12 @@ const DROP_POLICY: BlockingRule = {
   isCertain: true,
   bridges: ["m-dcos"],
 };
-const DROPPER: BlockingRule = { ...DROP_POLICY, handle: 7, text: "udp dport 64000 drop" };
+const BLOCKING_RULE: BlockingRule = { ...DROP_POLICY, handle: 7, text: "udp dport 64000 drop" };
 const CLUSTER = { isSettled: true, hasAssignment: true, hasDouble: false, others: 2 };
 const OVERLAY = { failuresInARow: 0, hasSucceeded: true, warnings: [], refusals: [], repairs: [] };
 const UPSTREAM = { upstream: "192.168.7.1:53", health: "good" as const };
 const DNS = { waiting: [], problems: [], hasOutside: true, zones: [{ zone: "", upstreams: [UPSTREAM] }] };
-const DEAF = { task: "web.1", address: "9.0.1.2", port: 80, protocol: "tcp" as const };
+const EXPECTED_LISTENER = { task: "web.1", address: "9.0.1.2", port: 80, protocol: "tcp" as const };
 const LISTENING = { protocol: "tcp" as const, ip: "0.0.0.0", port: 80, isDual: false };
 const IDLE = { vip: "web.marathon:80", tasks: 2, unhealthy: 2, drained: 0, lost: 0 };
 
@@ -96,7 +96,7 @@ export const EXAMPLES: Readonly<Record<string, readonly Example[]>> = {
     { unfinished: [{ what: "open the HTTP API", problem: "port 62080 is in use", since: SEEN_AT - 60_000 }] },
   ],
   "link-dead": [
-    { uplink: { name: "eth0", isUp: true, isRunning: false }, missing: [MISSING] },
+    { uplink: { name: "eth0", isUp: true, isRunning: false }, missing: [UNREACHABLE_NODE] },
     { uplink: { name: "eth0", isUp: false, isRunning: false } },
   ],
   starting: [{ cluster: { ...CLUSTER, isSettled: false }, overlay: { ...OVERLAY, hasSucceeded: false } }],
@@ -132,8 +132,12 @@ export const EXAMPLES: Readonly<Record<string, readonly Example[]>> = {
   leadership: [{ cluster: { ...CLUSTER, leadership: "the allocation store is not responding" } }],
   "node-copied": [{ cluster: { ...CLUSTER, hasDouble: true } }],
   dropped: [
-    { droppers: [DROPPER], paths: [{ ...PATH, silentMs: 9000 }] },
-    { droppers: [{ ...DROPPER, traffic: "gossip", port: 62_501, text: "th dport 62501 drop", program: "firewalld" }] },
+    { droppers: [BLOCKING_RULE], paths: [{ ...PATH, silentMs: 9000 }] },
+    {
+      droppers: [
+        { ...BLOCKING_RULE, traffic: "gossip", port: 62_501, text: "th dport 62501 drop", program: "firewalld" },
+      ],
+    },
     {
       droppers: [
         {
@@ -165,13 +169,16 @@ export const EXAMPLES: Readonly<Record<string, readonly Example[]>> = {
     },
   ],
   "cut-off": [
-    { cluster: CLUSTER, missing: [1, 2].map((node) => ({ ...MISSING, node: `n${node}`, answersPings: false })) },
+    {
+      cluster: CLUSTER,
+      missing: [1, 2].map((node) => ({ ...UNREACHABLE_NODE, node: `n${node}`, answersPings: false })),
+    },
   ],
   "node-missing": [
-    { missing: [{ ...MISSING, answersPings: false }] },
-    { missing: [{ ...MISSING, port: "ECONNREFUSED" }] },
-    { missing: [{ ...MISSING, port: "connected" }] },
-    { missing: [MISSING] },
+    { missing: [{ ...UNREACHABLE_NODE, answersPings: false }] },
+    { missing: [{ ...UNREACHABLE_NODE, port: "ECONNREFUSED" }] },
+    { missing: [{ ...UNREACHABLE_NODE, port: "connected" }] },
+    { missing: [UNREACHABLE_NODE] },
   ],
   detour: [
     {
@@ -211,7 +218,7 @@ export const EXAMPLES: Readonly<Record<string, readonly Example[]>> = {
     { paths: [{ ...PATH, lost: 8 }] },
     {
       paths: [{ ...PATH, lost: 8 }],
-      droppers: [{ ...DROPPER, isCertain: false, text: "numgen random mod 5 < 1 drop" }],
+      droppers: [{ ...BLOCKING_RULE, isCertain: false, text: "numgen random mod 5 < 1 drop" }],
     },
     { paths: [{ ...PATH, lost: 8 }], droppers: [{ ...DROP_POLICY, isCertain: false }] },
   ],
@@ -234,11 +241,11 @@ export const EXAMPLES: Readonly<Record<string, readonly Example[]>> = {
     },
   ],
   "not-listening": [
-    { deaf: [{ ...DEAF, listening: [] }] },
-    { deaf: [{ ...DEAF, listening: [{ ...LISTENING, ip: "127.0.0.1" }] }] },
-    { deaf: [{ ...DEAF, listening: [{ ...LISTENING, port: 8080 }] }] },
-    { deaf: [{ ...DEAF, listening: [{ ...LISTENING, ip: "::" }] }] },
-    { deaf: [{ ...DEAF, listening: [{ ...LISTENING, ip: "9.0.1.9" }] }] },
+    { deaf: [{ ...EXPECTED_LISTENER, listening: [] }] },
+    { deaf: [{ ...EXPECTED_LISTENER, listening: [{ ...LISTENING, ip: "127.0.0.1" }] }] },
+    { deaf: [{ ...EXPECTED_LISTENER, listening: [{ ...LISTENING, port: 8080 }] }] },
+    { deaf: [{ ...EXPECTED_LISTENER, listening: [{ ...LISTENING, ip: "::" }] }] },
+    { deaf: [{ ...EXPECTED_LISTENER, listening: [{ ...LISTENING, ip: "9.0.1.9" }] }] },
   ],
   "vips-failing": [{ vips: { labels: [], idle: [], problem: "the kernel has neither nft_nat nor ip_vs" } }],
   "vip-idle": [

@@ -1,6 +1,6 @@
-import { recordsAt } from "../../dns/answer.ts";
+import { resolveLocalRecords } from "../../dns/answer.ts";
 import { DCOS_RANGES, Names } from "../../dns/names.ts";
-import { aliases } from "../../dns/naming.ts";
+import { buildDomainAliases } from "../../dns/naming.ts";
 import type { DnsReport, DnsState } from "../../dns/report.ts";
 import { traceName } from "../../dns/trace.ts";
 import { FactView } from "../../facts/view.ts";
@@ -46,11 +46,11 @@ export function dnsState(count = 1): { readonly dns: DnsState; readonly names: N
   names.begin(view.snapshot());
   const { zones } = names;
   const dns: DnsState = {
-    aliases: aliases(),
-    answers: (name, type) => recordsAt(name, type, { zones, aliases: aliases() }),
+    aliases: buildDomainAliases(),
+    answers: (name, type) => resolveLocalRecords(name, type, { zones, aliases: buildDomainAliases() }),
     records: () => zones.records(),
     trace: (name, type) =>
-      traceName(name, type, { zones, aliases: aliases(), sources: names.sources(view.snapshot()) }),
+      traceName(name, type, { zones, aliases: buildDomainAliases(), sources: names.sources(view.snapshot()) }),
     explain: (name) => (name.endsWith(".example") ? { zone: "", upstreams: [], kept: undefined } : undefined),
     report: () => REPORT,
     zoneCounts: () => zones.counts(),

@@ -1,7 +1,7 @@
 import * as packet from "dns-packet";
 import type { Endpoint } from "../../dns/endpoint.ts";
-import { endpointText } from "../../dns/endpoint.ts";
-import type { Replies, UpstreamNetwork } from "../../dns/forward/network.ts";
+import { formatEndpoint } from "../../dns/endpoint.ts";
+import type { ExchangeCallbacks, UpstreamNetwork } from "../../dns/forward/network.ts";
 import { parseIp } from "../../lib/address.ts";
 
 /** A message sent to an upstream, with methods to respond to it. */
@@ -25,14 +25,16 @@ export class ScriptedNetwork implements UpstreamNetwork {
   /** Whether probes are answered. */
   probes = true;
 
-  readonly udp = (to: Endpoint, message: Uint8Array, replies: Replies) => this.#exchange("udp", to, message, replies);
-  readonly tcp = (to: Endpoint, message: Uint8Array, replies: Replies) => this.#exchange("tcp", to, message, replies);
+  readonly udp = (to: Endpoint, message: Uint8Array, replies: ExchangeCallbacks) =>
+    this.#exchange("udp", to, message, replies);
+  readonly tcp = (to: Endpoint, message: Uint8Array, replies: ExchangeCallbacks) =>
+    this.#exchange("tcp", to, message, replies);
 
-  #exchange(over: "udp" | "tcp", to: Endpoint, message: Uint8Array, replies: Replies): () => void {
+  #exchange(over: "udp" | "tcp", to: Endpoint, message: Uint8Array, replies: ExchangeCallbacks): () => void {
     let open = true;
     const question = packet.decode(Buffer.from(message)).questions?.[0];
     const received: Received = {
-      to: endpointText(to),
+      to: formatEndpoint(to),
       over,
       message,
       name: question?.name ?? "",

@@ -1,6 +1,6 @@
 import * as packet from "dns-packet";
 import { LOCAL_ZONES } from "../../dns/naming.ts";
-import { dcosZone } from "../../dns/zone.ts";
+import { createDcosZone } from "../../dns/zone.ts";
 import { Zones } from "../../dns/zones.ts";
 import type { Task } from "../../facts/task.ts";
 
@@ -42,5 +42,5 @@ export function taskWith(changes: Partial<Task> = {}): Task {
 }
 
 export function localZones(): Zones {
-  return new Zones([...LOCAL_ZONES, "9.in-addr.arpa"].map(dcosZone));
+  return new Zones([...LOCAL_ZONES, "9.in-addr.arpa"].map(createDcosZone));
 }

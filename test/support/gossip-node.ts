@@ -4,7 +4,7 @@ import { deriveClusterKey } from "../../gossip/key.ts";
 import { GossipNode } from "../../gossip/node.ts";
 import { startTransport } from "../../gossip/transport.ts";
 import { systemClock } from "../../lib/clock.ts";
-import { jsonLog } from "../../lib/log.ts";
+import { createJsonLog } from "../../lib/log.ts";
 
 // Runs a gossip node with the real transport as a separate process, for benchmarks and tests:
 //   bun test/support/gossip-node.ts --name a --address 127.0.0.1:7001 --seed 127.0.0.1:7000 --secret 0123456789abcdef
@@ -40,7 +40,7 @@ const transport = await startTransport({
   listen: values.address,
   keys: { primary: deriveClusterKey(Buffer.from(values.secret), values.identity), others: [] },
   clock: systemClock,
-  log: jsonLog(
+  log: createJsonLog(
     "gossip",
     "info",
     () => new Date(),

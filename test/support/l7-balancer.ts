@@ -8,7 +8,7 @@ import type { Task } from "../../facts/task.ts";
 import { type Config, SCHEMA } from "../../host/config.ts";
 import { linuxFiles } from "../../kernel/file.ts";
 import type { PoolReport } from "../../l7lb/report.ts";
-import { jsonLog } from "../../lib/log.ts";
+import { createJsonLog } from "../../lib/log.ts";
 import { nodeFact, sampleTask, taskFact } from "./facts.ts";
 import { freePort } from "./free-port.ts";
 import { localFacts, sourceOf } from "./l7-source.ts";
@@ -32,7 +32,7 @@ export class L7Balancer {
   readonly log: string[] = [];
   readonly facts = localFacts(
     NODE,
-    jsonLog(
+    createJsonLog(
       "test",
       "info",
       () => new Date(),
@@ -73,7 +73,7 @@ export class L7Balancer {
     this.#running = new RunningL7({
       config,
       files: linuxFiles,
-      log: jsonLog("test", "info", () => new Date(), write),
+      log: createJsonLog("test", "info", () => new Date(), write),
       source: this.source,
     });
     const begun = this.log.length;

@@ -8,7 +8,7 @@ import type { Task } from "../../facts/task.ts";
 import { type Config, SCHEMA } from "../../host/config.ts";
 import { processOf } from "../../host/process.ts";
 import { linuxFiles } from "../../kernel/file.ts";
-import { jsonLog } from "../../lib/log.ts";
+import { createJsonLog } from "../../lib/log.ts";
 import { nodeFact, taskFact } from "./facts.ts";
 import { ask } from "./l7-ask.ts";
 import type { L7Answer, L7Case, L7Result } from "./l7-case.ts";
@@ -55,7 +55,7 @@ async function play(each: L7Case, place: string): Promise<L7Result> {
   await Promise.all(servers.map((server) => server.ready));
   const certificates = makeCertificates(each, `${place}/certificates`);
   const log: string[] = [];
-  const write = jsonLog(
+  const write = createJsonLog(
     "test",
     "info",
     () => new Date(),

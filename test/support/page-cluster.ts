@@ -1,9 +1,9 @@
 import { RunningHistory } from "../../agent/diagnosis/history.ts";
 import type { ApiState } from "../../api/state.ts";
 import { FindingTracker } from "../../diagnosis/journal.ts";
-import { recordsAt } from "../../dns/answer.ts";
+import { resolveLocalRecords } from "../../dns/answer.ts";
 import { DCOS_RANGES, Names } from "../../dns/names.ts";
-import { aliases } from "../../dns/naming.ts";
+import { buildDomainAliases } from "../../dns/naming.ts";
 import type { DnsState } from "../../dns/report.ts";
 import { traceName } from "../../dns/trace.ts";
 import type { AssignmentFact, NodeFact } from "../../facts/fact.ts";
@@ -12,7 +12,7 @@ import { type FactChange, FactView } from "../../facts/view.ts";
 import { Vips } from "../../l4lb/vips.ts";
 import { parseIp } from "../../lib/address.ts";
 import { systemClock } from "../../lib/clock.ts";
-import { jsonLog } from "../../lib/log.ts";
+import { createJsonLog } from "../../lib/log.ts";
 import { sampleState } from "./api-state.ts";
 import { REPORT } from "./dns-state.ts";
 import { statusFact, taskFact, vipFact } from "./facts.ts";
@@ -85,7 +85,7 @@ export class PageCluster {
       name: () => {},
       onSettled: () => false,
       onChange: () => {},
-      log: jsonLog(
+      log: createJsonLog(
         "test",
         "error",
         () => new Date(),
@@ -265,11 +265,11 @@ function assignmentOf(id: string, index: number, now: number): AssignmentFact {
 function dnsOf(names: Names, view: FactView): DnsState {
   const { zones } = names;
   return {
-    aliases: aliases(),
-    answers: (name, type) => recordsAt(name, type, { zones, aliases: aliases() }),
+    aliases: buildDomainAliases(),
+    answers: (name, type) => resolveLocalRecords(name, type, { zones, aliases: buildDomainAliases() }),
     records: () => zones.records(),
     trace: (name, type) =>
-      traceName(name, type, { zones, aliases: aliases(), sources: names.sources(view.snapshot()) }),
+      traceName(name, type, { zones, aliases: buildDomainAliases(), sources: names.sources(view.snapshot()) }),
     explain: () => undefined,
     report: () => ({ ...REPORT, fastNames: [...zones.counts().values()].reduce((sum, { names }) => sum + names, 0) }),
     zoneCounts: () => zones.counts(),

@@ -5,7 +5,7 @@ import type { VipState } from "../../l4lb/report.ts";
 import type { VipSettings } from "../../l4lb/settings.ts";
 import { Vips } from "../../l4lb/vips.ts";
 import { formatIp, parseIp } from "../../lib/address.ts";
-import { jsonLog } from "../../lib/log.ts";
+import { createJsonLog } from "../../lib/log.ts";
 import { type FakeClock, fakeClock } from "./fake-clock.ts";
 import { MemoryDataplane } from "./vip-dataplane.ts";
 
@@ -51,7 +51,7 @@ export class VipNode {
         return false;
       },
       onChange: () => {},
-      log: jsonLog(
+      log: createJsonLog(
         "test",
         "debug",
         () => new Date(this.clock.now()),

@@ -2,24 +2,24 @@ import { Fragment } from "preact";
 import type { HistoryEntry, HistoryMinute } from "../../api/ui/shape.ts";
 import { type Address, linkTo } from "../address.ts";
 import { StatusIcon, UserText } from "../state.tsx";
-import { watched } from "../stream.ts";
-import { clockText } from "../time.tsx";
+import { createSubscription } from "../stream.ts";
+import { formatTime } from "../time.tsx";
 import type { View, ViewProps } from "../view.ts";
 import { listQuery } from "./list.ts";
 
 const MINUTE_MS = 60_000;
 const MINUTES_SHOWN = 61;
-const untilIn = ({ query }: Address): string | undefined => /^\d{1,10}$/.exec(query.get("until") ?? "")?.[0];
-const asked = (address: Address) => {
-  const until = untilIn(address);
-  return watched("history", { ...listQuery(address.query), ...(until && { until }) });
+const readUntil = ({ query }: Address): string | undefined => /^\d{1,10}$/.exec(query.get("until") ?? "")?.[0];
+const watchHistory = (address: Address) => {
+  const until = readUntil(address);
+  return createSubscription("history", { ...listQuery(address.query), ...(until && { until }) });
 };
 
 function Body({ address, answers }: ViewProps) {
-  const view = answers.of(asked(address));
+  const view = answers.of(watchHistory(address));
   if (view === undefined) return null;
   const { minutes, entries, omitted } = view;
-  const until = Number(untilIn(address) ?? 0) * 1000;
+  const until = Number(readUntil(address) ?? 0) * 1000;
   return (
     <>
       <h1>Changes in the last hour</h1>
@@ -27,7 +27,7 @@ function Body({ address, answers }: ViewProps) {
       <p class="summary">
         {until > 0 ? (
           <>
-            <span>Until {clockText(until)}</span>
+            <span>Until {formatTime(until)}</span>
             <a href={linkTo(["history"], { until: (until - MINUTE_MS) / 1000 })}>Previous minute</a>
             <a href={linkTo(["history"], { until: (until + MINUTE_MS) / 1000 })}>Next minute</a>
             <a href={linkTo(["history"])}>Now</a>
@@ -44,21 +44,21 @@ function Body({ address, answers }: ViewProps) {
 
 /** Consecutive changes of the same kind within this period are grouped. */
 const GROUP_WINDOW_MS = 10_000;
-const NAMED = 4;
+const MAX_LISTED_OBJECTS = 4;
 
 /** Lists changes, newest first. Similar changes, such as the loss of all tasks on a node, share one line. */
 export function Changes({ entries }: { readonly entries: readonly HistoryEntry[] }) {
   if (entries.length === 0) return <p class="empty">No recent changes.</p>;
   return (
     <ol class="changes">
-      {grouped(entries).map((group) => (
+      {groupEntries(entries).map((group) => (
         <Change key={`${group[0]?.at} ${group[0]?.object} ${group[0]?.text}`} group={group} />
       ))}
     </ol>
   );
 }
 
-function grouped(entries: readonly HistoryEntry[]): HistoryEntry[][] {
+function groupEntries(entries: readonly HistoryEntry[]): HistoryEntry[][] {
   const groups: HistoryEntry[][] = [];
   for (const entry of entries) {
     const group = groups.at(-1);
@@ -75,14 +75,14 @@ function Change({ group }: { readonly group: readonly HistoryEntry[] }) {
   if (first === undefined) return null;
   const { at, condition, text } = first;
   const objects = new Map(group.map((entry) => [entry.object, entry.link]));
-  const places = new Set(group.flatMap(({ where }) => where ?? []));
-  const [place] = places;
+  const nodes = new Set(group.flatMap(({ where }) => where ?? []));
+  const [node] = nodes;
   return (
     <li class={condition}>
-      <time dateTime={new Date(at).toISOString()}>{clockText(at, true)}</time>
+      <time dateTime={new Date(at).toISOString()}>{formatTime(at, true)}</time>
       <StatusIcon condition={condition} />
       <span>
-        {[...objects].slice(0, NAMED).map(([object, link], index) => (
+        {[...objects].slice(0, MAX_LISTED_OBJECTS).map(([object, link], index) => (
           <Fragment key={object}>
             {index > 0 && ", "}
             {link === undefined ? (
@@ -94,10 +94,10 @@ function Change({ group }: { readonly group: readonly HistoryEntry[] }) {
             )}
           </Fragment>
         ))}
-        {objects.size > NAMED && ` and ${objects.size - NAMED} more`} <UserText text={text} />
+        {objects.size > MAX_LISTED_OBJECTS && ` and ${objects.size - MAX_LISTED_OBJECTS} more`} <UserText text={text} />
         {group.length > objects.size && ` (${group.length} times)`}
-        {place !== undefined && (
-          <span class="faint"> on {places.size === 1 ? <UserText text={place} /> : `${places.size} nodes`}</span>
+        {node !== undefined && (
+          <span class="faint"> on {nodes.size === 1 ? <UserText text={node} /> : `${nodes.size} nodes`}</span>
         )}
       </span>
     </li>
@@ -117,7 +117,7 @@ function Chart({ minutes, until }: { readonly minutes: readonly HistoryMinute[];
       <ol>
         {hour.map((at) => {
           const { changes, bad } = known.get(at) ?? { changes: 0, bad: 0 };
-          const label = `${clockText(at)}: ${changes} changes${bad > 0 ? `, including ${bad} with problems` : ""}`;
+          const label = `${formatTime(at)}: ${changes} changes${bad > 0 ? `, including ${bad} with problems` : ""}`;
           return (
             <li key={at}>
               <a
@@ -137,11 +137,11 @@ function Chart({ minutes, until }: { readonly minutes: readonly HistoryMinute[];
       </ol>
       <p aria-hidden="true">
         {[60, 45, 30, 15, 0].map((ago) => (
-          <span key={ago}>{clockText(last - ago * MINUTE_MS)}</span>
+          <span key={ago}>{formatTime(last - ago * MINUTE_MS)}</span>
         ))}
       </p>
     </section>
   );
 }
 
-export const HISTORY: View = { title: "History", asks: (address) => [asked(address)], Body };
+export const HISTORY: View = { title: "History", asks: (address) => [watchHistory(address)], Body };

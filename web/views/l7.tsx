@@ -2,9 +2,9 @@ import type { L7Row, L7View } from "../../api/ui/shape.ts";
 import type { Address } from "../address.ts";
 import { COMMANDS } from "../commands.ts";
 import { State, TruncatedList, UserText } from "../state.tsx";
-import { watched } from "../stream.ts";
+import { createSubscription } from "../stream.ts";
 import { type Column, Pager, Table } from "../table.tsx";
-import { dateText } from "../time.tsx";
+import { formatDate } from "../time.tsx";
 import type { View, ViewProps } from "../view.ts";
 import { listQuery } from "./list.ts";
 
@@ -40,10 +40,10 @@ const COLUMNS: readonly Column<L7Row>[] = [
   { head: "Pool", cell: ({ pool }) => <UserText text={pool} />, kind: "extra", meaning: "The load balancer pool." },
 ];
 
-const asked = ({ query }: Address) => watched("l7", listQuery(query));
+const watchL7 = ({ query }: Address) => createSubscription("l7", listQuery(query));
 
 function Body({ address, answers }: ViewProps) {
-  const view = answers.of(asked(address));
+  const view = answers.of(watchL7(address));
   if (view === undefined) return null;
   return (
     <>
@@ -84,7 +84,7 @@ function Certificates({ certificates }: L7View) {
         },
         {
           head: "Expires",
-          cell: ({ until, condition }) => <State is={condition}>{dateText(until)}</State>,
+          cell: ({ until, condition }) => <State is={condition}>{formatDate(until)}</State>,
           meaning: "Clients reject the certificate after this time.",
         },
         { head: "File", cell: ({ file }) => file, kind: "extra code", meaning: "The certificate's source file." },
@@ -97,4 +97,4 @@ function Certificates({ certificates }: L7View) {
   );
 }
 
-export const L7: View = { title: "Layer 7", asks: (address) => [asked(address)], Body };
+export const L7: View = { title: "Layer 7", asks: (address) => [watchL7(address)], Body };

@@ -3,19 +3,20 @@ import { type Address, linkTo } from "../address.ts";
 import { COMMANDS } from "../commands.ts";
 import { navigate } from "../navigate.ts";
 import { State, TruncatedList, UserText } from "../state.tsx";
-import { watched } from "../stream.ts";
+import { createSubscription } from "../stream.ts";
 import { type Column, Table } from "../table.tsx";
 import type { View, ViewProps } from "../view.ts";
 
 const TYPES = ["A", "AAAA", "SRV", "CNAME", "PTR", "TXT", "ANY"];
 
-const nameIn = ({ query }: Address): string => (query.get("name") ?? "").trim();
-const typeIn = ({ query }: Address): string => query.get("type") ?? "A";
-const askedName = (address: Address) => watched("name", { name: nameIn(address), type: typeIn(address) });
+const readName = ({ query }: Address): string => (query.get("name") ?? "").trim();
+const readType = ({ query }: Address): string => query.get("type") ?? "A";
+const watchName = (address: Address) =>
+  createSubscription("name", { name: readName(address), type: readType(address) });
 
-type Answered = NameView["records"][number];
+type AnswerRecord = NameView["records"][number];
 
-const COLUMNS: readonly Column<Answered>[] = [
+const COLUMNS: readonly Column<AnswerRecord>[] = [
   { head: "Answer", cell: ({ data }) => <UserText text={data} />, kind: "code", meaning: "The record data." },
   { head: "Type", cell: ({ type }) => type, meaning: "The DNS record type." },
   {
@@ -43,12 +44,12 @@ const COLUMNS: readonly Column<Answered>[] = [
 ];
 
 function Body({ address, answers }: ViewProps) {
-  const name = nameIn(address);
-  const type = typeIn(address);
-  const server = name === "" ? answers.of(watched("names")) : undefined;
-  const answer = name === "" ? undefined : answers.of(askedName(address));
-  const refusal = name === "" ? undefined : answers.errorOf(askedName(address));
-  const ask = (query: Readonly<Record<string, string>>): void =>
+  const name = readName(address);
+  const type = readType(address);
+  const server = name === "" ? answers.of(createSubscription("names")) : undefined;
+  const answer = name === "" ? undefined : answers.of(watchName(address));
+  const error = name === "" ? undefined : answers.errorOf(watchName(address));
+  const updateQuery = (query: Readonly<Record<string, string>>): void =>
     navigate(linkTo(["names"], { name, type, ...query }), true);
   return (
     <>
@@ -62,21 +63,21 @@ function Body({ address, answers }: ViewProps) {
             placeholder="web.marathon.l4lb.thisdcos.directory"
             spellcheck={false}
             autocapitalize="off"
-            onInput={({ currentTarget }) => ask({ name: currentTarget.value })}
+            onInput={({ currentTarget }) => updateQuery({ name: currentTarget.value })}
           />
         </label>
         <label>
           <span>Type</span>
-          <select value={type} onChange={({ currentTarget }) => ask({ type: currentTarget.value })}>
+          <select value={type} onChange={({ currentTarget }) => updateQuery({ type: currentTarget.value })}>
             {TYPES.map((each) => (
               <option key={each}>{each}</option>
             ))}
           </select>
         </label>
       </div>
-      {refusal !== undefined && (
+      {error !== undefined && (
         <p class="trouble">
-          <State is="failing">{[refusal.said, refusal.remedy].filter(Boolean).join("; ")}</State>
+          <State is="failing">{[error.said, error.remedy].filter(Boolean).join("; ")}</State>
         </p>
       )}
       {answer !== undefined && <Answer {...answer} />}
@@ -85,14 +86,14 @@ function Body({ address, answers }: ViewProps) {
   );
 }
 
-const GOOD = ["NOERROR", "FORWARDED"];
+const SUCCESS_STATUSES = ["NOERROR", "FORWARDED"];
 
 function Answer({ asked, name, status, zone, records, upstreams, reason, type }: NameView) {
-  const isGood = GOOD.includes(status);
+  const isSuccess = SUCCESS_STATUSES.includes(status);
   return (
     <section>
       <p class="summary">
-        <State is={isGood ? "ok" : "failing"}>{status === "FORWARDED" ? "forwarded upstream" : status}</State>
+        <State is={isSuccess ? "ok" : "failing"}>{status === "FORWARDED" ? "forwarded upstream" : status}</State>
         {zone !== undefined && <span class="faint">in the local zone {zone}</span>}
         {name !== asked && (
           <span>
@@ -110,7 +111,7 @@ function Answer({ asked, name, status, zone, records, upstreams, reason, type }:
           caption={`DNS records for ${asked} on this node`}
           rows={records}
           columns={COLUMNS}
-          keyOf={({ type: of, data }) => `${of} ${data}`}
+          keyOf={({ type: recordType, data }) => `${recordType} ${data}`}
           nameOf={({ data }) => data}
           factOf={({ origins: [origin] }) => origin?.fact}
           commandOf={() => COMMANDS.name(asked, type)}
@@ -204,6 +205,6 @@ function Server({ listening, waiting, problems, zones, forwarded }: NamesView) {
 
 export const NAMES: View = {
   title: "DNS",
-  asks: (address) => [nameIn(address) === "" ? watched("names") : askedName(address)],
+  asks: (address) => [readName(address) === "" ? createSubscription("names") : watchName(address)],
   Body,
 };

@@ -2,7 +2,7 @@ import type { NetworkRow } from "../../api/ui/shape.ts";
 import { type Address, linkTo } from "../address.ts";
 import { COMMANDS } from "../commands.ts";
 import { State, TruncatedList, UserText } from "../state.tsx";
-import { watched } from "../stream.ts";
+import { createSubscription } from "../stream.ts";
 import { type Column, Pager, Table } from "../table.tsx";
 import type { View, ViewProps } from "../view.ts";
 import { listQuery } from "./list.ts";
@@ -30,7 +30,7 @@ const COLUMNS: readonly Column<NetworkRow>[] = [
   {
     head: "Nodes",
     cell: ({ nodes, capacity }) =>
-      nodes === undefined ? <span class="none">–</span> : <Share used={nodes} of={capacity} />,
+      nodes === undefined ? <span class="none">–</span> : <UsageMeter used={nodes} of={capacity} />,
     meaning: "The number of nodes with a subnet, out of the total number of subnets.",
   },
   {
@@ -48,7 +48,7 @@ const COLUMNS: readonly Column<NetworkRow>[] = [
 ];
 
 /** Shows usage as a number and a meter. */
-export function Share({ used, of }: { readonly used: number; readonly of: number | undefined }) {
+export function UsageMeter({ used, of }: { readonly used: number; readonly of: number | undefined }) {
   if (of === undefined) return <>{used.toLocaleString()}</>;
   return (
     <span class="share">
@@ -59,7 +59,7 @@ export function Share({ used, of }: { readonly used: number; readonly of: number
 }
 
 function ListBody({ answers }: ViewProps) {
-  const view = answers.of(watched("networks"));
+  const view = answers.of(createSubscription("networks"));
   if (view === undefined) return null;
   return (
     <>
@@ -79,13 +79,14 @@ function ListBody({ answers }: ViewProps) {
   );
 }
 
-export const NETWORKS: View = { title: "Networks", asks: () => [watched("networks")], Body: ListBody };
+export const NETWORKS: View = { title: "Networks", asks: () => [createSubscription("networks")], Body: ListBody };
 
 const nameOf = ({ parts: [name = ""] }: Address): string => name;
-const askedNetwork = (address: Address) => watched("network", { name: nameOf(address), ...listQuery(address.query) });
+const watchNetwork = (address: Address) =>
+  createSubscription("network", { name: nameOf(address), ...listQuery(address.query) });
 
 function Body({ address, answers }: ViewProps) {
-  const view = answers.of(askedNetwork(address));
+  const view = answers.of(watchNetwork(address));
   if (view === undefined) return null;
   const { network } = view;
   const name = nameOf(address);
@@ -132,7 +133,7 @@ function Body({ address, answers }: ViewProps) {
               },
               {
                 head: "Addresses in use",
-                cell: ({ used, size }) => <Share used={used} of={size} />,
+                cell: ({ used, size }) => <UsageMeter used={used} of={size} />,
                 meaning: "The number of attached containers, out of the subnet's capacity.",
               },
             ]}
@@ -151,6 +152,6 @@ function Body({ address, answers }: ViewProps) {
 
 export const NETWORK: View = {
   title: "Network",
-  asks: (address) => [askedNetwork(address)],
+  asks: (address) => [watchNetwork(address)],
   Body,
 };

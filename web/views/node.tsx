@@ -3,7 +3,7 @@ import { type Address, linkTo } from "../address.ts";
 import { COMMANDS } from "../commands.ts";
 import { Value } from "../explain.tsx";
 import { State, TruncatedList, UserText } from "../state.tsx";
-import { watched } from "../stream.ts";
+import { createSubscription } from "../stream.ts";
 import { Pager, Table } from "../table.tsx";
 import { Age } from "../time.tsx";
 import type { View, ViewProps } from "../view.ts";
@@ -12,8 +12,9 @@ import { NODE_CONDITION } from "./nodes.tsx";
 import { TaskTable } from "./tasks.tsx";
 
 const idOf = ({ parts: [id = ""] }: Address): string => id;
-const askedNode = (address: Address) => watched("node", { id: idOf(address) });
-const askedTasks = (address: Address) => watched("tasks", { node: idOf(address), ...listQuery(address.query) });
+const watchNode = (address: Address) => createSubscription("node", { id: idOf(address) });
+const watchTasks = (address: Address) =>
+  createSubscription("tasks", { node: idOf(address), ...listQuery(address.query) });
 
 export const STATUS_CONDITION: Readonly<Record<string, Condition>> = {
   ok: "ok",
@@ -24,8 +25,8 @@ export const STATUS_CONDITION: Readonly<Record<string, Condition>> = {
 };
 
 function Body({ address, answers }: ViewProps) {
-  const view = answers.of(askedNode(address));
-  const tasks = answers.of(askedTasks(address));
+  const view = answers.of(watchNode(address));
+  const tasks = answers.of(watchTasks(address));
   if (view === undefined) return null;
   if (view.node === undefined)
     return (
@@ -35,7 +36,7 @@ function Body({ address, answers }: ViewProps) {
     );
   return (
     <>
-      <Head {...view} />
+      <NodeSummary {...view} />
       <Table
         caption="Overlays on this node"
         rows={view.overlays}
@@ -80,10 +81,10 @@ function Body({ address, answers }: ViewProps) {
   );
 }
 
-function Head({ node, addresses, versions }: NodeView) {
+function NodeSummary({ node, addresses, versions }: NodeView) {
   if (node === undefined) return null;
   const { id, name, role, state, since, tunnel, trouble, drained, fact, leader } = node;
-  const explained = (title: string, meaning: string) => {
+  const buildExplanation = (title: string, meaning: string) => {
     return { title, of: name, meaning, fact, command: COMMANDS.nodes() };
   };
   return (
@@ -99,7 +100,7 @@ function Head({ node, addresses, versions }: NodeView) {
       <dl class="facts">
         <dt>Role</dt>
         <dd>
-          <Value explanation={explained("Role", "The leading master allocates subnets. Agents run containers.")}>
+          <Value explanation={buildExplanation("Role", "The leading master allocates subnets. Agents run containers.")}>
             {role}
             {leader && ", overlay leader"}
           </Value>
@@ -108,7 +109,7 @@ function Head({ node, addresses, versions }: NodeView) {
           <>
             <dt>{state} for</dt>
             <dd>
-              <Value explanation={explained("State duration", "The time since the last observed state change.")}>
+              <Value explanation={buildExplanation("State duration", "The time since the last observed state change.")}>
                 <Age at={since} />
               </Value>
             </dd>
@@ -116,7 +117,7 @@ function Head({ node, addresses, versions }: NodeView) {
         )}
         <dt>Addresses</dt>
         <dd class="code">
-          <Value explanation={explained("Addresses", "The node's underlay addresses, in order of preference.")}>
+          <Value explanation={buildExplanation("Addresses", "The node's underlay addresses, in order of preference.")}>
             <TruncatedList texts={addresses} most={6} />
           </Value>
         </dd>
@@ -124,7 +125,9 @@ function Head({ node, addresses, versions }: NodeView) {
           <>
             <dt>Tunnel endpoint</dt>
             <dd class="code">
-              <Value explanation={explained("Tunnel endpoint", "The node's address in the VXLAN tunnel (VTEP).")}>
+              <Value
+                explanation={buildExplanation("Tunnel endpoint", "The node's address in the VXLAN tunnel (VTEP).")}
+              >
                 {tunnel}
               </Value>
             </dd>
@@ -136,7 +139,7 @@ function Head({ node, addresses, versions }: NodeView) {
             <dd>
               <Value
                 explanation={{
-                  ...explained("Drain", "The node receives no new connections."),
+                  ...buildExplanation("Drain", "The node receives no new connections."),
                   command: COMMANDS.drains(),
                 }}
               >
@@ -147,7 +150,7 @@ function Head({ node, addresses, versions }: NodeView) {
         )}
         <dt>Versions</dt>
         <dd>
-          <Value explanation={explained("Versions", "The software versions that the node reports.")}>
+          <Value explanation={buildExplanation("Versions", "The software versions that the node reports.")}>
             {Object.entries(versions)
               .map(([program, version]) => `${program} ${version}`)
               .join(", ")}
@@ -160,4 +163,4 @@ function Head({ node, addresses, versions }: NodeView) {
   );
 }
 
-export const NODE: View = { title: "Node", asks: (address) => [askedNode(address), askedTasks(address)], Body };
+export const NODE: View = { title: "Node", asks: (address) => [watchNode(address), watchTasks(address)], Body };

@@ -2,7 +2,7 @@ import type { Condition, NodePath, NodeRow, NodeState } from "../../api/ui/shape
 import { type Address, linkTo } from "../address.ts";
 import { COMMANDS } from "../commands.ts";
 import { State, TruncatedList, UserText } from "../state.tsx";
-import { watched } from "../stream.ts";
+import { createSubscription } from "../stream.ts";
 import { type Column, Pager, Table } from "../table.tsx";
 import { Age } from "../time.tsx";
 import type { View, ViewProps } from "../view.ts";
@@ -99,10 +99,10 @@ function Path({ condition, sent = 0, lost = 0, delayMs, full, silentSince }: Par
 
 export const nodeLink = ({ id }: { readonly id: string }): string => linkTo(["nodes", id]);
 
-const asked = ({ query }: Address) => watched("nodes", listQuery(query));
+const watchNodes = ({ query }: Address) => createSubscription("nodes", listQuery(query));
 
 function Body({ address, answers }: ViewProps) {
-  const nodes = answers.of(asked(address));
+  const nodes = answers.of(watchNodes(address));
   if (nodes === undefined) return null;
   const { states } = nodes;
   return (
@@ -133,4 +133,4 @@ function Body({ address, answers }: ViewProps) {
   );
 }
 
-export const NODES: View = { title: "Nodes", asks: (address) => [asked(address)], Body };
+export const NODES: View = { title: "Nodes", asks: (address) => [watchNodes(address)], Body };

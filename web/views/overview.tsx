@@ -4,7 +4,7 @@ import { linkTo } from "../address.ts";
 import { COMMANDS } from "../commands.ts";
 import { Command, type Explanation, Value } from "../explain.tsx";
 import { State, StatusIcon, UserText } from "../state.tsx";
-import { watched } from "../stream.ts";
+import { createSubscription } from "../stream.ts";
 import { Age } from "../time.tsx";
 import type { View, ViewProps } from "../view.ts";
 import { Changes } from "./history.tsx";
@@ -17,27 +17,27 @@ const SEVERITY: Readonly<Record<Problem["severity"], Condition>> = {
 };
 
 function Body({ answers }: ViewProps) {
-  const view = answers.of(watched("now"));
+  const view = answers.of(createSubscription("now"));
   if (view === undefined) return null;
   const { problems, needs, recent } = view;
   return (
     <>
-      <Verdict {...view} />
+      <HealthSummary {...view} />
       {problems.length > 0 && (
         <ol class="problems">
           {problems.map((problem) => (
-            <OneProblem key={`${problem.kind} ${problem.object}`} {...problem} />
+            <ProblemItem key={`${problem.kind} ${problem.object}`} {...problem} />
           ))}
         </ol>
       )}
-      <Numbers {...view} />
+      <Totals {...view} />
       <div class="beside">
         {needs.length > 0 && (
           <section>
             <h2>Needs attention</h2>
             <ol class="needs">
-              {needs.map((need) => (
-                <AttentionRow key={need.link} {...need} />
+              {needs.map((item) => (
+                <AttentionRow key={item.link} {...item} />
               ))}
             </ol>
           </section>
@@ -54,18 +54,18 @@ function Body({ answers }: ViewProps) {
 }
 
 /** Summarizes the cluster's health in one line. */
-function Verdict({ problems, needs, leader, newsAt }: OverviewView) {
-  const countOf = (severity: Problem["severity"]): number =>
+function HealthSummary({ problems, needs, leader, newsAt }: OverviewView) {
+  const countProblems = (severity: Problem["severity"]): number =>
     problems.filter((problem) => problem.severity === severity).length;
-  const [failing, degraded] = [countOf("failing"), countOf("degraded")];
+  const [failing, degraded] = [countProblems("failing"), countProblems("degraded")];
   const attentionText = needs.length === 1 ? "1 item needs attention" : `${needs.length} items need attention`;
   const condition = failing > 0 ? "failing" : degraded + needs.length > 0 ? "degraded" : "ok";
-  const said = [failing > 0 ? `${failing} failing` : "", degraded > 0 ? `${degraded} degraded` : ""].filter(Boolean);
+  const counts = [failing > 0 ? `${failing} failing` : "", degraded > 0 ? `${degraded} degraded` : ""].filter(Boolean);
   return (
     <div>
       <h1 class={`verdict ${condition}`}>
         <StatusIcon condition={condition} />
-        {said.join(", ") || (needs.length > 0 ? attentionText : "No problems detected")}
+        {counts.join(", ") || (needs.length > 0 ? attentionText : "No problems detected")}
       </h1>
       <p class="summary faint">
         <span>{leader === undefined ? "No overlay leader" : <Leader {...leader} />}</span>
@@ -107,7 +107,7 @@ function Leader({ id, name }: NonNullable<OverviewView["leader"]>) {
   );
 }
 
-function OneProblem({ severity, object, cause, remedy, impact, since }: Problem) {
+function ProblemItem({ severity, object, cause, remedy, impact, since }: Problem) {
   return (
     <li>
       <State is={SEVERITY[severity]}>{severity}</State>
@@ -139,7 +139,7 @@ function Remedy({ text }: { readonly text: string }) {
 }
 
 /** Shows totals as tiles that link to their views. */
-function Numbers({ nodes, tasks, vips, dns, networks, sources }: OverviewView) {
+function Totals({ nodes, tasks, vips, dns, networks, sources }: OverviewView) {
   const failingSources = sources.filter(({ problem }) => problem !== undefined).length;
   return (
     <ul class="numbers">
@@ -213,4 +213,4 @@ function ProblemCount({
   );
 }
 
-export const OVERVIEW: View = { title: "Overview", asks: () => [watched("now")], Body };
+export const OVERVIEW: View = { title: "Overview", asks: () => [createSubscription("now")], Body };

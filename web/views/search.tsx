@@ -2,7 +2,7 @@ import type { SearchResult } from "../../api/ui/shape.ts";
 import type { Address } from "../address.ts";
 import { linkTo } from "../address.ts";
 import { UserText } from "../state.tsx";
-import { watched } from "../stream.ts";
+import { createSubscription } from "../stream.ts";
 import type { View, ViewProps } from "../view.ts";
 import { listQuery } from "./list.ts";
 
@@ -13,10 +13,10 @@ const KIND: Readonly<Record<SearchResult["kind"], string>> = {
   network: "Network",
 };
 
-const asked = ({ query }: Address) => watched("search", listQuery(query));
+const watchSearch = ({ query }: Address) => createSubscription("search", listQuery(query));
 
 function Body({ address, answers }: ViewProps) {
-  const view = answers.of(asked(address));
+  const view = answers.of(watchSearch(address));
   const text = address.query.get("search") ?? "";
   if (text.trim() === "") return <h1>Search for an address, task, node or virtual IP</h1>;
   if (view === undefined) return null;
@@ -46,4 +46,4 @@ function Body({ address, answers }: ViewProps) {
   );
 }
 
-export const SEARCH: View = { title: "Search", asks: (address) => [asked(address)], Body };
+export const SEARCH: View = { title: "Search", asks: (address) => [watchSearch(address)], Body };

@@ -2,7 +2,7 @@ import type { Rows, TaskRow } from "../../api/ui/shape.ts";
 import { type Address, linkTo } from "../address.ts";
 import { COMMANDS } from "../commands.ts";
 import { State, TruncatedList, UserText } from "../state.tsx";
-import { watched } from "../stream.ts";
+import { createSubscription } from "../stream.ts";
 import { type Column, Pager, Table } from "../table.tsx";
 import type { View, ViewProps } from "../view.ts";
 import { listQuery } from "./list.ts";
@@ -84,31 +84,31 @@ export function TaskTable({
   );
 }
 
-const networkIn = ({ query }: Address): string | undefined => query.get("network") ?? undefined;
+const readNetwork = ({ query }: Address): string | undefined => query.get("network") ?? undefined;
 
-const asked = (address: Address) => {
+const watchTasks = (address: Address) => {
   const [key] = address.parts;
-  return watched("tasks", { ...listQuery(address.query), key, network: networkIn(address) });
+  return createSubscription("tasks", { ...listQuery(address.query), key, network: readNetwork(address) });
 };
 
 function Body({ address, answers }: ViewProps) {
-  const tasks = answers.of(asked(address));
+  const tasks = answers.of(watchTasks(address));
   const [key] = address.parts;
   if (tasks === undefined) return null;
   const [only] = tasks.rows;
-  if (key !== undefined) return only === undefined ? <Ended /> : <OneTask task={only} />;
-  const network = networkIn(address);
-  const of = network === undefined ? "in the cluster" : `in network ${network}`;
+  if (key !== undefined) return only === undefined ? <TaskNotFound /> : <TaskDetails task={only} />;
+  const network = readNetwork(address);
+  const scope = network === undefined ? "in the cluster" : `in network ${network}`;
   return (
     <>
       <h1>Tasks</h1>
       <Pager rows={tasks} path={["tasks"]} query={address.query} noun="tasks" />
-      <TaskTable tasks={tasks} caption={`Tasks ${of}, problems first`} />
+      <TaskTable tasks={tasks} caption={`Tasks ${scope}, problems first`} />
     </>
   );
 }
 
-function Ended() {
+function TaskNotFound() {
   return (
     <p class="empty">
       This task has ended or has not been reported yet. <a href={linkTo(["history"])}>Recent changes</a>
@@ -116,7 +116,7 @@ function Ended() {
   );
 }
 
-function OneTask({ task }: { readonly task: TaskRow }) {
+function TaskDetails({ task }: { readonly task: TaskRow }) {
   const { name, networks, vips, condition } = task;
   return (
     <>
@@ -140,4 +140,4 @@ function OneTask({ task }: { readonly task: TaskRow }) {
   );
 }
 
-export const TASKS: View = { title: "Tasks", asks: (address) => [asked(address)], Body };
+export const TASKS: View = { title: "Tasks", asks: (address) => [watchTasks(address)], Body };

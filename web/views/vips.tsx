@@ -3,7 +3,7 @@ import { type Address, linkTo } from "../address.ts";
 import { COMMANDS } from "../commands.ts";
 import { Command, Value } from "../explain.tsx";
 import { State, TruncatedList, UserText } from "../state.tsx";
-import { watched } from "../stream.ts";
+import { createSubscription } from "../stream.ts";
 import { type Column, Pager, Table } from "../table.tsx";
 import type { View, ViewProps } from "../view.ts";
 import { listQuery } from "./list.ts";
@@ -71,10 +71,10 @@ function ShortName({ name }: { readonly name: string }) {
   );
 }
 
-const askedList = ({ query }: Address) => watched("vips", listQuery(query));
+const watchVips = ({ query }: Address) => createSubscription("vips", listQuery(query));
 
 function ListBody({ address, answers }: ViewProps) {
-  const vips = answers.of(askedList(address));
+  const vips = answers.of(watchVips(address));
   if (vips === undefined) return null;
   const { conditions, dataplane } = vips;
   return (
@@ -114,9 +114,9 @@ function ListBody({ address, answers }: ViewProps) {
   );
 }
 
-export const VIPS: View = { title: "Virtual IPs", asks: (address) => [askedList(address)], Body: ListBody };
+export const VIPS: View = { title: "Virtual IPs", asks: (address) => [watchVips(address)], Body: ListBody };
 
-const askedOne = ({ parts: [vip = "", protocol = "tcp"] }: Address) => watched("vip", { vip, protocol });
+const watchVip = ({ parts: [vip = "", protocol = "tcp"] }: Address) => createSubscription("vip", { vip, protocol });
 
 const BACKEND_COLUMNS: readonly Column<BackendRow>[] = [
   { head: "Backend", cell: ({ address }) => address, kind: "code", meaning: "The backend's address and port." },
@@ -152,8 +152,8 @@ const BACKEND_COLUMNS: readonly Column<BackendRow>[] = [
   },
 ];
 
-function OneBody({ address, answers }: ViewProps) {
-  const view = answers.of(askedOne(address));
+function DetailBody({ address, answers }: ViewProps) {
+  const view = answers.of(watchVip(address));
   const [name = ""] = address.parts;
   if (view === undefined) return null;
   const { vip, scheduler, affinity, addresses, backends, problems, hops } = view;
@@ -170,7 +170,7 @@ function OneBody({ address, answers }: ViewProps) {
           <State is="degraded">{problem}</State>
         </p>
       ))}
-      <Chain hops={hops} name={name} />
+      <TraceHops hops={hops} name={name} />
       <Table
         caption={`Backends (scheduler: ${scheduler || "none"}${affinity > 0 ? `, client affinity: ${affinity} s` : ""})`}
         rows={backends}
@@ -216,7 +216,7 @@ function OneBody({ address, answers }: ViewProps) {
 const HOPS = ["label", "task", "address", "name", "kernel", "route", "backend"];
 
 /** Shows the trace from label to backend and highlights the first failing hop. */
-function Chain({ hops, name }: { readonly hops: readonly Hop[]; readonly name: string }) {
+function TraceHops({ hops, name }: { readonly hops: readonly Hop[]; readonly name: string }) {
   const broken = hops.find(({ ok }) => !ok);
   return (
     <section class="chain">
@@ -255,4 +255,4 @@ function Chain({ hops, name }: { readonly hops: readonly Hop[]; readonly name: s
   );
 }
 
-export const VIP: View = { title: "Virtual IP", asks: (address) => [askedOne(address)], Body: OneBody };
+export const VIP: View = { title: "Virtual IP", asks: (address) => [watchVip(address)], Body: DetailBody };

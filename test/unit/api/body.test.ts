@@ -4,7 +4,7 @@ import { deleteAgents, forgetNodes } from "../../../api/overlay.ts";
 import { writePool } from "../../../api/pools.ts";
 import { LocalFacts } from "../../../cluster/local-facts.ts";
 import { PoolDocuments } from "../../../cluster/pool-documents.ts";
-import { registryOf } from "../../../overlay/leader/registry.ts";
+import { buildRegistry } from "../../../overlay/leader/registry.ts";
 import { member, sampleState } from "../../support/api-state.ts";
 import { network, rejectionOf } from "../overlay/leader/fixture.ts";
 
@@ -16,7 +16,7 @@ function setUp() {
   const sample = sampleState();
   sample.master = {
     network: network(),
-    leading: { epoch: 1, registry: registryOf(network(), []) },
+    leading: { epoch: 1, registry: buildRegistry(network(), []) },
     problem: undefined,
   };
   sample.members.push(member("n9", "left"));

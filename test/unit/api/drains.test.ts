@@ -1,5 +1,5 @@
 import { expect } from "chai";
-import { changeDrain, drainEntries } from "../../../api/drains.ts";
+import { changeDrain, listDrainEntries } from "../../../api/drains.ts";
 import { NetError } from "../../../lib/error.ts";
 import { sampleState } from "../../support/api-state.ts";
 import { drainFact, nodeFact, sampleTask, taskFact } from "../../support/facts.ts";
@@ -24,9 +24,9 @@ describe("drain routes", () => {
       target: "node",
       id: "m1",
     });
-    expect(drainEntries(state).map(({ id }) => id)).to.deep.equal(["m1", "F-0000/app.1"]);
+    expect(listDrainEntries(state).map(({ id }) => id)).to.deep.equal(["m1", "F-0000/app.1"]);
     await changeDrain(state, { target: "node", id: "m1", drain: false });
-    expect(drainEntries(state)).to.deep.equal([one]);
+    expect(listDrainEntries(state)).to.deep.equal([one]);
   });
 
   it("reject unknown targets and drains owned by another node", async () => {

@@ -2,15 +2,15 @@ import { expect } from "chai";
 import { FEATURES } from "../../../agent/features.ts";
 import { Events } from "../../../api/events.ts";
 import { HttpError } from "../../../api/http-error.ts";
-import { loopDelays } from "../../../api/loop-delay.ts";
-import { metricsPage } from "../../../api/metrics.ts";
+import { createLoopDelayHistogram } from "../../../api/loop-delay.ts";
+import { createMetricsPage } from "../../../api/metrics.ts";
 import type { Route } from "../../../api/route.ts";
 import { routes } from "../../../api/routes.ts";
 import { startApi } from "../../../api/server.ts";
 import { RequestCounter } from "../../../api/traffic.ts";
 import { systemClock } from "../../../lib/clock.ts";
 import { NetError } from "../../../lib/error.ts";
-import { jsonLog } from "../../../lib/log.ts";
+import { createJsonLog } from "../../../lib/log.ts";
 import { ANYONE, NOW, type SampleState, sampleState } from "../../support/api-state.ts";
 import { nodeFact, sampleTask, taskFact } from "../../support/facts.ts";
 import { type FakeClock, fakeClock } from "../../support/fake-clock.ts";
@@ -48,7 +48,11 @@ describe("event streams", () => {
     all = routes(
       FEATURES,
       sample.state,
-      metricsPage(METRICS, { state: sample.state, traffic: new RequestCounter(), loopDelays: loopDelays() }),
+      createMetricsPage(METRICS, {
+        state: sample.state,
+        traffic: new RequestCounter(),
+        loopDelays: createLoopDelayHistogram(),
+      }),
       events,
     );
   });
@@ -151,7 +155,7 @@ describe("event streams", () => {
   });
 
   it("work over HTTP and close when the client disconnects", async () => {
-    const log = jsonLog(
+    const log = createJsonLog(
       "api",
       "error",
       () => new Date(0),

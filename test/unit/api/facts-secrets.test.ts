@@ -1,6 +1,6 @@
 import { expect } from "chai";
-import { factPage } from "../../../api/facts.ts";
-import { taskPage } from "../../../api/tasks.ts";
+import { buildFactPage } from "../../../api/facts.ts";
+import { buildTaskPage } from "../../../api/tasks.ts";
 import { sampleState } from "../../support/api-state.ts";
 import { sampleTask, taskFact } from "../../support/facts.ts";
 
@@ -11,8 +11,8 @@ describe("password hashes in task labels", () => {
     it(`are hidden from API clients but kept for the load balancer: ${label}`, () => {
       const { state, learn } = sampleState();
       learn(taskFact("m1", sampleTask({ l7: { values: { [label]: `realm:user:${HASH}` } } })));
-      const pages = ["", "kind=task", "owner=m1"].map((query) => factPage(state, new URLSearchParams(query)));
-      for (const page of [...pages, taskPage(state, new URLSearchParams())]) {
+      const pages = ["", "kind=task", "owner=m1"].map((query) => buildFactPage(state, new URLSearchParams(query)));
+      for (const page of [...pages, buildTaskPage(state, new URLSearchParams())]) {
         expect(JSON.stringify(page)).to.include(label).and.not.to.include(HASH);
       }
       expect(JSON.stringify([...state.facts().tasks.values()])).to.include(HASH);

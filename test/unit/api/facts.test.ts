@@ -1,5 +1,5 @@
 import { expect } from "chai";
-import { factPage } from "../../../api/facts.ts";
+import { buildFactPage } from "../../../api/facts.ts";
 import { sampleState } from "../../support/api-state.ts";
 import { assignmentFact, nodeFact, sampleTask, statusFact, taskFact } from "../../support/facts.ts";
 
@@ -12,7 +12,7 @@ function sample() {
     taskFact("n2", sampleTask()),
     nodeFact("n2"),
   );
-  return (query: string) => factPage(state, new URLSearchParams(query));
+  return (query: string) => buildFactPage(state, new URLSearchParams(query));
 }
 
 describe("GET /v1/facts", () => {

@@ -1,5 +1,5 @@
 import { expect } from "chai";
-import { healthBody } from "../../../api/health.ts";
+import { buildHealthBody } from "../../../api/health.ts";
 import { sampleState } from "../../support/api-state.ts";
 import { dnsState, REPORT } from "../../support/dns-state.ts";
 import { assignmentFact } from "../../support/facts.ts";
@@ -13,23 +13,23 @@ function sample() {
 
 describe("GET /health", () => {
   it("reports no problems on a healthy node", () => {
-    expect(healthBody(sample().state)).to.deep.equal({ healthy: true, problems: [], warnings: [] });
+    expect(buildHealthBody(sample().state)).to.deep.equal({ healthy: true, problems: [], warnings: [] });
   });
 
   it("is unhealthy until the initial sync completes", () => {
     const made = sample();
     made.settled = false;
-    expect(healthBody(made.state)).to.include({ healthy: false });
-    expect(healthBody(made.state).problems.join()).to.include("still discovering other nodes");
+    expect(buildHealthBody(made.state)).to.include({ healthy: false });
+    expect(buildHealthBody(made.state).problems.join()).to.include("still discovering other nodes");
   });
 
   it("is unhealthy if the overlay is unconfigured or failing", () => {
     const never = sample();
     never.loop = { ...never.loop, lastSuccess: undefined };
-    expect(healthBody(never.state).problems).to.deep.equal(["overlay: the overlay has not been configured yet"]);
+    expect(buildHealthBody(never.state).problems).to.deep.equal(["overlay: the overlay has not been configured yet"]);
     const failing = sample();
     failing.loop = { ...failing.loop, failuresInARow: 3 };
-    expect(healthBody(failing.state).problems).to.deep.equal(["overlay: reconciliation failed 3 times in a row"]);
+    expect(buildHealthBody(failing.state).problems).to.deep.equal(["overlay: reconciliation failed 3 times in a row"]);
   });
 
   it("stays healthy and reports less severe findings as warnings", () => {
@@ -41,7 +41,7 @@ describe("GET /health", () => {
     );
     made.conflicts = 2;
     made.nameConflicts = 1;
-    const { healthy, warnings } = healthBody(made.state);
+    const { healthy, warnings } = buildHealthBody(made.state);
     expect(healthy).to.equal(true);
     expect(warnings).to.have.lengthOf(5);
     for (const said of [
@@ -59,7 +59,7 @@ describe("GET /health", () => {
     const made = sampleState();
     const { body, ...head } = assignmentFact("m1", "m1", 1);
     made.learn({ ...head, body: { node: "m1", epoch: 1, overlays: [], refusal: "vtep_subnet is used up" } });
-    expect(healthBody(made.state).warnings).to.deep.equal([
+    expect(buildHealthBody(made.state).warnings).to.deep.equal([
       "overlay: the leader rejected this node's allocation request: vtep_subnet is used up",
     ]);
     made.learn({
@@ -67,7 +67,7 @@ describe("GET /health", () => {
       version: 2,
       body: { ...body, overlays: body.overlays.map((overlay) => ({ ...overlay, refusal: "used up" })) },
     });
-    expect(healthBody(made.state).warnings).to.deep.equal([
+    expect(buildHealthBody(made.state).warnings).to.deep.equal([
       "overlay dcos: the leader rejected this node's subnet request: used up",
     ]);
   });
@@ -90,7 +90,7 @@ describe("GET /health", () => {
     const report = { ...REPORT, waiting: ["198.51.100.2:53"], problems: ["no rules"] };
     const forwarding = { ...REPORT.forwarding, zones };
     made.dns = { ...dnsState().dns, report: () => ({ ...report, forwarding }) };
-    expect(healthBody(made.state)).to.deep.equal({
+    expect(buildHealthBody(made.state)).to.deep.equal({
       healthy: false,
       problems: [
         "DNS at 198.51.100.2:53: the DNS server cannot bind this address",

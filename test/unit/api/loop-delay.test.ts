@@ -1,11 +1,11 @@
 import { expect } from "chai";
-import { loopDelays, watchLoop } from "../../../api/loop-delay.ts";
+import { createLoopDelayHistogram, watchLoop } from "../../../api/loop-delay.ts";
 import { fakeClock } from "../../support/fake-clock.ts";
 
 describe("event loop delay", () => {
   it("measures how late a timer fires", async () => {
     const clock = fakeClock();
-    const delays = loopDelays();
+    const delays = createLoopDelayHistogram();
     const stop = watchLoop(clock, delays);
     await clock.advance(625);
     expect([delays.sum, delays.cumulative.at(-1)]).to.deep.equal([0, 5]);

@@ -1,12 +1,12 @@
 import { readFileSync } from "node:fs";
 import { expect } from "chai";
 import { Counter, Gauge, Histogram as PrometheusHistogram, Registry } from "prom-client";
-import { loopDelays } from "../../../api/loop-delay.ts";
-import { METRICS_TYPE, metricsPage } from "../../../api/metrics.ts";
+import { createLoopDelayHistogram } from "../../../api/loop-delay.ts";
+import { createMetricsPage, METRICS_TYPE } from "../../../api/metrics.ts";
 import { RequestCounter } from "../../../api/traffic.ts";
 import { Histogram } from "../../../lib/histogram.ts";
 import { register } from "../../../overlay/leader/register.ts";
-import { draftOf, registryOf } from "../../../overlay/leader/registry.ts";
+import { buildRegistry, createDraft } from "../../../overlay/leader/registry.ts";
 import { member, type SampleState, sampleState } from "../../support/api-state.ts";
 import { dnsState } from "../../support/dns-state.ts";
 import { sampleTask, statusFact, taskFact } from "../../support/facts.ts";
@@ -15,7 +15,11 @@ import { network, node } from "../overlay/leader/fixture.ts";
 
 /** Parses the output into a map from series to value. */
 async function render(sample: SampleState, traffic = new RequestCounter()): Promise<Map<string, number>> {
-  const text = await metricsPage(METRICS, { state: sample.state, traffic, loopDelays: loopDelays() }).render();
+  const text = await createMetricsPage(METRICS, {
+    state: sample.state,
+    traffic,
+    loopDelays: createLoopDelayHistogram(),
+  }).render();
   const lines = text.split("\n").filter((line) => line !== "" && !line.startsWith("#"));
   return new Map(
     lines.map((line) => {
@@ -70,7 +74,7 @@ describe("GET /metrics", () => {
 
   it("reports pool usage only on the leader", async () => {
     const sample = sampleState();
-    const draft = draftOf(registryOf(network(), []));
+    const draft = createDraft(buildRegistry(network(), []));
     register(draft, node("m1", "10.0.0.1"), () => undefined);
     expect([...(await render(sample)).keys()].join()).not.to.include("overlay_pool");
     sample.master = { network: network(), leading: { epoch: 5, registry: draft }, problem: undefined };
@@ -84,7 +88,7 @@ describe("GET /metrics", () => {
   it("reads current values on each scrape and drops stale series", async () => {
     const sample = sampleState();
     const traffic = new RequestCounter();
-    const page = metricsPage(METRICS, { state: sample.state, traffic, loopDelays: loopDelays() });
+    const page = createMetricsPage(METRICS, { state: sample.state, traffic, loopDelays: createLoopDelayHistogram() });
     sample.sources.push({ name: "file", tasks: 1, problem: undefined });
     traffic.count("/health", 200);
     expect(await page.render()).to.include('dcos_net_http_requests_total{route="/health",status="200"} 1');
@@ -102,7 +106,7 @@ describe("GET /metrics", () => {
     const traffic = new RequestCounter();
     traffic.count("/health", 503);
     sample.dns = dnsState().dns;
-    const sources = { state: sample.state, traffic, loopDelays: loopDelays() };
+    const sources = { state: sample.state, traffic, loopDelays: createLoopDelayHistogram() };
     const registry = new Registry();
     // The library's histograms accept only observations, not bucket counts, so a separate test covers them.
     const plain = METRICS.filter(({ type }) => type !== "histogram");
@@ -120,7 +124,7 @@ describe("GET /metrics", () => {
           line !== "" && !/^process_(?:cpu|resident)/.test(line) && !histograms.some((name) => line.includes(name))
         );
       });
-    const ours = lines(await metricsPage(METRICS, sources).render());
+    const ours = lines(await createMetricsPage(METRICS, sources).render());
     expect(ours).to.have.members(lines(await registry.metrics()));
     expect(ours).to.have.lengthOf.above(100);
     expect(METRICS_TYPE).to.equal(registry.contentType);
@@ -144,10 +148,10 @@ describe("GET /metrics", () => {
       real.observe({ zone: "." }, seconds);
     }
     sample.dns = { ...dnsState().dns, times: () => new Map([["", { durations, failures: 1 }]]) };
-    const text = await metricsPage(METRICS, {
+    const text = await createMetricsPage(METRICS, {
       state: sample.state,
       traffic: new RequestCounter(),
-      loopDelays: loopDelays(),
+      loopDelays: createLoopDelayHistogram(),
     }).render();
     const ours = text.split("\n").filter((line) => line.includes(name));
     expect(ours).to.deep.equal((await registry.metrics()).split("\n").filter((line) => line !== ""));

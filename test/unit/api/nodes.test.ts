@@ -1,6 +1,6 @@
 import { expect } from "chai";
-import { leaderOf, mayBeAlive, nodeEntries } from "../../../api/nodes.ts";
-import { registryOf } from "../../../overlay/leader/registry.ts";
+import { findLeader, listNodeEntries, mayBeAlive } from "../../../api/nodes.ts";
+import { buildRegistry } from "../../../overlay/leader/registry.ts";
 import { member, NOW, sampleState } from "../../support/api-state.ts";
 import { assignmentFact, nodeFact } from "../../support/facts.ts";
 import { network } from "../overlay/leader/fixture.ts";
@@ -9,7 +9,7 @@ describe("GET /v1/nodes", () => {
   it("returns the DC/OS keys and the node's details, status and assignment", () => {
     const { state, learn } = sampleState();
     learn(assignmentFact("m1", "m1", 4));
-    expect(nodeEntries(state)).to.deep.equal([
+    expect(listNodeEntries(state)).to.deep.equal([
       {
         private_ip: "10.0.0.1",
         public_ips: [],
@@ -32,7 +32,7 @@ describe("GET /v1/nodes", () => {
   it("uses the gossip address if the node's fact has not arrived", () => {
     const sample = sampleState();
     sample.members.push({ ...member("n2", "remembered"), address: "[fd00::2]:62501" });
-    expect(nodeEntries(sample.state)[0]).to.deep.include({
+    expect(listNodeEntries(sample.state)[0]).to.deep.include({
       id: "n2",
       private_ip: "fd00::2",
       hostname: "",
@@ -44,8 +44,8 @@ describe("GET /v1/nodes", () => {
     const sample = sampleState();
     sample.members.push(member("gone", "forgotten"));
     sample.learn(assignmentFact("m1", "holder", 4));
-    const [holder] = nodeEntries(sample.state);
-    expect(nodeEntries(sample.state).map(({ id }) => id)).to.deep.equal(["holder", "m1"]);
+    const [holder] = listNodeEntries(sample.state);
+    expect(listNodeEntries(sample.state).map(({ id }) => id)).to.deep.equal(["holder", "m1"]);
     expect(holder).to.include({ status: "unknown", private_ip: "" }).and.not.to.have.any.keys("since", "age");
   });
 
@@ -55,7 +55,7 @@ describe("GET /v1/nodes", () => {
     const { subnet: _, ...overlay } = body.overlays[0] ?? { name: "", isolated: false };
     learn({ ...head, body: { ...body, overlays: [{ ...overlay, refusal: "pool is empty" } as never] } });
     learn({ ...head, key: "n2", body: { node: "n2", epoch: 4, overlays: [], refusal: "no endpoint left" } });
-    const [n2, m1] = nodeEntries(state);
+    const [n2, m1] = listNodeEntries(state);
     expect(m1).to.deep.include({ refused: { dcos: "pool is empty" }, subnets: {} });
     expect(n2).to.deep.include({ refusal: "no endpoint left" }).and.not.to.have.any.keys("vtep", "refused");
   });
@@ -63,7 +63,7 @@ describe("GET /v1/nodes", () => {
   it("sorts by hostname, then by ID", () => {
     const { state, learn } = sampleState();
     learn(nodeFact("b"), nodeFact("a"));
-    expect(nodeEntries(state).map(({ id }) => id)).to.deep.equal(["a", "b", "m1"]);
+    expect(listNodeEntries(state).map(({ id }) => id)).to.deep.equal(["a", "b", "m1"]);
   });
 });
 
@@ -72,27 +72,27 @@ describe("leader lookup", () => {
     const sample = sampleState();
     sample.master = {
       network: network(),
-      leading: { epoch: 3, registry: registryOf(network(), []) },
+      leading: { epoch: 3, registry: buildRegistry(network(), []) },
       problem: undefined,
     };
     sample.learn(nodeFact("m2", { overlayEpoch: 9 }));
-    expect(leaderOf(sample.state)?.id).to.equal("m1");
-    expect(nodeEntries(sample.state).find(({ id }) => id === "m1")).to.include({ leader: true });
+    expect(findLeader(sample.state)?.id).to.equal("m1");
+    expect(listNodeEntries(sample.state).find(({ id }) => id === "m1")).to.include({ leader: true });
   });
 
   it("returns the node with the highest epoch if it may be alive", () => {
     const sample = sampleState();
     sample.learn(nodeFact("m2", { overlayEpoch: 2 }), nodeFact("m3", { overlayEpoch: 3 }));
     sample.members.push(member("m2"), member("m3"));
-    expect(leaderOf(sample.state)).to.deep.equal({ id: "m3", name: "m3.example", address: "10.0.0.1" });
+    expect(findLeader(sample.state)).to.deep.equal({ id: "m3", name: "m3.example", address: "10.0.0.1" });
     sample.members[2] = member("m3", "unreachable");
-    expect(leaderOf(sample.state)).to.equal(undefined);
+    expect(findLeader(sample.state)).to.equal(undefined);
   });
 
   it("ignores this node's own stale epoch", () => {
     const sample = sampleState();
     sample.learn(nodeFact("m1", { overlayEpoch: 2 }, 2));
-    expect(leaderOf(sample.state)).to.equal(undefined);
+    expect(findLeader(sample.state)).to.equal(undefined);
   });
 });
 

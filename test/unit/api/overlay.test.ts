@@ -5,17 +5,17 @@ import { HttpError } from "../../../api/http-error.ts";
 import { deleteAgents, forgetNodes, overlayAgentOverlay, overlayMasterState } from "../../../api/overlay.ts";
 import type { Fact } from "../../../facts/fact.ts";
 import { NetError } from "../../../lib/error.ts";
-import { assignmentOf } from "../../../overlay/leader/assignment.ts";
-import { assignmentBody } from "../../../overlay/leader/fact-body.ts";
+import { buildAssignment } from "../../../overlay/leader/assignment.ts";
+import { toAssignmentBody } from "../../../overlay/leader/fact-body.ts";
 import { register } from "../../../overlay/leader/register.ts";
-import { draftOf, type Registry, registryOf } from "../../../overlay/leader/registry.ts";
+import { buildRegistry, createDraft, type Registry } from "../../../overlay/leader/registry.ts";
 import { member, type SampleState, sampleState } from "../../support/api-state.ts";
 import { nodeFact, statusFact } from "../../support/facts.ts";
 import { network, node, rejectionOf } from "../overlay/leader/fixture.ts";
 
 /** The allocations from the DC/OS documentation's example, in registration order. */
 function example(): Registry {
-  const draft = draftOf(registryOf(network(), []));
+  const draft = createDraft(buildRegistry(network(), []));
   const master = { allocateSubnet: true, mesosBridge: false, dockerBridge: false };
   register(draft, node("m1", "172.17.0.2", { wish: master }), () => undefined);
   register(draft, node("a4", "172.17.0.4"), () => undefined);
@@ -35,8 +35,8 @@ function leading(): SampleState {
 /** Returns the published form of node `id`'s assignment in `registry`. */
 function published(registry: Registry, id: string, owner: string): Fact {
   const record = registry.records.get(id);
-  const assignment = assignmentOf(id, record, registry.refusals.get(id) ?? [], registry.network, 5);
-  const body = assignmentBody(assignment, registry.network, { vni: 1024, port: 64_000 });
+  const assignment = buildAssignment(id, record, registry.refusals.get(id) ?? [], registry.network, 5);
+  const body = toAssignmentBody(assignment, registry.network, { vni: 1024, port: 64_000 });
   if (body === undefined) throw new Error(`${id} has no assignment`);
   return { kind: "assignment", owner, key: id, version: 1, observedAt: 1000, body };
 }
@@ -98,7 +98,7 @@ describe("GET /overlay-agent/overlay", () => {
   it("reports a rejected overlay as failed, with the reason", () => {
     const sample = sampleState();
     const subnet = { name: "dcos", subnet: "9.0.0.0/24", prefix: 24 };
-    const draft = draftOf(registryOf(network({ overlays: [subnet] }), []));
+    const draft = createDraft(buildRegistry(network({ overlays: [subnet] }), []));
     register(draft, node("first", "10.0.0.9"), () => undefined);
     register(draft, node("m1", "10.0.0.1"), () => undefined);
     sample.learn(published(draft, "m1", "m1"));
@@ -120,7 +120,7 @@ describe("POST /overlay-master/agents/delete", () => {
     const sample = leading();
     sample.forget = async () => {
       const records = [...example().records.values()].filter(({ id }) => id !== "a3");
-      const registry = registryOf(network(), records);
+      const registry = buildRegistry(network(), records);
       sample.master = { network: network(), leading: { epoch: 5, registry }, problem: undefined };
     };
     const after = await deleteAgents(sample.state, { agents: ["172.17.0.3", "172.17.0.77"] });

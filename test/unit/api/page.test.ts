@@ -1,6 +1,6 @@
 import { expect } from "chai";
 import fc from "fast-check";
-import { memoByObject, pageOf, readPage } from "../../../api/page.ts";
+import { memoByObject, paginate, readPage } from "../../../api/page.ts";
 
 describe("pagination", () => {
   it("defaults to 100 entries and accepts limits from 1 to 1000", () => {
@@ -17,7 +17,7 @@ describe("pagination", () => {
         const expected = sorted.flatMap((key) => find(key) ?? []);
         const seen: { key: string }[] = [];
         for (let after: string | undefined = ""; after !== undefined; ) {
-          const page: ReturnType<typeof pageOf<{ key: string }>> = pageOf(sorted, find, { limit, after });
+          const page: ReturnType<typeof paginate<{ key: string }>> = paginate(sorted, find, { limit, after });
           expect(page.total).to.equal(expected.length);
           expect(page.entries.length).to.be.at.most(limit);
           seen.push(...page.entries);
@@ -29,17 +29,17 @@ describe("pagination", () => {
   });
 
   it("neither skips nor repeats entries if the list changes between pages", () => {
-    const first = pageOf(["a", "c", "e"], (key) => key, { limit: 2, after: "" });
+    const first = paginate(["a", "c", "e"], (key) => key, { limit: 2, after: "" });
     expect(first).to.deep.equal({ entries: ["a", "c"], total: 3, next: "c" });
-    expect(pageOf(["b", "d", "e"], (key) => key, { limit: 2, after: "c" }).entries).to.deep.equal(["d", "e"]);
+    expect(paginate(["b", "d", "e"], (key) => key, { limit: 2, after: "c" }).entries).to.deep.equal(["d", "e"]);
   });
 
   it("limits the page size but returns at least one entry", () => {
     const large = "x".repeat(1_500_000);
-    const page = pageOf(["a", "b"], () => large, { limit: 10, after: "" });
+    const page = paginate(["a", "b"], () => large, { limit: 10, after: "" });
     expect(page.entries).to.have.lengthOf(1);
     expect(page.next).to.equal("a");
-    expect(pageOf(["a"], () => "x".repeat(3_000_000), { limit: 10, after: "" }).next).to.equal(undefined);
+    expect(paginate(["a"], () => "x".repeat(3_000_000), { limit: 10, after: "" }).next).to.equal(undefined);
   });
 });
 

@@ -1,12 +1,12 @@
 import { expect } from "chai";
-import { recordStream } from "../../../api/record-stream.ts";
+import { streamRecords } from "../../../api/record-stream.ts";
 import type { DnsRecord } from "../../../dns/record.ts";
 import { dnsState } from "../../support/dns-state.ts";
 
 type Line = { readonly name: string; readonly rtype: string; readonly host: string };
 
 function streamOf(records: Iterable<DnsRecord>): ReadableStream<Uint8Array> {
-  return recordStream(Iterator.from(records));
+  return streamRecords(Iterator.from(records));
 }
 
 const address = (name: string): DnsRecord => ({ name, ttl: 5, data: { type: "A", address: "9.0.0.1" } });
@@ -14,7 +14,7 @@ const address = (name: string): DnsRecord => ({ name, ttl: 5, data: { type: "A",
 describe("the DNS record stream", () => {
   it("contains only address and SRV records, one per line", async () => {
     const { dns } = dnsState(700);
-    const text = await new Response(recordStream(dns.records())).text();
+    const text = await new Response(streamRecords(dns.records())).text();
     const lines = JSON.parse(text) as Line[];
     const wanted = [...Iterator.from(dns.records())].filter(({ data: { type } }) =>
       ["A", "AAAA", "SRV"].includes(type),

@@ -2,8 +2,8 @@ import { readFileSync } from "node:fs";
 import { expect } from "chai";
 import { FEATURES } from "../../../agent/features.ts";
 import { Events } from "../../../api/events.ts";
-import { loopDelays } from "../../../api/loop-delay.ts";
-import { metricsPage } from "../../../api/metrics.ts";
+import { createLoopDelayHistogram } from "../../../api/loop-delay.ts";
+import { createMetricsPage } from "../../../api/metrics.ts";
 import { routes } from "../../../api/routes.ts";
 import { RequestCounter } from "../../../api/traffic.ts";
 import { sampleState } from "../../support/api-state.ts";
@@ -17,7 +17,7 @@ describe("API routes", () => {
   const all = routes(
     FEATURES,
     state,
-    metricsPage(METRICS, { state, traffic: new RequestCounter(), loopDelays: loopDelays() }),
+    createMetricsPage(METRICS, { state, traffic: new RequestCounter(), loopDelays: createLoopDelayHistogram() }),
     events,
   );
   const names = all.map(({ method, path }) => `${method} ${path}`);

@@ -7,9 +7,9 @@ import { type Api, startApi } from "../../../api/server.ts";
 import type { TaskPage } from "../../../api/tasks.ts";
 import { systemClock } from "../../../lib/clock.ts";
 import { NetError } from "../../../lib/error.ts";
-import { jsonLog } from "../../../lib/log.ts";
+import { createJsonLog } from "../../../lib/log.ts";
 import { VERSION } from "../../../lib/version.ts";
-import { registryOf } from "../../../overlay/leader/registry.ts";
+import { buildRegistry } from "../../../overlay/leader/registry.ts";
 import { ANYONE, member, type SampleState, sampleState } from "../../support/api-state.ts";
 import { dnsState } from "../../support/dns-state.ts";
 import { nodeFact, sampleTask, taskFact } from "../../support/facts.ts";
@@ -48,12 +48,12 @@ describe("the HTTP API on a loopback port", () => {
     sample = sampleState();
     sample.master = {
       network: network(),
-      leading: { epoch: 1, registry: registryOf(network(), []) },
+      leading: { epoch: 1, registry: buildRegistry(network(), []) },
       problem: undefined,
     };
     clock = fakeClock();
     logged = [];
-    const log = jsonLog(
+    const log = createJsonLog(
       "api",
       "info",
       () => new Date(0),
@@ -345,7 +345,7 @@ describe("the HTTP API on a loopback port", () => {
       access: ANYONE,
       port,
       clock,
-      log: jsonLog(
+      log: createJsonLog(
         "api",
         "error",
         () => new Date(0),
@@ -356,7 +356,7 @@ describe("the HTTP API on a loopback port", () => {
   });
 
   it("suggests how to find the process if the port is in use", async () => {
-    const log = jsonLog(
+    const log = createJsonLog(
       "api",
       "error",
       () => new Date(0),
@@ -420,7 +420,7 @@ describe("the HTTP API on a loopback port", () => {
 });
 
 it("the API works with the system clock", async () => {
-  const log = jsonLog(
+  const log = createJsonLog(
     "api",
     "error",
     () => new Date(0),

@@ -1,5 +1,5 @@
 import { expect } from "chai";
-import { taskPage } from "../../../api/tasks.ts";
+import { buildTaskPage } from "../../../api/tasks.ts";
 import { sampleState } from "../../support/api-state.ts";
 import { nodeFact, sampleTask, taskFact } from "../../support/facts.ts";
 
@@ -13,7 +13,7 @@ function sample() {
     taskFact("n2", sampleTask({ id: "a", framework: kafka, agent: { id: "S2", addresses: ["10.0.0.2"] } })),
     taskFact("m1", sampleTask({ id: "c", agent: { id: "S9", addresses: [] }, observer: "master" })),
   );
-  return (query: string) => taskPage(state, new URLSearchParams(query));
+  return (query: string) => buildTaskPage(state, new URLSearchParams(query));
 }
 
 describe("GET /v1/tasks", () => {

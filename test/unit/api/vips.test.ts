@@ -1,5 +1,5 @@
 import { expect } from "chai";
-import { vipEntries } from "../../../api/vips.ts";
+import { listVipEntries } from "../../../api/vips.ts";
 import type { Fact } from "../../../facts/fact.ts";
 import { sampleTask, taskFact } from "../../support/facts.ts";
 import { VipNode } from "../../support/vip-node.ts";
@@ -17,7 +17,7 @@ async function node(...facts: readonly Fact[]): Promise<VipNode> {
 }
 
 async function ask(made: VipNode, query = "") {
-  return [...(await vipEntries(made.running(), made.clock.now(), new URLSearchParams(query)))];
+  return [...(await listVipEntries(made.running(), made.clock.now(), new URLSearchParams(query)))];
 }
 
 describe("GET /v1/vips", () => {
@@ -87,7 +87,7 @@ describe("GET /v1/vips", () => {
   });
 
   it("fails if the load balancer is disabled", async () => {
-    const refused = await vipEntries(undefined, 0, new URLSearchParams()).catch(String);
+    const refused = await listVipEntries(undefined, 0, new URLSearchParams()).catch(String);
     expect(refused).to.include("the setting l4lb is off");
   });
 });

@@ -1,7 +1,7 @@
 import { expect } from "chai";
 import type { Command } from "commander";
 import { createApp } from "../../../bin/app.ts";
-import { commandTree } from "../../../bin/cli.ts";
+import { buildCommandTree } from "../../../bin/cli.ts";
 import { GENERATED_PAGES } from "../../../scripts/docs.ts";
 import { parseSteps, ROOT, readPage } from "../../support/manual.ts";
 
@@ -58,7 +58,7 @@ describe("the manual", () => {
     it(`uses valid commands and options in ${page}`, () => {
       const wrong = whole.flatMap((args) => {
         const errors: string[] = [];
-        const program = commandTree(createApp({ line: () => {}, note: (text) => errors.push(text) }, {}), args);
+        const program = buildCommandTree(createApp({ line: () => {}, note: (text) => errors.push(text) }, {}), args);
         for (const command of program.commands) disableActions(command);
         try {
           program.parse(args, { from: "user" });

@@ -4,7 +4,7 @@ import { join } from "node:path";
 import { expect } from "chai";
 import type { Command } from "commander";
 import { createApp } from "../../../bin/app.ts";
-import { commandTree, runCommandLine } from "../../../bin/cli.ts";
+import { buildCommandTree, runCommandLine } from "../../../bin/cli.ts";
 import { VERSION } from "../../../lib/version.ts";
 
 async function run(args: readonly string[], env: Record<string, string> = {}) {
@@ -97,7 +97,7 @@ describe("the command line", () => {
   }
 
   it("accepts ls, list and show in every group with a listing command", () => {
-    const program = commandTree(createApp(silent, {}));
+    const program = buildCommandTree(createApp(silent, {}));
     for (const group of ["node", "task", "vip", "drain", "overlay", "ipam", "config", "dns", "lab"]) {
       const commands = program.commands.find((command) => command.name() === group)?.commands ?? [];
       const names = commands.flatMap((command) => [command.name(), ...command.aliases()]);
@@ -147,7 +147,7 @@ describe("the command line", () => {
         visit(child, words);
       }
     };
-    visit(commandTree(createApp(silent, {})), "dcos-net");
+    visit(buildCommandTree(createApp(silent, {})), "dcos-net");
   });
 
   it("rejects unknown options and extra arguments in every command", async () => {
@@ -155,7 +155,7 @@ describe("the command line", () => {
       command.commands.length === 0
         ? [[command, words]]
         : command.commands.flatMap((child) => leaves(child, [...words, child.name()]));
-    for (const [command, words] of leaves(commandTree(createApp(silent, {})), [])) {
+    for (const [command, words] of leaves(buildCommandTree(createApp(silent, {})), [])) {
       const taken = command.registeredArguments;
       const tooMany = taken.some(({ variadic }) => variadic) ? [] : [...taken.map(() => "1"), "1"];
       for (const wrong of [["--no-such-option"], tooMany].filter(({ length }) => length > 0))
@@ -164,7 +164,7 @@ describe("the command line", () => {
   });
 
   it("supports --json in every command that prints a result", () => {
-    const shows = commandTree(createApp(silent, {}));
+    const shows = buildCommandTree(createApp(silent, {}));
     const without = new Set(["agent", "completion", "exec", "serve", "mesos-dns", "linger", "marathon-lb"]);
     const leaves = shows.commands.flatMap((command) => (command.commands.length > 0 ? command.commands : [command]));
     for (const command of leaves.filter((each) => !without.has(each.name()))) {

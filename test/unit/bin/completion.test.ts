@@ -1,9 +1,9 @@
 import { expect } from "chai";
 import { createApp } from "../../../bin/app.ts";
-import { commandTree } from "../../../bin/cli.ts";
-import { bashCompletion, completionNodes, zshCompletion } from "../../../bin/completion.ts";
+import { buildCommandTree } from "../../../bin/cli.ts";
+import { bashCompletion, collectCompletionNodes, zshCompletion } from "../../../bin/completion.ts";
 
-const tree = commandTree(createApp({ line: () => {}, note: () => {} }, {}));
+const tree = buildCommandTree(createApp({ line: () => {}, note: () => {} }, {}));
 
 /** Returns bash's completions for the last word of a line. */
 function offered(...words: string[]): string[] {
@@ -19,7 +19,7 @@ COMP_WORDS=("$@"); COMP_CWORD=$(($# - 1)); _dcos_net; printf '%s\\n' "\${COMPREP
 
 describe("completion", () => {
   it("includes every command and option", () => {
-    const nodes = new Map(completionNodes(tree).map(({ path, words }) => [path, words.map(({ word }) => word)]));
+    const nodes = new Map(collectCompletionNodes(tree).map(({ path, words }) => [path, words.map(({ word }) => word)]));
     expect(nodes.get("")).to.include.members(["agent", "lab", "status", "--help", "--config"]);
     expect(nodes.get("lab up")).to.include.members(["--nodes", "--overlay", "--ipv4-only"]);
     expect(nodes.get("ipam gc")).to.include.members(["--network", "--dry-run"]);

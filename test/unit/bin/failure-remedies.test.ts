@@ -4,10 +4,10 @@ import { join } from "node:path";
 import { expect } from "chai";
 import { readKeys } from "../../../cluster/secret.ts";
 import { parseSeeds } from "../../../cluster/seeds.ts";
-import { dnsSettings } from "../../../dns/settings.ts";
+import { parseDnsSettings } from "../../../dns/settings.ts";
 import { readConfig } from "../../../host/config.ts";
 import { linuxFiles } from "../../../kernel/file.ts";
-import { vipSettings } from "../../../l4lb/settings.ts";
+import { parseVipSettings } from "../../../l4lb/settings.ts";
 import { checkName } from "../../../lab/layout.ts";
 import { parsePublish } from "../../../lab/ports.ts";
 import { parseOverlay } from "../../../lab/topology.ts";
@@ -190,7 +190,7 @@ describe("the suggested fix in an error message", () => {
   /** Returns a function that validates a value for one setting. */
   const settings = (key: string) => (text: string) => {
     const { config } = readConfig({ text: undefined, file: "none", env: { [`DCOS_NET_${key}`]: text } });
-    return [dnsSettings(config), vipSettings(config)];
+    return [parseDnsSettings(config), parseVipSettings(config)];
   };
   const EXAMPLES: readonly (readonly [what: string, refuse: (text: string) => unknown, wrong: string])[] = [
     ["nodes to join", (text) => parseSeeds(text, 62_501), "node-a"],

@@ -8,10 +8,10 @@ import {
 import type { Fact } from "../../../facts/fact.ts";
 import { FactView } from "../../../facts/view.ts";
 import { formatIp, formatPrefix, parseIp } from "../../../lib/address.ts";
-import { assignmentOf } from "../../../overlay/leader/assignment.ts";
-import { assignmentBody } from "../../../overlay/leader/fact-body.ts";
+import { buildAssignment } from "../../../overlay/leader/assignment.ts";
+import { toAssignmentBody } from "../../../overlay/leader/fact-body.ts";
 import { register } from "../../../overlay/leader/register.ts";
-import { draftOf, registryOf } from "../../../overlay/leader/registry.ts";
+import { buildRegistry, createDraft } from "../../../overlay/leader/registry.ts";
 import { nodeFact } from "../../support/facts.ts";
 import { network, node } from "../overlay/leader/fixture.ts";
 
@@ -19,13 +19,13 @@ const TUNNEL = { vni: 1024, port: 64_000 };
 
 /** The facts published by three nodes and their leader. */
 function facts(epoch: number): Fact[] {
-  const draft = draftOf(registryOf(network({}), []));
+  const draft = createDraft(buildRegistry(network({}), []));
   const ids = ["n1", "n2", "n3"];
   for (const [index, id] of ids.entries()) register(draft, node(id, `10.0.0.${index + 1}`), () => undefined);
   return ids.flatMap((id, index): Fact[] => {
     const said = nodeFact(id);
-    const body = assignmentBody(
-      assignmentOf(id, draft.records.get(id), [], draft.network, epoch),
+    const body = toAssignmentBody(
+      buildAssignment(id, draft.records.get(id), [], draft.network, epoch),
       draft.network,
       TUNNEL,
     );

@@ -1,6 +1,6 @@
 import { expect } from "chai";
 import { type HostFacts, HostWatch } from "../../../cluster/host-watch.ts";
-import { ownAddresses } from "../../../cluster/own-address.ts";
+import { selectOwnAddresses } from "../../../cluster/own-address.ts";
 import { formatIp, parsePrefix } from "../../../lib/address.ts";
 import { FakeDisk } from "../../fake-kernel/files.ts";
 import { openFake } from "../../fake-kernel/kernel.ts";
@@ -20,7 +20,7 @@ describe("HostWatch", () => {
     const wish = { advertise: "", toward: [] as string[] };
     const route: { source: string | undefined } = { source: undefined };
     const reported: HostFacts[] = [];
-    const addresses = await ownAddresses(kernel, wish);
+    const addresses = await selectOwnAddresses(kernel, wish);
     const watch = new HostWatch({
       kernel,
       files,

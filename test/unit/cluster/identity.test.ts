@@ -3,7 +3,7 @@ import { mkdtempSync, readFileSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { expect } from "chai";
-import { type IdentityOptions, resolveNodeId, savedId } from "../../../cluster/identity.ts";
+import { type IdentityOptions, readSavedId, resolveNodeId } from "../../../cluster/identity.ts";
 import { deriveClusterKey } from "../../../gossip/key.ts";
 import { memberRecord } from "../../../gossip/member.ts";
 import { GossipNode } from "../../../gossip/node.ts";
@@ -60,10 +60,10 @@ describe("the node ID", () => {
   }
 
   it("starts with the sanitized hostname and survives a hostname change", async () => {
-    expect(savedId(linuxFiles, directory)).to.equal(undefined);
+    expect(readSavedId(linuxFiles, directory)).to.equal(undefined);
     expect(await id("-web 01.example")).to.equal("web-01.example-abababababab");
     expect(readFileSync(join(directory, "node-id"), "utf8")).to.equal("web-01.example-abababababab\n");
-    expect(savedId(linuxFiles, directory)).to.equal("web-01.example-abababababab");
+    expect(readSavedId(linuxFiles, directory)).to.equal("web-01.example-abababababab");
     expect(await id("other")).to.equal("web-01.example-abababababab");
   });
 
@@ -86,7 +86,7 @@ describe("the node ID", () => {
     for (const where of [{ state }, { seeds: [seed] }]) {
       const own = await id("copy", { endpoint: here, listen: here, ...where });
       expect(own).to.equal("copy-abababababab");
-      expect(savedId(linuxFiles, directory)).to.equal(own);
+      expect(readSavedId(linuxFiles, directory)).to.equal(own);
       await linuxFiles.write(join(directory, "node-id"), `${copied}\n`);
     }
   });

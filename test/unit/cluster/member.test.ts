@@ -3,7 +3,7 @@ import { ClusterMember } from "../../../cluster/member.ts";
 import { deriveClusterKey } from "../../../gossip/key.ts";
 import type { NodeState } from "../../../gossip/state.ts";
 import { systemClock } from "../../../lib/clock.ts";
-import { jsonLog } from "../../../lib/log.ts";
+import { createJsonLog } from "../../../lib/log.ts";
 import { nodeFact, sampleTask, taskFact } from "../../support/facts.ts";
 import { seededRandom } from "../../support/random.ts";
 import { SEED } from "../../support/seed.ts";
@@ -28,7 +28,7 @@ describe("ClusterMember", () => {
       clock: systemClock,
       random,
       onChange: () => {},
-      log: jsonLog(
+      log: createJsonLog(
         "test",
         "warn",
         () => new Date(),

@@ -2,7 +2,7 @@ import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { expect } from "chai";
-import { mesosAgentSource, mesosMasterSource } from "../../../cluster/mesos-sources.ts";
+import { createMesosAgentSource, createMesosMasterSource } from "../../../cluster/mesos-sources.ts";
 import { type Config, readConfig } from "../../../host/config.ts";
 import { linuxFiles } from "../../../kernel/file.ts";
 import { systemClock } from "../../../lib/clock.ts";
@@ -24,12 +24,15 @@ function optionsOf(settings: Readonly<Record<string, string>>) {
 
 describe("Mesos task sources", () => {
   it("are enabled only if configured", () => {
-    expect([mesosAgentSource(optionsOf({})), mesosMasterSource(optionsOf({}))]).to.deep.equal([undefined, undefined]);
+    expect([createMesosAgentSource(optionsOf({})), createMesosMasterSource(optionsOf({}))]).to.deep.equal([
+      undefined,
+      undefined,
+    ]);
   });
 
   it("report the local Mesos agent's tasks and claim authority for them", async () => {
     const mesos = new FakeAgent({ id: "A", hostname: "10.0.0.9" });
-    const source = mesosAgentSource(optionsOf({ mesos_agent: mesos.url }));
+    const source = createMesosAgentSource(optionsOf({ mesos_agent: mesos.url }));
     const sink = new Collector();
     try {
       expect(source?.authority?.()).to.deep.equal({ agents: [] });
@@ -47,7 +50,7 @@ describe("Mesos task sources", () => {
     writeFileSync(join(directory, "token"), "token=abc\n");
     const master = new FakeMaster({ authorization: "token=abc" });
     const settings = { mesos_master: `${master.url}, ${master.url}`, mesos_token_file: join(directory, "token") };
-    const source = mesosMasterSource(optionsOf(settings));
+    const source = createMesosMasterSource(optionsOf(settings));
     const sink = new Collector();
     try {
       const before = Date.now();
@@ -62,8 +65,10 @@ describe("Mesos task sources", () => {
   });
 
   it("reject an invalid URL and name the setting", () => {
-    const refusal = netErrorOf(() => mesosAgentSource(optionsOf({ mesos_agent: "10.0.0.5:5051" })));
+    const refusal = netErrorOf(() => createMesosAgentSource(optionsOf({ mesos_agent: "10.0.0.5:5051" })));
     expect(refusal.message).to.include("mesos_agent").and.to.include("http://10.0.0.5:5051");
-    expect(netErrorOf(() => mesosMasterSource(optionsOf({ mesos_master: "ftp://a" }))).message).to.include("ftp://a");
+    expect(netErrorOf(() => createMesosMasterSource(optionsOf({ mesos_master: "ftp://a" }))).message).to.include(
+      "ftp://a",
+    );
   });
 });

@@ -1,5 +1,5 @@
 import { expect } from "chai";
-import { ownAddresses } from "../../../cluster/own-address.ts";
+import { selectOwnAddresses } from "../../../cluster/own-address.ts";
 import { parseIp, parsePrefix } from "../../../lib/address.ts";
 import { openFake } from "../../fake-kernel/kernel.ts";
 
@@ -20,7 +20,7 @@ const toward: readonly string[] = [];
 
 async function refusal(advertise: string, kernel = host()): Promise<string> {
   try {
-    await ownAddresses(kernel, { advertise, toward });
+    await selectOwnAddresses(kernel, { advertise, toward });
   } catch (error) {
     return error instanceof Error ? error.message : "";
   }
@@ -29,7 +29,7 @@ async function refusal(advertise: string, kernel = host()): Promise<string> {
 
 describe("node address selection", () => {
   it("uses the configured address and the IPv6 address on the same link", async () => {
-    expect(await ownAddresses(host(), { advertise: "10.0.0.1", toward })).to.deep.equal({
+    expect(await selectOwnAddresses(host(), { advertise: "10.0.0.1", toward })).to.deep.equal({
       address: parseIp("10.0.0.1"),
       address6: parseIp("fd00::1"),
     });
@@ -37,12 +37,12 @@ describe("node address selection", () => {
 
   it("uses IPv6 if configured, or if the peers use IPv6 and the host has no IPv4 address", async () => {
     const own = { address: parseIp("fd00::1"), address6: undefined };
-    expect(await ownAddresses(host(), { advertise: "fd00::1", toward })).to.deep.equal(own);
+    expect(await selectOwnAddresses(host(), { advertise: "fd00::1", toward })).to.deep.equal(own);
     const kernel = host();
     const others = { advertise: "", toward: ["fd00::2"] };
-    expect(await ownAddresses(kernel, others)).to.deep.include({ address: parseIp("10.0.0.1") });
+    expect(await selectOwnAddresses(kernel, others)).to.deep.include({ address: parseIp("10.0.0.1") });
     kernel.apply([{ do: "address.delete", address: { dev: "eth0", address: parsePrefix("10.0.0.1/24") } }]);
-    expect(await ownAddresses(kernel, others)).to.deep.equal(own);
+    expect(await selectOwnAddresses(kernel, others)).to.deep.equal(own);
     expect(await refusal("", kernel), "a host that waits for its IPv4 address").to.contain("no IPv4 address");
   });
 
@@ -63,7 +63,7 @@ describe("node address selection", () => {
       { do: "address.add", address: { dev: "br0", address: parsePrefix("10.0.0.1/24") } },
     ]);
     expect(await refusal("", kernel)).to.not.equal("none");
-    const routed = await ownAddresses(kernel, { advertise: "", toward: ["10.0.0.2"] }, async () => "10.0.0.1");
+    const routed = await selectOwnAddresses(kernel, { advertise: "", toward: ["10.0.0.2"] }, async () => "10.0.0.1");
     expect(routed.address).to.deep.equal(parseIp("10.0.0.1"));
   });
 
@@ -80,7 +80,9 @@ describe("node address selection", () => {
         { do: "address.add", address: { dev: name, address: parsePrefix(address) } },
       ]);
     }
-    expect(await ownAddresses(kernel, { advertise: "", toward: [] })).to.deep.include({ address: parseIp("10.0.0.1") });
+    expect(await selectOwnAddresses(kernel, { advertise: "", toward: [] })).to.deep.include({
+      address: parseIp("10.0.0.1"),
+    });
     kernel.apply([{ do: "address.add", address: { dev: "eth1", address: parsePrefix("10.1.0.1/24") } }]);
     expect(await refusal("", kernel)).to.match(/cannot find the address .*10\.0\.0\.1 \(eth0\).*10\.1\.0\.1 \(eth1\)/);
   });

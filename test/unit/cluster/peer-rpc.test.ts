@@ -2,14 +2,14 @@ import { expect } from "chai";
 import { PeerRpc } from "../../../cluster/peer-rpc.ts";
 import { deriveClusterKey } from "../../../gossip/key.ts";
 import { systemClock } from "../../../lib/clock.ts";
-import { jsonLog } from "../../../lib/log.ts";
+import { createJsonLog } from "../../../lib/log.ts";
 
 const LIMIT = 16;
 
 describe("peer RPC", () => {
   it("enforces the connection limit even after failed sockets report closing twice", () => {
     const primary = deriveClusterKey(new Uint8Array(32).fill(7), undefined);
-    const log = jsonLog(
+    const log = createJsonLog(
       "test",
       "info",
       () => new Date(0),

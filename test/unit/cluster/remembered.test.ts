@@ -3,10 +3,10 @@ import fc from "fast-check";
 import { allocationsFromView } from "../../../cluster/remembered.ts";
 import { FactView } from "../../../facts/view.ts";
 import { formatIp } from "../../../lib/address.ts";
-import { assignmentOf } from "../../../overlay/leader/assignment.ts";
-import { assignmentBody } from "../../../overlay/leader/fact-body.ts";
+import { buildAssignment } from "../../../overlay/leader/assignment.ts";
+import { toAssignmentBody } from "../../../overlay/leader/fact-body.ts";
 import { register } from "../../../overlay/leader/register.ts";
-import { draftOf, registryOf } from "../../../overlay/leader/registry.ts";
+import { buildRegistry, createDraft } from "../../../overlay/leader/registry.ts";
 import { defaultAllocationRequest } from "../../../overlay/leader/types.ts";
 import { assignmentFact, nodeFact } from "../../support/facts.ts";
 import { network, node } from "../overlay/leader/fixture.ts";
@@ -16,7 +16,7 @@ describe("allocations recovered from the view", () => {
     const role = fc.constantFrom("agent" as const, "master" as const);
     fc.assert(
       fc.property(fc.array(role, { minLength: 1, maxLength: 12 }), (roles) => {
-        const draft = draftOf(registryOf(network(), []));
+        const draft = createDraft(buildRegistry(network(), []));
         const view = new FactView();
         for (const [number, each] of roles.entries()) {
           const { id, address, ...rest } = node(`n${number}`, `10.0.0.${number + 1}`);
@@ -25,7 +25,7 @@ describe("allocations recovered from the view", () => {
           view.apply([{ type: "put", fact: { ...fact, body: { ...fact.body, addresses: [formatIp(address)] } } }]);
         }
         for (const [id, record] of draft.records) {
-          const body = assignmentBody(assignmentOf(id, record, [], draft.network, 5), draft.network, {
+          const body = toAssignmentBody(buildAssignment(id, record, [], draft.network, 5), draft.network, {
             vni: 1,
             port: 2,
           });
@@ -54,7 +54,7 @@ describe("allocations recovered from the view", () => {
     const records = allocationsFromView(view.snapshot())?.records ?? [];
     const shown = records.map(({ id, superseded }) => `${id} ${superseded}`);
     expect(shown).to.have.members(["silent true", "former true", "present false"]);
-    registryOf(network(), records);
+    buildRegistry(network(), records);
   });
 
   it("are undefined if no node has an assignment", () => {

@@ -1,7 +1,7 @@
 import { expect } from "chai";
 import { clusterFromFacts } from "../../../cluster/facts-cluster.ts";
-import { staticChanges, staticFacts } from "../../../cluster/static-facts.ts";
-import { canonicalFact } from "../../../facts/codec.ts";
+import { buildStaticFacts, diffStaticFacts } from "../../../cluster/static-facts.ts";
+import { canonicalizeFact } from "../../../facts/codec.ts";
 import { FactView } from "../../../facts/view.ts";
 import { parseNodesFile } from "../../../overlay/nodes-file.ts";
 import { nodeFact } from "../../support/facts.ts";
@@ -14,24 +14,25 @@ const cluster = (...names: readonly string[]) => {
 describe("static cluster facts", () => {
   it("convert back to the original cluster", () => {
     const [view, wanted] = [new FactView(), cluster("n1", "n2", "n3")];
-    view.apply(staticChanges([], staticFacts(wanted, "", 7)));
+    view.apply(diffStaticFacts([], buildStaticFacts(wanted, "", 7)));
     const made = clusterFromFacts(view.snapshot(), "n2", undefined);
     expect(made).to.deep.equal(wanted);
   });
 
   it("pass codec validation", () => {
-    for (const fact of staticFacts(cluster("n1", "n2"), "", 7)) expect(canonicalFact(fact).fact).to.deep.equal(fact);
+    for (const fact of buildStaticFacts(cluster("n1", "n2"), "", 7))
+      expect(canonicalizeFact(fact).fact).to.deep.equal(fact);
   });
 
   it("follow the nodes file without changing this node's own node fact", () => {
     const view = new FactView();
     view.apply([{ type: "put", fact: nodeFact("n1") }]);
     const [first, second] = [cluster("n1", "n2", "n3"), cluster("n1", "n3", "n4")].map((each) => {
-      return staticFacts(each, "n1", 7);
+      return buildStaticFacts(each, "n1", 7);
     });
-    view.apply(staticChanges([], first ?? []));
+    view.apply(diffStaticFacts([], first ?? []));
     expect([...view.snapshot().nodes.keys()].sort()).to.deep.equal(["n1", "n2", "n3"]);
-    view.apply(staticChanges(first ?? [], second ?? []));
+    view.apply(diffStaticFacts(first ?? [], second ?? []));
     expect([...view.snapshot().nodes.keys()].sort()).to.deep.equal(["n1", "n3", "n4"]);
     expect([...view.snapshot().assignments.keys()].sort()).to.deep.equal(["n1", "n3", "n4"]);
     expect(view.snapshot().nodes.get("n1")?.fact).to.deep.equal(nodeFact("n1"));

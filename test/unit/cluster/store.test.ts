@@ -6,7 +6,7 @@ import { openStore } from "../../../cluster/store.ts";
 import type { Fact, NodeFact } from "../../../facts/fact.ts";
 import { FactView } from "../../../facts/view.ts";
 import { linuxFiles } from "../../../kernel/file.ts";
-import { assignmentOfBody } from "../../../overlay/leader/fact-body.ts";
+import { assignmentFromBody } from "../../../overlay/leader/fact-body.ts";
 import type { LeaderStore } from "../../../overlay/leader/store.ts";
 import { assignmentFact, nodeFact } from "../../support/facts.ts";
 import { type FakeClock, fakeClock } from "../../support/fake-clock.ts";
@@ -90,7 +90,7 @@ describe("a master's allocation store", () => {
     const [given] = view
       .snapshot()
       .assignments.values()
-      .map(({ body }) => assignmentOfBody(body).subnets);
+      .map(({ body }) => assignmentFromBody(body).subnets);
     expect(term.stored.records[0]?.subnets).to.deep.equal(given);
     await term.resign();
   });

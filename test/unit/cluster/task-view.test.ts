@@ -1,15 +1,15 @@
 import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import { taskView } from "../../../cluster/task-view.ts";
+import { createTaskView } from "../../../cluster/task-view.ts";
 import { linuxFiles } from "../../../kernel/file.ts";
 import { systemClock } from "../../../lib/clock.ts";
-import { jsonLog } from "../../../lib/log.ts";
+import { createJsonLog } from "../../../lib/log.ts";
 import { eventually } from "../../support/lab.ts";
 import { HANG_MS } from "../../support/wait.ts";
 
 describe("a standalone task view", () => {
-  const log = jsonLog(
+  const log = createJsonLog(
     "test",
     "error",
     () => new Date(),
@@ -20,7 +20,7 @@ describe("a standalone task view", () => {
   it("loads task files and follows their changes", async () => {
     const directory = mkdtempSync(join(tmpdir(), "dcos-net-task-view-"));
     writeFileSync(join(directory, "a.json"), '{"tasks": [{"name": "shop"}]}');
-    const { view, stop } = taskView({ ...options, directory });
+    const { view, stop } = createTaskView({ ...options, directory });
     const names = async () => [...view.snapshot().tasks.values()].map(({ body }) => body.name).sort();
     try {
       await eventually(HANG_MS, names, (found) => found.join() === "shop");

@@ -2,7 +2,7 @@ import { existsSync, mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSy
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { expect } from "chai";
-import { l4lbPlugin } from "../../../cni/l4lb.ts";
+import { createL4lbPlugin } from "../../../cni/l4lb.ts";
 import type { Plugin } from "../../../cni/protocol.ts";
 import { linuxFiles } from "../../../kernel/file.ts";
 import type { FakeKernel } from "../../fake-kernel/kernel.ts";
@@ -27,7 +27,7 @@ describe("the l4lb plugin", () => {
   });
 
   function run(kernel: FakeKernel, verb: string, stdin: object, delegate?: Plugin, env = {}) {
-    const plugin = l4lbPlugin((type) => (type === "recorder" ? delegate : undefined));
+    const plugin = createL4lbPlugin((type) => (type === "recorder" ? delegate : undefined));
     return callPlugin(plugin, { kernel, stdin, files: linuxFiles, env: { CNI_COMMAND: verb, ...env } });
   }
 

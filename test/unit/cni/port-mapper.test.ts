@@ -1,6 +1,6 @@
 import { expect } from "chai";
 import { CniError } from "../../../cni/error.ts";
-import { portMapperPlugin } from "../../../cni/port-mapper.ts";
+import { createPortMapperPlugin } from "../../../cni/port-mapper.ts";
 import type { Call, Plugin } from "../../../cni/protocol.ts";
 import type { Result } from "../../../cni/result.ts";
 import { parsePrefix } from "../../../lib/address.ts";
@@ -44,7 +44,7 @@ function mapper(overrides: Partial<Plugin> = {}, kernel = cniMachine()) {
     ...overrides,
   };
   const types: string[] = [];
-  const outer = portMapperPlugin((type) => {
+  const outer = createPortMapperPlugin((type) => {
     types.push(type);
     return plugin;
   });
@@ -162,7 +162,7 @@ describe("the Mesos port mapper", () => {
   });
 
   it("searches CNI_PATH for an external delegate", () => {
-    const outer = portMapperPlugin(() => undefined);
+    const outer = createPortMapperPlugin(() => undefined);
     const stdin = config({ delegate: { type: "weave" } });
     const error = errorOf(callPlugin(outer, { kernel: openFake(), stdin, files: { ...LOCK, stat: () => undefined } }));
     expect(error.code).to.equal(102);

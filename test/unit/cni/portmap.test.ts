@@ -1,10 +1,10 @@
 import { expect } from "chai";
-import { portmapPlugin } from "../../../cni/portmap.ts";
+import { createPortmapPlugin } from "../../../cni/portmap.ts";
 import { parseIp, parsePrefix } from "../../../lib/address.ts";
 import type { FakeKernel } from "../../fake-kernel/kernel.ts";
 import { addHostEnd, callPlugin, cniMachine, errorOf, NETNS } from "../../support/cni-host.ts";
 
-const PLUGIN = portmapPlugin("portmap");
+const PLUGIN = createPortmapPlugin("portmap");
 const LOCK = { makeDirectory: () => undefined, lock: () => ({ release: () => undefined }) };
 const HTTP = { hostPort: 8080, containerPort: 80, protocol: "tcp" };
 const PREVIOUS = {

@@ -1,12 +1,12 @@
 import { expect } from "chai";
-import { readyLater } from "../../../cnm-driver/ready.ts";
+import { createPendingValue } from "../../../cnm-driver/ready.ts";
 import { NetError } from "../../../lib/error.ts";
 import { fakeClock } from "../../support/fake-clock.ts";
 
 describe("a deferred value", () => {
   it("wakes all waiters and gives later callers the latest value immediately", async () => {
     const clock = fakeClock();
-    const ready = readyLater<string>(clock, "the overlays", 5000);
+    const ready = createPendingValue<string>(clock, "the overlays", 5000);
     const waiting = [ready.wait(), ready.wait()];
     await clock.advance(4999);
     ready.set("first");
@@ -19,7 +19,7 @@ describe("a deferred value", () => {
 
   it("times out with an error that identifies the value", async () => {
     const clock = fakeClock();
-    const ready = readyLater<string>(clock, "the overlays", 5000);
+    const ready = createPendingValue<string>(clock, "the overlays", 5000);
     const waiting = ready.wait().catch((error: unknown) => error);
     await clock.advance(5000);
     const error = await waiting;

@@ -1,5 +1,5 @@
 import { expect } from "chai";
-import { aliases, recordsOf } from "../../../dns/naming.ts";
+import { buildDomainAliases, generateRecords } from "../../../dns/naming.ts";
 import { respond } from "../../../dns/respond.ts";
 import type { Zones } from "../../../dns/zones.ts";
 import { decoded, localZones, queryBytes, taskWith } from "../../support/dns.ts";
@@ -8,7 +8,7 @@ const DCOS = "dcos.thisdcos.directory";
 
 function ask(zones: Zones, name: string, type: string, options: { id?: number; edns?: number; tcp?: boolean } = {}) {
   const message = queryBytes(name, type, options.id, options.edns);
-  const authority = { zones, aliases: aliases(), recursion: false };
+  const authority = { zones, aliases: buildDomainAliases(), recursion: false };
   const outcome = respond(message, options.tcp === true ? "tcp" : "udp", authority);
   if (outcome.outcome !== "reply") throw new Error(outcome.outcome);
   return { ...decoded(outcome.message), bytes: outcome.message.length };
@@ -16,12 +16,12 @@ function ask(zones: Zones, name: string, type: string, options: { id?: number; e
 
 function withTasks(count: number): Zones {
   const zones = localZones();
-  zones.put("fixed", recordsOf({ kind: "fixed" }));
+  zones.put("fixed", generateRecords({ kind: "fixed" }));
   for (let index = 0; index < count; index++) {
     const address = `9.0.${index >> 8}.${index & 255}`;
     const port = { protocol: "tcp", container: 80, vips: [] } as const;
     const task = taskWith({ id: `app.${index}`, addresses: [{ address }], ports: [port] });
-    zones.put(`task/${index}`, recordsOf({ kind: "task", task }));
+    zones.put(`task/${index}`, generateRecords({ kind: "task", task }));
   }
   return zones;
 }
@@ -68,7 +68,7 @@ describe("a local DNS response", () => {
   it("uses the domain alias from the query", () => {
     const zones = withTasks(1);
     const vip = { label: "/shop", framework: "marathon", addresses: ["11.0.0.1"] };
-    zones.put("vip", recordsOf({ kind: "vip", vip }));
+    zones.put("vip", generateRecords({ kind: "vip", vip }));
     for (const suffix of ["dclb.thisdcos.directory", "dclb.thisdcos.global", "l4lb.thisdcos.global"]) {
       const { answers } = ask(zones, `shop.marathon.${suffix}`, "A");
       expect(answers?.[0]?.name).to.equal(`shop.marathon.${suffix}`);
@@ -79,7 +79,7 @@ describe("a local DNS response", () => {
   it("follows CNAMEs across local zones and reports loops", () => {
     const zones = withTasks(1);
     const custom = (name: string, target: string) =>
-      zones.put(`custom/${name}`, recordsOf({ kind: "custom", alias: { name, target } }));
+      zones.put(`custom/${name}`, generateRecords({ kind: "custom", alias: { name, target } }));
     custom("shop.x.thisdcos.directory", NAME);
     custom("a.x.thisdcos.directory", "b.x.thisdcos.directory");
     custom("b.x.thisdcos.directory", "a.x.thisdcos.directory");

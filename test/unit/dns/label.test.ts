@@ -1,5 +1,5 @@
 import { expect } from "chai";
-import { mesosFragment, mesosLabel } from "../../../dns/label.ts";
+import { toMesosFragment, toMesosLabel } from "../../../dns/label.ts";
 import { taskHash, zbase32 } from "../../../dns/zbase32.ts";
 
 describe("a Mesos-DNS label", () => {
@@ -16,13 +16,13 @@ describe("a Mesos-DNS label", () => {
   ];
   for (const [text, rfc952, rfc1123] of EXAMPLES) {
     it(`for ${JSON.stringify(text.slice(0, 30))} matches the original implementation in both modes`, () => {
-      expect([mesosLabel(text, "rfc952"), mesosLabel(text, "rfc1123")]).to.deep.equal([rfc952, rfc1123]);
+      expect([toMesosLabel(text, "rfc952"), toMesosLabel(text, "rfc1123")]).to.deep.equal([rfc952, rfc1123]);
     });
   }
 
   it("is generated for each part of a framework name", () => {
-    expect(mesosFragment(SPACES, "rfc952")).to.equal("chronoswithaspaceandmixe");
-    expect(mesosFragment(SPACES, "rfc1123")).to.equal("chronoswithaspaceandmixedcase-2.0.1");
+    expect(toMesosFragment(SPACES, "rfc952")).to.equal("chronoswithaspaceandmixe");
+    expect(toMesosFragment(SPACES, "rfc1123")).to.equal("chronoswithaspaceandmixedcase-2.0.1");
   });
 
   it("distinguishes instances by task ID hash", () => {

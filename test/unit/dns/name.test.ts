@@ -1,6 +1,6 @@
 import { expect } from "chai";
 import fc from "fast-check";
-import { isUnder, nameBytes, parentOf, parseName, readName } from "../../../dns/name.ts";
+import { encodeName, isUnder, parentOf, parseName, readName } from "../../../dns/name.ts";
 
 describe("a name", () => {
   it("round-trips with arbitrary label bytes", () => {
@@ -9,7 +9,7 @@ describe("a name", () => {
       fc.property(fc.array(label, { maxLength: 3 }), (labels) => {
         const wire = Uint8Array.from([...labels.flatMap((each) => [each.length, ...each]), 0]);
         const read = readName(wire, 0);
-        const again = nameBytes(read?.name ?? "?");
+        const again = encodeName(read?.name ?? "?");
         expect(read?.end).to.equal(wire.length);
         expect(readName(again ?? new Uint8Array(0), 0)?.name).to.equal(read?.name);
       }),
@@ -29,11 +29,11 @@ describe("a name", () => {
 
   it("is limited to 63 bytes per label and 255 in total", () => {
     const label = "a".repeat(63);
-    expect(nameBytes(label)?.length).to.equal(65);
-    expect(nameBytes(`${label}a`)).to.equal(undefined);
-    expect(nameBytes([label, label, label, "a".repeat(61)].join("."))?.length).to.equal(255);
-    expect(nameBytes([label, label, label, "a".repeat(62)].join("."))).to.equal(undefined);
-    expect(nameBytes("a..b")).to.equal(undefined);
+    expect(encodeName(label)?.length).to.equal(65);
+    expect(encodeName(`${label}a`)).to.equal(undefined);
+    expect(encodeName([label, label, label, "a".repeat(61)].join("."))?.length).to.equal(255);
+    expect(encodeName([label, label, label, "a".repeat(62)].join("."))).to.equal(undefined);
+    expect(encodeName("a..b")).to.equal(undefined);
   });
 
   it("matches a zone only at a label boundary", () => {

@@ -2,7 +2,7 @@ import { expect } from "chai";
 import fc from "fast-check";
 import { TYPE } from "../../../dns/codes.ts";
 import { Names } from "../../../dns/names.ts";
-import { dataText } from "../../../dns/record.ts";
+import { formatRecordData } from "../../../dns/record.ts";
 import { reverseName } from "../../../dns/reverse.ts";
 import { FactView } from "../../../facts/view.ts";
 import { parsePrefix } from "../../../lib/address.ts";
@@ -55,7 +55,7 @@ class Reported {
     const sets = zones.get(name)?.sets ?? [];
     return sets
       .filter(({ type }) => type === TYPE.PTR)
-      .flatMap(({ records }) => records.map(({ data }) => dataText(data)));
+      .flatMap(({ records }) => records.map(({ data }) => formatRecordData(data)));
   }
 
   zones(): string[] {
@@ -67,7 +67,7 @@ class Reported {
 
   content(): string[] {
     const all = [...this.names.zones].flatMap(({ data }) => data.sets.flatMap(({ records }) => records));
-    return all.map(({ name, data }) => `${name} ${data.type} ${dataText(data)}`).sort();
+    return all.map(({ name, data }) => `${name} ${data.type} ${formatRecordData(data)}`).sort();
   }
 }
 

@@ -3,10 +3,10 @@ import fc from "fast-check";
 import { answer } from "../../../dns/answer.ts";
 import { RCODE, TYPE } from "../../../dns/codes.ts";
 import { isUnder, parentOf } from "../../../dns/name.ts";
-import { aliases, LOCAL_ZONES, recordsOf, type Subject } from "../../../dns/naming.ts";
+import { buildDomainAliases, generateRecords, LOCAL_ZONES, type Subject } from "../../../dns/naming.ts";
 import { typeOf } from "../../../dns/record.ts";
 import type { Reply } from "../../../dns/reply.ts";
-import { dcosZone } from "../../../dns/zone.ts";
+import { createDcosZone } from "../../../dns/zone.ts";
 import { Zones } from "../../../dns/zones.ts";
 import { taskWith } from "../../support/dns.ts";
 
@@ -68,7 +68,7 @@ function namesAndThoseAbove(zones: Zones): Set<string> {
 
 function ask(zones: Zones, name: string, type: number, overUdp: boolean): Reply {
   const query = { id: 0, flags: 0, name, type, question: new Uint8Array(0), edns: undefined };
-  const reply = answer(query, zones, { aliases: aliases(), overUdp });
+  const reply = answer(query, zones, { aliases: buildDomainAliases(), overUdp });
   if (reply === undefined) throw new Error(`${name} is nowhere`);
   return reply;
 }
@@ -90,8 +90,8 @@ describe("generated names and their ancestors", () => {
   it("return either records or NODATA with an SOA for every type", () => {
     fc.assert(
       fc.property(fc.array(subject, { minLength: 1, maxLength: 8 }), fc.boolean(), (subjects, overUdp) => {
-        const zones = new Zones([...LOCAL_ZONES, "9.in-addr.arpa", "ip6.arpa"].map(dcosZone));
-        for (const [index, each] of subjects.entries()) zones.put(String(index), recordsOf(each));
+        const zones = new Zones([...LOCAL_ZONES, "9.in-addr.arpa", "ip6.arpa"].map(createDcosZone));
+        for (const [index, each] of subjects.entries()) zones.put(String(index), generateRecords(each));
         for (const name of namesAndThoseAbove(zones)) {
           for (const type of TYPES) checkExists(zones, name, type, overUdp);
         }

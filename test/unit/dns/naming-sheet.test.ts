@@ -1,6 +1,6 @@
 import { expect } from "chai";
-import { aliases, recordsOf, type Subject } from "../../../dns/naming.ts";
-import { dataText } from "../../../dns/record.ts";
+import { buildDomainAliases, generateRecords, type Subject } from "../../../dns/naming.ts";
+import { formatRecordData } from "../../../dns/record.ts";
 import { respond } from "../../../dns/respond.ts";
 import type { Zones } from "../../../dns/zones.ts";
 import type { Task } from "../../../facts/task.ts";
@@ -12,7 +12,7 @@ const CLUSTER_ID = "c3zs6aubqe";
 
 function zonesOf(...subjects: readonly Subject[]): Zones {
   const zones = localZones();
-  for (const [index, subject] of subjects.entries()) zones.put(String(index), recordsOf(subject));
+  for (const [index, subject] of subjects.entries()) zones.put(String(index), generateRecords(subject));
   return zones;
 }
 
@@ -22,11 +22,15 @@ const zonesOfTasks = (...tasks: readonly Partial<Task>[]) =>
 /** The records of a name: `A 10.0.0.1`. */
 function at(zones: Zones, name: string): string[] {
   const records = zones.get(name)?.sets.flatMap(({ records }) => records) ?? [];
-  return records.map(({ data }) => `${data.type} ${dataText(data)}`);
+  return records.map(({ data }) => `${data.type} ${formatRecordData(data)}`);
 }
 
 function ask(zones: Zones, name: string, type: string) {
-  const outcome = respond(queryBytes(name, type), "udp", { zones, aliases: aliases(CLUSTER_ID), recursion: false });
+  const outcome = respond(queryBytes(name, type), "udp", {
+    zones,
+    aliases: buildDomainAliases(CLUSTER_ID),
+    recursion: false,
+  });
   if (outcome.outcome !== "reply") throw new Error(outcome.outcome);
   return decoded(outcome.message);
 }
@@ -88,9 +92,9 @@ describe("DC/OS-compatible names", () => {
   it("use the node address as containerip for a host-mode task and add no PTR record", () => {
     const zones = zonesOfTasks({ mode: "host", addresses: [{ address: "172.17.0.4" }] });
     expect(at(zones, `${APP}.containerip.${DCOS}`)).to.deep.equal(["A 172.17.0.4"]);
-    expect(recordsOf({ kind: "task", task: taskWith({ mode: "host" }) }).map(({ data }) => data.type)).to.not.include(
-      "PTR",
-    );
+    expect(
+      generateRecords({ kind: "task", task: taskWith({ mode: "host" }) }).map(({ data }) => data.type),
+    ).to.not.include("PTR");
   });
 
   it("merge instances and same-named frameworks without duplicate addresses", () => {

@@ -1,6 +1,6 @@
 import { expect } from "chai";
-import { aliases, NAMING_RULES, recordsOf, type Subject } from "../../../dns/naming.ts";
-import { dataText } from "../../../dns/record.ts";
+import { buildDomainAliases, generateRecords, NAMING_RULES, type Subject } from "../../../dns/naming.ts";
+import { formatRecordData } from "../../../dns/record.ts";
 import { taskWith } from "../../support/dns.ts";
 
 const CLUSTER = {
@@ -86,7 +86,8 @@ describe("naming", () => {
   for (const [id, subject, expected] of EXAMPLES) {
     it(`applies rule ${id}: ${expected[0] ?? "nothing"}`, () => {
       const rule = NAMING_RULES.find((each) => each.id === id);
-      const made = rule?.records(subject).map(({ name, data }) => `${name} ${data.type} ${dataText(data)}`) ?? [];
+      const made =
+        rule?.records(subject).map(({ name, data }) => `${name} ${data.type} ${formatRecordData(data)}`) ?? [];
       expect(made.slice(0, expected.length || 1)).to.deep.equal(expected);
     });
   }
@@ -98,17 +99,21 @@ describe("naming", () => {
 
   it("generates records only for running tasks", () => {
     const states = ["preparing", "killing", "terminal"] as const;
-    for (const state of states) expect(recordsOf({ kind: "task", task: taskWith({ state }) })).to.deep.equal([]);
+    for (const state of states) expect(generateRecords({ kind: "task", task: taskWith({ state }) })).to.deep.equal([]);
   });
 
   it("prefers the discovery name unless it is empty", () => {
     const named = (name: string) =>
-      recordsOf({ kind: "task", task: taskWith({ discovery: { name, visibility: "cluster", ports: [] } }) })[0]?.name;
+      generateRecords({ kind: "task", task: taskWith({ discovery: { name, visibility: "cluster", ports: [] } }) })[0]
+        ?.name;
     expect(named("shop")).to.equal(`shop.marathon.agentip.${DCOS}`);
     expect(named("")).to.equal(`myapp-mygroup.marathon.agentip.${DCOS}`);
   });
 
   it("adds aliases for the cluster ID", () => {
-    expect(aliases("c3zs6aubqe")).to.deep.include({ from: "c3zs6aubqe.dcos.directory", to: "thisdcos.directory" });
+    expect(buildDomainAliases("c3zs6aubqe")).to.deep.include({
+      from: "c3zs6aubqe.dcos.directory",
+      to: "thisdcos.directory",
+    });
   });
 });

@@ -1,6 +1,6 @@
 import { expect } from "chai";
 import fc from "fast-check";
-import { isOwnResolvConf, parseResolvConf, renderResolvConf, upstreamsOf } from "../../../dns/resolv-conf.ts";
+import { isOwnResolvConf, parseResolvConf, renderResolvConf, selectUpstreams } from "../../../dns/resolv-conf.ts";
 import { formatIp, parseIp } from "../../../lib/address.ts";
 
 const OWN = ["198.51.100.1", "198.51.100.2", "198.51.100.3", "fd01:d::c633:6401"].map(parseIp);
@@ -59,7 +59,7 @@ lookup file bind
   it("yields upstreams without invalid addresses or any spelling of the server's own", () => {
     const servers = ["198.51.100.1", "10.0.0.53", "FD01:D:0::C633:6401", "fe80::1%eth0", "10.0.0.53", "2001:DB8::1"];
     const conf = { servers, search: [], options: [], sortlist: [] };
-    expect(upstreamsOf(conf, OWN).map(formatIp)).to.deep.equal(["10.0.0.53", "2001:db8::1"]);
+    expect(selectUpstreams(conf, OWN).map(formatIp)).to.deep.equal(["10.0.0.53", "2001:db8::1"]);
   });
 
   it("round-trips for any original file", () => {
@@ -68,7 +68,7 @@ lookup file bind
         const before = parseResolvConf(words.join(""));
         const own = parseResolvConf(renderResolvConf({ servers: OWN, search: [], before }));
         expect(own.servers).to.deep.equal(OWN.slice(0, 3).map(formatIp));
-        expect(upstreamsOf(own, OWN)).to.deep.equal([]);
+        expect(selectUpstreams(own, OWN)).to.deep.equal([]);
       }),
     );
   });

@@ -1,5 +1,5 @@
 import { expect } from "chai";
-import { recordsOf } from "../../../dns/naming.ts";
+import { generateRecords } from "../../../dns/naming.ts";
 import { DnsServer } from "../../../dns/server.ts";
 import { parseIp } from "../../../lib/address.ts";
 import { systemClock } from "../../../lib/clock.ts";
@@ -15,7 +15,7 @@ describe("the server", () => {
   let port = 0;
 
   before(() => {
-    zones.put("task", recordsOf({ kind: "task", task: taskWith() }));
+    zones.put("task", generateRecords({ kind: "task", task: taskWith() }));
     server = new DnsServer({
       // The last address is reserved for documentation (RFC 5737), so it cannot be bound.
       listen: ["127.0.0.1", "127.0.0.2", "192.0.2.1"].map((text) => ({ ip: parseIp(text), port: 0 })),
@@ -102,7 +102,7 @@ describe("the server", () => {
   });
 
   it("serves changes immediately", async () => {
-    zones.put("task", recordsOf({ kind: "task", task: taskWith({ addresses: [{ address: "9.0.2.6" }] }) }));
+    zones.put("task", generateRecords({ kind: "task", task: taskWith({ addresses: [{ address: "9.0.2.6" }] }) }));
     server.publish();
     const [answer] = await overUdp([queryBytes(NAME, "A", 7)], 1);
     expect(addressOf(answer)).to.deep.include({ data: "9.0.2.6" });

@@ -1,6 +1,6 @@
 import { expect } from "chai";
-import { endpointText } from "../../../dns/endpoint.ts";
-import { dnsSettings } from "../../../dns/settings.ts";
+import { formatEndpoint } from "../../../dns/endpoint.ts";
+import { parseDnsSettings } from "../../../dns/settings.ts";
 import { type Config, readConfig } from "../../../host/config.ts";
 import { formatIp } from "../../../lib/address.ts";
 
@@ -10,7 +10,7 @@ function configWith(env: Readonly<Record<string, string>>): Config {
 
 describe("DNS settings", () => {
   it("default to the DC/OS values", () => {
-    const { addresses, listen, untracked, workers } = dnsSettings(configWith({}));
+    const { addresses, listen, untracked, workers } = parseDnsSettings(configWith({}));
     const own = ["198.51.100.1", "198.51.100.2", "198.51.100.3", "fd01:d::c633:6401"];
     expect(addresses.map(formatIp)).to.deep.equal(own);
     expect(untracked).to.deep.equal(addresses);
@@ -25,7 +25,7 @@ describe("DNS settings", () => {
       DCOS_NET_DNS_PORT: "5353",
       DCOS_NET_DNS_WORKERS: "3",
     });
-    const { listen, untracked, workers } = dnsSettings(config);
+    const { listen, untracked, workers } = parseDnsSettings(config);
     expect(listen.map(({ ip, port }) => `${formatIp(ip)} ${port}`)).to.deep.equal([
       "198.51.100.1 5353",
       "127.0.0.1 5353",
@@ -36,26 +36,26 @@ describe("DNS settings", () => {
   });
 
   it("include the node's public addresses", () => {
-    expect(dnsSettings(configWith({})).publicAddresses).to.deep.equal([]);
-    const other = dnsSettings(configWith({ DCOS_NET_DNS_PUBLIC_ADDRESSES: "203.0.113.9, 2001:DB8::9" }));
+    expect(parseDnsSettings(configWith({})).publicAddresses).to.deep.equal([]);
+    const other = parseDnsSettings(configWith({ DCOS_NET_DNS_PUBLIC_ADDRESSES: "203.0.113.9, 2001:DB8::9" }));
     expect(other.publicAddresses).to.deep.equal(["203.0.113.9", "2001:db8::9"]);
   });
 
   it("allow connection tracking to stay enabled", () => {
-    expect(dnsSettings(configWith({ DCOS_NET_DNS_NOTRACK: "off" })).untracked).to.deep.equal([]);
+    expect(parseDnsSettings(configWith({ DCOS_NET_DNS_NOTRACK: "off" })).untracked).to.deep.equal([]);
   });
 
   it("reject invalid, missing or too many addresses", () => {
-    expect(() => dnsSettings(configWith({ DCOS_NET_DNS_LISTEN: "10.0.0" })))
+    expect(() => parseDnsSettings(configWith({ DCOS_NET_DNS_LISTEN: "10.0.0" })))
       .to.throw("dns_listen")
       .with.property("code", "invalid");
-    expect(() => dnsSettings(configWith({ DCOS_NET_DNS_ADDRESSES: "" }))).to.throw("contain 0 addresses");
+    expect(() => parseDnsSettings(configWith({ DCOS_NET_DNS_ADDRESSES: "" }))).to.throw("contain 0 addresses");
     const many = Array.from({ length: 20 }, (_, index) => `10.0.0.${index}`).join();
-    expect(() => dnsSettings(configWith({ DCOS_NET_DNS_ADDRESSES: many }))).to.throw("contain 20 addresses");
+    expect(() => parseDnsSettings(configWith({ DCOS_NET_DNS_ADDRESSES: many }))).to.throw("contain 20 addresses");
   });
 
   it("define upstreams, forward zones and custom aliases", () => {
-    const { upstreams, forwardZones, custom, clusterId, search } = dnsSettings(
+    const { upstreams, forwardZones, custom, clusterId, search } = parseDnsSettings(
       configWith({
         DCOS_NET_DNS_UPSTREAMS: "10.0.0.53,[fd00::53]:5353",
         DCOS_NET_DNS_FORWARD_ZONES: "Corp.example=10.0.0.54,10.0.0.55:5300  lab.example.=fd00::54",
@@ -64,8 +64,8 @@ describe("DNS settings", () => {
         DCOS_NET_DNS_SEARCH: "dcos.example corp.example",
       }),
     );
-    expect(upstreams?.map(endpointText)).to.deep.equal(["10.0.0.53:53", "[fd00::53]:5353"]);
-    expect(forwardZones.map(({ zone, upstreams: list }) => [zone, ...list.map(endpointText)])).to.deep.equal([
+    expect(upstreams?.map(formatEndpoint)).to.deep.equal(["10.0.0.53:53", "[fd00::53]:5353"]);
+    expect(forwardZones.map(({ zone, upstreams: list }) => [zone, ...list.map(formatEndpoint)])).to.deep.equal([
       ["corp.example", "10.0.0.54:53", "10.0.0.55:5300"],
       ["lab.example", "[fd00::54]:53"],
     ]);
@@ -73,7 +73,7 @@ describe("DNS settings", () => {
       { name: "registry.component.thisdcos.directory", target: "master.dcos.thisdcos.directory" },
     ]);
     expect([clusterId, ...search]).to.deep.equal(["c3zs6aubqe", "dcos.example", "corp.example"]);
-    expect(dnsSettings(configWith({})).upstreams).to.equal(undefined);
+    expect(parseDnsSettings(configWith({})).upstreams).to.equal(undefined);
   });
 
   for (const [variable, value] of [
@@ -87,7 +87,7 @@ describe("DNS settings", () => {
   ] as const) {
     it(`reject ${variable}=${value} and name the setting`, () => {
       const key = variable.replace("DCOS_NET_", "").toLowerCase();
-      expect(() => dnsSettings(configWith({ [variable]: value })))
+      expect(() => parseDnsSettings(configWith({ [variable]: value })))
         .to.throw(key)
         .with.property("code", "invalid");
     });

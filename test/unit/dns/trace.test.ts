@@ -1,8 +1,8 @@
 import { expect } from "chai";
 import { TYPE } from "../../../dns/codes.ts";
 import { DCOS_RANGES, Names } from "../../../dns/names.ts";
-import { aliases } from "../../../dns/naming.ts";
-import { dataText } from "../../../dns/record.ts";
+import { buildDomainAliases } from "../../../dns/naming.ts";
+import { formatRecordData } from "../../../dns/record.ts";
 import { traceName } from "../../../dns/trace.ts";
 import type { Fact } from "../../../facts/fact.ts";
 import type { Task } from "../../../facts/task.ts";
@@ -28,7 +28,7 @@ function known(...facts: readonly Fact[]) {
   names.mesos("a.mesos", [{ name: "a.mesos", ttl: 60, data: { type: "A", address: "10.0.0.7" } }], "mesos");
   const trace = (name: string, type: number = TYPE.A) => {
     const sources = names.sources(view.snapshot());
-    return traceName(name, type, { zones: names.zones, aliases: aliases(), sources });
+    return traceName(name, type, { zones: names.zones, aliases: buildDomainAliases(), sources });
   };
   return { trace, names };
 }
@@ -49,7 +49,7 @@ describe("DNS tracing", () => {
     const { zone, records, reply } = trace(`app.marathon.containerip.dcos.${DIRECTORY}`);
     expect([zone, reply?.rcode, records.length]).to.deep.equal([`dcos.${DIRECTORY}`, 0, 1]);
     const [{ record, origins, originCount } = { record: undefined, origins: [], originCount: 0 }] = records;
-    expect(record && dataText(record.data)).to.equal("9.0.1.6");
+    expect(record && formatRecordData(record.data)).to.equal("9.0.1.6");
     expect(originCount).to.equal(1);
     expect(origins.map(({ rule, source: { fact } }) => [rule, fact?.owner])).to.deep.equal([["containerip", "n1"]]);
   });
@@ -74,7 +74,7 @@ describe("DNS tracing", () => {
     const { alias, name, records } = trace("registry.component.thisdcos.global");
     expect([alias?.from, name]).to.deep.equal(["thisdcos.global", CUSTOM.name]);
     const made = records.map(({ record, origins }) => [
-      dataText(record.data),
+      formatRecordData(record.data),
       ...origins.map(({ rule, source }) => `${rule} ${source.fact?.owner}`),
     ]);
     expect(made).to.deep.equal([

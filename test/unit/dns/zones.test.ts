@@ -1,7 +1,7 @@
 import { expect } from "chai";
 import fc from "fast-check";
-import { addressData, type DnsRecord, dataText, isSendable } from "../../../dns/record.ts";
-import { dcosZone } from "../../../dns/zone.ts";
+import { addressData, type DnsRecord, formatRecordData, isSendable } from "../../../dns/record.ts";
+import { createDcosZone } from "../../../dns/zone.ts";
 import { Zones } from "../../../dns/zones.ts";
 import { formatIp, parseIp } from "../../../lib/address.ts";
 
@@ -10,10 +10,10 @@ const record = (name: string, number: number): DnsRecord => ({
   ttl: 5,
   data: { type: "A", address: `10.0.0.${number}` },
 });
-const ZONE = [dcosZone("zk")];
+const ZONE = [createDcosZone("zk")];
 
 function contentOf(zones: Zones): string[] {
-  return [...zones.records()].map(({ name, data }) => `${name} ${dataText(data)}`).sort();
+  return [...zones.records()].map(({ name, data }) => `${name} ${formatRecordData(data)}`).sort();
 }
 
 describe("the zones", () => {
@@ -62,7 +62,7 @@ describe("the zones", () => {
     const any = fc.record({ name: fc.constantFrom("a.zk", "c.b.a.zk"), ttl: fc.constant(2 ** 32 - 1), data });
     const origin = fc.constantFrom("", "one", "größer".repeat(500));
     const textsOf = (all: DnsRecord[]) =>
-      all.map(({ name, ttl, data }) => `${name} ${ttl} ${data.type} ${dataText(data)}`).sort();
+      all.map(({ name, ttl, data }) => `${name} ${ttl} ${data.type} ${formatRecordData(data)}`).sort();
     fc.assert(
       fc.property(fc.array(fc.tuple(origin, fc.array(any, { maxLength: 60, size: "max" }))), (steps) => {
         const zones = new Zones(ZONE);
@@ -99,7 +99,8 @@ describe("the zones", () => {
   it("count names and records by zone, aggregate small zones and use under 100 bytes per record", () => {
     const zones = new Zones(ZONE);
     for (let index = 0; index < 5000; index++) zones.put(`task/${index}`, [record(`app-${index}`, 1)]);
-    for (const last of [1, 2, 3]) zones.open({ ...dcosZone(`${last}.0.0.10.in-addr.arpa`), countedAs: "in-addr.arpa" });
+    for (const last of [1, 2, 3])
+      zones.open({ ...createDcosZone(`${last}.0.0.10.in-addr.arpa`), countedAs: "in-addr.arpa" });
     expect(Object.fromEntries(zones.counts())).to.deep.equal({
       zk: { names: 5001, records: 5002 },
       "in-addr.arpa": { names: 3, records: 6 },
@@ -121,7 +122,7 @@ describe("the zones", () => {
 
   it("answer for a prepared zone only once it is opened", () => {
     const zones = new Zones(ZONE);
-    const mesos = dcosZone("mesos");
+    const mesos = createDcosZone("mesos");
     zones.prepare(mesos);
     expect(zones.put("one", [{ ...record("a", 1), name: "a.mesos" }])).to.equal(0);
     expect([zones.zoneOf("b.mesos"), zones.exists("a.mesos")]).to.deep.equal([undefined, true]);
@@ -141,6 +142,6 @@ describe("the zones", () => {
     zones.put("one", [record("a", 1)]);
     const before = zones.get("a.zk");
     zones.put("one", [record("a", 2)]);
-    expect(before?.sets[0]?.records.map(({ data }) => dataText(data))).to.deep.equal(["10.0.0.1"]);
+    expect(before?.sets[0]?.records.map(({ data }) => formatRecordData(data))).to.deep.equal(["10.0.0.1"]);
   });
 });

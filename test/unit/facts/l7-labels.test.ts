@@ -1,6 +1,6 @@
 import { expect } from "chai";
 import { decodeFact, encodeFact } from "../../../facts/codec.ts";
-import { l7LabelsOf, withoutSecrets } from "../../../facts/l7-labels.ts";
+import { extractL7Labels, withoutSecrets } from "../../../facts/l7-labels.ts";
 import { LIMIT } from "../../../facts/limit.ts";
 import { sampleTask, taskFact } from "../../support/facts.ts";
 
@@ -9,26 +9,29 @@ const SHOP = { HAPROXY_0_VHOST: "shop.example", HAPROXY_GROUP: "external", "edge
 describe("layer 7 labels", () => {
   it("include marathon-lb and Edge-LB labels, unchanged and sorted", () => {
     const others = { owner: "me", VIP_0: "/shop:80", haproxy_0_vhost: "x", "edgelb ": "x" };
-    const found = l7LabelsOf(Object.entries({ ...others, ...SHOP }));
+    const found = extractL7Labels(Object.entries({ ...others, ...SHOP }));
     expect(found).to.deep.equal({ values: SHOP });
     expect(Object.keys(found?.values ?? {})).to.deep.equal(Object.keys(SHOP));
-    expect(l7LabelsOf(Object.entries(others))).to.equal(undefined);
+    expect(extractL7Labels(Object.entries(others))).to.equal(undefined);
   });
 
   it("are listed as omitted if too long or not plain text", () => {
     const bad = { HAPROXY_1_PATH: "x".repeat(LIMIT.l7Value + 1), HAPROXY_2_PATH: "a\nb", HAPROXY_3_PATH: "\ud800" };
-    expect(l7LabelsOf(Object.entries({ ...SHOP, ...bad }))).to.deep.equal({ values: SHOP, omitted: Object.keys(bad) });
+    expect(extractL7Labels(Object.entries({ ...SHOP, ...bad }))).to.deep.equal({
+      values: SHOP,
+      omitted: Object.keys(bad),
+    });
   });
 
   it("leave room for the rest of a fact, however many and long they are", () => {
     const many = Array.from({ length: 1000 }, (_, index): [string, string] => {
       return [`HAPROXY_${index}_VHOST`, "é".repeat(LIMIT.l7Value)];
     });
-    const l7 = l7LabelsOf(many);
+    const l7 = extractL7Labels(many);
     expect(Object.keys(l7?.values ?? {})).to.have.length(7);
     const fact = taskFact("n1", sampleTask({ ...(l7 && { l7 }) }));
     expect(decodeFact(encodeFact(fact))).to.deep.equal(fact);
-    const few = l7LabelsOf(many.map(([name]) => [name, ""]));
+    const few = extractL7Labels(many.map(([name]) => [name, ""]));
     expect(Object.keys(few?.values ?? {})).to.have.length(LIMIT.l7Labels);
     expect(few?.omitted).to.have.length(LIMIT.l7Labels);
   });

@@ -2,7 +2,7 @@ import { expect } from "chai";
 import fc from "fast-check";
 import { decodeFact } from "../../../facts/codec.ts";
 import { changesFromGossip, type GossipedValue } from "../../../facts/gossiped.ts";
-import { publishingSink } from "../../../facts/publish-source.ts";
+import { createPublishingSink } from "../../../facts/publish-source.ts";
 import { Publisher } from "../../../facts/publisher.ts";
 import type { SourceSink, TaskMap } from "../../../facts/sources/source.ts";
 import { keyOfTask, refOf, type Task } from "../../../facts/task.ts";
@@ -99,7 +99,7 @@ describe("Publisher", () => {
         for (const [key, value] of next) held.set(key, value);
       },
     });
-    const sink = publishingSink(publisher, ({ message }) => expect.fail(message));
+    const sink = createPublishingSink(publisher, ({ message }) => expect.fail(message));
     const tasks = Array.from({ length: 9 }, (_, index) => sampleTask({ id: `t${index}` }));
     sink.replace(tasks);
     expect([held.size, publisher.waiting, publisher.problem?.message]).to.deep.equal([
@@ -125,7 +125,7 @@ describe("Publisher", () => {
 
   it("withdraws a fact that becomes invalid and reports the error", () => {
     const { view, publisher, problems, onProblem } = loop();
-    const sink = publishingSink(publisher, onProblem);
+    const sink = createPublishingSink(publisher, onProblem);
     sink.replace([sampleTask(), sampleTask({ id: "good" })]);
     sink.replace([sampleTask({ name: "a\nb" }), sampleTask({ id: "good" })]);
     expect(problems).to.have.length(1);
@@ -149,7 +149,7 @@ describe("Publisher", () => {
     fc.assert(
       fc.property(fc.array(step, { maxLength: 15 }), (steps) => {
         const { view, publisher, onProblem } = loop();
-        const sinks = [publishingSink(publisher, onProblem), publishingSink(publisher, onProblem)] as const;
+        const sinks = [createPublishingSink(publisher, onProblem), createPublishingSink(publisher, onProblem)] as const;
         const expected: [Map<string, Task>, Map<string, Task>] = [new Map(), new Map()];
         for (const { docker, whole, tasks } of steps) {
           const which = docker ? 0 : 1;

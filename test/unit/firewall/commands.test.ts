@@ -1,5 +1,5 @@
 import { expect } from "chai";
-import { additionCommands, type FirewallTable, isStale, planRemoval } from "../../../firewall/commands.ts";
+import { buildAddCommands, type FirewallTable, isStale, planRemoval } from "../../../firewall/commands.ts";
 
 const TABLE: FirewallTable = {
   family: "ip",
@@ -24,7 +24,7 @@ describe("firewall commands", () => {
       data: [],
     }));
     const entry = { table: TABLE, owner: OWNER, chains: [], elements, addresses: [], conflicts: [] };
-    expect(additionCommands(entry, [])).to.deep.equal([
+    expect(buildAddCommands(entry, [])).to.deep.equal([
       'create element ip t s { "drop" . 02:00:00:00:00:05 comment "dcos web-1 eth0" }',
       'create element ip t s { "eth0" comment "dcos web-1 eth0" }',
       'create element ip t s { 10.0.0.1 . tcp . 80 comment "dcos web-1 eth0" }',

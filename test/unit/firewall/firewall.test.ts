@@ -2,9 +2,9 @@ import { expect } from "chai";
 import fc from "fast-check";
 import type { FirewallEntry } from "../../../firewall/commands.ts";
 import { addFirewall, checkFirewall, gcFirewall, removeFirewall } from "../../../firewall/firewall.ts";
-import { MASQUERADE, masqueradeEntries } from "../../../firewall/masquerade.ts";
+import { buildMasqueradeEntries, MASQUERADE } from "../../../firewall/masquerade.ts";
 import { ownerComment } from "../../../firewall/owner.ts";
-import { HOST_PORTS, hostPortsEntries } from "../../../firewall/portmap-rules.ts";
+import { buildHostPortEntries, HOST_PORTS } from "../../../firewall/portmap-rules.ts";
 import { parsePrefix } from "../../../lib/address.ts";
 import { NetError } from "../../../lib/error.ts";
 import type { Files } from "../../../lib/files.ts";
@@ -31,7 +31,7 @@ function lockFiles(): { readonly files: Files; readonly log: string[] } {
 function container(number: number, port: number, network = "dcos", hostIp?: bigint): FirewallEntry[] {
   const owner = { network, containerId: `job-${number}`, ifname: "eth0" };
   const addresses = [parsePrefix(`10.1.${number >> 7}.${number & 127}/25`)];
-  const ports = hostPortsEntries({
+  const ports = buildHostPortEntries({
     owner,
     addresses,
     mappings: [
@@ -47,7 +47,7 @@ function container(number: number, port: number, network = "dcos", hostIp?: bigi
     conditions: { 4: undefined, 6: undefined },
     excludeDevices: [],
   });
-  return [...masqueradeEntries({ owner, addresses, excludes: [] }), ...ports];
+  return [...buildMasqueradeEntries({ owner, addresses, excludes: [] }), ...ports];
 }
 
 /** Creates a host with unidentified containers, as other plugins create, so any holder may still be running. */

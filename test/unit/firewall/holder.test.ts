@@ -1,6 +1,6 @@
 import { expect } from "chai";
 import { addFirewall } from "../../../firewall/firewall.ts";
-import { hostPortsEntries } from "../../../firewall/portmap-rules.ts";
+import { buildHostPortEntries } from "../../../firewall/portmap-rules.ts";
 import { parsePrefix } from "../../../lib/address.ts";
 import { NetError } from "../../../lib/error.ts";
 import { type FakeKernel, openFake } from "../../fake-kernel/kernel.ts";
@@ -11,7 +11,7 @@ const FILES = { ...appendOnlyFiles().files, ...LOCK };
 
 /** Host port 31300 for container `id` at this address. */
 function open(kernel: FakeKernel, id: string, address: string): void {
-  const entries = hostPortsEntries({
+  const entries = buildHostPortEntries({
     owner: { network: "web", containerId: id, ifname: "eth0" },
     addresses: [parsePrefix(address)],
     mappings: [{ hostPort: 31_300, containerPort: 80, protocol: "tcp" }],

@@ -1,13 +1,13 @@
 import { expect } from "chai";
-import { additionCommands } from "../../../firewall/commands.ts";
-import { MAC_SPOOF, macSpoofEntry } from "../../../firewall/macspoof.ts";
+import { buildAddCommands } from "../../../firewall/commands.ts";
+import { buildMacSpoofEntry, MAC_SPOOF } from "../../../firewall/macspoof.ts";
 
 const OWNER = { network: "dcos", containerId: "web-1", ifname: "eth0" };
 
 describe("MAC spoofing protection", () => {
   it("uses one shared rule and two elements per container", () => {
-    const entry = macSpoofEntry(OWNER, "veth01234567", "02:00:00:00:00:05");
-    expect(additionCommands(entry, undefined)).to.deep.equal([
+    const entry = buildMacSpoofEntry(OWNER, "veth01234567", "02:00:00:00:00:05");
+    expect(buildAddCommands(entry, undefined)).to.deep.equal([
       "add table bridge dcos_macspoof",
       "add set bridge dcos_macspoof guarded { type ifname; }",
       "add set bridge dcos_macspoof allowed { type ifname . ether_addr; }",

@@ -1,13 +1,13 @@
 import { expect } from "chai";
-import { additionCommands } from "../../../firewall/commands.ts";
-import { MASQUERADE, masqueradeEntries } from "../../../firewall/masquerade.ts";
+import { buildAddCommands } from "../../../firewall/commands.ts";
+import { buildMasqueradeEntries, MASQUERADE } from "../../../firewall/masquerade.ts";
 import { parsePrefix } from "../../../lib/address.ts";
 
 const OWNER = { network: "dcos", containerId: "web-1", ifname: "eth0" };
 const CHAIN = "network_dcos_9.0.1.0-25";
 
 function entries(excludes: readonly string[] = [], addresses: readonly string[] = ["9.0.1.5/25"], network = "dcos") {
-  return masqueradeEntries({
+  return buildMasqueradeEntries({
     owner: { ...OWNER, network },
     addresses: addresses.map(parsePrefix),
     excludes: excludes.map(parsePrefix),
@@ -16,7 +16,7 @@ function entries(excludes: readonly string[] = [], addresses: readonly string[] 
 
 /** Returns the commands for a table with the given existing chains. */
 function commands(excludes: readonly string[], present: readonly string[] | undefined, addresses?: readonly string[]) {
-  return entries(excludes, addresses).flatMap((entry) => additionCommands(entry, present));
+  return entries(excludes, addresses).flatMap((entry) => buildAddCommands(entry, present));
 }
 
 describe("the masquerade commands", () => {

@@ -1,6 +1,6 @@
 import { expect } from "chai";
-import { additionCommands, type FirewallEntry } from "../../../firewall/commands.ts";
-import { HOST_PORTS, type HostPortsRequest, hostPortsEntries } from "../../../firewall/portmap-rules.ts";
+import { buildAddCommands, type FirewallEntry } from "../../../firewall/commands.ts";
+import { buildHostPortEntries, HOST_PORTS, type HostPortsRequest } from "../../../firewall/portmap-rules.ts";
 import { parseIp, parsePrefix } from "../../../lib/address.ts";
 import { NetError } from "../../../lib/error.ts";
 
@@ -8,7 +8,7 @@ type Mapping = HostPortsRequest["mappings"][number];
 const HTTP: Mapping = { hostPort: 8080, containerPort: 80, protocol: "tcp" };
 
 function entries(mappings: readonly Mapping[], changes: Partial<HostPortsRequest> = {}): FirewallEntry[] {
-  return hostPortsEntries({
+  return buildHostPortEntries({
     owner: { network: "dcos", containerId: "web-1", ifname: "eth0" },
     addresses: [parsePrefix("9.0.1.5/25")],
     mappings,
@@ -23,7 +23,7 @@ function entries(mappings: readonly Mapping[], changes: Partial<HostPortsRequest
 /** Returns the commands for an additional container, without table setup or table names. */
 function commands(mappings: readonly Mapping[], changes: Partial<HostPortsRequest> = {}): string[] {
   return entries(mappings, changes)
-    .flatMap((entry) => additionCommands(entry, []))
+    .flatMap((entry) => buildAddCommands(entry, []))
     .map((line) => line.replace(" dcos_host_ports", "").replace(/^(\w+ \w+) ip /, "$1 "));
 }
 
@@ -32,7 +32,7 @@ const COMMENT = 'comment "dcos web-1 eth0"';
 describe("the host port commands", () => {
   it("create the whole table with its first element", () => {
     const [made] = entries([HTTP]);
-    const all = made === undefined ? [] : additionCommands(made, undefined);
+    const all = made === undefined ? [] : buildAddCommands(made, undefined);
     const table = all.slice(0, all.length - commands([HTTP]).length);
     expect(table.map((line) => line.replace("ip dcos_host_ports", "@"))).to.deep.equal([
       "add table @",

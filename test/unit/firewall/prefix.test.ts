@@ -1,6 +1,6 @@
 import { expect } from "chai";
 import fc from "fast-check";
-import { prefixName, widest } from "../../../firewall/prefix.ts";
+import { prefixName, removeCoveredPrefixes } from "../../../firewall/prefix.ts";
 import {
   contains,
   formatPrefix,
@@ -24,7 +24,7 @@ describe("nft prefixes", () => {
 
   it("are deduplicated and dropped if another prefix covers them", () => {
     const prefixes = ["10.1.0.0/16", "fd01::/64", "10.0.0.0/8", "10.1.0.0/16", "192.0.2.0/24", "fd01::/64"];
-    expect(widest(prefixes.map(parsePrefix)).map(formatPrefix)).to.deep.equal([
+    expect(removeCoveredPrefixes(prefixes.map(parsePrefix)).map(formatPrefix)).to.deep.equal([
       "fd01::/64",
       "10.0.0.0/8",
       "192.0.2.0/24",
@@ -34,7 +34,7 @@ describe("nft prefixes", () => {
   it("cover the same addresses as before, without any overlap", () => {
     fc.assert(
       fc.property(fc.array(PREFIX, { minLength: 1, maxLength: 8 }), fc.array(IP), (prefixes, ips) => {
-        const kept = widest(prefixes);
+        const kept = removeCoveredPrefixes(prefixes);
         for (const ip of [...ips, ...prefixes.map((prefix) => prefix.ip)]) {
           expect(kept.some((prefix) => contains(prefix, ip))).to.equal(prefixes.some((prefix) => contains(prefix, ip)));
         }

@@ -4,7 +4,7 @@ import { deriveClusterKey, type KeyRing } from "../../../gossip/key.ts";
 import { GossipNode } from "../../../gossip/node.ts";
 import { startTransport, type Transport } from "../../../gossip/transport.ts";
 import { systemClock } from "../../../lib/clock.ts";
-import { type Fields, jsonLog } from "../../../lib/log.ts";
+import { createJsonLog, type Fields } from "../../../lib/log.ts";
 import { seededRandom } from "../../support/random.ts";
 import { SEED } from "../../support/seed.ts";
 import { until } from "../../support/wait.ts";
@@ -32,7 +32,7 @@ async function start(name: string, seeds: readonly string[], keys: KeyRing, addr
   const logged: Fields[] = [];
   const options = { name, address, seeds, clock: systemClock, random, emit: () => {} };
   const node = new GossipNode(options);
-  const log = jsonLog(
+  const log = createJsonLog(
     "gossip",
     "warn",
     () => new Date(),

@@ -1,5 +1,5 @@
 import { expect } from "chai";
-import { age, count, table } from "../../../host/output.ts";
+import { formatAge, formatCount, table } from "../../../host/output.ts";
 
 describe("output", () => {
   it("pads columns, right-aligns numbers and trims trailing spaces", () => {
@@ -16,7 +16,7 @@ describe("output", () => {
   });
 
   it("counts in singular and plural", () => {
-    expect([count(1, "peer"), count(0, "peer"), count(2, "process")]).to.deep.equal([
+    expect([formatCount(1, "peer"), formatCount(0, "peer"), formatCount(2, "process")]).to.deep.equal([
       "1 peer",
       "0 peers",
       "2 processes",
@@ -24,7 +24,7 @@ describe("output", () => {
   });
 
   it("formats ages in a suitable unit", () => {
-    expect([0, 119_000, 120_000, 7_199_000, 7_200_000, 172_800_000].map(age)).to.deep.equal([
+    expect([0, 119_000, 120_000, 7_199_000, 7_200_000, 172_800_000].map(formatAge)).to.deep.equal([
       "0 s",
       "119 s",
       "2 min",

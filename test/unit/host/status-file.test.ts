@@ -2,9 +2,9 @@ import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir, uptime } from "node:os";
 import { join } from "node:path";
 import { expect } from "chai";
-import { statusLines } from "../../../bin/commands/status.ts";
+import { formatStatus } from "../../../bin/commands/status.ts";
 import { type ProcessId, processOf } from "../../../host/process.ts";
-import { type AgentStatus, healthOf, readStatus, statusPath, writeStatus } from "../../../host/status-file.ts";
+import { type AgentStatus, assessHealth, readStatus, statusPath, writeStatus } from "../../../host/status-file.ts";
 import { linuxFiles } from "../../../kernel/file.ts";
 
 function running(): ProcessId {
@@ -50,7 +50,7 @@ describe("the agent status", () => {
   });
 
   const now = Date.parse("2026-01-01T00:00:01.000Z");
-  const judge = (changes: Partial<AgentStatus>, at = now) => healthOf(status(changes), "/run", at);
+  const judge = (changes: Partial<AgentStatus>, at = now) => assessHealth(status(changes), "/run", at);
 
   it("is healthy if the agent is running and its last pass succeeded, even with warnings", () => {
     expect(judge({})).to.deep.equal({ healthy: true, isReady: true, news: [], findings: [] });
@@ -98,7 +98,7 @@ describe("the agent status", () => {
     };
     const health = judge({ findings: [finding], warnings: ["told as a finding"] });
     expect(health).to.deep.include({ healthy: false, isReady: true, news: ["DNS upstreams: none answers"] });
-    const lines = statusLines({ ...health, agent: undefined }, now + 59_000);
+    const lines = formatStatus({ ...health, agent: undefined }, now + 59_000);
     expect(lines).to.deep.equal([
       "NOT HEALTHY: names of others don't resolve",
       "  ! DNS upstreams: none answers (for 60 s)",
@@ -108,7 +108,7 @@ describe("the agent status", () => {
 
   it("is printed with findings first and recent repairs last", () => {
     const agent = status({ repaired: [{ at: "2026-01-01T00:00:30.000Z", objects: ["add link vtep1024"] }] });
-    const lines = statusLines({ healthy: true, findings: [], agent }, Date.parse("2026-01-01T00:01:00.000Z"));
+    const lines = formatStatus({ healthy: true, findings: [], agent }, Date.parse("2026-01-01T00:01:00.000Z"));
     expect(lines[0]).to.equal("healthy");
     expect(lines.at(-1)).to.equal("repaired        30 s ago: add link vtep1024");
     expect(lines.join("\n")).to.include("2 peers, overlays dcos, from /nodes.json");

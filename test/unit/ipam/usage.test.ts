@@ -2,7 +2,7 @@ import { mkdirSync, readdirSync, statSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { expect } from "chai";
 import { allocate } from "../../../ipam/allocate.ts";
-import { networks, usage } from "../../../ipam/usage.ts";
+import { computeUsage, listNetworks } from "../../../ipam/usage.ts";
 import { linuxFiles } from "../../../kernel/file.ts";
 import { makeScratch, rangeSets, type Scratch } from "../../support/ipam-scratch.ts";
 
@@ -20,7 +20,7 @@ describe("ipam/usage", () => {
     allocate(scratch.store(), rangeSets(["10.0.0.0/24"]), { id: "b", ifname: "eth0" });
     writeFileSync(join(scratch.path, "10.0.0.9"), "");
     writeFileSync(join(scratch.path, "192.0.2.1"), "elsewhere\r\neth0");
-    expect(usage(scratch.store(), sets)).to.deep.equal({
+    expect(computeUsage(scratch.store(), sets)).to.deep.equal({
       network: "net",
       used: 4,
       orphaned: 1,
@@ -56,25 +56,25 @@ describe("ipam/usage", () => {
   it("counts leases of an earlier boot as orphaned, and removes none", () => {
     allocate(scratch.store(), sets, { id: "a", ifname: "eth0" });
     const before = scratch.leases();
-    const { used, orphaned } = usage(scratch.store({ bootId: "boot-2" }));
+    const { used, orphaned } = computeUsage(scratch.store({ bootId: "boot-2" }));
     expect({ used, orphaned }).to.deep.equal({ used: 0, orphaned: 2 });
     expect(scratch.leases()).to.deep.equal(before);
   });
 
   it("changes nothing on disk, not even for a network that was never used", () => {
-    expect(usage(scratch.store(), sets).sets.map(({ free }) => free)).to.deep.equal([253n, 2n]);
+    expect(computeUsage(scratch.store(), sets).sets.map(({ free }) => free)).to.deep.equal([253n, 2n]);
     expect(readdirSync(scratch.dataDir)).to.deep.equal([]);
     allocate(scratch.store(), sets, { id: "a", ifname: "eth0" });
     const time = () => statSync(scratch.path, { bigint: true }).mtimeNs;
     const before = time();
-    usage(scratch.store(), sets);
+    computeUsage(scratch.store(), sets);
     expect(time()).to.equal(before);
   });
 
   it("excludes a leased gateway from both the count and the size", () => {
     mkdirSync(scratch.path);
     for (const address of ["10.2.0.1", "10.2.0.2"]) writeFileSync(join(scratch.path, address), `${address}\r\neth0`);
-    const [only] = usage(scratch.store(), rangeSets(["10.2.0.0/30"])).sets;
+    const [only] = computeUsage(scratch.store(), rangeSets(["10.2.0.0/30"])).sets;
     expect(only?.free).to.equal(0n);
   });
 
@@ -82,7 +82,7 @@ describe("ipam/usage", () => {
     allocate(scratch.store(), sets, { id: "a", ifname: "eth0" });
     mkdirSync(join(scratch.dataDir, "another"));
     writeFileSync(join(scratch.dataDir, "stray"), "");
-    expect(networks(linuxFiles, scratch.dataDir)).to.deep.equal(["another", "net"]);
-    expect(networks(linuxFiles, join(scratch.dataDir, "missing"))).to.deep.equal([]);
+    expect(listNetworks(linuxFiles, scratch.dataDir)).to.deep.equal(["another", "net"]);
+    expect(listNetworks(linuxFiles, join(scratch.dataDir, "missing"))).to.deep.equal([]);
   });
 });

@@ -1,5 +1,5 @@
 import { expect } from "chai";
-import { closeDatagram, DatagramBatch, openDatagram, portOf } from "../../../kernel/datagram.ts";
+import { closeDatagram, DatagramBatch, openDatagram, readLocalPort } from "../../../kernel/datagram.ts";
 import { DatagramPoll } from "../../../kernel/datagram-poll.ts";
 import { parseIp } from "../../../lib/address.ts";
 
@@ -34,7 +34,7 @@ describe("DatagramPoll", () => {
 
   it("reports a socket as readable until its datagram is read", () => {
     const batch = new DatagramBatch(4, 64);
-    const send = (index: number) => client.send("x", portOf(fds[index] ?? -1), "127.0.0.1");
+    const send = (index: number) => client.send("x", readLocalPort(fds[index] ?? -1), "127.0.0.1");
     send(2);
     expect(poll.wait(WAIT_MS)).to.equal(true);
     expect(ready()).to.deep.equal([false, false, true]);

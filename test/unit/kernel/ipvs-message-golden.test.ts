@@ -1,6 +1,6 @@
 import { readFileSync } from "node:fs";
 import { expect } from "chai";
-import { decodeIpvsDestination, decodeIpvsService, ipvsMessage } from "../../../kernel/ipvs-message.ts";
+import { decodeIpvsDestination, decodeIpvsService, encodeIpvsMessage } from "../../../kernel/ipvs-message.ts";
 import { decodeMessages } from "../../../kernel/netlink.ts";
 import { fromHex, toHex } from "../../../lib/bytes.ts";
 import { attributeLines } from "../../golden/attributes.ts";
@@ -61,7 +61,7 @@ describe("IPVS encoding compared with ipvsadm", () => {
           each.reason,
         ).to.equal(true);
       const meant = theirs.filter((line) => !leftOut.some((each) => each.theirs.test(line)));
-      expect(linesOf(ipvsMessage(28, operation))).to.deep.equal(meant);
+      expect(linesOf(encodeIpvsMessage(28, operation))).to.deep.equal(meant);
     });
   }
 

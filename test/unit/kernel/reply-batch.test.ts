@@ -1,5 +1,5 @@
 import { expect } from "chai";
-import { closeDatagram, DatagramBatch, openDatagram, portOf } from "../../../kernel/datagram.ts";
+import { closeDatagram, DatagramBatch, openDatagram, readLocalPort } from "../../../kernel/datagram.ts";
 import { systemCall } from "../../../kernel/ffi.ts";
 import { parseIp } from "../../../lib/address.ts";
 import { REPLY_MS, until } from "../../support/wait.ts";
@@ -35,7 +35,7 @@ async function echoed(hostname: string, prepare: (fd: number) => void = () => {}
     prepare(fd);
     for (const [index, length] of LENGTHS.entries()) {
       for (const [number, { socket }] of clients.entries())
-        socket.send(content(number, index, length), portOf(fd), hostname);
+        socket.send(content(number, index, length), readLocalPort(fd), hostname);
     }
     const batch = new DatagramBatch(64, 2048);
     for (let left = LENGTHS.length * clients.length; left > 0; ) {

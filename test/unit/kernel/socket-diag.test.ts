@@ -1,6 +1,6 @@
 import { expect } from "chai";
 import fc from "fast-check";
-import { type Destination, destinationFilter } from "../../../kernel/socket-diag.ts";
+import { buildDestinationFilter, type Destination } from "../../../kernel/socket-diag.ts";
 import { parseIp } from "../../../lib/address.ts";
 import { toHex } from "../../../lib/bytes.ts";
 
@@ -13,7 +13,7 @@ const DESTINATION = 8;
  */
 function accepts(filter: Uint8Array, peer: Destination): boolean {
   const view = new DataView(filter.buffer);
-  const wanted = toHex(destinationFilter([peer]).subarray(4));
+  const wanted = toHex(buildDestinationFilter([peer]).subarray(4));
   let offset = 0;
   while (offset < filter.length) {
     const code = view.getUint8(offset);
@@ -33,7 +33,7 @@ const destination: fc.Arbitrary<Destination> = fc.record({
 describe("socket destination filter", () => {
   it("matches the bytecode that ss sends for one destination", () => {
     // The INET_DIAG_REQ_BYTECODE attribute of `ss -tn dst 10.0.0.1:80`.
-    expect(toHex(destinationFilter([{ ip: parseIp("10.0.0.1"), port: 80 }]))).to.equal(
+    expect(toHex(buildDestinationFilter([{ ip: parseIp("10.0.0.1"), port: 80 }]))).to.equal(
       "08101400" + "02200000" + "50000000" + "0a000001",
     );
   });
@@ -42,7 +42,7 @@ describe("socket destination filter", () => {
     fc.assert(
       fc.property(fc.array(destination, { minLength: 1, maxLength: 6 }), destination, (among, peer) => {
         const same = ({ ip, port }: Destination) => ip.value === peer.ip.value && port === peer.port;
-        expect(accepts(destinationFilter(among), peer)).to.equal(among.some(same));
+        expect(accepts(buildDestinationFilter(among), peer)).to.equal(among.some(same));
       }),
     );
   });

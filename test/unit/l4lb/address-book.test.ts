@@ -1,6 +1,6 @@
 import { expect } from "chai";
 import fc from "fast-check";
-import { firstAddress, type VipPool } from "../../../l4lb/address.ts";
+import { computePreferredAddress, type VipPool } from "../../../l4lb/address.ts";
 import { AddressBook } from "../../../l4lb/address-book.ts";
 import { formatIp, offsetIp, parseIp } from "../../../lib/address.ts";
 
@@ -51,17 +51,17 @@ describe("AddressBook", () => {
   it("uses a name's hashed address until a node claims a different one", () => {
     const book = new AddressBook(POOL);
     book.addName("a");
-    expect(addressOf(book, "a")).to.equal(formatIp(firstAddress("a", POOL)));
+    expect(addressOf(book, "a")).to.equal(formatIp(computePreferredAddress("a", POOL)));
     book.claim(claim("n1", "a", "11.0.0.3", 10));
     expect(addressOf(book, "a")).to.equal("11.0.0.3");
     book.withdraw("n1", "a");
-    expect(addressOf(book, "a")).to.equal(formatIp(firstAddress("a", POOL)));
+    expect(addressOf(book, "a")).to.equal(formatIp(computePreferredAddress("a", POOL)));
   });
 
   it("never assigns a node's address to a name, even if the name had it first", () => {
     const book = new AddressBook(POOL);
     book.addName("a");
-    const hashed = firstAddress("a", POOL);
+    const hashed = computePreferredAddress("a", POOL);
     book.reserve("n1", hashed);
     const other = addressOf(book, "a");
     expect(other).not.to.equal(formatIp(hashed));
@@ -102,7 +102,7 @@ describe("AddressBook", () => {
 
   it("keeps unclaimed names off literal virtual IP addresses but honors existing claims", () => {
     const book = new AddressBook(POOL);
-    const first = firstAddress("a", POOL);
+    const first = computePreferredAddress("a", POOL);
     book.take(first);
     book.addName("a");
     expect(addressOf(book, "a")).to.equal(formatIp(offsetIp(first, 1) ?? first));
@@ -114,7 +114,7 @@ describe("AddressBook", () => {
     const book = new AddressBook(POOL);
     book.addName("a");
     book.claim(claim("n1", "a", "10.0.0.1", 5));
-    expect(addressOf(book, "a")).to.equal(formatIp(firstAddress("a", POOL)));
+    expect(addressOf(book, "a")).to.equal(formatIp(computePreferredAddress("a", POOL)));
   });
 
   it("is independent of update order and reports every changed name", () => {

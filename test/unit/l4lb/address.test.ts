@@ -1,6 +1,6 @@
 import { readFileSync } from "node:fs";
 import { expect } from "chai";
-import { firstAddress, nextAddress, poolHas, poolSize, type VipPool } from "../../../l4lb/address.ts";
+import { computePreferredAddress, nextAddress, poolHas, poolSize, type VipPool } from "../../../l4lb/address.ts";
 import { lookup2 } from "../../../l4lb/hash.ts";
 import { formatIp, parseIp } from "../../../lib/address.ts";
 import { skipBecause } from "../../support/needs-root.ts";
@@ -22,11 +22,11 @@ describe("firstAddress", () => {
   it("matches the address that DC/OS tries first", () => {
     expect(lookup2("foo.bar")).to.equal(1_166_686_807);
     expect(lookup2("")).to.equal(147_926_629);
-    expect(formatIp(firstAddress("foo.bar", POOL))).to.equal("11.0.0.37");
+    expect(formatIp(computePreferredAddress("foo.bar", POOL))).to.equal("11.0.0.37");
     const whole = pool("11.0.0.0", "11.255.255.255");
-    expect(formatIp(firstAddress("app.marathon", whole))).to.equal("11.171.172.79");
+    expect(formatIp(computePreferredAddress("app.marathon", whole))).to.equal("11.171.172.79");
     const v6 = pool("fd01:c::", "fd01:c::ffff:ffff:ffff:ffff");
-    expect(formatIp(firstAddress("qux.ipv6", v6))).to.equal("fd01:c::6d6d:9c64:fd19:f251");
+    expect(formatIp(computePreferredAddress("qux.ipv6", v6))).to.equal("fd01:c::6d6d:9c64:fd19:f251");
   });
 
   it("matches the recorded vectors", function () {
@@ -34,7 +34,7 @@ describe("firstAddress", () => {
     const vectors = JSON.parse(readFileSync(`${FIXTURES}/l4lb/vip-hash-vectors.json`, "utf8")) as Vector[];
     expect(vectors).not.to.deep.equal([]);
     for (const vector of vectors) {
-      const at = (min: string, max: string) => formatIp(firstAddress(vector.name, pool(min, max)));
+      const at = (min: string, max: string) => formatIp(computePreferredAddress(vector.name, pool(min, max)));
       expect({
         name: vector.name,
         phash2_full: lookup2(vector.name),
@@ -47,7 +47,7 @@ describe("firstAddress", () => {
   });
 
   it("returns the only address in a single-address pool", () => {
-    expect(formatIp(firstAddress("foo.bar", pool("11.0.0.7", "11.0.0.7")))).to.equal("11.0.0.7");
+    expect(formatIp(computePreferredAddress("foo.bar", pool("11.0.0.7", "11.0.0.7")))).to.equal("11.0.0.7");
   });
 });
 

@@ -1,5 +1,5 @@
 import { expect } from "chai";
-import { refusalError, VipReconciler } from "../../../l4lb/apply.ts";
+import { combineRejections, VipReconciler } from "../../../l4lb/apply.ts";
 import { newVipMetrics } from "../../../l4lb/metric.ts";
 import { type Service, serviceName } from "../../../l4lb/service.ts";
 import { parseIp } from "../../../lib/address.ts";
@@ -99,7 +99,9 @@ describe("VipReconciler", () => {
     dataplane.refuses.add("tcp 11.0.0.1:81");
     const refused = reconciler.change([...change(undefined, OTHER), ...change(ONE, TWO)], true);
     expect(refused.map((each) => each.service)).to.deep.equal(["tcp 11.0.0.1:81"]);
-    expect(refusalError(refused)?.message).to.equal("cannot set up tcp 11.0.0.1:81: cannot put tcp 11.0.0.1:81: no");
+    expect(combineRejections(refused)?.message).to.equal(
+      "cannot set up tcp 11.0.0.1:81: cannot put tcp 11.0.0.1:81: no",
+    );
     expect([...reconciler.refusals().keys()]).to.deep.equal(["tcp 11.0.0.1:81"]);
     expect([metrics.refusals, metrics.pending]).to.deep.equal([1, 1]);
     expect(reconciler.reconcile(wanted(TWO, OTHER), true).refused).to.have.length(1);

@@ -1,5 +1,5 @@
 import { expect } from "chai";
-import { chooseDataplane, type Openers } from "../../../l4lb/choose-dataplane.ts";
+import { chooseDataplane, type DataplaneFactories } from "../../../l4lb/choose-dataplane.ts";
 import type { Dataplane, DataplaneKind } from "../../../l4lb/dataplane.ts";
 import { NetError } from "../../../lib/error.ts";
 import { openFake } from "../../fake-kernel/kernel.ts";
@@ -13,7 +13,7 @@ const missing = (kind: DataplaneKind) => (): Dataplane => {
 
 describe("chooseDataplane", () => {
   it("selects the first supported data plane and explains the skipped ones", () => {
-    const openers: Openers = new Map([
+    const openers: DataplaneFactories = new Map([
       ["socket", missing("socket")],
       ["nftables", () => plane],
     ] as const);
@@ -25,14 +25,14 @@ describe("chooseDataplane", () => {
   it("reports missing features of the selected data plane", () => {
     const lame = new MemoryDataplane();
     const prepare = () => ({ made: [], lacking: ["masquerading: no tables"] });
-    const openers: Openers = new Map([["ipvs", () => Object.assign(lame, { prepare })]] as const);
+    const openers: DataplaneFactories = new Map([["ipvs", () => Object.assign(lame, { prepare })]] as const);
     expect(chooseDataplane(openers, kernel, "ipvs").reason).to.equal(
       "selected by the l4lb setting; running without masquerading: no tables",
     );
   });
 
   it("uses an explicitly configured data plane without fallback", () => {
-    const openers: Openers = new Map([
+    const openers: DataplaneFactories = new Map([
       ["socket", missing("socket")],
       ["nftables", () => plane],
     ] as const);
@@ -41,7 +41,7 @@ describe("chooseDataplane", () => {
   });
 
   it("lists every error if no data plane is available", () => {
-    const openers: Openers = new Map([
+    const openers: DataplaneFactories = new Map([
       ["socket", missing("socket")],
       ["ipvs", missing("ipvs")],
     ] as const);

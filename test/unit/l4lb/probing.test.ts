@@ -1,6 +1,6 @@
 import { expect } from "chai";
 import fc from "fast-check";
-import { firstAddress, nextAddress, poolSize, type VipPool } from "../../../l4lb/address.ts";
+import { computePreferredAddress, nextAddress, poolSize, type VipPool } from "../../../l4lb/address.ts";
 import { ProbingAllocator } from "../../../l4lb/probing.ts";
 import { parseIp } from "../../../lib/address.ts";
 
@@ -23,7 +23,7 @@ const step: fc.Arbitrary<Step> = fc.oneof(
 function expected(names: Iterable<string>, taken: ReadonlyMap<bigint, number>): Map<string, bigint> {
   const places = new Map<bigint, string>();
   for (const each of [...names].sort()) {
-    let place = firstAddress(each, POOL);
+    let place = computePreferredAddress(each, POOL);
     for (let looked = 0n; looked < poolSize(POOL); looked++) {
       if (!places.has(place.value) && !taken.has(place.value)) {
         places.set(place.value, each);

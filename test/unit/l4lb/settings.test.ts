@@ -1,11 +1,11 @@
 import { expect } from "chai";
 import { readConfig } from "../../../host/config.ts";
-import { vipRanges, vipSettings } from "../../../l4lb/settings.ts";
+import { parseVipSettings, vipRanges } from "../../../l4lb/settings.ts";
 import { formatIp, formatPrefix } from "../../../lib/address.ts";
 
 function settings(given: Readonly<Record<string, string>>) {
   const { config } = readConfig({ text: JSON.stringify(given), file: "test", env: {} });
-  return vipSettings(config);
+  return parseVipSettings(config);
 }
 
 describe("vipSettings", () => {

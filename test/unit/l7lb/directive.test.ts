@@ -1,5 +1,5 @@
 import { expect } from "chai";
-import { directive, literal, trusted, word } from "../../../l7lb/directive.ts";
+import { directive, literal, trustRawLine, word } from "../../../l7lb/directive.ts";
 
 /** Decodes one word by HAProxy's quoting rules. Fails at an unquoted separator, comment, variable or stray quote. */
 function unquote(text: string): string {
@@ -22,7 +22,7 @@ describe("HAProxy directives", () => {
   });
 
   it("reject control characters, even in trusted lines", () => {
-    for (const encode of [word, literal, trusted]) {
+    for (const encode of [word, literal, trustRawLine]) {
       for (const character of "\n\r\t\0\x7f\x85") expect(() => encode(`a${character}b`)).to.throw(Error);
     }
   });

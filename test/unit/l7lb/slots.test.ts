@@ -1,6 +1,6 @@
 import { expect } from "chai";
 import { endpointOf } from "../../../l7lb/pool.ts";
-import { planSlots, slotsFor } from "../../../l7lb/slots.ts";
+import { computeSlotCount, planSlots } from "../../../l7lb/slots.ts";
 
 const server = (port: number, weight = 1) => ({ ip: "10.0.0.1", port, weight, task: `task-${port}` });
 const slot = (port: number, weight = 1) => ({ ip: "10.0.0.1", port, weight });
@@ -61,12 +61,12 @@ describe("planSlots", () => {
 describe("slotsFor", () => {
   it("changes the slot count only if it is too small", () => {
     expect([
-      slotsFor(0, 0),
-      slotsFor(1, 0),
-      slotsFor(10, 0),
-      slotsFor(20, 20),
-      slotsFor(21, 20),
-      slotsFor(1, 40),
+      computeSlotCount(0, 0),
+      computeSlotCount(1, 0),
+      computeSlotCount(10, 0),
+      computeSlotCount(20, 20),
+      computeSlotCount(21, 20),
+      computeSlotCount(1, 40),
     ]).to.deep.equal([0, 8, 20, 20, 42, 40]);
   });
 });

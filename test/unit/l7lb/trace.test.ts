@@ -2,7 +2,7 @@ import { expect } from "chai";
 import { directive } from "../../../l7lb/directive.ts";
 import type { Backend, Pool, Route } from "../../../l7lb/pool.ts";
 import { traceUrl } from "../../../l7lb/trace.ts";
-import { nearest } from "../../../lib/nearest.ts";
+import { findClosestMatch } from "../../../lib/nearest.ts";
 
 const backend = (name: string, weight: number): Backend => {
   const servers = [{ ip: "10.0.0.1", port: 80, weight, task: `${name}.1` }];
@@ -41,7 +41,7 @@ const REPORT = {
 };
 
 function brokenAt(host: string, path = "/", port = 80): string | undefined {
-  const input = { pools: [REPORT], certificates: new Map(), suggest: nearest };
+  const input = { pools: [REPORT], certificates: new Map(), suggest: findClosestMatch };
   const { hops } = traceUrl({ isTls: false, host, port, path }, input);
   const broken = hops.find(({ ok, text }) => !ok && !text.includes("out of sync"));
   return broken && `${broken.hop}: ${broken.text}`;

@@ -1,5 +1,5 @@
 import { expect } from "chai";
-import { fetchedLine, fetchOnce } from "../../../lab/fetch.ts";
+import { fetchOnce, formatFetchResult } from "../../../lab/fetch.ts";
 import { serve } from "../../../lab/serve.ts";
 import { HANG_MS, REPLY_MS } from "../../support/wait.ts";
 
@@ -55,7 +55,7 @@ describe("the lab HTTP server and client", () => {
   });
 
   it("print status, size, time and rate", () => {
-    expect(fetchedLine({ status: 200, bytes: 10_000_000, milliseconds: 123, text: undefined })).to.equal(
+    expect(formatFetchResult({ status: 200, bytes: 10_000_000, milliseconds: 123, text: undefined })).to.equal(
       "200  10000000 bytes  0.123 s  81.3 MB/s",
     );
   });

@@ -1,5 +1,5 @@
 import { expect } from "chai";
-import { countersOf, type LabNodeStatus, labStatusLines } from "../../../lab/status.ts";
+import { formatLabStatus, type LabNodeStatus, parseLinkCounters } from "../../../lab/status.ts";
 
 const NET_DEV = `Inter-|   Receive                            |  Transmit
  face |bytes packets errs drop fifo frame compressed multicast|bytes packets errs drop fifo colls carrier compressed
@@ -23,19 +23,19 @@ function node(name: string, healthy: boolean): LabNodeStatus {
 
 describe("the status of a lab", () => {
   it("parses link counters even without a space after the name", () => {
-    expect(countersOf(NET_DEV, "vtep1024")).to.deep.equal({
+    expect(parseLinkCounters(NET_DEV, "vtep1024")).to.deep.equal({
       link: "vtep1024",
       receivedBytes: 10_485_760,
       receivedPackets: 7777,
       sentBytes: 123_456,
       sentPackets: 789,
     });
-    expect(countersOf(NET_DEV, "vtep1")).to.equal(undefined);
+    expect(parseLinkCounters(NET_DEV, "vtep1")).to.equal(undefined);
   });
 
   it("shows problems and unhealthy hosts first", () => {
     const nodes = [node("n1", true), node("n2", false)];
-    const lines = labStatusLines({ name: "x", healthy: false, nodes, containers: [] });
+    const lines = formatLabStatus({ name: "x", healthy: false, nodes, containers: [] });
     expect(lines[0]).to.equal("n2: something is wrong");
     expect(lines[2]).to.match(/^n2 .*NOT HEALTHY/);
     expect(lines[3]).to.match(/^n1 .*healthy \(7\)/);

@@ -1,6 +1,6 @@
 import { expect } from "chai";
 import fc from "fast-check";
-import { readDocument, repeatedKeys, syntaxOf } from "../../../lib/document.ts";
+import { findDuplicateKeys, readDocument, syntaxOf } from "../../../lib/document.ts";
 import { DocumentError } from "../../../lib/encoding.ts";
 
 const FILE = '{\n  "name": "café",\n  "ports": [80, 443]\n}\n';
@@ -48,11 +48,11 @@ describe("document parser", () => {
   it("warns about duplicate keys in JSON and rejects them in YAML", () => {
     const text = '{\n "a": 1, "b": {"a": ":"},\n "a": 2,\n "c": [{"d": 1,\n  "d": 2}]}';
     expect(readDocument(text, "json").value).to.deep.include({ a: 2 });
-    expect(repeatedKeys(text, "/x.json")).to.deep.equal([
+    expect(findDuplicateKeys(text, "/x.json")).to.deep.equal([
       '/x.json, line 3, column 2: "a" is already defined on line 2; the last value is used',
       '/x.json, line 5, column 3: "d" is already defined on line 4; the last value is used',
     ]);
-    expect(repeatedKeys(FILE, "/x.json")).to.deep.equal([]);
+    expect(findDuplicateKeys(FILE, "/x.json")).to.deep.equal([]);
     expect(errorIn("a: 1\na: 2\n", "yaml").place).to.deep.equal({ line: 2, column: 1 });
   });
 

@@ -1,7 +1,7 @@
 import { expect } from "chai";
 import fc from "fast-check";
 import { NetError } from "../../../lib/error.ts";
-import { parseZooKeeperUrl, withoutPasswords } from "../../../lib/zookeeper-url.ts";
+import { parseZooKeeperUrl, redactPasswords } from "../../../lib/zookeeper-url.ts";
 
 const RULES = { tried: "use it", remedy: "write another", segment: /^[a-z]+$/, host: /^[a-z.]+$/ };
 
@@ -27,8 +27,8 @@ describe("ZooKeeper URL parser", () => {
   it("accepts and redacts a password that contains @", () => {
     const url = "zk://ops:s3@cr@et@h/x";
     expect(parseZooKeeperUrl(url, RULES)).to.deep.include({ servers: ["h:2181"], credentials: "ops:s3@cr@et" });
-    expect(withoutPasswords(url)).to.equal("zk://ops:***@h/x");
-    expect(withoutPasswords("http://u:p@a:1, http://b:2")).to.equal("http://u:***@a:1, http://b:2");
+    expect(redactPasswords(url)).to.equal("zk://ops:***@h/x");
+    expect(redactPasswords("http://u:p@a:1, http://b:2")).to.equal("http://u:***@a:1, http://b:2");
   });
 
   it("never includes the password in an error", () => {

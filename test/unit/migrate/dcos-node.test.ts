@@ -3,7 +3,7 @@ import { readConfig } from "../../../host/config.ts";
 import { NetError } from "../../../lib/error.ts";
 import type { Files } from "../../../lib/files.ts";
 import { readDcosNode } from "../../../migrate/dcos-node.ts";
-import { migratedSettings } from "../../../migrate/settings.ts";
+import { buildMigratedSettings } from "../../../migrate/settings.ts";
 import { appendOnlyFiles } from "../../support/cni-host.ts";
 
 const ETC = "/opt/mesosphere/etc";
@@ -30,7 +30,7 @@ function filesWith(content: Readonly<Record<string, string>>): Files {
 }
 
 const settingsOf = (content: Readonly<Record<string, string>>, ipvs = false, given = {}) =>
-  migratedSettings(readDcosNode(filesWith(content)), ipvs, given);
+  buildMigratedSettings(readDcosNode(filesWith(content)), ipvs, given);
 
 describe("importing a DC/OS host configuration", () => {
   it("translates an agent node's daemon settings", () => {

@@ -4,7 +4,7 @@ import { join } from "node:path";
 import { expect } from "chai";
 import { linuxFiles } from "../../../kernel/file.ts";
 import { Journal } from "../../../migrate/journal.ts";
-import { differences } from "../../../migrate/live-state.ts";
+import { describeLinkChanges } from "../../../migrate/live-state.ts";
 
 const BEFORE = { links: [], vips: ["web:80"], state: { agents: [] } };
 
@@ -76,8 +76,8 @@ describe("comparing links after a migration", () => {
   const link = { name: "m-dcos", mac: "02:00:00:00:00:01", addresses: ["9.0.7.1/25"] };
 
   it("allows new addresses but reports lost addresses and MAC changes", () => {
-    expect(differences([link], [{ ...link, addresses: ["9.0.7.1/25", "fd01::1/81"] }])).to.deep.equal([]);
-    expect(differences([link], [])).to.deep.equal(["m-dcos is gone"]);
-    expect(differences([link], [{ ...link, mac: "02:00:00:00:00:02", addresses: [] }])).to.have.length(2);
+    expect(describeLinkChanges([link], [{ ...link, addresses: ["9.0.7.1/25", "fd01::1/81"] }])).to.deep.equal([]);
+    expect(describeLinkChanges([link], [])).to.deep.equal(["m-dcos is gone"]);
+    expect(describeLinkChanges([link], [{ ...link, mac: "02:00:00:00:00:02", addresses: [] }])).to.have.length(2);
   });
 });

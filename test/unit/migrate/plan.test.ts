@@ -1,6 +1,6 @@
 import { expect } from "chai";
 import { readConfig } from "../../../host/config.ts";
-import { planLines, planMigration } from "../../../migrate/plan.ts";
+import { formatPlan, planMigration } from "../../../migrate/plan.ts";
 import type { Survey } from "../../../migrate/survey.ts";
 import { parseDcosState } from "../../../overlay/leader/dcos-state.ts";
 import { DEFAULT_NETWORK } from "../../../overlay/leader/network.ts";
@@ -72,7 +72,7 @@ describe("the migration plan", () => {
     ]);
     expect([obstacles, limits.length]).to.deep.equal([[], 1]);
     expect(plan({ node: { ...FOUND.node, token: "token=abc" } }).limits, "a token without end").to.have.length(1);
-    expect(planLines(plan()).at(-1)).to.equal("ready: dcos-net migrate apply");
+    expect(formatPlan(plan()).at(-1)).to.equal("ready: dcos-net migrate apply");
   });
 
   const cases: readonly (readonly [string, ReturnType<typeof plan>, "limits" | "obstacles", string])[] = [
@@ -96,7 +96,7 @@ describe("the migration plan", () => {
     it(`reports ${what}, with a remedy`, () => {
       const remark = made[where].find((each) => each.what.includes(words));
       expect(remark?.remedy).to.be.a("string").with.length.above(10);
-      expect(planLines(made).at(-1)).to.equal(where === "limits" ? "ready: dcos-net migrate apply" : "not ready");
+      expect(formatPlan(made).at(-1)).to.equal(where === "limits" ? "ready: dcos-net migrate apply" : "not ready");
     });
   }
 });

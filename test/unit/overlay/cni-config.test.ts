@@ -1,6 +1,6 @@
 import { expect } from "chai";
 import { parseIp, parsePrefix } from "../../../lib/address.ts";
-import { cniFiles, type LocalNetwork } from "../../../overlay/cni-config.ts";
+import { generateCniFiles, type LocalNetwork } from "../../../overlay/cni-config.ts";
 
 const NETWORK: LocalNetwork = {
   name: "dcos",
@@ -33,7 +33,7 @@ const PLUGIN = {
 };
 
 function parsed(dataDir: string | undefined, name: string): Record<string, unknown> {
-  return JSON.parse(cniFiles([NETWORK], dataDir).get(name) ?? "null");
+  return JSON.parse(generateCniFiles([NETWORK], dataDir).get(name) ?? "null");
 }
 
 describe("the CNI configuration of an overlay", () => {
@@ -55,7 +55,7 @@ describe("the CNI configuration of an overlay", () => {
 
   it("sorts the conflist first for runtimes that use the first match", () => {
     for (const name of ["dcos", "a.b", "Z-9"]) {
-      const names = [...cniFiles([{ ...NETWORK, name }], undefined).keys()];
+      const names = [...generateCniFiles([{ ...NETWORK, name }], undefined).keys()];
       expect(names.sort()[0]).to.match(/\.conflist$/);
     }
   });
@@ -65,8 +65,8 @@ describe("the CNI configuration of an overlay", () => {
   });
 
   it("has two deterministic files per network", () => {
-    const files = cniFiles([NETWORK, { ...NETWORK, name: "b" }], undefined);
+    const files = generateCniFiles([NETWORK, { ...NETWORK, name: "b" }], undefined);
     expect([...files.keys()]).to.deep.equal(["dcos.conf", "dcos-net.conflist", "b.conf", "b-net.conflist"]);
-    expect(cniFiles([NETWORK], undefined).get("dcos.conf")).to.equal(files.get("dcos.conf"));
+    expect(generateCniFiles([NETWORK], undefined).get("dcos.conf")).to.equal(files.get("dcos.conf"));
   });
 });

@@ -3,7 +3,7 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { expect } from "chai";
 import { linuxFiles } from "../../../kernel/file.ts";
-import { cniFileChanges, removeCniFiles, writeCniFiles } from "../../../overlay/cni-files.ts";
+import { planCniFileChanges, removeCniFiles, writeCniFiles } from "../../../overlay/cni-files.ts";
 
 const OURS = '{"name":"a","dcosNet":{"managed":true}}\n';
 
@@ -19,7 +19,7 @@ describe("CNI file reconciliation", () => {
   afterEach(() => rmSync(base, { recursive: true, force: true }));
 
   function sync(wanted: Record<string, string>) {
-    const changes = cniFileChanges(linuxFiles, dir, new Map(Object.entries(wanted)));
+    const changes = planCniFileChanges(linuxFiles, dir, new Map(Object.entries(wanted)));
     removeCniFiles(linuxFiles, changes);
     writeCniFiles(linuxFiles, dir, changes);
     return changes;
@@ -83,7 +83,7 @@ describe("CNI file reconciliation", () => {
   it("removes an obsolete file after writing its replacement", () => {
     const text = '{"name":"a","dcosNet":{"managed":true}}';
     sync({ "a.conflist": text });
-    const changes = cniFileChanges(linuxFiles, dir, new Map([["a-net.conflist", text]]));
+    const changes = planCniFileChanges(linuxFiles, dir, new Map([["a-net.conflist", text]]));
     removeCniFiles(linuxFiles, changes);
     expect(readdirSync(dir)).to.deep.equal(["a.conflist"]);
     writeCniFiles(linuxFiles, dir, changes);

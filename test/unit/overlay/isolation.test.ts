@@ -1,7 +1,7 @@
 import { expect } from "chai";
 import { parsePrefix } from "../../../lib/address.ts";
 import type { Overlay } from "../../../overlay/cluster.ts";
-import { ISOLATION_TABLE, isolationCommands, isolationRemoval } from "../../../overlay/isolation.ts";
+import { buildIsolationCommands, buildIsolationRemoval, ISOLATION_TABLE } from "../../../overlay/isolation.ts";
 import { openFake } from "../../fake-kernel/kernel.ts";
 
 function overlay(index: number, isolated: boolean): Overlay {
@@ -18,18 +18,18 @@ const rules = (commands: readonly string[]) => commands.filter((command) => comm
 
 describe("isolation", () => {
   it("needs no table when no overlay is isolated", () => {
-    expect(isolationCommands([overlay(1, false), overlay(2, false)])).to.deep.equal([]);
+    expect(buildIsolationCommands([overlay(1, false), overlay(2, false)])).to.deep.equal([]);
   });
 
   it("has the same rules for two overlays and for sixty: only sets grow", () => {
     const many = Array.from({ length: 60 }, (_, index) => overlay(index, index % 3 === 0));
-    expect(rules(isolationCommands(many))).to.deep.equal(
-      rules(isolationCommands([overlay(1, true), overlay(2, false)])),
+    expect(rules(buildIsolationCommands(many))).to.deep.equal(
+      rules(buildIsolationCommands([overlay(1, true), overlay(2, false)])),
     );
   });
 
   it("covers both bridges of every overlay", () => {
-    const commands = isolationCommands([overlay(1, true), overlay(2, false)]).join("\n");
+    const commands = buildIsolationCommands([overlay(1, true), overlay(2, false)]).join("\n");
     expect(commands).to.include('bridges { type ifname ; elements = { "m-o1", "d-o1", "m-o2", "d-o2" } ; }');
     expect(commands).to.include('isolated_bridges { type ifname ; elements = { "m-o1", "d-o1" } ; }');
     expect(commands).to.include('"d-o1" . 10.1.0.0/16');
@@ -37,13 +37,13 @@ describe("isolation", () => {
 
   it("replaces or removes the table whether or not it exists", () => {
     const { nftables } = openFake();
-    const commands = isolationCommands([overlay(1, true)]);
+    const commands = buildIsolationCommands([overlay(1, true)]);
     nftables.run(commands);
     const first = nftables.table("inet", ISOLATION_TABLE);
     nftables.run(commands);
     expect(nftables.table("inet", ISOLATION_TABLE)).to.equal(first);
-    nftables.run(isolationRemoval());
+    nftables.run(buildIsolationRemoval());
     expect(nftables.table("inet", ISOLATION_TABLE)).to.equal(undefined);
-    nftables.run(isolationRemoval());
+    nftables.run(buildIsolationRemoval());
   });
 });

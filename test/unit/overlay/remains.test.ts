@@ -5,9 +5,9 @@ import { expect } from "chai";
 import { linuxFiles } from "../../../kernel/file.ts";
 import { parseIp, parsePrefix } from "../../../lib/address.ts";
 import { createOverlayReconciler } from "../../../overlay/apply.ts";
-import { ISOLATION_TABLE, isolationRemoval } from "../../../overlay/isolation.ts";
+import { buildIsolationRemoval, ISOLATION_TABLE } from "../../../overlay/isolation.ts";
 import { newOverlayMetrics } from "../../../overlay/metric.ts";
-import { overlayRemains } from "../../../overlay/remains.ts";
+import { findOverlayLeftovers } from "../../../overlay/remains.ts";
 import { type FakeKernel, openFake } from "../../fake-kernel/kernel.ts";
 import { snapshot } from "../../kernel/fixture.ts";
 import { testCluster } from "../../support/overlay-suite.ts";
@@ -40,7 +40,7 @@ describe("overlayRemains", () => {
 
   afterEach(() => rmSync(dir, { recursive: true }));
 
-  const remains = () => overlayRemains(kernel, linuxFiles, dir);
+  const remains = () => findOverlayLeftovers(kernel, linuxFiles, dir);
   const bringUp = () =>
     createOverlayReconciler({
       kernel,
@@ -60,7 +60,7 @@ describe("overlayRemains", () => {
     expect(inUse).to.deep.equal([]);
     expect(isolation).to.equal(true);
     kernel.apply(operations);
-    kernel.nftables.run(isolationRemoval());
+    kernel.nftables.run(buildIsolationRemoval());
     for (const path of files) rmSync(path);
     expect(snapshot(kernel)).to.deep.equal(before);
     expect(kernel.nftables.outline("inet", ISOLATION_TABLE)).to.equal(undefined);

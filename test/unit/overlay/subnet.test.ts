@@ -4,11 +4,11 @@ import { contains, formatPrefix, overlaps, parseIp, parsePrefix } from "../../..
 import {
   blockCount,
   bridgeName,
+  checkReservedOverlap,
+  findOverlaps,
   nthBlock,
-  overlapProblems,
   overlayNameProblem,
-  rangeProblems,
-  unusableProblem,
+  validateRange,
   vtepMac,
 } from "../../../overlay/subnet.ts";
 
@@ -113,14 +113,14 @@ describe("address ranges", () => {
   ];
   for (const [subnet, nodeLength, reason] of refused) {
     it(`of ${subnet} in /${nodeLength} are refused`, () => {
-      expect(rangeProblems({ subnet: parsePrefix(subnet), nodeLength }).join()).to.include(reason);
+      expect(validateRange({ subnet: parsePrefix(subnet), nodeLength }).join()).to.include(reason);
     });
   }
 
   it("are valid with the DC/OS defaults", () => {
-    expect(rangeProblems({ subnet: parsePrefix("9.0.0.0/8"), nodeLength: 24 })).to.deep.equal([]);
-    expect(rangeProblems({ subnet: parsePrefix("fd01:b::/64"), nodeLength: 80 })).to.deep.equal([]);
-    expect(unusableProblem(parsePrefix("44.128.0.0/20"))).to.equal(undefined);
+    expect(validateRange({ subnet: parsePrefix("9.0.0.0/8"), nodeLength: 24 })).to.deep.equal([]);
+    expect(validateRange({ subnet: parsePrefix("fd01:b::/64"), nodeLength: 80 })).to.deep.equal([]);
+    expect(checkReservedOverlap(parsePrefix("44.128.0.0/20"))).to.equal(undefined);
   });
 });
 
@@ -133,14 +133,14 @@ describe("overlapping address spaces", () => {
       fc.property(fc.array(space, { maxLength: 8 }), (texts) => {
         const spaces = texts.map((text, index) => ({ key: `k${index}`, prefix: parsePrefix(text) }));
         const expected = spaces.some((a) => spaces.some((b) => a !== b && overlaps(a.prefix, b.prefix)));
-        expect(overlapProblems(spaces).length > 0).to.equal(expected);
+        expect(findOverlaps(spaces).length > 0).to.equal(expected);
       }),
     );
   });
 
   it("are reported with both keys, even if one range contains two others", () => {
     const space = (key: string, text: string) => ({ key, prefix: parsePrefix(text) });
-    const problems = overlapProblems([
+    const problems = findOverlaps([
       space("b", "9.1.0.0/16"),
       space("a", "9.0.0.0/8"),
       space("c", "9.200.0.0/16"),

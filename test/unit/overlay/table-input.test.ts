@@ -3,7 +3,7 @@ import { parsePrefix } from "../../../lib/address.ts";
 import { parseNodesFile } from "../../../overlay/nodes-file.ts";
 import { readHostNetwork } from "../../../overlay/observe.ts";
 import { ROUTE_PROTOCOL } from "../../../overlay/table.ts";
-import { tableInputOf } from "../../../overlay/table-input.ts";
+import { collectDesiredStateInput } from "../../../overlay/table-input.ts";
 import { openFake } from "../../fake-kernel/kernel.ts";
 
 const CLUSTER = parseNodesFile(
@@ -28,16 +28,16 @@ function host(protocol: number, mtu: number) {
 
 describe("tableInputOf", () => {
   it("returns the node and the path MTU to its peers", () => {
-    const { self, underlay } = tableInputOf(CLUSTER, "n1", host(4, 1400));
+    const { self, underlay } = collectDesiredStateInput(CLUSTER, "n1", host(4, 1400));
     expect(self.name).to.equal("n1");
     expect(underlay).to.deep.equal({ dev: "eth0", linkMtu: 9000, pathMtu: 1400 });
   });
 
   it("excludes overlay routes from the underlay", () => {
-    expect(tableInputOf(CLUSTER, "n1", host(ROUTE_PROTOCOL, 1400)).underlay.pathMtu).to.equal(undefined);
+    expect(collectDesiredStateInput(CLUSTER, "n1", host(ROUTE_PROTOCOL, 1400)).underlay.pathMtu).to.equal(undefined);
   });
 
   it("rejects an unknown node name", () => {
-    expect(() => tableInputOf(CLUSTER, "n3", host(4, 1400))).to.throw('find node "n3" in the cluster');
+    expect(() => collectDesiredStateInput(CLUSTER, "n3", host(4, 1400))).to.throw('find node "n3" in the cluster');
   });
 });

@@ -1,7 +1,7 @@
 import { expect } from "chai";
 import { formatIp, formatPrefix, parseIp, parsePrefix } from "../../../lib/address.ts";
 import { parseNodesFile } from "../../../overlay/nodes-file.ts";
-import { computeDesiredState, type DesiredState, gatewayOf, type TableInput } from "../../../overlay/table.ts";
+import { computeDesiredState, type DesiredState, type DesiredStateInput, gatewayOf } from "../../../overlay/table.ts";
 
 const NODES = [
   { name: "n1", address: "10.0.0.1" },
@@ -9,7 +9,7 @@ const NODES = [
 ];
 const UNDERLAY = { dev: "eth0", linkMtu: 1500, pathMtu: undefined };
 
-function tableFor(file: object = {}, input: Partial<TableInput> = {}): DesiredState {
+function tableFor(file: object = {}, input: Partial<DesiredStateInput> = {}): DesiredState {
   const cluster = parseNodesFile(JSON.stringify({ nodes: NODES, ...file }));
   const self = cluster.nodes[0];
   if (self === undefined) throw new Error("the file has nodes");

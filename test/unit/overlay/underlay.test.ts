@@ -2,7 +2,7 @@ import { expect } from "chai";
 import type { Route } from "../../../kernel/kernel.ts";
 import { parsePrefix } from "../../../lib/address.ts";
 import { parseNodesFile } from "../../../overlay/nodes-file.ts";
-import { underlayOf } from "../../../overlay/underlay.ts";
+import { findUnderlay } from "../../../overlay/underlay.ts";
 import { openFake } from "../../fake-kernel/kernel.ts";
 
 function cluster(pathMtus: readonly (number | undefined)[] = []) {
@@ -36,29 +36,29 @@ const via = (dst: string, mtu?: number): Route => ({
 describe("the underlay", () => {
   it("is the link with the node's own address", () => {
     const { self, peers } = cluster();
-    expect(underlayOf(self, peers, host())).to.deep.equal({ dev: "eth0", linkMtu: 9000, pathMtu: undefined });
+    expect(findUnderlay(self, peers, host())).to.deep.equal({ dev: "eth0", linkMtu: 9000, pathMtu: undefined });
   });
 
   it("is unknown when no link has the address", () => {
     const { self, peers } = cluster();
-    const unknown = underlayOf(self, peers, { links: [], addresses: [], routes: [] });
+    const unknown = findUnderlay(self, peers, { links: [], addresses: [], routes: [] });
     expect(unknown).to.deep.equal({ dev: undefined, linkMtu: undefined, pathMtu: undefined });
   });
 
   it("uses the MTU of a route to a peer", () => {
     const { self, peers } = cluster();
-    const { pathMtu } = underlayOf(self, peers, host(via("0.0.0.0/0", 1400), via("10.0.2.0/24", 1300)));
+    const { pathMtu } = findUnderlay(self, peers, host(via("0.0.0.0/0", 1400), via("10.0.2.0/24", 1300)));
     expect(pathMtu).to.equal(1300);
   });
 
   it("ignores routes that are not the longest match for any peer", () => {
     const { self, peers } = cluster();
     const routes = [via("192.168.0.0/16", 1000), via("0.0.0.0/0", 1100), via("10.0.1.0/24"), via("10.0.2.0/24", 1200)];
-    expect(underlayOf(self, peers, host(...routes)).pathMtu).to.equal(1200);
+    expect(findUnderlay(self, peers, host(...routes)).pathMtu).to.equal(1200);
   });
 
   it("uses path_mtu from the nodes file", () => {
     const { self, peers } = cluster([undefined, 1500, 1350]);
-    expect(underlayOf(self, peers, host()).pathMtu).to.equal(1350);
+    expect(findUnderlay(self, peers, host()).pathMtu).to.equal(1350);
   });
 });

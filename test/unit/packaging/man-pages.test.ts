@@ -1,16 +1,16 @@
 import { expect } from "chai";
 import { createApp } from "../../../bin/app.ts";
-import { commandTree } from "../../../bin/cli.ts";
-import { completionNodes } from "../../../bin/completion.ts";
+import { buildCommandTree } from "../../../bin/cli.ts";
+import { collectCompletionNodes } from "../../../bin/completion.ts";
 import { KEYS } from "../../../host/config.ts";
-import { manPages } from "../../../packaging/man-pages.ts";
+import { generateManPages } from "../../../packaging/man-pages.ts";
 
 describe("the manual pages", () => {
-  const pages = new Map(manPages("2025-01-31").map(({ name, text }) => [name, text]));
+  const pages = new Map(generateManPages("2025-01-31").map(({ name, text }) => [name, text]));
   const shown = (name: string): string => pages.get(name)?.replaceAll("\\-", "-") ?? "";
 
   it("explain every command of the tree with its options", () => {
-    const tree = completionNodes(commandTree(createApp({ line: () => {}, note: () => {} }, {})));
+    const tree = collectCompletionNodes(buildCommandTree(createApp({ line: () => {}, note: () => {} }, {})));
     for (const { path, values } of tree) {
       const [group = ""] = path.split(" ");
       const page = shown(group === "" ? "dcos-net.8" : `dcos-net-${group}.8`);

@@ -1,6 +1,6 @@
 import { expect } from "chai";
 import { createApp } from "../../../bin/app.ts";
-import { commandTree } from "../../../bin/cli.ts";
+import { buildCommandTree } from "../../../bin/cli.ts";
 import { COMMANDS } from "../../../web/commands.ts";
 
 const NAMES = ["web", "web.marathon:80", "it's", 'a "b" $(date) `id`', "-x", "--json", "שלום", "<script>"];
@@ -19,7 +19,7 @@ describe("commands shown in the web UI", () => {
         const [program, ...words] = await wordsOf(line);
         expect(program).to.equal("dcos-net");
         const parsed: string[] = [];
-        const tree = commandTree(createApp({ line: () => {}, note: (text) => parsed.push(text) }, {}), words);
+        const tree = buildCommandTree(createApp({ line: () => {}, note: (text) => parsed.push(text) }, {}), words);
         // The leaf command parses the remaining arguments but is not run.
         let command = tree;
         while (command.commands.some((each) => each.name() === words[0])) {

@@ -1,7 +1,7 @@
 import { expect } from "chai";
-import { apiAccess, ownersIn } from "../../../../agent/api/access.ts";
+import { buildAccessPolicy, findOwnersInTable } from "../../../../agent/api/access.ts";
 import { parseIp } from "../../../../lib/address.ts";
-import { jsonLog } from "../../../../lib/log.ts";
+import { createJsonLog } from "../../../../lib/log.ts";
 import { FakeDisk } from "../../../fake-kernel/files.ts";
 
 describe("API access settings", () => {
@@ -10,7 +10,7 @@ describe("API access settings", () => {
     files.makeDirectory("/etc");
     files.write("/etc/passwd", "root:x:0:0:root:/root:/bin/sh\nops:x:1000:1000::/home/ops:/bin/sh\n");
     const logged: string[] = [];
-    const { names, users, remoteChanges } = apiAccess({
+    const { names, users, remoteChanges } = buildAccessPolicy({
       config: {
         api_names: "DCOS.example.com, net.example.com:443 https://other.example.com",
         api_users: "ops, 1001, nobody-here",
@@ -19,7 +19,7 @@ describe("API access settings", () => {
       },
       kernel: { addresses: () => [] },
       files,
-      log: jsonLog(
+      log: createJsonLog(
         "api",
         "info",
         () => new Date(0),
@@ -43,7 +43,7 @@ describe("socket owner lookup without inet_diag", () => {
   /** A connection from 127.0.0.1:42102 to port 62080. */
   const [ASKER, API] = ["0100007F:A476", "0100007F:F280"];
   const owners = (...rows: readonly string[]) =>
-    ownersIn([HEAD, ...rows, ""], { ip: parseIp("127.0.0.1"), port: 42_102 }, 62_080);
+    findOwnersInTable([HEAD, ...rows, ""], { ip: parseIp("127.0.0.1"), port: 42_102 }, 62_080);
 
   it("finds the owners of IPv4 and IPv6 sockets in /proc", () => {
     expect(owners(row(ASKER, API, 1000, 77))).to.deep.equal([1000]);

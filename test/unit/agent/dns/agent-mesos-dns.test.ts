@@ -2,11 +2,11 @@ import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { expect } from "chai";
-import { agentMesosDns } from "../../../../agent/dns/agent-mesos-dns.ts";
+import { loadEmbeddedMesosDnsConfig } from "../../../../agent/dns/agent-mesos-dns.ts";
 import { readConfig } from "../../../../host/config.ts";
 
 const made = (env: Readonly<Record<string, string>>) =>
-  agentMesosDns(readConfig({ text: undefined, file: "none", env }).config, 1_700_000_000);
+  loadEmbeddedMesosDnsConfig(readConfig({ text: undefined, file: "none", env }).config, 1_700_000_000);
 
 describe("embedded Mesos-DNS configuration", () => {
   it("uses the DC/OS defaults and the masters from mesos_master", () => {

@@ -1,7 +1,7 @@
 import { expect } from "chai";
 import { readHandover, writeHandover } from "../../../../agent/dns/handover.ts";
 import type { Handover } from "../../../../dns/agent-dns.ts";
-import { recordsOf } from "../../../../dns/naming.ts";
+import { generateRecords } from "../../../../dns/naming.ts";
 import { Zones } from "../../../../dns/zones.ts";
 import { parseIp } from "../../../../lib/address.ts";
 import { localZones, taskWith } from "../../../support/dns.ts";
@@ -21,7 +21,10 @@ describe("DNS handover", () => {
   it("preserves records and configuration regardless of chunk boundaries", async () => {
     const zones = localZones();
     for (let index = 0; index < 300; index++) {
-      zones.put(`task/${index}`, recordsOf({ kind: "task", task: taskWith({ id: `t.${index}`, name: `t-${index}` }) }));
+      zones.put(
+        `task/${index}`,
+        generateRecords({ kind: "task", task: taskWith({ id: `t.${index}`, name: `t-${index}` }) }),
+      );
     }
     const handover: Handover = {
       zones: zones.zones(),

@@ -2,7 +2,7 @@ import { expect } from "chai";
 import { MesosDns } from "../../../../agent/dns/mesos-dns.ts";
 import { readMesosDnsConfig } from "../../../../dns/mesos/config.ts";
 import { linuxFiles } from "../../../../kernel/file.ts";
-import { jsonLog } from "../../../../lib/log.ts";
+import { createJsonLog } from "../../../../lib/log.ts";
 import { sampleMesosState } from "../../../support/mesos-state.ts";
 
 describe("Mesos-DNS change notification", () => {
@@ -24,7 +24,7 @@ describe("Mesos-DNS change notification", () => {
       config: readMesosDnsConfig(JSON.stringify(settings), "config.json", 1),
       sourceRule: "together",
       files: linuxFiles,
-      log: jsonLog(
+      log: createJsonLog(
         "test",
         "error",
         () => new Date(),

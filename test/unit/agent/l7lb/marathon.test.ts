@@ -2,10 +2,10 @@ import { expect } from "chai";
 import { startMarathonClient } from "../../../../agent/l7lb/marathon.ts";
 import { readConfig } from "../../../../host/config.ts";
 import { linuxFiles } from "../../../../kernel/file.ts";
-import { jsonLog } from "../../../../lib/log.ts";
+import { createJsonLog } from "../../../../lib/log.ts";
 
 describe("the l7_marathon setting", () => {
-  const log = jsonLog(
+  const log = createJsonLog(
     "test",
     "error",
     () => new Date(0),

@@ -1,6 +1,6 @@
 import { expect } from "chai";
 import type { Api } from "../../../../api/server.ts";
-import { factLines } from "../../../../bin/commands/facts.ts";
+import { formatFacts } from "../../../../bin/commands/facts.ts";
 import { sampleState } from "../../../support/api-state.ts";
 import { runCommand } from "../../../support/command-line.ts";
 import { nodeFact, statusFact } from "../../../support/facts.ts";
@@ -19,7 +19,7 @@ describe("dcos-net facts", () => {
   after(() => api.stop());
 
   it("shows each fact with its owner, version and age", () => {
-    expect(factLines([statusFact("m1", "dcos", 12)], 61_000)).to.deep.equal([
+    expect(formatFacts([statusFact("m1", "dcos", 12)], 61_000)).to.deep.equal([
       "KIND    KEY   OWNER  VERSION  AGE",
       "status  dcos  m1          12  60 s",
       "1 fact",

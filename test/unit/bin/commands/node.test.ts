@@ -1,8 +1,8 @@
 import { expect } from "chai";
 import type { NodeEntry } from "../../../../api/nodes.ts";
 import type { Api } from "../../../../api/server.ts";
-import { nodeLines, resolveNodeId } from "../../../../bin/commands/node.ts";
-import { registryOf } from "../../../../overlay/leader/registry.ts";
+import { formatNodes, resolveNodeId } from "../../../../bin/commands/node.ts";
+import { buildRegistry } from "../../../../overlay/leader/registry.ts";
 import { member, type SampleState, sampleState } from "../../../support/api-state.ts";
 import { runCommand } from "../../../support/command-line.ts";
 import { assignmentFact, nodeFact } from "../../../support/facts.ts";
@@ -16,7 +16,7 @@ describe("dcos-net node", () => {
 
   beforeEach(async () => {
     sample = sampleState();
-    const leading = { epoch: 1, registry: registryOf(network(), []) };
+    const leading = { epoch: 1, registry: buildRegistry(network(), []) };
     sample.master = { network: network(), leading, problem: undefined };
     sample.learn(nodeFact("n2"), assignmentFact("m1", "m1", 1));
     sample.members.push(member("n2", "unreachable"), member("n3", "remembered", "10.0.0.3"));
@@ -111,7 +111,7 @@ describe("node lookup and formatting", () => {
 
   it("lists rejected allocation requests below the table", () => {
     const node = { ...entry("a", "host"), refused: { dcos: "used up" }, refusal: "nothing left" };
-    expect(nodeLines([node]).slice(-2)).to.deep.equal([
+    expect(formatNodes([node]).slice(-2)).to.deep.equal([
       "! host: nothing left",
       "! host has no subnet in dcos: used up",
     ]);

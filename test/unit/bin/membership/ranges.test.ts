@@ -1,5 +1,5 @@
 import { expect } from "chai";
-import { chooseRanges, overlayNetworkText, type UsedRange } from "../../../../bin/membership/ranges.ts";
+import { chooseRanges, renderOverlayNetwork, type UsedRange } from "../../../../bin/membership/ranges.ts";
 import { formatPrefix, parsePrefix } from "../../../../lib/address.ts";
 import { parseOverlayNetworkText } from "../../../../overlay/leader/network.ts";
 
@@ -11,7 +11,7 @@ describe("range selection for a new cluster", () => {
     const ranges = chooseRanges(used("10.0.0.0/8", "192.168.0.0/16"));
     expect(ranges.reasons).to.deep.equal([]);
     expect(ranges.pool).to.equal("11.0.0.0-11.255.255.255");
-    expect(overlayNetworkText(ranges)).to.equal(undefined);
+    expect(renderOverlayNetwork(ranges)).to.equal(undefined);
   });
 
   it("replaces conflicting ranges with private ones and explains why", () => {
@@ -22,7 +22,7 @@ describe("range selection for a new cluster", () => {
     expect(ranges.reasons[0]).to.equal(
       "containers will use 10.224.0.0/12, because 9.0.0.0/8 is used by a route to 9.0.0.0/16",
     );
-    const network = parseOverlayNetworkText(overlayNetworkText(ranges) ?? "", "it");
+    const network = parseOverlayNetworkText(renderOverlayNetwork(ranges) ?? "", "it");
     expect(network.overlays.map(({ name }) => name)).to.deep.equal(["dcos", "dcos6"]);
   });
 

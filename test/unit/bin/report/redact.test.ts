@@ -1,9 +1,9 @@
 import { expect } from "chai";
-import { redactor } from "../../../../bin/report/redact.ts";
+import { createRedactor } from "../../../../bin/report/redact.ts";
 import { parsePrefix } from "../../../../lib/address.ts";
 
 describe("report redaction", () => {
-  const redact = redactor({ names: ["web7", "web7.corp.example"], ranges: [parsePrefix("9.0.0.0/8")] });
+  const redact = createRedactor({ names: ["web7", "web7.corp.example"], ranges: [parsePrefix("9.0.0.0/8")] });
 
   it("removes secrets from files and logs, but keeps the paths of secret files", () => {
     for (const [text, clean] of [
@@ -36,7 +36,7 @@ describe("report redaction", () => {
     for (const first of pool) {
       for (const second of pool.filter((name) => name !== first)) {
         const text = `${first} ${second} ${first} 8.8.8.8 2a00::A`;
-        expect(redactor({ names: [first, second], ranges: [] })(text), text).to.equal(
+        expect(createRedactor({ names: [first, second], ranges: [] })(text), text).to.equal(
           "node-1 node-2 node-1 public-address-1 public-address-2",
         );
       }

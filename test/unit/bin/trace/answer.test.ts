@@ -1,12 +1,12 @@
 import { expect } from "chai";
-import { errorJson } from "../../../../bin/failure.ts";
-import { failedHop } from "../../../../bin/trace/answer.ts";
+import { toErrorJson } from "../../../../bin/failure.ts";
+import { interpretFetchError } from "../../../../bin/trace/answer.ts";
 import type { Hop } from "../../../../bin/trace/hop.ts";
 import { NetError } from "../../../../lib/error.ts";
 
 function hopFor(url: string, said: string): Hop {
   const error = new NetError("unavailable", { tried: `fetch ${url}`, said });
-  return failedHop(url, JSON.stringify(errorJson(error, [])));
+  return interpretFetchError(url, JSON.stringify(toErrorJson(error, [])));
 }
 
 describe("a failed HTTP request in a trace", () => {

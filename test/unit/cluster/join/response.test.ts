@@ -11,7 +11,7 @@ import type { KnownMember } from "../../../../cluster/member.ts";
 import { STREAM_NONCE_BYTES, StreamSeal } from "../../../../gossip/stream-seal.ts";
 import { type Config, SCHEMA } from "../../../../host/config.ts";
 import { linuxFiles } from "../../../../kernel/file.ts";
-import { jsonLog } from "../../../../lib/log.ts";
+import { createJsonLog } from "../../../../lib/log.ts";
 import { parseNodesFile } from "../../../../overlay/nodes-file.ts";
 import { localFacts } from "../../../support/l7-source.ts";
 
@@ -40,7 +40,7 @@ describe("the cluster secret in a join response", () => {
   /** Returns the decrypted response. The secret must never be logged, or be readable with the token alone. */
   function request(fields: { trial: boolean; id?: string }, afterHandshake?: () => void): Record<string, unknown> {
     const logged: string[] = [];
-    const log = jsonLog(
+    const log = createJsonLog(
       "test",
       "debug",
       () => new Date(0),

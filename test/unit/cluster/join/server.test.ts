@@ -14,7 +14,7 @@ import { RPC_MAGIC, startTransport, type Transport } from "../../../../gossip/tr
 import { linuxFiles } from "../../../../kernel/file.ts";
 import { systemClock } from "../../../../lib/clock.ts";
 import { NetError } from "../../../../lib/error.ts";
-import { jsonLog } from "../../../../lib/log.ts";
+import { createJsonLog } from "../../../../lib/log.ts";
 import { freePort } from "../../../support/free-port.ts";
 import { seededRandom } from "../../../support/random.ts";
 import { SEED } from "../../../support/seed.ts";
@@ -54,7 +54,7 @@ describe("the join server", () => {
       random,
       emit: () => {},
     };
-    const log = jsonLog(
+    const log = createJsonLog(
       "test",
       "info",
       () => new Date(0),

@@ -3,10 +3,10 @@ import fc from "fast-check";
 import { Responder } from "../../../../dns/fast/responder.ts";
 import { SharedTable } from "../../../../dns/fast/table.ts";
 import { type Answer, relay } from "../../../../dns/forward/answer.ts";
-import { type Question, questionOf, writeQuestion } from "../../../../dns/forward/question.ts";
+import { type Question, toQuestion, writeQuestion } from "../../../../dns/forward/question.ts";
 import { validateResponse } from "../../../../dns/forward/validate.ts";
 import { decodeQuery } from "../../../../dns/message.ts";
-import { limitOf } from "../../../../dns/respond.ts";
+import { maxResponseBytes } from "../../../../dns/respond.ts";
 import { decoded, queryBytes } from "../../../support/dns.ts";
 import { a, answerTo, soa } from "../../../support/dns-upstream.ts";
 import { seededRandom } from "../../../support/random.ts";
@@ -58,7 +58,7 @@ describe("a cached response in the shared table", () => {
         const message = messageWith(asked, edns, flags);
         const read = decodeQuery(message);
         if (read.outcome !== "query") throw new Error(read.outcome);
-        const question = questionOf(read.query);
+        const question = toQuestion(read.query);
         const answer = answerFor(question, options);
         const table = new SharedTable(1 << 16);
         table.putAnswer(question, answer, BORN);
@@ -67,7 +67,10 @@ describe("a cached response in the shared table", () => {
         const length = new Responder(table.memory, true).respond(message, 0, message.length, output, 0);
         const expired = Math.max(0, age) >= answer.lifetime;
         if (expired) expect(length).to.equal(0);
-        const whole = relay(read.query, answer, { limit: limitOf(read.query, "udp"), ageSeconds: Math.max(0, age) });
+        const whole = relay(read.query, answer, {
+          limit: maxResponseBytes(read.query, "udp"),
+          ageSeconds: Math.max(0, age),
+        });
         decoded(whole);
         if (length === 0) return;
         given++;

@@ -4,14 +4,14 @@ import { Responder } from "../../../../dns/fast/responder.ts";
 import { SharedTable } from "../../../../dns/fast/table.ts";
 import { addressData, type DnsRecord } from "../../../../dns/record.ts";
 import { respond } from "../../../../dns/respond.ts";
-import { dcosZone } from "../../../../dns/zone.ts";
+import { createDcosZone } from "../../../../dns/zone.ts";
 import { Zones } from "../../../../dns/zones.ts";
 import { decoded, queryBytes } from "../../../support/dns.ts";
 
 const ZONE = "dcos.thisdcos.directory";
 
 class Both {
-  readonly zones = new Zones([dcosZone(ZONE)]);
+  readonly zones = new Zones([createDcosZone(ZONE)]);
   readonly table = new SharedTable(1 << 24);
   readonly #responder = new Responder(this.table.memory, false);
 

@@ -1,7 +1,7 @@
 import { expect } from "chai";
 import { Responder } from "../../../../dns/fast/responder.ts";
 import { SharedTable } from "../../../../dns/fast/table.ts";
-import { dcosZone } from "../../../../dns/zone.ts";
+import { createDcosZone } from "../../../../dns/zone.ts";
 import { Zones } from "../../../../dns/zones.ts";
 import { queryBytes } from "../../../support/dns.ts";
 
@@ -23,7 +23,7 @@ function addressOf(responder: Responder, index: number): string | undefined {
 
 describe("a full shared table", () => {
   it("keeps serving its entries and defers other names to the main thread", () => {
-    const zones = new Zones([dcosZone("zk")]);
+    const zones = new Zones([createDcosZone("zk")]);
     const table = new SharedTable(1 << 17);
     const responder = new Responder(table.memory, false);
     for (let index = 0; index < 5000; index++) put(zones, table, index, `9.0.${index >> 8}.${index & 255}`);

@@ -1,5 +1,5 @@
 import { expect } from "chai";
-import { recordsOf } from "../../../../dns/naming.ts";
+import { generateRecords } from "../../../../dns/naming.ts";
 import { DnsServer } from "../../../../dns/server.ts";
 import { parseIp } from "../../../../lib/address.ts";
 import { systemClock } from "../../../../lib/clock.ts";
@@ -21,7 +21,7 @@ describe("UDP workers", () => {
       }
     };
     const zones = localZones();
-    zones.put("task", recordsOf({ kind: "task", task: taskWith() }));
+    zones.put("task", generateRecords({ kind: "task", task: taskWith() }));
     server = new DnsServer({
       listen: [{ ip: parseIp("127.0.0.1"), port: 0 }],
       zones,

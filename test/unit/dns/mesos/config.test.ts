@@ -1,5 +1,5 @@
 import { expect } from "chai";
-import { listenOf, readMesosDnsConfig } from "../../../../dns/mesos/config.ts";
+import { getListenEndpoints, readMesosDnsConfig } from "../../../../dns/mesos/config.ts";
 import { formatIp } from "../../../../lib/address.ts";
 
 const MASTERS = { masters: ["10.0.0.5:5050"] };
@@ -31,7 +31,7 @@ describe("a Mesos-DNS configuration file", () => {
     ["fd00::1", ["fd00::1"]],
   ] as const) {
     it(`binds ${wanted.join(" and ")} for listener ${JSON.stringify(listener)}`, () => {
-      const endpoints = listenOf(read({ listener, port: 5353 }));
+      const endpoints = getListenEndpoints(read({ listener, port: 5353 }));
       expect(endpoints.map(({ ip, port }) => [formatIp(ip), port])).to.deep.equal(wanted.map((ip) => [ip, 5353]));
     });
   }

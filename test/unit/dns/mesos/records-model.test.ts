@@ -1,9 +1,9 @@
 import { expect } from "chai";
 import fc from "fast-check";
 import { labelModeOf, parseHostPort, readMesosDnsConfig } from "../../../../dns/mesos/config.ts";
-import { mesosRecords } from "../../../../dns/mesos/records.ts";
+import { generateMesosRecords } from "../../../../dns/mesos/records.ts";
 import { readState } from "../../../../dns/mesos/state.ts";
-import { servedRecord } from "../../../../dns/mesos/zone.ts";
+import { toServedRecord } from "../../../../dns/mesos/zone.ts";
 import { isSendable } from "../../../../dns/record.ts";
 import { type ModelState, modelRecords, stateJson } from "../../../support/mesos-dns-model.ts";
 
@@ -57,7 +57,7 @@ describe("Mesos-DNS records for generated states", () => {
     await fc.assert(
       fc.asyncProperty(state, async (value) => {
         const read = await readState(stateJson(value), (what) => expect.fail(what));
-        const { records } = await mesosRecords(read, {
+        const { records } = await generateMesosRecords(read, {
           domain: "mesos",
           labels: labelModeOf(config),
           sources: config.IPSources,
@@ -70,7 +70,7 @@ describe("Mesos-DNS records for generated states", () => {
         const made = records.map(({ name: owner, rtype, host }) => `${rtype} ${owner} ${host}`);
         expect(new Set(made).size, "each once").to.equal(made.length);
         expect(made.sort()).to.deep.equal([...modelRecords(value)].sort());
-        const served = records.flatMap((record) => servedRecord(record, config) ?? []);
+        const served = records.flatMap((record) => toServedRecord(record, config) ?? []);
         for (const record of served) expect(record.name).to.equal(record.name.toLowerCase());
         const sendable = served.filter(isSendable);
         for (const { name: owner } of sendable)

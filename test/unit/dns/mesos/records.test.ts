@@ -4,9 +4,9 @@ import { expect } from "chai";
 import fc from "fast-check";
 import { MesosDnsApi } from "../../../../dns/mesos/api.ts";
 import { labelModeOf, parseHostPort, readMesosDnsConfig } from "../../../../dns/mesos/config.ts";
-import { mesosRecords, type SourceRule } from "../../../../dns/mesos/records.ts";
+import { generateMesosRecords, type SourceRule } from "../../../../dns/mesos/records.ts";
 import { readState } from "../../../../dns/mesos/state.ts";
-import { mesosZone, servedRecord } from "../../../../dns/mesos/zone.ts";
+import { buildMesosZone, toServedRecord } from "../../../../dns/mesos/zone.ts";
 import { Zones } from "../../../../dns/zones.ts";
 import { tryParseIp } from "../../../../lib/address.ts";
 import { skipBecause } from "../../../support/needs-root.ts";
@@ -21,7 +21,7 @@ function resolve(host: string): readonly string[] {
 
 async function recordsFor(state: unknown, text = CONFIG, sourceRule: SourceRule = "first") {
   const config = readMesosDnsConfig(text, "config.json", 1);
-  const made = await mesosRecords(await readState(state, () => {}), {
+  const made = await generateMesosRecords(await readState(state, () => {}), {
     domain: config.Domain,
     labels: labelModeOf(config),
     sources: config.IPSources,
@@ -104,8 +104,8 @@ describe("Mesos-DNS records", () => {
     await fc.assert(
       fc.asyncProperty(state, async (value) => {
         const { config, made } = await recordsFor(value);
-        const served = made.records.flatMap((record) => servedRecord(record, config) ?? []);
-        const zones = new Zones([mesosZone(config, 1)]);
+        const served = made.records.flatMap((record) => toServedRecord(record, config) ?? []);
+        const zones = new Zones([buildMesosZone(config, 1)]);
         zones.put("mesos", served);
         for (const { name } of zones) expect(name).to.equal(name.toLowerCase());
         expect(zones.get("leader.mesos") === undefined).to.equal(value.leader.includes("some-host"));

@@ -1,5 +1,5 @@
 import { expect } from "chai";
-import { type ContainerPort, containerPorts, labelledPorts } from "../../../../facts/sources/docker-ports.ts";
+import { applyPortLabels, type ContainerPort, containerPorts } from "../../../../facts/sources/docker-ports.ts";
 import { ShapeError } from "../../../../lib/shape.ts";
 
 const everywhere = (hostIp: string): boolean => hostIp !== "127.0.0.1";
@@ -38,7 +38,7 @@ describe("containerPorts", () => {
 
 describe("labelledPorts", () => {
   const vipsOf = (ports: readonly ContainerPort[], labels: Record<string, string>) =>
-    labelledPorts(ports, labels).map(({ protocol, container, vips }) => [`${container}/${protocol}`, ...vips]);
+    applyPortLabels(ports, labels).map(({ protocol, container, vips }) => [`${container}/${protocol}`, ...vips]);
 
   it("puts a virtual IP on the only port", () => {
     expect(vipsOf([HTTP], { VIP_0: "/shop:80" })).to.deep.equal([["8080/tcp", "/shop:80"]]);
@@ -72,7 +72,7 @@ describe("labelledPorts", () => {
   });
 
   it("names ports", () => {
-    const ports = labelledPorts([HTTP, DNS], { "dcos.port.8080": "http", "dcos.port.53/udp": "dns" });
+    const ports = applyPortLabels([HTTP, DNS], { "dcos.port.8080": "http", "dcos.port.53/udp": "dns" });
     expect(ports.map(({ name }) => name)).to.deep.equal(["dns", "http"]);
   });
 
@@ -96,7 +96,7 @@ describe("labelledPorts", () => {
   ];
   for (const [title, labels, label, said] of REFUSED) {
     it(`refuses ${title}`, () => {
-      expect(() => labelledPorts([HTTP, DNS], labels))
+      expect(() => applyPortLabels([HTTP, DNS], labels))
         .to.throw(ShapeError, said)
         .with.property("at", label);
     });

@@ -1,5 +1,5 @@
 import { expect } from "chai";
-import { type ContainerInspection, taskOfContainer } from "../../../../facts/sources/docker-task.ts";
+import { type ContainerInspection, containerToTask } from "../../../../facts/sources/docker-task.ts";
 import { ShapeError } from "../../../../lib/shape.ts";
 
 const AGENT = { id: "node-a", addresses: ["10.0.0.1"] };
@@ -18,7 +18,7 @@ function inspection({ labels = { "dcos.task": "web" }, ...rest }: Changes = {}):
   };
 }
 
-const taskOf = (changes?: Changes, stopping = false) => taskOfContainer(inspection(changes), AGENT, stopping);
+const taskOf = (changes?: Changes, stopping = false) => containerToTask(inspection(changes), AGENT, stopping);
 
 describe("taskOfContainer", () => {
   it("ignores unlabeled, Mesos and stopped containers", () => {

@@ -1,5 +1,5 @@
 import { expect } from "chai";
-import { dockerSource } from "../../../../facts/sources/docker.ts";
+import { createDockerSource } from "../../../../facts/sources/docker.ts";
 import type { DockerEngine, EngineListener } from "../../../../facts/sources/docker-engine.ts";
 import type { ContainerInspection } from "../../../../facts/sources/docker-task.ts";
 import { NetError } from "../../../../lib/error.ts";
@@ -65,7 +65,7 @@ describe("Docker source race conditions", () => {
 
   async function start(): Promise<() => Promise<void>> {
     const agent = { id: "node-a", addresses: ["10.0.0.1"] };
-    const source = dockerSource({ engine, agent, clock, random: () => 0.5, listEveryMs: 60_000 });
+    const source = createDockerSource({ engine, agent, clock, random: () => 0.5, listEveryMs: 60_000 });
     source.start(sink);
     await clock.advance(20);
     return () => source.stop();

@@ -1,5 +1,5 @@
 import { expect } from "chai";
-import { authorizationOf } from "../../../../facts/sources/mesos-login.ts";
+import { toAuthorizationHeader } from "../../../../facts/sources/mesos-login.ts";
 
 describe("the Mesos Authorization header", () => {
   const cases: readonly (readonly [string, string, string | undefined])[] = [
@@ -13,7 +13,7 @@ describe("the Mesos Authorization header", () => {
   ];
   for (const [name, content, expected] of cases) {
     it(`is ${name}`, () => {
-      expect(authorizationOf(content)).to.equal(expected);
+      expect(toAuthorizationHeader(content)).to.equal(expected);
     });
   }
 });

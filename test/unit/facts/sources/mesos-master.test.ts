@@ -1,6 +1,6 @@
 import { expect } from "chai";
-import { networkHttp } from "../../../../facts/sources/mesos-http.ts";
-import { type LeaderFinder, redirectingMasters } from "../../../../facts/sources/mesos-leader.ts";
+import { createHttpClient } from "../../../../facts/sources/mesos-http.ts";
+import { createRedirectLeaderFinder, type LeaderFinder } from "../../../../facts/sources/mesos-leader.ts";
 import { MesosMasterSource } from "../../../../facts/sources/mesos-master.ts";
 import { type Clock, systemClock } from "../../../../lib/clock.ts";
 import { Collector, countingHttp } from "../../../fake-mesos/collector.ts";
@@ -35,7 +35,7 @@ function populate({ state }: FakeMaster): void {
 describe("MesosMasterSource", () => {
   const opened: { stop(): Promise<void> }[] = [];
   let clock: FakeClock;
-  const http = countingHttp(networkHttp());
+  const http = countingHttp(createHttpClient());
 
   beforeEach(() => {
     clock = fakeClock();
@@ -131,8 +131,8 @@ describe("MesosMasterSource", () => {
     const follower = master({ role: { follows: leader.url } });
     const direct = follow(listedMasters([follower.url]));
     await until(() => direct.sink.ids().length === 2, "the tasks by redirect of the call");
-    const caller = { http: networkHttp(), clock };
-    const asked = follow(redirectingMasters([follower.url], caller));
+    const caller = { http: createHttpClient(), clock };
+    const asked = follow(createRedirectLeaderFinder([follower.url], caller));
     await until(() => asked.sink.ids().length === 2, "the tasks by /redirect");
     expect(leader.subscriptions).to.equal(2);
   });

@@ -1,6 +1,6 @@
 import { fileURLToPath } from "node:url";
 import { expect } from "chai";
-import { type HttpSend, networkHttp } from "../../../../facts/sources/mesos-http.ts";
+import { createHttpClient, type HttpSend } from "../../../../facts/sources/mesos-http.ts";
 import { MesosMasterSource } from "../../../../facts/sources/mesos-master.ts";
 import { DEFAULT_LIMITS, subscribe } from "../../../../facts/sources/mesos-subscribe.ts";
 import type { JsonObject } from "../../../../facts/task-mesos-json.ts";
@@ -72,7 +72,7 @@ describe("subscribe", () => {
     const { value } = await server.stdout.getReader().read();
     const sink = new Collector();
     const source = new MesosMasterSource({
-      caller: { http: networkHttp(), clock: systemClock },
+      caller: { http: createHttpClient(), clock: systemClock },
       leader: listedMasters([new TextDecoder().decode(value).trim()]),
       resolve: async () => [],
       random: () => 0,

@@ -1,6 +1,6 @@
 import { expect } from "chai";
 import fc from "fast-check";
-import { ipvsKey, planOperations, readService, serviceKey } from "../../../../l4lb/dataplanes/ipvs-service.ts";
+import { planOperations, readService, toIpvsKey, toServiceKey } from "../../../../l4lb/dataplanes/ipvs-service.ts";
 import { serviceName } from "../../../../l4lb/service.ts";
 import { openFake } from "../../../fake-kernel/kernel.ts";
 import { services } from "../../../support/vip-services.ts";
@@ -19,7 +19,7 @@ describe("IPVS service operations", () => {
         const wanted = { ...target, backends };
         const read = () => {
           const [state] = ipvs.services();
-          const key = state && serviceKey(state);
+          const key = state && toServiceKey(state);
           return state && key && readService(key, state, ipvs.destinations(state));
         };
         for (const goal of [first, wanted]) {
@@ -36,10 +36,10 @@ describe("IPVS service operations", () => {
   it("use keys that round-trip through the kernel format", () => {
     fc.assert(
       fc.property(anyService, (service) => {
-        const back = serviceKey(ipvsKey(service));
+        const back = toServiceKey(toIpvsKey(service));
         expect(back && serviceName(back)).to.equal(serviceName(service));
       }),
     );
-    expect(serviceKey({ family: 4, mark: 7 })).to.equal(undefined);
+    expect(toServiceKey({ family: 4, mark: 7 })).to.equal(undefined);
   });
 });

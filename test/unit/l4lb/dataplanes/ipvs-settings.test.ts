@@ -1,8 +1,8 @@
 import { expect } from "chai";
-import { ipvsSettings } from "../../../../l4lb/dataplanes/ipvs-settings.ts";
+import { getRequiredSysctls } from "../../../../l4lb/dataplanes/ipvs-settings.ts";
 
 function reuseMode(release: string): string | undefined {
-  return ipvsSettings(release).find(({ path }) => path.endsWith("conn_reuse_mode"))?.value;
+  return getRequiredSysctls(release).find(({ path }) => path.endsWith("conn_reuse_mode"))?.value;
 }
 
 describe("ipvsSettings", () => {
@@ -20,6 +20,6 @@ describe("ipvsSettings", () => {
   });
 
   it("gives a reason for each setting", () => {
-    for (const { path, reason } of ipvsSettings("6.1")) expect(reason, path).to.match(/\w+ \w+/);
+    for (const { path, reason } of getRequiredSysctls("6.1")) expect(reason, path).to.match(/\w+ \w+/);
   });
 });

@@ -1,16 +1,16 @@
 import { expect } from "chai";
 import fc from "fast-check";
 import {
+  buildElements,
   buildSlotMap,
   decodeService,
-  elementsOf,
-  ownerKey,
-  ownerOf,
+  encodeServiceKey,
+  extractServiceKey,
 } from "../../../../l4lb/dataplanes/nftables-elements.ts";
 import type { Service } from "../../../../l4lb/service.ts";
 import { service, services } from "../../../support/vip-services.ts";
 
-const placed = (each: Service) => elementsOf({ service: each, lead: buildSlotMap(each) });
+const placed = (each: Service) => buildElements({ service: each, lead: buildSlotMap(each) });
 
 describe("nftables service elements", () => {
   it("use four-byte registers, in network byte order except for the slot number", () => {
@@ -34,8 +34,8 @@ describe("nftables service elements", () => {
           const elements = placed(each);
           const { family } = each.ip;
           expect(decodeService(family, elements)).to.deep.equal(each);
-          expect(new Set(elements.map(({ element }) => ownerOf(family, element.key)))).to.deep.equal(
-            new Set([ownerKey(each)]),
+          expect(new Set(elements.map(({ element }) => extractServiceKey(family, element.key)))).to.deep.equal(
+            new Set([encodeServiceKey(each)]),
           );
           expect(new Set(elements.map(({ set, element }) => `${set} ${element.key}`)).size).to.equal(elements.length);
         }

@@ -1,7 +1,7 @@
 import { expect } from "chai";
 import fc from "fast-check";
 import { openNftablesDataplane } from "../../../../l4lb/dataplanes/nftables.ts";
-import { elementsOf, encodeTarget, type ServiceEntry } from "../../../../l4lb/dataplanes/nftables-elements.ts";
+import { buildElements, encodeTarget, type ServiceEntry } from "../../../../l4lb/dataplanes/nftables-elements.ts";
 import { assignSlots, recoverSlots } from "../../../../l4lb/dataplanes/nftables-large.ts";
 import { slotCounts } from "../../../../l4lb/dataplanes/nftables-slots.ts";
 import type { Service } from "../../../../l4lb/service.ts";
@@ -59,7 +59,7 @@ describe("nftables slot map of a large service", () => {
   it("is recovered from its elements in any order, but not from mismatched elements", () => {
     const wanted = weighted([...new Array<number>(400).fill(1), 0, 5]);
     const held = assignSlots(wanted, assignSlots(weighted(new Array<number>(450).fill(1)), undefined));
-    const elements = elementsOf(held);
+    const elements = buildElements(held);
     expect(recoverSlots(wanted, elements.toReversed())).to.deep.equal(held);
     const slot = elements.findIndex(({ set }) => set.startsWith("large"));
     expect(recoverSlots(wanted, elements.toSpliced(slot, 1)), "one slot less").to.equal(undefined);

@@ -1,6 +1,6 @@
 import { expect } from "chai";
 import fc from "fast-check";
-import { slotCounts, slotsOf } from "../../../../l4lb/dataplanes/nftables-slots.ts";
+import { buildSlots, slotCounts } from "../../../../l4lb/dataplanes/nftables-slots.ts";
 import { compareBackends, MAX_WEIGHT, type Service } from "../../../../l4lb/service.ts";
 import { parseIp } from "../../../../lib/address.ts";
 
@@ -42,7 +42,7 @@ describe("nftables slots", () => {
   it("hash clients to active backends in proportion to their weights", () => {
     fc.assert(
       fc.property(weights, (list) => {
-        const slots = slotsOf(hashed(list));
+        const slots = buildSlots(hashed(list));
         const counts = list.map((_, index) => slots?.backends.filter((each) => each === index).length ?? 0);
         const size = slots?.backends.length ?? 0;
         const total = list.reduce((sum, each) => sum + each, 0);
@@ -57,15 +57,15 @@ describe("nftables slots", () => {
 
   it("keep most hashed clients in place when a backend is removed", () => {
     const ten = new Array<number>(10).fill(1);
-    const before = slotsOf(hashed(ten))?.backends ?? [];
-    const after = slotsOf(hashed(ten.with(4, 0)))?.backends ?? [];
+    const before = buildSlots(hashed(ten))?.backends ?? [];
+    const after = buildSlots(hashed(ten.with(4, 0)))?.backends ?? [];
     const moved = before.filter((backend, index) => backend !== 4 && backend !== after[index]).length;
     expect(after).to.have.length(before.length).and.not.include(4);
     expect(moved / before.length, "share of clients that lose a backend which stays").to.be.lessThan(0.2);
   });
 
   it("are undefined if no backend is active", () => {
-    expect(slotsOf(hashed([0, 0]))).to.equal(undefined);
-    expect(slotsOf(hashed([]))).to.equal(undefined);
+    expect(buildSlots(hashed([0, 0]))).to.equal(undefined);
+    expect(buildSlots(hashed([]))).to.equal(undefined);
   });
 });

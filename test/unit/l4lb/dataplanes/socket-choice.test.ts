@@ -1,6 +1,6 @@
 import { expect } from "chai";
 import fc from "fast-check";
-import { maglevTable, slotsOf } from "../../../../l4lb/dataplanes/socket-choice.ts";
+import { buildAliasTable, buildMaglevTable } from "../../../../l4lb/dataplanes/socket-choice.ts";
 import { MH_ENTRIES } from "../../../../l4lb/dataplanes/socket-layout.ts";
 import { type Backend, MAX_WEIGHT } from "../../../../l4lb/service.ts";
 
@@ -17,7 +17,7 @@ const weights = fc.array(fc.oneof(fc.integer({ min: 0, max: 5 }), fc.integer({ m
  * threshold.
  */
 function shares(list: readonly Backend[]): number[] {
-  const slots = slotsOf(list);
+  const slots = buildAliasTable(list);
   const drawn = list.filter(({ weight }) => weight > 0).length;
   const share = new Map<Backend, number>();
   for (const { backend, threshold, alias } of slots.slice(0, drawn)) {
@@ -46,7 +46,7 @@ describe("socket backend selection", () => {
     fc.assert(
       fc.property(weights, (each) => {
         const list = backends(each);
-        const slots = slotsOf(list);
+        const slots = buildAliasTable(list);
         expect(slots.map(({ backend }) => backend)).to.have.members(list);
         const idle = slots.findIndex(({ backend }) => backend.weight === 0);
         expect(slots.slice(idle < 0 ? slots.length : idle).every(({ backend }) => backend.weight === 0)).to.equal(true);
@@ -55,7 +55,7 @@ describe("socket backend selection", () => {
   });
 
   it("fills the Maglev table in proportion to the weights", () => {
-    const table = maglevTable(backends([1, 2, 3, 4]));
+    const table = buildMaglevTable(backends([1, 2, 3, 4]));
     const counts = [0, 1, 2, 3].map((index) => table.filter((entry) => entry === index).length);
     expect(counts.reduce((sum, count) => sum + count, 0)).to.equal(MH_ENTRIES);
     for (const [index, count] of counts.entries()) expect(count / MH_ENTRIES).to.be.closeTo((index + 1) / 10, 0.01);
@@ -63,10 +63,10 @@ describe("socket backend selection", () => {
 
   it("moves few other Maglev entries when a backend is removed", () => {
     const all = backends([1, 1, 1, 1, 1, 1, 1, 1]);
-    const before = maglevTable(all);
+    const before = buildMaglevTable(all);
     for (const gone of all.keys()) {
       const left = all.filter((_, index) => index !== gone);
-      const after = maglevTable(left);
+      const after = buildMaglevTable(left);
       const moved = [...before].filter(
         (backend, entry) => backend !== gone && all[backend] !== left[after[entry] ?? -1],
       );

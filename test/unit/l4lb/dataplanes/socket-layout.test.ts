@@ -1,15 +1,15 @@
 import { expect } from "chai";
 import fc from "fast-check";
 import {
+  decodeEndpoint,
+  decodeService,
+  decodeSlot,
   ENDPOINT_BYTES,
-  endpointAt,
   PAIR_BYTES,
   pairKey,
   SERVICE_VALUE,
   type ServiceValue,
-  serviceAt,
   serviceKey,
-  slotAt,
   slotKey,
   writeService,
   writeSlot,
@@ -43,17 +43,17 @@ describe("socket map layout", () => {
     const space = new DataView(new ArrayBuffer(64));
     fc.assert(
       fc.property(key, backend, value, u32, u32, (service, target, kept, threshold, alias) => {
-        expect(endpointAt(viewOf(serviceKey(service)), 0)).to.deep.equal(service);
+        expect(decodeEndpoint(viewOf(serviceKey(service)), 0)).to.deep.equal(service);
         const pair = pairKey(service, target);
         expect(pair).to.have.length(PAIR_BYTES);
-        expect(endpointAt(viewOf(pair), 0)).to.deep.equal(service);
+        expect(decodeEndpoint(viewOf(pair), 0)).to.deep.equal(service);
         const { ip: address, port: number } = target;
-        expect(endpointAt(viewOf(pair), ENDPOINT_BYTES)).to.deep.equal({ ...service, ip: address, port: number });
+        expect(decodeEndpoint(viewOf(pair), ENDPOINT_BYTES)).to.deep.equal({ ...service, ip: address, port: number });
         writeService(space, 8, kept);
-        expect(serviceAt(space, 8)).to.deep.equal(kept);
+        expect(decodeService(space, 8)).to.deep.equal(kept);
         const slot = { backend: target, threshold, alias, total: kept.version };
         writeSlot(space, 16, slot);
-        expect(slotAt(space, 16)).to.deep.equal(slot);
+        expect(decodeSlot(space, 16)).to.deep.equal(slot);
       }),
     );
   });
@@ -65,7 +65,7 @@ describe("socket map layout", () => {
   });
 
   it("decodes malformed data as undefined", () => {
-    expect(endpointAt(viewOf(new Uint8Array(ENDPOINT_BYTES)), 0)).to.equal(undefined);
-    expect(serviceAt(viewOf(new Uint8Array(SERVICE_VALUE.bytes).fill(7)), 0)).to.equal(undefined);
+    expect(decodeEndpoint(viewOf(new Uint8Array(ENDPOINT_BYTES)), 0)).to.equal(undefined);
+    expect(decodeService(viewOf(new Uint8Array(SERVICE_VALUE.bytes).fill(7)), 0)).to.equal(undefined);
   });
 });

@@ -1,6 +1,6 @@
 import { expect } from "chai";
 import type { CertificateBody } from "../../../../facts/fact.ts";
-import { backoffMs, nextStep, type PeerState } from "../../../../l7lb/acme/plan.ts";
+import { backoffMs, type PeerState, planNextStep } from "../../../../l7lb/acme/plan.ts";
 
 const DAY = 86_400_000;
 const NOW = 1000 * DAY;
@@ -16,7 +16,7 @@ const other = (node: string, said: Partial<CertificateBody>, isAlive = true): Pe
   return { node, isAlive, body: word(said) };
 };
 const stepOf = (own: CertificateBody, ...others: PeerState[]): string => {
-  const step = nextStep("m", own, others, NOW);
+  const step = planNextStep("m", own, others, NOW);
   return step.kind === "fetch" ? `fetch ${step.node}` : step.kind;
 };
 

@@ -1,5 +1,5 @@
 import { expect } from "chai";
-import { applicationOf, portsOf, startOf } from "../../../../l7lb/marathon-lb/application.ts";
+import { applicationOf, estimateStartTime, listTaskPorts } from "../../../../l7lb/marathon-lb/application.ts";
 import { sampleTask } from "../../../support/facts.ts";
 
 const UUID = "0b5c1f0e-7d0c-11ee-9a52-7f1d3c2b6a90";
@@ -18,9 +18,9 @@ describe("a task's application", () => {
   }
 
   it("takes the start time from the task ID", () => {
-    const started = startOf(sampleTask({ id: `shop.${UUID}`, at: 5 }));
+    const started = estimateStartTime(sampleTask({ id: `shop.${UUID}`, at: 5 }));
     expect(new Date(started / 1000).toISOString()).to.equal("2023-11-07T01:21:57.873Z");
-    expect(startOf(sampleTask({ id: "shop.1", at: 5 }))).to.equal(5);
+    expect(estimateStartTime(sampleTask({ id: "shop.1", at: 5 }))).to.equal(5);
   });
 });
 
@@ -39,7 +39,7 @@ describe("task ports", () => {
         { protocol: "tcp" as const, number: 31_001, scope: "host" as const, name: "dns" },
       ],
     };
-    const found = portsOf(sampleTask({ mode: "bridge", ports, discovery }));
+    const found = listTaskPorts(sampleTask({ mode: "bridge", ports, discovery }));
     expect(found.map((port) => port && `${port.protocol} ${port.container}`)).to.deep.equal(["tcp 80", "tcp 53"]);
   });
 });

@@ -1,6 +1,6 @@
 import { expect } from "chai";
 import { type LabelProblem, readPort } from "../../../../l7lb/marathon-lb/port.ts";
-import { unreadTemplates } from "../../../../l7lb/marathon-lb/templates.ts";
+import { findIgnoredTemplates } from "../../../../l7lb/marathon-lb/templates.ts";
 
 function read(labels: Record<string, string>) {
   const problems: LabelProblem[] = [];
@@ -85,7 +85,7 @@ describe("unreadTemplates", () => {
     const labels = { HAPROXY_0_BACKEND_HEAD: "x", HAPROXY_HTTP_FRONTEND_ACL: "x", HAPROXY_0_VHOST: "x" };
     // Marathon accepts any label name.
     Object.assign(labels, { "HAPROXY_HTTP_FRONTEND_\u001b[2J": "x" });
-    expect(unreadTemplates(labels, false).map(({ label }) => label)).to.deep.equal([
+    expect(findIgnoredTemplates(labels, false).map(({ label }) => label)).to.deep.equal([
       "HAPROXY_0_BACKEND_HEAD",
       "HAPROXY_HTTP_FRONTEND_ACL",
     ]);

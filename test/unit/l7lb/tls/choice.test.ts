@@ -1,5 +1,5 @@
 import { expect } from "chai";
-import { selectCertificates, validityProblems } from "../../../../l7lb/tls/choice.ts";
+import { findValidityProblems, selectCertificates } from "../../../../l7lb/tls/choice.ts";
 import type { Identity } from "../../../../l7lb/tls/identities.ts";
 
 const DAY = 86_400_000;
@@ -68,7 +68,7 @@ describe("certificate selection", () => {
 
   it("scales the expiry warning to the certificate's lifetime", () => {
     const problems = (...days: [number, number]): string[] =>
-      validityProblems(selectCertificates([identity("a.pem", ["a.example"], days)], NOW), NOW).map(
+      findValidityProblems(selectCertificates([identity("a.pem", ["a.example"], days)], NOW), NOW).map(
         ({ problem }) => problem,
       );
     expect(problems(-70, 20)).to.deep.equal([]);

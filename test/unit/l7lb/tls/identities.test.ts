@@ -1,12 +1,12 @@
 import { expect } from "chai";
 import fc from "fast-check";
 import { type FileContent, findIdentities } from "../../../../l7lb/tls/identities.ts";
-import { selfSigned } from "../../../../l7lb/tls/make.ts";
+import { createSelfSigned } from "../../../../l7lb/tls/make.ts";
 import { splitPem } from "../../../../l7lb/tls/pem.ts";
 
 const ISSUED_AT = Date.UTC(2026, 0, 1);
-const GOOD = selfSigned("good.example", ISSUED_AT);
-const OTHER = selfSigned("other.example", ISSUED_AT);
+const GOOD = createSelfSigned("good.example", ISSUED_AT);
+const OTHER = createSelfSigned("other.example", ISSUED_AT);
 const { chain, key } = splitPem(GOOD);
 
 /** Generates truncated, scrambled and unrelated files. */

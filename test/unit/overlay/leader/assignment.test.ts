@@ -1,20 +1,20 @@
 import { expect } from "chai";
-import { assignmentOf, currentAssignments } from "../../../../overlay/leader/assignment.ts";
+import { buildAssignment, currentAssignments } from "../../../../overlay/leader/assignment.ts";
 import { forget } from "../../../../overlay/leader/forget.ts";
 import { register } from "../../../../overlay/leader/register.ts";
-import { type Draft, draftOf, registryOf } from "../../../../overlay/leader/registry.ts";
+import { buildRegistry, createDraft, type Draft } from "../../../../overlay/leader/registry.ts";
 import type { Assignment } from "../../../../overlay/leader/types.ts";
 import { network, node } from "./fixture.ts";
 
 /** The registry after these nodes registered, in this order. */
 function registered(...ids: string[]): Draft {
-  const draft = draftOf(registryOf(network(), []));
+  const draft = createDraft(buildRegistry(network(), []));
   for (const id of ids) register(draft, node(id, `10.0.0.${id.charCodeAt(0) - 96}`), () => undefined);
   return draft;
 }
 
 function published(draft: Draft, epoch: number): Assignment[] {
-  return [...draft.records].map(([id, record]) => assignmentOf(id, record, [], draft.network, epoch));
+  return [...draft.records].map(([id, record]) => buildAssignment(id, record, [], draft.network, epoch));
 }
 
 function shown(assignments: readonly Assignment[]): string[] {
@@ -44,7 +44,7 @@ describe("currentAssignments", () => {
   });
 
   it("includes a rejected node without allocations", () => {
-    const refused = assignmentOf("x", undefined, [], network(), 3);
+    const refused = buildAssignment("x", undefined, [], network(), 3);
     expect(currentAssignments([refused])).to.deep.equal([refused]);
     expect(refused).to.include({ vtep: undefined, address: undefined });
   });

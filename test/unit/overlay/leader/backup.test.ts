@@ -1,14 +1,14 @@
 import { expect } from "chai";
-import { backupText, parseBackup, restoreAllocations } from "../../../../overlay/leader/backup.ts";
+import { parseBackup, restoreAllocations, serializeBackup } from "../../../../overlay/leader/backup.ts";
 import { register } from "../../../../overlay/leader/register.ts";
-import { draftOf, registryOf } from "../../../../overlay/leader/registry.ts";
+import { buildRegistry, createDraft } from "../../../../overlay/leader/registry.ts";
 import { MemoryStore, network, node, refusalOf, rejectionOf } from "./fixture.ts";
 
 const never = new AbortController().signal;
 const encode = (text: string) => new TextEncoder().encode(text);
 
 function allocations() {
-  const draft = draftOf(registryOf(network(), []));
+  const draft = createDraft(buildRegistry(network(), []));
   for (const number of [1, 2, 3]) register(draft, node(`n${number}`, `10.0.0.${number}`), () => undefined);
   return { epoch: 9, network: draft.network, records: [...draft.records.values()] };
 }
@@ -16,7 +16,7 @@ function allocations() {
 describe("a backup of the allocations", () => {
   it("can be restored only into an empty store", async () => {
     const store = new MemoryStore();
-    const read = parseBackup(encode(backupText(allocations())), "backup.json");
+    const read = parseBackup(encode(serializeBackup(allocations())), "backup.json");
     expect(read).to.deep.equal(allocations());
     await restoreAllocations(store, read, never);
     expect(store.state).to.deep.equal({ network: read.network, records: read.records });
@@ -25,7 +25,7 @@ describe("a backup of the allocations", () => {
   });
 
   it("is rejected if it is malformed, too new or has duplicate allocations", () => {
-    const text = backupText(allocations());
+    const text = serializeBackup(allocations());
     const doubled = text.replaceAll("9.0.1.0/24", "9.0.0.0/24");
     for (const [bad, code] of [
       ["", "invalid"],

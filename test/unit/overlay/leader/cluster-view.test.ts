@@ -1,23 +1,23 @@
 import { expect } from "chai";
 import { formatIp, formatPrefix, parseIp } from "../../../../lib/address.ts";
 import type { Cluster } from "../../../../overlay/cluster.ts";
-import { assignmentOf } from "../../../../overlay/leader/assignment.ts";
-import { clusterOf, type NodeAddresses } from "../../../../overlay/leader/cluster-view.ts";
+import { buildAssignment } from "../../../../overlay/leader/assignment.ts";
+import { buildCluster, type NodeAddresses } from "../../../../overlay/leader/cluster-view.ts";
 import { register } from "../../../../overlay/leader/register.ts";
-import { type Draft, draftOf, registryOf } from "../../../../overlay/leader/registry.ts";
+import { buildRegistry, createDraft, type Draft } from "../../../../overlay/leader/registry.ts";
 import { parseNodesFile } from "../../../../overlay/nodes-file.ts";
 import { network, node } from "./fixture.ts";
 
 function registered(changes: object = {}): Draft {
-  const draft = draftOf(registryOf(network(changes), []));
+  const draft = createDraft(buildRegistry(network(changes), []));
   for (const number of [1, 2, 3]) register(draft, node(`n${number}`, `10.0.0.${number}`), () => undefined);
   return draft;
 }
 
 function view(draft: Draft, addressesOf: (id: string) => NodeAddresses | undefined = () => undefined): Cluster {
-  const assignments = [...draft.records].map(([id, record]) => assignmentOf(id, record, [], draft.network, 4));
+  const assignments = [...draft.records].map(([id, record]) => buildAssignment(id, record, [], draft.network, 4));
   const networks = [{ epoch: 4, network: draft.network }];
-  const cluster = clusterOf({ networks, assignments, addressesOf, vni: 1024, port: 64_000, overlayMtu: undefined });
+  const cluster = buildCluster({ networks, assignments, addressesOf, vni: 1024, port: 64_000, overlayMtu: undefined });
   if (cluster === undefined) throw new Error("a leader has spoken");
   return cluster;
 }
@@ -30,7 +30,7 @@ describe("the cluster from facts", () => {
 
   it("is undefined until a leader publishes", () => {
     const nothing = { networks: [], assignments: [], addressesOf: () => undefined };
-    expect(clusterOf({ ...nothing, vni: 1, port: 1, overlayMtu: undefined })).to.equal(undefined);
+    expect(buildCluster({ ...nothing, vni: 1, port: 1, overlayMtu: undefined })).to.equal(undefined);
   });
 
   it("takes the highest epoch's configuration", () => {
@@ -40,7 +40,7 @@ describe("the cluster from facts", () => {
       { epoch: 2, network: low },
     ];
     const rest = { assignments: [], addressesOf: () => undefined, vni: 1, port: 1, overlayMtu: undefined };
-    expect(clusterOf({ networks, ...rest })?.vtepMtu).to.equal(1300);
+    expect(buildCluster({ networks, ...rest })?.vtepMtu).to.equal(1300);
   });
 
   it("prefers a node's self-reported address", () => {

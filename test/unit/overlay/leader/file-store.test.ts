@@ -6,9 +6,9 @@ import fc from "fast-check";
 import { linuxFiles } from "../../../../kernel/file.ts";
 import { NetError } from "../../../../lib/error.ts";
 import type { Files } from "../../../../lib/files.ts";
-import { fileStore } from "../../../../overlay/leader/file-store.ts";
+import { createFileStore } from "../../../../overlay/leader/file-store.ts";
 import { register } from "../../../../overlay/leader/register.ts";
-import { type Change, draftOf, registryOf } from "../../../../overlay/leader/registry.ts";
+import { buildRegistry, type Change, createDraft } from "../../../../overlay/leader/registry.ts";
 import type { Term } from "../../../../overlay/leader/store.ts";
 import { withChanges } from "../../../../overlay/leader/stored.ts";
 import { network, node, rejectionOf } from "./fixture.ts";
@@ -17,7 +17,7 @@ const never = new AbortController().signal;
 
 /** Real changes: three nodes register. */
 function changes(): Change[] {
-  const draft = draftOf(registryOf(network(), []));
+  const draft = createDraft(buildRegistry(network(), []));
   for (const id of ["a", "b", "c"]) {
     register(draft, node(id, `10.0.0.${id.charCodeAt(0) - 96}`), () => undefined);
   }
@@ -33,7 +33,7 @@ describe("fileStore", () => {
   });
   afterEach(() => rmSync(directory, { recursive: true, force: true }));
 
-  const lead = (files: Files = linuxFiles): Promise<Term> => fileStore(files, path).lead(never);
+  const lead = (files: Files = linuxFiles): Promise<Term> => createFileStore(files, path).lead(never);
 
   it("starts empty and passes its state to the next term with a higher epoch", async () => {
     const first = await lead();
@@ -87,7 +87,7 @@ describe("fileStore", () => {
     let reached = 0;
     for (let broken = 0; broken <= reached + 1; broken++) {
       const file = join(directory, `broken-${broken}`);
-      const start = await fileStore(linuxFiles, file).lead(never);
+      const start = await createFileStore(linuxFiles, file).lead(never);
       await start.resign();
       let calls = -1;
       const breaking = counting(() => {
@@ -96,7 +96,7 @@ describe("fileStore", () => {
       });
       const outcome = await commitOnce(breaking, file, whole);
       reached = Math.max(reached, calls);
-      const next = await fileStore(linuxFiles, file).lead(never);
+      const next = await createFileStore(linuxFiles, file).lead(never);
       const expected = outcome === "stored" ? [4] : [0, 4];
       expect(expected).to.include(next.stored.records.length + (next.stored.network === undefined ? 0 : 1));
       await next.resign();
@@ -145,7 +145,7 @@ describe("fileStore", () => {
 async function commitOnce(files: Files, path: string, list: readonly Change[]): Promise<"stored" | "broken"> {
   let term: Term | undefined;
   try {
-    term = await fileStore(files, path).lead(never);
+    term = await createFileStore(files, path).lead(never);
     await term.commit(list);
     return "stored";
   } catch {

@@ -1,11 +1,11 @@
 import { expect } from "chai";
 import { type DeleteDecision, decideDelete, forget } from "../../../../overlay/leader/forget.ts";
 import { register } from "../../../../overlay/leader/register.ts";
-import { type Draft, draftOf, registryOf } from "../../../../overlay/leader/registry.ts";
+import { buildRegistry, createDraft, type Draft } from "../../../../overlay/leader/registry.ts";
 import { network, node } from "./fixture.ts";
 
 function cluster(): Draft {
-  const draft = draftOf(registryOf(network(), []));
+  const draft = createDraft(buildRegistry(network(), []));
   for (const id of ["a", "b", "c"]) register(draft, node(id, `10.0.0.${id.charCodeAt(0) - 96}`), () => undefined);
   return draft;
 }

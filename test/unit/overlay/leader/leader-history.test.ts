@@ -3,7 +3,7 @@ import fc from "fast-check";
 import { currentAssignments } from "../../../../overlay/leader/assignment.ts";
 import { OverlayLeader, type Publication } from "../../../../overlay/leader/leader.ts";
 import type { OverlayNetwork } from "../../../../overlay/leader/network.ts";
-import { registryOf } from "../../../../overlay/leader/registry.ts";
+import { buildRegistry } from "../../../../overlay/leader/registry.ts";
 import type { StoredState } from "../../../../overlay/leader/stored.ts";
 import type { Assignment, NodeRequest } from "../../../../overlay/leader/types.ts";
 import { byLevel } from "../../../support/level.ts";
@@ -156,7 +156,7 @@ class World {
     const { registry } = this.leader ?? {};
     if (registry !== undefined) {
       // Check for leaks: pool usage must match the records.
-      expect(registry.pools).to.deep.equal(registryOf(registry.network, registry.records.values()).pools);
+      expect(registry.pools).to.deep.equal(buildRegistry(registry.network, registry.records.values()).pools);
       expect(registry.records).to.deep.equal(new Map(this.store.state.records.map((record) => [record.id, record])));
     }
     const seen = currentAssignments(this.published);

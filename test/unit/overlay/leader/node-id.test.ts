@@ -3,7 +3,7 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { expect } from "chai";
 import { linuxFiles } from "../../../../kernel/file.ts";
-import { nodeId } from "../../../../overlay/leader/node-id.ts";
+import { loadOrCreateNodeId } from "../../../../overlay/leader/node-id.ts";
 import { rejectionOf } from "./fixture.ts";
 
 describe("a node's id", () => {
@@ -15,16 +15,16 @@ describe("a node's id", () => {
 
   it("is generated once and persisted", async () => {
     const path = join(directory, "deep/node-id");
-    const first = await nodeId(linuxFiles, path, () => crypto.randomUUID());
+    const first = await loadOrCreateNodeId(linuxFiles, path, () => crypto.randomUUID());
     expect(first).to.match(/^[0-9a-f-]{36}$/);
-    expect(await nodeId(linuxFiles, path, () => crypto.randomUUID())).to.equal(first);
+    expect(await loadOrCreateNodeId(linuxFiles, path, () => crypto.randomUUID())).to.equal(first);
   });
 
   for (const content of ["", "\n", "a b", "../x", "x".repeat(129)]) {
     it(`is not regenerated if the file contains ${JSON.stringify(content.slice(0, 10))}`, async () => {
       const path = join(directory, "node-id");
       writeFileSync(path, content);
-      expect((await rejectionOf(nodeId(linuxFiles, path, () => "new"))).code).to.equal("invalid");
+      expect((await rejectionOf(loadOrCreateNodeId(linuxFiles, path, () => "new"))).code).to.equal("invalid");
     });
   }
 });

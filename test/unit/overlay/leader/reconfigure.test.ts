@@ -1,8 +1,8 @@
 import { expect } from "chai";
 import { formatPrefix } from "../../../../lib/address.ts";
-import { type ContainerCount, obstaclesTo, reconfigure } from "../../../../overlay/leader/reconfigure.ts";
+import { type ContainerCount, findObstacles, reconfigure } from "../../../../overlay/leader/reconfigure.ts";
 import { register } from "../../../../overlay/leader/register.ts";
-import { type Draft, draftOf, registryOf } from "../../../../overlay/leader/registry.ts";
+import { buildRegistry, createDraft, type Draft } from "../../../../overlay/leader/registry.ts";
 import { network, node, refusalOf } from "./fixture.ts";
 
 const A = { name: "a", subnet: "9.0.0.0/16", prefix: 24 };
@@ -11,7 +11,7 @@ const idle: ContainerCount = () => 0;
 
 /** Three nodes in a cluster with these overlays. */
 function cluster(...overlays: object[]): Draft {
-  const draft = draftOf(registryOf(network({ overlays }), []));
+  const draft = createDraft(buildRegistry(network({ overlays }), []));
   for (const id of ["n1", "n2", "n3"]) register(draft, node(id, `172.16.0.${id.slice(1)}`), () => undefined);
   draft.changes.length = 0;
   return draft;
@@ -75,7 +75,7 @@ describe("changing the configuration of a live cluster", () => {
     const draft = cluster(A);
     reconfigure(draft, network({ vtep_subnet: "44.128.0.0/16", overlays: [A] }), idle);
     const other = network({ vtep_subnet: "44.129.0.0/16", overlays: [A] });
-    expect(obstaclesTo(draft, other, idle)).to.deep.include({
+    expect(findObstacles(draft, other, idle)).to.deep.include({
       key: "vtep_subnet",
       reason: "tunnel endpoints lie outside 44.129.0.0/16",
       remedy: "choose a range that includes the current range",
@@ -151,7 +151,7 @@ describe("changing the configuration of a live cluster", () => {
   });
 
   it("names at most twenty nodes and counts the rest", () => {
-    const draft = draftOf(registryOf(network({ overlays: [A] }), []));
+    const draft = createDraft(buildRegistry(network({ overlays: [A] }), []));
     for (let index = 1; index <= 50; index++) register(draft, node(`n${index}`, `172.16.0.${index}`), () => undefined);
     const refusal = refusalOf(() => reconfigure(draft, network({ overlays: [B] }), idle));
     expect(refusal.message).to.match(/ and 30 more\)/);

@@ -2,14 +2,14 @@ import { expect } from "chai";
 import { formatIp, formatPrefix } from "../../../../lib/address.ts";
 import { forget } from "../../../../overlay/leader/forget.ts";
 import { type LiveNodes, register } from "../../../../overlay/leader/register.ts";
-import { type Draft, draftOf, type NodeRecord, registryOf } from "../../../../overlay/leader/registry.ts";
+import { buildRegistry, createDraft, type Draft, type NodeRecord } from "../../../../overlay/leader/registry.ts";
 import { defaultAllocationRequest } from "../../../../overlay/leader/types.ts";
 import { network, node } from "./fixture.ts";
 
 const nobody: LiveNodes = () => undefined;
 
 function draft(changes: object = {}): Draft {
-  return draftOf(registryOf(network(changes), []));
+  return createDraft(buildRegistry(network(changes), []));
 }
 
 function shown(record: NodeRecord | undefined): object {
@@ -191,7 +191,7 @@ describe("registering a node", () => {
     const overlays = [{ name: "dcos", subnet: "9.0.0.0/8", prefix: 24 }];
     const early = draft({ overlays, vtep_subnet6: undefined });
     register(early, node("a", "10.0.0.1"), nobody);
-    const state = draftOf(registryOf(network({ overlays }), early.records.values()));
+    const state = createDraft(buildRegistry(network({ overlays }), early.records.values()));
     register(state, node("a", "10.0.0.1"), nobody);
     expect(shown(state.records.get("a"))).to.deep.include({ vtep: "44.128.0.1", vtep6: "fd01:a::1" });
   });

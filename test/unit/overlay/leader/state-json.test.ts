@@ -1,11 +1,11 @@
 import { expect } from "chai";
-import { assignmentOf } from "../../../../overlay/leader/assignment.ts";
+import { buildAssignment } from "../../../../overlay/leader/assignment.ts";
 import { register } from "../../../../overlay/leader/register.ts";
-import { type Draft, draftOf, registryOf } from "../../../../overlay/leader/registry.ts";
+import { buildRegistry, createDraft, type Draft } from "../../../../overlay/leader/registry.ts";
 import {
-  agentOverlay,
-  followerState,
-  masterState,
+  buildAgentOverlay,
+  buildFollowerState,
+  buildMasterState,
   poolUsage,
   type StatusOf,
 } from "../../../../overlay/leader/state-json.ts";
@@ -31,7 +31,7 @@ function vxlan(number: number): object {
 
 /** The DC/OS documentation example: a master with a subnet but no bridges, and an agent. */
 function example(): Draft {
-  const draft = draftOf(registryOf(network(), []));
+  const draft = createDraft(buildRegistry(network(), []));
   const master = { allocateSubnet: true, mesosBridge: false, dockerBridge: false };
   register(draft, node("m", "172.17.0.2", { wish: master }), () => undefined);
   register(draft, node("a", "172.17.0.4"), () => undefined);
@@ -76,15 +76,17 @@ describe("the JSON of the overlay endpoints", () => {
       vtep_subnet: "44.128.0.0/20",
       vtep_subnet6: "fd01:a::/64",
     };
-    expect(JSON.stringify(masterState(example(), 1, ok))).to.equal(JSON.stringify({ agents, network: configuration }));
-    expect(JSON.stringify(followerState(network()))).to.equal(JSON.stringify({ network: configuration }));
+    expect(JSON.stringify(buildMasterState(example(), 1, ok))).to.equal(
+      JSON.stringify({ agents, network: configuration }),
+    );
+    expect(JSON.stringify(buildFollowerState(network()))).to.equal(JSON.stringify({ network: configuration }));
   });
 
   it("leaves out empty lists and absent values", () => {
-    expect(masterState(registryOf(network(), []), 1, ok)).to.have.all.keys("network");
-    const draft = draftOf(registryOf(network(), []));
+    expect(buildMasterState(buildRegistry(network(), []), 1, ok)).to.have.all.keys("network");
+    const draft = createDraft(buildRegistry(network(), []));
     register(draft, node("m", "10.0.0.1", { wish: defaultAllocationRequest("master") }), () => undefined);
-    const text = JSON.stringify(masterState(draft, 1, silent));
+    const text = JSON.stringify(buildMasterState(draft, 1, silent));
     expect(text).not.to.match(/"(?:state|subnet|mesos_bridge|docker_bridge|exhausted)":\{?[^"]*(?:null|\[\])/);
     expect(text).not.to.include('"state"').and.not.to.include("mesos_bridge");
   });
@@ -92,7 +94,7 @@ describe("the JSON of the overlay endpoints", () => {
   it("lists a node's overlays with their reported status", () => {
     const draft = example();
     const record = draft.records.get("a");
-    const assignment = assignmentOf("a", record, [], draft.network, 3);
+    const assignment = buildAssignment("a", record, [], draft.network, 3);
     const failed: StatusOf = (id, overlay) => ({
       node: id,
       overlay,
@@ -100,16 +102,16 @@ describe("the JSON of the overlay endpoints", () => {
       error: "no vxlan module",
       containers: 0,
     });
-    const body = JSON.parse(JSON.stringify(agentOverlay(assignment, draft.network, "172.17.0.4", 2, failed)));
+    const body = JSON.parse(JSON.stringify(buildAgentOverlay(assignment, draft.network, "172.17.0.4", 2, failed)));
     expect(Object.keys(body)).to.deep.equal(["configuration_attempts", "ip", "overlays"]);
     expect(body).to.include({ configuration_attempts: 2, ip: "172.17.0.4" });
     expect(body.overlays[0].state).to.deep.equal({ error: "no vxlan module", status: "STATUS_FAILED" });
   });
 
   it("carries vtep_mtu in the network and in every backend", () => {
-    const draft = draftOf(registryOf(network({ vtep_mtu: 1400 }), []));
+    const draft = createDraft(buildRegistry(network({ vtep_mtu: 1400 }), []));
     register(draft, node("a", "10.0.0.1"), () => undefined);
-    expect(JSON.stringify(masterState(draft, 1, ok)).match(/"vtep_mtu":1400/g)).to.have.length(3);
+    expect(JSON.stringify(buildMasterState(draft, 1, ok)).match(/"vtep_mtu":1400/g)).to.have.length(3);
   });
 
   it("lists denied requests with suggested fixes", () => {
@@ -117,9 +119,9 @@ describe("the JSON of the overlay endpoints", () => {
       { name: "small", subnet: "9.0.0.0/24", prefix: 24 },
       { name: "large", subnet: "10.64.0.0/10", prefix: 24 },
     ];
-    const draft = draftOf(registryOf(network({ overlays }), []));
+    const draft = createDraft(buildRegistry(network({ overlays }), []));
     for (const number of [1, 2]) register(draft, node(`n${number}`, `10.0.0.${number}`), () => undefined);
-    const body = JSON.parse(JSON.stringify(masterState(draft, 1, ok)));
+    const body = JSON.parse(JSON.stringify(buildMasterState(draft, 1, ok)));
     expect(body.agents[1].overlays).to.have.length(2);
     expect(body.agents[1].overlays[1]).to.not.have.property("subnet");
     expect(body.agents[1].overlays[1].state.status).to.equal("STATUS_FAILED");
@@ -133,13 +135,13 @@ describe("the JSON of the overlay endpoints", () => {
   });
 
   it("lists a node without any allocation", () => {
-    const draft = draftOf(registryOf(network({ vtep_subnet: "44.128.0.0/30" }), []));
+    const draft = createDraft(buildRegistry(network({ vtep_subnet: "44.128.0.0/30" }), []));
     for (const number of [1, 2, 3]) register(draft, node(`n${number}`, `10.0.0.${number}`), () => undefined);
-    const body = JSON.parse(JSON.stringify(masterState(draft, 1, ok)));
+    const body = JSON.parse(JSON.stringify(buildMasterState(draft, 1, ok)));
     expect(body.agents).to.have.length(2);
     expect(body.exhausted.join("\n")).to.match(/node n3 has no allocation in any overlay: vtep_subnet: all 2/);
-    const assignment = assignmentOf("n3", undefined, draft.refusals.get("n3") ?? [], draft.network, 1);
-    expect(agentOverlay(assignment, draft.network, "10.0.0.3", 0, silent)).to.deep.equal({
+    const assignment = buildAssignment("n3", undefined, draft.refusals.get("n3") ?? [], draft.network, 1);
+    expect(buildAgentOverlay(assignment, draft.network, "10.0.0.3", 0, silent)).to.deep.equal({
       configuration_attempts: 0,
       ip: "10.0.0.3",
     });

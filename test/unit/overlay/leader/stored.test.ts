@@ -3,18 +3,18 @@ import fc from "fast-check";
 import { parseIp } from "../../../../lib/address.ts";
 import { NetError } from "../../../../lib/error.ts";
 import { register } from "../../../../overlay/leader/register.ts";
-import { draftOf, registryOf } from "../../../../overlay/leader/registry.ts";
+import { buildRegistry, createDraft } from "../../../../overlay/leader/registry.ts";
 import {
   parseStored,
   readNetwork,
   readRecord,
-  storedNetwork,
-  storedRecord,
+  serializeNetwork,
+  serializeRecord,
 } from "../../../../overlay/leader/stored.ts";
 import { network, node, refusalOf } from "./fixture.ts";
 
 function anyRecord() {
-  const draft = draftOf(registryOf(network(), []));
+  const draft = createDraft(buildRegistry(network(), []));
   register(draft, node("a", "10.0.0.1", { address6: parseIp("fd00::1") }), () => undefined);
   register(draft, node("b", "10.0.0.1"), () => undefined);
   return draft.records;
@@ -23,21 +23,21 @@ function anyRecord() {
 describe("the stored form", () => {
   it("round-trips records and configurations", () => {
     for (const record of anyRecord().values()) {
-      expect(readRecord(JSON.parse(JSON.stringify(storedRecord(record))))).to.deep.equal(record);
+      expect(readRecord(JSON.parse(JSON.stringify(serializeRecord(record))))).to.deep.equal(record);
     }
     const overlays = [
       { name: "x", subnet: "9.0.0.0/8", prefix: 24, enabled: false, isolated: true },
       { name: "y", subnet6: "fd01:b::/64", prefix6: 80 },
     ];
     for (const each of [network(), network({ overlays, vtep_mtu: 1400 })]) {
-      expect(readNetwork(JSON.parse(JSON.stringify(storedNetwork(each))))).to.deep.equal(each);
+      expect(readNetwork(JSON.parse(JSON.stringify(serializeNetwork(each))))).to.deep.equal(each);
     }
   });
 
   it("is refused with a NetError when any part of it is missing or of another type", () => {
     const [record] = anyRecord().values();
     if (record === undefined) throw new Error("there is a record");
-    const good = JSON.parse(JSON.stringify(storedRecord(record)));
+    const good = JSON.parse(JSON.stringify(serializeRecord(record)));
     for (const key of ["id", "address", "vtep", "subnets", "wish"]) {
       const { [key]: _, ...rest } = good;
       expect(refusalOf(() => readRecord(rest)).code, key).to.equal("invalid");
