@@ -172,6 +172,9 @@ describeLab("DNS names in a three-host cluster", function () {
     await cluster.signal(3, "SIGTERM");
     await cluster.start(3);
     await labs.ok("lab", "run", "--node", "3", "--name", "mute", "--", "sleep", "1h");
-    expect(await lookUp("mute", web)).to.include("refused");
+    const addresses = () => labs.ok("lab", "exec", "--node", "3", "--", "ip", "-brief", "address");
+    await eventually(HANG_MS, addresses, (listed) => !listed.includes("198.51.100."));
+    const failure = await digIn("mute", "198.51.100.1", `+timeout=${PROBE_SECONDS}`, web).catch(String);
+    expect(failure).to.include("no servers could be reached");
   });
 });
