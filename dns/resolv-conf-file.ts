@@ -87,7 +87,7 @@ export class ResolvConfFile {
   }
 
   /**
-   * Restores the original. If the file is not managed, only deletes the backup and returns false. Throws a NetError
+   * Restores the original. If the file is not managed, only deletes its backup and returns false. Throws a NetError
    * `io`, or `not-found` if the backup is missing.
    */
   restore(): boolean {
@@ -100,7 +100,8 @@ export class ResolvConfFile {
     }
     this.#attempt("restore", () => {
       if (wasManaged && saved !== undefined) restoreBackup(saved, this.#isReplaceable() ? path : realpathSync(path));
-      rmSync(backup, { force: true });
+      // Keep a backup that belongs to another path.
+      if (saved !== undefined) rmSync(backup, { force: true });
     });
     return wasManaged;
   }

@@ -81,6 +81,11 @@ export function readConfig(sources: ConfigSources): Settings {
   throw new NetError("invalid", { tried: "read the configuration", said: problems.join("; "), remedy: REMEDY });
 }
 
+/** Returns the defaults with the overrides in `env`, without reading a configuration file. */
+export function readConfigFromEnv(env: ConfigSources["env"]): Config {
+  return readConfig({ text: undefined, file: DEFAULT_CONFIG_FILE, env }).config;
+}
+
 /** Merges the sources in increasing precedence: built-in defaults, unit defaults, the file and the environment. */
 export function inspectConfig({ text, file, env }: ConfigSources): Settings {
   const { given, positionOf, problems, warnings = [] } = openFile(text, file);

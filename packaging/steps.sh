@@ -81,6 +81,8 @@ before_removal() {
     dcos-net lab down --lab "$lab" || true
   done
   dcos-net cleanup && return 0
+  # Invalid settings also fail the cleanup, and the host must still resolve names without the agent.
+  dcos-net dns resolvconf --restore >/dev/null || true
   mkdir -p "${cleanup_program%/*}"
   ln -f /usr/bin/dcos-net "$cleanup_program" 2>/dev/null || cp /usr/bin/dcos-net "$cleanup_program"
   echo "some network resources are still in use; after stopping all containers, run: $cleanup_program cleanup"

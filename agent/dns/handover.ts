@@ -2,6 +2,7 @@ import type { Handover } from "../../dns/agent-dns.ts";
 import { formatEndpoint, tryParseUpstream } from "../../dns/endpoint.ts";
 import type { DnsRecord } from "../../dns/record.ts";
 import type { Zones } from "../../dns/zones.ts";
+import { type Config, variableOf } from "../../host/config.ts";
 import { executable } from "../../host/self.ts";
 import { findStandby } from "../../host/standby.ts";
 import { messageOf } from "../../lib/error.ts";
@@ -29,18 +30,19 @@ export interface StandbyParts {
   readonly runDir: string;
   readonly files: Files;
   readonly log: Log;
+  readonly logLevel: Config["log_level"];
 }
 
 /**
  * Starts the standby responder with the same records and addresses, and waits until it is serving. The caller can then
  * exit without losing queries. A failure is only logged; DNS is then down until the next agent starts.
  */
-export async function startStandby({ handover, zones, runDir, files, log }: StandbyParts): Promise<void> {
+export async function startStandby({ handover, zones, runDir, files, log, logLevel }: StandbyParts): Promise<void> {
   try {
     const child = Bun.spawn([executable(), "dns", "linger", "--run-dir", runDir], {
       cwd: "/",
-      // The standby gets its whole configuration on stdin and must not inherit the agent's settings.
-      env: { PATH: "/usr/sbin:/usr/bin:/sbin:/bin" },
+      // The standby gets its DNS configuration on stdin and inherits only the log level.
+      env: { PATH: "/usr/sbin:/usr/bin:/sbin:/bin", [variableOf("log_level")]: logLevel },
       stdio: ["pipe", "inherit", "inherit"],
       detached: true,
     });

@@ -131,7 +131,14 @@ export class RunningDns implements RunningFeature {
     const { zones } = this.dns.names;
     if (reason === "leave" || isAnswering) stopStandby(files, runDir);
     if (reason === "restart" && isAnswering)
-      await startStandby({ handover: this.dns.handover(), zones, runDir, files, log });
+      await startStandby({
+        handover: this.dns.handover(),
+        zones,
+        runDir,
+        files,
+        log,
+        logLevel: this.#parts.config.log_level,
+      });
     await this.dns.stop();
   }
 

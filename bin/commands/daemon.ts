@@ -1,9 +1,8 @@
+import type { Config } from "../../host/config.ts";
 import { createJsonLog, type Log } from "../../lib/log.ts";
-import type { App } from "../app.ts";
 
 /** A log on standard output at the configured level. */
-export function createDaemonLog(app: App, component: string): Log {
-  const { log_level } = app.settings().config;
+export function createDaemonLog({ log_level }: Config, component: string): Log {
   return createJsonLog(
     component,
     log_level,

@@ -5,6 +5,7 @@ import { TABLE_BYTES } from "../../dns/agent-dns.ts";
 import { startForwarder } from "../../dns/forwarding.ts";
 import { DnsServer } from "../../dns/server.ts";
 import { Zones } from "../../dns/zones.ts";
+import { readConfigFromEnv } from "../../host/config.ts";
 import { processOf } from "../../host/process.ts";
 import { findStandby, standbyPath } from "../../host/standby.ts";
 import { systemClock } from "../../lib/clock.ts";
@@ -34,7 +35,8 @@ export function addDnsLinger(dns: Command, app: App): void {
 }
 
 async function runStandby(app: App, runDir: string): Promise<void> {
-  const log = createDaemonLog(app, "dns-linger");
+  // The configuration file may have become invalid since the agent read it.
+  const log = createDaemonLog(readConfigFromEnv(app.env), "dns-linger");
   const { handover, records } = await readHandover(Bun.stdin.stream());
   const { listen, aliases, workers, cacheBytes, forwardZones } = handover;
   const zones = new Zones(handover.zones);

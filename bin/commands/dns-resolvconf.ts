@@ -1,13 +1,16 @@
 import { resolve } from "node:path";
 import type { Command } from "commander";
+import { restoreResolvConf } from "../../agent/dns/resolv-conf.ts";
 import { dnsResources } from "../../agent/dns/resources.ts";
 import { parseResolvConf, renderResolvConf, selectUpstreams } from "../../dns/resolv-conf.ts";
 import { DEFAULT_RESOLV_CONF, ResolvConfFile } from "../../dns/resolv-conf-file.ts";
 import { type DnsSettings, parseDnsSettings } from "../../dns/settings.ts";
 import { cleanUp, formatCleanupSteps, isClean } from "../../host/cleanup/resource.ts";
+import { readConfigFromEnv } from "../../host/config.ts";
 import { show } from "../../host/output.ts";
 import { requireRoot } from "../../host/self.ts";
 import { formatIp } from "../../lib/address.ts";
+import { messageOf } from "../../lib/error.ts";
 import { type App, EXIT } from "../app.ts";
 
 interface Options {
@@ -49,13 +52,14 @@ If the link points to a file elsewhere, --apply keeps the link and rewrites that
 }
 
 function runResolvConf(app: App, options: Options): void {
-  const settings = parseDnsSettings(app.settings().config);
+  const settings = options.restore === true ? readSettingsForRestore(app) : parseDnsSettings(app.settings().config);
   const path = resolve(options.file ?? settings.resolvConf.path);
-  const file = new ResolvConfFile({ ...settings.resolvConf, path });
+  const paths = { ...settings.resolvConf, path };
+  const file = new ResolvConfFile(paths);
   let did = "nothing";
   if (options.apply === true || options.restore === true) requireRoot("change resolv.conf");
   if (options.apply === true) did = file.apply(renderDesiredFile(file, settings)) ? "applied" : "was so already";
-  if (options.restore === true) did = file.restore() ? "restored" : "left alone, it isn't ours";
+  if (options.restore === true) did = restoreResolvConf(paths) ? "restored" : "left alone, it isn't ours";
   const shown = {
     file: path,
     own: file.isOwn(),
@@ -73,6 +77,22 @@ function runResolvConf(app: App, options: Options): void {
     `upstream resolvers: ${upstreams.join(" ") || "none listed in the original file"}`,
     ...(did === "nothing" && !own ? ["--apply would write:", ...text.trimEnd().split("\n")] : []),
   ]);
+}
+
+/** Only warns about invalid settings: they keep the agent from starting, which is when the host needs `--restore`. */
+function readSettingsForRestore(app: App): DnsSettings {
+  const { config, problems } = app.inspectSettings();
+  for (const problem of problems) app.out.note(`! ${problem}`);
+  try {
+    return parseDnsSettings(config);
+  } catch (error) {
+    app.out.note(`! ${messageOf(error)}`);
+    return parseDnsSettings({
+      ...readConfigFromEnv({}),
+      state_dir: config.state_dir,
+      dns_resolv_conf: config.dns_resolv_conf,
+    });
+  }
 }
 
 function renderDesiredFile(file: ResolvConfFile, { addresses, listen, search }: DnsSettings): string {

@@ -66,7 +66,7 @@ The server logs JSON lines to standard output and stops on SIGTERM or SIGINT.`,
 }
 
 async function serve(app: App, options: Options): Promise<void> {
-  const log = createDaemonLog(app, "dns");
+  const log = createDaemonLog(app.settings().config, "dns");
   const forwarder = createForwarder(options, log);
   const node = options.node ?? hostname();
   const addresses = options.address ?? listHostAddresses();

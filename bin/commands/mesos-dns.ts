@@ -60,7 +60,7 @@ async function run(app: App, { ipSourceRule }: Options): Promise<void> {
   }
   // The --config file is in Mesos-DNS format, so load the dcos-net settings from their default location.
   app.configFile = undefined;
-  const log = createDaemonLog(app, "mesos-dns");
+  const log = createDaemonLog(app.settings().config, "mesos-dns");
   const config = readConfigFile(file, log);
   const forwarder = createForwarder(config, app.files, log);
   if (!config.SetTruncateBit) log.warn("SetTruncateBit is not heeded: an answer that was cut always says so");

@@ -20,6 +20,7 @@ import {
 } from "./cluster.ts";
 
 const CURL_CONNECTION_REFUSED = 7;
+const DNS_ADDRESS = "198.51.100.1";
 
 /** Lists the network objects of a host, and the files, rules, units and processes that could belong to dcos-net. */
 async function listFootprint(host: SystemdHost): Promise<string[]> {
@@ -35,6 +36,22 @@ async function listFootprint(host: SystemdHost): Promise<string[]> {
       ps -e -o exe=
     } | grep -i dcos || true`);
   return lines.split("\n");
+}
+
+/** Lets the agent manage resolv.conf, and makes systemd-resolved adopt its servers, as it does at boot. */
+async function manageResolvConf(host: SystemdHost): Promise<void> {
+  await changeSettings(host, { dns: "on", dns_resolv_conf: "/etc/resolv.conf" });
+  await host.must(`systemctl restart ${AGENT_UNIT}`);
+  await host.retry("test ! -e /run/dcos-net/dns-linger.json");
+  await host.retry(`grep -F ${DNS_ADDRESS} /etc/resolv.conf`);
+  // reset-failed clears the start rate limit, which these tests could otherwise reach.
+  await host.must("systemctl reset-failed systemd-resolved; systemctl restart systemd-resolved");
+  expect(await host.must("resolvectl dns")).to.include(DNS_ADDRESS);
+}
+
+async function expectOriginalResolver(host: SystemdHost): Promise<void> {
+  await host.retry(`test -L /etc/resolv.conf; servers=$(resolvectl dns); [[ $servers != *${DNS_ADDRESS}* ]]`);
+  expect(await host.retry(`getent ahostsv4 ${EXTERNAL_RECORD.name}`)).to.include(EXTERNAL_RECORD.address);
 }
 
 describePeer("two systemd hosts", { programs: ["dpkg-deb", "debootstrap", "zstd"] }, function () {
@@ -127,6 +144,41 @@ describePeer("two systemd hosts", { programs: ["dpkg-deb", "debootstrap", "zstd"
     await master.reboot();
     await expectDisabled();
   });
+
+  for (const settings of [{ dns: "off" }, { dns_resolv_conf: "" }]) {
+    it(`restore the host's resolver with ${JSON.stringify(settings)}`, async () => {
+      const { worker } = pair();
+      await manageResolvConf(worker);
+      await changeSettings(worker, settings);
+      await worker.must(`systemctl restart ${AGENT_UNIT}`);
+      await expectOriginalResolver(worker);
+    });
+  }
+
+  it("start the DNS standby and restore the host's resolver despite invalid settings", async () => {
+    const { worker } = pair();
+    await worker.must("cp /etc/dcos-net/config.json /root/config.json");
+    await manageResolvConf(worker);
+    await changeSettings(worker, { foo: "x", dns_upstreams: "not-an-address" });
+    await worker.must(`systemctl stop ${AGENT_UNIT}; getent ahostsv4 ready.spartan`);
+    const { code, stderr } = await worker.run("dcos-net dns resolvconf --restore");
+    expect(code, stderr).to.equal(0);
+    expect(stderr).to.include("foo").and.include("dns_upstreams");
+    await expectOriginalResolver(worker);
+    await worker.must(`cp /root/config.json /etc/dcos-net/config.json; systemctl start ${AGENT_UNIT}`);
+  });
+
+  for (const [kind, settings] of Object.entries({ valid: {}, invalid: { foo: "x" } })) {
+    it(`restore the host's resolver when the package is removed with ${kind} settings`, async () => {
+      const { worker, deb } = pair();
+      await worker.must("cp /etc/dcos-net/config.json /root/config.json");
+      await manageResolvConf(worker);
+      await changeSettings(worker, settings);
+      await worker.must("dpkg --remove dcos-net");
+      await expectOriginalResolver(worker);
+      await worker.must(`cp /root/config.json /etc/dcos-net/config.json; dpkg --install ${deb}`);
+    });
+  }
 
   it("keep an enabled agent enabled when the package is removed and reinstalled", async () => {
     const { worker, deb } = pair();

@@ -37,6 +37,15 @@ describe("the host's resolv.conf", () => {
   const ours = () => renderResolvConf({ servers: [parseIp("198.51.100.1")], search: [], before: file.before() });
   const content = () => readFileSync(path, "utf8");
 
+  it("keeps the backup if another path is restored", () => {
+    writeFileSync(path, FOREIGN);
+    file.apply(ours());
+    const other = new ResolvConfFile({ path: `${path}.other`, backup: join(directory, "state", "before") });
+    expect(other.restore()).to.equal(false);
+    expect(file.restore()).to.equal(true);
+    expect(file.text()).to.equal(FOREIGN);
+  });
+
   it("is backed up by apply and reverted by restore", () => {
     writeFileSync(path, FOREIGN, { mode: 0o640 });
     chmodSync(path, 0o640);
