@@ -4,12 +4,6 @@ import { ADDRESS, BACKEND_PORT } from "./vip-network.ts";
 import type { PeerConnection } from "./vip-peers.ts";
 import { service } from "./vip-services.ts";
 
-/**
- * The first of a range of unused client ports. A backend with state from an earlier connection on the same port would
- * acknowledge a redirected segment instead of resetting the connection.
- */
-const UNUSED_PORT = 20_000;
-
 /** Declares the tests for connection handling during backend changes. */
 export function drainCases(current: () => VipFixture): void {
   for (const family of [4, 6] as const) {
@@ -44,8 +38,7 @@ export function drainCases(current: () => VipFixture): void {
     it(`closes only the connections to a removed backend (IPv${family})`, async () => {
       const { peers, want } = current();
       want(service(name, [first]));
-      const from = { ...where, localPort: UNUSED_PORT };
-      const doomed = [await peers.client.open("tcp", from), await peers.node.open("tcp", from)];
+      const doomed = [await peers.client.open("tcp", where), await peers.node.open("tcp", where)];
       want(service(name, [[first, 0], second]));
       const kept = [await peers.client.open("tcp", where), await peers.node.open("tcp", where)];
       want(service(name, [second, third]));
@@ -127,11 +120,7 @@ export function drainCases(current: () => VipFixture): void {
     const old = Array.from({ length: 10 }, (_, index) => service(`tcp 11.0.0.1:${100 + index}`, [far[0], far[1]]));
     want(kept, ...old);
     const stays = await peers.client.open("tcp", { address: "11.0.0.9", port: 80 });
-    const doomed = await Promise.all(
-      old.map(({ port }, index) =>
-        peers.client.open("tcp", { address: "11.0.0.1", port, localPort: UNUSED_PORT + 1 + index }),
-      ),
-    );
+    const doomed = await Promise.all(old.map(({ port }) => peers.client.open("tcp", { address: "11.0.0.1", port })));
     const fresh = Array.from({ length: 10 }, (_, index) => service(`tcp 11.0.0.1:${105 + index}`, [far[2], job]));
     want(kept, ...fresh);
     for (const connection of doomed) await ends(connection);

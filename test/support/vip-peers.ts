@@ -82,11 +82,18 @@ export async function startPeer(kernel: Kernel, cgroup?: string): Promise<Peer> 
 
 type Put = (question: Unnumbered<PeerCommand>) => { id: number; answer: Promise<PeerResult["value"]> };
 
+/**
+ * Each persistent TCP connection gets an unused source port below the ephemeral range. A backend with a TIME_WAIT
+ * socket for the same port would acknowledge a redirected segment instead of resetting the connection.
+ */
+let nextSourcePort = 20_000;
+
 function peerOf(put: Put, ends: Pick<Peer, "stop" | "kill">): Peer {
   const asked = async (where: PeerTarget, times: number, whole: boolean) =>
     (await put({ do: "ask", timeoutMs: REPLY_MS, ...where, times, whole }).answer) as Record<string, number>;
   const open = async (protocol: "tcp" | "udp", where: PeerTarget): Promise<PeerConnection> => {
-    const { id, answer } = put({ do: "open", protocol, timeoutMs: REPLY_MS, ...where });
+    const source = protocol === "tcp" ? { localPort: nextSourcePort++ } : {};
+    const { id, answer } = put({ do: "open", protocol, timeoutMs: REPLY_MS, ...source, ...where });
     return {
       greeting: String(await answer),
       say: async (text, timeoutMs = REPLY_MS) =>
