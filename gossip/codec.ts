@@ -139,7 +139,11 @@ function sizeOf(put: (counter: Counter) => void): number {
 
 /** Throws a NetError `invalid` unless `name` consists of 1 to 253 letters, digits, `.`, `_`, `-`, `@` or `:`. */
 export function checkName(name: string): void {
-  if (!NAME.test(name)) throw new NetError("invalid", { tried: `use ${JSON.stringify(name)} as a node name` });
+  if (NAME.test(name)) return;
+  throw new NetError("invalid", {
+    tried: `use ${JSON.stringify(name)} as a node name`,
+    said: "a name must have 1 to 253 characters and contain only letters, digits and . _ - @ :",
+  });
 }
 
 /** Throws a NetError `invalid` unless `address` is a literal address with a port: `10.0.0.1:62501`, `[fd00::1]:62501`. */

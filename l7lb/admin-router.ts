@@ -28,8 +28,8 @@ export interface Master {
  * get a long timeout and are closed when their master goes down.
  */
 const RETRIES: readonly Directive[] = [
-  // Each retry selects a different master, but can return to a failed one that is not marked down yet. A connection
-  // error triggers an immediate health check.
+  // The retry limit is high because HAProxy can select a failed master again until that master is marked down. A
+  // connection error triggers an immediate health check.
   directive`retries 100`,
   directive`default-server observe layer4 error-limit 1 on-error sudden-death fastinter 100ms`,
   directive`retry-on conn-failure empty-response response-timeout`,

@@ -81,7 +81,7 @@ function buildRecord(files: Files, options: RunOptions, paths: ContainerLayout):
     const names = readdirSync(node.cniDir).flatMap((file) => /^(.*)-net\.conflist$/.exec(file)?.[1] ?? []);
     throw new NetError("not-found", {
       tried: `attach ${name} to overlay ${overlay}`,
-      said: `host ${node.name} has: ${names.join(", ") || "none"}`,
+      said: `no such overlay on host ${node.name} (overlays: ${names.join(", ") || "none"})`,
       remedy: "select an existing overlay with --overlay",
     });
   }
@@ -212,7 +212,7 @@ export function findContainer(files: Files, lab: Lab, name: string): ContainerRe
   const names = all.map((record) => record.name).join(", ");
   throw new NetError("not-found", {
     tried: `find container ${name} of lab ${lab.layout.name}`,
-    said: names === "" ? "the lab has no containers" : `the lab has ${names}`,
+    said: names === "" ? "the lab has no containers" : `no such container (containers: ${names})`,
     remedy: "list containers with `dcos-net lab status`, or start one with `dcos-net lab run`",
   });
 }

@@ -79,7 +79,7 @@ export function findLabNode(lab: Lab, name: string): NodeLayout {
   const remedy = "select a host with --node";
   throw new NetError("not-found", {
     tried: `find host ${name} of lab ${lab.layout.name}`,
-    said: `the lab has ${names}`,
+    said: `no such host (hosts: ${names})`,
     remedy,
   });
 }

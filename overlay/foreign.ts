@@ -19,7 +19,8 @@ interface HostLinks {
 
 /**
  * Describes overlay links that another program configured with conflicting values. While any exist, the overlay must
- * not be modified: correcting a gateway would disconnect running containers. The plan adopts links that already match.
+ * not be modified: correcting a gateway would disconnect running containers. Links that already match the desired state
+ * are reused and are not reported.
  */
 export function findLinkConflicts(
   cluster: Cluster,
@@ -46,7 +47,7 @@ export function findLinkConflicts(
   ];
 }
 
-/** Describes DC/OS leases outside `dataDir`, whose addresses would otherwise be allocated twice. */
+/** Reports DC/OS leases outside `dataDir`. The allocator cannot see them and could allocate their addresses again. */
 export function findForeignLeases(files: Files, dataDir: string | undefined, { networks }: DesiredState): string[] {
   if (dataDir !== undefined && normalizeRunPath(dataDir) === normalizeRunPath(DCOS_LEASES)) return [];
   return networks.flatMap(({ name }) => {
@@ -103,7 +104,7 @@ function findAddressesOutsideSubnet(
     const subnet = family === 4 ? own?.v4 : own?.v6;
     if (subnet !== undefined && contains(subnet, address.ip)) return [];
     const part =
-      subnet === undefined ? "this node has no subnet in the overlay" : `this node has ${formatPrefix(subnet)}`;
+      subnet === undefined ? "this node has no subnet in the overlay" : `this node's subnet is ${formatPrefix(subnet)}`;
     return `${name} has ${formatPrefix(address)}, but ${part}`;
   });
 }

@@ -33,7 +33,7 @@ export function addAgent(program: Command, app: App): void {
 With a secret file, the agent contacts the --join addresses and discovers other nodes by gossip.
 Without a secret file, or with --nodes, the agent reads the membership from the nodes file.
 
-The agent logs JSON lines to standard output. SIGTERM and SIGINT stop it without changing the kernel:
+The agent logs JSON lines to standard output. SIGTERM and SIGINT stop the agent and keep its routes and rules:
 container traffic continues, and other nodes wait for the agent to return. SIGUSR1 also stops the
 agent, but notifies the other nodes that it is leaving. SIGHUP reloads the nodes file, secrets and
 overlay configuration. The nodes file is also reloaded automatically when it changes.`,

@@ -28,7 +28,9 @@ interface Options {
 export function addIpam(program: Command, app: App): void {
   const ipam = program.command("ipam").description("inspect and clean up this node's address leases");
   withLeases(withRanges(ipam.command("show")))
-    .description("show each network's used, free and orphaned addresses, and the containers that hold the most")
+    .description(
+      "show each network's used, free and orphaned addresses, and the three containers with the most addresses",
+    )
     .action((options: Options) => showUsage(app, options));
   withLeases(withRanges(ipam.command("check")))
     .description("check for invalid leases; exits 1 if any are found")

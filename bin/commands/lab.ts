@@ -89,8 +89,8 @@ function addUp(lab: Command, app: App): void {
     .option("--masters <count>", "number of masters (default: 1, or 3 with --zk)", integerInRange(1, MAX_NODES))
     .option("--zk", "start ZooKeeper to store the masters' allocations")
     .option("--static", "use a nodes file instead of gossip and masters")
-    .option("--docker", "run a Docker engine on every host, for `lab exec --node HOST -- docker ...`")
-    .option("--l7", "run a layer 7 load balancer (HAProxy) on every host, for `lab run --label`")
+    .option("--docker", "run a Docker engine on every host; access it with `lab exec --node HOST -- docker ...`")
+    .option("--l7", "run a layer 7 load balancer (HAProxy) on every host; define routes with `lab run --label`")
     .option("--json", "print JSON")
     .action(async (options: UpOptions, self: Command) => {
       const {
@@ -152,7 +152,7 @@ function addRun(lab: Command, app: App): void {
     )
     .option("--vip <label>", "virtual IP as NAME:PORT; repeatable", repeatable(parseVip))
     .option("--label <name=value>", "layer 7 load balancer label; repeatable", repeatable(parseLabel))
-    .option("--attach", "show the command's output and stop the container when it exits")
+    .option("--attach", "attach the terminal to the command; stop the container when the command exits")
     .option("--json", "print JSON")
     .argument("<command...>", "command to run in the container, after --")
     .action(async (command: string[], options: RunOptions) => {

@@ -29,8 +29,16 @@ export function addPing(program: Command, app: App): void {
   withApi(program.command("ping"))
     .description("test a TCP virtual IP by connecting repeatedly; exits 1 if any connection fails")
     .argument("<vip>", "NAME[:PORT] or ADDRESS[:PORT]; the suffix .l4lb.thisdcos.directory is optional")
-    .option("--count <number>", "number of connections per service", integerInRange(1, 1000), 5)
-    .option("--from <container>", "connect from a container, specified by PID, namespace path or CNI ID")
+    .option(
+      "--count <number>",
+      "number of connections to each address and port of the virtual IP",
+      integerInRange(1, 1000),
+      5,
+    )
+    .option(
+      "--from <container>",
+      "connect from a container, specified by PID, network namespace path or CNI container ID",
+    )
     .action((vip: string, options: Options) => ping(app, vip, options));
 }
 

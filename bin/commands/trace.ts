@@ -15,7 +15,7 @@ interface Options extends ApiOptions {
   readonly protocol?: "tcp" | "udp";
 }
 
-const FROM_HELP = "trace from a container, specified by PID, namespace path or CNI ID";
+const FROM_HELP = "trace from a container, specified by PID, network namespace path or CNI container ID";
 
 export function addTrace(program: Command, app: App): void {
   const trace = withApi(program.command("trace"))

@@ -12,7 +12,7 @@ export function addVip(program: Command, app: App): void {
     .description("list virtual IPs; exits 1 if any are missing from the kernel")
     .action((options: ApiOptions) => list(app, options));
   withApi(vip.command("show"))
-    .description("show a virtual IP's backends with their weight, health, traffic, drain state and owner")
+    .description("show a virtual IP's backends with their weight, health, traffic, drain state and reporting node")
     .argument("<name>", "NAME[:PORT] or ADDRESS[:PORT]; the suffix .l4lb.thisdcos.directory is optional")
     .action((name: string, options: ApiOptions) => showOne(app, name, options));
 }

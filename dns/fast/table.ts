@@ -72,7 +72,7 @@ export class SharedTable implements AnswerTable {
     return this.#end * 4;
   }
 
-  /** Publishes a name, or removes it if `data` is undefined. Skips CNAMEs and entries that do not fit. */
+  /** Publishes a name. Removes its entry instead if `data` is undefined, is a CNAME, or does not fit. */
   put(name: Name, data: NameData | undefined): void {
     const { key, keyBytes } = this.#entries.keyOf(name);
     if (keyBytes === 0) return;

@@ -16,13 +16,15 @@ export interface CertificateFact extends FactHead {
 export interface CertificateBody {
   /** Hostname. */
   readonly name: string;
-  /** Hostname of the ACME server, so that staging certificates are not used in production. */
+  /** Hostname of the ACME server. Distinguishes staging certificates from production certificates. */
   readonly server: string;
   /** Start of this node's pending order, as Unix time in milliseconds. */
   readonly asking?: number;
   /** Public challenge responses (`<token>.<thumbprint>`) that every load balancer serves. */
   readonly answers?: readonly string[];
+  /** The certificate that this node holds. */
   readonly has?: IssuedCertificate;
+  /** The last failed order of this node. */
   readonly refusal?: CertificateFailure;
 }
 

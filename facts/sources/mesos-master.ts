@@ -214,7 +214,11 @@ export class MesosMasterSource implements Source {
     const netError =
       error instanceof NetError
         ? error
-        : new NetError("internal", { tried: "follow the Mesos master", said: messageOf(error), cause: error });
+        : new NetError("internal", {
+            tried: "subscribe to the Mesos master's events",
+            said: messageOf(error),
+            cause: error,
+          });
     this.#problems.note("subscribe", netError);
   }
 

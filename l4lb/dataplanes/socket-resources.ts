@@ -99,7 +99,7 @@ export class SocketResources {
     );
   }
 
-  /** The trailing slash resolves a symbolic link, whose own inode would never match an attached program's cgroup. */
+  /** Returns the cgroup ID, which is the directory's inode number. The trailing slash makes `stat` follow a symlink. */
   #cgroupId(): bigint | undefined {
     return linuxFiles.stat(`${this.places.cgroup}/`)?.inode;
   }
@@ -259,7 +259,7 @@ function descriptorsOf(maps: SocketMaps): MapDescriptors {
   return Object.fromEntries(Object.entries(maps).map(([name, map]) => [name, map.descriptor])) as MapDescriptors;
 }
 
-/** Values of `isRecent` to try, in order. */
+/** Try the program variant for Linux 5.18 and later first, then the variant for older kernels. */
 const VARIANTS = [true, false] as const;
 
 function loadSupportedVariant(hook: CgroupHook, maps: MapDescriptors): number {

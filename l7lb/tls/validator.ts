@@ -30,7 +30,7 @@ export class CertificateValidator {
     return this.#errors.get(pem);
   }
 
-  /** Validates new certificates and discards the results for any that are no longer in `pems`. */
+  /** Validates unchecked certificates. Discards cached results for certificates that are not in `pems`. */
   async validate(pems: readonly string[]): Promise<void> {
     const present = new Set(pems);
     for (const pem of this.#errors.keys()) if (!present.has(pem)) this.#errors.delete(pem);

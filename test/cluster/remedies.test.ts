@@ -48,7 +48,7 @@ describeLab("the suggested fix for an error in a cluster", function () {
       labs.run(...run, "--overlay", "x", ...sleep),
       "select an existing overlay with --overlay",
     );
-    const [host = "", overlay = ""] = [/the lab has (\w+)/.exec(hosts)?.[1], /has: (\w+)/.exec(overlays)?.[1]];
+    const [host = "", overlay = ""] = [/hosts: (\w+)/.exec(hosts)?.[1], /overlays: (\w+)/.exec(overlays)?.[1]];
     await labs.ok(...run, "--node", host, "--overlay", overlay, ...sleep);
   });
 

@@ -233,10 +233,10 @@ as_root() {
   "$PROGRAM" lab up --nodes 1
   run "$PROGRAM" lab run --node 2 --name a -- true
   [ "$status" -eq 1 ]
-  [[ "$output" == *"the lab has n1"* ]]
+  [[ "$output" == *"no such host (hosts: n1"* ]]
   run "$PROGRAM" lab run --node 1 --name a --overlay none -- true
   [ "$status" -eq 1 ]
-  [[ "$output" == *"host n1 has: dcos"* ]]
+  [[ "$output" == *"host n1 (overlays: dcos"* ]]
   run "$PROGRAM" lab exec --name a -- true
   [ "$status" -eq 1 ]
   run "$PROGRAM" lab status --lab other

@@ -54,7 +54,7 @@ describe("a network managed by another program", () => {
 
   const refused: readonly (readonly [string, readonly Operation[], string])[] = [
     ["a gateway of another subnet", bridge("m-dcos", "9.0.7.1/25"), "m-dcos has 9.0.7.1/25, not 9.0.0.1/25"],
-    ["Docker's bridge in another subnet", bridge("d-dcos", "9.0.7.129/25"), "but this node has 9.0.0.0/24"],
+    ["Docker's bridge in another subnet", bridge("d-dcos", "9.0.7.129/25"), "but this node's subnet is 9.0.0.0/24"],
     ["another tunnel endpoint", tunnel("70:b3:d5:80:00:07", "44.128.0.7/20"), "44.128.0.7/20, not 44.128.0.1/20"],
     ["a tunnel on another port", tunnel("70:b3:d5:80:00:01", "44.128.0.1/20", 4789), "port 4789, not 64000"],
   ];
