@@ -32,7 +32,7 @@ export interface Needs {
 /** Locates a program that Debian does not package, using the path in an environment variable. */
 export function namedProgram(variable: string): { readonly path: string; readonly unavailable: string | undefined } {
   const path = process.env[variable] ?? "";
-  return { path, unavailable: path === "" ? `${variable} names no program` : undefined };
+  return { path, unavailable: path === "" ? `${variable} is not set to an existing program` : undefined };
 }
 
 /** Resolves a path under `DCOS_NET_FIXTURES`. Returns undefined if the variable is unset. */

@@ -49,7 +49,7 @@ function plan(
   lacking: readonly (typeof LACKING)[] = [],
 ) {
   const files = { ...appendOnlyFiles().files, stat: () => (hasSecret ? ({} as never) : undefined) };
-  const units = { isThere: () => hasUnit } as never;
+  const units = { exists: () => hasUnit } as never;
   const place = { files, units, configFile: "/config.json", plugins: "/plugins", lacks: () => lacking };
   return planMigration({ ...FOUND, ...changes }, place);
 }

@@ -66,7 +66,7 @@ describe("the nodes file", () => {
       expect(parse({ ...dcos, nodes: NODES })).to.deep.equal(parse({ nodes: NODES }));
     });
   } else {
-    it(`${title} (skipped: DCOS_NET_FIXTURES names no folder with dcos-config)`);
+    it(`${title} (skipped: DCOS_NET_FIXTURES does not contain dcos-config)`);
   }
 
   for (const page of ["docs/static-cluster.md", "docs/configuration.md"]) {
