@@ -92,7 +92,8 @@ export async function collectLabShapes(labs: Labs): Promise<Shapes> {
   for (const command of ["drain task web --off", "pool delete edge"]) await addCommand(command);
 
   writeFileSync(join(labs.root, "lab/n1/tasks/invalid.json"), "{");
-  await awaitOutput(labs, 1, "status --json", "invalid.json");
+  // Findings are cached briefly, so the file appears among the warnings before its finding does.
+  await awaitOutput(labs, 1, "status --json", "source-failing");
   add("GET /v1/findings", await get("/v1/findings"));
   writeFileSync(join(labs.root, "lab/n1/leases/dcos/9.0.0.9"), "");
   for (const command of CHECKS) add(command, (await runOnNode(labs, 1, `${command} --json`)).stdout);
