@@ -31,6 +31,8 @@ import {
   prepare,
   type StartupParameters,
 } from "./prepare.ts";
+import { RpcDispatcher } from "./rpc/dispatcher.ts";
+import type { Rpc } from "./rpc/rpc.ts";
 import type { MemberSettings } from "./settings.ts";
 import { loadPreviousState, SnapshotWriter } from "./snapshot-writer.ts";
 import type {
@@ -71,6 +73,7 @@ export interface ClusterModeOptions {
 interface ClusterModeParts extends ClusterModeOptions {
   readonly prepared: StartupParameters;
   readonly member: ClusterMember;
+  readonly rpc: Rpc;
   readonly peerRpc: PeerRpc;
   /** Stores overlay allocations on masters. */
   readonly store: LeaderStore;
@@ -98,6 +101,7 @@ export async function startClusterMode(options: ClusterModeOptions): Promise<Clu
       log,
       view: () => member.view.snapshot(),
     });
+    const rpc = new RpcDispatcher(id);
     let onChange = () => {};
     let mode: ClusterMode | undefined;
     const joinServer = createJoinServer({ config, files, log, member: () => member, cluster: () => mode?.current() });
@@ -119,7 +123,7 @@ export async function startClusterMode(options: ClusterModeOptions): Promise<Clu
       visit: (from, wire) => peerRpc.accept(from, wire),
     });
     try {
-      const created = new ClusterMode({ ...options, prepared, member, peerRpc, store, lock });
+      const created = new ClusterMode({ ...options, prepared, member, rpc, peerRpc, store, lock });
       mode = created;
       onChange = () => created.onChange();
       return created;
@@ -141,6 +145,7 @@ export function snapshotPath(stateDir: string): string {
 export class ClusterMode implements ClusterSource {
   readonly #self: { -readonly [K in keyof OwnNode]: OwnNode[K] } & { readonly addresses: string[] };
   readonly facts: ClusterMember;
+  readonly rpc: Rpc;
   readonly drains: Drains;
   readonly pools: PoolDocuments;
   readonly #host: HostWatch;
@@ -167,6 +172,7 @@ export class ClusterMode implements ClusterSource {
     const { config, files, log, retries, prepared, member } = options;
     this.#options = options;
     this.facts = member;
+    this.rpc = options.rpc;
     this.#initialSync = new InitialSync(this.#clock);
     this.drains = new Drains(member, () => this.#clock.now());
     this.pools = new PoolDocuments(member, () => this.#clock.now());

@@ -8,6 +8,7 @@ import type { KnownMember, MemberCounts } from "./member.ts";
 import type { NodeFacts } from "./node-facts.ts";
 import type { PeerRpc } from "./peer-rpc.ts";
 import type { PoolDocuments } from "./pool-documents.ts";
+import type { Rpc } from "./rpc/rpc.ts";
 import type { SourceReport } from "./task-sources.ts";
 
 /** The desired cluster state for the kernel. Immutable, so callers can detect changes by object identity. */
@@ -78,6 +79,8 @@ export interface ClusterSource {
   readonly drains: Drains;
   /** Layer 7 pool definitions. */
   readonly pools: PoolDocuments;
+  /** Authenticated requests between nodes. In a static cluster, a node can call only itself. */
+  readonly rpc: Rpc;
   /** Private node-to-node requests. Unavailable in a static cluster. */
   readonly peerRpc: Pick<PeerRpc, "ask" | "listen">;
   /** True once the initial sync is complete. Never reverts to false. */

@@ -14,6 +14,8 @@ import type { KnownMember } from "./member.ts";
 import { NodesFile } from "./nodes.ts";
 import { OwnFacts } from "./own-facts.ts";
 import { PoolDocuments } from "./pool-documents.ts";
+import { RpcDispatcher } from "./rpc/dispatcher.ts";
+import type { Rpc } from "./rpc/rpc.ts";
 import type { StaticSettings } from "./settings.ts";
 import { loadPreviousState, SnapshotWriter } from "./snapshot-writer.ts";
 import type { ClusterSource, KnownCluster, OwnNode, PassOutcome } from "./source.ts";
@@ -44,6 +46,7 @@ export class StaticCluster implements ClusterSource {
   readonly self: OwnNode;
   readonly origin: string;
   readonly facts: LocalFacts;
+  readonly rpc: Rpc;
   readonly drains: Drains;
   readonly pools: PoolDocuments;
   readonly peerRpc = {
@@ -95,6 +98,7 @@ export class StaticCluster implements ClusterSource {
       versions: { "dcos-net": VERSION, linux },
     } as const;
     this.#ownFacts = new OwnFacts(this.facts, info, new ContainerCounter(files, config.data_dir));
+    this.rpc = new RpcDispatcher(this.facts.id);
     this.drains = new Drains(this.facts, () => clock.now());
     this.pools = new PoolDocuments(this.facts, () => clock.now());
     this.#sources = createTaskSources({
