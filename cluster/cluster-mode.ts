@@ -11,6 +11,8 @@ import { VERSION } from "../lib/version.ts";
 import type { Cluster } from "../overlay/cluster.ts";
 import type { LeaderStore } from "../overlay/leader/store.ts";
 import { ContainerCounter } from "./containers.ts";
+import { ClusterDefinition } from "./definition/definition.ts";
+import { DEFINITION_FEATURE } from "./definition/support.ts";
 import { Drains } from "./drains.ts";
 import { affectsOverlay, claimedEpoch, clusterFromFacts, hasCompleteAssignments } from "./facts-cluster.ts";
 import { type HostFacts, HostWatch } from "./host-watch.ts";
@@ -74,6 +76,7 @@ interface ClusterModeParts extends ClusterModeOptions {
   readonly prepared: StartupParameters;
   readonly member: ClusterMember;
   readonly rpc: Rpc;
+  readonly definition: ClusterDefinition;
   readonly peerRpc: PeerRpc;
   /** Stores overlay allocations on masters. */
   readonly store: LeaderStore;
@@ -92,6 +95,7 @@ export async function startClusterMode(options: ClusterModeOptions): Promise<Clu
     const state = loadPreviousState(files, snapshotPath(config.state_dir), log);
     const prepared = await prepare({ name, config, kernel, files, state, clock: systemClock, log });
     const { id, endpoint: address, listen, seeds, keys } = prepared;
+    const definition = new ClusterDefinition({ self: id, stateDir: config.state_dir, files, clock: systemClock, log });
     const store = openStore({
       store: config.overlay_store,
       path: storePath(config.state_dir),
@@ -123,7 +127,7 @@ export async function startClusterMode(options: ClusterModeOptions): Promise<Clu
       visit: (from, wire) => peerRpc.accept(from, wire),
     });
     try {
-      const created = new ClusterMode({ ...options, prepared, member, rpc, peerRpc, store, lock });
+      const created = new ClusterMode({ ...options, prepared, member, definition, rpc, peerRpc, store, lock });
       mode = created;
       onChange = () => created.onChange();
       return created;
@@ -182,8 +186,8 @@ export class ClusterMode implements ClusterSource {
     const restoredCluster = this.#computeCluster();
     if (restoredCluster !== undefined) this.#currentCluster = { cluster: restoredCluster, isComplete: false };
     const versions = { "dcos-net": VERSION, linux: options.linux };
-    const word = { name, role: config.role, addresses: [...underlay], wish, versions };
-    this.#ownFacts = new OwnFacts(member, word, new ContainerCounter(files, config.data_dir));
+    const info = { name, role: config.role, addresses: [...underlay], wish, versions, features: [DEFINITION_FEATURE] };
+    this.#ownFacts = new OwnFacts(member, info, new ContainerCounter(files, config.data_dir));
     const times = { clock: this.#clock, random: Math.random };
     this.#sources = this.#createTaskSources();
     this.#host = new HostWatch({
@@ -213,6 +217,10 @@ export class ClusterMode implements ClusterSource {
     );
     this.#awaitInitialSync();
     log.info("member of a cluster", { id: member.id, role: config.role, address: prepared.endpoint });
+  }
+
+  get definition(): ClusterDefinition {
+    return this.#options.definition;
   }
 
   get peerRpc(): PeerRpc {
@@ -351,6 +359,7 @@ export class ClusterMode implements ClusterSource {
     await this.#sources.stop();
     await this.#leadership?.stop();
     await this.#snapshots.stop();
+    await this.definition.stop();
     this.facts.stop(leaving);
     this.#cancelRefresh?.();
     this.#options.lock.release();

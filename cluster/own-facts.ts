@@ -12,6 +12,7 @@ export interface NodeInfo {
   readonly addresses: readonly string[];
   readonly wish: OverlayRequest;
   readonly versions: Readonly<Record<string, string>>;
+  readonly features?: readonly string[];
 }
 
 /** Publishes this node's node fact and the local status of each overlay. */

@@ -3,6 +3,7 @@ import type { TransportCounts } from "../gossip/transport.ts";
 import type { Cluster } from "../overlay/cluster.ts";
 import type { OverlayNetwork } from "../overlay/leader/network.ts";
 import type { Registry } from "../overlay/leader/registry.ts";
+import type { ClusterDefinition } from "./definition/definition.ts";
 import type { Drains } from "./drains.ts";
 import type { KnownMember, MemberCounts } from "./member.ts";
 import type { NodeFacts } from "./node-facts.ts";
@@ -76,6 +77,8 @@ export interface ClusterSource {
   /** Describes the source for display. */
   readonly origin: string;
   readonly facts: NodeFacts;
+  /** Records that every node stores durably. A static cluster does not replicate them. */
+  readonly definition: ClusterDefinition;
   readonly drains: Drains;
   /** Layer 7 pool definitions. */
   readonly pools: PoolDocuments;

@@ -8,6 +8,7 @@ import type { Retries } from "../lib/retries.ts";
 import { VERSION } from "../lib/version.ts";
 import type { Cluster } from "../overlay/cluster.ts";
 import { ContainerCounter } from "./containers.ts";
+import { ClusterDefinition } from "./definition/definition.ts";
 import { Drains } from "./drains.ts";
 import { LocalFacts } from "./local-facts.ts";
 import type { KnownMember } from "./member.ts";
@@ -47,6 +48,7 @@ export class StaticCluster implements ClusterSource {
   readonly origin: string;
   readonly facts: LocalFacts;
   readonly rpc: Rpc;
+  readonly definition: ClusterDefinition;
   readonly drains: Drains;
   readonly pools: PoolDocuments;
   readonly peerRpc = {
@@ -99,6 +101,8 @@ export class StaticCluster implements ClusterSource {
     } as const;
     this.#ownFacts = new OwnFacts(this.facts, info, new ContainerCounter(files, config.data_dir));
     this.rpc = new RpcDispatcher(this.facts.id);
+    // A separate directory keeps local records out of a gossip cluster that the node belonged to or joins later.
+    this.definition = new ClusterDefinition({ self: name, stateDir: `${stateDir}/static`, files, clock, log });
     this.drains = new Drains(this.facts, () => clock.now());
     this.pools = new PoolDocuments(this.facts, () => clock.now());
     this.#sources = createTaskSources({
@@ -188,6 +192,7 @@ export class StaticCluster implements ClusterSource {
     this.#file.stop();
     await this.#sources.stop();
     await this.#snapshots?.stop();
+    await this.definition.stop();
   }
 
   /** Updates the view from the nodes file. */

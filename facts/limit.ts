@@ -37,6 +37,7 @@ export const LIMIT = {
   /** Agents for which one node is authoritative. */
   agents: 64,
   versions: 32,
+  features: 64,
   /** Problems listed in a node fact. */
   troubles: 4,
 } as const;

@@ -20,6 +20,8 @@ export interface NodeBody {
   readonly wish: OverlayRequest;
   /** Version by program: `dcos-net`, `linux`. */
   readonly versions: Readonly<Record<string, string>>;
+  /** Optional protocols that the node supports. Older releases omit this field. */
+  readonly features?: readonly string[];
   readonly speaks: NodeAuthority;
   /** Problems that affect other nodes, most severe first. Absent if there are none. */
   readonly troubles?: readonly NodeProblem[];
@@ -73,6 +75,7 @@ const nodeBody = object<NodeBody>({
   addresses: list(ipText, LIMIT.addresses, 1),
   wish: object<OverlayRequest>({ allocateSubnet: flag, mesosBridge: flag, dockerBridge: flag }),
   versions: textRecord(label, LIMIT.versions),
+  features: maybe(textSet(label, LIMIT.features)),
   speaks: object<NodeAuthority>({
     agents: textSet(label, LIMIT.agents),
     masterSince: maybe(natural),

@@ -1,0 +1,232 @@
+import type { Cancel } from "../../lib/clock.ts";
+import { messageOf, NetError } from "../../lib/error.ts";
+import type { Log } from "../../lib/log.ts";
+import { validate, validateJson } from "../../lib/schema.ts";
+import {
+  compareRanks,
+  type DefinitionRecord,
+  type EncodedRecord,
+  encodeRecord,
+  type RecordKind,
+  recordSchema,
+} from "./record.ts";
+import type { DefinitionReader, RecordSet } from "./record-set.ts";
+import { DefinitionStorage, type StorageOptions } from "./storage.ts";
+
+const MAX_RECORDS = 100_000;
+const MAX_BYTES = 32 * 1024 * 1024;
+/** Both sides of a partition can fill the definition, and they must still be able to merge. */
+const MERGE_HEADROOM = 2;
+
+/**
+ * - `pending`: a missing record may still be in transit.
+ * - `alone`: no peer could be consulted, because this node is the first, is partitioned or has only older peers.
+ * - `synced`: this node has merged with the cluster since the agent started.
+ */
+export type SyncState = "pending" | "alone" | "synced";
+
+/** Lists node IDs by the outcome of {@link ClusterDefinition.replicate}. */
+export interface ReplicationResult {
+  readonly stored: readonly string[];
+  readonly failed: readonly { readonly node: string; readonly problem: string }[];
+  /** These nodes receive the records when they return. */
+  readonly unreachable: readonly string[];
+  /** These nodes run an older release. */
+  readonly unsupported: readonly string[];
+}
+
+/** Connects the definition to the other nodes. */
+export interface Replication {
+  /** Called with new records. `sender` is the peer that supplied them, or undefined for a local write. */
+  spread(entries: readonly EncodedRecord[], sender: string | undefined): void;
+  syncAll(): Promise<ReplicationResult>;
+}
+
+export interface DefinitionOptions extends StorageOptions {
+  /** This node's ID. */
+  readonly self: string;
+}
+
+/**
+ * This node's copy of the cluster definition: a replicated map whose records have no owner and never expire. A write
+ * takes effect immediately, and is saved and replicated in the background.
+ */
+export class ClusterDefinition implements DefinitionReader {
+  readonly self: string;
+  readonly storage: DefinitionStorage;
+  readonly #records: RecordSet;
+  readonly #log: Log;
+  readonly #subscribers = new Set<{ readonly kind: string; readonly notify: (keys: readonly string[]) => void }>();
+  readonly #syncListeners = new Set<() => void>();
+  #changedKeys = new Map<string, Set<string>>();
+  #replication: Replication | undefined;
+  #syncState: SyncState = "alone";
+
+  /** Loads the stored records. Throws a NetError if the file system fails. */
+  constructor(options: DefinitionOptions) {
+    this.self = options.self;
+    this.storage = new DefinitionStorage(options);
+    this.#records = this.storage.records;
+    this.#log = options.log;
+  }
+
+  get syncState(): SyncState {
+    return this.#syncState;
+  }
+
+  get<T>(kind: RecordKind<T>, key: string): T | undefined {
+    return this.#records.get(kind, key);
+  }
+
+  list<T>(kind: RecordKind<T>): ReadonlyMap<string, T> {
+    return this.#records.list(kind);
+  }
+
+  record(kind: { readonly name: string }, key: string): DefinitionRecord | undefined {
+    return this.#records.record(kind, key);
+  }
+
+  records(): DefinitionRecord[] {
+    return this.#records.records();
+  }
+
+  /** Writes a value. Throws a NetError `invalid`, `exhausted`, or `conflict` if the stored record has a higher rank. */
+  put<T>(kind: RecordKind<T>, key: string, value: T): void {
+    const stored = this.record(kind, key);
+    // Confirming a default is a change, because the value must then win against other defaults.
+    if (stored !== undefined && stored.version > 0 && Bun.deepEquals(stored.value, value)) return;
+    this.#writeValue(kind, key, value, this.#records.maxVersion + 1);
+  }
+
+  /** Writes a value if the key has never been written. The value loses to every other write of the same rank. */
+  putDefault<T>(kind: RecordKind<T>, key: string, value: T): void {
+    if (this.record(kind, key) === undefined) this.#writeValue(kind, key, value, 0);
+  }
+
+  /** Replaces a value with a tombstone, which by default keeps the value's rank. Throws like {@link put}. */
+  delete(kind: { readonly name: string }, key: string, rank?: readonly number[]): void {
+    const stored = this.record(kind, key);
+    if (stored?.value === undefined) return;
+    this.#write({ kind: kind.name, key, rank: rank ?? stored.rank, version: this.#records.maxVersion + 1 });
+  }
+
+  /** Merges validated records from another copy. Throws a NetError `exhausted` if some of them do not fit. */
+  merge(records: readonly DefinitionRecord[], sender?: string): void {
+    const added: EncodedRecord[] = [];
+    let isFull = false;
+    for (const entry of records.map(encodeRecord)) {
+      if (!this.#fits(entry, MERGE_HEADROOM)) isFull = true;
+      else if (this.#records.add(entry)) added.push(entry);
+    }
+    if (added.length > 0) this.#announce(added, sender);
+    if (isFull) throw fullError("merge the cluster definition");
+  }
+
+  /** Calls `notify` in a microtask after local or remote changes to records of the kind. */
+  subscribe(kind: { readonly name: string }, notify: (keys: readonly string[]) => void): Cancel {
+    const subscriber = { kind: kind.name, notify };
+    this.#subscribers.add(subscriber);
+    return () => void this.#subscribers.delete(subscriber);
+  }
+
+  onSyncState(listener: () => void): Cancel {
+    this.#syncListeners.add(listener);
+    return () => void this.#syncListeners.delete(listener);
+  }
+
+  /** Resolves once earlier writes are durable on this node. After a failure, the writes stay in effect. */
+  flush(): Promise<void> {
+    return this.storage.flush();
+  }
+
+  /** Exchanges records with every reachable node. Rejects only if no node, including this one, has stored them. */
+  async replicate(): Promise<ReplicationResult> {
+    const problem = await this.flush().then(() => undefined, messageOf);
+    const peers = (await this.#replication?.syncAll()) ?? { stored: [], failed: [], unreachable: [], unsupported: [] };
+    if (problem === undefined) return { ...peers, stored: [this.self, ...peers.stored] };
+    if (peers.stored.length > 0) return { ...peers, failed: [{ node: this.self, problem }, ...peers.failed] };
+    const remedy = "the change is in effect, but will be lost if the agent restarts before the file can be written";
+    throw new NetError("io", { tried: "store the cluster definition", said: problem, remedy });
+  }
+
+  /** Starts replication, which then reports its progress through {@link setSyncState}. */
+  attach(replication: Replication): void {
+    this.#replication = replication;
+    this.setSyncState("pending");
+  }
+
+  setSyncState(state: SyncState): void {
+    if (state === this.#syncState) return;
+    this.#syncState = state;
+    if (state === "synced") this.storage.markSynced();
+    for (const listener of this.#syncListeners) this.#runListener(listener);
+  }
+
+  stop(): Promise<void> {
+    this.#subscribers.clear();
+    this.#syncListeners.clear();
+    return this.storage.stop();
+  }
+
+  #writeValue<T>(kind: RecordKind<T>, key: string, value: T, version: number): void {
+    validate(kind.schema, value, (said) => new NetError("invalid", { tried: describeWrite(kind.name, key), said }));
+    this.#write({ kind: kind.name, key, rank: kind.rank?.(value, version) ?? [], version, value });
+  }
+
+  #write(fields: Omit<DefinitionRecord, "author">): void {
+    const tried = describeWrite(fields.kind, fields.key);
+    // The round trip through JSON gives this node exactly the value that its peers receive.
+    const json = JSON.stringify({ ...fields, author: this.self });
+    const entry = encodeRecord(validateJson(recordSchema, json, (said) => new NetError("invalid", { tried, said })));
+    const stored = this.#records.find(fields.kind, fields.key)?.record;
+    if (stored !== undefined && compareRanks(fields.rank, stored.rank) < 0) {
+      throw new NetError("conflict", { tried, said: `a record from node ${stored.author} takes precedence` });
+    }
+    if (!this.#fits(entry, 1) && fields.value !== undefined) throw fullError(tried);
+    this.#records.add(entry);
+    this.#announce([entry], undefined);
+  }
+
+  #fits({ record, bytes }: EncodedRecord, headroom: number): boolean {
+    const stored = this.#records.find(record.kind, record.key);
+    if (stored === undefined && this.#records.size >= MAX_RECORDS * headroom) return false;
+    const growth = bytes - (stored?.bytes ?? 0);
+    return growth <= 0 || this.#records.bytes + growth <= MAX_BYTES * headroom;
+  }
+
+  #announce(entries: readonly EncodedRecord[], sender: string | undefined): void {
+    if (this.#changedKeys.size === 0) queueMicrotask(() => this.#notifySubscribers());
+    for (const { record } of entries) {
+      this.#changedKeys.set(record.kind, (this.#changedKeys.get(record.kind) ?? new Set<string>()).add(record.key));
+    }
+    this.storage.markChanged();
+    this.#replication?.spread(entries, sender);
+  }
+
+  #notifySubscribers(): void {
+    const changedKeys = this.#changedKeys;
+    this.#changedKeys = new Map();
+    for (const { kind, notify } of this.#subscribers) {
+      const keys = changedKeys.get(kind);
+      if (keys !== undefined) this.#runListener(() => notify([...keys]));
+    }
+  }
+
+  /** A record reaches every node, so an exception here would otherwise stop every agent in the cluster. */
+  #runListener(listener: () => void): void {
+    try {
+      listener();
+    } catch (error) {
+      this.#log.error("cluster definition change not applied", { problem: messageOf(error) });
+    }
+  }
+}
+
+function describeWrite(kind: string, key: string): string {
+  return `store the ${kind} record ${JSON.stringify(key.slice(0, 80))}`;
+}
+
+function fullError(tried: string): NetError {
+  const said = `the cluster definition has reached its limit of ${MAX_RECORDS} records or ${MAX_BYTES / 2 ** 20} MiB`;
+  return new NetError("exhausted", { tried, said, remedy: "delete unused pools and networks" });
+}

@@ -1,0 +1,137 @@
+import * as v from "valibot";
+import { type DefinitionRecord, type EncodedRecord, hashText, type RecordKind, supersedes } from "./record.ts";
+
+/** Records are grouped by the first byte of their hash, so that two nodes can locate their differences. */
+export const BUCKET_COUNT = 256;
+
+/** Read access to the cluster definition. Values that do not match the kind's schema are treated as absent. */
+export interface DefinitionReader {
+  get<T>(kind: RecordKind<T>, key: string): T | undefined;
+  /** Returns the values by key, in key order. Returns the same object until a record of the kind changes. */
+  list<T>(kind: RecordKind<T>): ReadonlyMap<string, T>;
+  /** Returns a record with its metadata, even if the record is a tombstone. */
+  record(kind: { readonly name: string }, key: string): DefinitionRecord | undefined;
+  /** Returns the records of all kinds, including tombstones. */
+  records(): DefinitionRecord[];
+}
+
+interface Entry extends EncodedRecord {
+  parsed?: v.SafeParseResult<v.GenericSchema>;
+}
+
+/** Holds the winning record of each key in memory. */
+export class RecordSet implements DefinitionReader {
+  readonly #byKind = new Map<string, Map<string, Entry>>();
+  readonly #byHash = new Map<string, Entry>();
+  readonly #lists = new Map<string, ReadonlyMap<string, unknown>>();
+  readonly #bucketDigests = new BigUint64Array(BUCKET_COUNT);
+  readonly #unreadable = new Set<DefinitionRecord>();
+  #digest: string | undefined;
+  #bytes = 0;
+  #maxVersion = 0;
+
+  get size(): number {
+    return this.#byHash.size;
+  }
+
+  get bytes(): number {
+    return this.#bytes;
+  }
+
+  get maxVersion(): number {
+    return this.#maxVersion;
+  }
+
+  /** Two sets have the same digest if they hold the same records. */
+  get digest(): string {
+    this.#digest ??= hashText(this.bucketDigests().join());
+    return this.#digest;
+  }
+
+  /** Records that were read and did not match their schema, usually because a newer release wrote them. */
+  get unreadable(): ReadonlySet<DefinitionRecord> {
+    return this.#unreadable;
+  }
+
+  get<T>(kind: RecordKind<T>, key: string): T | undefined {
+    const entry = this.#byKind.get(kind.name)?.get(key);
+    if (entry?.record.value === undefined) return undefined;
+    entry.parsed ??= v.safeParse(kind.schema, entry.record.value, { abortEarly: true });
+    if (entry.parsed.success) return entry.parsed.output as T;
+    this.#unreadable.add(entry.record);
+    return undefined;
+  }
+
+  list<T>(kind: RecordKind<T>): ReadonlyMap<string, T> {
+    const cached = this.#lists.get(kind.name);
+    if (cached !== undefined) return cached as ReadonlyMap<string, T>;
+    const values = new Map<string, T>();
+    for (const key of [...(this.#byKind.get(kind.name)?.keys() ?? [])].sort()) {
+      const value = this.get(kind, key);
+      if (value !== undefined) values.set(key, value);
+    }
+    this.#lists.set(kind.name, values);
+    return values;
+  }
+
+  record(kind: { readonly name: string }, key: string): DefinitionRecord | undefined {
+    return this.find(kind.name, key)?.record;
+  }
+
+  records(): DefinitionRecord[] {
+    return this.entries().map(({ record }) => record);
+  }
+
+  entries(): EncodedRecord[] {
+    return [...this.#byHash.values()];
+  }
+
+  find(kind: string, key: string): EncodedRecord | undefined {
+    return this.#byKind.get(kind)?.get(key);
+  }
+
+  findByHash(hash: string): EncodedRecord | undefined {
+    return this.#byHash.get(hash);
+  }
+
+  bucketDigests(): string[] {
+    return Array.from(this.#bucketDigests, (digest) => digest.toString(16));
+  }
+
+  /** Returns the record hashes of each of the given buckets. */
+  hashesIn(buckets: readonly number[]): string[][] {
+    const hashes = new Map<number, string[]>(buckets.map((bucket) => [bucket, []]));
+    for (const hash of this.#byHash.keys()) hashes.get(bucketOf(hash))?.push(hash);
+    return [...hashes.values()];
+  }
+
+  /** Adds a record if it supersedes the stored record of its key. Returns true if the set changed. */
+  add(entry: EncodedRecord): boolean {
+    const { kind, key, version } = entry.record;
+    const entries = this.#byKind.get(kind) ?? new Map<string, Entry>();
+    const previous = entries.get(key);
+    if (previous !== undefined) {
+      if (!supersedes(entry, previous)) return false;
+      this.#byHash.delete(previous.hash);
+      this.#unreadable.delete(previous.record);
+      this.#toggleDigest(previous.hash);
+    }
+    this.#byKind.set(kind, entries.set(key, entry));
+    this.#byHash.set(entry.hash, entry);
+    this.#toggleDigest(entry.hash);
+    this.#lists.delete(kind);
+    this.#bytes += entry.bytes - (previous?.bytes ?? 0);
+    this.#maxVersion = Math.max(this.#maxVersion, version);
+    return true;
+  }
+
+  #toggleDigest(hash: string): void {
+    const bucket = bucketOf(hash);
+    this.#bucketDigests[bucket] = (this.#bucketDigests[bucket] ?? 0n) ^ BigInt(`0x${hash}`);
+    this.#digest = undefined;
+  }
+}
+
+function bucketOf(hash: string): number {
+  return Number.parseInt(hash.slice(0, 2), 16);
+}

@@ -1,0 +1,114 @@
+import type { Cancel, Clock } from "../../lib/clock.ts";
+import { replaceDurably } from "../../lib/durable.ts";
+import { messageOf } from "../../lib/error.ts";
+import type { Files } from "../../lib/files.ts";
+import type { Log } from "../../lib/log.ts";
+import { definitionPath, formatDefinitionFile, loadDefinitionFile, unreadableDefinitionPath } from "./file.ts";
+import type { RecordSet } from "./record-set.ts";
+
+const RETRY_MS = 5000;
+/** Each save rewrites the file, so background saves are delayed in proportion to its size. */
+const SAVED_BYTES_PER_MS = 2000;
+
+export interface StorageOptions {
+  readonly files: Files;
+  readonly stateDir: string;
+  readonly clock: Clock;
+  readonly log: Log;
+}
+
+/** Loads the definition file and keeps it up to date. The caller must hold the lock on the state directory. */
+export class DefinitionStorage {
+  readonly records: RecordSet;
+  readonly #options: StorageOptions;
+  #hasSynced: boolean;
+  #isDirty = false;
+  #isStopped = false;
+  /** True until a damaged file has been moved aside. */
+  #isDamaged: boolean;
+  #saveProblem: string | undefined;
+  #lastSave: Promise<void> = Promise.resolve();
+  #cancelSave: Cancel | undefined;
+
+  constructor(options: StorageOptions) {
+    const { files, stateDir, log } = options;
+    const { records, hasSynced, damage } = loadDefinitionFile(files, stateDir);
+    this.#options = options;
+    this.records = records;
+    this.#hasSynced = hasSynced;
+    this.#isDamaged = damage !== undefined;
+    if (damage === undefined) return;
+    log.error("cluster definition file unreadable", { path: definitionPath(stateDir), problem: damage });
+    this.markChanged();
+  }
+
+  /** True if this copy has been merged with the rest of the cluster, in this run or an earlier one. */
+  get hasSynced(): boolean {
+    return this.#hasSynced;
+  }
+
+  /** The error of the last save, if that save failed. */
+  get saveProblem(): string | undefined {
+    return this.#saveProblem;
+  }
+
+  /** Returns the path of a preserved unreadable file, unless the cluster has since replaced the lost records. */
+  unrecoveredFile(): string | undefined {
+    const path = unreadableDefinitionPath(this.#options.stateDir);
+    return this.#hasSynced || this.#options.files.stat(path) === undefined ? undefined : path;
+  }
+
+  markSynced(): void {
+    if (this.#hasSynced) return;
+    this.#hasSynced = true;
+    this.markChanged();
+  }
+
+  markChanged(): void {
+    this.#scheduleSave(Math.floor(this.records.bytes / SAVED_BYTES_PER_MS));
+  }
+
+  /** Resolves once all earlier changes are durable. Concurrent calls share one write. */
+  flush(): Promise<void> {
+    if (this.#isStopped) return this.#lastSave;
+    const save = (): Promise<void> => this.#save();
+    this.#lastSave = this.#lastSave.then(save, save);
+    return this.#lastSave;
+  }
+
+  /** Saves pending changes. The file is never written afterwards, because the caller releases the lock. */
+  async stop(): Promise<void> {
+    const saved = this.flush();
+    this.#isStopped = true;
+    this.#cancelSave?.();
+    await saved.catch(() => {});
+  }
+
+  #scheduleSave(delayMs: number): void {
+    this.#isDirty = true;
+    if (this.#isStopped) return;
+    this.#cancelSave ??= this.#options.clock.schedule(delayMs, () => {
+      this.#cancelSave = undefined;
+      // #save reports and retries a failure.
+      this.flush().catch(() => {});
+    });
+  }
+
+  async #save(): Promise<void> {
+    if (!this.#isDirty) return;
+    const { files, stateDir, log } = this.#options;
+    const path = definitionPath(stateDir);
+    this.#isDirty = false;
+    try {
+      if (this.#isDamaged && files.stat(path) !== undefined) files.rename(path, unreadableDefinitionPath(stateDir));
+      this.#isDamaged = false;
+      await replaceDurably(files, path, formatDefinitionFile(this));
+      this.#saveProblem = undefined;
+    } catch (error) {
+      if (this.#saveProblem === undefined) log.error("cluster definition not saved", { problem: messageOf(error) });
+      this.#saveProblem = messageOf(error);
+      this.#scheduleSave(RETRY_MS);
+      throw error;
+    }
+  }
+}
