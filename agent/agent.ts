@@ -4,7 +4,7 @@ import { Lifecycle } from "./lifecycle.ts";
 import { holdRunDir } from "./run-dir.ts";
 
 export interface Agent {
-  reload(): void;
+  reload(): Promise<void>;
   stop(reason: StopReason): Promise<void>;
 }
 
@@ -29,7 +29,7 @@ export async function startAgent(
   return {
     reload() {
       log.info("told to reload");
-      lifecycle.reload();
+      return lifecycle.reload();
     },
     async stop(reason) {
       await lifecycle.stop(reason);

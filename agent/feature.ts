@@ -5,6 +5,7 @@ import type { DiagnosisRule } from "../diagnosis/rule.ts";
 import type { Host } from "../host/cleanup/host.ts";
 import type { ManagedResource } from "../host/cleanup/resource.ts";
 import type { Config } from "../host/config.ts";
+import type { RunningSettings } from "../host/running-settings.ts";
 import type { Clock } from "../lib/clock.ts";
 import type { Log } from "../lib/log.ts";
 import type { Retries } from "../lib/retries.ts";
@@ -21,6 +22,8 @@ export interface Feature<Running extends RunningFeature = RunningFeature> extend
   readonly name: string;
   /** If omitted, the feature is always enabled. */
   isEnabled?(config: Config): boolean;
+  /** Returns one function for each condition that `start` requires. Each throws on failure and changes nothing. */
+  checks?(context: CheckContext): Promise<readonly (() => unknown)[]>;
   /** Throws only if the agent must not run, for example on an invalid setting. Transient failures are retried. */
   start(context: FeatureContext): Promise<Running>;
   /**
@@ -39,8 +42,8 @@ export interface RunningFeature {
   readonly state?: Partial<FeatureState>;
   /** Called once, after all features have started. */
   ready?(): void;
-  /** Called on SIGHUP. */
-  reload?(): void;
+  /** Called on SIGHUP and after a cluster-wide setting changes. Applies the live settings, and must be idempotent. */
+  reload?(config: Config): void;
   /** Called after each successful overlay reconciliation. */
   overlayApplied?(overlay: AppliedOverlay): void;
   /** Called when any feature reports a change of its state. */
@@ -61,6 +64,8 @@ export interface AppliedOverlay {
 
 /** The dependencies that the agent receives from its caller. */
 export interface AgentEnvironment extends Host {
+  /** Owns `config`, and updates its live settings in place. */
+  readonly settings: RunningSettings;
   readonly log: Log;
   readonly clock: Clock;
   readonly random: () => number;
@@ -68,6 +73,8 @@ export interface AgentEnvironment extends Host {
   /** True if the nodes file defines the cluster, false if gossip does. */
   readonly isStatic: boolean;
 }
+
+export type CheckContext = Pick<AgentEnvironment, "config" | "kernel" | "files" | "log" | "isStatic">;
 
 export interface FeatureContext extends AgentEnvironment {
   /** All features, including disabled ones. */
@@ -80,6 +87,8 @@ export interface FeatureContext extends AgentEnvironment {
   get<Running extends RunningFeature>(feature: Feature<Running>): Running;
   notifyOverlayApplied(overlay: AppliedOverlay): void;
   notifyStateChanged(): void;
+  /** Calls the `reload` hook of each running feature. */
+  notifySettingsChanged(): void;
 }
 
 /** A feature's diagnosis rules and their input. The keys of `Seen` must be unique across features. */

@@ -1,6 +1,7 @@
 import { removeUnused } from "../host/cleanup/resource.ts";
 import { messageOf } from "../lib/error.ts";
 import { createApiState } from "./api-state.ts";
+import { checkFeatures } from "./check.ts";
 import { clusterFeature } from "./cluster/feature.ts";
 import type {
   AgentEnvironment,
@@ -17,6 +18,7 @@ export class Lifecycle {
   readonly #running = new Map<Feature, RunningFeature>();
   /** The latest attempt to disable each disabled feature. */
   readonly #disabling = new Map<Feature, Promise<void>>();
+  #reloading: Promise<void> = Promise.resolve();
   #overlay: AppliedOverlay | undefined;
 
   constructor(features: readonly Feature[], environment: AgentEnvironment) {
@@ -30,6 +32,7 @@ export class Lifecycle {
         this.#overlay = overlay;
         for (const running of this.#running.values()) running.overlayApplied?.(overlay);
       },
+      notifySettingsChanged: () => this.#reloadFeatures(),
       notifyStateChanged: () => {
         for (const running of this.#running.values()) running.stateChanged?.();
       },
@@ -51,11 +54,14 @@ export class Lifecycle {
     for (const feature of features) if (!enabled.includes(feature)) this.#disable(feature);
   }
 
-  /** A failed reload is reported and retried. It does not affect the other features. */
-  reload(): void {
-    for (const [{ name }, running] of this.#running) {
-      void this.#context.retries.attempt(`reload ${name}`, () => running.reload?.());
-    }
+  /** Rereads the settings and reloads the features. Concurrent calls run in order. Never rejects. */
+  reload(): Promise<void> {
+    this.#reloading = this.#reloading.then(async () => {
+      await this.#reloadSettings();
+      // Even if the settings are invalid, the features reread the files that the running settings refer to.
+      this.#reloadFeatures();
+    });
+    return this.#reloading;
   }
 
   /** Stops every feature, even if some fail to stop. */
@@ -73,6 +79,30 @@ export class Lifecycle {
     }
     // An unfinished removal could delete objects that the next agent creates.
     await Promise.allSettled(this.#disabling.values());
+  }
+
+  async #reloadSettings(): Promise<void> {
+    const { settings, features, log } = this.#context;
+    const applied = await settings.reload(async (config) => {
+      const problems = await checkFeatures(features, { ...this.#context, config });
+      if (problems.length > 0) throw new Error(problems.join("; "));
+    });
+    if (settings.problem !== undefined) {
+      log.error("settings rejected", { problem: settings.problem });
+      return;
+    }
+    for (const problem of settings.local.warnings) log.warn("odd settings", { problem });
+    log.info("settings reloaded", { applied });
+    if (settings.pendingRestart.length > 0) log.warn("settings need a restart", { settings: settings.pendingRestart });
+  }
+
+  /** A failed reload is reported and retried. It does not affect the other features. */
+  #reloadFeatures(): void {
+    const { retries, config, notifyStateChanged } = this.#context;
+    for (const [{ name }, running] of this.#running) {
+      void retries.attempt(`reload ${name}`, () => running.reload?.(config));
+    }
+    notifyStateChanged();
   }
 
   async #start(feature: Feature): Promise<void> {

@@ -75,7 +75,11 @@ export function isKey(word: string): word is Key {
  * spelling suggestions.
  */
 export function readConfig(sources: ConfigSources): Settings {
-  const settings = inspectConfig(sources);
+  return requireValid(inspectConfig(sources));
+}
+
+/** Returns the settings if they are valid. Otherwise, throws like {@link readConfig}. */
+export function requireValid(settings: Settings): Settings {
   const { problems } = settings;
   if (problems.length === 0) return settings;
   throw new NetError("invalid", { tried: "read the configuration", said: problems.join("; "), remedy: REMEDY });

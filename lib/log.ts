@@ -16,11 +16,16 @@ const RANK: Readonly<Record<Level, number>> = { debug: 0, info: 1, warn: 2, erro
  * Creates a logger that writes one JSON object per line: `time` (RFC 3339, UTC), `level`, `component`, `event` and the
  * fields. `write` receives each line with its newline.
  */
-export function createJsonLog(component: string, minLevel: Level, now: () => Date, write: (line: string) => void): Log {
+export function createJsonLog(
+  component: string,
+  minLevel: Level | (() => Level),
+  now: () => Date,
+  write: (line: string) => void,
+): Log {
   const createLevelWriter =
     (level: Level) =>
     (event: string, fields: Fields = {}) => {
-      if (RANK[level] < RANK[minLevel]) return;
+      if (RANK[level] < RANK[typeof minLevel === "function" ? minLevel() : minLevel]) return;
       write(`${JSON.stringify({ time: now().toISOString(), level, component, event, ...fields })}\n`);
     };
   return {

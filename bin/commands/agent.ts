@@ -1,6 +1,7 @@
 import { resolve } from "node:path";
 import { type Command, Option } from "commander";
-import type { Config } from "../../host/config.ts";
+import { type Key, requireValid, type Settings } from "../../host/config.ts";
+import { RunningSettings } from "../../host/running-settings.ts";
 import { requireRoot } from "../../host/self.ts";
 import { ROLES, type Role } from "../../host/settings/node.ts";
 import { systemClock } from "../../lib/clock.ts";
@@ -35,28 +36,29 @@ Without a secret file, or with --nodes, the agent reads the membership from the 
 
 The agent logs JSON lines to standard output. SIGTERM and SIGINT stop the agent and keep its routes and rules:
 container traffic continues, and other nodes wait for the agent to return. SIGUSR1 also stops the
-agent, but notifies the other nodes that it is leaving. SIGHUP reloads the nodes file, secrets and
-overlay configuration. The nodes file is also reloaded automatically when it changes.`,
+agent, but notifies the other nodes that it is leaving. SIGHUP reloads the settings, the nodes file,
+secrets and overlay configuration. The nodes file is also reloaded automatically when it changes.`,
     )
     .action((options: Options) => run(app, options));
 }
 
 async function run(app: App, options: Options): Promise<void> {
   requireRoot("start the agent");
-  const { config: settings, warnings } = app.settings();
-  const config = withOptions(settings, options);
+  const settings = new RunningSettings(() => withOptions(requireValid(app.inspectSettings()), options));
+  const { config } = settings;
   const log = createJsonLog(
     "agent",
-    config.log_level,
+    () => config.log_level,
     () => new Date(),
     (line) => void process.stdout.write(line),
   );
-  for (const problem of warnings) log.warn("odd settings", { problem });
+  for (const problem of settings.local.warnings) log.warn("odd settings", { problem });
   const { kernel, files } = app;
   const isStatic = options.nodes !== undefined || config.cluster_secret_file === "";
   const { runAgent } = await import("../../agent/agent.ts");
   await runAgent({
     config,
+    settings,
     kernel,
     files,
     log,
@@ -67,15 +69,19 @@ async function run(app: App, options: Options): Promise<void> {
   });
 }
 
-function withOptions(config: Config, options: Options): Config {
-  const { nodes, node, role, join, secretFile, runDir } = options;
+function withOptions(settings: Settings, { nodes, node, role, join, secretFile, runDir }: Options): Settings {
+  const flags: readonly (readonly [key: Key, flag: string, value: string | undefined])[] = [
+    ["nodes_file", "--nodes", nodes && resolve(nodes)],
+    ["node", "--node", node],
+    ["role", "--role", role],
+    ["join", "--join", join],
+    ["cluster_secret_file", "--secret-file", secretFile && resolve(secretFile)],
+    ["run_dir", "--run-dir", runDir && resolve(runDir)],
+  ];
+  const given = flags.filter(([, , value]) => value !== undefined);
   return {
-    ...config,
-    ...(nodes === undefined ? {} : { nodes_file: resolve(nodes) }),
-    ...(node === undefined ? {} : { node }),
-    ...(role === undefined ? {} : { role }),
-    ...(join === undefined ? {} : { join }),
-    ...(secretFile === undefined ? {} : { cluster_secret_file: resolve(secretFile) }),
-    ...(runDir === undefined ? {} : { run_dir: resolve(runDir) }),
+    ...settings,
+    config: { ...settings.config, ...Object.fromEntries(given.map(([key, , value]) => [key, value])) },
+    origins: { ...settings.origins, ...Object.fromEntries(given.map(([key, flag]) => [key, flag])) },
   };
 }

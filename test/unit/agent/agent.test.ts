@@ -7,6 +7,7 @@ import { clusterFeature } from "../../../agent/cluster/feature.ts";
 import { overlayFeature } from "../../../agent/overlay/feature.ts";
 import { statusFeature } from "../../../agent/status/feature.ts";
 import { readConfig } from "../../../host/config.ts";
+import { RunningSettings } from "../../../host/running-settings.ts";
 import { type AgentStatus, readStatus } from "../../../host/status-file.ts";
 import { linuxFiles } from "../../../kernel/file.ts";
 import { parseIp, parsePrefix } from "../../../lib/address.ts";
@@ -46,9 +47,11 @@ describe("the agent", () => {
 
   function start(): Promise<Agent> {
     const config = { ...configIn(directory), node: "n1" };
+    const settings = new RunningSettings(() => ({ ...readConfig({ text: "{}", file: "", env: {} }), config }));
     const retries = new Retries(clock, QUIET);
     const environment = {
-      config,
+      config: settings.config,
+      settings,
       kernel,
       files: linuxFiles,
       log: QUIET,

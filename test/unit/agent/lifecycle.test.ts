@@ -2,6 +2,7 @@ import { expect } from "chai";
 import type { AppliedOverlay, Feature, FeatureContext } from "../../../agent/feature.ts";
 import { Lifecycle } from "../../../agent/lifecycle.ts";
 import { readConfig } from "../../../host/config.ts";
+import { RunningSettings } from "../../../host/running-settings.ts";
 import { linuxFiles } from "../../../kernel/file.ts";
 import { Retries } from "../../../lib/retries.ts";
 import { openFake } from "../../fake-kernel/kernel.ts";
@@ -44,9 +45,10 @@ describe("the feature lifecycle", () => {
   function setUp(...features: Feature[]) {
     const clock = fakeClock();
     const retries = new Retries(clock, log);
-    const { config } = readConfig({ text: "{}", file: "config.json", env: {} });
+    const settings = new RunningSettings(() => readConfig({ text: "{}", file: "config.json", env: {} }));
     const environment = {
-      config,
+      config: settings.config,
+      settings,
       kernel: openFake(),
       files: linuxFiles,
       log,
@@ -82,8 +84,8 @@ describe("the feature lifecycle", () => {
   it("reports a failed reload and reloads the remaining features", async () => {
     const { lifecycle, problems } = setUp(feature("a", "reload"), feature("b"));
     await lifecycle.start();
-    lifecycle.reload();
-    expect(calls.slice(-2)).to.deep.equal(["reload a", "reload b"]);
+    await lifecycle.reload();
+    expect(calls.filter((call) => call.startsWith("reload"))).to.deep.equal(["reload a", "reload b"]);
     expect(problems()).to.deep.equal(["reload a: a is broken"]);
   });
 

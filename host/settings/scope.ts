@@ -1,0 +1,47 @@
+import { type Key, SCHEMA, type Settings } from "../config.ts";
+
+/** Settings that must match on all nodes. The cluster's value overrides a node's value. */
+export const UNIFORM_KEYS = ["vxlan_vni", "vxlan_port", "l4lb_pool", "l4lb_pool6"] as const satisfies readonly Key[];
+export type UniformKey = (typeof UNIFORM_KEYS)[number];
+
+/** Settings for which the cluster can provide a default. A node's value overrides the cluster's value. */
+const CLUSTER_DEFAULT_KEYS: readonly Key[] = [
+  "overlay_mtu",
+  "l4lb_drain_ms",
+  "dns_upstreams",
+  "dns_forward_zones",
+  "log_level",
+];
+
+export const CLUSTER_KEYS: readonly Key[] = [...UNIFORM_KEYS, ...CLUSTER_DEFAULT_KEYS];
+
+/** The origin of a value that comes from the cluster definition. */
+export const CLUSTER_ORIGIN = "cluster";
+
+export type Scope = "cluster" | "cluster-default" | "node";
+export type SettingValue = string | number;
+/** The settings in the cluster definition. A newer release may have stored keys that this release does not know. */
+export type ClusterValues = ReadonlyMap<string, SettingValue>;
+
+export function scopeOf(key: Key): Scope {
+  if (CLUSTER_DEFAULT_KEYS.includes(key)) return "cluster-default";
+  return CLUSTER_KEYS.includes(key) ? "cluster" : "node";
+}
+
+/** Returns true if the node's file, environment or command line sets the key. */
+export function isSetLocally({ origins }: Pick<Settings, "origins">, key: Key): boolean {
+  return origins[key] !== "default" && !origins[key].startsWith("DCOS_NET_DEFAULT_");
+}
+
+/** Merges the cluster's values into a node's settings. */
+export function withClusterValues(local: Settings, values: ClusterValues): Settings {
+  const config = { ...local.config };
+  const origins = { ...local.origins };
+  for (const key of CLUSTER_KEYS) {
+    const value = SCHEMA[key].accept(values.get(key));
+    if (value === undefined || (scopeOf(key) === "cluster-default" && isSetLocally(local, key))) continue;
+    Object.assign(config, { [key]: value });
+    origins[key] = CLUSTER_ORIGIN;
+  }
+  return { ...local, config, origins };
+}
