@@ -14,7 +14,7 @@ export class Connection {
   readonly id: string;
   /** Monotonic time of the last use. */
   usedAt: number;
-  readonly #role: Role;
+  readonly role: Role;
   readonly #seal: StreamSeal;
   #wire: Wire | undefined;
   /** Plaintext frames queued until the handshake completes. */
@@ -26,14 +26,19 @@ export class Connection {
   constructor(id: string, role: Role, seal: StreamSeal, now: number) {
     this.id = id;
     this.usedAt = now;
-    this.#role = role;
+    this.role = role;
     this.#seal = seal;
+  }
+
+  /** True if the handshake has completed and the kernel has accepted all frames. */
+  get isFlushed(): boolean {
+    return this.#seal.isOpen && this.#sendBuffer.length === 0;
   }
 
   /** Attaches the connected socket. The initiator starts the handshake. */
   open(wire: Wire): void {
     this.#wire = wire;
-    if (this.#role === "initiator") this.#sendHello();
+    if (this.role === "initiator") this.#sendHello();
   }
 
   /** Consumes received bytes and returns any complete frames. See {@link StreamSeal.receive} for errors. */

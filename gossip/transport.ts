@@ -1,5 +1,6 @@
 import type { Cancel, Clock } from "../lib/clock.ts";
 import { messageOf, NetError } from "../lib/error.ts";
+import { ConnectionLimiter, type ConnectionSlot } from "../lib/listeners/limiter.ts";
 import type { Log } from "../lib/log.ts";
 import { decodePacket, encodePacket, errorCause } from "./codec.ts";
 import { Connection, type Wire } from "./connection.ts";
@@ -8,7 +9,7 @@ import type { KeyRing } from "./key.ts";
 import type { Outgoing, Via } from "./message.ts";
 import type { GossipNode } from "./node.ts";
 import { DatagramOpener, DatagramSealer, SESSION_BYTES } from "./seal.ts";
-import { STREAM_NONCE_BYTES, StreamSeal } from "./stream-seal.ts";
+import { type Role, STREAM_NONCE_BYTES, StreamSeal } from "./stream-seal.ts";
 
 export interface TransportOptions {
   readonly node: Pick<GossipNode, "receive" | "tick" | "nextWake" | "leave">;
@@ -19,8 +20,11 @@ export interface TransportOptions {
   readonly log: Log;
   /** Must be cryptographically secure. */
   readonly randomBytes: (count: number) => Uint8Array;
-  /** Handles connections that start with {@link RPC_MAGIC}. If unset, they are rejected. */
-  readonly visit?: ((from: string, wire: Wire) => RpcHandler) | undefined;
+  /**
+   * Handles connections that start with {@link RPC_MAGIC}. If unset, they are rejected. The transport
+   * closes the connection at the handshake deadline unless the handler uses `slot` to report progress.
+   */
+  readonly visit?: ((from: string, wire: Wire, slot: ConnectionSlot) => RpcHandler) | undefined;
 }
 
 /**
@@ -73,18 +77,21 @@ export interface Transport {
   stop(announceLeave: boolean): void;
 }
 
-const MAX_CONNECTIONS = 256;
-const IDLE_MS = 15_000;
 /** Maximum number of addresses tracked to deduplicate rejection logs. */
 const MAX_LOGGED_HOSTS = 4096;
 
-interface SocketState {
-  readonly connection: Connection | undefined;
+interface Stream {
+  readonly connection: Connection;
+  readonly slot: ConnectionSlot;
+  /** Undefined while an outbound connection is being established. */
+  socket?: TcpSocket;
   /** Initial bytes of an inbound connection, buffered until they identify the protocol. */
   first?: Uint8Array | undefined;
   rpcHandler?: RpcHandler;
 }
 
+/** Undefined until an inbound connection has been admitted. */
+type SocketState = Stream | undefined;
 type TcpSocket = Bun.Socket<SocketState>;
 
 /** Runs a node on one UDP and TCP port. Throws a NetError `io` if the port is in use. */
@@ -108,7 +115,9 @@ class SocketTransport implements Transport {
   readonly #options: TransportOptions;
   readonly #sealer: DatagramSealer;
   readonly #opener: DatagramOpener;
-  readonly #connections = new Map<string, Connection>();
+  readonly #streams = new Map<string, Stream>();
+  readonly #inbound: ConnectionLimiter;
+  readonly #outbound: ConnectionLimiter;
   readonly #loggedHosts = new Set<string>();
   readonly #counts: TransportCounts = {
     sentDatagrams: 0,
@@ -132,6 +141,8 @@ class SocketTransport implements Transport {
   constructor(options: TransportOptions) {
     this.#options = options;
     this.#keys = options.keys;
+    this.#inbound = new ConnectionLimiter("gossip", options.clock);
+    this.#outbound = new ConnectionLimiter("gossip-outbound", options.clock);
     this.#sealer = new DatagramSealer(options.keys, options.randomBytes(SESSION_BYTES));
     this.#opener = new DatagramOpener(options.keys);
   }
@@ -168,8 +179,8 @@ class SocketTransport implements Transport {
   }
 
   closeStreams(): void {
-    for (const connection of this.#connections.values()) connection.close();
-    this.#connections.clear();
+    this.#inbound.closeAll();
+    this.#outbound.closeAll();
   }
 
   stop(announceLeave: boolean): void {
@@ -254,64 +265,87 @@ class SocketTransport implements Transport {
   }
 
   #sendFrame(to: string, content: Uint8Array): void {
-    const connection = this.#connections.get(to) ?? this.#connect(to);
-    if (connection === undefined) return;
-    connection.usedAt = this.#options.clock.monotonic();
+    const stream = this.#streams.get(to) ?? this.#connect(to);
+    if (stream === undefined) return;
     this.#counts.sentFrames++;
     this.#counts.sentBytes += content.length;
-    connection.send(content);
+    stream.connection.send(content);
+    if (stream.connection.isFlushed) stream.slot.touch();
   }
 
-  #connect(to: string): Connection | undefined {
+  #connect(to: string): Stream | undefined {
     if (this.#isStopped) return undefined;
-    const connection = this.#addConnection(to, "initiator");
-    if (connection === undefined) return undefined;
+    const slot = this.#outbound.admit(to, () => this.#closeStream(this.#streams.get(to)));
+    if (slot === undefined) return undefined;
+    const stream = this.#addStream(to, "initiator", slot);
     const { host: hostname, port } = parseEndpoint(to);
-    const data = { connection };
-    Bun.connect<SocketState>({ hostname, port, data, socket: this.#createSocketHandlers() }).catch(() =>
-      this.#connections.delete(to),
+    Bun.connect<SocketState>({ hostname, port, data: stream, socket: this.#createSocketHandlers() }).catch(() =>
+      this.#removeStream(stream),
     );
-    return connection;
+    return stream;
   }
 
-  #addConnection(id: string, role: "initiator" | "acceptor"): Connection | undefined {
-    const now = this.#options.clock.monotonic();
-    if (this.#connections.size >= MAX_CONNECTIONS) this.#closeIdle(now, IDLE_MS);
-    if (this.#connections.size >= MAX_CONNECTIONS) return undefined;
+  #accept(socket: TcpSocket): Stream | undefined {
+    const { remoteAddress, remotePort } = socket;
+    // A connection that was reset before it was accepted has no address.
+    if (!remoteAddress) return undefined;
+    const slot = this.#inbound.admit(remoteAddress, () => this.#closeStream(socket.data));
+    if (slot === undefined) return undefined;
+    const stream = this.#addStream(formatEndpoint(remoteAddress, remotePort), "acceptor", slot);
+    stream.first = new Uint8Array(0);
+    return stream;
+  }
+
+  #addStream(id: string, role: Role, slot: ConnectionSlot): Stream {
     const seal = new StreamSeal(role, this.#keys, this.#options.randomBytes(STREAM_NONCE_BYTES));
-    const connection = new Connection(id, role, seal, now);
-    this.#connections.set(id, connection);
-    return connection;
+    const stream = { connection: new Connection(id, role, seal, 0), slot };
+    this.#closeStream(this.#streams.get(id));
+    this.#streams.set(id, stream);
+    return stream;
+  }
+
+  #closeStream(stream: Stream | undefined): void {
+    if (stream === undefined) return;
+    this.#removeStream(stream);
+    stream.socket?.close();
+  }
+
+  #removeStream(stream: Stream): void {
+    stream.slot.release();
+    if (this.#streams.get(stream.connection.id) === stream) this.#streams.delete(stream.connection.id);
   }
 
   #createSocketHandlers(): Bun.SocketHandler<SocketState> {
     return {
       open: (socket) => this.#onOpen(socket),
       data: (socket, bytes) => this.#onBytes(socket, bytes),
-      drain: ({ data }) => (data.rpcHandler ?? data.connection)?.drain(),
+      drain: ({ data }) => (data?.rpcHandler ?? data?.connection)?.drain(),
       close: (socket) => this.#onClose(socket),
-      error: (socket) => this.#onClose(socket),
+      error: ({ data }) => this.#closeStream(data),
       connectError: (socket) => this.#onClose(socket),
     };
   }
 
   #onOpen(socket: TcpSocket): void {
-    const known = (socket.data as SocketState | undefined)?.connection;
-    const connection =
-      known ?? this.#addConnection(formatEndpoint(socket.remoteAddress, socket.remotePort), "acceptor");
-    socket.data = { connection, first: known === undefined ? new Uint8Array(0) : undefined };
-    if (connection === undefined) socket.terminate();
-    else connection.open(socket);
+    const stream = socket.data ?? this.#accept(socket);
+    // An outbound connection may complete after its deadline.
+    if (stream === undefined || this.#streams.get(stream.connection.id) !== stream) {
+      socket.terminate();
+      return;
+    }
+    socket.data = stream;
+    stream.socket = socket;
+    stream.connection.open(socket);
   }
 
   #onBytes(socket: TcpSocket, bytes: Uint8Array): void {
-    const { connection } = socket.data;
-    if (connection === undefined) return;
+    if (socket.data === undefined) return;
+    const { connection, slot } = socket.data;
     this.#counts.receivedBytes += bytes.length;
-    connection.usedAt = this.#options.clock.monotonic();
+    const wasFlushed = connection.isFlushed;
     let contents: Uint8Array[] = [];
     try {
-      const gossip = this.#dispatch(socket, connection, new Uint8Array(bytes));
+      const gossip = this.#dispatch(socket, socket.data, new Uint8Array(bytes));
       if (gossip !== undefined) contents = connection.receive(gossip);
     } catch (error) {
       if (!(error instanceof NetError)) throw error;
@@ -320,6 +354,9 @@ class SocketTransport implements Transport {
       socket.terminate();
       return;
     }
+    // An inbound hello does not prove that the client has the key. Only an authenticated frame does.
+    const isAnswered = connection.role === "initiator" && !wasFlushed && connection.isFlushed;
+    if (contents.length > 0 || isAnswered) slot.touch();
     for (const content of contents) {
       this.#counts.receivedFrames++;
       this.#onContent("stream", connection.id, content);
@@ -327,8 +364,7 @@ class SocketTransport implements Transport {
   }
 
   /** Dispatches received bytes by protocol. Returns gossip bytes, or undefined for RPC or an incomplete prefix. */
-  #dispatch(socket: TcpSocket, { id }: Connection, bytes: Uint8Array): Uint8Array | undefined {
-    const { data } = socket;
+  #dispatch(socket: TcpSocket, data: Stream, bytes: Uint8Array): Uint8Array | undefined {
     if (data.rpcHandler !== undefined) {
       data.rpcHandler.receive(bytes);
       return undefined;
@@ -339,25 +375,14 @@ class SocketTransport implements Transport {
     if (data.first !== undefined) return undefined;
     const { visit: acceptRpc } = this.#options;
     if (acceptRpc === undefined || !startsWith(first, RPC_MAGIC)) return first;
-    data.rpcHandler = acceptRpc(id, socket);
+    data.rpcHandler = acceptRpc(data.connection.id, socket, data.slot);
     data.rpcHandler.receive(first.subarray(RPC_MAGIC.length));
     return undefined;
   }
 
-  #onClose(socket: TcpSocket): void {
-    const { connection, rpcHandler } = socket.data;
-    rpcHandler?.closed();
-    if (connection !== undefined && this.#connections.get(connection.id) === connection) {
-      this.#connections.delete(connection.id);
-    }
-  }
-
-  #closeIdle(now: number, idleMs: number): void {
-    for (const [id, connection] of this.#connections) {
-      if (now - connection.usedAt < idleMs) continue;
-      connection.close();
-      this.#connections.delete(id);
-    }
+  #onClose({ data: stream }: TcpSocket): void {
+    stream?.rpcHandler?.closed();
+    if (stream !== undefined) this.#removeStream(stream);
   }
 
   /** Schedules the timer for the node's next tick. */
@@ -378,7 +403,6 @@ class SocketTransport implements Transport {
     this.#cancel = undefined;
     this.#wakeAt = Number.POSITIVE_INFINITY;
     this.#sendAll(this.#options.node.tick());
-    this.#closeIdle(this.#options.clock.monotonic(), IDLE_MS);
     this.#scheduleTick();
   }
 }

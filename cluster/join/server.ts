@@ -3,7 +3,7 @@ import { parseEndpoint } from "../../gossip/endpoint.ts";
 import { FINGERPRINT_BYTES } from "../../gossip/key.ts";
 import { STREAM_NONCE_BYTES, StreamSeal } from "../../gossip/stream-seal.ts";
 import { RPC_MAGIC, type RpcHandler } from "../../gossip/transport.ts";
-import type { Cancel, Clock } from "../../lib/clock.ts";
+import type { Clock } from "../../lib/clock.ts";
 import { messageOf, NetError } from "../../lib/error.ts";
 import type { Log } from "../../lib/log.ts";
 import { KeyAgreement } from "./agreement.ts";
@@ -26,8 +26,6 @@ export interface JoinServerOptions {
   readonly buildResponse: (request: JoinRequest, address: string) => JoinResponse;
 }
 
-const MAX_CONNECTIONS = 16;
-const CONNECTION_TIMEOUT_MS = 10_000;
 /** Limit per connection. A request takes a few hundred bytes. */
 const MAX_BYTES = 16 * 1024;
 /** An address is blocked for the rest of the minute after this many rejections. */
@@ -41,31 +39,21 @@ export class JoinServer {
   /** Rejection counts by address for the current minute. */
   readonly #rejections = new Map<string, number>();
   #windowStartedAt = Number.NEGATIVE_INFINITY;
-  #connections = 0;
 
   constructor(options: JoinServerOptions) {
     this.#options = options;
   }
 
-  /** Handles a connection that started with {@link RPC_MAGIC}. */
+  /** Handles a connection that started with {@link RPC_MAGIC}. The transport enforces the quota and the deadline. */
   accept(from: string, wire: Wire): RpcHandler {
     const { host } = parseEndpoint(from);
-    const { clock } = this.#options;
-    let cancel: Cancel | undefined;
-    this.#connections += 1;
-    cancel = clock.schedule(CONNECTION_TIMEOUT_MS, () => wire.end());
     const session = new JoinSession(host, wire, this.#options, (reason) => this.#refuse(host, wire, reason));
-    const isBusy = this.#connections > MAX_CONNECTIONS || this.#countRejections(host) >= MAX_REJECTIONS;
+    const isBusy = this.#countRejections(host) >= MAX_REJECTIONS;
     if (isBusy) this.#refuse(host, wire, "busy");
     return {
       receive: (bytes) => (isBusy ? undefined : session.receive(bytes)),
       drain: () => session.drain(),
-      closed: () => {
-        if (cancel === undefined) return;
-        cancel();
-        cancel = undefined;
-        this.#connections -= 1;
-      },
+      closed: () => {},
     };
   }
 

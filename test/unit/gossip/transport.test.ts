@@ -4,7 +4,9 @@ import { deriveClusterKey, type KeyRing } from "../../../gossip/key.ts";
 import { GossipNode } from "../../../gossip/node.ts";
 import { startTransport, type Transport } from "../../../gossip/transport.ts";
 import { systemClock } from "../../../lib/clock.ts";
+import { LISTENER_LIMITS } from "../../../lib/listeners/limits.ts";
 import { createJsonLog, type Fields } from "../../../lib/log.ts";
+import { openIdleConnections } from "../../support/idle-connections.ts";
 import { seededRandom } from "../../support/random.ts";
 import { SEED } from "../../support/seed.ts";
 import { until } from "../../support/wait.ts";
@@ -84,6 +86,15 @@ describe("the transport", () => {
     expect(first.logged).to.have.length(1);
     expect(String(first.logged[0]?.["address"])).to.contain("127.0.0.1");
     expect(String(first.logged[0]?.["said"])).to.contain(foreign.primary.fingerprint.toHex());
+  });
+
+  it("admits a node while a client holds more idle connections than its quota", async () => {
+    const first = await startKept("a", [], keys);
+    using idle = await openIdleConnections(Number(first.address.split(":")[1]), 300);
+    await until(() => idle.open() <= LISTENER_LIMITS.gossip.perClient, "the excess connections to close");
+    first.transport.send(first.node.write([{ key: "large", value: randomBytes(50_000) }]));
+    const second = await startKept("b", [first.address], keys);
+    await until(() => second.node.replica.facts("a").length === 1, "the fact to arrive over TCP");
   });
 
   it("reports the cause if the port is in use", async () => {
