@@ -1,6 +1,7 @@
 import { apiFeature } from "./api/feature.ts";
 import { clusterFeature } from "./cluster/feature.ts";
 import { cniServerFeature } from "./cni-server/feature.ts";
+import { definitionFeature } from "./definition/feature.ts";
 import { diagnosisFeature } from "./diagnosis/feature.ts";
 import { dnsFeature } from "./dns/feature.ts";
 import { dockerFeature } from "./docker/feature.ts";
@@ -16,6 +17,7 @@ export const FEATURES: readonly Feature[] = [
   // First, because a starting Docker engine blocks until its network plugins respond.
   dockerFeature,
   clusterFeature,
+  definitionFeature,
   hostFirewallFeature,
   dnsFeature,
   l4lbFeature,

@@ -1,5 +1,4 @@
 import * as v from "valibot";
-import type { PoolFact } from "../facts/fact.ts";
 import { type DocumentDifference, diffDocuments } from "../l7lb/edge-lb/difference.ts";
 import { MAX_DOCUMENT, type PoolDocument, poolName, readDocument } from "../l7lb/edge-lb/document.ts";
 import { NetError } from "../lib/error.ts";
@@ -19,8 +18,8 @@ export interface DocumentEntry {
 
 /** Returns all pool definitions, sorted by name. */
 export function listDocumentEntries({ pools }: Pick<ApiState, "pools">): DocumentEntry[] {
-  const latest = [...pools().values()].sort((a, b) => (a.key < b.key ? -1 : 1));
-  return latest.flatMap(({ key: name, body: { at, document } }) => {
+  const latest = [...pools()].sort(([a], [b]) => (a < b ? -1 : 1));
+  return latest.flatMap(([name, { at, document }]) => {
     return document === undefined ? [] : [{ name, written: new Date(at).toISOString(), pool: JSON.parse(document) }];
   });
 }
@@ -48,8 +47,7 @@ export async function writePool(state: Pick<ApiState, "pools" | "writePool">, bo
   const request = validateBody(poolRequest, body, "change a pool", EXAMPLE);
   const { action, dryRun } = request;
   const { name, document } = parseTarget(request);
-  const before = state.pools().get(name);
-  const old = before && parseStoredDocument(before);
+  const old = parseStoredDocument(state.pools().get(name)?.document);
   const tried = `${action} pool ${name}`;
   if (action === "create" && old !== undefined) {
     const remedy = "use `dcos-net pool update` to change it";
@@ -60,12 +58,12 @@ export async function writePool(state: Pick<ApiState, "pools" | "writePool">, bo
   }
   const difference = wrapShapeErrors(tried, () => diffDocuments(old, document));
   const text = request.action === "delete" ? undefined : serializePool(request.pool);
-  if (!dryRun) state.writePool(name, text);
+  if (!dryRun) await state.writePool(name, text);
   const did = dryRun ? "nothing" : ({ create: "created", update: "updated", delete: "deleted" } as const)[action];
   return { name, did, ...difference };
 }
 
-function parseStoredDocument({ body: { document } }: PoolFact): PoolDocument | undefined {
+function parseStoredDocument(document: string | undefined): PoolDocument | undefined {
   return document === undefined ? undefined : readDocument(JSON.parse(document));
 }
 

@@ -1,7 +1,9 @@
 import type { Finding } from "../diagnosis/finding.ts";
 import type { PathObservation } from "../diagnosis/observations.ts";
+import type { ObservedDefinition } from "../diagnosis/rules/definition.ts";
 import type { DnsState } from "../dns/report.ts";
-import type { DrainFact, PoolFact } from "../facts/fact.ts";
+import type { DrainFact } from "../facts/fact.ts";
+import type { PoolBody } from "../facts/kinds/pool.ts";
 import type { Snapshot } from "../facts/view.ts";
 import type { MemberStatus } from "../gossip/membership.ts";
 import type { TransportCounts } from "../gossip/transport.ts";
@@ -33,10 +35,10 @@ export interface ApiState extends FeatureState {
   readonly statusOf: StatusOf;
   /** Undefined in a static cluster. */
   readonly gossip: () => GossipState | undefined;
-  /** The latest fact for each pool, including deleted pools, by name. */
-  readonly pools: () => ReadonlyMap<string, PoolFact>;
-  /** Stores a JSON pool definition, or deletes the pool if `document` is undefined. Throws a NetError. */
-  readonly writePool: (name: string, document: string | undefined) => void;
+  /** The latest version of each pool, including deleted pools, by name. */
+  readonly pools: () => ReadonlyMap<string, Omit<PoolBody, "name">>;
+  /** Stores a JSON pool definition, or deletes the pool if `document` is undefined. Rejects with a NetError. */
+  readonly writePool: (name: string, document: string | undefined) => Promise<void>;
   /** Drains a node or task and returns the published fact. Throws a NetError `invalid`. */
   readonly drain: (target: DrainFact["body"]["target"], id: string) => DrainFact;
   /** Cancels a drain that this node created. */
@@ -56,6 +58,7 @@ export interface ApiState extends FeatureState {
 
 /** The part of the state that running features provide. */
 export interface FeatureState {
+  readonly definition: () => DefinitionState | undefined;
   readonly overlay: () => OwnOverlayState;
   /** Undefined if DNS is disabled. */
   readonly dns: () => DnsState | undefined;
@@ -75,6 +78,7 @@ export interface FeatureState {
 
 /** The state of features that are disabled or have not started. */
 export const INITIAL_FEATURE_STATE: FeatureState = {
+  definition: () => undefined,
   overlay: () => notStarted("overlay"),
   dns: () => undefined,
   vips: () => undefined,
@@ -137,6 +141,14 @@ export interface OwnOverlayState {
   readonly repaired: readonly { readonly at: string; readonly objects: readonly string[] }[];
   /** The path of each repaired sysctl, keyed by its entry in `repaired`. */
   readonly repairedSysctls?: ReadonlyMap<string, string>;
+}
+
+/** This node's copy of the cluster definition. */
+export interface DefinitionState extends ObservedDefinition {
+  readonly records: number;
+  readonly bytes: number;
+  readonly digest: number;
+  readonly exchanges: { readonly succeeded: number; readonly failed: number };
 }
 
 export interface GossipState {

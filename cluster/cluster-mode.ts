@@ -12,6 +12,8 @@ import type { Cluster } from "../overlay/cluster.ts";
 import type { LeaderStore } from "../overlay/leader/store.ts";
 import { ContainerCounter } from "./containers.ts";
 import { ClusterDefinition } from "./definition/definition.ts";
+import { contactKind } from "./definition/kinds/contact.ts";
+import { Replicator } from "./definition/replicator.ts";
 import { DEFINITION_FEATURE } from "./definition/support.ts";
 import { Drains } from "./drains.ts";
 import { affectsOverlay, claimedEpoch, clusterFromFacts, hasCompleteAssignments } from "./facts-cluster.ts";
@@ -123,6 +125,7 @@ export async function startClusterMode(options: ClusterModeOptions): Promise<Clu
       log,
       clock: systemClock,
       random: Math.random,
+      contacts: () => definition.list(contactKind),
       onChange: () => onChange(),
       visit: (from, wire) => peerRpc.accept(from, wire),
     });
@@ -159,6 +162,7 @@ export class ClusterMode implements ClusterSource {
   readonly #clock: Clock = systemClock;
   readonly #initialSync: InitialSync;
   readonly #snapshots: SnapshotWriter;
+  readonly #replicator: Replicator;
   readonly #ownFacts: OwnFacts;
   readonly #cancels: Cancel[] = [];
   readonly #unsubscribe: () => void;
@@ -179,7 +183,6 @@ export class ClusterMode implements ClusterSource {
     this.rpc = options.rpc;
     this.#initialSync = new InitialSync(this.#clock);
     this.drains = new Drains(member, () => this.#clock.now());
-    this.pools = new PoolDocuments(member, () => this.#clock.now());
     const { addresses, id, name, wish } = prepared;
     const underlay = formatAddresses(addresses);
     this.#self = { id, name, role: config.role, addresses: underlay, startedAt: this.#clock.now() };
@@ -206,6 +209,8 @@ export class ClusterMode implements ClusterSource {
       retries,
       ...times,
     });
+    this.#replicator = new Replicator({ ...options, ...times, isMembershipSettled: () => this.isSettled });
+    this.pools = new PoolDocuments({ definition: this.definition, facts: member, now: () => this.#clock.now(), log });
     this.#unsubscribe = member.view.subscribe((delta) => {
       this.#isStale ||= affectsOverlay(delta);
     });
@@ -359,6 +364,8 @@ export class ClusterMode implements ClusterSource {
     await this.#sources.stop();
     await this.#leadership?.stop();
     await this.#snapshots.stop();
+    this.pools.stop();
+    this.#replicator.stop();
     await this.definition.stop();
     this.facts.stop(leaving);
     this.#cancelRefresh?.();
@@ -449,6 +456,7 @@ export class ClusterMode implements ClusterSource {
    * effect so that containers keep their connectivity.
    */
   #refresh(): void {
+    this.#replicator.update();
     const view = this.facts.view.snapshot();
     if (this.isSettled && this.#isStale && hasCompleteAssignments(view)) {
       this.#isStale = false;

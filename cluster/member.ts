@@ -6,7 +6,7 @@ import { parseEndpoint } from "../gossip/endpoint.ts";
 import type { KeyRing } from "../gossip/key.ts";
 import type { MemberRecord } from "../gossip/member.ts";
 import type { MemberStatus } from "../gossip/membership.ts";
-import { type GossipEvent, GossipNode } from "../gossip/node.ts";
+import { type GossipEvent, GossipNode, type NodeOptions } from "../gossip/node.ts";
 import type { NodeState } from "../gossip/state.ts";
 import { startTransport, type Transport, type TransportOptions } from "../gossip/transport.ts";
 import type { Clock } from "../lib/clock.ts";
@@ -25,6 +25,7 @@ export interface MemberOptions {
   /** Listen address, such as `0.0.0.0:62501`. */
   readonly listen: string;
   readonly seeds: readonly string[];
+  readonly contacts?: NodeOptions["contacts"];
   readonly keys: KeyRing;
   /** State saved by the previous run. */
   readonly state: NodeState | undefined;
@@ -90,6 +91,7 @@ export class ClusterMember {
       seeds,
       clock,
       random,
+      contacts: options.contacts,
       emit: (event) => this.#onEvent(event),
       decoded: (owner, name) => this.view.getFact(owner, name),
       ...(state === undefined ? {} : { state }),

@@ -1,58 +1,114 @@
 import type { PoolFact } from "../facts/fact.ts";
+import type { Cancel } from "../lib/clock.ts";
+import { messageOf } from "../lib/error.ts";
+import type { Log } from "../lib/log.ts";
+import type { ClusterDefinition } from "./definition/definition.ts";
+import { poolKind, type StoredPool } from "./definition/kinds/pool.ts";
+import type { DefinitionRecord } from "./definition/record.ts";
+import type { DefinitionReader } from "./definition/record-set.ts";
+import { supportsDefinition } from "./definition/support.ts";
 import type { NodeFacts } from "./node-facts.ts";
 
-/** Lifetime of a deleted pool's tombstone, which stops a returning node from restoring the pool. */
-const TOMBSTONE_TTL_MS = 30 * 86_400_000;
+export interface PoolDocumentsOptions {
+  readonly definition: ClusterDefinition;
+  readonly facts: NodeFacts;
+  readonly now: () => number;
+  readonly log: Log;
+}
 
 /**
- * Replicates layer 7 pool definitions. Each node publishes its own copy and the latest write wins, so a pool does not
- * depend on any single node or master.
+ * Stores layer 7 pool definitions in the cluster definition. Older releases exchange pools as facts, so this class also
+ * imports those facts and ensures that a live node publishes each pool as a fact.
  */
 export class PoolDocuments {
-  readonly #facts: NodeFacts;
-  readonly #now: () => number;
+  readonly #options: PoolDocumentsOptions;
+  readonly #cancels: readonly Cancel[];
+  #isStopped = false;
 
-  constructor(facts: NodeFacts, now: () => number) {
-    this.#facts = facts;
-    this.#now = now;
-    for (const { owner, kind, key, body } of facts.view.snapshot().pools.values()) {
-      const isExpired = body.document === undefined && now() - body.at > TOMBSTONE_TTL_MS;
-      if (owner === facts.id && !isExpired) facts.publisher.put({ kind, key, body });
-    }
-    facts.publisher.flush();
+  constructor(options: PoolDocumentsOptions) {
+    const { definition, facts } = options;
+    this.#options = options;
+    this.#cancels = [
+      definition.subscribe(poolKind, () => this.#mirrorFacts()),
+      facts.view.subscribe(({ pools, nodes }) => {
+        const isRelevant = [pools, nodes].some(
+          ({ added, changed, removed }) => added.length + changed.length + removed.length > 0,
+        );
+        // Deferred, because view subscribers must not publish facts.
+        if (isRelevant) queueMicrotask(() => this.#mirrorFacts());
+      }),
+    ];
+    this.#mirrorFacts();
   }
 
-  /** Returns the latest version of each pool by name, including tombstones. */
-  latest(): Map<string, PoolFact> {
-    const latest = new Map<string, PoolFact>();
-    for (const fact of this.#facts.view.snapshot().pools.values()) {
-      const before = latest.get(fact.key);
-      if (before === undefined || isLater(fact, before)) latest.set(fact.key, fact);
-    }
-    return latest;
+  /** Returns the latest version of each pool by name, including deleted pools. */
+  latest(): ReadonlyMap<string, StoredPool> {
+    return this.#options.definition.list(poolKind);
+  }
+
+  subscribe(onChange: () => void): Cancel {
+    return this.#options.definition.subscribe(poolKind, onChange);
   }
 
   /**
-   * Writes a definition, or deletes the pool if `document` is undefined. Throws a NetError `invalid` if the definition
-   * cannot be published.
+   * Writes a definition, or deletes the pool if `document` is undefined. Resolves once at least one node has stored the
+   * change. Rejects with a NetError `invalid` if the definition cannot be published.
    */
-  write(name: string, document: string | undefined): void {
-    const before = this.latest().get(name)?.body.at ?? 0;
-    const at = Math.max(this.#now(), before + 1);
-    this.#facts.publisher.publish("pool", { name, at, ...(document !== undefined && { document }) });
+  async write(name: string, document: string | undefined): Promise<void> {
+    const { definition, facts, now } = this.#options;
+    const at = Math.max(now(), (this.latest().get(name)?.at ?? 0) + 1);
+    const pool = { at, ...(document !== undefined && { document }) };
+    // The fact comes first because it has the stricter size limit.
+    facts.publisher.publish("pool", { name, ...pool });
+    definition.put(poolKind, name, pool);
+    await definition.flush().catch(() => definition.replicate());
   }
 
-  /** Republishes other nodes' definitions, so that they survive the removal of those nodes. */
-  adopt(): void {
-    const { id, view, publisher } = this.#facts;
-    const { pools } = view.snapshot();
-    for (const [name, { kind, key, body }] of this.latest()) {
-      if (pools.get(`${id}/${name}`)?.body.at !== body.at) publisher.put({ kind, key, body });
+  stop(): void {
+    this.#isStopped = true;
+    for (const cancel of this.#cancels) cancel();
+  }
+
+  #mirrorFacts(): void {
+    if (this.#isStopped) return;
+    const { definition, facts, log } = this.#options;
+    const copiesByName = Map.groupBy(facts.view.snapshot().pools.values(), ({ key }) => key);
+    for (const name of new Set([...copiesByName.keys(), ...this.latest().keys()])) {
+      const copies = copiesByName.get(name) ?? [];
+      try {
+        definition.merge(recordsFromPoolFacts(copies, definition));
+        const pool = definition.get(poolKind, name);
+        if (pool === undefined || !this.#shouldPublish(pool, copies)) continue;
+        facts.publisher.put({ kind: "pool", key: name, body: { name, ...pool } });
+        facts.publisher.flush();
+      } catch (error) {
+        log.warn("pool not shared with older releases", { name, problem: messageOf(error) });
+      }
     }
-    publisher.flush();
+  }
+
+  /** A node keeps its own copy current. If no live node has a current copy, the node with the lowest ID adds one. */
+  #shouldPublish({ at, document }: StoredPool, copies: readonly PoolFact[]): boolean {
+    const { id, view } = this.#options.facts;
+    const { nodes } = view.snapshot();
+    if (copies.some(({ owner }) => owner === id)) return true;
+    if (document === undefined && copies.length === 0) return false;
+    if (copies.some(({ owner, body }) => body.at === at && nodes.get(owner)?.liveness === "alive")) return false;
+    return ![...nodes.values()].some(
+      ({ fact, liveness }) => liveness === "alive" && fact.key < id && supportsDefinition(fact.body),
+    );
   }
 }
 
-function isLater(a: PoolFact, b: PoolFact): boolean {
-  return a.body.at === b.body.at ? a.owner < b.owner : a.body.at > b.body.at;
+/**
+ * Converts the pool facts that are newer than the stored pools. The records have no version or author, so that all
+ * nodes derive identical records. As in older releases, the lower node ID breaks a tie.
+ */
+export function recordsFromPoolFacts(facts: Iterable<PoolFact>, stored: DefinitionReader): DefinitionRecord[] {
+  const newer = [...facts].filter(({ key, body }) => body.at > (stored.get(poolKind, key)?.at ?? -1));
+  newer.sort((a, b) => a.body.at - b.body.at || (a.owner < b.owner ? 1 : -1));
+  return [...new Map(newer.map(({ key, body }) => [key, body]))].map(([key, { at, document }]) => {
+    const value = { at, ...(document !== undefined && { document }) };
+    return { kind: poolKind.name, key, rank: [at], version: 0, author: "", value };
+  });
 }

@@ -104,7 +104,7 @@ export class StaticCluster implements ClusterSource {
     // A separate directory keeps local records out of a gossip cluster that the node belonged to or joins later.
     this.definition = new ClusterDefinition({ self: name, stateDir: `${stateDir}/static`, files, clock, log });
     this.drains = new Drains(this.facts, () => clock.now());
-    this.pools = new PoolDocuments(this.facts, () => clock.now());
+    this.pools = new PoolDocuments({ definition: this.definition, facts: this.facts, now: () => clock.now(), log });
     this.#sources = createTaskSources({
       config,
       agent: { id: name, addresses },
@@ -192,6 +192,7 @@ export class StaticCluster implements ClusterSource {
     this.#file.stop();
     await this.#sources.stop();
     await this.#snapshots?.stop();
+    this.pools.stop();
     await this.definition.stop();
   }
 

@@ -32,6 +32,8 @@ export interface NodeOptions {
   readonly address: string;
   /** Addresses to contact when joining. This node's own address is ignored. */
   readonly seeds: readonly string[];
+  /** Returns the last known address of each node by name, so that partitions heal even after `forgetAfterMs`. */
+  readonly contacts?: (() => ReadonlyMap<string, string>) | undefined;
   readonly clock: Pick<Clock, "now" | "monotonic">;
   /** Returns a number in [0, 1). */
   readonly random: () => number;
@@ -512,6 +514,9 @@ export class GossipNode {
     const addresses = dead.map(([{ address }]) => address);
     for (const { address } of this.#members.remembered().values()) addresses.push(address);
     for (const seed of this.#options.seeds) if (!this.#isPresentSeed(seed)) addresses.push(seed);
+    for (const [name, address] of this.#options.contacts?.() ?? []) {
+      if (this.#members.get(name) === undefined && address !== this.self.address) addresses.push(address);
+    }
     return addresses;
   }
 

@@ -1,6 +1,6 @@
 import { lookup } from "node:dns/promises";
+import type { StoredPool } from "../../cluster/definition/kinds/pool.ts";
 import type { ClusterSource } from "../../cluster/source.ts";
-import type { PoolFact } from "../../facts/fact.ts";
 import type { Config } from "../../host/config.ts";
 import type { Balancer } from "../../l7lb/balancer.ts";
 import type { CompileOptions } from "../../l7lb/edge-lb/compile.ts";
@@ -32,8 +32,7 @@ export interface DocumentParts {
 }
 
 interface RunningPool {
-  /** The time at which the pool definition was written. */
-  readonly at: number;
+  readonly stored: StoredPool;
   readonly table?: DocumentTable;
   readonly balancer?: Balancer;
   readonly problem?: string;
@@ -56,10 +55,8 @@ export class RunningDocuments {
           const touched = table?.change(delta);
           if (touched !== undefined && touched.size > 0) balancer?.change(touched, false);
         }
-        const { added, changed, removed } = delta.pools;
-        // Deferred, because view subscribers must not publish facts.
-        if (added.length + changed.length + removed.length > 0) queueMicrotask(() => this.#sync());
       }),
+      source.pools.subscribe(() => this.#sync()),
       every(systemClock, LOOKUP_INTERVAL_MS, () => void this.#resolveHostnames()),
     ];
     this.#sync();
@@ -100,33 +97,33 @@ export class RunningDocuments {
   #sync(): void {
     this.#syncing = this.#syncing.then(async () => {
       const { source, onChange } = this.#parts;
-      source.pools.adopt();
-      for (const [name, fact] of source.pools.latest()) {
+      for (const [name, stored] of source.pools.latest()) {
         const running = this.#pools.get(name);
-        if (running?.at !== fact.body.at || running.problem !== undefined) await this.#replace(name, fact);
+        if (!Bun.deepEquals(running?.stored, stored) || running?.problem !== undefined)
+          await this.#replace(name, stored);
       }
       void this.#resolveHostnames();
       onChange();
     });
   }
 
-  async #replace(name: string, fact: PoolFact): Promise<void> {
-    const { at, document } = fact.body;
+  async #replace(name: string, stored: StoredPool): Promise<void> {
+    const { document } = stored;
     await this.#pools.get(name)?.balancer?.stop();
     this.#pools.delete(name);
     if (this.#parts.taken.includes(name)) {
-      if (document !== undefined) this.#pools.set(name, { at, problem: RESERVED_NAME });
+      if (document !== undefined) this.#pools.set(name, { stored, problem: RESERVED_NAME });
       return;
     }
     if (document === undefined) await this.#stopPool(name);
-    else this.#pools.set(name, this.#startPool(name, fact));
+    else this.#pools.set(name, this.#startPool(name, stored));
     this.#parts.log.info("pool", { name, state: document === undefined ? "deleted" : "served" });
   }
 
-  #startPool(name: string, { body: { at, document = "" } }: PoolFact): RunningPool {
+  #startPool(name: string, stored: StoredPool): RunningPool {
     const { config, files, log, source, certificateStore } = this.#parts;
     try {
-      const table = new DocumentTable(readDocument(JSON.parse(document)), {
+      const table = new DocumentTable(readDocument(JSON.parse(stored.document ?? "")), {
         addresses: source.self.addresses,
         compile: () => buildCompileOptions(certificateStore),
         addressOf: (host) => this.#addresses.get(host),
@@ -140,11 +137,11 @@ export class RunningDocuments {
         certificateStore,
         source: { pool: () => table.pool(), backend: (backend) => table.backend(backend) },
       });
-      return { at, table, balancer };
+      return { stored, table, balancer };
     } catch (error) {
       const problem = messageOf(error);
       log.error("pool not served", { name, problem });
-      return { at, problem };
+      return { stored, problem };
     }
   }
 

@@ -2,7 +2,7 @@ import { lookup } from "node:dns/promises";
 import { mkdirSync, rmSync, symlinkSync, writeFileSync } from "node:fs";
 import { basename, resolve } from "node:path";
 import { LocalFacts } from "../../cluster/local-facts.ts";
-import { PoolDocuments } from "../../cluster/pool-documents.ts";
+import type { PoolDocuments } from "../../cluster/pool-documents.ts";
 import type { ClusterSource } from "../../cluster/source.ts";
 import { createPublishingSink } from "../../facts/publish-source.ts";
 import { type MarathonApp, tasksOfApp } from "../../facts/sources/marathon-apps.ts";
@@ -64,12 +64,13 @@ export function startMarathonLb({ config: settings, files, log, options }: Marat
   const facts = new LocalFacts({ id: ID, clock: systemClock, log });
   const sink = createPublishingSink(facts.publisher, (error) => log.warn("task left out", { problem: error.message }));
   const addresses = new Map<string, string>();
-  const partialSource: Partial<ClusterSource> = { facts, pools: new PoolDocuments(facts, () => systemClock.now()) };
+  // Pool definitions require a cluster.
+  const pools: Pick<PoolDocuments, "latest" | "subscribe"> = { latest: () => new Map(), subscribe: () => () => {} };
   return new RunningL7({
     config,
     files,
     log,
-    source: { ...partialSource, isSettled: true, self: { id: ID, addresses: [] } } as unknown as ClusterSource,
+    source: { facts, pools, isSettled: true, self: { id: ID, addresses: [] } } as unknown as ClusterSource,
     async onApps(apps) {
       const all = apps as readonly MarathonApp[];
       const hosts = new Set(all.flatMap(({ tasks }) => (tasks ?? []).map(({ host }) => host)));

@@ -169,7 +169,7 @@ export class RunningL7 implements L7State {
       if (pool === ADMIN_ROUTER && config.l7_admin_router === "on") return true;
       if (config.l7 === "off") return false;
       if (pool === labelPoolName(config)) return true;
-      return pool !== ADMIN_ROUTER && source.pools.latest().get(pool)?.body.document !== undefined;
+      return pool !== ADMIN_ROUTER && source.pools.latest().get(pool)?.document !== undefined;
     });
     this.#arePortsReleased = true;
   }

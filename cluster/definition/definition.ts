@@ -40,6 +40,22 @@ export interface Replication {
   /** Called with new records. `sender` is the peer that supplied them, or undefined for a local write. */
   spread(entries: readonly EncodedRecord[], sender: string | undefined): void;
   syncAll(): Promise<ReplicationResult>;
+  /** Returns the live peers with which exchanges keep failing. */
+  failingPeers(): ReplicationResult["failed"];
+  readonly exchanges: { readonly succeeded: number; readonly failed: number };
+}
+
+/** The input of findings and metrics. */
+export interface DefinitionReport {
+  readonly records: number;
+  readonly bytes: number;
+  /** The first 48 bits of the digest, which a metric can represent exactly. */
+  readonly digest: number;
+  readonly exchanges: Replication["exchanges"];
+  readonly failingPeers: ReplicationResult["failed"];
+  readonly saveProblem: string | undefined;
+  readonly unrecoveredFile: string | undefined;
+  readonly unreadableRecords: readonly string[];
 }
 
 export interface DefinitionOptions extends StorageOptions {
@@ -147,6 +163,20 @@ export class ClusterDefinition implements DefinitionReader {
     if (peers.stored.length > 0) return { ...peers, failed: [{ node: this.self, problem }, ...peers.failed] };
     const remedy = "the change is in effect, but will be lost if the agent restarts before the file can be written";
     throw new NetError("io", { tried: "store the cluster definition", said: problem, remedy });
+  }
+
+  report(): DefinitionReport {
+    const { size, bytes, digest, unreadable } = this.#records;
+    return {
+      records: size,
+      bytes,
+      digest: Number.parseInt(digest.slice(0, 12), 16),
+      exchanges: this.#replication?.exchanges ?? { succeeded: 0, failed: 0 },
+      failingPeers: this.#replication?.failingPeers() ?? [],
+      saveProblem: this.storage.saveProblem,
+      unrecoveredFile: this.storage.unrecoveredFile(),
+      unreadableRecords: [...unreadable].map(({ kind, key }) => `${kind}/${key}`),
+    };
   }
 
   /** Starts replication, which then reports its progress through {@link setSyncState}. */

@@ -1,7 +1,7 @@
 import * as v from "valibot";
 import { type DefinitionRecord, type EncodedRecord, hashText, type RecordKind, supersedes } from "./record.ts";
 
-/** Records are grouped by the first byte of their hash, so that two nodes can locate their differences. */
+/** Records are grouped by the first byte of their ID, so that two nodes can locate their differences. */
 export const BUCKET_COUNT = 256;
 
 /** Read access to the cluster definition. Values that do not match the kind's schema are treated as absent. */
@@ -22,7 +22,7 @@ interface Entry extends EncodedRecord {
 /** Holds the winning record of each key in memory. */
 export class RecordSet implements DefinitionReader {
   readonly #byKind = new Map<string, Map<string, Entry>>();
-  readonly #byHash = new Map<string, Entry>();
+  readonly #byId = new Map<string, Entry>();
   readonly #lists = new Map<string, ReadonlyMap<string, unknown>>();
   readonly #bucketDigests = new BigUint64Array(BUCKET_COUNT);
   readonly #unreadable = new Set<DefinitionRecord>();
@@ -31,7 +31,7 @@ export class RecordSet implements DefinitionReader {
   #maxVersion = 0;
 
   get size(): number {
-    return this.#byHash.size;
+    return this.#byId.size;
   }
 
   get bytes(): number {
@@ -83,26 +83,27 @@ export class RecordSet implements DefinitionReader {
   }
 
   entries(): EncodedRecord[] {
-    return [...this.#byHash.values()];
+    return [...this.#byId.values()];
   }
 
   find(kind: string, key: string): EncodedRecord | undefined {
     return this.#byKind.get(kind)?.get(key);
   }
 
-  findByHash(hash: string): EncodedRecord | undefined {
-    return this.#byHash.get(hash);
+  findById(id: string): EncodedRecord | undefined {
+    return this.#byId.get(id);
   }
 
   bucketDigests(): string[] {
     return Array.from(this.#bucketDigests, (digest) => digest.toString(16));
   }
 
-  /** Returns the record hashes of each of the given buckets. */
-  hashesIn(buckets: readonly number[]): string[][] {
-    const hashes = new Map<number, string[]>(buckets.map((bucket) => [bucket, []]));
-    for (const hash of this.#byHash.keys()) hashes.get(bucketOf(hash))?.push(hash);
-    return [...hashes.values()];
+  /** Returns the ID and hash of each record in the given buckets. */
+  hashesIn(buckets: readonly number[]): [string, string][] {
+    const wanted = new Set(buckets);
+    return this.entries()
+      .filter(({ id }) => wanted.has(bucketOf(id)))
+      .map(({ id, hash }) => [id, hash]);
   }
 
   /** Adds a record if it supersedes the stored record of its key. Returns true if the set changed. */
@@ -112,26 +113,25 @@ export class RecordSet implements DefinitionReader {
     const previous = entries.get(key);
     if (previous !== undefined) {
       if (!supersedes(entry, previous)) return false;
-      this.#byHash.delete(previous.hash);
       this.#unreadable.delete(previous.record);
-      this.#toggleDigest(previous.hash);
+      this.#toggleDigest(previous);
     }
     this.#byKind.set(kind, entries.set(key, entry));
-    this.#byHash.set(entry.hash, entry);
-    this.#toggleDigest(entry.hash);
+    this.#byId.set(entry.id, entry);
+    this.#toggleDigest(entry);
     this.#lists.delete(kind);
     this.#bytes += entry.bytes - (previous?.bytes ?? 0);
     this.#maxVersion = Math.max(this.#maxVersion, version);
     return true;
   }
 
-  #toggleDigest(hash: string): void {
-    const bucket = bucketOf(hash);
+  #toggleDigest({ id, hash }: EncodedRecord): void {
+    const bucket = bucketOf(id);
     this.#bucketDigests[bucket] = (this.#bucketDigests[bucket] ?? 0n) ^ BigInt(`0x${hash}`);
     this.#digest = undefined;
   }
 }
 
-function bucketOf(hash: string): number {
-  return Number.parseInt(hash.slice(0, 2), 16);
+function bucketOf(id: string): number {
+  return Number.parseInt(id.slice(0, 2), 16);
 }

@@ -44,12 +44,16 @@ export interface EncodedRecord {
   readonly record: DefinitionRecord;
   readonly json: string;
   readonly bytes: number;
+  /** Hash of the kind and key, which all versions of a record share. */
+  readonly id: string;
+  /** Hash of the whole record. */
   readonly hash: string;
 }
 
 export function encodeRecord(record: DefinitionRecord): EncodedRecord {
   const json = serializeRecord(record);
-  return { record, json, bytes: Buffer.byteLength(json), hash: hashText(json) };
+  const id = hashText(JSON.stringify([record.kind, record.key]));
+  return { record, json, bytes: Buffer.byteLength(json), id, hash: hashText(json) };
 }
 
 function serializeRecord({ kind, key, rank, version, author, value }: DefinitionRecord): string {

@@ -26,6 +26,7 @@ export class DefinitionStorage {
   #isStopped = false;
   /** True until a damaged file has been moved aside. */
   #isDamaged: boolean;
+  #hasUnreadableFile: boolean;
   #saveProblem: string | undefined;
   #lastSave: Promise<void> = Promise.resolve();
   #cancelSave: Cancel | undefined;
@@ -37,6 +38,7 @@ export class DefinitionStorage {
     this.records = records;
     this.#hasSynced = hasSynced;
     this.#isDamaged = damage !== undefined;
+    this.#hasUnreadableFile = this.#isDamaged || files.stat(unreadableDefinitionPath(stateDir)) !== undefined;
     if (damage === undefined) return;
     log.error("cluster definition file unreadable", { path: definitionPath(stateDir), problem: damage });
     this.markChanged();
@@ -55,7 +57,8 @@ export class DefinitionStorage {
   /** Returns the path of a preserved unreadable file, unless the cluster has since replaced the lost records. */
   unrecoveredFile(): string | undefined {
     const path = unreadableDefinitionPath(this.#options.stateDir);
-    return this.#hasSynced || this.#options.files.stat(path) === undefined ? undefined : path;
+    this.#hasUnreadableFile &&= !this.#hasSynced && (this.#isDamaged || this.#options.files.stat(path) !== undefined);
+    return this.#hasUnreadableFile ? path : undefined;
   }
 
   markSynced(): void {

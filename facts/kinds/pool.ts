@@ -4,8 +4,8 @@ import type { FactHead, KindDefinition } from "../kind.ts";
 import { LIMIT } from "../limit.ts";
 
 /**
- * A layer 7 pool definition. Key: the pool name. Every node that serves the pool republishes it, so it outlives the
- * node that created it. The latest write wins.
+ * A layer 7 pool definition. Key: the pool name. The latest write wins. Pools are stored in the cluster
+ * definition; this fact shares them with older releases.
  */
 export interface PoolFact extends FactHead {
   readonly kind: "pool";

@@ -4,13 +4,13 @@ import { expect } from "chai";
 import { RunningL7 } from "../../agent/l7lb/start.ts";
 import { ClusterMember } from "../../cluster/member.ts";
 import { PeerRpc } from "../../cluster/peer-rpc.ts";
-import { PoolDocuments } from "../../cluster/pool-documents.ts";
 import { deriveClusterKey } from "../../gossip/key.ts";
 import { type Config, SCHEMA } from "../../host/config.ts";
 import { linuxFiles } from "../../kernel/file.ts";
 import { systemClock } from "../../lib/clock.ts";
 import { createJsonLog } from "../../lib/log.ts";
 import { TestAuthority } from "../support/certificates.ts";
+import { memoryPools } from "../support/definition.ts";
 import { nodeFact } from "../support/facts.ts";
 import { freePort } from "../support/free-port.ts";
 import { endPrograms } from "../support/l7-balancer.ts";
@@ -74,7 +74,7 @@ class Node {
         isSettled: true,
         facts: member,
         peerRpc,
-        pools: new PoolDocuments(member, Date.now),
+        pools: memoryPools(member, Date.now),
       } as never,
     });
   }

@@ -109,7 +109,14 @@ export function sampleState(): SampleState {
       tls: () => sample.tls,
       l7: () => undefined,
       pools: () => new Map(),
-      writePool: () => {},
+      writePool: async () => {},
+      definition: () => ({
+        records: 3,
+        bytes: 400,
+        digest: 7,
+        exchanges: { succeeded: 2, failed: 0 },
+        failingPeers: [],
+      }),
       drain(target, id) {
         const fact = drainFact("m1", target, id, NOW);
         learn(fact);

@@ -1,10 +1,16 @@
 import type { BlockingRule, Observations, PathObservation, UnreachableNode } from "../../diagnosis/observations.ts";
 import type { BalancerObservations } from "../../diagnosis/rules/balancers.ts";
 import type { TlsObservations } from "../../diagnosis/rules/certificates.ts";
+import type { DefinitionObservations } from "../../diagnosis/rules/definition.ts";
 import type { DnsObservations } from "../../diagnosis/rules/dns.ts";
 import type { VipObservations } from "../../diagnosis/rules/vips.ts";
 
-type Example = Observations & DnsObservations & VipObservations & TlsObservations & BalancerObservations;
+type Example = Observations &
+  DefinitionObservations &
+  DnsObservations &
+  VipObservations &
+  TlsObservations &
+  BalancerObservations;
 
 /** The wall-clock time in all examples. */
 export const SEEN_AT = Date.parse("2026-01-01T12:00:00Z");
@@ -300,6 +306,12 @@ export const EXAMPLES: Readonly<Record<string, readonly Example[]>> = {
         refusals: [],
       },
     },
+  ],
+  "definition-not-saved": [{ definition: { saveProblem: "cannot write /var/lib/dcos-net/definition.part: ENOSPC" } }],
+  "definition-damaged": [{ definition: { unrecoveredFile: "/var/lib/dcos-net/definition.unreadable" } }],
+  "definition-record-ignored": [{ definition: { unreadableRecords: ["overlay/blue"] } }],
+  "definition-not-replicated": [
+    { definition: { failingPeers: [{ node: "n2-84c6", problem: "the request timed out" }] } },
   ],
   "certificate-refused": [
     { tls: { problems: [], refusals: [{ name: "shop.example.com", said: "no valid A records found" }] } },

@@ -1,8 +1,8 @@
 import { LocalFacts } from "../../cluster/local-facts.ts";
-import { PoolDocuments } from "../../cluster/pool-documents.ts";
 import type { ClusterSource } from "../../cluster/source.ts";
 import { systemClock } from "../../lib/clock.ts";
 import type { Log } from "../../lib/log.ts";
+import { memoryPools } from "./definition.ts";
 
 /** Returns the facts of a standalone node. Tests add further facts to its view. */
 export function localFacts(id: string, log: Log): LocalFacts {
@@ -11,7 +11,7 @@ export function localFacts(id: string, log: Log): LocalFacts {
 
 /** Returns a minimal settled cluster source for the load balancer. */
 export function sourceOf(facts: LocalFacts, addresses: readonly string[]): ClusterSource {
-  const pools = new PoolDocuments(facts, () => systemClock.now());
+  const pools = memoryPools(facts, () => systemClock.now());
   const some: Partial<ClusterSource> = { facts, pools, isSettled: true };
   return { ...some, self: { id: facts.id, addresses } } as ClusterSource;
 }

@@ -3,9 +3,9 @@ import { changeDrain } from "../../../api/drains.ts";
 import { deleteAgents, forgetNodes } from "../../../api/overlay.ts";
 import { writePool } from "../../../api/pools.ts";
 import { LocalFacts } from "../../../cluster/local-facts.ts";
-import { PoolDocuments } from "../../../cluster/pool-documents.ts";
 import { buildRegistry } from "../../../overlay/leader/registry.ts";
 import { member, sampleState } from "../../support/api-state.ts";
+import { memoryPools } from "../../support/definition.ts";
 import { network, rejectionOf } from "../overlay/leader/fixture.ts";
 
 const QUIET = { debug: () => {}, info: () => {}, warn: () => {}, error: () => {} };
@@ -20,8 +20,8 @@ function setUp() {
     problem: undefined,
   };
   sample.members.push(member("n9", "left"));
-  const pools = new PoolDocuments(new LocalFacts({ id: "m1", clock: { now: () => 1 }, log: QUIET }), () => 1);
-  pools.write("web", JSON.stringify(POOL));
+  const pools = memoryPools(new LocalFacts({ id: "m1", clock: { now: () => 1 }, log: QUIET }), () => 1);
+  void pools.write("web", JSON.stringify(POOL));
   const state = { ...sample.state, pools: () => pools.latest(), writePool: pools.write.bind(pools) };
   return { state, effects: () => [[...pools.latest()], sample.forgotten.length, state.facts().drains.size] };
 }

@@ -1,7 +1,8 @@
 import { expect } from "chai";
-import { PoolDocuments } from "../../../cluster/pool-documents.ts";
+import { poolKind } from "../../../cluster/definition/kinds/pool.ts";
 import type { PoolFact } from "../../../facts/fact.ts";
 import type { Log } from "../../../lib/log.ts";
+import { memoryDefinition, memoryPools } from "../../support/definition.ts";
 import { localFacts } from "../../support/l7-source.ts";
 
 const SILENT: Log = { debug() {}, info() {}, warn() {}, error() {} };
@@ -14,7 +15,7 @@ function definition(owner: string, at: number, document?: string): PoolFact {
 function nodeWith(definitions: readonly PoolFact[]) {
   const facts = localFacts("self", SILENT);
   for (const fact of definitions) facts.view.apply([{ type: "put", fact }]);
-  return { view: facts.view, pools: new PoolDocuments(facts, () => 5) };
+  return { view: facts.view, pools: memoryPools(facts, () => 5) };
 }
 
 describe("conflicting pool definitions", () => {
@@ -25,21 +26,47 @@ describe("conflicting pool definitions", () => {
     ["an older deletion loses", definition("b", 20, "new"), definition("a", 10)],
     ["the lower node ID breaks a tie", definition("a", 10, "one"), definition("b", 10, "two")],
   ] as const) {
-    it(`${rule}, in either order of arrival and after its owner leaves`, () => {
+    it(`${rule}, in either order of arrival and after its owner leaves`, async () => {
       for (const { view, pools } of [nodeWith([winner, loser]), nodeWith([loser, winner])]) {
-        expect(pools.latest().get("web")).to.deep.equal(winner);
-        pools.adopt();
+        expect({ name: "web", ...pools.latest().get("web") }).to.deep.equal(winner.body);
         view.apply([winner, loser].map(({ owner }) => ({ type: "remove", owner, name: "pool/web" })));
-        expect(pools.latest().get("web")).to.deep.include({ owner: "self", body: winner.body });
+        await Promise.resolve();
+        expect({ name: "web", ...pools.latest().get("web") }).to.deep.equal(winner.body);
+        expect(view.snapshot().pools.get("self/web")?.body).to.deep.equal(winner.body);
       }
     });
   }
 
-  it("a local write wins even if the local clock is behind", () => {
+  it("a local write wins even if the local clock is behind", async () => {
     const { pools } = nodeWith([definition("a", 1000, "old")]);
     for (const document of ["new", undefined, "again"]) {
-      pools.write("web", document);
-      expect(pools.latest().get("web")?.body.document).to.equal(document);
+      await pools.write("web", document);
+      expect(pools.latest().get("web")?.document).to.equal(document);
     }
+  });
+});
+
+describe("pool definitions and older releases", () => {
+  it("imports an update and a deletion that arrive as facts", async () => {
+    const { view, pools } = nodeWith([]);
+    await pools.write("web", "local");
+    for (const fact of [definition("a", 10, "updated"), definition("b", 20)]) {
+      view.apply([{ type: "put", fact }]);
+      await Promise.resolve();
+      expect({ name: "web", ...pools.latest().get("web") }).to.deep.equal(fact.body);
+    }
+  });
+
+  it("publishes a stored pool, and publishes a deletion only when a node returns with the pool", async () => {
+    const stored = memoryDefinition("self");
+    stored.put(poolKind, "shop", { at: 20, document: "kept" });
+    stored.put(poolKind, "web", { at: 20 });
+    const facts = localFacts("self", SILENT);
+    const pools = memoryPools(facts, () => 5, stored);
+    expect([...facts.view.snapshot().pools.keys()]).to.deep.equal(["self/shop"]);
+    facts.view.apply([{ type: "put", fact: definition("a", 10, "stale") }]);
+    await Promise.resolve();
+    expect(pools.latest().get("web")).to.deep.equal({ at: 20 });
+    expect(facts.view.snapshot().pools.get("self/web")?.body).to.deep.equal({ name: "web", at: 20 });
   });
 });

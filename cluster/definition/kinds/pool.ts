@@ -1,0 +1,20 @@
+import * as v from "valibot";
+import { LIMIT } from "../../../facts/limit.ts";
+import type { RecordKind } from "../record.ts";
+
+export interface StoredPool {
+  /** Unix time of the write in milliseconds, raised if necessary to exceed that of the previous write. */
+  readonly at: number;
+  /** The pool definition as JSON. Absent if the pool was deleted. */
+  readonly document?: string;
+}
+
+/** A layer 7 pool definition. The key is the pool name. The rank selects the same winner as older releases do. */
+export const poolKind: RecordKind<StoredPool> = {
+  name: "pool",
+  schema: v.object({
+    at: v.pipe(v.number(), v.safeInteger(), v.minValue(0)),
+    document: v.exactOptional(v.pipe(v.string(), v.maxLength(LIMIT.document))),
+  }),
+  rank: ({ at }) => [at],
+};

@@ -1,0 +1,29 @@
+import type { Snapshot } from "../../facts/view.ts";
+import type { KnownMember } from "../member.ts";
+import { supportsDefinition } from "./support.ts";
+
+/** The other members, grouped by whether they can exchange records now. */
+export interface Peers {
+  /** Maps each ID to the time at which the peer last started or became reachable. */
+  readonly live: ReadonlyMap<string, number>;
+  /** Live members whose node fact has not arrived, so that their release is unknown. */
+  readonly unidentified: readonly string[];
+  readonly unreachable: readonly string[];
+  readonly unsupported: readonly string[];
+}
+
+export function classifyPeers(self: string, members: Iterable<KnownMember>, nodes: Snapshot["nodes"]): Peers {
+  const live = new Map<string, number>();
+  const unidentified: string[] = [];
+  const unreachable: string[] = [];
+  const unsupported: string[] = [];
+  for (const { id, status, since } of members) {
+    if (id === self || status === "left") continue;
+    const body = nodes.get(id)?.fact.body;
+    if (body !== undefined && !supportsDefinition(body)) unsupported.push(id);
+    else if (status !== "alive") unreachable.push(id);
+    else if (body === undefined) unidentified.push(id);
+    else live.set(id, since);
+  }
+  return { live, unidentified, unreachable, unsupported };
+}

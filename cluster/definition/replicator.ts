@@ -1,0 +1,231 @@
+import type { FactView } from "../../facts/view.ts";
+import type { Cancel, Clock } from "../../lib/clock.ts";
+import { messageOf } from "../../lib/error.ts";
+import type { Log } from "../../lib/log.ts";
+import type { KnownMember } from "../member.ts";
+import type { Rpc } from "../rpc/rpc.ts";
+import { updateContacts } from "./contacts.ts";
+import type { ClusterDefinition, Replication, ReplicationResult } from "./definition.ts";
+import { type ExchangeRequest, exchange, serveExchanges } from "./exchange.ts";
+import { classifyPeers, type Peers } from "./peers.ts";
+import type { EncodedRecord } from "./record.ts";
+
+/** Mean interval between exchanges with a random peer, which repair anything that the pushes missed. */
+const ANTI_ENTROPY_MS = 60_000;
+/** Changes are batched for longer in a large cluster, where each batch causes many calls. */
+const BATCH_MS_PER_PEER = 5;
+const MAX_BATCH_MS = 500;
+const FIRST_RETRY_MS = 250;
+const MAX_RETRY_MS = 10_000;
+/** If this many peers have never synced either, the whole cluster is new. */
+const NEW_CLUSTER_PEERS = 8;
+/** A node that has synced before uses its stored copy if no exchange succeeds within this time. */
+const STORED_COPY_WAIT_MS = 15_000;
+/** Shorter failures are normal: a peer restarts, or has died and gossip has not noticed yet. */
+const REPORT_AFTER_MS = 30_000;
+const MAX_PARALLEL_EXCHANGES = 16;
+const SYNC_ALL_LIMIT_MS = 20_000;
+
+export interface ReplicatorOptions {
+  readonly definition: ClusterDefinition;
+  readonly rpc: Rpc;
+  readonly member: { readonly view: FactView; members(): Iterable<KnownMember> };
+  /** Returns true once gossip has discovered the reachable members. */
+  readonly isMembershipSettled: () => boolean;
+  readonly clock: Clock;
+  readonly random: () => number;
+  readonly log: Log;
+}
+
+/** Decides when to exchange records and with which peers. Each node forwards new records to a few random peers. */
+export class Replicator implements Replication {
+  readonly exchanges = { succeeded: 0, failed: 0 };
+  readonly #options: ReplicatorOptions;
+  readonly #stopServing: Cancel;
+  readonly #startedAt: number;
+  #peers: Peers = { live: new Map(), unidentified: [], unreachable: [], unsupported: [] };
+  #peerInputs: readonly unknown[] = [];
+  /** IDs of the records that changed since the last round, and the peers that supplied them. */
+  readonly #recent = new Map<string, string | undefined>();
+  readonly #due = new Set<string>();
+  readonly #inFlight = new Set<string>();
+  /** Peers whose copy this node merged before the initial sync completed. */
+  readonly #consulted = new Set<string>();
+  readonly #failures = new Map<string, { readonly since: number; readonly problem: string }>();
+  #nextRound: { readonly at: number; readonly cancel: Cancel } | undefined;
+  #isStopped = false;
+
+  constructor(options: ReplicatorOptions) {
+    this.#options = options;
+    this.#startedAt = options.clock.monotonic();
+    this.#stopServing = serveExchanges(options.definition, options.rpc);
+    options.definition.attach(this);
+    this.#scheduleRound(0);
+  }
+
+  /** Call this after the members or their node facts change, and when the membership settles. */
+  update(): void {
+    if (this.#isStopped) return;
+    this.#refreshPeers();
+    this.#updateSyncState();
+  }
+
+  spread(entries: readonly EncodedRecord[], sender: string | undefined): void {
+    for (const { id } of entries) this.#recent.set(id, sender);
+    this.#scheduleRound(this.#batchMs());
+  }
+
+  async syncAll(): Promise<ReplicationResult> {
+    const { clock } = this.#options;
+    this.#refreshPeers();
+    const { live, unidentified, unreachable, unsupported } = this.#peers;
+    const deadline = clock.monotonic() + SYNC_ALL_LIMIT_MS;
+    const recent = [...this.#recent.keys()];
+    const stored: string[] = [];
+    const failed: { node: string; problem: string }[] = [];
+    const queue = live.keys();
+    const work = async (): Promise<void> => {
+      for (const peer of queue) {
+        const isLate = this.#isStopped || clock.monotonic() > deadline;
+        const problem = isLate
+          ? "the node was not contacted in time"
+          : await this.#exchange({ peer, recent, flush: true });
+        if (problem === undefined) stored.push(peer);
+        else failed.push({ node: peer, problem });
+      }
+    };
+    await Promise.all(Array.from({ length: MAX_PARALLEL_EXCHANGES }, work));
+    return { stored: stored.sort(), failed, unreachable: [...unreachable, ...unidentified], unsupported };
+  }
+
+  failingPeers(): ReplicationResult["failed"] {
+    const now = this.#options.clock.monotonic();
+    return [...this.#failures].flatMap(([node, { since, problem }]) =>
+      now - since < REPORT_AFTER_MS ? [] : { node, problem },
+    );
+  }
+
+  stop(): void {
+    this.#isStopped = true;
+    this.#nextRound?.cancel();
+    this.#stopServing();
+  }
+
+  #refreshPeers(): void {
+    const { definition, member, random } = this.#options;
+    const inputs = [member.members(), member.view.snapshot().nodes] as const;
+    if (inputs.every((input, index) => input === this.#peerInputs[index])) return;
+    const previous = this.#peers.live;
+    this.#peerInputs = inputs;
+    this.#peers = classifyPeers(definition.self, ...inputs);
+    const { live } = this.#peers;
+    for (const peer of this.#failures.keys()) if (!live.has(peer)) this.#failures.delete(peer);
+    // Every node sees a peer return, but only a few of them need to contact it.
+    for (const [peer, since] of live) {
+      if (previous.get(peer) !== since && random() * live.size < this.#fanout()) this.#due.add(peer);
+    }
+    if (this.#due.size > 0) this.#scheduleRound(this.#batchMs());
+    this.#updateContacts();
+  }
+
+  #updateContacts(): void {
+    const { definition, member, log } = this.#options;
+    try {
+      updateContacts(definition, member.members(), this.#peers);
+    } catch (error) {
+      log.warn("gossip endpoint not stored", { problem: messageOf(error) });
+    }
+  }
+
+  #updateSyncState(): void {
+    const { definition, clock, isMembershipSettled } = this.#options;
+    if (definition.syncState === "synced" || !isMembershipSettled()) return;
+    const { live, unidentified } = this.#peers;
+    const isAnyLeft = unidentified.length > 0 || [...live.keys()].some((peer) => !this.#consulted.has(peer));
+    const canUseStoredCopy = definition.storage.hasSynced && clock.monotonic() - this.#startedAt >= STORED_COPY_WAIT_MS;
+    if (this.#consulted.size >= (isAnyLeft ? NEW_CLUSTER_PEERS : 1)) definition.setSyncState("synced");
+    else if (!isAnyLeft || canUseStoredCopy) definition.setSyncState("alone");
+  }
+
+  #scheduleRound(delayMs: number): void {
+    const { clock } = this.#options;
+    const at = clock.monotonic() + delayMs;
+    if (this.#isStopped || (this.#nextRound !== undefined && this.#nextRound.at <= at)) return;
+    this.#nextRound?.cancel();
+    this.#nextRound = { at, cancel: clock.schedule(delayMs, () => this.#runRound()) };
+  }
+
+  #runRound(): void {
+    const { definition, random } = this.#options;
+    this.update();
+    // Only idle rounds repair this node's endpoint, so that two clones with one ID do not overwrite it in a loop.
+    if (this.#recent.size === 0) this.#updateContacts();
+    this.#nextRound = undefined;
+    for (const peer of this.#selectPeers()) this.#due.add(peer);
+    const recent = [...this.#recent.keys()];
+    this.#recent.clear();
+    for (const peer of this.#due) {
+      if (this.#inFlight.has(peer)) continue;
+      this.#due.delete(peer);
+      if (!this.#peers.live.has(peer)) continue;
+      this.#inFlight.add(peer);
+      void this.#exchange({ peer, recent, flush: false }).then(() => {
+        this.#inFlight.delete(peer);
+        if (this.#due.has(peer) && !this.#failures.has(peer)) this.#scheduleRound(this.#batchMs());
+      });
+    }
+    this.#scheduleRound(definition.syncState === "pending" ? 4 * FIRST_RETRY_MS : ANTI_ENTROPY_MS * (0.5 + random()));
+  }
+
+  #selectPeers(): string[] {
+    const live = [...this.#peers.live.keys()];
+    const senders = new Set(this.#recent.values());
+    const retried = this.#sample([...this.#failures.keys()], this.#fanout());
+    if (senders.size > 0) {
+      const lacking = live.filter((peer) => senders.size > 1 || !senders.has(peer));
+      return [...retried, ...this.#sample(lacking, this.#fanout())];
+    }
+    if (this.#options.definition.syncState === "synced") return [...retried, ...this.#sample(live, 1)];
+    const unconsulted = live.filter((peer) => !this.#consulted.has(peer));
+    return [...retried, ...this.#sample(unconsulted, this.#fanout())];
+  }
+
+  /** Runs one exchange and records the outcome. Returns the problem, if any. */
+  async #exchange(request: ExchangeRequest): Promise<string | undefined> {
+    const { definition, rpc, clock, log } = this.#options;
+    const { peer } = request;
+    try {
+      const { hasSynced, saveProblem } = await exchange(definition, rpc, request);
+      this.exchanges.succeeded += 1;
+      this.#failures.delete(peer);
+      if (hasSynced) definition.setSyncState("synced");
+      if (definition.syncState !== "synced") this.#consulted.add(peer);
+      this.update();
+      return saveProblem;
+    } catch (error) {
+      const problem = messageOf(error);
+      const since = this.#failures.get(peer)?.since ?? clock.monotonic();
+      this.exchanges.failed += 1;
+      log.debug("cluster definition exchange failed", { node: peer, problem });
+      if (this.#peers.live.has(peer)) this.#failures.set(peer, { since, problem });
+      // Waiting for as long as the failure has lasted doubles the delay each time.
+      this.#scheduleRound(Math.min(MAX_RETRY_MS, Math.max(FIRST_RETRY_MS, clock.monotonic() - since)));
+      return problem;
+    }
+  }
+
+  /** With ln(n) + 3 random targets per node, a record reaches all n nodes with a probability of at least 95%. */
+  #fanout(): number {
+    return Math.ceil(Math.log(this.#peers.live.size + 1)) + 3;
+  }
+
+  #batchMs(): number {
+    return Math.min(MAX_BATCH_MS, BATCH_MS_PER_PEER * this.#peers.live.size);
+  }
+
+  /** Removes up to `count` random peers from the array and returns them. */
+  #sample(peers: string[], count: number): string[] {
+    const takeOne = (): string[] => peers.splice(Math.floor(this.#options.random() * peers.length), 1);
+    return Array.from({ length: count }, takeOne).flat();
+  }
+}
