@@ -100,11 +100,11 @@ export class ClusterMember {
   }
 
   /** Restores the saved state, then listens and joins. Throws a NetError if the port is in use. */
-  static async start(options: MemberOptions): Promise<ClusterMember> {
+  static async start(options: MemberOptions, openTransport = startTransport): Promise<ClusterMember> {
     const member = new ClusterMember(options);
     const { listen, keys, clock, log, visit } = options;
     const randomBytes = (count: number): Uint8Array => crypto.getRandomValues(new Uint8Array(count));
-    member.#transport = await startTransport({ node: member.gossip, listen, keys, clock, log, randomBytes, visit });
+    member.#transport = await openTransport({ node: member.gossip, listen, keys, clock, log, randomBytes, visit });
     return member;
   }
 
