@@ -1,4 +1,5 @@
 import type { AssignmentFact, NodeProblem } from "../facts/fact.ts";
+import type { NodeKeys } from "../facts/kinds/node.ts";
 import type { Kernel } from "../kernel/kernel.ts";
 import { formatIp } from "../lib/address.ts";
 import { type Cancel, type Clock, systemClock } from "../lib/clock.ts";
@@ -24,18 +25,17 @@ import { Leadership } from "./leadership.ts";
 import { ClusterMember, type KnownMember } from "./member.ts";
 import type { OwnAddresses } from "./own-address.ts";
 import { OwnFacts } from "./own-facts.ts";
-import { PeerRpc } from "./peer-rpc.ts";
+import { PeerServices } from "./peer-services.ts";
 import { PoolDocuments } from "./pool-documents.ts";
 import {
   addressCriteria,
   advertisedEndpoint,
-  loadClusterKeys,
   loadOverlayNetwork,
   lockStateDir,
   prepare,
   type StartupParameters,
 } from "./prepare.ts";
-import { RpcDispatcher } from "./rpc/dispatcher.ts";
+import type { LegacyRpc } from "./rpc/legacy.ts";
 import type { Rpc } from "./rpc/rpc.ts";
 import type { MemberSettings } from "./settings.ts";
 import { loadPreviousState, SnapshotWriter } from "./snapshot-writer.ts";
@@ -51,6 +51,7 @@ import type {
 import { createTaskSources } from "./sources.ts";
 import { openStore, storePath } from "./store.ts";
 import type { SourceReport, TaskAuthority, TaskSources } from "./task-sources.ts";
+import type { NodeTrust } from "./trust/node-trust.ts";
 
 /** Minimum time to batch changes before recomputing the cluster. */
 const BATCH_DELAY_MS = 20;
@@ -79,7 +80,7 @@ interface ClusterModeParts extends ClusterModeOptions {
   readonly member: ClusterMember;
   readonly rpc: Rpc;
   readonly definition: ClusterDefinition;
-  readonly peerRpc: PeerRpc;
+  readonly peers: PeerServices;
   /** Stores overlay allocations on masters. */
   readonly store: LeaderStore;
   /** Lock on the state directory, released on stop. */
@@ -96,7 +97,7 @@ export async function startClusterMode(options: ClusterModeOptions): Promise<Clu
   try {
     const state = loadPreviousState(files, snapshotPath(config.state_dir), log);
     const prepared = await prepare({ name, config, kernel, files, state, clock: systemClock, log });
-    const { id, endpoint: address, listen, seeds, keys } = prepared;
+    const { id, endpoint: address, listen, seeds, keyring, identityKey } = prepared;
     const definition = new ClusterDefinition({ self: id, stateDir: config.state_dir, files, clock: systemClock, log });
     const store = openStore({
       store: config.overlay_store,
@@ -107,30 +108,43 @@ export async function startClusterMode(options: ClusterModeOptions): Promise<Clu
       log,
       view: () => member.view.snapshot(),
     });
-    const rpc = new RpcDispatcher(id);
     let onChange = () => {};
     let mode: ClusterMode | undefined;
-    const joinServer = createJoinServer({ config, files, log, member: () => member, cluster: () => mode?.current() });
-    const peerRpc = new PeerRpc(
-      { log, clock: systemClock, keys: () => loadClusterKeys(config, files), members: () => member.members() },
-      (from, wire) => joinServer.accept(from, wire),
-    );
+    const joinServer = createJoinServer({
+      config,
+      files,
+      log,
+      member: () => member,
+      cluster: () => mode?.current(),
+      currentSecret: () => peers.trust.commands.secretForJoin(),
+    });
     const member = await ClusterMember.start({
       id,
       address,
       listen,
       seeds,
-      keys,
+      keys: keyring.keys(),
       state,
       log,
       clock: systemClock,
       random: Math.random,
       contacts: () => definition.list(contactKind),
       onChange: () => onChange(),
-      visit: (from, wire) => peerRpc.accept(from, wire),
+      visit: (from, wire, slot) => peers.accept(from, wire, slot),
     });
+    const peers: PeerServices = new PeerServices({
+      ...options,
+      member,
+      definition,
+      keyring,
+      identityKey,
+      stateDir: config.state_dir,
+      acceptJoin: (from, wire) => joinServer.accept(from, wire),
+      host: () => mode,
+    });
+    const { rpc } = peers;
     try {
-      const created = new ClusterMode({ ...options, prepared, member, definition, rpc, peerRpc, store, lock });
+      const created = new ClusterMode({ ...options, prepared, member, definition, rpc, peers, store, lock });
       mode = created;
       onChange = () => created.onChange();
       return created;
@@ -190,7 +204,11 @@ export class ClusterMode implements ClusterSource {
     if (restoredCluster !== undefined) this.#currentCluster = { cluster: restoredCluster, isComplete: false };
     const versions = { "dcos-net": VERSION, linux: options.linux };
     const info = { name, role: config.role, addresses: [...underlay], wish, versions, features: [DEFINITION_FEATURE] };
-    this.#ownFacts = new OwnFacts(member, info, new ContainerCounter(files, config.data_dir));
+    this.#ownFacts = new OwnFacts(
+      member,
+      { ...info, keys: this.trust.advertisement() },
+      new ContainerCounter(files, config.data_dir),
+    );
     const times = { clock: this.#clock, random: Math.random };
     this.#sources = this.#createTaskSources();
     this.#host = new HostWatch({
@@ -220,6 +238,7 @@ export class ClusterMode implements ClusterSource {
       every(this.#clock, LEADERSHIP_POLL_MS, () => this.#pollLeadership()),
       every(this.#clock, HOST_POLL_MS, () => void this.#host.poll()),
     );
+    this.trust.start();
     this.#awaitInitialSync();
     log.info("member of a cluster", { id: member.id, role: config.role, address: prepared.endpoint });
   }
@@ -228,8 +247,12 @@ export class ClusterMode implements ClusterSource {
     return this.#options.definition;
   }
 
-  get peerRpc(): PeerRpc {
-    return this.#options.peerRpc;
+  get legacyRpc(): LegacyRpc {
+    return this.#options.peers.legacyRpc;
+  }
+
+  get trust(): NodeTrust {
+    return this.#options.peers.trust;
   }
 
   get self(): OwnNode {
@@ -255,7 +278,7 @@ export class ClusterMode implements ClusterSource {
   }
 
   problem(): string | undefined {
-    return this.#ownProblem() ?? this.#leadership?.problem();
+    return this.trust.problem() ?? this.#ownProblem() ?? this.#leadership?.problem();
   }
 
   summary(): ClusterSummary {
@@ -319,6 +342,10 @@ export class ClusterMode implements ClusterSource {
     this.#ownFacts.publishProblems(problems);
   }
 
+  publishKeys(keys: NodeKeys): void {
+    this.#ownFacts.publishKeys(keys);
+  }
+
   watch(onChange: () => void): void {
     this.#onChange = onChange;
   }
@@ -340,10 +367,8 @@ export class ClusterMode implements ClusterSource {
    * load is retried until the file is fixed.
    */
   reload(): void {
-    const { config, files, log, prepared, retries } = this.#options;
-    void retries.attempt("reload the cluster secrets", () => {
-      this.facts.transport.useKeys(loadClusterKeys(config, files));
-    });
+    const { config, log, prepared, retries } = this.#options;
+    void retries.attempt("reload the cluster secrets", () => this.trust.reload());
     if (prepared.network === undefined) return;
     void retries.attempt("reload the overlay configuration", () => {
       this.#leadership?.reconfigure(loadOverlayNetwork(config, log));
@@ -363,6 +388,7 @@ export class ClusterMode implements ClusterSource {
     await this.#restarted;
     await this.#sources.stop();
     await this.#leadership?.stop();
+    await this.#options.peers.stop();
     await this.#snapshots.stop();
     this.pools.stop();
     this.#replicator.stop();

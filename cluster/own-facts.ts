@@ -1,4 +1,5 @@
 import type { NodeBody, NodeProblem, OverlayRequest, StatusBody } from "../facts/fact.ts";
+import type { NodeKeys } from "../facts/kinds/node.ts";
 import type { ContainerCounter } from "./containers.ts";
 import type { NodeFacts } from "./node-facts.ts";
 import type { PassOutcome } from "./source.ts";
@@ -12,6 +13,7 @@ export interface NodeInfo {
   readonly addresses: readonly string[];
   readonly wish: OverlayRequest;
   readonly versions: Readonly<Record<string, string>>;
+  readonly keys?: NodeKeys;
   readonly features?: readonly string[];
 }
 
@@ -39,6 +41,11 @@ export class OwnFacts {
   /** Publishes a change of the host's name or addresses. */
   publishHost(host: Pick<NodeInfo, "name" | "addresses">): void {
     this.#info = { ...this.#info, ...host };
+    this.#publishNode();
+  }
+
+  publishKeys(keys: NodeKeys): void {
+    this.#info = { ...this.#info, keys };
     this.#publishNode();
   }
 

@@ -1,6 +1,5 @@
 import type { OverlayRequest } from "../facts/fact.ts";
 import { formatEndpoint, parseEndpoint } from "../gossip/endpoint.ts";
-import type { KeyRing } from "../gossip/key.ts";
 import type { NodeState } from "../gossip/state.ts";
 import type { Kernel } from "../kernel/kernel.ts";
 import { formatIp, tryParseIp } from "../lib/address.ts";
@@ -19,9 +18,11 @@ import {
 import { defaultAllocationRequest } from "../overlay/leader/types.ts";
 import { resolveNodeId } from "./identity.ts";
 import { type AddressCriteria, type OwnAddresses, selectOwnAddresses } from "./own-address.ts";
-import { readKeys } from "./secret.ts";
+import { openKeyring } from "./secret.ts";
 import { parseSeeds } from "./seeds.ts";
 import type { MemberSettings } from "./settings.ts";
+import { type IdentityKey, loadIdentityKey } from "./trust/identity-key.ts";
+import type { Keyring } from "./trust/keyring.ts";
 
 /** Number of saved members used for address detection. At least one should still be on this node's network. */
 const MAX_SAVED_PEERS = 8;
@@ -36,7 +37,8 @@ export interface StartupParameters {
   readonly endpoint: string;
   readonly listen: string;
   readonly seeds: readonly string[];
-  readonly keys: KeyRing;
+  readonly keyring: Keyring;
+  readonly identityKey: IdentityKey;
   readonly wish: OverlayRequest;
   /** Set on masters only. */
   readonly network: OverlayNetwork | undefined;
@@ -66,7 +68,7 @@ export async function prepare({
   clock,
   log,
 }: PrepareOptions): Promise<StartupParameters> {
-  const keys = loadClusterKeys(config, files);
+  const keyring = openKeyring(config, files, log);
   const seeds = parseSeeds(config.join, config.gossip_port);
   const network = config.role === "master" ? loadOverlayNetwork(config, log) : undefined;
   if (tryParseIp(config.gossip_address) === undefined) throw notAnAddress(config.gossip_address);
@@ -86,12 +88,24 @@ export async function prepare({
     listen,
     seeds,
     state,
-    keys,
+    keys: keyring.keys(),
     clock,
     log,
     randomBytes,
   });
-  return { id, name, addresses, endpoint, listen, seeds, keys, wish: allocationRequestFor(config), network };
+  const identityKey = await loadIdentityKey(files, config.state_dir, id, log);
+  return {
+    id,
+    name,
+    addresses,
+    endpoint,
+    listen,
+    seeds,
+    keyring,
+    identityKey,
+    wish: allocationRequestFor(config),
+    network,
+  };
 }
 
 /** Returns the address selection criteria. `others` lists peer endpoints in order of preference. */
@@ -108,11 +122,6 @@ export function advertisedEndpoint({ gossip_address, gossip_port }: MemberSettin
 
 function isWildcard(address: string): boolean {
   return tryParseIp(address)?.value === 0n;
-}
-
-export function loadClusterKeys(config: MemberSettings, files: Files): KeyRing {
-  const { cluster_secret_file: secret, old_cluster_secret_file: former, cluster_identity: identity } = config;
-  return readKeys(files, { secret, former, identity });
 }
 
 /** Loads a master's overlay configuration. Throws a NetError that lists every problem in the file. */

@@ -1,35 +1,47 @@
-import { statSync } from "node:fs";
-import { type ClusterKey, deriveClusterKey, type KeyRing } from "../gossip/key.ts";
+import { realpathSync, statSync } from "node:fs";
+import { replaceDurably } from "../lib/durable.ts";
 import { NetError } from "../lib/error.ts";
 import type { Files } from "../lib/files.ts";
+import type { Log } from "../lib/log.ts";
+import type { MemberSettings } from "./settings.ts";
+import { Keyring, type SecretFiles } from "./trust/keyring.ts";
 
 /** Maximum size of a secret file in bytes. */
 const MAX_SECRET = 4096;
 /** Permission bits of group and others. */
 const GROUP_AND_OTHER_BITS = 0o077;
 
-export interface SecretFiles {
-  readonly secret: string;
-  /** Path of a second secret, accepted for as long as the file exists. Empty if unused. */
-  readonly former: string;
-  /** The cluster identity. Empty if unused. */
-  readonly identity: string;
+type SecretSettings = Pick<
+  MemberSettings,
+  "cluster_secret_file" | "old_cluster_secret_file" | "cluster_identity" | "state_dir"
+>;
+
+/**
+ * Loads the cluster secrets without changing any file. Throws the errors of {@link readSecret}, or a NetError `invalid`
+ * if a secret is too short. The paths in `config` are read again on each reload.
+ */
+export function openKeyring(config: SecretSettings, files: Files, log: Log): Keyring {
+  const secretFiles: SecretFiles = {
+    read() {
+      const { cluster_secret_file: primary, old_cluster_secret_file: secondary } = config;
+      const hasSecondary = secondary !== "" && files.stat(secondary) !== undefined;
+      return {
+        primary: readSecret(files, primary).toBase64(),
+        secondary: hasSecondary ? readSecret(files, secondary).toBase64() : undefined,
+      };
+    },
+    writePrimary(secret) {
+      const content = Buffer.concat([Uint8Array.fromBase64(secret), Buffer.from("\n")]);
+      return replaceDurably(files, realpathSync(config.cluster_secret_file), content);
+    },
+  };
+  return new Keyring({ files, stateDir: config.state_dir, secretFiles, clusterIdentity: config.cluster_identity, log });
 }
 
 /**
- * Loads the cluster keys. Throws a NetError: `not-found` if the file is missing, `permission` if other users can access
- * it, or `invalid` if the secret is too short. Errors never include the secret.
+ * Reads a secret file. Throws a NetError: `not-found` if the file is missing, or `permission` if other users can access
+ * the file. Errors never include the secret.
  */
-export function readKeys(files: Files, { secret, former, identity }: SecretFiles): KeyRing {
-  const others = former === "" || files.stat(former) === undefined ? [] : [readKey(files, former, identity)];
-  return { primary: readKey(files, secret, identity), others };
-}
-
-function readKey(files: Files, path: string, identity: string): ClusterKey {
-  return deriveClusterKey(readSecret(files, path), identity === "" ? undefined : identity);
-}
-
-/** Reads a secret file. See {@link readKeys} for errors. */
 export function readSecret(files: Files, path: string): Uint8Array {
   const tried = `read the cluster secret ${path}`;
   const bytes = files.read(path, MAX_SECRET);

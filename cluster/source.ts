@@ -7,10 +7,11 @@ import type { ClusterDefinition } from "./definition/definition.ts";
 import type { Drains } from "./drains.ts";
 import type { KnownMember, MemberCounts } from "./member.ts";
 import type { NodeFacts } from "./node-facts.ts";
-import type { PeerRpc } from "./peer-rpc.ts";
 import type { PoolDocuments } from "./pool-documents.ts";
+import type { LegacyRpc } from "./rpc/legacy.ts";
 import type { Rpc } from "./rpc/rpc.ts";
 import type { SourceReport } from "./task-sources.ts";
+import type { NodeTrust } from "./trust/node-trust.ts";
 
 /** The desired cluster state for the kernel. Immutable, so callers can detect changes by object identity. */
 export interface KnownCluster {
@@ -84,8 +85,10 @@ export interface ClusterSource {
   readonly pools: PoolDocuments;
   /** Authenticated requests between nodes. In a static cluster, a node can call only itself. */
   readonly rpc: Rpc;
-  /** Private node-to-node requests. Unavailable in a static cluster. */
-  readonly peerRpc: Pick<PeerRpc, "ask" | "listen">;
+  /** Node identities and cluster secrets. Absent in a static cluster. */
+  readonly trust?: Pick<NodeTrust, "commands" | "isLegacy">;
+  /** Certificate transfer with older releases. Unavailable in a static cluster. */
+  readonly legacyRpc: Pick<LegacyRpc, "ask" | "listen">;
   /** True once the initial sync is complete. Never reverts to false. */
   readonly isSettled: boolean;
   /** Number of reconciliation passes for this node's assignment. */

@@ -51,7 +51,7 @@ export class StaticCluster implements ClusterSource {
   readonly definition: ClusterDefinition;
   readonly drains: Drains;
   readonly pools: PoolDocuments;
-  readonly peerRpc = {
+  readonly legacyRpc = {
     async ask(node: string): Promise<never> {
       throw new NetError("unsupported", {
         tried: `query node ${node}`,

@@ -38,6 +38,8 @@ export const LIMIT = {
   agents: 64,
   versions: 32,
   features: 64,
+  /** Cluster secret fingerprints per node. */
+  secrets: 16,
   /** Problems listed in a node fact. */
   troubles: 4,
 } as const;

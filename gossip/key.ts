@@ -1,4 +1,4 @@
-import { hkdfSync } from "node:crypto";
+import { hkdfSync, scryptSync } from "node:crypto";
 import { equalBytes } from "../lib/bytes.ts";
 import { NetError } from "../lib/error.ts";
 
@@ -21,23 +21,40 @@ export interface KeyRing {
 
 export const FINGERPRINT_BYTES = 4;
 const MIN_SECRET = 16;
+/** The length of 128 random bits in base64. */
+const MIN_RANDOM_SECRET = 22;
+/** Marks a passphrase. Stretching must be explicit, because older releases derive their key without it. */
+const PASSPHRASE_PREFIX = new TextEncoder().encode("scrypt:");
+/** Protocol input. These parameters use 32 MiB of memory. */
+const SCRYPT = { N: 2 ** 15, r: 8, p: 3, maxmem: 64 * 1024 * 1024 };
 
 /**
  * Derives the cluster key from the secret and the optional cluster identity (HKDF-SHA-256, RFC 5869). A different or
  * missing identity produces a different key. Throws a NetError `invalid` if the secret is shorter than 16 bytes.
  */
 export function deriveClusterKey(secret: Uint8Array, identity: string | undefined): ClusterKey {
-  if (secret.length < MIN_SECRET) {
+  const length = secret.length - (isPassphrase(secret) ? PASSPHRASE_PREFIX.length : 0);
+  if (length < MIN_SECRET) {
     throw new NetError("invalid", {
       tried: "derive the cluster key",
-      said: `the secret has ${secret.length} bytes; the minimum is ${MIN_SECRET}`,
+      said: `the secret has ${length} bytes; the minimum is ${MIN_SECRET}`,
       remedy: "generate a secret with: head -c 32 /dev/urandom | base64",
     });
   }
   // Protocol input: changing these labels changes the keys and breaks compatibility with released versions.
   const info = identity === undefined ? "cluster without identity" : `cluster identity ${identity}`;
-  const bytes = derive(secret, new Uint8Array(0), info, 32 + FINGERPRINT_BYTES);
+  const input = isPassphrase(secret) ? scryptSync(secret, `dcos-net passphrase 1 ${info}`, 32, SCRYPT) : secret;
+  const bytes = derive(input, new Uint8Array(0), info, 32 + FINGERPRINT_BYTES);
   return { material: bytes.subarray(0, 32), fingerprint: bytes.subarray(32) };
+}
+
+/** Returns true if the secret is too short to be random text. */
+export function isGuessable(secret: Uint8Array): boolean {
+  return secret.length < MIN_RANDOM_SECRET;
+}
+
+function isPassphrase(secret: Uint8Array): boolean {
+  return equalBytes(secret.subarray(0, PASSPHRASE_PREFIX.length), PASSPHRASE_PREFIX);
 }
 
 /** Derives a subkey for one purpose. */

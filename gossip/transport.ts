@@ -5,7 +5,7 @@ import type { Log } from "../lib/log.ts";
 import { decodePacket, encodePacket, errorCause } from "./codec.ts";
 import { Connection, type Wire } from "./connection.ts";
 import { formatEndpoint, parseEndpoint } from "./endpoint.ts";
-import type { KeyRing } from "./key.ts";
+import { findKey, type KeyRing } from "./key.ts";
 import type { Outgoing, Via } from "./message.ts";
 import type { GossipNode } from "./node.ts";
 import { DatagramOpener, DatagramSealer, SESSION_BYTES } from "./seal.ts";
@@ -68,7 +68,7 @@ export interface TransportCounts {
 export interface Transport {
   /** Sends the packets returned by node methods such as `write` and `forget`. */
   send(outgoing: readonly Outgoing[]): void;
-  /** Switches to new keys. Open connections keep their current keys. */
+  /** Switches to new keys. If a key is dropped, all gossip streams close, because they may use that key. */
   useKeys(keys: KeyRing): void;
   counts(): Readonly<TransportCounts>;
   /** Closes all streams. Call after an address change, which breaks them. */
@@ -169,6 +169,10 @@ class SocketTransport implements Transport {
   }
 
   useKeys(keys: KeyRing): void {
+    const { primary, others } = this.#keys;
+    if ([primary, ...others].some(({ fingerprint }) => findKey(keys, fingerprint) === undefined)) {
+      for (const stream of this.#streams.values()) if (stream.rpcHandler === undefined) this.#closeStream(stream);
+    }
     this.#keys = keys;
     this.#sealer.use(keys);
     this.#opener.use(keys);

@@ -2,20 +2,22 @@
  * The codes of a {@link NetError}. The set is closed so that each front end (CNI, Docker, the CLI) can map every code
  * in one place.
  */
-export type ErrorCode =
-  | "already-exists"
-  | "busy"
-  | "conflict"
-  | "exhausted"
-  | "internal"
-  | "invalid"
-  | "io"
-  | "kernel"
-  | "not-found"
-  | "permission"
-  | "timeout"
-  | "unavailable"
-  | "unsupported";
+export const ERROR_CODES = [
+  "already-exists",
+  "busy",
+  "conflict",
+  "exhausted",
+  "internal",
+  "invalid",
+  "io",
+  "kernel",
+  "not-found",
+  "permission",
+  "timeout",
+  "unavailable",
+  "unsupported",
+] as const;
+export type ErrorCode = (typeof ERROR_CODES)[number];
 
 export interface NetErrorDetails {
   /** The failed operation, as a verb phrase: `add route 10.0.0.0/8 via 10.1.0.1`. */

@@ -2,7 +2,6 @@ import type { ClusterSource } from "../../cluster/source.ts";
 import type { Config } from "../../host/config.ts";
 import { AcmeClient, type AcmeOptions, newAccountKey } from "../../l7lb/acme/client.ts";
 import { AcmeManager } from "../../l7lb/acme/manager.ts";
-import { parsePeerRequest } from "../../l7lb/acme/peer-request.ts";
 import { isCertificate, parsePemBlocks } from "../../l7lb/tls/pem.ts";
 import { systemClock } from "../../lib/clock.ts";
 import { NetError } from "../../lib/error.ts";
@@ -10,6 +9,7 @@ import type { Files } from "../../lib/files.ts";
 import type { Log } from "../../lib/log.ts";
 import { readWhole } from "../../lib/stream.ts";
 import { VERSION } from "../../lib/version.ts";
+import { fetchCertificate, serveCertificates } from "./certificate-transfer.ts";
 
 /** Aliases for well-known ACME directory URLs. */
 const DIRECTORIES: Readonly<Record<string, string>> = {
@@ -35,6 +35,7 @@ export class RunningAcme {
   readonly folder: string;
   readonly #parts: AcmeParts;
   readonly #manager: AcmeManager;
+  readonly #stopServing: () => void;
 
   /** Throws a NetError `invalid` if a setting is invalid. */
   constructor(parts: AcmeParts) {
@@ -69,11 +70,10 @@ export class RunningAcme {
         });
         return client.obtain(name, publish);
       },
-      fetch: (node, name) => source.peerRpc.ask(node, JSON.stringify({ node: source.self.id, certificate: name })),
+      fetch: (node, name) => fetchCertificate(source, node, name),
       isServed: (address, name, token, answer) => isServed(address, selectChallengePort(config), name, token, answer),
     });
-    source.peerRpc.listen((request) => {
-      const { node, certificate: name } = parsePeerRequest(request);
+    this.#stopServing = serveCertificates(source, (node, name) => {
       if (!HOSTNAME_PATTERN.test(name)) return undefined;
       // Send the private key only to a node that serves this hostname.
       const isBalancer = source.facts.view.snapshot().certificates.get(`${node}/${name}`) !== undefined;
@@ -99,6 +99,7 @@ export class RunningAcme {
   }
 
   stop(): Promise<void> {
+    this.#stopServing();
     return this.#manager.stop();
   }
 }

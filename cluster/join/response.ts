@@ -9,7 +9,6 @@ import type { Log } from "../../lib/log.ts";
 import { VERSION } from "../../lib/version.ts";
 import type { Cluster } from "../../overlay/cluster.ts";
 import type { KnownMember } from "../member.ts";
-import { readSecret } from "../secret.ts";
 import type { ClusterRange, JoinRequest } from "./protocol.ts";
 import { JoinServer } from "./server.ts";
 import { JoinTokens } from "./tokens.ts";
@@ -27,9 +26,11 @@ export const SHARED_SETTINGS = [
 type SharedSettings = Readonly<Record<(typeof SHARED_SETTINGS)[number], string | number>>;
 
 export interface ClusterJoinOptions {
-  readonly config: SharedSettings & { readonly cluster_secret_file: string; readonly state_dir: string };
+  readonly config: SharedSettings & { readonly state_dir: string };
   readonly files: Files;
   readonly log: Log;
+  /** Returns the base64 cluster secret. Throws a NetError if this node cannot admit a host now. */
+  readonly currentSecret: () => { readonly secret: string; readonly fingerprint: string };
   /** Returns the local member, whose address can change. */
   readonly member: () => {
     readonly id: string;
@@ -43,7 +44,14 @@ export interface ClusterJoinOptions {
 const MAX_SEEDS = 5;
 
 /** Creates the join server, which admits hosts that present one of this node's tokens. */
-export function createJoinServer({ config, files, log, member, cluster }: ClusterJoinOptions): JoinServer {
+export function createJoinServer({
+  config,
+  files,
+  log,
+  member,
+  cluster,
+  currentSecret,
+}: ClusterJoinOptions): JoinServer {
   return new JoinServer({
     tokens: new JoinTokens(files, config.state_dir, () => systemClock.now()),
     clock: systemClock,
@@ -60,13 +68,13 @@ export function createJoinServer({ config, files, log, member, cluster }: Cluste
         });
       }
       rejectClone(request, from, member().members());
-      const secret = readSecret(files, config.cluster_secret_file);
+      const { secret, fingerprint } = currentSecret();
       return {
         node: member().id,
         release: VERSION,
         time: systemClock.now(),
-        secret: request.trial ? "" : secret.toBase64(),
-        fingerprint: secretFingerprint(secret, String(config.cluster_identity)),
+        secret: request.trial ? "" : secret,
+        fingerprint,
         settings: Object.fromEntries(SHARED_SETTINGS.map((key) => [key, config[key]])),
         seeds: selectSeeds(member()),
         ranges: listClusterRanges(currentCluster),

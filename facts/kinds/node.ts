@@ -22,9 +22,23 @@ export interface NodeBody {
   readonly versions: Readonly<Record<string, string>>;
   /** Optional protocols that the node supports. Older releases omit this field. */
   readonly features?: readonly string[];
+  /** Absent in older releases and in static clusters. */
+  readonly keys?: NodeKeys;
   readonly speaks: NodeAuthority;
   /** Problems that affect other nodes, most severe first. Absent if there are none. */
   readonly troubles?: readonly NodeProblem[];
+}
+
+/** Public information about a node's keys. Trust depends on the pin in the cluster definition, not on this fact. */
+export interface NodeKeys {
+  /** The public identity key. */
+  readonly identity: string;
+  /** The latest secret rotation that the node has stored. */
+  readonly rotation: { readonly generation: number; readonly id: string };
+  /** Fingerprint of the cluster secret that the node encrypts with. */
+  readonly primary: string;
+  /** Fingerprints of the cluster secrets that the node accepts, newest first. */
+  readonly accepted: readonly string[];
 }
 
 /** A human-readable description of a problem on a node. */
@@ -76,6 +90,14 @@ const nodeBody = object<NodeBody>({
   wish: object<OverlayRequest>({ allocateSubnet: flag, mesosBridge: flag, dockerBridge: flag }),
   versions: textRecord(label, LIMIT.versions),
   features: maybe(textSet(label, LIMIT.features)),
+  keys: maybe(
+    object<NodeKeys>({
+      identity: label,
+      rotation: object<NodeKeys["rotation"]>({ generation: natural, id: label }),
+      primary: label,
+      accepted: list(label, LIMIT.secrets),
+    }),
+  ),
   speaks: object<NodeAuthority>({
     agents: textSet(label, LIMIT.agents),
     masterSince: maybe(natural),

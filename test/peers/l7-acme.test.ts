@@ -2,27 +2,23 @@ import { mkdirSync, mkdtempSync, readdirSync, readFileSync, rmSync, statSync, wr
 import { tmpdir } from "node:os";
 import { expect } from "chai";
 import { RunningL7 } from "../../agent/l7lb/start.ts";
-import { ClusterMember } from "../../cluster/member.ts";
-import { PeerRpc } from "../../cluster/peer-rpc.ts";
-import { deriveClusterKey } from "../../gossip/key.ts";
+import type { ClusterMember } from "../../cluster/member.ts";
 import { type Config, SCHEMA } from "../../host/config.ts";
 import { linuxFiles } from "../../kernel/file.ts";
-import { systemClock } from "../../lib/clock.ts";
 import { createJsonLog } from "../../lib/log.ts";
 import { TestAuthority } from "../support/certificates.ts";
 import { memoryPools } from "../support/definition.ts";
-import { nodeFact } from "../support/facts.ts";
 import { freePort } from "../support/free-port.ts";
 import { endPrograms } from "../support/l7-balancer.ts";
 import { shownCertificate } from "../support/l7-clients.ts";
 import { Pebble } from "../support/pebble.ts";
 import { seededRandom } from "../support/random.ts";
+import { startRpcNode } from "../support/rpc-node.ts";
 import { SEED } from "../support/seed.ts";
 import { until } from "../support/wait.ts";
 
 const random = seededRandom(SEED);
 
-const KEY = deriveClusterKey(new Uint8Array(32).fill(3), undefined);
 const NAME = "dcos.example";
 
 /** A gossip node that runs HAProxy on its own address. */
@@ -41,27 +37,8 @@ class Node {
     const write = (line: string): void => void this.log.push(line);
     const log = createJsonLog("test", "info", () => new Date(), write);
     const endpoint = `${this.address}:${port}`;
-    const common = { clock: systemClock, log };
-    const peerRpc: PeerRpc = new PeerRpc(
-      { ...common, keys: () => ({ primary: KEY, others: [] }), members: () => member.members() },
-      (_, wire) => ({ receive: () => wire.end(), drain() {}, closed() {} }),
-    );
-    const member = await ClusterMember.start({
-      id: `n-${this.address}`,
-      address: endpoint,
-      listen: endpoint,
-      seeds,
-      keys: { primary: KEY, others: [] },
-      ...common,
-      state: undefined,
-      random,
-      onChange: () => {},
-      visit: (from, wire) => peerRpc.accept(from, wire),
-    });
+    const { member, peers } = await startRpcNode({ id: `n-${this.address}`, endpoint, seeds, log, random });
     this.member = member;
-    const { body } = nodeFact(member.id);
-    member.publisher.put({ kind: "node", key: member.id, body: { ...body, addresses: [this.address] } });
-    member.publisher.flush();
     const defaults = Object.fromEntries(Object.entries(SCHEMA).map(([key, { fallback }]) => [key, fallback])) as Config;
     const places = { run_dir: `${this.folder}/run`, state_dir: `${this.folder}/state` };
     mkdirSync(`${this.folder}/certificates`);
@@ -73,7 +50,9 @@ class Node {
         self: { id: member.id, addresses: [this.address] },
         isSettled: true,
         facts: member,
-        peerRpc,
+        rpc: peers.rpc,
+        legacyRpc: peers.legacyRpc,
+        trust: peers.trust,
         pools: memoryPools(member, Date.now),
       } as never,
     });

@@ -2,7 +2,7 @@ import { existsSync, mkdirSync, mkdtempSync, readFileSync, renameSync, rmSync, w
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { expect } from "chai";
-import { readKeys } from "../../../cluster/secret.ts";
+import { openKeyring } from "../../../cluster/secret.ts";
 import { parseSeeds } from "../../../cluster/seeds.ts";
 import { parseDnsSettings } from "../../../dns/settings.ts";
 import { readConfig } from "../../../host/config.ts";
@@ -12,6 +12,7 @@ import { checkName } from "../../../lab/layout.ts";
 import { parsePublish } from "../../../lab/ports.ts";
 import { parseOverlay } from "../../../lab/topology.ts";
 import { type Outcome, runCommand } from "../../support/command-line.ts";
+import { SILENT_LOG } from "../../support/definition.ts";
 
 const GOOD_NODES = '{"nodes": [{"name": "a", "address": "10.0.0.1"}]}';
 
@@ -219,9 +220,15 @@ describe("the suggested fix in an error message", () => {
 
   it("includes working commands to create a secret and restrict its permissions", () => {
     const secret = join(directory, "secret");
+    const loadKeys = () =>
+      openKeyring(
+        { cluster_secret_file: secret, old_cluster_secret_file: "", cluster_identity: "", state_dir: directory },
+        linuxFiles,
+        SILENT_LOG,
+      ).keys();
     const remedyOf = () => {
       try {
-        readKeys(linuxFiles, { secret, former: "", identity: "" });
+        loadKeys();
       } catch (error) {
         return (error as { remedy: string }).remedy;
       }
@@ -230,7 +237,7 @@ describe("the suggested fix in an error message", () => {
     const make = /all nodes: (\(.*\))$/.exec(remedyOf())?.[1] ?? "";
     expect(Bun.spawnSync(["sh", "-c", `${make} && chmod 644 ${secret}`]).exitCode).to.equal(0);
     expect(Bun.spawnSync(["sh", "-c", remedyOf()]).exitCode).to.equal(0);
-    expect(readKeys(linuxFiles, { secret, former: "", identity: "" }).others).to.deep.equal([]);
+    expect(loadKeys().others).to.deep.equal([]);
     expect(existsSync(secret)).to.equal(true);
   });
 });

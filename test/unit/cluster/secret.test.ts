@@ -2,8 +2,9 @@ import { chmodSync, mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { expect } from "chai";
-import { readKeys } from "../../../cluster/secret.ts";
+import { openKeyring } from "../../../cluster/secret.ts";
 import { linuxFiles } from "../../../kernel/file.ts";
+import { SILENT_LOG } from "../../support/definition.ts";
 
 const SECRET = "sixteen bytes or more of it";
 
@@ -21,7 +22,17 @@ describe("the cluster secret", () => {
     chmodSync(path, mode);
     return path;
   }
-  const keys = (secret: string, former = "", identity = "") => readKeys(linuxFiles, { secret, former, identity });
+  const keys = (secret: string, former = "", identity = "") =>
+    openKeyring(
+      {
+        cluster_secret_file: secret,
+        old_cluster_secret_file: former,
+        cluster_identity: identity,
+        state_dir: directory,
+      },
+      linuxFiles,
+      SILENT_LOG,
+    ).keys();
 
   it("produces a key that ignores a trailing newline and depends on the cluster identity", () => {
     const plain = keys(write("a", SECRET)).primary.fingerprint;

@@ -6,7 +6,7 @@ import { KeyAgreement } from "../../../cluster/join/agreement.ts";
 import { JoinServer } from "../../../cluster/join/server.ts";
 import { deriveTokenKey } from "../../../cluster/join/token.ts";
 import { JoinTokens } from "../../../cluster/join/tokens.ts";
-import { PeerRpc } from "../../../cluster/peer-rpc.ts";
+import { LegacyRpc } from "../../../cluster/rpc/legacy.ts";
 import { openWith } from "../../../gossip/cipher.ts";
 import { type ClusterKey, derive, deriveClusterKey } from "../../../gossip/key.ts";
 import { memberRecord } from "../../../gossip/member.ts";
@@ -142,7 +142,7 @@ describe("known-answer vectors", () => {
 
   it("match a peer RPC request, which is valid only for the server's random nonce", () => {
     const options = { keys: () => RING, members: () => [], clock: fakeClock(), log: SILENT };
-    const server = new PeerRpc(options, () => expect.fail("the cluster key was not recognized"));
+    const server = new LegacyRpc(options, () => expect.fail("the cluster key was not recognized"));
     server.listen((request) => request.toUpperCase());
     const { getRandomValues } = crypto;
     Object.assign(crypto, { getRandomValues: () => hex(vectors.nonces.acceptor) });

@@ -1,6 +1,7 @@
 import { expect } from "chai";
 import { RunningAcme } from "../../../../agent/l7lb/acme.ts";
-import type { RequestHandler } from "../../../../cluster/peer-rpc.ts";
+import { RpcDispatcher } from "../../../../cluster/rpc/dispatcher.ts";
+import type { RequestHandler } from "../../../../cluster/rpc/legacy.ts";
 import { type Config, SCHEMA } from "../../../../host/config.ts";
 import { NetError } from "../../../../lib/error.ts";
 import type { Log } from "../../../../lib/log.ts";
@@ -14,6 +15,7 @@ const DEFAULTS = Object.fromEntries(Object.entries(SCHEMA).map(([key, { fallback
 describe("certificate transfer between nodes", () => {
   let acme: RunningAcme;
   let facts: ReturnType<typeof localFacts>;
+  let rpc: RpcDispatcher;
   let respond: RequestHandler;
   const request = (node: unknown, certificate: unknown) => respond(JSON.stringify({ node, certificate }));
   const serve = (node: string, name: string) => facts.view.apply([{ type: "put", fact: certificateFact(node, name) }]);
@@ -21,18 +23,20 @@ describe("certificate transfer between nodes", () => {
   beforeEach(() => {
     const files = new FakeDisk().files();
     facts = localFacts("self", SILENT);
-    const peerRpc = {
+    const legacyRpc = {
       ask: () => expect.fail("unexpected request to a peer"),
       listen(handler: RequestHandler): void {
         respond = handler;
       },
     };
+    rpc = new RpcDispatcher("self");
+    const trust = { isLegacy: (node: string) => node !== "pinned" } as never;
     const config = { ...DEFAULTS, l7_acme: "https://127.0.0.1/directory" };
     acme = new RunningAcme({
       config,
       files,
       log: SILENT,
-      source: { ...sourceOf(facts, []), peerRpc },
+      source: { ...sourceOf(facts, []), legacyRpc, rpc, trust },
       isCovered: () => false,
     });
     for (const name of ["a.example", "b.example", "account"])
@@ -50,6 +54,14 @@ describe("certificate transfer between nodes", () => {
         );
       }
     }
+  });
+
+  it("checks the authenticated caller, and declines a pinned node's ID in the legacy protocol", async () => {
+    serve("pinned", "a.example");
+    const fetchAs = (caller: string) => rpc.dispatch("certificate.fetch", { name: "a.example", node: "a" }, caller);
+    expect(await fetchAs("pinned")).to.deep.equal({ pem: "key of a.example" });
+    expect(await fetchAs("b").catch((error: unknown) => error)).to.be.instanceOf(NetError);
+    expect(request("pinned", "a.example")).to.equal(undefined);
   });
 
   it("stops returning the key when the node withdraws the hostname", () => {

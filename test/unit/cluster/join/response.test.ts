@@ -1,5 +1,5 @@
 import { randomBytes } from "node:crypto";
-import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
+import { mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { expect } from "chai";
@@ -31,7 +31,6 @@ describe("the cluster secret in a join response", () => {
 
   beforeEach(() => {
     directory = mkdtempSync(join(tmpdir(), "dcos-net-join-"));
-    writeFileSync(`${directory}/secret`, SECRET, { mode: 0o600 });
     tokens = new JoinTokens(linuxFiles, directory, Date.now);
     token = tokens.create(86_400_000, 1, randomBytes).token;
   });
@@ -47,7 +46,8 @@ describe("the cluster secret in a join response", () => {
       (line) => void logged.push(line),
     );
     const server = createJoinServer({
-      config: { ...DEFAULTS, state_dir: directory, cluster_secret_file: `${directory}/secret` },
+      config: { ...DEFAULTS, state_dir: directory },
+      currentSecret: () => ({ secret: SECRET.toBase64(), fingerprint: "00000000" }),
       files: linuxFiles,
       log,
       member: () => ({ ...MEMBER, view: localFacts("a", log).view, members: () => [MEMBER] }),

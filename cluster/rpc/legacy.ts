@@ -1,17 +1,17 @@
 import * as v from "valibot";
-import { Connection, type Wire } from "../gossip/connection.ts";
-import { parseEndpoint } from "../gossip/endpoint.ts";
-import { FINGERPRINT_BYTES, findKey, type KeyRing } from "../gossip/key.ts";
-import { STREAM_NONCE_BYTES, StreamSeal } from "../gossip/stream-seal.ts";
-import { RPC_MAGIC, type RpcHandler } from "../gossip/transport.ts";
-import type { Cancel, Clock } from "../lib/clock.ts";
-import { messageOf, NetError } from "../lib/error.ts";
-import type { Log } from "../lib/log.ts";
-import { validateJson } from "../lib/schema.ts";
-import { KeyAgreement } from "./join/agreement.ts";
-import type { KnownMember } from "./member.ts";
+import { Connection, type Wire } from "../../gossip/connection.ts";
+import { parseEndpoint } from "../../gossip/endpoint.ts";
+import { FINGERPRINT_BYTES, findKey, type KeyRing } from "../../gossip/key.ts";
+import { STREAM_NONCE_BYTES, StreamSeal } from "../../gossip/stream-seal.ts";
+import { RPC_MAGIC, type RpcHandler } from "../../gossip/transport.ts";
+import type { Cancel, Clock } from "../../lib/clock.ts";
+import { messageOf, NetError } from "../../lib/error.ts";
+import type { Log } from "../../lib/log.ts";
+import { validateJson } from "../../lib/schema.ts";
+import { KeyAgreement } from "../join/agreement.ts";
+import type { KnownMember } from "../member.ts";
 
-// Peer RPC transfers certificate private keys between two members. Facts are unsuitable because they reach every node.
+// Releases without identity keys transfer certificate keys with this protocol, which does not identify the caller.
 // The client connects to the gossip port, sends RPC_MAGIC and the cluster key's fingerprint, and exchanges one request
 // and one response over an encrypted gossip stream. The response is encrypted again with ephemeral keys, so a cluster
 // secret that leaks later cannot decrypt recorded responses.
@@ -75,7 +75,7 @@ async function queryMember(endpoint: string, keys: KeyRing, question: string, cl
   }
 }
 
-export interface PeerRpcOptions {
+export interface LegacyRpcOptions {
   /** Returns the current cluster keys. */
   readonly keys: () => KeyRing;
   readonly members: () => Iterable<KnownMember>;
@@ -84,14 +84,14 @@ export interface PeerRpcOptions {
 }
 
 /** Client and server for private requests between members. */
-export class PeerRpc {
-  readonly #options: PeerRpcOptions;
+export class LegacyRpc {
+  readonly #options: LegacyRpcOptions;
   readonly #fallback: (from: string, wire: Wire) => RpcHandler;
   #requestHandler: RequestHandler = () => undefined;
   #connections = 0;
 
   /** `fallback` handles connections that do not present a cluster key fingerprint. */
-  constructor(options: PeerRpcOptions, fallback: (from: string, wire: Wire) => RpcHandler) {
+  constructor(options: LegacyRpcOptions, fallback: (from: string, wire: Wire) => RpcHandler) {
     this.#options = options;
     this.#fallback = fallback;
   }

@@ -1,8 +1,8 @@
 import { expect } from "chai";
-import { PeerRpc } from "../../../cluster/peer-rpc.ts";
-import { deriveClusterKey } from "../../../gossip/key.ts";
-import { systemClock } from "../../../lib/clock.ts";
-import { createJsonLog } from "../../../lib/log.ts";
+import { LegacyRpc } from "../../../../cluster/rpc/legacy.ts";
+import { deriveClusterKey } from "../../../../gossip/key.ts";
+import { systemClock } from "../../../../lib/clock.ts";
+import { createJsonLog } from "../../../../lib/log.ts";
 
 const LIMIT = 16;
 
@@ -15,7 +15,7 @@ describe("peer RPC", () => {
       () => new Date(0),
       () => {},
     );
-    const whispers = new PeerRpc(
+    const whispers = new LegacyRpc(
       { keys: () => ({ primary, others: [] }), members: () => [], clock: systemClock, log },
       () => {
         throw new Error("a member is no stranger");

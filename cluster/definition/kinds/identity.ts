@@ -1,0 +1,33 @@
+import * as v from "valibot";
+import type { RecordKind } from "../record.ts";
+
+const text = v.pipe(v.string(), v.maxLength(256));
+
+/** An Ed25519 public key. */
+export const publicKeySchema = v.pipe(v.string(), v.regex(/^[0-9a-f]{64}$/, "expected 64 hexadecimal digits"));
+
+const pinned = v.object({
+  state: v.literal("pinned"),
+  publicKey: publicKeySchema,
+  /** Unix time in milliseconds. Matters only if two keys were pinned for one node ID without contact. */
+  pinnedAt: v.number(),
+  /** Number of times that an operator has replaced the key. */
+  replacements: v.number(),
+  /** Fingerprint of the cluster secret that admitted the node. */
+  admittedWith: text,
+  /** The name and gossip endpoint are stored here because gossip forgets a node after three days. */
+  name: text,
+  address: text,
+});
+
+const revoked = v.object({ state: v.literal("revoked"), name: text });
+
+export type Pin = v.InferOutput<typeof pinned>;
+export type IdentityRecord = Pin | v.InferOutput<typeof revoked>;
+
+/** Keyed by node ID. The first pin wins unless an operator replaces it, and a revocation is final. */
+export const identityKind: RecordKind<IdentityRecord> = {
+  name: "identity",
+  schema: v.variant("state", [pinned, revoked]),
+  rank: (record) => (record.state === "revoked" ? [1] : [0, record.replacements, -record.pinnedAt]),
+};

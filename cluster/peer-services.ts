@@ -1,0 +1,107 @@
+import type { NodeKeys } from "../facts/kinds/node.ts";
+import type { Wire } from "../gossip/connection.ts";
+import type { RpcHandler } from "../gossip/transport.ts";
+import { equalBytes } from "../lib/bytes.ts";
+import { systemClock } from "../lib/clock.ts";
+import type { Files } from "../lib/files.ts";
+import type { ConnectionSlot } from "../lib/listeners/limiter.ts";
+import type { Log } from "../lib/log.ts";
+import type { Retries } from "../lib/retries.ts";
+import type { ClusterDefinition } from "./definition/definition.ts";
+import { JoinTokens } from "./join/tokens.ts";
+import type { ClusterMember } from "./member.ts";
+import { LegacyRpc } from "./rpc/legacy.ts";
+import { TLS_MARKER } from "./rpc/protocol.ts";
+import type { Rpc } from "./rpc/rpc.ts";
+import { TlsTransport } from "./rpc/tls-transport.ts";
+import type { IdentityKey } from "./trust/identity-key.ts";
+import type { Keyring } from "./trust/keyring.ts";
+import { NodeTrust } from "./trust/node-trust.ts";
+
+/** The parts of the cluster source that the services use once they have started. */
+interface ServiceHost {
+  readonly isSettled: boolean;
+  publishKeys(keys: NodeKeys): void;
+  forget(nodes: readonly string[]): Promise<void>;
+  onChange(): void;
+}
+
+export interface PeerServicesOptions {
+  readonly member: ClusterMember;
+  readonly definition: ClusterDefinition;
+  readonly identityKey: IdentityKey;
+  readonly keyring: Keyring;
+  readonly stateDir: string;
+  readonly files: Files;
+  readonly log: Log;
+  readonly retries: Retries;
+  readonly acceptJoin: (from: string, wire: Wire) => RpcHandler;
+  readonly host: () => ServiceHost | undefined;
+}
+
+/** Connects peer RPC and node trust to the gossip port. */
+export class PeerServices {
+  readonly rpc: Rpc;
+  readonly legacyRpc: LegacyRpc;
+  readonly trust: NodeTrust;
+  readonly #tls: TlsTransport;
+
+  constructor(options: PeerServicesOptions) {
+    const { member, keyring, identityKey, files, stateDir, log, host } = options;
+    const clock = systemClock;
+    const tokens = new JoinTokens(files, stateDir, clock.now);
+    this.#tls = new TlsTransport({
+      self: member.id,
+      key: identityKey,
+      keyring,
+      identities: () => this.trust.identities,
+      endpointOf: (node) => this.trust.endpointOf(node),
+      clock,
+      log,
+    });
+    this.rpc = this.#tls.rpc;
+    this.legacyRpc = new LegacyRpc(
+      { keys: () => keyring.keys(), members: () => member.members(), clock, log },
+      options.acceptJoin,
+    );
+    this.trust = new NodeTrust({
+      ...options,
+      publicKey: identityKey.publicKey,
+      rpc: this.rpc,
+      clock,
+      random: Math.random,
+      randomBytes: (count) => crypto.getRandomValues(new Uint8Array(count)),
+      useKeys: (keys) => member.transport.useKeys(keys),
+      foreignPackets: () => member.transport.counts().foreign,
+      contact: (endpoint) => member.contact(endpoint),
+      revokeTokens: () => void tokens.revoke(undefined),
+      isSettled: () => host()?.isSettled === true,
+      advertise: (keys) => host()?.publishKeys(keys),
+      forget: async (nodes) => host()?.forget(nodes),
+      onProblem: () => host()?.onChange(),
+    });
+  }
+
+  /** Selects the protocol for a connection that is not a gossip stream. */
+  accept(from: string, wire: Wire, slot: ConnectionSlot): RpcHandler {
+    let prefix = new Uint8Array(0);
+    let handler: RpcHandler | undefined;
+    return {
+      receive: (bytes) => {
+        if (handler !== undefined) return handler.receive(bytes);
+        prefix = Buffer.concat([prefix, bytes]);
+        if (prefix.length < TLS_MARKER.length) return;
+        const isTls = equalBytes(prefix.subarray(0, TLS_MARKER.length), TLS_MARKER);
+        handler = isTls ? this.#tls.accept(from, wire, slot) : this.legacyRpc.accept(from, wire);
+        handler.receive(isTls ? prefix.subarray(TLS_MARKER.length) : prefix);
+      },
+      drain: () => handler?.drain(),
+      closed: () => handler?.closed(),
+    };
+  }
+
+  async stop(): Promise<void> {
+    this.#tls.stop();
+    await this.trust.stop();
+  }
+}

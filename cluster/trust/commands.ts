@@ -1,0 +1,233 @@
+import type { MemberStatus } from "../../gossip/membership.ts";
+import { NetError } from "../../lib/error.ts";
+import type { ClusterDefinition } from "../definition/definition.ts";
+import { identityKind } from "../definition/kinds/identity.ts";
+import type { Identities, Verdict } from "./identities.ts";
+import type { Keyring } from "./keyring.ts";
+import { findNodeBody, type Roster, runsOlderRelease } from "./roster.ts";
+import { union } from "./rotation.ts";
+import type { SecretRotator } from "./rotator.ts";
+
+/** The body of `GET /v1/secrets`. Secrets appear only as fingerprints. */
+export interface SecretReport {
+  /** Number of the latest rotation. */
+  readonly generation: number;
+  readonly newest: string;
+  /** True while this node still accepts a replaced secret. */
+  readonly rotating: boolean;
+  readonly nodes: readonly NodeSecrets[];
+}
+
+export interface NodeSecrets {
+  readonly id: string;
+  readonly hostname: string;
+  readonly status: MemberStatus;
+  /** `unsupported` means that the node runs an older release. */
+  readonly identity: Verdict | "unsupported";
+  /** The pinned key. */
+  readonly publicKey?: string;
+  /** The secrets that the node last advertised. */
+  readonly primary?: string;
+  readonly accepted: readonly string[];
+  /** True if the node has an overlay assignment. */
+  readonly allocated: boolean;
+}
+
+export interface TrustCommandOptions {
+  readonly publicKey: string;
+  readonly member: Roster;
+  readonly definition: ClusterDefinition;
+  readonly keyring: Keyring;
+  readonly identities: Identities;
+  readonly rotator: SecretRotator;
+  readonly isSettled: () => boolean;
+}
+
+/** Operator commands. Each one stores its decision and returns; the nodes then complete the work in the background. */
+export class TrustCommands {
+  readonly #options: TrustCommandOptions;
+
+  constructor(options: TrustCommandOptions) {
+    this.#options = options;
+  }
+
+  report(): SecretReport {
+    const { keyring } = this.#options;
+    return {
+      generation: keyring.rotation.generation,
+      newest: keyring.fingerprint(keyring.newest),
+      rotating: keyring.isRotating,
+      nodes: this.#listNodes(),
+    };
+  }
+
+  /** Starts a rotation, unless one is in progress. */
+  async rotate(): Promise<void> {
+    await this.#prepareRotation("rotate the cluster secret");
+    await this.#options.rotator.rotate();
+  }
+
+  /** Revokes a node's identity and starts a rotation that excludes the node. */
+  async remove(node: string, force: boolean): Promise<void> {
+    const { member, identities, rotator, definition } = this.#options;
+    const tried = `remove node ${node}`;
+    if (node === member.id) {
+      throw new NetError("conflict", {
+        tried,
+        said: "a node cannot remove itself",
+        remedy: "run the command on another node",
+      });
+    }
+    const { identity, status } = this.#findNode(node, tried);
+    if (status === "alive" && identity !== "removed" && !force) {
+      const remedy = "run `dcos-net leave` on that node first, or use --force to disconnect its containers";
+      throw new NetError("busy", { tried, said: "the node is alive", remedy });
+    }
+    // The rotation retains only the nodes that are pinned here, so collect the latest pins first.
+    await definition.replicate();
+    await this.#prepareRotation(tried, node);
+    await rotator.exclude([node]);
+    identities.revoke(node);
+    await definition.flush();
+  }
+
+  /** Pins a new key for a node that has lost its key file. */
+  async trust(node: string, publicKey: string): Promise<void> {
+    const { member, identities, definition } = this.#options;
+    const tried = `trust the key of node ${node}`;
+    this.#requireTrusted(tried);
+    if (this.#findNode(node, tried).identity === "removed") {
+      throw new NetError("conflict", { tried, said: "the node was removed", remedy: `on that host, ${REJOIN}` });
+    }
+    if (member.isAlive(node) && findNodeBody(member, node)?.keys?.identity !== publicKey) {
+      const remedy = "copy the command from the output of `dcos-net status` on that node";
+      throw new NetError("conflict", { tried, said: "the node does not use this key", remedy });
+    }
+    identities.replace(node, publicKey);
+    await definition.replicate();
+  }
+
+  /** Returns the secret for a joining host. Throws a NetError if the secret might not admit the host. */
+  secretForJoin(): { readonly secret: string; readonly fingerprint: string } {
+    const { keyring } = this.#options;
+    const tried = "add the host to the cluster";
+    const verdict = this.#options.identities.ownVerdict();
+    if (verdict === "removed" || verdict === "unknown") {
+      const said = "the node that created the token is no longer a member of the cluster";
+      throw new NetError("permission", { tried, said, remedy: "create a token on another node" });
+    }
+    if (!keyring.isRotating) return { secret: keyring.primary, fingerprint: keyring.fingerprint(keyring.primary) };
+    const remedy = "try again when `dcos-net secret ls` shows that the rotation is complete";
+    throw new NetError("unavailable", { tried, said: "the cluster secret is being rotated", remedy });
+  }
+
+  /** Returns the nodes that are still gossip members or still have an assignment. */
+  filterPresent(nodes: readonly string[]): string[] {
+    const { member } = this.#options;
+    const members = new Set([...member.members()].map(({ id }) => id));
+    return nodes.filter((node) => members.has(node) || member.view.snapshot().assignments.has(node));
+  }
+
+  /** Throws a NetError if a rotation would cut off any node other than `excluded`. */
+  async #prepareRotation(tried: string, excluded?: string): Promise<void> {
+    const { rotator, definition, isSettled } = this.#options;
+    this.#requireTrusted(tried);
+    if (!isSettled() || definition.syncState === "pending") {
+      const said = "this node has not completed its initial sync";
+      throw new NetError("unavailable", { tried, said, remedy: "try again in a few seconds" });
+    }
+    const nodes = this.#listNodes().filter(
+      ({ id, status }) => id !== excluded && status !== "left" && status !== "forgotten",
+    );
+    const older = nodes.filter(({ identity }) => identity === "unsupported");
+    if (older.length > 0) {
+      const remedy = "upgrade these nodes, or run `dcos-net node forget` for any that will not return";
+      throw new NetError("unsupported", {
+        tried,
+        said: `these nodes run an older release: ${nameNodes(older)}`,
+        remedy,
+      });
+    }
+    const untrusted = nodes.filter(
+      ({ identity, status }) => status === "alive" && (identity === "mismatch" || identity === "unknown"),
+    );
+    if (untrusted.length > 0) {
+      const said = `the identity keys of these nodes are not pinned: ${nameNodes(untrusted)}`;
+      throw new NetError("conflict", { tried, said, remedy: "run `dcos-net status` on these nodes" });
+    }
+    const ahead = rotator.peersAhead().find((node) => node !== excluded);
+    if (ahead !== undefined) await rotator.fetchFrom(ahead);
+  }
+
+  #requireTrusted(tried: string): void {
+    const { identities, member, publicKey } = this.#options;
+    const rejection = describeRejection(identities.ownVerdict(), member.id, publicKey);
+    if (rejection !== undefined) throw new NetError("permission", { tried, ...rejection });
+  }
+
+  #findNode(node: string, tried: string): NodeSecrets {
+    const found = this.#listNodes().find(({ id }) => id === node);
+    if (found !== undefined) return found;
+    throw new NetError("not-found", {
+      tried,
+      said: "no node has this ID",
+      remedy: "run `dcos-net secret ls` to list the IDs",
+    });
+  }
+
+  #listNodes(): NodeSecrets[] {
+    const { member, definition, identities } = this.#options;
+    const statuses = new Map([...member.members()].map(({ id, status }) => [id, status]));
+    const records = definition.list(identityKind);
+    const { assignments } = member.view.snapshot();
+    const ids = union(
+      [...statuses.keys()],
+      [...records.keys()],
+      [...assignments].map(([id]) => id),
+    );
+    return ids.sort().map((id) => {
+      const body = findNodeBody(member, id);
+      const verdict = identities.check(id, body?.keys?.identity);
+      const pin = identities.pin(id);
+      return {
+        id,
+        hostname: body?.name ?? records.get(id)?.name ?? "",
+        status: statuses.get(id) ?? "forgotten",
+        identity: verdict !== "removed" && runsOlderRelease(member, id) ? "unsupported" : verdict,
+        ...(pin && { publicKey: pin.publicKey }),
+        ...(body?.keys && { primary: body.keys.primary }),
+        accepted: body?.keys?.accepted ?? [],
+        allocated: assignments.has(id),
+      };
+    });
+  }
+}
+
+const REJOIN = "run `dcos-net leave --force`, then `dcos-net join` with a new token";
+
+/** Explains the cluster's verdict on this node. */
+export function describeRejection(verdict: Verdict, node: string, publicKey: string) {
+  switch (verdict) {
+    case "trusted":
+      return undefined;
+    case "removed":
+      return {
+        said: "this node was removed from the cluster with `dcos-net node remove`",
+        remedy: `to rejoin, ${REJOIN}`,
+      };
+    case "unknown":
+      return {
+        said: "the cluster has rotated its secret and does not trust this node: the host was removed, or it joined with an outdated secret",
+        remedy: `to rejoin, ${REJOIN}`,
+      };
+    case "mismatch":
+      return {
+        said: "this node's identity key differs from the key that the cluster has pinned",
+        remedy: `restore identity.pem in the state directory and restart the agent, or run this on another node: dcos-net node trust ${node} ${publicKey}`,
+      };
+  }
+}
+
+function nameNodes(nodes: readonly NodeSecrets[]): string {
+  return nodes.map(({ id, hostname }) => hostname || id).join(", ");
+}

@@ -1,0 +1,136 @@
+import type { Clock } from "../../lib/clock.ts";
+import type { ClusterDefinition } from "../definition/definition.ts";
+import { identityKind, type Pin } from "../definition/kinds/identity.ts";
+import type { Keyring } from "./keyring.ts";
+import type { Rotation } from "./rotation.ts";
+
+/** A rejection is reported for this long. Rejected nodes retry sooner. */
+const REJECTION_MS = 180_000;
+
+/** `mismatch`: another key is pinned. `unknown`: the node has neither a valid pin nor the current secret. */
+export const VERDICTS = ["trusted", "removed", "mismatch", "unknown"] as const;
+export type Verdict = (typeof VERDICTS)[number];
+
+/** The result of a handshake with a peer. */
+export interface PeerCredentials {
+  readonly node: string;
+  readonly publicKey: string;
+  /** Fingerprints of this node's secrets that the peer has proved to have. */
+  readonly secrets: readonly string[];
+}
+
+export interface IdentitiesOptions {
+  readonly publicKey: string;
+  readonly definition: ClusterDefinition;
+  readonly keyring: Keyring;
+  readonly clock: Clock;
+  /** Returns a node's name and gossip endpoint, or empty strings if they are unknown. */
+  readonly describe: (node: string) => Pick<Pin, "name" | "address">;
+}
+
+/** Pins identity keys and decides which nodes to trust. */
+export class Identities {
+  readonly #options: IdentitiesOptions;
+  #rejection: { readonly verdict: Verdict; readonly until: number } | undefined;
+  #index: { readonly rotation: Rotation; readonly removed: Set<string>; readonly retained: Set<string> } | undefined;
+
+  constructor(options: IdentitiesOptions) {
+    this.#options = options;
+  }
+
+  /** Decides whether to exchange requests with a peer. Pins the key of a new peer that has the current secret. */
+  admit({ node, publicKey, secrets }: PeerCredentials): Verdict {
+    const verdict = this.check(node, publicKey);
+    if (verdict !== "unknown") return verdict;
+    const { definition, keyring } = this.#options;
+    const admittedWith = secrets.find((secret) => !keyring.rotation.exposed.includes(secret));
+    if (admittedWith === undefined) return "unknown";
+    definition.put(identityKind, node, { ...(this.pin(node) ?? this.#createPin(node, publicKey)), admittedWith });
+    return "trusted";
+  }
+
+  /** Checks a node's pin, and compares the pin with `publicKey` if that is given. */
+  check(node: string, publicKey?: string): Verdict {
+    const record = this.#options.definition.get(identityKind, node);
+    const { rotation, removed, retained } = this.#indexRotation();
+    if (record?.state === "revoked" || removed.has(node)) return "removed";
+    if (record === undefined) return "unknown";
+    if (publicKey !== undefined && publicKey !== record.publicKey) return "mismatch";
+    // A node that missed a removal may have pinned the removed host again, under a new ID.
+    return rotation.exposed.includes(record.admittedWith) && !retained.has(node) ? "unknown" : "trusted";
+  }
+
+  pin(node: string): Pin | undefined {
+    const record = this.#options.definition.get(identityKind, node);
+    return record?.state === "pinned" ? record : undefined;
+  }
+
+  /** Returns the IDs of the recorded nodes that have this verdict. */
+  list(verdict: Verdict): string[] {
+    return [...this.#options.definition.list(identityKind).keys()].filter((node) => this.check(node) === verdict);
+  }
+
+  /** Pins this node's own key, and keeps the name and address in the pin current. */
+  pinSelf(): void {
+    const { definition, keyring, publicKey, describe } = this.#options;
+    const node = definition.self;
+    this.admit({ node, publicKey, secrets: [keyring.fingerprint(keyring.primary)] });
+    const pin = this.pin(node);
+    if (pin?.publicKey === publicKey) definition.put(identityKind, node, { ...pin, ...describe(node) });
+  }
+
+  /** Pins a key on an operator's authority, replacing any earlier pin. */
+  replace(node: string, publicKey: string): void {
+    const { definition, keyring } = this.#options;
+    const earlier = this.pin(node);
+    definition.put(identityKind, node, {
+      ...(earlier ?? this.#createPin(node, publicKey)),
+      publicKey,
+      replacements: (earlier?.replacements ?? 0) + 1,
+      admittedWith: keyring.fingerprint(keyring.newest),
+    });
+  }
+
+  revoke(node: string): void {
+    const { definition, describe } = this.#options;
+    const record = definition.get(identityKind, node);
+    if (record?.state === "revoked") return;
+    definition.put(identityKind, node, { state: "revoked", name: record?.name || describe(node).name });
+  }
+
+  /** Records a trusted peer's verdict on this node. `generation` is the peer's latest rotation. */
+  recordVerdict(verdict: Verdict, generation: number): void {
+    const { definition, keyring, clock } = this.#options;
+    if (verdict === "removed") this.revoke(definition.self);
+    // A peer that has been absent does not know the nodes that joined in the meantime.
+    if (verdict === "unknown" && generation <= keyring.rotation.generation) return;
+    this.#rejection = verdict === "trusted" ? undefined : { verdict, until: clock.monotonic() + REJECTION_MS };
+  }
+
+  /** Returns the cluster's verdict on this node, as far as this node knows. */
+  ownVerdict(): Verdict {
+    const { definition, publicKey, clock } = this.#options;
+    const verdict = this.check(definition.self, publicKey);
+    if (verdict === "removed" || verdict === "mismatch") return verdict;
+    const rejection = this.#rejection;
+    return rejection !== undefined && clock.monotonic() < rejection.until ? rejection.verdict : "trusted";
+  }
+
+  /** Call when this node's pin changes, because earlier rejections were based on the previous pin. */
+  clearRejection(): void {
+    this.#rejection = undefined;
+  }
+
+  #createPin(node: string, publicKey: string): Omit<Pin, "admittedWith"> {
+    const { clock, describe } = this.#options;
+    return { state: "pinned", publicKey, pinnedAt: clock.now(), replacements: 0, ...describe(node) };
+  }
+
+  #indexRotation() {
+    const { rotation } = this.#options.keyring;
+    if (this.#index?.rotation !== rotation) {
+      this.#index = { rotation, removed: new Set(rotation.removed), retained: new Set(rotation.retained) };
+    }
+    return this.#index;
+  }
+}

@@ -1,0 +1,170 @@
+import * as v from "valibot";
+import { type ClusterKey, deriveClusterKey, isGuessable, type KeyRing } from "../../gossip/key.ts";
+import { replaceDurably } from "../../lib/durable.ts";
+import { messageOf } from "../../lib/error.ts";
+import type { Files } from "../../lib/files.ts";
+import type { Log } from "../../lib/log.ts";
+import { validateJson } from "../../lib/schema.ts";
+import { NO_ROTATION, type Rotation, rotationSchema, secretSchema, union } from "./rotation.ts";
+
+const stateSchema = v.object({
+  version: v.literal(1),
+  rotation: rotationSchema,
+  /** The secret of the latest rotation. */
+  newest: secretSchema,
+  /** The secret that encrypts outgoing gossip. */
+  primary: secretSchema,
+  /** Earlier secrets, which are accepted until the rotation completes. */
+  previous: v.array(secretSchema),
+});
+type KeyringState = v.InferOutput<typeof stateSchema>;
+
+/** The operator's secret files, with their content in base64. */
+export interface SecretFiles {
+  read(): { readonly primary: string; readonly secondary?: string | undefined };
+  writePrimary(secret: string): Promise<void>;
+}
+
+export interface KeyringOptions {
+  readonly files: Files;
+  readonly stateDir: string;
+  readonly secretFiles: SecretFiles;
+  /** The `cluster_identity` setting. */
+  readonly clusterIdentity: string;
+  readonly log: Log;
+}
+
+/**
+ * This node's cluster secrets. Each change is durable before it takes effect. Callers must not overlap changes.
+ *
+ * An unknown secret in the secret file is a manual change and takes precedence. A retired secret in the file is
+ * ignored, so that configuration management cannot undo a rotation on one node.
+ */
+export class Keyring {
+  readonly #options: KeyringOptions;
+  readonly #path: string;
+  /** Caches derived keys, because stretching a passphrase is slow. */
+  readonly #derived = new Map<string, ClusterKey>();
+  #state: KeyringState;
+  #secondary: string | undefined;
+
+  /** Throws a NetError if a secret file is unusable. */
+  constructor(options: KeyringOptions) {
+    this.#options = options;
+    this.#path = `${options.stateDir}/keyring.json`;
+    this.#state = this.#applySecretFiles(this.#load());
+  }
+
+  get rotation(): Rotation {
+    return this.#state.rotation;
+  }
+
+  get newest(): string {
+    return this.#state.newest;
+  }
+
+  get primary(): string {
+    return this.#state.primary;
+  }
+
+  get isRotating(): boolean {
+    return this.#state.previous.length > 0;
+  }
+
+  keys(): KeyRing {
+    const others = this.#accepted().filter((secret) => secret !== this.primary);
+    return { primary: this.#derive(this.primary), others: others.map((secret) => this.#derive(secret)) };
+  }
+
+  /** Returns the fingerprints of all accepted secrets, newest first. */
+  fingerprints(): string[] {
+    return this.#accepted().map((secret) => this.fingerprint(secret));
+  }
+
+  fingerprint(secret: string): string {
+    return this.#derive(secret).fingerprint.toHex();
+  }
+
+  /** Rereads the secret files. Throws a NetError and keeps the current secrets if a file is unusable. */
+  reload(): void {
+    this.#state = this.#applySecretFiles(this.#state);
+  }
+
+  /** Starts to accept a new secret. */
+  install(rotation: Rotation, secret: string): Promise<void> {
+    // A node that has just joined already has the secret, and only learns the rotation.
+    const previous = secret === this.newest ? this.#state.previous : this.#accepted().filter((old) => old !== secret);
+    const replaced = previous.map((old) => this.fingerprint(old));
+    const current = this.fingerprint(secret);
+    const retired = union(rotation.retired, this.rotation.retired, replaced).filter((old) => old !== current);
+    return this.#save({ ...this.#state, rotation: { ...rotation, retired }, newest: secret, previous });
+  }
+
+  /** Starts to encrypt with the newest secret. */
+  activate(): Promise<void> {
+    return this.#save({ ...this.#state, primary: this.newest });
+  }
+
+  /** Stops accepting earlier secrets. */
+  async retire(): Promise<void> {
+    await this.#save({ ...this.#state, previous: [] });
+    this.#derived.clear();
+  }
+
+  /** Replaces a retired secret in the secret file, which backups, provisioning and older releases read. */
+  async updateSecretFile(): Promise<void> {
+    if (this.rotation.retired.length === 0) return;
+    const { secretFiles, log } = this.#options;
+    const stored = secretFiles.read().primary;
+    if (stored === this.primary || !this.#isRetired(stored, this.rotation)) return;
+    await secretFiles.writePrimary(this.primary);
+    log.info("secret file updated", { retired: this.fingerprint(stored), current: this.fingerprint(this.primary) });
+  }
+
+  #accepted(): string[] {
+    const secondary = this.#secondary;
+    const extra = secondary === undefined || this.#isRetired(secondary, this.rotation) ? [] : [secondary];
+    return union([this.newest, this.primary], this.#state.previous, extra);
+  }
+
+  #applySecretFiles(state: KeyringState | undefined): KeyringState {
+    const { primary, secondary } = this.#options.secretFiles.read();
+    const rotation = state?.rotation ?? NO_ROTATION;
+    const isKnown = this.#isRetired(primary, rotation) || primary === state?.newest;
+    if (secondary !== undefined && this.#isRetired(secondary, rotation)) {
+      this.#options.log.warn("retired secret ignored", { remedy: "delete the file named by old_cluster_secret_file" });
+    }
+    if (!isKnown && isGuessable(Uint8Array.fromBase64(primary))) {
+      this.#options.log.warn("cluster secret is short", { remedy: "replace the secret: dcos-net secret rotate" });
+    }
+    this.#secondary = secondary;
+    return state !== undefined && isKnown ? state : { version: 1, rotation, newest: primary, primary, previous: [] };
+  }
+
+  #isRetired(secret: string, { retired }: Rotation): boolean {
+    return retired.includes(this.fingerprint(secret));
+  }
+
+  #derive(secret: string): ClusterKey {
+    const identity = this.#options.clusterIdentity || undefined;
+    const key = this.#derived.get(secret) ?? deriveClusterKey(Uint8Array.fromBase64(secret), identity);
+    this.#derived.set(secret, key);
+    return key;
+  }
+
+  #load(): KeyringState | undefined {
+    const bytes = this.#options.files.read(this.#path);
+    try {
+      return bytes && validateJson(stateSchema, bytes, (problem) => new Error(problem));
+    } catch (error) {
+      // The node starts with the secret file and fetches the latest rotation from a peer.
+      this.#options.log.error("damaged keyring ignored", { path: this.#path, problem: messageOf(error) });
+      return undefined;
+    }
+  }
+
+  async #save(state: KeyringState): Promise<void> {
+    await replaceDurably(this.#options.files, this.#path, `${JSON.stringify(state)}\n`);
+    this.#state = state;
+  }
+}

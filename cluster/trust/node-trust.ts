@@ -1,0 +1,248 @@
+import { hasNoChanges } from "../../facts/delta.ts";
+import type { NodeKeys } from "../../facts/kinds/node.ts";
+import { LIMIT } from "../../facts/limit.ts";
+import type { KeyRing } from "../../gossip/key.ts";
+import type { Cancel } from "../../lib/clock.ts";
+import { messageOf, NetError } from "../../lib/error.ts";
+import { every } from "../../lib/every.ts";
+import { type Loop, startLoop } from "../../lib/loop.ts";
+import type { Retries } from "../../lib/retries.ts";
+import type { ClusterDefinition } from "../definition/definition.ts";
+import { identityKind } from "../definition/kinds/identity.ts";
+import { CatchUp } from "./catch-up.ts";
+import { describeRejection, TrustCommands } from "./commands.ts";
+import { Identities } from "./identities.ts";
+import { findMember, findNodeBody, type Roster, runsOlderRelease } from "./roster.ts";
+import { excludesAll } from "./rotation.ts";
+import { type LivePeer, type RotatorOptions, SecretRotator } from "./rotator.ts";
+
+const POLL_INTERVAL_MS = 1000;
+/** Work that makes no progress for this long is reported in `status`. */
+const STALL_MS = 15_000;
+/** A revocation can arrive before its rotation. After this long, the rotation is presumed lost with its author. */
+const LOST_ROTATION_MS = 10_000;
+const OPERATION = "complete the secret rotation or node removal";
+
+export interface NodeTrustOptions extends Omit<RotatorOptions, "identities" | "livePeers" | "onChange"> {
+  readonly publicKey: string;
+  readonly member: Roster;
+  readonly definition: ClusterDefinition;
+  readonly retries: Retries;
+  /** Applies changed secrets to gossip. */
+  readonly useKeys: (keys: KeyRing) => void;
+  /** Publishes the `keys` field of the node fact. */
+  readonly advertise: (keys: NodeKeys) => void;
+  /** Returns the number of packets so far that were encrypted with an unknown secret. */
+  readonly foreignPackets: () => number;
+  /** Makes gossip contact an endpoint that it may have forgotten. */
+  readonly contact: (endpoint: string) => void;
+  /** Releases the allocations and drops the facts of nodes that are not alive. */
+  readonly forget: (nodes: readonly string[]) => Promise<void>;
+  /** Called when the result of {@link NodeTrust.problem} changes. */
+  readonly onProblem: () => void;
+}
+
+/** Keeps this node's pin and secrets current, and completes rotations and removals that any node has started. */
+export class NodeTrust {
+  readonly identities: Identities;
+  readonly commands: TrustCommands;
+  readonly #options: NodeTrustOptions;
+  readonly #rotator: SecretRotator;
+  readonly #catchUp: CatchUp;
+  readonly #cancels: Cancel[] = [];
+  #loop: Loop | undefined;
+  #isSecretFileStale = true;
+  /** Monotonic time since which work has been pending without progress. */
+  #pendingSince: number | undefined;
+  #reportedProblem: string | undefined;
+
+  constructor(options: NodeTrustOptions) {
+    this.#options = options;
+    const { member } = options;
+    const identities = new Identities({
+      ...options,
+      describe: (node) => ({
+        name: findNodeBody(member, node)?.name ?? "",
+        address: findMember(member, node)?.address ?? "",
+      }),
+    });
+    const rotator = new SecretRotator({
+      ...options,
+      identities,
+      livePeers: () => this.#livePeers(),
+      onChange: () => this.#applyKeyring(),
+    });
+    this.identities = identities;
+    this.#rotator = rotator;
+    this.commands = new TrustCommands({ ...options, identities, rotator });
+    this.#catchUp = new CatchUp({
+      ...options,
+      candidates: () => [
+        ...identities.list("trusted").filter((node) => !member.isAlive(node)),
+        ...rotator.peersBehind(),
+      ],
+      liveCount: () => this.#livePeers().length + 1,
+      probe: (node) => void this.#probe(node),
+    });
+  }
+
+  start(): void {
+    const { member, definition, clock, random } = this.#options;
+    const loop = startLoop({
+      run: () => this.#reconcile(),
+      clock,
+      random,
+      minGapMs: 100,
+      maxGapMs: 600_000,
+      firstRetryMs: 250,
+      maxRetryMs: 5000,
+      onFailure: (error) => this.#reportPending(messageOf(error)),
+    });
+    this.#loop = loop;
+    this.#cancels.push(
+      member.view.subscribe(({ nodes }) => {
+        if (!hasNoChanges(nodes)) loop.request();
+      }),
+      definition.subscribe(identityKind, (nodes) => {
+        if (nodes.includes(member.id)) this.identities.clearRejection();
+        loop.request();
+      }),
+      every(clock, POLL_INTERVAL_MS, () => this.#poll()),
+    );
+  }
+
+  /** Returns the `keys` field of this node's node fact. */
+  advertisement(): NodeKeys {
+    const { publicKey, keyring } = this.#options;
+    const { generation, id } = keyring.rotation;
+    return {
+      identity: publicKey,
+      rotation: { generation, id },
+      primary: keyring.fingerprint(keyring.primary),
+      accepted: keyring.fingerprints().slice(0, LIMIT.secrets),
+    };
+  }
+
+  /** Returns a node's peer RPC endpoint. Throws a NetError if the node cannot be called. */
+  endpointOf(node: string): string {
+    const { member } = this.#options;
+    const tried = `query node ${node}`;
+    if (runsOlderRelease(member, node))
+      throw new NetError("unsupported", { tried, said: "the node runs an older release" });
+    const endpoint = findMember(member, node)?.address ?? this.identities.pin(node)?.address;
+    if (!endpoint) throw new NetError("unavailable", { tried, said: "the node's address is unknown" });
+    return endpoint;
+  }
+
+  /** Returns true if a node may use the protocol that has no identities. A node that was ever pinned may not. */
+  isLegacy(node: string): boolean {
+    const { member, definition } = this.#options;
+    const isUnrecorded = definition.get(identityKind, node) === undefined && this.identities.check(node) === "unknown";
+    return isUnrecorded && runsOlderRelease(member, node);
+  }
+
+  /** Explains why the cluster rejects this node. Returns undefined if the node is trusted. */
+  problem(): string | undefined {
+    const rejection = describeRejection(this.identities.ownVerdict(), this.#options.member.id, this.#options.publicKey);
+    return rejection && `${rejection.said}; ${rejection.remedy}`;
+  }
+
+  /** Rereads the secret files. Rejects and keeps the current secrets if a file is unusable. */
+  reload(): Promise<void> {
+    return this.#rotator.reload();
+  }
+
+  async stop(): Promise<void> {
+    for (const cancel of this.#cancels) cancel();
+    // A pass may be waiting for an unreachable peer, so wait only for changes to the keyring.
+    void this.#loop?.stop();
+    this.#loop = undefined;
+    await this.#rotator.stop();
+  }
+
+  #poll(): void {
+    const { log, onProblem } = this.#options;
+    if (this.#pendingSince !== undefined) this.#loop?.request();
+    if (this.identities.ownVerdict() !== "removed") this.#catchUp.poll();
+    const problem = this.problem();
+    if (problem === this.#reportedProblem) return;
+    this.#reportedProblem = problem;
+    if (problem !== undefined) log.error("this node is not trusted", { problem });
+    onProblem();
+  }
+
+  async #reconcile(): Promise<void> {
+    if (this.identities.ownVerdict() === "removed") return this.#reportPending(undefined);
+    const { keyring, retries } = this.#options;
+    this.identities.pinSelf();
+    if (this.#isSecretFileStale) {
+      this.#isSecretFileStale = false;
+      await retries.attempt("update the cluster secret file", () => keyring.updateSecretFile());
+    }
+    await this.#rotator.advance();
+    if (this.#loop === undefined) return;
+    const pendingRemoval = await this.#completeRemovals();
+    const awaited = [...this.#rotator.peersBehind(), ...this.#rotator.peersAhead()];
+    if (awaited.length === 0) this.#reportPending(keyring.isRotating ? "waiting for the initial sync" : pendingRemoval);
+    else this.#reportPending(`waiting for ${awaited.slice(0, 10).join(", ")}; run \`dcos-net secret ls\` for details`);
+  }
+
+  /** Describes the remaining work, if there is any. */
+  async #completeRemovals(): Promise<string | undefined> {
+    const { member, keyring, isSettled, forget } = this.#options;
+    const removed = [...new Set([...keyring.rotation.removed, ...this.identities.list("removed")])];
+    // Any node could do this work. Leaving it to the lowest ID only avoids duplicates.
+    const precedesSelf = ({ id, keys }: LivePeer) =>
+      id < member.id && keys !== undefined && this.identities.check(id, keys.identity) === "trusted";
+    if (removed.length === 0 || this.#livePeers().some(precedesSelf)) return undefined;
+    if (!isSettled()) return "waiting for the initial sync";
+    for (const node of removed) this.identities.revoke(node);
+    if (!excludesAll(keyring.rotation, removed)) {
+      if (this.#pendingMs() >= LOST_ROTATION_MS) await this.#rotator.exclude(removed);
+      return "a removed node may still have the current secret";
+    }
+    const remaining = this.commands.filterPresent(removed);
+    const departed = remaining.filter((node) => !member.isAlive(node));
+    if (departed.length > 0) await forget(departed);
+    return remaining.length === 0 ? undefined : `waiting to release the addresses of ${remaining.join(", ")}`;
+  }
+
+  #pendingMs(): number {
+    return this.#pendingSince === undefined ? 0 : this.#options.clock.monotonic() - this.#pendingSince;
+  }
+
+  #reportPending(problem: string | undefined): void {
+    const { clock, retries } = this.#options;
+    this.#pendingSince = problem === undefined ? undefined : (this.#pendingSince ?? clock.monotonic());
+    retries.note(OPERATION, this.#pendingMs() >= STALL_MS ? problem : undefined);
+  }
+
+  async #probe(node: string): Promise<void> {
+    const { member, contact, log } = this.#options;
+    try {
+      const sharesSecret = await this.#rotator.fetchFrom(node);
+      if (!sharesSecret || member.isAlive(node)) return;
+      await this.#rotator.advance();
+      contact(this.endpointOf(node));
+    } catch (error) {
+      log.debug("secret not fetched from an absent node", { node, problem: messageOf(error) });
+    }
+  }
+
+  #applyKeyring(): void {
+    const { keyring, useKeys, advertise } = this.#options;
+    useKeys(keyring.keys());
+    advertise(this.advertisement());
+    this.#isSecretFileStale = true;
+    this.#pendingSince = undefined;
+    this.#catchUp.resetBackoff();
+    this.#loop?.request();
+  }
+
+  #livePeers(): LivePeer[] {
+    const { member } = this.#options;
+    return [...member.members()].flatMap(({ id, status }) => {
+      return status === "alive" && id !== member.id ? [{ id, keys: findNodeBody(member, id)?.keys }] : [];
+    });
+  }
+}

@@ -1,0 +1,23 @@
+import type { NodeBody } from "../../facts/kinds/node.ts";
+import type { KnownMember } from "../member.ts";
+import type { NodeFacts } from "../node-facts.ts";
+
+/** The membership and facts that this node has from gossip. */
+export interface Roster extends Pick<NodeFacts, "id" | "view"> {
+  members(): Iterable<KnownMember>;
+  isAlive(id: string): boolean;
+}
+
+export function findMember(roster: Roster, node: string): KnownMember | undefined {
+  return [...roster.members()].find(({ id }) => id === node);
+}
+
+export function findNodeBody(roster: Roster, node: string): NodeBody | undefined {
+  return roster.view.snapshot().nodes.get(node)?.fact.body;
+}
+
+/** Returns true if the node's release has no identity keys. */
+export function runsOlderRelease(roster: Roster, node: string): boolean {
+  const body = findNodeBody(roster, node);
+  return body !== undefined && body.keys === undefined;
+}

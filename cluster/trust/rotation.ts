@@ -1,0 +1,59 @@
+import * as v from "valibot";
+
+const names = v.pipe(v.array(v.pipe(v.string(), v.maxLength(256))), v.maxLength(100_000));
+
+/** A cluster secret of at least 16 bytes, in base64. */
+export const secretSchema = v.pipe(
+  v.string(),
+  v.maxLength(8192),
+  v.base64(),
+  v.check((text) => Buffer.byteLength(text, "base64") >= 16, "is too short"),
+);
+
+export const versionSchema = v.object({
+  /** Zero until the first rotation. */
+  generation: v.pipe(v.number(), v.safeInteger(), v.minValue(0)),
+  /** Orders rotations that started concurrently. */
+  id: v.pipe(v.string(), v.regex(/^\w{1,64}$/)),
+});
+
+/**
+ * Describes a secret and the nodes that must not receive it. This travels with the secret instead of in the cluster
+ * definition, so that a node can never have the secret without knowing the restrictions.
+ */
+export const rotationSchema = v.object({
+  ...versionSchema.entries,
+  /** Fingerprints of all earlier secrets. */
+  retired: names,
+  /** IDs of all removed nodes. */
+  removed: names,
+  /** Fingerprints of the secrets that a removed node may have. These secrets no longer admit a node. */
+  exposed: names,
+  /** IDs of the nodes that were trusted at the last removal. Other pins based on an exposed secret are void. */
+  retained: names,
+});
+
+export type RotationVersion = v.InferOutput<typeof versionSchema>;
+export type Rotation = v.InferOutput<typeof rotationSchema>;
+
+export const NO_ROTATION: Rotation = {
+  generation: 0,
+  id: "initial",
+  retired: [],
+  removed: [],
+  exposed: [],
+  retained: [],
+};
+
+export function isNewer(a: RotationVersion, b: RotationVersion): boolean {
+  return a.generation === b.generation ? a.id > b.id : a.generation > b.generation;
+}
+
+export function union(...lists: readonly (readonly string[])[]): string[] {
+  return [...new Set(lists.flat())];
+}
+
+/** Returns true if the rotation's secret is withheld from all of these nodes. */
+export function excludesAll({ removed }: Rotation, nodes: readonly string[]): boolean {
+  return new Set(nodes).isSubsetOf(new Set(removed));
+}
