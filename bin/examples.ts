@@ -3,8 +3,13 @@ import type { Command } from "commander";
 /** The `--help` examples by command path. A group without an entry shows the first example of each subcommand. */
 const EXAMPLES: Readonly<Record<string, readonly string[]>> = {
   init: ["dcos-net init", "dcos-net init --advertise-addr 10.0.0.1", "dcos-net init --dry-run"],
-  join: ["dcos-net join 10.0.0.1", "dcos-net join 10.0.0.1 <token-file", "dcos-net join 10.0.0.1 --dry-run"],
+  join: [
+    "dcos-net join 10.0.0.1",
+    "dcos-net join node-a --token-file token --wait",
+    "dcos-net join 10.0.0.1 --dry-run",
+  ],
   leave: ["dcos-net leave", "dcos-net leave --force"],
+  "token generate": ["dcos-net token generate", "dcos-net token generate --json"],
   "token create": ["dcos-net token create", "dcos-net token create --ttl 15m --uses 1"],
   "token ls": ["dcos-net token ls", "dcos-net token ls --json | jq '.[] | select(.state == \"works\") | .id'"],
   "token revoke": ["dcos-net token revoke 0a7357ec", "dcos-net token revoke --all"],

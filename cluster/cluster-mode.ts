@@ -37,6 +37,8 @@ import {
 } from "./prepare.ts";
 import type { LegacyRpc } from "./rpc/legacy.ts";
 import type { Rpc } from "./rpc/rpc.ts";
+import { type HostLookup, SeedWatch } from "./seed-watch.ts";
+import { parseSeeds } from "./seeds.ts";
 import type { MemberSettings } from "./settings.ts";
 import { loadPreviousState, SnapshotWriter } from "./snapshot-writer.ts";
 import type {
@@ -73,10 +75,14 @@ export interface ClusterModeOptions {
   readonly files: Files;
   readonly log: Log;
   readonly retries: Retries;
+  readonly lookUpHost: HostLookup;
+  /** Tests whether another host accepts a TCP connection at one of these endpoints. */
+  readonly reachesAny: (endpoints: readonly string[]) => Promise<boolean>;
 }
 
 interface ClusterModeParts extends ClusterModeOptions {
   readonly prepared: StartupParameters;
+  readonly seedWatch: SeedWatch;
   readonly member: ClusterMember;
   readonly rpc: Rpc;
   readonly definition: ClusterDefinition;
@@ -96,7 +102,18 @@ export async function startClusterMode(options: ClusterModeOptions): Promise<Clu
   const lock = lockStateDir(config, files);
   try {
     const state = loadPreviousState(files, snapshotPath(config.state_dir), log);
-    const prepared = await prepare({ name, config, kernel, files, state, clock: systemClock, log });
+    const seedWatch = new SeedWatch(parseSeeds(config.join, config.gossip_port), { ...options, clock: systemClock });
+    await seedWatch.resolveAtStartup();
+    const prepared = await prepare({
+      name,
+      config,
+      kernel,
+      files,
+      seeds: seedWatch.endpoints,
+      state,
+      clock: systemClock,
+      log,
+    });
     const { id, endpoint: address, listen, seeds, keyring, identityKey } = prepared;
     const definition = new ClusterDefinition({ self: id, stateDir: config.state_dir, files, clock: systemClock, log });
     const store = openStore({
@@ -144,7 +161,7 @@ export async function startClusterMode(options: ClusterModeOptions): Promise<Clu
     });
     const { rpc } = peers;
     try {
-      const created = new ClusterMode({ ...options, prepared, member, definition, rpc, peers, store, lock });
+      const created = new ClusterMode({ ...options, prepared, seedWatch, member, definition, rpc, peers, store, lock });
       mode = created;
       onChange = () => created.onChange();
       return created;
@@ -215,6 +232,9 @@ export class ClusterMode implements ClusterSource {
       kernel: options.kernel,
       files,
       facts: { name, addresses },
+      previousAddress: prepared.previousAddress,
+      hasLivePeer: () => member.hasLivePeer(),
+      reachesPeer: () => options.reachesAny(this.#peerEndpoints()),
       criteria: () => addressCriteria(config, this.#peerEndpoints()),
       onChange: (facts) => this.#handleHostChange(facts),
     });
@@ -237,6 +257,7 @@ export class ClusterMode implements ClusterSource {
       every(this.#clock, CONTAINERS_POLL_MS, () => this.#ownFacts.publishStatuses()),
       every(this.#clock, LEADERSHIP_POLL_MS, () => this.#pollLeadership()),
       every(this.#clock, HOST_POLL_MS, () => void this.#host.poll()),
+      options.seedWatch.watch(member),
     );
     this.trust.start();
     this.#awaitInitialSync();
@@ -368,6 +389,9 @@ export class ClusterMode implements ClusterSource {
    */
   reload(): void {
     const { config, log, prepared, retries } = this.#options;
+    void retries.attempt("reload the join setting", () => {
+      this.#options.seedWatch.reconfigure(parseSeeds(config.join, config.gossip_port));
+    });
     void retries.attempt("reload the cluster secrets", () => this.trust.reload());
     if (prepared.network === undefined) return;
     void retries.attempt("reload the overlay configuration", () => {
@@ -416,10 +440,11 @@ export class ClusterMode implements ClusterSource {
     });
   }
 
-  /** Returns the endpoints of the seeds, followed by the other live members. */
+  /** Returns the endpoints of the seeds and the other live members. An isolated node includes unreachable members. */
   #peerEndpoints(): string[] {
-    const alive = [...this.facts.members()].filter(({ id, status }) => id !== this.#self.id && status === "alive");
-    return [...this.#options.prepared.seeds, ...alive.map(({ address }) => address)];
+    const peers = [...this.facts.members()].filter(({ id, status }) => id !== this.#self.id && status !== "left");
+    const alive = peers.filter(({ status }) => status === "alive");
+    return [...this.#options.seedWatch.endpoints, ...(alive.length > 0 ? alive : peers).map(({ address }) => address)];
   }
 
   /** Handles a change of the host's name or addresses. */
@@ -442,7 +467,8 @@ export class ClusterMode implements ClusterSource {
   #awaitInitialSync(): void {
     const cancel = every(this.#clock, SETTLE_POLL_MS, () => {
       const member = this.facts;
-      const progress = { hasHeard: member.hasHeard(), expectsOthers: member.expectsOthers() };
+      const expectsOthers = member.expectsOthers() || this.#options.seedWatch.hasUnresolved;
+      const progress = { hasHeard: member.hasHeard(), expectsOthers };
       const { hasCaughtUp, isCatchingUp } = member.gossip;
       if (!this.#initialSync.update({ ...progress, hasCaughtUp, isCatchingUp })) return;
       cancel();

@@ -1,4 +1,4 @@
-import type { Kernel } from "../kernel/kernel.ts";
+import type { Kernel, LinkAddress } from "../kernel/kernel.ts";
 import { equalIp, formatIp, type Ip } from "../lib/address.ts";
 import { messageOf, NetError } from "../lib/error.ts";
 import type { Files } from "../lib/files.ts";
@@ -24,6 +24,11 @@ export interface HostWatchOptions {
   readonly files: Files;
   /** The name and addresses at startup. */
   readonly facts: HostFacts;
+  /** The address of the previous run. If the host lacks it at startup, the startup address is only a fallback. */
+  readonly previousAddress?: Ip | undefined;
+  readonly hasLivePeer: () => boolean;
+  /** Tests whether any peer accepts a connection over the current routes. */
+  readonly reachesPeer: () => Promise<boolean>;
   /** Returns the current address selection criteria, which change as members join. */
   readonly criteria: () => AddressCriteria;
   /** Defaults to the kernel's routing table. */
@@ -32,8 +37,8 @@ export interface HostWatchOptions {
 }
 
 /**
- * Tracks changes to the host's name and addresses. The node uses its preferred address whenever the host has that
- * address. Otherwise, the node uses the source address of the route to its peers.
+ * Tracks changes to the host's name and addresses. The node uses its preferred address while the host has that
+ * address and a peer is alive. Otherwise, the node uses the source address of the route to its peers.
  */
 export class HostWatch {
   readonly #options: HostWatchOptions;
@@ -41,17 +46,22 @@ export class HostWatch {
   #hostName: string | undefined;
   #facts: HostFacts;
   #preferred: OwnAddresses;
-  /** False while the preferred address is a guess that no route to a peer has confirmed. */
+  /** False while the preferred address is a guess that no route to a live peer has confirmed. */
   #isConfirmed = false;
   /** Inputs of the last selection. A selection lists all links, which is too expensive for every poll. */
   #lastSelectionInputs: unknown;
+  /** The link on which the advertised address was last seen. */
+  #link: string | undefined;
   #isPolling = false;
   #problem: string | undefined;
 
   constructor(options: HostWatchOptions) {
     this.#options = options;
     this.#facts = options.facts;
-    this.#preferred = options.facts.addresses;
+    const { previousAddress: previous, kernel } = options;
+    const isMissing = previous !== undefined && findLink(kernel.addresses(), previous) === undefined;
+    this.#link = findLink(kernel.addresses(), options.facts.addresses.address);
+    this.#preferred = isMissing ? { address: previous, address6: undefined } : options.facts.addresses;
     const name = this.#readName();
     this.#hostName = name === options.facts.name ? name : undefined;
   }
@@ -84,7 +94,10 @@ export class HostWatch {
   async #selectAddresses(): Promise<OwnAddresses> {
     const { kernel, criteria, lookup } = this.#options;
     const present = kernel.addresses();
-    const hasAddress = (ip: Ip): boolean => present.some(({ address }) => equalIp(address.ip, ip));
+    const isConnected = this.#options.hasLivePeer();
+    this.#isConfirmed &&= isConnected;
+    const hasAddress = (ip: Ip): boolean => findLink(present, ip) !== undefined;
+    this.#link = findLink(present, this.#facts.addresses.address) ?? this.#link;
     const { address, address6 } = this.#preferred;
     if (this.#isConfirmed && hasAddress(address) && (address6 === undefined || hasAddress(address6))) {
       this.#lastSelectionInputs = undefined;
@@ -94,20 +107,29 @@ export class HostWatch {
     const { advertise, toward } = criteria();
     const peers = toward.slice(0, MAX_PEERS);
     const source = await findSourceAddress(peers, present, lookup);
-    const inputs = { present, source };
+    const inputs = { present, source, isConnected };
     if (Bun.deepEquals(inputs, this.#lastSelectionInputs)) return this.#facts.addresses;
 
     const isRouted = source !== undefined;
     const kept = this.#listPreferredAddresses(isRouted).find(hasAddress);
     const fixed = advertise || (kept === undefined ? "" : formatIp(kept));
     const selected = await selectOwnAddresses(kernel, { advertise: fixed, toward: peers }, lookup);
-    if (fixed === "" && !isRouted && peers.length > 0) throw noRouteToPeers(selected.address);
-    if (!this.#isConfirmed && isRouted && hasAddress(address)) {
+    if (fixed === "" && peers.length > 0 && !(isRouted && (await this.#mayAdopt(selected.address, present)))) {
+      if (hasAddress(this.#facts.addresses.address)) return this.#facts.addresses;
+      throw unreachablePeersError(selected.address);
+    }
+    if (!this.#isConfirmed && isConnected && isRouted && hasAddress(address)) {
       this.#preferred = selected;
       this.#isConfirmed = true;
     }
     this.#lastSelectionInputs = inputs;
     return selected;
+  }
+
+  /** A new lease on the same link is trusted. Another link may have a default route that leads to no peer. */
+  async #mayAdopt(candidate: Ip, present: readonly LinkAddress[]): Promise<boolean> {
+    if (equalIp(candidate, this.#preferred.address) || findLink(present, candidate) === this.#link) return true;
+    return this.#options.reachesPeer();
   }
 
   /** Addresses that take precedence over a newly detected one, best first. */
@@ -121,10 +143,14 @@ export class HostWatch {
   }
 }
 
-function noRouteToPeers(candidate: Ip): NetError {
+function findLink(present: readonly LinkAddress[], ip: Ip): string | undefined {
+  return present.find(({ address }) => equalIp(address.ip, ip))?.dev;
+}
+
+function unreachablePeersError(candidate: Ip): NetError {
   return new NetError("invalid", {
     tried: "find the address of this node",
-    said: `the previous address is gone, and ${formatIp(candidate)} has no route to any other node`,
+    said: `the previous address is gone, and ${formatIp(candidate)} does not reach any other node`,
     remedy: "check the network link and the routes of this host",
   });
 }

@@ -69,6 +69,7 @@ export class ClusterMember {
   /** Cached member list. Its identity changes only when a member changes. */
   #memberList: readonly KnownMember[] | undefined;
   readonly #paced: PacedView;
+  #seeds: readonly string[];
   #transport: Transport | undefined;
   /** The current ID conflict and its expiry, in monotonic milliseconds. */
   #conflict: { readonly problem: string; readonly until: number } | undefined;
@@ -77,6 +78,7 @@ export class ClusterMember {
     const { id, address, seeds, clock, random } = options;
     this.#savedAt = state?.savedAt;
     this.id = id;
+    this.#seeds = seeds;
     this.#options = options;
     this.#members.set(id, { id, address, status: "alive", since: clock.now() });
     this.#paced = new PacedView(this.view, clock, options.onChange);
@@ -154,6 +156,15 @@ export class ClusterMember {
     return this.#members.get(id)?.status === "alive";
   }
 
+  hasLivePeer(): boolean {
+    return this.#members.values().some(({ id, status }) => id !== this.id && status === "alive");
+  }
+
+  setSeeds(seeds: readonly string[]): void {
+    this.#seeds = seeds;
+    this.gossip.setSeeds(seeds);
+  }
+
   /** Returns true if this node has had contact with another node since startup. */
   hasHeard(): boolean {
     return [...this.#members.values()].some(({ id, status }) => id !== this.id && status !== "remembered");
@@ -161,8 +172,7 @@ export class ClusterMember {
 
   /** Returns true if the seeds or the snapshot list any other node. */
   expectsOthers(): boolean {
-    const { seeds, address } = this.#options;
-    return this.#members.size > 1 || seeds.some((seed) => seed !== address);
+    return this.#members.size > 1 || this.#seeds.some((seed) => seed !== this.address);
   }
 
   /** Withdraws facts of these kinds that the previous run published and this run has not. */

@@ -56,6 +56,33 @@ export async function selectOwnAddresses(
 }
 
 /**
+ * Selects the address at startup. If no route to a peer determines the address, as after a boot without carrier, the
+ * node keeps its previous address. The agent can then serve local containers until the network returns.
+ */
+export async function selectStartupAddresses(
+  kernel: Kernel,
+  criteria: AddressCriteria,
+  previous: Ip | undefined,
+  lookup: SourceLookup = lookUpSourceAddress,
+): Promise<OwnAddresses> {
+  const { advertise, toward } = criteria;
+  const present = usableAddresses(kernel);
+  const configured = tryParseIp(advertise);
+  const keepsPrevious =
+    previous !== undefined &&
+    (advertise === ""
+      ? (await findSourceAddress(toward, present, lookup)) === undefined
+      : configured !== undefined && equalIp(configured, previous));
+  if (!keepsPrevious) return selectOwnAddresses(kernel, criteria, lookup);
+  const text = formatIp(previous);
+  if (findAddress(present, text) !== undefined) return selectOwnAddresses(kernel, { advertise: text, toward }, lookup);
+  // A node without peers needs no route. It may be a clone, which must not start with the original's address.
+  const detected = advertise === "" && toward.length === 0 ? await detectAddress(kernel, present, toward, lookup) : "";
+  if (detected === "") return { address: previous, address6: undefined };
+  return selectOwnAddresses(kernel, { advertise: detected, toward }, lookup);
+}
+
+/**
  * Detects the node's address. IPv6 is selected only if all peers use IPv6 and no IPv4 address is suitable. This
  * prevents a brief loss of IPv4 from moving the tunnel to an address family that the peers do not use.
  * Other hosts cannot reach a bridge such as docker0. If no route determines the address, a bridge therefore qualifies
@@ -81,6 +108,14 @@ async function detectAddress(
   return first === undefined || others.length > 0 ? "" : formatIp(first.address.ip);
 }
 
+/** Returns true for a bridge that connects only local containers or virtual machines, such as docker0 or virbr0. */
+export function isGuestBridge(kernel: Kernel, link: string): boolean {
+  if (kernel.link(link)?.kind !== "bridge" || hasUplinkPort(kernel, link)) return false;
+  // If the host itself is a container, its uplink port is a veth too.
+  const routes = [...kernel.routes({ family: 4 }), ...kernel.routes({ family: 6 })];
+  return !routes.some(({ dst, dev }) => dev === link && dst.length === 0);
+}
+
 function hasUplinkPort(kernel: Kernel, bridge: string): boolean {
   const index = kernel.link(bridge)?.index;
   return kernel
@@ -88,7 +123,8 @@ function hasUplinkPort(kernel: Kernel, bridge: string): boolean {
     .some(({ master, kind }) => master !== undefined && master === index && !GUEST_LINK_KINDS.has(kind));
 }
 
-function usableAddresses(kernel: Kernel): LinkAddress[] {
+/** Lists the global addresses on links that dcos-net does not manage. */
+export function usableAddresses(kernel: Kernel): LinkAddress[] {
   const managedLinks = new Set(
     kernel.links().flatMap(({ name, alias }) => (alias?.startsWith(OWN_ALIAS) || DCOS_LINKS.has(name) ? name : [])),
   );
@@ -115,8 +151,8 @@ export async function findSourceAddress(
   return undefined;
 }
 
-/** Connecting a UDP socket sends nothing; it only makes the kernel choose a route. */
-async function lookUpSourceAddress(toward: string): Promise<string | undefined> {
+/** Returns the source address of a route. Connecting a UDP socket sends nothing. */
+export async function lookUpSourceAddress(toward: string): Promise<string | undefined> {
   try {
     const socket = await Bun.udpSocket({ connect: { hostname: toward, port: 9 } });
     const { address } = socket.address;

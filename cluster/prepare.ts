@@ -2,7 +2,7 @@ import type { OverlayRequest } from "../facts/fact.ts";
 import { formatEndpoint, parseEndpoint } from "../gossip/endpoint.ts";
 import type { NodeState } from "../gossip/state.ts";
 import type { Kernel } from "../kernel/kernel.ts";
-import { formatIp, tryParseIp } from "../lib/address.ts";
+import { formatIp, type Ip, tryParseIp } from "../lib/address.ts";
 import type { Clock } from "../lib/clock.ts";
 import { findDuplicateKeys } from "../lib/document.ts";
 import { NetError } from "../lib/error.ts";
@@ -16,10 +16,9 @@ import {
   parseOverlayNetworkText,
 } from "../overlay/leader/network.ts";
 import { defaultAllocationRequest } from "../overlay/leader/types.ts";
-import { resolveNodeId } from "./identity.ts";
-import { type AddressCriteria, type OwnAddresses, selectOwnAddresses } from "./own-address.ts";
+import { readSavedId, resolveNodeId } from "./identity.ts";
+import { type AddressCriteria, type OwnAddresses, selectStartupAddresses } from "./own-address.ts";
 import { openKeyring } from "./secret.ts";
-import { parseSeeds } from "./seeds.ts";
 import type { MemberSettings } from "./settings.ts";
 import { type IdentityKey, loadIdentityKey } from "./trust/identity-key.ts";
 import type { Keyring } from "./trust/keyring.ts";
@@ -33,6 +32,8 @@ export interface StartupParameters {
   /** Display name. */
   readonly name: string;
   readonly addresses: OwnAddresses;
+  /** The address that the previous run advertised. */
+  readonly previousAddress: Ip | undefined;
   /** Advertised `address:port`. */
   readonly endpoint: string;
   readonly listen: string;
@@ -49,6 +50,8 @@ export interface PrepareOptions {
   readonly config: MemberSettings;
   readonly kernel: Kernel;
   readonly files: Files;
+  /** The resolved `join` setting, as `address:port`. */
+  readonly seeds: readonly string[];
   /** State saved by the previous run. */
   readonly state: NodeState | undefined;
   readonly clock: Clock;
@@ -64,17 +67,22 @@ export async function prepare({
   config,
   kernel,
   files,
+  seeds,
   state,
   clock,
   log,
 }: PrepareOptions): Promise<StartupParameters> {
   const keyring = openKeyring(config, files, log);
-  const seeds = parseSeeds(config.join, config.gossip_port);
   const network = config.role === "master" ? loadOverlayNetwork(config, log) : undefined;
   if (tryParseIp(config.gossip_address) === undefined) throw notAnAddress(config.gossip_address);
-  const others = [...seeds, ...(state?.members ?? []).slice(0, MAX_SAVED_PEERS).map(({ address }) => address)];
-  const { advertise, toward } = addressCriteria(config, others);
-  const addresses = await selectOwnAddresses(kernel, { advertise, toward });
+  const savedId = readSavedId(files, config.state_dir);
+  const savedSelf = state?.members.find((member) => member.name === savedId);
+  const savedPeers = (state?.members ?? []).filter((member) => member !== savedSelf).slice(0, MAX_SAVED_PEERS);
+  // With a specific listen address, the saved gossip address may differ from the node's address.
+  const previousAddress =
+    savedSelf && isWildcard(config.gossip_address) ? tryParseIp(parseEndpoint(savedSelf.address).host) : undefined;
+  const criteria = addressCriteria(config, [...seeds, ...savedPeers.map(({ address }) => address)]);
+  const addresses = await selectStartupAddresses(kernel, criteria, previousAddress);
   const endpoint = advertisedEndpoint(config, addresses);
   // On an IPv6-only host, the wildcard address means all IPv6 addresses.
   const isIpv6 = isWildcard(config.gossip_address) && addresses.address.family === 6;
@@ -98,6 +106,7 @@ export async function prepare({
     id,
     name,
     addresses,
+    previousAddress,
     endpoint,
     listen,
     seeds,

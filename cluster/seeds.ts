@@ -1,30 +1,47 @@
-import { formatEndpoint } from "../gossip/endpoint.ts";
+import { formatEndpoint, parseEndpoint } from "../gossip/endpoint.ts";
 import { tryParseIp } from "../lib/address.ts";
 import { NetError } from "../lib/error.ts";
 
 const MAX_SEEDS = 64;
+const MAX_HOSTNAME_LENGTH = 253;
+const HOSTNAME_LABEL = /^\w(?:[\w-]{0,61}\w)?$/;
+/** getaddrinfo(3) would read a mistyped address such as `10.0.1` as another address. */
+const NUMERIC_LABEL = /^(?:\d+|0x[\da-f]*)$/i;
 
 /**
- * Parses a seed list such as `10.0.0.1, 10.0.0.2:7000, [fd00::3]:62501` into `address:port` strings, with `port` as the
- * default. Throws a NetError `invalid` for a malformed entry. Hostnames are not supported, so that a node can start
- * while DNS is down.
+ * Parses a seed list such as `10.0.0.1, node-b:7000, [fd00::3]:62501` into `host:port` strings, with `port` as the
+ * default. Hostnames are not resolved. Throws a NetError `invalid` for a malformed entry.
  */
 export function parseSeeds(text: string, port: number): string[] {
-  const words = text.split(/[\s,]+/).filter((word) => word !== "");
-  if (words.length > MAX_SEEDS)
-    throw invalidSeedError(text, `the list has ${words.length} nodes; the limit is ${MAX_SEEDS}`);
-  return words.map((word) => parseSeed(word, port));
+  const entries = text.split(/[\s,]+/).filter((entry) => entry !== "");
+  if (entries.length > MAX_SEEDS)
+    throw invalidSeedError(text, `the list has ${entries.length} nodes; the limit is ${MAX_SEEDS}`);
+  return entries.map((entry) => parseSeed(entry, port));
 }
 
-function parseSeed(word: string, port: number): string {
-  if (tryParseIp(word) !== undefined) return formatEndpoint(word, port);
-  const [, bracketed, plain, digits = ""] = /^(?:\[([^\]]*)\]|([^:]*)):(\d{1,5})$/.exec(word) ?? [];
-  const host = bracketed ?? plain ?? "";
+/** Returns true if a parsed seed contains a hostname instead of an IP address. */
+export function isNamedSeed(seed: string): boolean {
+  return tryParseIp(parseEndpoint(seed).host) === undefined;
+}
+
+function parseSeed(entry: string, port: number): string {
+  if (tryParseIp(entry) !== undefined || isHostname(entry)) return formatEndpoint(entry, port);
+  const [, bracketed, plain = "", digits = ""] = /^(?:\[([^\]]*)\]|([^:]*)):(\d{1,5})$/.exec(entry) ?? [];
+  const host = bracketed ?? plain;
   const seedPort = Number(digits);
-  if (tryParseIp(host) === undefined || seedPort < 1 || seedPort > 65_535) {
-    throw invalidSeedError(word, "expected an IP address with an optional port");
+  if ((tryParseIp(host) === undefined && !isHostname(plain)) || seedPort < 1 || seedPort > 65_535) {
+    throw invalidSeedError(entry, "expected an IP address or hostname with an optional port");
   }
   return formatEndpoint(host, seedPort);
+}
+
+function isHostname(text: string): boolean {
+  const labels = text.replace(/\.$/, "").split(".");
+  return (
+    text.length <= MAX_HOSTNAME_LENGTH &&
+    labels.every((label) => HOSTNAME_LABEL.test(label)) &&
+    !NUMERIC_LABEL.test(labels.at(-1) ?? "")
+  );
 }
 
 function invalidSeedError(text: string, said: string): NetError {

@@ -3,6 +3,7 @@ import { createDockerEngine } from "../facts/sources/docker-engine.ts";
 import { createFileSource } from "../facts/sources/file.ts";
 import { watchDirectory } from "../facts/sources/file-watch.ts";
 import type { Source } from "../facts/sources/source.ts";
+import { createDockerDetector } from "../lib/docker-presence.ts";
 import { createMesosAgentSource, createMesosMasterSource } from "./mesos-sources.ts";
 import { type SourceOptions, TaskSources, type TaskSourcesOptions } from "./task-sources.ts";
 
@@ -19,6 +20,7 @@ const SOURCES: readonly ((options: SourceOptions) => Source | undefined)[] = [
     config.docker_tasks === "on"
       ? createDockerSource({
           engine: createDockerEngine(config.docker_socket, DOCKER_TIMEOUT_MS),
+          isInstalled: createDockerDetector(config.docker_socket),
           agent,
           clock,
           random,

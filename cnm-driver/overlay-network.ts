@@ -9,6 +9,8 @@ export interface NetworkPlan {
   readonly create: readonly NetworkSpec[];
   /** Descriptions of conflicts that the operator must resolve. */
   readonly conflicts: readonly string[];
+  /** Reasons why this Docker version cannot use an overlay. The default `dcos6` overlay must not cause a warning. */
+  readonly skipped: readonly string[];
 }
 
 /** The first API version that supports IPv6-only networks (Docker 28). */
@@ -26,24 +28,26 @@ export function planNetworks(
   const remove: string[] = [];
   const create: NetworkSpec[] = [];
   const conflicts: string[] = [];
+  const skipped: string[] = [];
   for (const overlay of overlays) {
     const present = networks.find(({ name }) => name === overlay.name);
     if (present !== undefined && matchesOverlay(present, overlay)) continue;
     const obstacle = present === undefined ? undefined : describeNetworkConflict(present, overlay);
-    const problem = obstacle ?? checkIpv6OnlySupport(overlay, apiVersion);
-    if (problem !== undefined) {
-      conflicts.push(problem);
+    if (obstacle !== undefined) {
+      conflicts.push(obstacle);
       continue;
     }
     if (present !== undefined) remove.push(present.id);
-    create.push(buildNetworkSpec(overlay));
+    const limitation = checkIpv6OnlySupport(overlay, apiVersion);
+    if (limitation === undefined) create.push(buildNetworkSpec(overlay));
+    else skipped.push(limitation);
   }
   for (const network of networks.filter(isManaged)) {
     if (overlays.some(({ name }) => name === network.name)) continue;
     if (network.endpoints.length === 0) remove.push(network.id);
     else conflicts.push(`network ${network.name} belongs to a deleted overlay but still has containers`);
   }
-  return { remove, create, conflicts };
+  return { remove, create, conflicts, skipped };
 }
 
 function isManaged({ driver, labels }: EngineNetwork): boolean {

@@ -15,6 +15,7 @@ export class Reconciler {
   readonly #driver: DockerDriver;
   readonly #log: Log;
   #conflicts = "";
+  #skipped: readonly string[] = [];
   /** Ids of the endpoints that had no running container at the last pass. */
   #idle: ReadonlySet<string> = new Set();
   #isReachable = true;
@@ -42,6 +43,10 @@ export class Reconciler {
     this.#removeStaleResources(networks, overlays, now);
     const plan = planNetworks(overlays, networks, await this.#engine.apiVersion());
     this.#reportConflicts([...plan.conflicts, ...(await this.#removeLeakedEndpoints(networks))]);
+    for (const reason of plan.skipped) {
+      if (!this.#skipped.includes(reason)) this.#log.info("Docker network skipped", { reason });
+    }
+    this.#skipped = plan.skipped;
     for (const id of plan.remove) {
       await this.#engine.remove(id);
       this.#log.info("Docker network removed", { network: id.slice(0, 12) });

@@ -10,6 +10,7 @@ import type { Delta } from "./owner-log.ts";
 import { Reconciler } from "./reconcile.ts";
 import { Replica, type ReplicaOptions, type ValueChange } from "./replica.ts";
 import { Rumors, timesToSend } from "./rumors.ts";
+import { Seeds } from "./seeds.ts";
 import { DEFAULT_SETTINGS, type GossipSettings } from "./settings.ts";
 import type { NodeState } from "./state.ts";
 import { type Root, Summary } from "./summary.ts";
@@ -77,7 +78,7 @@ export class GossipNode {
   readonly #reconciler: Reconciler;
   #queue = new Map<string, Message[]>();
   #streams = new Map<string, Message[]>();
-  readonly #seedNames = new Map<string, string>();
+  #seeds: Seeds;
   #headSize: number;
   #flushAt = Number.POSITIVE_INFINITY;
   #flushedAt = Number.NEGATIVE_INFINITY;
@@ -103,6 +104,7 @@ export class GossipNode {
     this.#nameClaimedAt = clock.now();
     const generation = Math.max(clock.now(), (state?.generation ?? 0) + 1);
     this.#members = new Members(names, summary);
+    this.#seeds = new Seeds(options.seeds, this.#members);
     this.#replica = new Replica({
       self,
       names,
@@ -249,6 +251,10 @@ export class GossipNode {
     checkAddress(address);
     this.#membership.move(address);
     return this.#drainQueues();
+  }
+
+  setSeeds(addresses: readonly string[]): void {
+    this.#seeds = new Seeds(addresses, this.#members);
   }
 
   /** Announces a graceful leave. Do not use the node afterwards. */
@@ -399,7 +405,7 @@ export class GossipNode {
   }
 
   #onStatus(record: MemberRecord, status: MemberStatus): void {
-    if (this.#options.seeds.includes(record.address)) this.#seedNames.set(record.address, record.name);
+    this.#seeds.observe(record);
     if (status === "forgotten") this.#replica.drop(record.name);
     else if (this.#members.get(record.name) !== undefined) this.#replica.confirm(record.name);
     this.#options.emit({ type: "member", record, status });
@@ -484,8 +490,8 @@ export class GossipNode {
   /** Contacts a seed or a remembered member for as long as no other member is present. */
   #join(now: number): void {
     if (now < this.#joinAt) return;
-    const { seeds, random } = this.#options;
-    const others = seeds.filter((seed) => seed !== this.self.address);
+    const { random } = this.#options;
+    const others = this.#seeds.addresses.filter((seed) => seed !== this.self.address);
     this.#joinAt = Number.POSITIVE_INFINITY;
     if (this.#members.present > 1) return;
     this.#joinAt = now + this.#settings.joinIntervalMs * (0.75 + random() / 2);
@@ -500,30 +506,13 @@ export class GossipNode {
     const { random } = this.#options;
     this.#reconnectAt = now + this.#settings.reconnectIntervalMs * (0.75 + random() / 2);
     if (this.#members.present === 1) this.#joinAt = Math.min(this.#joinAt, now);
-    const unreached = new Set(this.#listReconnectTargets());
+    const unreached = new Set(this.#seeds.listReconnectTargets(this.self.address, this.#options.contacts?.()));
     for (let tried = 0; tried * this.#members.present < MIN_RECONNECTS; tried++) {
       const target = choose([...unreached], random);
       if (target === undefined) return;
       unreached.delete(target);
       this.#detector.ping(target, "");
     }
-  }
-
-  #listReconnectTargets(): string[] {
-    const dead = [...this.#members.absent()].filter(([{ state }]) => state === "dead");
-    const addresses = dead.map(([{ address }]) => address);
-    for (const { address } of this.#members.remembered().values()) addresses.push(address);
-    for (const seed of this.#options.seeds) if (!this.#isPresentSeed(seed)) addresses.push(seed);
-    for (const [name, address] of this.#options.contacts?.() ?? []) {
-      if (this.#members.get(name) === undefined && address !== this.self.address) addresses.push(address);
-    }
-    return addresses;
-  }
-
-  #isPresentSeed(address: string): boolean {
-    if (address === this.self.address) return true;
-    const record = this.#members.get(this.#seedNames.get(address) ?? "");
-    return record !== undefined && isPresent(record) && record.address === address;
   }
 
   #housekeep(now: number): void {

@@ -2,6 +2,7 @@ import { hostname, release } from "node:os";
 import type { ClusterSource } from "../../cluster/source.ts";
 import type { Feature, FeatureContext, RunningFeature } from "../feature.ts";
 import { FACT_METRICS, GOSSIP_METRICS } from "./metrics.ts";
+import { probePeers } from "./peer-probe.ts";
 import { clusterRoutes } from "./routes.ts";
 
 interface RunningCluster extends RunningFeature {
@@ -30,5 +31,7 @@ async function openSource(context: FeatureContext): Promise<ClusterSource> {
     return new StaticCluster({ ...options, clock, random });
   }
   const { startClusterMode } = await import("../../cluster/cluster-mode.ts");
-  return startClusterMode({ ...options, kernel });
+  const lookUpHost = async (host: string) => (await import("../../host/host-lookup.ts")).lookUpHost(config, host);
+  const reachesAny = (endpoints: readonly string[]) => probePeers(kernel, clock, endpoints);
+  return startClusterMode({ ...options, reachesAny, lookUpHost, kernel });
 }

@@ -5,8 +5,10 @@ import type { Host } from "../../host/cleanup/host.ts";
 import type { ManagedResource } from "../../host/cleanup/resource.ts";
 import { bootId } from "../../host/process.ts";
 import { systemClock } from "../../lib/clock.ts";
+import { createDockerDetector } from "../../lib/docker-presence.ts";
 import { messageOf } from "../../lib/error.ts";
 import type { Log } from "../../lib/log.ts";
+import { hasContainers } from "./uninstalled.ts";
 
 const USER_NETWORK_REASON = 'a user created this network; set "docker" to "on" and run `docker network rm` first';
 
@@ -21,7 +23,8 @@ export async function dockerResources(
   if (files.stat(stateDir) === undefined) return [];
   const driver = new DockerDriver({ kernel, files, clock: systemClock, log, stateDir, dataDir, bootId: bootId() });
   const engine = createDockerEngine(socket);
-  const listed = await listNetworks(engine);
+  const isInstalled = await createDockerDetector(socket)();
+  const listed = isInstalled ? await listNetworks(engine) : [];
   const driverNetworks = typeof listed === "string" ? [] : listed.filter((network) => network.driver === DRIVER);
   const records = driver.store.networks().filter(({ id }) => driverNetworks.every((network) => network.id !== id));
   return [
@@ -33,6 +36,7 @@ export async function dockerResources(
       ({ id, overlay }): ManagedResource => ({
         what: `record of Docker network ${id.slice(0, 12)} of overlay ${overlay}`,
         ...(typeof listed === "string" ? { inUse: `the network may still exist in Docker: ${listed}` } : {}),
+        ...(!isInstalled && hasContainers(kernel, driver, id) && { inUse: "containers are still attached" }),
         remove: () => void driver.network.deleteNetwork({ at: "", fields: { NetworkID: id } }),
       }),
     ),

@@ -6,6 +6,7 @@ import { openPluginSocket, type PluginSocket } from "../../cnm-driver/socket.ts"
 import type { Config } from "../../host/config.ts";
 import type { Kernel } from "../../kernel/kernel.ts";
 import { type Clock, systemClock } from "../../lib/clock.ts";
+import { createDockerDetector } from "../../lib/docker-presence.ts";
 import { messageOf } from "../../lib/error.ts";
 import type { Files } from "../../lib/files.ts";
 import type { Log } from "../../lib/log.ts";
@@ -15,6 +16,7 @@ import { listListeningSockets } from "../diagnosis/containers.ts";
 import { findPortHolder } from "../diagnosis/port-holder.ts";
 import type { AppliedOverlay, RunningFeature } from "../feature.ts";
 import { buildDockerOverlays } from "./overlays.ts";
+import { removeAbandonedEndpoints } from "./uninstalled.ts";
 
 const MIN_GAP_MS = 500;
 const MAX_GAP_MS = 5000;
@@ -84,6 +86,7 @@ class Service implements DockerService {
     this.#socket = socket;
     const repairer = new Repairer({ kernel, files, log, driver });
     const reconciler = new Reconciler(createDockerEngine(config.docker_socket), driver, log);
+    const isInstalled = createDockerDetector(config.docker_socket);
     this.#loops = [
       startReconcileLoop(clock, retries, "reconcile the kernel state of Docker networks", async () => {
         const overlays = driver.overlays.current();
@@ -91,6 +94,10 @@ class Service implements DockerService {
         return undefined;
       }),
       startReconcileLoop(clock, retries, "reconcile networks with Docker", async () => {
+        if (!(await isInstalled())) {
+          removeAbandonedEndpoints(kernel, driver, log);
+          return undefined;
+        }
         const overlays = driver.overlays.current();
         if (overlays !== undefined) await reconciler.pass(overlays, clock.now());
         return reconciler.conflicts;

@@ -1,26 +1,37 @@
 import type { Command } from "commander";
+import { JoinTokens, type TokenRecord } from "../../cluster/join/tokens.ts";
 import { show } from "../../host/output.ts";
-import { parsePrefix } from "../../lib/address.ts";
+import { formatPrefix, parsePrefix } from "../../lib/address.ts";
 import type { App } from "../app.ts";
 import { integerInRange, repeatable } from "../checked.ts";
-import { checkNewHost, selectAdvertiseAddress } from "../membership/new-host.ts";
+import { findAdvertisedAddress, selectAdvertiseAddress } from "../membership/address.ts";
+import { alreadyMemberError, checkSameAddress, type ExistingSetup, findExistingSetup } from "../membership/existing.ts";
+import { checkNewHost, type NewHost, openHost } from "../membership/new-host.ts";
 import { chooseRanges, listUsedRanges, renderOverlayNetwork } from "../membership/ranges.ts";
-import { type PlannedFile, planFile, planSettings } from "../membership/settings-file.ts";
-import { defaultTaskSettings, describeFiles, formatFiles, type SetupPlan, startMember } from "../membership/start.ts";
-import { createInvitation, formatInvitation, ttlOption } from "./token.ts";
+import { markComplete, type PlannedFile, planFile, planSettings } from "../membership/settings-file.ts";
+import {
+  applyPlan,
+  defaultTaskSettings,
+  describeFiles,
+  formatFiles,
+  type SetupPlan,
+  startMember,
+} from "../membership/start.ts";
+import { addTokenOptions, readChosenToken, type TokenOptions } from "../membership/token-input.ts";
+import { createInvitation, describeInvitation, formatInvitation, type TokenLimits, ttlOption } from "./token.ts";
 
-interface Options {
+const OPERATION = "create a cluster";
+const TIMEOUT_REMEDY = "check `dcos-net status`, or undo the setup with `dcos-net leave`";
+
+interface Options extends TokenOptions, TokenLimits {
   readonly advertiseAddr?: string;
   readonly avoid?: readonly ReturnType<typeof parsePrefix>[];
-  readonly ttl: number;
-  readonly uses?: number;
   readonly dryRun?: boolean;
   readonly json?: boolean;
 }
 
 export function addInit(program: Command, app: App): void {
-  program
-    .command("init")
+  addTokenOptions(program.command("init"), "join token from `token generate`", "a new token")
     .description("create a cluster on this host and print the join command for other hosts")
     .option("--advertise-addr <address>", "address that other hosts connect to; required if this host has several")
     .option(
@@ -37,16 +48,89 @@ export function addInit(program: Command, app: App): void {
       `
 This command checks the kernel, generates the cluster secret, writes the settings, starts the agent
 and waits until it is healthy. The host becomes the master: it allocates subnets and can also run
-containers. Existing settings are kept, and conflicts are reported. To undo, run \`dcos-net leave\`.`,
+containers. Existing settings are kept, and conflicts are reported. To undo, run \`dcos-net leave\`.
+Repeating the command is safe: it completes an interrupted setup and starts a stopped agent.`,
     )
     .action((options: Options) => init(app, options));
 }
 
 async function init(app: App, options: Options): Promise<void> {
-  const { kernel, files, out } = app;
+  const { files, out } = app;
   const { json = false, dryRun = false } = options;
-  const host = checkNewHost(app, "create a cluster");
-  const address = selectAdvertiseAddress(kernel, options.advertiseAddr, "dcos-net init --advertise-addr");
+  const token = readChosenToken(app, options);
+  const host = openHost(app, OPERATION);
+  const tokens = new JoinTokens(files, host.config.state_dir, Date.now);
+  const existing = findExistingSetup(app, host);
+  const wasComplete = existing?.record.isComplete === true;
+  const { address, ranges, plan } = existing
+    ? await planRepeat(app, existing, options)
+    : planCluster(app, host, options);
+  let record = token === undefined ? undefined : tokens.get(token);
+  if (wasComplete && token !== undefined && record === undefined) {
+    const remedy = "to add the token, pass it to `dcos-net token create`";
+    throw alreadyMemberError(OPERATION, "the cluster was created with a different token", remedy);
+  }
+  const shown = { address, ranges, files: describeFiles(plan) };
+  if (dryRun) return show(out, json, shown, () => [`This node's address: ${address}`, ...formatFiles(shown.files)]);
+
+  await applyPlan(app, host, plan);
+  // Register the token before the agent listens, because other hosts may already be waiting.
+  if (token !== undefined && !wasComplete) record = registerToken(tokens, token, options);
+  const { node, changed } = await startMember(app, host, 1, TIMEOUT_REMEDY);
+  if (wasComplete) {
+    return show(out, json, { node, ...shown, changed }, () => [
+      `${node} at ${address} is healthy and has already created its cluster.`,
+      describeUnchangedToken(tokens, record),
+    ]);
+  }
+  const { config } = host;
+  const invitation = record
+    ? describeInvitation(config, address, record)
+    : createInvitation(app, config, address, options);
+  show(out, json, { node, ...shown, changed, invitation }, () => [
+    `${node} at ${address} is healthy and is the first node of a new cluster.`,
+    ...formatInvitation(invitation),
+    `Allow TCP and UDP port ${config.gossip_port} and UDP port ${config.vxlan_port} between the hosts.`,
+  ]);
+  await markComplete(files, config);
+}
+
+/** Keeps the use count of a token that an interrupted run registered. */
+function registerToken(tokens: JoinTokens, token: string, { ttl, uses }: TokenLimits): TokenRecord {
+  return tokens.register(token, ttl, tokens.get(token)?.left ?? uses).record;
+}
+
+function describeUnchangedToken(tokens: JoinTokens, record: TokenRecord | undefined): string {
+  if (record === undefined) return "No token was created. To add a host, run `dcos-net token create`.";
+  const state = tokens.problemOf(record) ?? `valid until ${record.expires}`;
+  return `The token is unchanged (${state}). To apply --ttl or --uses, run \`dcos-net token create\`.`;
+}
+
+/** Plans the rest of an earlier `init`. Throws a NetError if the options differ from that command's options. */
+async function planRepeat(app: App, { host, record, remaining }: ExistingSetup, options: Options) {
+  if (record.command !== "init") throw alreadyMemberError(OPERATION, "another host created that cluster");
+  await checkSameAddress(app, host, options.advertiseAddr, OPERATION);
+  const avoid = listAvoided(options);
+  if (record.avoid === undefined) {
+    if (avoid.length > 0) app.out.note("--avoid has no effect, because the cluster already has its address ranges");
+  } else if (!Bun.deepEquals(record.avoid, avoid)) {
+    const original = record.avoid.length === 0 ? "without --avoid" : `with --avoid ${record.avoid.join(" ")}`;
+    throw alreadyMemberError(OPERATION, `the cluster was created ${original}`);
+  }
+  return { address: await findAdvertisedAddress(app.kernel, host.config), ranges: [], plan: remaining };
+}
+
+function listAvoided({ avoid = [] }: Options): string[] {
+  return [...new Set(avoid.map(formatPrefix))].sort();
+}
+
+function planCluster(app: App, host: NewHost, options: Options) {
+  const { kernel, files, out } = app;
+  checkNewHost(app, host, OPERATION);
+  const named = options.advertiseAddr ?? (host.config.advertise_address || undefined);
+  const address = selectAdvertiseAddress(kernel, named, "dcos-net init --advertise-addr");
+  // A detected address is not saved, so that the node follows a DHCP change. The agent detects IPv6 only from peers.
+  const isFixed = named !== undefined || address.includes(":");
   const avoided = (options.avoid ?? []).map((prefix) => ({ prefix, by: "another host (--avoid)" }));
   const ranges = chooseRanges([...avoided, ...listUsedRanges(kernel)]);
   for (const reason of ranges.reasons) out.note(reason);
@@ -58,30 +142,14 @@ async function init(app: App, options: Options): Promise<void> {
     cluster_secret_file: secret.path,
     role: "master",
     overlay_subnets: "yes",
-    advertise_address: address,
+    ...(isFixed && { advertise_address: address }),
     l4lb_pool: ranges.pool,
     ...(overlay === undefined ? {} : { overlay_network_file: overlay.path }),
   };
   const settings = planSettings(files, host.configFile, needed, defaultTaskSettings(host));
-  const setupPlan: SetupPlan = { settings, others: [secret, ...overlays] };
-  const shown = { address, ranges: ranges.reasons, files: describeFiles(setupPlan) };
-  if (dryRun) {
-    show(out, json, shown, (plan) => formatFiles(plan.files));
-    return;
-  }
-  const status = await startMember(
-    app,
-    host,
-    setupPlan,
-    1,
-    "check `dcos-net status`, or undo the setup with `dcos-net leave`",
-  );
-  const invitation = createInvitation(app, host.config, address, options.ttl, options.uses);
-  show(out, json, { node: status.node, ...shown, invitation }, () => [
-    `${status.node} at ${address} is healthy and is the first node of a new cluster.`,
-    ...formatInvitation(invitation),
-    `Allow TCP and UDP port ${host.config.gossip_port} and UDP port ${host.config.vxlan_port} between the hosts.`,
-  ]);
+  const record = { command: "init", isComplete: false, avoid: listAvoided(options) } as const;
+  const plan: SetupPlan = { settings, others: [secret, ...overlays], record };
+  return { address, ranges: ranges.reasons, plan };
 }
 
 /** Reuses the secret file if it exists. */

@@ -1,42 +1,51 @@
-import { hostname } from "node:os";
-import type { Command } from "commander";
-import { requestJoin } from "../../cluster/join/client.ts";
+import { type Command, Option } from "commander";
 import type { JoinResponse } from "../../cluster/join/protocol.ts";
-import { secretFingerprint } from "../../cluster/join/response.ts";
-import { deriveTokenKey } from "../../cluster/join/token.ts";
-import { readSecret } from "../../cluster/secret.ts";
-import { parseSeeds } from "../../cluster/seeds.ts";
 import { parseEndpoint } from "../../gossip/endpoint.ts";
+import type { Config } from "../../host/config.ts";
 import { show } from "../../host/output.ts";
-import { equalIp, parseIp } from "../../lib/address.ts";
 import { NetError } from "../../lib/error.ts";
-import { VERSION } from "../../lib/version.ts";
 import type { App } from "../app.ts";
+import { selectAdvertiseAddress } from "../membership/address.ts";
 import { checkClock } from "../membership/clock.ts";
-import { checkNewHost, type NewHost, selectAdvertiseAddress } from "../membership/new-host.ts";
+import { endAttempt, hasClusterSecret, parseJoinTarget, requestOffer, requestSecret } from "../membership/contact.ts";
+import { checkSameAddress, type ExistingSetup, findExistingSetup } from "../membership/existing.ts";
+import { checkNewHost, type NewHost, openHost } from "../membership/new-host.ts";
+import { listNodes } from "../membership/nodes.ts";
 import { listUsedRanges } from "../membership/ranges.ts";
-import { type ClusterPorts, checkTcp, checkUdp, firewallRemedy } from "../membership/reach.ts";
-import { type PlannedFile, planSettings, type Settings } from "../membership/settings-file.ts";
+import { type ClusterPorts, checkUdp, firewallRemedy } from "../membership/reach.ts";
+import { verifyByMembership, verifyByToken } from "../membership/same-cluster.ts";
+import { markComplete, type PlannedFile, planSettings, type Settings } from "../membership/settings-file.ts";
 import { checkRanges, formatSeeds, parseSharedSettings } from "../membership/shared-settings.ts";
-import { defaultTaskSettings, describeFiles, formatFiles, type SetupPlan, startMember } from "../membership/start.ts";
-import { hideArgument, promptForToken } from "../membership/token-input.ts";
+import {
+  applyPlan,
+  defaultTaskSettings,
+  describeFiles,
+  formatFiles,
+  type SetupPlan,
+  startMember,
+} from "../membership/start.ts";
+import { addTokenOptions, promptForToken, readSuppliedToken, type TokenOptions } from "../membership/token-input.ts";
 import { checkTunnel } from "../membership/tunnel.ts";
+import { waitForCluster } from "../membership/wait.ts";
+import { parseDuration } from "./token.ts";
 
-const REQUEST_TIMEOUT_MS = 15_000;
-
-interface Options {
-  readonly token?: string;
+interface Options extends TokenOptions {
+  /** Milliseconds to wait for the cluster. */
+  readonly wait?: number;
   readonly advertiseAddr?: string;
   readonly dryRun?: boolean;
   readonly json?: boolean;
 }
 
 export function addJoin(program: Command, app: App): void {
-  program
-    .command("join")
+  addTokenOptions(program.command("join"), "join token", "prompt or read standard input")
     .description("add this host to an existing cluster")
-    .argument("<address>", "ADDRESS[:PORT] of the node that created the token")
-    .option("--token <token>", "join token from `init` or `token create` (default: prompt, or read standard input)")
+    .argument("<address>", "IP address or hostname of the node that has the token, with an optional :PORT")
+    .addOption(
+      new Option("--wait [time]", "keep retrying for this long until that node is ready")
+        .preset("10m")
+        .argParser(parseDuration),
+    )
     .option(
       "--advertise-addr <address>",
       "address that other hosts connect to (default: this host's source address for reaching the cluster)",
@@ -49,41 +58,74 @@ export function addJoin(program: Command, app: App): void {
 This command fetches the cluster secret and shared settings, encrypted with the token, and saves
 them. It then starts the agent and waits until it is healthy and connected to other nodes.
 Existing settings are kept, and conflicts are reported. Nothing changes until all checks pass.
-To undo, run \`dcos-net leave\`.`,
+Repeating the command is safe, even after the token has expired: it completes an interrupted
+setup and starts a stopped agent. To undo, run \`dcos-net leave\`.`,
     )
     .action((address: string, options: Options) => join(app, address, options));
 }
 
 async function join(app: App, address: string, options: Options): Promise<void> {
-  if (options.token !== undefined) hideArgument(options.token);
+  const suppliedToken = readSuppliedToken(app, options);
   const { kernel, out } = app;
-  const { json = false, dryRun = false, advertiseAddr } = options;
-  const host = checkNewHost(app, "join");
-  const endpoint = parseMemberEndpoint(app, address, host.config.gossip_port);
+  const { json = false, dryRun = false, wait = 0, advertiseAddr } = options;
+  const host = openHost(app, "join");
+  const seed = parseJoinTarget(address, host.config.gossip_port);
+  const existing = findExistingSetup(app, host);
+  if (existing !== undefined) return repeatJoin(app, existing, seed, suppliedToken, options);
+
+  checkNewHost(app, host, "join");
   const command = `dcos-net join ${address} --advertise-addr`;
   const addressSettings =
     advertiseAddr === undefined ? {} : { advertise_address: selectAdvertiseAddress(kernel, advertiseAddr, command) };
-  const { port: gossip } = parseEndpoint(endpoint);
-  await checkTcp(kernel, endpoint, { gossip, vxlan: host.config.vxlan_port });
-  const key = deriveTokenKey(options.token ?? (await promptForToken(out)));
-  const sendRequest = (trial: boolean): Promise<JoinResponse> => {
-    const id = app.files.read(`${host.config.state_dir}/node-id`);
-    const known = id === undefined ? {} : { id: new TextDecoder().decode(id).trim() };
-    const question = { release: VERSION, name: host.config.node || hostname(), ...known, trial };
-    return requestJoin({ endpoint, key, question, randomBytes, limitMs: REQUEST_TIMEOUT_MS });
-  };
-  // Start with a trial request, so that a failed check does not consume the token.
-  const offer = await sendRequest(true);
-  const plan = await planJoin(app, host, endpoint, offer, addressSettings);
+  const token = suppliedToken ?? (await promptForToken(out));
+  const { offer, plan } = await waitForCluster(wait, out.note, async () => {
+    // Start with a trial request, so that a failed check does not consume the token.
+    const trial = await requestOffer(app, host.config, seed, token);
+    const checked = await planJoin(app, host, seed, trial, addressSettings);
+    const secret = dryRun ? "" : await requestSecret(app, host.config, trial.endpoint, token);
+    return { offer: trial.offer, plan: withSecret(checked, secret) };
+  });
   const shown = { member: offer.node, files: describeFiles(plan) };
-  if (dryRun) {
-    show(out, json, shown, ({ files }) => formatFiles(files));
-    return;
-  }
-  const { secret } = await sendRequest(false);
-  const { node, others } = await completeJoin(app, host, endpoint, offer, withSecret(plan, secret));
-  show(out, json, { node, ...shown, others }, () => [
+  if (dryRun) return show(out, json, shown, ({ files }) => formatFiles(files));
+
+  await applyPlan(app, host, plan);
+  const ports = portsOf(parseSharedSettings(offer));
+  const { node, changed } = await startAgent(app, host, seed, ports, 2);
+  await completeJoin(app, host, offer.node, ports);
+  const others = await listLivePeers(host.config);
+  show(out, json, { node, ...shown, others, changed }, () => [
     `${node} is healthy and has joined the cluster through ${offer.node}. Peers: ${others.join(", ")}.`,
+  ]);
+}
+
+/** Handles a host that already has a cluster secret: checks that `seed` is in that cluster, and finishes the setup. */
+async function repeatJoin(
+  app: App,
+  existing: ExistingSetup,
+  seed: string,
+  token: string | undefined,
+  { json = false, dryRun = false, wait = 0, advertiseAddr }: Options,
+): Promise<void> {
+  const { out } = app;
+  const { host, record, remaining } = existing;
+  await checkSameAddress(app, host, advertiseAddr, "join");
+  const verified = token === undefined ? undefined : await verifyByToken(app, existing, seed, token);
+  const findMember = async () => verified ?? (await verifyByMembership(app, existing, seed));
+  const files = describeFiles(remaining);
+  if (dryRun) return show(out, json, { member: await findMember(), files }, () => formatFiles(files));
+
+  await applyPlan(app, host, remaining);
+  const ports = portsOf(host.config);
+  // A host that has finished joining remains a member while all other nodes are down.
+  const isJoining = record.command === "join" && !record.isComplete;
+  const { node, changed } = await waitForCluster(wait, out.note, () =>
+    startAgent(app, host, seed, ports, isJoining ? 2 : 1),
+  );
+  const member = await findMember();
+  if (isJoining && member !== undefined) await completeJoin(app, host, member, ports);
+  const others = await listLivePeers(host.config);
+  show(out, json, { node, member, files, others, changed }, () => [
+    `${node} ${isJoining ? "has joined" : "is already a member of"} the cluster. Peers: ${others.join(", ") || "none"}.`,
   ]);
 }
 
@@ -91,60 +133,45 @@ async function join(app: App, address: string, options: Options): Promise<void> 
 async function planJoin(
   app: App,
   host: NewHost,
-  endpoint: string,
-  offer: JoinResponse,
+  seed: string,
+  { endpoint, offer }: { readonly endpoint: string; readonly offer: JoinResponse },
   addressSettings: Settings,
 ): Promise<SetupPlan> {
   checkClock(offer.time, Date.now(), parseEndpoint(endpoint).host);
   const shared = parseSharedSettings(offer);
   checkRanges(offer, shared, listUsedRanges(app.kernel));
-  await checkUdp(endpoint, portsOf(offer));
+  await checkUdp(endpoint, portsOf(shared));
   const path = `${host.dir}/secret`;
-  const join = formatSeeds(endpoint, offer, shared.gossip_port);
+  const join = formatSeeds(seed, offer, shared.gossip_port);
   const needed = { role: "agent", cluster_secret_file: path, join, ...shared, ...addressSettings };
   const settings = planSettings(app.files, host.configFile, needed, defaultTaskSettings(host));
-  return { settings, others: [planSecretFile(app, path, offer, shared.cluster_identity)] };
+  const record = { command: "join", isComplete: false, through: { seed, node: offer.node } } as const;
+  return { settings, others: [planSecretFile(app, path, offer)], record };
 }
 
-/** Starts this host as a cluster member. Returns its node ID and the IDs of its live peers. */
-async function completeJoin(app: App, host: NewHost, endpoint: string, offer: JoinResponse, plan: SetupPlan) {
-  const ports = portsOf(offer);
-  const remedy = firewallRemedy(`${parseEndpoint(endpoint).host} and on this host`, ports);
-  const { node } = await startMember(app, host, plan, 2, remedy);
-  const nodes = await checkTunnel(app.kernel, host.config, offer.node, ports);
-  const others = nodes.filter(({ id, status }) => id !== node && status === "alive").map(({ id }) => id);
-  return { node, others };
+function startAgent(app: App, host: NewHost, seed: string, ports: ClusterPorts, members: number) {
+  endAttempt(app.files, host.config);
+  return startMember(app, host, members, firewallRemedy(`${parseEndpoint(seed).host} and on this host`, ports));
 }
 
-function portsOf(offer: JoinResponse): ClusterPorts {
-  const { gossip_port: gossip, vxlan_port: vxlan } = parseSharedSettings(offer);
-  return { gossip, vxlan };
+async function completeJoin(app: App, { config }: NewHost, member: string, ports: ClusterPorts): Promise<void> {
+  await checkTunnel(app.kernel, config, member, ports);
+  await markComplete(app.files, config);
 }
 
-function randomBytes(count: number): Uint8Array {
-  return crypto.getRandomValues(new Uint8Array(count));
+async function listLivePeers(config: Config): Promise<string[]> {
+  const nodes = (await listNodes(config)) ?? [];
+  return nodes.filter(({ self, status }) => self !== true && status === "alive").map(({ id }) => id);
 }
 
-/** Returns the member's address and port. Throws a NetError if the address is invalid or local. */
-function parseMemberEndpoint({ kernel }: App, text: string, port: number): string {
-  const [endpoint, ...others] = parseSeeds(text, port);
-  if (endpoint === undefined || others.length > 0) {
-    const remedy = "use the address that `dcos-net init` printed";
-    throw new NetError("invalid", { tried: "join", said: "expected exactly one node address", remedy });
-  }
-  const ip = parseIp(parseEndpoint(endpoint).host);
-  if (!kernel.addresses().some(({ address }) => equalIp(address.ip, ip))) return endpoint;
-  throw new NetError("invalid", {
-    tried: `join through ${text}`,
-    said: "the address belongs to this host",
-    remedy: "run the command on the new host, or create a cluster on this host with `dcos-net init`",
-  });
+function portsOf({ gossip_port, vxlan_port }: Pick<Config, "gossip_port" | "vxlan_port">): ClusterPorts {
+  return { gossip: gossip_port, vxlan: vxlan_port };
 }
 
 /** Plans the secret file; {@link withSecret} adds the content. Throws a NetError if a different secret exists. */
-function planSecretFile({ files }: App, path: string, { fingerprint }: JoinResponse, identity: string): PlannedFile {
+function planSecretFile({ files }: App, path: string, offer: JoinResponse): PlannedFile {
   const isThere = files.stat(path) !== undefined;
-  if (isThere && !matchesFingerprint(readSecret(files, path), fingerprint, identity)) {
+  if (isThere && !hasClusterSecret(files, path, offer)) {
     throw new NetError("conflict", {
       tried: "join",
       said: `${path} contains another cluster's secret`,
@@ -154,17 +181,7 @@ function planSecretFile({ files }: App, path: string, { fingerprint }: JoinRespo
   return { path, content: "", mode: 0o600, isSecret: true, isThere };
 }
 
-function matchesFingerprint(secret: Uint8Array, fingerprint: string, identity: string): boolean {
-  try {
-    return secretFingerprint(secret, identity) === fingerprint;
-  } catch (error) {
-    // The file is too short to be a cluster secret.
-    if (error instanceof NetError && error.code === "invalid") return false;
-    throw error;
-  }
-}
-
-function withSecret({ settings, others }: SetupPlan, secret: string): SetupPlan {
+function withSecret(plan: SetupPlan, secret: string): SetupPlan {
   const content = Buffer.concat([Buffer.from(secret, "base64"), Buffer.from("\n")]);
-  return { settings, others: others.map((file) => (file.isSecret === true ? { ...file, content } : file)) };
+  return { ...plan, others: plan.others.map((file) => (file.isSecret === true ? { ...file, content } : file)) };
 }

@@ -1,6 +1,5 @@
 import type { Command } from "commander";
 import { holdRunDir } from "../../agent/run-dir.ts";
-import { requestApi } from "../../api/client.ts";
 import type { NodeEntry } from "../../api/nodes.ts";
 import { type CleanupStep, formatCleanupSteps, isClean } from "../../host/cleanup/resource.ts";
 import { DEFAULT_PLUGIN_DIR } from "../../host/cni-install.ts";
@@ -10,6 +9,7 @@ import { requireRoot } from "../../host/self.ts";
 import { type AgentStatus, readStatus, statusPath } from "../../host/status-file.ts";
 import { NetError } from "../../lib/error.ts";
 import type { App } from "../app.ts";
+import { listNodes } from "../membership/nodes.ts";
 import { stopService } from "../membership/service.ts";
 import { readMembership, removeAll } from "../membership/settings-file.ts";
 import { createCleanupLog } from "./cleanup.ts";
@@ -29,7 +29,7 @@ export function addLeave(program: Command, app: App): void {
       "after",
       `
 The other nodes are notified immediately. This node's subnets stay reserved until you run
-\`dcos-net node forget\` on the master. Settings that you added or changed yourself are kept.`,
+\`dcos-net node forget\` on another node. Settings that you added or changed yourself are kept.`,
     )
     .action((options: Options) => leave(app, options));
 }
@@ -44,9 +44,12 @@ async function leave(app: App, { force = false, json = false }: Options): Promis
   const { cleanHost } = await import("../../agent/clean-host.ts");
   const options = { state: true, plugins: DEFAULT_PLUGIN_DIR, log: createCleanupLog(app) };
   const agent = readStatus(files, config.run_dir);
-  const peers = await listPeers(config);
+  const nodes = await listNodes(config);
+  const peers = nodes?.filter(({ self, status }) => self !== true && status !== "left");
+  // A promotion changes the role without changing the settings.
+  const role = nodes?.find(({ self }) => self === true)?.role ?? config.role;
   if (!force) {
-    if (config.role === "master") rejectIfLastMaster(peers, agent, tried);
+    if (role === "master") rejectIfLastMaster(peers, agent, tried);
     rejectIfInUse(await cleanHost({ config, kernel, files }, { ...options, dryRun: true, force }), tried);
   }
   await stopService(agent?.process);
@@ -67,7 +70,7 @@ async function leave(app: App, { force = false, json = false }: Options): Promis
   files.remove(statusPath(config.run_dir));
   const result = { node: agent?.node, steps };
   const wasAlone = (peers?.length ?? countPeers(agent)) === 0;
-  const forgetHint = `To release its subnets, run this on the master: dcos-net node forget ${agent?.node}`;
+  const forgetHint = `To release its subnets, run this on another node: dcos-net node forget ${agent?.node}`;
   show(app.out, json, result, () => [
     ...formatCleanupSteps(result.steps),
     `This host has left its cluster. ${wasAlone ? "It was the only node." : forgetHint}`,
@@ -100,15 +103,8 @@ function rejectIfLastMaster(
     tried,
     said: `this node is the only master, so no host could join the remaining nodes (${alive.length} alive${down})`,
     remedy:
-      "run `dcos-net leave` on the other nodes first, run `dcos-net node forget NODE` here for any that will not return, or use --force",
+      "promote another node with `dcos-net node promote NODE`, run `dcos-net leave` on the other nodes first, run `dcos-net node forget NODE` here for any that will not return, or use --force",
   });
-}
-
-/** Lists the other nodes that have not left. Returns undefined if the API is disabled or does not respond. */
-async function listPeers({ api_address: address, api_port: port }: Config): Promise<readonly NodeEntry[] | undefined> {
-  if (address === "") return undefined;
-  const reply = await requestApi({ address, port }, "/v1/nodes").catch(() => undefined);
-  return (reply as readonly NodeEntry[] | undefined)?.filter(({ self, status }) => self !== true && status !== "left");
 }
 
 function rejectIfInUse(steps: readonly CleanupStep[], tried: string): void {

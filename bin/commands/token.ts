@@ -1,30 +1,43 @@
 import { type Command, InvalidArgumentError, Option } from "commander";
-import { JoinTokens } from "../../cluster/join/tokens.ts";
-import { selectOwnAddresses } from "../../cluster/own-address.ts";
-import { addressCriteria } from "../../cluster/prepare.ts";
-import { parseSeeds } from "../../cluster/seeds.ts";
+import { deriveTokenKey, isWeakToken, newToken } from "../../cluster/join/token.ts";
+import { JoinTokens, type TokenRecord } from "../../cluster/join/tokens.ts";
 import { formatEndpoint } from "../../gossip/endpoint.ts";
 import type { Config } from "../../host/config.ts";
 import { formatAge, show, table } from "../../host/output.ts";
 import { requireRoot } from "../../host/self.ts";
-import { formatIp } from "../../lib/address.ts";
 import { NetError } from "../../lib/error.ts";
 import type { App } from "../app.ts";
 import { integerInRange } from "../checked.ts";
+import { findAdvertisedAddress } from "../membership/address.ts";
+import { addTokenOptions, readChosenToken, type TokenOptions } from "../membership/token-input.ts";
 
 const HOUR_MS = 3_600_000;
 const MAX_LIFETIME_MS = 30 * 24 * HOUR_MS;
 const UNITS: Readonly<Record<string, number>> = { s: 1000, m: 60_000, h: HOUR_MS, d: 24 * HOUR_MS };
 
+export interface TokenLimits {
+  /** The lifetime in milliseconds. */
+  readonly ttl: number;
+  readonly uses?: number;
+}
+
+interface CreateOptions extends TokenOptions, TokenLimits {
+  readonly json?: boolean;
+}
+
 export function addToken(program: Command, app: App): void {
   const token = program.command("token").description("manage this node's join tokens");
   token
-    .command("create")
+    .command("generate")
+    .description("print a random token for `init` or `token create`; needs neither root nor a cluster")
+    .option("--json", "print JSON")
+    .action(({ json = false }: { json?: boolean }) => generate(app, json));
+  addTokenOptions(token.command("create"), "token from `token generate` to register or renew", "a new token")
     .description("create a token and print the join command for the new host")
     .addOption(ttlOption("token lifetime, such as 30m, 2h or 1d"))
     .option("--uses <number>", "maximum number of token uses (default: unlimited)", integerInRange(1, 10_000))
     .option("--json", "print JSON")
-    .action((options: { ttl: number; uses?: number; json?: boolean }) => create(app, options));
+    .action((options: CreateOptions) => create(app, options));
   token
     .command("ls")
     .description("list this node's tokens, including recently expired, revoked and used ones")
@@ -46,30 +59,36 @@ export function addToken(program: Command, app: App): void {
 
 /** Defines `--ttl`. The parsed value is in milliseconds. */
 export function ttlOption(description: string): Option {
-  return new Option("--ttl <time>", description).argParser(parseTtl).default(HOUR_MS, "1h");
+  return new Option("--ttl <time>", description).argParser(parseDuration).default(HOUR_MS, "1h");
 }
 
-/** A new token and its join command. */
+/** A token and its join command. */
 export interface Invitation {
-  readonly token: string;
+  /** Omitted if the user supplied the token, which keeps the token out of provisioning logs. */
+  readonly token?: string;
   readonly id: string;
   readonly expires: string;
   readonly command: string;
 }
 
-/** Creates a token for joining through this node at `address`. */
-export function createInvitation(
-  app: App,
-  config: Config,
+/** Creates a random token for joining through this node at `address`. */
+export function createInvitation(app: App, config: Config, address: string, { ttl, uses }: TokenLimits): Invitation {
+  const { token, record } = new JoinTokens(app.files, config.state_dir, Date.now).create(ttl, uses, randomBytes);
+  return { token, ...describeInvitation(config, address, record, `--token ${token}`) };
+}
+
+export function describeInvitation(
+  { gossip_port: port }: Config,
   address: string,
-  ttlMs: number,
-  uses: number | undefined,
+  { id, expires }: TokenRecord,
+  tokenOption = "--token-file FILE",
 ): Invitation {
-  const tokens = new JoinTokens(app.files, config.state_dir, Date.now);
-  const { token, record } = tokens.create(ttlMs, uses, (count) => crypto.getRandomValues(new Uint8Array(count)));
-  const seed = config.gossip_port === 62_501 ? address : formatEndpoint(address, config.gossip_port);
-  const command = `dcos-net join ${seed} --token ${token}`;
-  return { token, id: record.id, expires: record.expires, command };
+  const seed = port === 62_501 ? address : formatEndpoint(address, port);
+  return { id, expires, command: `dcos-net join ${seed} ${tokenOption}` };
+}
+
+function randomBytes(count: number): Uint8Array {
+  return crypto.getRandomValues(new Uint8Array(count));
 }
 
 export function formatInvitation({ command, expires }: Invitation): string[] {
@@ -77,18 +96,30 @@ export function formatInvitation({ command, expires }: Invitation): string[] {
   return [`To add a host, run this command on it within ${time}:`, "", `  ${command}`, ""];
 }
 
-async function create(app: App, { ttl, uses, json = false }: { ttl: number; uses?: number; json?: boolean }) {
+function generate({ out }: App, json: boolean): void {
+  let token = newToken(randomBytes);
+  while (isWeakToken(token)) token = newToken(randomBytes);
+  show(out, json, { token, id: deriveTokenKey(token).fingerprint.toHex() }, () => [token]);
+}
+
+async function create(app: App, options: CreateOptions): Promise<void> {
+  const chosen = readChosenToken(app, options);
   const config = requireMemberConfig(app, "create a token");
-  const seeds = parseSeeds(config.join, config.gossip_port);
-  const { address } = await selectOwnAddresses(app.kernel, addressCriteria(config, seeds));
-  show(app.out, json, createInvitation(app, config, formatIp(address), ttl, uses), formatInvitation);
+  const address = await findAdvertisedAddress(app.kernel, config);
+  const tokens = new JoinTokens(app.files, config.state_dir, Date.now);
+  const invitation =
+    chosen === undefined
+      ? createInvitation(app, config, address, options)
+      : describeInvitation(config, address, tokens.register(chosen, options.ttl, options.uses).record);
+  show(app.out, options.json === true, invitation, formatInvitation);
 }
 
 function list(app: App, json: boolean): void {
   const tokens = new JoinTokens(app.files, requireMemberConfig(app, "list tokens").state_dir, Date.now);
-  const shown = tokens
-    .list()
-    .map(({ key: _, ...record }) => ({ ...record, state: tokens.problemOf(record) ?? "works" }));
+  const shown = tokens.list().map(({ key: _key, receipts: _receipts, ...record }) => ({
+    ...record,
+    state: tokens.problemOf(record) ?? "works",
+  }));
   show(app.out, json, shown, (rows) =>
     table(
       ["ID", "STATE", "EXPIRES", "USES LEFT", "USED BY"],
@@ -132,7 +163,7 @@ function formatExpiry(expires: string): string {
 }
 
 /** Converts a duration such as `30m`, `2h` or `1d` to milliseconds. */
-function parseTtl(text: string): number {
+export function parseDuration(text: string): number {
   const [, digits, unit = ""] = /^(\d{1,6})([smhd])$/.exec(text) ?? [];
   const lifetimeMs = Number(digits) * (UNITS[unit] ?? 0);
   if (lifetimeMs > 0 && lifetimeMs <= MAX_LIFETIME_MS) return lifetimeMs;

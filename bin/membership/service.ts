@@ -4,7 +4,9 @@ import { DEFAULT_CONFIG_FILE } from "../../host/config.ts";
 import { isAlive, type ProcessId, processOf } from "../../host/process.ts";
 import { executable } from "../../host/self.ts";
 import { NetError } from "../../lib/error.ts";
+import type { Files } from "../../lib/files.ts";
 import { readStart } from "../../lib/stream.ts";
+import { readText } from "../../lib/text-file.ts";
 
 const UNIT = "dcos-net-agent";
 /** Exists only if systemd is the init system; see sd_booted(3). */
@@ -19,23 +21,41 @@ export interface Service {
   /** Identifies the systemd unit or process in messages. */
   readonly how: string;
   readonly kind: "unit" | "process";
+  readonly wasRunning: boolean;
   /** The command that shows the agent's log. */
   readonly log: string;
   /** Returns false if the agent has exited and will not be restarted. */
   readonly isRunning: () => boolean;
 }
 
+/** Returns the process ID of the agent that uses a run directory, even if that agent has not written a status yet. */
+export function findAgent(files: Files, runDir: string): number | undefined {
+  const pid = Number(new TextDecoder().decode(files.read(`${runDir}/agent.pid`)));
+  // The file outlives a killed agent, and another program may have reused the process ID.
+  return readText(`/proc/${pid}/cmdline`)?.split("\0").includes("agent") ? pid : undefined;
+}
+
 /**
  * Enables and starts the agent's systemd unit. If the unit is unavailable or the configuration file is not the default
- * one, starts a detached process instead, which does not survive a reboot.
+ * one, starts a detached process instead, which does not survive a reboot. A running agent is left alone.
  */
-export async function startService(configFile: string): Promise<Service> {
+export async function startService(configFile: string, findPid: () => number | undefined): Promise<Service> {
+  const runningPid = findPid();
+  const wasRunning = runningPid !== undefined;
   if (configFile === DEFAULT_CONFIG_FILE && (await hasUnit())) {
     await systemctl("enable", UNIT);
-    await systemctl("restart", UNIT);
+    if (!wasRunning) await systemctl("restart", UNIT);
     // systemd restarts the agent indefinitely.
-    return { kind: "unit", how: `unit ${UNIT}`, log: `journalctl -u ${UNIT}`, isRunning: () => true };
+    return { kind: "unit", wasRunning, how: `unit ${UNIT}`, log: `journalctl -u ${UNIT}`, isRunning: () => true };
   }
+  const pid = runningPid ?? spawnAgent(configFile);
+  const agent = processOf(pid);
+  // The agent of an interrupted command can lock the run directory before the new process does.
+  const isRunning = (): boolean => (agent !== undefined && isAlive(agent)) || findPid() !== undefined;
+  return { kind: "process", wasRunning, how: `process ${pid}`, log: `tail ${LOG}`, isRunning };
+}
+
+function spawnAgent(configFile: string): number {
   mkdirSync(dirname(LOG), { recursive: true, mode: 0o750 });
   const log = openSync(LOG, "a", 0o640);
   try {
@@ -46,13 +66,7 @@ export async function startService(configFile: string): Promise<Service> {
       detached: true,
     });
     child.unref();
-    const own = processOf(child.pid);
-    return {
-      kind: "process",
-      how: `process ${child.pid}`,
-      log: `tail ${LOG}`,
-      isRunning: () => own !== undefined && isAlive(own),
-    };
+    return child.pid;
   } finally {
     closeSync(log);
   }

@@ -77,6 +77,19 @@ export interface Membership {
   readonly configFile: string;
   readonly settings: Settings;
   readonly files: readonly string[];
+  /** Absent in the records of releases before 0.3.0. */
+  readonly setup?: SetupRecord;
+}
+
+/** Describes the command that set up this host, so that repeating the command is safe. */
+export interface SetupRecord {
+  readonly command: "init" | "join";
+  /** False until the agent has become healthy and all checks have passed. */
+  readonly isComplete: boolean;
+  /** The sorted subnets of `init --avoid`. */
+  readonly avoid?: readonly string[];
+  /** The `host:port` argument of `join`, and the ID of the node that responded. */
+  readonly through?: { readonly seed: string; readonly node: string };
 }
 
 function membershipPath({ state_dir }: Pick<Config, "state_dir">): string {
@@ -85,20 +98,26 @@ function membershipPath({ state_dir }: Pick<Config, "state_dir">): string {
 
 /**
  * Writes the membership record, then the planned files. The settings file comes last, because an agent can start as
- * soon as that file is written.
+ * soon as that file is written. The secret is second to last, so a host that has the secret can finish without a token.
  */
 export async function writeAll(
   files: Files,
   config: Config,
   settings: SettingsPlan,
   others: readonly PlannedFile[],
+  setup?: SetupRecord,
 ): Promise<void> {
-  const missing = [...others, settings.file].filter(({ isThere }) => !isThere);
+  const secretLast = others.toSorted((a, b) => Number(a.isSecret === true) - Number(b.isSecret === true));
+  const missing = [...secretLast, settings.file].filter(({ isThere }) => !isThere);
+  const created = missing.flatMap(({ path }) => (files.stat(path) === undefined ? [path] : []));
+  // `leave` must also remove the files of an interrupted run.
+  const inherited = readMembership(files, config)?.files ?? [];
   const membership: Membership = {
     version: 1,
     configFile: settings.file.path,
     settings: settings.added,
-    files: missing.flatMap(({ path }) => (files.stat(path) === undefined ? [path] : [])),
+    files: [...new Set([...inherited, ...created])],
+    ...(setup && { setup }),
   };
   files.makeDirectory(config.state_dir, 0o700);
   await replaceDurably(files, membershipPath(config), formatJson(membership));
@@ -106,6 +125,14 @@ export async function writeAll(
     files.makeDirectory(path.slice(0, path.lastIndexOf("/")));
     await replaceDurably(files, path, content, mode);
   }
+}
+
+/** Records that the setup has finished. */
+export async function markComplete(files: Files, config: Config): Promise<void> {
+  const membership = readMembership(files, config);
+  if (membership?.setup?.isComplete !== false) return;
+  const setup = { ...membership.setup, isComplete: true };
+  await replaceDurably(files, membershipPath(config), formatJson({ ...membership, setup }));
 }
 
 /** Reads the record saved by {@link writeAll}. Returns undefined if this host was set up manually. */

@@ -1,61 +1,81 @@
 import { existsSync } from "node:fs";
 import { DEFAULT_PLUGIN_DIR, installPlugins, OWN_PLUGINS } from "../../host/cni-install.ts";
 import { executable } from "../../host/self.ts";
-import type { AgentStatus } from "../../host/status-file.ts";
 import type { App } from "../app.ts";
 import { withoutPassword } from "../commands/config.ts";
 import { waitUntilHealthy } from "./healthy.ts";
 import type { NewHost } from "./new-host.ts";
-import { bootInstructions, startService } from "./service.ts";
-import { type PlannedFile, type Settings, type SettingsPlan, writeAll } from "./settings-file.ts";
+import { bootInstructions, findAgent, startService } from "./service.ts";
+import {
+  type PlannedFile,
+  readMembership,
+  type Settings,
+  type SettingsPlan,
+  type SetupRecord,
+  writeAll,
+} from "./settings-file.ts";
 
-/** Returns the default task sources for a new node. Existing settings take precedence. */
-export function defaultTaskSettings({ config, dir }: NewHost): Settings {
-  const hasDocker = existsSync(config.docker_socket) || Bun.which("dockerd") !== null;
-  return { task_dir: `${dir}/tasks`, ...(hasDocker ? { docker: "on", docker_tasks: "on" } : {}) };
+/** Returns a new node's default task sources. The Docker integration is idle until Docker is installed. */
+export function defaultTaskSettings({ dir }: NewHost): Settings {
+  return { task_dir: `${dir}/tasks`, docker: "on", docker_tasks: "on" };
 }
 
 /** All files that `init` or `join` will write. */
 export interface SetupPlan {
   readonly settings: SettingsPlan;
   readonly others: readonly PlannedFile[];
+  readonly record: SetupRecord;
 }
 
-/** Writes the planned files, starts the agent, and waits until it is healthy and `members` nodes are alive. */
+/** Writes the planned files, if there is a plan. */
+export async function applyPlan({ files }: App, { config }: NewHost, plan: SetupPlan | undefined): Promise<void> {
+  if (plan !== undefined) await writeAll(files, config, plan.settings, plan.others, plan.record);
+}
+
+/**
+ * Starts the agent unless it is running, and waits until it is healthy and `members` nodes are alive. `changed` is false
+ * if the host needed no change.
+ */
 export async function startMember(
-  { files, out }: App,
+  app: App,
   { config, configFile }: NewHost,
-  { settings, others }: SetupPlan,
   members: number,
   remedy: string,
-): Promise<AgentStatus> {
-  await writeAll(files, config, settings, others);
-  const { task_dir } = settings.added;
-  if (typeof task_dir === "string") files.makeDirectory(task_dir);
-  if (!existsSync(`${DEFAULT_PLUGIN_DIR}/dcos`)) {
-    installPlugins(files, executable(), DEFAULT_PLUGIN_DIR, OWN_PLUGINS);
-    out.note(`installed the CNI plugins in ${DEFAULT_PLUGIN_DIR}`);
-  }
-  const service = await startService(configFile);
-  out.note(`started the agent: ${service.how}`);
+): Promise<{ readonly node: string; readonly changed: boolean }> {
+  const { files, out } = app;
+  const membership = readMembership(files, config);
+  const isUnfinished = membership?.setup?.isComplete === false;
+  if (isUnfinished) installHostFiles(app, membership.settings);
   const { run_dir: runDir } = config;
-  const status = await waitUntilHealthy({ files, runDir, service, members, note: out.note, remedy });
+  const service = await startService(configFile, () => findAgent(files, runDir));
+  out.note(`${service.wasRunning ? "the agent is already running" : "started the agent"}: ${service.how}`);
+  const { node } = await waitUntilHealthy({ files, runDir, service, members, note: out.note, remedy });
   const boot = bootInstructions(service);
   if (boot !== undefined) out.note(boot);
-  return status;
+  return { node, changed: isUnfinished || !service.wasRunning };
+}
+
+function installHostFiles({ files, out }: App, { task_dir }: Settings): void {
+  if (typeof task_dir === "string") files.makeDirectory(task_dir);
+  if (OWN_PLUGINS.every((name) => existsSync(`${DEFAULT_PLUGIN_DIR}/${name}`))) return;
+  installPlugins(files, executable(), DEFAULT_PLUGIN_DIR, OWN_PLUGINS);
+  out.note(`installed the CNI plugins in ${DEFAULT_PLUGIN_DIR}`);
 }
 
 /** Describes the planned files for text and JSON output, with secrets redacted. */
-export function describeFiles({ settings, others }: SetupPlan) {
-  return [...others, settings.file].map(({ path, content, mode, isSecret, isThere }) => ({
-    path,
-    mode: mode.toString(8).padStart(4, "0"),
-    isNew: !isThere,
-    content: isSecret === true ? "(cluster secret)" : String(withoutPassword(String(content))),
-  }));
+export function describeFiles(plan: SetupPlan | undefined) {
+  return (plan === undefined ? [] : [...plan.others, plan.settings.file]).map(
+    ({ path, content, mode, isSecret, isThere }) => ({
+      path,
+      mode: mode.toString(8).padStart(4, "0"),
+      isNew: !isThere,
+      content: isSecret === true ? "(cluster secret)" : String(withoutPassword(String(content))),
+    }),
+  );
 }
 
 export function formatFiles(files: ReturnType<typeof describeFiles>): string[] {
+  if (files.length === 0) return ["This host is already set up. No files would change."];
   return files.flatMap(({ path, mode, isNew, content }) => [
     `${path}, mode ${mode}, ${isNew ? "new or changed" : "unchanged"}:`,
     ...content

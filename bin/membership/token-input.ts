@@ -1,11 +1,55 @@
 import { closeSync, openSync, readFileSync, writeSync } from "node:fs";
+import { type Command, Option } from "commander";
+import { deriveTokenKey, isWeakToken } from "../../cluster/join/token.ts";
 import type { Output } from "../../host/output.ts";
 import { NetError } from "../../lib/error.ts";
+import { readText } from "../../lib/text-file.ts";
+import type { App } from "../app.ts";
 
 const MAX_LENGTH = 200;
+const TOKEN_VARIABLE = "DCOS_NET_TOKEN";
+
+export interface TokenOptions {
+  readonly token?: string;
+  readonly tokenFile?: string;
+}
+
+/** Adds `--token` and `--token-file`. `fallback` describes the behavior if no token is supplied. */
+export function addTokenOptions(command: Command, description: string, fallback: string): Command {
+  return command
+    .option("--token <token>", `${description} (default: ${TOKEN_VARIABLE}, or else ${fallback})`)
+    .addOption(new Option("--token-file <path>", "read the token from a file").conflicts("token"));
+}
+
+/** Returns the token from the options or the environment, if any. Throws a NetError if the token is malformed. */
+export function readSuppliedToken({ env }: App, { token, tokenFile }: TokenOptions): string | undefined {
+  if (token !== undefined) hideArgument(token);
+  const text = tokenFile === undefined ? (token ?? env[TOKEN_VARIABLE]) : readTokenFile(tokenFile);
+  if (text !== undefined) deriveTokenKey(text);
+  return text?.trim();
+}
+
+/** Like {@link readSuppliedToken}, for a token that this node will accept. Also rejects a guessable token. */
+export function readChosenToken(app: App, options: TokenOptions): string | undefined {
+  const token = readSuppliedToken(app, options);
+  if (token === undefined || !isWeakToken(token)) return token;
+  throw new NetError("invalid", {
+    tried: "use this token",
+    said: "the token is easy to guess, and would expose the cluster secret",
+    remedy: "generate a random token: dcos-net token generate",
+  });
+}
+
+function readTokenFile(path: string): string {
+  const text = readText(path, MAX_LENGTH);
+  if (text !== undefined) return text;
+  // The path is not printed, because the user may have passed the token itself.
+  const remedy = "check the path given to --token-file";
+  throw new NetError("not-found", { tried: "read the token file", said: "the file does not exist", remedy });
+}
 
 /** Overwrites `text` in this process's arguments, so that other users cannot read it with `ps`. Best effort. */
-export function hideArgument(text: string): void {
+function hideArgument(text: string): void {
   try {
     const stat = readFileSync("/proc/self/stat", "latin1");
     // arg_start is field 48 in proc(5). Count from field 3, because the process name may contain spaces.

@@ -11,18 +11,12 @@ import { type ClusterPorts, firewallRemedy } from "./reach.ts";
 const TUNNEL_TRIES = 10;
 const TUNNEL_LIMIT_MS = 1000;
 
-/** Connects to node ID `member` through the tunnel and returns the known nodes. Throws a NetError on timeout. */
-export async function checkTunnel(
-  kernel: Kernel,
-  config: Config,
-  member: string,
-  ports: ClusterPorts,
-): Promise<readonly NodeEntry[]> {
-  if (config.api_address === "") return [];
+/** Connects to node ID `member` through the tunnel. Throws a NetError on timeout. */
+export async function checkTunnel(kernel: Kernel, config: Config, member: string, ports: ClusterPorts): Promise<void> {
+  if (config.api_address === "") return;
   const api = { address: config.api_address, port: config.api_port };
-  let nodes: readonly NodeEntry[] = [];
   for (let tries = 0; tries < TUNNEL_TRIES; tries++) {
-    nodes = (await requestApi(api, "/v1/nodes")) as readonly NodeEntry[];
+    const nodes = (await requestApi(api, "/v1/nodes")) as readonly NodeEntry[];
     const endpoint = nodes.find(({ id }) => id === member)?.vtep?.[0];
     if (endpoint === undefined) {
       await Bun.sleep(TUNNEL_LIMIT_MS);
@@ -31,7 +25,7 @@ export async function checkTunnel(
     const from = { kernel, clock: systemClock };
     const { result } = await probe(from, parsePrefix(endpoint).ip, ports.gossip, TUNNEL_LIMIT_MS);
     // A refused connection also proves that the tunnel works.
-    if (result === "connected" || result === "ECONNREFUSED") return nodes;
+    if (result === "connected" || result === "ECONNREFUSED") return;
   }
   throw new NetError("timeout", {
     tried: `reach ${member} through the tunnel`,

@@ -3,7 +3,7 @@ import { parseEndpoint } from "../../gossip/endpoint.ts";
 import type { ClusterKey } from "../../gossip/key.ts";
 import { STREAM_NONCE_BYTES, StreamSeal } from "../../gossip/stream-seal.ts";
 import { RPC_MAGIC } from "../../gossip/transport.ts";
-import { type ErrorCode, NetError } from "../../lib/error.ts";
+import { type ErrorCode, messageOf, NetError } from "../../lib/error.ts";
 import { KeyAgreement } from "./agreement.ts";
 import {
   type JoinRequest,
@@ -12,6 +12,7 @@ import {
   parseJoinResponse,
   REASONS,
   type RejectionReason,
+  rejectionError,
 } from "./protocol.ts";
 
 export interface JoinClientOptions {
@@ -72,10 +73,16 @@ export async function requestJoin({
       close: () => reject(notANodeError(endpoint, "the connection was closed without a response")),
       error: (_socket, cause) => reject(notANodeError(endpoint, cause.message)),
     },
+  }).catch((cause: unknown) => {
+    clearTimeout(timer);
+    throw new NetError("unavailable", { tried: `connect to ${endpoint}`, said: messageOf(cause), cause });
   });
   try {
     const answer = parseJoinEnvelope(await promise);
-    if ("refusal" in answer) throw new NetError("conflict", { tried: `join through ${endpoint}`, ...answer.refusal });
+    if ("refusal" in answer) {
+      const code = REFUSAL_CODES.find((known) => known === answer.refusal.code) ?? "conflict";
+      throw new NetError(code, { tried: `join through ${endpoint}`, ...answer.refusal });
+    }
     return parseJoinResponse(agreement.open(answer.sealed, answer.key));
   } finally {
     clearTimeout(timer);
@@ -89,29 +96,8 @@ function parseRejection(bytes: Uint8Array): RejectionReason | undefined {
   return isRefusal ? (REASONS[bytes[RPC_MAGIC.length] ?? 0] ?? "unknown") : undefined;
 }
 
-const NEW_TOKEN_REMEDY = "create a new token on that node: dcos-net token create";
-const REJECTIONS: Readonly<
-  Record<RejectionReason, { readonly code: ErrorCode; readonly said: string; readonly remedy: string }>
-> = {
-  busy: {
-    code: "busy",
-    said: "the node has rejected this host too often or has too many join connections",
-    remedy: "try again in a minute",
-  },
-  unknown: {
-    code: "permission",
-    said: "unknown token; a token is valid only on the node that created it",
-    remedy: NEW_TOKEN_REMEDY,
-  },
-  expired: { code: "permission", said: "the token has expired", remedy: NEW_TOKEN_REMEDY },
-  revoked: { code: "permission", said: "the token was revoked", remedy: NEW_TOKEN_REMEDY },
-  used: { code: "permission", said: "the token has no uses left", remedy: NEW_TOKEN_REMEDY },
-};
-
-function rejectionError(endpoint: string, reason: RejectionReason): NetError {
-  const { code, ...details } = REJECTIONS[reason];
-  return new NetError(code, { tried: `join through ${endpoint}`, ...details });
-}
+/** The error codes that callers distinguish. Older releases send no code. */
+const REFUSAL_CODES: readonly ErrorCode[] = ["unavailable", "permission"];
 
 function notANodeError(endpoint: string, said: string): NetError {
   return new NetError("unsupported", {

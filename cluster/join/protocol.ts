@@ -1,5 +1,5 @@
 import * as v from "valibot";
-import { NetError } from "../../lib/error.ts";
+import { type ErrorCode, NetError } from "../../lib/error.ts";
 import { isObject } from "../../lib/object.ts";
 import { jsonObject, validateJson } from "../../lib/schema.ts";
 import type { TokenProblem } from "./tokens.ts";
@@ -22,6 +22,8 @@ export interface JoinRequest {
   readonly name: string;
   /** The host's existing node ID, from an earlier membership or from the machine it was cloned from. */
   readonly id?: string;
+  /** A random value that stays the same if the host repeats an interrupted join. */
+  readonly attempt?: string;
   /** Requests a dry run, whose response omits the secret. */
   readonly trial: boolean;
 }
@@ -50,10 +52,10 @@ export interface ClusterRange {
   readonly prefix: string;
 }
 
-/** Either a response encrypted for the request's public key, or a rejection with a suggested fix. */
+/** Either a response encrypted for the request's public key, or a rejection with a suggested fix and error code. */
 export type JoinEnvelope =
   | { readonly key: string; readonly sealed: string }
-  | { readonly refusal: { readonly said: string; readonly remedy: string } };
+  | { readonly refusal: { readonly said: string; readonly remedy: string; readonly code?: string } };
 
 const MAX_TEXT = 4096;
 const MAX_ENTRIES = 1000;
@@ -71,10 +73,11 @@ const requestSchema = v.object({
   key: text,
   name: printable,
   id: v.exactOptional(text),
+  attempt: v.exactOptional(text),
   trial: v.boolean(),
 });
 const acceptance = v.object({ key: text, sealed: v.string() });
-const rejection = v.object({ refusal: v.object({ said: printable, remedy: printable }) });
+const rejection = v.object({ refusal: v.object({ said: printable, remedy: printable, code: v.exactOptional(text) }) });
 const envelopeSchema = v.lazy((input) => (isObject(input) && "refusal" in input ? rejection : acceptance));
 const responseSchema = v.object({
   node: printable,
@@ -105,4 +108,28 @@ function malformedMessageError(problem: string): NetError {
     said: `malformed message (${problem})`,
     remedy: "run the same release of dcos-net on both hosts",
   });
+}
+
+const NEW_TOKEN_REMEDY = "create a new token on that node: dcos-net token create";
+const REJECTIONS: Readonly<
+  Record<RejectionReason, { readonly code: ErrorCode; readonly said: string; readonly remedy: string }>
+> = {
+  busy: {
+    code: "busy",
+    said: "the node has rejected this host too often or has too many join connections",
+    remedy: "try again in a minute",
+  },
+  unknown: {
+    code: "permission",
+    said: "unknown token; a token is valid only on the node that created it",
+    remedy: NEW_TOKEN_REMEDY,
+  },
+  expired: { code: "permission", said: "the token has expired", remedy: NEW_TOKEN_REMEDY },
+  revoked: { code: "permission", said: "the token was revoked", remedy: NEW_TOKEN_REMEDY },
+  used: { code: "permission", said: "the token has no uses left", remedy: NEW_TOKEN_REMEDY },
+};
+
+export function rejectionError(endpoint: string, reason: RejectionReason): NetError {
+  const { code, ...details } = REJECTIONS[reason];
+  return new NetError(code, { tried: `join through ${endpoint}`, ...details });
 }

@@ -14,6 +14,7 @@ import {
   parseJoinRequest,
   REASONS,
   type RejectionReason,
+  rejectionError,
 } from "./protocol.ts";
 import type { JoinTokens } from "./tokens.ts";
 
@@ -143,17 +144,21 @@ class JoinSession {
       const response = buildResponse(request, this.#host);
       const agreement = new KeyAgreement();
       const sealed = agreement.seal(JSON.stringify(response), request.key);
-      const problem = trial ? undefined : tokens.use(this.#fingerprint, name);
-      if (problem !== undefined) {
-        throw new NetError("permission", { tried: "use the token", said: `the token is ${problem}` });
-      }
+      const receipt = computeReceipt(request, response);
+      const problem = trial ? tokens.check(this.#fingerprint, receipt) : tokens.use(this.#fingerprint, name, receipt);
+      if (problem !== undefined) throw rejectionError(response.node, problem);
       log.info(trial ? "host asked what it would get" : "host let in", host);
       return { key: agreement.publicKey, sealed };
     } catch (error) {
       if (!(error instanceof NetError)) throw error;
       log.warn("host not let in", { ...host, problem: error.message });
       const { said = error.tried, remedy = "try again with a new token" } = error;
-      return { refusal: { said, remedy } };
+      return { refusal: { said, remedy, code: error.code } };
     }
   }
+}
+
+/** A receipt covers one secret, so that a host cannot repeat its join to obtain a rotated secret. */
+function computeReceipt({ attempt }: JoinRequest, { fingerprint }: JoinResponse): string | undefined {
+  return attempt === undefined ? undefined : Bun.SHA256.hash(`${fingerprint} ${attempt}`, "hex").slice(0, 32);
 }

@@ -4,9 +4,24 @@ import { NetError } from "../../lib/error.ts";
 const PREFIX = "dcosnet-";
 const SECRET_BYTES = 16;
 
+/** About one random token in five million has fewer distinct digits or steps than this, or a repeated block. */
+const MIN_DISTINCT_VALUES = 8;
+const REPEATED_BLOCK = /(.{8}).*\1/;
+/** The example token in the manual, which is public. */
+const EXAMPLE_DIGITS = "0bdf785822cb83db3b6f88c5f1bf5d10";
+
 /** Generates a token from {@link SECRET_BYTES} cryptographically random bytes. */
 export function newToken(randomBytes: (count: number) => Uint8Array): string {
   return `${PREFIX}${randomBytes(SECRET_BYTES).toHex()}`;
+}
+
+/** Detects placeholders and patterns in a well-formed token. No test can prove that a token is random. */
+export function isWeakToken(token: string): boolean {
+  const digits = token.trim().slice(PREFIX.length);
+  const values = [...digits].map((digit) => Number.parseInt(digit, 16));
+  const steps = values.slice(1).map((value, index) => (value - (values[index] ?? 0)) & 0xf);
+  const variety = Math.min(new Set(values).size, new Set(steps).size);
+  return variety < MIN_DISTINCT_VALUES || REPEATED_BLOCK.test(digits) || digits === EXAMPLE_DIGITS;
 }
 
 /**
@@ -19,7 +34,8 @@ export function deriveTokenKey(text: string): ClusterKey {
     throw new NetError("invalid", {
       tried: "use this token",
       said: `a token is ${PREFIX} followed by ${2 * SECRET_BYTES} hexadecimal digits`,
-      remedy: "copy the complete token from the output of `dcos-net init` or `dcos-net token create`",
+      remedy:
+        "copy the complete token from the output of `dcos-net init`, `dcos-net token create` or `dcos-net token generate`",
     });
   }
   // Protocol input: changing this label changes the key and breaks compatibility with released versions.

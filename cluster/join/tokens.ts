@@ -16,7 +16,11 @@ export interface TokenRecord {
   /** Names of the hosts that joined with this token. */
   readonly joined: readonly string[];
   readonly revoked?: string;
-  /** The derived key in hexadecimal. Erased once the token is no longer valid. */
+  /** Set if the user supplied the token. The record is kept, so that a repeated `init` cannot revive the token. */
+  readonly chosen?: boolean;
+  /** Identifies the joins that consumed a use. A host that was interrupted can repeat its join at no cost. */
+  readonly receipts?: readonly string[];
+  /** The derived key in hexadecimal. Erased once the token can admit no host. */
   readonly key?: string;
 }
 
@@ -27,6 +31,7 @@ const VERSION = 1;
 const MAX_FILE = 1 << 20;
 const MAX_TOKENS = 100;
 const MAX_NAMES = 100;
+const MAX_RECEIPTS = 32;
 /** HOST_NAME_MAX on Linux. Names come from the client and are truncated to bound the file size. */
 const MAX_NAME = 64;
 /** Records are kept this long after expiry, so that a rejection can give the exact reason. */
@@ -44,6 +49,8 @@ const tokenRecord = v.looseObject({
   left: v.exactOptional(v.pipe(v.number(), v.integer(), v.minValue(0))),
   joined: v.array(v.string()),
   revoked: v.exactOptional(v.string()),
+  chosen: v.exactOptional(v.boolean()),
+  receipts: v.exactOptional(v.array(v.string())),
   key: v.exactOptional(v.pipe(v.string(), v.regex(/^[0-9a-f]{64}$/, "expected 64 hexadecimal digits"))),
 });
 const tokenFile = v.object({ version: v.literal(VERSION), tokens: v.array(tokenRecord) });
@@ -66,7 +73,27 @@ export class JoinTokens {
    * never stored. Throws a NetError `exhausted` if too many tokens are valid.
    */
   create(lifeMs: number, uses: number | undefined, randomBytes: (count: number) => Uint8Array) {
+    return this.#add(newToken(randomBytes), lifeMs, uses, {});
+  }
+
+  /** Adds or renews a token that the user chose. Throws a NetError `permission` if the token was revoked. */
+  register(token: string, lifeMs: number, uses: number | undefined) {
+    return this.#add(token, lifeMs, uses, { chosen: true });
+  }
+
+  /** Returns the record of a token, whether or not the token is still valid. */
+  get(token: string): TokenRecord | undefined {
+    const tokenId = deriveTokenKey(token).fingerprint.toHex();
+    return this.list().find(({ id }) => id === tokenId);
+  }
+
+  #add(token: string, lifeMs: number, uses: number | undefined, origin: Pick<TokenRecord, "chosen">) {
     return this.#updateRecords((records) => {
+      const previous = this.get(token);
+      if (previous?.revoked !== undefined) {
+        const remedy = "generate another token: dcos-net token generate";
+        throw new NetError("permission", { tried: "register the token", said: "the token was revoked", remedy });
+      }
       if (records.filter((record) => this.problemOf(record) === undefined).length >= MAX_TOKENS) {
         throw new NetError("exhausted", {
           tried: "create a token",
@@ -75,14 +102,14 @@ export class JoinTokens {
         });
       }
       const now = this.#now();
-      const token = newToken(randomBytes);
       const key = deriveTokenKey(token);
       const record: TokenRecord = {
         id: key.fingerprint.toHex(),
         created: new Date(now).toISOString(),
         expires: new Date(now + lifeMs).toISOString(),
         ...(uses === undefined ? {} : { left: uses }),
-        joined: [],
+        ...origin,
+        joined: previous?.joined ?? [],
         key: key.material.toHex(),
       };
       return { records: [...records.filter(({ id }) => id !== record.id), record], result: { token, record } };
@@ -103,7 +130,7 @@ export class JoinTokens {
     return this.#updateRecords((records) => {
       const revoked = new Date(this.#now()).toISOString();
       const selected = records.filter(
-        (record) => (id ?? record.id) === record.id && this.problemOf(record) === undefined,
+        (record) => (id ?? record.id) === record.id && (this.#needsKey(record) || isRenewable(record)),
       );
       const changed = records.map((record) => (selected.includes(record) ? { ...record, revoked } : record));
       return { records: changed, result: selected.map((record) => record.id) };
@@ -116,17 +143,26 @@ export class JoinTokens {
     if (record === undefined) return "unknown";
     // An expired token loses its key, and must stay expired if the clock is set back.
     if (record.key === undefined) return this.problemOf(record) ?? "expired";
-    return this.problemOf(record) ?? { fingerprint, material: Uint8Array.fromHex(record.key) };
+    const problem = this.#needsKey(record) ? undefined : this.problemOf(record);
+    return problem ?? { fingerprint, material: Uint8Array.fromHex(record.key) };
+  }
+
+  /** Returns the reason why a token cannot admit the join that `receipt` identifies, if any. */
+  check(fingerprint: Uint8Array, receipt?: string): TokenProblem | undefined {
+    const record = this.list().find(({ id }) => id === fingerprint.toHex());
+    if (record === undefined) return "unknown";
+    return hasReceipt(record, receipt) && this.#needsKey(record) ? undefined : this.problemOf(record);
   }
 
   /** Records a join. If the token has become invalid since the handshake, returns the reason instead. */
-  use(fingerprint: Uint8Array, host: string): TokenProblem | undefined {
+  use(fingerprint: Uint8Array, host: string, receipt?: string): TokenProblem | undefined {
     return this.#updateRecords<TokenProblem | undefined>((records) => {
       const used = records.find(({ id }) => id === fingerprint.toHex());
-      const result = used === undefined ? "unknown" : this.problemOf(used);
+      const result = this.check(fingerprint, receipt);
       const changed = records.map((record) => {
-        if (record !== used || result !== undefined) return record;
-        const left = record.left === undefined ? {} : { left: record.left - 1 };
+        if (record !== used || result !== undefined || hasReceipt(record, receipt)) return record;
+        const receipts = [...(record.receipts ?? []), ...(receipt === undefined ? [] : [receipt])].slice(-MAX_RECEIPTS);
+        const left = record.left === undefined ? {} : { left: record.left - 1, receipts };
         return { ...record, ...left, joined: [...record.joined, host.slice(0, MAX_NAME)].slice(-MAX_NAMES) };
       });
       return { records: changed, result };
@@ -140,14 +176,23 @@ export class JoinTokens {
     return this.#now() >= Date.parse(expires) ? "expired" : undefined;
   }
 
+  /** Returns true if the token can admit a new host or repeat an interrupted join. */
+  #needsKey(record: TokenRecord): boolean {
+    const problem = this.problemOf(record);
+    const canRepeat = (record.receipts?.length ?? 0) > 0 && this.#now() < Date.parse(record.expires);
+    return problem === undefined || (problem === "used" && canRepeat);
+  }
+
   #updateRecords<T>(change: (records: readonly TokenRecord[]) => { records: readonly TokenRecord[]; result: T }): T {
     this.#files.makeDirectory(this.#path.slice(0, this.#path.lastIndexOf("/")), 0o700);
     const lock = this.#files.lock(`${this.#path}.lock`, LOCK_WAIT_MS);
     try {
       const { records, result } = change(this.list());
-      const kept = records.filter(({ expires }) => this.#now() < Date.parse(expires) + RETENTION_MS);
+      const kept = records.filter(
+        ({ expires, chosen }) => chosen === true || this.#now() < Date.parse(expires) + RETENTION_MS,
+      );
       const tokens = kept.map(({ key, ...record }) =>
-        key === undefined || this.problemOf(record) !== undefined ? record : { ...record, key },
+        key === undefined || !this.#needsKey(record) ? record : { ...record, key },
       );
       this.#files.replace(this.#path, `${JSON.stringify({ version: VERSION, tokens }, null, 2)}\n`, 0o600);
       return result;
@@ -155,4 +200,12 @@ export class JoinTokens {
       lock.release();
     }
   }
+}
+
+function isRenewable({ chosen, revoked }: TokenRecord): boolean {
+  return chosen === true && revoked === undefined;
+}
+
+function hasReceipt({ receipts = [] }: TokenRecord, receipt: string | undefined): boolean {
+  return receipt !== undefined && receipts.includes(receipt);
 }

@@ -1,6 +1,7 @@
 import { constants } from "node:os";
-import type { Clock } from "../../lib/clock.ts";
+import type { Cancel, Clock } from "../../lib/clock.ts";
 import { messageOf, NetError } from "../../lib/error.ts";
+import { every } from "../../lib/every.ts";
 import { type Loop, startLoop } from "../../lib/loop.ts";
 import { ShapeError } from "../../lib/shape.ts";
 import { keyOfTask, type Task } from "../task.ts";
@@ -12,6 +13,8 @@ import { diffTasks, isEmptyDelta, type Source, type SourceSink, type TaskMap } f
 
 /** Maximum concurrent Docker requests. */
 const MAX_CONCURRENT_REQUESTS = 8;
+/** Interval between checks for a new Docker installation. */
+const INSTALLATION_POLL_MS = 5000;
 /** Events that cannot change a task. */
 const IRRELEVANT = /^(?:exec_|attach|detach|copy|archive-path|export|resize|top|commit|create$|oom$)/;
 /** Default stop signals. */
@@ -19,6 +22,8 @@ const STOP_SIGNALS = new Set([constants.signals.SIGTERM, constants.signals.SIGKI
 
 export interface DockerSourceOptions {
   readonly engine: DockerEngine;
+  /** If this function returns false, the source reports no tasks and no problem. By default, Docker is required. */
+  readonly isInstalled?: () => Promise<boolean>;
   readonly agent: LocalAgent;
   readonly clock: Clock;
   /** Returns a number in [0, 1). */
@@ -55,6 +60,7 @@ class DockerSource implements Source {
   #sink: SourceSink | undefined;
   #loop: Loop | undefined;
   #close: (() => void) | undefined;
+  #cancelPoll: Cancel | undefined;
   #needsFullListing = true;
 
   constructor(options: DockerSourceOptions) {
@@ -80,6 +86,7 @@ class DockerSource implements Source {
     this.#sink = undefined;
     this.#disconnect();
     await this.#loop?.stop();
+    this.#cancelPoll?.();
     this.#disconnect();
   }
 
@@ -98,11 +105,22 @@ class DockerSource implements Source {
   }
 
   async #runPass(): Promise<void> {
-    if (this.#close === undefined) await this.#listen();
+    this.#cancelPoll?.();
+    if (this.#close === undefined) {
+      if ((await this.#options.isInstalled?.()) === false) return this.#awaitInstallation();
+      await this.#listen();
+    }
     if (this.#needsFullListing || this.#dirty.size === 0) await this.#inspectAll();
     else await this.#inspectDirty();
     this.#problems.clear("engine");
     this.#report();
+  }
+
+  #awaitInstallation(): void {
+    this.#tasks.clear();
+    this.#problems.clearAll();
+    this.#report();
+    this.#cancelPoll = every(this.#options.clock, INSTALLATION_POLL_MS, () => this.#loop?.request());
   }
 
   async #listen(): Promise<void> {

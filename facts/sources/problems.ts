@@ -28,6 +28,10 @@ export class Problems {
     if (this.#reported.delete(subject)) this.#onResolved([...this.#reported.values()].at(-1));
   }
 
+  clearAll(): void {
+    for (const subject of this.#reported.keys()) this.clear(subject);
+  }
+
   /** Records the error, or clears the subject's problem if `error` is undefined. */
   set(subject: string, error: NetError | undefined): void {
     if (error === undefined) this.clear(subject);

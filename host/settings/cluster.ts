@@ -13,7 +13,7 @@ export const CLUSTER_SETTINGS = {
   cluster_identity: text("", "Optional cluster name. Nodes with a different or missing name are rejected."),
   join: list(
     "",
-    "Nodes to join through, usually the masters, as ADDRESS[:PORT]. The default port is gossip_port.",
+    "Nodes to join through, usually the masters, as HOST[:PORT] with an IP address or hostname. The default port is gossip_port.",
     4000,
   ),
   advertise_address: text(

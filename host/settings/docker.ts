@@ -1,3 +1,4 @@
+import { DEFAULT_DOCKER_SOCKET } from "../../lib/docker-presence.ts";
 import { choice, path, type Setting } from "./kinds.ts";
 
 export const DOCKER_SETTINGS = {
@@ -7,7 +8,7 @@ export const DOCKER_SETTINGS = {
     "Enable the dcos Docker network driver, and create a Docker network for each overlay.",
   ),
   docker_tasks: choice(["off", "on"], "off", "Register Docker containers that have dcos-net labels as tasks."),
-  docker_socket: path("/var/run/docker.sock", "Docker Engine API socket."),
+  docker_socket: path(DEFAULT_DOCKER_SOCKET, "Docker Engine API socket."),
   docker_plugin_socket: path(
     "/run/docker/plugins/dcos.sock",
     "Plugin socket. Its file name determines the driver name.",

@@ -26,7 +26,7 @@ export const RELOAD_CLASSES: Readonly<Record<Key, ReloadClass>> = {
   cluster_secret_file: "live",
   old_cluster_secret_file: "live",
   cluster_identity: "restart",
-  join: "restart",
+  join: "live",
   advertise_address: "restart",
   gossip_address: "restart",
   gossip_port: "restart",

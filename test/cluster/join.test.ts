@@ -95,7 +95,7 @@ describeLab("init and join", () => {
     });
 
     it("refuses to overwrite an existing cluster", async () => {
-      expect(await a.refused("dcos-net init")).to.contain("this host is already in a cluster");
+      expect(await a.refused("dcos-net init --avoid 9.0.0.0/8")).to.contain("this host is already in a cluster");
     });
   });
 
@@ -283,7 +283,7 @@ describeLab("init and join", () => {
     });
 
     it("undoes all changes made by join", async () => {
-      expect(await b.refused(line())).to.contain("this host is already in a cluster");
+      expect(await b.refused("dcos-net init")).to.contain("this host is already in a cluster");
       await b.must("dcos-net leave");
       expect(await files(b)).to.equal("/etc/dcos-net\n/opt/cni/bin\n");
       expect(await b.must("ip -brief link | sed 's/[@ ].*//'")).to.equal("lo\neth0\n");

@@ -121,4 +121,40 @@ describePeer("Debian's stock kernel", NEEDS, function () {
     const [, received, sent] = (await vm.must("wg show wg0 transfer")).split("\t");
     expect(Math.min(Number(received), Number(sent))).to.be.above(0);
   });
+
+  describe("uplinks", () => {
+    /** Runs dcos-net in the neighbor's namespace, with its own files. */
+    const onNeighbor = (command: string): string => `ip netns exec neighbor sh -ec '
+      for directory in /etc/dcos-net /etc/cni /var/lib /run/dcos-net; do
+        mkdir -p /run/neighbor$directory; mount --bind /run/neighbor$directory $directory
+      done
+      exec dcos-net ${command}'`;
+
+    before(() => vm.must("ip -n neighbor link set lo up; ip -n neighbor address flush wg0 || true"));
+
+    // Each link is stacked on the previous link.
+    for (const [link, lower, commands] of [
+      ["bond0", "eth0", ["add bond0 type bond", "set eth0 down", "set eth0 master bond0"]],
+      ["vlan7", "bond0", ["add link bond0 name vlan7 type vlan id 7"]],
+      ["br0", "vlan7", ["add br0 type bridge", "set vlan7 master br0"]],
+    ] as const) {
+      it(`lets init find the address of ${link}`, async () => {
+        for (const [ip, address] of [
+          ["ip", NODE],
+          ["ip -n neighbor", NEIGHBOR],
+        ]) {
+          const create = commands.map((command) => `${ip} link ${command}`).join("; ");
+          await vm.must(`${ip} address flush ${lower}; ${create}
+            ${ip} link set ${link} up; ${ip} address add ${address}/24 dev ${link}`);
+        }
+        expect(await vm.json(onNeighbor("init --dry-run --json"))).to.include({ address: NEIGHBOR });
+      });
+    }
+
+    it("carries the overlay over a bridged VLAN on a bond", async () => {
+      const { token } = await vm.json<{ token: string }>("dcos-net token create --json");
+      await vm.retry(onNeighbor(`join ${NODE} --token ${token}`));
+      expect(await vm.retry(request("44.128.0.2"))).to.equal("44.128.0.1");
+    });
+  });
 });

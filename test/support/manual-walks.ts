@@ -52,6 +52,8 @@ export const WALKS: readonly Walk[] = [
     on: ["a", "b"],
     until: "## 5. Clean up",
     steps: {
+      // The task file must remain correct after a restart of the container.
+      "cat >/etc/dcos-net/tasks/news": { verify: "podman stop --time 0 news; podman start news" },
       "dcos-net init": { verify: "dcos-net status" },
       "dcos-net join": { prints: /node-b-\w{12}.*node-a-\w{12}/s, verify: CLUSTER_INTACT },
     },
@@ -124,7 +126,7 @@ export const WALKS: readonly Walk[] = [
     on: ["a"],
     until: "## Disable the load balancer",
     // The web server from the tutorial acts as the wiki.
-    replace: { "10.0.0.7": "9.0.0.2" },
+    replace: { "10.0.0.7": "9.0.0.126" },
     steps: {
       "dcos-net l7 ls": { prints: /shop\.example\.com/ },
       "dcos-net pool endpoints": { prints: /8000 +192\.168\.7\.11/ },
@@ -265,6 +267,8 @@ export const TESTED_ELSEWHERE: Readonly<Record<string, string>> = {
   "docs/demo.md: dcos-net lab": "test/docker/docker-lab.test.ts",
   "docs/getting-started.md: apt": "test/install/packages.test.ts",
   "docs/installation.md: install": "test/install/packages.test.ts",
+  "docs/unattended.md: (umask": "test/cluster/unattended.test.ts",
+  "docs/unattended.md: dcos-net": "test/cluster/unattended.test.ts",
   "docs/upgrade.md: apt": "test/install/packages.test.ts",
   "docs/upgrade.md: install": "test/install/packages.test.ts",
   "docs/configuration.md: (umask": "test/support/lab.ts",

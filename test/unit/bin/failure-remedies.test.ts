@@ -194,7 +194,7 @@ describe("the suggested fix in an error message", () => {
     return [parseDnsSettings(config), parseVipSettings(config)];
   };
   const EXAMPLES: readonly (readonly [what: string, refuse: (text: string) => unknown, wrong: string])[] = [
-    ["nodes to join", (text) => parseSeeds(text, 62_501), "node-a"],
+    ["nodes to join", (text) => parseSeeds(text, 62_501), "node/a"],
     ["a host port", parsePublish, "80"],
     ["a lab overlay", parseOverlay, "dev"],
     ["a container name", (text) => checkName("container", text), "My container"],

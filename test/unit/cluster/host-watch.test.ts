@@ -1,14 +1,15 @@
 import { expect } from "chai";
 import { type HostFacts, HostWatch } from "../../../cluster/host-watch.ts";
 import { selectOwnAddresses } from "../../../cluster/own-address.ts";
-import { formatIp, parsePrefix } from "../../../lib/address.ts";
+import { formatIp, parseIp, parsePrefix } from "../../../lib/address.ts";
 import { FakeDisk } from "../../fake-kernel/files.ts";
 import { openFake } from "../../fake-kernel/kernel.ts";
 
 const HOST_NAME = "/proc/sys/kernel/hostname";
 
 describe("HostWatch", () => {
-  async function start(name: string, more: readonly string[] = []) {
+  async function start(name: string, more: readonly string[] = [], previous?: string) {
+    const peer = { isAlive: true, isReachable: true };
     const kernel = openFake();
     const files = new FakeDisk().files();
     files.makeDirectory("/proc/sys/kernel");
@@ -26,11 +27,14 @@ describe("HostWatch", () => {
       files,
       facts: { name, addresses },
       lookup: async () => route.source,
+      previousAddress: previous === undefined ? undefined : parseIp(previous),
+      hasLivePeer: () => peer.isAlive,
+      reachesPeer: async () => peer.isReachable,
       criteria: () => wish,
       onChange: (facts) => void reported.push(facts),
     });
     const last = () => reported.map((facts) => `${facts.name} ${formatIp(facts.addresses.address)}`).at(-1);
-    return { address, watch, last, files, wish, kernel, route, told: reported };
+    return { address, watch, last, files, wish, kernel, route, peer, told: reported };
   }
 
   it("reports an address change, and a problem while the host has no address", async () => {
@@ -62,8 +66,8 @@ describe("HostWatch", () => {
   });
 
   /** Starts a node with one peer. `poll` sets the source address of the route to that peer, and polls once. */
-  async function startJoined(more: readonly string[] = []) {
-    const host = await start("web01", more);
+  async function startJoined(more: readonly string[] = [], previous?: string) {
+    const host = await start("web01", more, previous);
     host.wish.toward.push("10.0.0.2");
     const poll = (source: string | undefined) => {
       host.route.source = source;
@@ -109,6 +113,34 @@ describe("HostWatch", () => {
     address("add", "10.1.0.1/24", "eth1");
     await poll("10.1.0.1");
     expect(reported).to.deep.equal([]);
+  });
+
+  it("adopts a new lease, but not another link, while no peer is reachable", async () => {
+    const { address, last, peer, poll, watch } = await startJoined();
+    peer.isReachable = false;
+    address("add", "10.1.0.1/24", "eth1");
+    address("delete", "10.0.0.1/24");
+    await poll("10.1.0.1");
+    expect(watch.problem).to.contain("10.1.0.1 does not reach");
+    expect(last()).to.equal(undefined);
+    address("add", "10.0.0.77/24");
+    await poll("10.0.0.77");
+    expect(last()).to.equal("web01 10.0.0.77");
+  });
+
+  it("follows the route if the confirmed address no longer reaches any peer", async () => {
+    const { address, last, peer, poll } = await startJoined();
+    address("add", "10.1.0.1/24", "eth1");
+    peer.isAlive = false;
+    await poll("10.1.0.1");
+    expect(last()).to.equal("web01 10.1.0.1");
+  });
+
+  it("returns to the previous run's address after starting on a fallback link", async () => {
+    const { address, last, poll } = await startJoined([], "10.1.0.1");
+    address("add", "10.1.0.1/24", "eth1");
+    await poll("10.1.0.1");
+    expect(last()).to.equal("web01 10.1.0.1");
   });
 
   it("restores an IPv6 address that returns after the IPv4 address", async () => {

@@ -1,5 +1,5 @@
 import { expect } from "chai";
-import { selectOwnAddresses } from "../../../cluster/own-address.ts";
+import { selectOwnAddresses, selectStartupAddresses } from "../../../cluster/own-address.ts";
 import { parseIp, parsePrefix } from "../../../lib/address.ts";
 import { openFake } from "../../fake-kernel/kernel.ts";
 
@@ -53,6 +53,20 @@ describe("node address selection", () => {
   ] as const) {
     it(`rejects an address ${what} and lists the valid addresses`, async () => {
       expect(await refusal(advertise)).to.match(/this host has: 10\.0\.0\.1 \(eth0\); set advertise_address/);
+    });
+  }
+
+  for (const [situation, advertise, peers, source, expected] of [
+    ["keeps the previous address if no route leads to a peer", "", ["10.9.0.2"], undefined, "10.9.0.1"],
+    ["keeps a configured address that is missing", "10.9.0.1", ["10.9.0.2"], "10.0.0.1", "10.9.0.1"],
+    ["takes a new address that has a route to a peer", "", ["10.9.0.2"], "10.0.0.1", "10.0.0.1"],
+    ["takes a new address if the node has no peers", "", [], undefined, "10.0.0.1"],
+    ["takes a newly configured address", "10.0.0.1", ["10.9.0.2"], undefined, "10.0.0.1"],
+  ] as const) {
+    it(`at startup, ${situation}`, async () => {
+      const criteria = { advertise, toward: peers };
+      const { address } = await selectStartupAddresses(host(), criteria, parseIp("10.9.0.1"), async () => source);
+      expect(address).to.deep.equal(parseIp(expected));
     });
   }
 

@@ -12,7 +12,24 @@ describe("parseSeeds", () => {
     expect(parseSeeds("", 1)).to.deep.equal([]);
   });
 
-  for (const text of ["master1", "10.0.0.1:0", "10.0.0.1:70000", "10.0.0", "[fd00::1]", ":62501", "10.0.0.1:"]) {
+  it("accepts hostnames with optional ports", () => {
+    expect(parseSeeds("master1,a.example.:7000", 62_501)).to.deep.equal(["master1:62501", "a.example.:7000"]);
+  });
+
+  for (const text of [
+    "-a",
+    "a..b",
+    "http://a",
+    "[a]:1",
+    "0x7f",
+    "10.0.0.256",
+    "10.0.0.1:0",
+    "10.0.0.1:70000",
+    "10.0.0",
+    "[fd00::1]",
+    ":62501",
+    "10.0.0.1:",
+  ]) {
     it(`rejects ${JSON.stringify(text)} and quotes it in the error`, () => {
       expect(() => parseSeeds(text, 62_501)).to.throw(JSON.stringify(text));
     });

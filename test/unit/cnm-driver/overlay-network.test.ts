@@ -42,12 +42,13 @@ describe("the Docker networks of overlays", () => {
         },
       ],
       conflicts: [],
+      skipped: [],
     });
   });
 
   it("are unchanged if they match, regardless of their creator", () => {
     for (const labels of [{ [MANAGED]: "true" }, {}]) {
-      expect(plan([network({ labels })])).to.deep.equal({ remove: [], create: [], conflicts: [] });
+      expect(plan([network({ labels })])).to.deep.equal({ remove: [], create: [], conflicts: [], skipped: [] });
     }
   });
 
@@ -73,7 +74,8 @@ describe("the Docker networks of overlays", () => {
 
   it("require Docker 28 if they are IPv6-only", () => {
     const six = { ...DCOS, pools: DCOS.pools.filter(({ pool }) => pool.ip.family === 6) };
-    expect(planNetworks([six], [], "1.41").conflicts.join()).to.include("28 or later");
+    expect(planNetworks([six], [], "1.41").skipped.join()).to.include("28 or later");
+    expect(planNetworks([six], [], "1.41")).to.deep.include({ create: [], conflicts: [] });
     expect(planNetworks([six], [], "1.48").create[0]).to.include({ ipv4: false, ipv6: true });
   });
 });

@@ -92,13 +92,13 @@ describe("the join server", () => {
     rmSync(dir, { recursive: true });
   });
 
-  const ask = (given = token, trial = false) =>
+  const ask = (given = token, trial = false, attempt?: string) =>
     requestJoin({
       endpoint,
       key: deriveTokenKey(given),
       randomBytes,
       limitMs: REPLY_MS,
-      question: { release: "1", name: "node-b", trial },
+      question: { release: "1", name: "node-b", trial, ...(attempt && { attempt }) },
     });
   const refusal = async (asked: Promise<unknown>): Promise<string> => {
     try {
@@ -125,6 +125,14 @@ describe("the join server", () => {
     await promise;
     return Buffer.concat(parts);
   };
+
+  it("repeats an interrupted join with a single-use token, unless the secret has changed", async () => {
+    const once = tokens.create(3_600_000, 1, randomBytes).token;
+    for (const trial of [false, true, false]) expect(await ask(once, trial, "first")).to.deep.equal(WELCOME);
+    expect(await refusal(ask(once, true, "second"))).to.contain("no uses left");
+    welcome = () => ({ ...WELCOME, fingerprint: "11111111" });
+    expect(await refusal(ask(once, false, "first"))).to.contain("no uses left");
+  });
 
   it("admits a host with a valid token and records the join", async () => {
     expect(await ask()).to.deep.equal(WELCOME);

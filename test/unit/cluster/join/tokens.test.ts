@@ -2,10 +2,12 @@ import { mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { expect } from "chai";
-import { deriveTokenKey } from "../../../../cluster/join/token.ts";
+import { deriveTokenKey, isWeakToken } from "../../../../cluster/join/token.ts";
 import { JoinTokens } from "../../../../cluster/join/tokens.ts";
 import { linuxFiles } from "../../../../kernel/file.ts";
+import { readPage } from "../../../support/manual.ts";
 
+const CHOSEN = "dcosnet-7e41c09ab35df2861b9c04e7d3a85f60";
 const HOUR_MS = 3_600_000;
 const random = (count: number): Uint8Array => crypto.getRandomValues(new Uint8Array(count));
 
@@ -41,6 +43,30 @@ describe("JoinTokens", () => {
     expect(found(token)).to.equal("revoked");
     expect(tokens.revoke(record.id)).to.deep.equal([]);
   });
+
+  it("renews a chosen token, but never after it was revoked", () => {
+    tokens.register(CHOSEN, HOUR_MS, undefined);
+    now += HOUR_MS;
+    const { record } = tokens.register(CHOSEN, HOUR_MS, undefined);
+    expect(found(CHOSEN)).to.deep.equal(deriveTokenKey(CHOSEN));
+    now += HOUR_MS;
+    expect(tokens.revoke(record.id)).to.deep.equal([record.id]);
+    now += 1000 * HOUR_MS;
+    tokens.create(HOUR_MS, undefined, random);
+    expect(() => tokens.register(CHOSEN, HOUR_MS, undefined)).to.throw("revoked");
+  });
+
+  for (const end of ["expires", "is revoked"]) {
+    it(`repeats a join with a used token until the token ${end}`, () => {
+      const { fingerprint } = deriveTokenKey(tokens.create(HOUR_MS, 1, random).token);
+      const use = (receipt?: string) => tokens.use(fingerprint, "host", receipt);
+      expect([use("a"), use("a"), use("b"), use()]).to.deep.equal([undefined, undefined, "used", "used"]);
+      if (end === "expires") now += HOUR_MS;
+      else tokens.revoke(undefined);
+      expect(use("a")).to.equal(end === "expires" ? "used" : "revoked");
+      expect(tokens.list()[0]).not.to.have.property("key");
+    });
+  }
 
   it("counts token uses", () => {
     const { token } = tokens.create(HOUR_MS, 2, random);
@@ -87,4 +113,13 @@ describe("JoinTokens", () => {
       expect(() => tokens.list()).to.throw(`create new tokens: rm ${dir}/join-tokens.json`);
     });
   }
+});
+
+describe("isWeakToken", () => {
+  it("detects patterns and the manual's example", () => {
+    const patterns = ["0".repeat(32), "7e41c09ab35df286".repeat(2), "00112233445566778899aabbccddeeff"];
+    const example = /dcosnet-(\w+)/.exec(readPage("docs/getting-started.md"))?.[1];
+    for (const digits of [...patterns, example]) expect(isWeakToken(`dcosnet-${digits}`), digits).to.equal(true);
+    expect(isWeakToken(CHOSEN)).to.equal(false);
+  });
 });

@@ -63,13 +63,29 @@ describe("Docker source race conditions", () => {
     [engine, sink, clock] = [new ScriptedEngine(), new RecordingSink(), fakeClock()];
   });
 
-  async function start(): Promise<() => Promise<void>> {
+  async function start(isInstalled = async () => true): Promise<() => Promise<void>> {
     const agent = { id: "node-a", addresses: ["10.0.0.1"] };
-    const source = createDockerSource({ engine, agent, clock, random: () => 0.5, listEveryMs: 60_000 });
+    const source = createDockerSource({ engine, isInstalled, agent, clock, random: () => 0.5, listEveryMs: 60_000 });
     source.start(sink);
     await clock.advance(20);
     return () => source.stop();
   }
+
+  it("follows the installation and removal of Docker, and reports only a stopped Docker as a problem", async () => {
+    let isInstalled = false;
+    await start(async () => isInstalled);
+    expect([sink.calls, sink.problems, engine.asked]).to.deep.equal([["replace"], [], []]);
+    isInstalled = true;
+    engine.running.add("web");
+    await clock.advance(6000);
+    engine.broken = true;
+    engine.listener?.end();
+    await clock.advance(6000);
+    expect([sink.names(), sink.rest]).to.deep.equal([["web"], "cannot listen"]);
+    isInstalled = false;
+    await clock.advance(6000);
+    expect([sink.names(), sink.rest]).to.deep.equal([[], undefined]);
+  });
 
   it("listens before it lists", async () => {
     await start();

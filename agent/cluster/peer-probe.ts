@@ -1,0 +1,21 @@
+import { parseEndpoint } from "../../gossip/endpoint.ts";
+import type { Kernel } from "../../kernel/kernel.ts";
+import { probe } from "../../l4lb/probe.ts";
+import { equalIp, parseIp } from "../../lib/address.ts";
+import type { Clock } from "../../lib/clock.ts";
+
+const MAX_PROBES = 16;
+const PROBE_TIMEOUT_MS = 1000;
+
+/** Returns true if another host accepts a TCP connection at one of the first endpoints. */
+export async function probePeers(kernel: Kernel, clock: Clock, endpoints: readonly string[]): Promise<boolean> {
+  const local = kernel.addresses();
+  const probes = [...new Set(endpoints)].slice(0, MAX_PROBES).flatMap((endpoint) => {
+    const { host, port } = parseEndpoint(endpoint);
+    const ip = parseIp(host);
+    return local.some(({ address }) => equalIp(address.ip, ip))
+      ? []
+      : probe({ kernel, clock }, ip, port, PROBE_TIMEOUT_MS);
+  });
+  return (await Promise.all(probes)).some(({ result }) => result === "connected");
+}

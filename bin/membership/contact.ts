@@ -1,0 +1,100 @@
+import { hostname } from "node:os";
+import { readSavedId } from "../../cluster/identity.ts";
+import { requestJoin } from "../../cluster/join/client.ts";
+import type { JoinResponse } from "../../cluster/join/protocol.ts";
+import { secretFingerprint } from "../../cluster/join/response.ts";
+import { deriveTokenKey } from "../../cluster/join/token.ts";
+import { readSecret } from "../../cluster/secret.ts";
+import { isNamedSeed, parseSeeds } from "../../cluster/seeds.ts";
+import { formatEndpoint, parseEndpoint } from "../../gossip/endpoint.ts";
+import type { Config } from "../../host/config.ts";
+import { lookUpHost } from "../../host/host-lookup.ts";
+import { equalIp, parseIp } from "../../lib/address.ts";
+import { replaceDurably } from "../../lib/durable.ts";
+import { asNetError, NetError } from "../../lib/error.ts";
+import type { Files } from "../../lib/files.ts";
+import { VERSION } from "../../lib/version.ts";
+import type { App } from "../app.ts";
+import { checkTcp } from "./reach.ts";
+import { parseSharedSettings } from "./shared-settings.ts";
+
+const REQUEST_TIMEOUT_MS = 15_000;
+
+/** Parses the argument of `join` into `host:port`. */
+export function parseJoinTarget(text: string, port: number): string {
+  const [seed, ...others] = parseSeeds(text, port);
+  if (seed !== undefined && others.length === 0) return seed;
+  const remedy = "use the address that `dcos-net init` printed";
+  throw new NetError("invalid", { tried: "join", said: "expected exactly one node address", remedy });
+}
+
+/** Returns each `address:port` of a seed. Throws a NetError if the seed does not resolve or is this host. */
+export async function resolveJoinTarget({ kernel }: App, config: Config, seed: string): Promise<string[]> {
+  const { host, port } = parseEndpoint(seed);
+  const addresses = isNamedSeed(seed) ? await lookUpHost(config, host) : [host];
+  const local = kernel.addresses();
+  const remote = addresses.filter((text) => !local.some(({ address }) => equalIp(address.ip, parseIp(text))));
+  if (remote.length > 0) return remote.map((address) => formatEndpoint(address, port));
+  throw new NetError("invalid", {
+    tried: `join through ${host}`,
+    said: "the address belongs to this host",
+    remedy: "run the command on the new host, or create a cluster on this host with `dcos-net init`",
+  });
+}
+
+/** Sends a trial request, which does not consume the token, to each address of a seed until a node accepts it. */
+export async function requestOffer(app: App, config: Config, seed: string, token: string) {
+  const errors: NetError[] = [];
+  for (const endpoint of await resolveJoinTarget(app, config, seed)) {
+    try {
+      await checkTcp(app.kernel, endpoint, { gossip: parseEndpoint(endpoint).port, vxlan: config.vxlan_port });
+      return { endpoint, offer: await sendRequest(app.files, config, endpoint, token, true) };
+    } catch (error) {
+      errors.push(asNetError(error));
+    }
+  }
+  // An address that is still down may belong to the node that has the token.
+  throw errors.find(({ code }) => code !== "permission") ?? errors[0];
+}
+
+/** Returns the base64 cluster secret. If the request is repeated, the member counts only one use of the token. */
+export async function requestSecret({ files }: App, config: Config, endpoint: string, token: string): Promise<string> {
+  const path = attemptPath(config);
+  if (files.stat(path) === undefined) await replaceDurably(files, path, crypto.randomUUID());
+  return (await sendRequest(files, config, endpoint, token, false)).secret;
+}
+
+/** Gives up the right to repeat {@link requestSecret}. Call this function once the secret is saved. */
+export function endAttempt(files: Files, config: Config): void {
+  files.remove(attemptPath(config));
+}
+
+function attemptPath({ state_dir }: Config): string {
+  return `${state_dir}/join-attempt`;
+}
+
+function sendRequest(files: Files, config: Config, endpoint: string, token: string, trial: boolean) {
+  const id = readSavedId(files, config.state_dir);
+  const attempt = files.read(attemptPath(config));
+  const question = {
+    release: VERSION,
+    name: config.node || hostname(),
+    ...(id !== undefined && { id }),
+    ...(attempt && { attempt: new TextDecoder().decode(attempt) }),
+    trial,
+  };
+  const randomBytes = (count: number): Uint8Array => crypto.getRandomValues(new Uint8Array(count));
+  return requestJoin({ endpoint, key: deriveTokenKey(token), question, randomBytes, limitMs: REQUEST_TIMEOUT_MS });
+}
+
+/** Returns true if the file at `path` contains the secret of the cluster that made the offer. */
+export function hasClusterSecret(files: Files, path: string, offer: JoinResponse): boolean {
+  const secret = readSecret(files, path);
+  try {
+    return secretFingerprint(secret, parseSharedSettings(offer).cluster_identity) === offer.fingerprint;
+  } catch (error) {
+    // The file is too short to be a cluster secret.
+    if (error instanceof NetError && error.code === "invalid") return false;
+    throw error;
+  }
+}

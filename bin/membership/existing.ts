@@ -1,0 +1,65 @@
+import { readSecret } from "../../cluster/secret.ts";
+import type { Config } from "../../host/config.ts";
+import { formatIp, tryParseIp } from "../../lib/address.ts";
+import { NetError } from "../../lib/error.ts";
+import type { App } from "../app.ts";
+import { findAdvertisedAddress } from "./address.ts";
+import type { NewHost } from "./new-host.ts";
+import { planSettings, readMembership, type SetupRecord } from "./settings-file.ts";
+import type { SetupPlan } from "./start.ts";
+
+/** The result of an earlier `init` or `join`, or of a manual setup. */
+export interface ExistingSetup {
+  readonly record: SetupRecord;
+  /** The host, with the settings that apply once {@link remaining} is written. */
+  readonly host: NewHost;
+  /** Set if the earlier command was interrupted before it wrote the settings. */
+  readonly remaining?: SetupPlan;
+}
+
+/** Returns undefined unless this host already has the secret of a cluster. */
+export function findExistingSetup({ files }: App, host: NewHost): ExistingSetup | undefined {
+  const { config, configFile } = host;
+  const membership = readMembership(files, config);
+  if (config.cluster_secret_file !== "") {
+    // Report a missing secret now, instead of starting an agent that fails.
+    readSecret(files, config.cluster_secret_file);
+    const isFounder = membership?.settings.role === "master" || (config.role === "master" && config.join === "");
+    return { host, record: membership?.setup ?? { command: isFounder ? "init" : "join", isComplete: true } };
+  }
+  if (membership?.setup?.isComplete !== false) return undefined;
+  const { settings, setup: record } = membership;
+  const planned = { ...config, ...settings } as Config;
+  const required = [planned.cluster_secret_file, ...membership.files.filter((path) => path !== configFile)];
+  if (required.some((path) => files.stat(path) === undefined)) return undefined;
+  const remaining = { settings: planSettings(files, configFile, settings, {}), others: [], record };
+  return { host: { ...host, config: planned }, record, remaining };
+}
+
+/** Throws a NetError if `--advertise-addr` differs from the address of the existing node. */
+export async function checkSameAddress(
+  { kernel }: App,
+  { config, configFile }: NewHost,
+  requested: string | undefined,
+  tried: string,
+): Promise<void> {
+  if (requested === undefined) return;
+  const current = await findAdvertisedAddress(kernel, config);
+  const ip = tryParseIp(requested);
+  if (ip !== undefined && formatIp(ip) === current) return;
+  const remedy = `to change the address, set advertise_address in ${configFile} and restart the agent`;
+  throw alreadyMemberError(tried, `its address is ${current}, not ${requested.slice(0, 60)}`, remedy);
+}
+
+/** Reports how a repeated command differs from the existing setup. */
+export function alreadyMemberError(
+  tried: string,
+  difference: string,
+  remedy = "to replace the existing setup, run `dcos-net leave` first",
+): NetError {
+  return new NetError("already-exists", {
+    tried,
+    said: `this host is already in a cluster, and ${difference}`,
+    remedy,
+  });
+}
