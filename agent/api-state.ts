@@ -21,6 +21,7 @@ export function createApiState(source: () => ClusterSource, retries: Retries): A
     members: () => source().members(),
     facts,
     master: () => source().master(),
+    masters: () => source().masters,
     statusOf: (node, overlay) => toOverlayStatus(node, facts().statuses.get(`${node}/${overlay}`)?.body),
     gossip: () => source().gossip(),
     pools: () => source().pools.latest(),

@@ -50,7 +50,7 @@ export function listNodeEntries(state: ApiState): NodeEntry[] {
   for (const member of state.members()) if (member.status !== "forgotten") members.set(member.id, member);
   const leader = findLeader(state)?.id;
   const paths = new Map(state.paths().map((path) => [path.node, { path: toPathEntry(path) }]));
-  const records = state.master()?.leading?.registry.records;
+  const records = state.masters?.()?.allocatedNodes() ?? state.master()?.leading?.registry.records;
   // A node keeps its assignment even after gossip has forgotten it.
   return [...new Set([...members.keys(), ...nodes.keys(), ...assignments.keys(), ...(records?.keys() ?? [])])]
     .map((id): NodeEntry => {
@@ -85,10 +85,10 @@ export function findLeader(state: ApiState): Leader | undefined {
   return { id: fact.owner, name: fact.body.name, address: fact.body.addresses[0] ?? "" };
 }
 
-/** Returns true if the node's gossip status is `alive` or `remembered`. */
+/** Returns true if the node's gossip status is `alive`, or is `remembered` before the initial sync completes. */
 export function mayBeAlive(state: ApiState, id: string): boolean {
   for (const member of state.members()) {
-    if (member.id === id) return member.status === "alive" || member.status === "remembered";
+    if (member.id === id) return member.status === "alive" || (member.status === "remembered" && !state.isSettled());
   }
   return false;
 }

@@ -14,6 +14,7 @@ import {
 import { isNodeId } from "../overlay/leader/types.ts";
 import { validateBody } from "./body.ts";
 import { HttpError } from "./http-error.ts";
+import { staticClusterError } from "./masters.ts";
 import { findLeader, mayBeAlive } from "./nodes.ts";
 import type { ApiState, MasterState } from "./state.ts";
 
@@ -34,7 +35,11 @@ const forgetRequest = strictObject({ nodes: v.pipe(v.array(nodeId), v.nonEmpty()
 export function overlayMasterState(state: ApiState): object {
   const { network, leading } = requireMaster(state, "show the state of the overlay");
   if (leading === undefined) return buildFollowerState(network);
-  return buildMasterState(leading.registry, leading.epoch, state.statusOf);
+  const vni = state
+    .facts()
+    .assignments.values()
+    .find(({ body }) => body.vtep !== undefined)?.body.vtep?.vni;
+  return buildMasterState(leading.registry, leading.epoch, state.statusOf, vni);
 }
 
 /**
@@ -56,7 +61,7 @@ export function overlayAgentOverlay(state: ApiState): object {
     if (error === undefined) return state.statusOf(node, overlay);
     return { node, overlay, status: "STATUS_FAILED", error, containers: 0 };
   };
-  return buildAgentOverlay(assignmentFromBody(body), network, self.address, attempts, statusOf);
+  return buildAgentOverlay(assignmentFromBody(body), network, self.address, attempts, statusOf, body.vtep?.vni);
 }
 
 /** Handles `POST /overlay-master/agents/delete`, which removes nodes by address and returns the new state. */
@@ -78,8 +83,9 @@ export async function forgetNodes(state: ApiState, body: unknown): Promise<{ rea
   const tried = "forget nodes";
   const { nodes } = validateBody(forgetRequest, body, tried, '{"nodes": ["ID"]} with IDs from GET /v1/nodes');
   const ids = [...new Set(nodes)];
-  const registry = requireLeaderRegistry(state, tried);
-  const unknown = ids.filter((id) => !isKnown(state, registry, id));
+  if (state.gossip() === undefined) throw staticClusterError(tried);
+  requireSettled(state, tried);
+  const unknown = ids.filter((id) => !isKnown(state, id));
   if (unknown.length > 0) {
     const remedy = "use GET /v1/nodes to list the IDs; no nodes were removed";
     throw new NetError("not-found", { tried, said: `unknown node ID ${formatNames(unknown)}`, remedy });
@@ -97,11 +103,7 @@ export async function forgetNodes(state: ApiState, body: unknown): Promise<{ rea
 function requireMaster(state: ApiState, tried: string): MasterState {
   const master = state.master();
   if (master !== undefined) return master;
-  if (state.gossip() === undefined) {
-    const remedy =
-      "inspect the overlay with `dcos-net overlay show` or GET /v1/nodes, and edit the nodes file to change it";
-    throw new NetError("not-found", { tried, said: "a static cluster has no master", remedy });
-  }
+  if (state.gossip() === undefined) throw staticClusterError(tried);
   const masters = [...state.facts().nodes.values()].filter(({ fact }) => fact.body.role === "master");
   const names = masters.map(({ fact }) => `${fact.body.name} (${fact.body.addresses[0]})`);
   throw new NetError("not-found", {
@@ -115,14 +117,17 @@ function requireMaster(state: ApiState, tried: string): MasterState {
 function requireLeaderRegistry(state: ApiState, tried: string): Registry {
   const { leading, problem } = requireMaster(state, tried);
   if (leading === undefined) throw notLeaderError(state, tried, problem);
-  if (!state.isSettled()) {
-    throw new NetError("unavailable", {
-      tried,
-      said: "the agent has just started and is still discovering other nodes",
-      remedy: "retry in 30 seconds",
-    });
-  }
+  requireSettled(state, tried);
   return leading.registry;
+}
+
+function requireSettled(state: ApiState, tried: string): void {
+  if (state.isSettled()) return;
+  throw new NetError("unavailable", {
+    tried,
+    said: "the agent has just started and is still discovering other nodes",
+    remedy: "retry in 30 seconds",
+  });
 }
 
 /** Names the leader instead of redirecting, because the leader's API listens on its own loopback address. */
@@ -136,8 +141,10 @@ function notLeaderError(state: ApiState, tried: string, problem: string | undefi
   });
 }
 
-function isKnown(state: ApiState, registry: Registry, id: string): boolean {
-  if (registry.records.has(id) || state.facts().nodes.has(id)) return true;
+function isKnown(state: ApiState, id: string): boolean {
+  const { nodes, assignments } = state.facts();
+  if (nodes.has(id) || assignments.has(id) || state.masters?.()?.allocatedNodes().has(id)) return true;
+  if (state.master()?.leading?.registry.records.has(id)) return true;
   for (const member of state.members()) if (member.id === id && member.status !== "forgotten") return true;
   return false;
 }

@@ -13,6 +13,7 @@ import type { TlsReport } from "../l7lb/tls/report.ts";
 import type { LoopStatus } from "../lib/loop.ts";
 import type { PendingRetry } from "../lib/retries.ts";
 import type { OverlayNetwork } from "../overlay/leader/network.ts";
+import type { MasterControl } from "../overlay/leader/operations.ts";
 import type { Registry } from "../overlay/leader/registry.ts";
 import type { StatusOf } from "../overlay/leader/state-json.ts";
 import type { OverlayMetrics } from "../overlay/metric.ts";
@@ -31,6 +32,8 @@ export interface ApiState extends FeatureState {
   readonly members: () => Iterable<MemberState>;
   /** Undefined unless this node is a master. */
   readonly master: () => MasterState | undefined;
+  /** Undefined in a static cluster. */
+  readonly masters?: () => MasterControl | undefined;
   /** Returns the overlay status that a node has published. */
   readonly statusOf: StatusOf;
   /** Undefined in a static cluster. */
@@ -50,8 +53,7 @@ export interface ApiState extends FeatureState {
   /**
    * Removes decommissioned nodes. Releases their allocations, persists the change, and then removes the nodes from
    * gossip. Ignores unknown IDs.
-   * On failure, releases nothing and rejects with a NetError: `busy` if a node may be alive, or `unavailable` if this
-   * node is not the leader or the store fails.
+   * Works on any node. Rejects with a NetError `busy` if a node is alive.
    */
   readonly forget: (ids: readonly string[]) => Promise<void>;
 }
@@ -119,7 +121,7 @@ export interface MemberState {
 
 /** State that only masters have. */
 export interface MasterState {
-  /** The overlay definition from this master's configuration file. */
+  /** The overlay configuration in effect. */
   readonly network: OverlayNetwork;
   /** Set while this master is the leader. */
   readonly leading: { readonly epoch: number; readonly registry: Registry } | undefined;

@@ -26,6 +26,7 @@ import { addPool } from "./commands/pool.ts";
 import { addPreflight } from "./commands/preflight.ts";
 import { addReport } from "./commands/report.ts";
 import { addStatus } from "./commands/status.ts";
+import { addStore } from "./commands/store.ts";
 import { addTask } from "./commands/task.ts";
 import { addToken } from "./commands/token.ts";
 import { addTrace } from "./commands/trace.ts";
@@ -87,6 +88,7 @@ export function buildCommandTree(app: App, args: readonly string[] = []): Comman
   addStatus(program, app);
   addOverlay(program, app);
   addNode(program, app);
+  addStore(program, app);
   addTask(program, app);
   addVip(program, app);
   addL7(program, app);

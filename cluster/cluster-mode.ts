@@ -3,25 +3,23 @@ import type { NodeKeys } from "../facts/kinds/node.ts";
 import type { Kernel } from "../kernel/kernel.ts";
 import { formatIp } from "../lib/address.ts";
 import { type Cancel, type Clock, systemClock } from "../lib/clock.ts";
-import { NetError } from "../lib/error.ts";
 import { every } from "../lib/every.ts";
 import type { FileLock, Files } from "../lib/files.ts";
 import type { Log } from "../lib/log.ts";
 import type { Retries } from "../lib/retries.ts";
 import { VERSION } from "../lib/version.ts";
 import type { Cluster } from "../overlay/cluster.ts";
-import type { LeaderStore } from "../overlay/leader/store.ts";
 import { ContainerCounter } from "./containers.ts";
 import { ClusterDefinition } from "./definition/definition.ts";
 import { contactKind } from "./definition/kinds/contact.ts";
 import { Replicator } from "./definition/replicator.ts";
 import { DEFINITION_FEATURE } from "./definition/support.ts";
 import { Drains } from "./drains.ts";
-import { affectsOverlay, claimedEpoch, clusterFromFacts, hasCompleteAssignments } from "./facts-cluster.ts";
+import { affectsOverlay, clusterFromFacts, hasCompleteAssignments } from "./facts-cluster.ts";
 import { type HostFacts, HostWatch } from "./host-watch.ts";
 import { InitialSync } from "./initial-sync.ts";
 import { createJoinServer } from "./join/response.ts";
-import { Leadership } from "./leadership.ts";
+import { Masters } from "./masters/masters.ts";
 import { ClusterMember, type KnownMember } from "./member.ts";
 import type { OwnAddresses } from "./own-address.ts";
 import { OwnFacts } from "./own-facts.ts";
@@ -30,11 +28,11 @@ import { PoolDocuments } from "./pool-documents.ts";
 import {
   addressCriteria,
   advertisedEndpoint,
-  loadOverlayNetwork,
   lockStateDir,
   prepare,
   type StartupParameters,
 } from "./prepare.ts";
+
 import type { LegacyRpc } from "./rpc/legacy.ts";
 import type { Rpc } from "./rpc/rpc.ts";
 import { type HostLookup, SeedWatch } from "./seed-watch.ts";
@@ -51,7 +49,7 @@ import type {
   PassOutcome,
 } from "./source.ts";
 import { createTaskSources } from "./sources.ts";
-import { openStore, storePath } from "./store.ts";
+import { validateStore } from "./store.ts";
 import type { SourceReport, TaskAuthority, TaskSources } from "./task-sources.ts";
 import type { NodeTrust } from "./trust/node-trust.ts";
 
@@ -62,7 +60,6 @@ const BATCH_DELAY_FACTOR = 4;
 const MAX_BATCH_DELAY_MS = 1000;
 const SETTLE_POLL_MS = 50;
 const CONTAINERS_POLL_MS = 10_000;
-const LEADERSHIP_POLL_MS = 500;
 const HOST_POLL_MS = 1000;
 
 export interface ClusterModeOptions {
@@ -87,8 +84,6 @@ interface ClusterModeParts extends ClusterModeOptions {
   readonly rpc: Rpc;
   readonly definition: ClusterDefinition;
   readonly peers: PeerServices;
-  /** Stores overlay allocations on masters. */
-  readonly store: LeaderStore;
   /** Lock on the state directory, released on stop. */
   readonly lock: FileLock;
 }
@@ -116,15 +111,7 @@ export async function startClusterMode(options: ClusterModeOptions): Promise<Clu
     });
     const { id, endpoint: address, listen, seeds, keyring, identityKey } = prepared;
     const definition = new ClusterDefinition({ self: id, stateDir: config.state_dir, files, clock: systemClock, log });
-    const store = openStore({
-      store: config.overlay_store,
-      path: storePath(config.state_dir),
-      self: id,
-      files,
-      clock: systemClock,
-      log,
-      view: () => member.view.snapshot(),
-    });
+    validateStore(config.overlay_store);
     let onChange = () => {};
     let mode: ClusterMode | undefined;
     const joinServer = createJoinServer({
@@ -161,7 +148,7 @@ export async function startClusterMode(options: ClusterModeOptions): Promise<Clu
     });
     const { rpc } = peers;
     try {
-      const created = new ClusterMode({ ...options, prepared, seedWatch, member, definition, rpc, peers, store, lock });
+      const created = new ClusterMode({ ...options, prepared, seedWatch, member, definition, rpc, peers, lock });
       mode = created;
       onChange = () => created.onChange();
       return created;
@@ -197,14 +184,14 @@ export class ClusterMode implements ClusterSource {
   readonly #ownFacts: OwnFacts;
   readonly #cancels: Cancel[] = [];
   readonly #unsubscribe: () => void;
-  #leadership: Leadership | undefined;
+  readonly masters: Masters;
+  /** The member list at the last refresh, for change detection. */
+  #members: Iterable<KnownMember> | undefined;
   #currentCluster: KnownCluster | undefined;
   #isStale = false;
   #cancelRefresh: Cancel | undefined;
   #batchDelayMs = BATCH_DELAY_MS;
   #attempts = 0;
-  /** Last observed epoch and leadership problem, for change detection. */
-  #leadershipState = "";
   #onChange = () => {};
 
   constructor(options: ClusterModeParts) {
@@ -217,8 +204,6 @@ export class ClusterMode implements ClusterSource {
     const { addresses, id, name, wish } = prepared;
     const underlay = formatAddresses(addresses);
     this.#self = { id, name, role: config.role, addresses: underlay, startedAt: this.#clock.now() };
-    const restoredCluster = this.#computeCluster();
-    if (restoredCluster !== undefined) this.#currentCluster = { cluster: restoredCluster, isComplete: false };
     const versions = { "dcos-net": VERSION, linux: options.linux };
     const info = { name, role: config.role, addresses: [...underlay], wish, versions, features: [DEFINITION_FEATURE] };
     this.#ownFacts = new OwnFacts(
@@ -227,6 +212,12 @@ export class ClusterMode implements ClusterSource {
       new ContainerCounter(files, config.data_dir),
     );
     const times = { clock: this.#clock, random: Math.random };
+    const { definition, rpc } = options;
+    const context = { config, member, definition, rpc, files, log, ownFacts: this.#ownFacts, ...times };
+    this.masters = new Masters({ ...context, initialNetwork: prepared.network }, () => this.#refresh());
+    this.#self.role = this.masters.role;
+    const restoredCluster = this.#computeCluster();
+    if (restoredCluster !== undefined) this.#currentCluster = { cluster: restoredCluster, isComplete: false };
     this.#sources = this.#createTaskSources();
     this.#host = new HostWatch({
       kernel: options.kernel,
@@ -255,13 +246,12 @@ export class ClusterMode implements ClusterSource {
     this.#sources.start();
     this.#cancels.push(
       every(this.#clock, CONTAINERS_POLL_MS, () => this.#ownFacts.publishStatuses()),
-      every(this.#clock, LEADERSHIP_POLL_MS, () => this.#pollLeadership()),
       every(this.#clock, HOST_POLL_MS, () => void this.#host.poll()),
       options.seedWatch.watch(member),
     );
     this.trust.start();
     this.#awaitInitialSync();
-    log.info("member of a cluster", { id: member.id, role: config.role, address: prepared.endpoint });
+    log.info("member of a cluster", { id: member.id, role: this.#self.role, address: prepared.endpoint });
   }
 
   get definition(): ClusterDefinition {
@@ -299,7 +289,7 @@ export class ClusterMode implements ClusterSource {
   }
 
   problem(): string | undefined {
-    return this.trust.problem() ?? this.#ownProblem() ?? this.#leadership?.problem();
+    return this.trust.problem() ?? this.#ownProblem() ?? this.masters.problem();
   }
 
   summary(): ClusterSummary {
@@ -314,9 +304,9 @@ export class ClusterMode implements ClusterSource {
       content: [a, b].map((word) => word.toString(16).padStart(8, "0")).join(""),
       epoch: view.snapshot().assignments.get(this.self.id)?.body.epoch,
       leader:
-        this.#options.prepared.network === undefined
-          ? undefined
-          : { leads: this.#leadership?.leader() !== undefined, problem: this.#leadership?.problem() },
+        this.masters.role === "master"
+          ? { leads: this.masters.leader() !== undefined, problem: this.masters.problem() }
+          : undefined,
     };
   }
 
@@ -335,28 +325,11 @@ export class ClusterMode implements ClusterSource {
   }
 
   master(): MasterReport | undefined {
-    const { network } = this.#options.prepared;
-    if (network === undefined) return undefined;
-    const leader = this.#leadership?.leader();
-    return {
-      network,
-      leading: leader && { epoch: leader.epoch, registry: leader.registry },
-      problem: this.#leadership?.problem(),
-    };
+    return this.masters.master();
   }
 
-  /**
-   * Releases the allocations before removing the nodes. If the nodes were removed first, a store failure would leave
-   * allocations for unknown nodes.
-   */
-  async forget(ids: readonly string[]): Promise<void> {
-    const leader = this.#leadership?.leader();
-    if (leader === undefined) {
-      const remedy = "send the request to the leading master";
-      throw new NetError("unavailable", { tried: "forget nodes", said: "this node is not the overlay leader", remedy });
-    }
-    await leader.forget(ids);
-    for (const id of ids) this.facts.forget(id);
+  forget(ids: readonly string[]): Promise<void> {
+    return this.masters.commands.forget(ids);
   }
 
   publishProblems(problems: readonly NodeProblem[]): void {
@@ -384,19 +357,15 @@ export class ClusterMode implements ClusterSource {
   }
 
   /**
-   * Reloads the secrets and the overlay configuration. If a file is invalid, the current value stays in effect and the
+   * Reloads the secrets. If a file is invalid, the current value stays in effect and the
    * load is retried until the file is fixed.
    */
   reload(): void {
-    const { config, log, prepared, retries } = this.#options;
+    const { config, retries } = this.#options;
     void retries.attempt("reload the join setting", () => {
       this.#options.seedWatch.reconfigure(parseSeeds(config.join, config.gossip_port));
     });
     void retries.attempt("reload the cluster secrets", () => this.trust.reload());
-    if (prepared.network === undefined) return;
-    void retries.attempt("reload the overlay configuration", () => {
-      this.#leadership?.reconfigure(loadOverlayNetwork(config, log));
-    });
   }
 
   recordPass(outcome: PassOutcome): void {
@@ -411,7 +380,7 @@ export class ClusterMode implements ClusterSource {
     this.#unsubscribe();
     await this.#restarted;
     await this.#sources.stop();
-    await this.#leadership?.stop();
+    await this.masters.stop();
     await this.#options.peers.stop();
     await this.#snapshots.stop();
     this.pools.stop();
@@ -482,25 +451,9 @@ export class ClusterMode implements ClusterSource {
     const { log } = this.#options;
     const { alive, unreachable } = this.summary();
     log.info("membership settled", { alive, unreachable });
-    this.#startLeadership();
+    this.masters.start();
     this.#isStale = true;
     this.#refresh();
-  }
-
-  #startLeadership(): void {
-    const { config, member, store, log, prepared } = this.#options;
-    const { network } = prepared;
-    if (network === undefined) return;
-    this.#leadership = new Leadership({
-      member,
-      store,
-      network,
-      clock: this.#clock,
-      random: Math.random,
-      log,
-      tunnel: { vni: config.vxlan_vni, port: config.vxlan_port },
-      claim: (epoch) => this.#ownFacts.claimOverlay(epoch),
-    });
   }
 
   /**
@@ -508,26 +461,18 @@ export class ClusterMode implements ClusterSource {
    * effect so that containers keep their connectivity.
    */
   #refresh(): void {
+    this.#self.role = this.masters.role;
+    if (this.#members !== this.members()) this.masters.schedule();
+    this.#members = this.members();
     this.#replicator.update();
     const view = this.facts.view.snapshot();
     if (this.isSettled && this.#isStale && hasCompleteAssignments(view)) {
       this.#isStale = false;
-      this.#leadership?.yieldTo(claimedEpoch(view));
       const cluster = this.#computeCluster();
       const isSame = this.#currentCluster?.isComplete === true && Bun.deepEquals(this.#currentCluster.cluster, cluster);
       if (cluster !== undefined && !isSame) this.#currentCluster = { cluster, isComplete: true };
     }
     this.#onChange();
-  }
-
-  /** Leadership can change without a member or fact update, so it must be polled. */
-  #pollLeadership(): void {
-    const leadershipState = `${this.#leadership?.leader()?.epoch ?? ""} ${this.#leadership?.problem() ?? ""}`;
-    if (leadershipState === this.#leadershipState) return;
-    this.#leadershipState = leadershipState;
-    // A former leader may now have to yield to an epoch that it has already seen.
-    this.#isStale = true;
-    this.#refresh();
   }
 
   #computeCluster(): Cluster | undefined {

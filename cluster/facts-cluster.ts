@@ -7,6 +7,9 @@ import { buildCluster, type NodeAddresses } from "../overlay/leader/cluster-view
 import { dcosNodeAddress } from "../overlay/leader/dcos-id.ts";
 import { assignmentFromBody, networkFromBody } from "../overlay/leader/fact-body.ts";
 
+/** The owner of the assignments that a node derives from its stored allocations while no leader publishes them. */
+export const STORED_OWNER = "cluster-definition";
+
 /**
  * Builds the cluster from the view, or returns undefined if node `self` has no assignment. Every assignment includes
  * the overlay configuration, which is read from the assignment of `self`. `overlayMtu` is in bytes.
@@ -55,7 +58,8 @@ export function claimedEpoch({ nodes }: Snapshot): number {
  */
 export function hasCompleteAssignments(view: Snapshot): boolean {
   const claimed = claimedEpoch(view);
-  for (const { body } of view.assignments.values()) if (body.epoch > claimed) return false;
+  for (const { owner, body } of view.assignments.values())
+    if (owner !== STORED_OWNER && body.epoch > claimed) return false;
   return true;
 }
 

@@ -193,6 +193,8 @@ export class ClusterMember {
    */
   forget(id: string): void {
     if (this.#members.has(id)) this.transport.send(this.gossip.forget(id));
+    // The snapshot restores the facts of a node that was already dead, but not its membership.
+    else this.gossip.replica.drop(id);
     this.#paced.flush();
   }
 

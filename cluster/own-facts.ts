@@ -12,6 +12,7 @@ export interface NodeInfo {
   /** Canonical addresses in order of preference. */
   readonly addresses: readonly string[];
   readonly wish: OverlayRequest;
+  readonly allocated?: boolean;
   readonly versions: Readonly<Record<string, string>>;
   readonly keys?: NodeKeys;
   readonly features?: readonly string[];
@@ -46,6 +47,14 @@ export class OwnFacts {
 
   publishKeys(keys: NodeKeys): void {
     this.#info = { ...this.#info, keys };
+    this.#publishNode();
+  }
+
+  /** Publishes a change of the node's role or allocation request. */
+  publishRole(fields: Pick<NodeInfo, "role" | "wish" | "allocated">): void {
+    const info = { ...this.#info, ...fields };
+    if (Bun.deepEquals(this.#info, info)) return;
+    this.#info = info;
     this.#publishNode();
   }
 

@@ -1,6 +1,8 @@
+import type { AssignmentFact } from "../facts/fact.ts";
 import type { Snapshot } from "../facts/view.ts";
 import { formatIp, parseIp } from "../lib/address.ts";
 import type { Allocations } from "../overlay/leader/backup.ts";
+import { dcosNodeAddress } from "../overlay/leader/dcos-id.ts";
 import { assignmentFromBody, networkFromBody } from "../overlay/leader/fact-body.ts";
 import type { NodeRecord } from "../overlay/leader/registry.ts";
 import { underlayAddresses } from "./facts-cluster.ts";
@@ -16,21 +18,27 @@ export function allocationsFromView({ assignments, nodes }: Snapshot): Allocatio
   const bodies = [...assignments.values()].map(({ body }) => body).toSorted((a, b) => b.epoch - a.epoch);
   const newest = bodies.map(networkFromBody).find((network) => network !== undefined);
   if (newest === undefined) return undefined;
+  return { ...newest, records: recordsFromAssignments(assignments.values(), nodes) };
+}
+
+/** Converts assignments to store records, using the addresses in the node facts. */
+export function recordsFromAssignments(facts: Iterable<AssignmentFact>, nodes: Snapshot["nodes"]): NodeRecord[] {
+  const bodies = [...facts].map(({ body }) => body).sort((a, b) => b.epoch - a.epoch);
   const isAlive = (id: string) => nodes.get(id)?.liveness === "alive";
   // If two nodes have the same address, the live node keeps it.
   const ordered = bodies.toSorted((a, b) => Number(isAlive(b.node)) - Number(isAlive(a.node)));
   const usedAddresses = new Set<string>([formatIp(UNKNOWN_ADDRESS)]);
-  const records = ordered.flatMap((body): NodeRecord[] => {
+  return ordered.flatMap((body): NodeRecord[] => {
     const { node: id, vtep, subnets, wish } = assignmentFromBody(body);
     if (vtep === undefined) return [];
-    const { address, address6 } = underlayAddresses(nodes.get(id)?.fact.body.addresses.map(parseIp) ?? []) ?? {
-      address: UNKNOWN_ADDRESS,
-      address6: undefined,
-    };
+    const { address, address6 } = underlayAddresses(nodes.get(id)?.fact.body.addresses.map(parseIp) ?? []) ??
+      dcosNodeAddress(id) ?? {
+        address: UNKNOWN_ADDRESS,
+        address6: undefined,
+      };
     const superseded = usedAddresses.has(formatIp(address));
     usedAddresses.add(formatIp(address));
     const endpoint = { ip: vtep.ip.ip, ip6: vtep.ip6?.ip, mac: vtep.mac };
     return [{ id, address, address6, superseded, wish, vtep: endpoint, subnets }];
   });
-  return { ...newest, records };
 }

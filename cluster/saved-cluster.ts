@@ -7,8 +7,10 @@ import type { Files } from "../lib/files.ts";
 import type { Cluster } from "../overlay/cluster.ts";
 import type { Allocations } from "../overlay/leader/backup.ts";
 import { snapshotPath } from "./cluster-mode.ts";
+import { readDefinition } from "./definition/file.ts";
 import { clusterFromFacts } from "./facts-cluster.ts";
 import { readSavedId } from "./identity.ts";
+import { showStoredAssignments } from "./masters/stored-assignments.ts";
 import { allocationsFromView } from "./remembered.ts";
 import type { MemberSettings } from "./settings.ts";
 
@@ -69,6 +71,7 @@ function loadSavedView(files: Files, stateDir: string): Snapshot {
   // Skip invalid facts, which the agent has already logged.
   for (const { owner, entries } of state.logs) view.apply(changesFromGossip(owner, entries, () => {}));
   view.apply(state.members.map(({ name: owner }) => ({ type: "owner", owner, liveness: "alive" })));
+  showStoredAssignments(view, readDefinition(files, stateDir));
   return view.snapshot();
 }
 

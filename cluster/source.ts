@@ -1,7 +1,9 @@
 import type { NodeProblem } from "../facts/fact.ts";
 import type { TransportCounts } from "../gossip/transport.ts";
 import type { Cluster } from "../overlay/cluster.ts";
+import type { Tunnel } from "../overlay/leader/fact-body.ts";
 import type { OverlayNetwork } from "../overlay/leader/network.ts";
+import type { MasterControl } from "../overlay/leader/operations.ts";
 import type { Registry } from "../overlay/leader/registry.ts";
 import type { ClusterDefinition } from "./definition/definition.ts";
 import type { Drains } from "./drains.ts";
@@ -58,7 +60,7 @@ export interface OwnNode {
 export interface MasterReport {
   readonly network: OverlayNetwork;
   /** Set while this master is the leader. */
-  readonly leading: { readonly epoch: number; readonly registry: Registry } | undefined;
+  readonly leading: { readonly epoch: number; readonly registry: Registry; readonly tunnel: Tunnel } | undefined;
   readonly problem: string | undefined;
 }
 
@@ -81,6 +83,8 @@ export interface ClusterSource {
   /** Records that every node stores durably. A static cluster does not replicate them. */
   readonly definition: ClusterDefinition;
   readonly drains: Drains;
+  /** Undefined for a static cluster. */
+  readonly masters?: MasterControl;
   /** Layer 7 pool definitions. */
   readonly pools: PoolDocuments;
   /** Authenticated requests between nodes. In a static cluster, a node can call only itself. */
@@ -111,8 +115,8 @@ export interface ClusterSource {
   /** Undefined unless this node is a master in a gossip cluster. */
   master(): MasterReport | undefined;
   /**
-   * Removes departed nodes from the cluster. On failure, releases nothing and rejects with a NetError: `busy` if a node
-   * may be alive, or `unavailable` if this node is not the leader or the store fails.
+   * Removes departed nodes from the cluster and releases their allocations. Works on any node. Rejects with a NetError
+   * `busy` if a node is alive.
    */
   forget(ids: readonly string[]): Promise<void>;
   /** Registers a callback that runs asynchronously whenever the state above changes. */

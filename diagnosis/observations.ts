@@ -73,6 +73,18 @@ export interface ClusterObservation {
    * master's file.
    */
   readonly leadership?: string;
+  /** Omitted in a static cluster. */
+  readonly masters?: {
+    readonly hasMaster: boolean;
+    readonly replacedMasters: readonly string[];
+    readonly conflicts: readonly {
+      readonly node: string;
+      readonly name: string;
+      readonly isAlive: boolean;
+      readonly holder: string;
+      readonly addresses: readonly string[];
+    }[];
+  };
   /** True if another node uses this node's ID. */
   readonly hasDouble: boolean;
   /** Set if membership comes from a nodes file instead of gossip. */

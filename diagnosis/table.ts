@@ -3,6 +3,7 @@ import { AGENT_RULES } from "./rules/agent.ts";
 import { CONTAINER_RULES } from "./rules/containers.ts";
 import { FIREWALL_RULES } from "./rules/firewall.ts";
 import { HOST_RULES } from "./rules/host.ts";
+import { MASTER_RULES } from "./rules/masters.ts";
 import { NODE_RULES } from "./rules/node.ts";
 import { PATH_RULES } from "./rules/paths.ts";
 import { REMOTE_RULES } from "./rules/remote.ts";
@@ -13,6 +14,7 @@ export const CORE_RULES: readonly DiagnosisRule[] = [
   ...AGENT_RULES,
   ...HOST_RULES,
   ...NODE_RULES,
+  ...MASTER_RULES,
   ...FIREWALL_RULES,
   ...REMOTE_RULES,
   ...PATH_RULES,

@@ -31,6 +31,34 @@ paths:
       summary: Remove nodes by ID
       requestBody: { required: true, content: { application/json: { schema: { type: object, additionalProperties: false, required: [nodes], properties: { nodes: { type: array, minItems: 1, maxItems: 1000, items: { type: string } } } } } } }
       responses: { "200": { $ref: "#/components/responses/Object" }, default: { $ref: "#/components/responses/Error" } }
+  /v1/nodes/promote:
+    post:
+      operationId: promoteNode
+      summary: Make a node a master
+      requestBody: { required: true, content: { application/json: { schema: { type: object, additionalProperties: false, required: [node], properties: { node: { type: string } } } } } }
+      responses: { "200": { $ref: "#/components/responses/Object" }, default: { $ref: "#/components/responses/Error" } }
+  /v1/nodes/demote:
+    post:
+      operationId: demoteNode
+      summary: Make a master an agent
+      requestBody: { required: true, content: { application/json: { schema: { type: object, additionalProperties: false, required: [node], properties: { node: { type: string } } } } } }
+      responses: { "200": { $ref: "#/components/responses/Object" }, default: { $ref: "#/components/responses/Error" } }
+  /v1/nodes/renumber:
+    post:
+      operationId: renumberNode
+      summary: Resolve a subnet conflict
+      requestBody: { required: true, content: { application/json: { schema: { type: object, additionalProperties: false, required: [node], properties: { node: { type: string } } } } } }
+      responses: { "200": { $ref: "#/components/responses/Object" }, default: { $ref: "#/components/responses/Error" } }
+  /v1/store:
+    get:
+      operationId: store
+      summary: Get the allocation store and its masters
+      responses: { "200": { $ref: "#/components/responses/Object" }, default: { $ref: "#/components/responses/Error" } }
+    post:
+      operationId: moveStore
+      summary: Move the allocation store
+      requestBody: { required: true, content: { application/json: { schema: { type: object, additionalProperties: false, required: [store], properties: { store: { type: string } } } } } }
+      responses: { "200": { $ref: "#/components/responses/Object" }, default: { $ref: "#/components/responses/Error" } }
   /v1/vips:
     get:
       operationId: vips

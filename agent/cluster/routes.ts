@@ -1,10 +1,11 @@
 import { changeDrain, listDrainEntries } from "../../api/drains.ts";
 import { buildFactPage } from "../../api/facts.ts";
+import { changeNode, moveStore, showStore } from "../../api/masters.ts";
 import { listNodeEntries } from "../../api/nodes.ts";
 import { forgetNodes } from "../../api/overlay.ts";
 import { readQuery } from "../../api/query.ts";
 import type { Route } from "../../api/route.ts";
-import { ok, post, watchable, withoutQuery } from "../../api/route-builders.ts";
+import { get, ok, post, watchable, withoutQuery } from "../../api/route-builders.ts";
 import type { ApiState } from "../../api/state.ts";
 import { buildTaskPage } from "../../api/tasks.ts";
 
@@ -16,6 +17,14 @@ export function clusterRoutes(state: ApiState): Route[] {
       return ok(listNodeEntries(state));
     }),
     post("/v1/nodes/forget", (body) => forgetNodes(state, body)),
+    post("/v1/nodes/promote", (body) => changeNode(state, "promote", body)),
+    post("/v1/nodes/demote", (body) => changeNode(state, "demote", body)),
+    post("/v1/nodes/renumber", (body) => changeNode(state, "renumber", body)),
+    get("/v1/store", async ({ query }) => {
+      readQuery(query, []);
+      return ok(await showStore(state));
+    }),
+    post("/v1/store", (body) => moveStore(state, body)),
     watchable(
       "/v1/drains",
       withoutQuery(() => listDrainEntries(state)),

@@ -72,10 +72,11 @@ function observeOverlay({ overlay, facts, self, now }: Observed): OverlayObserva
 }
 
 function observeCluster(
-  { isSettled, facts, self, master, gossip, members }: Observed,
+  { isSettled, facts, self, master, masters, gossip, members }: Observed,
   problem: string | undefined,
 ): ClusterObservation {
   const leadership = master()?.problem;
+  const report = masters?.()?.report();
   return {
     isSettled: isSettled(),
     ...(gossip() === undefined && { isStatic: true }),
@@ -83,6 +84,7 @@ function observeCluster(
     hasAssignment: gossip() === undefined || facts().assignments.has(self.id),
     ...(problem !== undefined && problem !== leadership && { problem }),
     ...(leadership !== undefined && { leadership }),
+    ...(report !== undefined && { masters: report }),
     hasDouble: (gossip()?.nameConflicts ?? 0) > 0,
     others: [...members()].filter(({ id, status }) => id !== self.id && isCurrentMember(status)).length,
   };

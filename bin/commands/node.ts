@@ -3,11 +3,13 @@ import type { NodeEntry } from "../../api/nodes.ts";
 import { fields, formatAge, show, table } from "../../host/output.ts";
 import { NetError } from "../../lib/error.ts";
 import { findClosestMatch } from "../../lib/nearest.ts";
+import type { StoreStatus } from "../../overlay/leader/operations.ts";
 import type { App } from "../app.ts";
 import { type ApiOptions, queryAgent, withApi } from "./api-option.ts";
+import { formatStoreStatus } from "./store.ts";
 
 export function addNode(program: Command, app: App): void {
-  const node = program.command("node").description("inspect and remove cluster nodes");
+  const node = program.command("node").description("inspect, promote and remove cluster nodes");
   withApi(node.command("ls"))
     .description("list all known nodes with their status and subnets")
     .action((options: ApiOptions) => list(app, options));
@@ -15,14 +17,32 @@ export function addNode(program: Command, app: App): void {
     .description("show a node's addresses, versions and subnets, or list all nodes if none is given")
     .argument("[node]", "node ID or name")
     .action((selector: string | undefined, options: ApiOptions) => showOne(app, selector, options));
+  withApi(node.command("promote"))
+    .description("make a node a master without restarting it")
+    .argument("[node]", "node ID or name (default: this node)")
+    .addHelpText(
+      "after",
+      `
+With a file store, the node replaces the current master, whether that master is running or not.
+With ZooKeeper, the node becomes an additional master. The node keeps its subnets and containers.`,
+    )
+    .action((selector: string | undefined, options: ApiOptions) => changeRole(app, "promote", selector, options));
+  withApi(node.command("demote"))
+    .description("make one of several masters an ordinary node")
+    .argument("[node]", "node ID or name (default: this node)")
+    .action((selector: string | undefined, options: ApiOptions) => changeRole(app, "demote", selector, options));
+  withApi(node.command("renumber"))
+    .description("resolve a subnet conflict by giving a node new subnets; stop the node's containers first")
+    .argument("<node>", "node ID or name")
+    .action((selector: string, options: ApiOptions) => renumber(app, selector, options));
   withApi(node.command("forget"))
     .description("remove a decommissioned node from the cluster and release its subnets")
     .argument("<id>", "node ID or name from `node ls`")
     .addHelpText(
       "after",
       `
-Run this command on the leader. On any other master, it fails and identifies the leader. You cannot
-remove a node that may still be alive, because its containers would keep using released addresses.
+Run this command on any node, even if no master is running. You cannot remove a node that is alive,
+because its containers would keep using released addresses.
 A node is removed automatically three days after it was last seen, but its subnets stay reserved.`,
     )
     .action((id: string, options: ApiOptions) => forget(app, id, options));
@@ -93,6 +113,32 @@ function formatRejections({ hostname, id, refusal, refused = {} }: NodeEntry): s
     ...(refusal === undefined ? [] : [`! ${hostname || id}: ${refusal}`]),
     ...Object.entries(refused).map(([overlay, reason]) => `! ${hostname || id} has no subnet in ${overlay}: ${reason}`),
   ];
+}
+
+async function changeRole(
+  app: App,
+  action: "promote" | "demote",
+  selector: string | undefined,
+  options: ApiOptions,
+): Promise<void> {
+  const nodes = (await queryAgent(app, options, "/v1/nodes")) as readonly NodeEntry[];
+  const node = resolveNodeId(selector ?? nodes.find(({ self }) => self)?.id ?? "", nodes);
+  const name = nodes.find(({ id }) => id === node)?.hostname || node;
+  const status = (await queryAgent(app, options, `/v1/nodes/${action}`, { node })) as StoreStatus;
+  show(app.out, options.json === true, status, () => [
+    `${name} is ${action === "promote" ? "a master" : "an agent"}`,
+    ...formatStoreStatus(status, nodes),
+  ]);
+}
+
+async function renumber(app: App, selector: string, options: ApiOptions): Promise<void> {
+  const node = resolveNodeId(selector, (await queryAgent(app, options, "/v1/nodes")) as readonly NodeEntry[]);
+  const result = (await queryAgent(app, options, "/v1/nodes/renumber", { node })) as {
+    readonly subnets: readonly string[];
+  };
+  show(app.out, options.json === true, result, ({ subnets }) => [
+    `${selector} now has ${subnets.join(" ") || "a new tunnel address"}; restart any container that still has an old address`,
+  ]);
 }
 
 async function forget(app: App, selector: string, options: ApiOptions): Promise<void> {

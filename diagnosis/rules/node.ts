@@ -132,8 +132,7 @@ export const NODE_RULES: readonly DiagnosisRule[] = [
       yield {
         object: "overlay leadership",
         cause: cluster.leadership,
-        remedy:
-          "check that the allocation store is available and that all masters have the same overlay settings: `dcos-net config show`",
+        remedy: "check that the allocation store is available: `dcos-net store show`",
       };
     },
   },

@@ -18,6 +18,8 @@ export interface NodeBody {
   readonly addresses: readonly string[];
   /** The node's allocation request to the overlay leader. */
   readonly wish: OverlayRequest;
+  /** Set if the cluster definition has an allocation record for the node. A leader then waits for that record. */
+  readonly allocated?: boolean;
   /** Version by program: `dcos-net`, `linux`. */
   readonly versions: Readonly<Record<string, string>>;
   /** Optional protocols that the node supports. Older releases omit this field. */
@@ -88,6 +90,7 @@ const nodeBody = object<NodeBody>({
   role: oneOf("master", "agent"),
   addresses: list(ipText, LIMIT.addresses, 1),
   wish: object<OverlayRequest>({ allocateSubnet: flag, mesosBridge: flag, dockerBridge: flag }),
+  allocated: maybe(flag),
   versions: textRecord(label, LIMIT.versions),
   features: maybe(textSet(label, LIMIT.features)),
   keys: maybe(

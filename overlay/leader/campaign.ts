@@ -5,7 +5,11 @@ import type { OverlayNetwork } from "./network.ts";
 import type { LeaderStore } from "./store.ts";
 import type { NodeRequest } from "./types.ts";
 
-export interface CampaignOptions extends Omit<LeaderOptions, "term"> {
+export interface CampaignOptions extends Omit<LeaderOptions, "term" | "network"> {
+  /** Returns the desired configuration, given the one in effect. The argument is undefined for a new store. */
+  readonly network: (inForce: OverlayNetwork | undefined) => OverlayNetwork;
+  /** Called when a term starts, ends or fails to start. */
+  readonly onChange?: () => void;
   readonly store: LeaderStore;
   /** Returns all live nodes. Called at the start of each term. */
   readonly nodes: () => Iterable<NodeRequest>;
@@ -22,11 +26,8 @@ export interface Campaign {
   problem(): string | undefined;
   /** Registers a new or changed node. Followers can ignore this, because each term starts by registering all nodes. */
   observe(node: NodeRequest): void;
-  /**
-   * Sets the configuration for this and later terms. On the leader, rejects like {@link OverlayLeader.reconfigure}. A
-   * follower applies the configuration once elected.
-   */
-  reconfigure(network: OverlayNetwork): Promise<void>;
+  /** Applies the desired configuration on the leader. A rejection is reported in `networkProblem` and retried. */
+  reconfigure(): Promise<void>;
   /** Resigns or leaves the election. */
   stop(): Promise<void>;
 }
@@ -45,13 +46,11 @@ class Runner implements Campaign {
   readonly #options: CampaignOptions;
   readonly #abort = new AbortController();
   readonly #finished: Promise<void>;
-  #network: OverlayNetwork;
   #leader: OverlayLeader | undefined;
   #problem: string | undefined;
 
   constructor(options: CampaignOptions) {
     this.#options = options;
-    this.#network = options.network;
     this.#finished = this.#run();
   }
 
@@ -69,10 +68,16 @@ class Runner implements Campaign {
     });
   }
 
-  async reconfigure(network: OverlayNetwork): Promise<void> {
-    await this.#leader?.reconfigure(network);
-    // Keep only accepted changes, so that a rejected one cannot take effect unexpectedly hours later.
-    this.#network = network;
+  async reconfigure(): Promise<void> {
+    const leader = this.#leader;
+    if (leader === undefined) return;
+    const { registry, networkProblem } = leader;
+    const desired = this.#options.network(registry.network);
+    if (networkProblem === undefined && Bun.deepEquals(desired, registry.network)) return;
+    await leader.reconfigure(desired).catch((error: unknown) => {
+      const problem = messageOf(error);
+      if (problem !== networkProblem) this.#options.log.error("overlay configuration refused", { problem });
+    });
   }
 
   async stop(): Promise<void> {
@@ -91,6 +96,7 @@ class Runner implements Campaign {
         failures += 1;
         if (!signal.aborted) this.#handleFailure(error);
       }
+      this.#options.onChange?.();
       if (!signal.aborted) await this.#pause(failures);
     }
   }
@@ -99,19 +105,22 @@ class Runner implements Campaign {
   async #runTerm(signal: AbortSignal): Promise<void> {
     const { store, log, nodes } = this.#options;
     const term = await store.lead(signal, () => {
+      if (this.#problem === undefined) return;
       this.#problem = undefined;
+      this.#options.onChange?.();
     });
     const resign = () => void term.resign();
     signal.addEventListener("abort", resign);
     try {
       if (signal.aborted) return;
-      const leader = new OverlayLeader({ ...this.#options, network: this.#network, term });
+      const leader = new OverlayLeader({ ...this.#options, network: this.#options.network(term.stored.network), term });
       await leader.start();
       this.#leader = leader;
       this.#problem = undefined;
       log.info("leads the overlay", { epoch: term.epoch, nodes: leader.registry.records.size });
       for (const node of nodes()) this.observe(node);
       this.#scheduleReconfigureRetry(leader);
+      this.#options.onChange?.();
       const reason = await term.lost;
       log.info("no longer leads the overlay", { epoch: term.epoch, reason: reason.message });
     } finally {
@@ -125,9 +134,8 @@ class Runner implements Campaign {
   #scheduleReconfigureRetry(leader: OverlayLeader): void {
     this.#options.clock.schedule(NETWORK_RETRY_MS, () => {
       if (this.#leader !== leader) return;
-      const attempt = leader.networkProblem === undefined ? Promise.resolve() : leader.reconfigure(this.#network);
-      // The leader records any new rejection in networkProblem.
-      void attempt.catch(() => undefined).then(() => this.#scheduleReconfigureRetry(leader));
+      const attempt = leader.networkProblem === undefined ? Promise.resolve() : this.reconfigure();
+      void attempt.then(() => this.#scheduleReconfigureRetry(leader));
     });
   }
 

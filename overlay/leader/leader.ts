@@ -1,11 +1,12 @@
 import { messageOf, NetError } from "../../lib/error.ts";
 import type { Log } from "../../lib/log.ts";
+import { adopt } from "./adopt.ts";
 import { buildAssignment } from "./assignment.ts";
 import { forget } from "./forget.ts";
 import type { OverlayNetwork } from "./network.ts";
 import { type ContainerCount, reconfigure } from "./reconfigure.ts";
 import { type LiveNodes, register } from "./register.ts";
-import { buildRegistry, type Change, createDraft, type Draft, type Registry } from "./registry.ts";
+import { buildRegistry, type Change, createDraft, type Draft, type NodeRecord, type Registry } from "./registry.ts";
 import type { Term } from "./store.ts";
 import { type Assignment, isNodeId, type LeaderNetwork, type NodeRequest } from "./types.ts";
 
@@ -25,6 +26,8 @@ export interface LeaderOptions {
   readonly network: OverlayNetwork;
   readonly live: LiveNodes;
   readonly containers: ContainerCount;
+  /** The allocations that are in use in the cluster. Those that the store lacks are adopted instead of replaced. */
+  readonly existing?: { get(id: string): NodeRecord | undefined; values(): Iterable<NodeRecord> };
   /** Must not throw. */
   readonly publish: (publication: Publication) => void;
   readonly log: Log;
@@ -56,6 +59,8 @@ export class OverlayLeader {
   /** Aborts the wait for a commit. */
   #interrupt: (reason: NetError) => void = () => undefined;
   #networkProblem: string | undefined;
+  /** The first publication of a term replaces all assignments, so it must be complete. */
+  #isStarted = false;
 
   /** Throws a NetError `conflict` if the stored state is inconsistent. */
   constructor(options: LeaderOptions) {
@@ -94,6 +99,8 @@ export class OverlayLeader {
         log.error("overlay configuration refused", { problem: this.#networkProblem });
       });
     }
+    await this.adoptExisting();
+    this.#isStarted = true;
     this.#publishAll();
   }
 
@@ -103,7 +110,26 @@ export class OverlayLeader {
    */
   register(node: NodeRequest): Promise<void> {
     if (!isNodeId(node.id)) return Promise.reject(invalidIdError(node.id));
-    return this.#enqueue((draft) => register(draft, node, this.#options.live));
+    return this.#enqueue((draft) => this.#register(draft, node));
+  }
+
+  /** Adopts the allocations that other leaders made, and retries rejected nodes. */
+  adoptExisting(): Promise<void> {
+    return this.#enqueue((draft) => {
+      this.#adoptAll(draft);
+      this.#retryRefused(draft);
+    });
+  }
+
+  /** Gives a live node new allocations, and leaves its previous addresses to the node that also holds them. */
+  renumber(id: string): Promise<void> {
+    return this.#enqueue((draft) => {
+      const node = this.#options.live(id);
+      if (node === undefined) return;
+      forget(draft, id);
+      this.#adoptAll(draft, id);
+      register(draft, node, this.#options.live);
+    });
   }
 
   /** Releases the nodes' allocations. If any node is alive, releases nothing and rejects with a NetError `busy`. */
@@ -124,6 +150,7 @@ export class OverlayLeader {
     try {
       await this.#enqueue((draft) => {
         reconfigure(draft, network, this.#options.containers);
+        this.#adoptAll(draft);
         this.#registerLiveNodes(draft);
       });
       this.#networkProblem = undefined;
@@ -163,7 +190,7 @@ export class OverlayLeader {
     }
     const { changes, ...registry } = draft;
     this.#registry = registry;
-    this.#publish(changes, before);
+    if (this.#isStarted) this.#publish(changes, before);
     for (const { done } of accepted) done();
   }
 
@@ -181,11 +208,10 @@ export class OverlayLeader {
     const touched = new Set(changes.flatMap((change) => (change.do === "put" ? [change.record.id] : [])));
     for (const [id, list] of refusals) if (!Bun.deepEquals(before.refusals.get(id), list)) touched.add(id);
     for (const id of before.refusals.keys()) if (!refusals.has(id)) touched.add(id);
-    const withdrawn = changes.flatMap((change) =>
-      change.do === "remove" && !records.has(change.id) ? [change.id] : [],
-    );
+    for (const change of changes) if (change.do === "remove") touched.add(change.id);
+    const withdrawn = [...touched].filter((id) => !records.has(id) && !refusals.has(id));
     const networkChanged = changes.some((change) => change.do === "network");
-    if (touched.size === 0 && withdrawn.length === 0 && !networkChanged) return;
+    if (touched.size === 0 && !networkChanged) return;
     this.#options.publish({
       assignments: [...touched].flatMap((id) => this.#buildAssignment(id)),
       withdrawn,
@@ -223,8 +249,20 @@ export class OverlayLeader {
   #registerAll(draft: Draft, ids: Iterable<string>): void {
     for (const id of new Set(ids)) {
       const node = this.#options.live(id);
-      if (node !== undefined) register(draft, node, this.#options.live);
+      if (node !== undefined) this.#register(draft, node);
     }
+  }
+
+  /** A node whose existing addresses are taken is rejected, because new addresses would disconnect its containers. */
+  #register(draft: Draft, node: NodeRequest): void {
+    const existing = this.#options.existing?.get(node.id);
+    const refusal = existing && adopt(draft, existing);
+    if (refusal === undefined) register(draft, node, this.#options.live);
+    else draft.refusals.set(node.id, [refusal]);
+  }
+
+  #adoptAll(draft: Draft, exceptId?: string): void {
+    for (const record of this.#options.existing?.values() ?? []) if (record.id !== exceptId) adopt(draft, record);
   }
 
   #end(reason: NetError): void {
@@ -246,7 +284,7 @@ function tryApply(draft: Draft, { apply, failed }: Operation): boolean {
   }
 }
 
-function aliveError(ids: readonly string[]): NetError {
+export function aliveError(ids: readonly string[]): NetError {
   const more = ids.length > 10 ? ` and ${ids.length - 10} more` : "";
   return new NetError("busy", {
     tried: "remove nodes from the cluster",

@@ -150,7 +150,7 @@ function findResizeObstacles(
 }
 
 /** Removes allocations whose pools no longer exist. Returns the same object if nothing changes. */
-function dropObsoleteAllocations(record: NodeRecord, next: OverlayNetwork): NodeRecord {
+export function dropObsoleteAllocations(record: NodeRecord, next: OverlayNetwork): NodeRecord {
   const dropsIp6 = record.vtep.ip6 !== undefined && next.vtepSubnet6 === undefined;
   const subnets = new Map<string, NodeSubnets>();
   let dropped = dropsIp6;

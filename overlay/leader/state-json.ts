@@ -12,21 +12,24 @@ export type StatusOf = (node: string, overlay: string) => OverlayStatus | undefi
 
 type Json = { readonly [key: string]: unknown };
 
-/** The DC/OS VXLAN network identifier, which is also part of the device name. */
-const VNI = 1024;
+/** The default VXLAN network identifier, which is also part of the device name. */
+const DEFAULT_VNI = 1024;
 
 /**
  * Builds the `GET /overlay-master/state` response in the DC/OS `State` format: alphabetical keys, no empty lists,
  * agents sorted by address and overlays by name. A denied overlay has `STATUS_FAILED` and the reason. The extra key
  * `exhausted` appears only if a pool is full or a request was denied.
  */
-export function buildMasterState(registry: Registry, epoch: number, statusOf: StatusOf): Json {
+export function buildMasterState(registry: Registry, epoch: number, statusOf: StatusOf, vni = DEFAULT_VNI): Json {
   const { network, records, refusals } = registry;
   const agents = [...records.values()]
     .sort((a, b) => (a.address.value < b.address.value ? -1 : 1))
     .map((record) => {
       const assignment = buildAssignment(record.id, record, refusals.get(record.id) ?? [], network, epoch);
-      return withoutEmpty({ ip: formatIp(record.address), overlays: overlayEntries(assignment, network, statusOf) });
+      return withoutEmpty({
+        ip: formatIp(record.address),
+        overlays: overlayEntries(assignment, network, statusOf, vni),
+      });
     });
   return withoutEmpty({ agents, exhausted: describeExhaustion(registry), network: networkJson(network) });
 }
@@ -45,8 +48,9 @@ export function buildAgentOverlay(
   ip: string,
   attempts: number,
   statusOf: StatusOf,
+  vni = DEFAULT_VNI,
 ): Json {
-  const overlays = overlayEntries(assignment, network, statusOf);
+  const overlays = overlayEntries(assignment, network, statusOf, vni);
   return withoutEmpty({ configuration_attempts: attempts, ip, overlays });
 }
 
@@ -71,7 +75,7 @@ function describeExhaustion(registry: Registry): string[] {
   return [...full, ...refused];
 }
 
-function overlayEntries(assignment: Assignment, network: OverlayNetwork, statusOf: StatusOf): Json[] {
+function overlayEntries(assignment: Assignment, network: OverlayNetwork, statusOf: StatusOf, vni: number): Json[] {
   const { vtep, subnets, wish } = assignment;
   if (vtep === undefined) return [];
   return [...network.overlays]
@@ -80,7 +84,7 @@ function overlayEntries(assignment: Assignment, network: OverlayNetwork, statusO
     .map((overlay) => {
       const held = subnets.get(overlay.name);
       return withoutEmpty({
-        backend: { vxlan: vxlanJson(vtep, network) },
+        backend: { vxlan: vxlanJson(vtep, network, vni) },
         docker_bridge: held && wish.dockerBridge ? bridgeJson("d", overlay.name, held) : undefined,
         info: infoJson(overlay),
         mesos_bridge: held && wish.mesosBridge ? bridgeJson("m", overlay.name, held) : undefined,
@@ -91,14 +95,14 @@ function overlayEntries(assignment: Assignment, network: OverlayNetwork, statusO
     });
 }
 
-function vxlanJson({ ip, ip6, mac }: NonNullable<Assignment["vtep"]>, network: OverlayNetwork): Json {
+function vxlanJson({ ip, ip6, mac }: NonNullable<Assignment["vtep"]>, network: OverlayNetwork, vni: number): Json {
   return withoutEmpty({
-    vni: VNI,
+    vni,
     vtep_ip: formatPrefix(ip),
     vtep_ip6: ip6 && formatPrefix(ip6),
     vtep_mac: mac,
     vtep_mtu: network.vtepMtu,
-    vtep_name: `vtep${VNI}`,
+    vtep_name: `vtep${vni}`,
   });
 }
 

@@ -23,7 +23,7 @@ const campaign = startCampaign({
     sessionMs: Number(sessionMs),
     name,
   }),
-  network: parseOverlayNetwork(DEFAULT_NETWORK),
+  network: () => parseOverlayNetwork(DEFAULT_NETWORK),
   live: (id) => nodes.get(id),
   containers: () => 0,
   nodes: () => nodes.values(),

@@ -121,7 +121,7 @@ describe("leader election with a real ZooKeeper", () => {
     const publications: Publication[] = [];
     const running: Campaign = startCampaign({
       store: createZooKeeperStore({ url: at, clock: systemClock, sessionMs: SHORT_SESSION_MS, name }),
-      network: NETWORK,
+      network: () => NETWORK,
       live: (id) => nodes.get(id),
       containers: () => 0,
       nodes: () => nodes.values(),

@@ -136,6 +136,14 @@ export const EXAMPLES: Readonly<Record<string, readonly Example[]>> = {
     { overlay: { ...OVERLAY, repairs: [{ object: "add link vtep1024", times: 4 }] } },
   ],
   leadership: [{ cluster: { ...CLUSTER, leadership: "the allocation store is not responding" } }],
+  "no-master": [{ cluster: { ...CLUSTER, masters: { hasMaster: false, replacedMasters: [], conflicts: [] } } }],
+  "master-replaced": [
+    { cluster: { ...CLUSTER, masters: { hasMaster: true, replacedMasters: ["node-a"], conflicts: [] } } },
+  ],
+  "subnet-conflict": [true, false].map((isAlive) => {
+    const conflict = { node: "node-d-5f3a", name: "node-d", isAlive, holder: "node-e", addresses: ["9.0.3.0/24"] };
+    return { cluster: { ...CLUSTER, masters: { hasMaster: true, replacedMasters: [], conflicts: [conflict] } } };
+  }),
   "node-copied": [{ cluster: { ...CLUSTER, hasDouble: true } }],
   dropped: [
     { droppers: [BLOCKING_RULE], paths: [{ ...PATH, silentMs: 9000 }] },

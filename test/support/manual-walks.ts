@@ -169,11 +169,12 @@ export const WALKS: readonly Walk[] = [
   {
     page: "docs/masters.md",
     on: ["a"],
-    replace: { "/root/": "./", "10.0.0.1:2181,10.0.0.2:2181,10.0.0.3:2181": "192.168.7.11:2181" },
+    replace: { "10.0.0.1:2181,10.0.0.2:2181,10.0.0.3:2181": "192.168.7.11:2181" },
     steps: {
-      "systemctl stop": { before: START_ZOOKEEPER },
-      "systemctl start": { verify: `${CLUSTER_INTACT}; dcos-net status` },
-      "dcos-net node ls": { verify: `${CLUSTER_INTACT}; ${checkNodes('all(.role == "master")')}` },
+      "dcos-net node promote node-b": { verify: checkNodes('map(select(.leader).hostname) == ["node-b"]') },
+      "dcos-net store move zk": { before: START_ZOOKEEPER, verify: `${CLUSTER_INTACT}; dcos-net status` },
+      "dcos-net store show": { verify: `${CLUSTER_INTACT}; ${checkNodes('all(.role == "master")')}` },
+      "dcos-net store move file": { verify: `${CLUSTER_INTACT}; ${checkNodes('map(.role) == ["master", "agent"]')}` },
     },
   },
   {

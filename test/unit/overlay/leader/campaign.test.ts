@@ -8,6 +8,7 @@ import { type FakeClock, fakeClock } from "../../../support/fake-clock.ts";
 import { failure, MemoryStore, type MemoryTerm, network, node, quiet, rejectionOf } from "./fixture.ts";
 
 interface Stage {
+  network: OverlayNetwork;
   readonly campaign: Campaign;
   readonly clock: FakeClock;
   readonly store: WatchedStore;
@@ -45,10 +46,10 @@ async function stage(
   const live = new Map((options.nodes ?? []).map((each) => [each.id, each]));
   const clock = fakeClock();
   const publications: Publication[] = [];
-  const all = { store, live, clock, publications, containers: 0 };
+  const all = { store, live, clock, publications, containers: 0, network: options.network ?? network() };
   const campaign = startCampaign({
     store,
-    network: options.network ?? network(),
+    network: () => all.network,
     live: (id) => live.get(id),
     containers: () => all.containers,
     publish: (publication) => publications.push(publication),
@@ -146,12 +147,15 @@ describe("a campaign", () => {
     const store = new WatchedStore();
     const nodes = [node("n", "10.0.0.1")];
     const first = await stage({ store, nodes, network: network({ overlays: [a, b] }) });
-    await first.campaign.reconfigure(network({ overlays: [{ ...a, enabled: false }, b] }));
+    first.network = network({ overlays: [{ ...a, enabled: false }, b] });
+    await first.campaign.reconfigure();
     await first.campaign.stop();
     const second = await stage({ store, nodes, network: network({ overlays: [{ ...a, enabled: false }, b] }) });
     second.containers = 2;
     const retired = network({ overlays: [b] });
-    expect((await rejectionOf(second.campaign.reconfigure(retired))).message).to.match(/containers still run/);
+    second.network = retired;
+    await second.campaign.reconfigure();
+    expect(second.campaign.leader()?.networkProblem).to.match(/containers still run/);
     await second.campaign.stop();
     const third = await stage({ store, nodes, network: retired });
     third.containers = 0;
@@ -165,13 +169,14 @@ describe("a campaign", () => {
     const store = new WatchedStore();
     const nodes = [node("n", "10.0.0.1")];
     const before = await stage({ store, nodes, network: network({ overlays: [{ ...a, enabled: true }, b] }) });
-    await before.campaign.reconfigure(network({ overlays: [{ ...a, enabled: false }, b] }));
+    before.network = network({ overlays: [{ ...a, enabled: false }, b] });
+    await before.campaign.reconfigure();
     await before.campaign.stop();
     const counted: { value: number | undefined } = { value: undefined };
     const clock = fakeClock();
     const campaign = startCampaign({
       store,
-      network: network({ overlays: [b] }),
+      network: () => network({ overlays: [b] }),
       live: (id) => nodes.find((each) => each.id === id),
       containers: () => counted.value,
       publish: () => undefined,

@@ -1,0 +1,40 @@
+import * as v from "valibot";
+import type { RecordKind } from "../record.ts";
+
+/**
+ * An operator's choice of the allocation store and, for a file store, of the only master. Until the first appointment,
+ * each node follows its `role` and `overlay_store` settings. Key: {@link APPOINTMENT_KEY}.
+ */
+export interface Appointment {
+  /** All terms under this appointment have higher epochs. The appointment with the highest epoch is in effect. */
+  readonly epoch: number;
+  /** `file`, or a ZooKeeper URL with its password redacted. */
+  readonly store: string;
+  /** The only master of a file store, or the master that selected ZooKeeper. */
+  readonly master: string;
+  /** That master's redacted `overlay_store` setting at the time, which makes a later edit detectable. */
+  readonly configuredStore: string;
+}
+
+export type Role = "master" | "agent";
+
+export const APPOINTMENT_KEY = "appointment";
+
+export const storeSchema = v.pipe(v.string(), v.maxLength(8192));
+
+export const appointmentKind: RecordKind<Appointment> = {
+  name: "leadership",
+  schema: v.object({
+    epoch: v.pipe(v.number(), v.safeInteger(), v.minValue(0)),
+    store: storeSchema,
+    master: v.string(),
+    configuredStore: storeSchema,
+  }),
+  rank: ({ epoch }) => [epoch],
+};
+
+/** Overrides a node's `role` setting while the store is in ZooKeeper. Key: the node ID. */
+export const roleKind: RecordKind<{ readonly role: Role }> = {
+  name: "role",
+  schema: v.object({ role: v.picklist(["master", "agent"]) }),
+};

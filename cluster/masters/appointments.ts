@@ -1,0 +1,176 @@
+import * as v from "valibot";
+import { formatIp } from "../../lib/address.ts";
+import { replaceDurably } from "../../lib/durable.ts";
+import { NetError } from "../../lib/error.ts";
+import { validateJson } from "../../lib/schema.ts";
+import { redactPasswords } from "../../lib/zookeeper-url.ts";
+import { readStoredEpoch } from "../../overlay/leader/file-store.ts";
+import { unreadableDataError } from "../../overlay/leader/stored.ts";
+import {
+  APPOINTMENT_KEY,
+  type Appointment,
+  appointmentKind,
+  type Role,
+  roleKind,
+  storeSchema,
+} from "../definition/kinds/leadership.ts";
+import { claimedEpoch } from "../facts-cluster.ts";
+import { defineMethod } from "../rpc/rpc.ts";
+import { storePath } from "../store.ts";
+import { liveMasters, type MastersContext, nodeFact } from "./context.ts";
+import { activeNetwork, heldAllocation } from "./records.ts";
+
+/** Each restart raises a master's epoch by one. The gap keeps a replaced master behind if it restarts in isolation. */
+const EPOCH_GAP = 100;
+const MAX_URL_FILE_BYTES = 65_536;
+
+/** The previous URL is kept because the file is written before the appointment that needs it. */
+const urlFileSchema = v.array(v.object({ epoch: v.number(), url: storeSchema }));
+
+/** Returns the store that a master uses under the given appointment, including the password. */
+export const GET_STORE = defineMethod({
+  name: "masters.get-store",
+  request: v.object({ epoch: v.optional(v.number()) }),
+  response: v.object({ store: v.optional(storeSchema) }),
+  timeoutMs: 3000,
+});
+
+export function storeUrlPath(stateDir: string): string {
+  return `${stateDir}/overlay.store.url`;
+}
+
+/**
+ * Determines this node's role and the allocation store from the cluster definition and the local settings. A ZooKeeper
+ * password stays out of the definition: masters fetch it from each other and keep it in a private file.
+ */
+export class Appointments {
+  readonly #context: MastersContext;
+
+  constructor(context: MastersContext) {
+    this.#context = context;
+  }
+
+  current(): Appointment | undefined {
+    return this.#context.definition.get(appointmentKind, APPOINTMENT_KEY);
+  }
+
+  /** Returns `file` or a redacted URL. */
+  store(): string {
+    return this.current()?.store ?? this.#configuredStore();
+  }
+
+  role(): Role {
+    const { definition, member, config } = this.#context;
+    const appointment = this.current();
+    if (appointment?.store === "file") return appointment.master === member.id ? "master" : "agent";
+    return definition.get(roleKind, member.id)?.role ?? config.role;
+  }
+
+  /** Stores this node's role only if it differs from the setting, so that a later edit of the setting takes effect. */
+  storeRole(role: Role): void {
+    const { definition, member, config } = this.#context;
+    if (role === config.role) definition.delete(roleKind, member.id);
+    else definition.put(roleKind, member.id, { role });
+  }
+
+  /** Returns the epoch that a new term must exceed. */
+  highestEpoch(): number {
+    const { definition, member } = this.#context;
+    return Math.max(
+      claimedEpoch(member.view.snapshot()),
+      activeNetwork(definition)?.epoch ?? 0,
+      this.current()?.epoch ?? 0,
+    );
+  }
+
+  /** Makes this node a master of `store`. All other masters switch to that store, or step down if it is a file. */
+  async appointSelf(store: string): Promise<void> {
+    const { definition, member } = this.#context;
+    const epoch = this.highestEpoch() + EPOCH_GAP;
+    const redacted = redactPasswords(store);
+    if (redacted !== store) await this.#saveUrl(epoch, store);
+    const appointment = { epoch, store: redacted, master: member.id, configuredStore: this.#configuredStore() };
+    definition.put(appointmentKind, APPOINTMENT_KEY, appointment);
+    this.storeRole("master");
+  }
+
+  /** Honors changes that an operator made while the agent was stopped: an edit of `overlay_store`, or a restore. */
+  async applyOfflineChanges(): Promise<void> {
+    const { config, member, files, log } = this.#context;
+    const appointment = this.current();
+    if (appointment === undefined) return;
+    const { master, store, configuredStore, epoch } = appointment;
+    const configured = this.#configuredStore();
+    if (configured !== "file" && configured !== store) {
+      if (master === member.id && configured !== configuredStore) await this.appointSelf(config.overlay_store);
+      else log.warn("overlay_store is overridden by the cluster definition", { configured, store });
+    } else if (this.#mayReplace(appointment) && readStoredEpoch(files, storePath(config.state_dir)) > epoch) {
+      await this.appointSelf("file");
+    }
+  }
+
+  /** A master that was reinstalled at the same address has a new node ID, and inherits the appointment. */
+  async succeedReinstalledMaster(): Promise<void> {
+    const { member, definition } = this.#context;
+    const appointment = this.current();
+    if (appointment === undefined || !this.#mayReplace(appointment)) return;
+    const address = heldAllocation(definition, appointment.master)?.address;
+    if (address && formatIp(address) === nodeFact(member, member.id)?.body.addresses[0]) await this.appointSelf("file");
+  }
+
+  /** Returns the store with its password, if this node knows it. */
+  localStore(): string | undefined {
+    const { overlay_store: configured } = this.#context.config;
+    const appointment = this.current();
+    if (appointment === undefined) return configured;
+    const { store, epoch } = appointment;
+    if (!store.includes("@")) return store;
+    return this.#readUrls().find((saved) => saved.epoch === epoch && redactPasswords(saved.url) === store)?.url;
+  }
+
+  /** Returns the store with its password, which is fetched from another master if necessary. */
+  async resolveStore(): Promise<string> {
+    const { member, rpc, config } = this.#context;
+    const local = this.localStore();
+    if (local !== undefined) return local;
+    const [epoch, redacted] = [this.current()?.epoch ?? 0, this.store()];
+    for (const { key } of liveMasters(member)) {
+      const { store } = await rpc.call(key, GET_STORE, { epoch }).catch(() => ({ store: undefined }));
+      if (store === undefined || redactPasswords(store) !== redacted) continue;
+      await this.#saveUrl(epoch, store);
+      return store;
+    }
+    if (this.#configuredStore() === redacted) return config.overlay_store;
+    throw new NetError("unavailable", {
+      tried: `connect to ${redacted}`,
+      said: "no reachable master has the ZooKeeper password",
+      remedy: "start another master, or supply the URL again: `dcos-net store move URL`",
+    });
+  }
+
+  #mayReplace({ store, master }: Appointment): boolean {
+    const { config, member } = this.#context;
+    return config.role === "master" && store === "file" && !member.isAlive(master);
+  }
+
+  #configuredStore(): string {
+    return redactPasswords(this.#context.config.overlay_store);
+  }
+
+  #readUrls(): v.InferOutput<typeof urlFileSchema> {
+    const path = storeUrlPath(this.#context.config.state_dir);
+    const bytes = this.#context.files.read(path, MAX_URL_FILE_BYTES);
+    try {
+      return bytes === undefined ? [] : validateJson(urlFileSchema, bytes, (said) => unreadableDataError(path, said));
+    } catch {
+      // The URL is fetched again, which replaces the damaged file.
+      return [];
+    }
+  }
+
+  async #saveUrl(epoch: number, url: string): Promise<void> {
+    const { files, config } = this.#context;
+    const current = this.#readUrls().filter((saved) => saved.epoch !== epoch && saved.epoch === this.current()?.epoch);
+    await replaceDurably(files, storeUrlPath(config.state_dir), JSON.stringify([{ epoch, url }, ...current]), 0o600);
+  }
+}

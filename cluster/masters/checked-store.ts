@@ -1,0 +1,143 @@
+import { messageOf, NetError } from "../../lib/error.ts";
+import { every } from "../../lib/every.ts";
+import { planImport } from "../../overlay/leader/adopt.ts";
+import { readStoredEpoch } from "../../overlay/leader/file-store.ts";
+import type { LeaderStore, Term } from "../../overlay/leader/store.ts";
+import { withChanges } from "../../overlay/leader/stored.ts";
+import { allocationKind } from "../definition/kinds/allocation.ts";
+import { openUncheckedStore, storePath } from "../store.ts";
+import type { Appointments } from "./appointments.ts";
+import { epochOf, findNodes, type MastersContext, nodeFact, publishers } from "./context.ts";
+import { recordAssignments } from "./recorder.ts";
+import { activeNetwork, allocationsFromDefinition, type StoredAllocations } from "./records.ts";
+
+/** Interval at which a master that started a new cluster checks for an existing cluster. */
+const EXISTING_CLUSTER_POLL_MS = 1000;
+const MAX_NAMES_SHOWN = 10;
+
+export function openStoreAt({ config, member, files, clock }: MastersContext, store: string): LeaderStore {
+  return openUncheckedStore({ store, path: storePath(config.state_dir), self: member.id, files, clock });
+}
+
+/**
+ * Opens the cluster's store, with safety checks. A master never leads from an empty or outdated store while allocations
+ * exist, because it would reallocate subnets that are in use.
+ */
+export function openCheckedStore(context: MastersContext, appointments: Appointments): LeaderStore {
+  return {
+    async lead(signal, onWaiting) {
+      const store = await appointments.resolveStore();
+      if (store === "file" && appointments.current() === undefined) await claimFileStore(context, appointments);
+      const term = await openStoreAt(context, store).lead(signal, onWaiting, () => appointments.highestEpoch());
+      try {
+        return await prepareTerm(context, appointments, term);
+      } catch (error) {
+        await term.resign();
+        throw error;
+      }
+    },
+  };
+}
+
+async function prepareTerm(context: MastersContext, appointments: Appointments, term: Term): Promise<Term> {
+  const isFile = appointments.store() === "file";
+  const isEmpty = term.stored.network === undefined;
+  const appointment = appointments.current();
+  recordAssignments(context);
+  const allocations = allocationsFromDefinition(context.definition);
+  if (allocations === undefined) {
+    if (isEmpty && isFile) watchForExistingCluster(context, term);
+    return term;
+  }
+  // The import is repeated until a leader has published under the appointment, so an interrupted import is harmless.
+  const isOutdated = appointment !== undefined && allocations.epoch <= appointment.epoch;
+  if (!isEmpty && !isOutdated) return term;
+  if (!isFile && appointment === undefined) throw emptyStoreError(allocations);
+  const imported = await importAllocations(context, term, allocations);
+  context.log.info("allocations learned from the other nodes", { nodes: imported.stored.records.length });
+  return imported;
+}
+
+/** Replaces a store's content, but keeps nodes that the cluster has never heard of, such as those from a backup. */
+export async function importAllocations(
+  { definition, member }: MastersContext,
+  term: Term,
+  { network, records }: StoredAllocations,
+): Promise<Term> {
+  const { assignments } = member.view.snapshot();
+  // In a conflict, the node that currently receives the traffic keeps the addresses.
+  const isRouted = (id: string): number => Number(assignments.get(id)?.body.vtep !== undefined);
+  const ordered = records.toSorted((a, b) => isRouted(b.id) - isRouted(a.id));
+  const unknown = term.stored.records.filter(({ id }) => definition.record(allocationKind, id) === undefined);
+  const changes = planImport(term.stored, network, [...ordered, ...unknown]);
+  await term.commit(changes);
+  return {
+    epoch: term.epoch,
+    stored: withChanges(term.stored, changes),
+    lost: term.lost,
+    commit: (later) => term.commit(later),
+    resign: () => term.resign(),
+  };
+}
+
+/** Renames the file store, so that this node cannot later lead from its outdated content. */
+export function setFileStoreAside({ files, config }: MastersContext): void {
+  const path = storePath(config.state_dir);
+  if (files.stat(path) !== undefined) files.rename(path, `${path}.unused`);
+}
+
+/**
+ * A master that finds no peers assumes that the cluster is new. If another leader's allocations appear before it has
+ * served any other node, it sets its store aside and starts over from those allocations.
+ */
+function watchForExistingCluster(context: MastersContext, term: Term): void {
+  const { member, definition, clock, log } = context;
+  const cancel = every(clock, EXISTING_CLUSTER_POLL_MS, () => {
+    const leader = publishers(member).find(({ key }) => key !== member.id)?.key ?? activeNetwork(definition)?.leader;
+    if (leader === undefined) return;
+    if (leader === member.id) return cancel();
+    try {
+      setFileStoreAside(context);
+    } catch (error) {
+      log.error("can't lead the overlay", { problem: messageOf(error) });
+      return;
+    }
+    void term.resign();
+    log.warn("this master isn't the first of its cluster: it begins again with what the others remember");
+  });
+  void term.lost.then(cancel);
+}
+
+function emptyStoreError({ records }: StoredAllocations): NetError {
+  return new NetError("conflict", {
+    tried: "become the overlay leader",
+    said: `the store is empty, but ${records.length} nodes have assignments from an earlier store`,
+    remedy: "set overlay_store to the previous store, or fill the new store: `dcos-net store move URL`",
+  });
+}
+
+/**
+ * Throws if another master exists, because two file stores would allocate the same addresses. An unreachable master is
+ * ignored in two cases: this store has a later epoch, or that master had this node's address (a reinstalled host).
+ */
+async function claimFileStore(context: MastersContext, appointments: Appointments): Promise<void> {
+  const { member, definition, files, config } = context;
+  const ownAddress = nodeFact(member, member.id)?.body.addresses[0];
+  const epoch = readStoredEpoch(files, storePath(config.state_dir));
+  const others = findNodes(member, (node) => {
+    if (node.key === member.id || node.body.role !== "master") return false;
+    return member.isAlive(node.key) || (epochOf(node) >= Math.max(1, epoch) && node.body.addresses[0] !== ownAddress);
+  }).map(({ key }) => key);
+  if (others.length > 0) {
+    throw new NetError("conflict", {
+      tried: "become the overlay leader using a file store",
+      said: `the cluster has other masters: ${others.slice(0, MAX_NAMES_SHOWN).join(", ")}`,
+      remedy: others.some((id) => member.isAlive(id))
+        ? "select one master with `dcos-net node promote NODE`, or share a ZooKeeper store with `dcos-net store move URL`"
+        : "restart those masters; if they are lost, run `dcos-net node promote` on this node",
+    });
+  }
+  // An appointment makes the previous leader step down if it returns.
+  const previous = activeNetwork(definition)?.leader ?? publishers(member)[0]?.key ?? member.id;
+  if (previous !== member.id) await appointments.appointSelf("file");
+}

@@ -1,0 +1,337 @@
+import { formatPrefix } from "../../lib/address.ts";
+import type { Cancel } from "../../lib/clock.ts";
+import { NetError } from "../../lib/error.ts";
+import { redactPasswords } from "../../lib/zookeeper-url.ts";
+import { aliveError, type OverlayLeader } from "../../overlay/leader/leader.ts";
+import type { MasterOperations, StoreStatus } from "../../overlay/leader/operations.ts";
+import { roleKind } from "../definition/kinds/leadership.ts";
+import { supportsDefinition } from "../definition/support.ts";
+import { validateStore } from "../store.ts";
+import { type Appointments, GET_STORE } from "./appointments.ts";
+import { epochOf, findNodes, liveMasters, type MastersContext, nodeFact, nodeName, publishers } from "./context.ts";
+import { FORGET, MOVE_STORE, PAUSE, PROMOTE, RENUMBER, STATUS } from "./methods.ts";
+import { recordAssignments } from "./recorder.ts";
+import { activeNetwork, findConflicts, heldAllocations, isReleased, storeRelease } from "./records.ts";
+import { prepareZooKeeper } from "./store-probe.ts";
+
+const POLL_MS = 100;
+/** Longer than both the initial sync of an isolated node and the detection of a dead master. */
+const WAIT_MS = 20_000;
+const PAUSE_MS = 15_000;
+
+/** This node's candidacy for overlay leader. */
+export interface Candidacy {
+  readonly isReady: boolean;
+  leader(): OverlayLeader | undefined;
+  problem(): string | undefined;
+  reconcile(): Promise<void>;
+  pause(limitMs: number): Promise<void>;
+}
+
+/** Forwards each operator command to the node that must run it, and serves the commands of other nodes. */
+export class MasterCommands implements MasterOperations {
+  readonly #context: MastersContext;
+  readonly #appointments: Appointments;
+  readonly #candidacy: Candidacy;
+  readonly #cancels: Cancel[];
+  #isStopped = false;
+
+  constructor(context: MastersContext, appointments: Appointments, candidacy: Candidacy) {
+    const { rpc } = context;
+    this.#context = context;
+    this.#appointments = appointments;
+    this.#candidacy = candidacy;
+    this.#cancels = [
+      rpc.handle(STATUS, () => this.#localStatus()),
+      rpc.handle(GET_STORE, ({ epoch }) =>
+        epoch === appointments.current()?.epoch ? { store: appointments.localStore() } : {},
+      ),
+      rpc.handle(PAUSE, () => candidacy.pause(PAUSE_MS).then(() => ({}))),
+      rpc.handle(PROMOTE, () => this.#promoteSelf()),
+      rpc.handle(MOVE_STORE, ({ store }) => this.#moveStoreHere(store)),
+      rpc.handle(FORGET, ({ nodes }) => this.#forgetHere(nodes).then(() => ({}))),
+      rpc.handle(RENUMBER, ({ node }) => this.#renumberHere(node)),
+    ];
+  }
+
+  async status(): Promise<StoreStatus> {
+    return this.#context.rpc.call(this.#coordinator("show the allocation store"), STATUS, {});
+  }
+
+  async promote(node: string): Promise<StoreStatus> {
+    const { member, rpc } = this.#context;
+    const tried = `promote ${nodeName(member, node)}`;
+    await this.#awaitReady(tried);
+    if (!member.isAlive(node)) {
+      throw new NetError("unavailable", {
+        tried,
+        said: "the node is not reachable",
+        remedy: "choose a node that `dcos-net node ls` lists as alive",
+      });
+    }
+    this.#requireUpgraded([node], tried);
+    const status = await rpc.call(node, PROMOTE, {});
+    await this.#waitFor(
+      tried,
+      "the promotion has not reached this node",
+      () => nodeFact(member, node)?.body.role === "master" && this.#leaderId() !== undefined,
+    );
+    return status;
+  }
+
+  async demote(node: string): Promise<StoreStatus> {
+    const { member, definition } = this.#context;
+    const tried = `demote ${nodeName(member, node)}`;
+    await this.#awaitReady(tried);
+    this.#requireUpgraded([node], tried);
+    const { store, masters, leader } = await this.status();
+    const isOnlyMaster = masters.every((id) => id === node) || (store === "file" && leader === node);
+    if (isOnlyMaster && nodeFact(member, node)?.body.role === "master") {
+      throw new NetError("conflict", {
+        tried,
+        said: "no other master can take over",
+        remedy: "promote another node first: `dcos-net node promote NODE`",
+      });
+    }
+    definition.put(roleKind, node, { role: "agent" } as const);
+    await definition.replicate();
+    await this.#waitFor(tried, "the node has not stepped down", () => !this.#masterIds().includes(node));
+    if (leader === node) await this.#awaitLeader(tried);
+    return this.status();
+  }
+
+  async moveStore(store: string): Promise<StoreStatus> {
+    const tried = "move the allocation store";
+    validateStore(store);
+    await this.#awaitReady(tried);
+    return this.#context.rpc.call(this.#coordinator(tried), MOVE_STORE, { store });
+  }
+
+  /** Releases the allocations of departed nodes and removes the nodes from gossip. Rejects with `busy` for a live node. */
+  async forget(nodes: readonly string[]): Promise<void> {
+    const { member, rpc } = this.#context;
+    await this.#awaitReady("forget nodes");
+    this.#requireDeparted(nodes);
+    await rpc.call(this.#coordinator("forget nodes"), FORGET, { nodes: [...nodes] });
+    for (const id of nodes) member.forget(id);
+  }
+
+  async renumber(node: string): Promise<{ readonly subnets: readonly string[] }> {
+    return this.#context.rpc.call(this.#coordinator("renumber a node"), RENUMBER, { node });
+  }
+
+  stop(): void {
+    this.#isStopped = true;
+    for (const cancel of this.#cancels) cancel();
+  }
+
+  async #promoteSelf(): Promise<StoreStatus> {
+    const { member, definition } = this.#context;
+    const tried = `promote ${nodeName(member, member.id)}`;
+    await this.#awaitReady(tried);
+    const isOnlyMaster = this.#masterIds().every((id) => id === member.id);
+    if (isOnlyMaster && this.#candidacy.leader() !== undefined) return this.#localStatus();
+    const store = await this.#discoverStore(tried);
+    if (store === "file") return this.#takeOver(store, tried);
+    await prepareZooKeeper(this.#context, store, store);
+    if (this.#appointments.localStore() !== store) return this.#takeOver(store, tried);
+    this.#appointments.storeRole("master");
+    await definition.replicate();
+    await this.#candidacy.reconcile();
+    await this.#awaitLeader(tried);
+    return this.#localStatus();
+  }
+
+  /** Until the first appointment, only the masters' settings name the store. */
+  async #discoverStore(tried: string): Promise<string> {
+    if (this.#appointments.current() !== undefined) return this.#appointments.resolveStore();
+    const { rpc, config } = this.#context;
+    const master = this.#coordinator(tried);
+    const response = await this.#unlessDead(master, () => rpc.call(master, GET_STORE, {}));
+    if (response === undefined) return this.#discoverStore(tried);
+    return response.store ?? config.overlay_store;
+  }
+
+  async #moveStoreHere(store: string): Promise<StoreStatus> {
+    const tried = "move the allocation store";
+    await this.#awaitReady(tried);
+    this.#requireUpgraded(this.#masterIds(), tried);
+    if (store === this.#appointments.localStore() && this.#candidacy.leader() !== undefined) return this.#localStatus();
+    recordAssignments(this.#context);
+    if (store !== "file") await prepareZooKeeper(this.#context, store, this.#appointments.store());
+    return this.#takeOver(store, tried);
+  }
+
+  /** The appointment is the only commit point: without it the paused masters resume, and with it they all follow. */
+  async #takeOver(store: string, tried: string): Promise<StoreStatus> {
+    const { member, definition, rpc } = this.#context;
+    // Older masters that a previous appointment replaced no longer matter.
+    const masters = this.#appointments.current()?.store === "file" ? this.#upgradedMasterIds() : this.#masterIds();
+    this.#requireUpgraded(masters, tried);
+    await Promise.all(masters.map((id) => this.#unlessDead(id, () => rpc.call(id, PAUSE, {}))));
+    await definition.replicate();
+    recordAssignments(this.#context);
+    if (activeNetwork(definition) === undefined && this.#context.initialNetwork === undefined) {
+      const remedy = "run the command on a node that has a subnet";
+      throw new NetError("unavailable", { tried, said: "the node has not received the cluster's allocations", remedy });
+    }
+    await this.#appointments.appointSelf(store);
+    await definition.replicate();
+    await this.#awaitLeader(tried);
+    const winner = this.#appointments.current();
+    if (winner?.store !== redactPasswords(store) || this.#appointments.role() !== "master") {
+      const said = `a simultaneous command on ${nodeName(member, winner?.master ?? "")} took precedence`;
+      throw new NetError("conflict", { tried, said, remedy: "check the result with `dcos-net store show`" });
+    }
+    return this.#localStatus();
+  }
+
+  /** The release is stored first, so any leader completes it if this node fails or is not the leader. */
+  async #forgetHere(nodes: readonly string[]): Promise<void> {
+    const { member, definition } = this.#context;
+    await this.#awaitReady("forget nodes");
+    this.#requireDeparted(nodes);
+    if (nodes.includes(publishers(member)[0]?.key ?? "")) {
+      // Older releases have no copy of the allocations other than the last leader's facts.
+      const running = findNodes(member, ({ key }) => member.isAlive(key)).map(({ key }) => key);
+      this.#requireUpgraded(running, "forget the last leader", "run `dcos-net node promote` first");
+    }
+    recordAssignments(this.#context);
+    for (const id of nodes) storeRelease(definition, id);
+    await this.#candidacy.leader()?.forget(nodes.filter((id) => isReleased(definition, id)));
+    await definition.replicate();
+    for (const id of nodes) member.forget(id);
+  }
+
+  async #renumberHere(node: string): Promise<{ subnets: string[] }> {
+    const { member, definition, log } = this.#context;
+    const tried = `renumber ${nodeName(member, node)}`;
+    const leader = this.#candidacy.leader();
+    if (leader === undefined) {
+      throw new NetError("unavailable", {
+        tried,
+        said: "the cluster has no leader",
+        remedy: "start a master, or run `dcos-net node promote`",
+      });
+    }
+    if (!member.isAlive(node)) {
+      throw new NetError("unavailable", {
+        tried,
+        said: "the node is not reachable",
+        remedy: `start the node, or run \`dcos-net node forget ${node}\``,
+      });
+    }
+    const hasConflict = findConflicts(heldAllocations(definition)).some(({ nodes }) => nodes.includes(node));
+    if (!hasConflict && leader.registry.records.has(node)) {
+      throw new NetError("conflict", {
+        tried,
+        said: "no other node has this node's addresses",
+        remedy: "nothing was changed",
+      });
+    }
+    await leader.renumber(node);
+    const record = leader.registry.records.get(node);
+    if (record === undefined) {
+      throw new NetError("exhausted", {
+        tried,
+        said: "the leader could not allocate other addresses",
+        remedy: "release unused subnets with `dcos-net node forget NODE`",
+      });
+    }
+    await this.#candidacy.reconcile();
+    await definition.replicate();
+    const subnets = [...record.subnets.values()].flatMap(({ v4, v6 }) => [v4 ?? [], v6 ?? []].flat()).map(formatPrefix);
+    log.warn("node renumbered", { node, subnets });
+    return { subnets };
+  }
+
+  #localStatus(): { store: string; masters: string[]; leader: string | undefined } {
+    const appointment = this.#appointments.current();
+    const masters = this.#masterIds().filter((id) => appointment?.store !== "file" || id === appointment.master);
+    return { store: this.#appointments.store(), masters, leader: this.#leaderId() };
+  }
+
+  #masterIds(): string[] {
+    return liveMasters(this.#context.member).map(({ key }) => key);
+  }
+
+  #upgradedMasterIds(): string[] {
+    return liveMasters(this.#context.member).flatMap(({ key, body }) => (supportsDefinition(body) ? key : []));
+  }
+
+  #leaderId(): string | undefined {
+    const { member } = this.#context;
+    if (this.#candidacy.leader() !== undefined) return member.id;
+    const [latest] = liveMasters(member);
+    const isCurrent = epochOf(latest) >= Math.max(1, this.#appointments.highestEpoch());
+    return isCurrent && latest?.key !== member.id ? latest?.key : undefined;
+  }
+
+  /** Returns the leader, or else another live master, or else this node. */
+  #coordinator(tried: string): string {
+    const id = this.#leaderId() ?? this.#upgradedMasterIds()[0] ?? this.#context.member.id;
+    this.#requireUpgraded(
+      [id],
+      tried,
+      "upgrade the leader first; until then, run `dcos-net node forget` only on the leader",
+    );
+    return id;
+  }
+
+  #requireUpgraded(ids: readonly string[], tried: string, remedy = "upgrade these nodes first"): void {
+    const selected = new Set(ids);
+    const older = findNodes(this.#context.member, ({ key, body }) => selected.has(key) && !supportsDefinition(body));
+    if (older.length === 0) return;
+    const names = older.slice(0, 10).map(({ body }) => body.name);
+    throw new NetError("unsupported", { tried, said: `these nodes run an older release: ${names.join(", ")}`, remedy });
+  }
+
+  #requireDeparted(nodes: readonly string[]): void {
+    const alive = nodes.filter((id) => this.#context.member.isAlive(id));
+    if (alive.length > 0) throw aliveError(alive);
+  }
+
+  /** Retries a call to a master that may have just failed. Returns undefined once gossip reports the failure. */
+  async #unlessDead<T>(id: string, call: () => Promise<T>): Promise<T | undefined> {
+    const { member, clock } = this.#context;
+    const deadline = clock.monotonic() + WAIT_MS;
+    while (member.isAlive(id)) {
+      try {
+        return await call();
+      } catch (error) {
+        if (this.#isStopped || clock.monotonic() >= deadline) throw error;
+        await this.#sleep();
+      }
+    }
+    return undefined;
+  }
+
+  #awaitReady(tried: string): Promise<void> {
+    return this.#waitFor(tried, "the agent is still discovering other nodes", () => this.#candidacy.isReady);
+  }
+
+  #awaitLeader(tried: string): Promise<void> {
+    return this.#waitFor(
+      tried,
+      "the change is stored, but no master has become the leader",
+      () => this.#leaderId() !== undefined,
+    );
+  }
+
+  async #waitFor(tried: string, pending: string, isDone: () => boolean): Promise<void> {
+    const { clock } = this.#context;
+    const deadline = clock.monotonic() + WAIT_MS;
+    while (!isDone()) {
+      if (this.#isStopped || clock.monotonic() >= deadline) {
+        const problem = this.#candidacy.problem();
+        const said = problem === undefined ? pending : `${pending}: ${problem}`;
+        throw new NetError("timeout", { tried, said, remedy: "check `dcos-net status`, and then repeat the command" });
+      }
+      await this.#sleep();
+    }
+  }
+
+  #sleep(): Promise<void> {
+    return new Promise((resolve) => this.#context.clock.schedule(POLL_MS, resolve));
+  }
+}

@@ -1,0 +1,62 @@
+import type { NodeFact } from "../../facts/fact.ts";
+import type { Clock } from "../../lib/clock.ts";
+import type { Files } from "../../lib/files.ts";
+import type { Log } from "../../lib/log.ts";
+import type { OverlayNetwork } from "../../overlay/leader/network.ts";
+import type { ClusterDefinition } from "../definition/definition.ts";
+import type { NodeFacts } from "../node-facts.ts";
+import type { OwnFacts } from "../own-facts.ts";
+import type { Rpc } from "../rpc/rpc.ts";
+import type { MemberSettings } from "../settings.ts";
+
+export interface MastersMember extends NodeFacts {
+  /** Unlike the view's liveness, this is false for a node that is known only from the saved snapshot. */
+  isAlive(id: string): boolean;
+  forget(id: string): void;
+}
+
+/** The dependencies of the classes in this directory. */
+export interface MastersContext {
+  readonly config: Pick<
+    MemberSettings,
+    "role" | "overlay_store" | "overlay_subnets" | "state_dir" | "vxlan_vni" | "vxlan_port"
+  >;
+  /** The configuration for a new cluster. Undefined unless the `role` setting is `master`. */
+  readonly initialNetwork: OverlayNetwork | undefined;
+  readonly member: MastersMember;
+  readonly ownFacts: Pick<OwnFacts, "claimOverlay" | "publishRole">;
+  readonly definition: ClusterDefinition;
+  readonly rpc: Rpc;
+  readonly files: Files;
+  readonly clock: Clock;
+  readonly random: () => number;
+  readonly log: Log;
+}
+
+export function nodeFact(member: MastersMember, id: string): NodeFact | undefined {
+  return member.view.snapshot().nodes.get(id)?.fact;
+}
+
+export function nodeName(member: MastersMember, id: string): string {
+  return nodeFact(member, id)?.body.name ?? id;
+}
+
+export function epochOf(node: NodeFact | undefined): number {
+  return node?.body.speaks.overlayEpoch ?? 0;
+}
+
+/** Returns the nodes that match, with the latest leader first. */
+export function findNodes(member: MastersMember, matches: (node: NodeFact) => boolean): NodeFact[] {
+  const found: NodeFact[] = [];
+  for (const { fact } of member.view.snapshot().nodes.values()) if (matches(fact)) found.push(fact);
+  return found.sort((a, b) => epochOf(b) - epochOf(a) || (a.key < b.key ? -1 : 1));
+}
+
+export function liveMasters(member: MastersMember): NodeFact[] {
+  return findNodes(member, ({ key, body }) => body.role === "master" && member.isAlive(key));
+}
+
+/** Returns the current and former leaders whose assignments are still published. */
+export function publishers(member: MastersMember): NodeFact[] {
+  return findNodes(member, (node) => epochOf(node) > 0);
+}

@@ -1,0 +1,165 @@
+import type { NodeView } from "../../facts/view.ts";
+import { parseIp } from "../../lib/address.ts";
+import { NetError } from "../../lib/error.ts";
+import { type Campaign, startCampaign } from "../../overlay/leader/campaign.ts";
+import type { Tunnel } from "../../overlay/leader/fact-body.ts";
+import type { OverlayLeader } from "../../overlay/leader/leader.ts";
+import type { OverlayNetwork } from "../../overlay/leader/network.ts";
+import type { LeaderStore } from "../../overlay/leader/store.ts";
+import { serializeNetwork } from "../../overlay/leader/stored.ts";
+import type { NodeRequest } from "../../overlay/leader/types.ts";
+import { ACTIVE_NETWORK_KEY, activeNetworkKind, allocationKind } from "../definition/kinds/allocation.ts";
+import { desiredNetwork, desiredTunnel } from "../desired-network.ts";
+import { underlayAddresses } from "../facts-cluster.ts";
+import type { AssignmentPublisher } from "./assignment-publisher.ts";
+import { epochOf, type MastersContext, publishers } from "./context.ts";
+import { recordAssignments } from "./recorder.ts";
+import { activeNetwork, heldAllocation, heldAllocations, isReleased, storeAllocation } from "./records.ts";
+
+export interface LeadershipOptions extends MastersContext {
+  readonly store: LeaderStore;
+  readonly publisher: AssignmentPublisher;
+  /** Requests a call of {@link Leadership.reconcile}. */
+  readonly onChange: () => void;
+}
+
+/**
+ * Runs for overlay leader on a master, and keeps the allocator in sync with the nodes and the cluster definition.
+ * Starts after the initial sync, so that no live node is mistaken for a departed one.
+ */
+export class Leadership {
+  readonly #options: LeadershipOptions;
+  readonly #campaign: Campaign;
+  /** The last request that was registered for each node in this term. */
+  readonly #registered = new Map<string, NodeRequest>();
+  #publishedTunnel: Tunnel | undefined;
+
+  constructor(options: LeadershipOptions) {
+    const { member, definition, store, publisher, clock, random, log, onChange } = options;
+    this.#options = options;
+    this.#campaign = startCampaign({
+      store,
+      network: (inForce) => this.#desiredNetwork(inForce),
+      live: (id) => this.#liveNode(member.view.snapshot().nodes.get(id)),
+      containers: (node, overlay) => member.view.snapshot().statuses.get(`${node}/${overlay}`)?.body.containers,
+      existing: { get: (id) => heldAllocation(definition, id), values: () => heldAllocations(definition) },
+      nodes: () => {
+        this.#registered.clear();
+        return this.#takeChangedRequests();
+      },
+      publish: (publication) => {
+        if (publication.network !== undefined) this.#publishedTunnel = this.#desiredTunnel();
+        publisher.publish(publication, this.tunnel);
+        onChange();
+      },
+      onChange,
+      clock,
+      random,
+      log,
+    });
+  }
+
+  get tunnel(): Tunnel {
+    return this.#publishedTunnel ?? this.#desiredTunnel();
+  }
+
+  leader(): OverlayLeader | undefined {
+    return this.#campaign.leader();
+  }
+
+  problem(): string | undefined {
+    return this.#campaign.problem() ?? this.leader()?.networkProblem ?? this.#options.publisher.problem();
+  }
+
+  /** Returns the ID of another leader whose epoch is at least as high as the epoch of this node's current term. */
+  rival(): string | undefined {
+    const { member, definition } = this.#options;
+    const epoch = this.leader()?.epoch;
+    if (epoch === undefined) return undefined;
+    const active = activeNetwork(definition);
+    if (active !== undefined && active.leader !== member.id && active.epoch >= epoch) return active.leader;
+    return publishers(member).find((node) => node.key !== member.id && epochOf(node) >= epoch)?.key;
+  }
+
+  /** Applies the cluster definition and the nodes' requests, and stores the resulting allocations on all nodes. */
+  async reconcile(): Promise<void> {
+    const { member, publisher } = this.#options;
+    const leader = this.leader();
+    if (leader === undefined || this.rival() !== undefined) return;
+    recordAssignments(this.#options, member.id);
+    await this.#campaign.reconfigure();
+    const { records, refusals } = leader.registry;
+    const forgotten = [...records.keys(), ...refusals.keys()].filter((id) => this.#isForgotten(id));
+    // The leader processes these requests in order and stores them together.
+    const stored = Promise.all([leader.forget(forgotten), leader.adoptExisting()]);
+    for (const request of this.#takeChangedRequests()) this.#campaign.observe(request);
+    await stored;
+    if (this.leader() !== leader || this.rival() !== undefined) return;
+    if (!Bun.deepEquals(this.tunnel, this.#desiredTunnel())) {
+      this.#publishedTunnel = this.#desiredTunnel();
+      publisher.publish(
+        { assignments: [], withdrawn: [], network: { epoch: leader.epoch, network: leader.registry.network } },
+        this.tunnel,
+      );
+    }
+    this.#record(leader);
+  }
+
+  stop(): Promise<void> {
+    return this.#campaign.stop();
+  }
+
+  #record({ epoch, registry: { network, records } }: OverlayLeader): void {
+    const { member, definition } = this.#options;
+    // A lone master may be a reinstalled host that has yet to find its cluster, whose records it must not overwrite.
+    if (activeNetwork(definition) === undefined && records.keys().every((id) => id === member.id)) return;
+    for (const record of records.values())
+      if (!this.#isForgotten(record.id)) storeAllocation(definition, record, epoch);
+    const active = { epoch, leader: member.id, network: serializeNetwork(network), tunnel: this.tunnel };
+    definition.put(activeNetworkKind, ACTIVE_NETWORK_KEY, active);
+  }
+
+  /** A release from the other side of a partition does not apply to a node that is running. */
+  #isForgotten(id: string): boolean {
+    return isReleased(this.#options.definition, id) && !this.#options.member.isAlive(id);
+  }
+
+  #takeChangedRequests(): NodeRequest[] {
+    const previous = new Map(this.#registered);
+    this.#registered.clear();
+    for (const node of this.#options.member.view.snapshot().nodes.values()) {
+      const request = this.#liveNode(node);
+      if (request !== undefined) this.#registered.set(request.id, request);
+    }
+    return [...this.#registered.values()].filter((request) => !Bun.deepEquals(previous.get(request.id), request));
+  }
+
+  /** Returns a node's allocation request, or undefined if the node must not be registered now. */
+  #liveNode(node: NodeView | undefined): NodeRequest | undefined {
+    if (node?.liveness !== "alive") return undefined;
+    const { key: id, body } = node.fact;
+    // After a partition, gossip can deliver a node before its allocation. Registering the node would renumber it.
+    const isInTransit = body.allocated === true && this.#options.definition.record(allocationKind, id) === undefined;
+    if (this.#isForgotten(id) || (isInTransit && !this.leader()?.registry.records.has(id))) return undefined;
+    const addresses = underlayAddresses(body.addresses.map(parseIp));
+    return addresses && { id, ...addresses, wish: body.wish };
+  }
+
+  #desiredNetwork(inForce: OverlayNetwork | undefined): OverlayNetwork {
+    const network = inForce ?? this.#options.initialNetwork;
+    if (network !== undefined) return desiredNetwork(this.#options.definition, network);
+    throw new NetError("unavailable", {
+      tried: "become the overlay leader",
+      said: "this node has not received the cluster's overlays",
+      remedy: "promote a node that has a subnet: `dcos-net node promote NODE`",
+    });
+  }
+
+  #desiredTunnel(): Tunnel {
+    const { definition, config } = this.#options;
+    return desiredTunnel(
+      definition,
+      activeNetwork(definition)?.tunnel ?? { vni: config.vxlan_vni, port: config.vxlan_port },
+    );
+  }
+}

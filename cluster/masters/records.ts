@@ -1,0 +1,97 @@
+import { formatPrefix } from "../../lib/address.ts";
+import type { Allocations } from "../../overlay/leader/backup.ts";
+import type { Tunnel } from "../../overlay/leader/fact-body.ts";
+import { listAllocatedBlocks, type NodeRecord } from "../../overlay/leader/registry.ts";
+import { readNetwork, readRecord, serializeRecord } from "../../overlay/leader/stored.ts";
+import type { ClusterDefinition } from "../definition/definition.ts";
+import {
+  ACTIVE_NETWORK_KEY,
+  type ActiveNetworkValue,
+  type AllocationValue,
+  activeNetworkKind,
+  allocationKind,
+} from "../definition/kinds/allocation.ts";
+import type { DefinitionReader } from "../definition/record-set.ts";
+
+export interface StoredAllocations extends Allocations {
+  readonly tunnel: Tunnel;
+}
+
+/** Addresses that two leaders allocated to different nodes. */
+export interface AllocationConflict {
+  /** Node IDs. The node that the later leader registered comes first. */
+  readonly nodes: readonly [string, string];
+  readonly addresses: readonly string[];
+}
+
+const parsedRecords = new WeakMap<AllocationValue, NodeRecord>();
+
+export function toNodeRecord(value: AllocationValue): NodeRecord {
+  const record = parsedRecords.get(value) ?? readRecord(value.node);
+  parsedRecords.set(value, record);
+  return record;
+}
+
+export function activeNetwork(definition: DefinitionReader): ActiveNetworkValue | undefined {
+  return definition.get(activeNetworkKind, ACTIVE_NETWORK_KEY);
+}
+
+export function heldAllocation(definition: DefinitionReader, id: string): NodeRecord | undefined {
+  const value = definition.get(allocationKind, id);
+  return value === undefined || value.released ? undefined : toNodeRecord(value);
+}
+
+export function isReleased(definition: DefinitionReader, id: string): boolean {
+  return definition.get(allocationKind, id)?.released === true;
+}
+
+/** Returns the allocations in use, with the highest epoch first. All nodes compute the same order. */
+export function heldAllocations(definition: DefinitionReader): NodeRecord[] {
+  return [...definition.list(allocationKind)]
+    .filter(([, { released }]) => !released)
+    .sort(([idA, a], [idB, b]) => b.epoch - a.epoch || (idA < idB ? -1 : 1))
+    .map(([, value]) => toNodeRecord(value));
+}
+
+/** Returns undefined if no leader's state has been stored. After a partition, the records may conflict. */
+export function allocationsFromDefinition(definition: DefinitionReader): StoredAllocations | undefined {
+  const active = activeNetwork(definition);
+  if (active === undefined) return undefined;
+  const { epoch, tunnel } = active;
+  return { epoch, tunnel, network: readNetwork(active.network), records: heldAllocations(definition) };
+}
+
+/** An unchanged allocation is not rewritten, so a new term causes no replication traffic. */
+export function storeAllocation(definition: ClusterDefinition, record: NodeRecord, epoch: number): void {
+  if (Bun.deepEquals(heldAllocation(definition, record.id), record)) return;
+  const storedEpoch = definition.get(allocationKind, record.id)?.epoch ?? 0;
+  definition.put(allocationKind, record.id, { epoch: Math.max(epoch, storedEpoch), node: serializeRecord(record) });
+}
+
+export function storeRelease(definition: ClusterDefinition, id: string): void {
+  const value = definition.get(allocationKind, id);
+  if (value === undefined || value.released) return;
+  const epoch = Math.max(value.epoch, activeNetwork(definition)?.epoch ?? 0);
+  definition.put(allocationKind, id, { ...value, epoch, released: true });
+}
+
+export function findConflicts(records: readonly NodeRecord[]): AllocationConflict[] {
+  const holders = new Map<string, string>();
+  const conflicts = new Map<string, AllocationConflict>();
+  for (const record of records) {
+    for (const { piece } of listAllocatedBlocks(record)) {
+      const address = formatPrefix(piece);
+      const holder = holders.get(address);
+      if (holder === undefined) {
+        holders.set(address, record.id);
+        continue;
+      }
+      const pair = `${holder} ${record.id}`;
+      conflicts.set(pair, {
+        nodes: [holder, record.id],
+        addresses: [...(conflicts.get(pair)?.addresses ?? []), address],
+      });
+    }
+  }
+  return [...conflicts.values()];
+}

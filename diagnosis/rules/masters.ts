@@ -1,0 +1,48 @@
+import type { DiagnosisRule } from "../rule.ts";
+
+/** Rules for missing masters and for the consequences of replacing a master. */
+export const MASTER_RULES: readonly DiagnosisRule[] = [
+  {
+    kind: "no-master",
+    severity: "degraded",
+    *find({ cluster }) {
+      if (cluster?.masters?.hasMaster !== false || !cluster.isSettled || !cluster.hasAssignment) return;
+      yield {
+        object: "overlay leadership",
+        cause: "no master is reachable; existing nodes keep their subnets, but new nodes and overlays get none",
+        remedy: "start or reconnect a master; if the masters are lost, run `dcos-net node promote` on one node",
+      };
+    },
+  },
+  {
+    kind: "master-replaced",
+    severity: "degraded",
+    *find({ cluster }) {
+      for (const name of cluster?.masters?.replacedMasters ?? []) {
+        yield {
+          object: `node ${name}`,
+          cause: "the node was replaced as the master, but runs an older release that cannot step down",
+          remedy: `upgrade ${name}, or set its role to agent and restart its agent`,
+        };
+      }
+    },
+  },
+  {
+    kind: "subnet-conflict",
+    severity: "failing",
+    *find({ cluster }) {
+      for (const { node, name, isAlive, holder, addresses } of cluster?.masters?.conflicts ?? []) {
+        yield {
+          object: `nodes ${name} and ${holder}`,
+          cause: `two masters allocated ${addresses.join(", ")} to both nodes; the cluster routes these addresses to ${holder}`,
+          remedy: isAlive
+            ? `stop the containers on ${name}, run \`dcos-net node renumber ${node}\`, and start the containers again`
+            : `bring ${name} online; if it was decommissioned, run \`dcos-net node forget ${node}\``,
+          ...(isAlive
+            ? { impact: `containers on ${name} cannot communicate with other nodes` }
+            : { severity: "degraded" }),
+        };
+      }
+    },
+  },
+];

@@ -1,0 +1,262 @@
+import { expect } from "chai";
+import { overlayKind } from "../../cluster/definition/kinds/overlay.ts";
+import { clusterFromFacts } from "../../cluster/facts-cluster.ts";
+import type { MastersContext } from "../../cluster/masters/context.ts";
+import { Masters } from "../../cluster/masters/masters.ts";
+import { PAUSE } from "../../cluster/masters/methods.ts";
+import { allocationsFromDefinition } from "../../cluster/masters/records.ts";
+import { storePath } from "../../cluster/store.ts";
+import type { NodeState } from "../../gossip/state.ts";
+import { messageOf } from "../../lib/error.ts";
+import { restoreAllocations } from "../../overlay/leader/backup.ts";
+import { createFileStore } from "../../overlay/leader/file-store.ts";
+import { DEFAULT_NETWORK, parseOverlayNetwork } from "../../overlay/leader/network.ts";
+import { FakeDisk } from "../fake-kernel/files.ts";
+import { SILENT_LOG } from "../support/definition.ts";
+import { SEED } from "../support/seed.ts";
+import { type Host, Network } from "./operations/network.ts";
+import { type Replica, STATE_DIR, startReplica } from "./operations/replica.ts";
+
+type Config = MastersContext["config"];
+
+interface Node extends Replica {
+  readonly masters: Masters;
+  readonly config: Config;
+  /** Every subnet that the node has been assigned in this run. */
+  readonly history: Set<string>;
+}
+
+const AGENT: Config = {
+  role: "agent",
+  overlay_store: "file",
+  overlay_subnets: "by-role",
+  state_dir: STATE_DIR,
+  vxlan_vni: 1024,
+  vxlan_port: 64_000,
+};
+const MASTER: Config = { ...AGENT, role: "master", overlay_subnets: "yes" };
+
+describe("masters with a file store", () => {
+  let network: Network;
+  let a: Node;
+  let b: Node;
+
+  async function start(
+    config: Config,
+    host = network.addHost(),
+    state?: NodeState,
+    seeds = network.hosts,
+  ): Promise<Node> {
+    const replica = await startReplica(network, host, { seeds, state });
+    const { member, process, initialSync, listeners } = replica;
+    const masters = new Masters({
+      ...replica,
+      config,
+      initialNetwork: config.role === "master" ? parseOverlayNetwork(DEFAULT_NETWORK) : undefined,
+      rpc: process.rpc,
+      clock: process.clock,
+      files: host.disk.files(),
+      random: network.random,
+      log: SILENT_LOG,
+    });
+    const node = { ...replica, masters, config, history: new Set<string>() };
+    listeners.push(() => (initialSync.isSettled && !masters.isReady ? masters.start() : masters.schedule()));
+    member.view.subscribe(() => {
+      for (const { subnet } of assignmentOn(node)?.overlays ?? []) if (subnet !== undefined) node.history.add(subnet);
+    });
+    while (!masters.isReady) await network.time.run(500);
+    await network.time.run(2000);
+    return node;
+  }
+
+  function reboot(node: Node, config = node.config): Promise<Node> {
+    network.cutPower(node.host);
+    return start(config, node.host, node.member.gossip.state());
+  }
+
+  async function kill(node: Node): Promise<void> {
+    network.cutPower(node.host);
+    await network.time.run(15_000);
+  }
+
+  /** Separates the given nodes from the others. Without arguments, heals the partition. */
+  async function partition(...nodes: Node[]): Promise<void> {
+    for (const host of network.hosts) host.side = Number(nodes.some((node) => node.host === host));
+    await network.time.run(nodes.length === 0 ? 60_000 : 15_000);
+  }
+
+  async function run<T>(command: Promise<T>): Promise<T> {
+    const result = await network.time.complete(command);
+    await network.time.run(2000);
+    return result;
+  }
+
+  function reinstall({ host }: Node): Host {
+    const replacement = { ...host, id: `${host.id}-new`, disk: new FakeDisk() };
+    network.hosts[network.hosts.indexOf(host)] = replacement;
+    return replacement;
+  }
+
+  const joinBeside = ({ host }: Node) => start(AGENT, Object.assign(network.addHost(), { side: host.side }));
+  const promote = (node: Node, from = node) => run(from.masters.commands.promote(node.host.id));
+  const assignmentOn = (viewer: Replica, node = viewer) =>
+    viewer.member.view.snapshot().assignments.get(node.host.id)?.body;
+  const subnetOn = (viewer: Node, node = viewer) => assignmentOn(viewer, node)?.overlays[0]?.subnet;
+  const roles = (...nodes: Node[]) => nodes.map(({ masters }) => (masters.leader() ? "leader" : masters.role));
+
+  beforeEach(async () => {
+    network = new Network(SEED);
+    a = await start({ ...MASTER, vxlan_port: 4789 });
+    b = await start(AGENT);
+  });
+
+  it("keeps the allocations through 30 days and a reboot without a master", async () => {
+    const c = await start(AGENT);
+    await kill(a);
+    await network.time.skipDays(30);
+    b = await reboot(b);
+    const view = b.member.view.snapshot();
+    expect(view.nodes.has("n1")).to.equal(false);
+    expect(clusterFromFacts(view, "n2", undefined)?.nodes.map(({ name }) => name)).to.deep.equal(["n2", "n3"]);
+    expect(b.masters.report().hasMaster).to.equal(false);
+    await promote(c, b);
+    const d = await start(AGENT);
+    expect([a, b, c, d].map((node) => subnetOn(b, node))).to.deep.equal([0, 1, 2, 3].map((n) => `9.0.${n}.0/24`));
+    expect(assignmentOn(d)?.vtep?.port).to.equal(4789);
+  });
+
+  it("hands over and back, and keeps the roles across reboots", async () => {
+    expect(await promote(b, a)).to.deep.equal({ store: "file", masters: ["n2"], leader: "n2" });
+    const c = await start(AGENT);
+    [a, b] = [await reboot(a), await reboot(b)];
+    expect(roles(a, b)).to.deep.equal(["agent", "leader"]);
+    expect(await run(a.masters.commands.demote("n2").catch(messageOf))).to.include("no other master");
+    await promote(a, c);
+    expect(roles(a, b)).to.deep.equal(["leader", "agent"]);
+    expect([a, b, c].flatMap(({ history }) => [...history])).to.deep.equal([0, 1, 2].map((n) => `9.0.${n}.0/24`));
+  });
+
+  it("resumes after an interrupted handover", async () => {
+    await run(b.process.rpc.call("n1", PAUSE, {}));
+    expect(roles(a)).to.deep.equal(["master"]);
+    await network.time.run(15_000);
+    expect(roles(a)).to.deep.equal(["leader"]);
+  });
+
+  it("replaces a master that has just died, which steps down when it returns", async () => {
+    network.cutPower(a.host);
+    await promote(b);
+    a = await reboot(a);
+    expect(roles(a, b)).to.deep.equal(["agent", "leader"]);
+    expect(subnetOn(b, a)).to.equal("9.0.0.0/24");
+  });
+
+  for (const isDeathKnown of [true, false]) {
+    it(`forgets a dead master after a reboot ${isDeathKnown ? "after" : "before"} its death was detected`, async () => {
+      network.cutPower(a.host);
+      if (isDeathKnown) await kill(a);
+      b = await reboot(b);
+      await run(b.masters.commands.forget(["n1"]));
+      expect(b.member.view.snapshot().nodes.has("n1")).to.equal(false);
+      expect([subnetOn(b, a), subnetOn(b)]).to.deep.equal([undefined, "9.0.1.0/24"]);
+      await promote(b);
+      expect(subnetOn(await start(AGENT))).to.equal("9.0.0.0/24");
+    });
+  }
+
+  it("ends with one leader after two simultaneous promotions", async () => {
+    const c = await start(AGENT);
+    await kill(a);
+    await run(Promise.allSettled([b.masters.commands.promote("n2"), c.masters.commands.promote("n3")]));
+    expect(roles(b, c)).to.have.members(["agent", "leader"]);
+    expect(subnetOn(await start(AGENT))).to.equal("9.0.3.0/24");
+  });
+
+  it("ends with one leader after promotions on both sides of a partition", async () => {
+    const c = await start(AGENT);
+    await kill(a);
+    await partition(b);
+    await promote(b);
+    await promote(c);
+    b = await reboot(b);
+    await partition();
+    expect(roles(b, c)).to.have.members(["agent", "leader"]);
+    expect([b.masters.problem(), c.masters.problem()]).to.deep.equal([undefined, undefined]);
+  });
+
+  it("adopts the nodes and overlays that the replaced master added during a partition", async () => {
+    await partition(a);
+    await promote(b);
+    const [c, d] = [await joinBeside(a), await joinBeside(a)];
+    a.definition.put(overlayKind, "extra", { spec: { subnet: "11.0.0.0/16", prefix: 24, enabled: true } });
+    await network.time.run(2000);
+    await partition();
+    expect(roles(a, b)).to.deep.equal(["agent", "leader"]);
+    expect([a, b, c, d].map(({ history }) => history.size)).to.deep.equal([2, 2, 2, 2]);
+    expect([subnetOn(b, c), subnetOn(b, d)]).to.deep.equal(["9.0.2.0/24", "9.0.3.0/24"]);
+  });
+
+  for (const moved of [0, 1]) {
+    it(`reports a subnet that both masters allocated until the ${moved ? "routed" : "rejected"} node is renumbered`, async () => {
+      await partition(a);
+      await promote(b);
+      const pair = [await joinBeside(a), await joinBeside(b)];
+      await partition();
+      for (const { masters } of [a, b, ...pair])
+        expect(masters.report().conflicts[0]).to.include({ node: "n3", holder: "n4" });
+      expect(pair.flatMap(({ history }) => [...history])).to.deep.equal(["9.0.2.0/24", "9.0.2.0/24"]);
+      expect(await run(a.masters.commands.renumber("n2").catch(messageOf))).to.include("no other node");
+      await run(a.masters.commands.renumber(`n${3 + moved}`));
+      expect(pair.map((node) => subnetOn(node))).to.deep.equal([`9.0.${3 - moved}.0/24`, `9.0.${2 + moved}.0/24`]);
+      expect(a.masters.report().conflicts).to.deep.equal([]);
+    });
+  }
+
+  it("does not lead beside another master until an operator selects one", async () => {
+    b = await reboot(b, MASTER);
+    expect(b.masters.problem()).to.match(/other masters: n1; select one master/);
+    await kill(a);
+    await network.time.run(15_000);
+    expect(b.masters.problem()).to.match(/other masters: n1; restart those masters; .*node promote/);
+    await promote(b);
+    expect(roles(b)).to.deep.equal(["leader"]);
+  });
+
+  it("leads after an offline restore, and gets a subnet again after being replaced and forgotten", async () => {
+    network.cutPower(a.host);
+    const backup = allocationsFromDefinition(b.definition) ?? expect.fail("no allocations are stored");
+    const store = createFileStore(b.host.disk.files(), storePath(STATE_DIR));
+    await restoreAllocations(store, backup, new AbortController().signal);
+    b = await reboot(b, { ...AGENT, role: "master" });
+    a = await reboot(a);
+    expect(roles(a, b)).to.deep.equal(["agent", "leader"]);
+    expect(assignmentOn(a)?.vtep?.port).to.equal(4789);
+    await kill(b);
+    await promote(a);
+    await run(a.masters.commands.forget(["n2"]));
+    b = await reboot(b);
+    expect(subnetOn(a, b)).to.equal("9.0.1.0/24");
+  });
+
+  for (const wasPromoted of [false, true]) {
+    it(`rebuilds the store after the ${wasPromoted ? "promoted" : "first"} master loses its disk`, async () => {
+      const [lost, survivor] = wasPromoted ? [b, a] : [a, b];
+      await promote(lost);
+      await kill(lost);
+      const master = await start(MASTER, reinstall(lost));
+      expect(roles(master)).to.deep.equal(["leader"]);
+      expect([survivor.history.size, subnetOn(survivor, master)]).to.deep.equal([1, "9.0.2.0/24"]);
+    });
+  }
+
+  it("sets its store aside if a reinstalled master finds its cluster late", async () => {
+    await kill(a);
+    b.host.side = 1;
+    const master = await start(MASTER, reinstall(a), undefined, []);
+    expect(subnetOn(master)).to.equal("9.0.0.0/24");
+    await partition();
+    expect(master.host.disk.files().stat(`${storePath(STATE_DIR)}.unused`)).to.not.equal(undefined);
+    expect([...b.history, subnetOn(b, master)]).to.deep.equal(["9.0.1.0/24", "9.0.2.0/24"]);
+    expect(assignmentOn(b)?.vtep?.port).to.equal(4789);
+  });
+});
