@@ -25,13 +25,7 @@ import type { OwnAddresses } from "./own-address.ts";
 import { OwnFacts } from "./own-facts.ts";
 import { PeerServices } from "./peer-services.ts";
 import { PoolDocuments } from "./pool-documents.ts";
-import {
-  addressCriteria,
-  advertisedEndpoint,
-  lockStateDir,
-  prepare,
-  type StartupParameters,
-} from "./prepare.ts";
+import { addressCriteria, advertisedEndpoint, lockStateDir, prepare, type StartupParameters } from "./prepare.ts";
 
 import type { LegacyRpc } from "./rpc/legacy.ts";
 import type { Rpc } from "./rpc/rpc.ts";

@@ -5,7 +5,7 @@ import type { Publication } from "../../../../overlay/leader/leader.ts";
 import type { OverlayNetwork } from "../../../../overlay/leader/network.ts";
 import type { NodeRequest } from "../../../../overlay/leader/types.ts";
 import { type FakeClock, fakeClock } from "../../../support/fake-clock.ts";
-import { failure, MemoryStore, type MemoryTerm, network, node, quiet, rejectionOf } from "./fixture.ts";
+import { failure, MemoryStore, type MemoryTerm, network, node, quiet } from "./fixture.ts";
 
 interface Stage {
   network: OverlayNetwork;
