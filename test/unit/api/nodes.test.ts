@@ -97,11 +97,13 @@ describe("leader lookup", () => {
 });
 
 describe("mayBeAlive", () => {
-  it("is false only for departed, unreachable and unknown nodes", () => {
+  it("is true for live nodes, and for remembered nodes until the initial sync completes", () => {
     const sample = sampleState();
     const statuses = ["alive", "remembered", "unreachable", "left", "forgotten"] as const;
     sample.members = statuses.map((status) => member(status, status));
-    const may = [...statuses, "stranger"].filter((id) => mayBeAlive(sample.state, id));
-    expect(may).to.deep.equal(["alive", "remembered"]);
+    const may = () => [...statuses, "stranger"].filter((id) => mayBeAlive(sample.state, id));
+    expect(may()).to.deep.equal(["alive"]);
+    sample.settled = false;
+    expect(may()).to.deep.equal(["alive", "remembered"]);
   });
 });

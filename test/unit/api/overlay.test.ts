@@ -222,10 +222,10 @@ describe("POST /v1/nodes/forget", () => {
     }
   });
 
-  it("fails like agents/delete if this node cannot change allocations", async () => {
+  it("works on a node that is not a master, but only after the initial sync", async () => {
     const agent = leading();
     agent.master = undefined;
-    expect(await refused(agent, { nodes: ["a3"] })).to.include({ code: "not-found" });
+    expect(await forgetNodes(agent.state, { nodes: ["a3"] })).to.deep.equal({ forgotten: ["a3"] });
     const early = leading();
     early.settled = false;
     expect(await refused(early, { nodes: ["a3"] })).to.include({ code: "unavailable" });
