@@ -60,6 +60,8 @@ export interface ApiState extends FeatureState {
 
 /** The part of the state that running features provide. */
 export interface FeatureState {
+  /** Absent in a static cluster. */
+  readonly trust?: TrustOperations | undefined;
   readonly definition: () => DefinitionState | undefined;
   readonly overlay: () => OwnOverlayState;
   /** Undefined if DNS is disabled. */
@@ -174,4 +176,12 @@ export interface SourceState {
   readonly tasks: number;
   /** The current error, if any. */
   readonly problem: string | undefined;
+}
+
+/** Commands for cluster secrets and node identities. */
+export interface TrustOperations {
+  report(): object;
+  rotate(): Promise<void>;
+  remove(node: string, force: boolean): Promise<void>;
+  trust(node: string, publicKey: string): Promise<void>;
 }

@@ -13,6 +13,9 @@ const EXAMPLES: Readonly<Record<string, readonly string[]>> = {
   "token create": ["dcos-net token create", "dcos-net token create --ttl 15m --uses 1"],
   "token ls": ["dcos-net token ls", "dcos-net token ls --json | jq '.[] | select(.state == \"works\") | .id'"],
   "token revoke": ["dcos-net token revoke 0a7357ec", "dcos-net token revoke --all"],
+  secret: ["dcos-net secret ls", "dcos-net secret rotate"],
+  "secret ls": ["dcos-net secret ls", "dcos-net secret ls --json | jq '.nodes[].primary'"],
+  "secret rotate": ["dcos-net secret rotate", "dcos-net secret rotate --json"],
   agent: [
     "dcos-net agent --role master --secret-file /etc/dcos-net/secret",
     "dcos-net agent --join 10.0.0.1 --secret-file /etc/dcos-net/secret",
@@ -33,6 +36,8 @@ const EXAMPLES: Readonly<Record<string, readonly string[]>> = {
   "store show": ["dcos-net store show"],
   "store move": ["dcos-net store move --url-file /root/zookeeper-url", "dcos-net store move file"],
   "node forget": ["dcos-net node forget node-c", "dcos-net node forget 0b5c1f0e-7d0c-4a3e-9a52-7f1d3c2b6a90 --json"],
+  "node remove": ["dcos-net node remove node-c", "dcos-net node remove node-c --force"],
+  "node trust": ["dcos-net node trust node-c d75a980182b10ab7d54bfed3c964073a0ee172f3daa62325af021a68f707511a"],
   "node show": ["dcos-net node show node-c", "dcos-net node show node-c --json | jq '.[].versions'"],
   "task show": ["dcos-net task show web", "dcos-net task show web --json | jq '.[].ports'"],
   "task ls": [

@@ -2,7 +2,6 @@ import { type Fact, factName } from "../facts/fact.ts";
 import { changesFromGossip, type GossipedValue } from "../facts/gossiped.ts";
 import { Publisher } from "../facts/publisher.ts";
 import { type FactChange, FactView } from "../facts/view.ts";
-import { COMMON_VERSION, NEWEST_VERSION } from "../gossip/codec.ts";
 import { parseEndpoint } from "../gossip/endpoint.ts";
 import type { KeyRing } from "../gossip/key.ts";
 import type { MemberRecord } from "../gossip/member.ts";
@@ -128,12 +127,6 @@ export class ClusterMember {
     this.transport.send(this.gossip.move(address));
     this.#members.set(this.id, { id: this.id, address, status: "alive", since: this.#options.clock.now() });
     this.#memberList = undefined;
-  }
-
-  /** Announces this node to an endpoint. A node at that endpoint then adds this node and starts to probe it. */
-  contact(endpoint: string): void {
-    const packet = { sender: this.gossip.self, reads: NEWEST_VERSION, messages: [] };
-    this.transport.send([{ via: "datagram", to: endpoint, packet, size: 0, version: COMMON_VERSION }]);
   }
 
   /** Describes the conflict if another node has this node's ID. */

@@ -73,7 +73,6 @@ export class PeerServices {
       randomBytes: (count) => crypto.getRandomValues(new Uint8Array(count)),
       useKeys: (keys) => member.transport.useKeys(keys),
       foreignPackets: () => member.transport.counts().foreign,
-      contact: (endpoint) => member.contact(endpoint),
       revokeTokens: () => void tokens.revoke(undefined),
       isSettled: () => host()?.isSettled === true,
       advertise: (keys) => host()?.publishKeys(keys),

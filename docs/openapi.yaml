@@ -59,6 +59,29 @@ paths:
       summary: Move the allocation store
       requestBody: { required: true, content: { application/json: { schema: { type: object, additionalProperties: false, required: [store], properties: { store: { type: string } } } } } }
       responses: { "200": { $ref: "#/components/responses/Object" }, default: { $ref: "#/components/responses/Error" } }
+  /v1/nodes/remove:
+    post:
+      operationId: removeNode
+      summary: Revoke a node's identity and rotate the secret
+      requestBody: { required: true, content: { application/json: { schema: { type: object, additionalProperties: false, required: [node], properties: { node: { type: string }, force: { type: boolean } } } } } }
+      responses: { "200": { $ref: "#/components/responses/Object" }, default: { $ref: "#/components/responses/Error" } }
+  /v1/nodes/trust:
+    post:
+      operationId: trustNode
+      summary: Pin a new identity key
+      requestBody: { required: true, content: { application/json: { schema: { type: object, additionalProperties: false, required: [node, publicKey], properties: { node: { type: string }, publicKey: { type: string } } } } } }
+      responses: { "200": { $ref: "#/components/responses/Object" }, default: { $ref: "#/components/responses/Error" } }
+  /v1/secrets:
+    get:
+      operationId: secrets
+      summary: List identities and secret fingerprints
+      responses: { "200": { $ref: "#/components/responses/Object" }, default: { $ref: "#/components/responses/Error" } }
+  /v1/secrets/rotate:
+    post:
+      operationId: rotateSecret
+      summary: Start a secret rotation
+      requestBody: { required: true, content: { application/json: { schema: { type: object, additionalProperties: false } } } }
+      responses: { "200": { $ref: "#/components/responses/Object" }, default: { $ref: "#/components/responses/Error" } }
   /v1/vips:
     get:
       operationId: vips

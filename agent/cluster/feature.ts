@@ -16,7 +16,12 @@ export const clusterFeature: Feature<RunningCluster> = {
     const source = await openSource(context);
     source.watch(context.notifyStateChanged);
     context.log.info("agent started", { node: source.self.id, cluster: source.origin, pid: process.pid });
-    return { source, reload: () => source.reload(), stop: (reason) => source.stop(reason === "leave") };
+    return {
+      source,
+      state: { trust: source.trust?.commands },
+      reload: () => source.reload(),
+      stop: (reason) => source.stop(reason === "leave"),
+    };
   },
   routes: clusterRoutes,
   metrics: [...GOSSIP_METRICS, ...FACT_METRICS],

@@ -6,6 +6,7 @@ import { forgetNodes } from "../../api/overlay.ts";
 import { readQuery } from "../../api/query.ts";
 import type { Route } from "../../api/route.ts";
 import { get, ok, post, watchable, withoutQuery } from "../../api/route-builders.ts";
+import { secretRoutes } from "../../api/secrets.ts";
 import type { ApiState } from "../../api/state.ts";
 import { buildTaskPage } from "../../api/tasks.ts";
 
@@ -25,6 +26,7 @@ export function clusterRoutes(state: ApiState): Route[] {
       return ok(await showStore(state));
     }),
     post("/v1/store", (body) => moveStore(state, body)),
+    ...secretRoutes(state),
     watchable(
       "/v1/drains",
       withoutQuery(() => listDrainEntries(state)),

@@ -8,7 +8,7 @@ import type { App } from "../app.ts";
 import { type ApiOptions, queryAgent, withApi } from "./api-option.ts";
 import { formatStoreStatus } from "./store.ts";
 
-export function addNode(program: Command, app: App): void {
+export function addNode(program: Command, app: App): Command {
   const node = program.command("node").description("inspect, promote and remove cluster nodes");
   withApi(node.command("ls"))
     .description("list all known nodes with their status and subnets")
@@ -46,6 +46,7 @@ because its containers would keep using released addresses.
 A node is removed automatically three days after it was last seen, but its subnets stay reserved.`,
     )
     .action((id: string, options: ApiOptions) => forget(app, id, options));
+  return node;
 }
 
 async function list(app: App, options: ApiOptions): Promise<void> {
@@ -154,7 +155,7 @@ async function forget(app: App, selector: string, options: ApiOptions): Promise<
  * Resolves a node ID or name to an ID. Throws a NetError if the name is unknown or ambiguous. A reinstalled host has
  * the same name as its old node.
  */
-export function resolveNodeId(selector: string, nodes: readonly NodeEntry[]): string {
+export function resolveNodeId(selector: string, nodes: readonly Pick<NodeEntry, "id" | "hostname">[]): string {
   if (nodes.some(({ id }) => id === selector)) return selector;
   const named = nodes.filter(({ hostname }) => hostname === selector).map(({ id }) => id);
   const [only] = named;

@@ -1,7 +1,12 @@
+import { readDefinition } from "../../cluster/definition/file.ts";
+import { identityKind } from "../../cluster/definition/kinds/identity.ts";
+import { readSavedId } from "../../cluster/identity.ts";
 import { readSecret } from "../../cluster/secret.ts";
+import { REMOVAL_NOTICE } from "../../cluster/trust/commands.ts";
 import type { Config } from "../../host/config.ts";
 import { formatIp, tryParseIp } from "../../lib/address.ts";
 import { NetError } from "../../lib/error.ts";
+import type { Files } from "../../lib/files.ts";
 import type { App } from "../app.ts";
 import { findAdvertisedAddress } from "./address.ts";
 import type { NewHost } from "./new-host.ts";
@@ -24,6 +29,7 @@ export function findExistingSetup({ files }: App, host: NewHost): ExistingSetup 
   if (config.cluster_secret_file !== "") {
     // Report a missing secret now, instead of starting an agent that fails.
     readSecret(files, config.cluster_secret_file);
+    rejectIfRemoved(files, config);
     const isFounder = membership?.settings.role === "master" || (config.role === "master" && config.join === "");
     return { host, record: membership?.setup ?? { command: isFounder ? "init" : "join", isComplete: true } };
   }
@@ -34,6 +40,13 @@ export function findExistingSetup({ files }: App, host: NewHost): ExistingSetup 
   if (required.some((path) => files.stat(path) === undefined)) return undefined;
   const remaining = { settings: planSettings(files, configFile, settings, {}), others: [], record };
   return { host: { ...host, config: planned }, record, remaining };
+}
+
+/** A removed host's containers use released addresses, so the host must leave before it can be set up again. */
+function rejectIfRemoved(files: Files, { state_dir: stateDir }: Config): void {
+  const node = readSavedId(files, stateDir);
+  if (node === undefined || readDefinition(files, stateDir).get(identityKind, node)?.state !== "revoked") return;
+  throw new NetError("permission", { tried: "resume this host's membership", ...REMOVAL_NOTICE });
 }
 
 /** Throws a NetError if `--advertise-addr` differs from the address of the existing node. */

@@ -28,7 +28,9 @@ export async function verifyByToken(
     return undefined;
   }
   if (hasClusterSecret(app.files, config.cluster_secret_file, result.offer)) return result.offer.node;
-  throw alreadyMemberError("join", `${seed} has a different cluster secret`);
+  const remedy =
+    "if this host missed a rotation, start its agent; if the host was removed or is changing clusters, run `dcos-net leave` first";
+  throw alreadyMemberError("join", `${seed} has a different cluster secret`, remedy);
 }
 
 /**

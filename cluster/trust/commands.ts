@@ -2,6 +2,7 @@ import type { MemberStatus } from "../../gossip/membership.ts";
 import { NetError } from "../../lib/error.ts";
 import type { ClusterDefinition } from "../definition/definition.ts";
 import { identityKind } from "../definition/kinds/identity.ts";
+import { heldAllocation, heldAllocations } from "../masters/records.ts";
 import type { Identities, Verdict } from "./identities.ts";
 import type { Keyring } from "./keyring.ts";
 import { findNodeBody, type Roster, runsOlderRelease } from "./roster.ts";
@@ -29,7 +30,7 @@ export interface NodeSecrets {
   /** The secrets that the node last advertised. */
   readonly primary?: string;
   readonly accepted: readonly string[];
-  /** True if the node has an overlay assignment. */
+  /** True if the node has an overlay allocation. */
   readonly allocated: boolean;
 }
 
@@ -121,11 +122,11 @@ export class TrustCommands {
     throw new NetError("unavailable", { tried, said: "the cluster secret is being rotated", remedy });
   }
 
-  /** Returns the nodes that are still gossip members or still have an assignment. */
+  /** Returns the nodes that are still gossip members or still have an allocation. */
   filterPresent(nodes: readonly string[]): string[] {
-    const { member } = this.#options;
+    const { member, definition } = this.#options;
     const members = new Set([...member.members()].map(({ id }) => id));
-    return nodes.filter((node) => members.has(node) || member.view.snapshot().assignments.has(node));
+    return nodes.filter((node) => members.has(node) || heldAllocation(definition, node) !== undefined);
   }
 
   /** Throws a NetError if a rotation would cut off any node other than `excluded`. */
@@ -179,12 +180,8 @@ export class TrustCommands {
     const { member, definition, identities } = this.#options;
     const statuses = new Map([...member.members()].map(({ id, status }) => [id, status]));
     const records = definition.list(identityKind);
-    const { assignments } = member.view.snapshot();
-    const ids = union(
-      [...statuses.keys()],
-      [...records.keys()],
-      [...assignments].map(([id]) => id),
-    );
+    const allocated = new Set(heldAllocations(definition).map(({ id }) => id));
+    const ids = union([...statuses.keys()], [...records.keys()], [...allocated]);
     return ids.sort().map((id) => {
       const body = findNodeBody(member, id);
       const verdict = identities.check(id, body?.keys?.identity);
@@ -197,13 +194,17 @@ export class TrustCommands {
         ...(pin && { publicKey: pin.publicKey }),
         ...(body?.keys && { primary: body.keys.primary }),
         accepted: body?.keys?.accepted ?? [],
-        allocated: assignments.has(id),
+        allocated: allocated.has(id),
       };
     });
   }
 }
 
 const REJOIN = "run `dcos-net leave --force`, then `dcos-net join` with a new token";
+export const REMOVAL_NOTICE = {
+  said: "this node was removed from the cluster with `dcos-net node remove`",
+  remedy: `to rejoin, ${REJOIN}`,
+};
 
 /** Explains the cluster's verdict on this node. */
 export function describeRejection(verdict: Verdict, node: string, publicKey: string) {
@@ -211,10 +212,7 @@ export function describeRejection(verdict: Verdict, node: string, publicKey: str
     case "trusted":
       return undefined;
     case "removed":
-      return {
-        said: "this node was removed from the cluster with `dcos-net node remove`",
-        remedy: `to rejoin, ${REJOIN}`,
-      };
+      return REMOVAL_NOTICE;
     case "unknown":
       return {
         said: "the cluster has rotated its secret and does not trust this node: the host was removed, or it joined with an outdated secret",

@@ -8,6 +8,7 @@ import { every } from "../../lib/every.ts";
 import { type Loop, startLoop } from "../../lib/loop.ts";
 import type { Retries } from "../../lib/retries.ts";
 import type { ClusterDefinition } from "../definition/definition.ts";
+import { contactKind } from "../definition/kinds/contact.ts";
 import { identityKind } from "../definition/kinds/identity.ts";
 import { CatchUp } from "./catch-up.ts";
 import { describeRejection, TrustCommands } from "./commands.ts";
@@ -34,8 +35,6 @@ export interface NodeTrustOptions extends Omit<RotatorOptions, "identities" | "l
   readonly advertise: (keys: NodeKeys) => void;
   /** Returns the number of packets so far that were encrypted with an unknown secret. */
   readonly foreignPackets: () => number;
-  /** Makes gossip contact an endpoint that it may have forgotten. */
-  readonly contact: (endpoint: string) => void;
   /** Releases the allocations and drops the facts of nodes that are not alive. */
   readonly forget: (nodes: readonly string[]) => Promise<void>;
   /** Called when the result of {@link NodeTrust.problem} changes. */
@@ -189,14 +188,17 @@ export class NodeTrust {
 
   /** Describes the remaining work, if there is any. */
   async #completeRemovals(): Promise<string | undefined> {
-    const { member, keyring, isSettled, forget } = this.#options;
+    const { member, definition, keyring, isSettled, forget } = this.#options;
     const removed = [...new Set([...keyring.rotation.removed, ...this.identities.list("removed")])];
     // Any node could do this work. Leaving it to the lowest ID only avoids duplicates.
     const precedesSelf = ({ id, keys }: LivePeer) =>
       id < member.id && keys !== undefined && this.identities.check(id, keys.identity) === "trusted";
     if (removed.length === 0 || this.#livePeers().some(precedesSelf)) return undefined;
     if (!isSettled()) return "waiting for the initial sync";
-    for (const node of removed) this.identities.revoke(node);
+    for (const node of removed) {
+      this.identities.revoke(node);
+      definition.delete(contactKind, node);
+    }
     if (!excludesAll(keyring.rotation, removed)) {
       if (this.#pendingMs() >= LOST_ROTATION_MS) await this.#rotator.exclude(removed);
       return "a removed node may still have the current secret";
@@ -218,14 +220,10 @@ export class NodeTrust {
   }
 
   async #probe(node: string): Promise<void> {
-    const { member, contact, log } = this.#options;
     try {
-      const sharesSecret = await this.#rotator.fetchFrom(node);
-      if (!sharesSecret || member.isAlive(node)) return;
-      await this.#rotator.advance();
-      contact(this.endpointOf(node));
+      await this.#rotator.fetchFrom(node);
     } catch (error) {
-      log.debug("secret not fetched from an absent node", { node, problem: messageOf(error) });
+      this.#options.log.debug("secret not fetched from an absent node", { node, problem: messageOf(error) });
     }
   }
 

@@ -143,8 +143,8 @@ export class SecretRotator {
     await this.fetchFrom(holder);
   }
 
-  /** Fetches a node's secret if it is newer. Returns true if this node accepts that node's gossip afterward. */
-  async fetchFrom(node: string): Promise<boolean> {
+  /** Fetches a node's secret if it is newer. */
+  async fetchFrom(node: string): Promise<void> {
     const { rpc, keyring, identities, clock, livePeers } = this.#options;
     const { generation, id } = keyring.rotation;
     const { offer, primary } = await rpc.call(node, FETCH_SECRET, { generation, id });
@@ -157,7 +157,6 @@ export class SecretRotator {
       const graceMs = livePeers().length === 0 ? 0 : CATCH_UP_GRACE_MS;
       this.#activateAt = Math.min(this.#activateAt, clock.monotonic() + graceMs);
     });
-    return keyring.fingerprints().includes(primary);
   }
 
   async stop(): Promise<void> {

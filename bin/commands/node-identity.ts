@@ -1,0 +1,66 @@
+import type { Command } from "commander";
+import type { SecretReport } from "../../cluster/trust/commands.ts";
+import { show } from "../../host/output.ts";
+import type { App } from "../app.ts";
+import { describeAbsentNodes, describePendingRotation, followProgress, querySecrets } from "../secret-progress.ts";
+import { type ApiOptions, queryAgent, withApi } from "./api-option.ts";
+import { resolveNodeId } from "./node.ts";
+
+interface RemoveOptions extends ApiOptions {
+  readonly force?: boolean;
+}
+
+/** Adds the subcommands of `node` that change identities. */
+export function addNodeIdentity(node: Command, app: App): void {
+  withApi(node.command("remove"))
+    .alias("rm")
+    .description("remove a node permanently: revoke its identity, rotate the secret and release its subnets")
+    .argument("<node>", "node ID or name from `secret ls`")
+    .option("--force", "remove the node even if it is alive, which disconnects its containers")
+    .addHelpText(
+      "after",
+      `
+Run this command on any other node. The agents complete the removal even if the command is
+interrupted. All join tokens are revoked. To readmit the host, run \`dcos-net leave --force\` on the
+host, then \`dcos-net join\` with a new token.`,
+    )
+    .action((selector: string, options: RemoveOptions) => remove(app, selector, options));
+  withApi(node.command("trust"))
+    .description("pin a new identity key for a node that has lost its key file")
+    .argument("<node>", "node ID or name from `secret ls`")
+    .argument("<key>", "public key from the output of `status` on that node")
+    .action((selector: string, publicKey: string, options: ApiOptions) => trust(app, selector, publicKey, options));
+}
+
+async function remove(app: App, selector: string, options: RemoveOptions): Promise<void> {
+  const node = await resolveNode(app, selector, options);
+  await queryAgent(app, options, "/v1/nodes/remove", { node, force: options.force === true });
+  const report = await followProgress(app, options, `complete the removal of ${node}`, (current) => {
+    return describePendingRotation(current) ?? describePendingRemoval(current, node);
+  });
+  show(app.out, options.json === true, { removed: node, ...report }, () => [
+    `Removed ${node}, released its subnets and revoked all join tokens.`,
+    `The cluster secret is now ${report.newest}. Update your backup of the secret file.`,
+    "Replace any TLS certificates and passwords that were stored on that host.",
+    ...describeAbsentNodes(report),
+  ]);
+}
+
+function describePendingRemoval({ nodes }: SecretReport, node: string): string | undefined {
+  const entry = nodes.find(({ id }) => id === node);
+  if (entry === undefined || (entry.status === "forgotten" && !entry.allocated)) return undefined;
+  return entry.status === "alive" ? `waiting for ${node} to be disconnected` : `releasing the subnets of ${node}`;
+}
+
+async function trust(app: App, selector: string, publicKey: string, options: ApiOptions): Promise<void> {
+  const node = await resolveNode(app, selector, options);
+  await queryAgent(app, options, "/v1/nodes/trust", { node, publicKey });
+  show(app.out, options.json === true, { node, publicKey }, () => [`Pinned the new identity key of ${node}.`]);
+}
+
+/** A readmitted host has the same name as its removed node, so current nodes take precedence. */
+async function resolveNode(app: App, selector: string, options: ApiOptions): Promise<string> {
+  const { nodes } = await querySecrets(app, options);
+  const current = nodes.filter(({ identity }) => identity !== "removed");
+  return resolveNodeId(selector, current.some(({ hostname }) => hostname === selector) ? current : nodes);
+}

@@ -1,0 +1,61 @@
+import type { NodeSecrets, SecretReport } from "../cluster/trust/commands.ts";
+import { NetError } from "../lib/error.ts";
+import type { App } from "./app.ts";
+import { type ApiOptions, queryAgent } from "./commands/api-option.ts";
+
+const POLL_INTERVAL_MS = 250;
+const TIMEOUT_MS = 120_000;
+const MAX_NAMES = 10;
+
+export async function querySecrets(app: App, options: ApiOptions): Promise<SecretReport> {
+  return (await queryAgent(app, options, "/v1/secrets")) as SecretReport;
+}
+
+/** Prints each pending step until none remains. Throws a NetError `timeout` if the work stalls. */
+export async function followProgress(
+  app: App,
+  options: ApiOptions,
+  tried: string,
+  describePending: (report: SecretReport) => string | undefined,
+): Promise<SecretReport> {
+  const deadline = performance.now() + TIMEOUT_MS;
+  let printed: string | undefined;
+  for (;;) {
+    const report = await querySecrets(app, options);
+    const pending = describePending(report);
+    if (pending === undefined) return report;
+    if (performance.now() > deadline) {
+      const remedy = "run `dcos-net status` to find the cause; the agents continue in the background";
+      throw new NetError("timeout", { tried, said: `still ${pending}`, remedy });
+    }
+    if (pending !== printed) app.out.note(pending);
+    printed = pending;
+    await Bun.sleep(POLL_INTERVAL_MS);
+  }
+}
+
+export function describePendingRotation({ nodes, newest, rotating }: SecretReport): string | undefined {
+  const live = nodes.filter(({ status, identity }) => status === "alive" && identity !== "removed");
+  const steps = [
+    { action: "fetch the new secret", pending: live.filter(({ accepted }) => !accepted.includes(newest)) },
+    { action: "switch to the new secret", pending: live.filter(({ primary }) => primary !== newest) },
+    { action: "drop the old secret", pending: live.filter(({ accepted }) => accepted.length > 1) },
+  ];
+  const step = steps.find(({ pending }) => pending.length > 0);
+  if (step !== undefined) return `waiting for ${nameNodes(step.pending)} to ${step.action}`;
+  return rotating ? "waiting for this node to drop the old secret" : undefined;
+}
+
+export function describeAbsentNodes({ nodes }: SecretReport): string[] {
+  const absent = nodes.filter(({ status, identity }) => status !== "alive" && identity === "trusted");
+  if (absent.length === 0) return [];
+  return [
+    `These absent nodes will receive the secret if they return: ${nameNodes(absent)}.`,
+    "To prevent that, run `dcos-net node remove NODE`.",
+  ];
+}
+
+function nameNodes(nodes: readonly NodeSecrets[]): string {
+  const names = nodes.slice(0, MAX_NAMES).map(({ id, hostname }) => hostname || id);
+  return names.join(", ") + (nodes.length > MAX_NAMES ? ` and ${nodes.length - MAX_NAMES} more` : "");
+}

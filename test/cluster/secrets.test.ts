@@ -1,0 +1,144 @@
+import { copyFileSync, readFileSync, rmSync } from "node:fs";
+import { expect } from "chai";
+import type { SecretReport } from "../../cluster/trust/commands.ts";
+import { type BareHosts, bareHosts } from "../support/bare-hosts.ts";
+import { printsLogsOfFailures } from "../support/failure-logs.ts";
+import { describeLab, sweepLabs } from "../support/lab.ts";
+import { IS_FULL } from "../support/level.ts";
+import { VipLab } from "../support/vip-lab.ts";
+import { expectServed } from "../support/vip-load-judge.ts";
+import { REPLY_MS, retry, TEST_LIMIT_MS } from "../support/wait.ts";
+
+const VIPS = { tcp: ["11.9.0.1:80"], udp: ["11.9.0.1:53"] };
+const LOAD = {
+  tcp: { address: "11.9.0.1", port: 80 },
+  udp: { address: "11.9.0.1", port: 53, localPort: 5300 },
+  everyMs: 20,
+  timeoutMs: REPLY_MS,
+};
+
+describeLab("cluster secrets and node identities", function () {
+  this.timeout(TEST_LIMIT_MS);
+  this.bail(true);
+  const lab = new VipLab();
+  const { cluster } = lab;
+  const command = (host: number) => ["dcos-net", "--config", cluster.path(host, "config.json")];
+  const run = (host: number, line: string) => cluster.onHost(host, ...command(host), ...line.split(" "));
+  const secretOf = (host: number) => readFileSync(cluster.path(host, "secret"), "utf8");
+  const awaitStatus = (host: number, pattern: RegExp) =>
+    retry(async () => {
+      const { stdout, status } = await cluster.labs.run(
+        "lab",
+        "exec",
+        "--node",
+        `${host}`,
+        "--",
+        ...command(host),
+        "status",
+      );
+      expect(status, stdout).to.equal(1);
+      return pattern.exec(stdout.replace(/\s+/g, " "))?.[0] ?? expect.fail(stdout);
+    });
+
+  before(async () => {
+    await sweepLabs();
+    await lab.up(3);
+    // Lab hosts share one secret file, which would give them a new secret without a transfer.
+    for (const host of lab.hosts) {
+      const config = cluster.config(host);
+      copyFileSync(config["cluster_secret_file"] ?? "", cluster.path(host, "secret"));
+      cluster.configure(host, { ...config, cluster_secret_file: cluster.path(host, "secret") });
+      await cluster.signal(host, "SIGHUP");
+    }
+  });
+  printsLogsOfFailures(() => cluster.labs.logs());
+  after(() => lab.clear());
+
+  it("lose no request during two concurrent rotations, and stay out of the logs", async () => {
+    const [client, backend] = [await lab.container("client", 2), await lab.container("backend", 3)];
+    lab.declare(backend, { vips: VIPS });
+    await lab.has(2, "udp 11.9.0.1:53", { [backend.address]: 1 });
+    const before = secretOf(1);
+    const load = lab.load(client.kernel, LOAD);
+    await Promise.all([run(2, "secret rotate"), run(3, "secret rotate")]);
+    await lab.agree();
+    expectServed(await load.end(), []);
+    for (const host of lab.hosts) {
+      expect(secretOf(host)).to.equal(secretOf(1)).and.not.equal(before);
+      const secret = secretOf(host).trim();
+      expect(cluster.log(host)).not.to.include(secret).and.not.include(btoa(secret));
+    }
+  });
+
+  it("reach a node that was down for two rotations", async () => {
+    await cluster.signal(1, "SIGKILL");
+    for (const host of [2, 3]) expect(await run(host, "secret rotate")).to.include("if they return: n1");
+    rmSync(cluster.path(1, "state/facts.snapshot"), { force: true });
+    await cluster.start(1);
+    await cluster.agree([1, 2, 3], 3);
+    expect(secretOf(1)).to.equal(secretOf(2));
+  });
+
+  if (IS_FULL) {
+    it("converge after both sides of a partition rotate", async () => {
+      await cluster.plug(3, false);
+      await Promise.all([run(1, "secret rotate"), run(3, "secret rotate")]);
+      await cluster.plug(3, true);
+      await cluster.agree([1, 2, 3], 3);
+      expect(secretOf(3)).to.equal(secretOf(1));
+    });
+
+    it("recover from a lost key file with the command that status suggests", async () => {
+      await cluster.signal(2, "SIGTERM");
+      rmSync(cluster.path(2, "state/identity.pem"));
+      await cluster.start(2);
+      await run(3, await awaitStatus(2, /node trust \S+ [0-9a-f]{64}/));
+      await cluster.agree([1, 2, 3], 3);
+    });
+  }
+
+  it("exclude a removed node with its tasks and routes, also under a new ID", async () => {
+    const [subnet = ""] = await cluster.subnetsOf(3);
+    expect(await cluster.onHost(2, "ip", "route")).to.include(subnet);
+    await run(2, "node remove n3 --force");
+    await cluster.agree([1, 2], 2);
+    await retry(async () => expect(await cluster.onHost(2, "ip", "route")).not.to.include(subnet));
+    expect(await run(1, "task ls")).not.to.include("backend");
+    await awaitStatus(3, /was removed from the cluster/);
+    await cluster.signal(3, "SIGTERM");
+    rmSync(cluster.path(3, "state/node-id"));
+    await cluster.start(3);
+    await awaitStatus(3, /does not trust this node/);
+    expect(secretOf(3)).not.to.equal(secretOf(1));
+    const { nodes } = JSON.parse(await run(1, "secret ls --json")) as SecretReport;
+    expect(nodes.map(({ identity }) => identity)).to.deep.equal(["trusted", "trusted", "removed"]);
+  });
+});
+
+if (IS_FULL) {
+  describeLab("join tokens and node removal", function () {
+    this.timeout(TEST_LIMIT_MS);
+    let hosts: BareHosts;
+    before(async () => {
+      hosts = await bareHosts();
+    });
+    after(() => hosts?.stop());
+
+    it("keep a token valid after a rotation, and readmit a removed host only with a new token", async () => {
+      const { a, b } = hosts;
+      const joinCommand = async () =>
+        `dcos-net join ${a.address} --token ${JSON.parse(await a.must("dcos-net token create --json")).token}`;
+      await a.must("dcos-net init");
+      const first = await joinCommand();
+      await a.must("dcos-net secret rotate");
+      await b.must(first);
+      await a.must("dcos-net node remove node-b --force");
+      const second = await joinCommand();
+      for (const line of [first, second]) expect(await b.refused(line)).to.include("was removed");
+      await b.must("dcos-net leave --force");
+      expect(await b.refused(first)).to.include("revoked");
+      await b.must(second);
+      await b.must("dcos-net secret rotate");
+    });
+  });
+}

@@ -1,0 +1,187 @@
+import { expect } from "chai";
+import { asNetError, messageOf } from "../../../../lib/error.ts";
+import { byLevel } from "../../../support/level.ts";
+import { seededRandom } from "../../../support/random.ts";
+import { SEED } from "../../../support/seed.ts";
+import { FIRST_SECRET, TrustCluster, type TrustHost } from "../../../support/trust-cluster.ts";
+
+const SETTLE_MS = 10_000;
+
+function expectAgreement(...hosts: TrustHost[]): void {
+  const secret = hosts[0]?.keyring.primary;
+  expect(secret).not.to.equal(FIRST_SECRET);
+  for (const { id, keyring, secretFiles, retries, trust } of hosts) {
+    expect([keyring.primary, secretFiles.primary], id).to.deep.equal([secret, secret]);
+    expect(keyring.fingerprints(), id).to.have.length(1);
+    expect([trust.problem(), retries.list()], id).to.deep.equal([undefined, []]);
+  }
+}
+
+describe("secret rotation and node removal", () => {
+  let cluster: TrustCluster;
+  let a: TrustHost;
+  let b: TrustHost;
+  let c: TrustHost;
+  let d: TrustHost;
+
+  async function createCluster(seed: number): Promise<void> {
+    cluster = new TrustCluster(seededRandom(seed));
+    [a, b, c, d] = [cluster.add("a"), cluster.add("b"), cluster.add("c"), cluster.add("d")];
+    await cluster.run(SETTLE_MS);
+  }
+  async function complete(work: Promise<unknown>): Promise<void> {
+    await work;
+    await cluster.run(SETTLE_MS);
+  }
+  const lostPackets = () => cluster.hosts.reduce((sum, host) => sum + host.foreignPackets, 0);
+  beforeEach(() => createCluster(SEED));
+
+  it("loses no packet and keeps the tokens if all nodes rotate at once", async () => {
+    await complete(Promise.all([a, a, b, c, d].map(({ trust }) => trust.commands.rotate())));
+    expectAgreement(a, b, c, d);
+    expect([lostPackets(), a.tokenRevocations, a.keyring.rotation.generation]).to.deep.equal([0, 0, 1]);
+  });
+
+  it("waits for a node that cannot store the secret, reports the node and refuses joins", async () => {
+    d.disk.onStep = () => expect.fail("disk full");
+    await a.trust.commands.rotate();
+    await cluster.run(30_000);
+    expect(a.retries.list()[0]?.problem).to.include("waiting for d");
+    expect(d.retries.list()[0]?.problem).to.include("disk full");
+    expect(() => a.trust.commands.secretForJoin()).to.throw("being rotated");
+    d.disk.onStep = () => {};
+    await cluster.run(2 * SETTLE_MS);
+    expectAgreement(a, b, c, d);
+    expect(lostPackets()).to.equal(0);
+    expect(a.trust.commands.secretForJoin().secret).to.equal(d.keyring.primary);
+  });
+
+  it("updates a node that missed several rotations and that gossip has forgotten", async () => {
+    await d.stop();
+    for (const host of [a, b, c]) await complete(host.trust.commands.rotate());
+    cluster.clock.spend(30 * 86_400_000);
+    for (const host of cluster.hosts) host.heardAt.clear();
+    d.start();
+    await cluster.run(SETTLE_MS);
+    expectAgreement(a, b, c, d);
+  });
+
+  it("restores the secret file if it is reset to a retired secret", async () => {
+    await complete(a.trust.commands.rotate());
+    await b.stop();
+    Object.assign(b.secretFiles, { primary: FIRST_SECRET, secondary: FIRST_SECRET });
+    b.start();
+    await cluster.run(SETTLE_MS);
+    expectAgreement(a, b, c, d);
+  });
+
+  it("supports the manual procedure after an automatic rotation", async () => {
+    await complete(a.trust.commands.rotate());
+    const [old, chosen] = [a.keyring.primary, btoa("a secret that the operator chose")];
+    for (const files of [{ secondary: chosen }, { primary: chosen, secondary: old }, { secondary: undefined }]) {
+      for (const host of cluster.hosts) {
+        Object.assign(host.secretFiles, files);
+        await host.trust.reload();
+        await cluster.run(1000);
+      }
+    }
+    await a.stop();
+    a.start();
+    expectAgreement(a, b, c, d);
+    expect([a.keyring.primary, lostPackets()]).to.deep.equal([chosen, 0]);
+  });
+
+  it("refuses to rotate while a node runs an older release, and never treats a pinned node as legacy", async () => {
+    a.heardAt.set("old", 0);
+    for (const id of ["old", "b"]) a.learn(id, undefined);
+    expect(await a.trust.commands.rotate().catch(messageOf)).to.include("older release: b, old");
+    expect(["old", "b", "c", "other"].filter((id) => a.trust.isLegacy(id))).to.deep.equal(["old"]);
+  });
+
+  it("needs an operator's approval for a replaced key", async () => {
+    await d.stop();
+    d.publicKey = "ab".repeat(32);
+    d.start();
+    await cluster.run(SETTLE_MS);
+    expect(d.trust.problem()).to.include(`dcos-net node trust d ${d.publicKey}`);
+    expect(await a.trust.commands.rotate().catch(messageOf)).to.include("not pinned: d");
+    expect(await d.trust.commands.trust("d", d.publicKey).catch(messageOf)).to.include("on another node");
+    expect(await a.trust.commands.trust("d", "cd".repeat(32)).catch(messageOf)).to.include("does not use this key");
+    await complete(a.trust.commands.trust("d", d.publicKey));
+    await complete(d.trust.commands.rotate());
+    expectAgreement(a, b, c, d);
+  });
+
+  it("removes a live node only by force, and revokes the tokens on all nodes", async () => {
+    expect(await b.trust.commands.remove("d", false).catch(messageOf)).to.include("--force");
+    expect(await d.trust.commands.remove("d", true).catch(messageOf)).to.include("cannot remove itself");
+    for (const host of [b, c]) await complete(host.trust.commands.remove("d", true));
+    expectAgreement(a, b, c);
+    expect([a, b, c].map((host) => host.tokenRevocations)).to.deep.equal([1, 1, 1]);
+    expect(a.members().map(({ id }) => id)).to.have.members(["a", "b", "c"]);
+    expect(d.keyring.newest).to.equal(FIRST_SECRET);
+    expect(d.trust.problem()).to.include("was removed");
+  });
+
+  it("keeps out a removed host that got a new ID pinned by a node that missed the removal", async () => {
+    c.partition = 1;
+    await d.stop();
+    await complete(a.trust.commands.remove("d", true));
+    const returned = cluster.add("d2");
+    returned.partition = 1;
+    await cluster.run(SETTLE_MS);
+    expect(c.trust.identities.check("d2")).to.equal("trusted");
+    c.partition = returned.partition = 0;
+    await cluster.run(3 * SETTLE_MS);
+    expectAgreement(a, b, c);
+    expect(returned.keyring.newest).to.equal(FIRST_SECRET);
+    expect(returned.trust.problem()).to.include("does not trust this node");
+  });
+
+  it("replaces a newer secret that the removed node obtained during a partition", async () => {
+    c.partition = d.partition = 1;
+    await complete(a.trust.commands.remove("d", true));
+    for (const host of [c, d]) await complete(host.trust.commands.rotate());
+    c.partition = d.partition = 0;
+    await cluster.run(3 * SETTLE_MS);
+    expectAgreement(a, b, c);
+    expect(d.decrypts(a)).to.equal(false);
+  });
+
+  it("rotates if a revocation arrives and its author is lost", async () => {
+    await b.trust.commands.remove("d", true);
+    await b.stop();
+    a.definition.merge(b.definition.records());
+    await cluster.run(3 * SETTLE_MS);
+    expectAgreement(a, c);
+    expect(d.decrypts(a)).to.equal(false);
+  });
+
+  async function disturb(host: TrustHost): Promise<void> {
+    const choice = cluster.random();
+    if (!host.isRunning) host.start();
+    else if (choice < 0.3 && host !== a) await host.stop();
+    else if (choice < 0.6) host.partition = 1 - host.partition;
+    else await host.trust.commands.rotate().catch(asNetError);
+  }
+
+  for (let run = 0; run < byLevel(3, 200); run += 1) {
+    it(`converges after random restarts, partitions and rotations around a removal (seed ${SEED + run})`, async () => {
+      await createCluster(SEED + run);
+      const { random, hosts } = cluster;
+      for (let step = 0; step < 30; step += 1) {
+        await (step === 15
+          ? a.trust.commands.remove("d", true)
+          : disturb(hosts[Math.floor(random() * hosts.length)] ?? a));
+        await cluster.run(random() ** 3 * 6000);
+      }
+      for (const host of hosts) {
+        host.partition = 0;
+        if (!host.isRunning) host.start();
+      }
+      await cluster.run(4 * SETTLE_MS);
+      expectAgreement(a, b, c);
+      expect(d.decrypts(a)).to.equal(false);
+    });
+  }
+});
