@@ -24,6 +24,8 @@ export interface Observations {
   readonly deaf?: readonly ListenerMismatch[];
   /** IP addresses assigned to more than one local container. */
   readonly twins?: readonly DuplicateAddress[];
+  /** Containers whose addresses are outside this node's subnets. */
+  readonly outdatedAddresses?: readonly { readonly container: string; readonly address: string }[];
   /** Failed operations that are being retried. `since` is in Unix milliseconds. */
   readonly unfinished?: readonly { readonly what: string; readonly problem: string; readonly since: number }[];
   readonly sources?: readonly SourceObservation[];

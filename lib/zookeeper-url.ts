@@ -25,7 +25,7 @@ const MAX_SERVERS = 32;
 
 /** Redacts the passwords of all URLs in `text`. */
 export function redactPasswords(text: string): string {
-  return text.replace(/(:\/\/[^:@/]*:)[^/]*@/g, "$1***@");
+  return text.replace(/(:\/\/[^:/]*:)[^/]*@/g, "$1***@");
 }
 
 /**
@@ -40,6 +40,10 @@ export function parseZooKeeperUrl(text: string, rules: ZooKeeperUrlRules): ZooKe
   const [, credentials, hosts = "", path = ""] = parts;
   if (credentials !== undefined && !/^[^:]+:./.test(credentials)) {
     throw urlError("the credentials before the @ must have the form user:password");
+  }
+  // Part of such a password would be parsed, and then quoted, as a server name.
+  if (path.includes("@") && hosts.split(",").some((name) => parseServer(name.trim(), rules.host) === undefined)) {
+    throw urlError("the credentials must not contain a slash");
   }
   const names = hosts.split(",");
   if (names.length > MAX_SERVERS)

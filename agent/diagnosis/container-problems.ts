@@ -7,11 +7,11 @@ import type {
 } from "../../diagnosis/observations.ts";
 import type { Task } from "../../facts/task.ts";
 import type { Kernel } from "../../kernel/kernel.ts";
-import { formatIp, tryParseIp } from "../../lib/address.ts";
+import { contains, formatIp, parseIp, tryParseIp } from "../../lib/address.ts";
 import { readText } from "../../lib/text-file.ts";
 import { forEachSliced } from "../../lib/time-slice.ts";
 import type { Cluster } from "../../overlay/cluster.ts";
-import { bridgeName } from "../../overlay/subnet.ts";
+import { bridgeName, findOverlayContaining } from "../../overlay/subnet.ts";
 import { type ContainerInspection, inspectContainers } from "./containers.ts";
 import type { Observed } from "./observe.ts";
 
@@ -21,18 +21,36 @@ const LISTEN_GRACE_MS = 10_000;
 /** Checks this node's overlay containers for duplicate addresses and for backends on which no process listens. */
 export async function findContainerProblems(
   kernel: Kernel,
-  { overlays }: Cluster,
+  cluster: Cluster,
   state: Observed,
   leaseDir: string,
-): Promise<Pick<Observations, "deaf" | "twins">> {
-  const networks = overlays.map(({ name }) => name);
+): Promise<Pick<Observations, "deaf" | "twins" | "outdatedAddresses">> {
+  const networks = cluster.overlays.map(({ name }) => name);
   const inspections: ContainerInspection[] = [];
   const bridges = networks.map((name) => bridgeName("m", name));
   await forEachSliced(inspectContainers(kernel, bridges), (batch) => inspections.push(...batch));
   return {
     deaf: findMissingListeners(inspections, state),
     twins: findDuplicateAddresses(inspections, networks, leaseDir),
+    outdatedAddresses: findOutdatedAddresses(inspections, cluster, state.self.id),
   };
+}
+
+/** Finds containers whose overlay addresses all lie outside this node's subnets, as after the node was renumbered. */
+function findOutdatedAddresses(
+  inspections: readonly ContainerInspection[],
+  { overlays, nodes }: Cluster,
+  self: string,
+): NonNullable<Observations["outdatedAddresses"]> {
+  const own = [...(nodes.find(({ name }) => name === self)?.subnets.values() ?? [])];
+  const subnets = own.flatMap(({ v4, v6 }) => [v4, v6]).filter((subnet) => subnet !== undefined);
+  return inspections.flatMap(({ id, addresses }) => {
+    const ips = addresses
+      .map(({ ip }) => parseIp(ip))
+      .filter((ip) => findOverlayContaining(overlays, ip) !== undefined);
+    const isRouted = ips.some((ip) => subnets.some((subnet) => contains(subnet, ip)));
+    return isRouted || ips[0] === undefined ? [] : { container: id, address: formatIp(ips[0]) };
+  });
 }
 
 /** Returns a container's listening sockets with formatted addresses. */

@@ -112,7 +112,7 @@ export class MasterCommands implements MasterOperations {
     const { member, rpc } = this.#context;
     await this.#awaitReady("forget nodes");
     this.#requireDeparted(nodes);
-    await rpc.call(this.#coordinator("forget nodes"), FORGET, { nodes: [...nodes] });
+    await rpc.call(this.#coordinator("forget nodes", "run the command on that node"), FORGET, { nodes: [...nodes] });
     for (const id of nodes) member.forget(id);
   }
 
@@ -268,13 +268,9 @@ export class MasterCommands implements MasterOperations {
   }
 
   /** Returns the leader, or else another live master, or else this node. */
-  #coordinator(tried: string): string {
+  #coordinator(tried: string, remedy = "upgrade the masters first"): string {
     const id = this.#leaderId() ?? this.#upgradedMasterIds()[0] ?? this.#context.member.id;
-    this.#requireUpgraded(
-      [id],
-      tried,
-      "upgrade the leader first; until then, run `dcos-net node forget` only on the leader",
-    );
+    this.#requireUpgraded([id], tried, remedy);
     return id;
   }
 

@@ -22,6 +22,21 @@ export const CONTAINER_RULES: readonly DiagnosisRule[] = [
     },
   },
   {
+    kind: "address-outdated",
+    severity: "failing",
+    *find({ outdatedAddresses = [] }) {
+      for (const { container, address } of outdatedAddresses) {
+        yield {
+          object: `container ${container}`,
+          cause: `the address ${address} is in a subnet that no longer belongs to this node`,
+          remedy: "restart the container, so that it gets a new address",
+          impact: `other nodes cannot reach container ${container}`,
+          scope: address,
+        };
+      }
+    },
+  },
+  {
     kind: "not-listening",
     severity: "failing",
     *find({ deaf = [] }) {

@@ -1,5 +1,6 @@
 import { expect } from "chai";
-import { requireZooKeeper } from "../../lab/zookeeper.ts";
+import { requireZooKeeper, ZOOKEEPER_URL } from "../../lab/zookeeper.ts";
+import type { StoreStatus } from "../../overlay/leader/operations.ts";
 import { ClusterLab, LabZooKeeper } from "../support/cluster-lab.ts";
 import { printsLogsOfFailures } from "../support/failure-logs.ts";
 import { describeLab, eventually, sweepLabs } from "../support/lab.ts";
@@ -98,6 +99,35 @@ describeLab("a cluster of five hosts with three masters and ZooKeeper", function
       await lab.agree(ALL, 5, 2);
     });
     expectNoLossTillSignal(output);
+  });
+
+  it("changes the masters and moves the store without losing a packet or revealing the password", async () => {
+    const url = `${ZOOKEEPER_URL.replace("//", "//net:hunter2@")}-private`;
+    const outputs: string[] = [];
+    const mastersAfter = async (...args: string[]): Promise<string[]> => {
+      const output = await lab.command(5, ...args, "--json");
+      outputs.push(output);
+      return (JSON.parse(output) as StoreStatus).masters.map((id) => id.slice(0, 2)).sort();
+    };
+    const output = await lab.pinging("c4", "c5", async () => {
+      expect(await mastersAfter("node", "promote", "n4")).to.deep.equal(["n1", "n2", "n3", "n4"]);
+      expect(await mastersAfter("store", "move", "file")).to.have.length(1);
+      expect(await mastersAfter("node", "promote", "n1")).to.deep.equal(["n1"]);
+      expect(await mastersAfter("store", "move", url)).to.deep.equal(["n1"]);
+      const rejected = await lab.tryCommand(5, "store", "move", url.replace("hunter2", "hunter3"));
+      expect(rejected.status).to.equal(1);
+      outputs.push(rejected.stderr);
+      expect(await mastersAfter("node", "promote", "n2")).to.deep.equal(["n1", "n2"]);
+      expect(await mastersAfter("node", "demote", "n1")).to.deep.equal(["n2"]);
+      await lab.signal(2, "SIGTERM");
+      await lab.start(2);
+      expect(await leader()).to.equal(2);
+      await lab.agree(ALL, 5, 2);
+    });
+    expectNoLossTillSignal(output);
+    expect([...outputs, ...ALL.map((number) => lab.log(number))].join()).to.not.include("hunter");
+    const files = await lab.onHost(1, "grep", "-rl", "hunter", ...ALL.map((number) => lab.path(number, "state")));
+    expect(files.trim()).to.equal(lab.path(2, "state/overlay.store.url"));
   });
 
   it("marks a host as gone as soon as it announces its departure", async () => {

@@ -55,6 +55,17 @@ export class ClusterLab {
     return this.labs.ok("lab", "exec", "--node", String(number), "--", ...command);
   }
 
+  /** Runs a `dcos-net` command with a host's settings. */
+  command(number: number, ...args: string[]): Promise<string> {
+    return this.onHost(number, "dcos-net", "--config", this.path(number, "config.json"), ...args);
+  }
+
+  /** Like {@link command}, but also returns the result of a failed command. */
+  tryCommand(number: number, ...args: string[]): ReturnType<Labs["run"]> {
+    const command = ["dcos-net", "--config", this.path(number, "config.json"), ...args];
+    return this.labs.run("lab", "exec", "--node", String(number), "--", ...command);
+  }
+
   inContainer(name: string, ...command: string[]): Promise<string> {
     return this.labs.ok("lab", "exec", "--name", name, "--", ...command);
   }

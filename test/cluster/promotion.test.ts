@@ -1,0 +1,92 @@
+import { dirname } from "node:path";
+import { expect } from "chai";
+import { ClusterLab } from "../support/cluster-lab.ts";
+import { printsLogsOfFailures } from "../support/failure-logs.ts";
+import { describeLab, sweepLabs } from "../support/lab.ts";
+import { byLevel, IS_FULL } from "../support/level.ts";
+import { expectNoLossTillSignal } from "../support/ping.ts";
+import { LATEST_RELEASE, RELEASES, releasedExecutable, requireRelease } from "../support/released.ts";
+import { retry, TEST_LIMIT_MS } from "../support/wait.ts";
+
+describeLab("promotion with a file store", function () {
+  this.timeout(2 * TEST_LIMIT_MS);
+  let lab: ClusterLab;
+
+  const runContainer = (host: number, name: string) =>
+    lab.labs.ok("lab", "run", "--node", String(host), "--name", name, "--", "sleep", "1h");
+  const statusOf = async (host: number) => (await lab.tryCommand(host, "status", "--json")).stdout;
+  const awaitFinding = (host: number, kind: string) =>
+    retry(async () => expect(await statusOf(host)).to.include(`"${kind}"`));
+  const awaitPing = (from: string, to: string) =>
+    retry(async () => lab.inContainer(from, "ping", "-c1", "-W1", await lab.addressOf(to)));
+
+  beforeEach(async () => {
+    await sweepLabs();
+    lab = new ClusterLab();
+  });
+  printsLogsOfFailures(() => lab.labs.logs());
+  afterEach(() => lab.labs.clear());
+
+  for (const release of byLevel([LATEST_RELEASE], RELEASES)) {
+    it(`replaces a master of release ${release} without losing a packet`, async function () {
+      requireRelease(this, release);
+      const releasedPath = `PATH=${dirname(await releasedExecutable(release))}`;
+      await lab.up("--nodes", "3");
+      await lab.signal(1, "SIGTERM");
+      lab.configure(1, { ...lab.config(1), vxlan_port: "4789" });
+      await lab.start(1, releasedPath);
+      for (const host of [2, 3]) {
+        await retry(async () => expect(await lab.command(host, "overlay", "show")).to.include("port 4789"));
+        await runContainer(host, `c${host}`);
+      }
+      expect((await lab.tryCommand(2, "node", "promote")).stderr).to.include("older release: n1");
+      const output = await lab.pinging("c2", "c3", async () => {
+        await lab.signal(1, "SIGKILL");
+        for (const host of [2, 3]) await awaitFinding(host, "no-master");
+        await lab.command(3, "node", "forget", "n1");
+        await lab.command(3, "node", "promote", "n2");
+        await lab.start(1, releasedPath);
+        await awaitFinding(3, "master-replaced");
+        await lab.command(3, "node", "promote");
+        await lab.signal(1, "SIGTERM");
+        await lab.start(1);
+        await lab.agree([1, 2, 3], 3);
+      });
+      expectNoLossTillSignal(output);
+      expect(await lab.command(1, "store", "show")).to.match(/masters +n3\n +leader +n3/);
+      expect(await lab.command(1, "overlay", "show")).to.include("port 4789");
+    });
+  }
+
+  if (IS_FULL) {
+    it("reports a subnet that was allocated twice, and the remedy restores connectivity", async () => {
+      await lab.up("--nodes", "4");
+      for (const host of [3, 4]) {
+        await lab.signal(host, "SIGUSR1");
+        lab.wipe(host);
+        await retry(() => lab.command(2, "node", "forget", `n${host}`));
+      }
+      // Each master allocates while the other side is disconnected.
+      await lab.plug(2, false);
+      await lab.start(3);
+      await lab.agree([1, 3], 2, 1);
+      await runContainer(3, "old");
+      for (const host of [1, 3, 2]) await lab.plug(host, host === 2);
+      await lab.command(2, "node", "promote");
+      lab.configure(4, { ...lab.config(4), join: "10.77.0.2" });
+      await lab.start(4);
+      await retry(async () => expect(await lab.subnetsOf(4)).to.deep.equal(await lab.subnetsOf(3)));
+      await runContainer(4, "c4");
+      for (const host of [1, 3]) await lab.plug(host, true);
+      for (const host of [1, 2, 3, 4]) await awaitFinding(host, "subnet-conflict");
+      const [, node = ""] = /dcos-net node renumber ([\w-]+)/.exec(await statusOf(1)) ?? [];
+      expect(node).to.match(/^n3-/);
+      await lab.command(1, "node", "renumber", node);
+      await awaitFinding(3, "address-outdated");
+      await lab.labs.ok("lab", "stop", "--name", "old");
+      await runContainer(3, "c3");
+      await awaitPing("c3", "c4");
+      await retry(async () => expect(await statusOf(3)).to.not.match(/subnet-conflict|address-outdated/));
+    });
+  }
+});
