@@ -50,9 +50,12 @@ export function listNodeEntries(state: ApiState): NodeEntry[] {
   for (const member of state.members()) if (member.status !== "forgotten") members.set(member.id, member);
   const leader = findLeader(state)?.id;
   const paths = new Map(state.paths().map((path) => [path.node, { path: toPathEntry(path) }]));
-  const records = state.masters?.()?.allocatedNodes() ?? state.master()?.leading?.registry.records;
+  const stored = state.masters?.()?.allocatedNodes();
+  // A dead leader's assignments still include the nodes that were forgotten later.
+  const assigned = stored?.size ? [] : assignments.keys();
+  const records = stored ?? state.master()?.leading?.registry.records;
   // A node keeps its assignment even after gossip has forgotten it.
-  return [...new Set([...members.keys(), ...nodes.keys(), ...assignments.keys(), ...(records?.keys() ?? [])])]
+  return [...new Set([...members.keys(), ...nodes.keys(), ...assigned, ...(records?.keys() ?? [])])]
     .map((id): NodeEntry => {
       const fact = nodes.get(id)?.fact;
       const record = records?.get(id);

@@ -123,7 +123,7 @@ async function changeRole(
   options: ApiOptions,
 ): Promise<void> {
   const nodes = (await queryAgent(app, options, "/v1/nodes")) as readonly NodeEntry[];
-  const node = resolveNodeId(selector ?? nodes.find(({ self }) => self)?.id ?? "", nodes);
+  const node = resolveLiveNodeId(selector ?? nodes.find(({ self }) => self)?.id ?? "", nodes);
   const name = nodes.find(({ id }) => id === node)?.hostname || node;
   const status = (await queryAgent(app, options, `/v1/nodes/${action}`, { node })) as StoreStatus;
   show(app.out, options.json === true, status, () => [
@@ -133,7 +133,7 @@ async function changeRole(
 }
 
 async function renumber(app: App, selector: string, options: ApiOptions): Promise<void> {
-  const node = resolveNodeId(selector, (await queryAgent(app, options, "/v1/nodes")) as readonly NodeEntry[]);
+  const node = resolveLiveNodeId(selector, (await queryAgent(app, options, "/v1/nodes")) as readonly NodeEntry[]);
   const result = (await queryAgent(app, options, "/v1/nodes/renumber", { node })) as {
     readonly subnets: readonly string[];
   };
@@ -149,6 +149,12 @@ async function forget(app: App, selector: string, options: ApiOptions): Promise<
     readonly forgotten: readonly string[];
   };
   show(app.out, options.json === true, answer, ({ forgotten }) => forgotten.map((each) => `forgot ${each}`));
+}
+
+/** Prefers a reinstalled host to its old node. */
+function resolveLiveNodeId(selector: string, nodes: readonly NodeEntry[]): string {
+  const live = nodes.filter(({ hostname, status }) => hostname === selector && status === "alive");
+  return resolveNodeId(selector, live.length > 0 ? live : nodes);
 }
 
 /**

@@ -107,6 +107,8 @@ export class Appointments {
     } else if (this.#mayReplace(appointment) && readStoredEpoch(files, storePath(config.state_dir)) > epoch) {
       await this.appointSelf("file");
     }
+    if (this.role() !== config.role)
+      log.info("role is overridden by the cluster definition", { configured: config.role, role: this.role() });
   }
 
   /** A master that was reinstalled at the same address has a new node ID, and inherits the appointment. */

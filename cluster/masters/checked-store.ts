@@ -7,7 +7,7 @@ import { withChanges } from "../../overlay/leader/stored.ts";
 import { allocationKind } from "../definition/kinds/allocation.ts";
 import { openUncheckedStore, storePath } from "../store.ts";
 import type { Appointments } from "./appointments.ts";
-import { epochOf, findNodes, type MastersContext, nodeFact, publishers } from "./context.ts";
+import { epochOf, findNodes, type MastersContext, nodeFact, publishers, type StoreContext } from "./context.ts";
 import { recordAssignments } from "./recorder.ts";
 import { activeNetwork, allocationsFromDefinition, type StoredAllocations } from "./records.ts";
 
@@ -15,7 +15,7 @@ import { activeNetwork, allocationsFromDefinition, type StoredAllocations } from
 const EXISTING_CLUSTER_POLL_MS = 1000;
 const MAX_NAMES_SHOWN = 10;
 
-export function openStoreAt({ config, member, files, clock }: MastersContext, store: string): LeaderStore {
+export function openStoreAt({ config, member, files, clock }: StoreContext, store: string): LeaderStore {
   return openUncheckedStore({ store, path: storePath(config.state_dir), self: member.id, files, clock });
 }
 
@@ -60,7 +60,7 @@ async function prepareTerm(context: MastersContext, appointments: Appointments, 
 
 /** Replaces a store's content, but keeps nodes that the cluster has never heard of, such as those from a backup. */
 export async function importAllocations(
-  { definition, member }: MastersContext,
+  { definition, member }: StoreContext,
   term: Term,
   { network, records }: StoredAllocations,
 ): Promise<Term> {

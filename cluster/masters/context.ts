@@ -33,6 +33,12 @@ export interface MastersContext {
   readonly log: Log;
 }
 
+/** The dependencies for opening and filling a store. */
+export interface StoreContext extends Pick<MastersContext, "definition" | "files" | "clock"> {
+  readonly config: Pick<MemberSettings, "state_dir">;
+  readonly member: Pick<NodeFacts, "id" | "view">;
+}
+
 export function nodeFact(member: MastersMember, id: string): NodeFact | undefined {
   return member.view.snapshot().nodes.get(id)?.fact;
 }

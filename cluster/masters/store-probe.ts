@@ -3,7 +3,7 @@ import { redactPasswords } from "../../lib/zookeeper-url.ts";
 import { parseZooKeeperUrl } from "../../overlay/leader/zookeeper-url.ts";
 import { allocationKind } from "../definition/kinds/allocation.ts";
 import { importAllocations, openStoreAt } from "./checked-store.ts";
-import type { MastersContext } from "./context.ts";
+import type { StoreContext } from "./context.ts";
 import { allocationsFromDefinition } from "./records.ts";
 
 const PROBE_TIMEOUT_MS = 10_000;
@@ -12,7 +12,7 @@ const PROBE_TIMEOUT_MS = 10_000;
  * Checks that this master can use a ZooKeeper store, and copies the allocations into it. Rejects if the store belongs
  * to another cluster. The cluster continues to use `current` meanwhile.
  */
-export async function prepareZooKeeper(context: MastersContext, url: string, current: string): Promise<void> {
+export async function prepareZooKeeper(context: StoreContext, url: string, current: string): Promise<void> {
   const { definition, clock } = context;
   const tried = `use ${redactPasswords(url)}`;
   const inUse = (said: string) =>

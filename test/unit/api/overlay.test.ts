@@ -33,10 +33,10 @@ function leading(): SampleState {
 }
 
 /** Returns the published form of node `id`'s assignment in `registry`. */
-function published(registry: Registry, id: string, owner: string): Fact {
+function published(registry: Registry, id: string, owner: string, vni = 1024): Fact {
   const record = registry.records.get(id);
   const assignment = buildAssignment(id, record, registry.refusals.get(id) ?? [], registry.network, 5);
-  const body = toAssignmentBody(assignment, registry.network, { vni: 1024, port: 64_000 });
+  const body = toAssignmentBody(assignment, registry.network, { vni, port: 64_000 });
   if (body === undefined) throw new Error(`${id} has no assignment`);
   return { kind: "assignment", owner, key: id, version: 1, observedAt: 1000, body };
 }
@@ -82,6 +82,14 @@ describe("GET /overlay-master/state", () => {
 });
 
 describe("GET /overlay-agent/overlay", () => {
+  it("reports the cluster's VNI, as does the master state", () => {
+    const sample = leading();
+    sample.learn(published(example(), sample.state.self.id, "m1", 77));
+    for (const body of [overlayAgentOverlay(sample.state), overlayMasterState(sample.state)]) {
+      expect(JSON.stringify(body)).to.include('"vni":77').and.include("vtep77").and.not.include("1024");
+    }
+  });
+
   it("returns the master's record of the node and the attempt count", () => {
     const sample = leading();
     sample.learn(published(example(), "a4", "m1"));
