@@ -1,6 +1,6 @@
 import type { Command } from "commander";
 import { JoinTokens, type TokenRecord } from "../../cluster/join/tokens.ts";
-import { show } from "../../host/output.ts";
+import { formatAge, show } from "../../host/output.ts";
 import { formatPrefix, parsePrefix } from "../../lib/address.ts";
 import type { App } from "../app.ts";
 import { integerInRange, repeatable } from "../checked.ts";
@@ -103,13 +103,18 @@ function registerToken(tokens: JoinTokens, token: string, { ttl, uses }: TokenLi
 function describeUnchangedToken(tokens: JoinTokens, record: TokenRecord | undefined): string {
   if (record === undefined) return "No token was created. To add a host, run `dcos-net token create`.";
   const state = tokens.problemOf(record) ?? `valid until ${record.expires}`;
-  return `The token is unchanged (${state}). To apply --ttl or --uses, run \`dcos-net token create\`.`;
+  return `The token is unchanged (${state}). To renew or replace the token, run \`dcos-net token create\`.`;
 }
 
 /** Plans the rest of an earlier `init`. Throws a NetError if the options differ from that command's options. */
 async function planRepeat(app: App, { host, record, remaining }: ExistingSetup, options: Options) {
   if (record.command !== "init") throw alreadyMemberError(OPERATION, "another host created that cluster");
   await checkSameAddress(app, host, options.advertiseAddr, OPERATION);
+  if (record.ttl !== undefined && (record.ttl !== options.ttl || record.uses !== options.uses)) {
+    const original = `a lifetime of ${formatAge(record.ttl)} and ${record.uses === undefined ? "no use limit" : `--uses ${record.uses}`}`;
+    const remedy = "use the original --ttl and --uses, or pass the new values to `dcos-net token create`";
+    throw alreadyMemberError(OPERATION, `its token was created with ${original}`, remedy);
+  }
   const avoid = listAvoided(options);
   if (record.avoid === undefined) {
     if (avoid.length > 0) app.out.note("--avoid has no effect, because the cluster already has its address ranges");
@@ -147,7 +152,8 @@ function planCluster(app: App, host: NewHost, options: Options) {
     ...(overlay === undefined ? {} : { overlay_network_file: overlay.path }),
   };
   const settings = planSettings(files, host.configFile, needed, defaultTaskSettings(host));
-  const record = { command: "init", isComplete: false, avoid: listAvoided(options) } as const;
+  const { ttl, uses } = options;
+  const record = { command: "init", isComplete: false, avoid: listAvoided(options), ttl, uses } as const;
   const plan: SetupPlan = { settings, others: [secret, ...overlays], record };
   return { address, ranges: ranges.reasons, plan };
 }

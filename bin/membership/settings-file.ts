@@ -88,6 +88,9 @@ export interface SetupRecord {
   readonly isComplete: boolean;
   /** The sorted subnets of `init --avoid`. */
   readonly avoid?: readonly string[];
+  /** The values of `init --ttl`, in milliseconds, and `init --uses`. */
+  readonly ttl?: number;
+  readonly uses?: number | undefined;
   /** The `host:port` argument of `join`, and the ID of the node that responded. */
   readonly through?: { readonly seed: string; readonly node: string };
 }

@@ -76,7 +76,10 @@ describeLab("unattended installation", function () {
   });
 
   it("rejects different options", async () => {
-    expect(await a.refused("dcos-net init --token $(dcos-net token generate)")).to.contain("a different token");
+    expect(await a.refused("dcos-net init --ttl 2h --token $(dcos-net token generate)")).to.contain(
+      "a different token",
+    );
+    expect(await a.refused(`${INIT} --uses 3`)).to.contain("no use limit");
     expect(await a.refused(`${INIT} --advertise-addr 172.17.0.1`)).to.contain(`its address is ${a.address}`);
     expect(await b.refused(JOIN.replace("node-a", "10.5.0.1"))).to.contain("is not a live node of that cluster");
   });
