@@ -1,5 +1,15 @@
+import { existsSync } from "node:fs";
+import type { Key } from "../host/config.ts";
 import { messageOf } from "../lib/error.ts";
 import type { CheckContext, Feature } from "./feature.ts";
+
+/** Logs a warning for each missing file. The agent starts without these files, and uses them once they exist. */
+export function warnAboutMissingFiles({ config, log }: CheckContext, keys: readonly Key[]): void {
+  for (const key of keys) {
+    const path = String(config[key]);
+    if (path !== "" && !existsSync(path)) log.warn("odd settings", { problem: `${key}: ${path} does not exist` });
+  }
+}
 
 /** Runs the checks of all enabled features, and returns the errors that would prevent the agent from starting. */
 export async function checkFeatures(features: readonly Feature[], context: CheckContext): Promise<string[]> {

@@ -1,3 +1,5 @@
+import { networkFeature } from "./network/feature.ts";
+import { settingsFeature } from "./settings/feature.ts";
 import { apiFeature } from "./api/feature.ts";
 import { clusterFeature } from "./cluster/feature.ts";
 import { cniServerFeature } from "./cni-server/feature.ts";
@@ -17,6 +19,8 @@ export const FEATURES: readonly Feature[] = [
   // First, because a starting Docker engine blocks until its network plugins respond.
   dockerFeature,
   clusterFeature,
+  settingsFeature,
+  networkFeature,
   definitionFeature,
   hostFirewallFeature,
   dnsFeature,

@@ -84,7 +84,8 @@ export class Lifecycle {
   async #reloadSettings(): Promise<void> {
     const { settings, features, log } = this.#context;
     const applied = await settings.reload(async (config) => {
-      const problems = await checkFeatures(features, { ...this.#context, config });
+      const isStatic = config.cluster_secret_file === "" || settings.origins.nodes_file === "--nodes";
+      const problems = await checkFeatures(features, { ...this.#context, config, isStatic });
       if (problems.length > 0) throw new Error(problems.join("; "));
     });
     if (settings.problem !== undefined) {

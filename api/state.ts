@@ -1,3 +1,5 @@
+import type { NetworksState } from "./networks.ts";
+import type { SettingsState } from "./settings.ts";
 import type { Finding } from "../diagnosis/finding.ts";
 import type { PathObservation } from "../diagnosis/observations.ts";
 import type { ObservedDefinition } from "../diagnosis/rules/definition.ts";
@@ -64,6 +66,8 @@ export interface FeatureState {
   readonly trust?: TrustOperations | undefined;
   readonly definition: () => DefinitionState | undefined;
   readonly overlay: () => OwnOverlayState;
+  readonly settings: () => SettingsState;
+  readonly networks: () => NetworksState;
   /** Undefined if DNS is disabled. */
   readonly dns: () => DnsState | undefined;
   /** Undefined if layer 4 load balancing is disabled. */
@@ -84,6 +88,8 @@ export interface FeatureState {
 export const INITIAL_FEATURE_STATE: FeatureState = {
   definition: () => undefined,
   overlay: () => notStarted("overlay"),
+  settings: () => notStarted("settings"),
+  networks: () => notStarted("network"),
   dns: () => undefined,
   vips: () => undefined,
   l7: () => undefined,

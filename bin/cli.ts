@@ -1,3 +1,4 @@
+import { addNetwork } from "./commands/network.ts";
 import { Command, CommanderError } from "commander";
 import { guardOutput, hasLostOutput, terminal } from "../host/output.ts";
 import { VERSION } from "../lib/version.ts";
@@ -89,6 +90,7 @@ export function buildCommandTree(app: App, args: readonly string[] = []): Comman
   addLeave(program, app);
   addAgent(program, app);
   addStatus(program, app);
+  addNetwork(program, app);
   addOverlay(program, app);
   addNodeIdentity(addNode(program, app), app);
   addStore(program, app);

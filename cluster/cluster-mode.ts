@@ -356,6 +356,9 @@ export class ClusterMode implements ClusterSource {
    */
   reload(): void {
     const { config, retries } = this.#options;
+    // overlay_mtu may have changed.
+    this.#isStale = true;
+    this.onChange();
     void retries.attempt("reload the join setting", () => {
       this.#options.seedWatch.reconfigure(parseSeeds(config.join, config.gossip_port));
     });

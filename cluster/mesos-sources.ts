@@ -1,3 +1,4 @@
+import { splitWords } from "../lib/words.ts";
 import { lookup, lookupService } from "node:dns/promises";
 import { MesosAgentSource } from "../facts/sources/mesos-agent.ts";
 import type { Resolve } from "../facts/sources/mesos-hostname.ts";
@@ -38,6 +39,13 @@ export function createMesosMasterSource({ config, files, clock, random }: Source
   if (config.mesos_master === "") return undefined;
   const caller = createMesosCaller(config, files, clock);
   return new MesosMasterSource({ caller, leader: createLeaderFinder(config, caller), resolve, random });
+}
+
+/** Throws a NetError `invalid` if a Mesos URL is malformed. Opens no connection. */
+export function checkMesosUrls({ mesos_agent: agent, mesos_master: masters }: TaskSettings): void {
+  if (agent !== "") parseOrigin("mesos_agent", agent);
+  if (masters.startsWith("zk://")) parseZooKeeperUrl(masters);
+  else for (const base of splitWords(masters)) parseOrigin("mesos_master", base);
 }
 
 function createLeaderFinder(config: TaskSettings, caller: Caller): LeaderFinder {

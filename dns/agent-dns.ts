@@ -75,8 +75,9 @@ export class AgentDns {
   readonly names: Names;
   readonly server: DnsServer;
   readonly forwarder: Forwarder;
-  readonly #settings: DnsSettings;
-  readonly #vipRanges: readonly Prefix[];
+  #settings: DnsSettings;
+  #vipRanges: readonly Prefix[];
+  #overlayRanges: readonly Prefix[] = [];
   readonly #reconciler: DnsReconciler;
   readonly #host: HostResolver;
   readonly #log: Log;
@@ -191,8 +192,18 @@ export class AgentDns {
 
   /** Serves reverse zones for these overlay ranges in addition to the virtual IP pools. */
   setOverlayRanges(ranges: readonly Prefix[]): void {
+    this.#overlayRanges = ranges;
     this.names.ranges([...this.#vipRanges, ...ranges], this.#view.snapshot());
     this.server.publish();
+  }
+
+  /** Applies the settings that can change while the server runs. */
+  reconfigure({ upstreams, forwardZones }: DnsSettings, vipRanges: readonly Prefix[]): void {
+    this.#settings = { ...this.#settings, upstreams, forwardZones };
+    this.#attempt("upstreams", () => this.#syncUpstreams());
+    if (Bun.deepEquals(vipRanges, this.#vipRanges)) return;
+    this.#vipRanges = vipRanges;
+    this.setOverlayRanges(this.#overlayRanges);
   }
 
   /** Starts answering queries. */

@@ -130,6 +130,25 @@ paths:
                 - { type: object, additionalProperties: false, required: [action, pool], properties: { action: { enum: [create, update] }, pool: { type: object }, dryRun: { type: boolean } } }
                 - { type: object, additionalProperties: false, required: [action, name], properties: { action: { const: delete }, name: { type: string }, dryRun: { type: boolean } } }
       responses: { "200": { $ref: "#/components/responses/Object" }, default: { $ref: "#/components/responses/Error" } }
+  /v1/settings:
+    post:
+      operationId: changeSetting
+      summary: Change a cluster-wide setting
+      requestBody: { required: true, content: { application/json: { schema: { type: object, additionalProperties: false, required: [action, key], properties: { action: { enum: [set, unset] }, key: { type: string }, value: { type: [string, number] }, force: { type: boolean }, dryRun: { type: boolean } } } } } }
+      responses: { "200": { $ref: "#/components/responses/Object" }, default: { $ref: "#/components/responses/Error" } }
+  /v1/networks:
+    get: { operationId: networks, summary: List overlay networks, responses: { "200": { $ref: "#/components/responses/List" }, default: { $ref: "#/components/responses/Error" } } }
+    post:
+      operationId: changeNetwork
+      summary: Create, update or delete an overlay network
+      requestBody: { required: true, content: { application/json: { schema: { type: object, additionalProperties: false, required: [action, name], properties: { action: { enum: [create, update, delete] }, name: { type: string }, subnet: { type: string }, prefix: { type: integer }, subnet6: { type: string }, prefix6: { type: integer }, ipv4: { type: boolean }, ipv6: { type: boolean }, isolated: { type: boolean }, enabled: { type: boolean }, force: { type: boolean }, dryRun: { type: boolean } } } } } }
+      responses: { "200": { $ref: "#/components/responses/Object" }, default: { $ref: "#/components/responses/Error" } }
+  /v1/networks/{name}:
+    get:
+      operationId: network
+      summary: Show an overlay network and each node's subnets
+      parameters: [{ name: name, in: path, required: true, schema: { type: string } }]
+      responses: { "200": { $ref: "#/components/responses/Object" }, default: { $ref: "#/components/responses/Error" } }
   /v1/drains:
     get:
       operationId: drains

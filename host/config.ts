@@ -33,7 +33,7 @@ export const SCHEMA = {
 export type Key = keyof typeof SCHEMA;
 /** A validated value for every key. */
 export type Config = { readonly [K in Key]: (typeof SCHEMA)[K]["fallback"] };
-/** The source of each value: `default`, the file path or an environment variable name. */
+/** The source of each value: `default`, `cluster`, the file path, an environment variable or a flag. */
 export type Origins = Readonly<Record<Key, string>>;
 
 export interface ConfigSources {
@@ -103,7 +103,7 @@ export function inspectConfig({ text, file, env }: ConfigSources): Settings {
     const accepted = value === undefined ? SCHEMA[key].fallback : SCHEMA[key].accept(value);
     if (accepted === undefined) {
       const where = origin.startsWith(ENVIRONMENT_PREFIX) ? origin : `${positionOf(key)}: ${key}`;
-      problems.push(`${where} must be ${withArticle(SCHEMA[key])}, not ${JSON.stringify(value).slice(0, 80)}`);
+      problems.push(`${where} must be ${describeType(SCHEMA[key])}, not ${JSON.stringify(value).slice(0, 80)}`);
     }
     values[key] = accepted ?? SCHEMA[key].fallback;
     origins[key] = value === undefined || accepted === undefined ? "default" : origin;
@@ -133,7 +133,7 @@ export function suggestKey(key: string): string {
   return suggestion === undefined ? "" : `, did you mean "${suggestion}"?`;
 }
 
-function withArticle({ article, type }: (typeof SCHEMA)[Key]): string {
+export function describeType({ article, type }: (typeof SCHEMA)[Key]): string {
   return article === undefined ? type : `${article} ${type}`;
 }
 

@@ -7,17 +7,21 @@ import { type ClusterValues, withClusterValues } from "./settings/scope.ts";
 export class RunningSettings {
   /** The values in effect. All features share this object, and live settings are updated in place. */
   readonly config: Config;
+  readonly origins: Record<Key, string>;
   readonly #load: () => Settings;
   #local: Settings;
-  #clusterValues: ClusterValues = new Map();
+  #clusterValues: ClusterValues;
   #pendingRestart: readonly Key[] = [];
   #problem: string | undefined;
 
   /** `load` reads this node's settings and throws if they are invalid. */
-  constructor(load: () => Settings) {
+  constructor(load: () => Settings, loadClusterValues?: (config: Config) => ClusterValues) {
     this.#load = load;
     this.#local = load();
-    this.config = { ...this.#local.config };
+    this.#clusterValues = loadClusterValues?.(this.#local.config) ?? new Map();
+    const { config, origins } = withClusterValues(this.#local, this.#clusterValues);
+    this.config = config;
+    this.origins = origins;
   }
 
   /** The last valid settings from this node's file, environment and command line. */
@@ -54,11 +58,12 @@ export class RunningSettings {
   }
 
   #apply(): Key[] {
-    const next = withClusterValues(this.#local, this.#clusterValues).config;
+    const { config: next, origins } = withClusterValues(this.#local, this.#clusterValues);
     const changed = KEYS.filter((key) => next[key] !== this.config[key]);
     this.#pendingRestart = changed.filter((key) => needsRestart(key, this.config, next));
     const applied = changed.filter((key) => !this.#pendingRestart.includes(key));
     for (const key of applied) Object.assign(this.config, { [key]: next[key] });
+    for (const key of KEYS) if (!this.#pendingRestart.includes(key)) this.origins[key] = origins[key];
     return applied;
   }
 }

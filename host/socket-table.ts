@@ -1,4 +1,7 @@
+import type { Files } from "../lib/files.ts";
 import { type Ip, ipFromBytes } from "../lib/address.ts";
+
+const MAX_TABLE_BYTES = 64 << 20;
 
 /** A row of `/proc/net/tcp`, `udp`, `tcp6` or `udp6` (proc_net(5)). */
 export interface SocketRow {
@@ -22,6 +25,13 @@ export function parseSocketTable(lines: readonly string[]): SocketRow[] {
     const ports = { port: Number.parseInt(port, 16), peerPort: Number.parseInt(peerPort, 16) };
     return { ip: parseHexAddress(digits), ...ports, state, user: Number(user), inode };
   });
+}
+
+/** Returns the UDP sockets or the listening TCP sockets of this network namespace. */
+export function listBoundSockets(files: Pick<Files, "read">, protocol: "tcp" | "udp"): SocketRow[] {
+  const tables = [protocol, `${protocol}6`].map((name) => files.read(`/proc/self/net/${name}`, MAX_TABLE_BYTES));
+  const rows = tables.flatMap((table) => parseSocketTable(new TextDecoder().decode(table).split("\n")));
+  return protocol === "udp" ? rows : rows.filter(({ state }) => state === "0A");
 }
 
 /** The kernel prints an address as 32-bit words in host byte order. */

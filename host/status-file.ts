@@ -1,3 +1,4 @@
+import type { SettingsStatus } from "./settings-status.ts";
 import { uptime } from "node:os";
 import type { ClusterSummary } from "../cluster/source.ts";
 import { diagnose } from "../diagnosis/diagnose.ts";
@@ -33,6 +34,8 @@ export interface AgentStatus {
   readonly cluster?: ClusterSummary;
   /** Absent if virtual IPs are disabled. */
   readonly vips?: VipStatus;
+  /** Older releases omit the settings. */
+  readonly settings?: SettingsStatus;
   /** Sorted by severity, most severe first. */
   readonly findings?: readonly Finding[];
   /** Messages about conflicts and about parts of the cluster definition that this node cannot apply. */

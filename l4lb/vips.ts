@@ -1,3 +1,5 @@
+import type { VipPools } from "./address.ts";
+import { RetiredTables } from "./retired-tables.ts";
 import type { VipFact } from "../facts/fact.ts";
 import type { FactView } from "../facts/view.ts";
 import { equalIp, type Ip, parseIp } from "../lib/address.ts";
@@ -67,7 +69,8 @@ export interface VipsOptions {
 
 /** Keeps a node's data plane and virtual IP names in sync with the cluster's facts. */
 export class Vips implements VipReport {
-  readonly #table: VipTable;
+  #table: VipTable;
+  readonly #retired: RetiredTables;
   readonly #reconciler: VipReconciler;
   readonly metrics: VipMetrics = newVipMetrics();
   readonly #options: VipsOptions;
@@ -90,10 +93,10 @@ export class Vips implements VipReport {
   #isPassRequested = true;
 
   constructor(options: VipsOptions) {
-    const { chosen, settings, node, addresses, view, clock, random, log } = options;
+    const { chosen, settings, view, clock, random, log } = options;
     this.#options = options;
-    const now = (): number => clock.now();
-    this.#table = new VipTable({ node, addresses, pools: settings.pools, drainMs: settings.drainMs, now });
+    this.#table = this.#createTable(settings.pools);
+    this.#retired = new RetiredTables(view, clock, () => this.request());
     this.#reconciler = new VipReconciler({
       dataplane: chosen.dataplane,
       metrics: this.metrics,
@@ -204,13 +207,35 @@ export class Vips implements VipReport {
     this.#loop.request();
   }
 
+  /** Moves the named virtual IPs to new pools. Their previous addresses keep working for the drain period. */
+  setPools(pools: VipPools): void {
+    const { view, settings } = this.#options;
+    this.#retired.add(this.#table, settings.drainMs);
+    this.#table = this.#createTable(pools);
+    this.#queueChanges(this.#table.begin(view.snapshot()));
+    // Reevaluate all claims, because a name may have lost an address family.
+    this.#wasComplete = false;
+    this.request();
+  }
+
   /** Stops without changing kernel state. */
   async stop(): Promise<void> {
     for (const cancel of this.#cancels) cancel();
+    this.#retired.clear();
     this.#cancelBatch?.();
     this.#cancelNextPass?.();
     await this.#loop.stop();
     this.#options.chosen.dataplane.close();
+  }
+
+  #createTable(pools: VipPools): VipTable {
+    const { node, addresses, settings, clock } = this.#options;
+    return new VipTable({ node, addresses, pools, drainMs: settings.drainMs, now: () => clock.now() });
+  }
+
+  /** While a previous pool is still served, a name moves to its new address without a gap in DNS. */
+  #withdrawNames(names: Iterable<string>): void {
+    if (this.#retired.isEmpty) this.#options.name(this.#names.before( names));
   }
 
   /** Queues table changes instead of applying them, because this runs during a view update. */
@@ -233,7 +258,7 @@ export class Vips implements VipReport {
     if (!this.#reconciler.isTakenOver) return;
     const names = [...this.#changedNames.values()].map((key) => key.name);
     this.#changedNames.clear();
-    name(this.#names.before(names));
+    this.#withdrawNames(names);
     const complete = isComplete();
     const refused = this.#reconciler.change(this.#pendingChanges, complete);
     const hasUpdates = this.#pendingChanges.size > 0;
@@ -266,8 +291,9 @@ export class Vips implements VipReport {
     const complete = isComplete();
     const names = new Set([...this.#names.names(), ...[...this.#changedNames.values()].map((key) => key.name)]);
     for (const { vip } of this.#table.rows) if (vip.place.kind === "name") names.add(vip.place.name);
-    name(this.#names.before(names));
+    this.#withdrawNames(names);
     const wanted = new Map<string, Service>();
+    for (const service of this.#retired.services()) wanted.set(serviceName(service), service);
     for (const { service } of this.#table.rows) wanted.set(serviceName(service), service);
     const { repaired, refused } = this.#reconciler.reconcile(wanted, complete);
     this.#pendingChanges.clear();

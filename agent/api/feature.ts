@@ -7,9 +7,11 @@ import { PROCESS_METRICS } from "./metrics.ts";
 export const apiFeature: Feature = {
   name: "api",
   isEnabled: (config) => config.api_address !== "",
+  checks: async (context) => [() => buildAccessPolicy(context)],
   async start(context) {
     const { config, state, features, retries, clock, log } = context;
     const { api_address: address, api_port: port } = config;
+    const access = buildAccessPolicy(context);
     let api: Api | undefined;
     await retries.attempt("open the HTTP API", async () => {
       api = await startApi({
@@ -17,12 +19,14 @@ export const apiFeature: Feature = {
         extensions: features,
         address,
         port,
-        access: buildAccessPolicy(context),
+        access,
         clock,
         log,
       });
     });
-    return { stop: () => api?.stop() };
+    return {
+      // The server reads the policy for each request.
+      reload: () => void Object.assign(access, buildAccessPolicy(context)), stop: () => api?.stop() };
   },
   metrics: PROCESS_METRICS,
 };

@@ -12,6 +12,7 @@ interface RunningCluster extends RunningFeature {
 /** Membership, facts and task sources, from gossip or from a nodes file. */
 export const clusterFeature: Feature<RunningCluster> = {
   name: "cluster",
+  checks: async (context) => (await import("./checks.ts")).listClusterChecks(context),
   async start(context) {
     const source = await openSource(context);
     source.watch(context.notifyStateChanged);

@@ -1,3 +1,4 @@
+import { parseDnsSettings } from "../../dns/settings.ts";
 import { clusterFeature } from "../cluster/feature.ts";
 import type { Feature } from "../feature.ts";
 import { DNS_FINDINGS } from "./findings.ts";
@@ -9,6 +10,10 @@ import type { RunningDns } from "./start.ts";
 export const dnsFeature: Feature<RunningDns> = {
   name: "dns",
   isEnabled: (config) => config.dns === "on",
+  async checks({ config }) {
+    const { loadEmbeddedMesosDnsConfig } = await import("./agent-mesos-dns.ts");
+    return [() => parseDnsSettings(config), () => config.mesos_dns === "on" && loadEmbeddedMesosDnsConfig(config, 0)];
+  },
   async start(context) {
     const { RunningDns } = await import("./start.ts");
     return new RunningDns({ ...context, source: context.get(clusterFeature).source });

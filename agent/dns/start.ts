@@ -99,6 +99,10 @@ export class RunningDns implements RunningFeature {
     this.#expectedNames.push(published);
   }
 
+  reload(config: Config): void {
+    this.dns.reconfigure(parseDnsSettings(config), vipRanges(parseVipSettings(config)));
+  }
+
   ready(): void {
     void this.#takeOver();
   }

@@ -16,7 +16,7 @@ export const l4lbFeature: Feature = {
     const vips = new RunningVips({ ...context, source: context.get(clusterFeature).source, dns });
     vips.watch(context.notifyStateChanged);
     dns?.expectNames(vips.named);
-    return { state: { vips: () => vips }, stop: () => vips.stop() };
+    return { state: { vips: () => vips }, reload: (config) => vips.reload(config), stop: () => vips.stop() };
   },
   // Unlike `resources`, this removes only the data planes that this node recorded. Pinned eBPF objects are not
   // confined to a network namespace, so unrecorded ones can belong to another agent on the machine.

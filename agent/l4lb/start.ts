@@ -45,7 +45,7 @@ export function removeVips(parts: RemovalDependencies): void {
 
 /** Runs the agent's virtual IPs. Retries periodically until a data plane is available. */
 export class RunningVips implements VipState {
-  readonly #settings: VipSettings;
+  #settings: VipSettings;
   readonly #parts: VipDependencies;
   readonly #used: UsedDataplanes;
   #vips: Vips | undefined;
@@ -78,6 +78,12 @@ export class RunningVips implements VipState {
   /** Calls `onChange` whenever the state may have changed. */
   watch(onChange: () => void): void {
     this.#onChange = onChange;
+  }
+
+  reload(config: Config): void {
+    const previous = this.#settings;
+    this.#settings = parseVipSettings(config);
+    if (!Bun.deepEquals(previous.pools, this.#settings.pools)) this.#vips?.setPools(this.#settings.pools);
   }
 
   async stop(): Promise<void> {

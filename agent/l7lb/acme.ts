@@ -104,7 +104,7 @@ export class RunningAcme {
   }
 }
 
-function resolveDirectoryUrl(text: string): string {
+export function resolveDirectoryUrl(text: string): string {
   const url = DIRECTORIES[text.toLowerCase()] ?? text;
   if (URL.parse(url)?.protocol === "https:") return url;
   throw new NetError("invalid", {

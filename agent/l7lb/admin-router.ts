@@ -44,11 +44,7 @@ export class RunningAdminRouter {
   /** Throws a NetError `invalid` if a setting is invalid. */
   constructor(parts: AdminRouterParts) {
     this.#parts = parts;
-    const { l7_admin_router_address: address } = parts.config;
-    if (address !== "" && tryParseIp(address) === undefined) {
-      const said = `${JSON.stringify(address)} is not an IP address`;
-      throw new NetError("invalid", { tried: "use the setting l7_admin_router_address", said });
-    }
+    checkAdminRouterAddress(parts.config.l7_admin_router_address);
     this.#stopWaiting = every(systemClock, POLL_INTERVAL_MS, () => {
       if (!parts.canStart() || parts.certificateStore.lines.length === 0) return;
       this.#problem = this.#checkCaFile();
@@ -132,4 +128,11 @@ function listMasters({ nodes }: Snapshot): Master[] {
     return body.role === "master" && address !== undefined ? [{ id: key, address }] : [];
   });
   return masters.sort((a, b) => (a.id < b.id ? -1 : 1));
+}
+
+export function checkAdminRouterAddress(address: string): void {
+    if (address !== "" && tryParseIp(address) === undefined) {
+      const said = `${JSON.stringify(address)} is not an IP address`;
+      throw new NetError("invalid", { tried: "use the setting l7_admin_router_address", said });
+    }
 }

@@ -10,6 +10,7 @@ import { TLS_METRICS } from "./tls-metrics.ts";
 export const l7lbFeature: Feature = {
   name: "l7",
   isEnabled: (config) => config.l7 === "on" || config.l7_admin_router === "on",
+  checks: async (context) => (await import("./checks.ts")).listL7Checks(context),
   async start(context) {
     const { config, retries, log } = context;
     const { source } = context.get(clusterFeature);

@@ -1,3 +1,4 @@
+import { splitWords } from "../../lib/words.ts";
 import { createMesosCaller } from "../../cluster/mesos-sources.ts";
 import type { Config } from "../../host/config.ts";
 import { Marathon } from "../../l7lb/marathon-lb/marathon.ts";
@@ -20,24 +21,8 @@ export interface MarathonParts {
  * empty. Throws a NetError `invalid` if a URL is invalid.
  */
 export function startMarathonClient({ config, files, log, onChange, onApps }: MarathonParts): Marathon | undefined {
-  const urls = config.l7_marathon.split(/[\s,]+/).filter((url) => url !== "");
+  const urls = parseMarathonUrls(config.l7_marathon);
   if (urls.length === 0) return undefined;
-  const bad = urls.find((url) => !/^https?:\/\//.test(url) || URL.parse(url) === null);
-  if (bad !== undefined) {
-    throw new NetError("invalid", {
-      tried: "use the setting l7_marathon",
-      said: `${JSON.stringify(bad)} is not an HTTP or HTTPS URL`,
-      remedy: "use a URL such as http://marathon.mesos:8080",
-    });
-  }
-  if (urls.some((url) => URL.parse(url)?.password !== "")) {
-    // Error messages include the request URL.
-    throw new NetError("invalid", {
-      tried: "use the setting l7_marathon",
-      said: "a URL contains a password, which would appear in logs",
-      remedy: "remove the credentials from the URL, and set mesos_token_file to a file that contains them",
-    });
-  }
   const caller = createMesosCaller(config, files, systemClock);
   const directory = `${config.state_dir}/l7`;
   return new Marathon({
@@ -58,4 +43,26 @@ export function startMarathonClient({ config, files, log, onChange, onApps }: Ma
       files.replace(`${directory}/marathon.json`, text, 0o600);
     },
   });
+}
+
+/** Throws a NetError `invalid` if a URL is invalid. */
+export function parseMarathonUrls(text: string): string[] {
+  const urls = splitWords(text);
+  const bad = urls.find((url) => !/^https?:\/\//.test(url) || URL.parse(url) === null);
+  if (bad !== undefined) {
+    throw new NetError("invalid", {
+      tried: "use the setting l7_marathon",
+      said: `${JSON.stringify(bad)} is not an HTTP or HTTPS URL`,
+      remedy: "use a URL such as http://marathon.mesos:8080",
+    });
+  }
+  if (urls.some((url) => URL.parse(url)?.password !== "")) {
+    // Error messages include the request URL.
+    throw new NetError("invalid", {
+      tried: "use the setting l7_marathon",
+      said: "a URL contains a password, which would appear in logs",
+      remedy: "remove the credentials from the URL, and set mesos_token_file to a file that contains them",
+    });
+  }
+  return urls;
 }

@@ -249,7 +249,7 @@ function buildSharedPorts(
   };
 }
 
-function parseStatisticsAddress(text: string): HaproxyEnvironment["statistics"] {
+export function parseStatisticsAddress(text: string): HaproxyEnvironment["statistics"] {
   if (text === "") return undefined;
   const [, host = "", digits = ""] = /^\[?(.+?)\]?:(\d{1,5})$/.exec(text) ?? [];
   const [ip, port] = [tryParseIp(host), Number(digits)];

@@ -1,3 +1,4 @@
+import { buildSettingsStatus } from "../../host/settings-status.ts";
 import type { ClusterSource } from "../../cluster/source.ts";
 import { type ProcessId, processOf } from "../../host/process.ts";
 import { type AgentStatus, writeStatus } from "../../host/status-file.ts";
@@ -13,7 +14,7 @@ const HEARTBEAT_MS = 2000;
 /** Changes within this interval share one write. */
 const DEBOUNCE_MS = 250;
 
-export interface StatusOptions extends Pick<FeatureContext, "config" | "files" | "log" | "clock" | "state"> {
+export interface StatusOptions extends Pick<FeatureContext, "config" | "files" | "log" | "clock" | "state" | "settings"> {
   readonly source: ClusterSource;
   readonly overlay: RunningOverlay;
 }
@@ -82,6 +83,7 @@ export class StatusWriter implements RunningFeature {
       ...(clusterProblem !== undefined && { clusterProblem }),
       ...(cluster && { cluster }),
       ...(vips && { vips: buildVipStatus(vips) }),
+      settings: buildSettingsStatus(this.#options.settings),
       findings: state.findings(),
       warnings: [...overlay.warnings, ...listSourceProblems(source)],
     };

@@ -1,3 +1,4 @@
+import { readTolerantConfig } from "../tolerant-config.ts";
 import { resolve } from "node:path";
 import type { Command } from "commander";
 import { holdRunDir } from "../../agent/run-dir.ts";
@@ -50,7 +51,7 @@ If a resource cannot be removed, fix the reported cause and run the command agai
 async function cleanup(app: App, options: Options): Promise<void> {
   requireRoot("clean up this host");
   const { kernel, files } = app;
-  const { config } = app.settings();
+  const config = readTolerantConfig(app);
   const lock = holdRunDir(files, config.run_dir, process.pid, {
     tried: "clean up this host",
     remedy: "stop the agent first, or it will recreate the resources",
@@ -76,7 +77,7 @@ async function cleanup(app: App, options: Options): Promise<void> {
 export function createCleanupLog(app: App): Log {
   return createJsonLog(
     "cleanup",
-    app.settings().config.log_level,
+    app.inspectSettings().config.log_level,
     () => new Date(),
     (line) => app.out.note(line.trimEnd()),
   );

@@ -1,19 +1,30 @@
 import type { Command } from "commander";
 import { isKey, KEYS, type Key, SCHEMA, suggestKey, variableOf } from "../../host/config.ts";
 import { show, table } from "../../host/output.ts";
-import { redactPasswords } from "../../lib/zookeeper-url.ts";
+import { readEffectiveSettings } from "../../host/effective-settings.ts";
+import { withoutPassword } from "../../host/settings-status.ts";
+import { RELOAD_CLASSES } from "../../host/settings/reload.ts";
+import { type Scope, scopeOf } from "../../host/settings/scope.ts";
+import { addConfigCheck } from "./config-check.ts";
+import { addConfigSet } from "./config-set.ts";
 import { type App, EXIT } from "../app.ts";
 import { UsageError } from "../checked.ts";
 
+const SCOPES: Readonly<Record<Scope, string>> = {
+  node: "this node",
+  cluster: "the whole cluster (dcos-net config set)",
+  "cluster-default": "this node, with a cluster-wide default (dcos-net config set)",
+};
+
 export function addConfig(program: Command, app: App): void {
-  const config = program.command("config").description("show and explain settings");
+  const config = program.command("config").description("show, validate and change settings");
   config
     .command("show")
     .description("list all settings with their values and sources")
     .option("--json", "print JSON")
     .action(({ json = false }: { json?: boolean }) => {
       // Tolerate invalid settings, because users run this command to diagnose them.
-      const { config: values, origins, problems, warnings } = app.inspectSettings();
+      const { config: values, origins, problems, warnings } = readEffectiveSettings(app.files, app.inspectSettings());
       for (const problem of [...problems, ...warnings]) app.out.note(`! ${problem}`);
       const settings = KEYS.map((key) => ({
         key,
@@ -30,35 +41,47 @@ export function addConfig(program: Command, app: App): void {
       if (problems.length > 0) app.exitCode = EXIT.bad;
     });
   config
+    .command("get")
+    .description("print the value of a setting on this node")
+    .argument("<key>", "a key that `config show` lists")
+    .option("--json", "print JSON, including the value's source")
+    .action((text: string, { json = false }: { json?: boolean }) => {
+      const key = requireKey(text, "get");
+      const { config: values, origins } = readEffectiveSettings(app.files, app.settings());
+      const setting = { key, value: withoutPassword(values[key]), origin: origins[key], scope: scopeOf(key) };
+      show(app.out, json, setting, ({ value }) => [String(value)]);
+    });
+  addConfigSet(config, app);
+  addConfigCheck(config, app);
+  config
     .command("explain")
     .description("show a setting's description, type, unit and default")
     .argument("<key>", "a key that `config show` lists")
     .option("--json", "print JSON")
     .action((key: string, { json = false }: { json?: boolean }) => {
-      if (!isKey(key)) {
-        throw new UsageError("not-found", {
-          tried: `explain ${JSON.stringify(key)}`,
-          said: `unknown setting${suggestKey(key)}`,
-          remedy: "run `dcos-net config show` to list the settings",
-        });
-      }
-      show(app.out, json, describeSetting(key), ({ doc, type, unit, fallback, variable }) => [
+      show(app.out, json, describeSetting(requireKey(key, "explain")), ({ doc, type, unit, fallback, variable, scope, reload }) => [
         `${key}: ${doc}`,
         `  type         ${type}${formatUnit(unit) === "" ? "" : `, in ${unit}`}`,
         `  default      ${formatValue(fallback, unit)}`,
         `  environment  ${variable}`,
+        `  scope        ${SCOPES[scope]}`,
+        `  changes      ${reload === "live" ? "apply without a restart" : "need a restart"}`,
       ]);
     });
 }
 
-/** Redacts the password in a URL such as `zk://user:…@host`, because output may be pasted into a bug report. */
-export function withoutPassword(value: string | number): string | number {
-  return typeof value === "string" ? redactPasswords(value) : value;
+function requireKey(key: string, verb: string): Key {
+  if (isKey(key)) return key;
+  throw new UsageError("not-found", {
+    tried: `${verb} ${JSON.stringify(key)}`,
+    said: `unknown setting${suggestKey(key)}`,
+    remedy: "run `dcos-net config show` to list the settings",
+  });
 }
 
 function describeSetting(key: Key) {
   const { doc, type, unit, fallback } = SCHEMA[key];
-  return { key, doc, type, unit, fallback, variable: variableOf(key) };
+  return { key, doc, type, unit, fallback, variable: variableOf(key), scope: scopeOf(key), reload: RELOAD_CLASSES[key] };
 }
 
 /** Returns the unit suffix, or an empty string for ports and counts. */

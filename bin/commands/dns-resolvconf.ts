@@ -1,3 +1,4 @@
+import { readTolerantConfig } from "../tolerant-config.ts";
 import { resolve } from "node:path";
 import type { Command } from "commander";
 import { restoreResolvConf } from "../../agent/dns/resolv-conf.ts";
@@ -6,11 +7,9 @@ import { parseResolvConf, renderResolvConf, selectUpstreams } from "../../dns/re
 import { DEFAULT_RESOLV_CONF, ResolvConfFile } from "../../dns/resolv-conf-file.ts";
 import { type DnsSettings, parseDnsSettings } from "../../dns/settings.ts";
 import { cleanUp, formatCleanupSteps, isClean } from "../../host/cleanup/resource.ts";
-import { readConfigFromEnv } from "../../host/config.ts";
 import { show } from "../../host/output.ts";
 import { requireRoot } from "../../host/self.ts";
 import { formatIp } from "../../lib/address.ts";
-import { messageOf } from "../../lib/error.ts";
 import { type App, EXIT } from "../app.ts";
 
 interface Options {
@@ -52,7 +51,7 @@ If the link points to a file elsewhere, --apply keeps the link and rewrites that
 }
 
 function runResolvConf(app: App, options: Options): void {
-  const settings = options.restore === true ? readSettingsForRestore(app) : parseDnsSettings(app.settings().config);
+  const settings = parseDnsSettings(options.restore === true ? readTolerantConfig(app) : app.settings().config);
   const path = resolve(options.file ?? settings.resolvConf.path);
   const paths = { ...settings.resolvConf, path };
   const file = new ResolvConfFile(paths);
@@ -79,22 +78,6 @@ function runResolvConf(app: App, options: Options): void {
   ]);
 }
 
-/** Only warns about invalid settings: they keep the agent from starting, which is when the host needs `--restore`. */
-function readSettingsForRestore(app: App): DnsSettings {
-  const { config, problems } = app.inspectSettings();
-  for (const problem of problems) app.out.note(`! ${problem}`);
-  try {
-    return parseDnsSettings(config);
-  } catch (error) {
-    app.out.note(`! ${messageOf(error)}`);
-    return parseDnsSettings({
-      ...readConfigFromEnv({}),
-      state_dir: config.state_dir,
-      dns_resolv_conf: config.dns_resolv_conf,
-    });
-  }
-}
-
 function renderDesiredFile(file: ResolvConfFile, { addresses, listen, search }: DnsSettings): string {
   const servers = addresses.length > 0 ? addresses : listen.map(({ ip }) => ip);
   return renderResolvConf({ servers, search, before: file.before() });
@@ -103,7 +86,7 @@ function renderDesiredFile(file: ResolvConfFile, { addresses, listen, search }: 
 async function remove(app: App, json: boolean): Promise<void> {
   requireRoot("remove the DNS server's addresses and rules");
   const { kernel, files } = app;
-  const { config } = app.settings();
+  const config = readTolerantConfig(app);
   const steps = await cleanUp(dnsResources({ config, kernel, files }), { dryRun: false, force: false });
   show(app.out, json, steps, formatCleanupSteps);
   if (!isClean(steps)) app.exitCode = EXIT.bad;

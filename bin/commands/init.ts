@@ -1,3 +1,4 @@
+import { listUsedRanges } from "../../overlay/free-range.ts";
 import type { Command } from "commander";
 import { JoinTokens, type TokenRecord } from "../../cluster/join/tokens.ts";
 import { formatAge, show } from "../../host/output.ts";
@@ -7,7 +8,7 @@ import { integerInRange, repeatable } from "../checked.ts";
 import { findAdvertisedAddress, selectAdvertiseAddress } from "../membership/address.ts";
 import { alreadyMemberError, checkSameAddress, type ExistingSetup, findExistingSetup } from "../membership/existing.ts";
 import { checkNewHost, type NewHost, openHost } from "../membership/new-host.ts";
-import { chooseRanges, listUsedRanges, renderOverlayNetwork } from "../membership/ranges.ts";
+import { chooseRanges, renderOverlayNetwork } from "../membership/ranges.ts";
 import { markComplete, type PlannedFile, planFile, planSettings } from "../membership/settings-file.ts";
 import {
   applyPlan,

@@ -11,7 +11,7 @@ import { endAttempt, hasClusterSecret, parseJoinTarget, requestOffer, requestSec
 import { checkSameAddress, type ExistingSetup, findExistingSetup } from "../membership/existing.ts";
 import { checkNewHost, type NewHost, openHost } from "../membership/new-host.ts";
 import { listNodes } from "../membership/nodes.ts";
-import { listUsedRanges } from "../membership/ranges.ts";
+import { listUsedRanges } from "../../overlay/free-range.ts";
 import { type ClusterPorts, checkUdp, firewallRemedy } from "../membership/reach.ts";
 import { verifyByMembership, verifyByToken } from "../membership/same-cluster.ts";
 import { markComplete, type PlannedFile, planSettings, type Settings } from "../membership/settings-file.ts";

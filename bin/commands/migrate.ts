@@ -7,7 +7,7 @@ import { NetError } from "../../lib/error.ts";
 import type { MigrationHost, Survey } from "../../migrate/survey.ts";
 import { type App, EXIT } from "../app.ts";
 import type { CheckResult } from "../preflight.ts";
-import { withoutPassword } from "./config.ts";
+import { withoutPassword } from "../../host/settings-status.ts";
 
 interface Options {
   readonly cniBinDir: string;

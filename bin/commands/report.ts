@@ -1,3 +1,4 @@
+import { readEffectiveSettings } from "../../host/effective-settings.ts";
 import { hostname } from "node:os";
 import { resolve } from "node:path";
 import type { Command } from "commander";
@@ -13,7 +14,7 @@ import type { App } from "../app.ts";
 import { collect } from "../report/collect.ts";
 import { createRedactor } from "../report/redact.ts";
 import { queryAgent, resolveApiAddress } from "./api-option.ts";
-import { withoutPassword } from "./config.ts";
+import { withoutPassword } from "../../host/settings-status.ts";
 import { formatStatus } from "./status.ts";
 
 interface Options {
@@ -40,7 +41,7 @@ export function addReport(program: Command, app: App): void {
 
 async function report(app: App, file: string | undefined, { full = false, json = false }: Options): Promise<void> {
   requireRoot("write a report");
-  const { config } = app.inspectSettings();
+  const { config } = readEffectiveSettings(app.files, app.inspectSettings());
   const now = new Date();
   const path = resolve(file ?? `dcos-net-report-${now.toISOString().slice(0, 19).replace(/[:-]/g, "")}.tar.gz`);
   const api = config.api_address === "" ? undefined : resolveApiAddress(app, {});

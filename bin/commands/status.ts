@@ -1,3 +1,4 @@
+import { readTolerantConfig } from "../tolerant-config.ts";
 import { resolve } from "node:path";
 import type { Command } from "commander";
 import { findUnwritableDirectories, readDescriptorUsage } from "../../agent/diagnosis/host.ts";
@@ -29,7 +30,7 @@ export function addStatus(program: Command, app: App): void {
     .option("--run-dir <dir>", "directory of the agent's status file (overrides the run_dir setting)")
     .option("--json", "print JSON")
     .action(({ runDir, json = false }: { runDir?: string; json?: boolean }) => {
-      const directory = runDir === undefined ? app.settings().config.run_dir : resolve(runDir);
+      const directory = runDir === undefined ? readTolerantConfig(app).run_dir : resolve(runDir);
       const agent = readStatus(app.files, directory);
       // Check disk space and file descriptors here, because an agent that has run out of either cannot write its status
       // file.

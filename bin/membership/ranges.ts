@@ -1,23 +1,15 @@
 import { SCHEMA } from "../../host/config.ts";
-import type { Kernel } from "../../kernel/kernel.ts";
+import { findFreeRange, type UsedRange } from "../../overlay/free-range.ts";
 import {
   formatIp,
   formatPrefix,
   lastOf,
-  networkOf,
-  offsetIp,
   overlaps,
   type Prefix,
   parsePrefix,
 } from "../../lib/address.ts";
 import { NetError } from "../../lib/error.ts";
 import { DEFAULT_NETWORK } from "../../overlay/leader/network.ts";
-
-/** An address range in use, with a description of its user. */
-export interface UsedRange {
-  readonly prefix: Prefix;
-  readonly by: string;
-}
 
 /** The address ranges selected for a new cluster. */
 export interface ChosenRanges {
@@ -29,13 +21,6 @@ export interface ChosenRanges {
   readonly reasons: readonly string[];
 }
 
-/** Routes with a shorter prefix are ignored: the default route, and the two /1 routes with which VPNs override it. */
-const MIN_PREFIX_LENGTH = 2;
-/**
- * Private and shared address space (RFC 1918, RFC 6598) in search order. 172.16.0.0/12 is last because Docker allocates
- * from it.
- */
-const SPACES = ["10.0.0.0/8", "100.64.0.0/10", "172.16.0.0/12"].map(parsePrefix);
 /** Prefix lengths to look for, the widest first. */
 const LENGTHS = { overlay: [12, 14, 16], pool: [16, 18, 20], endpoints: [20, 22] } as const;
 const DEFAULT_RANGES = {
@@ -44,22 +29,6 @@ const DEFAULT_RANGES = {
   endpoints: parsePrefix(DEFAULT_NETWORK.vtep_subnet),
 } as const;
 const PURPOSE = { overlay: "containers", pool: "virtual IPs", endpoints: "tunnel endpoints" } as const;
-
-/** Returns the IPv4 ranges of this host's addresses and routes, excluding default routes and dcos-net links. */
-export function listUsedRanges(kernel: Pick<Kernel, "links" | "addresses" | "routes">): UsedRange[] {
-  const managedLinks = new Set(
-    kernel.links().flatMap(({ name, alias }) => (alias?.startsWith("dcos-net") ? name : [])),
-  );
-  const isForeign = (dev: string | undefined): boolean => dev === undefined || !managedLinks.has(dev);
-  const routes = kernel
-    .routes({ family: 4 })
-    .filter(({ dst, dev }) => dst.length >= MIN_PREFIX_LENGTH && isForeign(dev));
-  const addresses = kernel.addresses().filter(({ address, dev }) => address.ip.family === 4 && isForeign(dev));
-  return [
-    ...addresses.map(({ address, dev }) => ({ prefix: networkOf(address), by: `${formatPrefix(address)} on ${dev}` })),
-    ...routes.map(({ dst, dev }) => ({ prefix: dst, by: `the route ${formatPrefix(dst)} dev ${dev ?? "?"}` })),
-  ];
-}
 
 /** Returns the default ranges, replacing any that are in use. Throws a NetError `exhausted` if no range is free. */
 export function chooseRanges(used: readonly UsedRange[]): ChosenRanges {
@@ -95,22 +64,6 @@ export function renderOverlayNetwork({ overlay, endpoints }: ChosenRanges): stri
   if (subnet === builtIn.subnet && vtep_subnet === DEFAULT_NETWORK.vtep_subnet) return undefined;
   const network = { ...DEFAULT_NETWORK, vtep_subnet, overlays: [{ ...builtIn, subnet }, ...others] };
   return `${JSON.stringify(network, null, 2)}\n`;
-}
-
-/**
- * Tries each prefix length in turn and returns the highest free range, because sites usually allocate from the bottom.
- */
-function findFreeRange(lengths: readonly number[], taken: readonly UsedRange[]): Prefix | undefined {
-  for (const length of lengths) {
-    for (const space of SPACES) {
-      const size = 1n << BigInt(32 - length);
-      for (let ip = offsetIp(lastOf(space), 1n - size); ip !== undefined; ip = offsetIp(ip, -size)) {
-        if (!overlaps(space, { ip, length })) break;
-        if (!taken.some(({ prefix }) => overlaps(prefix, { ip, length }))) return { ip, length };
-      }
-    }
-  }
-  return undefined;
 }
 
 function formatPool(pool: Prefix): string {

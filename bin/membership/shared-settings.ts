@@ -4,7 +4,7 @@ import { parseEndpoint } from "../../gossip/endpoint.ts";
 import { SCHEMA } from "../../host/config.ts";
 import { formatPrefix, overlaps, type Prefix, parseIp, parsePrefix, prefixesBetween } from "../../lib/address.ts";
 import { NetError } from "../../lib/error.ts";
-import type { UsedRange } from "./ranges.ts";
+import type { UsedRange } from "../../overlay/free-range.ts";
 import type { Settings } from "./settings-file.ts";
 
 type SharedSettings = { readonly [K in (typeof SHARED_SETTINGS)[number]]: (typeof SCHEMA)[K]["fallback"] };

@@ -16,9 +16,9 @@ export const RELOAD_CLASSES: Readonly<Record<Key, ReloadClass>> = {
   resync_ms: "restart",
   api_address: "restart",
   api_port: "restart",
-  api_names: "restart",
-  api_users: "restart",
-  api_remote_changes: "restart",
+  api_names: "live",
+  api_users: "live",
+  api_remote_changes: "live",
   host_firewall: "restart",
   lab_dir: "live",
   nodes_file: "restart",
@@ -33,12 +33,12 @@ export const RELOAD_CLASSES: Readonly<Record<Key, ReloadClass>> = {
   cni_dir: "restart",
   cni_server: "restart",
   data_dir: "restart",
-  overlay_network_file: "restart",
+  overlay_network_file: "live",
   overlay_subnets: "restart",
   overlay_store: "restart",
-  overlay_mtu: "restart",
-  vxlan_vni: "restart",
-  vxlan_port: "restart",
+  overlay_mtu: "live",
+  vxlan_vni: "live",
+  vxlan_port: "live",
   docker: "restart",
   docker_tasks: "restart",
   docker_socket: "restart",
@@ -54,8 +54,8 @@ export const RELOAD_CLASSES: Readonly<Record<Key, ReloadClass>> = {
   mesos_cert_file: "restart",
   mesos_key_file: "restart",
   l4lb: "restart",
-  l4lb_pool: "restart",
-  l4lb_pool6: "restart",
+  l4lb_pool: "live",
+  l4lb_pool6: "live",
   l4lb_drain_ms: "restart",
   l4lb_cgroup: "restart",
   l4lb_bpf_dir: "restart",
@@ -90,8 +90,8 @@ export const RELOAD_CLASSES: Readonly<Record<Key, ReloadClass>> = {
   dns_listen: "restart",
   dns_port: "restart",
   dns_workers: "restart",
-  dns_upstreams: "restart",
-  dns_forward_zones: "restart",
+  dns_upstreams: "live",
+  dns_forward_zones: "live",
   dns_cache_bytes: "restart",
   dns_resolv_conf: "restart",
   dns_aliases: "restart",
@@ -103,9 +103,16 @@ export const RELOAD_CLASSES: Readonly<Record<Key, ReloadClass>> = {
   dns_notrack: "restart",
 };
 
+function listReverseZones(forwardZones: string): string {
+  const zones = forwardZones.toLowerCase().split(/\s+/).map((entry) => entry.replace(/\.?=.*/, ""));
+  return zones.filter((zone) => `.${zone}`.endsWith(".arpa")).sort().join();
+}
+
 /** Returns true if a running agent cannot change the setting from its `running` value to its `next` value. */
 export function needsRestart(key: Key, running: Config, next: Config): boolean {
   // Adding or removing the secret switches between gossip and a static cluster.
   if (key === "cluster_secret_file") return (running[key] === "") !== (next[key] === "");
+  // Forwarded reverse zones determine which zones the DNS server creates when it starts.
+  if (key === "dns_forward_zones") return listReverseZones(running[key]) !== listReverseZones(next[key]);
   return RELOAD_CLASSES[key] === "restart";
 }

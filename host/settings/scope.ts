@@ -1,4 +1,5 @@
-import { type Key, SCHEMA, type Settings } from "../config.ts";
+import { NetError } from "../../lib/error.ts";
+import { isKey, suggestKey, type Key, SCHEMA, type Settings } from "../config.ts";
 
 /** Settings that must match on all nodes. The cluster's value overrides a node's value. */
 export const UNIFORM_KEYS = ["vxlan_vni", "vxlan_port", "l4lb_pool", "l4lb_pool6"] as const satisfies readonly Key[];
@@ -7,7 +8,6 @@ export type UniformKey = (typeof UNIFORM_KEYS)[number];
 /** Settings for which the cluster can provide a default. A node's value overrides the cluster's value. */
 const CLUSTER_DEFAULT_KEYS: readonly Key[] = [
   "overlay_mtu",
-  "l4lb_drain_ms",
   "dns_upstreams",
   "dns_forward_zones",
   "log_level",
@@ -26,6 +26,15 @@ export type ClusterValues = ReadonlyMap<string, SettingValue>;
 export function scopeOf(key: Key): Scope {
   if (CLUSTER_DEFAULT_KEYS.includes(key)) return "cluster-default";
   return CLUSTER_KEYS.includes(key) ? "cluster" : "node";
+}
+
+/** Throws a NetError `invalid` unless `key` is a cluster-wide setting. */
+export function requireClusterKey(key: string, tried: string): Key {
+  if (isKey(key) && scopeOf(key) !== "node") return key;
+  const said = isKey(key)
+    ? `${key} is a per-node setting, so you must change it in each node's configuration file`
+    : `unknown setting ${JSON.stringify(key)}${suggestKey(key)}`;
+  throw new NetError("invalid", { tried, said, remedy: `the cluster-wide settings are ${CLUSTER_KEYS.join(", ")}` });
 }
 
 /** Returns true if the node's file, environment or command line sets the key. */

@@ -53,8 +53,7 @@ export function findObstacles(registry: Registry, next: OverlayNetwork, containe
  * is consistent.
  */
 export function reconfigure(draft: Draft, next: OverlayNetwork, containers: ContainerCount): void {
-  const obstacles = findObstacles(draft, next, containers);
-  if (obstacles.length > 0) throw reconfigureError(obstacles);
+  requireNoObstacles(draft, next, containers);
   for (const record of draft.records.values()) {
     const kept = dropObsoleteAllocations(record, next);
     if (kept !== record) putRecord(draft, kept);
@@ -64,6 +63,12 @@ export function reconfigure(draft: Draft, next: OverlayNetwork, containers: Cont
   for (const [key, pool] of pools) draft.pools.set(key, pool);
   draft.network = next;
   draft.changes.push({ do: "network", network: next });
+}
+
+/** Throws a NetError `conflict` that lists the reasons to reject `next`, if there are any. */
+export function requireNoObstacles(registry: Registry, next: OverlayNetwork, containers: ContainerCount): void {
+  const obstacles = findObstacles(registry, next, containers);
+  if (obstacles.length > 0) throw reconfigureError(obstacles);
 }
 
 function findEndpointObstacles(records: readonly NodeRecord[], next: OverlayNetwork): Obstacle[] {

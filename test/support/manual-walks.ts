@@ -155,7 +155,7 @@ export const WALKS: readonly Walk[] = [
   {
     page: "docs/add-overlay.md",
     on: ["a"],
-    steps: { "dcos-net overlay show": { prints: /payments +10\.64\.0\.0\/12 +10\.64\.\d\.0\/24/ } },
+    steps: { "dcos-net network inspect": { prints: /10\.255\.\d\.0\/24 .* ok/ } },
   },
   {
     page: "docs/backup.md",

@@ -1,5 +1,6 @@
+import type { UsedRange } from "../../../../overlay/free-range.ts";
 import { expect } from "chai";
-import { chooseRanges, renderOverlayNetwork, type UsedRange } from "../../../../bin/membership/ranges.ts";
+import { chooseRanges, renderOverlayNetwork } from "../../../../bin/membership/ranges.ts";
 import { formatPrefix, parsePrefix } from "../../../../lib/address.ts";
 import { parseOverlayNetworkText } from "../../../../overlay/leader/network.ts";
 

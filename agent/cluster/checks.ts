@@ -1,0 +1,74 @@
+import { statSync } from "node:fs";
+import { hostname } from "node:os";
+import { readCluster } from "../../cluster/nodes.ts";
+import { checkMesosUrls } from "../../cluster/mesos-sources.ts";
+import { selectOwnAddresses } from "../../cluster/own-address.ts";
+import { loadOverlayNetwork } from "../../cluster/prepare.ts";
+import { openKeyring } from "../../cluster/secret.ts";
+import { parseSeeds } from "../../cluster/seeds.ts";
+import { validateStore } from "../../cluster/store.ts";
+import { type Config, type Key, SCHEMA } from "../../host/config.ts";
+import { isAlive } from "../../host/process.ts";
+import { listBoundSockets } from "../../host/socket-table.ts";
+import { readStatus } from "../../host/status-file.ts";
+import { equalIp, tryParseIp } from "../../lib/address.ts";
+import { NetError } from "../../lib/error.ts";
+import { warnAboutMissingFiles } from "../check.ts";
+import type { CheckContext } from "../feature.ts";
+
+export function listClusterChecks(context: CheckContext): (() => unknown)[] {
+  const { config, kernel, files, log, isStatic } = context;
+  const common = [
+    () => checkDirectory(config, "run_dir"),
+    () => checkDirectory(config, "state_dir"),
+    () => checkMesosUrls(config),
+    () => warnAboutMissingFiles(context, ["mesos_ca_file", "mesos_token_file", "mesos_cert_file", "mesos_key_file"]),
+  ];
+  if (isStatic) return [...common, () => readCluster(config.nodes_file, config.node || hostname(), log)];
+  const { advertise_address: advertise } = config;
+  return [
+    ...common,
+    () => openKeyring(config, files, log),
+    () => parseSeeds(config.join, config.gossip_port),
+    () => validateStore(config.overlay_store),
+    () => isMaster(context) && loadOverlayNetwork(config, log),
+    () => advertise !== "" && selectOwnAddresses(kernel, { advertise, toward: [] }),
+    () => checkGossipEndpoint(context),
+  ];
+}
+
+/** A promoted node is a master regardless of its `role` setting. */
+function isMaster({ config, files }: CheckContext): boolean {
+  return config.role === "master" || readStatus(files, config.run_dir)?.cluster?.leader !== undefined;
+}
+
+function checkDirectory(config: Config, key: "run_dir" | "state_dir"): void {
+  if (statSync(config[key], { throwIfNoEntry: false })?.isDirectory() === false) {
+    throw settingError(key, `${config[key]} is not a directory`);
+  }
+}
+
+function checkGossipEndpoint({ config, kernel, files, log }: CheckContext): void {
+  const { gossip_address: text, gossip_port: port } = config;
+  const ip = tryParseIp(text);
+  if (ip === undefined || (ip.value !== 0n && !kernel.addresses().some(({ address }) => equalIp(address.ip, ip)))) {
+    throw settingError("gossip_address", `${JSON.stringify(text)} is not an address of this host`);
+  }
+  const status = readStatus(files, config.run_dir);
+  if (status !== undefined && isAlive(status.process)) {
+    // The running agent releases its own port when it restarts. An older release does not report its port.
+    const values = status.settings?.values;
+    if (values === undefined || (values.gossip_port?.value ?? SCHEMA.gossip_port.fallback) === port) return;
+  }
+  const isBound = [...listBoundSockets(files, "udp"), ...listBoundSockets(files, "tcp")].some(
+    (socket) => socket.port === port && (ip.value === 0n || socket.ip.value === 0n || equalIp(socket.ip, ip)),
+  );
+  if (!isBound) return;
+  if (status !== undefined) throw settingError("gossip_port", `port ${port} is in use`);
+  // If run_dir has changed, the port may belong to the running agent.
+  log.warn("odd settings", { problem: `gossip_port: port ${port} is in use` });
+}
+
+function settingError(key: Key, said: string): NetError {
+  return new NetError("invalid", { tried: `use the setting ${key}`, said });
+}

@@ -1,0 +1,17 @@
+import { warnAboutMissingFiles } from "../check.ts";
+import type { CheckContext } from "../feature.ts";
+import { resolveDirectoryUrl } from "./acme.ts";
+import { checkAdminRouterAddress } from "./admin-router.ts";
+import { parseMarathonUrls } from "./marathon.ts";
+import { parseStatisticsAddress } from "./start.ts";
+
+export function listL7Checks(context: CheckContext): (() => unknown)[] {
+  const { config } = context;
+  return [
+    () => parseStatisticsAddress(config.l7_statistics),
+    () => parseMarathonUrls(config.l7_marathon),
+    () => config.l7_acme !== "" && resolveDirectoryUrl(config.l7_acme),
+    () => config.l7_admin_router === "on" && checkAdminRouterAddress(config.l7_admin_router_address),
+    () => warnAboutMissingFiles(context, ["l7_haproxy", "l7_client_authorities", "l7_acme_authorities"]),
+  ];
+}

@@ -1,0 +1,233 @@
+import type { NetworkRequest, NetworkResult } from "../../api/networks.ts";
+import { type ChangeSource, nodeName, noLeaderError, queryLiveNodes } from "../../cluster/change-support.ts";
+import { type OverlaySpec, overlayKind } from "../../cluster/definition/kinds/overlay.ts";
+import { changeNetwork, desiredNetwork, storeNetworkChange, toSpecs } from "../../cluster/desired-network.ts";
+import { parseVipSettings, vipRanges } from "../../l4lb/settings.ts";
+import { formatPrefix, hostPrefix, parsePrefix, tryParseIp } from "../../lib/address.ts";
+import { formatCount } from "../../lib/count.ts";
+import { NetError } from "../../lib/error.ts";
+import { truncateList } from "../../lib/log.ts";
+import { splitWords } from "../../lib/words.ts";
+import type { UsedRange } from "../../overlay/free-range.ts";
+import type { OverlayNetwork } from "../../overlay/leader/network.ts";
+import { requireNoObstacles } from "../../overlay/leader/reconfigure.ts";
+import type { Registry } from "../../overlay/leader/registry.ts";
+import type { FeatureContext } from "../feature.ts";
+import { COUNT_CONTAINERS, LIST_USED_RANGES } from "./methods.ts";
+import { planOverlay, type WriteRequest } from "./plan.ts";
+import { networkNotFoundError } from "./report.ts";
+
+const POLL_MS = 50;
+/** The time allowed for the leader or the nodes to apply one step. */
+const STEP_TIMEOUT_MS = 6000;
+/** A request that has waited this long is rejected, so that it cannot take effect after its client has given up. */
+const MAX_QUEUE_MS = 12_000;
+const MAX_NODES_SHOWN = 10;
+
+export type NetworkChangesOptions = Pick<FeatureContext, "config" | "clock" | "log"> & { readonly source: ChangeSource };
+
+export function describeRequest({ action, name }: NetworkRequest): string {
+  return `${action === "delete" ? "remove" : action} network ${JSON.stringify(name)}`;
+}
+
+/** Returns the number of containers that a node last published for an overlay. */
+export function publishedCount({ facts }: ChangeSource, node: string, overlay: string): number | undefined {
+  return facts.view.snapshot().statuses.get(`${node}/${overlay}`)?.body.containers;
+}
+
+/** Executes requests on the leader, one at a time, so that concurrent requests cannot take the same name or range. */
+export class NetworkChanges {
+  readonly #options: NetworkChangesOptions;
+  #queue: Promise<unknown> = Promise.resolve();
+  #queued = 0;
+  #isStopped = false;
+
+  constructor(options: NetworkChangesOptions) {
+    this.#options = options;
+  }
+
+  get isBusy(): boolean {
+    return this.#queued > 0;
+  }
+
+  async run(request: NetworkRequest): Promise<NetworkResult> {
+    const { source, log } = this.#options;
+    const { action, name, dryRun = false } = request;
+    const tried = describeRequest(request);
+    const hostRanges = action === "delete" ? [] : await this.#listHostRanges();
+    const spec = await this.#enqueue(tried, () =>
+      request.action === "delete" ? this.#remove(name, dryRun, tried) : this.#write(request, hostRanges, tried),
+    );
+    const network = { name, ...spec };
+    if (dryRun) return { network, dryRun, pendingOn: [] };
+    log.info("network changed", { action, ...network });
+    const isAlive = (id: string) => source.facts.view.snapshot().nodes.get(id)?.liveness === "alive";
+    await Promise.all([source.definition.replicate(), this.#waitFor(() => !this.#listPending(request).some(isAlive))]);
+    return { network, dryRun, pendingOn: this.#listPending(request).map((id) => nodeName(source, id)).sort() };
+  }
+
+  stop(): void {
+    this.#isStopped = true;
+  }
+
+  #enqueue<T>(tried: string, work: () => Promise<T>): Promise<T> {
+    const { clock } = this.#options;
+    const deadline = clock.monotonic() + MAX_QUEUE_MS;
+    this.#queued += 1;
+    const result = this.#queue.then(() => {
+      if (clock.monotonic() <= deadline) return work();
+      throw new NetError("busy", { tried, said: "the leader is busy with other network changes", remedy: "try again" });
+    });
+    this.#queue = Promise.allSettled([result]).then(() => {
+      this.#queued -= 1;
+    });
+    return result;
+  }
+
+  async #write(request: WriteRequest, hostRanges: readonly UsedRange[], tried: string): Promise<OverlaySpec> {
+    const { source } = this.#options;
+    const { action, name } = request;
+    const registry = this.#registry(tried);
+    const network = desiredNetwork(source.definition, registry.network);
+    const exists = [...network.overlays, ...registry.network.overlays].some((overlay) => overlay.name === name);
+    if (action === "update" && !exists) throw networkNotFoundError(tried);
+    if (action === "create" && exists) {
+      const remedy = `see \`dcos-net network inspect ${name}\``;
+      throw new NetError("already-exists", { tried, said: "the network already exists", remedy });
+    }
+    const nodes = [...registry.records.values()].filter(({ wish }) => wish.allocateSubnet).length;
+    // An update of a network whose removal is pending cancels the removal.
+    const base = network.overlays.some((overlay) => overlay.name === name) || !exists ? network : registry.network;
+    const spec = planOverlay({ request, network: base, hostRanges, reserved: this.#listReservedRanges(registry), nodes, tried });
+    requireNoObstacles(registry, withOverlay(network, name, spec), (node, overlay) => publishedCount(source, node, overlay));
+    if (request.dryRun !== true) await this.#apply(name, spec, tried);
+    return spec;
+  }
+
+  async #remove(name: string, dryRun: boolean, tried: string): Promise<OverlaySpec> {
+    const { source } = this.#options;
+    const { network } = this.#registry(tried);
+    const applied = toSpecs(network).overlays.get(name);
+    const spec = applied ?? source.definition.get(overlayKind, name)?.spec;
+    if (spec === undefined) throw networkNotFoundError(tried);
+    if (applied !== undefined && network.overlays.length === 1) {
+      const remedy = "create another network first";
+      throw new NetError("conflict", { tried, said: "a cluster needs at least one network", remedy });
+    }
+    const counted = await this.#requireUnused(name, tried);
+    if (dryRun) return spec;
+    if (applied === undefined) {
+      await this.#apply(name, undefined, tried);
+      return spec;
+    }
+    try {
+      // The leader removes only a disabled overlay. Disabling it also makes each node publish its container count.
+      await this.#apply(name, { ...applied, enabled: false }, tried);
+      const holders = this.#listHolders(name, tried);
+      // Older nodes cannot be queried, so they get the full time to publish a current count.
+      const isCurrent = (id: string) => counted.has(id) || source.facts.view.snapshot().nodes.get(id)?.liveness !== "alive";
+      await this.#waitFor(() => holders.every((id) => isCurrent(id) && publishedCount(source, id, name) === 0));
+      await this.#requireUnused(name, tried);
+    } catch (error) {
+      if (!this.#isStopped) this.#store(name, applied);
+      throw error;
+    }
+    await this.#apply(name, undefined, tried);
+    return spec;
+  }
+
+  /** Returns the nodes that reported a current count. For any other node, the last published count decides. */
+  async #requireUnused(name: string, tried: string): Promise<ReadonlySet<string>> {
+    const { source } = this.#options;
+    const counts = await queryLiveNodes(source, COUNT_CONTAINERS, { name });
+    const users = this.#listHolders(name, tried).flatMap((id) => {
+      const count = counts.get(id)?.containers ?? publishedCount(source, id, name);
+      if (count === 0) return [];
+      const node = nodeName(source, id);
+      if (count === undefined) return `${node} has not reported its containers`;
+      return `${node} ${counts.has(id) ? "has" : "last reported"} ${formatCount(count, "container")} on the network`;
+    });
+    if (users.length === 0) return new Set(counts.keys());
+    const remedy = "remove the containers first; if a node is permanently gone, run `dcos-net node forget NODE`";
+    throw new NetError("busy", { tried, said: truncateList(users.sort(), MAX_NODES_SHOWN).join(", "), remedy });
+  }
+
+  /** Stores the record and waits until the leader has committed it. */
+  async #apply(name: string, spec: OverlaySpec | undefined, tried: string): Promise<void> {
+    const { source } = this.#options;
+    this.#registry(tried);
+    this.#store(name, spec);
+    const isApplied = (): boolean => {
+      const network = source.master()?.leading?.registry.network;
+      return network !== undefined && Bun.deepEquals(toSpecs(network).overlays.get(name), spec);
+    };
+    if (await this.#waitFor(isApplied)) return;
+    throw new NetError("timeout", {
+      tried,
+      said: `the leader has not applied the change yet: ${source.master()?.problem ?? "its store is slow or unavailable"}`,
+      remedy: "the change may still take effect; see `dcos-net network ls`",
+    });
+  }
+
+  #store(name: string, spec: OverlaySpec | undefined): void {
+    storeNetworkChange(this.#options.source.definition, { overlays: new Map([[name, spec]]) });
+  }
+
+  #registry(tried: string): Registry {
+    const registry = this.#options.source.master()?.leading?.registry;
+    if (registry === undefined || this.#isStopped) throw noLeaderError(tried);
+    return registry;
+  }
+
+  #listHolders(name: string, tried: string): string[] {
+    return [...this.#registry(tried).records.values()].flatMap(({ id, subnets }) => (subnets.has(name) ? id : []));
+  }
+
+  /** Returns the IDs of the nodes whose published status does not reflect the request yet. */
+  #listPending({ action, name }: NetworkRequest): string[] {
+    const { source } = this.#options;
+    const { nodes, statuses } = source.facts.view.snapshot();
+    const isEnabled = source.definition.get(overlayKind, name)?.spec?.enabled === true;
+    return [...nodes].flatMap(([id, { fact, liveness }]) => {
+      const state = statuses.get(`${id}/${name}`)?.body.state;
+      const isDone = action === "delete" ? state === undefined : state === "ok" || !isEnabled || !fact.body.wish.allocateSubnet;
+      return isDone && liveness === "alive" ? [] : id;
+    });
+  }
+
+  async #listHostRanges(): Promise<UsedRange[]> {
+    const { source } = this.#options;
+    return [...(await queryLiveNodes(source, LIST_USED_RANGES, {}))].flatMap(([id, ranges]) =>
+      ranges.map(({ prefix, by }) => ({ prefix: parsePrefix(prefix), by: `${by} (node ${nodeName(source, id)})` })),
+    );
+  }
+
+  #listReservedRanges({ records }: Registry): UsedRange[] {
+    const { config, source } = this.#options;
+    const addresses = [
+      ...splitWords(config.dns_addresses).map((text) => ({ ip: tryParseIp(text), by: `the DNS address ${text}` })),
+      ...[...records.values()].flatMap(({ id, address, address6 }) =>
+        [address, address6].map((ip) => ({ ip, by: `the address of node ${nodeName(source, id)}` })),
+      ),
+    ];
+    return [
+      ...vipRanges(parseVipSettings(config)).map((prefix) => ({ prefix, by: `the virtual IP pool (${formatPrefix(prefix)})` })),
+      ...addresses.flatMap(({ ip, by }) => (ip === undefined ? [] : { prefix: hostPrefix(ip), by })),
+    ];
+  }
+
+  /** Returns false on timeout or shutdown. */
+  async #waitFor(condition: () => boolean): Promise<boolean> {
+    const { clock } = this.#options;
+    const deadline = clock.monotonic() + STEP_TIMEOUT_MS;
+    while (!condition()) {
+      if (this.#isStopped || clock.monotonic() >= deadline) return false;
+      await new Promise<void>((resolve) => clock.schedule(POLL_MS, resolve));
+    }
+    return true;
+  }
+}
+
+function withOverlay(network: OverlayNetwork, name: string, spec: OverlaySpec): OverlayNetwork {
+  return changeNetwork(network, { overlays: new Map([[name, spec]]) });
+}

@@ -1,0 +1,115 @@
+import { type ChangeSource, isSynced } from "../../cluster/change-support.ts";
+import { overlayKind } from "../../cluster/definition/kinds/overlay.ts";
+import { changeNetwork, desiredNetwork, storeNetworkChange, toSpecs } from "../../cluster/desired-network.ts";
+import { LocalEdits } from "../../cluster/local-edits.ts";
+import { loadOverlayNetwork } from "../../cluster/prepare.ts";
+import type { NetworkObservation } from "../../diagnosis/rules/settings.ts";
+import type { Cancel } from "../../lib/clock.ts";
+import { messageOf } from "../../lib/error.ts";
+import { every } from "../../lib/every.ts";
+import type { OverlayNetwork } from "../../overlay/leader/network.ts";
+import { requireNoObstacles } from "../../overlay/leader/reconfigure.ts";
+import type { Registry } from "../../overlay/leader/registry.ts";
+import type { FeatureContext } from "../feature.ts";
+import { publishedCount } from "./changes.ts";
+import { networkInEffect } from "./report.ts";
+
+const POLL_MS = 500;
+/** The entry for the top-level keys. No overlay can have this name. */
+const VTEP_ENTRY = "the vtep keys";
+
+export type NetworkFileOptions = Pick<FeatureContext, "config" | "files" | "clock" | "log" | "retries"> & {
+  readonly source: ChangeSource;
+};
+
+/** Imports the edits of a master's overlay_network_file into the cluster definition while the master is the leader. */
+export class NetworkFile {
+  readonly #options: NetworkFileOptions;
+  readonly #isBusy: () => boolean;
+  readonly #edits: LocalEdits;
+  readonly #stopPolling: Cancel;
+  #isMaster = false;
+  /** The file's content, until all of its entries have taken effect. */
+  #pending: OverlayNetwork | undefined;
+  #unapplied: NetworkObservation["file"];
+
+  /** `isBusy` returns true while a `network` command is changing the definition. */
+  constructor(options: NetworkFileOptions, isBusy: () => boolean) {
+    const { config, source, clock } = options;
+    this.#options = options;
+    this.#isBusy = isBusy;
+    this.#edits = new LocalEdits({ ...options, definition: source.definition, path: `${config.state_dir}/local-overlays.json` });
+    this.#stopPolling = every(clock, POLL_MS, () => {
+      if (this.#isMaster === (source.self.role === "master")) this.#reconcile();
+      else this.load();
+    });
+    this.load();
+  }
+
+  get unapplied(): NetworkObservation["file"] {
+    return this.#unapplied;
+  }
+
+  /** Reads the file. If the file is invalid, nothing changes, and the read is retried until it succeeds. */
+  load(): void {
+    const { config, source, log, retries } = this.#options;
+    this.#isMaster = source.self.role === "master";
+    void retries.attempt("reload the overlay configuration", () => {
+      const isUsed = this.#isMaster && config.overlay_network_file !== "";
+      this.#pending = isUsed ? loadOverlayNetwork(config, log) : undefined;
+      this.#unapplied = undefined;
+      // Removing the setting is not a request to remove the overlays.
+      if (!isUsed) this.#edits.forget();
+      this.#edits.observe(this.#pending === undefined ? new Map() : toEntries(this.#pending), this.#isMaster);
+      this.#reconcile();
+    });
+  }
+
+  stop(): Promise<void> {
+    this.#stopPolling();
+    return this.#edits.flush();
+  }
+
+  #reconcile(): void {
+    const { config, source, log } = this.#options;
+    if (this.#pending === undefined || !isSynced(source) || this.#isBusy()) return;
+    const inEffect = networkInEffect(source);
+    if (inEffect === undefined) return;
+    const registry = source.master()?.leading?.registry;
+    let problem: string | undefined;
+    try {
+      if (registry !== undefined) this.#import(this.#pending, registry);
+    } catch (error) {
+      problem = messageOf(error);
+      if (problem !== this.#unapplied?.problem) log.error("overlay configuration refused", { problem });
+    }
+    const entries = [...this.#edits.compare(toEntries(desiredNetwork(source.definition, inEffect))).keys()];
+    if (entries.length === 0) this.#pending = undefined;
+    this.#unapplied = this.#pending && { path: config.overlay_network_file, entries, ...(problem && { problem }) };
+  }
+
+  /** Imports all edits or none. */
+  #import(content: OverlayNetwork, registry: Registry): void {
+    const { source, log } = this.#options;
+    const { definition } = source;
+    const desired = desiredNetwork(definition, registry.network);
+    const current = toEntries(desired);
+    // Even without a history, it is safe to add an overlay that the cluster has never had.
+    const isNew = (name: string) => !current.has(name) && definition.get(overlayKind, name) === undefined;
+    const entries = [...this.#edits.compare(current)].flatMap(([name, { state }]) => (state === "edited" || isNew(name) ? name : []));
+    if (entries.length === 0) return;
+    const { vtep, overlays } = toSpecs(content);
+    const change = {
+      vtep: entries.includes(VTEP_ENTRY) ? vtep : undefined,
+      overlays: new Map(entries.filter((name) => name !== VTEP_ENTRY).map((name) => [name, overlays.get(name)])),
+    };
+    requireNoObstacles(registry, changeNetwork(desired, change), (node, overlay) => publishedCount(source, node, overlay));
+    storeNetworkChange(definition, change);
+    log.info("overlay configuration imported", { entries });
+  }
+}
+
+function toEntries(network: OverlayNetwork): Map<string, object> {
+  const { vtep, overlays } = toSpecs(network);
+  return new Map<string, object>([[VTEP_ENTRY, vtep], ...overlays]);
+}

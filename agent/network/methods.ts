@@ -1,0 +1,36 @@
+import * as v from "valibot";
+import { networkRequest } from "../../api/networks.ts";
+import { OVERLAY_FIELDS } from "../../cluster/definition/kinds/overlay.ts";
+import { defineMethod } from "../../cluster/rpc/rpc.ts";
+
+export const MAX_USED_RANGES = 10_000;
+const QUERY_TIMEOUT_MS = 4000;
+const text = v.pipe(v.string(), v.maxLength(300));
+
+/** Sent to the leader. The deadline is shorter than the HTTP API's response timeout. */
+export const CHANGE_NETWORK = defineMethod({
+  name: "network.change",
+  request: networkRequest,
+  response: v.object({
+    network: v.object({ name: text, ...OVERLAY_FIELDS }),
+    dryRun: v.boolean(),
+    pendingOn: v.pipe(v.array(text), v.readonly()),
+  }),
+  timeoutMs: 28_000,
+});
+
+/** Returns the ranges of a node's addresses and routes. */
+export const LIST_USED_RANGES = defineMethod({
+  name: "network.used-ranges",
+  request: v.object({}),
+  response: v.pipe(v.array(v.object({ prefix: text, by: text })), v.maxLength(MAX_USED_RANGES)),
+  timeoutMs: QUERY_TIMEOUT_MS,
+});
+
+/** Returns a node's current number of containers on a network. The published count can be 10 seconds old. */
+export const COUNT_CONTAINERS = defineMethod({
+  name: "network.count-containers",
+  request: v.object({ name: v.pipe(text, v.regex(/^[A-Za-z0-9][\w.-]*$/)) }),
+  response: v.object({ containers: v.number() }),
+  timeoutMs: QUERY_TIMEOUT_MS,
+});

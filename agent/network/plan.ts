@@ -1,0 +1,116 @@
+import type { NetworkRequest } from "../../api/networks.ts";
+import type { OverlaySpec } from "../../cluster/definition/kinds/overlay.ts";
+import { type Family, formatPrefix, isNetwork, networkOf, overlaps, type Prefix, tryParsePrefix, widthOf } from "../../lib/address.ts";
+import { NetError } from "../../lib/error.ts";
+import type { OverlayRange } from "../../overlay/cluster.ts";
+import { findFreeRange, type UsedRange } from "../../overlay/free-range.ts";
+import type { OverlayNetwork } from "../../overlay/leader/network.ts";
+import { blockCount, overlayNameProblem, rangeOf, validateRange } from "../../overlay/subnet.ts";
+
+const DEFAULT_NODE_PREFIX = { 4: 24, 6: 80 } as const;
+/** An automatic range has subnets for at least 256 nodes (IPv4) or 65,536 nodes (IPv6). */
+const MIN_NODE_BITS = { 4: 8, 6: 16 } as const;
+/** Defaults leave room for the cluster to grow by this factor. */
+const GROWTH_FACTOR = 4;
+
+export type WriteRequest = Exclude<NetworkRequest, { action: "delete" }>;
+
+export interface PlanInput {
+  readonly request: WriteRequest;
+  readonly network: OverlayNetwork;
+  /** Ranges that no network may overlap, such as the virtual IP pools. */
+  readonly reserved: readonly UsedRange[];
+  /** The addresses and routes of the hosts, which a forced request may overlap. */
+  readonly hostRanges: readonly UsedRange[];
+  /** The number of nodes that need a subnet. */
+  readonly nodes: number;
+  readonly tried: string;
+}
+
+/** Returns the ranges of the tunnel endpoints and of all overlays other than `except`. */
+export function listNetworkRanges({ vtepSubnet, vtepSubnet6, overlays }: OverlayNetwork, except?: string): UsedRange[] {
+  const describe = (owner: string, prefixes: readonly (Prefix | undefined)[]) =>
+    prefixes.flatMap((prefix) => (prefix === undefined ? [] : { prefix, by: `${owner} (${formatPrefix(prefix)})` }));
+  return [
+    ...describe("the tunnel endpoint range", [vtepSubnet, vtepSubnet6]),
+    ...overlays.flatMap(({ name, v4, v6 }) => (name === except ? [] : describe(`network ${name}`, [v4?.subnet, v6?.subnet]))),
+  ];
+}
+
+/** Completes a request with free ranges and defaults, or with the overlay's current values. Throws a NetError. */
+export function planOverlay(input: PlanInput): OverlaySpec {
+  const { request, network, tried } = input;
+  const nameProblem = overlayNameProblem(request.name);
+  if (nameProblem !== undefined) throw new NetError("invalid", { tried, said: `the name ${nameProblem}` });
+  const before = network.overlays.find(({ name }) => name === request.name);
+  const [v4, v6] = ([4, 6] as const).map((family) => planRange(input, family, before && rangeOf(before, family)));
+  if (v4 === undefined && v6 === undefined) {
+    throw new NetError("invalid", { tried, said: "the network has no address family", remedy: "add --ipv6" });
+  }
+  return {
+    ...(v4 && { subnet: formatPrefix(v4.subnet), prefix: v4.nodeLength }),
+    ...(v6 && { subnet6: formatPrefix(v6.subnet), prefix6: v6.nodeLength }),
+    enabled: request.enabled ?? before?.enabled ?? true,
+    ...((request.isolated ?? before?.isolated) && { isolated: true }),
+  };
+}
+
+function readFamilyOptions(request: WriteRequest, family: Family) {
+  if (family === 6) return { text: request.subnet6, length: request.prefix6, isWanted: request.ipv6 };
+  const isWanted = request.action === "create" ? (request.ipv4 ?? true) : undefined;
+  return { text: request.subnet, length: request.prefix, isWanted };
+}
+
+function planRange(input: PlanInput, family: Family, before: OverlayRange | undefined): OverlayRange | undefined {
+  const { request, nodes, tried } = input;
+  const { text, length, isWanted } = readFamilyOptions(request, family);
+  const hasOptions = text !== undefined || length !== undefined;
+  if (isWanted === false) {
+    if (!hasOptions) return undefined;
+    throw new NetError("invalid", { tried, said: `IPv${family} is disabled, but a subnet or prefix is given for it` });
+  }
+  if (!hasOptions && (before !== undefined || isWanted === undefined)) return before;
+  const nodeBits = Math.ceil(Math.log2(Math.max(4, nodes) * GROWTH_FACTOR));
+  const subnet =
+    (text === undefined ? before?.subnet : parseSubnet(text, family, tried)) ??
+    chooseSubnet(input, family, length ?? DEFAULT_NODE_PREFIX[family], nodeBits);
+  // A small range is divided more finely, down to the smallest usable node subnet.
+  const fitting = Math.min(widthOf(family) - 3, Math.max(DEFAULT_NODE_PREFIX[family], subnet.length + nodeBits));
+  const range = { subnet, nodeLength: length ?? before?.nodeLength ?? fitting };
+  checkRange(input, range);
+  return range;
+}
+
+function parseSubnet(text: string, family: Family, tried: string): Prefix {
+  const subnet = tryParsePrefix(text);
+  if (subnet?.ip.family !== family) {
+    const remedy = "use a value such as --subnet 10.64.0.0/16 or --subnet6 fd02::/64";
+    throw new NetError("invalid", { tried, said: `${JSON.stringify(text)} is not an IPv${family} subnet`, remedy });
+  }
+  if (isNetwork(subnet)) return subnet;
+  throw new NetError("invalid", { tried, said: `${text} has host bits set`, remedy: `use ${formatPrefix(networkOf(subnet))}` });
+}
+
+function chooseSubnet({ network, reserved, hostRanges, tried }: PlanInput, family: Family, nodeLength: number, nodeBits: number): Prefix {
+  const lengths = [Math.max(MIN_NODE_BITS[family], nodeBits), nodeBits].map((bits) => Math.min(nodeLength, widthOf(family)) - bits);
+  const subnet = findFreeRange(lengths, [...listNetworkRanges(network), ...reserved, ...hostRanges], family);
+  if (subnet !== undefined) return subnet;
+  const said = `no free private IPv${family} range has room for a /${nodeLength} on each node`;
+  throw new NetError("exhausted", { tried, said, remedy: "specify the subnet, or a longer prefix" });
+}
+
+function checkRange({ request, network, reserved, hostRanges, nodes, tried }: PlanInput, range: OverlayRange): void {
+  const [problem] = validateRange(range);
+  if (problem !== undefined) throw new NetError("invalid", { tried, said: `the range ${problem}` });
+  const text = formatPrefix(range.subnet);
+  const rejectOverlap = (taken: readonly UsedRange[], remedy: string): void => {
+    const conflict = taken.find(({ prefix }) => overlaps(prefix, range.subnet));
+    if (conflict !== undefined) throw new NetError("conflict", { tried, said: `${text} overlaps ${conflict.by}`, remedy });
+  };
+  rejectOverlap([...listNetworkRanges(network, request.name), ...reserved], "choose another range");
+  if (request.force !== true) rejectOverlap(hostRanges, "choose another range, or pass --force");
+  const capacity = blockCount(range.subnet, range.nodeLength);
+  if (capacity >= BigInt(nodes)) return;
+  const said = `${text} provides a /${range.nodeLength} for only ${capacity} of ${nodes} nodes`;
+  throw new NetError("invalid", { tried, said, remedy: "choose a wider range or a longer prefix" });
+}

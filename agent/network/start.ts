@@ -1,0 +1,56 @@
+import type { NetworkRequest, NetworkResult, NetworksState } from "../../api/networks.ts";
+import { requireLeader, requireSynced } from "../../cluster/change-support.ts";
+import { ContainerCounter } from "../../cluster/containers.ts";
+import { formatPrefix } from "../../lib/address.ts";
+import { NetError } from "../../lib/error.ts";
+import { listUsedRanges } from "../../overlay/free-range.ts";
+import type { FeatureContext, RunningFeature } from "../feature.ts";
+import { describeRequest, NetworkChanges } from "./changes.ts";
+import { NetworkFile, type NetworkFileOptions } from "./file.ts";
+import { CHANGE_NETWORK, COUNT_CONTAINERS, LIST_USED_RANGES, MAX_USED_RANGES } from "./methods.ts";
+import { NetworkReport } from "./report.ts";
+
+export type NetworksOptions = NetworkFileOptions & Pick<FeatureContext, "kernel" | "isStatic">;
+
+export function startNetworks(options: NetworksOptions): RunningFeature {
+  const { source, config, kernel, files, isStatic } = options;
+  const changes = new NetworkChanges(options);
+  const file = isStatic ? undefined : new NetworkFile(options, () => changes.isBusy);
+  const report = new NetworkReport(source);
+  const cancels = [
+    source.rpc.handle(CHANGE_NETWORK, (request) => changes.run(request)),
+    source.rpc.handle(COUNT_CONTAINERS, ({ name }) => ({
+      containers: new ContainerCounter(files, config.data_dir).count(name),
+    })),
+    source.rpc.handle(LIST_USED_RANGES, () =>
+      [...listUsedRanges(kernel, 4), ...listUsedRanges(kernel, 6)]
+        .slice(0, MAX_USED_RANGES)
+        .map(({ prefix, by }) => ({ prefix: formatPrefix(prefix), by })),
+    ),
+  ];
+  const networks: NetworksState = {
+    observe: () => ({ file: file?.unapplied, conflicts: report.conflicts() }),
+    list: () => report.list(),
+    inspect: (name) => report.inspect(name),
+    change: (request) => forwardToLeader(options, request),
+  };
+  return {
+    state: { networks: () => networks },
+    reload: () => file?.load(),
+    async stop() {
+      for (const cancel of cancels) cancel();
+      changes.stop();
+      await file?.stop();
+    },
+  };
+}
+
+async function forwardToLeader({ source, config, isStatic }: NetworksOptions, request: NetworkRequest): Promise<NetworkResult> {
+  const tried = describeRequest(request);
+  if (isStatic) {
+    const said = `the networks of a static cluster are defined in ${config.nodes_file}`;
+    throw new NetError("unsupported", { tried, said, remedy: "edit that file on each node" });
+  }
+  requireSynced(source, tried);
+  return source.rpc.call(requireLeader(source, tried), CHANGE_NETWORK, request);
+}

@@ -1,0 +1,105 @@
+import type { SettingChange, SettingRequest } from "../../api/settings.ts";
+import { type ChangeSource, nodeName, queryLiveNodes, requireLeader, requireSynced } from "../../cluster/change-support.ts";
+import { settingKind } from "../../cluster/definition/kinds/setting.ts";
+import { requireSupport } from "../../cluster/definition/support.ts";
+import { parseDnsSettings } from "../../dns/settings.ts";
+import { describeType, type Key, readConfigFromEnv, SCHEMA } from "../../host/config.ts";
+import { requireClusterKey, type SettingValue, scopeOf } from "../../host/settings/scope.ts";
+import { overlaps } from "../../lib/address.ts";
+import { NetError } from "../../lib/error.ts";
+import { truncateList } from "../../lib/log.ts";
+import { MIN_MTU, MIN_MTU_IPV6 } from "../../overlay/mtu.ts";
+import { checkReservedOverlap } from "../../overlay/subnet.ts";
+import type { FeatureContext } from "../feature.ts";
+import { listNetworkRanges } from "../network/plan.ts";
+import { networkInEffect } from "../network/report.ts";
+import { CHECK_SETTING, listPoolRanges } from "./host-check.ts";
+
+const MAX_PROBLEMS_SHOWN = 5;
+
+export type ChangeContext = Pick<FeatureContext, "settings" | "log" | "isStatic"> & { readonly source: ChangeSource };
+
+/** Validates a cluster-wide value on all reachable nodes and then stores it. A rejected value changes nothing. */
+export async function changeSetting(context: ChangeContext, request: SettingRequest): Promise<SettingChange> {
+  const { source, log } = context;
+  const { definition } = source;
+  const { action, dryRun, force } = request;
+  const tried = `${action} ${request.key} for the cluster`;
+  const key = requireClusterKey(request.key, tried);
+  const value = request.action === "set" ? parseValue(key, request.value, tried) : SCHEMA[key].fallback;
+  requireChangeable(context, key, tried);
+  validateValue(source, key, value, tried);
+  const checks = [...(await queryLiveNodes(source, CHECK_SETTING, { key, value }))];
+  const problems = [
+    ...findSideEffects(source, key, value),
+    ...checks.flatMap(([id, { problem }]) => (problem === undefined ? [] : `on ${nodeName(source, id)}, ${problem}`)),
+  ];
+  if (problems.length > 0 && !force) {
+    const said = truncateList(problems, MAX_PROBLEMS_SHOWN).join("; ");
+    throw new NetError("conflict", { tried, said, remedy: "choose another value, or pass --force" });
+  }
+  const before = definition.get(settingKind, key)?.value ?? SCHEMA[key].fallback;
+  let reached = new Set(checks.map(([id]) => id));
+  if (!dryRun) {
+    // Without a record, each node would fall back to its own file, and the nodes could disagree.
+    if (action === "set" || scopeOf(key) === "cluster") definition.put(settingKind, key, { value });
+    else definition.delete(settingKind, key);
+    log.info("cluster-wide setting changed", { key, value, by: `config ${action}` });
+    reached = new Set((await definition.replicate()).stored);
+    requireStillSet(source, key, value, tried);
+  }
+  const names = (ids: readonly string[]) => ids.map((id) => nodeName(source, id)).sort();
+  const nodesWith = (wanted: string) => names(checks.flatMap(([id, { effect }]) => (effect === wanted ? id : [])));
+  const pendingOn = names([...source.facts.view.snapshot().nodes.keys()].filter((id) => !reached.has(id)));
+  return { key, before, value, dryRun, overriddenOn: nodesWith("overridden"), restartOn: nodesWith("restart"), pendingOn };
+}
+
+function parseValue(key: Key, given: SettingValue, tried: string): SettingValue {
+  const value = SCHEMA[key].accept(given);
+  if (value !== undefined) return value;
+  const said = `the value must be ${describeType(SCHEMA[key])}, not ${JSON.stringify(given).slice(0, 80)}`;
+  throw new NetError("invalid", { tried, said, remedy: `see \`dcos-net config explain ${key}\`` });
+}
+
+function requireChangeable({ source, isStatic }: ChangeContext, key: Key, tried: string): void {
+  if (isStatic) {
+    const remedy = "edit the configuration file or the nodes file on each node";
+    throw new NetError("unsupported", { tried, said: "the nodes of a static cluster share no settings", remedy });
+  }
+  requireSynced(source, tried);
+  // The leader publishes the tunnel settings in the assignments, which older nodes also follow.
+  if (key === "vxlan_port" || key === "vxlan_vni") requireLeader(source, tried);
+  else requireSupport(source.facts.view.snapshot(), tried);
+}
+
+/** Throws if the value is unusable on any host. */
+function validateValue(source: ChangeSource, key: Key, value: SettingValue, tried: string): void {
+  const next = { ...readConfigFromEnv({}), [key]: value };
+  parseDnsSettings(next);
+  if (next.overlay_mtu !== 0 && next.overlay_mtu < MIN_MTU) {
+    throw new NetError("invalid", { tried, said: `the MTU must be at least ${MIN_MTU}, or 0 to derive it from the link` });
+  }
+  const network = networkInEffect(source);
+  const taken = network === undefined ? [] : listNetworkRanges(network);
+  for (const range of listPoolRanges(key, next)) {
+    const conflict = taken.find(({ prefix }) => overlaps(prefix, range));
+    const said = checkReservedOverlap(range) ?? (conflict && `the pool overlaps ${conflict.by}`);
+    if (said !== undefined) throw new NetError("conflict", { tried, said, remedy: "choose another range" });
+  }
+}
+
+function findSideEffects(source: ChangeSource, key: Key, value: SettingValue): string[] {
+  if (key === "overlay_mtu" && value !== 0 && Number(value) < MIN_MTU_IPV6) {
+    const overlays = networkInEffect(source)?.overlays ?? [];
+    return overlays.flatMap(({ name, v6 }) => (v6 ? `an MTU below ${MIN_MTU_IPV6} disables IPv6 on network ${name}` : []));
+  }
+  return key === "l4lb_pool" && value === "" ? ["an empty pool removes the IPv4 addresses of all named virtual IPs"] : [];
+}
+
+/** Replication also fetches records, so a concurrent write on another node may have replaced the value. */
+function requireStillSet({ definition }: ChangeSource, key: Key, value: SettingValue, tried: string): void {
+  const stored = definition.get(settingKind, key)?.value ?? SCHEMA[key].fallback;
+  if (stored === value) return;
+  const said = `a concurrent change set the value to ${JSON.stringify(stored)}`;
+  throw new NetError("conflict", { tried, said, remedy: "run the command again to replace that value" });
+}

@@ -1,0 +1,30 @@
+import { parseVipSettings } from "../../l4lb/settings.ts";
+import { validateBody } from "../../api/body.ts";
+import { post } from "../../api/route-builders.ts";
+import { settingRequest } from "../../api/settings.ts";
+import { SETTINGS_RULES, type SettingsObservations } from "../../diagnosis/rules/settings.ts";
+import { clusterFeature } from "../cluster/feature.ts";
+import type { Feature, FeatureFindings } from "../feature.ts";
+import { SharedSettings } from "./start.ts";
+
+const EXAMPLE = '{"action": "set", "key": "vxlan_port", "value": 4789} or {"action": "unset", "key": "vxlan_port"}';
+
+const findings: FeatureFindings<SettingsObservations> = {
+  rules: SETTINGS_RULES,
+  observe: (state) => ({ settings: state.settings().observe() }),
+};
+
+/** Cluster-wide settings, and the findings about this node's settings. */
+export const settingsFeature: Feature = {
+  name: "settings",
+  // The leader shares the pools with the cluster, even if its own load balancer is disabled.
+  checks: async ({ config }) => [() => parseVipSettings(config)],
+  start: async (context) => new SharedSettings({ ...context, source: context.get(clusterFeature).source }),
+  routes: (state) => [
+    post("/v1/settings", async (body) => {
+      const request = validateBody(settingRequest, body, "change a setting", EXAMPLE);
+      return state.settings().change(request);
+    }),
+  ],
+  findings,
+};

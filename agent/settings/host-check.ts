@@ -1,0 +1,74 @@
+import * as v from "valibot";
+import type { ChangeSource } from "../../cluster/change-support.ts";
+import { defineMethod } from "../../cluster/rpc/rpc.ts";
+import { type Config, isKey, type Key, SCHEMA } from "../../host/config.ts";
+import { needsRestart } from "../../host/settings/reload.ts";
+import { isSetLocally, scopeOf } from "../../host/settings/scope.ts";
+import { listBoundSockets } from "../../host/socket-table.ts";
+import { parseVipSettings, vipRanges } from "../../l4lb/settings.ts";
+import { formatIp, overlaps, type Prefix } from "../../lib/address.ts";
+import { listUsedRanges } from "../../overlay/free-range.ts";
+import { overlayMtu } from "../../overlay/mtu.ts";
+import type { FeatureContext } from "../feature.ts";
+
+const checkRequest = v.object({ key: v.string(), value: v.union([v.string(), v.number()]) });
+const checkResponse = v.object({
+  effect: v.picklist(["live", "restart", "overridden"]),
+  problem: v.optional(v.pipe(v.string(), v.maxLength(1000))),
+});
+
+/** Reports how a proposed cluster-wide value would affect a node. */
+export const CHECK_SETTING = defineMethod({
+  name: "settings.check",
+  request: checkRequest,
+  response: checkResponse,
+  timeoutMs: 5000,
+});
+
+type HostContext = Pick<FeatureContext, "settings" | "kernel" | "files"> & { readonly source: ChangeSource };
+
+export function checkOnHost(
+  context: HostContext,
+  { key, value }: v.InferOutput<typeof checkRequest>,
+): v.InferOutput<typeof checkResponse> {
+  const { config, local } = context.settings;
+  if (!isKey(key) || scopeOf(key) === "node" || SCHEMA[key].accept(value) === undefined) {
+    return { effect: "overridden", problem: "the node's release does not support the value" };
+  }
+  if (scopeOf(key) === "cluster-default" && isSetLocally(local, key)) return { effect: "overridden" };
+  if (config[key] === value) return { effect: "live" };
+  const next = { ...config, [key]: value };
+  return { effect: needsRestart(key, config, next) ? "restart" : "live", problem: findProblem(context, key, next) };
+}
+
+/** Returns the ranges of the pool that `key` configures, or nothing for any other key. */
+export function listPoolRanges(key: Key, config: Config): Prefix[] {
+  if (key !== "l4lb_pool" && key !== "l4lb_pool6") return [];
+  return vipRanges(parseVipSettings(config)).filter(({ ip }) => ip.family === (key === "l4lb_pool" ? 4 : 6));
+}
+
+function findProblem(context: HostContext, key: Key, next: Config): string | undefined {
+  if (key === "vxlan_port") return findPortProblem(context, next.vxlan_port);
+  if (key === "overlay_mtu") return findMtuProblem(context, next.overlay_mtu);
+  const ranges = listPoolRanges(key, next);
+  if (ranges[0] === undefined) return undefined;
+  const current = listPoolRanges(key, context.settings.config);
+  const conflict = listUsedRanges(context.kernel, ranges[0].ip.family).find(({ prefix }) => {
+    // The current virtual IPs can have their own routes.
+    const isVip = current.some((range) => overlaps(range, prefix) && prefix.length >= range.length);
+    return !isVip && ranges.some((range) => overlaps(range, prefix));
+  });
+  return conflict && `the pool overlaps ${conflict.by}`;
+}
+
+function findPortProblem({ files }: HostContext, port: number): string | undefined {
+  return listBoundSockets(files, "udp").some((row) => row.port === port) ? `UDP port ${port} is in use` : undefined;
+}
+
+function findMtuProblem({ kernel, source }: HostContext, mtu: number): string | undefined {
+  const own = kernel.addresses().find(({ address }) => formatIp(address.ip) === source.self.addresses[0]);
+  const link = kernel.links().find(({ name }) => name === own?.dev);
+  if (own === undefined || link === undefined) return undefined;
+  const limit = overlayMtu({ override: undefined, link: link.mtu, path: undefined, underlay: own.address.ip.family });
+  return mtu > limit.mtu ? `${link.name} allows at most ${limit.reason}` : undefined;
+}

@@ -1,0 +1,57 @@
+import type { SettingsObservation } from "../../diagnosis/rules/settings.ts";
+import type { Snapshot } from "../../facts/view.ts";
+import type { Config } from "../../host/config.ts";
+import { poolHas } from "../../l4lb/address.ts";
+import { parseVipSettings } from "../../l4lb/settings.ts";
+import { parseIp } from "../../lib/address.ts";
+import type { Clock } from "../../lib/clock.ts";
+import { memoLast } from "../../lib/memo.ts";
+import { supportsDefinition } from "../../cluster/definition/support.ts";
+
+/** After a change of the pool, a node that follows the change keeps its unused claims for up to a minute. */
+const GRACE_MS = 90_000;
+const MAX_REPORTED = 10;
+
+type Mismatch = NonNullable<SettingsObservation["mismatches"]>[number];
+
+/** Detects nodes with a different virtual IP pool from their claims, which nodes of every release publish. */
+export class PoolMismatches {
+  readonly #clock: Clock;
+  readonly #findClaims = memoLast(findClaimsOutsidePools);
+  #firstSeen = new Map<string, number>();
+
+  constructor(clock: Clock) {
+    this.#clock = clock;
+  }
+
+  find({ vips, nodes }: Snapshot, config: Config): Mismatch[] {
+    if (config.l4lb === "off") return [];
+    const now = this.#clock.monotonic();
+    const firstSeen = new Map<string, number>();
+    const mismatches: Mismatch[] = [];
+    for (const [id, claim] of this.#findClaims(vips, config.l4lb_pool, config.l4lb_pool6)) {
+      const node = nodes.get(claim.node);
+      if (node?.liveness !== "alive") continue;
+      const since = this.#firstSeen.get(id) ?? now;
+      firstSeen.set(id, since);
+      const { body } = node.fact;
+      if (now - since >= GRACE_MS || !supportsDefinition(body)) mismatches.push({ ...claim, name: body.name });
+    }
+    this.#firstSeen = firstSeen;
+    return mismatches.slice(0, MAX_REPORTED);
+  }
+}
+
+/** Returns one claim for each node and address family. */
+function findClaimsOutsidePools(vips: Snapshot["vips"], pool4: string, pool6: string): Map<string, Omit<Mismatch, "name">> {
+  const { pools } = parseVipSettings({ l4lb_pool: pool4, l4lb_pool6: pool6, l4lb_drain_ms: 0 });
+  const found = new Map<string, Omit<Mismatch, "name">>();
+  for (const { owner, body } of vips.values()) {
+    const ip = parseIp(body.address);
+    const range = pools[ip.family];
+    if (range !== undefined && poolHas(range, ip)) continue;
+    const [key, pool] = ip.family === 4 ? ["l4lb_pool", pool4] : ["l4lb_pool6", pool6];
+    found.set(`${owner} ${key} ${pool}`, { node: owner, key, address: body.address, pool });
+  }
+  return found;
+}

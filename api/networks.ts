@@ -1,0 +1,68 @@
+import * as v from "valibot";
+import type { NetworkObservation } from "../diagnosis/rules/settings.ts";
+import { strictObject } from "../lib/schema.ts";
+
+const name = v.pipe(v.string(), v.maxLength(200));
+const subnet = v.optional(v.pipe(v.string(), v.maxLength(64)));
+const prefix = v.optional(v.pipe(v.number(), v.integer(), v.minValue(0), v.maxValue(128)));
+const flag = v.optional(v.boolean());
+const options = { subnet, prefix, subnet6: subnet, prefix6: prefix, ipv6: flag, isolated: flag, enabled: flag };
+
+/**
+ * The body of `POST /v1/networks`, which is also forwarded to the leader. The leader rejects an option that its
+ * release does not know, because ignoring the option would create a different network.
+ */
+export const networkRequest = v.variant("action", [
+  strictObject({ action: v.literal("create"), name, ...options, ipv4: flag, force: flag, dryRun: flag }),
+  strictObject({ action: v.literal("update"), name, ...options, force: flag, dryRun: flag }),
+  strictObject({ action: v.literal("delete"), name, dryRun: flag }),
+]);
+export type NetworkRequest = v.InferOutput<typeof networkRequest>;
+
+/** An overlay in `dcos_overlay_network` format. */
+export interface NetworkSpec {
+  readonly name: string;
+  readonly subnet?: string;
+  readonly prefix?: number;
+  readonly subnet6?: string;
+  readonly prefix6?: number;
+  readonly enabled?: boolean;
+  readonly isolated?: boolean;
+}
+
+/** An entry of `GET /v1/networks`. */
+export interface NetworkEntry extends NetworkSpec {
+  /** `pending` and `removing` mean that the leader has not applied the latest change. */
+  readonly state: "active" | "disabled" | "pending" | "removing" | "conflict";
+  readonly nodeCount: number;
+  readonly containers: number;
+}
+
+export interface NetworkNode {
+  readonly id: string;
+  readonly name: string;
+  readonly subnet: string | undefined;
+  readonly subnet6: string | undefined;
+  readonly state: "ok" | "configuring" | "failed" | "unreachable" | "unknown";
+  readonly containers: number | undefined;
+  readonly problem: string | undefined;
+}
+
+export interface NetworkDetails extends NetworkEntry {
+  readonly nodes: readonly NetworkNode[];
+}
+
+export interface NetworkResult {
+  readonly network: NetworkSpec;
+  readonly dryRun: boolean;
+  /** Names of the nodes that have not confirmed the change. */
+  readonly pendingOn: readonly string[];
+}
+
+export interface NetworksState {
+  observe(): NetworkObservation;
+  list(): readonly NetworkEntry[];
+  /** Throws a NetError `not-found`. */
+  inspect(name: string): NetworkDetails;
+  change(request: NetworkRequest): Promise<NetworkResult>;
+}

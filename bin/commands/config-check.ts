@@ -1,0 +1,76 @@
+import type { Command } from "commander";
+import { KEYS, type Key, type Settings } from "../../host/config.ts";
+import { readEffectiveSettings } from "../../host/effective-settings.ts";
+import { show, table } from "../../host/output.ts";
+import { isAlive } from "../../host/process.ts";
+import { findChanges, type PendingChange, withAgentOverrides } from "../../host/settings-status.ts";
+import { readStatus } from "../../host/status-file.ts";
+import type { Fields, Log } from "../../lib/log.ts";
+import { type App, EXIT } from "../app.ts";
+
+interface CheckResult {
+  readonly valid: boolean;
+  readonly problems: readonly string[];
+  readonly warnings: readonly string[];
+  /** Absent if the settings are invalid, or if no running agent reports its settings. */
+  readonly changes?: readonly PendingChange[];
+}
+
+const EFFECTS: Readonly<Record<PendingChange["appliedBy"], string>> = {
+  reload: "reload",
+  restart: "restart",
+  leader: "reload, on all nodes",
+  "config set": "dcos-net config set (the file has no effect)",
+};
+
+export function addConfigCheck(config: Command, app: App): void {
+  config
+    .command("check")
+    .description("validate the settings and their files, and list pending changes; exits 1 if invalid")
+    .option("--json", "print JSON")
+    .action(async ({ json = false }: { json?: boolean }) => {
+      const result = await check(app);
+      show(app.out, json, result, formatResult);
+      if (!result.valid) app.exitCode = EXIT.bad;
+    });
+}
+
+async function check(app: App): Promise<CheckResult> {
+  const loaded = app.inspectSettings();
+  const status = readStatus(app.files, loaded.config.run_dir);
+  const running = status !== undefined && isAlive(status.process) ? status.settings : undefined;
+  const local = running === undefined ? loaded : withAgentOverrides(loaded, running);
+  const warnings = [...local.warnings, ...listShadowedKeys(loaded, local).map((key) => `${key}: the agent's ${local.origins[key]} overrides the file`)];
+  // Invalid values have been replaced with defaults, so further checks could report problems that do not exist.
+  const problems = local.problems.length > 0 ? local.problems : await runChecks(app, local, warnings);
+  const valid = problems.length === 0;
+  if (!valid || running === undefined) return { valid, problems, warnings };
+  const isLeader = status?.cluster?.leader?.leads === true;
+  const effective = local.origins.nodes_file === "--nodes" ? local : readEffectiveSettings(app.files, local);
+  return { valid, problems, warnings, changes: findChanges(running, local, effective, isLeader) };
+}
+
+function listShadowedKeys(loaded: Settings, local: Settings): Key[] {
+  return KEYS.filter((key) => loaded.origins[key] !== "default" && loaded.config[key] !== local.config[key]);
+}
+
+async function runChecks({ files, kernel }: App, { config, origins }: Settings, warnings: string[]): Promise<string[]> {
+  // Imported lazily because they load every feature.
+  const { checkFeatures } = await import("../../agent/check.ts");
+  const { FEATURES } = await import("../../agent/features.ts");
+  const warn = (event: string, fields: Fields = {}): void =>
+    void warnings.push(String(fields["problem"] ?? [event, ...Object.values(fields)].join(": ")));
+  const log: Log = { debug: () => {}, info: () => {}, warn, error: warn };
+  const isStatic = config.cluster_secret_file === "" || origins.nodes_file === "--nodes";
+  return checkFeatures(FEATURES, { config, files, kernel, log, isStatic });
+}
+
+function formatResult({ valid, problems, warnings, changes }: CheckResult): string[] {
+  const lines = [...problems.map((problem) => `error: ${problem}`), ...warnings.map((warning) => `warning: ${warning}`)];
+  if (!valid) return [...lines, "The settings are invalid. Correct them before you reload or restart the agent."];
+  if (changes === undefined) return [...lines, "The settings are valid."];
+  if (changes.length === 0) return [...lines, "The settings are valid and match the running agent."];
+  const format = (value: string | number) => (value === "" ? "(empty)" : String(value));
+  const rows = changes.map(({ key, running, next, appliedBy }) => [key, format(running), format(next), EFFECTS[appliedBy]]);
+  return [...lines, "The settings are valid. These changes are pending:", ...table(["KEY", "RUNNING", "NEW", "APPLIED BY"], rows)];
+}

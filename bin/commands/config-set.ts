@@ -1,0 +1,52 @@
+import type { Command } from "commander";
+import type { SettingChange } from "../../api/settings.ts";
+import { show } from "../../host/output.ts";
+import { CLUSTER_KEYS, requireClusterKey } from "../../host/settings/scope.ts";
+import { truncateList } from "../../lib/log.ts";
+import type { App } from "../app.ts";
+import { withUsageErrors } from "../checked.ts";
+import { type ApiOptions, queryAgent, withApi } from "./api-option.ts";
+
+const MAX_NODES_SHOWN = 10;
+
+interface Options extends ApiOptions {
+  readonly dryRun?: boolean;
+  readonly force?: boolean;
+}
+
+export function addConfigSet(config: Command, app: App): void {
+  withChangeOptions(config.command("set"))
+    .description("change a cluster-wide setting on all nodes")
+    .argument("<value>", "the new value")
+    .action((key: string, value: string, options: Options) => change(app, { action: "set", key, value }, options));
+  withChangeOptions(config.command("unset"))
+    .description("restore the default of a cluster-wide setting on all nodes")
+    .action((key: string, options: Options) => change(app, { action: "unset", key }, options));
+}
+
+function withChangeOptions(command: Command): Command {
+  const parseKey = withUsageErrors((key) => requireClusterKey(key, "change the setting for the cluster"));
+  return withApi(command)
+    .argument("<key>", CLUSTER_KEYS.join(", "), parseKey)
+    .option("--dry-run", "check the value on all nodes without applying it")
+    .option("--force", "apply the value even if a node reports a conflict");
+}
+
+async function change(app: App, request: object, options: Options): Promise<void> {
+  const { dryRun, force } = options;
+  const result = (await queryAgent(app, options, "/v1/settings", { ...request, dryRun, force })) as SettingChange;
+  show(app.out, options.json === true, result, formatChange);
+}
+
+function formatChange({ key, before, value, dryRun, overriddenOn, restartOn, pendingOn }: SettingChange): string[] {
+  const listNodes = (text: string, names: readonly string[]) =>
+    names.length === 0 ? [] : [`${text}: ${truncateList(names, MAX_NODES_SHOWN).join(", ")}`];
+  const [from, to] = [before, value].map((each) => (each === "" ? "(empty)" : each));
+  return [
+    before === value ? `${key} is already ${to}` : `${dryRun ? "would change" : "changed"} ${key} from ${from} to ${to}`,
+    ...listNodes("These nodes keep the value from their own configuration", overriddenOn),
+    ...listNodes("These nodes need an agent restart to apply the value", restartOn),
+    ...listNodes("These nodes did not respond, and receive changes when they reconnect", pendingOn),
+    ...(key === "vxlan_port" && before !== value ? [`Firewalls between the hosts must allow UDP port ${value}.`] : []),
+  ];
+}

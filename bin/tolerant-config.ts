@@ -1,0 +1,35 @@
+import { parseDnsSettings } from "../dns/settings.ts";
+import { type Config, KEYS, readConfigFromEnv } from "../host/config.ts";
+import { messageOf } from "../lib/error.ts";
+import type { App } from "./app.ts";
+
+/**
+ * Returns the settings with defaults in place of invalid values, and prints a warning for each. Commands that diagnose
+ * or repair a host use this function, because they are needed most when a typo keeps the agent from starting.
+ */
+export function readTolerantConfig(app: App): Config {
+  const settings = app.inspectSettings();
+  const problems = [...settings.problems];
+  let { config } = settings;
+  if (findDnsProblem(config) !== undefined) {
+    config = readConfigFromEnv({});
+    for (const key of KEYS) {
+      const candidate = { ...config, [key]: settings.config[key] };
+      const problem = findDnsProblem(candidate);
+      if (problem === undefined) config = candidate;
+      else problems.push(problem);
+    }
+  }
+  for (const problem of problems) app.out.note(`! ${problem}`);
+  if (problems.length > 0) app.out.note("! This command uses the default for each setting that it cannot read.");
+  return config;
+}
+
+function findDnsProblem(config: Config): string | undefined {
+  try {
+    parseDnsSettings(config);
+    return undefined;
+  } catch (error) {
+    return messageOf(error);
+  }
+}

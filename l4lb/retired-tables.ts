@@ -1,0 +1,55 @@
+import type { FactView } from "../facts/view.ts";
+import type { Cancel, Clock } from "../lib/clock.ts";
+import type { Service } from "./service.ts";
+import type { VipTable } from "./table.ts";
+
+/** Well above the TTL of the DNS records that point to the previous addresses. */
+const MIN_GRACE_MS = 30_000;
+const MAX_TABLES = 8;
+
+/** Keeps the services of previous address pools up to date, for open connections and cached DNS answers. */
+export class RetiredTables {
+  readonly #view: FactView;
+  readonly #clock: Clock;
+  readonly #onChange: () => void;
+  readonly #tables = new Map<VipTable, readonly Cancel[]>();
+
+  constructor(view: FactView, clock: Clock, onChange: () => void) {
+    this.#view = view;
+    this.#clock = clock;
+    this.#onChange = onChange;
+  }
+
+  get isEmpty(): boolean {
+    return this.#tables.size === 0;
+  }
+
+  add(table: VipTable, graceMs: number): void {
+    const [oldest] = this.#tables.keys();
+    if (oldest !== undefined && this.#tables.size >= MAX_TABLES) this.#remove(oldest);
+    this.#tables.set(table, [
+      this.#view.subscribe((delta) => {
+        // The claims move to the new pool. Ignoring them keeps each name at its previous address in this table.
+        const { services } = table.change({ ...delta, vips: { added: [], changed: [], removed: [] } });
+        if (services.size > 0) this.#onChange();
+      }),
+      this.#clock.schedule(Math.max(MIN_GRACE_MS, graceMs), () => {
+        this.#remove(table);
+        this.#onChange();
+      }),
+    ]);
+  }
+
+  *services(): Generator<Service> {
+    for (const table of this.#tables.keys()) for (const { service } of table.rows) yield service;
+  }
+
+  clear(): void {
+    for (const table of this.#tables.keys()) this.#remove(table);
+  }
+
+  #remove(table: VipTable): void {
+    for (const cancel of this.#tables.get(table) ?? []) cancel();
+    this.#tables.delete(table);
+  }
+}
