@@ -1,5 +1,3 @@
-import { networkFeature } from "./network/feature.ts";
-import { settingsFeature } from "./settings/feature.ts";
 import { apiFeature } from "./api/feature.ts";
 import { clusterFeature } from "./cluster/feature.ts";
 import { cniServerFeature } from "./cni-server/feature.ts";
@@ -11,7 +9,9 @@ import type { Feature } from "./feature.ts";
 import { hostFirewallFeature } from "./host-firewall/feature.ts";
 import { l4lbFeature } from "./l4lb/feature.ts";
 import { l7lbFeature } from "./l7lb/feature.ts";
+import { networkFeature } from "./network/feature.ts";
 import { overlayFeature } from "./overlay/feature.ts";
+import { settingsFeature } from "./settings/feature.ts";
 import { statusFeature } from "./status/feature.ts";
 
 /** All features in start order. Shutdown and `cleanup` use the reverse order. */

@@ -1,5 +1,3 @@
-import type { NetworksState } from "./networks.ts";
-import type { SettingsState } from "./settings.ts";
 import type { Finding } from "../diagnosis/finding.ts";
 import type { PathObservation } from "../diagnosis/observations.ts";
 import type { ObservedDefinition } from "../diagnosis/rules/definition.ts";
@@ -20,6 +18,8 @@ import type { Registry } from "../overlay/leader/registry.ts";
 import type { StatusOf } from "../overlay/leader/state-json.ts";
 import type { OverlayMetrics } from "../overlay/metric.ts";
 import type { History } from "./history.ts";
+import type { NetworksState } from "./networks.ts";
+import type { SettingsState } from "./settings.ts";
 
 /** The agent's state and operations as exposed to the HTTP API. All getters return current values from memory. */
 export interface ApiState extends FeatureState {

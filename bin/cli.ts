@@ -1,4 +1,3 @@
-import { addNetwork } from "./commands/network.ts";
 import { Command, CommanderError } from "commander";
 import { guardOutput, hasLostOutput, terminal } from "../host/output.ts";
 import { VERSION } from "../lib/version.ts";
@@ -20,6 +19,7 @@ import { addLab } from "./commands/lab.ts";
 import { addLeave } from "./commands/leave.ts";
 import { addMesosDns } from "./commands/mesos-dns.ts";
 import { addMigrate } from "./commands/migrate.ts";
+import { addNetwork } from "./commands/network.ts";
 import { addNode } from "./commands/node.ts";
 import { addNodeIdentity } from "./commands/node-identity.ts";
 import { addOverlay } from "./commands/overlay.ts";

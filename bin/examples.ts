@@ -118,7 +118,10 @@ const EXAMPLES: Readonly<Record<string, readonly string[]>> = {
   "config set": ["dcos-net config set vxlan_port 4789", "dcos-net config set dns_upstreams 10.0.0.53 --dry-run"],
   "config unset": ["dcos-net config unset overlay_mtu"],
   "config check": ["dcos-net config check", "dcos-net --config new.json config check --json"],
-  "network create": ["dcos-net network create payments", "dcos-net network create lab --subnet 10.64.0.0/16 --isolated"],
+  "network create": [
+    "dcos-net network create payments",
+    "dcos-net network create lab --subnet 10.64.0.0/16 --isolated",
+  ],
   "network ls": ["dcos-net network ls"],
   "network inspect": ["dcos-net network inspect payments"],
   "network update": ["dcos-net network update payments --ipv6"],

@@ -1,4 +1,3 @@
-import { splitWords } from "../lib/words.ts";
 import { lookup, lookupService } from "node:dns/promises";
 import { MesosAgentSource } from "../facts/sources/mesos-agent.ts";
 import type { Resolve } from "../facts/sources/mesos-hostname.ts";
@@ -13,6 +12,7 @@ import type { Clock } from "../lib/clock.ts";
 import { NetError } from "../lib/error.ts";
 import type { Files } from "../lib/files.ts";
 import { VERSION } from "../lib/version.ts";
+import { splitWords } from "../lib/words.ts";
 import type { TaskSettings } from "./settings.ts";
 import type { SourceOptions } from "./task-sources.ts";
 

@@ -59,7 +59,12 @@ export function withAgentOverrides(settings: Settings, { values }: SettingsStatu
 }
 
 /** Compares a running agent with the settings on disk. `effective` is `local` merged with the cluster's values. */
-export function findChanges({ values }: SettingsStatus, local: Settings, effective: Settings, isLeader: boolean): PendingChange[] {
+export function findChanges(
+  { values }: SettingsStatus,
+  local: Settings,
+  effective: Settings,
+  isLeader: boolean,
+): PendingChange[] {
   const config = Object.fromEntries(KEYS.map((key) => [key, values[key]?.value ?? SCHEMA[key].fallback])) as Config;
   return KEYS.flatMap((key): PendingChange[] => {
     const running = config[key];
@@ -67,7 +72,9 @@ export function findChanges({ values }: SettingsStatus, local: Settings, effecti
       const next = local.config[key];
       const loaded = values[key]?.local?.value;
       const isEdited = isSetLocally(local, key) ? next !== loaded : isLeader && loaded === running;
-      return isEdited && next !== running ? [{ key, running, next, appliedBy: isLeader ? "leader" : "config set" }] : [];
+      return isEdited && next !== running
+        ? [{ key, running, next, appliedBy: isLeader ? "leader" : "config set" }]
+        : [];
     }
     const next = withoutPassword(effective.config[key]);
     if (next === running) return [];

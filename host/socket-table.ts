@@ -1,5 +1,5 @@
-import type { Files } from "../lib/files.ts";
 import { type Ip, ipFromBytes } from "../lib/address.ts";
+import type { Files } from "../lib/files.ts";
 
 const MAX_TABLE_BYTES = 64 << 20;
 

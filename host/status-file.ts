@@ -1,4 +1,3 @@
-import type { SettingsStatus } from "./settings-status.ts";
 import { uptime } from "node:os";
 import type { ClusterSummary } from "../cluster/source.ts";
 import { diagnose } from "../diagnosis/diagnose.ts";
@@ -8,6 +7,7 @@ import { VIP_RULES, type VipObservations } from "../diagnosis/rules/vips.ts";
 import { CORE_RULES, PARTICIPATION_KINDS } from "../diagnosis/table.ts";
 import type { Files } from "../lib/files.ts";
 import { type ProcessId, readProcessState } from "./process.ts";
+import type { SettingsStatus } from "./settings-status.ts";
 
 const VERSION = 2;
 const MAX_FILE_BYTES = 1 << 20;

@@ -1,5 +1,3 @@
-import type { VipPools } from "./address.ts";
-import { RetiredTables } from "./retired-tables.ts";
 import type { VipFact } from "../facts/fact.ts";
 import type { FactView } from "../facts/view.ts";
 import { equalIp, type Ip, parseIp } from "../lib/address.ts";
@@ -8,6 +6,7 @@ import { messageOf } from "../lib/error.ts";
 import { every } from "../lib/every.ts";
 import { type Log, truncateList } from "../lib/log.ts";
 import { type Loop, startLoop } from "../lib/loop.ts";
+import type { VipPools } from "./address.ts";
 import { combineRejections, VipReconciler } from "./apply.ts";
 import type { ChosenDataplane } from "./choose-dataplane.ts";
 import { CounterCache } from "./counter-cache.ts";
@@ -18,6 +17,7 @@ import { type ClaimUpdate, OwnClaims } from "./own-claims.ts";
 import { equalServices } from "./plan.ts";
 import { type PublishedName, PublishedNames } from "./published.ts";
 import type { ServiceState, VipRepair, VipReport } from "./report.ts";
+import { RetiredTables } from "./retired-tables.ts";
 import type { VipRow } from "./row.ts";
 import type { ServiceChange } from "./rows.ts";
 import { type Service, serviceName } from "./service.ts";
@@ -235,7 +235,7 @@ export class Vips implements VipReport {
 
   /** While a previous pool is still served, a name moves to its new address without a gap in DNS. */
   #withdrawNames(names: Iterable<string>): void {
-    if (this.#retired.isEmpty) this.#options.name(this.#names.before( names));
+    if (this.#retired.isEmpty) this.#options.name(this.#names.before(names));
   }
 
   /** Queues table changes instead of applying them, because this runs during a view update. */

@@ -1,5 +1,16 @@
 import type { Kernel } from "../kernel/kernel.ts";
-import { type Family, formatPrefix, lastOf, networkOf, offsetIp, overlaps, type Prefix, parsePrefix, contains, type Ip } from "../lib/address.ts";
+import {
+  contains,
+  type Family,
+  formatPrefix,
+  type Ip,
+  lastOf,
+  networkOf,
+  offsetIp,
+  overlaps,
+  type Prefix,
+  parsePrefix,
+} from "../lib/address.ts";
 
 /** An address range in use, with a description of its user. */
 export interface UsedRange {
@@ -16,14 +27,15 @@ const MIN_PREFIX_LENGTH = 2;
 const SPACES = ["10.0.0.0/8", "100.64.0.0/10", "172.16.0.0/12", "fd01:e::/32"].map(parsePrefix);
 
 /** Returns the ranges of this host's addresses and routes, excluding default routes and dcos-net links. */
-export function listUsedRanges(kernel: Pick<Kernel, "links" | "addresses" | "routes">, family: Family = 4): UsedRange[] {
+export function listUsedRanges(
+  kernel: Pick<Kernel, "links" | "addresses" | "routes">,
+  family: Family = 4,
+): UsedRange[] {
   const managedLinks = new Set(
     kernel.links().flatMap(({ name, alias }) => (alias?.startsWith("dcos-net") ? name : [])),
   );
   const isForeign = (dev: string | undefined): boolean => dev === undefined || !managedLinks.has(dev);
-  const routes = kernel
-    .routes({ family })
-    .filter(({ dst, dev }) => dst.length >= MIN_PREFIX_LENGTH && isForeign(dev));
+  const routes = kernel.routes({ family }).filter(({ dst, dev }) => dst.length >= MIN_PREFIX_LENGTH && isForeign(dev));
   const addresses = kernel.addresses().filter(({ address, dev }) => address.ip.family === family && isForeign(dev));
   return [
     ...addresses.map(({ address, dev }) => ({ prefix: networkOf(address), by: `${formatPrefix(address)} on ${dev}` })),
@@ -34,7 +46,11 @@ export function listUsedRanges(kernel: Pick<Kernel, "links" | "addresses" | "rou
 /**
  * Tries each prefix length in turn and returns the highest free range, because sites usually allocate from the bottom.
  */
-export function findFreeRange(lengths: readonly number[], taken: readonly UsedRange[], family: Family = 4): Prefix | undefined {
+export function findFreeRange(
+  lengths: readonly number[],
+  taken: readonly UsedRange[],
+  family: Family = 4,
+): Prefix | undefined {
   for (const length of lengths) {
     for (const space of SPACES) {
       const found = space.ip.family === family && length >= space.length && findHighestFree(space, length, taken);

@@ -26,7 +26,9 @@ export const apiFeature: Feature = {
     });
     return {
       // The server reads the policy for each request.
-      reload: () => void Object.assign(access, buildAccessPolicy(context)), stop: () => api?.stop() };
+      reload: () => void Object.assign(access, buildAccessPolicy(context)),
+      stop: () => api?.stop(),
+    };
   },
   metrics: PROCESS_METRICS,
 };

@@ -1,7 +1,7 @@
 import { statSync } from "node:fs";
 import { hostname } from "node:os";
-import { readCluster } from "../../cluster/nodes.ts";
 import { checkMesosUrls } from "../../cluster/mesos-sources.ts";
+import { readCluster } from "../../cluster/nodes.ts";
 import { selectOwnAddresses } from "../../cluster/own-address.ts";
 import { loadOverlayNetwork } from "../../cluster/prepare.ts";
 import { openKeyring } from "../../cluster/secret.ts";

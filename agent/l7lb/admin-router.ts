@@ -131,8 +131,8 @@ function listMasters({ nodes }: Snapshot): Master[] {
 }
 
 export function checkAdminRouterAddress(address: string): void {
-    if (address !== "" && tryParseIp(address) === undefined) {
-      const said = `${JSON.stringify(address)} is not an IP address`;
-      throw new NetError("invalid", { tried: "use the setting l7_admin_router_address", said });
-    }
+  if (address !== "" && tryParseIp(address) === undefined) {
+    const said = `${JSON.stringify(address)} is not an IP address`;
+    throw new NetError("invalid", { tried: "use the setting l7_admin_router_address", said });
+  }
 }

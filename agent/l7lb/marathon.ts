@@ -1,4 +1,3 @@
-import { splitWords } from "../../lib/words.ts";
 import { createMesosCaller } from "../../cluster/mesos-sources.ts";
 import type { Config } from "../../host/config.ts";
 import { Marathon } from "../../l7lb/marathon-lb/marathon.ts";
@@ -6,6 +5,7 @@ import { systemClock } from "../../lib/clock.ts";
 import { NetError } from "../../lib/error.ts";
 import type { Files } from "../../lib/files.ts";
 import type { Log } from "../../lib/log.ts";
+import { splitWords } from "../../lib/words.ts";
 
 export interface MarathonParts {
   readonly config: Config;

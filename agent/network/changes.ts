@@ -24,7 +24,9 @@ const STEP_TIMEOUT_MS = 6000;
 const MAX_QUEUE_MS = 12_000;
 const MAX_NODES_SHOWN = 10;
 
-export type NetworkChangesOptions = Pick<FeatureContext, "config" | "clock" | "log"> & { readonly source: ChangeSource };
+export type NetworkChangesOptions = Pick<FeatureContext, "config" | "clock" | "log"> & {
+  readonly source: ChangeSource;
+};
 
 export function describeRequest({ action, name }: NetworkRequest): string {
   return `${action === "delete" ? "remove" : action} network ${JSON.stringify(name)}`;
@@ -63,7 +65,13 @@ export class NetworkChanges {
     log.info("network changed", { action, ...network });
     const isAlive = (id: string) => source.facts.view.snapshot().nodes.get(id)?.liveness === "alive";
     await Promise.all([source.definition.replicate(), this.#waitFor(() => !this.#listPending(request).some(isAlive))]);
-    return { network, dryRun, pendingOn: this.#listPending(request).map((id) => nodeName(source, id)).sort() };
+    return {
+      network,
+      dryRun,
+      pendingOn: this.#listPending(request)
+        .map((id) => nodeName(source, id))
+        .sort(),
+    };
   }
 
   stop(): void {
@@ -98,8 +106,17 @@ export class NetworkChanges {
     const nodes = [...registry.records.values()].filter(({ wish }) => wish.allocateSubnet).length;
     // An update of a network whose removal is pending cancels the removal.
     const base = network.overlays.some((overlay) => overlay.name === name) || !exists ? network : registry.network;
-    const spec = planOverlay({ request, network: base, hostRanges, reserved: this.#listReservedRanges(registry), nodes, tried });
-    requireNoObstacles(registry, withOverlay(network, name, spec), (node, overlay) => publishedCount(source, node, overlay));
+    const spec = planOverlay({
+      request,
+      network: base,
+      hostRanges,
+      reserved: this.#listReservedRanges(registry),
+      nodes,
+      tried,
+    });
+    requireNoObstacles(registry, withOverlay(network, name, spec), (node, overlay) =>
+      publishedCount(source, node, overlay),
+    );
     if (request.dryRun !== true) await this.#apply(name, spec, tried);
     return spec;
   }
@@ -125,7 +142,8 @@ export class NetworkChanges {
       await this.#apply(name, { ...applied, enabled: false }, tried);
       const holders = this.#listHolders(name, tried);
       // Older nodes cannot be queried, so they get the full time to publish a current count.
-      const isCurrent = (id: string) => counted.has(id) || source.facts.view.snapshot().nodes.get(id)?.liveness !== "alive";
+      const isCurrent = (id: string) =>
+        counted.has(id) || source.facts.view.snapshot().nodes.get(id)?.liveness !== "alive";
       await this.#waitFor(() => holders.every((id) => isCurrent(id) && publishedCount(source, id, name) === 0));
       await this.#requireUnused(name, tried);
     } catch (error) {
@@ -190,7 +208,8 @@ export class NetworkChanges {
     const isEnabled = source.definition.get(overlayKind, name)?.spec?.enabled === true;
     return [...nodes].flatMap(([id, { fact, liveness }]) => {
       const state = statuses.get(`${id}/${name}`)?.body.state;
-      const isDone = action === "delete" ? state === undefined : state === "ok" || !isEnabled || !fact.body.wish.allocateSubnet;
+      const isDone =
+        action === "delete" ? state === undefined : state === "ok" || !isEnabled || !fact.body.wish.allocateSubnet;
       return isDone && liveness === "alive" ? [] : id;
     });
   }
@@ -211,7 +230,10 @@ export class NetworkChanges {
       ),
     ];
     return [
-      ...vipRanges(parseVipSettings(config)).map((prefix) => ({ prefix, by: `the virtual IP pool (${formatPrefix(prefix)})` })),
+      ...vipRanges(parseVipSettings(config)).map((prefix) => ({
+        prefix,
+        by: `the virtual IP pool (${formatPrefix(prefix)})`,
+      })),
       ...addresses.flatMap(({ ip, by }) => (ip === undefined ? [] : { prefix: hostPrefix(ip), by })),
     ];
   }

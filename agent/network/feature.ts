@@ -21,7 +21,10 @@ export const networkFeature: Feature = {
     return startNetworks({ ...context, source: context.get(clusterFeature).source });
   },
   routes: (state) => [
-    get("/v1/networks", withoutQuery(() => state.networks().list())),
+    get(
+      "/v1/networks",
+      withoutQuery(() => state.networks().list()),
+    ),
     get("/v1/networks/{name}", ({ name, query }) => {
       readQuery(query, []);
       return ok(state.networks().inspect(name));

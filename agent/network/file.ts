@@ -38,7 +38,11 @@ export class NetworkFile {
     const { config, source, clock } = options;
     this.#options = options;
     this.#isBusy = isBusy;
-    this.#edits = new LocalEdits({ ...options, definition: source.definition, path: `${config.state_dir}/local-overlays.json` });
+    this.#edits = new LocalEdits({
+      ...options,
+      definition: source.definition,
+      path: `${config.state_dir}/local-overlays.json`,
+    });
     this.#stopPolling = every(clock, POLL_MS, () => {
       if (this.#isMaster === (source.self.role === "master")) this.#reconcile();
       else this.load();
@@ -96,14 +100,18 @@ export class NetworkFile {
     const current = toEntries(desired);
     // Even without a history, it is safe to add an overlay that the cluster has never had.
     const isNew = (name: string) => !current.has(name) && definition.get(overlayKind, name) === undefined;
-    const entries = [...this.#edits.compare(current)].flatMap(([name, { state }]) => (state === "edited" || isNew(name) ? name : []));
+    const entries = [...this.#edits.compare(current)].flatMap(([name, { state }]) =>
+      state === "edited" || isNew(name) ? name : [],
+    );
     if (entries.length === 0) return;
     const { vtep, overlays } = toSpecs(content);
     const change = {
       vtep: entries.includes(VTEP_ENTRY) ? vtep : undefined,
       overlays: new Map(entries.filter((name) => name !== VTEP_ENTRY).map((name) => [name, overlays.get(name)])),
     };
-    requireNoObstacles(registry, changeNetwork(desired, change), (node, overlay) => publishedCount(source, node, overlay));
+    requireNoObstacles(registry, changeNetwork(desired, change), (node, overlay) =>
+      publishedCount(source, node, overlay),
+    );
     storeNetworkChange(definition, change);
     log.info("overlay configuration imported", { entries });
   }

@@ -1,6 +1,15 @@
 import type { NetworkRequest } from "../../api/networks.ts";
 import type { OverlaySpec } from "../../cluster/definition/kinds/overlay.ts";
-import { type Family, formatPrefix, isNetwork, networkOf, overlaps, type Prefix, tryParsePrefix, widthOf } from "../../lib/address.ts";
+import {
+  type Family,
+  formatPrefix,
+  isNetwork,
+  networkOf,
+  overlaps,
+  type Prefix,
+  tryParsePrefix,
+  widthOf,
+} from "../../lib/address.ts";
 import { NetError } from "../../lib/error.ts";
 import type { OverlayRange } from "../../overlay/cluster.ts";
 import { findFreeRange, type UsedRange } from "../../overlay/free-range.ts";
@@ -33,7 +42,9 @@ export function listNetworkRanges({ vtepSubnet, vtepSubnet6, overlays }: Overlay
     prefixes.flatMap((prefix) => (prefix === undefined ? [] : { prefix, by: `${owner} (${formatPrefix(prefix)})` }));
   return [
     ...describe("the tunnel endpoint range", [vtepSubnet, vtepSubnet6]),
-    ...overlays.flatMap(({ name, v4, v6 }) => (name === except ? [] : describe(`network ${name}`, [v4?.subnet, v6?.subnet]))),
+    ...overlays.flatMap(({ name, v4, v6 }) =>
+      name === except ? [] : describe(`network ${name}`, [v4?.subnet, v6?.subnet]),
+    ),
   ];
 }
 
@@ -88,11 +99,22 @@ function parseSubnet(text: string, family: Family, tried: string): Prefix {
     throw new NetError("invalid", { tried, said: `${JSON.stringify(text)} is not an IPv${family} subnet`, remedy });
   }
   if (isNetwork(subnet)) return subnet;
-  throw new NetError("invalid", { tried, said: `${text} has host bits set`, remedy: `use ${formatPrefix(networkOf(subnet))}` });
+  throw new NetError("invalid", {
+    tried,
+    said: `${text} has host bits set`,
+    remedy: `use ${formatPrefix(networkOf(subnet))}`,
+  });
 }
 
-function chooseSubnet({ network, reserved, hostRanges, tried }: PlanInput, family: Family, nodeLength: number, nodeBits: number): Prefix {
-  const lengths = [Math.max(MIN_NODE_BITS[family], nodeBits), nodeBits].map((bits) => Math.min(nodeLength, widthOf(family)) - bits);
+function chooseSubnet(
+  { network, reserved, hostRanges, tried }: PlanInput,
+  family: Family,
+  nodeLength: number,
+  nodeBits: number,
+): Prefix {
+  const lengths = [Math.max(MIN_NODE_BITS[family], nodeBits), nodeBits].map(
+    (bits) => Math.min(nodeLength, widthOf(family)) - bits,
+  );
   const subnet = findFreeRange(lengths, [...listNetworkRanges(network), ...reserved, ...hostRanges], family);
   if (subnet !== undefined) return subnet;
   const said = `no free private IPv${family} range has room for a /${nodeLength} on each node`;
@@ -105,7 +127,8 @@ function checkRange({ request, network, reserved, hostRanges, nodes, tried }: Pl
   const text = formatPrefix(range.subnet);
   const rejectOverlap = (taken: readonly UsedRange[], remedy: string): void => {
     const conflict = taken.find(({ prefix }) => overlaps(prefix, range.subnet));
-    if (conflict !== undefined) throw new NetError("conflict", { tried, said: `${text} overlaps ${conflict.by}`, remedy });
+    if (conflict !== undefined)
+      throw new NetError("conflict", { tried, said: `${text} overlaps ${conflict.by}`, remedy });
   };
   rejectOverlap([...listNetworkRanges(network, request.name), ...reserved], "choose another range");
   if (request.force !== true) rejectOverlap(hostRanges, "choose another range, or pass --force");

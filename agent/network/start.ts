@@ -45,7 +45,10 @@ export function startNetworks(options: NetworksOptions): RunningFeature {
   };
 }
 
-async function forwardToLeader({ source, config, isStatic }: NetworksOptions, request: NetworkRequest): Promise<NetworkResult> {
+async function forwardToLeader(
+  { source, config, isStatic }: NetworksOptions,
+  request: NetworkRequest,
+): Promise<NetworkResult> {
   const tried = describeRequest(request);
   if (isStatic) {
     const said = `the networks of a static cluster are defined in ${config.nodes_file}`;

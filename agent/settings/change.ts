@@ -1,5 +1,11 @@
 import type { SettingChange, SettingRequest } from "../../api/settings.ts";
-import { type ChangeSource, nodeName, queryLiveNodes, requireLeader, requireSynced } from "../../cluster/change-support.ts";
+import {
+  type ChangeSource,
+  nodeName,
+  queryLiveNodes,
+  requireLeader,
+  requireSynced,
+} from "../../cluster/change-support.ts";
 import { settingKind } from "../../cluster/definition/kinds/setting.ts";
 import { requireSupport } from "../../cluster/definition/support.ts";
 import { parseDnsSettings } from "../../dns/settings.ts";
@@ -51,7 +57,15 @@ export async function changeSetting(context: ChangeContext, request: SettingRequ
   const names = (ids: readonly string[]) => ids.map((id) => nodeName(source, id)).sort();
   const nodesWith = (wanted: string) => names(checks.flatMap(([id, { effect }]) => (effect === wanted ? id : [])));
   const pendingOn = names([...source.facts.view.snapshot().nodes.keys()].filter((id) => !reached.has(id)));
-  return { key, before, value, dryRun, overriddenOn: nodesWith("overridden"), restartOn: nodesWith("restart"), pendingOn };
+  return {
+    key,
+    before,
+    value,
+    dryRun,
+    overriddenOn: nodesWith("overridden"),
+    restartOn: nodesWith("restart"),
+    pendingOn,
+  };
 }
 
 function parseValue(key: Key, given: SettingValue, tried: string): SettingValue {
@@ -77,7 +91,10 @@ function validateValue(source: ChangeSource, key: Key, value: SettingValue, trie
   const next = { ...readConfigFromEnv({}), [key]: value };
   parseDnsSettings(next);
   if (next.overlay_mtu !== 0 && next.overlay_mtu < MIN_MTU) {
-    throw new NetError("invalid", { tried, said: `the MTU must be at least ${MIN_MTU}, or 0 to derive it from the link` });
+    throw new NetError("invalid", {
+      tried,
+      said: `the MTU must be at least ${MIN_MTU}, or 0 to derive it from the link`,
+    });
   }
   const network = networkInEffect(source);
   const taken = network === undefined ? [] : listNetworkRanges(network);
@@ -91,9 +108,13 @@ function validateValue(source: ChangeSource, key: Key, value: SettingValue, trie
 function findSideEffects(source: ChangeSource, key: Key, value: SettingValue): string[] {
   if (key === "overlay_mtu" && value !== 0 && Number(value) < MIN_MTU_IPV6) {
     const overlays = networkInEffect(source)?.overlays ?? [];
-    return overlays.flatMap(({ name, v6 }) => (v6 ? `an MTU below ${MIN_MTU_IPV6} disables IPv6 on network ${name}` : []));
+    return overlays.flatMap(({ name, v6 }) =>
+      v6 ? `an MTU below ${MIN_MTU_IPV6} disables IPv6 on network ${name}` : [],
+    );
   }
-  return key === "l4lb_pool" && value === "" ? ["an empty pool removes the IPv4 addresses of all named virtual IPs"] : [];
+  return key === "l4lb_pool" && value === ""
+    ? ["an empty pool removes the IPv4 addresses of all named virtual IPs"]
+    : [];
 }
 
 /** Replication also fetches records, so a concurrent write on another node may have replaced the value. */

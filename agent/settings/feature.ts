@@ -1,8 +1,8 @@
-import { parseVipSettings } from "../../l4lb/settings.ts";
 import { validateBody } from "../../api/body.ts";
 import { post } from "../../api/route-builders.ts";
 import { settingRequest } from "../../api/settings.ts";
 import { SETTINGS_RULES, type SettingsObservations } from "../../diagnosis/rules/settings.ts";
+import { parseVipSettings } from "../../l4lb/settings.ts";
 import { clusterFeature } from "../cluster/feature.ts";
 import type { Feature, FeatureFindings } from "../feature.ts";
 import { SharedSettings } from "./start.ts";

@@ -1,3 +1,4 @@
+import { supportsDefinition } from "../../cluster/definition/support.ts";
 import type { SettingsObservation } from "../../diagnosis/rules/settings.ts";
 import type { Snapshot } from "../../facts/view.ts";
 import type { Config } from "../../host/config.ts";
@@ -6,7 +7,6 @@ import { parseVipSettings } from "../../l4lb/settings.ts";
 import { parseIp } from "../../lib/address.ts";
 import type { Clock } from "../../lib/clock.ts";
 import { memoLast } from "../../lib/memo.ts";
-import { supportsDefinition } from "../../cluster/definition/support.ts";
 
 /** After a change of the pool, a node that follows the change keeps its unused claims for up to a minute. */
 const GRACE_MS = 90_000;
@@ -43,7 +43,11 @@ export class PoolMismatches {
 }
 
 /** Returns one claim for each node and address family. */
-function findClaimsOutsidePools(vips: Snapshot["vips"], pool4: string, pool6: string): Map<string, Omit<Mismatch, "name">> {
+function findClaimsOutsidePools(
+  vips: Snapshot["vips"],
+  pool4: string,
+  pool6: string,
+): Map<string, Omit<Mismatch, "name">> {
   const { pools } = parseVipSettings({ l4lb_pool: pool4, l4lb_pool6: pool6, l4lb_drain_ms: 0 });
   const found = new Map<string, Omit<Mismatch, "name">>();
   for (const { owner, body } of vips.values()) {

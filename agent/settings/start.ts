@@ -1,10 +1,10 @@
-import { parseVipSettings } from "../../l4lb/settings.ts";
 import type { FeatureState } from "../../api/state.ts";
 import { isSynced } from "../../cluster/change-support.ts";
 import { listClusterValues, settingKind } from "../../cluster/definition/kinds/setting.ts";
 import { LocalEdits } from "../../cluster/local-edits.ts";
 import type { SettingsObservation } from "../../diagnosis/rules/settings.ts";
 import { isSetLocally, type SettingValue, UNIFORM_KEYS, type UniformKey } from "../../host/settings/scope.ts";
+import { parseVipSettings } from "../../l4lb/settings.ts";
 import type { Cancel } from "../../lib/clock.ts";
 import { messageOf } from "../../lib/error.ts";
 import type { FeatureContext, RunningFeature } from "../feature.ts";

@@ -1,6 +1,6 @@
-import { buildSettingsStatus } from "../../host/settings-status.ts";
 import type { ClusterSource } from "../../cluster/source.ts";
 import { type ProcessId, processOf } from "../../host/process.ts";
+import { buildSettingsStatus } from "../../host/settings-status.ts";
 import { type AgentStatus, writeStatus } from "../../host/status-file.ts";
 import type { Cancel } from "../../lib/clock.ts";
 import { messageOf } from "../../lib/error.ts";
@@ -14,7 +14,8 @@ const HEARTBEAT_MS = 2000;
 /** Changes within this interval share one write. */
 const DEBOUNCE_MS = 250;
 
-export interface StatusOptions extends Pick<FeatureContext, "config" | "files" | "log" | "clock" | "state" | "settings"> {
+export interface StatusOptions
+  extends Pick<FeatureContext, "config" | "files" | "log" | "clock" | "state" | "settings"> {
   readonly source: ClusterSource;
   readonly overlay: RunningOverlay;
 }

@@ -1,7 +1,7 @@
-import { readClusterValues } from "../../host/effective-settings.ts";
 import { resolve } from "node:path";
 import { type Command, Option } from "commander";
 import { type Key, requireValid, type Settings } from "../../host/config.ts";
+import { readClusterValues } from "../../host/effective-settings.ts";
 import { RunningSettings } from "../../host/running-settings.ts";
 import { requireRoot } from "../../host/self.ts";
 import { ROLES, type Role } from "../../host/settings/node.ts";
@@ -45,7 +45,10 @@ secrets and overlay configuration. The nodes file is also reloaded automatically
 
 async function run(app: App, options: Options): Promise<void> {
   requireRoot("start the agent");
-  const settings = new RunningSettings(() => withOptions(requireValid(app.inspectSettings()), options), (local) => (options.nodes === undefined ? readClusterValues(app.files, local) : new Map()));
+  const settings = new RunningSettings(
+    () => withOptions(requireValid(app.inspectSettings()), options),
+    (local) => (options.nodes === undefined ? readClusterValues(app.files, local) : new Map()),
+  );
   const { config } = settings;
   const log = createJsonLog(
     "agent",

@@ -1,4 +1,3 @@
-import { readTolerantConfig } from "../tolerant-config.ts";
 import { resolve } from "node:path";
 import type { Command } from "commander";
 import { holdRunDir } from "../../agent/run-dir.ts";
@@ -9,6 +8,7 @@ import { show } from "../../host/output.ts";
 import { requireRoot } from "../../host/self.ts";
 import { createJsonLog, type Log } from "../../lib/log.ts";
 import { type App, EXIT } from "../app.ts";
+import { readTolerantConfig } from "../tolerant-config.ts";
 
 /** The warning for `--state` on a master that keeps its allocations in a local file. */
 const LAST_STORE_WARNING =

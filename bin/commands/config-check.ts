@@ -40,7 +40,10 @@ async function check(app: App): Promise<CheckResult> {
   const status = readStatus(app.files, loaded.config.run_dir);
   const running = status !== undefined && isAlive(status.process) ? status.settings : undefined;
   const local = running === undefined ? loaded : withAgentOverrides(loaded, running);
-  const warnings = [...local.warnings, ...listShadowedKeys(loaded, local).map((key) => `${key}: the agent's ${local.origins[key]} overrides the file`)];
+  const warnings = [
+    ...local.warnings,
+    ...listShadowedKeys(loaded, local).map((key) => `${key}: the agent's ${local.origins[key]} overrides the file`),
+  ];
   // Invalid values have been replaced with defaults, so further checks could report problems that do not exist.
   const problems = local.problems.length > 0 ? local.problems : await runChecks(app, local, warnings);
   const valid = problems.length === 0;
@@ -66,11 +69,23 @@ async function runChecks({ files, kernel }: App, { config, origins }: Settings, 
 }
 
 function formatResult({ valid, problems, warnings, changes }: CheckResult): string[] {
-  const lines = [...problems.map((problem) => `error: ${problem}`), ...warnings.map((warning) => `warning: ${warning}`)];
+  const lines = [
+    ...problems.map((problem) => `error: ${problem}`),
+    ...warnings.map((warning) => `warning: ${warning}`),
+  ];
   if (!valid) return [...lines, "The settings are invalid. Correct them before you reload or restart the agent."];
   if (changes === undefined) return [...lines, "The settings are valid."];
   if (changes.length === 0) return [...lines, "The settings are valid and match the running agent."];
   const format = (value: string | number) => (value === "" ? "(empty)" : String(value));
-  const rows = changes.map(({ key, running, next, appliedBy }) => [key, format(running), format(next), EFFECTS[appliedBy]]);
-  return [...lines, "The settings are valid. These changes are pending:", ...table(["KEY", "RUNNING", "NEW", "APPLIED BY"], rows)];
+  const rows = changes.map(({ key, running, next, appliedBy }) => [
+    key,
+    format(running),
+    format(next),
+    EFFECTS[appliedBy],
+  ]);
+  return [
+    ...lines,
+    "The settings are valid. These changes are pending:",
+    ...table(["KEY", "RUNNING", "NEW", "APPLIED BY"], rows),
+  ];
 }

@@ -43,7 +43,9 @@ function formatChange({ key, before, value, dryRun, overriddenOn, restartOn, pen
     names.length === 0 ? [] : [`${text}: ${truncateList(names, MAX_NODES_SHOWN).join(", ")}`];
   const [from, to] = [before, value].map((each) => (each === "" ? "(empty)" : each));
   return [
-    before === value ? `${key} is already ${to}` : `${dryRun ? "would change" : "changed"} ${key} from ${from} to ${to}`,
+    before === value
+      ? `${key} is already ${to}`
+      : `${dryRun ? "would change" : "changed"} ${key} from ${from} to ${to}`,
     ...listNodes("These nodes keep the value from their own configuration", overriddenOn),
     ...listNodes("These nodes need an agent restart to apply the value", restartOn),
     ...listNodes("These nodes did not respond, and receive changes when they reconnect", pendingOn),

@@ -1,14 +1,14 @@
 import type { Command } from "commander";
 import { isKey, KEYS, type Key, SCHEMA, suggestKey, variableOf } from "../../host/config.ts";
-import { show, table } from "../../host/output.ts";
 import { readEffectiveSettings } from "../../host/effective-settings.ts";
-import { withoutPassword } from "../../host/settings-status.ts";
+import { show, table } from "../../host/output.ts";
 import { RELOAD_CLASSES } from "../../host/settings/reload.ts";
 import { type Scope, scopeOf } from "../../host/settings/scope.ts";
-import { addConfigCheck } from "./config-check.ts";
-import { addConfigSet } from "./config-set.ts";
+import { withoutPassword } from "../../host/settings-status.ts";
 import { type App, EXIT } from "../app.ts";
 import { UsageError } from "../checked.ts";
+import { addConfigCheck } from "./config-check.ts";
+import { addConfigSet } from "./config-set.ts";
 
 const SCOPES: Readonly<Record<Scope, string>> = {
   node: "this node",
@@ -59,14 +59,19 @@ export function addConfig(program: Command, app: App): void {
     .argument("<key>", "a key that `config show` lists")
     .option("--json", "print JSON")
     .action((key: string, { json = false }: { json?: boolean }) => {
-      show(app.out, json, describeSetting(requireKey(key, "explain")), ({ doc, type, unit, fallback, variable, scope, reload }) => [
-        `${key}: ${doc}`,
-        `  type         ${type}${formatUnit(unit) === "" ? "" : `, in ${unit}`}`,
-        `  default      ${formatValue(fallback, unit)}`,
-        `  environment  ${variable}`,
-        `  scope        ${SCOPES[scope]}`,
-        `  changes      ${reload === "live" ? "apply without a restart" : "need a restart"}`,
-      ]);
+      show(
+        app.out,
+        json,
+        describeSetting(requireKey(key, "explain")),
+        ({ doc, type, unit, fallback, variable, scope, reload }) => [
+          `${key}: ${doc}`,
+          `  type         ${type}${formatUnit(unit) === "" ? "" : `, in ${unit}`}`,
+          `  default      ${formatValue(fallback, unit)}`,
+          `  environment  ${variable}`,
+          `  scope        ${SCOPES[scope]}`,
+          `  changes      ${reload === "live" ? "apply without a restart" : "need a restart"}`,
+        ],
+      );
     });
 }
 
@@ -81,7 +86,16 @@ function requireKey(key: string, verb: string): Key {
 
 function describeSetting(key: Key) {
   const { doc, type, unit, fallback } = SCHEMA[key];
-  return { key, doc, type, unit, fallback, variable: variableOf(key), scope: scopeOf(key), reload: RELOAD_CLASSES[key] };
+  return {
+    key,
+    doc,
+    type,
+    unit,
+    fallback,
+    variable: variableOf(key),
+    scope: scopeOf(key),
+    reload: RELOAD_CLASSES[key],
+  };
 }
 
 /** Returns the unit suffix, or an empty string for ports and counts. */

@@ -1,4 +1,3 @@
-import { readTolerantConfig } from "../tolerant-config.ts";
 import { resolve } from "node:path";
 import type { Command } from "commander";
 import { restoreResolvConf } from "../../agent/dns/resolv-conf.ts";
@@ -11,6 +10,7 @@ import { show } from "../../host/output.ts";
 import { requireRoot } from "../../host/self.ts";
 import { formatIp } from "../../lib/address.ts";
 import { type App, EXIT } from "../app.ts";
+import { readTolerantConfig } from "../tolerant-config.ts";
 
 interface Options {
   readonly file?: string;

@@ -1,8 +1,8 @@
-import { listUsedRanges } from "../../overlay/free-range.ts";
 import type { Command } from "commander";
 import { JoinTokens, type TokenRecord } from "../../cluster/join/tokens.ts";
 import { formatAge, show } from "../../host/output.ts";
 import { formatPrefix, parsePrefix } from "../../lib/address.ts";
+import { listUsedRanges } from "../../overlay/free-range.ts";
 import type { App } from "../app.ts";
 import { integerInRange, repeatable } from "../checked.ts";
 import { findAdvertisedAddress, selectAdvertiseAddress } from "../membership/address.ts";

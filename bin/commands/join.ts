@@ -4,6 +4,7 @@ import { parseEndpoint } from "../../gossip/endpoint.ts";
 import type { Config } from "../../host/config.ts";
 import { show } from "../../host/output.ts";
 import { NetError } from "../../lib/error.ts";
+import { listUsedRanges } from "../../overlay/free-range.ts";
 import type { App } from "../app.ts";
 import { selectAdvertiseAddress } from "../membership/address.ts";
 import { checkClock } from "../membership/clock.ts";
@@ -11,7 +12,6 @@ import { endAttempt, hasClusterSecret, parseJoinTarget, requestOffer, requestSec
 import { checkSameAddress, type ExistingSetup, findExistingSetup } from "../membership/existing.ts";
 import { checkNewHost, type NewHost, openHost } from "../membership/new-host.ts";
 import { listNodes } from "../membership/nodes.ts";
-import { listUsedRanges } from "../../overlay/free-range.ts";
 import { type ClusterPorts, checkUdp, firewallRemedy } from "../membership/reach.ts";
 import { verifyByMembership, verifyByToken } from "../membership/same-cluster.ts";
 import { markComplete, type PlannedFile, planSettings, type Settings } from "../membership/settings-file.ts";

@@ -3,11 +3,11 @@ import type { Command } from "commander";
 import { DEFAULT_CONFIG_FILE } from "../../host/config.ts";
 import { show } from "../../host/output.ts";
 import { requireRoot } from "../../host/self.ts";
+import { withoutPassword } from "../../host/settings-status.ts";
 import { NetError } from "../../lib/error.ts";
 import type { MigrationHost, Survey } from "../../migrate/survey.ts";
 import { type App, EXIT } from "../app.ts";
 import type { CheckResult } from "../preflight.ts";
-import { withoutPassword } from "../../host/settings-status.ts";
 
 interface Options {
   readonly cniBinDir: string;

@@ -55,7 +55,11 @@ function withSpecOptions(command: Command): Command {
   return withApi(command)
     .argument("<name>", "network name")
     .option("--subnet <range>", "IPv4 range of the whole network (default: a free private range)")
-    .option("--prefix <length>", "prefix length of each node's IPv4 subnet (default: 24, if it fits)", integerInRange(1, 29))
+    .option(
+      "--prefix <length>",
+      "prefix length of each node's IPv4 subnet (default: 24, if it fits)",
+      integerInRange(1, 29),
+    )
     .option("--ipv6", "add a free IPv6 range")
     .option("--subnet6 <range>", "IPv6 range of the whole network")
     .option("--prefix6 <length>", "prefix length of each node's IPv6 subnet (default: 80)", integerInRange(1, 125))
@@ -73,7 +77,9 @@ async function change(app: App, action: NetworkRequest["action"], name: string, 
     `${VERBS[action][dryRun ? 1 : 0]} network ${network.name}: ${formatRanges(network)}`,
     ...(pendingOn.length === 0
       ? []
-      : [`These nodes have not confirmed the change, and will apply it automatically: ${truncateList(pendingOn, MAX_NODES_SHOWN).join(", ")}`]),
+      : [
+          `These nodes have not confirmed the change, and will apply it automatically: ${truncateList(pendingOn, MAX_NODES_SHOWN).join(", ")}`,
+        ]),
   ]);
 }
 

@@ -1,11 +1,12 @@
-import { readEffectiveSettings } from "../../host/effective-settings.ts";
 import { hostname } from "node:os";
 import { resolve } from "node:path";
 import type { Command } from "commander";
 import type { NodeEntry } from "../../api/nodes.ts";
 import { KEYS } from "../../host/config.ts";
+import { readEffectiveSettings } from "../../host/effective-settings.ts";
 import { formatCount, show } from "../../host/output.ts";
 import { requireRoot } from "../../host/self.ts";
+import { withoutPassword } from "../../host/settings-status.ts";
 import { assessHealth, readStatus } from "../../host/status-file.ts";
 import { type Prefix, tryParsePrefix } from "../../lib/address.ts";
 import { NetError } from "../../lib/error.ts";
@@ -14,7 +15,6 @@ import type { App } from "../app.ts";
 import { collect } from "../report/collect.ts";
 import { createRedactor } from "../report/redact.ts";
 import { queryAgent, resolveApiAddress } from "./api-option.ts";
-import { withoutPassword } from "../../host/settings-status.ts";
 import { formatStatus } from "./status.ts";
 
 interface Options {

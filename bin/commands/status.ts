@@ -1,4 +1,3 @@
-import { readTolerantConfig } from "../tolerant-config.ts";
 import { resolve } from "node:path";
 import type { Command } from "commander";
 import { findUnwritableDirectories, readDescriptorUsage } from "../../agent/diagnosis/host.ts";
@@ -14,6 +13,7 @@ import {
   type VipStatus,
 } from "../../host/status-file.ts";
 import { type App, EXIT } from "../app.ts";
+import { readTolerantConfig } from "../tolerant-config.ts";
 
 const REPAIRS_SHOWN = 5;
 

@@ -1,14 +1,7 @@
 import { SCHEMA } from "../../host/config.ts";
-import { findFreeRange, type UsedRange } from "../../overlay/free-range.ts";
-import {
-  formatIp,
-  formatPrefix,
-  lastOf,
-  overlaps,
-  type Prefix,
-  parsePrefix,
-} from "../../lib/address.ts";
+import { formatIp, formatPrefix, lastOf, overlaps, type Prefix, parsePrefix } from "../../lib/address.ts";
 import { NetError } from "../../lib/error.ts";
+import { findFreeRange, type UsedRange } from "../../overlay/free-range.ts";
 import { DEFAULT_NETWORK } from "../../overlay/leader/network.ts";
 
 /** The address ranges selected for a new cluster. */

@@ -1,8 +1,8 @@
 import { existsSync } from "node:fs";
 import { DEFAULT_PLUGIN_DIR, installPlugins, OWN_PLUGINS } from "../../host/cni-install.ts";
 import { executable } from "../../host/self.ts";
-import type { App } from "../app.ts";
 import { withoutPassword } from "../../host/settings-status.ts";
+import type { App } from "../app.ts";
 import { waitUntilHealthy } from "./healthy.ts";
 import type { NewHost } from "./new-host.ts";
 import { bootInstructions, findAgent, startService } from "./service.ts";

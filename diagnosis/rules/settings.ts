@@ -90,7 +90,8 @@ export const NETWORK_RULES: readonly DiagnosisRule<NetworkObservations>[] = [
         ? {
             object: path,
             cause: `these entries differ from the cluster definition and are not in effect: ${entries.join(", ")}`,
-            remedy: "make the file match `dcos-net network ls`, or remove the overlay_network_file setting; then reload the agent",
+            remedy:
+              "make the file match `dcos-net network ls`, or remove the overlay_network_file setting; then reload the agent",
           }
         : {
             object: path,

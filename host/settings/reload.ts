@@ -104,8 +104,14 @@ export const RELOAD_CLASSES: Readonly<Record<Key, ReloadClass>> = {
 };
 
 function listReverseZones(forwardZones: string): string {
-  const zones = forwardZones.toLowerCase().split(/\s+/).map((entry) => entry.replace(/\.?=.*/, ""));
-  return zones.filter((zone) => `.${zone}`.endsWith(".arpa")).sort().join();
+  const zones = forwardZones
+    .toLowerCase()
+    .split(/\s+/)
+    .map((entry) => entry.replace(/\.?=.*/, ""));
+  return zones
+    .filter((zone) => `.${zone}`.endsWith(".arpa"))
+    .sort()
+    .join();
 }
 
 /** Returns true if a running agent cannot change the setting from its `running` value to its `next` value. */

@@ -1,3 +1,4 @@
+import { INITIAL_FEATURE_STATE } from "../../api/state.ts";
 import type { Access } from "../../api/access.ts";
 import { History } from "../../api/history.ts";
 import type { ApiState, MasterState, MemberState, SourceState } from "../../api/state.ts";
@@ -69,6 +70,8 @@ export function sampleState(): SampleState {
     state: {
       self: { id: "m1", name: "m1.example", role: "master", address: "10.0.0.1", startedAt: NOW - 60_000 },
       now: () => NOW,
+      settings: INITIAL_FEATURE_STATE.settings,
+      networks: INITIAL_FEATURE_STATE.networks,
       isSettled: () => sample.settled,
       members: () => sample.members,
       facts: () => view.snapshot(),

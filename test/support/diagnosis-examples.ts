@@ -1,12 +1,14 @@
-import type { NetworkObservations, SettingsObservations } from "../../diagnosis/rules/settings.ts";
 import type { BlockingRule, Observations, PathObservation, UnreachableNode } from "../../diagnosis/observations.ts";
 import type { BalancerObservations } from "../../diagnosis/rules/balancers.ts";
 import type { TlsObservations } from "../../diagnosis/rules/certificates.ts";
 import type { DefinitionObservations } from "../../diagnosis/rules/definition.ts";
 import type { DnsObservations } from "../../diagnosis/rules/dns.ts";
+import type { NetworkObservations, SettingsObservations } from "../../diagnosis/rules/settings.ts";
 import type { VipObservations } from "../../diagnosis/rules/vips.ts";
 
-type Example = SettingsObservations & NetworkObservations & Observations &
+type Example = SettingsObservations &
+  NetworkObservations &
+  Observations &
   DefinitionObservations &
   DnsObservations &
   VipObservations &
@@ -328,13 +330,35 @@ export const EXAMPLES: Readonly<Record<string, readonly Example[]>> = {
   ],
   "settings-invalid": [{ settings: { problem: 'unknown setting "log_levle", did you mean "log_level"?' } }],
   "settings-need-restart": [{ settings: { pendingRestart: ["dns_port", "l7"] } }],
-  "setting-ignored": [{ settings: { ignored: [{ key: "vxlan_port", origin: "/etc/dcos-net/config.json", local: 4789, cluster: 64_000 }] } }],
-  "setting-mismatch": [{ settings: { mismatches: [{ node: "n2-84c6", name: "n2", key: "l4lb_pool", address: "12.0.0.7", pool: "11.0.0.0-11.255.255.255" }] } }],
+  "setting-ignored": [
+    {
+      settings: { ignored: [{ key: "vxlan_port", origin: "/etc/dcos-net/config.json", local: 4789, cluster: 64_000 }] },
+    },
+  ],
+  "setting-mismatch": [
+    {
+      settings: {
+        mismatches: [
+          { node: "n2-84c6", name: "n2", key: "l4lb_pool", address: "12.0.0.7", pool: "11.0.0.0-11.255.255.255" },
+        ],
+      },
+    },
+  ],
   "network-file-not-applied": [
     { networks: { file: { path: "/etc/dcos-net/overlay.json", entries: ["payments"] } } },
-    { networks: { file: { path: "/etc/dcos-net/overlay.json", entries: ["payments"], problem: "containers still run in the overlay" } } },
+    {
+      networks: {
+        file: {
+          path: "/etc/dcos-net/overlay.json",
+          entries: ["payments"],
+          problem: "containers still run in the overlay",
+        },
+      },
+    },
   ],
-  "network-conflict": [{ networks: { conflicts: [{ overlay: "payments", problem: "10.64.0.0/16 overlaps 10.64.0.0/12" }] } }],
+  "network-conflict": [
+    { networks: { conflicts: [{ overlay: "payments", problem: "10.64.0.0/16 overlaps 10.64.0.0/12" }] } },
+  ],
   "admin-router": [
     { tls: { problems: [], refusals: [], adminRouter: "port 443 on this node is in use by another program" } },
   ],

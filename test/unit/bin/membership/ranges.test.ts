@@ -1,7 +1,7 @@
-import type { UsedRange } from "../../../../overlay/free-range.ts";
 import { expect } from "chai";
 import { chooseRanges, renderOverlayNetwork } from "../../../../bin/membership/ranges.ts";
 import { formatPrefix, parsePrefix } from "../../../../lib/address.ts";
+import type { UsedRange } from "../../../../overlay/free-range.ts";
 import { parseOverlayNetworkText } from "../../../../overlay/leader/network.ts";
 
 const used = (...prefixes: readonly string[]): UsedRange[] =>

@@ -1,0 +1,185 @@
+import { readdirSync, writeFileSync } from "node:fs";
+import { expect } from "chai";
+import type { NetworkEntry } from "../../api/networks.ts";
+import { readStatus } from "../../host/status-file.ts";
+import { linuxFiles } from "../../kernel/file.ts";
+import { DEFAULT_NETWORK } from "../../overlay/leader/network.ts";
+import { printsLogsOfFailures } from "../support/failure-logs.ts";
+import { becomes, describeLab, eventually, sweepLabs } from "../support/lab.ts";
+import { IS_FULL } from "../support/level.ts";
+import { VIP_SUFFIX, VipLab } from "../support/vip-lab.ts";
+import { expectServed } from "../support/vip-load-judge.ts";
+import { HANG_MS, REPLY_MS, TEST_LIMIT_MS, until } from "../support/wait.ts";
+
+describeLab("settings and networks in a running cluster", function () {
+  this.timeout(TEST_LIMIT_MS);
+  const lab = new VipLab();
+  const { cluster } = lab;
+
+  before(async () => {
+    await sweepLabs();
+    await lab.up(3);
+  });
+  printsLogsOfFailures(() => cluster.labs.logs());
+  after(() => lab.clear());
+
+  const ok = (host: number, line: string) => cluster.onHost(host, "dcos-net", ...line.split(" "));
+  const json = async (host: number, line: string) => JSON.parse(await ok(host, `${line} --json`));
+  const status = (host: number) => readStatus(linuxFiles, cluster.config(host)["run_dir"] ?? "");
+  const finding = (host: number, kind: string) => status(host)?.findings?.find((each) => each.kind === kind);
+  const networks = async (host: number) =>
+    (await json(host, "network ls")).map(({ name }: NetworkEntry) => name).join();
+  const edit = (host: number, settings: Record<string, string>) =>
+    cluster.configure(host, { ...cluster.config(host), ...settings });
+  const showsTunnel = (host: number, pattern: RegExp) =>
+    eventually(
+      HANG_MS,
+      () => cluster.onHost(host, "ip", "-d", "-o", "link", "show", "type", "vxlan"),
+      (text) => pattern.test(text),
+    );
+
+  async function fails(host: number, line: string): Promise<string> {
+    const result = await cluster.labs.run("lab", "exec", "--node", String(host), "--", "dcos-net", ...line.split(" "));
+    expect(result.status, line).not.to.equal(0);
+    return result.stdout + result.stderr;
+  }
+
+  it("applies live settings on reload, lists the others, and keeps the running settings if the file is invalid", async () => {
+    const original = cluster.config(2);
+    edit(2, { dns_upstreams: "127.0.0.1:5301", dns_workers: "2" });
+    expect(await ok(2, "config check")).to.match(/dns_workers .* restart\ndns_upstreams .* reload/);
+    await cluster.signal(2, "SIGHUP");
+    await until(() => finding(2, "settings-need-restart") !== undefined, "the restart finding");
+    expect(status(2)?.settings?.pendingRestart).to.deep.equal(["dns_workers"]);
+    expect(await ok(2, "dns zones")).to.include("127.0.0.1:5301");
+
+    edit(2, { dns_upstreams: "typo", cluster_secret_file: "/missing" });
+    expect(await fails(2, "config check"))
+      .to.include("dns_upstreams")
+      .and.include("/missing");
+    await cluster.signal(2, "SIGHUP");
+    await until(() => finding(2, "settings-invalid") !== undefined, "the finding about the invalid file");
+    expect(await ok(2, "dns zones")).to.include("127.0.0.1:5301");
+
+    cluster.configure(2, original);
+    await cluster.signal(2, "SIGHUP");
+    await until(() => status(2)?.findings?.every(({ object }) => object !== "settings") === true, "no findings");
+  });
+
+  it("rejects values that would break a node", async () => {
+    expect(await fails(2, "config set dns_port 54")).to.include("per-node setting");
+    expect(await fails(2, "config set vxlan_port 62501")).to.include("on n3, UDP port 62501 is in use");
+    expect(await fails(2, "config set overlay_mtu 9000")).to.include("allows at most");
+    expect(await fails(2, "config set l4lb_pool 9.1.0.0-9.1.0.9")).to.include("overlaps network dcos");
+  });
+
+  it("changes the virtual IP pool and the tunnel without a failed connection", async () => {
+    const [server, client] = [await lab.container("server", 3), await lab.container("client", 2)];
+    lab.declare(server, { vips: { tcp: ["/web:80"], udp: ["/web:53"] } });
+    const address = (await eventually(HANG_MS, () => lab.addressOf(2, "web"), Boolean)) ?? "";
+    await lab.has(2, `tcp ${address}:80`, { [server.address]: 1 });
+    const startLoad = () =>
+      lab.load(client.kernel, {
+        tcp: { address, port: 80 },
+        udp: { address, port: 53, localPort: 5300 },
+        everyMs: 20,
+        timeoutMs: REPLY_MS,
+      });
+
+    let load = startLoad();
+    await ok(2, "config set l4lb_pool 12.0.0.0-12.0.255.255");
+    await eventually(
+      HANG_MS,
+      () => ok(2, `dns query web.${VIP_SUFFIX}`),
+      (text) => /\s12\.0\./.test(text),
+    );
+    await lab.has(2, `tcp ${await lab.addressOf(3, "web")}:80`, { [server.address]: 1 });
+    expectServed(await load.end(), []);
+
+    load = startLoad();
+    for (const change of ["vxlan_port 4789", "vxlan_vni 7", "overlay_mtu 1400"]) await ok(3, `config set ${change}`);
+    for (const host of lab.hosts) await showsTunnel(host, /mtu 1400 .* id 7 .*dstport 4789/);
+    const { connects } = await load.end();
+    expect(connects).not.to.deep.equal([]);
+    expect(connects.filter(({ failure }) => failure !== undefined)).to.deep.equal([]);
+    expect(await json(1, "config get vxlan_port")).to.include({ value: 4789, origin: "cluster" });
+  });
+
+  it("gives concurrently created networks separate ranges", async () => {
+    const created = await Promise.all([
+      json(2, "network create red --isolated --ipv6"),
+      json(3, "network create blue"),
+    ]);
+    expect(created.map(({ network }) => network.subnet)).to.have.members(["10.255.0.0/16", "10.254.0.0/16"]);
+    expect(await fails(1, "network create red")).to.include("already exists");
+    for (const host of lab.hosts) {
+      await until(() => readdirSync(cluster.path(host, "cni")).includes("red-net.conflist"), "the CNI file");
+    }
+  });
+
+  it("removes a network only if it is unused, also from a node that was down", async () => {
+    await cluster.labs.ok("lab", "run", "--node", "2", "--name", "user", "--overlay", "red", "--", "sleep", "1h");
+    expect(await fails(3, "network rm red")).to.include("n2 has 1 container");
+    const { state, subnet } = await json(3, "network inspect red");
+    expect(state).to.equal("active");
+    await cluster.labs.ok("lab", "stop", "--name", "user");
+    await cluster.signal(3, "SIGUSR1");
+    expect((await json(2, "network rm red")).pendingOn).to.include("n3");
+    await ok(2, "config unset overlay_mtu");
+    await cluster.start(3);
+    await showsTunnel(3, /mtu 1450 /);
+    for (const host of lab.hosts) {
+      const objects = `ip link; ip rule; ip -6 rule; ip route show table all; nft list ruleset; ls ${cluster.path(host, "cni")}`;
+      const pattern = `\\bred\\b|${subnet.replace("0.0/16", "")}|fd01:e:`;
+      await becomes(HANG_MS, () => cluster.onHost(host, "sh", "-c", `(${objects}) | grep -E '${pattern}' || true`), "");
+    }
+  });
+
+  it("applies edits of the leader's files, and reports an edit on another node", async () => {
+    const path = cluster.path(1, "overlays.json");
+    const green = { name: "green", subnet: "10.64.0.0/16", prefix: 24 };
+    writeFileSync(path, JSON.stringify({ ...DEFAULT_NETWORK, overlays: [...DEFAULT_NETWORK.overlays, green] }));
+    await lab.restart(1, { overlay_network_file: path, vxlan_port: 4790 });
+    await becomes(HANG_MS, () => networks(2), "blue,dcos,dcos6,green");
+    await showsTunnel(2, /dstport 4790/);
+    edit(2, { l4lb_pool: "13.0.0.0-13.0.0.255" });
+    await cluster.signal(2, "SIGHUP");
+    await until(() => finding(2, "setting-ignored") !== undefined, "the finding about the ignored value");
+  });
+
+  if (!IS_FULL) return;
+
+  it("does not revert to the master's outdated files after a restart", async () => {
+    await ok(2, "network rm green");
+    await ok(2, "config set vxlan_port 4791");
+    await lab.restart(1);
+    await lab.agree();
+    await ok(2, "network update blue --subnet6 fd02::/64");
+    expect(await networks(1)).to.equal("blue,dcos,dcos6");
+    await showsTunnel(1, /dstport 4791/);
+    expect([finding(1, "setting-ignored"), finding(1, "network-file-not-applied")]).to.deep.equal([
+      undefined,
+      undefined,
+    ]);
+  });
+
+  it("rejects network changes without a leader, and a promoted node continues from the definition", async () => {
+    await cluster.signal(1, "SIGKILL");
+    await until(() => [2, 3].every((host) => status(host)?.cluster?.unreachable === 1), "the loss of the master");
+    expect(await fails(2, "network create late")).to.include("no overlay leader");
+    expect((await json(2, "config set log_level debug")).pendingOn).to.deep.equal(["n1"]);
+    await ok(2, "node promote n2");
+    await ok(3, "network create late");
+    await ok(3, "network rm blue");
+    expect(await networks(2)).to.equal("dcos,dcos6,late");
+    expect(await ok(3, "config get l4lb_pool")).to.include("12.0.0.0-");
+    await showsTunnel(3, /id 7 .*dstport 4791/);
+  });
+
+  it("cleans up a host whose settings contain typos", async () => {
+    edit(1, { log_levle: "debug", dns_upstreams: "typo" });
+    await ok(1, "dns remove");
+    await ok(1, `cleanup --dry-run --cni-bin-dir ${cluster.path(1, "plugins")}`);
+    expect(await cluster.onHost(1, "ip", "link")).not.to.include("spartan");
+  });
+});
