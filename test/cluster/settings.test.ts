@@ -1,9 +1,8 @@
-import { readdirSync, writeFileSync } from "node:fs";
+import { readdirSync, readFileSync, writeFileSync } from "node:fs";
 import { expect } from "chai";
 import type { NetworkEntry } from "../../api/networks.ts";
 import { readStatus } from "../../host/status-file.ts";
 import { linuxFiles } from "../../kernel/file.ts";
-import { DEFAULT_NETWORK } from "../../overlay/leader/network.ts";
 import { printsLogsOfFailures } from "../support/failure-logs.ts";
 import { becomes, describeLab, eventually, sweepLabs } from "../support/lab.ts";
 import { IS_FULL } from "../support/level.ts";
@@ -137,10 +136,11 @@ describeLab("settings and networks in a running cluster", function () {
 
   it("applies edits of the leader's files, and reports an edit on another node", async () => {
     const path = cluster.path(1, "overlays.json");
+    const network = JSON.parse(readFileSync(cluster.config(1)["overlay_network_file"] ?? "", "utf8"));
     const green = { name: "green", subnet: "10.64.0.0/16", prefix: 24 };
-    writeFileSync(path, JSON.stringify({ ...DEFAULT_NETWORK, overlays: [...DEFAULT_NETWORK.overlays, green] }));
+    writeFileSync(path, JSON.stringify({ ...network, overlays: [...network.overlays, green] }));
     await lab.restart(1, { overlay_network_file: path, vxlan_port: 4790 });
-    await becomes(HANG_MS, () => networks(2), "blue,dcos,dcos6,green");
+    await becomes(HANG_MS, () => networks(2), "blue,dcos,green");
     await showsTunnel(2, /dstport 4790/);
     edit(2, { l4lb_pool: "13.0.0.0-13.0.0.255" });
     await cluster.signal(2, "SIGHUP");
@@ -155,7 +155,7 @@ describeLab("settings and networks in a running cluster", function () {
     await lab.restart(1);
     await lab.agree();
     await ok(2, "network update blue --subnet6 fd02::/64");
-    expect(await networks(1)).to.equal("blue,dcos,dcos6");
+    expect(await networks(1)).to.equal("blue,dcos");
     await showsTunnel(1, /dstport 4791/);
     expect([finding(1, "setting-ignored"), finding(1, "network-file-not-applied")]).to.deep.equal([
       undefined,
@@ -171,7 +171,7 @@ describeLab("settings and networks in a running cluster", function () {
     await ok(2, "node promote n2");
     await ok(3, "network create late");
     await ok(3, "network rm blue");
-    expect(await networks(2)).to.equal("dcos,dcos6,late");
+    expect(await networks(2)).to.equal("dcos,late");
     expect(await ok(3, "config get l4lb_pool")).to.include("12.0.0.0-");
     await showsTunnel(3, /id 7 .*dstport 4791/);
   });
