@@ -1,3 +1,4 @@
+import { guardTunnelSwap } from "./tunnel-swap.ts";
 import type { Kernel, Operation } from "../kernel/kernel.ts";
 import { createTableReader, hasTable } from "../kernel/nft/table-reader.ts";
 import { messageOf, NetError } from "../lib/error.ts";
@@ -114,7 +115,7 @@ class Reconciler implements OverlayReconciler {
     const failures: FailedStep[] = [];
     const changes = attempt(failures, "read CNI configuration", () => this.#planFileChanges(desired));
     const files = changes === undefined || removing ? changes : { ...changes, remove: [] };
-    this.#applyPlan(plan, desired, files, failures, removing);
+    guardTunnelSwap(kernel, cluster, hostNetwork.links, plan, () => this.#applyPlan(plan, desired, files, failures, removing));
     this.#updateMetrics(cluster, desired, plan, failures);
     const conflicts = [...plan.conflicts, ...(files?.conflicts ?? [])];
     metrics.conflicts = conflicts.length;

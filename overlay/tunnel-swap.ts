@@ -1,0 +1,38 @@
+import type { Kernel, Link, Operation } from "../kernel/kernel.ts";
+import { networkOf } from "../lib/address.ts";
+import type { Cluster } from "./cluster.ts";
+import type { Plan } from "./plan.ts";
+import { OWNER_ALIAS, ROUTE_PROTOCOL } from "./table.ts";
+
+/** A bridge without ports. If the agent crashes, the next pass removes it like any other obsolete bridge. */
+const SINK = "vtep-swap";
+/** Higher than the metric of any peer route. */
+const SINK_METRIC = 0x7f_ff_ff_ff;
+
+/**
+ * Runs `apply`. If the plan replaces the tunnel device, overlay packets are silently dropped in the meantime, so that
+ * TCP retransmits them. Otherwise they would follow the default route, or fail connections with an ICMP error.
+ */
+export function guardTunnelSwap(kernel: Kernel, cluster: Cluster, links: readonly Link[], plan: Plan, apply: () => void): void {
+  const isTunnel = (dev: string) => links.some(({ name, kind }) => name === dev && kind === "vxlan");
+  const isSwap =
+    plan.links.some((step) => step.do === "link.add" && step.link.kind === "vxlan") &&
+    plan.links.some((step) => step.do === "link.delete" && isTunnel(step.dev));
+  const isGuarded = isSwap && !links.some(({ name }) => name === SINK);
+  // The swap proceeds even if a step fails, such as an IPv6 route on a host without IPv6.
+  if (isGuarded) kernel.attempt(planSink(cluster));
+  try {
+    apply();
+  } finally {
+    if (isGuarded) kernel.attempt([{ do: "link.delete", dev: SINK }]);
+  }
+}
+
+function planSink({ overlays, nodes: [node] }: Cluster): Operation[] {
+  const ranges = [node?.vtep.ip, node?.vtep.ip6, ...overlays.flatMap(({ v4, v6 }) => [v4?.subnet, v6?.subnet])];
+  const route = { dev: SINK, priority: SINK_METRIC, protocol: ROUTE_PROTOCOL };
+  return [
+    { do: "link.add", link: { kind: "bridge", name: SINK, alias: OWNER_ALIAS, up: true } },
+    ...ranges.flatMap((range): Operation[] => (range ? [{ do: "route.add", route: { ...route, dst: networkOf(range) } }] : [])),
+  ];
+}
