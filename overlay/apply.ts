@@ -1,4 +1,3 @@
-import { guardTunnelSwap } from "./tunnel-swap.ts";
 import type { Kernel, Operation } from "../kernel/kernel.ts";
 import { createTableReader, hasTable } from "../kernel/nft/table-reader.ts";
 import { messageOf, NetError } from "../lib/error.ts";
@@ -14,6 +13,7 @@ import { type HostNetworkState, observe, readHostNetwork } from "./observe.ts";
 import { type KernelState, type Plan, planOverlay } from "./plan.ts";
 import { computeDesiredState, type DesiredState } from "./table.ts";
 import { collectDesiredStateInput } from "./table-input.ts";
+import { guardTunnelSwap } from "./tunnel-swap.ts";
 
 export interface OverlayOptions {
   readonly kernel: Kernel;
@@ -115,7 +115,9 @@ class Reconciler implements OverlayReconciler {
     const failures: FailedStep[] = [];
     const changes = attempt(failures, "read CNI configuration", () => this.#planFileChanges(desired));
     const files = changes === undefined || removing ? changes : { ...changes, remove: [] };
-    guardTunnelSwap(kernel, cluster, hostNetwork.links, plan, () => this.#applyPlan(plan, desired, files, failures, removing));
+    guardTunnelSwap(kernel, cluster, hostNetwork.links, plan, () =>
+      this.#applyPlan(plan, desired, files, failures, removing),
+    );
     this.#updateMetrics(cluster, desired, plan, failures);
     const conflicts = [...plan.conflicts, ...(files?.conflicts ?? [])];
     metrics.conflicts = conflicts.length;

@@ -13,7 +13,13 @@ const SINK_METRIC = 0x7f_ff_ff_ff;
  * Runs `apply`. If the plan replaces the tunnel device, overlay packets are silently dropped in the meantime, so that
  * TCP retransmits them. Otherwise they would follow the default route, or fail connections with an ICMP error.
  */
-export function guardTunnelSwap(kernel: Kernel, cluster: Cluster, links: readonly Link[], plan: Plan, apply: () => void): void {
+export function guardTunnelSwap(
+  kernel: Kernel,
+  cluster: Cluster,
+  links: readonly Link[],
+  plan: Plan,
+  apply: () => void,
+): void {
   const isTunnel = (dev: string) => links.some(({ name, kind }) => name === dev && kind === "vxlan");
   const isSwap =
     plan.links.some((step) => step.do === "link.add" && step.link.kind === "vxlan") &&
@@ -33,6 +39,8 @@ function planSink({ overlays, nodes: [node] }: Cluster): Operation[] {
   const route = { dev: SINK, priority: SINK_METRIC, protocol: ROUTE_PROTOCOL };
   return [
     { do: "link.add", link: { kind: "bridge", name: SINK, alias: OWNER_ALIAS, up: true } },
-    ...ranges.flatMap((range): Operation[] => (range ? [{ do: "route.add", route: { ...route, dst: networkOf(range) } }] : [])),
+    ...ranges.flatMap((range): Operation[] =>
+      range ? [{ do: "route.add", route: { ...route, dst: networkOf(range) } }] : [],
+    ),
   ];
 }

@@ -1,7 +1,7 @@
-import { INITIAL_FEATURE_STATE } from "../../api/state.ts";
 import type { Access } from "../../api/access.ts";
 import { History } from "../../api/history.ts";
 import type { ApiState, MasterState, MemberState, SourceState } from "../../api/state.ts";
+import { INITIAL_FEATURE_STATE } from "../../api/state.ts";
 import { diagnose } from "../../diagnosis/diagnose.ts";
 import type { DnsState } from "../../dns/report.ts";
 import type { Fact } from "../../facts/fact.ts";

@@ -6,7 +6,14 @@ import { DEFAULT_NETWORK, parseOverlayNetwork } from "../../../overlay/leader/ne
 function plan(options: Partial<WriteRequest>, routes: readonly string[] = [], nodes = 3) {
   const hostRanges = routes.map((route) => ({ prefix: parsePrefix(route), by: `the route ${route}` }));
   const request = { action: "create", name: "red", ...options } as WriteRequest;
-  return planOverlay({ request, network: parseOverlayNetwork(DEFAULT_NETWORK), reserved: [], hostRanges, nodes, tried: "plan" });
+  return planOverlay({
+    request,
+    network: parseOverlayNetwork(DEFAULT_NETWORK),
+    reserved: [],
+    hostRanges,
+    nodes,
+    tried: "plan",
+  });
 }
 
 describe("planning a network", () => {
@@ -21,7 +28,12 @@ describe("planning a network", () => {
   });
 
   it("keeps the values that an update omits", () => {
-    expect(plan({ action: "update", name: "dcos", isolated: true })).to.deep.equal({ subnet: "9.0.0.0/8", prefix: 24, enabled: true, isolated: true });
+    expect(plan({ action: "update", name: "dcos", isolated: true })).to.deep.equal({
+      subnet: "9.0.0.0/8",
+      prefix: 24,
+      enabled: true,
+      isolated: true,
+    });
   });
 
   it("lets a forced request overlap a route, but not a network", () => {

@@ -2,7 +2,7 @@ import { expect } from "chai";
 import { LocalEdits } from "../../../cluster/local-edits.ts";
 import { Retries } from "../../../lib/retries.ts";
 import { FakeDisk } from "../../fake-kernel/files.ts";
-import { memoryDefinition, SILENT_LOG as log } from "../../support/definition.ts";
+import { SILENT_LOG as log, memoryDefinition } from "../../support/definition.ts";
 import { fakeClock } from "../../support/fake-clock.ts";
 
 type Run = readonly [role: "master" | "agent", local: number | undefined, cluster: number];
@@ -11,7 +11,13 @@ type Run = readonly [role: "master" | "agent", local: number | undefined, cluste
 async function stateAfter(...runs: readonly Run[]): Promise<string> {
   const files = new FakeDisk().files();
   files.makeDirectory("/state");
-  const options = { path: "/state/edits.json", files, log, retries: new Retries(fakeClock(), log), definition: memoryDefinition("n1") };
+  const options = {
+    path: "/state/edits.json",
+    files,
+    log,
+    retries: new Retries(fakeClock(), log),
+    definition: memoryDefinition("n1"),
+  };
   let state = "";
   for (const [role, local, cluster] of runs) {
     const edits = new LocalEdits(options);

@@ -15,12 +15,22 @@ describe("the settings of a running agent", () => {
       file = values;
       return settings.reload(async () => {});
     };
-    expect(await reload({ log_level: "debug", cluster_secret_file: "/secret", dns_forward_zones: "10.in-addr.arpa=10.0.0.1" })).to.deep.equal(["log_level"]);
+    expect(
+      await reload({
+        log_level: "debug",
+        cluster_secret_file: "/secret",
+        dns_forward_zones: "10.in-addr.arpa=10.0.0.1",
+      }),
+    ).to.deep.equal(["log_level"]);
     expect(settings.pendingRestart).to.deep.equal(["cluster_secret_file", "dns_forward_zones"]);
     expect(await reload({ log_level: "warn", typo: 1 })).to.deep.equal([]);
     expect(settings.problem).to.include("typo");
     await reload({});
-    expect([settings.config.log_level, settings.pendingRestart, settings.problem]).to.deep.equal(["info", [], undefined]);
+    expect([settings.config.log_level, settings.pendingRestart, settings.problem]).to.deep.equal([
+      "info",
+      [],
+      undefined,
+    ]);
   });
 
   it("lets a node override only cluster defaults, and ignores per-node or invalid cluster values", () => {
@@ -38,7 +48,9 @@ describe("the settings of a running agent", () => {
       return findChanges(status, local, local, false);
     };
     expect(changes(file)).to.deep.equal([]);
-    expect(changes({ ...file, docker: "off" })).to.deep.equal([{ key: "docker", running: "on", next: "off", appliedBy: "restart" }]);
+    expect(changes({ ...file, docker: "off" })).to.deep.equal([
+      { key: "docker", running: "on", next: "off", appliedBy: "restart" },
+    ]);
   });
 
   it("has the same live settings as the manual", () => {
