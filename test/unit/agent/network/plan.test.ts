@@ -1,7 +1,7 @@
 import { expect } from "chai";
-import { planOverlay, type WriteRequest } from "../../../agent/network/plan.ts";
-import { parsePrefix } from "../../../lib/address.ts";
-import { DEFAULT_NETWORK, parseOverlayNetwork } from "../../../overlay/leader/network.ts";
+import { planOverlay, type WriteRequest } from "../../../../agent/network/plan.ts";
+import { parsePrefix } from "../../../../lib/address.ts";
+import { DEFAULT_NETWORK, parseOverlayNetwork } from "../../../../overlay/leader/network.ts";
 
 function plan(options: Partial<WriteRequest>, routes: readonly string[] = [], nodes = 3) {
   const hostRanges = routes.map((route) => ({ prefix: parsePrefix(route), by: `the route ${route}` }));
