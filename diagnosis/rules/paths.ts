@@ -123,7 +123,8 @@ export const PATH_RULES: readonly DiagnosisRule[] = [
           ...withSuspect(
             {
               cause: `${bytes}-byte packets are dropped but small packets are not: the path MTU is below the interface MTU`,
-              remedy: `set \`overlay_mtu\` to 1280 on all nodes and restart their agents: \`systemctl restart dcos-net-agent\`; then restart the containers to apply the new MTU`,
+              remedy:
+                "run `dcos-net config set overlay_mtu 1280`, or set overlay_mtu in the nodes file of a static cluster; then restart the containers to apply the new MTU",
             },
             droppers,
           ),

@@ -6,6 +6,7 @@ import { cgroupName } from "../../lab/cgroup.ts";
 import { labLayout } from "../../lab/layout.ts";
 import type { LabStatus } from "../../lab/status.ts";
 import { eventually, Labs, mountsWith, sweepLabs } from "../support/lab.ts";
+import { IS_FULL } from "../support/level.ts";
 import { imageScript, nameServer } from "../support/peer-image.ts";
 import { describePeer } from "../support/peer-needs.ts";
 import { HANG_MS, REPLY_SECONDS, TEST_LIMIT_MS } from "../support/wait.ts";
@@ -98,6 +99,20 @@ describePeer("two hosts with a Docker engine each", NEEDS, function () {
       { subnet: two, half: "lower", v6: false },
     ]);
   });
+
+  if (IS_FULL) {
+    it("follow the creation and removal of a cluster-wide network", async () => {
+      await onHost(2, "dcos-net", "network", "create", "red");
+      await docker(2, "run", "--detach", "--name", "red", "--network", "red", IMAGE, ...nameServer("red"));
+      expect(await onHost(1, "dcos-net", "network", "rm", "red").catch(String)).to.include("n2 has 1 container");
+      await docker(2, "rm", "--force", "red");
+      await onHost(1, "dcos-net", "network", "rm", "red");
+      for (const host of [1, 2]) {
+        const list = () => onHost(host, "sh", "-ec", "docker network ls; ip link; nft list ruleset");
+        await eventually(HANG_MS, list, (text) => !/\bred\b|10\.255\./.test(text));
+      }
+    });
+  }
 
   for (const family of [4, 6] as const) {
     it(`connect all Docker and CNI containers on both hosts over IPv${family}`, async () => {

@@ -1,7 +1,6 @@
 import type { Access } from "../../api/access.ts";
 import { History } from "../../api/history.ts";
 import type { ApiState, MasterState, MemberState, SourceState } from "../../api/state.ts";
-import { INITIAL_FEATURE_STATE } from "../../api/state.ts";
 import { diagnose } from "../../diagnosis/diagnose.ts";
 import type { DnsState } from "../../dns/report.ts";
 import type { Fact } from "../../facts/fact.ts";
@@ -70,8 +69,24 @@ export function sampleState(): SampleState {
     state: {
       self: { id: "m1", name: "m1.example", role: "master", address: "10.0.0.1", startedAt: NOW - 60_000 },
       now: () => NOW,
-      settings: INITIAL_FEATURE_STATE.settings,
-      networks: INITIAL_FEATURE_STATE.networks,
+      settings: () => ({
+        observe: () => ({}),
+        change: async ({ key, dryRun }) => ({
+          key,
+          before: 0,
+          value: 0,
+          dryRun,
+          overriddenOn: [],
+          restartOn: [],
+          pendingOn: [],
+        }),
+      }),
+      networks: () => ({
+        observe: () => ({}),
+        list: () => [],
+        inspect: (name) => ({ name, state: "active", nodeCount: 0, containers: 0, nodes: [] }),
+        change: async ({ name }) => ({ network: { name }, dryRun: false, pendingOn: [] }),
+      }),
       isSettled: () => sample.settled,
       members: () => sample.members,
       facts: () => view.snapshot(),

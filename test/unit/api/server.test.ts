@@ -107,7 +107,13 @@ describe("the HTTP API on a loopback port", () => {
       const path = shape.replace("{name}", "ready.spartan").replace("query", "query?name=ready.spartan");
       const drain = '{"target": "node", "id": "m1", "drain": true}';
       const web = '{"action": "create", "pool": {"name": "web", "haproxy": {"frontends": [], "backends": []}}}';
-      const bodies = { "/v1/nodes/forget": '{"nodes": ["n9"]}', "/v1/drains": drain, "/v1/pools": web };
+      const bodies = {
+        "/v1/nodes/forget": '{"nodes": ["n9"]}',
+        "/v1/drains": drain,
+        "/v1/pools": web,
+        "/v1/settings": '{"action": "unset", "key": "overlay_mtu"}',
+        "/v1/networks": '{"action": "create", "name": "red"}',
+      };
       const body = Object.entries(bodies).find(([end]) => path.endsWith(end))?.[1] ?? '{"agents": []}';
       // The event stream never ends.
       const reading = path === "/v1/events" ? { method: "HEAD" } : {};

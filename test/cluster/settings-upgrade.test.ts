@@ -1,0 +1,72 @@
+import { dirname } from "node:path";
+import { expect } from "chai";
+import { printsLogsOfFailures } from "../support/failure-logs.ts";
+import { describeLab, eventually, sweepLabs } from "../support/lab.ts";
+import { byLevel } from "../support/level.ts";
+import { RELEASES, releasedExecutable, requireRelease } from "../support/released.ts";
+import { VipLab } from "../support/vip-lab.ts";
+import { HANG_MS, TEST_LIMIT_MS } from "../support/wait.ts";
+
+const POOL = "12.0.0.0-12.0.255.255";
+
+for (const release of byLevel([], RELEASES)) {
+  describeLab(`cluster-wide settings during an upgrade from ${release}`, function () {
+    this.timeout(TEST_LIMIT_MS);
+    const lab = new VipLab();
+    const { cluster } = lab;
+    const run = (host: number, line: string) => cluster.onHost(host, "dcos-net", ...line.split(" ")).catch(String);
+    const prints = (host: number, line: string, text: string) =>
+      eventually(
+        HANG_MS,
+        () => run(host, line),
+        (output) => output.includes(text),
+      );
+
+    before(async function () {
+      requireRelease(this, release);
+      const released = dirname(await releasedExecutable(release));
+      await sweepLabs();
+      await lab.up(2);
+      for (const host of lab.hosts) {
+        await cluster.signal(host, "SIGKILL");
+        cluster.wipe(host);
+      }
+      cluster.configure(1, { ...cluster.config(1), vxlan_port: "4789", l4lb_pool: POOL });
+      for (const host of lab.hosts) await cluster.start(host, `PATH=${released}`);
+      await eventually(
+        HANG_MS,
+        () => lab.status(2),
+        ({ lastSuccess }) => lastSuccess !== undefined,
+      );
+      const ports = [{ host: 8080, vips: ["/web:80"] }];
+      lab.writeTasks(2, "web", [{ name: "web", ports }]);
+    });
+    printsLogsOfFailures(() => cluster.labs.logs());
+    after(() => lab.clear());
+
+    it("reports an older node's pool, and allows only the changes that the node can follow", async () => {
+      await lab.restart(1);
+      await prints(1, "status", "l4lb_pool on node n2");
+      await prints(1, "config get vxlan_port --json", '"origin": "cluster"');
+      expect(await run(1, "config set overlay_mtu 1400")).to.include("older release: n2");
+      expect(await run(1, "network create red")).to.match(/^created network red/);
+      await eventually(
+        HANG_MS,
+        () => lab.status(2),
+        ({ overlays }) => overlays.includes("red"),
+      );
+      expect(await run(1, "network rm red")).to.match(/^removed network red/);
+    });
+
+    it("gives an upgraded node the values that were in effect", async () => {
+      await lab.restart(2);
+      await prints(2, "config get l4lb_pool", POOL);
+      await prints(2, "config get vxlan_port", "4789");
+      await eventually(
+        HANG_MS,
+        () => lab.addressOf(2, "web"),
+        (address) => address?.startsWith("12.0.") === true,
+      );
+    });
+  });
+}
