@@ -13,6 +13,7 @@ import { networkFeature } from "./network/feature.ts";
 import { overlayFeature } from "./overlay/feature.ts";
 import { settingsFeature } from "./settings/feature.ts";
 import { statusFeature } from "./status/feature.ts";
+import { systemdFeature } from "./systemd/feature.ts";
 
 /** All features in start order. Shutdown and `cleanup` use the reverse order. */
 export const FEATURES: readonly Feature[] = [
@@ -28,8 +29,9 @@ export const FEATURES: readonly Feature[] = [
   l7lbFeature,
   overlayFeature,
   cniServerFeature,
-  // These three report on the features above.
+  // These features report on the features above.
   diagnosisFeature,
   apiFeature,
   statusFeature,
+  systemdFeature,
 ];

@@ -1,6 +1,6 @@
 import type { FactView, Snapshot } from "../facts/view.ts";
 import type { Kernel } from "../kernel/kernel.ts";
-import { equalIp, type Ip, type Prefix, parseIp } from "../lib/address.ts";
+import { type Prefix, parseIp } from "../lib/address.ts";
 import { systemClock } from "../lib/clock.ts";
 import { messageOf } from "../lib/error.ts";
 import type { Log } from "../lib/log.ts";
@@ -12,7 +12,6 @@ import { type Endpoint, formatEndpoint } from "./endpoint.ts";
 import type { Forwarder } from "./forward/forwarder.ts";
 import type { ForwardZone } from "./forward/route.ts";
 import { startForwarder } from "./forwarding.ts";
-import { HostResolver } from "./host-resolver.ts";
 import { withoutWildcards } from "./mesos/zone.ts";
 import type { Query } from "./message.ts";
 import { isUnder, type Name } from "./name.ts";
@@ -20,6 +19,7 @@ import { deriveClusterAddresses, Names, type NamesOptions } from "./names.ts";
 import { buildDomainAliases } from "./naming.ts";
 import type { DnsRecord } from "./record.ts";
 import type { DnsReport, DnsState } from "./report.ts";
+import { selectUpstreams } from "./resolv-conf.ts";
 import { ResolvConfFile } from "./resolv-conf-file.ts";
 import { DnsServer } from "./server.ts";
 import type { DnsSettings } from "./settings.ts";
@@ -68,8 +68,7 @@ export interface AgentDnsOptions {
 }
 
 /**
- * A node's DNS server. Builds local zones from facts, forwards other queries, and reconciles the kernel configuration
- * and resolv.conf.
+ * A node's DNS server. Builds local zones from facts, forwards other queries, and reconciles the kernel configuration.
  */
 export class AgentDns {
   readonly names: Names;
@@ -79,7 +78,6 @@ export class AgentDns {
   #vipRanges: readonly Prefix[];
   #overlayRanges: readonly Prefix[] = [];
   readonly #reconciler: DnsReconciler;
-  readonly #host: HostResolver;
   readonly #log: Log;
   readonly #view: FactView;
   readonly #mesosListen: readonly Endpoint[];
@@ -104,7 +102,6 @@ export class AgentDns {
     this.#log = log;
     this.#view = view;
     this.#aliases = buildDomainAliases(settings.clusterId);
-    this.#host = createHostResolver(settings);
     this.#reconciler = new DnsReconciler({ kernel, device, addresses, untracked, port });
     this.#namesOptions = {
       node,
@@ -190,6 +187,14 @@ export class AgentDns {
     else this.#problems.set(operation, problem);
   }
 
+  /** Records and logs a failed operation. A repeated error is logged only once. */
+  noteFailure(operation: string, error: unknown): void {
+    const problem = messageOf(error);
+    if (problem !== this.#problems.get(operation))
+      this.#log.error("DNS not as it should be", { what: operation, problem });
+    this.#problems.set(operation, problem);
+  }
+
   /** Serves reverse zones for these overlay ranges in addition to the virtual IP pools. */
   setOverlayRanges(ranges: readonly Prefix[]): void {
     this.#overlayRanges = ranges;
@@ -229,7 +234,7 @@ export class AgentDns {
     };
   }
 
-  /** Stops serving. Addresses, rules and resolv.conf stay in place. */
+  /** Stops serving. Addresses and rules stay in place. */
   async stop(): Promise<void> {
     this.#unsubscribe();
     await this.#loop.stop();
@@ -277,7 +282,6 @@ export class AgentDns {
   #reconcile(): void {
     const results = [
       this.#attempt("kernel", () => this.#syncKernel()),
-      this.#attempt("resolv.conf", () => this.#syncResolvConf()),
       this.#attempt("upstreams", () => this.#syncUpstreams()),
     ];
     if (results.includes(false)) throw new Error("DNS reconciliation failed");
@@ -288,12 +292,6 @@ export class AgentDns {
     if (objects.length > 0 && this.#hasReconciled) this.#log.warn("foreign change repaired", { objects });
     else if (objects.length > 0) this.#log.info("DNS set up in the kernel", { objects });
     this.#hasReconciled = true;
-  }
-
-  #syncResolvConf(): void {
-    const bound = this.server.bound();
-    const written = this.#host.keep((own) => bound.some(({ ip, udpPort }) => equalIp(ip, own) && udpPort === DNS_PORT));
-    if (written) this.#log.info("resolv.conf leads to this node's DNS server");
   }
 
   #syncUpstreams(): void {
@@ -308,7 +306,7 @@ export class AgentDns {
     const { upstreams, forwardZones } = this.#settings;
     const { masters: all, node } = this.#clusterOf(this.#view.snapshot().nodes);
     const masters = this.#mesosZone === undefined ? all : all.filter((address) => !node.includes(address));
-    const defaultUpstreams = upstreams ?? this.#host.upstreams().map((ip) => ({ ip, port: DNS_PORT }));
+    const defaultUpstreams = upstreams ?? readOriginalServers(this.#settings);
     const mesos = masters.slice(0, MESOS_DNS.most).map((address) => ({ ip: parseIp(address), port: MESOS_DNS.port }));
     const { zone } = MESOS_DNS;
     const mesosForwardZone = { zone, upstreams: mesos, assumed: true, keptMost: MAX_MESOS_TTL };
@@ -319,29 +317,20 @@ export class AgentDns {
     ];
   }
 
-  /** Returns false if the action fails. A repeated error is logged only once. */
+  /** Returns false if the action fails. */
   #attempt(operation: string, action: () => void): boolean {
     try {
       action();
       this.#problems.delete(operation);
       return true;
     } catch (error) {
-      const problem = messageOf(error);
-      if (problem !== this.#problems.get(operation))
-        this.#log.error("DNS not as it should be", { what: operation, problem });
-      this.#problems.set(operation, problem);
+      this.noteFailure(operation, error);
       return false;
     }
   }
 }
 
-function createHostResolver({ addresses, listen, search, resolvConf }: DnsSettings): HostResolver {
-  const own: readonly Ip[] = listen.map(({ ip }) => ip);
-  return new HostResolver({
-    file: new ResolvConfFile(resolvConf),
-    isKept: resolvConf.isKept,
-    servers: addresses.length > 0 ? addresses : own,
-    own,
-    search,
-  });
+function readOriginalServers({ listen, resolvConf }: DnsSettings): Endpoint[] {
+  const own = listen.map(({ ip }) => ip);
+  return selectUpstreams(new ResolvConfFile(resolvConf).before(), own).map((ip) => ({ ip, port: DNS_PORT }));
 }

@@ -17,7 +17,7 @@ import { isOwnResolvConf, parseResolvConf, type ResolvConf } from "./resolv-conf
 
 export const DEFAULT_RESOLV_CONF = "/etc/resolv.conf";
 /** The file in which systemd-resolved lists its upstream servers. */
-const RESOLVED_UPSTREAMS = "/run/systemd/resolve/resolv.conf";
+export const RESOLVED_UPSTREAMS = "/run/systemd/resolve/resolv.conf";
 /** Address of the stub resolver (systemd-resolved.service(8)). */
 const RESOLVED_STUB = "127.0.0.53";
 /** Directories in which other resolv.conf managers keep their generated files. */
@@ -35,6 +35,10 @@ export interface ResolvConfPaths {
   readonly path: string;
   /** Path at which the original is saved. */
   readonly backup: string;
+}
+
+export function backupPathIn(stateDir: string): string {
+  return `${stateDir}/resolv.conf.before`;
 }
 
 /**
@@ -67,12 +71,12 @@ export class ResolvConfFile {
 
   /** Returns the original configuration: the backup if the file is managed, otherwise the current content. */
   before(): ResolvConf {
-    const text = this.text() ?? "";
-    if (!isOwnResolvConf(text) && !this.#isDeleted()) return bypassStubResolver(parseResolvConf(text));
-    const saved = this.#readBackup();
-    if (saved?.kind === "file") return bypassStubResolver(parseResolvConf(saved.text));
-    const target = saved?.kind === "link" ? resolve(dirname(saved.path), saved.target) : "";
-    return bypassStubResolver(parseResolvConf(target === "" ? "" : (readText(target, MAX_BYTES) ?? "")));
+    return bypassStubResolver(parseResolvConf(this.#readOriginal()));
+  }
+
+  /** Returns true if the original configuration sends all queries to systemd-resolved. */
+  usedStubResolver(): boolean {
+    return parseResolvConf(this.#readOriginal()).servers.join() === RESOLVED_STUB;
   }
 
   /** Backs up the original and writes `text` atomically. Returns false if unchanged. Throws a NetError `io`. */
@@ -104,6 +108,14 @@ export class ResolvConfFile {
       if (saved !== undefined) rmSync(backup, { force: true });
     });
     return wasManaged;
+  }
+
+  #readOriginal(): string {
+    const text = this.text() ?? "";
+    if (!isOwnResolvConf(text) && !this.#isDeleted()) return text;
+    const saved = this.#readBackup();
+    if (saved?.kind === "file") return saved.text;
+    return saved?.kind === "link" ? (readText(resolve(dirname(saved.path), saved.target), MAX_BYTES) ?? "") : "";
   }
 
   #isDeleted(): boolean {

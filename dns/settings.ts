@@ -5,7 +5,7 @@ import { type Endpoint, tryParseUpstream } from "./endpoint.ts";
 import { type ForwardZone, tryParseForwardZone } from "./forward/route.ts";
 import { isUnder, type Name, parseName } from "./name.ts";
 import type { CustomAlias } from "./naming.ts";
-import { DEFAULT_RESOLV_CONF, type ResolvConfPaths } from "./resolv-conf-file.ts";
+import { backupPathIn, DEFAULT_RESOLV_CONF, type ResolvConfPaths } from "./resolv-conf-file.ts";
 
 /** Listen addresses are limited because each worker polls all of its sockets. */
 const MAX_ADDRESSES = 15;
@@ -90,7 +90,7 @@ export function parseDnsSettings(config: RawSettings): DnsSettings {
     search: splitWords(config.dns_search).map((word) => parseDomainName("dns_search", word)),
     resolvConf: {
       path: config.dns_resolv_conf || DEFAULT_RESOLV_CONF,
-      backup: `${config.state_dir}/resolv.conf.before`,
+      backup: backupPathIn(config.state_dir),
       isKept: config.dns_resolv_conf !== "",
     },
   };

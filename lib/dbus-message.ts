@@ -1,14 +1,17 @@
 /** A D-Bus value. Dictionaries are represented as arrays of pairs. */
 export type DBusValue = string | number | bigint | boolean | readonly DBusValue[];
 
-/** A method call. Only string and 32-bit integer arguments are supported. */
+/** A method call. */
 export interface DBusCall {
   /** Bus name of the target service. */
   readonly destination: string;
   readonly path: string;
   readonly interface: string;
   readonly member: string;
-  readonly arguments: readonly (string | number)[];
+  /** The argument types. By default, strings have type `s` and numbers have type `i`. */
+  readonly signature?: string;
+  /** A variant is a pair of a signature and a value. */
+  readonly arguments: readonly DBusValue[];
 }
 
 /** A method return or error reply. */
@@ -36,6 +39,8 @@ const REPLY_SERIAL = 5;
 const DESTINATION = 6;
 const SIGNATURE = 8;
 const FIXED_HEADER = 16;
+/** The specification's limit on nested arrays, structures and variants. */
+const MAX_DEPTH = 64;
 
 const utf8 = new TextEncoder();
 const fromUtf8 = new TextDecoder();
@@ -43,11 +48,9 @@ const fromUtf8 = new TextDecoder();
 /** Encodes a method call. `serial` must not be 0. */
 export function encodeCall(call: DBusCall, serial: number): Uint8Array {
   const body = new Writer();
-  for (const argument of call.arguments) {
-    if (typeof argument === "string") body.text(argument);
-    else body.u32(argument >>> 0);
-  }
-  const signature = call.arguments.map((argument) => (typeof argument === "string" ? "s" : "i")).join("");
+  const signature =
+    call.signature ?? call.arguments.map((argument) => (typeof argument === "string" ? "s" : "i")).join("");
+  body.values(signature, call.arguments);
   const fields = new Writer();
   const field = (code: number, type: string, value: string) => {
     fields.align(8);
@@ -104,8 +107,39 @@ function alignUp(length: number, to: number): number {
   return Math.ceil(length / to) * to;
 }
 
+/** Returns the alignment of an array's first element, which follows the 4-byte length. */
+function elementAlignment(type: string): number {
+  return /^[({xtd]/.test(type) ? 8 : 4;
+}
+
 class Writer {
   readonly bytes: number[] = [];
+
+  /** Writes one value for each complete type in the signature. */
+  values(signature: string, values: readonly DBusValue[]): this {
+    const types = splitSignature(signature);
+    if (types.length !== values.length) throw new Error(`wrong number of values for D-Bus signature ${signature}`);
+    for (const [index, value] of values.entries()) this.#value(types[index] ?? "", value);
+    return this;
+  }
+
+  #value(type: string, value: DBusValue): this {
+    if (type === "y") return this.u8(Number(value));
+    if (type === "b" || type === "i" || type === "u") return this.u32(Number(value) >>> 0);
+    if (type === "s") return this.text(String(value));
+    if (typeof value !== "object") throw new Error(`unsupported D-Bus type ${JSON.stringify(type)}`);
+    if (type === "v") return this.signature(String(value[0])).values(String(value[0]), value.slice(1));
+    if (type.startsWith("a")) return this.#array(type.slice(1), value);
+    return this.align(8).values(type.slice(1, -1), value);
+  }
+
+  #array(type: string, elements: readonly DBusValue[]): this {
+    const lengthAt = this.u32(0).bytes.length - 4;
+    const start = this.align(elementAlignment(type)).bytes.length;
+    for (const element of elements) this.#value(type, element);
+    this.bytes.splice(lengthAt, 4, ...new Writer().u32(this.bytes.length - start).bytes);
+    return this;
+  }
 
   align(to: number): this {
     while (this.bytes.length % to !== 0) this.bytes.push(0);
@@ -169,7 +203,8 @@ class Reader {
   }
 
   /** Reads a value of one complete type. */
-  value(type: string): DBusValue {
+  value(type: string, depth = 0): DBusValue {
+    if (depth > MAX_DEPTH) throw new Error("D-Bus message is nested too deeply");
     const number = FIXED_WIDTH_TYPES[type];
     if (number !== undefined) {
       const [size, read] = number;
@@ -179,11 +214,12 @@ class Reader {
     }
     if (type === "s" || type === "o") return this.#readString(Number(this.value("u")));
     if (type === "g") return this.#readString(Number(this.value("y")));
-    if (type === "v") return this.value(String(this.value("g")));
-    if (type.startsWith("a")) return this.#readArray(type.slice(1));
-    if (!/^[({]/.test(type)) throw new Error(`unsupported D-Bus type ${JSON.stringify(type)}`);
+    if (type === "v") return this.value(String(this.value("g")), depth + 1);
+    if (type.startsWith("a")) return this.#readArray(type.slice(1), depth + 1);
+    // An empty structure has no bytes, so an array of them would never end.
+    if (!/^[({].+[)}]$/.test(type)) throw new Error(`unsupported D-Bus type ${JSON.stringify(type)}`);
     this.align(8);
-    return splitSignature(type.slice(1, -1)).map((each) => this.value(each));
+    return splitSignature(type.slice(1, -1)).map((each) => this.value(each, depth + 1));
   }
 
   #readString(length: number): string {
@@ -193,12 +229,12 @@ class Reader {
     return fromUtf8.decode(this.#bytes.subarray(start, start + length));
   }
 
-  #readArray(type: string): DBusValue {
+  #readArray(type: string, depth: number): DBusValue {
     const length = Number(this.value("u"));
-    this.align(/^[({xtd]/.test(type) ? 8 : 1);
+    this.align(elementAlignment(type));
     const end = this.at + length;
     const values: DBusValue[] = [];
-    while (this.at < end) values.push(this.value(type));
+    while (this.at < end) values.push(this.value(type, depth));
     return values;
   }
 }

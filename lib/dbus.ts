@@ -8,7 +8,7 @@ import {
 } from "./dbus-message.ts";
 import { messageOf, NetError } from "./error.ts";
 
-const SYSTEM_BUS = "/run/dbus/system_bus_socket";
+export const SYSTEM_BUS = "/run/dbus/system_bus_socket";
 /** A firewall daemon can stop responding for several seconds while it reloads its configuration. */
 const REPLY_TIMEOUT_MS = 20_000;
 
@@ -38,7 +38,7 @@ interface PendingCall {
 }
 
 /** Connects to the system bus as root. Returns undefined if the bus is unavailable. */
-export async function openDBus(): Promise<DBus | undefined> {
+export async function openDBus(timeoutMs: number = REPLY_TIMEOUT_MS): Promise<DBus | undefined> {
   const waiting = new Map<number, PendingCall>();
   let received = new Uint8Array();
   let authenticated = false;
@@ -89,10 +89,7 @@ export async function openDBus(): Promise<DBus | undefined> {
     serial += 1;
     const callSerial = serial;
     const pendingReply = new Promise<DBusReply>((resolve, reject) => waiting.set(callSerial, { resolve, reject }));
-    const timer = setTimeout(
-      () => fail(`no reply to ${request.member} within ${REPLY_TIMEOUT_MS} ms`),
-      REPLY_TIMEOUT_MS,
-    );
+    const timer = setTimeout(() => fail(`no reply to ${request.member} within ${timeoutMs} ms`), timeoutMs);
     try {
       socket.write(encodeCall(request, callSerial));
       const { error, values } = await pendingReply;

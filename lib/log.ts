@@ -20,13 +20,13 @@ export function createJsonLog(
   component: string,
   minLevel: Level | (() => Level),
   now: () => Date,
-  write: (line: string) => void,
+  write: (line: string, level: Level) => void,
 ): Log {
   const createLevelWriter =
     (level: Level) =>
     (event: string, fields: Fields = {}) => {
       if (RANK[level] < RANK[typeof minLevel === "function" ? minLevel() : minLevel]) return;
-      write(`${JSON.stringify({ time: now().toISOString(), level, component, event, ...fields })}\n`);
+      write(`${JSON.stringify({ time: now().toISOString(), level, component, event, ...fields })}\n`, level);
     };
   return {
     debug: createLevelWriter("debug"),

@@ -138,7 +138,8 @@ function startUnits({ place: { units } }: StepContext, names: readonly string[])
 
 async function startAgent({ place: { units, kernel }, found: { config }, journal }: StepContext): Promise<void> {
   units.enable(AGENT_UNIT, true);
-  units.start(AGENT_UNIT);
+  // DNS queries are paused, and must resume as soon as the agent answers. The unit becomes ready later.
+  units.startInBackground(AGENT_UNIT);
   await waitForDns(kernel, config, journal.before.vips);
 }
 

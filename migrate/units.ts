@@ -6,6 +6,8 @@ export interface Units {
   exists(unit: string): boolean;
   isActive(unit: string): boolean;
   start(unit: string): void;
+  /** Starts the unit without waiting until it is ready. */
+  startInBackground(unit: string): void;
   /** Succeeds if the unit is not running. */
   stop(unit: string): void;
   /** Enables or disables starting at boot. */
@@ -25,6 +27,7 @@ export function systemdUnits(files: Files): Units {
     exists: (unit) => systemctl("cat", unit) === 0,
     isActive: (unit) => systemctl("is-active", unit) === 0,
     start: (unit) => runChecked("start", unit),
+    startInBackground: (unit) => runChecked("start", unit, "--no-block"),
     stop(unit) {
       if (systemctl("cat", unit) === 0) runChecked("stop", unit);
     },

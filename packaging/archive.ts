@@ -41,6 +41,7 @@ const { exitCode } = Bun.spawnSync(
     "dist/completions",
     "dist/man",
     "packaging/dcos-net-agent.service",
+    "packaging/dcos-net-dns-failover.service",
     "packaging/dcos-net-l7@.service",
     "packaging/dcos-net.logrotate",
     "LICENSE",

@@ -64,7 +64,10 @@ running_agent() {
 }
 
 stop_agent() {
-  if with_systemd; then control_unit stop; fi
+  if with_systemd; then
+    control_unit stop
+    (unit=dcos-net-dns-failover.service && control_unit stop)
+  fi
   agent=$(running_agent) || return 0
   kill -TERM "$agent"
   for _ in $(seq 300); do
@@ -105,6 +108,17 @@ remove_empty_networks() {
   rm -rf "$leases/.dcos-net"
 }
 
+# Removes only the files that dcos-net defines. Keys, certificates and other files of the administrator stay.
+remove_settings() {
+  settings=/etc/dcos-net
+  [ -d "$settings" ] || return 0
+  for name in config.json nodes.json overlay.json overlay-network.json secret secret.secondary mesos-token tasks; do
+    rm -rf "${settings:?}/$name"
+  done
+  find "$settings" -depth -type d -empty -exec rmdir {} \; 2>/dev/null
+  [ ! -d "$settings" ] || echo "kept $settings, because it contains files that dcos-net did not create"
+}
+
 # Removes all state, settings and logs. If resources are still in use, keeps the cleanup program and the Docker records,
 # because Docker cannot remove a network without its driver.
 after_purge() {
@@ -114,7 +128,8 @@ after_purge() {
   else
     rm -rf /var/lib/dcos-net
   fi
-  rm -rf /etc/dcos-net /var/log/dcos-net /run/dcos-net
+  remove_settings
+  rm -rf /var/log/dcos-net /run/dcos-net
   rm -rf "$local_units/$unit" "$local_units/$unit.d"
   # The cleanup has restored any links that `cni install` had replaced.
   unlink_plugins

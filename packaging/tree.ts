@@ -17,6 +17,7 @@ import { OWN_PLUGINS } from "../host/cni-install.ts";
 import { compileRelay } from "../scripts/relay.ts";
 import { generateManPages } from "./man-pages.ts";
 
+const FAILOVER_UNIT = "dcos-net-dns-failover.service";
 const ROOT = join(import.meta.dir, "..");
 const RELAY = "lib/dcos-net/cni-relay";
 export const DOC = "usr/share/doc/dcos-net";
@@ -134,6 +135,12 @@ export function stage(
   paths.push("usr/lib/netavark/dcos");
   put("usr/lib/systemd/system/dcos-net-agent.service", { from: "packaging/dcos-net-agent.service" });
   put("usr/lib/systemd/system/dcos-net-l7@.service", { from: "packaging/dcos-net-l7@.service" });
+  put(`usr/lib/systemd/system/${FAILOVER_UNIT}`, { from: `packaging/${FAILOVER_UNIT}` });
+  // The failover must run even if the agent's unit is disabled.
+  const wants = "usr/lib/systemd/system/sysinit.target.wants";
+  mkdirSync(join(directory, wants));
+  symlinkSync(`../${FAILOVER_UNIT}`, join(directory, wants, FAILOVER_UNIT));
+  paths.push(`${wants}/${FAILOVER_UNIT}`);
   put("etc/logrotate.d/dcos-net", { from: "packaging/dcos-net.logrotate" });
   mkdirSync(join(directory, "etc/dcos-net"));
   const scripts = generateCompletions();

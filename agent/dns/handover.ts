@@ -2,12 +2,14 @@ import type { Handover } from "../../dns/agent-dns.ts";
 import { formatEndpoint, tryParseUpstream } from "../../dns/endpoint.ts";
 import type { DnsRecord } from "../../dns/record.ts";
 import type { Zones } from "../../dns/zones.ts";
-import { type Config, variableOf } from "../../host/config.ts";
+import type { Config } from "../../host/config.ts";
 import { executable } from "../../host/self.ts";
 import { findStandby } from "../../host/standby.ts";
+import { findNotifySocket, moveToScope } from "../../host/systemd.ts";
 import { messageOf } from "../../lib/error.ts";
 import type { Files } from "../../lib/files.ts";
 import type { Log } from "../../lib/log.ts";
+import { failoverEnvironment } from "./failover.ts";
 
 /**
  * How long a stopping agent waits for the standby responder. A busy host can take seconds to start a process. The value
@@ -24,29 +26,30 @@ interface HandoverLine extends Omit<Handover, "listen" | "forwardZones"> {
   readonly forwardZones: readonly { readonly zone: string; readonly upstreams: readonly string[] }[];
 }
 
-export interface StandbyParts {
+export interface StandbyOptions {
   readonly handover: Handover;
   readonly zones: Zones;
-  readonly runDir: string;
+  readonly config: Config;
   readonly files: Files;
   readonly log: Log;
-  readonly logLevel: Config["log_level"];
 }
 
 /**
  * Starts the standby responder with the same records and addresses, and waits until it is serving. The caller can then
  * exit without losing queries. A failure is only logged; DNS is then down until the next agent starts.
  */
-export async function startStandby({ handover, zones, runDir, files, log, logLevel }: StandbyParts): Promise<void> {
+export async function startStandby({ handover, zones, config, files, log }: StandbyOptions): Promise<void> {
+  const { run_dir: runDir } = config;
   try {
     const child = Bun.spawn([executable(), "dns", "linger", "--run-dir", runDir], {
       cwd: "/",
-      // The standby gets its DNS configuration on stdin and inherits only the log level.
-      env: { PATH: "/usr/sbin:/usr/bin:/sbin:/bin", [variableOf("log_level")]: logLevel },
+      // The standby gets its DNS configuration on stdin.
+      env: failoverEnvironment(config),
       stdio: ["pipe", "inherit", "inherit"],
       detached: true,
     });
     child.unref();
+    if (findNotifySocket() !== undefined) await detachFromUnit(child.pid, log);
     const { stdin } = child;
     await writeHandover(handover, zones, async (part) => {
       stdin.write(part);
@@ -63,6 +66,15 @@ export async function startStandby({ handover, zones, runDir, files, log, logLev
     log.info("names are answered until the next agent does", { pid: child.pid });
   } catch (error) {
     log.warn("nobody answers names until the next agent does", { problem: messageOf(error) });
+  }
+}
+
+/** Keeps systemd from reporting a left-over process. This fails during shutdown, and the standby works regardless. */
+async function detachFromUnit(pid: number, log: Log): Promise<void> {
+  try {
+    await moveToScope(pid, "dcos-net-dns-standby", "dcos-net standby DNS responder");
+  } catch (error) {
+    log.debug("standby responder stays in the agent's unit", { problem: messageOf(error) });
   }
 }
 

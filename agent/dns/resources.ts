@@ -6,6 +6,7 @@ import { isAlive, terminateProcesses } from "../../host/process.ts";
 import { findStandby } from "../../host/standby.ts";
 import { NetError } from "../../lib/error.ts";
 import { resolvConfResources } from "./resolv-conf.ts";
+import { dropInResources } from "./resolved-drop-in.ts";
 
 /** Grace period for the standby responder to exit. */
 const GRACE_MS = 5000;
@@ -18,6 +19,7 @@ export function dnsResources(host: Host): ManagedResource[] {
   const kernelResources = reconciler.listResources();
   return [
     ...resolvConfResources(config, host.files),
+    ...dropInResources(host.files),
     ...standbyResources(host),
     ...(kernelResources.length === 0
       ? []

@@ -18,6 +18,7 @@ import { waitAtMost } from "../../lib/time-limit.ts";
 import type { AppliedOverlay, RunningFeature, StopReason } from "../feature.ts";
 import { loadEmbeddedMesosDnsConfig } from "./agent-mesos-dns.ts";
 import { startStandby } from "./handover.ts";
+import { HostResolver } from "./host-resolver.ts";
 import { MesosDns } from "./mesos-dns.ts";
 import { createEmbeddedCaller } from "./mesos-state.ts";
 import { releasePreviousResolvConf } from "./resolv-conf.ts";
@@ -45,6 +46,8 @@ export class RunningDns implements RunningFeature {
   readonly #expectedNames: Promise<unknown>[] = [this.#mesosNamesLoaded.promise];
   readonly #unsubscribe: () => void;
   readonly #stopRequested = Promise.withResolvers<void>();
+  readonly #hostResolver: HostResolver;
+  #isServing = false;
   #isStopped = false;
   /** The overlay ranges last passed to the server. */
   #overlays: string | undefined;
@@ -72,6 +75,7 @@ export class RunningDns implements RunningFeature {
           mesos: { zone: mesosDns.zone, listen: mesosConfig.DnsOn ? getListenEndpoints(mesosConfig) : [] },
         }),
     });
+    this.#hostResolver = new HostResolver({ config, kernel, files, log, settings, dns: this.dns });
     const state = this.dns.state();
     this.state = { dns: () => state };
     const known = source.current()?.cluster;
@@ -83,6 +87,11 @@ export class RunningDns implements RunningFeature {
       if (nodes.changed.some(({ before, after }) => hasLeaderChanged(before.fact, after.fact))) mesosDns?.refresh();
       if (tasks.added.length + tasks.changed.length + tasks.removed.length > 0) mesosDns?.refreshSoon();
     });
+  }
+
+  /** True once the server has all names and the host's resolver has been configured. */
+  get isServing(): boolean {
+    return this.#isServing;
   }
 
   /** Updates the reverse zones from the overlay ranges. */
@@ -100,7 +109,9 @@ export class RunningDns implements RunningFeature {
   }
 
   reload(config: Config): void {
-    this.dns.reconfigure(parseDnsSettings(config), vipRanges(parseVipSettings(config)));
+    const settings = parseDnsSettings(config);
+    this.#hostResolver.reconfigure(settings);
+    this.dns.reconfigure(settings, vipRanges(parseVipSettings(config)));
   }
 
   ready(): void {
@@ -115,11 +126,14 @@ export class RunningDns implements RunningFeature {
     if (hasStandby) await waitAtMost(TAKEOVER_TIMEOUT_MS, Promise.race([all, this.#stopRequested.promise]));
     if (this.#isStopped) return;
     this.dns.listen();
-    if (!hasStandby) return;
     const deadline = systemClock.monotonic() + TAKEOVER_TIMEOUT_MS;
     while (!this.#isStopped && !this.dns.isListening() && systemClock.monotonic() < deadline)
       await Bun.sleep(POLL_INTERVAL_MS);
-    if (!this.#isStopped) stopStandby(files, config.run_dir);
+    // Claim the host's resolver first, or the exiting standby would fail over.
+    await this.#hostResolver.start();
+    if (hasStandby && !this.#isStopped) stopStandby(files, config.run_dir);
+    await all;
+    this.#isServing = true;
   }
 
   /** On a restart, starts a standby responder that answers queries until the next agent takes over. */
@@ -135,14 +149,8 @@ export class RunningDns implements RunningFeature {
     const { zones } = this.dns.names;
     if (reason === "leave" || isAnswering) stopStandby(files, runDir);
     if (reason === "restart" && isAnswering)
-      await startStandby({
-        handover: this.dns.handover(),
-        zones,
-        runDir,
-        files,
-        log,
-        logLevel: this.#parts.config.log_level,
-      });
+      await startStandby({ handover: this.dns.handover(), zones, config, files, log });
+    await this.#hostResolver.stop();
     await this.dns.stop();
   }
 

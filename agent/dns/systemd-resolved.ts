@@ -1,31 +1,42 @@
 import { existsSync, lstatSync } from "node:fs";
 import { dirname, resolve } from "node:path";
 import { DEFAULT_RESOLV_CONF } from "../../dns/resolv-conf-file.ts";
+import { childEnvironment, isSystemdHost } from "../../host/systemd.ts";
+import { SYSTEM_BUS } from "../../lib/dbus.ts";
 import { NetError } from "../../lib/error.ts";
+import { readStart } from "../../lib/stream.ts";
 
 const UNIT = "systemd-resolved.service";
 const RUNTIME_DIRECTORIES = ["/run/systemd/system", "/run/systemd/resolve"];
 /** Limits the wait for systemctl. A queued restart still completes afterwards. */
 const TIMEOUT_MS = 10_000;
 
+/** Returns true if systemd-resolved has run since boot and can be configured for this network namespace. */
+export function hasResolved(): boolean {
+  return RUNTIME_DIRECTORIES.every(existsSync) && existsSync(SYSTEM_BUS) && isSystemdHost();
+}
+
 /**
  * Restarts systemd-resolved if it is running and reads `path`. It adopts the servers in a foreign resolv.conf and keeps
  * them after its own symlink returns. Older versions cannot reload. Throws a NetError `io`.
  */
-export function resetResolved(path: string): void {
-  if (!RUNTIME_DIRECTORIES.every(existsSync) || !isHostResolvConf(path) || !systemctl("is-active").success) return;
+export async function resetResolved(path: string): Promise<void> {
+  if (!RUNTIME_DIRECTORIES.every(existsSync) || !isHostResolvConf(path)) return;
+  if (!(await systemctl("is-active")).success) return;
+  // Clear the start rate limit. Repeated agent crashes could otherwise leave systemd-resolved stopped.
+  await systemctl("reset-failed");
   // The job mode prevents the restart from replacing a pending stop job.
-  const { success, stderr } = systemctl("try-restart", "--job-mode=fail");
+  const { success, stderr } = await systemctl("try-restart", "--job-mode=fail");
   if (success) return;
   throw new NetError("io", {
-    tried: `restart ${UNIT} after restoring ${path}`,
-    said: stderr.toString().trim() || `systemctl did not finish within ${TIMEOUT_MS / 1000} s`,
+    tried: `restart ${UNIT}`,
+    said: stderr.trim() || `systemctl did not finish within ${TIMEOUT_MS / 1000} s`,
     remedy: `run \`systemctl restart ${UNIT}\``,
   });
 }
 
 /** Returns false for a private copy of the file, as in a container or under `ip netns exec`. */
-function isHostResolvConf(path: string): boolean {
+export function isHostResolvConf(path: string): boolean {
   if (resolve(path) !== DEFAULT_RESOLV_CONF) return false;
   // The file may be missing on both sides, so compare its directory too.
   return [dirname(path), path].every((entry) => readInode(entry) === readInode(`/proc/1/root${entry}`));
@@ -38,6 +49,13 @@ function readInode(path: string): string | undefined {
   return `${dev}:${ino}`;
 }
 
-function systemctl(...args: string[]): Bun.SyncSubprocess<"pipe", "pipe"> {
-  return Bun.spawnSync(["systemctl", ...args, UNIT], { timeout: TIMEOUT_MS, killSignal: "SIGKILL" });
+async function systemctl(...args: string[]): Promise<{ success: boolean; stderr: string }> {
+  const child = Bun.spawn(["systemctl", ...args, UNIT], {
+    env: childEnvironment(),
+    stdio: ["ignore", "ignore", "pipe"],
+    timeout: TIMEOUT_MS,
+    killSignal: "SIGKILL",
+  });
+  const [stderr, status] = await Promise.all([readStart(child.stderr), child.exited]);
+  return { success: status === 0, stderr };
 }

@@ -1,5 +1,6 @@
 import { existsSync, mkdirSync, readFileSync } from "node:fs";
 import { dirname } from "node:path";
+import { childEnvironment } from "../../host/systemd.ts";
 import type { PoolHost } from "../../l7lb/balancer.ts";
 import type { HaproxyEnvironment } from "../../l7lb/environment.ts";
 import { NetError } from "../../lib/error.ts";
@@ -79,7 +80,7 @@ function extractAlerts(said: string): string {
 
 async function run(command: readonly string[]) {
   try {
-    const child = Bun.spawn([...command], { cwd: "/", stdio: ["ignore", "ignore", "pipe"] });
+    const child = Bun.spawn([...command], { cwd: "/", env: childEnvironment(), stdio: ["ignore", "ignore", "pipe"] });
     const [said, status] = await Promise.all([readStart(child.stderr), child.exited]);
     return { status, said: extractAlerts(said) };
   } catch (cause) {

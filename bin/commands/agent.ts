@@ -5,10 +5,17 @@ import { readClusterValues } from "../../host/effective-settings.ts";
 import { RunningSettings } from "../../host/running-settings.ts";
 import { requireRoot } from "../../host/self.ts";
 import { ROLES, type Role } from "../../host/settings/node.ts";
+import { findNotifySocket } from "../../host/systemd.ts";
 import { systemClock } from "../../lib/clock.ts";
-import { createJsonLog } from "../../lib/log.ts";
+import { NetError } from "../../lib/error.ts";
 import { Retries } from "../../lib/retries.ts";
 import type { App } from "../app.ts";
+import { formatFailure } from "../failure.ts";
+import { createDaemonLog } from "./daemon.ts";
+import { failOverHost, readUsableSettings } from "./dns-failover.ts";
+
+/** EX_CONFIG in sysexits.h. The unit lists this status in `RestartPreventExitStatus`. */
+const EXIT_INVALID_SETTINGS = 78;
 
 interface Options {
   readonly nodes?: string;
@@ -40,7 +47,16 @@ container traffic continues, and other nodes wait for the agent to return. SIGUS
 agent, but notifies the other nodes that it is leaving. SIGHUP reloads the settings, the nodes file,
 secrets and overlay configuration. The nodes file is also reloaded automatically when it changes.`,
     )
-    .action((options: Options) => run(app, options));
+    .action((options: Options) => run(app, options).catch((error) => handleFailure(app, error)));
+}
+
+async function handleFailure(app: App, error: unknown): Promise<void> {
+  if (process.getuid?.() === 0) await failOverHost(app, readUsableSettings(app));
+  // An address that the host lacks can still appear, for example from DHCP.
+  const isPermanent = error instanceof NetError && error.code === "invalid" && error.errno !== "EADDRNOTAVAIL";
+  if (!isPermanent || findNotifySocket() === undefined) throw error;
+  app.out.note(formatFailure(error));
+  app.exitCode = EXIT_INVALID_SETTINGS;
 }
 
 async function run(app: App, options: Options): Promise<void> {
@@ -50,15 +66,12 @@ async function run(app: App, options: Options): Promise<void> {
     (local) => (options.nodes === undefined ? readClusterValues(app.files, local) : new Map()),
   );
   const { config } = settings;
-  const log = createJsonLog(
-    "agent",
-    () => config.log_level,
-    () => new Date(),
-    (line) => void process.stdout.write(line),
-  );
+  const log = createDaemonLog(config, "agent");
   for (const problem of settings.local.warnings) log.warn("odd settings", { problem });
   const { kernel, files } = app;
   const isStatic = options.nodes !== undefined || config.cluster_secret_file === "";
+  // After a power cut, resolv.conf points to the DNS server, which starts only after `join` names are resolved.
+  await failOverHost(app, config);
   const { runAgent } = await import("../../agent/agent.ts");
   await runAgent({
     config,

@@ -1,13 +1,15 @@
 import type { Config } from "../../host/config.ts";
+import { isJournal, JOURNAL_PREFIXES } from "../../host/systemd.ts";
 import { createJsonLog, type Log } from "../../lib/log.ts";
 
-/** A log on standard output at the configured level. */
-export function createDaemonLog({ log_level }: Config, component: string): Log {
+/** A log on standard output at the configured level. Lines for the journal carry their priority. */
+export function createDaemonLog(config: Config, component: string): Log {
+  const hasPrefix = isJournal(1);
   return createJsonLog(
     component,
-    log_level,
+    () => config.log_level,
     () => new Date(),
-    (line) => void process.stdout.write(line),
+    (line, level) => void process.stdout.write(hasPrefix ? JOURNAL_PREFIXES[level] + line : line),
   );
 }
 

@@ -12,6 +12,7 @@ import { systemClock } from "../../lib/clock.ts";
 import { waitAtMost } from "../../lib/time-limit.ts";
 import type { App } from "../app.ts";
 import { createDaemonLog, waitForShutdownSignal } from "./daemon.ts";
+import { failOverHost } from "./dns-failover.ts";
 
 /** How long to serve without an agent. After that, the records are too stale. */
 const LINGER_MS = 30_000;
@@ -36,7 +37,8 @@ export function addDnsLinger(dns: Command, app: App): void {
 
 async function runStandby(app: App, runDir: string): Promise<void> {
   // The configuration file may have become invalid since the agent read it.
-  const log = createDaemonLog(readConfigFromEnv(app.env), "dns-linger");
+  const config = { ...readConfigFromEnv(app.env), run_dir: runDir };
+  const log = createDaemonLog(config, "dns-linger");
   const { handover, records } = await readHandover(Bun.stdin.stream());
   const { listen, aliases, workers, cacheBytes, forwardZones } = handover;
   const zones = new Zones(handover.zones);
@@ -60,6 +62,7 @@ async function runStandby(app: App, runDir: string): Promise<void> {
   await waitAtMost(LINGER_MS, shutdown);
   // A newer standby may have replaced the file.
   if (findStandby(app.files, runDir)?.pid === process.pid) app.files.remove(path);
+  await failOverHost(app, config);
   await server.stop();
   forwarder.stop();
   log.info("an agent answers names again, or none came");

@@ -1,6 +1,7 @@
 import { resolve } from "node:path";
 import type { Command } from "commander";
 import { restoreResolvConf } from "../../agent/dns/resolv-conf.ts";
+import { removeDropIn } from "../../agent/dns/resolved-drop-in.ts";
 import { dnsResources } from "../../agent/dns/resources.ts";
 import { parseResolvConf, renderResolvConf, selectUpstreams } from "../../dns/resolv-conf.ts";
 import { DEFAULT_RESOLV_CONF, ResolvConfFile } from "../../dns/resolv-conf-file.ts";
@@ -40,7 +41,7 @@ If the link points to a file elsewhere, --apply keeps the link and rewrites that
     )
     .action((options: Options, self: Command) => {
       if (options.apply === true && options.restore === true) self.error("error: specify either --apply or --restore");
-      runResolvConf(app, options);
+      return runResolvConf(app, options);
     });
   dns
     .command("remove")
@@ -50,7 +51,7 @@ If the link points to a file elsewhere, --apply keeps the link and rewrites that
     .action(({ json = false }: { json?: boolean }) => remove(app, json));
 }
 
-function runResolvConf(app: App, options: Options): void {
+async function runResolvConf(app: App, options: Options): Promise<void> {
   const settings = parseDnsSettings(options.restore === true ? readTolerantConfig(app) : app.settings().config);
   const path = resolve(options.file ?? settings.resolvConf.path);
   const paths = { ...settings.resolvConf, path };
@@ -58,7 +59,8 @@ function runResolvConf(app: App, options: Options): void {
   let did = "nothing";
   if (options.apply === true || options.restore === true) requireRoot("change resolv.conf");
   if (options.apply === true) did = file.apply(renderDesiredFile(file, settings)) ? "applied" : "was so already";
-  if (options.restore === true) did = restoreResolvConf(paths) ? "restored" : "left alone, it isn't ours";
+  if (options.restore === true) did = (await restoreResolvConf(paths)) ? "restored" : "left alone, it isn't ours";
+  if (options.restore === true && path === DEFAULT_RESOLV_CONF) await removeDropIn(app.files);
   const shown = {
     file: path,
     own: file.isOwn(),

@@ -18,6 +18,7 @@ import type { Log } from "../../lib/log.ts";
 import type { App } from "../app.ts";
 import { integerInRange, repeatable, withUsageErrors } from "../checked.ts";
 import { createDaemonLog, waitForShutdownSignal } from "./daemon.ts";
+import { addDnsFailover } from "./dns-failover.ts";
 import { addDnsLinger } from "./dns-linger.ts";
 import { addDnsQueries } from "./dns-query.ts";
 import { addDnsHost } from "./dns-resolvconf.ts";
@@ -63,13 +64,15 @@ The server logs JSON lines to standard output and stops on SIGTERM or SIGINT.`,
   addDnsQueries(dns, app);
   addDnsHost(dns, app);
   addDnsLinger(dns, app);
+  addDnsFailover(dns, app);
 }
 
 async function serve(app: App, options: Options): Promise<void> {
   const log = createDaemonLog(app.settings().config, "dns");
   const forwarder = createForwarder(options, log);
   const node = options.node ?? hostname();
-  const addresses = options.address ?? listHostAddresses();
+  const hostAddresses = listHostAddresses();
+  const addresses = options.address ?? (hostAddresses.length > 0 ? hostAddresses : ["127.0.0.1"]);
   const names = new Names({ node, publicAddresses: [], custom: [], ranges: DCOS_RANGES, forwarded: [], zones: [] });
   const { view, stop } = createTaskView({
     directory: resolve(options.tasks),

@@ -4,9 +4,9 @@ import type { PoolEntry } from "../../api/l7.ts";
 import { formatAge, show, table } from "../../host/output.ts";
 import { requireRoot } from "../../host/self.ts";
 import type { BackendEntry } from "../../l7lb/report.ts";
-import { createJsonLog } from "../../lib/log.ts";
 import { type App, EXIT } from "../app.ts";
 import { type ApiOptions, queryAgent, withApi } from "./api-option.ts";
+import { createDaemonLog } from "./daemon.ts";
 
 export function addL7(program: Command, app: App): void {
   const l7 = program.command("l7").description("inspect and run layer 7 load balancers");
@@ -52,8 +52,7 @@ async function runMarathonLb(app: App, options: RunOptions): Promise<void> {
   const { marathon, group, strictMode, dontBindHttpHttps, sslCerts = "" } = options;
   requireRoot("start the load balancer");
   const { config } = app.settings();
-  const now = () => new Date();
-  const log = createJsonLog("l7", config.log_level, now, (line) => void process.stdout.write(line));
+  const log = createDaemonLog(config, "l7");
   const texts = ["", ...Array(101).keys()].flatMap((number) => {
     const text = app.env[`HAPROXY_SSL_CERT${number}`];
     return text ? [[`cert${number}.pem`, text] as const] : [];

@@ -12,10 +12,12 @@ const DEFINITIVE_RCODES: ReadonlySet<number> = new Set([RCODE.NOERROR, RCODE.NXD
 /** Probe timeout. */
 const PROBE_TIMEOUT_MS = 2000;
 /**
- * If an upstream's first probe is slower than this limit, the probe is repeated once. The event loop is busy while the
+ * If an upstream's first probe is slower than this limit, the probe is repeated. The event loop is busy while the
  * agent starts, which can make a fast upstream appear slow.
  */
 const MAX_TRUSTED_FIRST_LATENCY_MS = 200;
+/** Number of slow first probes after which the fastest one counts, and the pause between them. */
+const FIRST_PROBES = { count: 3, pauseMs: 1000 } as const;
 
 export interface ProbeOptions {
   readonly network: UpstreamNetwork;
@@ -50,7 +52,7 @@ export class Probes {
   }
 
   /** Probes immediately and retries until the upstream responds. */
-  probeNow(upstream: Upstream, isRepeat = false): void {
+  probeNow(upstream: Upstream, slowProbesMs: readonly number[] = []): void {
     const { network, clock, random, onChange } = this.#options;
     this.forget(upstream);
     const name: Name = `${generateRandomHex(random)}${generateRandomHex(random)}.${PROBE_ZONE}`;
@@ -85,10 +87,7 @@ export class Probes {
         if (probe.looped || (upstream.isLooping && !resolves)) retryLater();
         else {
           end();
-          const latencyMs = clock.monotonic() - startedAt;
-          const isFirst = !isRepeat && !upstream.isDown && upstream.status().latencyMs === undefined;
-          if (isFirst && latencyMs > MAX_TRUSTED_FIRST_LATENCY_MS) this.probeNow(upstream, true);
-          else if (upstream.answered(latencyMs)) onChange(upstream, true);
+          this.#recordLatency(upstream, [...slowProbesMs, clock.monotonic() - startedAt]);
         }
       },
       failed: (said) => {
@@ -97,6 +96,16 @@ export class Probes {
       },
     });
     this.#cancels.set(upstream, end);
+  }
+
+  #recordLatency(upstream: Upstream, samplesMs: readonly number[]): void {
+    const { clock, onChange } = this.#options;
+    const latencyMs = Math.min(...samplesMs);
+    const isFirst = !upstream.isDown && upstream.status().latencyMs === undefined;
+    if (isFirst && latencyMs > MAX_TRUSTED_FIRST_LATENCY_MS && samplesMs.length < FIRST_PROBES.count) {
+      const cancel = clock.schedule(FIRST_PROBES.pauseMs, () => this.probeNow(upstream, samplesMs));
+      this.#cancels.set(upstream, cancel);
+    } else if (upstream.answered(latencyMs)) onChange(upstream, true);
   }
 
   /** Returns true if the name belongs to a pending probe, and marks that probe's upstream as looping. */

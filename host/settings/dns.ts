@@ -32,6 +32,7 @@ export const DNS_SETTINGS = {
   dns_resolv_conf: optionalPath(
     "File to point at this node's DNS server, usually /etc/resolv.conf. If empty, no file is changed.",
   ),
+  dns_resolved: choice(["on", "off"], "on", "Register the cluster's zones with systemd-resolved if it is running."),
   dns_aliases: list("", "Custom CNAME records under thisdcos.directory, as NAME=TARGET,....", 4000),
   dns_public_addresses: list("", "This node's public addresses, served as public.thisnode.thisdcos.directory.", 1000),
   dns_cluster_id: text("", "DC/OS cluster public key in z-base-32. Enables names under <id>.dcos.directory.", 63),

@@ -94,6 +94,7 @@ export const RELOAD_CLASSES: Readonly<Record<Key, ReloadClass>> = {
   dns_forward_zones: "live",
   dns_cache_bytes: "restart",
   dns_resolv_conf: "restart",
+  dns_resolved: "restart",
   dns_aliases: "restart",
   dns_public_addresses: "restart",
   dns_cluster_id: "restart",

@@ -2,6 +2,8 @@ import { mkdtempSync, readFileSync, renameSync, rmSync, writeFileSync } from "no
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { expect } from "chai";
+import { stopStandby } from "../../host/standby.ts";
+import { linuxFiles } from "../../kernel/file.ts";
 import { ClusterLab } from "../support/cluster-lab.ts";
 import { printsLogsOfFailures } from "../support/failure-logs.ts";
 import { becomes, describeLab, eventually, sweepLabs } from "../support/lab.ts";
@@ -312,12 +314,31 @@ options timeout:1 attempts:3
     expect(await command("dns", "zones")).to.not.include("10.77.0.99");
   });
 
+  it("is restored when the agent is killed and when the standby responder exits", async () => {
+    const original = "nameserver 10.77.0.88\nnameserver 198.51.100.1\n";
+    for (const signal of ["SIGKILL", "SIGTERM"] as const) {
+      await cluster.signal(1, signal);
+      if (signal === "SIGTERM") expect(stopStandby(linuxFiles, cluster.path(1, "run"))).to.equal(true);
+      await becomes(HANG_MS, read, original);
+      await cluster.start(1);
+      await becomes(HANG_MS, ownText, OWN.replace(" corp.example", ""));
+    }
+  });
+
   it("is restored by a cleanup after the agent stops", async () => {
     await cluster.signal(1, "SIGTERM");
     expect(await ownText()).to.equal(OWN.replace(" corp.example", ""));
     expect(await command("dns", "remove")).to.include(`removed: our ${file}\n`);
     expect(await read()).to.equal("nameserver 10.77.0.88\nnameserver 198.51.100.1\n");
     expect(await command("dns", "remove")).to.equal("no managed resources found\n");
+  });
+
+  it("lists dns_upstreams after a crash if the original file listed only the node", async () => {
+    writeFileSync(file, "nameserver 198.51.100.1\n");
+    cluster.configure(1, { ...cluster.config(1), dns_upstreams: "10.77.0.77" });
     await cluster.start(1);
+    await becomes(HANG_MS, ownText, OWN.replace(" corp.example", ""));
+    await cluster.signal(1, "SIGKILL");
+    await becomes(HANG_MS, ownText, "nameserver 10.77.0.77\noptions timeout:1 attempts:3\n");
   });
 });

@@ -17,14 +17,14 @@ export class DnsProcess {
     return this.#process?.pid ?? 0;
   }
 
-  /** Starts `dns serve` on an ephemeral port with additional options. */
+  /** Starts `dns serve` on an ephemeral port with additional options. Tests run on a loopback-only host. */
   static async serve(...options: readonly string[]): Promise<DnsProcess> {
     const served = new DnsProcess();
     const tasks = join(served.directory, "tasks");
     mkdirSync(tasks);
     writeFileSync(join(tasks, "a.yaml"), "framework: web\ntasks: [{ name: shop, addresses: [9.0.1.7] }]\n");
     const listen = options.includes("--listen") ? [] : ["--listen", "127.0.0.1:0"];
-    await served.run("dns", "serve", ...listen, "--tasks", tasks, "--address", "10.0.0.7", ...options);
+    await served.run("dns", "serve", ...listen, "--tasks", tasks, ...options);
     return served;
   }
 

@@ -6,7 +6,7 @@ import type { NodeEntry } from "../../api/nodes.ts";
 import { waitForStatus } from "../hosts/agent.ts";
 import { buildDeb } from "../hosts/deb.ts";
 import type { SystemdHost } from "../hosts/systemd-host.ts";
-import { SystemdLan } from "../hosts/systemd-lan.ts";
+import { EXTERNAL_RECORD, SystemdLan } from "../hosts/systemd-lan.ts";
 import { printsLogsOfFailures } from "../support/failure-logs.ts";
 import { imageScript } from "../support/peer-image.ts";
 import { PROBE_SECONDS } from "../support/wait.ts";
@@ -88,6 +88,13 @@ export async function expectTraffic({ master, worker }: Pair): Promise<void> {
   expect(await master.retry(`curl -fsS --max-time ${PROBE_SECONDS} http://${worker.address}:${HOST_PORT}`)).to.equal(
     "news",
   );
+}
+
+/** Checks that a new container on the default network resolves cluster and external names without `--dns`. */
+export async function expectContainerDns(host: SystemdHost, runtime: "docker" | "podman"): Promise<void> {
+  const lookups = ["ready.spartan", EXTERNAL_RECORD.name].map((name) => `busybox nslookup -type=a ${name}`);
+  const output = await host.retry(`${runtime} run --rm localhost/busybox /bin/sh -c '${lookups.join(" && ")}'`);
+  expect(output).to.include("Address: 127.0.0.1").and.include(`Address: ${EXTERNAL_RECORD.address}`);
 }
 
 /** Waits until all hosts are healthy, then compares their reports with systemd and with the real addresses. */

@@ -40,7 +40,7 @@ async function listFootprint(host: SystemdHost): Promise<string[]> {
 
 /** Lets the agent manage resolv.conf, and makes systemd-resolved adopt its servers, as it does at boot. */
 async function manageResolvConf(host: SystemdHost): Promise<void> {
-  await changeSettings(host, { dns: "on", dns_resolv_conf: "/etc/resolv.conf" });
+  await changeSettings(host, { dns: "on", dns_resolved: "off", dns_resolv_conf: "/etc/resolv.conf" });
   await host.must(`systemctl restart ${AGENT_UNIT}`);
   await host.retry("test ! -e /run/dcos-net/dns-linger.json");
   await host.retry(`grep -F ${DNS_ADDRESS} /etc/resolv.conf`);
@@ -77,6 +77,31 @@ describePeer("two systemd hosts", { programs: ["dpkg-deb", "debootstrap", "zstd"
     await startContainers(pair());
     await expectTraffic(pair());
     await expectHealthy(pair());
+  });
+
+  it("are healthy and resolve cluster names as soon as a restart returns", async () => {
+    const { worker } = pair();
+    await worker.must(`
+      systemctl restart ${AGENT_UNIT}; dcos-net status
+      getent ahostsv4 web.shop.l4lb.thisdcos.directory; test -L /etc/resolv.conf`);
+    expect(await worker.must(`journalctl --unit ${AGENT_UNIT}`)).to.not.match(/left-over|remains running/);
+  });
+
+  it("use the CNI server despite the unit's sandbox", async () => {
+    expect(await pair().worker.json("grep -m 1 ADD /var/log/dcos-net/cni.log")).to.include({ via: "server" });
+  });
+
+  it("fail a reload and a restart with invalid settings, log an error, and do not retry", async () => {
+    const { worker } = pair();
+    await worker.must(`systemctl reload ${AGENT_UNIT}; cp /etc/dcos-net/config.json /root/config.json`);
+    await changeSettings(worker, { dns_upstreams: "not-an-address" });
+    for (const [verb, ActiveState] of Object.entries({ reload: "active", restart: "failed" })) {
+      expect((await worker.run(`systemctl ${verb} ${AGENT_UNIT}`)).code, verb).to.equal(1);
+      expect(await readUnitState(worker, AGENT_UNIT)).to.include({ ActiveState });
+    }
+    const errors = await worker.must(`journalctl --sync; journalctl --unit ${AGENT_UNIT} --priority err`);
+    expect(errors).to.include("not-an-address").and.not.include('"level":"info"');
+    await worker.must(`cp /root/config.json /etc/dcos-net/config.json; systemctl start ${AGENT_UNIT}`);
   });
 
   it("keep their identities, subnets and container traffic after both reboot", async () => {
@@ -131,6 +156,11 @@ describePeer("two systemd hosts", { programs: ["dpkg-deb", "debootstrap", "zstd"
     expect(await worker.retry(request)).to.equal("news");
     const unit = await master.must("systemctl show --value --property=Id 'dcos-net-l7@*'");
     expect(await readUnitState(master, unit)).to.deep.equal(RUNNING);
+    const haproxyWorker = await master.must("pgrep --newest --exact haproxy");
+    await master.must(`systemctl reload ${unit}`);
+    await master.retry(`test ! -e /proc/${haproxyWorker}`);
+    expect(await worker.retry(request)).to.equal("news");
+    expect(await master.json(`systemctl show --value --property=NRestarts ${unit}`)).to.equal(0);
 
     const expectDisabled = async (): Promise<void> => {
       await expectHealthy(pair());
@@ -197,12 +227,14 @@ describePeer("two systemd hosts", { programs: ["dpkg-deb", "debootstrap", "zstd"
     expect(await readStatus(worker)).to.include({ code: 1, healthy: false });
   });
 
-  it("have nothing left of dcos-net after a purge", async () => {
+  it("keep only the administrator's keys after a purge", async () => {
     const { lan, master, worker } = pair();
     await master.must("docker rm --force web");
     await worker.must("podman rm --force news");
+    await worker.must("cd /etc/dcos-net; mkdir -p certificates; touch certificates/site.pem mesos.key");
+    for (const host of lan.hosts) await host.must("dpkg --purge dcos-net");
+    await worker.must("cd /etc/dcos-net; rm certificates/site.pem mesos.key; rmdir certificates /etc/dcos-net");
     for (const host of lan.hosts) {
-      await host.must("dpkg --purge dcos-net");
       expect(await listFootprint(host), host.name).to.deep.equal(footprints.get(host));
     }
   });

@@ -1,9 +1,19 @@
 import { expect } from "chai";
+import { changeSettings } from "../hosts/agent.ts";
 import { MAX_UPTIME_MS } from "../hosts/host.ts";
 import { IS_FULL } from "../support/level.ts";
 import { describePeer } from "../support/peer-needs.ts";
 import { LATEST_RELEASE, releasedDeb, requireRelease } from "../support/released.ts";
-import { expectHealthy, expectTraffic, formCluster, readAgentPid, startContainers, usePair } from "./cluster.ts";
+import {
+  AGENT_UNIT,
+  expectContainerDns,
+  expectHealthy,
+  expectTraffic,
+  formCluster,
+  readAgentPid,
+  startContainers,
+  usePair,
+} from "./cluster.ts";
 
 const NEEDS = {
   programs: ["dpkg-deb", "debootstrap", "zstd"],
@@ -17,13 +27,16 @@ describePeer(`two systemd hosts with release ${LATEST_RELEASE}`, NEEDS, function
   });
   const pair = usePair();
 
-  it("upgrade one at a time with running containers, and work after a reboot", async () => {
-    const { lan, deb } = pair();
+  it("upgrade one at a time with running containers, work after a reboot, and roll back", async () => {
+    const { lan, deb, master } = pair();
     const released = await releasedDeb(LATEST_RELEASE);
     for (const host of lan.hosts) await host.must(`dpkg --install ${await host.upload(released)}`);
     await formCluster(pair());
     await startContainers(pair());
     await expectTraffic(pair());
+    await changeSettings(master, { dns_resolv_conf: "/etc/resolv.conf" });
+    await master.must(`systemctl restart ${AGENT_UNIT}`);
+    await master.retry("test ! -L /etc/resolv.conf");
 
     for (const host of lan.hosts) {
       const oldPid = await readAgentPid(host);
@@ -35,8 +48,16 @@ describePeer(`two systemd hosts with release ${LATEST_RELEASE}`, NEEDS, function
       await expectTraffic(pair());
     }
 
+    await master.must("test -L /etc/resolv.conf; getent ahostsv4 ready.spartan");
+    await expectContainerDns(master, "docker");
+
     await Promise.all(lan.hosts.map((host) => host.reboot()));
     await expectTraffic(pair());
     await expectHealthy(pair());
+
+    await master.must(`dpkg --install ${await master.upload(released)}`);
+    await expectTraffic(pair());
+    await expectHealthy(pair());
+    await master.retry("test ! -L /etc/resolv.conf; getent ahostsv4 ready.spartan");
   });
 });

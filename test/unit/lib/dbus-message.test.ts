@@ -1,5 +1,5 @@
 import { expect } from "chai";
-import { decodeReply, encodeCall, MAX_MESSAGE, messageLength } from "../../../lib/dbus-message.ts";
+import { type DBusValue, decodeReply, encodeCall, MAX_MESSAGE, messageLength } from "../../../lib/dbus-message.ts";
 
 const hex = (bytes: Uint8Array) => Buffer.from(bytes).toString("hex");
 const bytes = (text: string) => new Uint8Array(Buffer.from(text.replaceAll(/\s/g, ""), "hex"));
@@ -25,6 +25,27 @@ describe("D-Bus codec", () => {
     expect(decodeReply(plain)).to.deep.equal({ serial: 7, error: undefined, values: [""] });
     const big = bytes("42020101 00000005 00000002 0000000f 05017500 00000007 08016700 01730000 00000000 00");
     expect(decodeReply(big)).to.deep.equal({ serial: 7, error: undefined, values: [""] });
+  });
+
+  /** Returns a method return with the given body. */
+  const encodeReply = (signature: string, values: readonly DBusValue[]) =>
+    encodeCall({ destination: "a.b", path: "/", interface: "a.b", member: "M", signature, arguments: values }, 1).with(
+      1,
+      2,
+    );
+
+  it("encodes arrays, structures and variants", () => {
+    const servers = [[2, [198, 51, 100, 1]]];
+    const message = encodeReply("a(iay)a(sb)v", [servers, [], ["b", true]]);
+    expect(decodeReply(message)?.values).to.deep.equal([servers, [], true]);
+  });
+
+  it("rejects an array of empty structures and deeply nested variants", () => {
+    const empty = encodeReply("a()", [[]]).with(-8, 1);
+    expect(() => decodeReply(empty)).to.throw("unsupported D-Bus type");
+    let nested: DBusValue = ["y", 1];
+    for (let depth = 0; depth < 70; depth++) nested = ["v", nested];
+    expect(() => decodeReply(encodeReply("v", [nested]))).to.throw("nested too deeply");
   });
 
   it("rejects invalid, oversized and truncated messages", () => {

@@ -1,0 +1,50 @@
+import { chmodSync } from "node:fs";
+import { parseResolvConf } from "../../dns/resolv-conf.ts";
+import { DEFAULT_RESOLV_CONF, RESOLVED_UPSTREAMS } from "../../dns/resolv-conf-file.ts";
+import type { ManagedResource } from "../../host/cleanup/resource.ts";
+import { isSystemdHost } from "../../host/systemd.ts";
+import { formatIp, type Ip } from "../../lib/address.ts";
+import { NetError } from "../../lib/error.ts";
+import type { Files } from "../../lib/files.ts";
+import { resetResolved } from "./systemd-resolved.ts";
+
+/** A directory in /run, so that the configuration does not survive a power cut. */
+const DIRECTORY = "/run/systemd/resolved.conf.d";
+const DROP_IN = `${DIRECTORY}/dcos-net.conf`;
+
+/**
+ * Adds the servers to the global list of systemd-resolved. Docker and Podman copy that list into containers, but not
+ * the servers of a link with routing domains. Throws a NetError `conflict` if other servers take precedence.
+ */
+export async function applyDropIn(files: Files, servers: readonly Ip[]): Promise<void> {
+  const read = (path: string): string => new TextDecoder().decode(files.read(path));
+  const addresses = servers.map(formatIp);
+  const text = `# Written by dcos-net for the dns_resolv_conf setting.\n[Resolve]\nDNS=${addresses.join(" ")}\n`;
+  if (read(DROP_IN) !== text) {
+    files.makeDirectory(DIRECTORY);
+    // systemd-resolved does not run as root.
+    chmodSync(DIRECTORY, 0o755);
+    files.replace(DROP_IN, text, 0o644);
+    await resetResolved(DEFAULT_RESOLV_CONF);
+  }
+  const [first] = parseResolvConf(read(RESOLVED_UPSTREAMS)).servers;
+  if (first === undefined || addresses.includes(first)) return;
+  throw new NetError("conflict", {
+    tried: "make this node the default DNS server of containers",
+    said: `${RESOLVED_UPSTREAMS} lists ${first} first`,
+    remedy: "set dns_resolved to off, so that the agent replaces resolv.conf",
+  });
+}
+
+/** Lists the drop-in if it exists and belongs to this network namespace. */
+export function dropInResources(files: Files): ManagedResource[] {
+  if (files.read(DROP_IN) === undefined || !isSystemdHost()) return [];
+  const remove = async (): Promise<void> => {
+    if (files.remove(DROP_IN)) await resetResolved(DEFAULT_RESOLV_CONF);
+  };
+  return [{ what: DROP_IN, remove }];
+}
+
+export async function removeDropIn(files: Files): Promise<void> {
+  for (const { remove } of dropInResources(files)) await remove();
+}

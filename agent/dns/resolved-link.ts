@@ -1,0 +1,124 @@
+import type { Name } from "../../dns/name.ts";
+import { type Ip, ipBytes } from "../../lib/address.ts";
+import { type DBus, DBusError, openDBus } from "../../lib/dbus.ts";
+import type { DBusValue } from "../../lib/dbus-message.ts";
+
+// The interface is described in org.freedesktop.resolve1(5).
+const SERVICE = "org.freedesktop.resolve1";
+const TIMEOUT_MS = 5000;
+const ADDRESS_FAMILIES = { 4: 2, 6: 10 } as const;
+/** The bit of `ScopesMask` that is set while systemd-resolved sends DNS queries to the link. */
+const DNS_SCOPE = 1;
+const WRITTEN_PROPERTIES = ["DNS", "Domains", "DefaultRoute", "DNSSEC", "DNSOverTLS"];
+const NOT_RUNNING = /\.(?:ServiceUnknown|NameHasNoOwner)$/;
+
+/** The desired systemd-resolved configuration of the DNS interface. */
+export interface Registration {
+  readonly index: number;
+  readonly servers: readonly Ip[];
+  /** Only queries in these domains and in the search domains go to `servers`. */
+  readonly domains: readonly Name[];
+  readonly search: readonly Name[];
+}
+
+/** Configures one link in systemd-resolved, which discards the configuration when the link is deleted. */
+export class ResolvedLink {
+  /** The last registration and the properties that resulted from it. */
+  #applied: unknown;
+
+  /** Applies the registration unless it is already in effect. Returns true if the configuration was written. */
+  register(registration: Registration): Promise<boolean> {
+    const withProperties = (properties: LinkProperties) => [
+      registration,
+      WRITTEN_PROPERTIES.map((name) => properties.get(name)),
+    ];
+    return withResolved(async (bus) => {
+      let properties = await readLink(bus, registration.index);
+      const hasChanged = !Bun.deepEquals(withProperties(properties), this.#applied);
+      if (hasChanged) {
+        await writeLink(bus, registration);
+        properties = await readLink(bus, registration.index);
+        this.#applied = withProperties(properties);
+      }
+      if ((Number(properties.get("ScopesMask")) & DNS_SCOPE) === 0)
+        throw new Error("the DNS interface has no carrier or no address");
+      return hasChanged;
+    });
+  }
+}
+
+/** Removes the configuration of a link. Returns false if the link has no DNS servers. */
+export function unregisterLink(index: number): Promise<boolean> {
+  return withResolved(async (bus) => {
+    if (Bun.deepEquals((await readLink(bus, index)).get("DNS"), [])) return false;
+    try {
+      await callManager(bus, "RevertLink", "i", index);
+      return true;
+    } catch (error) {
+      // systemd-networkd manages the link, so the servers did not come from the agent.
+      if (error instanceof DBusError && error.errorName.endsWith(".LinkBusy")) return false;
+      throw error;
+    }
+  });
+}
+
+/** Returns false if systemd-resolved is not running. */
+async function withResolved(action: (bus: DBus) => Promise<boolean>): Promise<boolean> {
+  const bus = await openDBus(TIMEOUT_MS);
+  try {
+    return bus !== undefined && (await action(bus));
+  } catch (error) {
+    if (error instanceof DBusError && NOT_RUNNING.test(error.errorName)) return false;
+    throw error;
+  } finally {
+    bus?.close();
+  }
+}
+
+type LinkProperties = ReadonlyMap<string, DBusValue>;
+
+async function readLink(bus: DBus, index: number): Promise<LinkProperties> {
+  const [path] = await callManager(bus, "GetLink", "i", index);
+  const [properties] = await bus.call({
+    destination: SERVICE,
+    path: String(path),
+    interface: "org.freedesktop.DBus.Properties",
+    member: "GetAll",
+    arguments: [`${SERVICE}.Link`],
+  });
+  return new Map(properties as readonly (readonly [string, DBusValue])[]);
+}
+
+/** Sets the servers last, because a link with servers and without domains receives all queries. */
+async function writeLink(bus: DBus, { index, servers, domains, search }: Registration): Promise<void> {
+  const entries = [...new Set([...search, ...domains])].map((name) => [name, !search.includes(name)]);
+  await callManager(bus, "SetLinkDomains", "ia(sb)", index, entries);
+  await callManager(bus, "SetLinkDefaultRoute", "ib", index, false).catch(ignoreUnknownMethod);
+  // The link would otherwise inherit the host's settings. Cluster zones are unsigned, and the server has no TLS.
+  await callManager(bus, "SetLinkDNSSEC", "is", index, "no");
+  await callManager(bus, "SetLinkDNSOverTLS", "is", index, "no").catch(ignoreUnknownMethod);
+  const addresses = servers.map((ip) => [ADDRESS_FAMILIES[ip.family], [...ipBytes(ip)]]);
+  await callManager(bus, "SetLinkDNS", "ia(iay)", index, addresses);
+}
+
+/** Versions before systemd 240 lack some methods, and behave as desired without them. */
+function ignoreUnknownMethod(error: unknown): void {
+  if (!(error instanceof DBusError && error.errorName.endsWith(".UnknownMethod"))) throw error;
+}
+
+function callManager(
+  bus: DBus,
+  member: string,
+  signature: string,
+  ...values: DBusValue[]
+): Promise<readonly DBusValue[]> {
+  const path = "/org/freedesktop/resolve1";
+  return bus.call({
+    destination: SERVICE,
+    path,
+    interface: `${SERVICE}.Manager`,
+    member,
+    signature,
+    arguments: values,
+  });
+}

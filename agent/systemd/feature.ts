@@ -1,0 +1,32 @@
+import { assessHealth, readStatus } from "../../host/status-file.ts";
+import { findNotifySocket } from "../../host/systemd.ts";
+import { sendUnixDatagram } from "../../kernel/unix-datagram.ts";
+import { clusterFeature } from "../cluster/feature.ts";
+import { dnsFeature } from "../dns/feature.ts";
+import type { Feature, FeatureContext } from "../feature.ts";
+import { SystemdNotifier } from "./notifier.ts";
+
+/** Readiness and watchdog notifications for a unit with `Type=notify`. */
+export const systemdFeature: Feature = {
+  name: "systemd",
+  async start(context) {
+    const socket = findNotifySocket();
+    if (socket === undefined) return { stop() {} };
+    return new SystemdNotifier({
+      clock: context.clock,
+      log: context.log,
+      watchdogMs: Number(process.env["WATCHDOG_USEC"] ?? 0) / 1000,
+      send: (message) => sendUnixDatagram(socket, message),
+      isSynced: () => context.get(clusterFeature).source.isSettled,
+      isServing: () => isServing(context),
+    });
+  },
+};
+
+/** Reads the status file, so that `dcos-net status` agrees with systemd from the moment that the unit is active. */
+function isServing({ config, files, find, notifyStateChanged }: FeatureContext): boolean {
+  notifyStateChanged();
+  if (find(dnsFeature)?.isServing === false) return false;
+  const { isReady, findings } = assessHealth(readStatus(files, config.run_dir), config.run_dir);
+  return isReady && !findings.some(({ kind }) => kind === "dns-address");
+}
