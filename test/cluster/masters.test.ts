@@ -116,7 +116,9 @@ describeLab("a cluster of five hosts with three masters and ZooKeeper", function
       expect(await mastersAfter("store", "move", url)).to.deep.equal(["n1"]);
       const rejected = await lab.tryCommand(5, "store", "move", url.replace("hunter2", "hunter3"));
       expect(rejected.status).to.equal(1);
-      outputs.push(rejected.stderr);
+      const unreachable = await lab.tryCommand(5, "store", "move", url.replace(":2181", ":2182"));
+      expect(unreachable.stderr).to.include("cannot reach ZooKeeper");
+      outputs.push(rejected.stderr, unreachable.stderr);
       expect(await mastersAfter("node", "promote", "n2")).to.deep.equal(["n1", "n2"]);
       expect(await mastersAfter("node", "demote", "n1")).to.deep.equal(["n2"]);
       await lab.signal(2, "SIGTERM");

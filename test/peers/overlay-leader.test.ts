@@ -1,6 +1,9 @@
 import { setTimeout as pause } from "node:timers/promises";
 import { fileURLToPath } from "node:url";
 import { expect } from "chai";
+import { storeAllocation } from "../../cluster/masters/records.ts";
+import { prepareZooKeeper } from "../../cluster/masters/store-probe.ts";
+import { FactView } from "../../facts/view.ts";
 import { parseIp } from "../../lib/address.ts";
 import { systemClock } from "../../lib/clock.ts";
 import { NetError } from "../../lib/error.ts";
@@ -15,6 +18,8 @@ import type { Term } from "../../overlay/leader/store.ts";
 import { defaultAllocationRequest, type NodeRequest } from "../../overlay/leader/types.ts";
 import { createZooKeeperStore } from "../../overlay/leader/zookeeper-store.ts";
 import { parseZooKeeperUrl } from "../../overlay/leader/zookeeper-url.ts";
+import { FakeDisk } from "../fake-kernel/files.ts";
+import { memoryDefinition } from "../support/definition.ts";
 import { InterruptibleProxy } from "../support/interruptible-proxy.ts";
 import { skipBecause } from "../support/needs-root.ts";
 import { seededRandom } from "../support/random.ts";
@@ -133,6 +138,27 @@ describe("leader election with a real ZooKeeper", () => {
     cleanups.push(() => running.stop());
     return { running, publications };
   }
+
+  it("refuses to move a store to a path that another cluster uses or has used", async () => {
+    const definition = memoryDefinition("m1");
+    const member = { id: "m1", view: new FactView() };
+    const context = {
+      definition,
+      member,
+      config: { state_dir: "/state" },
+      files: new FakeDisk().files(),
+      clock: systemClock,
+    };
+    const move = () => codeOf(prepareZooKeeper(context, `zk://${url.servers.join()}${url.path}`, "file"));
+    const other = await lead("other");
+    expect(await move()).to.equal("conflict");
+    await other.commit([{ do: "network", network: NETWORK }, put("a", 1)]);
+    await other.resign();
+    expect(await move()).to.equal("conflict");
+    storeAllocation(definition, record("a", 1), 1);
+    expect(await move()).to.equal("accepted");
+    expect((await lead("reader")).stored.records).to.deep.equal([record("a", 1)]);
+  });
 
   it("elects one candidate at a time, in arrival order, with increasing epochs", async () => {
     const first = await lead("first");
