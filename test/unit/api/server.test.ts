@@ -9,6 +9,7 @@ import { systemClock } from "../../../lib/clock.ts";
 import { NetError } from "../../../lib/error.ts";
 import { createJsonLog } from "../../../lib/log.ts";
 import { VERSION } from "../../../lib/version.ts";
+import type { MasterControl } from "../../../overlay/leader/operations.ts";
 import { buildRegistry } from "../../../overlay/leader/registry.ts";
 import { ANYONE, member, type SampleState, sampleState } from "../../support/api-state.ts";
 import { dnsState } from "../../support/dns-state.ts";
@@ -102,6 +103,14 @@ describe("the HTTP API on a loopback port", () => {
     expect(routes).to.include("GET /health");
     sample.dns = dnsState().dns;
     sample.vips = new VipNode().running();
+    sample.learn(nodeFact("m1"));
+    const status = async () => ({ store: "file", masters: ["m1"] });
+    const masters: MasterControl = {
+      commands: { status, promote: status, demote: status, moveStore: status, renumber: async () => ({ subnets: [] }) },
+      report: () => ({ hasMaster: true, replacedMasters: [], conflicts: [] }),
+      allocatedNodes: () => new Map(),
+    };
+    Object.assign(sample.state, { masters: () => masters });
     for (const route of routes) {
       const [method = "", shape = ""] = route.split(" ");
       const path = shape.replace("{name}", "ready.spartan").replace("query", "query?name=ready.spartan");
@@ -109,6 +118,10 @@ describe("the HTTP API on a loopback port", () => {
       const web = '{"action": "create", "pool": {"name": "web", "haproxy": {"frontends": [], "backends": []}}}';
       const bodies = {
         "/v1/nodes/forget": '{"nodes": ["n9"]}',
+        "/v1/nodes/promote": '{"node": "m1"}',
+        "/v1/nodes/demote": '{"node": "m1"}',
+        "/v1/nodes/renumber": '{"node": "m1"}',
+        "/v1/store": '{"store": "file"}',
         "/v1/drains": drain,
         "/v1/pools": web,
         "/v1/settings": '{"action": "unset", "key": "overlay_mtu"}',

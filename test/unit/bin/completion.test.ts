@@ -26,7 +26,7 @@ describe("completion", () => {
   });
 
   it("completes partial words in bash", () => {
-    expect(offered("st")).to.deep.equal(["status"]);
+    expect(offered("st")).to.deep.equal(["status", "store"]);
     expect(offered("lab", "")).to.include.members(["up", "down", "run"]);
     expect(offered("lab", "up", "--no")).to.deep.equal(["--nodes"]);
     expect(offered("--config", "f", "overlay", "ex")).to.deep.equal(["explain"]);

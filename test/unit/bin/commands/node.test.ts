@@ -64,6 +64,7 @@ describe("dcos-net node", () => {
   });
 
   it("reports a rejected forget request as text and JSON", async () => {
+    sample.members = [member("n3")];
     const { status, notes } = await run("forget", "n3");
     expect(status).to.equal(1);
     expect(notes).to.match(/^dcos-net: cannot forget nodes: n3 may be alive/);
