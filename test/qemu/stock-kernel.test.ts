@@ -132,10 +132,10 @@ describePeer("Debian's stock kernel", NEEDS, function () {
 
     before(() => vm.must("ip -n neighbor link set lo up; ip -n neighbor address flush wg0 || true"));
 
-    // Each link is stacked on the previous link.
+    // Each link is stacked on the previous link. The bonding module creates bond0, so that name is taken.
     for (const [link, lower, commands] of [
-      ["bond0", "eth0", ["add bond0 type bond", "set eth0 down", "set eth0 master bond0"]],
-      ["vlan7", "bond0", ["add link bond0 name vlan7 type vlan id 7"]],
+      ["bond7", "eth0", ["add bond7 type bond", "set eth0 down", "set eth0 master bond7"]],
+      ["vlan7", "bond7", ["add link bond7 name vlan7 type vlan id 7"]],
       ["br0", "vlan7", ["add br0 type bridge", "set vlan7 master br0"]],
     ] as const) {
       it(`lets init find the address of ${link}`, async () => {
