@@ -33,6 +33,8 @@ export interface LoopStatus {
 export interface Loop {
   /** Requests a pass. Requests made before the pass starts are coalesced. */
   request(): void;
+  /** Like `request`, but does not wait for `minGapMs`. */
+  requestUrgently(): void;
   /** Stops the loop. Resolves once no pass is running. */
   stop(): Promise<void>;
   status(): LoopStatus;
@@ -42,7 +44,7 @@ export interface Loop {
  * Starts a reconciliation loop with these guarantees:
  * 1. The first pass starts in the next event loop iteration. Passes never overlap.
  * 2. Every request is followed by a complete pass, even if the request arrives during a pass. Requests are coalesced.
- * 3. Passes, including retries, start at least `minGapMs` apart.
+ * 3. Passes, including retries, start at least `minGapMs` apart, except after `requestUrgently`.
  * 4. Without requests, a pass starts at most `maxGapMs` after the previous pass ends.
  * 5. Failed passes are retried with exponential backoff from `firstRetryMs` to `maxRetryMs`. Random jitter shortens
  * each delay by up to 50%, so that nodes do not retry in lockstep.
@@ -75,6 +77,12 @@ class Runner implements Loop {
 
   request(): void {
     if (this.#requested) return;
+    this.#requested = true;
+    if (this.#current === undefined) this.#scheduleNextPass();
+  }
+
+  requestUrgently(): void {
+    this.#startedAt = Number.NEGATIVE_INFINITY;
     this.#requested = true;
     if (this.#current === undefined) this.#scheduleNextPass();
   }

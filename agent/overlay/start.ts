@@ -97,7 +97,11 @@ export class RunningOverlay implements RunningFeature {
   /** Requests a reconciliation if the cluster has changed. */
   stateChanged(): void {
     const known = this.#parts.source.current();
+    const previous = this.#lastSeenCluster?.cluster;
+    // Nodes with different tunnel settings cannot reach each other, so all nodes must switch at the same time.
+    const hasTunnelChanged = known?.cluster.port !== previous?.port || known?.cluster.vni !== previous?.vni;
     if (known !== undefined && this.#loop === undefined) this.#loop = this.#startLoop();
+    else if (hasTunnelChanged) this.#loop?.requestUrgently();
     else if (known !== this.#lastSeenCluster) this.#loop?.request();
     this.#lastSeenCluster = known;
   }

@@ -1,12 +1,13 @@
 import * as v from "valibot";
 import type { ChangeSource } from "../../cluster/change-support.ts";
 import { defineMethod } from "../../cluster/rpc/rpc.ts";
+import { parseDnsSettings } from "../../dns/settings.ts";
 import { type Config, isKey, type Key, SCHEMA } from "../../host/config.ts";
 import { needsRestart } from "../../host/settings/reload.ts";
 import { isSetLocally, scopeOf } from "../../host/settings/scope.ts";
 import { listBoundSockets } from "../../host/socket-table.ts";
 import { parseVipSettings, vipRanges } from "../../l4lb/settings.ts";
-import { formatIp, overlaps, type Prefix } from "../../lib/address.ts";
+import { contains, formatIp, overlaps, type Prefix } from "../../lib/address.ts";
 import { listUsedRanges } from "../../overlay/free-range.ts";
 import { overlayMtu } from "../../overlay/mtu.ts";
 import type { FeatureContext } from "../feature.ts";
@@ -52,6 +53,8 @@ function findProblem(context: HostContext, key: Key, next: Config): string | und
   if (key === "overlay_mtu") return findMtuProblem(context, next.overlay_mtu);
   const ranges = listPoolRanges(key, next);
   if (ranges[0] === undefined) return undefined;
+  const dns = parseDnsSettings(next).addresses.find((ip) => ranges.some((range) => contains(range, ip)));
+  if (dns !== undefined) return `the pool contains the DNS address ${formatIp(dns)}`;
   const current = listPoolRanges(key, context.settings.config);
   const conflict = listUsedRanges(context.kernel, ranges[0].ip.family).find(({ prefix }) => {
     // The current virtual IPs can have their own routes.

@@ -2,6 +2,7 @@ import type { Command } from "commander";
 import type { NetworkDetails, NetworkEntry, NetworkRequest, NetworkResult, NetworkSpec } from "../../api/networks.ts";
 import { fields, show, table } from "../../host/output.ts";
 import { truncateList } from "../../lib/log.ts";
+import { overlayNameProblem } from "../../overlay/subnet.ts";
 import type { App } from "../app.ts";
 import { integerInRange, UsageError } from "../checked.ts";
 import { type ApiOptions, queryAgent, withApi } from "./api-option.ts";
@@ -32,6 +33,9 @@ export function addNetwork(program: Command, app: App): void {
     .description("show a network and each node's subnets")
     .argument("<name>", "network name")
     .action(async (name: string, options: ApiOptions) => {
+      const problem = overlayNameProblem(name);
+      if (problem !== undefined)
+        throw new UsageError("invalid", { tried: "inspect the network", said: `the name ${problem}` });
       const details = (await queryAgent(app, options, `/v1/networks/${encodeURIComponent(name)}`)) as NetworkDetails;
       show(app.out, options.json === true, details, formatDetails);
     });

@@ -69,6 +69,7 @@ describeLab("settings and networks in a running cluster", function () {
     expect(await fails(2, "config set dns_port 54")).to.include("per-node setting");
     expect(await fails(2, "config set vxlan_port 62501")).to.include("on n3, UDP port 62501 is in use");
     expect(await fails(2, "config set overlay_mtu 9000")).to.include("allows at most");
+    expect(await fails(2, "config set l4lb_pool 198.51.100.0-198.51.100.9")).to.include("the DNS address");
     expect(await fails(2, "config set l4lb_pool 9.1.0.0-9.1.0.9")).to.include("overlaps network dcos");
   });
 
@@ -134,6 +135,8 @@ describeLab("settings and networks in a running cluster", function () {
     }
   });
 
+  if (!IS_FULL) return;
+
   it("applies edits of the leader's files, and reports an edit on another node", async () => {
     const path = cluster.path(1, "overlays.json");
     const network = JSON.parse(readFileSync(cluster.config(1)["overlay_network_file"] ?? "", "utf8"));
@@ -146,8 +149,6 @@ describeLab("settings and networks in a running cluster", function () {
     await cluster.signal(2, "SIGHUP");
     await until(() => finding(2, "setting-ignored") !== undefined, "the finding about the ignored value");
   });
-
-  if (!IS_FULL) return;
 
   it("does not revert to the master's outdated files after a restart", async () => {
     await ok(2, "network rm green");
