@@ -3,6 +3,7 @@ import {
   copyFileSync,
   existsSync,
   linkSync,
+  lstatSync,
   mkdirSync,
   readdirSync,
   renameSync,
@@ -109,7 +110,8 @@ export function uninstallPlugins(dir: string): InstallStep[] {
       rmSync(savedPath(dir, name), { force: true });
       return { name, did: "left alone" };
     }
-    if (saved) {
+    // Removing the package deletes its links, including the saved ones.
+    if (saved && lstatSync(savedPath(dir, name), { throwIfNoEntry: false }) !== undefined) {
       renameSync(savedPath(dir, name), path);
       // After an interrupted installation, both names may refer to the original. rename(2) then does nothing.
       rmSync(savedPath(dir, name), { force: true });

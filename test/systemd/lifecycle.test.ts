@@ -232,10 +232,11 @@ describePeer("two systemd hosts", { programs: ["dpkg-deb", "debootstrap", "zstd"
     await master.must("docker rm --force web");
     await worker.must("podman rm --force news");
     await worker.must("cd /etc/dcos-net; mkdir -p certificates; touch certificates/site.pem mesos.key");
-    for (const host of lan.hosts) await host.must("dpkg --purge dcos-net");
-    await worker.must("cd /etc/dcos-net; rm certificates/site.pem mesos.key; rmdir certificates /etc/dcos-net");
     for (const host of lan.hosts) {
-      expect(await listFootprint(host), host.name).to.deep.equal(footprints.get(host));
+      const output = await host.must("dpkg --purge dcos-net 2>&1");
+      if (host === worker)
+        await host.must("cd /etc/dcos-net; rm certificates/site.pem mesos.key; rmdir certificates /etc/dcos-net");
+      expect(await listFootprint(host), `${host.name}: ${output}`).to.deep.equal(footprints.get(host));
     }
   });
 });
