@@ -1,8 +1,10 @@
+import { CONTAINER_TABLES } from "../firewall/tables.ts";
 import type { FirewallEntry } from "../firewall/commands.ts";
 import { addFirewall, checkFirewall, gcFirewall, removeFirewall } from "../firewall/firewall.ts";
-import { allowLoopback, flushUdpFlows } from "../firewall/host-ports.ts";
-import { buildMacSpoofEntry, MAC_SPOOF } from "../firewall/macspoof.ts";
-import { buildMasqueradeEntries, MASQUERADE } from "../firewall/masquerade.ts";
+import { flushUdpFlows } from "../firewall/flows.ts";
+import { allowLoopback } from "../firewall/host-ports.ts";
+import { buildMacSpoofEntry } from "../firewall/macspoof.ts";
+import { buildMasqueradeEntries } from "../firewall/masquerade.ts";
 import type { PortMapping } from "../firewall/portmap-rules.ts";
 import { buildHostPortEntries, DEFAULT_NAT_OPTIONS, HOST_PORTS } from "../firewall/portmap-rules.ts";
 import type { BridgeConfig } from "./bridge-config.ts";
@@ -18,8 +20,6 @@ export interface FirewallRequest {
   /** The ADD result. Its interfaces are the bridge, the host-side veth and the container interface, in that order. */
   readonly result: Result;
 }
-
-const TABLES = [MASQUERADE[4], MASQUERADE[6], HOST_PORTS[4], HOST_PORTS[6], MAC_SPOOF];
 
 /** Installs the requested masquerading, host ports and MAC spoofing protection in one transaction. */
 export function addAttachmentFirewall(host: Host, request: FirewallRequest): void {
@@ -37,7 +37,7 @@ export function addAttachmentFirewall(host: Host, request: FirewallRequest): voi
 /** Removes the attachment's entries. They record their owner, so no configuration or namespace is needed. */
 export function removeAttachmentFirewall(host: Host, { network, containerId, ifname }: NetworkAttachment): void {
   const kernel = host.kernel();
-  flushUdpFlows(kernel, removeFirewall(kernel, host.files, TABLES, { network, containerId, ifname }));
+  flushUdpFlows(kernel, removeFirewall(kernel, host.files, CONTAINER_TABLES, { network, containerId, ifname }));
 }
 
 /** Throws an error that identifies the first missing entry. */
@@ -49,7 +49,7 @@ export function checkAttachmentFirewall(host: Host, request: FirewallRequest): v
 export function gcAttachmentFirewall(host: Host, { network, attachments }: Call): void {
   if (attachments === undefined) return;
   const kernel = host.kernel();
-  flushUdpFlows(kernel, gcFirewall(kernel, host.files, TABLES, network, attachments));
+  flushUdpFlows(kernel, gcFirewall(kernel, host.files, CONTAINER_TABLES, network, attachments));
 }
 
 function buildFirewallEntries({ attachment, config, ports, result }: FirewallRequest): FirewallEntry[] {

@@ -1,6 +1,7 @@
 import type { FirewallEntry } from "../firewall/commands.ts";
 import { addFirewall, checkFirewall, removeFirewall } from "../firewall/firewall.ts";
-import { allowLoopback, closeHostPorts, flushUdpFlows } from "../firewall/host-ports.ts";
+import { flushUdpFlows } from "../firewall/flows.ts";
+import { allowLoopback, closeHostPorts } from "../firewall/host-ports.ts";
 import { buildMasqueradeEntries, MASQUERADE } from "../firewall/masquerade.ts";
 import type { Owner } from "../firewall/owner.ts";
 import { buildHostPortEntries, DEFAULT_NAT_OPTIONS, HOST_PORTS } from "../firewall/portmap-rules.ts";

@@ -1,4 +1,4 @@
-import type { NftElement } from "../kernel/nft/nftables.ts";
+import type { Nftables, NftElement } from "../kernel/nft/nftables.ts";
 import { networkComment, type Owner, ownerComment } from "./owner.ts";
 
 /**
@@ -73,12 +73,30 @@ export function buildAddCommands(entry: FirewallEntry, present: readonly string[
   return [
     ...(present === undefined ? buildTableCommands(entry.table) : []),
     ...entry.chains.flatMap((chain) => buildChainCommands(ref, chain, present ?? [])),
-    ...entry.elements.map(({ set, key, data }) => {
-      const value = data.length === 0 ? "" : ` : ${formatFields(data)}`;
-      return `create element ${ref} ${set} { ${formatFields(key)} comment "${comment}"${value} }`;
-    }),
+    ...entry.elements.map((element) => buildElementCommand(ref, element, comment)),
   ];
 }
+
+/** Returns the commands that replace a table, which need not exist. Without elements, they only delete the table. */
+export function buildRebuildCommands(table: FirewallTable, chains: readonly FirewallChain[], elements: readonly HeldElement[]): string[] {
+  const ref = tableRef(table);
+  const removal = [`add table ${ref}`, `delete table ${ref}`];
+  if (elements.length === 0) return removal;
+  return [
+    ...removal,
+    ...buildTableCommands(table),
+    ...chains.flatMap((chain) => buildChainCommands(ref, chain, [])),
+    ...elements.map((element) => buildElementCommand(ref, element, element.comment ?? "")),
+  ];
+}
+
+function buildElementCommand(ref: string, { set, key, data }: FirewallElement, comment: string): string {
+  const value = data.length === 0 ? "" : ` : ${formatFields(data)}`;
+  return `create element ${ref} ${set} { ${formatFields(key)} comment "${comment}"${value} }`;
+}
+
+/** Selects elements or records by their owner comment. */
+export type OwnerFilter = (owned: Pick<HeldElement, "comment">) => boolean;
 
 export interface Removal {
   readonly commands: readonly string[];
@@ -112,13 +130,13 @@ export function planRemoval(
 }
 
 /** Returns a predicate that matches the elements of `owner`. */
-export function belongsTo(owner: Owner): (element: HeldElement) => boolean {
+export function belongsTo(owner: Owner): OwnerFilter {
   const comment = ownerComment(owner);
   return (element) => element.comment === comment;
 }
 
 /** Returns a predicate that matches elements on `network` whose owner is not in `valid`. */
-export function isStale(network: string, valid: readonly Omit<Owner, "network">[]): (element: HeldElement) => boolean {
+export function isStale(network: string, valid: readonly Omit<Owner, "network">[]): OwnerFilter {
   const commentPrefix = networkComment(network);
   const comments = new Set(valid.map(({ containerId, ifname }) => ownerComment({ network, containerId, ifname })));
   return ({ comment }) => comment?.startsWith(commentPrefix) === true && !comments.has(comment);
@@ -142,8 +160,8 @@ function buildTableCommands(table: FirewallTable): string[] {
 }
 
 function buildChainCommands(ref: string, chain: FirewallChain, present: readonly string[]): string[] {
-  const { name, revision, rules } = chain;
-  const marker = revision === undefined ? name : `${name}.${revision}`;
+  const { name, rules } = chain;
+  const marker = chainMarker(chain);
   if (present.includes(name) && present.includes(marker)) return [];
   return [
     `add chain ${ref} ${name}`,
@@ -154,12 +172,18 @@ function buildChainCommands(ref: string, chain: FirewallChain, present: readonly
   ];
 }
 
+/** Returns the name of the chain whose existence shows that the kernel has this revision. */
+export function chainMarker({ name, revision }: FirewallChain): string {
+  return revision === undefined ? name : `${name}.${revision}`;
+}
+
 /** The last part of a chain name always contains `-`, and a revision never does. */
-function isRevisionOf(chain: string, name: string): boolean {
+export function isRevisionOf(chain: string, name: string): boolean {
   return chain.startsWith(`${name}.`) && !chain.includes("-", name.length);
 }
 
-function targetOf(element: HeldElement): string[] {
+/** Returns the chain that the element jumps to, if any. */
+export function targetOf(element: FirewallElement): string[] {
   const [verdict = ""] = element.data;
   return verdict.startsWith("goto ") ? [verdict.slice("goto ".length)] : [];
 }
@@ -170,3 +194,16 @@ function formatFields(fields: readonly string[]): string {
 }
 
 const UNQUOTED_FIELD = /^(goto \S+|[0-9.]+|[0-9a-f:]*:[0-9a-f:.]*|tcp|udp|sctp)$/;
+
+/** Identifies an element by its set, key and value. */
+export function identityOf({ set, key, data }: FirewallElement): string {
+  return [set, ...key, ":", ...data].join(" ");
+}
+
+/** Reads all elements of a table. `present` lists the existing chains. */
+export function readTable(nft: Nftables, table: FirewallTable, present: readonly string[]): HeldElement[] {
+  const { family, name, sets } = table;
+  return sets
+    .filter(({ onlyWith }) => onlyWith === undefined || present.some((chain) => chain.startsWith(onlyWith)))
+    .flatMap((set) => (nft.elements(family, name, set.name) ?? []).map((element) => ({ ...element, set: set.name })));
+}

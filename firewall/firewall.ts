@@ -9,34 +9,70 @@ import {
   type FirewallEntry,
   type FirewallTable,
   type HeldElement,
-  isStale,
+  isStale, identityOf, readTable, chainMarker, type OwnerFilter,
   planRemoval,
   tableRef,
 } from "./commands.ts";
-import { createStaleHolderCheck } from "./holder.ts";
+import { Holders } from "./holder.ts";
+import { FirewallRecords } from "./records.ts";
+import { restoreTable } from "./restore.ts";
+import { flushFlowsAfterRestore } from "./flows.ts";
 import { withFirewallLock } from "./lock.ts";
-import { describeHolder, isSameContainer, type Owner, ownerComment } from "./owner.ts";
+import { describeHolder, isOwnerComment, isSameContainer, type Owner, ownerComment } from "./owner.ts";
 
 /**
  * Adds the entries, at most one per table, in a single transaction. Throws `conflict` without changes if another
  * container holds a key. Replaces stale elements left by the same owner, by a previous holder of its addresses, or by a
- * container that disappeared without DEL.
+ * container that disappeared without DEL. Records the entries, so that they can be restored after a ruleset flush.
  */
 export function addFirewall(kernel: Kernel, files: Files, entries: readonly FirewallEntry[]): void {
   if (entries.length === 0) return;
   withFirewallLock(files, () => {
     const nft = kernel.nftables;
+    const records = new FirewallRecords(kernel, files);
+    const planAddition = (entry: FirewallEntry): Addition => {
+      const present = nft.chains(entry.table.family, entry.table.name);
+      if (present === undefined && records.owners(entry.table).length > 0) return planAfterRestore(kernel, records, entry);
+      if (hasConflicts(nft, entry)) return planReplacement(kernel, entry);
+      return { entry, present, commands: buildAddCommands(entry, present), replacedOwners: [] };
+    };
     try {
-      nft.run(
-        entries.flatMap((entry) =>
-          hasConflicts(nft, entry) ? buildReplaceCommands(kernel, entry) : buildCreateCommands(nft, entry),
-        ),
-      );
+      commit(nft, records, entries.map(planAddition));
     } catch (error) {
-      if (!hasErrno(error, "EEXIST")) throw error;
-      nft.run(entries.flatMap((entry) => buildReplaceCommands(kernel, entry)));
+      const isDamaged = hasErrno(error, "ENOENT");
+      if (!isDamaged && !hasErrno(error, "EEXIST")) throw error;
+      const replan = (entry: FirewallEntry) => (isDamaged ? planAfterRestore(kernel, records, entry) : planReplacement(kernel, entry));
+      commit(nft, records, entries.map(replan));
     }
   });
+}
+
+/** The planned change to one table. */
+interface Addition {
+  readonly entry: FirewallEntry;
+  /** The chains that exist before the change, or undefined if the table is missing. */
+  readonly present: readonly string[] | undefined;
+  readonly commands: readonly string[];
+  /** The owner comments of the stale elements that the commands remove. */
+  readonly replacedOwners: readonly string[];
+}
+
+/** Changes the kernel first. If the process is killed before it writes the records, the agent adopts the rules. */
+function commit(nft: Nftables, records: FirewallRecords, additions: readonly Addition[]): void {
+  nft.run(additions.flatMap(({ commands }) => commands));
+  for (const { entry, present, replacedOwners } of additions) {
+    for (const owner of replacedOwners) records.remove(entry.table, owner);
+    for (const chain of entry.chains) {
+      if (chain.revision !== undefined && present?.includes(chainMarker(chain)) === false) records.reviseChain(entry.table, chain);
+    }
+    if (entry.elements.length > 0) records.write(entry.table, ownerComment(entry.owner), entry);
+  }
+}
+
+/** Restores a flushed or damaged table first, so that the new container cannot take a running container's port. */
+function planAfterRestore(kernel: Kernel, records: FirewallRecords, entry: FirewallEntry): Addition {
+  flushFlowsAfterRestore(kernel, entry.table, restoreTable(kernel, records, entry.table));
+  return planReplacement(kernel, entry);
 }
 
 /** Removes and returns the owner's elements, if any. */
@@ -46,7 +82,7 @@ export function removeFirewall(
   tables: readonly FirewallTable[],
   owner: Owner,
 ): HeldElement[] {
-  return removeWhere(kernel.nftables, files, tables, belongsTo(owner));
+  return removeWhere(kernel, files, tables, belongsTo(owner));
 }
 
 /** Removes and returns the elements on `network` whose owner is not in `valid`. */
@@ -57,7 +93,7 @@ export function gcFirewall(
   network: string,
   valid: readonly Omit<Owner, "network">[],
 ): HeldElement[] {
-  return removeWhere(kernel.nftables, files, tables, isStale(network, valid));
+  return removeWhere(kernel, files, tables, isStale(network, valid));
 }
 
 /** Throws `not-found` for the first chain or element that is missing or has another owner. */
@@ -76,21 +112,12 @@ export function checkFirewall(kernel: Kernel, entries: readonly FirewallEntry[])
   }
 }
 
-function identityOf({ set, key, data }: Omit<HeldElement, "comment">): string {
-  return [set, ...key, ":", ...data].join(" ");
-}
-
 function missingEntryError({ table, owner }: FirewallEntry, what: string): NetError {
   return new NetError("not-found", {
     tried: `find the firewall entries of ${describeHolder(ownerComment(owner))}`,
     said: `table ${tableRef(table)} lacks ${what}`,
-    remedy: "restart the container to recreate its firewall entries",
+    remedy: "start the agent, which restores missing entries, or restart the container",
   });
-}
-
-/** Returns the commands for the common case in which all keys are free. */
-function buildCreateCommands(nft: Nftables, entry: FirewallEntry): string[] {
-  return buildAddCommands(entry, nft.chains(entry.table.family, entry.table.name));
 }
 
 function hasConflicts(nft: Nftables, { table, conflicts }: FirewallEntry): boolean {
@@ -100,27 +127,28 @@ function hasConflicts(nft: Nftables, { table, conflicts }: FirewallEntry): boole
   });
 }
 
-/** Returns commands that also remove stale elements. Throws `conflict` if a conflicting owner may still be running. */
-function buildReplaceCommands(kernel: Kernel, entry: FirewallEntry): readonly string[] {
+/** Plans an addition that removes stale elements. Throws `conflict` if a conflicting owner may still be running. */
+function planReplacement(kernel: Kernel, entry: FirewallEntry): Addition {
   const { table, owner, addresses } = entry;
   const nft = kernel.nftables;
   const present = nft.chains(table.family, table.name);
-  if (present === undefined) return buildAddCommands(entry, undefined);
+  if (present === undefined) return { entry, present, commands: buildAddCommands(entry, present), replacedOwners: [] };
   const held = readTable(nft, table, present);
   const reused = held.filter(({ key, data }) => [...key, ...data].some((field) => addresses.includes(field)));
   const staleOwners = new Set([ownerComment(owner), ...reused.map(({ comment }) => comment)]);
-  const isGone = createStaleHolderCheck(kernel, held);
+  const holders = new Holders(kernel);
   const others = findConflictingElements(entry, held).filter(({ comment }) => !staleOwners.has(comment));
   const [kept, conflicts] = partition(others, ({ comment }) => isSameContainer(comment, ownerComment(owner)));
   for (const holder of conflicts) {
-    if (!isGone(holder.comment)) throw conflictError(entry, holder);
+    const owned = held.filter(({ comment }) => comment === holder.comment);
+    if (!holders.isGone(holder.comment, owned)) throw conflictError(entry, holder);
     staleOwners.add(holder.comment);
   }
   const wanted = kept.length === 0 ? entry : omitElements(entry, kept);
   const hasStaleOwner = ({ comment }: HeldElement) => staleOwners.has(comment);
-  if (!held.some(hasStaleOwner)) return buildAddCommands(wanted, present);
-  const cleared = planRemoval(table, held, present, hasStaleOwner);
-  return [...cleared.commands, ...buildAddCommands(wanted, cleared.left)];
+  const cleared = held.some(hasStaleOwner) ? planRemoval(table, held, present, hasStaleOwner) : { commands: [], left: present };
+  const commands = [...cleared.commands, ...buildAddCommands(wanted, cleared.left)];
+  return { entry: wanted, present, commands, replacedOwners: [...staleOwners].filter(isOwnerComment) };
 }
 
 /**
@@ -148,7 +176,7 @@ function findConflictingElements({ elements, conflicts }: FirewallEntry, held: r
 function conflictError({ table, owner }: FirewallEntry, holder: HeldElement): NetError {
   return new NetError("conflict", {
     tried: `assign ${table.describe(holder)} to ${describeHolder(ownerComment(owner))}`,
-    said: `${describeHolder(holder.comment)} holds it`,
+    said: `${table.describe(holder)} is already assigned to ${describeHolder(holder.comment)}`,
     remedy: "stop that container or choose another port or address; if the container is gone, run CNI DEL or GC for it",
   });
 }
@@ -158,31 +186,34 @@ function endsWith(key: readonly string[], suffix: readonly string[]): boolean {
   return start >= 0 && suffix.every((field, index) => key[start + index] === field);
 }
 
-function removeWhere(
-  nft: Nftables,
-  files: Files,
-  tables: readonly FirewallTable[],
-  isGone: (element: HeldElement) => boolean,
-): HeldElement[] {
-  if (tables.every(({ family, name }) => nft.chains(family, name) === undefined)) return [];
+/** Removes the records first, so that an interrupted call cannot cause the rules to be restored. */
+function removeWhere(kernel: Kernel, files: Files, tables: readonly FirewallTable[], isGone: OwnerFilter): HeldElement[] {
+  const nft = kernel.nftables;
+  const records = new FirewallRecords(kernel, files);
+  const isUsed = (table: FirewallTable) => nft.chains(table.family, table.name) !== undefined || records.owners(table).length > 0;
+  if (!tables.some(isUsed)) return [];
   return withFirewallLock(files, () => {
-    const removed: HeldElement[] = [];
-    const commands = tables.flatMap((table) => {
-      const present = nft.chains(table.family, table.name);
-      if (present === undefined) return [];
-      const held = readTable(nft, table, present);
-      const gone = held.filter(isGone);
-      removed.push(...gone);
-      return gone.length === 0 ? [] : planRemoval(table, held, present, isGone).commands;
-    });
-    nft.run(commands);
-    return removed;
+    records.removeWhere(tables, isGone);
+    try {
+      return removeElements(nft, tables, isGone);
+    } catch (error) {
+      // Another program may have flushed the ruleset after the tables were read.
+      if (!hasErrno(error, "ENOENT")) throw error;
+      return removeElements(nft, tables, isGone);
+    }
   });
 }
 
-function readTable(nft: Nftables, table: FirewallTable, present: readonly string[]): HeldElement[] {
-  const { family, name, sets } = table;
-  return sets
-    .filter(({ onlyWith }) => onlyWith === undefined || present.some((chain) => chain.startsWith(onlyWith)))
-    .flatMap((set) => (nft.elements(family, name, set.name) ?? []).map((element) => ({ ...element, set: set.name })));
+function removeElements(nft: Nftables, tables: readonly FirewallTable[], isGone: OwnerFilter): HeldElement[] {
+  const removed: HeldElement[] = [];
+  const commands = tables.flatMap((table) => {
+    const present = nft.chains(table.family, table.name);
+    if (present === undefined) return [];
+    const held = readTable(nft, table, present);
+    const gone = held.filter(isGone);
+    removed.push(...gone);
+    return gone.length === 0 ? [] : planRemoval(table, held, present, isGone).commands;
+  });
+  nft.run(commands);
+  return removed;
 }

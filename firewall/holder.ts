@@ -1,50 +1,64 @@
-import type { Kernel } from "../kernel/kernel.ts";
+import type { Kernel, Link } from "../kernel/kernel.ts";
 import { contains, type Ip, tryParseIp } from "../lib/address.ts";
-import type { HeldElement } from "./commands.ts";
-import { ownerComment } from "./owner.ts";
+import type { FirewallElement } from "./commands.ts";
+import { isOwnerComment, ownerComment } from "./owner.ts";
 
 /** The kernel's alias length limit. An alias of this length may be truncated and cannot reliably identify a holder. */
 const MAX_ALIAS = 255;
 
-/**
- * Returns a predicate for containers that disappeared without DEL, for example after the runtime crashed or lost its
- * state. A container counts as running if a link alias names it, or if a link created by another plugin could belong to
- * it. In all other cases, the container is gone.
- */
-export function createStaleHolderCheck(
-  kernel: Kernel,
-  held: readonly HeldElement[],
-): (comment: string | undefined) => boolean {
-  let linkState: { readonly named: ReadonlySet<string>; readonly unnamed: (ip: Ip) => boolean } | undefined;
-  return (comment) => {
-    if (comment === undefined || comment.split(" ").length !== 3) return false;
-    linkState ??= { named: listAliasedHolders(kernel), unnamed: createUnknownHolderCheck(kernel) };
-    const { named, unnamed } = linkState;
-    const own = held.filter((element) => element.comment === comment).flatMap(addressOf);
-    return !named.has(comment) && !named.has(parseContainerId(comment)) && !own.some(unnamed);
-  };
+/** Determines which owners of firewall elements are still attached. Reads the links and routes once, on first use. */
+export class Holders {
+  readonly #kernel: Kernel;
+  #cachedLinks: readonly Link[] | undefined;
+  #indexByHolder: ReadonlyMap<string, number> | undefined;
+  #mayBeHeld: ((ip: Ip) => boolean) | undefined;
+
+  constructor(kernel: Kernel) {
+    this.#kernel = kernel;
+  }
+
+  /**
+   * Returns true if the owner of `elements` disappeared without DEL, for example after the runtime crashed or lost its
+   * state. A container counts as running if a link alias names it, if an element names its bridge port, or if a link
+   * created by another plugin could belong to it.
+   */
+  isGone(comment: string | undefined, elements: readonly FirewallElement[]): boolean {
+    if (!isOwnerComment(comment) || this.linkIndex(comment) !== undefined) return false;
+    const addresses = elements.flatMap(addressOf);
+    if (addresses.length === 0) return !elements.some(({ key }) => this.#links.some(({ name }) => name === key[0]));
+    this.#mayBeHeld ??= createUnknownHolderCheck(this.#kernel, this.#links);
+    return !addresses.some(this.#mayBeHeld);
+  }
+
+  /** Returns the index of the link whose alias names the owner, if any. */
+  linkIndex(comment: string): number | undefined {
+    this.#indexByHolder ??= new Map(this.#links.flatMap(({ alias, index }) => parseAlias(alias).map((holder) => [holder, index] as const)));
+    return this.#indexByHolder.get(comment) ?? this.#indexByHolder.get(parseContainerId(comment));
+  }
+
+  hasLink(index: number): boolean {
+    return this.#links.some((link) => link.index === index);
+  }
+
+  get #links(): readonly Link[] {
+    this.#cachedLinks ??= this.#kernel.links();
+    return this.#cachedLinks;
+  }
 }
 
-/** Returns the CNI owner comments and Docker endpoint IDs found in link aliases. */
-function listAliasedHolders(kernel: Kernel): Set<string> {
-  return new Set(
-    kernel.links().flatMap(({ alias }) => {
-      const [aliasPrefix, ...names] = alias?.split(" ") ?? [];
-      const [network, containerId, ifname] = names;
-      if (aliasPrefix === "dcos-net-docker" && network !== undefined) return network;
-      if (aliasPrefix !== "dcos-net" || network === undefined || containerId === undefined || ifname === undefined)
-        return [];
-      return ownerComment({ network, containerId, ifname });
-    }),
-  );
+/** Returns the CNI owner comment or Docker endpoint ID in a link alias, if any. */
+function parseAlias(alias: string | undefined): string[] {
+  const [aliasPrefix, network, containerId, ifname] = alias?.split(" ") ?? [];
+  if (aliasPrefix === "dcos-net-docker" && network !== undefined) return [network];
+  if (aliasPrefix !== "dcos-net" || network === undefined || containerId === undefined || ifname === undefined) return [];
+  return [ownerComment({ network, containerId, ifname })];
 }
 
 /**
  * Returns a predicate for addresses that an unidentified container may hold. This is the case if the address is routed
  * to a non-bridge device, or to a bridge that has a port with a missing or truncated alias.
  */
-function createUnknownHolderCheck(kernel: Kernel): (ip: Ip) => boolean {
-  const links = kernel.links();
+function createUnknownHolderCheck(kernel: Kernel, links: readonly Link[]): (ip: Ip) => boolean {
   const routes = kernel.routes({}).filter(({ dst }) => dst.length > 0);
   return (ip) => {
     const [route] = routes
@@ -59,7 +73,7 @@ function createUnknownHolderCheck(kernel: Kernel): (ip: Ip) => boolean {
 }
 
 /** Extracts the container's address from a map value, or from the key of a verdict map. */
-function addressOf({ key, data }: HeldElement): Ip[] {
+function addressOf({ key, data }: FirewallElement): Ip[] {
   const [address] = [data[0], ...key].flatMap((field) => (field && tryParseIp(field)) || []);
   return address === undefined ? [] : [address];
 }

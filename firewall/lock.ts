@@ -5,10 +5,10 @@ const LOCK = `${LOCK_DIRECTORY}/firewall.lock`;
 /** Each call holds the lock for 1 to 2 ms, so this allows for thousands of queued calls. */
 const LOCK_WAIT_MS = 30_000;
 
-/** Runs `action` while no other call changes our tables. */
-export function withFirewallLock<T>(files: Files, action: () => T): T {
+/** Runs `action` while no other call changes the container tables or their records. */
+export function withFirewallLock<T>(files: Files, action: () => T, waitMs = LOCK_WAIT_MS): T {
   files.makeDirectory(LOCK_DIRECTORY);
-  const lock = files.lock(LOCK, LOCK_WAIT_MS);
+  const lock = files.lock(LOCK, waitMs);
   try {
     return action();
   } finally {

@@ -23,6 +23,11 @@ export function ownerComment(owner: Owner): string {
   return `${networkComment(owner.network)}${shorten(owner.containerId, CONTAINER_LIMIT)} ${ifname}`;
 }
 
+/** Returns true if the comment has the format of {@link ownerComment}. */
+export function isOwnerComment(comment: string | undefined): comment is string {
+  return comment !== undefined && /^[\w.-]+ [\w.-]+ [\w.@-]+$/.test(comment);
+}
+
 /** Returns the comment prefix that is unique to `network`. */
 export function networkComment(network: string): string {
   return `${shorten(network, NETWORK_LIMIT)} `;

@@ -1,4 +1,4 @@
-import { ipBytes, ipFromBytes } from "../lib/address.ts";
+import { type Ip, ipBytes, ipFromBytes } from "../lib/address.ts";
 import { hasErrno } from "../lib/error.ts";
 import { type Attributes, MessageWriter, readAttributes, readU8, readU16Network } from "./attribute.ts";
 import type { Conntrack, Flow, FlowDestination } from "./conntrack.ts";
@@ -10,6 +10,9 @@ const IPCTNL_MSG_CT_GET = SUBSYSTEM | 1;
 const IPCTNL_MSG_CT_DELETE = SUBSYSTEM | 2;
 const CTA_TUPLE_ORIG = 1;
 const CTA_TUPLE_REPLY = 2;
+const CTA_STATUS = 3;
+/** IPS_SEEN_REPLY, IPS_SRC_NAT and IPS_DST_NAT (linux/netfilter/nf_conntrack_common.h). */
+const ANSWERED_OR_TRANSLATED = 0x02 | 0x10 | 0x20;
 const CTA_ID = 12;
 const CTA_ZONE = 18;
 const CTA_FILTER = 25;
@@ -58,6 +61,14 @@ export function openConntrack(enter: <T>(action: () => T) => T): Conntrack & { c
       } finally {
         dedicatedSocket.close();
       }
+    },
+    deleteUnanswered(family, matchSource) {
+      const deleteRequests = socket().dump(buildDumpRequest(family), (answer) => {
+        const attributes = attributesOf(answer);
+        const source = decodeUnansweredSource(attributes);
+        return source !== undefined && matchSource(source) ? buildDeleteRequest(family, attributes) : undefined;
+      });
+      return deleteRequests.length === 0 ? 0 : countDeleted(socket().transact(deleteRequests));
     },
     close() {
       opened?.close();
@@ -112,6 +123,16 @@ export function decodeFlow(attributes: Attributes): Flow | undefined {
   const reply = decodeTuple(attributes.get(CTA_TUPLE_REPLY));
   if (original === undefined || reply === undefined) return undefined;
   return { ...original, replySource: reply.source, replySourcePort: reply.sourcePort };
+}
+
+/** Returns the source address of a flow that has neither a reply nor NAT. */
+function decodeUnansweredSource(attributes: Attributes): Ip | undefined {
+  const status = attributes.get(CTA_STATUS);
+  if (status === undefined || (readU16Network(status, 2) & ANSWERED_OR_TRANSLATED) !== 0) return undefined;
+  const tuple = readAttributes(attributes.get(CTA_TUPLE_ORIG) ?? new Uint8Array());
+  const ip = readAttributes(tuple.get(CTA_TUPLE_IP) ?? new Uint8Array());
+  const source = ip.get(CTA_IP_V4_SRC) ?? ip.get(CTA_IP_V6_SRC);
+  return source && ipFromBytes(source);
 }
 
 type Tuple = Omit<Flow, "replySource" | "replySourcePort">;

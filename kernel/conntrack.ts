@@ -29,4 +29,9 @@ export interface Conntrack {
    * with few flows.
    */
   deleteAsync(family: 4 | 6, match: (flow: Flow) => boolean, only?: FlowDestination): Promise<number>;
+  /**
+   * Deletes the flows from matching sources that have no NAT and have never received a reply, and returns the count.
+   * Includes protocols without ports, such as ICMP.
+   */
+  deleteUnanswered(family: 4 | 6, matchSource: (source: Ip) => boolean): number;
 }

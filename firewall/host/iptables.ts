@@ -1,3 +1,4 @@
+import { extractChainLines } from "../chain-listing.ts";
 import type { Kernel } from "../../kernel/kernel.ts";
 import type { NftRule } from "../../kernel/nft/nftables.ts";
 import type { AllowedTraffic } from "./opening.ts";
@@ -103,9 +104,3 @@ const RULES: Readonly<Record<BuiltInChain, (opening: AllowedTraffic) => string[]
   ],
 };
 
-/** The lines of a chain in nft's listing; undefined when it is missing. */
-function extractChainLines(listing: string, name: string): string[] | undefined {
-  const lines = listing.split("\n").map((line) => line.trim());
-  const start = lines.indexOf(`chain ${name} {`);
-  return start < 0 ? undefined : lines.slice(start + 1, lines.indexOf("}", start));
-}

@@ -1,27 +1,36 @@
-import type { FirewallTable } from "../../firewall/commands.ts";
-import { MAC_SPOOF } from "../../firewall/macspoof.ts";
-import { MASQUERADE } from "../../firewall/masquerade.ts";
-import { HOST_PORTS } from "../../firewall/portmap-rules.ts";
+import { Holders } from "../../firewall/holder.ts";
+import { FirewallRecords } from "../../firewall/records.ts";
+import { CONTAINER_TABLES } from "../../firewall/tables.ts";
 import type { Kernel } from "../../kernel/kernel.ts";
 import type { NftOutline } from "../../kernel/nft/nftables.ts";
 import { formatCount } from "../output.ts";
 import type { Host } from "./host.ts";
 import type { ManagedResource } from "./resource.ts";
 
-/** Tables shared by the CNI plugins and the Docker driver. They outlive individual containers. */
-const SHARED_TABLES: readonly FirewallTable[] = [MASQUERADE[4], MASQUERADE[6], HOST_PORTS[4], HOST_PORTS[6], MAC_SPOOF];
-
 /** The nftables tables for masquerading, host ports and MAC spoof checks. A table with entries counts as in use. */
-export function tableResources({ kernel }: Host): ManagedResource[] {
-  return SHARED_TABLES.flatMap(({ family, name }) => {
+export function tableResources({ kernel, files }: Host): ManagedResource[] {
+  const records = new FirewallRecords(kernel, files);
+  return CONTAINER_TABLES.flatMap((table) => {
+    const { family, name } = table;
+    const removeRecords = () => records.removeWhere([table], () => true);
     const outline = readTableOutline(kernel, family, name);
-    if (outline === undefined) return [];
+    if (outline === undefined) {
+      const owners = records.owners(table);
+      if (owners.length === 0) return [];
+      const holders = new Holders(kernel);
+      const isNeeded = owners.some((owner) => !holders.isGone(owner, records.read(table, owner)?.elements ?? []));
+      const inUse = isNeeded && { inUse: "needed to restore the rules of running containers" };
+      return { what: `records of table ${family} ${name}`, ...inUse, remove: removeRecords };
+    }
     const elements = outline.sets.map((set) => kernel.nftables.elements(family, name, set)?.length ?? 0);
     const entries = elements.reduce((sum, each) => sum + each, 0);
     return {
       what: `table ${family} ${name}`,
       ...(entries === 0 ? {} : { inUse: `contains ${formatCount(entries, "container rule")}` }),
-      remove: () => kernel.nftables.run([`delete table ${family} ${name}`]),
+      remove() {
+removeRecords();
+kernel.nftables.run([`delete table ${family} ${name}`]);
+},
     };
   });
 }

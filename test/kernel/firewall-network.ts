@@ -82,12 +82,7 @@ export function openFirewallNetwork(): FirewallNetwork {
         if (kernel.addresses().some(({ tentative }) => tentative)) throw new Error("an address is still tentative");
       }
     });
-    const ownPath = (path: string) => (path.startsWith("/run/") ? `${directory}${path}` : path);
-    const files: Files = {
-      ...linuxFiles,
-      makeDirectory: (path, mode) => linuxFiles.makeDirectory(ownPath(path), mode),
-      lock: (path, waitMs) => linuxFiles.lock(ownPath(path), waitMs),
-    };
+    const files = filesWithPrivateRun(directory);
     return {
       host: host.kernel,
       web: web.kernel,
@@ -101,6 +96,20 @@ export function openFirewallNetwork(): FirewallNetwork {
     close();
     throw error;
   }
+}
+
+/** Returns the real file system, with the firewall's lock and records redirected into `directory`. */
+export function filesWithPrivateRun(directory: string): Files {
+  const redirect = (path: string) => (path.startsWith("/run/") ? `${directory}${path}` : path);
+  return {
+    ...linuxFiles,
+    makeDirectory: (path, mode) => linuxFiles.makeDirectory(redirect(path), mode),
+    lock: (path, waitMs) => linuxFiles.lock(redirect(path), waitMs),
+    list: (path) => linuxFiles.list(redirect(path)),
+    read: (path, limit) => linuxFiles.read(redirect(path), limit),
+    write: (path, content, mode) => linuxFiles.write(redirect(path), content, mode),
+    remove: (path) => linuxFiles.remove(redirect(path)),
+  };
 }
 
 function addresses(dev: string, v4: string, v6: string): Operation[] {

@@ -2,7 +2,7 @@ import { addFirewall, removeFirewall } from "../../firewall/firewall.ts";
 import { buildMacSpoofEntry, MAC_SPOOF } from "../../firewall/macspoof.ts";
 import { buildMasqueradeEntries, MASQUERADE } from "../../firewall/masquerade.ts";
 import { buildHostPortEntries, HOST_PORTS } from "../../firewall/portmap-rules.ts";
-import { linuxFiles } from "../../kernel/file.ts";
+import { filesWithPrivateRun } from "./firewall-network.ts";
 import { openLinux } from "../../kernel/linux.ts";
 import { parsePrefix } from "../../lib/address.ts";
 
@@ -12,11 +12,7 @@ import { parsePrefix } from "../../lib/address.ts";
  */
 const [directory = "", number = "", rounds = ""] = process.argv.slice(2);
 const kernel = openLinux();
-const files = {
-  ...linuxFiles,
-  makeDirectory: (path: string) => linuxFiles.makeDirectory(`${directory}${path}`),
-  lock: (path: string, waitMs: number) => linuxFiles.lock(`${directory}${path}`, waitMs),
-};
+const files = filesWithPrivateRun(directory);
 const owner = { network: `net-${Number(number) % 3}`, containerId: `job-${number}`, ifname: "eth0" };
 const addresses = [parsePrefix(`10.77.${Number(number) % 3}.${number}/24`)];
 for (let round = 0; round < Number(rounds); round++) {

@@ -106,7 +106,7 @@ describe("port mapping plugins on the real kernel", () => {
       CNI_CONTAINERID: "late",
     });
     expect(errorOf(refused).code).to.equal(103);
-    expect(errorOf(refused).msg).to.include("container c1 (eth0 on network dcos) holds it");
+    expect(errorOf(refused).msg).to.include("is already assigned to container c1 (eth0 on network dcos)");
     expect([ruleset(net.host), net.host.links().length, leases().length]).to.deep.equal(before);
   });
 

@@ -1,3 +1,4 @@
+import { FakeDisk } from "../fake-kernel/files.ts";
 import { executeCall } from "../../cni/answer.ts";
 import { CniError } from "../../cni/error.ts";
 import type { Host, Plugin } from "../../cni/protocol.ts";
@@ -56,6 +57,14 @@ export function appendOnlyFiles(): { readonly files: Files; readonly appended: M
     lockByte: refuse("lock"),
   };
   return { files, appended };
+}
+
+const disks = new WeakMap<Kernel, Files>();
+
+/** Returns the file operations for the firewall's lock and records. Each kernel has its own disk. */
+export function firewallFiles(kernel: Kernel): Partial<Files> {
+  const { makeDirectory, lock, list, read, write, remove } = disks.getOrInsertComputed(kernel, () => new FakeDisk().files());
+  return { makeDirectory, lock, list, read, write, remove };
 }
 
 /** The result of one plugin call. */

@@ -5,9 +5,8 @@ import type { Call, Plugin } from "../../../cni/protocol.ts";
 import type { Result } from "../../../cni/result.ts";
 import { parsePrefix } from "../../../lib/address.ts";
 import { type FakeKernel, openFake } from "../../fake-kernel/kernel.ts";
-import { addHostEnd, callPlugin, cniMachine, errorOf } from "../../support/cni-host.ts";
+import { addHostEnd, callPlugin, cniMachine, errorOf, firewallFiles } from "../../support/cni-host.ts";
 
-const LOCK = { makeDirectory: () => undefined, lock: () => ({ release: () => undefined }) };
 const RESULT: Result = { interfaces: [], ips: [{ address: parsePrefix("9.0.3.2/25") }], routes: [], dns: {} };
 const MAPPINGS = [
   { container_port: 80, host_port: 31300, protocol: "tcp" },
@@ -49,7 +48,7 @@ function mapper(overrides: Partial<Plugin> = {}, kernel = cniMachine()) {
     return plugin;
   });
   const run = (verb: string, stdin: object, env: Record<string, string> = {}) =>
-    callPlugin(outer, { kernel, stdin, files: LOCK, env: { CNI_COMMAND: verb, ...env } });
+    callPlugin(outer, { kernel, stdin, files: firewallFiles(kernel), env: { CNI_COMMAND: verb, ...env } });
   return { run, calls, types, kernel };
 }
 
@@ -100,7 +99,7 @@ describe("the Mesos port mapper", () => {
     const other = mapper(giving("9.0.3.3/25"), kernel);
     const error = errorOf(other.run("ADD", config(), { CNI_CONTAINERID: "c2" }));
     expect(error.code).to.equal(103);
-    expect(error.msg).to.include("container c1 (eth0 on network dcos-pm) holds it");
+    expect(error.msg).to.include("is already assigned to container c1 (eth0 on network dcos-pm)");
     expect(
       other.calls.map(({ containerId }) => containerId),
       "its DEL",
@@ -164,7 +163,7 @@ describe("the Mesos port mapper", () => {
   it("searches CNI_PATH for an external delegate", () => {
     const outer = createPortMapperPlugin(() => undefined);
     const stdin = config({ delegate: { type: "weave" } });
-    const error = errorOf(callPlugin(outer, { kernel: openFake(), stdin, files: { ...LOCK, stat: () => undefined } }));
+    const error = errorOf(callPlugin(outer, { kernel: openFake(), stdin, files: { stat: () => undefined } }));
     expect(error.code).to.equal(102);
     expect(error.msg).to.include('failed to find plugin "weave" in path [/opt/cni/bin]');
   });

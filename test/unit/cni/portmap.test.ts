@@ -2,10 +2,9 @@ import { expect } from "chai";
 import { createPortmapPlugin } from "../../../cni/portmap.ts";
 import { parseIp, parsePrefix } from "../../../lib/address.ts";
 import type { FakeKernel } from "../../fake-kernel/kernel.ts";
-import { addHostEnd, callPlugin, cniMachine, errorOf, NETNS } from "../../support/cni-host.ts";
+import { addHostEnd, callPlugin, cniMachine, errorOf, NETNS, firewallFiles } from "../../support/cni-host.ts";
 
 const PLUGIN = createPortmapPlugin("portmap");
-const LOCK = { makeDirectory: () => undefined, lock: () => ({ release: () => undefined }) };
 const HTTP = { hostPort: 8080, containerPort: 80, protocol: "tcp" };
 const PREVIOUS = {
   cniVersion: "1.0.0",
@@ -27,7 +26,7 @@ const config = (changes: object = {}, mappings: readonly object[] = [HTTP]) => (
 });
 
 function run(kernel: FakeKernel, verb: string, stdin: object, env: Record<string, string> = {}) {
-  return callPlugin(PLUGIN, { kernel, stdin, files: LOCK, env: { CNI_COMMAND: verb, ...env } });
+  return callPlugin(PLUGIN, { kernel, stdin, files: firewallFiles(kernel), env: { CNI_COMMAND: verb, ...env } });
 }
 
 /** Creates a host with the bridge listed in the previous result. */
@@ -135,7 +134,7 @@ describe("the portmap plugin", () => {
     const ips = [{ interface: 2, address: "10.1.0.6/24" }];
     const error = errorOf(run(kernel, "ADD", config({ prevResult: { ...PREVIOUS, ips } }), { CNI_CONTAINERID: "c2" }));
     expect(error.code).to.equal(112);
-    expect(error.msg).to.include("host port 8080/tcp").and.include("container c1 (eth0 on network net) holds it");
+    expect(error.msg).to.include("host port 8080/tcp").and.include("is already assigned to container c1 (eth0 on network net)");
     expect(ports(kernel)).to.have.length(1);
   });
 

@@ -1,3 +1,4 @@
+import { FakeDisk } from "../../fake-kernel/files.ts";
 import { expect } from "chai";
 import fc from "fast-check";
 import type { FirewallEntry } from "../../../firewall/commands.ts";
@@ -9,7 +10,7 @@ import { parsePrefix } from "../../../lib/address.ts";
 import { NetError } from "../../../lib/error.ts";
 import type { Files } from "../../../lib/files.ts";
 import { type FakeKernel, openFake } from "../../fake-kernel/kernel.ts";
-import { addHostEnd, appendOnlyFiles } from "../../support/cni-host.ts";
+import { addHostEnd } from "../../support/cni-host.ts";
 
 const TABLES = [MASQUERADE[4], HOST_PORTS[4]];
 
@@ -17,8 +18,7 @@ const TABLES = [MASQUERADE[4], HOST_PORTS[4]];
 function lockFiles(): { readonly files: Files; readonly log: string[] } {
   const log: string[] = [];
   const files: Files = {
-    ...appendOnlyFiles().files,
-    makeDirectory: (path) => void log.push(`make ${path}`),
+    ...new FakeDisk().files(),
     lock: (path) => {
       log.push(`lock ${path}`);
       return { release: () => void log.push(`release ${path}`) };
@@ -82,12 +82,11 @@ describe("firewall entries", () => {
     const kernel = livingHost();
     addFirewall(kernel, files, container(1, 1));
     expect(log).to.deep.equal([
-      "make /run/dcos-net",
       "lock /run/dcos-net/firewall.lock",
       "release /run/dcos-net/firewall.lock",
     ]);
     expect(refused(() => addFirewall(kernel, files, container(2, 1)))?.code).to.equal("conflict");
-    expect(log.slice(3)).to.deep.equal(log.slice(0, 3));
+    expect(log.slice(2)).to.deep.equal(log.slice(0, 2));
   });
 
   it("take no lock if there is nothing to add or remove", () => {
@@ -114,7 +113,7 @@ describe("firewall entries", () => {
     const error = refused(() => addFirewall(kernel, files, container(2, 80, "other")));
     expect(error?.message).to.equal(
       "cannot assign host port 8080/tcp to container job-2 (eth0 on network other): " +
-        "container job-1 (eth0 on network dcos) holds it; " +
+        "host port 8001/tcp is already assigned to container job-1 (eth0 on network dcos); " +
         "stop that container or choose another port or address; if the container is gone, run CNI DEL or GC for it",
     );
   });

@@ -4,10 +4,8 @@ import { buildHostPortEntries } from "../../../firewall/portmap-rules.ts";
 import { parsePrefix } from "../../../lib/address.ts";
 import { NetError } from "../../../lib/error.ts";
 import { type FakeKernel, openFake } from "../../fake-kernel/kernel.ts";
-import { addHostEnd, appendOnlyFiles } from "../../support/cni-host.ts";
+import { addHostEnd, appendOnlyFiles, firewallFiles } from "../../support/cni-host.ts";
 
-const LOCK = { makeDirectory: () => undefined, lock: () => ({ release: () => undefined }) };
-const FILES = { ...appendOnlyFiles().files, ...LOCK };
 
 /** Host port 31300 for container `id` at this address. */
 function open(kernel: FakeKernel, id: string, address: string): void {
@@ -20,7 +18,7 @@ function open(kernel: FakeKernel, id: string, address: string): void {
     conditions: { 4: undefined, 6: undefined },
     excludeDevices: [],
   });
-  addFirewall(kernel, FILES, entries);
+  addFirewall(kernel, { ...appendOnlyFiles().files, ...firewallFiles(kernel) }, entries);
 }
 
 function host(): FakeKernel {

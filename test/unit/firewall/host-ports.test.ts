@@ -1,5 +1,5 @@
 import { expect } from "chai";
-import { flushUdpFlows } from "../../../firewall/host-ports.ts";
+import { flushUdpFlows } from "../../../firewall/flows.ts";
 import { parseIp, parsePrefix } from "../../../lib/address.ts";
 import { openFake } from "../../fake-kernel/kernel.ts";
 

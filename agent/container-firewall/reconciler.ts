@@ -1,0 +1,111 @@
+import { type FirewallTable, type HeldElement, tableRef } from "../../firewall/commands.ts";
+import { flushFlowsAfterRestore } from "../../firewall/flows.ts";
+import { Holders } from "../../firewall/holder.ts";
+import { wasFirewallUsed, withFirewallLock } from "../../firewall/lock.ts";
+import { describeHolder } from "../../firewall/owner.ts";
+import { FirewallRecords } from "../../firewall/records.ts";
+import { readTableState, restoreTable } from "../../firewall/restore.ts";
+import { planRestore, type TableState } from "../../firewall/restore-plan.ts";
+import { CONTAINER_TABLES } from "../../firewall/tables.ts";
+import type { Cancel } from "../../lib/clock.ts";
+import { messageOf, NetError } from "../../lib/error.ts";
+import { every } from "../../lib/every.ts";
+import type { FeatureContext, RunningFeature } from "../feature.ts";
+
+const POLL_INTERVAL_MS = 500;
+/** Records can change without a ruleset change, for example if a program cleans /run. */
+const RESYNC_INTERVAL_MS = 60_000;
+const RETRY_INTERVAL_MS = 1000;
+/** Waiting for the lock blocks the event loop, so the reconciler gives up early and retries at the next poll. */
+const LOCK_WAIT_MS = 100;
+const MAX_LISTED = 5;
+
+type Dependencies = Pick<FeatureContext, "kernel" | "files" | "log" | "clock" | "retries">;
+
+/** Compares the container tables with their records whenever the nftables ruleset has changed. */
+export class ContainerFirewallReconciler implements RunningFeature {
+  readonly stop: Cancel;
+  readonly #dependencies: Dependencies;
+  readonly #records: FirewallRecords;
+  #generation: number | undefined;
+  #nextPassAt = 0;
+  #isPassPending = false;
+
+  constructor(dependencies: Dependencies) {
+    this.#dependencies = dependencies;
+    this.#records = new FirewallRecords(dependencies.kernel, dependencies.files);
+    this.stop = every(dependencies.clock, POLL_INTERVAL_MS, () => this.#poll());
+    this.#poll();
+  }
+
+  #poll(): void {
+    const { kernel, clock, files } = this.#dependencies;
+    try {
+      const generation = kernel.nftables.generation();
+      if (!this.#isPassPending && generation === this.#generation && clock.monotonic() < this.#nextPassAt) return;
+      this.#generation = generation;
+    } catch (error) {
+      this.#generation = undefined;
+      // A host without nftables is healthy as long as no container needs rules.
+      if (wasFirewallUsed(files)) this.#report([messageOf(error)]);
+      return;
+    }
+    this.#isPassPending = false;
+    const holders = new Holders(kernel);
+    const problems = CONTAINER_TABLES.flatMap((table) => this.#reconcile(table, holders));
+    this.#nextPassAt = clock.monotonic() + (problems.length > 0 ? RETRY_INTERVAL_MS : RESYNC_INTERVAL_MS);
+    this.#report(problems);
+  }
+
+  /** Returns the table's remaining problems. The first comparison takes no lock, so that it does not delay plugins. */
+  #reconcile(table: FirewallTable, holders: Holders): readonly string[] {
+    let hasMissingRules = false;
+    try {
+      const state = readTableState(this.#dependencies.kernel, this.#records, table, holders);
+      const plan = planRestore(state);
+      // If the ruleset changed during the comparison, a concurrent plugin call can explain the difference.
+      hasMissingRules = plan.restored.length > 0 && this.#dependencies.kernel.nftables.generation() === this.#generation;
+      if (plan.needsRebuild || plan.obsolete.length > 0 || plan.adopted.size > 0) return this.#restore(table);
+      this.#recordLinkIndexes(state);
+      return plan.problems;
+    } catch (error) {
+      const isBusy = error instanceof NetError && error.code === "busy";
+      this.#isPassPending ||= isBusy;
+      return isBusy && !hasMissingRules ? [] : [`table ${tableRef(table)}: ${messageOf(error)}`];
+    }
+  }
+
+  #restore(table: FirewallTable): readonly string[] {
+    const { kernel, files, log } = this.#dependencies;
+    const plan = withFirewallLock(files, () => restoreTable(kernel, this.#records, table), LOCK_WAIT_MS);
+    const summarize = (elements: readonly HeldElement[]) => ({
+      table: tableRef(table),
+      count: elements.length,
+      owners: [...new Set(elements.map(({ comment }) => describeHolder(comment)))].slice(0, MAX_LISTED),
+    });
+    if (plan.restored.length > 0) log.warn("container firewall rules restored", summarize(plan.restored));
+    if (plan.removed.length > 0) log.warn("stale container firewall rules removed", summarize(plan.removed));
+    // The next pass adds the link indexes to the new records.
+    this.#isPassPending ||= plan.adopted.size > 0;
+    flushFlowsAfterRestore(kernel, table, plan);
+    return plan.problems;
+  }
+
+  #recordLinkIndexes({ table, records, holders }: TableState): void {
+    for (const [owner, record] of records) {
+      const linkIndex = holders.linkIndex(owner);
+      if (record === undefined || linkIndex === undefined || linkIndex === record.linkIndex) continue;
+      const update = () => {
+        const isUnchanged = Bun.deepEquals(this.#records.read(table, owner), record);
+        const hasLink = this.#dependencies.kernel.linkAt(linkIndex) !== undefined;
+        if (isUnchanged && hasLink) this.#records.write(table, owner, { ...record, linkIndex });
+      };
+      withFirewallLock(this.#dependencies.files, update, LOCK_WAIT_MS);
+    }
+  }
+
+  #report(problems: readonly string[]): void {
+    const summary = problems.length === 0 ? undefined : problems.slice(0, MAX_LISTED).join("; ");
+    this.#dependencies.retries.note("restore container firewall rules", summary);
+  }
+}

@@ -1,0 +1,112 @@
+import type { Kernel } from "../kernel/kernel.ts";
+import type { Files } from "../lib/files.ts";
+import { isObject } from "../lib/object.ts";
+import type { FirewallChain, FirewallElement, FirewallTable, OwnerFilter } from "./commands.ts";
+
+/** Like the containers that they describe, the records do not survive a reboot. */
+export const RECORD_DIRECTORY = "/run/dcos-net/firewall";
+/** Allows for a container that publishes every TCP and UDP port. */
+const MAX_RECORD_BYTES = 64 << 20;
+
+/** The rules of one attachment in one table. */
+export interface FirewallRecord {
+  readonly chains: readonly FirewallChain[];
+  readonly elements: readonly FirewallElement[];
+  /**
+   * The index of the attachment's host-side veth, added by the agent. The record is valid only for this link: an
+   * older release may attach the same container again, with another address, without updating the record.
+   */
+  readonly linkIndex?: number;
+}
+
+/** Stores one file for each table and owner comment. Writers must hold the firewall lock. */
+export class FirewallRecords {
+  readonly #files: Files;
+  /** Separates hosts that are network namespaces with a shared /run, as in a lab. */
+  readonly #netnsId: string;
+
+  constructor(kernel: Kernel, files: Files) {
+    const netns = kernel.netns();
+    netns.close();
+    this.#netnsId = netns.id;
+    this.#files = files;
+  }
+
+  /** Lists the owner comments that have a record for the table. */
+  owners(table: FirewallTable): string[] {
+    return this.#parseOwners(table, this.#files.list(RECORD_DIRECTORY)).sort();
+  }
+
+  /** Returns undefined if the record is missing or invalid, for example because its writer was killed. */
+  read(table: FirewallTable, owner: string): FirewallRecord | undefined {
+    const bytes = this.#files.read(this.#path(table, owner), MAX_RECORD_BYTES);
+    try {
+      const value: unknown = JSON.parse(new TextDecoder().decode(bytes));
+      return isRecord(value) ? value : undefined;
+    } catch {
+      return undefined;
+    }
+  }
+
+  write(table: FirewallTable, owner: string, { chains, elements, linkIndex }: FirewallRecord): void {
+    this.#files.makeDirectory(RECORD_DIRECTORY, 0o700);
+    this.#files.write(this.#path(table, owner), JSON.stringify({ chains, elements, linkIndex }));
+  }
+
+  remove(table: FirewallTable, owner: string): void {
+    this.#files.remove(this.#path(table, owner));
+  }
+
+  removeWhere(tables: readonly FirewallTable[], matches: OwnerFilter): void {
+    const fileNames = this.#files.list(RECORD_DIRECTORY);
+    for (const table of tables) {
+      for (const comment of this.#parseOwners(table, fileNames)) if (matches({ comment })) this.remove(table, comment);
+    }
+  }
+
+  /** Stores a new revision of a shared chain in every record that uses the chain. */
+  reviseChain(table: FirewallTable, revised: FirewallChain): void {
+    for (const owner of this.owners(table)) {
+      const record = this.read(table, owner);
+      if (!record?.chains.some(({ name, revision }) => name === revised.name && revision !== revised.revision)) continue;
+      const chains = record.chains.map((chain) => (chain.name === revised.name ? revised : chain));
+      this.write(table, owner, { ...record, chains });
+    }
+  }
+
+  #parseOwners(table: FirewallTable, fileNames: readonly string[]): string[] {
+    const prefix = this.#fileName(table, "");
+    return fileNames.filter((name) => name.startsWith(prefix)).map((name) => name.slice(prefix.length).replaceAll(",", " "));
+  }
+
+  #path(table: FirewallTable, owner: string): string {
+    return `${RECORD_DIRECTORY}/${this.#fileName(table, owner)}`;
+  }
+
+  /** Owner comments contain neither commas nor slashes. */
+  #fileName({ family, name }: FirewallTable, owner: string): string {
+    return `${this.#netnsId},${family},${name},${owner.replaceAll(" ", ",")}`;
+  }
+}
+
+/** Validates by hand, because loading a schema library would slow down every plugin call. */
+function isRecord(value: unknown): value is FirewallRecord {
+  return isObject(value) && isArrayOf(value["chains"], isChain) && isArrayOf(value["elements"], isElement);
+}
+
+function isChain(value: unknown): boolean {
+  return isObject(value) && isNftText(value["name"]) && isNftText(value["revision"] ?? "") && isArrayOf(value["rules"], isNftText);
+}
+
+function isElement(value: unknown): boolean {
+  return isObject(value) && isNftText(value["set"]) && isArrayOf(value["key"], isNftText) && isArrayOf(value["data"], isNftText);
+}
+
+function isArrayOf(value: unknown, isValid: (item: unknown) => boolean): boolean {
+  return Array.isArray(value) && value.every(isValid);
+}
+
+/** Rejects text that would end an nft command. */
+function isNftText(value: unknown): boolean {
+  return typeof value === "string" && !/[;\n]/.test(value);
+}

@@ -1,0 +1,142 @@
+import type { NftOutline } from "../kernel/nft/nftables.ts";
+import { chainMarker, type FirewallChain, type FirewallElement, type FirewallTable, type HeldElement, identityOf, tableRef, targetOf } from "./commands.ts";
+import type { Holders } from "./holder.ts";
+import { describeHolder, isOwnerComment } from "./owner.ts";
+import type { FirewallRecord } from "./records.ts";
+
+/** One table's state in the kernel and in the records. */
+export interface TableState {
+  readonly table: FirewallTable;
+  /** Undefined if the table is missing. */
+  readonly outline: NftOutline | undefined;
+  readonly held: readonly HeldElement[];
+  /** Records by owner comment. An invalid record is undefined. */
+  readonly records: ReadonlyMap<string, FirewallRecord | undefined>;
+  readonly holders: Holders;
+  /** Reads a shared chain from the kernel. */
+  readonly readChain: (name: string) => FirewallChain;
+}
+
+export interface RestorePlan {
+  /** Owners whose records are obsolete. */
+  readonly obsolete: readonly string[];
+  /** New records for running containers that have rules but no record, such as containers of an older release. */
+  readonly adopted: ReadonlyMap<string, FirewallRecord>;
+  /** The desired shared chains. */
+  readonly chains: readonly FirewallChain[];
+  /** The desired elements. */
+  readonly elements: readonly HeldElement[];
+  readonly needsRebuild: boolean;
+  /** Desired elements that are missing, or that have no effect because the table is damaged. */
+  readonly restored: readonly HeldElement[];
+  /** Elements that the rebuild removes. */
+  readonly removed: readonly HeldElement[];
+  /** Descriptions of the rules that cannot be restored. */
+  readonly problems: readonly string[];
+}
+
+/** Computes the desired content of a table and compares it with the kernel's state. Changes nothing. */
+export function planRestore(state: TableState): RestorePlan {
+  const { table, held } = state;
+  const present = new Set(held.map(ownedIdentity));
+  const isPresent = (element: HeldElement) => present.has(ownedIdentity(element));
+  const current = selectCurrentRecords(state, isPresent);
+  const recorded = [...current].flatMap(([owner, record]) => ownedElements(owner, record));
+  const adopted = adoptUnrecorded(state, current, recorded);
+  // A port that a new container took while its rule was missing stays with the new container.
+  const { elements, problems } = resolveConflicts(table, [
+    ...recorded.filter(isPresent),
+    ...recorded.filter((element) => !isPresent(element)),
+    ...[...adopted].flatMap(([owner, record]) => ownedElements(owner, record)),
+  ]);
+  const chains = selectChains([...current.values(), ...adopted.values()], elements);
+  for (const { name } of chains.filter(({ rules }) => rules.length === 0)) {
+    problems.push(`chain ${name} in table ${tableRef(table)} was flushed before its rules were recorded; restart its containers`);
+  }
+  const desired = new Set(elements.map(ownedIdentity));
+  const surplus = held.filter((element) => !desired.has(ownedIdentity(element)));
+  const restored = hasStructure(state, chains) ? elements.filter((element) => !isPresent(element)) : elements;
+  const isEmpty = state.outline !== undefined && held.length === 0;
+  const needsRebuild = isEmpty || restored.length > 0 || surplus.some(({ comment }) => isOwnerComment(comment));
+  const obsolete = [...state.records.keys()].filter((owner) => !current.has(owner));
+  return { obsolete, adopted, chains, elements, needsRebuild, restored, removed: needsRebuild ? surplus : [], problems };
+}
+
+/** If a container disappeared without DEL, its intact rules are left for DEL or GC, but are never restored. */
+function selectCurrentRecords({ records, holders }: TableState, isPresent: (element: HeldElement) => boolean): Map<string, FirewallRecord> {
+  const current = new Map<string, FirewallRecord>();
+  for (const [owner, record] of records) {
+    if (record === undefined) continue;
+    if (ownedElements(owner, record).every(isPresent) || isAttached(holders, owner, record)) current.set(owner, record);
+  }
+  return current;
+}
+
+function isAttached(holders: Holders, owner: string, { elements, linkIndex }: FirewallRecord): boolean {
+  return (linkIndex === undefined || holders.hasLink(linkIndex)) && !holders.isGone(owner, elements);
+}
+
+/** Unrecorded rules that conflict with recorded rules are stale: they come from a saved ruleset. */
+function adoptUnrecorded(
+  { held, holders, readChain }: TableState,
+  current: ReadonlyMap<string, FirewallRecord>,
+  recorded: readonly HeldElement[],
+): Map<string, FirewallRecord> {
+  const adopted = new Map<string, FirewallRecord>();
+  const recordedKeys = new Set(recorded.map(keyOf));
+  for (const [owner, owned] of Map.groupBy(held, ({ comment }) => comment)) {
+    if (!isOwnerComment(owner) || current.has(owner) || holders.isGone(owner, owned)) continue;
+    if (owned.some((element) => recordedKeys.has(keyOf(element)))) continue;
+    adopted.set(owner, {
+      chains: [...new Set(owned.flatMap(targetOf))].map(readChain),
+      elements: owned.map(({ set, key, data }) => ({ set, key, data })),
+    });
+  }
+  return adopted;
+}
+
+/** Keeps the first element for each key. */
+function resolveConflicts(table: FirewallTable, candidates: readonly HeldElement[]): { elements: HeldElement[]; problems: string[] } {
+  const byKey = new Map<string, HeldElement>();
+  const problems: string[] = [];
+  for (const element of candidates) {
+    const first = byKey.getOrInsert(keyOf(element), element);
+    if (first === element) continue;
+    problems.push(
+      `${describeHolder(element.comment)} lost ${table.describe(element)} to ${describeHolder(first.comment)}; stop one of the containers`,
+    );
+  }
+  return { elements: [...byKey.values()], problems };
+}
+
+/** Returns the first definition of each chain that an element uses, preferring a definition that has rules. */
+function selectChains(records: readonly FirewallRecord[], elements: readonly FirewallElement[]): FirewallChain[] {
+  const used = new Set(elements.flatMap(targetOf));
+  const byName = new Map<string, FirewallChain>();
+  for (const chain of records.flatMap(({ chains }) => chains)) {
+    if (used.has(chain.name) && (byName.get(chain.name)?.rules.length ?? 0) === 0) byName.set(chain.name, chain);
+  }
+  return [...byName.values()];
+}
+
+/** Sets need no check, because a set cannot be deleted while a rule refers to it. */
+function hasStructure({ table, outline }: TableState, shared: readonly FirewallChain[]): boolean {
+  if (outline === undefined || outline.dormant) return false;
+  const present = new Map(outline.chains.map((chain) => [chain.name, chain]));
+  return [...table.chains, ...shared].every((chain) => {
+    const found = present.get(chain.name);
+    return found?.rules.length === chain.rules.length && !found.dropping && present.has(chainMarker(chain));
+  });
+}
+
+function ownedElements(comment: string, { elements }: FirewallRecord): HeldElement[] {
+  return elements.map((element) => ({ ...element, comment }));
+}
+
+function keyOf({ set, key }: FirewallElement): string {
+  return `${set} ${key.join(" ")}`;
+}
+
+function ownedIdentity(element: HeldElement): string {
+  return `${identityOf(element)} ${element.comment}`;
+}

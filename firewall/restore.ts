@@ -1,0 +1,38 @@
+import type { Kernel } from "../kernel/kernel.ts";
+import { extractChainLines } from "./chain-listing.ts";
+import { buildRebuildCommands, type FirewallTable, isRevisionOf, readTable } from "./commands.ts";
+import { Holders } from "./holder.ts";
+import type { FirewallRecords } from "./records.ts";
+import { planRestore, type RestorePlan, type TableState } from "./restore-plan.ts";
+
+/** Without the firewall lock, the result may show a plugin call that is still in progress. */
+export function readTableState(kernel: Kernel, records: FirewallRecords, table: FirewallTable, holders = new Holders(kernel)): TableState {
+  const nft = kernel.nftables;
+  const outline = nft.outline(table.family, table.name);
+  const chainNames = outline?.chains.map(({ name }) => name) ?? [];
+  let listing: string | undefined;
+  return {
+    table,
+    outline,
+    holders,
+    held: outline === undefined ? [] : readTable(nft, table, chainNames),
+    records: new Map(records.owners(table).map((owner) => [owner, records.read(table, owner)])),
+    readChain(name) {
+      listing ??= nft.table(table.family, table.name) ?? "";
+      const revision = chainNames.find((chain) => isRevisionOf(chain, name))?.slice(name.length + 1);
+      return { name, rules: extractChainLines(listing, name) ?? [], ...(revision !== undefined && { revision }) };
+    },
+  };
+}
+
+/**
+ * Brings a table in sync with its records. A damaged table is replaced in one transaction, so its remaining rules work
+ * throughout. The caller must hold the firewall lock, and must pass the result to `flushFlowsAfterRestore`.
+ */
+export function restoreTable(kernel: Kernel, records: FirewallRecords, table: FirewallTable): RestorePlan {
+  const plan = planRestore(readTableState(kernel, records, table));
+  if (plan.needsRebuild) kernel.nftables.run(buildRebuildCommands(table, plan.chains, plan.elements));
+  for (const owner of plan.obsolete) records.remove(table, owner);
+  for (const [owner, record] of plan.adopted) records.write(table, owner, record);
+  return plan;
+}
