@@ -8,6 +8,7 @@ import {
   isClean,
   type ManagedResource,
 } from "../host/cleanup/resource.ts";
+import { trackUnmanagedRoutes } from "../host/cleanup/routes.ts";
 import { tableResources } from "../host/cleanup/tables.ts";
 import type { Log } from "../lib/log.ts";
 import { FEATURES } from "./features.ts";
@@ -27,11 +28,12 @@ export interface HostCleanup extends CleanupOptions {
 export async function cleanHost(host: Host, { state, plugins, log, ...options }: HostCleanup): Promise<CleanupStep[]> {
   const resources: ManagedResource[] = [];
   for (const feature of FEATURES.toReversed()) resources.push(...((await feature.resources?.(host, log)) ?? []));
+  const listLostRoutes = trackUnmanagedRoutes(host.kernel);
   const steps = await cleanUp(resources, options);
   // The CNI plugins work without an agent, so their resources belong to no feature. List them only now, because
   // removing a Docker network also removes its stale entries from the shared tables.
   const shared = [...containerResources(host), ...tableResources(host), ...pluginResources(host, plugins)];
-  steps.push(...(await cleanUp(shared, options)));
+  steps.push(...(await cleanUp(shared, options)), ...listLostRoutes());
   if (!state || !(options.dryRun || isClean(steps))) return steps;
   return [...steps, ...(await cleanUp(stateResources(host.config), options))];
 }

@@ -11,6 +11,7 @@ export interface ConfiguredNetwork {
   readonly name: string;
   readonly dataDir: string;
   readonly sets: readonly RangeSet[];
+  readonly bridge?: string;
 }
 
 export interface ConfiguredNetworks {
@@ -47,7 +48,8 @@ function readNetwork(path: string): ConfiguredNetwork | undefined {
   if (typeof name !== "string" || plugin === undefined) return undefined;
   // Parse as CNI 1.0.0. The limits of older result formats do not matter here.
   const { dataDir, sets } = readHostLocalConfig(plugin, "1.0.0", "");
-  return { name, dataDir, sets };
+  const { bridge } = plugin.fields;
+  return { name, dataDir, sets, ...(typeof bridge === "string" && { bridge }) };
 }
 
 /** Accepts both a configuration list and a single-plugin configuration. */

@@ -13,10 +13,15 @@ export interface Sample {
 }
 
 /** Returns a complete bridge network configuration for the `dcos` plugin, in the runtime's format. */
-export function buildSampleConfig(runtime: Runtime, name: string, subnets: readonly Prefix[]): Sample {
+export function buildSampleConfig(
+  runtime: Runtime,
+  name: string,
+  subnets: readonly Prefix[],
+  bridge = sampleBridgeName(name),
+): Sample {
   const plugin = {
     type: "dcos",
-    bridge: sampleBridgeName(name),
+    bridge,
     isGateway: true,
     ipMasq: true,
     hairpinMode: true,

@@ -1,3 +1,4 @@
+import { digest } from "../firewall/owner.ts";
 import type { Kernel } from "../kernel/kernel.ts";
 import { formatPrefix, offsetIp, overlaps, type Prefix, parsePrefix } from "../lib/address.ts";
 import { NetError } from "../lib/error.ts";
@@ -7,6 +8,7 @@ import { readConfiguredNetworks } from "./cni-networks.ts";
 
 /** The first candidate subnet. It avoids the default ranges of Podman, Docker and Kubernetes. */
 const FIRST_CANDIDATE = parsePrefix("10.91.0.0/24");
+const MAX_LINK_NAME = 15;
 const MAX_CANDIDATES = 256;
 /** Shorter prefixes are aggregate or default routes, which do not show that a particular subnet is in use. */
 const MIN_PREFIX_LENGTH = 13;
@@ -23,25 +25,46 @@ export interface SubnetContext {
 /** Lists the subnets in use on this host and their users. Excludes network `name`, which may be recreated. */
 function listUsedSubnets(
   name: string,
+  subnets: readonly Prefix[],
   { files, kernel, cniDir, others = [] }: SubnetContext,
 ): readonly (readonly [Prefix, string])[] {
   const { networks } = readConfiguredNetworks(files, cniDir);
   const configured = [...networks.values()].flatMap((network) =>
     network.name === name ? [] : network.sets.flat().map(({ subnet }) => [subnet, `network ${network.name}`] as const),
   );
+  const ownBridge = chooseBridgeName(name, subnets, { files, kernel, cniDir });
   const routed = kernel
     .routes()
-    .filter(
-      ({ dst, dev }) =>
-        dst.length >= MIN_PREFIX_LENGTH && dev !== sampleBridgeName(name) && dev !== bridgeName("p", name),
-    )
+    .filter(({ dst, dev }) => dst.length >= MIN_PREFIX_LENGTH && dev !== ownBridge && dev !== bridgeName("p", name))
     .map(({ dst, dev }) => [dst, `a route${dev === undefined ? "" : ` on ${dev}`}`] as const);
   return [...configured, ...routed, ...others.map((subnet) => [subnet, "another Podman network"] as const)];
 }
 
-/** Returns the bridge name for a sample network. */
+/** Returns the bridge name for a new sample network. A long name ends in a hash, so that similar names differ. */
 export function sampleBridgeName(name: string): string {
-  return `cni-${name}`.slice(0, 15);
+  const fullName = `cni-${name}`;
+  return fullName.length <= MAX_LINK_NAME
+    ? fullName
+    : `cni-${name.slice(0, 3)}-${digest(name)}`.slice(0, MAX_LINK_NAME);
+}
+
+/**
+ * Like {@link sampleBridgeName}, but keeps the truncated name of releases before 0.3.0 if only this network uses it.
+ * Redirecting the sample to the network's file empties that file first, so a route to one of `subnets` also counts.
+ */
+export function chooseBridgeName(
+  name: string,
+  subnets: readonly Prefix[],
+  { files, kernel, cniDir }: SubnetContext,
+): string {
+  const truncated = `cni-${name}`.slice(0, MAX_LINK_NAME);
+  const users = [...readConfiguredNetworks(files, cniDir).networks.values()].filter(
+    ({ bridge }) => bridge === truncated,
+  );
+  const exists =
+    users.length > 0 ||
+    kernel.routes().some(({ dev, dst }) => dev === truncated && subnets.some((subnet) => overlaps(subnet, dst)));
+  return exists && users.every((user) => user.name === name) ? truncated : sampleBridgeName(name);
 }
 
 /**
@@ -51,7 +74,7 @@ export function sampleBridgeName(name: string): string {
 export function findFreeSubnet(name: string, context: SubnetContext): Prefix {
   const currentSubnet = readConfiguredNetworks(context.files, context.cniDir).networks.get(name)?.sets[0]?.[0].subnet;
   if (currentSubnet?.ip.family === 4) return currentSubnet;
-  const usedSubnets = listUsedSubnets(name, context);
+  const usedSubnets = listUsedSubnets(name, [], context);
   for (let number = 0; number < MAX_CANDIDATES; number++) {
     const ip = offsetIp(FIRST_CANDIDATE.ip, number * 256) ?? FIRST_CANDIDATE.ip;
     const subnet = { ip, length: FIRST_CANDIDATE.length };
@@ -66,7 +89,7 @@ export function findFreeSubnet(name: string, context: SubnetContext): Prefix {
 
 /** Returns a message for each subnet that overlaps one already in use. */
 export function findSubnetConflicts(name: string, subnets: readonly Prefix[], context: SubnetContext): string[] {
-  const usedSubnets = listUsedSubnets(name, context);
+  const usedSubnets = listUsedSubnets(name, subnets, context);
   return subnets.flatMap((subnet) => {
     const other = usedSubnets.find(([prefix]) => overlaps(prefix, subnet));
     return other === undefined

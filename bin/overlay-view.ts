@@ -91,11 +91,11 @@ interface PeerObject {
 /** Groups the desired objects by peer: FDB entries by MAC address, neighbors by IP address and routes by gateway. */
 function groupObjectsByPeer(
   { fdb, neighbors, routes }: DesiredState,
-  { peers, links }: Plan,
+  plan: Plan,
 ): Map<string, PeerObject[]> {
-  const planned = plannedKeys(peers);
+  const planned = plannedKeys(plan);
   // If the VXLAN device must be created, all its entries are missing, regardless of the plan.
-  const needsDevice = links.some((operation) => operation.do === "link.add" && operation.link.kind === "vxlan");
+  const needsDevice = plan.links.some((operation) => operation.do === "link.add" && operation.link.kind === "vxlan");
   const objects = new Map<string, PeerObject[]>();
   const add = (peer: string, key: string, text: string) => {
     const object = { text, present: !needsDevice && !planned.has(key) };
@@ -115,8 +115,10 @@ function groupObjectsByPeer(
   return objects;
 }
 
-function plannedKeys(operations: Plan["peers"]): Set<string> {
-  const keys = new Set<string>();
+function plannedKeys({ peers: operations, routeConflicts }: Plan): Set<string> {
+  const keys = new Set(
+    routeConflicts.flatMap(({ blockedRoute }) => (blockedRoute === undefined ? [] : `route ${blockedRoute}`)),
+  );
   for (const operation of operations) {
     if (operation.do === "fdb.add" || operation.do === "fdb.replace") keys.add(`fdb ${fdbKey(operation.entry)}`);
     if (operation.do === "neighbor.add" || operation.do === "neighbor.replace") {

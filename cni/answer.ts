@@ -2,7 +2,7 @@ import type { Netns } from "../kernel/kernel.ts";
 import { messageOf } from "../lib/error.ts";
 import type { Parser } from "../lib/shape.ts";
 import { readAttachments } from "./attachment.ts";
-import { asText, child, optional, parseConfig, unexpectedValueError } from "./config.ts";
+import { asText, type ConfigObject, child, field, optional, parseConfig, unexpectedValueError } from "./config.ts";
 import { checkNetworkName, type Environment } from "./environment.ts";
 import { CNI_ERROR, CniError } from "./error.ts";
 import type { Call, CallRecord, Host, Plugin } from "./protocol.ts";
@@ -39,12 +39,23 @@ function readCall(environment: Environment, host: Host, record: CallRecord): Omi
   record.network = network;
   const version = negotiateVersion(optional(config, "cniVersion", withDecodingError(asText)));
   record.version = version;
+  rejectConfigList(config);
   requireVerb(environment.verb, version);
   const logFile = optional(child(config, "dcosNet"), "logFile", asAbsolutePath);
   if (logFile !== undefined) record.logFile = logFile;
   const attachments = environment.verb === "GC" ? readAttachments(config) : undefined;
   const note = (sentence: string) => void record.notes.push(sentence);
   return { ...environment, network, version, config, stdin: text, attachments, note };
+}
+
+/** A plugin would find none of its keys in a list, so the call would succeed with default settings. */
+function rejectConfigList(config: ConfigObject): void {
+  if (!Array.isArray(field(config, "plugins")) || field(config, "type") !== undefined) return;
+  throw new CniError(
+    CNI_ERROR.invalidConfig,
+    "the input is a configuration list (.conflist), but a plugin accepts only its own configuration",
+    "pass one entry of the list, for example: jq '{cniVersion, name} + .plugins[0]' FILE",
+  );
 }
 
 function readStdin(host: Host): Uint8Array {

@@ -3,6 +3,7 @@ import { formatMac } from "../kernel/link.ts";
 import { broadcastOf, equalIp, equalPrefix, formatPrefix, overlaps, type Prefix } from "../lib/address.ts";
 import { hasErrno, NetError } from "../lib/error.ts";
 import type { BridgeConfig } from "./bridge-config.ts";
+import type { Call } from "./protocol.ts";
 
 /**
  * Creates the bridge if necessary, brings it up and applies the configured MTU. Rejects an existing link that is not a
@@ -83,16 +84,30 @@ function randomMac(): string {
 
 /**
  * Assigns the gateway addresses to `dev` and enables forwarding. Any other IPv4 address or overlapping IPv6 prefix is a
- * conflict. `force` removes conflicting addresses instead of failing.
+ * conflict. `force` removes conflicting addresses instead of failing. `note` receives each change to an existing host
+ * setting.
  */
-export function ensureGateways(host: Kernel, dev: string, gateways: readonly Prefix[], force: boolean): void {
+export function ensureGateways(
+  host: Kernel,
+  dev: string,
+  gateways: readonly Prefix[],
+  force: boolean,
+  note: Call["note"],
+): void {
   const present = host.addresses(dev);
   const operations = gateways.flatMap((gateway) => planGatewayOperations(dev, gateway, present, force));
+  if (operations.length > 0 && gateways.some(({ ip }) => ip.family === 6)) {
+    changeSysctl(host, `net/ipv6/conf/${dev}/disable_ipv6`, "0", note);
+  }
+  for (const operation of operations) {
+    if (operation.do === "address.delete")
+      note(`forceAddress removes ${formatPrefix(operation.address.address)} from ${dev}`);
+  }
   const outcome = host.attempt(operations);
   for (const error of outcome) if (error !== undefined && !hasErrno(error, "EEXIST")) throw error;
   for (const family of new Set(gateways.map(({ ip }) => ip.family))) {
-    if (family === 4) host.setSysctl("net/ipv4/ip_forward", "1");
-    else enableIpv6Forwarding(host);
+    if (family === 4) changeSysctl(host, "net/ipv4/ip_forward", "1", note);
+    else enableIpv6Forwarding(host, note);
   }
 }
 
@@ -100,14 +115,21 @@ export function ensureGateways(host: Kernel, dev: string, gateways: readonly Pre
  * Enabling forwarding makes the kernel ignore router advertisements and drop the learned default route, unless
  * accept_ra is 2. Set that value first on every link that currently accepts advertisements.
  */
-function enableIpv6Forwarding(host: Kernel): void {
+function enableIpv6Forwarding(host: Kernel, note: Call["note"]): void {
   const forwarding = "net/ipv6/conf/all/forwarding";
   if (host.sysctl(forwarding) === "1") return;
   for (const { name, loopback } of host.links()) {
     const path = `net/ipv6/conf/${name}/accept_ra`;
-    if (!loopback && host.sysctl(path) === "1") host.setSysctl(path, "2");
+    if (!loopback && host.sysctl(path) === "1") changeSysctl(host, path, "2", note);
   }
-  host.setSysctl(forwarding, "1");
+  changeSysctl(host, forwarding, "1", note);
+}
+
+function changeSysctl(host: Kernel, path: string, value: string, note: Call["note"]): void {
+  const previous = host.sysctl(path);
+  if (previous === value) return;
+  host.setSysctl(path, value);
+  note(`changed sysctl ${path} from ${previous} to ${value}`);
 }
 
 function planGatewayOperations(

@@ -1,4 +1,3 @@
-import { CONTAINER_TABLES } from "../firewall/tables.ts";
 import type { FirewallEntry } from "../firewall/commands.ts";
 import { addFirewall, checkFirewall, gcFirewall, removeFirewall } from "../firewall/firewall.ts";
 import { flushUdpFlows } from "../firewall/flows.ts";
@@ -7,6 +6,7 @@ import { buildMacSpoofEntry } from "../firewall/macspoof.ts";
 import { buildMasqueradeEntries } from "../firewall/masquerade.ts";
 import type { PortMapping } from "../firewall/portmap-rules.ts";
 import { buildHostPortEntries, DEFAULT_NAT_OPTIONS, HOST_PORTS } from "../firewall/portmap-rules.ts";
+import { CONTAINER_TABLES } from "../firewall/tables.ts";
 import type { BridgeConfig } from "./bridge-config.ts";
 import type { NetworkAttachment } from "./container-link.ts";
 import type { Call, Host } from "./protocol.ts";

@@ -82,13 +82,13 @@ function attach(call: Call, host: Host, container: Kernel, config: BridgeConfig,
   const allocatesAfterLink = config.ipam !== undefined && isExternalIpam(config.ipam.type);
   const earlyAllocation = allocatesAfterLink ? undefined : address();
   const bridge = ensureBridge(kernel, config);
-  if (earlyAllocation !== undefined) configureGateway(kernel, config, earlyAllocation);
+  if (earlyAllocation !== undefined) configureGateway(call, kernel, config, earlyAllocation);
   const mtu = config.mtu ?? bridge.mtu;
   const pair = createVethPair(kernel, container, requireNetns(call), call, mtu, config.mac, host.clock.now());
   undo.push(() => deleteVethPair(host, container, call));
   joinBridge(kernel, pair.name, call, bridge, config);
   const plan = earlyAllocation ?? address();
-  if (allocatesAfterLink) configureGateway(kernel, config, plan);
+  if (allocatesAfterLink) configureGateway(call, kernel, config, plan);
   if (!config.disableContainerInterface) {
     configureInterface(container, call.ifname, plan, config);
     awaitForwarding(kernel, pair.name);
@@ -118,11 +118,11 @@ function allocateAddresses(call: Call, host: Host, { ipam }: BridgeConfig, undo:
   return leased;
 }
 
-function configureGateway(kernel: Kernel, config: BridgeConfig, { ips }: Result): void {
+function configureGateway(call: Call, kernel: Kernel, config: BridgeConfig, { ips }: Result): void {
   const gateways = gatewayPrefixes(ips);
   if (!config.isGateway || gateways.length === 0) return;
   const dev = config.vlan === 0 ? config.bridge : loadRare().ensureVlanGateway(kernel, config);
-  ensureGateways(kernel, dev, gateways, config.forceAddress);
+  ensureGateways(kernel, dev, gateways, config.forceAddress, call.note);
 }
 
 function readConfig(call: Call): BridgeConfig {

@@ -12,6 +12,8 @@ export interface DelegateOptions {
   readonly stdin?: string;
   /** Defaults to {@link TIME_LIMIT_MS}. */
   readonly timeLimitMs?: number;
+  /** Treats an ADD result without addresses as a failure. */
+  readonly requiresAddress?: boolean;
 }
 
 /** Leaves time to roll back a failed ADD and report the error. The kubelet waits two minutes; Mesos waits forever. */
@@ -37,7 +39,11 @@ export function delegateAdd(call: Call, host: Host, type: string, options: Deleg
       at: `the result of ${type}`,
       fields: parseObject(output, `the result of ${type}`),
     };
-    return readResult(document, call.version);
+    const result = readResult(document, call.version);
+    if (options.requiresAddress === true && result.ips.length === 0) {
+      throw new CniError(CNI_ERROR.invalidConfig, "IPAM plugin returned missing IP config");
+    }
+    return result;
   } catch (error) {
     try {
       run(program, "DEL", call, host, options);

@@ -1,4 +1,3 @@
-import { CNI_ERROR, CniError } from "./error.ts";
 import {
   checkAddresses,
   checkPoolCapacity,
@@ -25,9 +24,7 @@ export function ipamAdd(call: Call, host: Host, type: string): Result {
   if (IN_PROCESS.includes(type)) {
     return leaseAddresses(call, host, readHostLocalConfig(call.config, call.version, call.args));
   }
-  const result = loadRare().delegateAdd(call, host, type);
-  if (result.ips.length === 0) throw new CniError(CNI_ERROR.invalidConfig, "IPAM plugin returned missing IP config");
-  return result;
+  return loadRare().delegateAdd(call, host, type, { requiresAddress: true });
 }
 
 /** Releases the attachment's addresses. */

@@ -44,7 +44,8 @@ function describeWrongBind({ ip }: ListenerObservation, port: number): string {
   const { family, value } = parseIp(ip);
   if (value === 0n) return `the container listens on port ${port} for IPv${family} only`;
   const isLoopback = family === 6 ? value === 1n : value >> 24n === 127n;
+  const endpoint = family === 6 ? `[${ip}]:${port}` : `${ip}:${port}`;
   return isLoopback
-    ? `the container listens on port ${port} of ${ip} only; loopback addresses are unreachable from outside the container`
-    : `the container listens on port ${port} of ${ip} only, not on the requested address`;
+    ? `the container listens only on ${endpoint}; loopback addresses are unreachable from outside the container`
+    : `the container listens only on ${endpoint}, not on the requested address`;
 }

@@ -78,7 +78,11 @@ export function buildAddCommands(entry: FirewallEntry, present: readonly string[
 }
 
 /** Returns the commands that replace a table, which need not exist. Without elements, they only delete the table. */
-export function buildRebuildCommands(table: FirewallTable, chains: readonly FirewallChain[], elements: readonly HeldElement[]): string[] {
+export function buildRebuildCommands(
+  table: FirewallTable,
+  chains: readonly FirewallChain[],
+  elements: readonly HeldElement[],
+): string[] {
   const ref = tableRef(table);
   const removal = [`add table ${ref}`, `delete table ${ref}`];
   if (elements.length === 0) return removal;
@@ -96,7 +100,7 @@ function buildElementCommand(ref: string, { set, key, data }: FirewallElement, c
 }
 
 /** Selects elements or records by their owner comment. */
-export type OwnerFilter = (owned: Pick<HeldElement, "comment">) => boolean;
+export type OwnerFilter = (owned: HeldElement | Pick<HeldElement, "comment">) => boolean;
 
 export interface Removal {
   readonly commands: readonly string[];

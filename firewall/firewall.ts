@@ -5,20 +5,24 @@ import type { Files } from "../lib/files.ts";
 import {
   belongsTo,
   buildAddCommands,
+  chainMarker,
   type FirewallElement,
   type FirewallEntry,
   type FirewallTable,
   type HeldElement,
-  isStale, identityOf, readTable, chainMarker, type OwnerFilter,
+  identityOf,
+  isStale,
+  type OwnerFilter,
   planRemoval,
+  readTable,
   tableRef,
 } from "./commands.ts";
-import { Holders } from "./holder.ts";
-import { FirewallRecords } from "./records.ts";
-import { restoreTable } from "./restore.ts";
 import { flushFlowsAfterRestore } from "./flows.ts";
+import { Holders } from "./holder.ts";
 import { withFirewallLock } from "./lock.ts";
 import { describeHolder, isOwnerComment, isSameContainer, type Owner, ownerComment } from "./owner.ts";
+import { FirewallRecords } from "./records.ts";
+import { restoreTable } from "./restore.ts";
 
 /**
  * Adds the entries, at most one per table, in a single transaction. Throws `conflict` without changes if another
@@ -32,7 +36,8 @@ export function addFirewall(kernel: Kernel, files: Files, entries: readonly Fire
     const records = new FirewallRecords(kernel, files);
     const planAddition = (entry: FirewallEntry): Addition => {
       const present = nft.chains(entry.table.family, entry.table.name);
-      if (present === undefined && records.owners(entry.table).length > 0) return planAfterRestore(kernel, records, entry);
+      if (present === undefined && records.owners(entry.table).length > 0)
+        return planAfterRestore(kernel, records, entry);
       if (hasConflicts(nft, entry)) return planReplacement(kernel, entry);
       return { entry, present, commands: buildAddCommands(entry, present), replacedOwners: [] };
     };
@@ -41,7 +46,8 @@ export function addFirewall(kernel: Kernel, files: Files, entries: readonly Fire
     } catch (error) {
       const isDamaged = hasErrno(error, "ENOENT");
       if (!isDamaged && !hasErrno(error, "EEXIST")) throw error;
-      const replan = (entry: FirewallEntry) => (isDamaged ? planAfterRestore(kernel, records, entry) : planReplacement(kernel, entry));
+      const replan = (entry: FirewallEntry) =>
+        isDamaged ? planAfterRestore(kernel, records, entry) : planReplacement(kernel, entry);
       commit(nft, records, entries.map(replan));
     }
   });
@@ -63,7 +69,8 @@ function commit(nft: Nftables, records: FirewallRecords, additions: readonly Add
   for (const { entry, present, replacedOwners } of additions) {
     for (const owner of replacedOwners) records.remove(entry.table, owner);
     for (const chain of entry.chains) {
-      if (chain.revision !== undefined && present?.includes(chainMarker(chain)) === false) records.reviseChain(entry.table, chain);
+      if (chain.revision !== undefined && present?.includes(chainMarker(chain)) === false)
+        records.reviseChain(entry.table, chain);
     }
     if (entry.elements.length > 0) records.write(entry.table, ownerComment(entry.owner), entry);
   }
@@ -146,7 +153,9 @@ function planReplacement(kernel: Kernel, entry: FirewallEntry): Addition {
   }
   const wanted = kept.length === 0 ? entry : omitElements(entry, kept);
   const hasStaleOwner = ({ comment }: HeldElement) => staleOwners.has(comment);
-  const cleared = held.some(hasStaleOwner) ? planRemoval(table, held, present, hasStaleOwner) : { commands: [], left: present };
+  const cleared = held.some(hasStaleOwner)
+    ? planRemoval(table, held, present, hasStaleOwner)
+    : { commands: [], left: present };
   const commands = [...cleared.commands, ...buildAddCommands(wanted, cleared.left)];
   return { entry: wanted, present, commands, replacedOwners: [...staleOwners].filter(isOwnerComment) };
 }
@@ -187,10 +196,16 @@ function endsWith(key: readonly string[], suffix: readonly string[]): boolean {
 }
 
 /** Removes the records first, so that an interrupted call cannot cause the rules to be restored. */
-function removeWhere(kernel: Kernel, files: Files, tables: readonly FirewallTable[], isGone: OwnerFilter): HeldElement[] {
+function removeWhere(
+  kernel: Kernel,
+  files: Files,
+  tables: readonly FirewallTable[],
+  isGone: OwnerFilter,
+): HeldElement[] {
   const nft = kernel.nftables;
   const records = new FirewallRecords(kernel, files);
-  const isUsed = (table: FirewallTable) => nft.chains(table.family, table.name) !== undefined || records.owners(table).length > 0;
+  const isUsed = (table: FirewallTable) =>
+    nft.chains(table.family, table.name) !== undefined || records.owners(table).length > 0;
   if (!tables.some(isUsed)) return [];
   return withFirewallLock(files, () => {
     records.removeWhere(tables, isGone);

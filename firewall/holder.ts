@@ -32,7 +32,9 @@ export class Holders {
 
   /** Returns the index of the link whose alias names the owner, if any. */
   linkIndex(comment: string): number | undefined {
-    this.#indexByHolder ??= new Map(this.#links.flatMap(({ alias, index }) => parseAlias(alias).map((holder) => [holder, index] as const)));
+    this.#indexByHolder ??= new Map(
+      this.#links.flatMap(({ alias, index }) => parseAlias(alias).map((holder) => [holder, index] as const)),
+    );
     return this.#indexByHolder.get(comment) ?? this.#indexByHolder.get(parseContainerId(comment));
   }
 
@@ -50,7 +52,8 @@ export class Holders {
 function parseAlias(alias: string | undefined): string[] {
   const [aliasPrefix, network, containerId, ifname] = alias?.split(" ") ?? [];
   if (aliasPrefix === "dcos-net-docker" && network !== undefined) return [network];
-  if (aliasPrefix !== "dcos-net" || network === undefined || containerId === undefined || ifname === undefined) return [];
+  if (aliasPrefix !== "dcos-net" || network === undefined || containerId === undefined || ifname === undefined)
+    return [];
   return [ownerComment({ network, containerId, ifname })];
 }
 

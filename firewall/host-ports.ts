@@ -1,9 +1,9 @@
-import { flushUdpFlows } from "./flows.ts";
 import type { Kernel } from "../kernel/kernel.ts";
 import { contains, type Ip, parseIp } from "../lib/address.ts";
 import type { Files } from "../lib/files.ts";
 import type { FirewallEntry } from "./commands.ts";
 import { addFirewall, gcFirewall, removeFirewall } from "./firewall.ts";
+import { flushUdpFlows } from "./flows.ts";
 import type { Owner } from "./owner.ts";
 import { HOST_PORTS } from "./portmap-rules.ts";
 
@@ -55,4 +55,3 @@ function findEgressDevice(kernel: Kernel, ip: Ip): string | undefined {
   const routes = kernel.routes({ family: ip.family }).filter(({ dst }) => contains(dst, ip));
   return routes.sort((a, b) => b.dst.length - a.dst.length)[0]?.dev;
 }
-

@@ -68,7 +68,8 @@ export class FirewallRecords {
   reviseChain(table: FirewallTable, revised: FirewallChain): void {
     for (const owner of this.owners(table)) {
       const record = this.read(table, owner);
-      if (!record?.chains.some(({ name, revision }) => name === revised.name && revision !== revised.revision)) continue;
+      if (!record?.chains.some(({ name, revision }) => name === revised.name && revision !== revised.revision))
+        continue;
       const chains = record.chains.map((chain) => (chain.name === revised.name ? revised : chain));
       this.write(table, owner, { ...record, chains });
     }
@@ -76,7 +77,9 @@ export class FirewallRecords {
 
   #parseOwners(table: FirewallTable, fileNames: readonly string[]): string[] {
     const prefix = this.#fileName(table, "");
-    return fileNames.filter((name) => name.startsWith(prefix)).map((name) => name.slice(prefix.length).replaceAll(",", " "));
+    return fileNames
+      .filter((name) => name.startsWith(prefix))
+      .map((name) => name.slice(prefix.length).replaceAll(",", " "));
   }
 
   #path(table: FirewallTable, owner: string): string {
@@ -95,11 +98,21 @@ function isRecord(value: unknown): value is FirewallRecord {
 }
 
 function isChain(value: unknown): boolean {
-  return isObject(value) && isNftText(value["name"]) && isNftText(value["revision"] ?? "") && isArrayOf(value["rules"], isNftText);
+  return (
+    isObject(value) &&
+    isNftText(value["name"]) &&
+    isNftText(value["revision"] ?? "") &&
+    isArrayOf(value["rules"], isNftText)
+  );
 }
 
 function isElement(value: unknown): boolean {
-  return isObject(value) && isNftText(value["set"]) && isArrayOf(value["key"], isNftText) && isArrayOf(value["data"], isNftText);
+  return (
+    isObject(value) &&
+    isNftText(value["set"]) &&
+    isArrayOf(value["key"], isNftText) &&
+    isArrayOf(value["data"], isNftText)
+  );
 }
 
 function isArrayOf(value: unknown, isValid: (item: unknown) => boolean): boolean {

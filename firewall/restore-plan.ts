@@ -1,5 +1,14 @@
 import type { NftOutline } from "../kernel/nft/nftables.ts";
-import { chainMarker, type FirewallChain, type FirewallElement, type FirewallTable, type HeldElement, identityOf, tableRef, targetOf } from "./commands.ts";
+import {
+  chainMarker,
+  type FirewallChain,
+  type FirewallElement,
+  type FirewallTable,
+  type HeldElement,
+  identityOf,
+  tableRef,
+  targetOf,
+} from "./commands.ts";
 import type { Holders } from "./holder.ts";
 import { describeHolder, isOwnerComment } from "./owner.ts";
 import type { FirewallRecord } from "./records.ts";
@@ -51,7 +60,9 @@ export function planRestore(state: TableState): RestorePlan {
   ]);
   const chains = selectChains([...current.values(), ...adopted.values()], elements);
   for (const { name } of chains.filter(({ rules }) => rules.length === 0)) {
-    problems.push(`chain ${name} in table ${tableRef(table)} was flushed before its rules were recorded; restart its containers`);
+    problems.push(
+      `chain ${name} in table ${tableRef(table)} was flushed before its rules were recorded; restart its containers`,
+    );
   }
   const desired = new Set(elements.map(ownedIdentity));
   const surplus = held.filter((element) => !desired.has(ownedIdentity(element)));
@@ -59,11 +70,23 @@ export function planRestore(state: TableState): RestorePlan {
   const isEmpty = state.outline !== undefined && held.length === 0;
   const needsRebuild = isEmpty || restored.length > 0 || surplus.some(({ comment }) => isOwnerComment(comment));
   const obsolete = [...state.records.keys()].filter((owner) => !current.has(owner));
-  return { obsolete, adopted, chains, elements, needsRebuild, restored, removed: needsRebuild ? surplus : [], problems };
+  return {
+    obsolete,
+    adopted,
+    chains,
+    elements,
+    needsRebuild,
+    restored,
+    removed: needsRebuild ? surplus : [],
+    problems,
+  };
 }
 
 /** If a container disappeared without DEL, its intact rules are left for DEL or GC, but are never restored. */
-function selectCurrentRecords({ records, holders }: TableState, isPresent: (element: HeldElement) => boolean): Map<string, FirewallRecord> {
+function selectCurrentRecords(
+  { records, holders }: TableState,
+  isPresent: (element: HeldElement) => boolean,
+): Map<string, FirewallRecord> {
   const current = new Map<string, FirewallRecord>();
   for (const [owner, record] of records) {
     if (record === undefined) continue;
@@ -96,7 +119,10 @@ function adoptUnrecorded(
 }
 
 /** Keeps the first element for each key. */
-function resolveConflicts(table: FirewallTable, candidates: readonly HeldElement[]): { elements: HeldElement[]; problems: string[] } {
+function resolveConflicts(
+  table: FirewallTable,
+  candidates: readonly HeldElement[],
+): { elements: HeldElement[]; problems: string[] } {
   const byKey = new Map<string, HeldElement>();
   const problems: string[] = [];
   for (const element of candidates) {

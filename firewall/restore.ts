@@ -6,7 +6,12 @@ import type { FirewallRecords } from "./records.ts";
 import { planRestore, type RestorePlan, type TableState } from "./restore-plan.ts";
 
 /** Without the firewall lock, the result may show a plugin call that is still in progress. */
-export function readTableState(kernel: Kernel, records: FirewallRecords, table: FirewallTable, holders = new Holders(kernel)): TableState {
+export function readTableState(
+  kernel: Kernel,
+  records: FirewallRecords,
+  table: FirewallTable,
+  holders = new Holders(kernel),
+): TableState {
   const nft = kernel.nftables;
   const outline = nft.outline(table.family, table.name);
   const chainNames = outline?.chains.map(({ name }) => name) ?? [];

@@ -172,6 +172,8 @@ export interface Rule {
   readonly table: number;
   /** If omitted, the kernel inserts the rule ahead of the existing rules. */
   readonly priority?: number;
+  /** The rule's origin as an RTPROT_* value. Write-only. */
+  readonly protocol?: number;
 }
 
 /** An ARP/NDP entry: `ip` is at `mac` on `dev`. */

@@ -12,11 +12,15 @@ const FRA_DST = 1;
 const FRA_SRC = 2;
 const FRA_PRIORITY = 6;
 const FRA_TABLE = 15;
+const FRA_PROTOCOL = 21;
 const FR_ACT_TO_TBL = 1;
 const FIB_RULE_HEADER_LENGTH = 12;
 
 /** Encodes `ip rule add|delete`. `add` fails if the rule exists. */
-export function encodeRuleMessage(verb: "add" | "delete", { family, from, to, table, priority }: Rule): Uint8Array {
+export function encodeRuleMessage(
+  verb: "add" | "delete",
+  { family, from, to, table, priority, protocol }: Rule,
+): Uint8Array {
   const writer = new MessageWriter(
     verb === "add" ? RTM_NEWRULE : RTM_DELRULE,
     NLM_F_REQUEST | (verb === "add" ? NLM_F_CREATE | NLM_F_EXCL : 0),
@@ -35,6 +39,7 @@ export function encodeRuleMessage(verb: "add" | "delete", { family, from, to, ta
   if (from !== undefined) writer.attribute(FRA_SRC, ipBytes(from.ip));
   if (priority !== undefined) writer.attributeU32(FRA_PRIORITY, priority);
   if (table >= 256) writer.attributeU32(FRA_TABLE, table);
+  if (protocol !== undefined) writer.attributeU8(FRA_PROTOCOL, protocol);
   return writer.finish();
 }
 

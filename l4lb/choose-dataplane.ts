@@ -1,6 +1,6 @@
 import type { Kernel } from "../kernel/kernel.ts";
 import { messageOf, NetError } from "../lib/error.ts";
-import type { Dataplane, DataplaneKind } from "./dataplane.ts";
+import type { Dataplane, DataplaneKind, PrepareResult } from "./dataplane.ts";
 
 /** Data plane factories in order of preference. */
 export type DataplaneFactories = ReadonlyMap<DataplaneKind, (kernel: Kernel) => Dataplane>;
@@ -20,12 +20,13 @@ export function chooseDataplane(
   factories: DataplaneFactories,
   kernel: Kernel,
   wanted: "auto" | DataplaneKind,
+  prepare = (dataplane: Dataplane): PrepareResult => dataplane.prepare(),
 ): ChosenDataplane {
   const skipped: string[] = [];
   for (const [kind, open] of factories) {
     if (wanted !== "auto" && wanted !== kind) continue;
     try {
-      const { dataplane, lacking } = prepareOrClose(open(kernel));
+      const { dataplane, lacking } = prepareOrClose(open(kernel), prepare);
       const reason = wanted === "auto" ? "selected automatically" : "selected by the l4lb setting";
       const limitations = lacking.map((feature) => `running without ${feature}`);
       return { dataplane, reason: [reason, ...limitations, ...skipped].join("; ") };
@@ -41,9 +42,12 @@ export function chooseDataplane(
   });
 }
 
-function prepareOrClose(dataplane: Dataplane): { readonly dataplane: Dataplane; readonly lacking: readonly string[] } {
+function prepareOrClose(
+  dataplane: Dataplane,
+  prepare: (dataplane: Dataplane) => PrepareResult,
+): { readonly dataplane: Dataplane; readonly lacking: readonly string[] } {
   try {
-    const { lacking = [] } = dataplane.prepare();
+    const { lacking = [] } = prepare(dataplane);
     return { dataplane, lacking };
   } catch (error) {
     dataplane.close();

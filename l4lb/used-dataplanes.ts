@@ -1,5 +1,6 @@
+import { NetError } from "../lib/error.ts";
 import type { Files } from "../lib/files.ts";
-import type { DataplaneKind } from "./dataplane.ts";
+import type { Dataplane, DataplaneKind, PrepareResult } from "./dataplane.ts";
 
 const KINDS: readonly DataplaneKind[] = ["nftables", "ipvs", "socket"];
 
@@ -24,7 +25,21 @@ export class UsedDataplanes {
     return [...this.#kinds].filter((each) => each !== kind);
   }
 
-  /** Records a data plane. Call before it creates any service. */
+  /** Records a data plane before preparing it, so that a crash or a failure cannot leave untracked objects. */
+  prepare(dataplane: Pick<Dataplane, "kind" | "prepare">): PrepareResult {
+    const isNew = !this.#kinds.has(dataplane.kind);
+    this.add(dataplane.kind);
+    try {
+      return dataplane.prepare();
+    } catch (error) {
+      // If the host cannot run the data plane at all, every attempt to remove it would also fail.
+      const isUnavailable = error instanceof NetError && (error.code === "unsupported" || error.code === "permission");
+      if (isNew && isUnavailable) this.delete(dataplane.kind);
+      throw error;
+    }
+  }
+
+  /** Records a data plane. Call before it creates any object. */
   add(kind: DataplaneKind): void {
     if (!this.#kinds.has(kind)) this.#write(new Set([...this.#kinds, kind]));
   }

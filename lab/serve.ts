@@ -30,7 +30,7 @@ export function serve({ port, text, out }: ServeOptions): { stop(): Promise<void
     if (!(error instanceof Error && "code" in error && error.code === "EAFNOSUPPORT")) throw error;
     server = start("0.0.0.0");
   }
-  out.line(`serving ${text} on port ${server.port} of ${ownAddresses().join(" ")}`);
+  out.line(`serving ${text} on port ${server.port} at ${ownAddresses().join(" ")}`);
   return { port: server.port ?? port, stop: () => server.stop(true) };
 }
 

@@ -1,12 +1,13 @@
 import type { Kernel, Operation } from "../kernel/kernel.ts";
 import { createTableReader, hasTable } from "../kernel/nft/table-reader.ts";
-import { messageOf, NetError } from "../lib/error.ts";
+import { hasErrno, messageOf, NetError } from "../lib/error.ts";
 import type { Files } from "../lib/files.ts";
 import { memoLast } from "../lib/memo.ts";
 import type { Cluster } from "./cluster.ts";
 import { generateCniFiles } from "./cni-config.ts";
 import { type CniFileChanges, planCniFileChanges, removeCniFiles, writeCniFiles } from "./cni-files.ts";
 import { findForeignLeases, findLinkConflicts, foreignNetworkError } from "./foreign.ts";
+import { occupiedRouteConflict } from "./host-routes.ts";
 import { ISOLATION_TABLE } from "./isolation.ts";
 import type { OverlayMetrics } from "./metric.ts";
 import { type HostNetworkState, observe, readHostNetwork } from "./observe.ts";
@@ -111,16 +112,17 @@ class Reconciler implements OverlayReconciler {
       throw foreignNetworkError(foreign);
     }
     const fullPlan = planOverlay(desired, observe(kernel, hostNetwork, desired, this.#isolationState(desired)));
-    const plan = removing ? fullPlan : withoutRemovals(fullPlan, desired.isolation.length > 0);
-    const failures: FailedStep[] = [];
-    const changes = attempt(failures, "read CNI configuration", () => this.#planFileChanges(desired));
+    const intended = removing ? fullPlan : withoutRemovals(fullPlan, desired.isolation.length > 0);
+    const failedSteps: FailedStep[] = [];
+    const changes = attempt(failedSteps, "read CNI configuration", () => this.#planFileChanges(desired));
     const files = changes === undefined || removing ? changes : { ...changes, remove: [] };
-    guardTunnelSwap(kernel, cluster, hostNetwork.links, plan, () =>
-      this.#applyPlan(plan, desired, files, failures, removing),
+    guardTunnelSwap(kernel, cluster, hostNetwork.links, intended, () =>
+      this.#applyPlan(intended, desired, files, failedSteps, removing),
     );
+    const { plan, failures } = separateOccupiedRoutes(intended, failedSteps);
     this.#updateMetrics(cluster, desired, plan, failures);
     const conflicts = [...plan.conflicts, ...(files?.conflicts ?? [])];
-    metrics.conflicts = conflicts.length;
+    metrics.conflicts = conflicts.length + plan.routeConflicts.length;
     if (failures.length > 0) throw summarizeFailures(failures);
     this.#lastApplied = desired;
     const filesWritten = files?.write.map(({ path }) => path) ?? [];
@@ -240,6 +242,26 @@ function withoutRemovals(plan: Plan, hasIsolation: boolean): Plan {
 interface FailedStep {
   readonly what: string;
   readonly error: unknown;
+  readonly operation?: Operation;
+}
+
+/** Turns the route additions that collided with an unmanaged route into conflicts, so that the pass can succeed. */
+function separateOccupiedRoutes(
+  plan: Plan,
+  failures: readonly FailedStep[],
+): { readonly plan: Plan; readonly failures: readonly FailedStep[] } {
+  const occupied = failures.flatMap(({ operation, error }) =>
+    operation?.do === "route.add" && hasErrno(error, "EEXIST") ? [operation] : [],
+  );
+  const skipped = new Set<Operation | undefined>(occupied);
+  return {
+    plan: {
+      ...plan,
+      peers: plan.peers.filter((operation) => !skipped.has(operation)),
+      routeConflicts: [...plan.routeConflicts, ...occupied.map(({ route }) => occupiedRouteConflict(route))],
+    },
+    failures: failures.filter(({ operation }) => !skipped.has(operation)),
+  };
 }
 
 function attempt<T>(failures: FailedStep[], what: string, action: () => T): T | undefined {
@@ -256,7 +278,7 @@ function applyOperations(kernel: Kernel, operations: readonly Operation[]): Fail
   const outcomes = kernel.attempt(operations);
   return operations.flatMap((operation, index) => {
     const error = outcomes[index];
-    return error === undefined || isAlreadyDeleted(operation, error) ? [] : [{ what: operation.do, error }];
+    return error === undefined || isAlreadyDeleted(operation, error) ? [] : [{ what: operation.do, error, operation }];
   });
 }
 

@@ -32,7 +32,10 @@ export function findLinkConflicts(
   const found = observed.links.filter(({ alias }) => alias?.startsWith(OUR_ALIAS) !== true);
   const link = (name: string, kind: Link["kind"]) => found.find((each) => each.name === name && each.kind === kind);
   const tunnel = desired.vtep && link(desired.vtep.name, "vxlan");
+  // The plan would treat the addresses, routes and neighbors of a link with the tunnel's name as its own.
+  const namesake = found.find(({ name, kind }) => name === desired.vtep?.name && kind !== "vxlan");
   return [
+    ...(namesake === undefined ? [] : [`${namesake.name} is a ${namesake.kind ?? "hardware"} link, not a vxlan`]),
     ...(tunnel === undefined ? [] : findTunnelConflicts(tunnel, desired, observed)),
     ...cluster.overlays.flatMap((overlay) => {
       const cni = link(bridgeName("m", overlay.name), "bridge");

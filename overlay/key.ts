@@ -17,10 +17,14 @@ export function prefixKey({ ip, length }: Prefix): string {
   return `${ipKey(ip)}/${length}`;
 }
 
-/** Identifies a route by table, destination and metric. The kernel's default metric is 0 for IPv4, 1024 for IPv6. */
+/** Identifies a route by table, destination and metric. */
 export function routeKey(route: Route): string {
-  const priority = route.priority ?? (route.dst.ip.family === 4 ? 0 : 1024);
-  return `${route.table ?? MAIN_TABLE} ${prefixKey(route.dst)} ${priority}`;
+  return `${route.table ?? MAIN_TABLE} ${prefixKey(route.dst)} ${metricOfRoute(route)}`;
+}
+
+/** The kernel's default metric is 0 for IPv4 and 1024 for IPv6. */
+export function metricOfRoute({ priority, dst }: Route): number {
+  return priority ?? (dst.ip.family === 4 ? 0 : 1024);
 }
 
 /** Ignores the priority, so that a rule created by DC/OS is adopted unchanged. */

@@ -13,13 +13,12 @@ import type {
   VxlanSpec,
 } from "../kernel/kernel.ts";
 import { equalIp, firstOf, hostPrefix, type Ip } from "../lib/address.ts";
+import { findRouteConflicts, isOwnRoute, type RouteConflict } from "./host-routes.ts";
 import { buildIsolationRemoval } from "./isolation.ts";
 import { AGENT_TABLE, addressKey, fdbKey, neighborKey, routeKey, ruleKey } from "./key.ts";
 import { planPorts } from "./ports.ts";
-import { type DesiredState, OVER_IPV6, OWNER_ALIAS, ROUTE_PROTOCOL, RULE_PRIORITY, type Sysctl } from "./table.ts";
+import { type DesiredState, KERNEL_PROTOCOL, OVER_IPV6, OWNER_ALIAS, RULE_PRIORITY, type Sysctl } from "./table.ts";
 
-/** RTPROT_KERNEL, used for connected routes. */
-const KERNEL_PROTOCOL = 2;
 /** The metric that the kernel gives the connected route of an IPv6 address. */
 const IPV6_CONNECTED_METRIC = 256;
 const IPV6_FORWARDING = "net/ipv6/conf/all/forwarding";
@@ -55,6 +54,7 @@ export interface Plan {
   readonly peers: readonly Operation[];
   /** Messages about conflicting resources that must be left unchanged. */
   readonly conflicts: readonly string[];
+  readonly routeConflicts: readonly RouteConflict[];
 }
 
 /**
@@ -83,6 +83,7 @@ export function planOverlay(desired: DesiredState, observed: KernelState): Plan 
     local,
     peers,
     conflicts: links.conflicts,
+    routeConflicts: findRouteConflicts(desired, kept.routes),
   };
 }
 
@@ -230,7 +231,7 @@ function planConnectedRoutes(desired: DesiredState, observed: KernelState): Oper
     .filter(({ address }) => address.length < hostPrefix(address.ip).length)
     .map(connectedRoute)
     .filter((route) => !present.has(keyOf(route)))
-    .map((route) => ({ do: "route.replace", route }));
+    .map((route) => ({ do: "route.append", route }));
 }
 
 /** Returns the route that the kernel creates for an address. */
@@ -332,24 +333,25 @@ function planRoutes(desired: DesiredState, observed: KernelState): Operation[] {
       else others.push(route);
     } else if (isOwnRoute(route, desired)) removals.push({ do: "route.delete", route });
   }
-  const changes = [...desired.routes].flatMap(([key, route]) => planRouteChanges(route, present.get(key) ?? []));
+  const changes = [...desired.routes].flatMap(([key, route]) =>
+    planRouteChanges(route, present.get(key) ?? [], desired),
+  );
   return [...changes, ...removals];
 }
 
 /**
  * Removes extra equal-cost paths, since a subnet belongs to one node. Replaces the first path atomically so that a
- * moved subnet stays routable.
+ * moved subnet stays routable. Never replaces an unmanaged route.
  */
-function planRouteChanges(route: Route, present: readonly Route[]): Operation[] {
+function planRouteChanges(route: Route, present: readonly Route[], desired: DesiredState): Operation[] {
+  // Unlike a replacement, an addition fails if an unobserved route, such as a blackhole route, has the same key.
+  if (present.length === 0) return [{ do: "route.add", route }];
   const wrong = present.filter((other) => !sameRoute(route, other));
+  const ownWrong = wrong.filter((other) => isOwnRoute(other, desired));
+  if (ownWrong.length < wrong.length) return ownWrong.map((other) => ({ do: "route.delete", route: other }));
   const removed = wrong.length < present.length ? wrong : wrong.slice(1);
   const operations = removed.map((other): Operation => ({ do: "route.delete", route: other }));
   return wrong.length < present.length ? operations : [...operations, { do: "route.replace", route }];
-}
-
-function isOwnRoute(route: Route, desired: DesiredState): boolean {
-  if (route.protocol === ROUTE_PROTOCOL) return true;
-  return route.dev !== undefined && route.dev === desired.vtep?.name && route.protocol !== KERNEL_PROTOCOL;
 }
 
 /** Also compares the protocol, so that DC/OS routes (proto boot) are adopted and can be removed later. */

@@ -14,6 +14,8 @@ import type { Underlay } from "./underlay.ts";
  * routing daemons ignore unknown protocols.
  */
 export const ROUTE_PROTOCOL = 171;
+/** RTPROT_KERNEL, used for connected routes and policy rules. */
+export const KERNEL_PROTOCOL = 2;
 /** The priority that marks managed policy rules. Precedes the main table's rule (32766). */
 export const RULE_PRIORITY = 32_042;
 /** Alias prefix of every created or adopted link. */
@@ -199,7 +201,14 @@ function addRules(draft: StateMaps, overlay: Overlay): void {
   for (const family of [4, 6] as const) {
     const range = rangeOf(overlay, family);
     if (range === undefined) continue;
-    const rule: Rule = { family, from: range.subnet, table: AGENT_TABLE, priority: RULE_PRIORITY };
+    // systemd-networkd deletes the rules that it did not create, unless their protocol is `kernel`.
+    const rule: Rule = {
+      family,
+      from: range.subnet,
+      table: AGENT_TABLE,
+      priority: RULE_PRIORITY,
+      protocol: KERNEL_PROTOCOL,
+    };
     draft.rules.set(ruleKey(rule), rule);
   }
 }

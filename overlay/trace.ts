@@ -165,7 +165,10 @@ function isVtep(node: ClusterNode, ip: Ip): boolean {
 }
 
 function plannedObjects(plan: Plan): Set<string> {
-  return new Set([...plan.links, ...plan.local, ...plan.peers].flatMap(objectOf).map(formatObjectId));
+  const blocked = plan.routeConflicts.flatMap(({ blockedRoute: key }): ObjectId[] =>
+    key === undefined ? [] : [{ kind: "route", key }],
+  );
+  return new Set([...[...plan.links, ...plan.local, ...plan.peers].flatMap(objectOf), ...blocked].map(formatObjectId));
 }
 
 function formatObjectId({ kind, key }: ObjectId): string {
@@ -198,6 +201,7 @@ function objectOf(operation: Operation): ObjectId[] {
     case "address.add":
     case "address.replace":
       return [{ kind: "address", key: addressKey(operation.address) }];
+    case "route.add":
     case "route.replace":
       return [{ kind: "route", key: routeKey(operation.route) }];
     case "rule.add":

@@ -64,7 +64,8 @@ export class ContainerFirewallReconciler implements RunningFeature {
       const state = readTableState(this.#dependencies.kernel, this.#records, table, holders);
       const plan = planRestore(state);
       // If the ruleset changed during the comparison, a concurrent plugin call can explain the difference.
-      hasMissingRules = plan.restored.length > 0 && this.#dependencies.kernel.nftables.generation() === this.#generation;
+      hasMissingRules =
+        plan.restored.length > 0 && this.#dependencies.kernel.nftables.generation() === this.#generation;
       if (plan.needsRebuild || plan.obsolete.length > 0 || plan.adopted.size > 0) return this.#restore(table);
       this.#recordLinkIndexes(state);
       return plan.problems;

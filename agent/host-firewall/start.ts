@@ -10,20 +10,23 @@ import { messageOf } from "../../lib/error.ts";
 import type { Files } from "../../lib/files.ts";
 import type { Log } from "../../lib/log.ts";
 import { startLoop } from "../../lib/loop.ts";
+import type { Retries } from "../../lib/retries.ts";
 import type { Cluster } from "../../overlay/cluster.ts";
 import type { LocalNetwork } from "../../overlay/cni-config.ts";
 import { bridgeName } from "../../overlay/subnet.ts";
 
+const OPERATION = "allow overlay traffic through the host firewall";
 const MIN_GAP_MS = 500;
 const MAX_GAP_MS = 5000;
 const FIRST_RETRY_MS = 1000;
 const MAX_RETRY_MS = 30_000;
 
-export interface HostFirewallParts {
+export interface HostFirewallOptions {
   readonly config: Config;
   readonly kernel: Kernel;
   readonly files: Files;
   readonly log: Log;
+  readonly retries: Retries;
   readonly clock?: Clock;
   /** Bridges to allow in addition to the overlay bridges. */
   readonly otherBridges: () => readonly string[];
@@ -37,8 +40,8 @@ export interface HostFirewall {
   stop(): Promise<void>;
 }
 
-export function startHostFirewall(parts: HostFirewallParts): HostFirewall {
-  const { config, kernel, files, log, clock = systemClock, otherBridges } = parts;
+export function startHostFirewall(options: HostFirewallOptions): HostFirewall {
+  const { config, kernel, files, log, clock = systemClock, otherBridges, retries } = options;
   let lastUpdate: Parameters<HostFirewall["update"]> | undefined;
   const bridges = new BridgesInUse(kernel);
   /** Ruleset generation and desired state after the last successful pass. A pass is skipped if neither has changed. */
@@ -53,18 +56,20 @@ export function startHostFirewall(parts: HostFirewallParts): HostFirewall {
     appliedState = state();
   };
   const loop = startLoop({
-    run: runPass,
+    run: () => runPass().then(() => retries.note(OPERATION, undefined)),
     clock,
     random: Math.random,
     minGapMs: MIN_GAP_MS,
     maxGapMs: MAX_GAP_MS,
     firstRetryMs: FIRST_RETRY_MS,
     maxRetryMs: MAX_RETRY_MS,
-    onFailure: (error, retryMs) =>
+    onFailure: (error, retryMs) => {
+      retries.note(OPERATION, messageOf(error));
       log.error("this host's firewall is not open for the overlays", {
         problem: messageOf(error),
         retryMs: Math.round(retryMs),
-      }),
+      });
+    },
   });
   return {
     update(...next) {

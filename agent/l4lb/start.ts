@@ -16,7 +16,7 @@ import { formatIp } from "../../lib/address.ts";
 import { type Cancel, systemClock } from "../../lib/clock.ts";
 import { messageOf } from "../../lib/error.ts";
 import type { Files } from "../../lib/files.ts";
-import type { Log } from "../../lib/log.ts";
+import { type Log, truncateList } from "../../lib/log.ts";
 import type { Retries } from "../../lib/retries.ts";
 import type { RunningDns } from "../dns/start.ts";
 import { bpfDirHistory, releaseBpfDirs, removeDataplane } from "./remove-dataplane.ts";
@@ -24,6 +24,7 @@ import { withSelfTest } from "./trial.ts";
 
 /** Retry interval if no data plane is available. A missing kernel module may be loaded later. */
 const RETRY_MS = 10_000;
+const MAX_LISTED_OBJECTS = 20;
 
 export interface VipDependencies {
   readonly config: Config;
@@ -111,12 +112,19 @@ export class RunningVips implements VipState {
     // Skip the self-test if nftables has worked on this node before. The test would delay every restart.
     const needsSelfTest = config.l4lb === "auto" && !this.#used.others(undefined).includes("nftables");
     const openers = needsSelfTest ? withSelfTest(createDataplaneFactories(config)) : createDataplaneFactories(config);
-    const chosen = chooseDataplane(openers, kernel, config.l4lb === "off" ? "auto" : config.l4lb);
+    const chosen = chooseDataplane(openers, kernel, config.l4lb === "off" ? "auto" : config.l4lb, (dataplane) => {
+      if (dataplane.kind === "socket") {
+        void retries.attempt("record l4lb_bpf_dir", () => bpfDirHistory(this.#parts).add(config.l4lb_bpf_dir));
+      }
+      const result = this.#used.prepare(dataplane);
+      if (result.made.length > 0)
+        log.info("data plane prepared", {
+          dataplane: dataplane.kind,
+          objects: truncateList(result.made, MAX_LISTED_OBJECTS),
+        });
+      return result;
+    });
     const { kind } = chosen.dataplane;
-    this.#used.add(kind);
-    if (kind === "socket") {
-      void retries.attempt("record l4lb_bpf_dir", () => bpfDirHistory(this.#parts).add(config.l4lb_bpf_dir));
-    }
     log.info("data plane of virtual IPs", { dataplane: kind, reason: chosen.reason });
     return new Vips({
       chosen,

@@ -38,7 +38,15 @@ const MAX_LISTED_OBJECTS = 20;
 export interface OverlayOptions
   extends Pick<
     FeatureContext,
-    "config" | "kernel" | "files" | "log" | "clock" | "random" | "notifyOverlayApplied" | "notifyStateChanged"
+    | "config"
+    | "kernel"
+    | "files"
+    | "log"
+    | "clock"
+    | "random"
+    | "retries"
+    | "notifyOverlayApplied"
+    | "notifyStateChanged"
   > {
   readonly source: ClusterSource;
 }
@@ -141,7 +149,7 @@ export class RunningOverlay implements RunningFeature {
       loop,
       repaired: this.#repaired,
       repairedSysctls: this.#repairedSysctls,
-      warnings: [...(desired?.omitted ?? []), ...conflicts],
+      warnings: [...(desired?.omitted ?? []), ...conflicts, ...listRouteConflicts(this.#report, false)],
       ...(this.#problem && { failure: this.#problem }),
     };
   }
@@ -176,6 +184,8 @@ export class RunningOverlay implements RunningFeature {
       this.#repaired = [repair, ...this.#repaired].slice(0, MAX_REPAIR_HISTORY);
       log.warn("foreign change repaired", { count: objects.length, objects: repair.objects });
     }
+    const blocking = truncateList(listRouteConflicts(report, true), MAX_LISTED_OBJECTS);
+    this.#parts.retries.note("route overlay traffic", blocking.length === 0 ? undefined : blocking.join("; "));
     this.#appliedCluster = known;
     this.#report = report;
     this.#failure = undefined;
@@ -210,6 +220,12 @@ export class RunningOverlay implements RunningFeature {
   #now(): string {
     return new Date(this.#parts.clock.now()).toISOString();
   }
+}
+
+function listRouteConflicts(report: OverlayReport | undefined, blocking: boolean): string[] {
+  return (report?.plan.routeConflicts ?? [])
+    .filter(({ blockedRoute }) => (blockedRoute !== undefined) === blocking)
+    .map(({ message }) => message);
 }
 
 function describeSysctl({ path, value }: OverlayReport["plan"]["sysctls"][number]): string {

@@ -16,7 +16,7 @@ import { findClosestMatch } from "../../lib/nearest.ts";
 import type { App } from "../app.ts";
 import { repeatable, withUsageErrors } from "../checked.ts";
 import { buildSampleConfig, RUNTIMES, type Runtime } from "../cni-samples.ts";
-import { findFreeSubnet, findSubnetConflicts } from "../cni-subnet.ts";
+import { chooseBridgeName, findFreeSubnet, findSubnetConflicts } from "../cni-subnet.ts";
 
 interface InstallOptions {
   readonly dir: string;
@@ -74,7 +74,12 @@ function addConfig(cni: Command, app: App): void {
     .action((runtime: Runtime, { name, subnet, json = false }: ConfigOptions) => {
       const { files, kernel } = app;
       const context = { files, kernel, cniDir: app.inspectSettings().config.cni_dir };
-      const sample = buildSampleConfig(runtime, name, subnet ?? [findFreeSubnet(name, context)]);
+      const sample = buildSampleConfig(
+        runtime,
+        name,
+        subnet ?? [findFreeSubnet(name, context)],
+        chooseBridgeName(name, subnet ?? [], context),
+      );
       for (const problem of findSubnetConflicts(name, subnet ?? [], context)) app.out.note(`! ${problem}`);
       // Standard output contains only the configuration, so that it can be redirected to a file.
       if (!json) app.out.note(`save as ${sample.path}`);

@@ -147,7 +147,7 @@ async function showOverlay(app: App, options: Options): Promise<void> {
     peers: cluster.nodes.length - 1,
     overlays: cluster.overlays.map((overlay) => describeOverlay(overlay, self)),
     missing: describePendingChanges(plan),
-    conflicts: [...desired.omitted, ...plan.conflicts],
+    conflicts: [...desired.omitted, ...plan.conflicts, ...plan.routeConflicts.map(({ message }) => message)],
   };
   show(app.out, options.json === true, shown, formatOverlays);
   if (!isEmpty(plan)) app.exitCode = EXIT.bad;

@@ -3,6 +3,7 @@ import { readForeignRules } from "../../diagnosis/firewall/read.ts";
 import type { Flow } from "../../diagnosis/firewall/ruleset.ts";
 import { evaluateRuleset } from "../../diagnosis/firewall/verdict.ts";
 import { foreignNetworkOf } from "../../diagnosis/foreign-networks.ts";
+import { formatEndpoint } from "../../dns/endpoint.ts";
 import { lookUpRoutes, type RouteLookupResult } from "../../kernel/route-lookup.ts";
 import { probe } from "../../l4lb/probe.ts";
 import { formatIp, type Ip } from "../../lib/address.ts";
@@ -135,7 +136,7 @@ function buildPingHops(context: TraceContext, address: string, pinged: PingResul
 async function connect(context: TraceContext, origin: TraceOrigin, ip: Ip, port: number): Promise<Hop> {
   const { result, milliseconds } = await probe({ kernel: origin.kernel, clock: systemClock }, ip, port, CONNECT_MS);
   const address = formatIp(ip);
-  const name = `port ${port} of ${address}`;
+  const name = formatEndpoint({ ip, port });
   if (result === "connected")
     return { hop: "connect", ok: true, text: `${name} accepted a connection in ${milliseconds.toFixed(1)} ms` };
   const outcome =

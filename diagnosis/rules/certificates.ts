@@ -45,7 +45,7 @@ export const CERTIFICATE_RULES: readonly DiagnosisRule<TlsObservations>[] = [
         yield {
           object: `certificate for ${name}`,
           cause: `ACME issuance failed: ${said}`,
-          remedy: `make sure that http://${name} reaches port 80 of the load balancers from the internet; the agent retries automatically`,
+          remedy: `make sure that http://${name} reaches the load balancers on port 80 from the internet; the agent retries automatically`,
         };
       }
     },

@@ -89,9 +89,16 @@ function diagnoseIdleVip({ tasks, unhealthy, drained, lost }: IdleVip): {
       cause: `${all} on unreachable nodes`,
       remedy: "find the unreachable nodes with `dcos-net node ls`, then bring them back online",
     };
-  const parts = [`${unhealthy} unhealthy`, `${drained} drained`, `${lost} on unreachable nodes`];
+  const states = [
+    [unhealthy, "unhealthy"],
+    [drained, "drained"],
+    [lost, "unreachable"],
+  ] as const;
+  const reasons = states.flatMap(([count, state]) =>
+    count === 0 ? [] : `${count} ${count === 1 ? "is" : "are"} ${state}`,
+  );
   return {
-    cause: `no task is available (${tasks} in total): ${parts.filter((part) => !part.startsWith("0")).join(", ")}`,
+    cause: `none of the ${tasks} tasks is available: ${reasons.join(" and ")}`,
     remedy: "check the backends with `dcos-net vip ls`, then restore at least one task or cancel its drain",
   };
 }

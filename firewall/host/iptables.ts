@@ -1,6 +1,6 @@
-import { extractChainLines } from "../chain-listing.ts";
 import type { Kernel } from "../../kernel/kernel.ts";
 import type { NftRule } from "../../kernel/nft/nftables.ts";
+import { extractChainLines } from "../chain-listing.ts";
 import type { AllowedTraffic } from "./opening.ts";
 
 const TABLE = "filter";
@@ -103,4 +103,3 @@ const RULES: Readonly<Record<BuiltInChain, (opening: AllowedTraffic) => string[]
     ...ports.map(({ protocol, port }) => `${protocol} dport ${port} counter accept`),
   ],
 };
-

@@ -28,9 +28,9 @@ export function tableResources({ kernel, files }: Host): ManagedResource[] {
       what: `table ${family} ${name}`,
       ...(entries === 0 ? {} : { inUse: `contains ${formatCount(entries, "container rule")}` }),
       remove() {
-removeRecords();
-kernel.nftables.run([`delete table ${family} ${name}`]);
-},
+        removeRecords();
+        kernel.nftables.run([`delete table ${family} ${name}`]);
+      },
     };
   });
 }

@@ -24,6 +24,8 @@ export class IpvsAddresses {
    */
   readonly #sources = new Map<Family, Ip>();
 
+  #hostAddresses: ReadonlySet<string> = new Set();
+
   constructor(private readonly kernel: Kernel) {}
 
   /**
@@ -34,7 +36,7 @@ export class IpvsAddresses {
     const created = prepareVipDevice(this.kernel);
     this.load();
     const addressKeys = new Set(wanted.map(formatIp));
-    this.#findSources();
+    this.#readHostAddresses();
     const missing = wanted.filter((ip) => !this.#hasCorrectRoute(ip));
     this.#throwFirst(this.add(missing));
     this.#throwFirst(
@@ -70,7 +72,14 @@ export class IpvsAddresses {
   /** Returns one error or undefined per address. */
   add(addresses: readonly Ip[]): (Error | undefined)[] {
     const routes = addresses.map((ip) => this.#buildRoute(ip));
-    const outcome = this.kernel.attempt(routes.map((route): Operation => ({ do: "route.replace", route })));
+    // A replacement would overwrite the kernel's local route for one of the host's own addresses.
+    const operations = routes.map(
+      (route): Operation => ({
+        do: this.#hostAddresses.has(formatIp(route.dst.ip)) ? "route.append" : "route.replace",
+        route,
+      }),
+    );
+    const outcome = this.kernel.attempt(operations).map((error) => (hasErrno(error, "EEXIST") ? undefined : error));
     for (const [index, route] of routes.entries()) {
       if (outcome[index] === undefined) this.#routes.set(formatIp(route.dst.ip), route);
     }
@@ -111,9 +120,11 @@ export class IpvsAddresses {
     };
   }
 
-  #findSources(): void {
+  #readHostAddresses(): void {
+    const addresses = this.kernel.addresses();
+    this.#hostAddresses = new Set(addresses.map(({ address }) => formatIp(address.ip)));
     this.#sources.clear();
-    for (const { address, scope, tentative } of this.kernel.addresses().toReversed()) {
+    for (const { address, scope, tentative } of addresses.toReversed()) {
       if (scope === "global" && !tentative) this.#sources.set(address.ip.family, address.ip);
     }
   }

@@ -13,6 +13,15 @@ const LOCAL_TABLE = 255;
  * which also discards packets. Reuses an existing link with the same name.
  */
 export function prepareVipDevice(kernel: Kernel): string[] {
+  const repairs = ensureLink(kernel);
+  // If the host disables IPv6 by default, the kernel rejects IPv6 routes through the device.
+  const path = `net/ipv6/conf/${VIP_DEVICE}/disable_ipv6`;
+  if (kernel.sysctl(path) !== "1") return repairs;
+  kernel.setSysctl(path, "0");
+  return [...repairs, `IPv6 on link ${VIP_DEVICE}`];
+}
+
+function ensureLink(kernel: Kernel): string[] {
   const present = kernel.link(VIP_DEVICE);
   if (present?.up === true) return [];
   if (present !== undefined) {
@@ -79,7 +88,10 @@ export function changeVipRoutes(
   verb: "add" | "delete",
   addresses: readonly Ip[],
 ): (Error | undefined)[] {
-  const outcome = kernel.attempt(addresses.map((ip) => buildRouteOperation(verb, ip)));
+  const outcome =
+    verb === "add"
+      ? appendRoutes(kernel, addresses)
+      : kernel.attempt(addresses.map((ip) => ({ do: "route.delete", route: buildRoute(ip) })));
   return outcome.map((error, index) => {
     if (error === undefined) return undefined;
     if (verb === "delete" && ["ESRCH", "ENODEV"].some((errno) => hasErrno(error, errno))) return undefined;
@@ -94,7 +106,20 @@ export function changeVipRoutes(
   });
 }
 
-function buildRouteOperation(verb: "add" | "delete", ip: Ip): Operation {
-  const route: Route = { dst: hostPrefix(ip), dev: VIP_DEVICE, protocol: VIP_ROUTE_PROTOCOL };
-  return verb === "add" ? { do: "route.replace", route } : { do: "route.delete", route };
+/** Appends, so that an administrator's route to the same address is kept. Translation works with either route. */
+function appendRoutes(kernel: Kernel, addresses: readonly Ip[]): (Error | undefined)[] {
+  const routes = addresses.map(buildRoute);
+  const outcome = kernel.attempt(routes.map((route) => ({ do: "route.append", route })));
+  return routes.map((route, index) => {
+    if (!hasErrno(outcome[index], "EEXIST")) return outcome[index];
+    // The device already has a route to the address, possibly with another protocol.
+    return kernel.attempt([
+      { do: "route.delete", route: { dst: route.dst, dev: VIP_DEVICE } },
+      { do: "route.append", route },
+    ])[1];
+  });
+}
+
+function buildRoute(ip: Ip): Route {
+  return { dst: hostPrefix(ip), dev: VIP_DEVICE, protocol: VIP_ROUTE_PROTOCOL };
 }

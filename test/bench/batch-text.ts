@@ -50,6 +50,7 @@ function ipLines(operation: Operation): string[] {
       const { ip, mac, dev } = operation.neighbor;
       return [`neighbor replace ${formatIp(ip)} lladdr ${mac} dev ${dev} nud permanent`];
     }
+    case "route.add":
     case "route.replace": {
       const { dst, gateway, dev, table = 254, onlink, protocol = 3 } = operation.route;
       const via = gateway === undefined ? "" : ` via ${formatIp(gateway)}`;

@@ -298,7 +298,7 @@ describeLab("a static lab of three hosts", function () {
       ]);
       const shown = await labs.run(...peers.slice(0, -1), "show");
       expect(shown.status).to.equal(1);
-      expect(shown.stdout).to.include("pending kernel change: replace route 9.0.2.0/24 via 44.128.0.3");
+      expect(shown.stdout).to.include("pending kernel change: add route 9.0.2.0/24 via 44.128.0.3");
     } finally {
       process.kill(agent, "SIGCONT");
     }

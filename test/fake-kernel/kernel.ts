@@ -119,8 +119,8 @@ export class FakeKernel implements Kernel {
       list: (family) => stack.flows.filter((flow) => flow.source.family === family),
       delete: deleteFlows,
       deleteAsync: async (...flows) => deleteFlows(...flows),
-// The fake kernel carries no traffic, so no flow has a reply.
-deleteUnanswered: (family, matchSource) => deleteFlows(family, ({ source }) => matchSource(source)),
+      // The fake kernel carries no traffic, so no flow has a reply.
+      deleteUnanswered: (family, matchSource) => deleteFlows(family, ({ source }) => matchSource(source)),
     };
     this.ipvs = {
       attempt: (operations) =>

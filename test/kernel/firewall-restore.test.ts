@@ -44,11 +44,20 @@ describe("restoring container firewall rules", () => {
   const ownerOf = (id: number) => ({ network: "dcos", containerId: `c${id}`, ifname: "eth0" });
   const deleteLink = (id: number) => net.host.apply([{ do: "link.delete", dev: `port${id}` }]);
   /** Lists the ruleset in a form that does not depend on the order of creation. */
-  const snapshot = () => ruleset(net.host).replaceAll("elements =", "").split(/[\n,{}]/).map((line) => line.trim()).filter(Boolean).sort();
+  const snapshot = () =>
+    ruleset(net.host)
+      .replaceAll("elements =", "")
+      .split(/[\n,{}]/)
+      .map((line) => line.trim())
+      .filter(Boolean)
+      .sort();
   /** Older releases create the same rules, but leave no records on the host. */
   const unrecorded = () => ({ files: new FakeDisk().files() });
 
-  function attach(id: number, { hostPort = 8000 + id, address = id, exclude = "9.0.0.0/8", files = net.files } = {}): void {
+  function attach(
+    id: number,
+    { hostPort = 8000 + id, address = id, exclude = "9.0.0.0/8", files = net.files } = {},
+  ): void {
     const owner = ownerOf(id);
     const addresses = [`10.78.0.${address}/24`, `fd78::${address}/64`].map(parsePrefix);
     const mappings = [{ protocol: "tcp", hostPort, containerPort: 80 }] as const;
@@ -68,13 +77,29 @@ describe("restoring container firewall rules", () => {
   function startAgent() {
     const clock = fakeClock();
     const logged: string[] = [];
-    const log = createJsonLog("agent", "info", () => new Date(0), (line) => logged.push(line));
+    const log = createJsonLog(
+      "agent",
+      "info",
+      () => new Date(0),
+      (line) => logged.push(line),
+    );
     const retries = new Retries(clock, log);
     new ContainerFirewallReconciler({ kernel: net.host, files: net.files, clock, log, retries });
-    return { logged, settle: () => clock.advance(DEADLINE_MS), problems: () => retries.list().map(({ problem }) => problem).join() };
+    return {
+      logged,
+      settle: () => clock.advance(DEADLINE_MS),
+      problems: () =>
+        retries
+          .list()
+          .map(({ problem }) => problem)
+          .join(),
+    };
   }
 
-  for (const [origin, options] of [["this release", () => ({})], ["an older release", unrecorded]] as const) {
+  for (const [origin, options] of [
+    ["this release", () => ({})],
+    ["an older release", unrecorded],
+  ] as const) {
     it(`repairs each kind of damage to the rules of ${origin}, and leaves intact rules alone`, async () => {
       for (const id of [1, 2]) attach(id, options());
       const [expected, generation] = [snapshot(), net.host.nftables.generation()];

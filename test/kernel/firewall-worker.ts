@@ -2,9 +2,9 @@ import { addFirewall, removeFirewall } from "../../firewall/firewall.ts";
 import { buildMacSpoofEntry, MAC_SPOOF } from "../../firewall/macspoof.ts";
 import { buildMasqueradeEntries, MASQUERADE } from "../../firewall/masquerade.ts";
 import { buildHostPortEntries, HOST_PORTS } from "../../firewall/portmap-rules.ts";
-import { filesWithPrivateRun } from "./firewall-network.ts";
 import { openLinux } from "../../kernel/linux.ts";
 import { parsePrefix } from "../../lib/address.ts";
+import { filesWithPrivateRun } from "./firewall-network.ts";
 
 /**
  * Concurrency test worker: repeatedly adds and removes one container in the inherited network namespace. Arguments:

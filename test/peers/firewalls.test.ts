@@ -157,6 +157,13 @@ describePeer("a host firewall", NEEDS, function () {
     expect(await open("host port"), "before").to.equal("host port");
     await startAgent();
     await becomes(HANG_MS, open, OPEN);
+    await machine.must([
+      "firewall-cmd",
+      "--zone=trusted",
+      '--add-rich-rule=rule port port="9090" protocol="tcp" reject',
+    ]);
+    const exceptHost = OPEN.replace(/^host, /, "");
+    expect(await open(exceptHost), "with the operator's rule, which the reload discards").to.equal(exceptHost);
     await stopAgent();
     // A stopped agent keeps DNS up only briefly, and restarting firewalld can take longer.
     await machine.must(["mkdir", "/run/no-tasks"]);

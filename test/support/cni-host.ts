@@ -1,4 +1,3 @@
-import { FakeDisk } from "../fake-kernel/files.ts";
 import { executeCall } from "../../cni/answer.ts";
 import { CniError } from "../../cni/error.ts";
 import type { Host, Plugin } from "../../cni/protocol.ts";
@@ -6,6 +5,7 @@ import { serve } from "../../cni/serve.ts";
 import type { Kernel } from "../../kernel/kernel.ts";
 import { NetError } from "../../lib/error.ts";
 import type { Files } from "../../lib/files.ts";
+import { FakeDisk } from "../fake-kernel/files.ts";
 import { type FakeKernel, openFake } from "../fake-kernel/kernel.ts";
 
 /** Path of the container's namespace on every fake machine that {@link cniMachine} makes. */
@@ -63,7 +63,9 @@ const disks = new WeakMap<Kernel, Files>();
 
 /** Returns the file operations for the firewall's lock and records. Each kernel has its own disk. */
 export function firewallFiles(kernel: Kernel): Partial<Files> {
-  const { makeDirectory, lock, list, read, write, remove } = disks.getOrInsertComputed(kernel, () => new FakeDisk().files());
+  const { makeDirectory, lock, list, read, write, remove } = disks.getOrInsertComputed(kernel, () =>
+    new FakeDisk().files(),
+  );
   return { makeDirectory, lock, list, read, write, remove };
 }
 

@@ -80,7 +80,7 @@ function failingConntrack(conntrack: Conntrack, decide: Decide): Conntrack {
   return {
     list: (family) => perhaps(decide, () => conntrack.list(family)),
     delete: (...flows) => perhaps(decide, () => conntrack.delete(...flows)),
-deleteUnanswered: (...flows) => perhaps(decide, () => conntrack.deleteUnanswered(...flows)),
+    deleteUnanswered: (...flows) => perhaps(decide, () => conntrack.deleteUnanswered(...flows)),
     deleteAsync: async (...flows) => perhaps(decide, () => conntrack.deleteAsync(...flows)),
   };
 }

@@ -189,7 +189,7 @@ export const FAULTS: readonly Fault[] = [
     on: 2,
     breaks: serving("inner", ...httpd("--bind", "127.0.0.1", "80")),
     traced: async () => "inner.lab",
-    cause: /listens on port 80 of 127\.0\.0\.1 only/,
+    cause: /listens only on 127\.0\.0\.1:80/,
     fix: listensAsSaid("inner"),
     isQuick: true,
   },

@@ -10,7 +10,7 @@ export function withSyncConntrack(kernel: Kernel): Kernel {
   const atOnce: Conntrack = {
     list: (family) => conntrack.list(family),
     delete: (...flows) => conntrack.delete(...flows),
-deleteUnanswered: (...flows) => conntrack.deleteUnanswered(...flows),
+    deleteUnanswered: (...flows) => conntrack.deleteUnanswered(...flows),
     deleteAsync: async (...flows) => conntrack.delete(...flows),
   };
   return new Proxy(kernel, {

@@ -2,7 +2,7 @@ import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { expect } from "chai";
-import { findFreeSubnet, findSubnetConflicts } from "../../../bin/cni-subnet.ts";
+import { chooseBridgeName, findFreeSubnet, findSubnetConflicts } from "../../../bin/cni-subnet.ts";
 import { linuxFiles } from "../../../kernel/file.ts";
 import { formatPrefix, parsePrefix } from "../../../lib/address.ts";
 
@@ -13,8 +13,8 @@ describe("subnet selection for sample networks", () => {
   });
   afterEach(() => rmSync(cniDir, { recursive: true }));
 
-  const configure = (name: string, subnet: string) => {
-    const plugin = { type: "dcos", ipam: { type: "host-local", ranges: [[{ subnet }]] } };
+  const configure = (name: string, subnet: string, bridge?: string) => {
+    const plugin = { type: "dcos", bridge, ipam: { type: "host-local", ranges: [[{ subnet }]] } };
     writeFileSync(join(cniDir, `${name}.conflist`), JSON.stringify({ cniVersion: "1.0.0", name, plugins: [plugin] }));
   };
   type RouteText = readonly [dst: string, dev: string];
@@ -24,6 +24,18 @@ describe("subnet selection for sample networks", () => {
     kernel: { routes: () => routes.map(([dst, dev]) => ({ dst: parsePrefix(dst), dev })) },
   });
   const free = (name: string, ...routes: readonly RouteText[]) => formatPrefix(findFreeSubnet(name, place(...routes)));
+
+  it("gives similar long names distinct bridges, and keeps an existing network's truncated bridge", () => {
+    const [front, back, truncated] = ["shop-production-front", "shop-production-back", "cni-shop-produc"];
+    const choose = (name: string, subnet: string) =>
+      chooseBridgeName(name, [parsePrefix(subnet)], place(["10.1.0.0/24", truncated]));
+    const fresh = [choose(front, "10.2.0.0/24"), choose(back, "10.3.0.0/24")];
+    expect(new Set([...fresh, truncated]).size).to.equal(3);
+    expect(fresh.map(({ length }) => length)).to.deep.equal([15, 15]);
+    expect(choose(front, "10.1.0.0/24")).to.equal(truncated);
+    configure(front, "10.2.0.0/24", truncated);
+    expect([choose(front, "10.2.0.0/24"), choose(back, "10.3.0.0/24")]).to.deep.equal([truncated, fresh[1]]);
+  });
 
   it("selects a distinct subnet per network, and keeps it when a network is recreated", () => {
     const first = free("a");

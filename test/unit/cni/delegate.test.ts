@@ -12,6 +12,7 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { expect } from "chai";
 import { type DelegateOptions, delegate, delegateAdd, findPlugin } from "../../../cni/delegate.ts";
+import { ipamAdd } from "../../../cni/ipam.ts";
 import type { Plugin } from "../../../cni/protocol.ts";
 import { linuxFiles } from "../../../kernel/file.ts";
 import { callPlugin, cniErrorOf, errorOf, type Outcome, recordingPlugin } from "../../support/cni-host.ts";
@@ -46,6 +47,18 @@ describe("a delegated plugin", () => {
     const env = { CNI_COMMAND: verb, CNI_PATH: `/nowhere:${directory}`, PATH: process.env["PATH"], EXTRA: "e" };
     return callPlugin(delegating, { env, stdin: CONFIG, files: { stat: (path) => linuxFiles.stat(path) } });
   }
+
+  it("receives DEL if it is an IPAM plugin that returns no address", () => {
+    install(`echo $CNI_COMMAND >> calls; echo '{"cniVersion":"1.0.0"}'`);
+    const { plugin } = recordingPlugin({ add: (call, host) => ipamAdd(call, host, "ours") });
+    const outcome = callPlugin(plugin, {
+      env: { CNI_PATH: directory },
+      stdin: CONFIG,
+      files: { stat: linuxFiles.stat },
+    });
+    expect(errorOf(outcome).msg).to.equal("IPAM plugin returned missing IP config");
+    expect(content("calls")).to.equal("ADD\nDEL\n");
+  });
 
   it("receives the caller's unmodified configuration and environment", () => {
     install(`cat > in; env > env; echo '${RESULT}'`);

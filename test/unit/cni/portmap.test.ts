@@ -2,7 +2,7 @@ import { expect } from "chai";
 import { createPortmapPlugin } from "../../../cni/portmap.ts";
 import { parseIp, parsePrefix } from "../../../lib/address.ts";
 import type { FakeKernel } from "../../fake-kernel/kernel.ts";
-import { addHostEnd, callPlugin, cniMachine, errorOf, NETNS, firewallFiles } from "../../support/cni-host.ts";
+import { addHostEnd, callPlugin, cniMachine, errorOf, firewallFiles, NETNS } from "../../support/cni-host.ts";
 
 const PLUGIN = createPortmapPlugin("portmap");
 const HTTP = { hostPort: 8080, containerPort: 80, protocol: "tcp" };
@@ -134,7 +134,9 @@ describe("the portmap plugin", () => {
     const ips = [{ interface: 2, address: "10.1.0.6/24" }];
     const error = errorOf(run(kernel, "ADD", config({ prevResult: { ...PREVIOUS, ips } }), { CNI_CONTAINERID: "c2" }));
     expect(error.code).to.equal(112);
-    expect(error.msg).to.include("host port 8080/tcp").and.include("is already assigned to container c1 (eth0 on network net)");
+    expect(error.msg)
+      .to.include("host port 8080/tcp")
+      .and.include("is already assigned to container c1 (eth0 on network net)");
     expect(ports(kernel)).to.have.length(1);
   });
 

@@ -474,3 +474,14 @@ describe("serve", () => {
     });
   });
 });
+
+describe("a configuration list on standard input", () => {
+  it("is rejected for every command", () => {
+    const { plugin, reached } = recordingPlugin();
+    const stdin = { cniVersion: "1.1.0", name: "net", plugins: [{ type: "recorder" }] };
+    for (const verb of ["ADD", "DEL", "CHECK", "GC", "STATUS"]) {
+      expect(errorOf(callPlugin(plugin, { stdin, env: { CNI_COMMAND: verb } })).msg).to.include("configuration list");
+    }
+    expect(reached).to.deep.equal([]);
+  });
+});

@@ -1,4 +1,3 @@
-import { FakeDisk } from "../../fake-kernel/files.ts";
 import { expect } from "chai";
 import fc from "fast-check";
 import type { FirewallEntry } from "../../../firewall/commands.ts";
@@ -9,6 +8,7 @@ import { buildHostPortEntries, HOST_PORTS } from "../../../firewall/portmap-rule
 import { parsePrefix } from "../../../lib/address.ts";
 import { NetError } from "../../../lib/error.ts";
 import type { Files } from "../../../lib/files.ts";
+import { FakeDisk } from "../../fake-kernel/files.ts";
 import { type FakeKernel, openFake } from "../../fake-kernel/kernel.ts";
 import { addHostEnd } from "../../support/cni-host.ts";
 
@@ -81,10 +81,7 @@ describe("firewall entries", () => {
     const { files, log } = lockFiles();
     const kernel = livingHost();
     addFirewall(kernel, files, container(1, 1));
-    expect(log).to.deep.equal([
-      "lock /run/dcos-net/firewall.lock",
-      "release /run/dcos-net/firewall.lock",
-    ]);
+    expect(log).to.deep.equal(["lock /run/dcos-net/firewall.lock", "release /run/dcos-net/firewall.lock"]);
     expect(refused(() => addFirewall(kernel, files, container(2, 1)))?.code).to.equal("conflict");
     expect(log.slice(2)).to.deep.equal(log.slice(0, 2));
   });
@@ -113,7 +110,7 @@ describe("firewall entries", () => {
     const error = refused(() => addFirewall(kernel, files, container(2, 80, "other")));
     expect(error?.message).to.equal(
       "cannot assign host port 8080/tcp to container job-2 (eth0 on network other): " +
-        "host port 8001/tcp is already assigned to container job-1 (eth0 on network dcos); " +
+        "host port 8080/tcp is already assigned to container job-1 (eth0 on network dcos); " +
         "stop that container or choose another port or address; if the container is gone, run CNI DEL or GC for it",
     );
   });

@@ -4,6 +4,7 @@ import { join } from "node:path";
 import { expect } from "chai";
 import { linuxFiles } from "../../../kernel/file.ts";
 import { UsedDataplanes } from "../../../l4lb/used-dataplanes.ts";
+import { NetError } from "../../../lib/error.ts";
 
 describe("UsedDataplanes", () => {
   let directory: string;
@@ -11,6 +12,21 @@ describe("UsedDataplanes", () => {
     directory = mkdtempSync(join(tmpdir(), "dcos-net-used-"));
   });
   afterEach(() => rmSync(directory, { recursive: true }));
+
+  it("records a data plane before preparing it, and forgets it only if the host does not support it", () => {
+    const stored = () => new UsedDataplanes(linuxFiles, directory).others(undefined);
+    for (const [kind, code] of [
+      ["socket", "kernel"],
+      ["ipvs", "unsupported"],
+    ] as const) {
+      const prepare = () => {
+        expect(stored()).to.include(kind);
+        throw new NetError(code, { tried: "prepare" });
+      };
+      expect(() => new UsedDataplanes(linuxFiles, directory).prepare({ kind, prepare })).to.throw(NetError);
+    }
+    expect(stored()).to.deep.equal(["socket"]);
+  });
 
   it("remembers data planes until they are removed", () => {
     const used = new UsedDataplanes(linuxFiles, directory);

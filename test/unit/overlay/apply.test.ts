@@ -43,7 +43,7 @@ describe("overlay reconciler with kernel errors", () => {
     "rule.add",
     "neighbor.replace",
     "fdb.replace",
-    "route.replace",
+    "route.add",
     "sysctl",
     "nftables",
   ] as const;
@@ -80,7 +80,7 @@ describe("overlay reconciler with kernel errors", () => {
 
   it("writes the CNI configuration if only a peer step fails", () => {
     const { kernel, keeper: reconciler, dir } = setUp();
-    kernel.failNext("ENOBUFS", "route.replace");
+    kernel.failNext("ENOBUFS", "route.add");
     expect(() => reconciler.reconcile(testCluster(3), "n1")).to.throw(NetError, "ENOBUFS");
     expect(existsSync(join(dir, "dcos.conf"))).to.equal(true);
   });

@@ -59,8 +59,8 @@ describe("the overlay plan", () => {
 
   it("adds a peer's next hop before its routes", () => {
     const kinds = names(planFor({ neighbors: [], fdb: [], routes: [] }).peers);
-    expect(kinds.lastIndexOf("neighbor.replace")).to.be.below(kinds.indexOf("route.replace"));
-    expect(kinds.lastIndexOf("fdb.replace")).to.be.below(kinds.indexOf("route.replace"));
+    expect(kinds.lastIndexOf("neighbor.replace")).to.be.below(kinds.indexOf("route.add"));
+    expect(kinds.lastIndexOf("fdb.replace")).to.be.below(kinds.indexOf("route.add"));
   });
 
   it("adjusts MTU, state and alias of the tunnel device in place", () => {

@@ -29,7 +29,7 @@ describe("nftables data plane with kernel failures", () => {
   it("applies accepted changes, reports the rest and converges on the next pass", () => {
     const failure = fc.record({
       errno: fc.constantFrom("EBUSY", "ENOBUFS", "EEXIST", "ENOENT", "EPERM"),
-      point: fc.constantFrom<FailurePoint>("nftables", "nftables", "conntrack", "route.replace", "route.delete"),
+      point: fc.constantFrom<FailurePoint>("nftables", "nftables", "conntrack", "route.append", "route.delete"),
       passing: fc.integer({ min: 0, max: 4 }),
     });
     fc.assert(

@@ -1,0 +1,25 @@
+import type { Kernel } from "../../kernel/kernel.ts";
+import { VIP_ROUTE_PROTOCOL } from "../../l4lb/dataplanes/vip-device.ts";
+import { describeHostRoute } from "../../overlay/host-routes.ts";
+import { KERNEL_PROTOCOL, ROUTE_PROTOCOL } from "../../overlay/table.ts";
+import type { CleanupStep } from "./resource.ts";
+
+const MANAGED_PROTOCOLS: ReadonlySet<number | undefined> = new Set([
+  KERNEL_PROTOCOL,
+  ROUTE_PROTOCOL,
+  VIP_ROUTE_PROTOCOL,
+]);
+
+/**
+ * The kernel deletes a link's routes with the link, including the administrator's routes. Returns a function that
+ * reports the unmanaged routes that were lost in this way since the call.
+ */
+export function trackUnmanagedRoutes(kernel: Kernel): () => CleanupStep[] {
+  const routes = kernel.routes().filter(({ protocol }) => !MANAGED_PROTOCOLS.has(protocol));
+  return () => {
+    const links = new Set(kernel.links().map(({ name }) => name));
+    return routes
+      .filter(({ dev }) => dev !== undefined && !links.has(dev))
+      .map((route) => ({ what: `${describeHostRoute(route)}, together with its link`, did: "removed" }));
+  };
+}
