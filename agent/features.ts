@@ -1,8 +1,8 @@
 import { apiFeature } from "./api/feature.ts";
 import { clusterFeature } from "./cluster/feature.ts";
 import { cniServerFeature } from "./cni-server/feature.ts";
-import { definitionFeature } from "./definition/feature.ts";
 import { containerFirewallFeature } from "./container-firewall/feature.ts";
+import { definitionFeature } from "./definition/feature.ts";
 import { diagnosisFeature } from "./diagnosis/feature.ts";
 import { dnsFeature } from "./dns/feature.ts";
 import { dockerFeature } from "./docker/feature.ts";

@@ -89,10 +89,7 @@ interface PeerObject {
 }
 
 /** Groups the desired objects by peer: FDB entries by MAC address, neighbors by IP address and routes by gateway. */
-function groupObjectsByPeer(
-  { fdb, neighbors, routes }: DesiredState,
-  plan: Plan,
-): Map<string, PeerObject[]> {
+function groupObjectsByPeer({ fdb, neighbors, routes }: DesiredState, plan: Plan): Map<string, PeerObject[]> {
   const planned = plannedKeys(plan);
   // If the VXLAN device must be created, all its entries are missing, regardless of the plan.
   const needsDevice = plan.links.some((operation) => operation.do === "link.add" && operation.link.kind === "vxlan");
