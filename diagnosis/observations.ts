@@ -1,3 +1,4 @@
+import type { PendingRetry } from "../lib/retries.ts";
 import type { ErrorSummary } from "./error-summary.ts";
 import type { DropRule } from "./firewall/ruleset.ts";
 
@@ -27,7 +28,7 @@ export interface Observations {
   /** Containers whose addresses are outside this node's subnets. */
   readonly outdatedAddresses?: readonly { readonly container: string; readonly address: string }[];
   /** Failed operations that are being retried. `since` is in Unix milliseconds. */
-  readonly unfinished?: readonly { readonly what: string; readonly problem: string; readonly since: number }[];
+  readonly unfinished?: readonly PendingRetry[];
   readonly sources?: readonly SourceObservation[];
   /** Problems reported by other nodes that can affect the rest of the cluster. */
   readonly told?: readonly RemoteFinding[];

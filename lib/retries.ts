@@ -12,6 +12,8 @@ export interface PendingRetry {
   readonly problem: string;
   /** Time of the first failure in Unix milliseconds. */
   readonly since: number;
+  /** The effect on traffic. If set, the node is unhealthy until the operation succeeds. */
+  readonly impact?: string;
 }
 
 /** Retries failed operations and tracks them until they succeed. */
@@ -38,14 +40,19 @@ export class Retries {
   }
 
   /** Records the status of an operation that handles its own retries. Pass undefined once it succeeds. */
-  note(what: string, problem: string | undefined): void {
+  note(what: string, problem: string | undefined, impact?: string): void {
     const before = this.#pending.get(what);
     if (problem === undefined) {
       if (this.#pending.delete(what)) this.#log.info("done at last", { what });
       return;
     }
     if (before?.problem !== problem) this.#log.error("failed, and is tried again", { what, problem });
-    this.#pending.set(what, { what, problem, since: before?.since ?? this.#clock.now() });
+    this.#pending.set(what, {
+      what,
+      problem,
+      since: before?.since ?? this.#clock.now(),
+      ...(impact !== undefined && { impact }),
+    });
   }
 
   list(): readonly PendingRetry[] {

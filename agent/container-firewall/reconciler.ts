@@ -18,6 +18,7 @@ const RESYNC_INTERVAL_MS = 60_000;
 const RETRY_INTERVAL_MS = 1000;
 /** Waiting for the lock blocks the event loop, so the reconciler gives up early and retries at the next poll. */
 const LOCK_WAIT_MS = 100;
+const IMPACT = "some containers may lack host ports, masquerading or MAC spoofing protection";
 const MAX_LISTED = 5;
 
 type Dependencies = Pick<FeatureContext, "kernel" | "files" | "log" | "clock" | "retries">;
@@ -107,6 +108,6 @@ export class ContainerFirewallReconciler implements RunningFeature {
 
   #report(problems: readonly string[]): void {
     const summary = problems.length === 0 ? undefined : problems.slice(0, MAX_LISTED).join("; ");
-    this.#dependencies.retries.note("restore container firewall rules", summary);
+    this.#dependencies.retries.note("restore container firewall rules", summary, IMPACT);
   }
 }

@@ -50,12 +50,13 @@ export const HOST_RULES: readonly DiagnosisRule[] = [
     kind: "unfinished",
     severity: "degraded",
     *find({ unfinished = [] }) {
-      for (const { what, problem, since } of unfinished) {
+      for (const { what, problem, since, impact } of unfinished) {
         yield {
           object: "agent",
           cause: `cannot ${what}: ${problem}`,
           remedy: "resolve the reported error; the agent retries the operation at least once a minute",
           since,
+          ...(impact !== undefined && { impact, severity: "failing" }),
         };
       }
     },

@@ -1,5 +1,7 @@
 import { expect } from "chai";
 import { ContainerFirewallReconciler } from "../../agent/container-firewall/reconciler.ts";
+import { diagnose } from "../../diagnosis/diagnose.ts";
+import { HOST_RULES } from "../../diagnosis/rules/host.ts";
 import { addFirewall, gcFirewall, removeFirewall } from "../../firewall/firewall.ts";
 import { withFirewallLock } from "../../firewall/lock.ts";
 import { buildMacSpoofEntry } from "../../firewall/macspoof.ts";
@@ -87,6 +89,7 @@ describe("restoring container firewall rules", () => {
     new ContainerFirewallReconciler({ kernel: net.host, files: net.files, clock, log, retries });
     return {
       logged,
+      severities: () => diagnose({ unfinished: retries.list() }, () => 0, HOST_RULES).map(({ severity }) => severity),
       settle: () => clock.advance(DEADLINE_MS),
       problems: () =>
         retries
@@ -194,6 +197,7 @@ describe("restoring container firewall rules", () => {
     nft("delete table ip dcos_host_ports");
     const agent = withFirewallLock(net.files, startAgent);
     expect(agent.problems()).to.include("dcos_host_ports").and.include("firewall.lock");
+    expect(agent.severities()).to.deep.equal(["failing"]);
     await agent.settle();
     expect([agent.problems(), snapshot()]).to.deep.equal(["", expected]);
   });
