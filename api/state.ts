@@ -65,6 +65,10 @@ export interface FeatureState {
   /** Absent in a static cluster. */
   readonly trust?: TrustOperations | undefined;
   readonly definition: () => DefinitionState | undefined;
+  /** Returns the content of a backup file. */
+  readonly backUp: () => Promise<object>;
+  /** Restores the backup that the CLI has staged under this ID, and returns a summary. */
+  readonly restore: (id: string) => Promise<object>;
   readonly overlay: () => OwnOverlayState;
   readonly settings: () => SettingsState;
   readonly networks: () => NetworksState;
@@ -87,6 +91,8 @@ export interface FeatureState {
 /** The state of features that are disabled or have not started. */
 export const INITIAL_FEATURE_STATE: FeatureState = {
   definition: () => undefined,
+  backUp: () => notStarted("definition"),
+  restore: () => notStarted("definition"),
   overlay: () => notStarted("overlay"),
   settings: () => notStarted("settings"),
   networks: () => notStarted("network"),

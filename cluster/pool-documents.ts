@@ -4,7 +4,7 @@ import { messageOf } from "../lib/error.ts";
 import type { Log } from "../lib/log.ts";
 import type { ClusterDefinition } from "./definition/definition.ts";
 import { poolKind, type StoredPool } from "./definition/kinds/pool.ts";
-import type { DefinitionRecord } from "./definition/record.ts";
+import { anonymousRecord, type DefinitionRecord } from "./definition/record.ts";
 import type { DefinitionReader } from "./definition/record-set.ts";
 import { supportsDefinition } from "./definition/support.ts";
 import type { NodeFacts } from "./node-facts.ts";
@@ -109,6 +109,6 @@ export function recordsFromPoolFacts(facts: Iterable<PoolFact>, stored: Definiti
   newer.sort((a, b) => a.body.at - b.body.at || (a.owner < b.owner ? 1 : -1));
   return [...new Map(newer.map(({ key, body }) => [key, body]))].map(([key, { at, document }]) => {
     const value = { at, ...(document !== undefined && { document }) };
-    return { kind: poolKind.name, key, rank: [at], version: 0, author: "", value };
+    return anonymousRecord(poolKind, key, value);
   });
 }

@@ -5,13 +5,11 @@ import { loadSnapshot } from "../gossip/snapshot.ts";
 import { NetError } from "../lib/error.ts";
 import type { Files } from "../lib/files.ts";
 import type { Cluster } from "../overlay/cluster.ts";
-import type { Allocations } from "../overlay/leader/backup.ts";
 import { snapshotPath } from "./cluster-mode.ts";
 import { readDefinition } from "./definition/file.ts";
 import { clusterFromFacts } from "./facts-cluster.ts";
 import { readSavedId } from "./identity.ts";
 import { showStoredAssignments } from "./masters/stored-assignments.ts";
-import { allocationsFromView } from "./remembered.ts";
 import type { MemberSettings } from "./settings.ts";
 
 type SavedSettings = Pick<MemberSettings, "state_dir" | "overlay_mtu">;
@@ -56,14 +54,7 @@ function buildOwnCluster(
   return { cluster, node };
 }
 
-/** Loads the allocations from the snapshot. Throws a NetError `not-found` if it has none. */
-export function loadSavedAllocations(files: Files, { state_dir: dir }: Pick<MemberSettings, "state_dir">): Allocations {
-  const allocations = allocationsFromView(loadSavedView(files, dir));
-  if (allocations === undefined) throw missingStateError(snapshotPath(dir), "the snapshot has no assignments");
-  return allocations;
-}
-
-function loadSavedView(files: Files, stateDir: string): Snapshot {
+export function loadSavedView(files: Files, stateDir: string): Snapshot {
   const path = snapshotPath(stateDir);
   const state = loadSnapshot(files, path);
   if (state === undefined) throw missingStateError(path, "the agent has not saved a snapshot");
@@ -75,7 +66,7 @@ function loadSavedView(files: Files, stateDir: string): Snapshot {
   return view.snapshot();
 }
 
-function missingStateError(path: string, said: string): NetError {
+export function missingStateError(path: string, said: string): NetError {
   const remedy = "run `dcos-net status`, or select a static cluster with --nodes FILE";
   return new NetError("not-found", { tried: `read the cluster state from ${path}`, said, remedy });
 }

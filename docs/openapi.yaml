@@ -49,6 +49,17 @@ paths:
       summary: Resolve a subnet conflict
       requestBody: { required: true, content: { application/json: { schema: { type: object, additionalProperties: false, required: [node], properties: { node: { type: string } } } } } }
       responses: { "200": { $ref: "#/components/responses/Object" }, default: { $ref: "#/components/responses/Error" } }
+  /v1/backup:
+    get:
+      operationId: backup
+      summary: Export a backup
+      responses: { "200": { $ref: "#/components/responses/Object" }, default: { $ref: "#/components/responses/Error" } }
+  /v1/restore:
+    post:
+      operationId: restore
+      summary: Restore a staged backup
+      requestBody: { required: true, content: { application/json: { schema: { type: object, additionalProperties: false, required: [id], properties: { id: { type: string } } } } } }
+      responses: { "200": { $ref: "#/components/responses/Object" }, default: { $ref: "#/components/responses/Error" } }
   /v1/store:
     get:
       operationId: store

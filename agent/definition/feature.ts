@@ -2,19 +2,28 @@ import { DEFINITION_RULES, type DefinitionObservations } from "../../diagnosis/r
 import { clusterFeature } from "../cluster/feature.ts";
 import type { Feature, FeatureFindings } from "../feature.ts";
 import { DEFINITION_METRICS } from "./metrics.ts";
+import { backupRoutes } from "./routes.ts";
 
 const FINDINGS: FeatureFindings<DefinitionObservations> = {
   rules: DEFINITION_RULES,
   observe: (state) => ({ definition: state.definition() ?? {} }),
 };
 
-/** Reports the state of the cluster definition, which the cluster feature stores and replicates. */
+/** Reports on, backs up and restores the cluster definition, which the cluster feature stores and replicates. */
 export const definitionFeature: Feature = {
   name: "definition",
   async start(context) {
-    const { definition } = context.get(clusterFeature).source;
-    return { state: { definition: () => definition.report() }, stop() {} };
+    const { source } = context.get(clusterFeature);
+    return {
+      state: {
+        definition: () => source.definition.report(),
+        backUp: async () => (await import("./backups.ts")).exportBackup(source, context),
+        restore: async (id) => (await import("./backups.ts")).restoreStagedBackup(source, context, id),
+      },
+      stop() {},
+    };
   },
+  routes: backupRoutes,
   metrics: DEFINITION_METRICS,
   findings: FINDINGS,
 };

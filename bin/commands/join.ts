@@ -9,7 +9,12 @@ import type { App } from "../app.ts";
 import { selectAdvertiseAddress } from "../membership/address.ts";
 import { checkClock } from "../membership/clock.ts";
 import { endAttempt, hasClusterSecret, parseJoinTarget, requestOffer, requestSecret } from "../membership/contact.ts";
-import { checkSameAddress, type ExistingSetup, findExistingSetup } from "../membership/existing.ts";
+import {
+  checkSameAddress,
+  type ExistingSetup,
+  findExistingSetup,
+  rejectLeftoverDefinition,
+} from "../membership/existing.ts";
 import { checkNewHost, type NewHost, openHost } from "../membership/new-host.ts";
 import { listNodes } from "../membership/nodes.ts";
 import { type ClusterPorts, checkUdp, firewallRemedy } from "../membership/reach.ts";
@@ -74,6 +79,7 @@ async function join(app: App, address: string, options: Options): Promise<void> 
   if (existing !== undefined) return repeatJoin(app, existing, seed, suppliedToken, options);
 
   checkNewHost(app, host, "join");
+  rejectLeftoverDefinition(app.files, host.config);
   const command = `dcos-net join ${address} --advertise-addr`;
   const addressSettings =
     advertiseAddr === undefined ? {} : { advertise_address: selectAdvertiseAddress(kernel, advertiseAddr, command) };

@@ -3,17 +3,12 @@ import { resolve } from "node:path";
 import type { Command } from "commander";
 import type { FactPage } from "../../api/facts.ts";
 import { readCluster } from "../../cluster/nodes.ts";
-import { lockStateDir } from "../../cluster/prepare.ts";
-import { clusterFromAgentFacts, loadSavedAllocations, loadSavedCluster } from "../../cluster/saved-cluster.ts";
-import { openUncheckedStore, storePath } from "../../cluster/store.ts";
+import { clusterFromAgentFacts, loadSavedCluster } from "../../cluster/saved-cluster.ts";
 import type { Fact } from "../../facts/fact.ts";
 import { formatCount, show, table } from "../../host/output.ts";
 import { describeOperation } from "../../kernel/encode.ts";
 import { formatIp, formatPrefix, type Ip, parseIp } from "../../lib/address.ts";
-import { systemClock } from "../../lib/clock.ts";
-import { NetError } from "../../lib/error.ts";
 import type { ClusterNode, Overlay } from "../../overlay/cluster.ts";
-import { parseBackup, restoreAllocations, serializeBackup } from "../../overlay/leader/backup.ts";
 import { isEmpty, type Plan } from "../../overlay/plan.ts";
 import { bridgeName, rangeOf } from "../../overlay/subnet.ts";
 import { gatewayOf } from "../../overlay/table.ts";
@@ -22,9 +17,7 @@ import { type App, EXIT } from "../app.ts";
 import { withUsageErrors } from "../checked.ts";
 import { buildOverlayView, buildPeerViews, type OverlayView } from "../overlay-view.ts";
 import { queryAgentPages } from "./api-option.ts";
-
-/** Limits how long `overlay restore` waits for an unavailable ZooKeeper. */
-const RESTORE_LIMIT_MS = 30_000;
+import { addBackupCommands } from "./overlay-backup.ts";
 
 interface Options {
   readonly nodes?: string;
@@ -52,65 +45,7 @@ export function addOverlay(program: Command, app: App): void {
     .description("show an address's owner and the kernel objects on its path; exits 1 if any are missing")
     .argument("<address>", "an IPv4 or IPv6 address", withUsageErrors(parseIp))
     .action((address: Ip, given: Options) => explain(app, address, given));
-  overlay
-    .command("backup")
-    .description("save this node's copy of the overlay allocations to a file; works on any node")
-    .argument("<file>", "file to create, or - for standard output")
-    .option("--json", "print JSON")
-    .action((file: string, given: Options) => backUp(app, file, given));
-  overlay
-    .command("restore")
-    .description("restore a master's lost allocation store from a backup; stop the agent first")
-    .argument("<file>", "file created by `overlay backup`")
-    .option("--json", "print JSON")
-    .action((file: string, given: Options) => restore(app, file, given));
-}
-
-function backUp(app: App, file: string, { json = false }: Options): void {
-  const { config } = app.settings();
-  const allocations = loadSavedAllocations(app.files, config);
-  const text = serializeBackup(allocations);
-  if (file === "-") {
-    app.out.line(text.trimEnd());
-    return;
-  }
-  const path = resolve(file);
-  if (!app.files.create(path, text, 0o600)) {
-    const remedy = "choose another name, or remove the file first";
-    throw new NetError("already-exists", { tried: `write ${path}`, said: "the file already exists", remedy });
-  }
-  show(app.out, json, { file: path, nodes: allocations.records.length }, ({ nodes }) => [
-    `saved the allocations of ${formatCount(nodes, "node")} to ${path}`,
-  ]);
-}
-
-async function restore(app: App, file: string, { json = false }: Options): Promise<void> {
-  const { files } = app;
-  const { config } = app.settings();
-  const path = resolve(file);
-  const bytes = files.read(path);
-  if (bytes === undefined) {
-    const remedy = "create a backup on any node with: dcos-net overlay backup FILE";
-    throw new NetError("not-found", { tried: `read ${path}`, said: "the file does not exist", remedy });
-  }
-  const allocations = parseBackup(bytes, path);
-  const lock = lockStateDir(config, files);
-  try {
-    const { overlay_store: store, state_dir: dir } = config;
-    const opened = openUncheckedStore({
-      store,
-      path: storePath(dir),
-      self: "dcos-net overlay restore",
-      files,
-      clock: systemClock,
-    });
-    await restoreAllocations(opened, allocations, AbortSignal.timeout(RESTORE_LIMIT_MS));
-  } finally {
-    lock.release();
-  }
-  show(app.out, json, { nodes: allocations.records.length }, ({ nodes }) => [
-    `restored the allocations of ${formatCount(nodes, "node")}; start the agent on each master`,
-  ]);
+  addBackupCommands(overlay, app);
 }
 
 async function loadView(app: App, options: Options): Promise<OverlayView> {

@@ -1,4 +1,4 @@
-import { readDefinition } from "../../cluster/definition/file.ts";
+import { definitionPath, readDefinition } from "../../cluster/definition/file.ts";
 import { identityKind } from "../../cluster/definition/kinds/identity.ts";
 import { readSavedId } from "../../cluster/identity.ts";
 import { readSecret } from "../../cluster/secret.ts";
@@ -40,6 +40,16 @@ export function findExistingSetup({ files }: App, host: NewHost): ExistingSetup 
   if (required.some((path) => files.stat(path) === undefined)) return undefined;
   const remaining = { settings: planSettings(files, configFile, settings, {}), others: [], record };
   return { host: { ...host, config: planned }, record, remaining };
+}
+
+/** The agent would merge the previous cluster's allocations, settings and pools into the cluster that it joins. */
+export function rejectLeftoverDefinition(files: Files, { state_dir: stateDir }: Config): void {
+  if (files.stat(definitionPath(stateDir)) === undefined) return;
+  throw new NetError("already-exists", {
+    tried: "join the cluster",
+    said: `${stateDir} contains the definition of a previous cluster`,
+    remedy: "remove the previous state with `dcos-net cleanup --state`, and then repeat the command",
+  });
 }
 
 /** A removed host's containers use released addresses, so the host must leave before it can be set up again. */

@@ -1,5 +1,12 @@
 import * as v from "valibot";
-import { type DefinitionRecord, type EncodedRecord, hashText, type RecordKind, supersedes } from "./record.ts";
+import {
+  type DefinitionRecord,
+  type EncodedRecord,
+  encodeRecord,
+  hashText,
+  type RecordKind,
+  supersedes,
+} from "./record.ts";
 
 /** Records are grouped by the first byte of their ID, so that two nodes can locate their differences. */
 export const BUCKET_COUNT = 256;
@@ -29,6 +36,12 @@ export class RecordSet implements DefinitionReader {
   #digest: string | undefined;
   #bytes = 0;
   #maxVersion = 0;
+
+  static from(records: readonly DefinitionRecord[]): RecordSet {
+    const set = new RecordSet();
+    for (const record of records) set.add(encodeRecord(record));
+    return set;
+  }
 
   get size(): number {
     return this.#byId.size;

@@ -39,6 +39,11 @@ export const recordSchema: v.GenericSchema<unknown, DefinitionRecord> = v.pipe(
   ),
 );
 
+/** Returns a record that every node derives identically, and that loses to any write of the same rank. */
+export function anonymousRecord<T>(kind: RecordKind<T>, key: string, value: T): DefinitionRecord {
+  return { kind: kind.name, key, rank: kind.rank?.(value, 0) ?? [], version: 0, author: "", value };
+}
+
 /** A record with its serialized form, which is computed only once. */
 export interface EncodedRecord {
   readonly record: DefinitionRecord;

@@ -14,7 +14,14 @@ import { underlayAddresses } from "../facts-cluster.ts";
 import type { AssignmentPublisher } from "./assignment-publisher.ts";
 import { epochOf, type MastersContext, publishers } from "./context.ts";
 import { recordAssignments } from "./recorder.ts";
-import { activeNetwork, heldAllocation, heldAllocations, isReleased, storeAllocation } from "./records.ts";
+import {
+  activeNetwork,
+  heldAllocation,
+  heldAllocations,
+  isReleased,
+  releaseInheritedRecords,
+  storeAllocation,
+} from "./records.ts";
 
 export interface LeadershipOptions extends MastersContext {
   readonly store: LeaderStore;
@@ -102,6 +109,7 @@ export class Leadership {
         this.tunnel,
       );
     }
+    releaseInheritedRecords(this.#options.definition, leader.registry);
     this.#record(leader);
   }
 

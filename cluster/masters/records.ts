@@ -1,7 +1,7 @@
-import { formatPrefix } from "../../lib/address.ts";
+import { formatIp, formatPrefix } from "../../lib/address.ts";
 import type { Allocations } from "../../overlay/leader/backup.ts";
 import type { Tunnel } from "../../overlay/leader/fact-body.ts";
-import { listAllocatedBlocks, type NodeRecord } from "../../overlay/leader/registry.ts";
+import { listAllocatedBlocks, type NodeRecord, type Registry } from "../../overlay/leader/registry.ts";
 import { readNetwork, readRecord, serializeRecord } from "../../overlay/leader/stored.ts";
 import type { ClusterDefinition } from "../definition/definition.ts";
 import {
@@ -11,6 +11,7 @@ import {
   activeNetworkKind,
   allocationKind,
 } from "../definition/kinds/allocation.ts";
+import { contactKind } from "../definition/kinds/contact.ts";
 import type { DefinitionReader } from "../definition/record-set.ts";
 
 export interface StoredAllocations extends Allocations {
@@ -69,6 +70,7 @@ export function storeAllocation(definition: ClusterDefinition, record: NodeRecor
 }
 
 export function storeRelease(definition: ClusterDefinition, id: string): void {
+  definition.delete(contactKind, id);
   const value = definition.get(allocationKind, id);
   if (value === undefined || value.released) return;
   const epoch = Math.max(value.epoch, activeNetwork(definition)?.epoch ?? 0);
@@ -94,4 +96,12 @@ export function findConflicts(records: readonly NodeRecord[]): AllocationConflic
     }
   }
   return [...conflicts.values()];
+}
+
+/** Releases each restored record whose addresses the leader has passed to a new node ID on the same host. */
+export function releaseInheritedRecords(definition: ClusterDefinition, { records, byAddress }: Registry): void {
+  for (const { id, restored, address, vtep } of heldAllocations(definition)) {
+    if (restored !== true || records.has(id)) continue;
+    if (records.get(byAddress.get(formatIp(address)) ?? "")?.vtep.mac === vtep.mac) storeRelease(definition, id);
+  }
 }

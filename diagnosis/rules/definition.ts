@@ -39,7 +39,7 @@ export const DEFINITION_RULES: readonly DiagnosisRule<DefinitionObservations>[] 
       yield {
         object: "cluster definition",
         cause: "the stored copy was corrupt or written by a newer release, and no other node has replaced it yet",
-        remedy: `start another node or restore a backup; to accept the loss, delete ${definition.unrecoveredFile}`,
+        remedy: `start another node; if there is none, restore a backup and delete ${definition.unrecoveredFile}`,
       };
     },
   },

@@ -20,9 +20,9 @@ export interface Allocations {
 }
 
 /** Serializes allocations as a human-readable backup. */
-export function serializeBackup({ epoch, network, records }: Allocations): string {
+export function serializeBackup({ epoch, network, records }: Allocations, additions: object = {}): string {
   const nodes = records.toSorted((a, b) => (a.id < b.id ? -1 : 1)).map(serializeRecord);
-  return `${JSON.stringify({ format: STORED_FORMAT, epoch, network: serializeNetwork(network), nodes }, null, 2)}\n`;
+  return `${JSON.stringify({ format: STORED_FORMAT, epoch, network: serializeNetwork(network), nodes, ...additions }, null, 2)}\n`;
 }
 
 /**
@@ -55,7 +55,8 @@ export async function restoreAllocations(
       throw new NetError("already-exists", {
         tried: "restore allocations",
         said: `the store already has allocations for ${present} nodes`,
-        remedy: "to replace the allocations, move the existing store aside first; nothing was changed",
+        remedy:
+          "start the agent and repeat the command to add missing data, or move the existing store aside first; nothing was changed",
       });
     }
     const changes: Change[] = records.map((record) => ({ do: "put", record }));

@@ -2,7 +2,7 @@ import { contains, equalIp, type Family, formatIp, formatPrefix, type Ip, type P
 import type { NodeSubnets, Overlay } from "../cluster.ts";
 import { findOverlayContaining, rangeOf, vtepMac } from "../subnet.ts";
 import { allocateBlock, type Pool, poolKey } from "./pool.ts";
-import { type Draft, type NodeRecord, putRecord } from "./registry.ts";
+import { type Draft, freeAddress, type NodeRecord, putRecord } from "./registry.ts";
 import type { NodeRequest, Refusal } from "./types.ts";
 
 /**
@@ -18,6 +18,7 @@ export type LiveNodes = (id: string) => NodeRequest | undefined;
  */
 export function register(draft: Draft, node: NodeRequest, live: LiveNodes): void {
   const problem = addressProblem(draft, node, live);
+  if (problem === undefined) claimRestoredRecord(draft, node, live);
   const known = draft.records.get(node.id);
   const refusals = problem === undefined ? [] : [problem];
   if (problem === undefined || known !== undefined) {
@@ -28,6 +29,21 @@ export function register(draft: Draft, node: NodeRequest, live: LiveNodes): void
   }
   if (refusals.length === 0) draft.refusals.delete(node.id);
   else draft.refusals.set(node.id, refusals);
+}
+
+/** A host that lost its state has a new node ID, so a restored record is matched by ID and then by address. */
+function claimRestoredRecord(draft: Draft, { id, address }: NodeRequest, live: LiveNodes): void {
+  const record = draft.records.get(id) ?? draft.records.get(draft.byAddress.get(formatIp(address)) ?? "");
+  if (record === undefined) return;
+  const { restored, ...claimed } = record;
+  if (restored !== true) return;
+  if (record.id !== id) {
+    if (live(record.id) !== undefined) return;
+    freeAddress(draft.byAddress, record);
+    draft.records.delete(record.id);
+    draft.changes.push({ do: "remove", id: record.id });
+  }
+  putRecord(draft, { ...claimed, id });
 }
 
 /**

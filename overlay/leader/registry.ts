@@ -13,6 +13,8 @@ export interface NodeRecord {
   readonly address6: Ip | undefined;
   /** True if another node has taken over this address. */
   readonly superseded: boolean;
+  /** Set from a restore until the node registers. A new node at the same address inherits such a record. */
+  readonly restored?: true;
   readonly wish: AllocationRequest;
   /** The tunnel endpoint. The prefix lengths of its addresses come from the endpoint pools. */
   readonly vtep: { readonly ip: Ip; readonly ip6: Ip | undefined; readonly mac: string };

@@ -49,6 +49,7 @@ export function serializeRecord(record: NodeRecord): object {
     address: formatIp(address),
     ...(address6 && { address6: formatIp(address6) }),
     ...(superseded && { superseded }),
+    ...(record.restored && { restored: true }),
     wish,
     vtep: { ip: formatIp(vtep.ip), ...(vtep.ip6 && { ip6: formatIp(vtep.ip6) }), mac: vtep.mac },
     subnets,
@@ -68,6 +69,7 @@ export function readRecord(value: unknown): NodeRecord {
     address: readIp(record["address"], `address of ${id}`),
     address6: optional(record["address6"], (part) => readIp(part, `address6 of ${id}`)),
     superseded: record["superseded"] === true,
+    ...(record["restored"] === true && { restored: true }),
     wish: readAllocationRequest(record["wish"], id),
     vtep: {
       ip: readIp(vtep["ip"], `endpoint of ${id}`, 4),

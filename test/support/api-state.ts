@@ -127,6 +127,8 @@ export function sampleState(): SampleState {
       tls: () => sample.tls,
       l7: () => undefined,
       pools: () => new Map(),
+      backUp: async () => ({ format: 1 }),
+      restore: async () => ({ nodes: 0, records: 0, skipped: [] }),
       writePool: async () => {},
       definition: () => ({
         records: 3,

@@ -32,6 +32,8 @@ export class Network {
   readonly hosts: Host[] = [];
   readonly random: () => number;
   rpcCalls = 0;
+  /** Decides the outcome of the peer RPC handshake. */
+  authenticate: (client: Host, server: Host) => boolean = () => true;
 
   constructor(seed: number) {
     this.random = seededRandom(seed);
@@ -65,6 +67,8 @@ export class Network {
 export class HostProcess {
   readonly clock: Clock;
   readonly rpc: RpcDispatcher;
+  /** Number of gossip packets that were sealed with an unknown key. */
+  foreignPackets = 0;
   readonly #network: Network;
   readonly #host: Host;
   #gossip: { readonly node: TransportOptions["node"]; keys: KeyRing } | undefined;
@@ -111,8 +115,9 @@ export class HostProcess {
     for (const { via, to, packet } of outgoing) {
       const target = this.#network.hosts.find(({ endpoint }) => endpoint === to);
       this.#deliver(target, (peer) => {
-        if (peer.#gossip === undefined || findKey(peer.#gossip.keys, keys.primary.fingerprint) === undefined) return;
-        peer.#sendGossip(peer.#gossip.node.receive(via, this.#host.endpoint, packet));
+        if (peer.#gossip === undefined) return;
+        if (findKey(peer.#gossip.keys, keys.primary.fingerprint) === undefined) peer.foreignPackets += 1;
+        else peer.#sendGossip(peer.#gossip.node.receive(via, this.#host.endpoint, packet));
       });
     }
     this.#cancelTick?.();
@@ -130,7 +135,9 @@ export class HostProcess {
     const body = copyMessage(request);
     this.#network.rpcCalls += 1;
     this.#deliver(target, (peer) => {
-      const response = peer.rpc.dispatch(method, body, this.#host.id).then(copyMessage);
+      const response = this.#network.authenticate(this.#host, peer.#host)
+        ? peer.rpc.dispatch(method, body, this.#host.id).then(copyMessage)
+        : Promise.reject(new NetError("permission", { tried: `call ${method} on node ${node}` }));
       const respond = (): void => peer.#deliver(this.#host, (caller) => caller === this && resolve(response));
       response.then(respond, respond);
     });

@@ -122,6 +122,7 @@ describe("the HTTP API on a loopback port", () => {
         "/v1/nodes/demote": '{"node": "m1"}',
         "/v1/nodes/renumber": '{"node": "m1"}',
         "/v1/store": '{"store": "file"}',
+        "/v1/restore": '{"id": "00000000-0000-4000-8000-000000000000"}',
         "/v1/drains": drain,
         "/v1/pools": web,
         "/v1/settings": '{"action": "unset", "key": "overlay_mtu"}',

@@ -1,0 +1,48 @@
+import { createBackup } from "../../cluster/backup/create.ts";
+import { formatClusterBackup, readClusterBackup, stagedBackupPath } from "../../cluster/backup/format.ts";
+import { planRestore, type RestoreSummary } from "../../cluster/backup/restore.ts";
+import { requireSupport } from "../../cluster/definition/support.ts";
+import type { ClusterSource } from "../../cluster/source.ts";
+import { NetError } from "../../lib/error.ts";
+import type { AgentEnvironment } from "../feature.ts";
+
+/** Returns the content of a backup file. Throws a NetError `busy` if this node's copy may be incomplete. */
+export function exportBackup({ definition, facts }: ClusterSource, { isStatic }: AgentEnvironment): object {
+  const tried = "back up the cluster";
+  if (isStatic) throw staticClusterError(tried);
+  const isIncomplete =
+    (definition.syncState === "pending" && !definition.storage.hasSynced) ||
+    definition.storage.unrecoveredFile() !== undefined;
+  const backup = isIncomplete ? undefined : createBackup(definition, facts.view.snapshot());
+  if (backup === undefined) throw notSyncedError(tried);
+  return JSON.parse(formatClusterBackup(backup));
+}
+
+/** Restores the backup that the CLI has placed in the state directory. */
+export async function restoreStagedBackup(
+  { definition, facts }: ClusterSource,
+  { config, files, log, isStatic }: AgentEnvironment,
+  id: string,
+): Promise<RestoreSummary> {
+  const tried = "restore the backup";
+  if (isStatic) throw staticClusterError(tried);
+  const backup = readClusterBackup(files, stagedBackupPath(config.state_dir, id));
+  if (definition.syncState === "pending") throw notSyncedError(tried);
+  const view = facts.view.snapshot();
+  requireSupport(view, `${tried} while the agent is running`);
+  const { records, summary } = planRestore(backup, definition, view);
+  definition.merge(records);
+  await definition.replicate();
+  log.info("backup restored", { nodes: summary.nodes, records: summary.records, skipped: summary.skipped.length });
+  return summary;
+}
+
+function notSyncedError(tried: string): NetError {
+  const remedy = "check `dcos-net status` and try again, or use another node";
+  return new NetError("busy", { tried, said: "this node does not have the complete cluster definition yet", remedy });
+}
+
+function staticClusterError(tried: string): NetError {
+  const remedy = "copy the nodes file, and save pools with `dcos-net pool show NAME`";
+  return new NetError("conflict", { tried, said: "a static cluster is defined by its nodes file", remedy });
+}

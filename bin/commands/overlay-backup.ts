@@ -1,0 +1,107 @@
+import { resolve } from "node:path";
+import type { Command } from "commander";
+import {
+  type ClusterBackup,
+  formatClusterBackup,
+  parseClusterBackup,
+  readClusterBackup,
+  stagedBackupPath,
+} from "../../cluster/backup/format.ts";
+import { loadSavedBackup, restoreOffline } from "../../cluster/backup/offline.ts";
+import type { RestoreSummary } from "../../cluster/backup/restore.ts";
+import { lockStateDir } from "../../cluster/prepare.ts";
+import { formatCount, show } from "../../host/output.ts";
+import { systemClock } from "../../lib/clock.ts";
+import { asNetError, NetError } from "../../lib/error.ts";
+import type { FileLock } from "../../lib/files.ts";
+import type { App } from "../app.ts";
+import { queryAgent } from "./api-option.ts";
+import { createCleanupLog } from "./cleanup.ts";
+
+interface Options {
+  readonly json?: boolean;
+}
+
+export function addBackupCommands(overlay: Command, app: App): void {
+  overlay
+    .command("backup")
+    .description("save the allocations, overlays, shared settings and pools to a file; works on any node")
+    .argument("<file>", "file to create, or - for standard output")
+    .option("--json", "print JSON")
+    .action((file: string, options: Options) => backUp(app, file, options));
+  overlay
+    .command("restore")
+    .description("restore lost allocations, overlays, shared settings and pools; keeps changes made after the backup")
+    .argument("<file>", "file created by `overlay backup`")
+    .option("--json", "print JSON")
+    .action((file: string, options: Options) => restore(app, file, options));
+}
+
+async function backUp(app: App, file: string, { json = false }: Options): Promise<void> {
+  const backup = (await fetchBackup(app)) ?? loadSavedBackup(app.files, app.settings().config.state_dir);
+  const text = formatClusterBackup(backup);
+  if (file === "-") {
+    app.out.line(text.trimEnd());
+    return;
+  }
+  const path = resolve(file);
+  if (!app.files.create(path, text, 0o600)) {
+    const remedy = "choose another name, or remove the file first";
+    throw new NetError("already-exists", { tried: `write ${path}`, said: "the file already exists", remedy });
+  }
+  await app.files.flush(path);
+  const result = { file: path, nodes: backup.allocations.records.length, records: backup.definition.length };
+  show(app.out, json, result, () => [`saved ${describeContent(result)} to ${path}`]);
+}
+
+/** Prefers the agent's copy, because the files lag behind it. Returns undefined if the agent cannot be queried. */
+async function fetchBackup(app: App): Promise<ClusterBackup | undefined> {
+  try {
+    const response = await queryAgent(app, {}, "/v1/backup");
+    return parseClusterBackup(Buffer.from(JSON.stringify(response)), "the agent's backup");
+  } catch (error) {
+    if (["unavailable", "unsupported"].includes(asNetError(error).code)) return undefined;
+    throw error;
+  }
+}
+
+async function restore(app: App, file: string, { json = false }: Options): Promise<void> {
+  const { files } = app;
+  const { config } = app.settings();
+  const backup = readClusterBackup(files, resolve(file));
+  const lock = lockUnlessAgentRuns(app);
+  const summary =
+    lock === undefined
+      ? await restoreThroughAgent(app, backup)
+      : await restoreOffline(backup, { config, files, clock: systemClock, log: createCleanupLog(app) }).finally(() =>
+          lock.release(),
+        );
+  show(app.out, json, summary, ({ skipped }) => [
+    ...skipped.map(({ object, reason }) => `skipped ${object}: ${reason}`),
+    `restored ${describeContent(summary)}${lock === undefined ? "" : "; start the agent on this node and on each master"}`,
+  ]);
+}
+
+function lockUnlessAgentRuns(app: App): FileLock | undefined {
+  try {
+    return lockStateDir(app.settings().config, app.files);
+  } catch (error) {
+    if (asNetError(error).code === "conflict") return undefined;
+    throw error;
+  }
+}
+
+async function restoreThroughAgent(app: App, backup: ClusterBackup): Promise<RestoreSummary> {
+  const id = crypto.randomUUID();
+  const path = stagedBackupPath(app.settings().config.state_dir, id);
+  try {
+    app.files.write(path, formatClusterBackup(backup), 0o600);
+    return (await queryAgent(app, {}, "/v1/restore", { id })) as RestoreSummary;
+  } finally {
+    app.files.remove(path);
+  }
+}
+
+function describeContent({ nodes, records }: Pick<RestoreSummary, "nodes" | "records">): string {
+  return `the allocations of ${formatCount(nodes, "node")} and ${formatCount(records, "other record")}`;
+}

@@ -1,0 +1,68 @@
+import type { Snapshot } from "../../facts/view.ts";
+import { objectOf } from "../../lib/object.ts";
+import { adopt } from "../../overlay/leader/adopt.ts";
+import { buildRegistry, createDraft } from "../../overlay/leader/registry.ts";
+import { activeNetworkKind, allocationKind } from "../definition/kinds/allocation.ts";
+import { contactKind } from "../definition/kinds/contact.ts";
+import { identityKind } from "../definition/kinds/identity.ts";
+import { appointmentKind, roleKind } from "../definition/kinds/leadership.ts";
+import type { DefinitionRecord } from "../definition/record.ts";
+import { type DefinitionReader, RecordSet } from "../definition/record-set.ts";
+import { allocationsFromDefinition, heldAllocations, type StoredAllocations } from "../masters/records.ts";
+import { recordsFromPoolFacts } from "../pool-documents.ts";
+import { allocationsFromView } from "../remembered.ts";
+import type { ClusterBackup } from "./format.ts";
+
+/**
+ * Allocations have their own section in a backup. The other kinds describe running hosts, and would make a rebuilt
+ * cluster wait for masters and keys that no longer exist.
+ */
+const OMITTED_KINDS: ReadonlySet<string> = new Set(
+  [allocationKind, activeNetworkKind, appointmentKind, roleKind, contactKind].map(({ name }) => name),
+);
+
+/** Unknown kinds are included. Revocations are included, but pins are not, because a rebuilt host has a new key. */
+export function belongsInBackup({ kind, value }: DefinitionRecord): boolean {
+  return kind === identityKind.name ? objectOf(value)["state"] === "revoked" : !OMITTED_KINDS.has(kind);
+}
+
+/** Returns undefined if the node has not received any allocations. */
+export function createBackup(definition: DefinitionReader, view: Snapshot): ClusterBackup | undefined {
+  const current = currentAllocations(definition, view);
+  if (current === undefined) return undefined;
+  const { tunnel, ...allocations } = current;
+  const records = RecordSet.from([
+    ...definition.records(),
+    ...recordsFromPoolFacts(view.pools.values(), definition),
+  ]).records();
+  const sortKey = ({ kind, key }: DefinitionRecord): string => `${kind}/${key}`;
+  return {
+    allocations,
+    tunnel,
+    definition: records.filter(belongsInBackup).sort((a, b) => (sortKey(a) < sortKey(b) ? -1 : 1)),
+  };
+}
+
+/**
+ * Returns a consistent set of allocations. The view is the only source in a single-node cluster and in state that an
+ * older release wrote. If two nodes hold the same subnet, only the node that receives the traffic is included.
+ */
+export function currentAllocations(definition: DefinitionReader, view: Snapshot): StoredAllocations | undefined {
+  const stored = allocationsFromDefinition(definition);
+  const published = publishedAllocations(view);
+  const newest = (published?.epoch ?? 0) > (stored?.epoch ?? 0) ? published : stored;
+  if (newest === undefined) return undefined;
+  const isRouted = (id: string): number => Number(view.assignments.get(id)?.body.vtep !== undefined);
+  const unstored = published?.records.filter(({ id }) => definition.record(allocationKind, id) === undefined) ?? [];
+  const records = [...heldAllocations(definition), ...unstored].sort((a, b) => isRouted(b.id) - isRouted(a.id));
+  const draft = createDraft(buildRegistry(newest.network, []));
+  for (const record of records) adopt(draft, record);
+  return { ...newest, records: [...draft.records.values()] };
+}
+
+function publishedAllocations(view: Snapshot): StoredAllocations | undefined {
+  const allocations = allocationsFromView(view);
+  const vtep = [...view.assignments.values()].find(({ body }) => body.epoch === allocations?.epoch && body.vtep)?.body
+    .vtep;
+  return allocations && vtep && { ...allocations, tunnel: { vni: vtep.vni, port: vtep.port } };
+}

@@ -1,0 +1,57 @@
+import * as v from "valibot";
+import { NetError } from "../../lib/error.ts";
+import type { Files } from "../../lib/files.ts";
+import { validateJson } from "../../lib/schema.ts";
+import { type Allocations, parseBackup, serializeBackup } from "../../overlay/leader/backup.ts";
+import type { Tunnel } from "../../overlay/leader/fact-body.ts";
+import { unreadableDataError } from "../../overlay/leader/stored.ts";
+import { type DefinitionRecord, recordSchema } from "../definition/record.ts";
+
+const MAX_BACKUP_BYTES = 128 * 1024 * 1024;
+/** Far above any real version, and far enough below 2^53 that an edited file cannot use up the versions. */
+const MAX_VERSION = 2 ** 48;
+
+export interface ClusterBackup {
+  readonly allocations: Allocations;
+  /** Absent in the backups of older releases. */
+  readonly tunnel?: Tunnel | undefined;
+  readonly definition: readonly DefinitionRecord[];
+}
+
+const integerUpTo = (max: number) => v.pipe(v.number(), v.integer(), v.minValue(1), v.maxValue(max));
+
+/** Older releases ignore these fields, so they can still restore the allocations. */
+const additionsSchema = v.object({
+  tunnel: v.optional(v.object({ vni: integerUpTo(0xff_ff_ff), port: integerUpTo(0xff_ff) })),
+  definition: v.optional(
+    v.array(
+      v.pipe(
+        recordSchema,
+        v.check(({ version }) => version <= MAX_VERSION, "the version is too high"),
+      ),
+    ),
+    [],
+  ),
+});
+
+export function formatClusterBackup({ allocations, ...additions }: ClusterBackup): string {
+  return serializeBackup(allocations, additions);
+}
+
+/** Throws a NetError `not-found`, or the errors of {@link parseBackup}. */
+export function readClusterBackup(files: Files, path: string): ClusterBackup {
+  const bytes = files.read(path, MAX_BACKUP_BYTES);
+  if (bytes !== undefined) return parseClusterBackup(bytes, path);
+  const remedy = "create a backup on any node with: dcos-net overlay backup FILE";
+  throw new NetError("not-found", { tried: `read ${path}`, said: "the file does not exist", remedy });
+}
+
+export function parseClusterBackup(bytes: Uint8Array, source: string): ClusterBackup {
+  const allocations = parseBackup(bytes, source);
+  return { allocations, ...validateJson(additionsSchema, bytes, (said) => unreadableDataError(source, said)) };
+}
+
+/** The CLI passes a backup to the agent in this file, because a backup can exceed the API's request limit. */
+export function stagedBackupPath(stateDir: string, id: string): string {
+  return `${stateDir}/restore-${id}.json`;
+}

@@ -1,0 +1,77 @@
+import { FactView, type Snapshot } from "../../facts/view.ts";
+import type { Clock } from "../../lib/clock.ts";
+import { asNetError, NetError } from "../../lib/error.ts";
+import type { Files } from "../../lib/files.ts";
+import type { Log } from "../../lib/log.ts";
+import { restoreAllocations } from "../../overlay/leader/backup.ts";
+import { snapshotPath } from "../cluster-mode.ts";
+import { ClusterDefinition } from "../definition/definition.ts";
+import { definitionPath, loadDefinitionFile, unreadableDefinitionPath } from "../definition/file.ts";
+import { activeNetwork } from "../masters/records.ts";
+import { loadSavedView, missingStateError } from "../saved-cluster.ts";
+import type { MemberSettings } from "../settings.ts";
+import { openUncheckedStore, storePath } from "../store.ts";
+import { createBackup } from "./create.ts";
+import type { ClusterBackup } from "./format.ts";
+import { planRestore, type RestoreSummary } from "./restore.ts";
+
+/** Limits how long a restore waits for an unavailable ZooKeeper. */
+const RESTORE_LIMIT_MS = 30_000;
+const WRITER = "dcos-net overlay restore";
+
+export interface OfflineRestoreOptions {
+  readonly config: Pick<MemberSettings, "state_dir" | "overlay_store">;
+  readonly files: Files;
+  readonly clock: Clock;
+  readonly log: Log;
+}
+
+/** Creates a backup from the state directory. Throws a NetError if the state is missing or incomplete. */
+export function loadSavedBackup(files: Files, stateDir: string): ClusterBackup {
+  const { records, damage, hasSynced } = loadDefinitionFile(files, stateDir);
+  if (damage !== undefined || (!hasSynced && files.stat(unreadableDefinitionPath(stateDir)) !== undefined)) {
+    const said = damage ?? "the file was damaged, and no other node has replaced the lost records yet";
+    throw new NetError("invalid", {
+      tried: `back up ${definitionPath(stateDir)}`,
+      said,
+      remedy: "take the backup on another node",
+    });
+  }
+  const view =
+    activeNetwork(records) === undefined ? loadSavedView(files, stateDir) : loadOptionalView(files, stateDir);
+  const backup = createBackup(records, view);
+  if (backup === undefined) throw missingStateError(snapshotPath(stateDir), "the snapshot has no assignments");
+  return backup;
+}
+
+/**
+ * Restores a backup into the state directory, which the caller must have locked. If the allocation store is not empty,
+ * changes nothing and throws a NetError `already-exists`.
+ */
+export async function restoreOffline(
+  backup: ClusterBackup,
+  { config, files, clock, log }: OfflineRestoreOptions,
+): Promise<RestoreSummary> {
+  const { state_dir: stateDir, overlay_store: store } = config;
+  const definition = new ClusterDefinition({ self: WRITER, stateDir, files, clock, log });
+  try {
+    const { records, allocations, summary } = planRestore(backup, definition, loadOptionalView(files, stateDir));
+    const opened = openUncheckedStore({ store, path: storePath(stateDir), self: WRITER, files, clock });
+    await restoreAllocations(opened, allocations, AbortSignal.timeout(RESTORE_LIMIT_MS));
+    definition.merge(records);
+    await definition.flush();
+    return summary;
+  } finally {
+    await definition.stop();
+  }
+}
+
+/** A missing or damaged snapshot must not prevent a recovery. */
+function loadOptionalView(files: Files, stateDir: string): Snapshot {
+  try {
+    return loadSavedView(files, stateDir);
+  } catch (error) {
+    if (asNetError(error).code === "unsupported") throw error;
+    return new FactView().snapshot();
+  }
+}

@@ -1,0 +1,117 @@
+import type { Snapshot } from "../../facts/view.ts";
+import { formatIp } from "../../lib/address.ts";
+import { NetError } from "../../lib/error.ts";
+import { adopt } from "../../overlay/leader/adopt.ts";
+import type { Allocations } from "../../overlay/leader/backup.ts";
+import { findObstacles, reconfigure } from "../../overlay/leader/reconfigure.ts";
+import { buildRegistry, createDraft, type Draft, type NodeRecord } from "../../overlay/leader/registry.ts";
+import { serializeRecord } from "../../overlay/leader/stored.ts";
+import { allocationKind } from "../definition/kinds/allocation.ts";
+import { overlayKind, VTEP_KEY, vtepKind } from "../definition/kinds/overlay.ts";
+import { settingKind } from "../definition/kinds/setting.ts";
+import { anonymousRecord, type DefinitionRecord, encodeRecord } from "../definition/record.ts";
+import { type DefinitionReader, RecordSet } from "../definition/record-set.ts";
+import { resolveNetwork, toSpecs } from "../desired-network.ts";
+import { belongsInBackup, currentAllocations } from "./create.ts";
+import type { ClusterBackup } from "./format.ts";
+
+export interface RestoreSummary {
+  /** Number of nodes in the backup whose allocations are in effect after the restore. */
+  readonly nodes: number;
+  /** Number of other records that the restore added or replaced. */
+  readonly records: number;
+  /** The parts of the backup that were not restored. */
+  readonly skipped: readonly { readonly object: string; readonly reason: string }[];
+}
+
+export interface RestorePlan {
+  /** The records to merge into the cluster definition. */
+  readonly records: readonly DefinitionRecord[];
+  /** All allocations after the restore, for a master's empty store. */
+  readonly allocations: Allocations;
+  readonly summary: RestoreSummary;
+}
+
+/**
+ * Combines a backup with the node's current state. A restore adds missing data; it never renumbers a node or undoes a
+ * later change. Throws a NetError `conflict` if the backup's overlays do not fit the existing allocations.
+ */
+export function planRestore(backup: ClusterBackup, definition: DefinitionReader, view: Snapshot): RestorePlan {
+  const current = currentAllocations(definition, view);
+  const isKnown = (id: string): boolean =>
+    view.assignments.has(id) || definition.record(allocationKind, id) !== undefined;
+  // The versions of a rebuilt cluster are unrelated to the backup's versions, and its defaults must not win.
+  const isRebuilt = current !== undefined && !backup.allocations.records.some(({ id }) => isKnown(id));
+  const merged = RecordSet.from(definition.records());
+  const records: DefinitionRecord[] = [];
+  const skipped: RestoreSummary["skipped"][number][] = [];
+  for (const saved of savedRecords(backup)) {
+    const record = isRebuilt ? { ...saved, version: merged.maxVersion + 1 } : saved;
+    const stored = merged.find(record.kind, record.key)?.record;
+    if (stored !== undefined && Bun.deepEquals(stored.value, record.value)) continue;
+    if (merged.add(encodeRecord(record))) records.push(record);
+    else skipped.push({ object: `${record.kind} ${record.key}`, reason: "the cluster has a later change" });
+  }
+  const restoredRecords = records.length;
+  const draft = current
+    ? applyOverlays(current, definition, merged)
+    : createDraft(buildRegistry(backup.allocations.network, []));
+  let nodes = 0;
+  for (const saved of backup.allocations.records) {
+    const reason = restoreNode(draft, saved, isKnown(saved.id) && current !== undefined);
+    if (reason === undefined) nodes += 1;
+    else skipped.push({ object: `node ${saved.id}`, reason });
+    const added = isKnown(saved.id) ? undefined : draft.records.get(saved.id);
+    // With the lowest epoch, the record loses to any copy that another node still has.
+    if (added) records.push(anonymousRecord(allocationKind, added.id, { epoch: 1, node: serializeRecord(added) }));
+  }
+  const epoch = Math.max(backup.allocations.epoch, current?.epoch ?? 0);
+  const allocations = { epoch, network: draft.network, records: [...draft.records.values()] };
+  return { records, allocations, summary: { nodes, records: restoredRecords, skipped } };
+}
+
+/** Returns the backup's records, and derives records for the overlays and the tunnel if the backup has none. */
+function savedRecords({ allocations, tunnel, definition }: ClusterBackup): DefinitionRecord[] {
+  const { vtep, overlays } = toSpecs(allocations.network);
+  const tunnelSettings = tunnel === undefined ? {} : { vxlan_vni: tunnel.vni, vxlan_port: tunnel.port };
+  return RecordSet.from([
+    anonymousRecord(vtepKind, VTEP_KEY, vtep),
+    ...[...overlays].map(([name, spec]) => anonymousRecord(overlayKind, name, { spec })),
+    ...Object.entries(tunnelSettings).map(([key, value]) => anonymousRecord(settingKind, key, { value })),
+    ...definition.filter(belongsInBackup),
+  ]).records();
+}
+
+/** Returns the allocations as the leader will hold them once it has applied the restored overlays. */
+function applyOverlays(current: Allocations, before: DefinitionReader, after: DefinitionReader): Draft {
+  const draft = createDraft(buildRegistry(current.network, current.records));
+  const resolved = resolveNetwork(after, current.network);
+  if (Bun.deepEquals(resolved, resolveNetwork(before, current.network))) return draft;
+  const problems = [
+    ...resolved.conflicts.map(({ problem }) => problem),
+    ...findObstacles(draft, resolved.network, () => 0).map(({ key, reason }) => `${key}: ${reason}`),
+  ];
+  if (problems.length > 0) {
+    throw new NetError("conflict", {
+      tried: "restore the backup",
+      said: `the backup's overlays conflict with this cluster (${problems.join("; ")})`,
+      remedy: "restore on a master with an empty state directory, before its agent starts; nothing was changed",
+    });
+  }
+  reconfigure(draft, resolved.network, () => 0);
+  return draft;
+}
+
+/** Adds a node's allocation unless the node already has one. Returns the reason if the allocation is not in effect. */
+function restoreNode(draft: Draft, saved: NodeRecord, isKnown: boolean): string | undefined {
+  const successor = saved.superseded ? undefined : draft.byAddress.get(formatIp(saved.address));
+  const existing = draft.records.get(saved.id) ?? draft.records.get(successor ?? "");
+  if (existing !== undefined) {
+    const isSame = [...saved.subnets].every(([name, subnets]) =>
+      Bun.deepEquals(existing.subnets.get(name) ?? subnets, subnets),
+    );
+    return isSame ? undefined : "the host now has other subnets, and keeps them";
+  }
+  if (isKnown) return "the node was removed after the backup";
+  return adopt(draft, { ...saved, restored: true }) && "another node now holds the node's addresses";
+}

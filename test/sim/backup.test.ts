@@ -1,0 +1,77 @@
+import { expect } from "chai";
+import { createBackup } from "../../cluster/backup/create.ts";
+import { formatClusterBackup, parseClusterBackup } from "../../cluster/backup/format.ts";
+import { planRestore } from "../../cluster/backup/restore.ts";
+import { contactKind } from "../../cluster/definition/kinds/contact.ts";
+import { overlayKind } from "../../cluster/definition/kinds/overlay.ts";
+import { heldAllocations } from "../../cluster/masters/records.ts";
+import { replaceDurably } from "../../lib/durable.ts";
+import { serializeBackup } from "../../overlay/leader/backup.ts";
+import { SEED } from "../support/seed.ts";
+import { type Agent, SECRET_FILE, startAgent } from "./operations/agent.ts";
+import { Network } from "./operations/network.ts";
+import { FIRST_SECRET } from "./operations/replica.ts";
+import { Scenario } from "./operations/scenario.ts";
+
+const FUTURE_RECORD = { kind: "future", key: "k", rank: [], version: 1, author: "n1", value: "kept" };
+
+function restore({ definition, member }: Agent, text: string) {
+  const plan = planRestore(parseClusterBackup(Buffer.from(text), "backup"), definition, member.view.snapshot());
+  definition.merge(plan.records);
+  return plan.summary;
+}
+
+describe("restoring a backup into a running cluster", () => {
+  let scenario: Scenario;
+  let original: Agent;
+  const backups = { current: "", released: "" };
+
+  beforeEach(async () => {
+    scenario = new Scenario(SEED);
+    await scenario.join();
+    original = scenario.agent("n1");
+    original.definition.put(overlayKind, "red", { spec: { subnet: "10.64.0.0/16", prefix: 24 } });
+    original.definition.merge([FUTURE_RECORD]);
+    await original.pools.write("web", "old");
+    for (const through of ["n1", "n2"]) await scenario.join(through);
+    const backup = createBackup(original.definition, original.member.view.snapshot()) ?? expect.fail("no backup");
+    backups.current = formatClusterBackup(backup);
+    backups.released = serializeBackup(backup.allocations);
+  });
+
+  for (const format of ["current", "released"] as const) {
+    it(`gives reinstalled hosts their subnets from a backup in the ${format} format`, async () => {
+      const network = new Network(SEED);
+      const hosts = [1, 2, 3].map((number) => Object.assign(network.addHost(), { id: `new-${number}` }));
+      const start = async (index: number): Promise<Agent> => {
+        const host = hosts[index] ?? expect.fail("no host");
+        await replaceDurably(host.disk.files(), SECRET_FILE, FIRST_SECRET);
+        const agent = await startAgent(network, host, hosts.slice(0, index));
+        await network.time.run(10_000);
+        return agent;
+      };
+      expect(restore(await start(0), backups[format])).to.deep.include({ nodes: 3, skipped: [] });
+      await start(2);
+      const last = await start(1);
+      const allocations = ({ definition }: Agent) => heldAllocations(definition).map(({ id: _, ...rest }) => rest);
+      expect(allocations(last)).to.have.deep.members(allocations(original));
+      expect([...last.member.view.snapshot().assignments.keys()]).to.have.members(hosts.map(({ id }) => id));
+      expect(last.definition.record({ name: "future" }, "k")?.value).to.equal(
+        format === "current" ? "kept" : undefined,
+      );
+    });
+  }
+
+  it("keeps and lists the changes made after the backup", async () => {
+    await original.pools.write("web", "new");
+    await scenario.powerOff("n3");
+    await scenario.network.time.run(10_000);
+    await scenario.network.time.complete(original.masters.commands.forget(["n3"]));
+    expect(original.definition.get(contactKind, "n3")).to.equal(undefined);
+    expect(restore(original, backups.current).skipped.map(({ object }) => object)).to.deep.equal([
+      "pool web",
+      "node n3",
+    ]);
+    expect(original.pools.latest().get("web")?.document).to.equal("new");
+  });
+});
