@@ -11,6 +11,7 @@ import { hostFirewallFeature } from "./host-firewall/feature.ts";
 import { l4lbFeature } from "./l4lb/feature.ts";
 import { l7lbFeature } from "./l7lb/feature.ts";
 import { networkFeature } from "./network/feature.ts";
+import { listenersFeature } from "./listeners/feature.ts";
 import { overlayFeature } from "./overlay/feature.ts";
 import { settingsFeature } from "./settings/feature.ts";
 import { statusFeature } from "./status/feature.ts";
@@ -32,6 +33,7 @@ export const FEATURES: readonly Feature[] = [
   overlayFeature,
   cniServerFeature,
   // These features report on the features above.
+  listenersFeature,
   diagnosisFeature,
   apiFeature,
   statusFeature,

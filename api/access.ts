@@ -1,3 +1,4 @@
+import type { HttpRequest } from "../lib/listeners/http-server.ts";
 import { hostName } from "./host.ts";
 import { HttpError } from "./http-error.ts";
 
@@ -26,7 +27,7 @@ export interface Access {
 const FORWARDED = ["forwarded", "via", "x-forwarded-for", "x-forwarded-host", "x-real-ip"];
 
 /** Throws an HttpError 403 unless the client has write access. */
-export function authorizeWrite({ headers }: Request, peer: Peer | undefined, access: Access, tried: string): void {
+export function authorizeWrite({ headers }: HttpRequest, peer: Peer | undefined, access: Access, tried: string): void {
   const refuse = (said: string, remedy: string): never => {
     throw new HttpError(403, "permission", { tried, said, remedy });
   };

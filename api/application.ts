@@ -1,5 +1,6 @@
 import type { Clock } from "../lib/clock.ts";
 import { NetError } from "../lib/error.ts";
+import type { HttpRequest, HttpResponse } from "../lib/listeners/http-server.ts";
 import type { Log } from "../lib/log.ts";
 import { withTimeLimit } from "../lib/time-limit.ts";
 import { type Access, authorizeWrite, type Owner, type Peer } from "./access.ts";
@@ -20,7 +21,7 @@ export interface ApplicationOptions {
 }
 
 /** Handles a request from `peer`. Never rejects. */
-export type Application = (request: Request, peer: Peer | undefined) => Promise<Response>;
+export type Application = (request: HttpRequest, peer: Peer | undefined) => Promise<HttpResponse>;
 
 /** The rate limit: burst size and sustained rate. */
 const BURST = 100;
@@ -43,7 +44,7 @@ const HEADERS: Readonly<Record<string, string>> = {
 
 /** The state of one request. */
 interface Exchange {
-  readonly request: Request;
+  readonly request: HttpRequest;
   readonly path: string;
   readonly query: URLSearchParams;
   /** The method and path, for error messages. */
@@ -104,8 +105,8 @@ export function createApplication({ routes, traffic, access, clock, log }: Appli
   };
 }
 
-/** Extracts the raw path and query. `request.url` is not a valid URL if the `Host` header is malformed. */
-function createExchange(request: Request): Exchange {
+/** Extracts the raw path and query. The request target may be an absolute URL. */
+function createExchange(request: HttpRequest): Exchange {
   const [, target = ""] = /^(?:[a-z]+:\/\/[^/?#]*)?(.*)$/s.exec(request.url) ?? [];
   const { path, query } = splitTarget(target);
   return { request, path, query, tried: `${request.method} ${path.slice(0, 100)}` };
@@ -161,11 +162,12 @@ function handleError(error: unknown, { tried }: Exchange, log: Log): ErrorRespon
   return internalErrorResponse(tried);
 }
 
-function toHttpResponse({ status, body, contentType, headers }: RouteResponse): Response {
+function toHttpResponse({ status, body, contentType, headers }: RouteResponse): HttpResponse {
   const isPlain = typeof body === "string" || body instanceof Blob || body instanceof ReadableStream;
   const type = isPlain ? (contentType ?? "text/plain; charset=utf-8") : JSON_TYPE;
-  return new Response(isPlain ? body : JSON.stringify(body), {
+  return {
+    body: isPlain ? body : JSON.stringify(body),
     status,
     headers: { ...HEADERS, "Content-Type": type, ...headers },
-  });
+  };
 }

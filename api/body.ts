@@ -1,5 +1,6 @@
 import type { GenericSchema } from "valibot";
 import { messageOf } from "../lib/error.ts";
+import type { HttpRequest } from "../lib/listeners/http-server.ts";
 import { validate } from "../lib/schema.ts";
 import { readWhole } from "../lib/stream.ts";
 import { HttpError } from "./http-error.ts";
@@ -13,7 +14,7 @@ const MAX_BODY_BYTES = 1 << 20;
  * Requiring the JSON content type blocks cross-site requests. Browsers send that type to another origin only after a
  * CORS preflight, and this API approves no preflight.
  */
-export async function readJson(request: Request, tried: string): Promise<unknown> {
+export async function readJson(request: HttpRequest, tried: string): Promise<unknown> {
   checkHeaders(request.headers, tried);
   // Enforce the limit while reading, because a chunked body has no Content-Length.
   const bytes = await readWhole(request.body, MAX_BODY_BYTES);

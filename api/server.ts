@@ -25,11 +25,6 @@ export interface Api {
   stop(): Promise<void>;
 }
 
-/** Timeout for incomplete request headers and idle connections. Must exceed the response timeout. */
-const IDLE_TIMEOUT_S = 60;
-/** `readJson` enforces the body size limit instead, because Bun's own error response is not JSON. */
-const UNLIMITED_BODY_SIZE = Number.MAX_SAFE_INTEGER;
-
 /**
  * Starts the HTTP API. Throws a NetError `io` if the port is in use. Imports lazily so that other commands start
  * faster.
@@ -57,8 +52,11 @@ export async function startApi({ state, extensions, address, port, access, clock
   const events = new Events({ state, clock, onIdle: () => releaseTaskIndex(state) });
   const metrics = extensions.flatMap((extension) => extension.metrics ?? []);
   const all = routes(extensions, state, metricsPage(metrics, { state, traffic, loopDelays: delays }), events);
-  const server = listen(address, port, application({ routes: all, traffic, access, clock, log }));
-  const { port: bound = port } = server;
+  const { server, port: bound } = await listen(
+    address,
+    port,
+    application({ routes: all, traffic, access, clock, log }),
+  );
   const unwatch = watchLoop(systemClock, delays);
   log.info("API listens", { address, port: bound });
   return {
@@ -66,24 +64,16 @@ export async function startApi({ state, extensions, address, port, access, clock
     async stop() {
       unwatch();
       events.stop();
-      await server.stop(true);
+      server.stop();
     },
   };
 }
 
-function listen(hostname: string, port: number, handler: Application): Bun.Server<undefined> {
+async function listen(hostname: string, port: number, handler: Application) {
+  const { serveHttp } = await import("../lib/listeners/http-server.ts");
   try {
-    return Bun.serve({
-      hostname,
-      port,
-      idleTimeout: IDLE_TIMEOUT_S,
-      maxRequestBodySize: UNLIMITED_BODY_SIZE,
-      // Development error pages would expose source code.
-      development: false,
-      // Production mode enables port reuse by default, which would split requests between two agents.
-      reusePort: false,
-      fetch: (request, server) => handler(request, server.requestIP(request) ?? undefined),
-    });
+    const server = serveHttp("api", { host: hostname, port }, handler);
+    return { server, port: await server.listening };
   } catch (cause) {
     throw new NetError("io", {
       tried: `listen on ${hostname} port ${port}, TCP`,

@@ -1,6 +1,7 @@
 import type { Finding } from "../diagnosis/finding.ts";
 import type { PathObservation } from "../diagnosis/observations.ts";
 import type { ObservedDefinition } from "../diagnosis/rules/definition.ts";
+import type { CniServerReport } from "../diagnosis/rules/cni-server.ts";
 import type { DnsState } from "../dns/report.ts";
 import type { DrainFact } from "../facts/fact.ts";
 import type { PoolBody } from "../facts/kinds/pool.ts";
@@ -10,6 +11,7 @@ import type { TransportCounts } from "../gossip/transport.ts";
 import type { VipState } from "../l4lb/report.ts";
 import type { L7State } from "../l7lb/report.ts";
 import type { TlsReport } from "../l7lb/tls/report.ts";
+import type { ListenerReport } from "../lib/listeners/stats.ts";
 import type { LoopStatus } from "../lib/loop.ts";
 import type { PendingRetry } from "../lib/retries.ts";
 import type { OverlayNetwork } from "../overlay/leader/network.ts";
@@ -80,6 +82,10 @@ export interface FeatureState {
   readonly l7: () => L7State | undefined;
   /** The layer 7 certificates, if any. */
   readonly tls: () => TlsReport | undefined;
+  /** Undefined if the CNI server is disabled. */
+  readonly cniServer: () => CniServerReport | undefined;
+  /** Connection counts for the listeners of the agent process. */
+  readonly listeners: () => readonly ListenerReport[];
   /** Tunnel probe results for each peer. */
   readonly paths: () => readonly PathObservation[];
   /** The current findings, most severe first. */
@@ -100,6 +106,8 @@ export const INITIAL_FEATURE_STATE: FeatureState = {
   vips: () => undefined,
   l7: () => undefined,
   tls: () => undefined,
+  cniServer: () => undefined,
+  listeners: () => [],
   paths: () => [],
   findings: () => [],
   history: () => notStarted("diagnosis"),

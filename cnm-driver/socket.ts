@@ -1,9 +1,14 @@
+import { systemClock } from "../lib/clock.ts";
 import { messageOf } from "../lib/error.ts";
+import { type HttpRequest, type HttpResponse, serveHttp } from "../lib/listeners/http-server.ts";
 import { listenAt } from "../lib/socket-file.ts";
+import { readWhole } from "../lib/stream.ts";
+import { withTimeLimit } from "../lib/time-limit.ts";
 import { errorResponse, type PluginResponse } from "./answer.ts";
 
 /** Maximum body size in bytes, about ten times the size of a request with 1,000 port mappings. */
 const BODY_LIMIT = 1 << 20;
+const BODY_TIMEOUT_MS = 15_000;
 const CONTENT_TYPE = "application/vnd.docker.plugins.v1.2+json";
 
 /** Handles a plugin method call. */
@@ -16,33 +21,39 @@ export interface PluginSocket {
 
 /** Serves the plugin protocol on a unix socket at `path`, for root only. Throws `io` when it can't listen. */
 export function openPluginSocket(path: string, handler: CallHandler): PluginSocket {
-  const { server, remove } = listenAt(path, (unix) =>
-    Bun.serve({
-      unix,
-      // Development error pages would expose source code.
-      development: false,
-      maxRequestBodySize: BODY_LIMIT,
-      fetch: async (request) => toHttpResponse(await handleRequest(request, handler)),
-      error: (error) => toHttpResponse(errorResponse(500, messageOf(error))),
-    }),
-  );
+  const { server, remove } = listenAt(path, (unix) => {
+    const http = serveHttp("docker-plugin", { path: unix }, async (request) =>
+      toHttpResponse(await handleRequest(request, handler).catch((error) => errorResponse(500, messageOf(error)))),
+    );
+    // Unix sockets are bound synchronously. If binding fails, `listenAt` finds no socket file and throws.
+    http.listening.catch(() => {});
+    return http;
+  });
   return {
     async close() {
       remove();
-      await server.stop(true);
+      server.stop();
     },
   };
 }
 
-/** Extracts a single-segment path. A URL parser would fail because Docker 20.10 sends the socket path as the host. */
+/** Extracts a single-segment path. */
 const METHOD_PATH = /^(?:\w+:\/\/[^/]*)?\/([^/?#]+)$/;
 
-async function handleRequest(request: Request, handler: CallHandler): Promise<PluginResponse> {
+async function handleRequest(request: HttpRequest, handler: CallHandler): Promise<PluginResponse> {
   const [, method] = METHOD_PATH.exec(request.url) ?? [];
-  if (request.method === "POST" && method !== undefined) return handler(method, await request.text());
-  return errorResponse(404, `no handler for ${request.method} ${request.url.slice(0, 200)}`);
+  if (request.method !== "POST" || method === undefined) {
+    return errorResponse(404, `no handler for ${request.method} ${request.url.slice(0, 200)}`);
+  }
+  const body = await withTimeLimit(BODY_TIMEOUT_MS, readWhole(request.body, BODY_LIMIT), systemClock, () =>
+    Promise.reject(new Error(`the request body was not received within ${BODY_TIMEOUT_MS / 1000} s`)),
+  );
+  if (body === undefined) return errorResponse(413, `the request body exceeds ${BODY_LIMIT} bytes`);
+  return handler(method, new TextDecoder().decode(body));
 }
 
-function toHttpResponse({ status, body }: PluginResponse): Response {
-  return new Response(JSON.stringify(body), { status, headers: { "Content-Type": CONTENT_TYPE } });
+function toHttpResponse({ status, body }: PluginResponse): HttpResponse {
+  // After an error, part of the request body may be unread, so the connection cannot be reused.
+  const headers = { "Content-Type": CONTENT_TYPE, ...(status !== 200 && { Connection: "close" }) };
+  return { status, body: JSON.stringify(body), headers };
 }

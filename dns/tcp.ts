@@ -1,10 +1,8 @@
 import type { Socket, TCPSocketListener } from "bun";
+import { type Clock, systemClock } from "../lib/clock.ts";
+import { ConnectionLimiter, type ConnectionSlot } from "../lib/listeners/limiter.ts";
 import { TCP_BYTES } from "./codes.ts";
 
-/** Idle connection timeout. RFC 7766 section 6.2.3 leaves the value to the server. */
-const IDLE_SECONDS = 10;
-/** Connections beyond this limit are closed immediately. */
-const MAX_CONNECTIONS = 1024;
 /** Maximum number of pending queries per connection. */
 const MAX_PIPELINED = 64;
 /** Maximum response data buffered for a slow client. */
@@ -17,6 +15,8 @@ interface Connection {
   received: Uint8Array;
   unsent: Uint8Array;
   waiting: number;
+  /** Undefined if the connection was rejected. */
+  slot?: ConnectionSlot | undefined;
 }
 
 export interface TcpServer {
@@ -31,7 +31,13 @@ export interface TcpServer {
  * Serves DNS over TCP (RFC 7766), with pipelining and out-of-order responses. SO_REUSEPORT lets another process share
  * the address during a handover. Throws if binding fails.
  */
-export function listenTcp(hostname: string, port: number, answer: AnswerMessage): TcpServer {
+export function listenTcp(
+  hostname: string,
+  port: number,
+  answer: AnswerMessage,
+  clock: Clock = systemClock,
+): TcpServer {
+  const limiter = new ConnectionLimiter("dns", clock);
   const connections = new Set<Socket<Connection>>();
   let isEnding = false;
   const answerOrEnd = (socket: Socket<Connection>): void => {
@@ -47,18 +53,14 @@ export function listenTcp(hostname: string, port: number, answer: AnswerMessage)
     socket: {
       open(socket: Socket<Connection>) {
         socket.data = { received: EMPTY, unsent: EMPTY, waiting: 0 };
-        socket.timeout(IDLE_SECONDS);
         connections.add(socket);
-        if (connections.size > MAX_CONNECTIONS) socket.terminate();
+        socket.data.slot = limiter.admit(socket.remoteAddress, () => socket.close());
       },
       close(socket: Socket<Connection>) {
         connections.delete(socket);
-      },
-      timeout(socket: Socket<Connection>) {
-        socket.end();
+        socket.data.slot?.release();
       },
       data(socket: Socket<Connection>, bytes: Uint8Array) {
-        socket.timeout(IDLE_SECONDS);
         socket.data.received = Buffer.concat([socket.data.received, bytes]);
         answerOrEnd(socket);
       },
@@ -105,7 +107,7 @@ async function answerOne(
   answer: AnswerMessage,
   onAnswered: () => void,
 ): Promise<void> {
-  const reply = await answer(message);
+  const reply = await socket.data.slot?.hold(answer(message));
   socket.data.waiting--;
   if (reply === undefined) {
     socket.end();

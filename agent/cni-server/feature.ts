@@ -1,9 +1,41 @@
-import type { Feature } from "../feature.ts";
-import { CniServer, isCniServerEnabled } from "./start.ts";
+import { counter, type Metric } from "../../api/metric.ts";
+import { CNI_SERVER_RULES, type CniServerObservations } from "../../diagnosis/rules/cni-server.ts";
+import type { Feature, FeatureFindings } from "../feature.ts";
+import { isCniServerEnabled, spawnCniServer } from "./start.ts";
+import { CniServerSupervisor } from "./supervisor.ts";
+
+const METRICS: readonly Metric[] = [
+  {
+    name: "dcos_net_cni_server_calls_total",
+    type: "counter",
+    help: "Number of calls to the CNI server (served, declined or other_mount_namespace).",
+    labels: ["outcome"],
+    read: ({ state }) =>
+      Object.entries(state.cniServer()?.status?.calls ?? {}).map(([outcome, value]) => ({
+        labels: { outcome },
+        value,
+      })),
+  },
+  counter(
+    "dcos_net_cni_server_restarts_total",
+    "Number of times that the agent replaced a failed CNI server.",
+    ({ state }) => state.cniServer()?.restarts ?? 0,
+  ),
+];
+
+const FINDINGS: FeatureFindings<CniServerObservations> = {
+  rules: CNI_SERVER_RULES,
+  observe: (state) => ({ cniServer: state.cniServer() }),
+};
 
 /** The child process that executes CNI calls for the relay. It exits with the agent, so it has no managed resources. */
 export const cniServerFeature: Feature = {
   name: "cni_server",
   isEnabled: isCniServerEnabled,
-  start: async ({ retries, log }) => new CniServer(retries, log),
+  async start({ retries, clock, log }) {
+    const supervisor = new CniServerSupervisor({ spawn: spawnCniServer, retries, clock, log });
+    return { state: { cniServer: () => supervisor.report() }, stop: () => supervisor.stop() };
+  },
+  metrics: METRICS,
+  findings: FINDINGS,
 };

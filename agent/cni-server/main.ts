@@ -1,6 +1,15 @@
-import { readlinkSync } from "node:fs";
 import { type SharedHost, serveRelayed } from "../../cni/relay/call.ts";
-import { DECLINED, decodeCall, encodeOutcome, GREETING, MAX_CALL_BYTES, RELAY_SOCKET } from "../../cni/relay/wire.ts";
+import {
+  DECLINED,
+  decodeCall,
+  encodeOutcome,
+  GREETING,
+  MAX_CALL_BYTES,
+  type Outcome,
+  RELAY_SOCKET,
+  type RelayedCall,
+} from "../../cni/relay/wire.ts";
+import type { CniServerStatus } from "../../diagnosis/rules/cni-server.ts";
 import { exitNow } from "../../kernel/ffi.ts";
 import { linuxFiles, writeAll } from "../../kernel/file.ts";
 import { deleteLinkPromptly } from "../../kernel/link-removal.ts";
@@ -8,33 +17,43 @@ import { openLinux } from "../../kernel/linux.ts";
 import { peerCredentials } from "../../kernel/socket-peer.ts";
 import { systemClock } from "../../lib/clock.ts";
 import { messageOf } from "../../lib/error.ts";
+import { ConnectionLimiter, type ConnectionSlot } from "../../lib/listeners/limiter.ts";
+import { getListenerStats } from "../../lib/listeners/stats.ts";
 import { listenAt } from "../../lib/socket-file.ts";
+import { compareNamespaces, readCgroup, readNamespaces } from "./caller.ts";
 
-/** Relays beyond this limit are disconnected and fall back to running the executable. */
-const MAX_CONNECTIONS = 512;
 /** Time allowed for in-flight calls after the agent exits. */
 const DRAIN_TIMEOUT_MS = 1000;
-/** The /proc/PID entries that determine how a process resolves interface names, paths and PIDs. */
-const NAMESPACE_LINKS = ["ns/net", "ns/mnt", "ns/pid", "root"];
 
 interface Exchange {
   received: Buffer;
+  readonly peer: { readonly pid: number; readonly uid: number };
+  slot?: ConnectionSlot | undefined;
   /** The unsent part of the reply. Undefined until the call has run. */
   reply?: Buffer;
 }
 
+interface CallStats {
+  readonly calls: Record<keyof CniServerStatus["calls"], number>;
+  isolatedCaller?: string;
+}
+
 /**
- * Runs the child process that serves CNI relay calls. The process prints one line: `ready` or an error. It runs until
- * its standard input closes, which happens when the agent exits.
+ * Runs the child process that serves CNI relay calls. The process prints one line: `ready` or an error. It then
+ * responds to any input with its status as a line of JSON. It runs until its standard input closes,
+ * which happens when the agent exits.
  */
 export async function main(): Promise<void> {
   Bun.unsafe.setJITPolicy(1);
   const kernel = openLinux();
   const host = { kernel: () => kernel, deleteLink: deleteLinkPromptly, files: linuxFiles, clock: systemClock };
+  const stats: CallStats = { calls: { served: 0, declined: 0, other_mount_namespace: 0 } };
   try {
-    const { server, remove } = listenAt(RELAY_SOCKET, (unix) => Bun.listen({ unix, socket: createHandler(host) }));
+    const { server, remove } = listenAt(RELAY_SOCKET, (unix) =>
+      Bun.listen({ unix, socket: createHandler(host, stats) }),
+    );
     writeAll(1, "standard output", "ready\n");
-    for await (const _ of Bun.stdin.stream());
+    for await (const _ of Bun.stdin.stream()) printStatus(stats);
     remove();
     server.stop();
     setTimeout(() => exitNow(0), DRAIN_TIMEOUT_MS).unref();
@@ -44,22 +63,43 @@ export async function main(): Promise<void> {
   }
 }
 
-function createHandler(host: SharedHost): Bun.SocketHandler<Exchange> {
+function printStatus(stats: CallStats): void {
+  const status: CniServerStatus = { ...stats, listener: getListenerStats("cni").report(systemClock.monotonic()) };
+  try {
+    writeAll(1, "standard output", `${JSON.stringify(status)}\n`);
+  } catch {
+    // The agent has exited, so standard input is about to close.
+  }
+}
+
+function createHandler(host: SharedHost, stats: CallStats): Bun.SocketHandler<Exchange> {
   const serverNamespaces = readNamespaces(process.pid);
-  let connections = 0;
+  const limiter = new ConnectionLimiter("cni", systemClock);
   /**
-   * Accepts a relay only if it runs as root and shares the server's namespaces. A relay that was killed while waiting
-   * is rejected, because the runtime may already have completed DEL for the container.
+   * Serves a relay only if it runs as root and shares the server's namespaces. A relay that was killed while waiting
+   * is declined, because the runtime may already have completed DEL for the container.
    */
-  const isTrustedPeer = (socket: Bun.Socket<Exchange>) => {
-    const { pid, uid } = peerCredentials((socket as unknown as { readonly fd: number }).fd);
-    return uid === 0 && serverNamespaces !== undefined && readNamespaces(pid) === serverNamespaces;
+  const execute = (call: RelayedCall, { pid, uid }: Exchange["peer"]): Outcome => {
+    const namespaces = uid === 0 ? compareNamespaces(pid, serverNamespaces) : "different";
+    if (namespaces === "mount") {
+      stats.calls.other_mount_namespace += 1;
+      stats.isolatedCaller = readCgroup(pid);
+      return DECLINED;
+    }
+    const outcome = namespaces === "same" ? serveRelayed(call, host) : DECLINED;
+    stats.calls[outcome === DECLINED ? "declined" : "served"] += 1;
+    return outcome;
   };
   return {
     open(socket) {
-      socket.data = { received: Buffer.alloc(0) };
-      if (++connections > MAX_CONNECTIONS) socket.end();
-      else socket.write(GREETING);
+      const peer = peerCredentials((socket as unknown as { readonly fd: number }).fd);
+      socket.data = { received: Buffer.alloc(0), peer };
+      socket.write(GREETING);
+      socket.data.slot = limiter.admit(`process ${peer.pid}`, () => {
+        // Without a reply, the relay would have to assume that the call has started.
+        if (socket.data.reply === undefined) socket.write(encodeOutcome(DECLINED));
+        socket.close();
+      });
     },
     data(socket, part) {
       const exchange = socket.data;
@@ -68,14 +108,13 @@ function createHandler(host: SharedHost): Bun.SocketHandler<Exchange> {
       if (exchange.received.length > MAX_CALL_BYTES) return socket.terminate();
       const call = decodeCall(exchange.received);
       if (call === undefined) return;
-      exchange.reply = encodeOutcome(isTrustedPeer(socket) ? serveRelayed(call, host) : DECLINED);
+      exchange.reply = encodeOutcome(execute(call, exchange.peer));
+      exchange.slot?.touch();
       sendReply(socket);
     },
     drain: sendReply,
     error: (socket) => socket.terminate(),
-    close() {
-      connections -= 1;
-    },
+    close: (socket) => socket.data?.slot?.release(),
   };
 }
 
@@ -85,13 +124,4 @@ function sendReply(socket: Bun.Socket<Exchange>): void {
   const sent = socket.write(reply);
   if (sent < 0 || sent === reply.length) socket.end();
   else socket.data.reply = reply.subarray(sent);
-}
-
-/** Returns undefined if the process does not exist. */
-function readNamespaces(pid: number): string | undefined {
-  try {
-    return NAMESPACE_LINKS.map((name) => readlinkSync(`/proc/${pid}/${name}`)).join();
-  } catch {
-    return undefined;
-  }
 }

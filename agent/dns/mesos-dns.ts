@@ -17,6 +17,7 @@ import type { Caller } from "../../facts/sources/mesos-http.ts";
 import { type Cancel, systemClock } from "../../lib/clock.ts";
 import { messageOf } from "../../lib/error.ts";
 import type { Files } from "../../lib/files.ts";
+import { type HttpServer, serveHttp } from "../../lib/listeners/http-server.ts";
 import type { Log } from "../../lib/log.ts";
 import { type Loop, startLoop } from "../../lib/loop.ts";
 import { VERSION } from "../../lib/version.ts";
@@ -57,7 +58,7 @@ export class MesosDns {
   #loop: Loop | undefined;
   #cancelRefresh: Cancel | undefined;
   #generated: MesosRecords | undefined;
-  #http: { stop(): unknown } | undefined;
+  #http: HttpServer | undefined;
 
   /** Throws a NetError `invalid` if the configuration is invalid. */
   constructor(options: MesosDnsOptions) {
@@ -105,9 +106,10 @@ export class MesosDns {
 
   async stop(): Promise<void> {
     this.#cancelRefresh?.();
-    this.#http?.stop();
     await this.#masters.stop();
     await this.#loop?.stop();
+    // A refresh that was still running may have started the server.
+    this.#http?.stop();
   }
 
   async #refresh(): Promise<void> {
@@ -120,7 +122,7 @@ export class MesosDns {
     await this.#served.take(this.#generated.records, onName);
     onRead();
     this.#options.onProblem?.(undefined);
-    if (config.HttpOn) this.#http ??= this.#serve();
+    if (config.HttpOn) this.#http ??= await this.#serve();
   }
 
   async #buildRecordOptions(masters: readonly HostPort[], state: MesosState): Promise<RecordOptions> {
@@ -143,17 +145,14 @@ export class MesosDns {
     };
   }
 
-  #serve(): { stop(): unknown } {
-    const { config } = this.#options;
-    return Bun.serve({
-      hostname: config.HTTPListener === "" ? "::" : config.HTTPListener,
-      port: config.HttpPort,
-      fetch: (request) => {
-        const accept = request.headers.get("accept") ?? "";
-        const path = new URL(request.url).pathname;
-        const { status, type, body } = this.#api.answer({ method: request.method, path, accept });
-        return new Response(body, { status, headers: { "Content-Type": type } });
-      },
+  async #serve(): Promise<HttpServer> {
+    const { HTTPListener, HttpPort: port } = this.#options.config;
+    const server = serveHttp("mesos-dns", { host: HTTPListener || "::", port }, ({ method, url, headers }) => {
+      const path = new URL(url.startsWith("/") ? `http://localhost${url}` : url).pathname;
+      const { status, type, body } = this.#api.answer({ method, path, accept: headers.get("accept") ?? "" });
+      return { status, body, headers: { "Content-Type": type } };
     });
+    await server.listening;
+    return server;
   }
 }

@@ -5,27 +5,39 @@
  */
 #if defined(__x86_64__)
 enum { READ = 0, WRITE = 1, LSEEK = 8, SOCKET = 41, CONNECT = 42, SENDTO = 44, EXECVE = 59, EXIT = 231 };
-enum { READLINKAT = 267, PPOLL = 271, DUP3 = 292, MEMFD_CREATE = 319, FCNTL = 72 };
+enum { READLINKAT = 267, PPOLL = 271, DUP3 = 292, MEMFD_CREATE = 319, FCNTL = 72, KILL = 62, SETSOCKOPT = 54, GETSOCKOPT = 55 };
 __asm__(".globl _start\n_start: mov %rsp, %rdi\n call start\n"
-        "trap: mov %r8, %rax\n mov %rcx, %r10\n xor %r8d, %r8d\n xor %r9d, %r9d\n syscall\n ret");
+        "trap: mov %r9, %rax\n mov %rcx, %r10\n xor %r9d, %r9d\n syscall\n ret");
 #elif defined(__aarch64__)
 enum { READ = 63, WRITE = 64, LSEEK = 62, SOCKET = 198, CONNECT = 203, SENDTO = 206, EXECVE = 221, EXIT = 94 };
-enum { READLINKAT = 78, PPOLL = 73, DUP3 = 24, MEMFD_CREATE = 279, FCNTL = 25 };
+enum { READLINKAT = 78, PPOLL = 73, DUP3 = 24, MEMFD_CREATE = 279, FCNTL = 25, KILL = 129, SETSOCKOPT = 208, GETSOCKOPT = 209 };
 __asm__(".globl _start\n_start: mov x0, sp\n bl start\n"
-        "trap: mov x8, x4\n mov x4, 0\n mov x5, 0\n svc 0\n ret");
+        "trap: mov x8, x5\n mov x5, 0\n svc 0\n ret");
 #endif
-long trap(long a, long b, long c, long d, long number);
-#define sys(number, a, b, c, d) trap((long)(a), (long)(b), (long)(c), (long)(d), number)
+long trap(long a, long b, long c, long d, long e, long number);
+#define sys5(number, a, b, c, d, e) trap((long)(a), (long)(b), (long)(c), (long)(d), (long)(e), number)
+#define sys(number, a, b, c, d) sys5(number, a, b, c, d, 0)
 
 enum { AF_UNIX = 1, STREAM_NONBLOCK_CLOEXEC = 0x80801, MSG_NOSIGNAL = 0x4000, F_SETFL = 4, POLLIN = 1 };
-enum { GREETING = 1, DECLINED = 255, GREETING_SECONDS = 2, PART = 2 << 20, PATH_MAX = 4096 };
+enum { SOL_SOCKET = 1, SO_PEERCRED = 17, SO_RCVTIMEO = 20, SO_SNDTIMEO = 21, SIGKILL = 9 };
+enum { EINTR = 4, EAGAIN = 11, ECONNRESET = 104 };
+/* The agent normally replaces a hung server before REPLY_SECONDS have passed (agent/cni-server/supervisor.ts). */
+enum { GREETING_SECONDS = 2, SEND_SECONDS = 2, REPLY_SECONDS = 15 };
+enum { GREETING = 1, DECLINED = 255, PART = 2 << 20, PATH_MAX = 4096 };
 static struct { unsigned environment, input; char bytes[2 * PART]; } call;
 static struct { unsigned status, out, err; char bytes[PART]; } reply;
+/* The errno that ended the last `move`, or 0. */
+static long move_error;
 
 /* Reads or writes `size` bytes; fewer at the end of the file, or after an error. */
 static long move(long number, long fd, void *bytes, long size) {
-  long done = 0, part;
-  while (done < size && (part = sys(number, fd, (char *)bytes + done, size - done, MSG_NOSIGNAL)) > 0) done += part;
+  long done = 0, part = 0;
+  while (done < size) {
+    part = sys(number, fd, (char *)bytes + done, size - done, MSG_NOSIGNAL);
+    if (part > 0) done += part;
+    else if (part != -EINTR) break;
+  }
+  move_error = part < 0 ? -part : 0;
   return done;
 }
 
@@ -53,15 +65,47 @@ static void run_program(char **argv, char **env) {
   sys(EXIT, 1, 0, 0, 0);
 }
 
+static int set_timeout(long fd, long option, long seconds) {
+  long timeout[] = {seconds, 0};
+  return sys5(SETSOCKOPT, fd, SOL_SOCKET, option, timeout, sizeof timeout) == 0;
+}
+
 /* Connects to the server. Returns -1 unless it responds in time with the expected protocol version. */
 static long open_server(void) {
   static struct { short family; char path[108]; } address = {AF_UNIX, "/run/dcos-net/cni.sock"};
   struct { int fd; short events, happened; } server = {sys(SOCKET, AF_UNIX, STREAM_NONBLOCK_CLOEXEC, 0, 0), POLLIN, 0};
-  long patience[] = {GREETING_SECONDS, 0};
+  long timeout[] = {GREETING_SECONDS, 0};
   char greeting = 0;
   if (server.fd <= 2 || sys(CONNECT, server.fd, &address, sizeof address, 0) < 0) return -1;
-  if (sys(PPOLL, &server, 1, patience, 0) == 1) move(READ, server.fd, &greeting, 1);
+  if (sys(PPOLL, &server, 1, timeout, 0) == 1) move(READ, server.fd, &greeting, 1);
+  if (!set_timeout(server.fd, SO_SNDTIMEO, SEND_SECONDS)) return -1;
+  if (!set_timeout(server.fd, SO_RCVTIMEO, REPLY_SECONDS)) return -1;
   return greeting == GREETING && sys(FCNTL, server.fd, F_SETFL, 0, 0) == 0 ? server.fd : -1;
+}
+
+/*
+ * Reads the reply and returns its length, or -1 if the server never starts the call. A server that misses the deadline
+ * is killed, because it could otherwise resume the call during the retry. Its exit closes the connection.
+ */
+static long read_reply(long server) {
+  static char stuck[] = "{\"cniVersion\":\"1.1.0\",\"code\":11,\"msg\":\"the CNI server does not respond\","
+                        "\"details\":\"the server could not be killed; run: dcos-net status\"}\n";
+  long length = move(READ, server, &reply, sizeof reply);
+  if (move_error == EAGAIN) {
+    struct { int pid, uid, gid; } peer = {-1, 0, 0};
+    int size = sizeof peer;
+    sys5(GETSOCKOPT, server, SOL_SOCKET, SO_PEERCRED, &peer, &size);
+    /* A server in another PID namespace declines every call. */
+    if (peer.pid == 0) return -1;
+    if (peer.pid > 0) sys(KILL, peer.pid, SIGKILL, 0, 0);
+    length += move(READ, server, (char *)&reply + length, sizeof reply - length);
+  }
+  if (move_error == EAGAIN) {
+    move(WRITE, 1, stuck, sizeof stuck - 1);
+    sys(EXIT, 1, 0, 0, 0);
+  }
+  /* The kernel resets a connection that is closed with unread data. */
+  return length == 0 && move_error == ECONNRESET ? -1 : length;
 }
 
 void start(long *stack) {
@@ -79,8 +123,8 @@ void start(long *stack) {
 
   call.environment = input - call.bytes;
   call.input = move(READ, 0, input, PART);
-  move(SENDTO, server, &call, 8 + call.environment + call.input);
-  long length = move(READ, server, &reply, sizeof reply);
+  long size = 8 + call.environment + call.input;
+  long length = move(SENDTO, server, &call, size) == size ? read_reply(server) : -1;
   int is_whole = length == 12L + reply.out + reply.err;
   if (is_whole && reply.status != DECLINED) {
     move(WRITE, 2, reply.bytes + reply.out, reply.err);
@@ -89,5 +133,5 @@ void start(long *stack) {
   move(WRITE, copy, input, call.input);
   sys(LSEEK, copy, 0, 0, 0);
   sys(DUP3, copy, 0, 0, 0);
-  run_program(is_whole ? argv : (char *[]){argv[0], "--interrupted", 0}, env);
+  run_program(is_whole || length < 0 ? argv : (char *[]){argv[0], "--interrupted", 0}, env);
 }

@@ -13,7 +13,7 @@ export interface ListenerReport {
   readonly open: number;
   readonly dropped: Readonly<Record<DropReason, number>>;
   /** Set during sustained rejections. `client` is the most recently rejected client. */
-  readonly overload?: { readonly rejections: number; readonly client: string };
+  readonly overload?: { readonly client: string };
 }
 
 /** The counters of one listener. All times are monotonic. */
@@ -41,7 +41,7 @@ export class ListenerStats {
       listener: this.#listener,
       open: this.open,
       dropped: { ...this.dropped },
-      ...(isSustained && { overload: { rejections, client } }),
+      ...(isSustained && { overload: { client } }),
     };
   }
 }

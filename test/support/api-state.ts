@@ -149,6 +149,8 @@ export function sampleState(): SampleState {
       history: () => sample.history,
       unfinished: () => sample.unfinished,
       sources: () => sample.sources,
+      cniServer: () => undefined,
+      listeners: () => [],
       paths: () => [],
       findings: () => diagnose(observeState(sample.state), () => NOW, RULES),
       async forget(ids) {

@@ -2,14 +2,18 @@ import type { BlockingRule, Observations, PathObservation, UnreachableNode } fro
 import type { BalancerObservations } from "../../diagnosis/rules/balancers.ts";
 import type { TlsObservations } from "../../diagnosis/rules/certificates.ts";
 import type { DefinitionObservations } from "../../diagnosis/rules/definition.ts";
+import type { CniServerObservations } from "../../diagnosis/rules/cni-server.ts";
 import type { DnsObservations } from "../../diagnosis/rules/dns.ts";
 import type { NetworkObservations, SettingsObservations } from "../../diagnosis/rules/settings.ts";
+import type { ListenerObservations } from "../../diagnosis/rules/listeners.ts";
 import type { VipObservations } from "../../diagnosis/rules/vips.ts";
 
 type Example = SettingsObservations &
   NetworkObservations &
   Observations &
   DefinitionObservations &
+  CniServerObservations &
+  ListenerObservations &
   DnsObservations &
   VipObservations &
   TlsObservations &
@@ -274,6 +278,9 @@ export const EXAMPLES: Readonly<Record<string, readonly Example[]>> = {
   ],
   "vip-label": [{ vips: { labels: ['task web.1: VIP label "web" is not <name or address>:<port>'], idle: [] } }],
   "source-failing": [{ sources: [{ name: "docker", problem: "no answer in 10 s" }] }],
+  "connections-rejected": [{ listeners: [{ listener: "gossip", overload: { client: "192.168.7.50" } }] }],
+  "cni-server-replaced": [{ cniServer: { restarts: 1, recentFailure: "the process did not respond for 10 s" } }],
+  "cni-server-bypassed": [{ cniServer: { restarts: 0, recentIsolatedCaller: "/system.slice/shop.service" } }],
   "dns-address": [
     { dns: { ...DNS, waiting: [{ address: "198.51.100.1:53", holder: { pid: 812, program: "dnsmasq" } }] } },
     {

@@ -94,6 +94,7 @@ const EXTERNAL_IMPORTS: Readonly<Record<string, readonly string[]>> = {
   "l7lb/tls/make.ts": ["node:crypto"],
   "l7lb/tls/x509.ts": ["node:crypto"],
   "lib/json-text.ts": ["jsonc-parser"],
+  "lib/listeners/http-server.ts": ["node:http", "node:net"],
   "lib/socket-file.ts": ["node:fs"],
   "lib/text-file.ts": ["node:fs"],
   "lib/yaml-text.ts": ["yaml"],
@@ -119,7 +120,6 @@ const OTHER_READERS: Readonly<Record<string, string>> = {
   "agent/l7lb/certificates.ts": "certificates and keys that the operator names",
   "agent/l7lb/haproxy.ts": "the user list and HAProxy's configuration check output",
   "bin/report/collect.ts": "the last lines of the journal",
-  "cnm-driver/socket.ts": "the server refuses larger requests",
   "facts/sources/mesos-http.ts": "certificates and keys that the operator names",
   "migrate/dns-handover.ts": "resolv.conf, read once by a manual command",
 };

@@ -70,7 +70,7 @@ describe("the connection limiter", () => {
     await clock.advance(handshakeMs);
     expect(report().overload).to.equal(undefined);
     connect("a", perClient + 1);
-    expect(report().overload).to.deep.equal({ rejections: 21, client: "a" });
+    expect(report().overload).to.deep.equal({ client: "a" });
     await clock.advance(30_000);
     expect(report().overload).to.equal(undefined);
   });

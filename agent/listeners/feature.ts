@@ -1,0 +1,42 @@
+import type { Metric } from "../../api/metric.ts";
+import type { ApiState } from "../../api/state.ts";
+import { LISTENER_RULES, type ListenerObservations } from "../../diagnosis/rules/listeners.ts";
+import { type ListenerReport, reportListeners } from "../../lib/listeners/stats.ts";
+import type { Feature, FeatureFindings } from "../feature.ts";
+
+const METRICS: readonly Metric[] = [
+  {
+    name: "dcos_net_listener_connections",
+    type: "gauge",
+    help: "Number of open connections.",
+    labels: ["listener"],
+    read: ({ state }) => listReports(state).map(({ listener, open }) => ({ labels: { listener }, value: open })),
+  },
+  {
+    name: "dcos_net_listener_dropped_connections_total",
+    type: "counter",
+    help: "Number of connections closed by a limit (client_quota, total_limit or handshake_timeout).",
+    labels: ["listener", "reason"],
+    read: ({ state }) =>
+      listReports(state).flatMap(({ listener, dropped }) =>
+        Object.entries(dropped).map(([reason, value]) => ({ labels: { listener, reason }, value })),
+      ),
+  },
+];
+
+const FINDINGS: FeatureFindings<ListenerObservations> = {
+  rules: LISTENER_RULES,
+  observe: (state) => ({ listeners: listReports(state) }),
+};
+
+/** Reports on the connection limits of all listeners. */
+export const listenersFeature: Feature = {
+  name: "listeners",
+  start: async ({ clock }) => ({ state: { listeners: () => reportListeners(clock.monotonic()) }, stop() {} }),
+  metrics: METRICS,
+  findings: FINDINGS,
+};
+
+function listReports(state: ApiState): readonly ListenerReport[] {
+  return state.listeners().concat(state.cniServer()?.status?.listener ?? []);
+}
