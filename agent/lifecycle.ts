@@ -1,5 +1,6 @@
 import { removeUnused } from "../host/cleanup/resource.ts";
-import { messageOf } from "../lib/error.ts";
+import { messageOf, NetError } from "../lib/error.ts";
+import { withTimeLimit } from "../lib/time-limit.ts";
 import { createApiState } from "./api-state.ts";
 import { checkFeatures } from "./check.ts";
 import { clusterFeature } from "./cluster/feature.ts";
@@ -11,6 +12,9 @@ import type {
   RunningFeature,
   StopReason,
 } from "./feature.ts";
+
+/** A feature that hangs must not prevent the others from stopping, or DNS from starting its standby responder. */
+const STOP_TIMEOUT_MS = 30_000;
 
 /** Starts, disables, reloads and stops an ordered list of features. */
 export class Lifecycle {
@@ -72,13 +76,19 @@ export class Lifecycle {
       // A feature must not receive notifications once it begins to stop.
       this.#running.delete(feature);
       try {
-        await running.stop(reason);
+        await this.#withStopTimeout(`stop feature ${feature.name}`, running.stop(reason));
       } catch (error) {
         log.error("feature failed to stop", { feature: feature.name, problem: messageOf(error) });
       }
     }
     // An unfinished removal could delete objects that the next agent creates.
-    await Promise.allSettled(this.#disabling.values());
+    await this.#withStopTimeout("finish disabling features", Promise.allSettled(this.#disabling.values()));
+  }
+
+  #withStopTimeout(tried: string, work: unknown): Promise<unknown> {
+    return withTimeLimit(STOP_TIMEOUT_MS, Promise.resolve(work), this.#context.clock, () =>
+      Promise.reject(new NetError("timeout", { tried, said: `timed out after ${STOP_TIMEOUT_MS / 1000} s` })),
+    );
   }
 
   async #reloadSettings(): Promise<void> {

@@ -16,12 +16,18 @@ export interface PendingRetry {
   readonly impact?: string;
 }
 
+interface Attempt {
+  readonly work: () => void | Promise<void>;
+  cancelRetry?: Cancel;
+}
+
 /** Retries failed operations and tracks them until they succeed. */
 export class Retries {
   readonly #clock: Clock;
   readonly #log: Log;
   readonly #pending = new Map<string, PendingRetry>();
-  readonly #timers = new Map<string, Cancel>();
+  /** The latest attempt of each unfinished operation. */
+  readonly #attempts = new Map<string, Attempt>();
   #isStopped = false;
 
   constructor(clock: Clock, log: Log) {
@@ -30,13 +36,21 @@ export class Retries {
   }
 
   /**
-   * Runs `work` and retries it with exponential backoff. Cancels any scheduled retry of the same operation. Resolves
-   * after the first attempt.
+   * Runs `work` and retries it with exponential backoff. Supersedes an earlier call for the same operation: if that
+   * call is still running, its result is ignored and it is not retried. Resolves after the first attempt.
    */
   attempt(what: string, work: () => void | Promise<void>): Promise<void> {
-    this.#timers.get(what)?.();
-    this.#timers.delete(what);
-    return this.#runAttempt(what, work, FIRST_WAIT_MS);
+    this.#attempts.get(what)?.cancelRetry?.();
+    const attempt = { work };
+    this.#attempts.set(what, attempt);
+    return this.#runAttempt(what, attempt, FIRST_WAIT_MS);
+  }
+
+  /** Abandons an operation and stops reporting it. */
+  cancel(what: string): void {
+    this.#attempts.get(what)?.cancelRetry?.();
+    this.#attempts.delete(what);
+    this.#pending.delete(what);
   }
 
   /** Records the status of an operation that handles its own retries. Pass undefined once it succeeds. */
@@ -62,19 +76,21 @@ export class Retries {
   /** Cancels all retries. */
   stop(): void {
     this.#isStopped = true;
-    for (const cancel of this.#timers.values()) cancel();
-    this.#timers.clear();
+    for (const { cancelRetry } of this.#attempts.values()) cancelRetry?.();
   }
 
-  async #runAttempt(what: string, work: () => void | Promise<void>, waitMs: number): Promise<void> {
+  async #runAttempt(what: string, attempt: Attempt, waitMs: number): Promise<void> {
     try {
-      await work();
+      await attempt.work();
+      if (this.#attempts.get(what) !== attempt) return;
+      this.#attempts.delete(what);
       this.note(what, undefined);
     } catch (error) {
+      if (this.#attempts.get(what) !== attempt) return;
       this.note(what, messageOf(error));
       if (this.#isStopped) return;
-      const retry = () => void this.#runAttempt(what, work, Math.min(MAX_WAIT_MS, waitMs * 2));
-      this.#timers.set(what, this.#clock.schedule(waitMs, retry));
+      const retry = () => void this.#runAttempt(what, attempt, Math.min(MAX_WAIT_MS, waitMs * 2));
+      attempt.cancelRetry = this.#clock.schedule(waitMs, retry);
     }
   }
 }

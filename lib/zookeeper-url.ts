@@ -23,9 +23,12 @@ export interface ZooKeeperUrlRules {
 const DEFAULT_PORT = 2181;
 const MAX_SERVERS = 32;
 
-/** Redacts the passwords of all URLs in `text`. */
+/**
+ * Redacts the passwords of all URLs in `text`. A password may contain unescaped delimiters, so it extends to the last
+ * `@` before the next URL or the end of the line. Ambiguous text is redacted rather than exposed.
+ */
 export function redactPasswords(text: string): string {
-  return text.replace(/(:\/\/[^:/]*:)[^/]*@/g, "$1***@");
+  return text.replace(/(:\/\/[^:/\n]*:)(?:(?![\s,"]\w+:\/\/).){0,4096}@/g, "$1***@");
 }
 
 /**
@@ -51,6 +54,8 @@ export function parseZooKeeperUrl(text: string, rules: ZooKeeperUrlRules): ZooKe
   const servers = names.map((name) => {
     const server = parseServer(name.trim(), rules.host);
     if (server !== undefined) return server;
+    // In this case, the invalid name is part of the credentials.
+    if (path.includes("@")) throw urlError("the password must not contain a slash");
     throw urlError(
       `${JSON.stringify(name.slice(0, 60))} must have the form host:port, with a hostname or an IPv4 address`,
     );

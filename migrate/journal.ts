@@ -1,3 +1,4 @@
+import { chmodSync, chownSync, statSync } from "node:fs";
 import * as v from "valibot";
 import { replaceDurably } from "../lib/durable.ts";
 import { NetError } from "../lib/error.ts";
@@ -13,6 +14,8 @@ const journalFile = v.looseObject({
   version: v.literal(VERSION),
   done: v.array(v.string()),
   saved: v.pipe(jsonObject, v.record(v.string(), v.nullable(v.string()))),
+  permissions: v.optional(v.record(v.string(), v.object({ mode: v.number(), uid: v.number(), gid: v.number() }))),
+  written: v.optional(v.record(v.string(), v.string())),
   links: v.array(v.looseObject({ name: v.string(), mac: v.string(), addresses: v.array(v.string()) })),
   vips: v.array(v.string()),
   // JSON omits the state if it was undefined.
@@ -35,6 +38,23 @@ interface Content extends OriginalState {
   readonly done: readonly string[];
   /** Original file contents by path. Null if the file did not exist. */
   readonly saved: Readonly<Record<string, string | null>>;
+  /** Original permissions by path. Journals of older releases lack this field and `written`. */
+  readonly permissions?: Readonly<Record<string, Permissions>> | undefined;
+  /** SHA-256 hashes of the contents that the migration wrote, by path. */
+  readonly written?: Readonly<Record<string, string>> | undefined;
+}
+
+interface Permissions {
+  readonly mode: number;
+  readonly uid: number;
+  readonly gid: number;
+}
+
+/** A saved file whose content has changed. Null means that the file does not exist. */
+export interface ChangedFile {
+  readonly path: string;
+  readonly original: string | null;
+  readonly current: string | null;
 }
 
 /** Records a migration on disk so that it can be resumed after an interruption or undone. */
@@ -88,23 +108,56 @@ export class Journal {
   /** Replaces a file, first saving its original content unless already saved. */
   async replace(path: string, text: string, mode: number): Promise<void> {
     await this.save(path);
+    await this.#write({ ...this.#content, written: { ...this.#content.written, [path]: hashText(text) } });
     await replaceDurably(this.#files, path, text, mode);
   }
 
   /** Saves a file's original content for {@link restore}. */
   async save(path: string): Promise<void> {
     if (this.#content.saved[path] !== undefined) return;
-    const bytes = this.#files.read(path);
-    const text = bytes === undefined ? null : new TextDecoder().decode(bytes);
-    await this.#write({ ...this.#content, saved: { ...this.#content.saved, [path]: text } });
+    const permissions = readPermissions(path);
+    await this.#write({
+      ...this.#content,
+      saved: { ...this.#content.saved, [path]: this.#readText(path) },
+      permissions: { ...this.#content.permissions, ...(permissions && { [path]: permissions }) },
+    });
   }
 
-  /** Restores all saved files. */
-  restore(): void {
-    for (const [path, text] of Object.entries(this.#content.saved)) {
-      if (text === null) this.#files.remove(path);
-      else this.#files.replace(path, text, path.startsWith("/etc/dcos-net/") ? 0o600 : 0o644);
+  /**
+   * Restores the saved files that have changed, except those that `shouldKeep` selects. Content that the migration did
+   * not write is moved to a backup file. Reports each kept file and each backup.
+   */
+  async restore(shouldKeep: (file: ChangedFile) => boolean, report: (text: string) => void): Promise<void> {
+    for (const [path, original] of Object.entries(this.#content.saved)) {
+      const current = this.#readText(path);
+      if (current === original) continue;
+      if (shouldKeep({ path, original, current })) {
+        report(`not restored: ${path} was ${current === null ? "deleted" : "edited"} after the migration`);
+        continue;
+      }
+      const permissions = this.#content.permissions?.[path] ?? readPermissions(path);
+      if (current !== null && hashText(current) !== this.#content.written?.[path]) {
+        const backup = `${path}.before-undo-${hashText(current).slice(0, 8)}`;
+        this.#files.rename(path, backup);
+        report(`${path} may have been edited after the migration and was saved as ${backup}`);
+      }
+      if (original === null) this.#files.remove(path);
+      else await this.#restoreFile(path, original, permissions);
     }
+  }
+
+  /** Sets the permissions before the rename, because a resumed undo skips files that have their original content. */
+  async #restoreFile(path: string, text: string, permissions: Permissions | undefined): Promise<void> {
+    const temporaryPath = `${path}.restoring`;
+    await replaceDurably(this.#files, temporaryPath, text);
+    if (permissions !== undefined) chownSync(temporaryPath, permissions.uid, permissions.gid);
+    chmodSync(temporaryPath, permissions?.mode ?? (path.startsWith("/etc/dcos-net/") ? 0o600 : 0o644));
+    this.#files.rename(temporaryPath, path);
+  }
+
+  #readText(path: string): string | null {
+    const bytes = this.#files.read(path);
+    return bytes === undefined ? null : new TextDecoder().decode(bytes);
   }
 
   remove(): void {
@@ -116,6 +169,15 @@ export class Journal {
     await replaceDurably(this.#files, this.path, `${JSON.stringify(content, null, 2)}\n`, 0o600);
     this.#content = content;
   }
+}
+
+function readPermissions(path: string): Permissions | undefined {
+  const stat = statSync(path, { throwIfNoEntry: false });
+  return stat && { mode: stat.mode & 0o7777, uid: stat.uid, gid: stat.gid };
+}
+
+function hashText(text: string): string {
+  return Bun.SHA256.hash(text, "hex");
 }
 
 function journalPath(stateDir: string): string {

@@ -7,13 +7,14 @@ import type { Role } from "../host/settings/node.ts";
 import { assessHealth, readStatus } from "../host/status-file.ts";
 import type { Kernel, Operation } from "../kernel/kernel.ts";
 import { messageOf, NetError } from "../lib/error.ts";
+import { isReplaceableCniFile } from "../overlay/cni-files.ts";
 import { dcosNodeId } from "../overlay/leader/dcos-id.ts";
 import { serializeNetwork } from "../overlay/leader/stored.ts";
 import { isOwnLink } from "../overlay/plan.ts";
 import { findOverlayLeftovers } from "../overlay/remains.ts";
 import { importAllocations } from "./allocations.ts";
 import { dnsAddresses, pauseDns, waitForDns } from "./dns-handover.ts";
-import type { Journal } from "./journal.ts";
+import type { ChangedFile, Journal } from "./journal.ts";
 import { describeLinkChanges, type LinkState, readLiveState } from "./live-state.ts";
 import { AGENT_PATHS, type GivenSettings } from "./settings.ts";
 import type { MigrationHost, Survey } from "./survey.ts";
@@ -46,7 +47,7 @@ export interface Step {
   readonly repeats?: boolean;
   readonly apply: (context: StepContext) => unknown;
   /** Omitted if the step needs no rollback. */
-  readonly undo?: (context: StepContext) => void | Promise<void>;
+  readonly undo?: (context: StepContext, report: (text: string) => void) => void | Promise<void>;
 }
 
 /** Steps are applied in this order and undone in reverse. */
@@ -55,7 +56,8 @@ export const STEPS: readonly Step[] = [
     name: "settings",
     message: "agent settings written",
     apply: writeSettings,
-    undo: ({ journal }) => journal.restore(),
+    undo: ({ journal, found }, report) =>
+      journal.restore((file) => isThirdPartyChange(file, found.config.cni_dir), report),
   },
   {
     name: "allocations",
@@ -103,9 +105,14 @@ async function writeSettings({ place, found, journal }: StepContext): Promise<vo
   await write(place.configFile, settings, hasPassword(settings) ? 0o600 : 0o644);
 }
 
+/** The agent's CNI files have already been removed, so any file that remains in the directory is a third party's. */
+function isThirdPartyChange({ path, original, current }: ChangedFile, cniDir: string): boolean {
+  return path.startsWith(`${cniDir}/`) && (current !== null || !isReplaceableCniFile(original ?? ""));
+}
+
 /** Settings without a password stay world-readable, so that any user can run `dcos-net status`. */
 function hasPassword(settings: GivenSettings): boolean {
-  return Object.values(settings).some((value) => /^\w+:\/\/[^/]*@/.test(String(value)));
+  return Object.values(settings).some((value) => /^\w+:\/\/.*@/.test(String(value)));
 }
 
 function placePlugins({ place }: StepContext): void {
@@ -220,7 +227,7 @@ export async function undoSteps(context: StepContext, report: (text: string) => 
   const nextStepIndex = steps.findLastIndex(({ name }) => context.journal.isDone(name)) + 1;
   for (const { name, undo } of steps.slice(0, nextStepIndex + 1).toReversed()) {
     try {
-      await undo?.(context);
+      await undo?.(context, report);
     } catch (error) {
       throw new NetError("unavailable", {
         tried: `undo step ${name}`,

@@ -1,3 +1,4 @@
+import { PROGRAM_TIMEOUT_MS } from "../host/run-program.ts";
 import { NetError } from "../lib/error.ts";
 import type { Files } from "../lib/files.ts";
 
@@ -60,8 +61,24 @@ function systemctl(verb: string, ...units: readonly string[]): number {
 }
 
 function run(verb: string, units: readonly string[]) {
+  const result = spawnSystemctl(verb, units);
+  if (!result.exitedDueToTimeout) return result;
+  throw new NetError("timeout", {
+    tried: `run systemctl ${[verb, ...units].join(" ")}`,
+    said: `the command did not finish within ${PROGRAM_TIMEOUT_MS / 1000} s`,
+    remedy: "check `systemctl list-jobs`, then rerun this command to resume",
+  });
+}
+
+function spawnSystemctl(verb: string, units: readonly string[]) {
   try {
-    return Bun.spawnSync(["systemctl", verb, ...units], { stdin: "ignore", stdout: "ignore", stderr: "pipe" });
+    return Bun.spawnSync(["systemctl", verb, ...units], {
+      stdin: "ignore",
+      stdout: "ignore",
+      stderr: "pipe",
+      timeout: PROGRAM_TIMEOUT_MS,
+      killSignal: "SIGKILL",
+    });
   } catch (cause) {
     const remedy = "run this command directly on a DC/OS host with systemd, not in a container";
     throw new NetError("unsupported", { tried: "run systemctl", said: "the command is unavailable", remedy, cause });

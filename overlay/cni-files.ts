@@ -57,6 +57,11 @@ export function removeCniFiles(files: Files, { remove }: CniFileChanges): void {
   for (const path of remove) files.remove(path);
 }
 
+/** Returns true if the agent may replace or remove a file with this content. */
+export function isReplaceableCniFile(text: string): boolean {
+  return isManaged(text) || isDcosModuleFile(text);
+}
+
 function read(files: Files, path: string): string | undefined {
   const bytes = files.read(path, MAX_FILE);
   return bytes === undefined ? undefined : new TextDecoder().decode(bytes);

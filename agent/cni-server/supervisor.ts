@@ -6,6 +6,7 @@ import type { Log } from "../../lib/log.ts";
 import type { Retries } from "../../lib/retries.ts";
 import { withTimeLimit } from "../../lib/time-limit.ts";
 
+const START_OPERATION = "start the CNI server";
 const START_TIMEOUT_MS = 30_000;
 const RESTART_MS = 1000;
 const CHECK_INTERVAL_MS = 2000;
@@ -69,15 +70,14 @@ export class CniServerSupervisor {
   async stop(): Promise<void> {
     const server = this.#server;
     this.#detach();
-    // Supersede a pending start.
-    void this.#options.retries.attempt("start the CNI server", () => {});
+    this.#options.retries.cancel(START_OPERATION);
     if (server === undefined) return;
     server.requestExit();
     await withTimeLimit<unknown>(STOP_TIMEOUT_MS, server.exited, this.#options.clock, async () => server.kill());
   }
 
   #startWithRetry(): void {
-    void this.#options.retries.attempt("start the CNI server", () => this.#start());
+    void this.#options.retries.attempt(START_OPERATION, () => this.#start());
   }
 
   async #start(): Promise<void> {

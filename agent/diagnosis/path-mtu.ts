@@ -11,6 +11,13 @@ export class PathMtuTracker {
     return this.#mtus;
   }
 
+  /** Drops the MTUs of nodes that have left the overlay. */
+  retain(nodes: readonly { readonly name: string }[]): void {
+    if (this.#mtus.size === 0) return;
+    const names = new Set(nodes.map(({ name }) => name));
+    for (const node of this.#mtus.keys()) if (!names.has(node)) this.#mtus.delete(node);
+  }
+
   update(paths: readonly Pick<PathObservation, "node" | "full">[]): void {
     for (const { node, full } of paths) {
       if (full?.passes === true) this.#mtus.delete(node);

@@ -221,6 +221,7 @@ export class RunningDiagnosis {
     const { kernel, source } = this.#parts;
     const members = state.gossip() === undefined ? undefined : state.members();
     const { own, peers } = this.#listTunnelEndpoints(cluster, source.self.id, state.facts().nodes, members);
+    this.#pathMtus.retain(cluster.nodes);
     const link = kernel.link(`vtep${cluster.vni}`);
     if (own !== undefined && link !== undefined) this.#tunnelPings.follow(own, link.mtu, peers);
   }

@@ -1,10 +1,10 @@
 import { existsSync, mkdirSync, readFileSync } from "node:fs";
 import { dirname } from "node:path";
+import { runProgram } from "../../host/run-program.ts";
 import { childEnvironment } from "../../host/systemd.ts";
 import type { PoolHost } from "../../l7lb/balancer.ts";
 import type { HaproxyEnvironment } from "../../l7lb/environment.ts";
 import { NetError } from "../../lib/error.ts";
-import { readStart } from "../../lib/stream.ts";
 
 /** Exists only if systemd is the init process. See sd_booted(3). */
 const SYSTEMD = "/run/systemd/system";
@@ -80,9 +80,8 @@ function extractAlerts(said: string): string {
 
 async function run(command: readonly string[]) {
   try {
-    const child = Bun.spawn([...command], { cwd: "/", env: childEnvironment(), stdio: ["ignore", "ignore", "pipe"] });
-    const [said, status] = await Promise.all([readStart(child.stderr), child.exited]);
-    return { status, said: extractAlerts(said) };
+    const { status, stderr } = await runProgram(command, { env: childEnvironment() });
+    return { status, said: extractAlerts(stderr) };
   } catch (cause) {
     const [program = ""] = command;
     throw new NetError("unavailable", {

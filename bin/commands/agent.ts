@@ -17,6 +17,9 @@ import { failOverHost, readUsableSettings } from "./dns-failover.ts";
 /** EX_CONFIG in sysexits.h. The unit lists this status in `RestartPreventExitStatus`. */
 const EXIT_INVALID_SETTINGS = 78;
 
+/** A feature that failed to stop may hold sockets or timers that would keep the process alive. */
+const EXIT_TIMEOUT_MS = 10_000;
+
 interface Options {
   readonly nodes?: string;
   readonly node?: string;
@@ -83,7 +86,7 @@ async function run(app: App, options: Options): Promise<void> {
     random: Math.random,
     retries: new Retries(systemClock, log),
     isStatic,
-  });
+  }).finally(() => setTimeout(() => process.exit(), EXIT_TIMEOUT_MS).unref());
 }
 
 function withOptions(settings: Settings, { nodes, node, role, join, secretFile, runDir }: Options): Settings {

@@ -2,10 +2,10 @@ import { closeSync, existsSync, mkdirSync, openSync } from "node:fs";
 import { dirname } from "node:path";
 import { DEFAULT_CONFIG_FILE } from "../../host/config.ts";
 import { isAlive, type ProcessId, processOf } from "../../host/process.ts";
+import { runProgram } from "../../host/run-program.ts";
 import { executable } from "../../host/self.ts";
 import { NetError } from "../../lib/error.ts";
 import type { Files } from "../../lib/files.ts";
-import { readStart } from "../../lib/stream.ts";
 import { readText } from "../../lib/text-file.ts";
 
 const UNIT = "dcos-net-agent";
@@ -107,7 +107,6 @@ async function systemctl(verb: string, unit: string): Promise<void> {
 }
 
 async function run(verb: string, unit: string) {
-  const child = Bun.spawn(["systemctl", verb, unit], { stdio: ["ignore", "ignore", "pipe"] });
-  const [said, status] = await Promise.all([readStart(child.stderr), child.exited]);
-  return { status, said: said.trim() };
+  const { status, stderr } = await runProgram(["systemctl", verb, unit]);
+  return { status, said: stderr.trim() };
 }

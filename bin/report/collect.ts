@@ -90,6 +90,7 @@ async function collectAgentLog(pid: number | undefined): Promise<string> {
   const child = Bun.spawn(["journalctl", "-u", UNIT, "-n", String(LOG_LINES), "-o", "cat", "--no-pager"], {
     stdio: ["ignore", "pipe", "ignore"],
     timeout: TIMEOUT_MS,
+    killSignal: "SIGKILL",
   });
   return child.stdout.text();
 }

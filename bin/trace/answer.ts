@@ -26,7 +26,12 @@ export async function probeHttp(origin: TraceOrigin, url: string, resolver: stri
     ...resolverArgs,
   ];
   const child = origin.kernel.enter(() =>
-    Bun.spawn(command, { env: {}, stdio: ["ignore", "pipe", "pipe"], timeout: 3 * RESPONSE_TIMEOUT_S * 1000 }),
+    Bun.spawn(command, {
+      env: {},
+      stdio: ["ignore", "pipe", "pipe"],
+      timeout: 3 * RESPONSE_TIMEOUT_S * 1000,
+      killSignal: "SIGKILL",
+    }),
   );
   const [text, errorText] = await Promise.all([readStart(child.stdout), readStart(child.stderr), child.exited]);
   const { status, bytes, milliseconds } = parseFetchOutput(text);

@@ -52,7 +52,7 @@ export async function requestJoin({
     initialBytes = undefined;
     if (answer !== undefined) resolve(answer);
   };
-  const socket = await Bun.connect({
+  const connecting = Bun.connect({
     hostname,
     port,
     socket: {
@@ -77,6 +77,8 @@ export async function requestJoin({
     clearTimeout(timer);
     throw new NetError("unavailable", { tried: `connect to ${endpoint}`, said: messageOf(cause), cause });
   });
+  // The time limit must also cover connecting, and a busy member can reset the connection before it opens.
+  connecting.catch((cause: unknown) => reject(connectError(endpoint, cause)));
   try {
     const answer = parseJoinEnvelope(await promise);
     if ("refusal" in answer) {
@@ -86,7 +88,7 @@ export async function requestJoin({
     return parseJoinResponse(agreement.open(answer.sealed, answer.key));
   } finally {
     clearTimeout(timer);
-    socket.end();
+    connecting.then((socket) => socket.end()).catch(() => {});
   }
 }
 
@@ -98,6 +100,15 @@ function parseRejection(bytes: Uint8Array): RejectionReason | undefined {
 
 /** The error codes that callers distinguish. Older releases send no code. */
 const REFUSAL_CODES: readonly ErrorCode[] = ["unavailable", "permission"];
+
+function connectError(endpoint: string, cause: unknown): NetError {
+  return new NetError("unavailable", {
+    tried: `join through ${endpoint}`,
+    said: `the connection failed (${(cause as NodeJS.ErrnoException).code ?? "unknown error"})`,
+    remedy: "run `dcos-net status` on that node, and then try again",
+    cause,
+  });
+}
 
 function notANodeError(endpoint: string, said: string): NetError {
   return new NetError("unsupported", {

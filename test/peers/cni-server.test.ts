@@ -1,6 +1,7 @@
 import { dirname } from "node:path";
 import { expect } from "chai";
 import { EXECUTABLE, eventually } from "../support/lab.ts";
+import { IS_FULL } from "../support/level.ts";
 import { attachment, invoke } from "../support/peer-cni.ts";
 import { leftovers } from "../support/peer-leftovers.ts";
 import { Machine, NODE, PLUGIN_PATH } from "../support/peer-machine.ts";
@@ -115,14 +116,45 @@ describePeer("the agent's CNI server", { programs: ["pgrep", "flock"], files: [R
     });
   }
 
-  it("is bypassed while it hangs", async () => {
-    await machine.script(`kill -STOP ${SERVER}`);
+  it("reports the caller in another mount namespace", () => until("dcos-net status --json | grep cni-server-bypassed"));
+
+  it("is bypassed while it hangs and the agent cannot replace it", async () => {
+    await machine.script(`kill -STOP ${AGENT} ${SERVER}`);
     try {
       expect(await via("ADD")).to.equal("process");
     } finally {
-      await machine.script(`kill -CONT ${SERVER}`);
+      await machine.script(`kill -CONT ${SERVER} ${AGENT}`);
     }
   });
+
+  it("is replaced and reported if stopped during an ADD, which the plugin process completes", async () => {
+    expect(await addDuring(`kill -STOP ${SERVER}`)).not.to.have.property("via");
+    await until("dcos-net status --json | grep cni-server-replaced");
+  });
+
+  it("does not cause a cleanup DEL if it dies before reading a duplicate ADD", async () => {
+    await via("ADD");
+    const showAddress = () => machine.script("ip -n box -4 -br address show eth0");
+    const address = await showAddress();
+    // The relay reads its input only after the greeting, so filling the pipe waits for the greeting.
+    const script = `(printf '%70000s'; kill -STOP ${SERVER}; cat) | ${PLUGIN_PATH}/dcos`;
+    const env = { PATH: "/usr/bin:/bin", ...attachment("ADD", "box") };
+    await machine.run(["bash", "-c", script], { env, stdin: JSON.stringify(CONFIG) });
+    expect(await lastLine())
+      .to.include({ verb: "ADD" })
+      .and.not.have.any.keys("via", "notes");
+    expect(await showAddress()).to.equal(address);
+  });
+
+  if (IS_FULL) {
+    it("is killed by the relay if both it and the agent hang during an ADD", async () => {
+      try {
+        expect(await addDuring(`kill -STOP ${AGENT} ${SERVER}`)).not.to.have.property("via");
+      } finally {
+        await machine.script(`kill -CONT ${AGENT}`);
+      }
+    });
+  }
 
   it("is restarted by the agent if killed during an ADD, which the plugin process completes", async () => {
     const line = await addDuring(`kill -KILL ${SERVER}`);

@@ -81,6 +81,14 @@ describe("the feature lifecycle", () => {
     expect(calls.slice(-2)).to.deep.equal(["stop b restart", "stop a restart"]);
   });
 
+  it("stops the remaining features if one hangs", async () => {
+    const hung: Feature = { name: "b", start: async () => ({ stop: () => new Promise(() => {}) }) };
+    const { lifecycle, clock } = setUp(feature("a"), hung);
+    await lifecycle.start();
+    await Promise.all([lifecycle.stop("restart"), clock.advance(30_000)]);
+    expect(calls.at(-1)).to.equal("stop a restart");
+  });
+
   it("reports a failed reload and reloads the remaining features", async () => {
     const { lifecycle, problems } = setUp(feature("a", "reload"), feature("b"));
     await lifecycle.start();

@@ -32,6 +32,18 @@ describe("Retries", () => {
     expect([former, retries.list()]).to.deep.equal([1, []]);
   });
 
+  it("ignores the result of a running attempt that has been superseded", async () => {
+    const [failing, succeeding] = [Promise.withResolvers<void>(), Promise.withResolvers<void>()];
+    const superseded = [failing, succeeding].map(({ promise }) => retries.attempt("read", () => promise));
+    await retries.attempt("read", () => Promise.reject(new Error("latest")));
+    failing.reject(new Error("stale"));
+    succeeding.resolve();
+    await Promise.all(superseded);
+    expect([retries.list()[0]?.problem, clock.pending()]).to.deep.equal(["latest", 1]);
+    retries.cancel("read");
+    expect([retries.list(), clock.pending()]).to.deep.equal([[], 0]);
+  });
+
   it("does not retry after stop", async () => {
     await retries.attempt("read", () => Promise.reject(new Error("no")));
     retries.stop();

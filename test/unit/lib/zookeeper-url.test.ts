@@ -31,6 +31,14 @@ describe("ZooKeeper URL parser", () => {
     expect(redactPasswords("http://u:p@a:1, http://b:2")).to.equal("http://u:***@a:1, http://b:2");
   });
 
+  it("redacts passwords that contain URL delimiters", () => {
+    for (const password of ["a/b", "/", "12/b@c", "a b/c?d#e", "a://b", "a,b"]) {
+      const urls = (secret: string) => `http://a:1/x,zk://ops@corp:${secret}@h/x,http://u:${secret}@b\nops@corp`;
+      expect(redactPasswords(urls(password))).to.equal(urls("***"));
+    }
+    expect(() => parseZooKeeperUrl("zk://ops:top/secret@h/x", RULES)).to.throw("must not contain a slash");
+  });
+
   it("never includes the password in an error", () => {
     const piece = fc.constantFrom("zk://", "@", ":", "/", ",", "h", "2181", "..", "?", " ");
     fc.assert(

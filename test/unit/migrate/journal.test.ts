@@ -1,4 +1,4 @@
-import { existsSync, mkdtempSync, readFileSync, rmSync, statSync, writeFileSync } from "node:fs";
+import { chmodSync, existsSync, mkdtempSync, readFileSync, rmSync, statSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { expect } from "chai";
@@ -33,9 +33,34 @@ describe("the migration journal", () => {
     const journal = await Journal.begin(linuxFiles, directory, BEFORE);
     for (const text of ["second", "third"]) for (const path of [old, fresh]) await journal.replace(path, text, 0o600);
     expect(readFileSync(fresh, "utf8")).to.equal("third");
-    Journal.open(linuxFiles, directory)?.restore();
+    await Journal.open(linuxFiles, directory)?.restore(() => false, expect.fail);
     expect(readFileSync(old, "utf8")).to.equal("first");
     expect(existsSync(fresh)).to.equal(false);
+  });
+
+  it("restores permissions, leaves unchanged files alone and loses no later edit", async () => {
+    const at = (name: string) => join(directory, name);
+    const journal = await Journal.begin(linuxFiles, directory, BEFORE);
+    for (const name of ["unchanged", "removed", "foreign", "settings"]) {
+      writeFileSync(at(name), "original");
+      chmodSync(at(name), 0o660);
+      await journal.save(at(name));
+    }
+    await journal.replace(at("settings"), "migrated", 0o644);
+    for (const name of ["foreign", "settings"]) writeFileSync(at(name), "edited");
+    rmSync(at("removed"));
+    const { ino } = statSync(at("unchanged"));
+    const reports: string[] = [];
+    await Journal.open(linuxFiles, directory)?.restore(
+      ({ path }) => path === at("foreign"),
+      (text) => reports.push(text),
+    );
+    expect(statSync(at("unchanged")).ino).to.equal(ino);
+    for (const path of [at("removed"), at("settings")]) {
+      expect([readFileSync(path, "utf8"), statSync(path).mode & 0o777]).to.deep.equal(["original", 0o660]);
+    }
+    const backup = reports[1]?.split("saved as ")[1] ?? "";
+    for (const path of [at("foreign"), backup]) expect(readFileSync(path, "utf8")).to.equal("edited");
   });
 
   const stored = {

@@ -176,6 +176,11 @@ describe("the join server", () => {
     expect(logged.filter((line) => line.includes("host not let in"))).to.have.length(20);
   });
 
+  it("is reported as unavailable if the connection fails", async () => {
+    transport.stop(false);
+    expect(await refusal(ask())).to.contain("the connection failed (ECONNREFUSED)");
+  });
+
   it("responds to the UDP connectivity test", async () => {
     expect(await checkUdpConnectivity(endpoint, await freePort())).to.equal(true);
   });
