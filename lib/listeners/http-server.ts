@@ -6,6 +6,8 @@ import type { ListenerName } from "./limits.ts";
 
 /** A client must read this much of a response within each idle timeout. */
 const WRITE_BYTES = 64 * 1024;
+/** Each pipelined request holds its response in memory until the client has read the earlier responses. */
+const MAX_PIPELINED = 8;
 
 export interface HttpRequest {
   readonly method: string;
@@ -42,19 +44,21 @@ export function serveHttp(
   clock: Clock = systemClock,
 ): HttpServer {
   const limiter = new ConnectionLimiter(listener, clock);
-  const slots = new WeakMap<Socket, ConnectionSlot>();
+  const connections = new WeakMap<Socket, { readonly slot: ConnectionSlot; pending: number }>();
   // The limiter replaces the server's own timeouts.
   const server = createServer({ headersTimeout: 0, requestTimeout: 0, keepAliveTimeout: 0 });
   server.on("connection", (socket: Socket) => {
     const slot = limiter.admit(socket.remoteAddress?.replace(/^::ffff:/, "") || "local", () => socket.destroy());
     if (slot === undefined) return;
-    slots.set(socket, slot);
+    connections.set(socket, { slot, pending: 0 });
     socket.once("close", slot.release);
   });
   server.on("request", async (incoming, outgoing) => {
     const { socket } = incoming;
-    const slot = slots.get(socket);
-    if (slot === undefined) return;
+    const connection = connections.get(socket);
+    if (connection === undefined || ++connection.pending > MAX_PIPELINED) return void socket.destroy();
+    outgoing.once("finish", () => connection.pending--);
+    const { slot } = connection;
     const peer = socket.remoteAddress ? { address: socket.remoteAddress, port: socket.remotePort ?? 0 } : undefined;
     try {
       await sendResponse(await slot.hold(handler(toRequest(incoming), peer)), outgoing, slot);

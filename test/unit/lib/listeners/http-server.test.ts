@@ -36,6 +36,17 @@ describe("the HTTP server", () => {
     expect((await (await fetch(`http://127.0.0.1:${port}/`)).text()).length).to.equal(body.length);
   });
 
+  it("reuses a connection for sequential requests but limits pipelining", async () => {
+    const ports: unknown[] = [];
+    const port = await start((_request, peer) => ({ status: 200, headers: {}, body: `${ports.push(peer?.port)}` }));
+    for (let count = 0; count < 20; count++) await (await fetch(`http://127.0.0.1:${port}/`)).text();
+    expect(new Set(ports).size).to.equal(1);
+    server.stop();
+    using client = await openIdleConnections(await start(() => new Promise(() => {})), 1);
+    client.write(REQUEST.repeat(100));
+    await until(() => client.open() === 0, "the connection to close");
+  });
+
   it("cancels a response stream that the client does not read", async () => {
     let isCanceled = false;
     let isRequested = false;
