@@ -1,7 +1,7 @@
 import type { Finding } from "../diagnosis/finding.ts";
 import type { PathObservation } from "../diagnosis/observations.ts";
-import type { ObservedDefinition } from "../diagnosis/rules/definition.ts";
 import type { CniServerReport } from "../diagnosis/rules/cni-server.ts";
+import type { ObservedDefinition } from "../diagnosis/rules/definition.ts";
 import type { DnsState } from "../dns/report.ts";
 import type { DrainFact } from "../facts/fact.ts";
 import type { PoolBody } from "../facts/kinds/pool.ts";

@@ -12,8 +12,6 @@ const MAX_SEND_BUFFER_BYTES = 8 * 1024 * 1024;
 /** An encrypted TCP connection between two nodes, with a send buffer. */
 export class Connection {
   readonly id: string;
-  /** Monotonic time of the last use. */
-  usedAt: number;
   readonly role: Role;
   readonly #seal: StreamSeal;
   #wire: Wire | undefined;
@@ -23,9 +21,8 @@ export class Connection {
   #waitingBytes = 0;
   #sentHello = false;
 
-  constructor(id: string, role: Role, seal: StreamSeal, now: number) {
+  constructor(id: string, role: Role, seal: StreamSeal) {
     this.id = id;
-    this.usedAt = now;
     this.role = role;
     this.#seal = seal;
   }

@@ -302,7 +302,7 @@ class SocketTransport implements Transport {
 
   #addStream(id: string, role: Role, slot: ConnectionSlot): Stream {
     const seal = new StreamSeal(role, this.#keys, this.#options.randomBytes(STREAM_NONCE_BYTES));
-    const stream = { connection: new Connection(id, role, seal, 0), slot };
+    const stream = { connection: new Connection(id, role, seal), slot };
     this.#closeStream(this.#streams.get(id));
     this.#streams.set(id, stream);
     return stream;

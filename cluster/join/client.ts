@@ -37,7 +37,7 @@ export async function requestJoin({
 }: JoinClientOptions): Promise<JoinResponse> {
   const agreement = new KeyAgreement();
   const seal = new StreamSeal("initiator", { primary: key, others: [] }, randomBytes(STREAM_NONCE_BYTES));
-  const connection = new Connection(endpoint, "initiator", seal, 0);
+  const connection = new Connection(endpoint, "initiator", seal);
   connection.send(Buffer.from(JSON.stringify({ ...question, key: agreement.publicKey })));
   const { promise, resolve, reject } = Promise.withResolvers<Uint8Array>();
   const timer = setTimeout(() => reject(notANodeError(endpoint, "the join handshake timed out")), limitMs);

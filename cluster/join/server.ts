@@ -120,7 +120,7 @@ class JoinSession {
 
   /** Reads the token fingerprint and returns the remaining bytes. */
   #readFingerprint(bytes: Uint8Array): Uint8Array {
-    const { tokens, clock, randomBytes } = this.#options;
+    const { tokens, randomBytes } = this.#options;
     const all = Buffer.concat([this.#fingerprint, bytes]);
     this.#fingerprint = all.subarray(0, FINGERPRINT_BYTES);
     if (all.length < FINGERPRINT_BYTES) return new Uint8Array(0);
@@ -131,7 +131,7 @@ class JoinSession {
       return new Uint8Array(0);
     }
     const seal = new StreamSeal("acceptor", { primary: key, others: [] }, randomBytes(STREAM_NONCE_BYTES));
-    this.#connection = new Connection(this.#host, "acceptor", seal, clock.monotonic());
+    this.#connection = new Connection(this.#host, "acceptor", seal);
     this.#connection.open(this.#wire);
     return all.subarray(FINGERPRINT_BYTES);
   }

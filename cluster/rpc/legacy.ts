@@ -35,7 +35,7 @@ async function queryMember(endpoint: string, keys: KeyRing, question: string, cl
     { primary: keys.primary, others: keys.others },
     randomBytes(STREAM_NONCE_BYTES),
   );
-  const connection = new Connection(endpoint, "initiator", seal, 0);
+  const connection = new Connection(endpoint, "initiator", seal);
   connection.send(Buffer.from(JSON.stringify({ question, key: agreement.publicKey })));
   const { promise, resolve, reject } = Promise.withResolvers<Uint8Array>();
   const fail = (said: string): void => {
@@ -132,7 +132,7 @@ export class LegacyRpc {
     const { clock, log } = this.#options;
     const { host } = parseEndpoint(from);
     const seal = new StreamSeal("acceptor", keys, randomBytes(STREAM_NONCE_BYTES));
-    const connection = new Connection(from, "acceptor", seal, clock.monotonic());
+    const connection = new Connection(from, "acceptor", seal);
     let cancel: Cancel | undefined = clock.schedule(TIMEOUT_MS, () => wire.end());
     this.#connections += 1;
     let received = 0;

@@ -1,11 +1,11 @@
 import type { BlockingRule, Observations, PathObservation, UnreachableNode } from "../../diagnosis/observations.ts";
 import type { BalancerObservations } from "../../diagnosis/rules/balancers.ts";
 import type { TlsObservations } from "../../diagnosis/rules/certificates.ts";
-import type { DefinitionObservations } from "../../diagnosis/rules/definition.ts";
 import type { CniServerObservations } from "../../diagnosis/rules/cni-server.ts";
+import type { DefinitionObservations } from "../../diagnosis/rules/definition.ts";
 import type { DnsObservations } from "../../diagnosis/rules/dns.ts";
-import type { NetworkObservations, SettingsObservations } from "../../diagnosis/rules/settings.ts";
 import type { ListenerObservations } from "../../diagnosis/rules/listeners.ts";
+import type { NetworkObservations, SettingsObservations } from "../../diagnosis/rules/settings.ts";
 import type { VipObservations } from "../../diagnosis/rules/vips.ts";
 
 type Example = SettingsObservations &
