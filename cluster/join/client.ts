@@ -3,7 +3,7 @@ import { parseEndpoint } from "../../gossip/endpoint.ts";
 import type { ClusterKey } from "../../gossip/key.ts";
 import { STREAM_NONCE_BYTES, StreamSeal } from "../../gossip/stream-seal.ts";
 import { RPC_MAGIC } from "../../gossip/transport.ts";
-import { type ErrorCode, messageOf, NetError } from "../../lib/error.ts";
+import { type ErrorCode, NetError } from "../../lib/error.ts";
 import { KeyAgreement } from "./agreement.ts";
 import {
   type JoinRequest,
@@ -73,9 +73,6 @@ export async function requestJoin({
       close: () => reject(notANodeError(endpoint, "the connection was closed without a response")),
       error: (_socket, cause) => reject(notANodeError(endpoint, cause.message)),
     },
-  }).catch((cause: unknown) => {
-    clearTimeout(timer);
-    throw new NetError("unavailable", { tried: `connect to ${endpoint}`, said: messageOf(cause), cause });
   });
   // The time limit must also cover connecting, and a busy member can reset the connection before it opens.
   connecting.catch((cause: unknown) => reject(connectError(endpoint, cause)));
