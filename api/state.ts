@@ -201,6 +201,7 @@ export interface SourceState {
 /** Commands for cluster secrets and node identities. */
 export interface TrustOperations {
   report(): object;
+  rejection(): { readonly said: string; readonly remedy: string } | undefined;
   rotate(): Promise<void>;
   remove(node: string, force: boolean): Promise<void>;
   trust(node: string, publicKey: string): Promise<void>;

@@ -90,6 +90,8 @@ export interface ClusterObservation {
   };
   /** True if another node uses this node's ID. */
   readonly hasDouble: boolean;
+  /** Set if the other nodes reject this node's identity. */
+  readonly rejection?: { readonly said: string; readonly remedy: string } | undefined;
   /** Set if membership comes from a nodes file instead of gossip. */
   readonly isStatic?: true;
   /** Number of known nodes, excluding this one. */

@@ -72,9 +72,10 @@ function observeOverlay({ overlay, facts, self, now }: Observed): OverlayObserva
 }
 
 function observeCluster(
-  { isSettled, facts, self, master, masters, gossip, members }: Observed,
+  { isSettled, facts, self, master, masters, gossip, members, trust }: Observed,
   problem: string | undefined,
 ): ClusterObservation {
+  const rejection = trust?.rejection();
   const leadership = master()?.problem;
   const report = masters?.()?.report();
   return {
@@ -85,6 +86,7 @@ function observeCluster(
     ...(problem !== undefined && problem !== leadership && { problem }),
     ...(leadership !== undefined && { leadership }),
     ...(report !== undefined && { masters: report }),
+    ...(rejection !== undefined && { rejection }),
     hasDouble: (gossip()?.nameConflicts ?? 0) > 0,
     others: [...members()].filter(({ id, status }) => id !== self.id && isCurrentMember(status)).length,
   };

@@ -1,7 +1,11 @@
 import type { Command } from "commander";
+import { publicKeySchema } from "../../cluster/definition/kinds/identity.ts";
 import type { SecretReport } from "../../cluster/trust/commands.ts";
 import { show } from "../../host/output.ts";
+import { NetError } from "../../lib/error.ts";
+import { validate } from "../../lib/schema.ts";
 import type { App } from "../app.ts";
+import { withUsageErrors } from "../checked.ts";
 import { describeAbsentNodes, describePendingRotation, followProgress, querySecrets } from "../secret-progress.ts";
 import { type ApiOptions, queryAgent, withApi } from "./api-option.ts";
 import { resolveNodeId } from "./node.ts";
@@ -28,19 +32,23 @@ host, then \`dcos-net join\` with a new token.`,
   withApi(node.command("trust"))
     .description("pin a new identity key for a node that has lost its key file")
     .argument("<node>", "node ID or name from `secret ls`")
-    .argument("<key>", "public key from the output of `status` on that node")
+    .argument("<key>", "public key from the output of `status` on that node", withUsageErrors(parsePublicKey))
     .action((selector: string, publicKey: string, options: ApiOptions) => trust(app, selector, publicKey, options));
 }
 
 async function remove(app: App, selector: string, options: RemoveOptions): Promise<void> {
-  const node = await resolveNode(app, selector, options);
+  const before = await querySecrets(app, options);
+  const node = resolveNode(selector, before);
+  const isRepeated = before.nodes.some(({ id, identity }) => id === node && identity === "removed");
   await queryAgent(app, options, "/v1/nodes/remove", { node, force: options.force === true });
   const report = await followProgress(app, options, `complete the removal of ${node}`, (current) => {
     return describePendingRotation(current) ?? describePendingRemoval(current, node);
   });
   show(app.out, options.json === true, { removed: node, ...report }, () => [
-    `Removed ${node}, released its subnets and revoked all join tokens.`,
-    `The cluster secret is now ${report.newest}. Update your backup of the secret file.`,
+    isRepeated
+      ? `The earlier removal of ${node} is complete.`
+      : `Removed ${node}, released its subnets and revoked all join tokens.`,
+    `The cluster secret is ${report.newest}. Update your backup of the secret file.`,
     "Replace any TLS certificates and passwords that were stored on that host.",
     ...describeAbsentNodes(report),
   ]);
@@ -53,14 +61,18 @@ function describePendingRemoval({ nodes }: SecretReport, node: string): string |
 }
 
 async function trust(app: App, selector: string, publicKey: string, options: ApiOptions): Promise<void> {
-  const node = await resolveNode(app, selector, options);
+  const node = resolveNode(selector, await querySecrets(app, options));
   await queryAgent(app, options, "/v1/nodes/trust", { node, publicKey });
   show(app.out, options.json === true, { node, publicKey }, () => [`Pinned the new identity key of ${node}.`]);
 }
 
 /** A readmitted host has the same name as its removed node, so current nodes take precedence. */
-async function resolveNode(app: App, selector: string, options: ApiOptions): Promise<string> {
-  const { nodes } = await querySecrets(app, options);
+function resolveNode(selector: string, { nodes }: SecretReport): string {
   const current = nodes.filter(({ identity }) => identity !== "removed");
   return resolveNodeId(selector, current.some(({ hostname }) => hostname === selector) ? current : nodes);
+}
+
+function parsePublicKey(text: string): string {
+  const remedy = "copy the command from the output of `dcos-net status` on that node";
+  return validate(publicKeySchema, text, (said) => new NetError("invalid", { tried: "read the key", said, remedy }));
 }

@@ -62,6 +62,12 @@ export class TrustCommands {
     };
   }
 
+  /** Explains why the cluster rejects this node. Returns undefined if the node is trusted. */
+  rejection(): { readonly said: string; readonly remedy: string } | undefined {
+    const { identities, member, publicKey } = this.#options;
+    return describeRejection(identities.ownVerdict(), member.id, publicKey);
+  }
+
   /** Starts a rotation, unless one is in progress. */
   async rotate(): Promise<void> {
     await this.#prepareRotation("rotate the cluster secret");
@@ -84,8 +90,6 @@ export class TrustCommands {
       const remedy = "run `dcos-net leave` on that node first, or use --force to disconnect its containers";
       throw new NetError("busy", { tried, said: "the node is alive", remedy });
     }
-    // The rotation retains only the nodes that are pinned here, so collect the latest pins first.
-    await definition.replicate();
     await this.#prepareRotation(tried, node);
     await rotator.exclude([node]);
     identities.revoke(node);
@@ -137,6 +141,10 @@ export class TrustCommands {
       const said = "this node has not completed its initial sync";
       throw new NetError("unavailable", { tried, said, remedy: "try again in a few seconds" });
     }
+    // The pin of a node that has just joined may not have arrived yet.
+    if (this.#listNodes().some(({ identity, status }) => identity === "unknown" && status === "alive")) {
+      await definition.replicate();
+    }
     const nodes = this.#listNodes().filter(
       ({ id, status }) => id !== excluded && status !== "left" && status !== "forgotten",
     );
@@ -161,8 +169,7 @@ export class TrustCommands {
   }
 
   #requireTrusted(tried: string): void {
-    const { identities, member, publicKey } = this.#options;
-    const rejection = describeRejection(identities.ownVerdict(), member.id, publicKey);
+    const rejection = this.rejection();
     if (rejection !== undefined) throw new NetError("permission", { tried, ...rejection });
   }
 
@@ -207,7 +214,7 @@ export const REMOVAL_NOTICE = {
 };
 
 /** Explains the cluster's verdict on this node. */
-export function describeRejection(verdict: Verdict, node: string, publicKey: string) {
+function describeRejection(verdict: Verdict, node: string, publicKey: string) {
   switch (verdict) {
     case "trusted":
       return undefined;

@@ -1,3 +1,4 @@
+import { LIMIT } from "../../facts/limit.ts";
 import type { Clock } from "../../lib/clock.ts";
 import type { ClusterDefinition } from "../definition/definition.ts";
 import { identityKind, type Pin } from "../definition/kinds/identity.ts";
@@ -92,10 +93,14 @@ export class Identities {
   }
 
   revoke(node: string): void {
-    const { definition, describe } = this.#options;
+    const { definition, keyring, describe } = this.#options;
     const record = definition.get(identityKind, node);
     if (record?.state === "revoked") return;
-    definition.put(identityKind, node, { state: "revoked", name: record?.name || describe(node).name });
+    definition.put(identityKind, node, {
+      state: "revoked",
+      name: record?.name || describe(node).name,
+      exposed: keyring.rotation.exposed.slice(-LIMIT.secrets),
+    });
   }
 
   /** Records a trusted peer's verdict on this node. `generation` is the peer's latest rotation. */

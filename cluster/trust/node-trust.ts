@@ -11,7 +11,7 @@ import type { ClusterDefinition } from "../definition/definition.ts";
 import { contactKind } from "../definition/kinds/contact.ts";
 import { identityKind } from "../definition/kinds/identity.ts";
 import { CatchUp } from "./catch-up.ts";
-import { describeRejection, TrustCommands } from "./commands.ts";
+import { TrustCommands } from "./commands.ts";
 import { Identities } from "./identities.ts";
 import { findMember, findNodeBody, type Roster, runsOlderRelease } from "./roster.ts";
 import { excludesAll } from "./rotation.ts";
@@ -142,7 +142,7 @@ export class NodeTrust {
 
   /** Explains why the cluster rejects this node. Returns undefined if the node is trusted. */
   problem(): string | undefined {
-    const rejection = describeRejection(this.identities.ownVerdict(), this.#options.member.id, this.#options.publicKey);
+    const rejection = this.commands.rejection();
     return rejection && `${rejection.said}; ${rejection.remedy}`;
   }
 
@@ -199,7 +199,7 @@ export class NodeTrust {
       this.identities.revoke(node);
       definition.delete(contactKind, node);
     }
-    if (!excludesAll(keyring.rotation, removed)) {
+    if (this.#mayHaveSecret(removed)) {
       if (this.#pendingMs() >= LOST_ROTATION_MS) await this.#rotator.exclude(removed);
       return "a removed node may still have the current secret";
     }
@@ -207,6 +207,16 @@ export class NodeTrust {
     const departed = remaining.filter((node) => !member.isAlive(node));
     if (departed.length > 0) await forget(departed);
     return remaining.length === 0 ? undefined : `waiting to release the addresses of ${remaining.join(", ")}`;
+  }
+
+  #mayHaveSecret(removed: readonly string[]): boolean {
+    const { keyring, definition } = this.#options;
+    if (keyring.rotation.generation > 0) return !excludesAll(keyring.rotation, removed);
+    // A node that was restored from a backup knows old revocations, but not the rotations that followed them.
+    const current = keyring.fingerprint(keyring.newest);
+    return [...definition.list(identityKind).values()].some(
+      (record) => record.state === "revoked" && record.exposed.includes(current),
+    );
   }
 
   #pendingMs(): number {

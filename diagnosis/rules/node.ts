@@ -8,6 +8,16 @@ const MIN_REPEATED_REPAIRS = 3;
 /** Rules for cluster membership and the local overlay. A `failing` finding means that the node cannot participate. */
 export const NODE_RULES: readonly DiagnosisRule[] = [
   {
+    kind: "node-untrusted",
+    severity: "failing",
+    hides: ["starting", "cluster-problem", "cut-off", "node-missing", "no-master", "definition-not-replicated"],
+    *find({ cluster }) {
+      if (cluster?.rejection === undefined) return;
+      const { said: cause, remedy } = cluster.rejection;
+      yield { object: "node identity", cause, remedy, impact: "the cluster does not accept this node" };
+    },
+  },
+  {
     kind: "starting",
     severity: "failing",
     hides: ["overlay-missing", "unassigned", "cluster-problem"],

@@ -42,6 +42,14 @@ for (const release of byLevel([LATEST_RELEASE], RELEASES)) {
       }
     }
 
+    /** A rotation must fail and name the last host until that host is upgraded. */
+    async function expectRotation(host: number): Promise<void> {
+      const last = lab.hosts.at(-1);
+      const rotate = () => lab.cluster.onHost(host, "dcos-net", "secret", "rotate").catch(String);
+      const expected = host === last ? /use the new secret/ : new RegExp(`older release: .*n${last}`);
+      await retry(async () => expect(await rotate()).to.match(expected));
+    }
+
     before(async function () {
       requireRelease(this, release);
       released = dirname(await releasedExecutable(release));
@@ -69,6 +77,8 @@ for (const release of byLevel([LATEST_RELEASE], RELEASES)) {
       for (const directory of [dirname(EXECUTABLE), released]) {
         for (const host of lab.hosts) {
           await switchAgent(host, directory);
+          // The rollback then also proves that the earlier release reads the rotated secret file.
+          if (directory !== released) await expectRotation(host);
           const brief = { ...client, name: "brief", node: host };
           lab.declare(brief, { vips: { tcp: ["/brief:80"] } });
           await awaitName("brief", true);

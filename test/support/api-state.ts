@@ -153,6 +153,13 @@ export function sampleState(): SampleState {
       listeners: () => [],
       paths: () => [],
       findings: () => diagnose(observeState(sample.state), () => NOW, RULES),
+      trust: {
+        report: () => ({ generation: 0, newest: "0a7357ec", rotating: false, nodes: [] }),
+        rejection: () => undefined,
+        rotate: async () => {},
+        remove: async () => {},
+        trust: async () => {},
+      },
       async forget(ids) {
         sample.forgotten.push([...ids]);
         await sample.forget(ids);

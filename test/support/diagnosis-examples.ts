@@ -1,3 +1,4 @@
+import { REMOVAL_NOTICE } from "../../cluster/trust/commands.ts";
 import type { BlockingRule, Observations, PathObservation, UnreachableNode } from "../../diagnosis/observations.ts";
 import type { BalancerObservations } from "../../diagnosis/rules/balancers.ts";
 import type { TlsObservations } from "../../diagnosis/rules/certificates.ts";
@@ -112,6 +113,7 @@ export const EXAMPLES: Readonly<Record<string, readonly Example[]>> = {
     { uplink: { name: "eth0", isUp: true, isRunning: false }, missing: [UNREACHABLE_NODE] },
     { uplink: { name: "eth0", isUp: false, isRunning: false } },
   ],
+  "node-untrusted": [{ cluster: { ...CLUSTER, isSettled: false, rejection: REMOVAL_NOTICE } }],
   starting: [{ cluster: { ...CLUSTER, isSettled: false }, overlay: { ...OVERLAY, hasSucceeded: false } }],
   "cluster-problem": [{ cluster: { ...CLUSTER, problem: "the overlay leader has not responded" } }],
   "overlay-failing": [

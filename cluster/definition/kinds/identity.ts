@@ -20,7 +20,12 @@ const pinned = v.object({
   address: text,
 });
 
-const revoked = v.object({ state: v.literal("revoked"), name: text });
+const revoked = v.object({
+  state: v.literal("revoked"),
+  name: text,
+  /** Fingerprints of the last secrets that the node may have. */
+  exposed: v.array(text),
+});
 
 export type Pin = v.InferOutput<typeof pinned>;
 export type IdentityRecord = Pin | v.InferOutput<typeof revoked>;

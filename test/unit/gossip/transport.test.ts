@@ -1,7 +1,10 @@
 import { randomBytes } from "node:crypto";
+import { createConnection } from "node:net";
 import { expect } from "chai";
+import { parseEndpoint } from "../../../gossip/endpoint.ts";
 import { deriveClusterKey, type KeyRing } from "../../../gossip/key.ts";
 import { GossipNode } from "../../../gossip/node.ts";
+import { STREAM_NONCE_BYTES, StreamSeal } from "../../../gossip/stream-seal.ts";
 import { startTransport, type Transport } from "../../../gossip/transport.ts";
 import { systemClock } from "../../../lib/clock.ts";
 import { LISTENER_LIMITS } from "../../../lib/listeners/limits.ts";
@@ -95,6 +98,23 @@ describe("the transport", () => {
     first.transport.send(first.node.write([{ key: "large", value: randomBytes(50_000) }]));
     const second = await startKept("b", [first.address], keys);
     await until(() => second.node.replica.facts("a").length === 1, "the fact to arrive over TCP");
+  });
+
+  it("accepts no further frame on an open stream after the stream's key is dropped", async () => {
+    const { transport, address } = await startKept("a", [], keys);
+    const seal = new StreamSeal("initiator", keys, randomBytes(STREAM_NONCE_BYTES));
+    const socket = createConnection(parseEndpoint(address));
+    socket.on("data", (bytes: Buffer) => seal.receive(bytes)).on("error", () => {});
+    socket.write(seal.hello());
+    await until(() => seal.isOpen, "the handshake");
+    const primary = deriveClusterKey(SECRET, "two");
+    transport.useKeys({ primary, others: [keys.primary] });
+    socket.write(seal.seal(Uint8Array.of(0)));
+    await until(() => transport.counts().receivedFrames === 1, "the first frame");
+    transport.useKeys({ primary, others: [] });
+    socket.write(seal.seal(Uint8Array.of(0)));
+    await until(() => socket.destroyed, "the stream to close");
+    expect(transport.counts().receivedFrames).to.equal(1);
   });
 
   it("reports the cause if the port is in use", async () => {

@@ -136,6 +136,8 @@ describe("secret rotation and node removal", () => {
     expectAgreement(a, b, c);
     expect(returned.keyring.newest).to.equal(FIRST_SECRET);
     expect(returned.trust.problem()).to.include("does not trust this node");
+    await complete(a.trust.commands.trust("d2", returned.publicKey));
+    expectAgreement(a, b, c, returned);
   });
 
   it("replaces a newer secret that the removed node obtained during a partition", async () => {
@@ -155,6 +157,15 @@ describe("secret rotation and node removal", () => {
     await cluster.run(3 * SETTLE_MS);
     expectAgreement(a, c);
     expect(d.decrypts(a)).to.equal(false);
+  });
+
+  it("does not rotate on an isolated node that restores old revocations from a backup", async () => {
+    await complete(a.trust.commands.remove("d", true));
+    const restored = cluster.add("restored", a.keyring.primary);
+    restored.partition = 1;
+    restored.definition.merge(a.definition.records());
+    await cluster.run(3 * SETTLE_MS);
+    expectAgreement(a, restored);
   });
 
   async function disturb(host: TrustHost): Promise<void> {
