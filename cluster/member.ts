@@ -9,6 +9,7 @@ import type { MemberStatus } from "../gossip/membership.ts";
 import { type GossipEvent, GossipNode, type NodeOptions } from "../gossip/node.ts";
 import type { NodeState } from "../gossip/state.ts";
 import { startTransport, type Transport, type TransportOptions } from "../gossip/transport.ts";
+import { limitSegmentSize } from "../kernel/tcp.ts";
 import type { Clock } from "../lib/clock.ts";
 import type { NetError } from "../lib/error.ts";
 import type { Log } from "../lib/log.ts";
@@ -16,6 +17,8 @@ import { PacedView } from "./paced-view.ts";
 
 /** An ID conflict is cleared if it has not recurred for this long. */
 const CONFLICT_MS = 30_000;
+/** Fits the minimum IPv6 MTU. A node needs peer RPC before it can probe for paths that silently drop large packets. */
+const MAX_SEGMENT_BYTES = 1220;
 const DISPLACED_REMEDY = "that node had the ID first: restart the agent on this node to generate a new ID";
 
 export interface MemberOptions {
@@ -106,7 +109,16 @@ export class ClusterMember {
     const member = new ClusterMember(options);
     const { listen, keys, clock, log, visit } = options;
     const randomBytes = (count: number): Uint8Array => crypto.getRandomValues(new Uint8Array(count));
-    member.#transport = await openTransport({ node: member.gossip, listen, keys, clock, log, randomBytes, visit });
+    member.#transport = await openTransport({
+      node: member.gossip,
+      listen,
+      keys,
+      clock,
+      log,
+      randomBytes,
+      visit,
+      configureListener: (fd) => limitSegmentSize(fd, MAX_SEGMENT_BYTES),
+    });
     return member;
   }
 

@@ -25,6 +25,8 @@ export interface TransportOptions {
    * closes the connection at the handshake deadline unless the handler uses `slot` to report progress.
    */
   readonly visit?: ((from: string, wire: Wire, slot: ConnectionSlot) => RpcHandler) | undefined;
+  /** Sets socket options on the TCP listener. */
+  readonly configureListener?: (fd: number) => void;
 }
 
 /**
@@ -160,6 +162,8 @@ class SocketTransport implements Transport {
       },
     });
     this.#tcp = Bun.listen<SocketState>({ hostname, port, socket: this.#createSocketHandlers() });
+    // Bun's type declarations omit the listener's descriptor.
+    this.#options.configureListener?.(Reflect.get(this.#tcp, "fd"));
     this.#scheduleTick();
   }
 
