@@ -28,8 +28,8 @@ export interface Model {
   documents(input: Input): Documents;
   /** Shell commands that each damage the state of the enabled feature in a way that `state` shows. */
   interference(input: Input): readonly string[];
-  /** Matches the commands that put a foreign object in place of a managed one. They never accompany an input change,
-   *  because the agent must leave the object alone if it no longer needs the place. */
+  /** Matches the commands that replace a managed route with an administrator's route, which the agent must keep.
+   *  These commands never accompany an input change. */
   readonly foreignReplacement?: RegExp;
   /** Starts peers, such as backends, before the agent first starts. They exit with the host. */
   setUp?(host: Host): Promise<void>;

@@ -38,8 +38,9 @@ export class Run {
     } else if (step.kind === "interfere") {
       // The pause keeps the agent from repairing the damage before it is verified.
       await this.#subject.signalAgent("SIGSTOP");
-      await this.#interfere(step.command);
+      const damaged = await this.#interfere(step.command);
       await this.#subject.signalAgent("SIGCONT");
+      if (this.#model.foreignReplacement?.test(step.command)) await this.#withdrawRoute(step.command, damaged);
     } else if (step.kind === "invalid file") await this.#tryInvalidFile(step.path, step.text);
     else await this.#tryInvalidSettings(step.settings);
     await this.#expectConvergence();
@@ -89,11 +90,26 @@ export class Run {
     }
   }
 
-  async #interfere(command: string): Promise<void> {
+  /** Returns the damaged state. */
+  async #interfere(command: string): Promise<string[]> {
     const before = await this.#state(this.#subject);
     await this.#subject.shell(command);
     const after = await this.#state(this.#subject);
     if (diffLines(before, after).length === 0) throw new Error("the interference did not change the observed state");
+    return after;
+  }
+
+  /** Waits until the agent reports the administrator's route or adds its own beside it, and then deletes the route. */
+  async #withdrawRoute(command: string, damaged: readonly string[]): Promise<void> {
+    const subject = this.#subject;
+    const hasReacted = async (): Promise<boolean> => {
+      const findings = (await subject.readStatusFile())?.findings ?? [];
+      if (findings.some(({ cause }) => cause.includes("unmanaged route"))) return true;
+      return diffLines(damaged, await this.#state(subject)).length > 0;
+    };
+    await eventually(DEADLINE_MS, hasReacted, Boolean);
+    // The deletion fails if the agent has overwritten the route.
+    await subject.shell(`${command.replace("replace", "delete")} proto boot`);
   }
 
   /** The agent must report the file and keep serving the last valid input. */
