@@ -55,9 +55,18 @@ as_root() {
 
 @test "an invalid configuration file is rejected with all of its errors and has no effect" {
   echo '{"run_dri": "/x", "resync_ms": "soon"}' >config.json
-  run --separate-stderr "$PROGRAM" --config config.json status
+  run --separate-stderr "$PROGRAM" --config config.json node ls
   [ "$status" -eq 1 ]
   [ -z "$output" ]
+  [[ "$stderr" == *'did you mean "run_dir"?'* ]]
+  [[ "$stderr" == *resync_ms* ]]
+}
+
+@test "status lists the errors in an invalid configuration file and still reports on the agent" {
+  echo '{"run_dri": "/x", "resync_ms": "soon"}' >config.json
+  DCOS_NET_RUN_DIR=$PWD run --separate-stderr "$PROGRAM" --config config.json status --json
+  [ "$status" -eq 1 ]
+  echo "$output" | jq -e '.healthy == false'
   [[ "$stderr" == *'did you mean "run_dir"?'* ]]
   [[ "$stderr" == *resync_ms* ]]
 }
