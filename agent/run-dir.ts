@@ -30,11 +30,11 @@ function lockRunDir(files: Files, runDir: string, purpose: LockErrorContext): Fi
   } catch (error) {
     if (!(error instanceof NetError) || error.code !== "busy") throw error;
     const holder = new TextDecoder().decode(files.read(pidPath(runDir)) ?? new Uint8Array()).trim();
-    const said =
+    const reason =
       holder === ""
         ? "another agent is starting in this run directory"
         : `an agent is already running as process ${holder}`;
-    throw new NetError("conflict", { ...purpose, said, cause: error });
+    throw new NetError("conflict", { ...purpose, said: reason, cause: error });
   }
 }
 

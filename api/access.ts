@@ -28,8 +28,8 @@ const FORWARDED = ["forwarded", "via", "x-forwarded-for", "x-forwarded-host", "x
 
 /** Throws an HttpError 403 unless the client has write access. */
 export function authorizeWrite({ headers }: HttpRequest, peer: Peer | undefined, access: Access, tried: string): void {
-  const refuse = (said: string, remedy: string): never => {
-    throw new HttpError(403, "permission", { tried, said, remedy });
+  const refuse = (reason: string, remedy: string): never => {
+    throw new HttpError(403, "permission", { tried, said: reason, remedy });
   };
   const host = headers.get("host") ?? "";
   // Prevent cross-site request forgery.

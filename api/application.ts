@@ -115,9 +115,9 @@ function createExchange(request: HttpRequest): Exchange {
 /** Returns a function that enforces the rate and concurrency limits. */
 function createRequestLimiter(clock: Clock): (tried: string, running: number) => void {
   const bucket = new TokenBucket(BURST, PER_SECOND, clock.monotonic());
-  const busyError = (tried: string, said: string, waitMs: number) => {
+  const busyError = (tried: string, reason: string, waitMs: number) => {
     const headers = { "Retry-After": String(Math.ceil(waitMs / 1000)) };
-    return new HttpError(429, "busy", { tried, said, remedy: "reduce the request rate" }, headers);
+    return new HttpError(429, "busy", { tried, said: reason, remedy: "reduce the request rate" }, headers);
   };
   return (tried, running) => {
     const waitMs = bucket.take(clock.monotonic());
@@ -145,13 +145,13 @@ function findRoute(routes: readonly Route[], { request, path, tried }: Exchange)
 }
 
 function bodyTimeoutError(tried: string): NetError {
-  const said = `the request body was not received within ${BODY_TIMEOUT_MS / 1000} s`;
-  return new HttpError(408, "timeout", { tried, said, remedy: "check Content-Length and send the full body" });
+  const reason = `the request body was not received within ${BODY_TIMEOUT_MS / 1000} s`;
+  return new HttpError(408, "timeout", { tried, said: reason, remedy: "check Content-Length and send the full body" });
 }
 
 function responseTimeoutError(tried: string): NetError {
-  const said = `the operation timed out after ${RESPONSE_TIMEOUT_MS / 1000} s but may still complete`;
-  return new NetError("timeout", { tried, said, remedy: "check the result before retrying" });
+  const reason = `the operation timed out after ${RESPONSE_TIMEOUT_MS / 1000} s but may still complete`;
+  return new NetError("timeout", { tried, said: reason, remedy: "check the result before retrying" });
 }
 
 function handleError(error: unknown, { tried }: Exchange, log: Log): ErrorResponse {

@@ -30,7 +30,7 @@ export async function readJson(request: HttpRequest, tried: string): Promise<unk
 /** Returns the validated body, or throws an HttpError 400 that names the field and shows a valid `example`. Build the
  *  schema with `strictObject`: ignoring a misspelled field could turn a dry run into a real change. */
 export function validateBody<T>(schema: GenericSchema<unknown, T>, body: unknown, tried: string, example: string): T {
-  return validate(schema, body, (said) => new HttpError(400, "invalid", { tried, said, remedy: `send ${example}` }));
+  return validate(schema, body, (reason) => new HttpError(400, "invalid", { tried, said: reason, remedy: `send ${example}` }));
 }
 
 function checkHeaders(headers: Headers, tried: string): void {
@@ -50,6 +50,6 @@ function checkHeaders(headers: Headers, tried: string): void {
 }
 
 function bodyTooLargeError(tried: string): HttpError {
-  const said = `the body exceeds ${MAX_BODY_BYTES} bytes`;
-  return new HttpError(413, "invalid", { tried, said, remedy: "split it into several requests" });
+  const reason = `the body exceeds ${MAX_BODY_BYTES} bytes`;
+  return new HttpError(413, "invalid", { tried, said: reason, remedy: "split it into several requests" });
 }

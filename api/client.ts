@@ -115,11 +115,11 @@ function parse(text: string, tried: string): unknown {
 function decodeError(answer: unknown): NetError | undefined {
   const error = isObject(answer) ? answer["error"] : undefined;
   if (!isObject(error)) return undefined;
-  const { code, tried, said, remedy } = error;
+  const { code, tried, said: reason, remedy } = error;
   if (typeof code !== "string" || typeof tried !== "string") return undefined;
   return new NetError(code as ErrorCode, {
     tried,
-    ...(typeof said === "string" && { said }),
+    ...(typeof reason === "string" && { said: reason }),
     ...(typeof remedy === "string" && { remedy }),
   });
 }
@@ -147,10 +147,10 @@ function legacyDaemonError(tried: string): NetError {
   });
 }
 
-function notAnAgentError(tried: string, said: string): NetError {
+function notAnAgentError(tried: string, reason: string): NetError {
   return new NetError("unsupported", {
     tried,
-    said: `${said}; the server is not a dcos-net agent`,
+    said: `${reason}; the server is not a dcos-net agent`,
     remedy: "specify the agent's address with --api, or set api_address and api_port",
   });
 }

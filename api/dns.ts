@@ -30,8 +30,8 @@ export interface ServiceEntry {
 export function requireDns({ dns }: Pick<ApiState, "dns">): DnsState {
   const found = dns();
   if (found !== undefined) return found;
-  const [tried, said] = ["query this node's DNS server", "DNS is disabled"];
-  throw new NetError("unavailable", { tried, said, remedy: "set dns to on and restart the agent" });
+  const [tried, reason] = ["query this node's DNS server", "DNS is disabled"];
+  throw new NetError("unavailable", { tried, said: reason, remedy: "set dns to on and restart the agent" });
 }
 
 /** Resolves a name in the local zones. IPv4 addresses come first. */
@@ -125,12 +125,12 @@ export function buildQueryBody(
   nameText: string,
   requestedType: string | undefined,
 ): QueryBody {
-  const asked = readName(nameText);
+  const queriedName = readName(nameText);
   const type = readType(requestedType ?? "A");
-  const { name, zone, reply, records } = state.trace(asked, type);
+  const { name, zone, reply, records } = state.trace(queriedName, type);
   const forwarded = reply === undefined ? state.explain(name, type) : undefined;
   return {
-    asked,
+    asked: queriedName,
     type: formatRecordType(type),
     name,
     status: reply === undefined ? externalNameStatus(forwarded) : formatRcode(reply.rcode),
@@ -184,10 +184,10 @@ function describeSubject(subject: Subject): string {
 function readName(text: string): Name {
   const name = parseName(text);
   if (name !== undefined) return name;
-  const said = `${JSON.stringify(text.slice(0, 100))} is not a valid DNS name`;
+  const reason = `${JSON.stringify(text.slice(0, 100))} is not a valid DNS name`;
   throw new NetError("invalid", {
     tried: "look up a name",
-    said,
+    said: reason,
     remedy: "use at most 63 bytes per label and 253 in total",
   });
 }
@@ -199,6 +199,6 @@ function readType(text: string): number {
   const number = known ?? Number(/^TYPE(\d{1,5})$/.exec(word)?.[1] ?? Number.NaN);
   if (number >= 1 && number <= 65_535) return number;
   const remedy = "use A, AAAA, SRV, CNAME, PTR, NS, SOA, ANY or TYPE<number>";
-  const said = `${JSON.stringify(text.slice(0, 30))} is not a valid record type`;
-  throw new NetError("invalid", { tried: "look up a name", said, remedy });
+  const reason = `${JSON.stringify(text.slice(0, 30))} is not a valid record type`;
+  throw new NetError("invalid", { tried: "look up a name", said: reason, remedy });
 }

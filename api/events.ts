@@ -35,9 +35,9 @@ interface WatchedPath {
   event: Uint8Array;
   /** Starts at 0 and increases whenever `content` changes. */
   version: number;
-  /** The view generation at the last refresh. `askedAt` is the monotonic time of that refresh. */
+  /** The view generation at the last refresh. `requestedAt` is the monotonic time of that refresh. */
   generation: number;
-  askedAt: number;
+  requestedAt: number;
   streams: number;
 }
 
@@ -90,11 +90,11 @@ export class Events {
   answer(query: URLSearchParams, routes: readonly Route[]): RouteResponse {
     const paths = readWatched(query, routes);
     if (this.#streams.size >= MAX_STREAMS) {
-      const said = `the limit of ${MAX_STREAMS} open streams has been reached`;
+      const reason = `the limit of ${MAX_STREAMS} open streams has been reached`;
       throw new HttpError(
         429,
         "busy",
-        { tried: "open a stream", said, remedy: "close a web UI tab or another stream" },
+        { tried: "open a stream", said: reason, remedy: "close a web UI tab or another stream" },
         { "Retry-After": "5" },
       );
     }
@@ -155,7 +155,7 @@ export class Events {
       event,
       version: 0,
       generation: -1,
-      askedAt: 0,
+      requestedAt: 0,
       streams: 0,
     };
     watchedPath.streams += 1;
@@ -222,14 +222,14 @@ export class Events {
     for (const watchedPath of this.#watchedPaths.values()) {
       if (watchedPath.content === undefined) return watchedPath;
       const gap = watchedPath.generation === generation ? MAX_GAP_MS : MIN_GAP_MS;
-      if (now - watchedPath.askedAt >= gap && watchedPath.askedAt < (oldest?.askedAt ?? Number.POSITIVE_INFINITY))
+      if (now - watchedPath.requestedAt >= gap && watchedPath.requestedAt < (oldest?.requestedAt ?? Number.POSITIVE_INFINITY))
         oldest = watchedPath;
     }
     return oldest;
   }
 
   async #refresh(watchedPath: WatchedPath, now: number): Promise<void> {
-    watchedPath.askedAt = now;
+    watchedPath.requestedAt = now;
     watchedPath.generation = this.#state.facts().generation;
     const content =
       watchedPath.path === CHANGES ? this.#changes.content() : await callRoute(watchedPath.path, this.#routes);
@@ -276,9 +276,9 @@ function readWatched(query: URLSearchParams, routes: readonly Route[]): readonly
   const tried = "watch an API path";
   const unknown = [...query.keys()].find((name) => name !== "watch");
   if (unknown !== undefined) {
-    const said = "the parameter is unknown";
+    const reason = "the parameter is unknown";
     const about = `read the query parameter ${JSON.stringify(unknown.slice(0, 60))}`;
-    throw new NetError("invalid", { tried: about, said, remedy: "use only the watch parameter" });
+    throw new NetError("invalid", { tried: about, said: reason, remedy: "use only the watch parameter" });
   }
   const paths = [...new Set(query.getAll("watch"))];
   if (paths.length > MAX_WATCHED)

@@ -50,11 +50,11 @@ const STATUS: Readonly<Record<ErrorCode, number>> = {
 /** Converts a NetError to a response. Returns undefined for unexpected errors, whose details must not reach clients. */
 export function toErrorResponse(error: unknown): ErrorResponse | undefined {
   if (!(error instanceof NetError)) return undefined;
-  const { code, tried, said, remedy } = error;
+  const { code, tried, said: reason, remedy } = error;
   const shown = {
     code,
     tried,
-    ...(said === undefined ? {} : { said }),
+    ...(reason === undefined ? {} : { said: reason }),
     ...(remedy === undefined ? {} : { remedy }),
   };
   const own = error instanceof HttpError;
@@ -63,7 +63,7 @@ export function toErrorResponse(error: unknown): ErrorResponse | undefined {
 
 /** Returns the generic response for an unexpected error. */
 export function internalErrorResponse(tried: string): ErrorResponse {
-  const said = "internal error";
+  const reason = "internal error";
   const remedy = "check the agent log and report the bug";
-  return { status: 500, headers: {}, body: { error: { code: "internal", tried, said, remedy } } };
+  return { status: 500, headers: {}, body: { error: { code: "internal", tried, said: reason, remedy } } };
 }

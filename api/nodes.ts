@@ -1,5 +1,5 @@
 import type { PathObservation } from "../diagnosis/observations.ts";
-import { lossOf } from "../diagnosis/paths/loss.ts";
+import { lossRatio } from "../diagnosis/paths/loss.ts";
 import type { AssignmentFact, NodeFact } from "../facts/fact.ts";
 import type { Snapshot } from "../facts/view.ts";
 import { parseEndpoint } from "../gossip/endpoint.ts";
@@ -107,7 +107,7 @@ function findHighestEpochNode({ nodes }: Snapshot): NodeFact | undefined {
 /** Returns the fields from the node's fact. Without a fact, uses the address `known`, which may include a port. */
 function factFields(fact: NodeFact | undefined, known: string | undefined) {
   if (fact === undefined) {
-    const addresses = known === undefined ? [] : [hostOf(known)];
+    const addresses = known === undefined ? [] : [endpointHost(known)];
     return { private_ip: addresses[0] ?? "", public_ips: [], hostname: "", addresses };
   }
   const { name, role, addresses, versions } = fact.body;
@@ -123,7 +123,7 @@ function statusFields(member: MemberState | undefined, now: number) {
 
 function toPathEntry(path: PathObservation): NonNullable<NodeEntry["path"]> {
   const { delayMs } = path;
-  return { ...(delayMs !== undefined && { delayMs: Math.round(delayMs * 1000) / 1000 }), loss: lossOf(path) };
+  return { ...(delayMs !== undefined && { delayMs: Math.round(delayMs * 1000) / 1000 }), loss: lossRatio(path) };
 }
 
 function assignmentFields(assignment: AssignmentFact | undefined) {
@@ -145,7 +145,7 @@ function assignmentFields(assignment: AssignmentFact | undefined) {
 }
 
 /** Strips the optional port from an endpoint such as `10.0.0.1:62501` or `[fd00::1]:62501`. */
-function hostOf(endpoint: string): string {
+function endpointHost(endpoint: string): string {
   return tryParseIp(endpoint) === undefined ? parseEndpoint(endpoint).host : endpoint;
 }
 

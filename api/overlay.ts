@@ -92,9 +92,9 @@ export async function forgetNodes(state: ApiState, body: unknown): Promise<{ rea
   }
   const alive = ids.filter((id) => mayBeAlive(state, id));
   if (alive.length > 0) {
-    const said = `${formatNames(alive)} may be alive and still using the allocated addresses`;
+    const reason = `${formatNames(alive)} may be alive and still using the allocated addresses`;
     const remedy = "stop the node's agent and wait until the node is unreachable; no nodes were removed";
-    throw new NetError("busy", { tried, said, remedy });
+    throw new NetError("busy", { tried, said: reason, remedy });
   }
   await state.forget(ids);
   return { forgotten: ids };

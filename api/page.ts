@@ -16,7 +16,7 @@ export interface Page<T> {
   readonly next: string | undefined;
 }
 
-const LIMIT = { least: 1, most: 1000, fallback: 100 } as const;
+const LIMIT = { min: 1, max: 1000, fallback: 100 } as const;
 
 /** Maximum page size in JSON characters. A count limit is not enough, because entry sizes vary a thousandfold. */
 const MAX_PAGE_CHARACTERS = 2_000_000;

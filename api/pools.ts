@@ -78,8 +78,8 @@ function parseTarget(request: v.InferOutput<typeof poolRequest>): { name: string
 function serializePool(pool: unknown): string {
   const text = JSON.stringify(pool, (key, value) => (key === "environmentVariables" ? undefined : value));
   if (text.length <= MAX_DOCUMENT) return text;
-  const said = `the definition has ${text.length} characters, but the limit is ${MAX_DOCUMENT}`;
-  throw new NetError("invalid", { tried: "store the pool definition", said, remedy: "split it into two pools" });
+  const reason = `the definition has ${text.length} characters, but the limit is ${MAX_DOCUMENT}`;
+  throw new NetError("invalid", { tried: "store the pool definition", said: reason, remedy: "split it into two pools" });
 }
 
 function wrapShapeErrors<T>(tried: string, action: () => T): T {

@@ -26,12 +26,12 @@ export function readQuery<Key extends string>(
 export function readNumber(
   name: string,
   value: string | undefined,
-  { least, most, fallback }: { readonly least: number; readonly most: number; readonly fallback: number },
+  { min, max, fallback }: { readonly min: number; readonly max: number; readonly fallback: number },
 ): number {
   if (value === undefined) return fallback;
   const number = Number(value);
-  if (/^\d{1,10}$/.test(value) && number >= least && number <= most) return number;
-  throw parameterError(name, `must be an integer from ${least} to ${most}`);
+  if (/^\d{1,10}$/.test(value) && number >= min && number <= max) return number;
+  throw parameterError(name, `must be an integer from ${min} to ${max}`);
 }
 
 /** Validates an optional parameter against `choices`. */
@@ -50,10 +50,10 @@ function suggestParameters(known: readonly string[]): string {
   return known.length === 0 ? "call this route without parameters" : `use one of ${known.join(", ")}`;
 }
 
-function parameterError(name: string, said: string, remedy?: string): NetError {
+function parameterError(name: string, reason: string, remedy?: string): NetError {
   return new NetError("invalid", {
     tried: `read the query parameter ${JSON.stringify(name.slice(0, 60))}`,
-    said: `the parameter ${said}`,
+    said: `the parameter ${reason}`,
     ...(remedy === undefined ? {} : { remedy }),
   });
 }

@@ -51,7 +51,7 @@ class ChunkWriter {
   }
 
   #writeRecord({ name, data }: DnsRecord): void {
-    const host = hostOf(data);
+    const host = recordHost(data);
     if (host === undefined) return;
     this.#write(this.#isFirst ? '[{"name":"' : ',\n{"name":"');
     this.#isFirst = false;
@@ -73,7 +73,7 @@ class ChunkWriter {
 }
 
 /** Returns the DC/OS `host` field: an address, or an SRV target and port. Other record types are skipped. */
-function hostOf(data: RecordData): string | undefined {
+function recordHost(data: RecordData): string | undefined {
   if (data.type === "SRV") return `${data.target}:${data.port}`;
   return "address" in data ? data.address : undefined;
 }

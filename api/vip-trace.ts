@@ -61,7 +61,7 @@ export function buildVipTraceBody(state: ApiState, query: URLSearchParams): VipT
 
 function readTraceQuery(query: URLSearchParams): VipTraceQuery {
   const { name = "", port, protocol } = readQuery(query, ["name", "port", "protocol"]);
-  const number = readNumber("port", port, { least: 1, most: 65_535, fallback: 0 });
+  const number = readNumber("port", port, { min: 1, max: 65_535, fallback: 0 });
   return {
     name,
     port: number === 0 ? undefined : number,

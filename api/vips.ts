@@ -96,12 +96,12 @@ export function requireVips(state: VipState | undefined): VipReport {
 }
 
 /** Formats a virtual IP as its DNS name or address, followed by the port. */
-export function vipName({ place, port }: Vip): string {
-  return `${place.kind === "name" ? `${place.name}.${VIP_ZONE}` : formatIp(place.ip)}:${port}`;
+export function vipName({ host, port }: Vip): string {
+  return `${host.kind === "name" ? `${host.name}.${VIP_ZONE}` : formatIp(host.ip)}:${port}`;
 }
 
 function matchesFilter({ vip, service }: VipRow, text: string): boolean {
-  const name = vip.place.kind === "name" ? vip.place.name : formatIp(vip.place.ip);
+  const name = vip.host.kind === "name" ? vip.host.name : formatIp(vip.host.ip);
   const names = [name, `${name}.${VIP_ZONE}`, formatIp(service.ip)];
   return names.some((each) => each === text || `${each}:${vip.port}` === text);
 }
@@ -132,7 +132,7 @@ function toAddressEntry({ vip, service, lost }: VipRow, vips: VipReport): VipAdd
   return {
     ip: formatIp(service.ip),
     ...vips.stateOf(service),
-    ...(vip.place.kind === "name" && { inDns: vips.isNamed(vip.place.name, service.ip) }),
+    ...(vip.host.kind === "name" && { inDns: vips.isNamed(vip.host.name, service.ip) }),
     lost,
   };
 }

@@ -23,7 +23,7 @@ const ARGUMENTS: Readonly<Record<string, readonly Candidate[]>> = {
   "config explain": KEYS.map((key) => ({ word: key, doc: SCHEMA[key].doc })),
 };
 
-const nameOf = (option: Option): string => option.long ?? option.short ?? "";
+const optionFlag = (option: Option): string => option.long ?? option.short ?? "";
 
 /** Returns the candidates for `command` and all its descendants. */
 export function collectCompletionNodes(command: Command, path = ""): CompletionNode[] {
@@ -37,11 +37,11 @@ export function collectCompletionNodes(command: Command, path = ""): CompletionN
     ...commands.map((child) => ({ word: child.name(), doc: child.description() })),
     ...argumentChoices,
     ...(ARGUMENTS[path] ?? []),
-    ...options.map((option) => ({ word: nameOf(option), doc: option.description })),
+    ...options.map((option) => ({ word: optionFlag(option), doc: option.description })),
   ];
   const values = options
     .filter(({ required, optional }) => required || optional)
-    .map((option) => [nameOf(option), option.argChoices ?? []] as const);
+    .map((option) => [optionFlag(option), option.argChoices ?? []] as const);
   const names = commands.map((child) => child.name());
   const children = commands.flatMap((child) => collectCompletionNodes(child, `${path} ${child.name()}`.trimStart()));
   return [{ path, words, commands: names, values: new Map(values) }, ...children];

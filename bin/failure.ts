@@ -6,7 +6,7 @@ import { withSuggestion } from "./usage.ts";
 export function formatFailure(error: unknown): string {
   const netError = asNetError(error);
   if (netError !== undefined) return `dcos-net: ${netError.message}`;
-  return `dcos-net: internal error; please report this:\n${stackOf(error)}`;
+  return `dcos-net: internal error; please report this:\n${errorStack(error)}`;
 }
 
 /** Formats a failure for `--json`. `args` are the command-line arguments. */
@@ -14,25 +14,25 @@ export function toErrorJson(error: unknown, args: readonly string[]): object {
   if (error instanceof CommanderError) {
     const isIncomplete = error.code === "commander.help";
     const refusal = isIncomplete ? "a command is missing" : withSuggestion(error.message, args);
-    const said = refusal
+    const reason = refusal
       .trim()
       .replace(/^error: /, "")
       .replaceAll("\n", " ");
-    return { error: { code: "invalid", tried: "parse the command line", said, remedy: "see --help" } };
+    return { error: { code: "invalid", tried: "parse the command line", said: reason, remedy: "see --help" } };
   }
   const netError = asNetError(error);
-  if (netError === undefined) return { error: { code: "internal", tried: "run the command", said: stackOf(error) } };
-  const { code, tried, said, remedy, errno } = netError;
-  return { error: { code, tried, said, remedy, errno } };
+  if (netError === undefined) return { error: { code: "internal", tried: "run the command", said: errorStack(error) } };
+  const { code, tried, said: reason, remedy, errno } = netError;
+  return { error: { code, tried, said: reason, remedy, errno } };
 }
 
 /** Returns undefined for unexpected errors, which indicate a bug. */
 function asNetError(error: unknown): NetError | undefined {
   const netError = error instanceof NetError ? error : convertSystemError(error);
   if (netError === undefined || netError.remedy !== undefined || !isDenied(netError)) return netError;
-  const { code, tried, said = "permission denied", errno } = netError;
+  const { code, tried, said: reason = "permission denied", errno } = netError;
   const remedy = process.getuid?.() === 0 ? "check whether a container or a security module restricts root" : SUDO;
-  return new NetError(code, { tried, said, remedy, ...(errno !== undefined && { errno }) });
+  return new NetError(code, { tried, said: reason, remedy, ...(errno !== undefined && { errno }) });
 }
 
 const SUDO = "run it with sudo";
@@ -66,6 +66,6 @@ function convertSystemError(error: unknown): NetError | undefined {
   });
 }
 
-function stackOf(error: unknown): string {
+function errorStack(error: unknown): string {
   return error instanceof Error ? (error.stack ?? error.message) : messageOf(error);
 }

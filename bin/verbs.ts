@@ -11,8 +11,8 @@ export function addCommonAliases(program: Command): void {
     const listCommand = ALIAS_TARGETS.map((verb) => group.commands.find((command) => command.name() === verb)).find(
       Boolean,
     );
-    const taken = new Set(group.commands.flatMap((command) => [command.name(), ...command.aliases()]));
-    for (const verb of VERBS) if (!taken.has(verb)) listCommand?.alias(verb);
+    const existingNames = new Set(group.commands.flatMap((command) => [command.name(), ...command.aliases()]));
+    for (const verb of VERBS) if (!existingNames.has(verb)) listCommand?.alias(verb);
   }
   addOutputOption(program);
 }

@@ -16,8 +16,8 @@ export function isSynced({ isSettled, definition }: ChangeSource): boolean {
 
 export function requireSynced(source: ChangeSource, tried: string): void {
   if (isSynced(source)) return;
-  const said = "this node has not completed its initial sync with the cluster";
-  throw new NetError("unavailable", { tried, said, remedy: "try again in a few seconds" });
+  const reason = "this node has not completed its initial sync with the cluster";
+  throw new NetError("unavailable", { tried, said: reason, remedy: "try again in a few seconds" });
 }
 
 /**

@@ -71,7 +71,7 @@ export interface ClusterModeOptions {
   readonly reachesAny: (endpoints: readonly string[]) => Promise<boolean>;
 }
 
-interface ClusterModeParts extends ClusterModeOptions {
+interface ClusterModeDependencies extends ClusterModeOptions {
   readonly prepared: StartupParameters;
   readonly seedWatch: SeedWatch;
   readonly member: ClusterMember;
@@ -170,7 +170,7 @@ export class ClusterMode implements ClusterSource {
   readonly #host: HostWatch;
   #sources: TaskSources;
   #restarted: Promise<void> = Promise.resolve();
-  readonly #options: ClusterModeParts;
+  readonly #options: ClusterModeDependencies;
   readonly #clock: Clock = systemClock;
   readonly #initialSync: InitialSync;
   readonly #snapshots: SnapshotWriter;
@@ -188,18 +188,18 @@ export class ClusterMode implements ClusterSource {
   #attempts = 0;
   #onChange = () => {};
 
-  constructor(options: ClusterModeParts) {
+  constructor(options: ClusterModeDependencies) {
     const { config, files, log, retries, prepared, member } = options;
     this.#options = options;
     this.facts = member;
     this.rpc = options.rpc;
     this.#initialSync = new InitialSync(this.#clock);
     this.drains = new Drains(member, () => this.#clock.now());
-    const { addresses, id, name, wish } = prepared;
+    const { addresses, id, name, allocationRequest } = prepared;
     const underlay = formatAddresses(addresses);
     this.#self = { id, name, role: config.role, addresses: underlay, startedAt: this.#clock.now() };
     const versions = { "dcos-net": VERSION, linux: options.linux };
-    const info = { name, role: config.role, addresses: [...underlay], wish, versions, features: [DEFINITION_FEATURE] };
+    const info = { name, role: config.role, addresses: [...underlay], wish: allocationRequest, versions, features: [DEFINITION_FEATURE] };
     this.#ownFacts = new OwnFacts(
       member,
       { ...info, keys: this.trust.advertisement() },
@@ -434,7 +434,7 @@ export class ClusterMode implements ClusterSource {
     const cancel = every(this.#clock, SETTLE_POLL_MS, () => {
       const member = this.facts;
       const expectsOthers = member.expectsOthers() || this.#options.seedWatch.hasUnresolved;
-      const progress = { hasHeard: member.hasHeard(), expectsOthers };
+      const progress = { hasHadContact: member.hasHadContact(), expectsOthers };
       const { hasCaughtUp, isCatchingUp } = member.gossip;
       if (!this.#initialSync.update({ ...progress, hasCaughtUp, isCatchingUp })) return;
       cancel();
@@ -500,6 +500,6 @@ function formatAddresses({ address, address6 }: OwnAddresses): string[] {
 }
 
 function listRejections({ body }: AssignmentFact): string[] {
-  const parts = body.overlays.flatMap(({ name, refusal }) => (refusal === undefined ? [] : `${name}: ${refusal}`));
-  return body.refusal === undefined ? parts : [body.refusal, ...parts];
+  const dependencies = body.overlays.flatMap(({ name, refusal }) => (refusal === undefined ? [] : `${name}: ${refusal}`));
+  return body.refusal === undefined ? dependencies : [body.refusal, ...dependencies];
 }

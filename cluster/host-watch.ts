@@ -104,16 +104,16 @@ export class HostWatch {
       return this.#preferred;
     }
 
-    const { advertise, toward } = criteria();
-    const peers = toward.slice(0, MAX_PEERS);
+    const { advertise, peerAddresses } = criteria();
+    const peers = peerAddresses.slice(0, MAX_PEERS);
     const source = await findSourceAddress(peers, present, lookup);
     const inputs = { present, source, isConnected };
     if (Bun.deepEquals(inputs, this.#lastSelectionInputs)) return this.#facts.addresses;
 
     const isRouted = source !== undefined;
-    const kept = this.#listPreferredAddresses(isRouted).find(hasAddress);
-    const fixed = advertise || (kept === undefined ? "" : formatIp(kept));
-    const selected = await selectOwnAddresses(kernel, { advertise: fixed, toward: peers }, lookup);
+    const retained = this.#listPreferredAddresses(isRouted).find(hasAddress);
+    const fixed = advertise || (retained === undefined ? "" : formatIp(retained));
+    const selected = await selectOwnAddresses(kernel, { advertise: fixed, peerAddresses: peers }, lookup);
     if (fixed === "" && peers.length > 0 && !(isRouted && (await this.#mayAdopt(selected.address, present)))) {
       if (hasAddress(this.#facts.addresses.address)) return this.#facts.addresses;
       throw unreachablePeersError(selected.address);

@@ -56,7 +56,7 @@ async function findDuplicate(id: string, options: IdentityOptions): Promise<stri
   const search = new DuplicateSearch({
     name: id,
     address,
-    former: previousAddress,
+    lastAddress: previousAddress,
     peers: [...new Set(peers)],
     clock,
     onEnd,

@@ -7,7 +7,7 @@ export interface SyncProgress {
   /** A large backlog is being received. See GossipNode.isCatchingUp. */
   readonly isCatchingUp: boolean;
   /** This node has had contact with another node since startup. */
-  readonly hasHeard: boolean;
+  readonly hasHadContact: boolean;
   /** The seeds or the snapshot list other nodes. */
   readonly expectsOthers: boolean;
 }
@@ -38,8 +38,8 @@ export class InitialSync {
   }
 
   /** Returns true if the initial sync is complete. The result never reverts to false. */
-  update({ hasCaughtUp, isCatchingUp, hasHeard, expectsOthers }: SyncProgress): boolean {
-    const timeoutMs = hasHeard ? NO_MATCH_TIMEOUT_MS : expectsOthers ? NO_RESPONSE_TIMEOUT_MS : NO_PEERS_TIMEOUT_MS;
+  update({ hasCaughtUp, isCatchingUp, hasHadContact, expectsOthers }: SyncProgress): boolean {
+    const timeoutMs = hasHadContact ? NO_MATCH_TIMEOUT_MS : expectsOthers ? NO_RESPONSE_TIMEOUT_MS : NO_PEERS_TIMEOUT_MS;
     this.#isSettled ||= hasCaughtUp || (!isCatchingUp && this.#clock.monotonic() - this.#startedAt >= timeoutMs);
     return this.#isSettled;
   }

@@ -11,7 +11,7 @@ import type { NodeFacts } from "./node-facts.ts";
 export interface LocalFactsOptions {
   readonly id: string;
   /** State saved by the previous run, if any. */
-  readonly former?: NodeState | undefined;
+  readonly previousState?: NodeState | undefined;
   readonly clock: Pick<Clock, "now">;
   readonly log: Log;
   /** Called whenever the published facts change. */
@@ -31,11 +31,11 @@ export class LocalFacts implements NodeFacts {
   #version = 0;
 
   constructor(options: LocalFactsOptions) {
-    const { id, former, clock } = options;
+    const { id, previousState, clock } = options;
     this.id = id;
     this.#options = options;
     this.publisher = new Publisher({ owner: id, now: () => clock.now(), write: (values) => this.#write(values) });
-    const ownLog = former?.logs.find(({ owner }) => owner === id);
+    const ownLog = previousState?.logs.find(({ owner }) => owner === id);
     if (ownLog !== undefined) this.#write(ownLog.entries);
   }
 

@@ -171,7 +171,7 @@ export class ClusterMember {
   }
 
   /** Returns true if this node has had contact with another node since startup. */
-  hasHeard(): boolean {
+  hasHadContact(): boolean {
     return [...this.#members.values()].some(({ id, status }) => id !== this.id && status !== "remembered");
   }
 

@@ -21,7 +21,7 @@ const TOKEN_LIMIT = 16 << 10;
 
 /** Returns a source for the local Mesos agent's tasks, if `mesos_agent` is set. */
 export function createMesosAgentSource(options: SourceOptions): Source | undefined {
-  const { config, agent, files, clock, random, hearsMaster } = options;
+  const { config, agent, files, clock, random, hasMasterStream } = options;
   if (config.mesos_agent === "") return undefined;
   const [nodeAddress] = agent.addresses;
   return new MesosAgentSource({
@@ -30,7 +30,7 @@ export function createMesosAgentSource(options: SourceOptions): Source | undefin
     ...(nodeAddress === undefined ? {} : { nodeAddress }),
     resolve,
     random,
-    hearsMaster,
+    hasMasterStream,
   });
 }
 
@@ -51,7 +51,7 @@ export function checkMesosUrls({ mesos_agent: agent, mesos_master: masters }: Ta
 function createLeaderFinder(config: TaskSettings, caller: Caller): LeaderFinder {
   const { mesos_master: masterUrls, mesos_scheme: scheme } = config;
   if (masterUrls.startsWith("zk://"))
-    return createZooKeeperLeaderFinder({ place: parseZooKeeperUrl(masterUrls), scheme, clock: caller.clock });
+    return createZooKeeperLeaderFinder({ url: parseZooKeeperUrl(masterUrls), scheme, clock: caller.clock });
   const bases = masterUrls.split(/[\s,]+/).filter((base) => base !== "");
   return createRedirectLeaderFinder(
     bases.map((base) => parseOrigin("mesos_master", base)),

@@ -31,7 +31,7 @@ export interface AddressCriteria {
   /** The configured address. If empty, the address is detected. */
   readonly advertise: string;
   /** Peer addresses in order of preference. Detection uses the source address of the route to a peer. */
-  readonly toward: readonly string[];
+  readonly peerAddresses: readonly string[];
 }
 
 /**
@@ -41,11 +41,11 @@ export interface AddressCriteria {
  */
 export async function selectOwnAddresses(
   kernel: Kernel,
-  { advertise, toward }: AddressCriteria,
+  { advertise, peerAddresses }: AddressCriteria,
   lookup: SourceLookup = lookUpSourceAddress,
 ): Promise<OwnAddresses> {
   const present = usableAddresses(kernel);
-  const own = findAddress(present, advertise === "" ? await detectAddress(kernel, present, toward, lookup) : advertise);
+  const own = findAddress(present, advertise === "" ? await detectAddress(kernel, present, peerAddresses, lookup) : advertise);
   if (own === undefined) throw unusableAddressError(advertise, present);
   const { dev, address } = own;
   if (address.ip.family === 6) return { address: address.ip, address6: undefined };
@@ -65,21 +65,21 @@ export async function selectStartupAddresses(
   previous: Ip | undefined,
   lookup: SourceLookup = lookUpSourceAddress,
 ): Promise<OwnAddresses> {
-  const { advertise, toward } = criteria;
+  const { advertise, peerAddresses } = criteria;
   const present = usableAddresses(kernel);
   const configured = tryParseIp(advertise);
   const keepsPrevious =
     previous !== undefined &&
     (advertise === ""
-      ? (await findSourceAddress(toward, present, lookup)) === undefined
+      ? (await findSourceAddress(peerAddresses, present, lookup)) === undefined
       : configured !== undefined && equalIp(configured, previous));
   if (!keepsPrevious) return selectOwnAddresses(kernel, criteria, lookup);
   const text = formatIp(previous);
-  if (findAddress(present, text) !== undefined) return selectOwnAddresses(kernel, { advertise: text, toward }, lookup);
+  if (findAddress(present, text) !== undefined) return selectOwnAddresses(kernel, { advertise: text, peerAddresses }, lookup);
   // A node without peers needs no route. It may be a clone, which must not start with the original's address.
-  const detected = advertise === "" && toward.length === 0 ? await detectAddress(kernel, present, toward, lookup) : "";
+  const detected = advertise === "" && peerAddresses.length === 0 ? await detectAddress(kernel, present, peerAddresses, lookup) : "";
   if (detected === "") return { address: previous, address6: undefined };
-  return selectOwnAddresses(kernel, { advertise: detected, toward }, lookup);
+  return selectOwnAddresses(kernel, { advertise: detected, peerAddresses }, lookup);
 }
 
 /**
@@ -91,16 +91,16 @@ export async function selectStartupAddresses(
 async function detectAddress(
   kernel: Kernel,
   present: readonly LinkAddress[],
-  toward: readonly string[],
+  peerAddresses: readonly string[],
   lookup: SourceLookup,
 ): Promise<string> {
   const isNonBridge = ({ dev }: LinkAddress): boolean => kernel.link(dev)?.kind !== "bridge";
   const v4 = present.filter(({ address }) => address.ip.family === 4);
   const v6 = present.filter(({ address }) => address.ip.family === 6);
   const isOverIpv6 =
-    toward.length > 0 && toward.every((other) => tryParseIp(other)?.family === 6) && !v4.some(isNonBridge);
+    peerAddresses.length > 0 && peerAddresses.every((other) => tryParseIp(other)?.family === 6) && !v4.some(isNonBridge);
   const [family, candidates] = isOverIpv6 ? ([6, v6] as const) : ([4, v4] as const);
-  const source = await findSourceAddress([...toward, DEFAULT_ROUTE_TARGET[family]], candidates, lookup);
+  const source = await findSourceAddress([...peerAddresses, DEFAULT_ROUTE_TARGET[family]], candidates, lookup);
   if (source !== undefined) return source;
   const nonBridgeAddresses = candidates.filter(isNonBridge);
   const [first, ...others] =
@@ -138,13 +138,13 @@ function findAddress(present: readonly LinkAddress[], text: string): LinkAddress
   return ip && present.find(({ address }) => equalIp(address.ip, ip));
 }
 
-/** Looks up the route to each destination in `toward`. Returns the first source address that is in `present`. */
+/** Looks up the route to each destination in `peerAddresses`. Returns the first source address that is in `present`. */
 export async function findSourceAddress(
-  toward: readonly string[],
+  peerAddresses: readonly string[],
   present: readonly LinkAddress[],
   lookup: SourceLookup = lookUpSourceAddress,
 ): Promise<string | undefined> {
-  for (const other of toward) {
+  for (const other of peerAddresses) {
     const source = await lookup(other);
     if (source !== undefined && findAddress(present, source) !== undefined) return source;
   }
@@ -152,9 +152,9 @@ export async function findSourceAddress(
 }
 
 /** Returns the source address of a route. Connecting a UDP socket sends nothing. */
-export async function lookUpSourceAddress(toward: string): Promise<string | undefined> {
+export async function lookUpSourceAddress(peerAddresses: string): Promise<string | undefined> {
   try {
-    const socket = await Bun.udpSocket({ connect: { hostname: toward, port: 9 } });
+    const socket = await Bun.udpSocket({ connect: { hostname: peerAddresses, port: 9 } });
     const { address } = socket.address;
     socket.close();
     return address;

@@ -73,9 +73,9 @@ export class OwnFacts {
   }
 
   /** Publishes the local problems that affect other nodes. */
-  publishProblems(troubles: readonly NodeProblem[]): void {
-    if (Bun.deepEquals(this.#problems, troubles)) return;
-    this.#problems = troubles;
+  publishProblems(problems: readonly NodeProblem[]): void {
+    if (Bun.deepEquals(this.#problems, problems)) return;
+    this.#problems = problems;
     this.#publishNode();
   }
 
@@ -106,12 +106,12 @@ export class OwnFacts {
   }
 
   #publishNode(): void {
-    const speaks = {
+    const authority = {
       ...this.#tasks,
       ...(this.#overlayEpoch === undefined ? {} : { overlayEpoch: this.#overlayEpoch }),
     };
-    const troubles = this.#problems.length === 0 ? {} : { troubles: this.#problems };
-    this.#facts.publisher.put({ kind: "node", key: this.#facts.id, body: { ...this.#info, speaks, ...troubles } });
+    const problems = this.#problems.length === 0 ? {} : { troubles: this.#problems };
+    this.#facts.publisher.put({ kind: "node", key: this.#facts.id, body: { ...this.#info, speaks: authority, ...problems } });
     this.#facts.publisher.flush();
   }
 }

@@ -40,7 +40,7 @@ export interface StartupParameters {
   readonly seeds: readonly string[];
   readonly keyring: Keyring;
   readonly identityKey: IdentityKey;
-  readonly wish: OverlayRequest;
+  readonly allocationRequest: OverlayRequest;
   /** Set on masters only. */
   readonly network: OverlayNetwork | undefined;
 }
@@ -112,7 +112,7 @@ export async function prepare({
     seeds,
     keyring,
     identityKey,
-    wish: allocationRequestFor(config),
+    allocationRequest: allocationRequestFor(config),
     network,
   };
 }
@@ -121,7 +121,7 @@ export async function prepare({
 export function addressCriteria(config: MemberSettings, others: readonly string[]): AddressCriteria {
   const { advertise_address: advertise, gossip_address: listen } = config;
   const isSet = advertise !== "" || isWildcard(listen) || tryParseIp(listen)?.family !== 4;
-  return { advertise: isSet ? advertise : listen, toward: others.map((other) => parseEndpoint(other).host) };
+  return { advertise: isSet ? advertise : listen, peerAddresses: others.map((other) => parseEndpoint(other).host) };
 }
 
 /** Returns the advertised gossip endpoint. A specific listen address takes precedence over the tunnel's address. */

@@ -29,7 +29,7 @@ export function recordsFromAssignments(facts: Iterable<AssignmentFact>, nodes: S
   const ordered = bodies.toSorted((a, b) => Number(isAlive(b.node)) - Number(isAlive(a.node)));
   const usedAddresses = new Set<string>([formatIp(UNKNOWN_ADDRESS)]);
   return ordered.flatMap((body): NodeRecord[] => {
-    const { node: id, vtep, subnets, wish } = assignmentFromBody(body);
+    const { node: id, vtep, subnets, allocationRequest } = assignmentFromBody(body);
     if (vtep === undefined) return [];
     const { address, address6 } = underlayAddresses(nodes.get(id)?.fact.body.addresses.map(parseIp) ?? []) ??
       dcosNodeAddress(id) ?? {
@@ -39,6 +39,6 @@ export function recordsFromAssignments(facts: Iterable<AssignmentFact>, nodes: S
     const superseded = usedAddresses.has(formatIp(address));
     usedAddresses.add(formatIp(address));
     const endpoint = { ip: vtep.ip.ip, ip6: vtep.ip6?.ip, mac: vtep.mac };
-    return [{ id, address, address6, superseded, wish, vtep: endpoint, subnets }];
+    return [{ id, address, address6, superseded, allocationRequest, vtep: endpoint, subnets }];
   });
 }

@@ -66,7 +66,7 @@ export function loadSavedView(files: Files, stateDir: string): Snapshot {
   return view.snapshot();
 }
 
-export function missingStateError(path: string, said: string): NetError {
+export function missingStateError(path: string, reason: string): NetError {
   const remedy = "run `dcos-net status`, or select a static cluster with --nodes FILE";
-  return new NetError("not-found", { tried: `read the cluster state from ${path}`, said, remedy });
+  return new NetError("not-found", { tried: `read the cluster state from ${path}`, said: reason, remedy });
 }

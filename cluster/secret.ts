@@ -51,8 +51,8 @@ export function readSecret(files: Files, path: string): Uint8Array {
   }
   const mode = statSync(path).mode & 0o777;
   if ((mode & GROUP_AND_OTHER_BITS) !== 0) {
-    const said = `the file is accessible to other users (mode ${mode.toString(8).padStart(4, "0")})`;
-    throw new NetError("permission", { tried, said, remedy: `chmod 600 ${path}` });
+    const reason = `the file is accessible to other users (mode ${mode.toString(8).padStart(4, "0")})`;
+    throw new NetError("permission", { tried, said: reason, remedy: `chmod 600 ${path}` });
   }
   return trimTrailingWhitespace(bytes);
 }

@@ -92,7 +92,7 @@ export interface ClusterSource {
   /** Node identities and cluster secrets. Absent in a static cluster. */
   readonly trust?: Pick<NodeTrust, "commands" | "isLegacy">;
   /** Certificate transfer with older releases. Unavailable in a static cluster. */
-  readonly legacyRpc: Pick<LegacyRpc, "ask" | "listen">;
+  readonly legacyRpc: Pick<LegacyRpc, "call" | "listen">;
   /** True once the initial sync is complete. Never reverts to false. */
   readonly isSettled: boolean;
   /** Number of reconciliation passes for this node's assignment. */
@@ -122,7 +122,7 @@ export interface ClusterSource {
   /** Registers a callback that runs asynchronously whenever the state above changes. */
   watch(onChange: () => void): void;
   /** Publishes the local problems that affect other nodes, most severe first. */
-  publishProblems(troubles: readonly NodeProblem[]): void;
+  publishProblems(problems: readonly NodeProblem[]): void;
   /** Reloads the source's configuration files. */
   reload(): void;
   /** Called after each reconciliation pass. */

@@ -32,8 +32,8 @@ const SOURCES: readonly ((options: SourceOptions) => Source | undefined)[] = [
 
 /** Creates the enabled task sources. Throws a NetError `invalid` for invalid settings. */
 export function createTaskSources(
-  options: Omit<SourceOptions, "hearsMaster"> & Omit<TaskSourcesOptions, "sources">,
+  options: Omit<SourceOptions, "hasMasterStream"> & Omit<TaskSourcesOptions, "sources">,
 ): TaskSources {
-  const hearsMaster = (): boolean => options.member.view.hasLiveMaster();
-  return new TaskSources({ ...options, sources: SOURCES.flatMap((make) => make({ ...options, hearsMaster }) ?? []) });
+  const hasMasterStream = (): boolean => options.member.view.hasLiveMaster();
+  return new TaskSources({ ...options, sources: SOURCES.flatMap((make) => make({ ...options, hasMasterStream }) ?? []) });
 }

@@ -21,7 +21,7 @@ import type { StaticSettings } from "./settings.ts";
 import { loadPreviousState, SnapshotWriter } from "./snapshot-writer.ts";
 import type { ClusterSource, KnownCluster, OwnNode, PassOutcome } from "./source.ts";
 import { createTaskSources } from "./sources.ts";
-import { addressesOf, buildStaticFacts, diffStaticFacts, STATIC_REQUEST } from "./static-facts.ts";
+import { nodeAddresses, buildStaticFacts, diffStaticFacts, STATIC_REQUEST } from "./static-facts.ts";
 import type { SourceReport, TaskSources } from "./task-sources.ts";
 
 const CONTAINERS_POLL_MS = 10_000;
@@ -52,7 +52,7 @@ export class StaticCluster implements ClusterSource {
   readonly drains: Drains;
   readonly pools: PoolDocuments;
   readonly legacyRpc = {
-    async ask(node: string): Promise<never> {
+    async call(node: string): Promise<never> {
       throw new NetError("unsupported", {
         tried: `query node ${node}`,
         said: "a static cluster does not support peer RPC",
@@ -78,7 +78,7 @@ export class StaticCluster implements ClusterSource {
     this.#options = options;
     this.#file = new NodesFile({ path, node: name, pollMs, files, log, clock });
     this.origin = path;
-    const addresses = addressesOf(this.#file.own());
+    const addresses = nodeAddresses(this.#file.own());
     this.self = { id: name, name, role: "agent", addresses, startedAt: clock.now() };
     files.makeDirectory(stateDir, 0o700);
     // A separate file preserves the gossip snapshot in case the node switches back to gossip.
@@ -86,7 +86,7 @@ export class StaticCluster implements ClusterSource {
     const previousState = loadPreviousState(files, saved, log);
     this.facts = new LocalFacts({
       id: name,
-      former: previousState,
+      previousState,
       clock,
       log,
       onChange: () => this.#snapshots?.scheduleSave(),
@@ -164,8 +164,8 @@ export class StaticCluster implements ClusterSource {
   }
 
   async forget(): Promise<void> {
-    const said = `the cluster's membership is defined in ${this.origin}`;
-    throw new NetError("unsupported", { tried: "forget nodes", said, remedy: "remove the nodes from that file" });
+    const reason = `the cluster's membership is defined in ${this.origin}`;
+    throw new NetError("unsupported", { tried: "forget nodes", said: reason, remedy: "remove the nodes from that file" });
   }
 
   /** A static cluster has no peers to notify. */

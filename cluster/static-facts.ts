@@ -1,13 +1,13 @@
 import { type Fact, factName } from "../facts/fact.ts";
 import type { FactChange } from "../facts/view.ts";
-import { formatIp, networkOf } from "../lib/address.ts";
+import { formatIp, networkPrefix } from "../lib/address.ts";
 import type { Cluster, ClusterNode } from "../overlay/cluster.ts";
 import { toAssignmentBody } from "../overlay/leader/fact-body.ts";
 import type { OverlayNetwork } from "../overlay/leader/network.ts";
 import { defaultAllocationRequest } from "../overlay/leader/types.ts";
 
 /** Returns a node's addresses in canonical form, IPv4 first. */
-export function addressesOf({ address, address6 }: ClusterNode): string[] {
+export function nodeAddresses({ address, address6 }: ClusterNode): string[] {
   return [address, address6].flatMap((ip) => (ip === undefined ? [] : formatIp(ip)));
 }
 
@@ -35,27 +35,27 @@ export function buildStaticFacts(cluster: Cluster, self: string, observedAt: num
 /** Returns the changes that update a view from `before` to `after`. */
 export function diffStaticFacts(before: readonly Fact[], after: readonly Fact[]): FactChange[] {
   const currentKeys = new Set(after.map((fact) => `${fact.owner} ${factName(fact)}`));
-  const gone = before.filter((fact) => !currentKeys.has(`${fact.owner} ${factName(fact)}`));
+  const removed = before.filter((fact) => !currentKeys.has(`${fact.owner} ${factName(fact)}`));
   return [
-    ...gone.map((fact) => ({ type: "remove", owner: fact.owner, name: factName(fact) }) as const),
+    ...removed.map((fact) => ({ type: "remove", owner: fact.owner, name: factName(fact) }) as const),
     ...after.map((fact) => ({ type: "put", fact }) as const),
   ];
 }
 
 function buildNodeBody(node: ClusterNode) {
   const defaults = { versions: {}, speaks: { agents: [] } };
-  return { name: node.name, role: "agent" as const, addresses: addressesOf(node), wish: STATIC_REQUEST, ...defaults };
+  return { name: node.name, role: "agent" as const, addresses: nodeAddresses(node), wish: STATIC_REQUEST, ...defaults };
 }
 
 function buildStaticAssignment(node: ClusterNode, cluster: Cluster) {
   const { name, address, address6, vtep, subnets } = node;
   const network: OverlayNetwork = {
-    vtepSubnet: networkOf(vtep.ip),
-    vtepSubnet6: vtep.ip6 && networkOf(vtep.ip6),
+    vtepSubnet: networkPrefix(vtep.ip),
+    vtepSubnet6: vtep.ip6 && networkPrefix(vtep.ip6),
     macOui: vtep.mac.slice(0, 8),
     vtepMtu: cluster.vtepMtu,
     overlays: cluster.overlays,
   };
-  const assignment = { node: name, epoch: EPOCH, address, address6, vtep, subnets, wish: STATIC_REQUEST, refused: [] };
+  const assignment = { node: name, epoch: EPOCH, address, address6, vtep, subnets, allocationRequest: STATIC_REQUEST, refused: [] };
   return toAssignmentBody(assignment, network, cluster);
 }

@@ -24,7 +24,7 @@ export interface SourceOptions {
   readonly clock: Clock;
   readonly random: () => number;
   /** Returns true while any node in the cluster receives updates from a Mesos master. */
-  readonly hearsMaster: () => boolean;
+  readonly hasMasterStream: () => boolean;
 }
 
 export interface TaskSourcesOptions {
@@ -118,7 +118,7 @@ export class TaskSources {
     const { claim, clock, member } = this.#options;
     claim(this.#authority());
     const now = clock.monotonic();
-    if (!this.#running.every(({ hasBegun }) => hasBegun)) return;
+    if (!this.#running.every(({ hasStarted }) => hasStarted)) return;
     if (!this.#hasFullList && now - this.#scannedAt < STALE_SCAN_INTERVAL_MS) return;
     this.#scannedAt = now;
     this.#hasFullList = false;
@@ -183,7 +183,7 @@ class RunningSource implements SourceSink {
   #problem: string | undefined;
   /** The reason why a task could not be published, if any. */
   #publishError: string | undefined;
-  #hasBegun = false;
+  #hasStarted = false;
   #suspects: Suspects = new Map();
 
   constructor(parts: RunningSourceOptions) {
@@ -200,8 +200,8 @@ class RunningSource implements SourceSink {
     );
   }
 
-  get hasBegun(): boolean {
-    return this.#hasBegun;
+  get hasStarted(): boolean {
+    return this.#hasStarted;
   }
 
   /** True while updates from the source are waiting to be published. */
@@ -237,7 +237,7 @@ class RunningSource implements SourceSink {
   *#replaceInBatches(tasks: readonly Task[]): Generator<void> {
     if (tasks.length > BATCH_SIZE) yield* this.#putInBatches(tasks);
     this.#sink.replace(tasks);
-    this.#hasBegun = true;
+    this.#hasStarted = true;
   }
 
   /**
@@ -252,9 +252,9 @@ class RunningSource implements SourceSink {
     }
     yield* this.#putInBatches(put);
     const updatedKeys = new Set(put.map(keyOfTask));
-    const gone = removed.filter((end) => !updatedKeys.has(taskKey(end)));
-    for (let at = 0; at < gone.length; at += BATCH_SIZE) {
-      const part = gone.slice(at, at + BATCH_SIZE);
+    const stale = removed.filter((end) => !updatedKeys.has(taskKey(end)));
+    for (let at = 0; at < stale.length; at += BATCH_SIZE) {
+      const part = stale.slice(at, at + BATCH_SIZE);
       this.#sink.change({ put: [], removed: part });
       this.#recordEndedTasks(part);
       yield;
@@ -281,10 +281,10 @@ class RunningSource implements SourceSink {
 
   audit(): void {
     const { source } = this;
-    if (source.knows === undefined || this.isPublishing) return;
+    if (source.hasAgent === undefined || this.isPublishing) return;
     this.#suspects = this.#options.ends.audit(
       this.#suspects,
-      (agent) => source.knows?.(agent) === true,
+      (agent) => source.hasAgent?.(agent) === true,
       (key) => this.#sink.has(key),
     );
   }

@@ -27,12 +27,12 @@ export interface TaskView {
 /** Creates a standalone view that contains only this node and the tasks from a directory of task files. */
 export function createTaskView({ directory, node, addresses, files, log, clock }: TaskViewOptions): TaskView {
   const { view, publisher } = new LocalFacts({ id: node, clock, log });
-  const wish = defaultAllocationRequest("master");
-  const speaks = { agents: [node] };
+  const allocationRequest = defaultAllocationRequest("master");
+  const authority = { agents: [node] };
   publisher.put({
     kind: "node",
     key: node,
-    body: { name: node, role: "agent", addresses, wish, versions: {}, speaks },
+    body: { name: node, role: "agent", addresses, wish: allocationRequest, versions: {}, speaks: authority },
   });
   publisher.flush();
   const agent = { id: node, addresses };

@@ -5,7 +5,7 @@ import { NetError } from "../lib/error.ts";
 import { type BridgeConfig, readBridgeConfig } from "./bridge-config.ts";
 import { findMissingGateways } from "./bridge-device.ts";
 import { checkAttachmentFirewall, type FirewallRequest } from "./bridge-firewall.ts";
-import { gatewayLinkOf } from "./bridge-vlan.ts";
+import { gatewayLinkName } from "./bridge-vlan.ts";
 import { gatewayPrefixes } from "./container-link.ts";
 import { CNI_ERROR, CniError } from "./error.ts";
 import { ipamCheck } from "./ipam.ts";
@@ -100,7 +100,7 @@ function checkHostVeth(kernel: Kernel, containerLink: Link, bridge: Link, config
 
 function checkGateways(kernel: Kernel, config: BridgeConfig, result: Result): void {
   const own = gatewayPrefixes(result.ips).filter(({ ip }) => result.ips.some(({ address }) => contains(address, ip)));
-  const dev = gatewayLinkOf(config);
+  const dev = gatewayLinkName(config);
   const [gateway] = findMissingGateways(kernel, dev, own);
   if (gateway !== undefined) throw missingError(`gateway address ${formatPrefix(gateway)} on ${dev}`);
 }
@@ -113,10 +113,10 @@ function missingError(resource: string): NetError {
   });
 }
 
-function mismatchError(resource: string, said: string): NetError {
+function mismatchError(resource: string, reason: string): NetError {
   return new NetError("conflict", {
     tried: `check ${resource}`,
-    said,
+    said: reason,
     remedy: "run CNI DEL and then ADD for the container",
   });
 }

@@ -1,6 +1,6 @@
 import type { Kernel, Link, LinkAddress, Operation } from "../kernel/kernel.ts";
 import { formatMac } from "../kernel/link.ts";
-import { broadcastOf, equalIp, equalPrefix, formatPrefix, overlaps, type Prefix } from "../lib/address.ts";
+import { broadcastAddress, equalIp, equalPrefix, formatPrefix, overlaps, type Prefix } from "../lib/address.ts";
 import { hasErrno, NetError } from "../lib/error.ts";
 import type { BridgeConfig } from "./bridge-config.ts";
 import type { Call } from "./protocol.ts";
@@ -150,7 +150,7 @@ function planGatewayOperations(
     });
   }
   const removals = conflicts.map(({ address }) => ({ do: "address.delete", address: { dev, address } }) as const);
-  const broadcast = broadcastOf(gateway);
+  const broadcast = broadcastAddress(gateway);
   const address = { dev, address: gateway, noDad: gateway.ip.family === 6, ...(broadcast && { broadcast }) };
   return [...removals, { do: "address.add", address }];
 }

@@ -4,7 +4,7 @@ import type { Files } from "../lib/files.ts";
 import { isAttachmentIdle } from "./attachment-lock.ts";
 import { readBridgeConfig } from "./bridge-config.ts";
 import { gcAttachmentFirewall } from "./bridge-firewall.ts";
-import { aliasOf, networkAlias, parseUnaliasedVethNumber } from "./container-link.ts";
+import { attachmentAlias, networkAlias, parseUnaliasedVethNumber } from "./container-link.ts";
 import { ipamGc } from "./ipam.ts";
 import type { Call, Host } from "./protocol.ts";
 import { readRuntimeRequest } from "./request.ts";
@@ -30,7 +30,7 @@ export function gcBridge(call: Call, host: Host): void {
 function deleteStaleLinks(call: Call, host: Host): void {
   const { network, attachments } = call;
   if (attachments === undefined) return;
-  const valid = new Set(attachments.map((attachment) => aliasOf({ network, ...attachment })));
+  const valid = new Set(attachments.map((attachment) => attachmentAlias({ network, ...attachment })));
   const stale = host
     .kernel()
     .links()

@@ -7,7 +7,7 @@ import { attachmentNumber, buildVlanOperations } from "./container-link.ts";
 const NAME_BYTES = 15;
 
 /** Returns the gateway interface: the bridge, or `<bridge>.<vlan>` for a VLAN, as in the reference plugin. */
-export function gatewayLinkOf({ bridge, vlan }: BridgeConfig): string {
+export function gatewayLinkName({ bridge, vlan }: BridgeConfig): string {
   return vlan === 0 ? bridge : `${bridge}.${vlan}`;
 }
 
@@ -16,12 +16,12 @@ export function gatewayLinkOf({ bridge, vlan }: BridgeConfig): string {
  * steps, which completes the work of an interrupted call.
  */
 export function ensureVlanGateway(host: Kernel, config: BridgeConfig): string {
-  const name = gatewayLinkOf(config);
+  const name = gatewayLinkName(config);
   if (name.length > NAME_BYTES) {
-    const said = `interface names are limited to ${NAME_BYTES} characters`;
+    const reason = `interface names are limited to ${NAME_BYTES} characters`;
     throw new NetError("invalid", {
       tried: `create gateway interface ${name}`,
-      said,
+      said: reason,
       remedy: "give the bridge a shorter name",
     });
   }

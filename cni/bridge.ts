@@ -1,6 +1,6 @@
 import { wasFirewallUsed } from "../firewall/lock.ts";
 import type { Kernel } from "../kernel/kernel.ts";
-import { type Family, networkOf, offsetIp, parsePrefix } from "../lib/address.ts";
+import { type Family, networkPrefix, offsetIp, parsePrefix } from "../lib/address.ts";
 import { messageOf } from "../lib/error.ts";
 import { lockAttachment } from "./attachment-lock.ts";
 import { type BridgeConfig, readBridgeConfig } from "./bridge-config.ts";
@@ -139,7 +139,7 @@ function readPortMappings(call: Call): FirewallRequest["ports"] {
  */
 function withGateways(leased: Result, config: BridgeConfig): Result {
   const ips = leased.ips.map((ip) => {
-    const first = offsetIp(networkOf(ip.address).ip, 1);
+    const first = offsetIp(networkPrefix(ip.address).ip, 1);
     const derived = config.isGateway && ip.gateway === undefined && first !== undefined ? { gateway: first } : {};
     return { ...ip, ...derived, interface: CONTAINER_INTERFACE };
   });

@@ -87,7 +87,7 @@ export function child(section: ConfigObject, key: string): ConfigObject {
 }
 
 /** The decoded elements of a list, which is empty when the key is absent. */
-export function listOf<T>(section: ConfigObject, key: string, decode: Parser<T>): readonly T[] {
+export function readList<T>(section: ConfigObject, key: string, decode: Parser<T>): readonly T[] {
   return optional(section, key, arrayOf(decode)) ?? [];
 }
 

@@ -1,6 +1,6 @@
 import { containerMac, hostMac } from "../firewall/mac.ts";
 import type { Kernel, Link, Mac, Netns, Operation, Route } from "../kernel/kernel.ts";
-import { broadcastOf, contains, type Family, formatPrefix, type Ip, type Prefix } from "../lib/address.ts";
+import { broadcastAddress, contains, type Family, formatPrefix, type Ip, type Prefix } from "../lib/address.ts";
 import { hasErrno, NetError } from "../lib/error.ts";
 import type { Attachment } from "./attachment.ts";
 import type { BridgeConfig } from "./bridge-config.ts";
@@ -21,7 +21,7 @@ const ALIAS_BYTES = 255;
  * Returns the alias that identifies a host-side veth's container in `ip link` output. GC uses the alias to find the
  * veth, and so does DEL if the container's namespace is gone.
  */
-export function aliasOf({ network, containerId, ifname }: NetworkAttachment): string {
+export function attachmentAlias({ network, containerId, ifname }: NetworkAttachment): string {
   return `${networkAlias(network)}${containerId} ${ifname}`.slice(0, ALIAS_BYTES);
 }
 
@@ -78,7 +78,7 @@ export function createVethPair(
     name: ifname,
     mtu,
     netns,
-    mac: wantedMac ?? containerMac(`${aliasOf(attachment)} ${netns.id} ${now}`),
+    mac: wantedMac ?? containerMac(`${attachmentAlias(attachment)} ${netns.id} ${now}`),
   };
   for (let attempt = 0; ; attempt++) {
     const name = hostLinkName(attachment, attempt);
@@ -117,7 +117,7 @@ export function joinBridge(
   };
   const operations: Operation[] = [];
   if (bridge.bridge?.active !== true) operations.push({ do: "link.set", dev: bridge.name, set: { mac: bridge.mac } });
-  const label = { alias: aliasOf(attachment), master: bridge.name, up: true };
+  const label = { alias: attachmentAlias(attachment), master: bridge.name, up: true };
   operations.push({ do: "link.set", dev, set: label });
   if (Object.keys(port).length > 0) operations.push({ do: "port.set", dev, set: port });
   host.apply(operations);
@@ -148,7 +148,7 @@ export function configureInterface(container: Kernel, dev: string, result: Resul
   if (families.has(6)) enableIpv6(container, dev, config);
   const addresses = result.ips.map(({ address }) => {
     const noDad = address.ip.family === 6 && !config.enabledad;
-    const broadcast = broadcastOf(address);
+    const broadcast = broadcastAddress(address);
     return {
       do: "address.add",
       address: { dev, address, ...(noDad && { noDad }), ...(broadcast && { broadcast }) },
@@ -198,17 +198,17 @@ function awaitDad(container: Kernel, dev: string): void {
     const duplicate = addresses.find(({ dadFailed }) => dadFailed);
     const tried = `finish duplicate address detection on ${dev}`;
     if (duplicate !== undefined) {
-      const said = `another host has ${formatPrefix(duplicate.address)}`;
+      const reason = `another host has ${formatPrefix(duplicate.address)}`;
       throw new NetError("conflict", {
         tried,
-        said,
+        said: reason,
         remedy: "remove the address from the IPAM ranges or from the other host",
       });
     }
     if (!addresses.some(({ tentative }) => tentative)) return;
     if (waited >= DAD_WAIT_MS) {
-      const said = `an address is still tentative after ${DAD_WAIT_MS} ms`;
-      throw new NetError("timeout", { tried, said, remedy: "check that the bridge is up and inspect `ip -6 address`" });
+      const reason = `an address is still tentative after ${DAD_WAIT_MS} ms`;
+      throw new NetError("timeout", { tried, said: reason, remedy: "check that the bridge is up and inspect `ip -6 address`" });
     }
     Bun.sleepSync(DAD_POLL_MS);
   }
@@ -279,7 +279,7 @@ export function deleteVethPair(host: Host, container: Kernel | undefined, attach
 function findHostVeth(host: Kernel, attachment: NetworkAttachment): string | undefined {
   for (let attempt = 0; attempt < NAME_TRIES; attempt++) {
     const link = host.link(hostLinkName(attachment, attempt));
-    if (link === undefined || link.alias === aliasOf(attachment)) return link?.name;
+    if (link === undefined || link.alias === attachmentAlias(attachment)) return link?.name;
   }
   return undefined;
 }

@@ -142,8 +142,8 @@ function killGroup(leader: number): void {
 function pluginError(program: string, stdout: string, stderr: string): CniError {
   const quote = JSON.stringify(stderr.trim().slice(0, QUOTE_LIMIT));
   if (stdout.trim() === "") {
-    const said = stderr.trim() === "" ? "failed with no error message" : `failed: ${quote}`;
-    return new CniError(OWN_ERROR.plugin, `plugin ${program} ${said}`);
+    const reason = stderr.trim() === "" ? "failed with no error message" : `failed: ${quote}`;
+    return new CniError(OWN_ERROR.plugin, `plugin ${program} ${reason}`);
   }
   try {
     const document: ConfigObject = { at: "the error", fields: parseObject(stdout, "the error") };

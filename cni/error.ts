@@ -82,8 +82,8 @@ export function toCniError(error: unknown, verb: string): CniError {
   if (error instanceof NetError) {
     const code =
       verb === "STATUS" && BLOCKS_ADD.includes(error.code) ? CNI_ERROR.unavailable : CNI_CODE_BY_ERROR[error.code];
-    const said = error.said === undefined ? "" : `: ${error.said}`;
-    return new CniError(code, `cannot ${error.tried}${said}`, error.remedy);
+    const reason = error.said === undefined ? "" : `: ${error.said}`;
+    return new CniError(code, `cannot ${error.tried}${reason}`, error.remedy);
   }
   if (error instanceof AggregateError && error.errors.length > 0) {
     const parts = error.errors.map((part) => toCniError(part, verb));

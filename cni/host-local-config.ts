@@ -11,7 +11,7 @@ import {
   asPrefix,
   asText,
   type ConfigObject,
-  listOf,
+  readList,
   optional,
   required,
   unexpectedValueError,
@@ -43,13 +43,13 @@ export function readHostLocalConfig(config: ConfigObject, version: CniVersion, a
   const sets = completeRangeSets([
     ...request.ipRanges,
     ...(inline === undefined ? [] : [[inline]]),
-    ...listOf(ipam, "ranges", asRangeSet),
+    ...readList(ipam, "ranges", asRangeSet),
   ]);
   checkOneAddressPerFamily(sets, version);
   return {
     dataDir: readDataDir(ipam),
     sets,
-    routes: listOf(ipam, "routes", asRoute),
+    routes: readList(ipam, "routes", asRoute),
     resolvConf: optional(ipam, "resolvConf", asText),
     requested: [...parseArgumentIps(args), ...request.ips, ...(readMesosNetworkInfo(config)?.ips ?? [])],
   };

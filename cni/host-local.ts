@@ -32,7 +32,7 @@ export function leaseAddresses(call: Call, host: Host, config: HostLocalConfig):
   const leases = allocate(
     openLeaseStore(call, host.files, config.dataDir),
     config.sets,
-    ownerOf(call),
+    leaseOwner(call),
     config.requested,
   );
   const ips = leases.map(({ address, gateway }) => ({ address, ...(gateway === undefined ? {} : { gateway }) }));
@@ -41,11 +41,11 @@ export function leaseAddresses(call: Call, host: Host, config: HostLocalConfig):
 
 /** Releases the attachment's leases. */
 export function releaseAddresses(call: Call, host: Host): void {
-  release(openLeaseStore(call, host.files, readDataDir(readIpamSection(call.config))), ownerOf(call));
+  release(openLeaseStore(call, host.files, readDataDir(readIpamSection(call.config))), leaseOwner(call));
 }
 
 export function checkAddresses(call: Call, host: Host): void {
-  const owner = ownerOf(call);
+  const owner = leaseOwner(call);
   if (heldAddresses(openLeaseStore(call, host.files, readDataDir(readIpamSection(call.config))), owner).length > 0)
     return;
   throw new NetError("not-found", {
@@ -79,7 +79,7 @@ export function checkPoolCapacity(call: Call, host: Host): void {
   });
 }
 
-function ownerOf({ containerId, ifname }: Call): Owner {
+function leaseOwner({ containerId, ifname }: Call): Owner {
   return { id: containerId, ifname };
 }
 

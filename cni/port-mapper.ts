@@ -6,7 +6,7 @@ import type { Owner } from "../firewall/owner.ts";
 import { buildHostPortEntries, DEFAULT_NAT_OPTIONS, type HostPortsRequest } from "../firewall/portmap-rules.ts";
 import { messageOf } from "../lib/error.ts";
 import type { Parser } from "../lib/shape.ts";
-import { asText, field, listOf, required, unexpectedValueError } from "./config.ts";
+import { asText, field, readList, required, unexpectedValueError } from "./config.ts";
 import { checkInterfaceName } from "./environment.ts";
 import { CniError, toCniError } from "./error.ts";
 import { type MapperDelegate, readDelegate } from "./port-mapper-delegate.ts";
@@ -53,7 +53,7 @@ export function createPortMapperPlugin(inProcess: (type: string) => Plugin | und
 
     del(call, host) {
       runAllSteps([
-        () => withErrorCode(MAPPER_ERROR.firewall, () => closeHostPorts(host.kernel(), host.files, ownerOf(call))),
+        () => withErrorCode(MAPPER_ERROR.firewall, () => closeHostPorts(host.kernel(), host.files, firewallOwner(call))),
         () => withErrorCode(MAPPER_ERROR.firewall, () => removeLegacyRules(call, host)),
         () => {
           const inner = readInner(call);
@@ -80,7 +80,7 @@ function readOptions(call: Call): MapperOptions {
   return withErrorCode(MAPPER_ERROR.config, () => {
     const { config } = call;
     required(config, "chain", asText);
-    const excludeDevices = listOf(config, "excludeDevices", asDevice);
+    const excludeDevices = readList(config, "excludeDevices", asDevice);
     const info = readMesosNetworkInfo(config);
     if (info === undefined && field(config, "args") !== undefined) {
       throw unexpectedValueError(
@@ -109,13 +109,13 @@ const asDevice: Parser<string> = (value, at) => {
   return name;
 };
 
-function ownerOf({ network, containerId, ifname }: Call): Owner {
+function firewallOwner({ network, containerId, ifname }: Call): Owner {
   return { network, containerId, ifname };
 }
 
 function buildFirewallEntries(call: Call, options: MapperOptions, { ips }: Result): FirewallEntry[] {
   return buildHostPortEntries({
-    owner: ownerOf(call),
+    owner: firewallOwner(call),
     addresses: ips.map(({ address }) => address),
     ...DEFAULT_NAT_OPTIONS,
     ...options,
@@ -128,7 +128,7 @@ function removeStaleHostPorts({ network, attachments }: Call, host: Host): void 
 
 function rollBack(call: Call, host: Host, inner: MapperDelegate): void {
   try {
-    runAllSteps([() => closeHostPorts(host.kernel(), host.files, ownerOf(call)), () => inner.run("DEL", host)]);
+    runAllSteps([() => closeHostPorts(host.kernel(), host.files, firewallOwner(call)), () => inner.run("DEL", host)]);
   } catch (error) {
     call.note(`rollback failed: ${messageOf(error)}`);
   }

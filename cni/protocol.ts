@@ -56,7 +56,7 @@ export interface Plugin {
 /** Call details collected so far, for the error document and the log. */
 export interface CallRecord {
   /** Milliseconds, monotonic. */
-  readonly began: number;
+  readonly startedAt: number;
   readonly notes: string[];
   environment?: Environment;
   network?: string;

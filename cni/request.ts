@@ -15,7 +15,7 @@ import {
   type ConfigObject,
   child,
   field,
-  listOf,
+  readList,
   optional,
   required,
 } from "./config.ts";
@@ -51,9 +51,9 @@ export function readRuntimeRequest(config: ConfigObject): RuntimeRequest {
   const runtime = child(config, "runtimeConfig");
   const args = child(child(config, "args"), "cni");
   return {
-    portMappings: listOf(runtime, "portMappings", asPortMapping("hostPort", "containerPort")),
-    ips: [...listOf(args, "ips", asIpOrPrefix), ...listOf(runtime, "ips", asIpOrPrefix)],
-    ipRanges: listOf(runtime, "ipRanges", asRangeSet),
+    portMappings: readList(runtime, "portMappings", asPortMapping("hostPort", "containerPort")),
+    ips: [...readList(args, "ips", asIpOrPrefix), ...readList(runtime, "ips", asIpOrPrefix)],
+    ipRanges: readList(runtime, "ipRanges", asRangeSet),
     mac: optional(runtime, "mac", asMac) ?? optional(args, "mac", asMac),
   };
 }
@@ -65,10 +65,10 @@ export function readMesosNetworkInfo(config: ConfigObject): MesosNetworkInfo | u
   if (info === undefined) return undefined;
   return {
     name: optional(info, "name", asText),
-    groups: listOf(info, "groups", asText),
-    labels: listOf(child(info, "labels"), "labels", asLabel),
-    portMappings: listOf(info, "port_mappings", asPortMapping("host_port", "container_port")),
-    ips: listOf(info, "ip_addresses", asMesosAddress).filter((ip) => ip !== undefined),
+    groups: readList(info, "groups", asText),
+    labels: readList(child(info, "labels"), "labels", asLabel),
+    portMappings: readList(info, "port_mappings", asPortMapping("host_port", "container_port")),
+    ips: readList(info, "ip_addresses", asMesosAddress).filter((ip) => ip !== undefined),
   };
 }
 

@@ -6,7 +6,7 @@ import {
   asPrefix,
   asText,
   type ConfigObject,
-  listOf,
+  readList,
   optional,
   required,
 } from "./config.ts";
@@ -38,9 +38,9 @@ export function readResult(document: ConfigObject, assumed: CniVersion): Result 
   const version = optional(document, "cniVersion", asVersion) ?? assumed;
   const dns = optional(document, "dns", asDns) ?? {};
   if (!isAtLeast(version, "0.3.0")) return { ...readFamilies(document), dns };
-  const interfaces = listOf(document, "interfaces", asInterface);
-  const ips = listOf(document, "ips", asAddress(interfaces.length));
-  return { interfaces, ips, routes: listOf(document, "routes", asRoute), dns };
+  const interfaces = readList(document, "interfaces", asInterface);
+  const ips = readList(document, "ips", asAddress(interfaces.length));
+  return { interfaces, ips, routes: readList(document, "routes", asRoute), dns };
 }
 
 function readFamilies(document: ConfigObject): Omit<Result, "dns"> {
@@ -52,7 +52,7 @@ function readFamilies(document: ConfigObject): Omit<Result, "dns"> {
       address: required(family, "ip", asPrefix),
       gateway: optional(family, "gateway", asIp),
     })),
-    routes: present.flatMap((family) => listOf(family, "routes", asRoute)),
+    routes: present.flatMap((family) => readList(family, "routes", asRoute)),
   };
 }
 

@@ -18,7 +18,7 @@ export interface Program {
 /** Serves one call of `program` and returns the exit code: 0, or 1 with one error document on standard output. Never
  *  throws. */
 export function serve(program: Program, host: Host): number {
-  const record: CallRecord = { began: host.clock.monotonic(), notes: [] };
+  const record: CallRecord = { startedAt: host.clock.monotonic(), notes: [] };
   let failure: CniError | undefined;
   try {
     const environment = readEnvironment(host.env);
@@ -66,7 +66,7 @@ function writeLogLine({ name, via }: Program, host: Host, record: CallRecord, fa
     container: host.env["CNI_CONTAINERID"],
     network: record.network,
     ifname: host.env["CNI_IFNAME"],
-    durationUs: Math.round((host.clock.monotonic() - record.began) * 1000),
+    durationUs: Math.round((host.clock.monotonic() - record.startedAt) * 1000),
     notes: record.notes,
   };
   try {

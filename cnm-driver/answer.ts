@@ -32,7 +32,7 @@ export async function dispatchCall(
     if (method.needs === "body") return { status: 200, body: await method.run(body) };
     return { status: 200, body: await method.run(body, await overlays.wait()) };
   } catch (error) {
-    return errorResponse(statusOf(error), messageOf(error));
+    return errorResponse(httpStatusForError(error), messageOf(error));
   }
 }
 
@@ -51,6 +51,6 @@ export function errorResponse(status: number, message: string): PluginResponse {
   return { status, body: { Err: message, Error: message } };
 }
 
-function statusOf(error: unknown): number {
+function httpStatusForError(error: unknown): number {
   return error instanceof CniError || (error instanceof NetError && error.code === "invalid") ? 400 : 500;
 }

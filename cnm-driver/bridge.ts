@@ -1,5 +1,5 @@
 import type { AddressSpec, Kernel, Link, Operation } from "../kernel/kernel.ts";
-import { broadcastOf, equalPrefix, type Prefix } from "../lib/address.ts";
+import { broadcastAddress, equalPrefix, type Prefix } from "../lib/address.ts";
 import { bridgeMac } from "../lib/bridge-mac.ts";
 import { hasErrno, NetError } from "../lib/error.ts";
 
@@ -22,7 +22,7 @@ export function ensureBridge(kernel: Kernel, spec: BridgeSpec): boolean {
   const link = kernel.link(name);
   if (link !== undefined && !isManaged(link, spec)) throw unmanagedLinkError(spec, link.kind);
   const operations: Operation[] = link === undefined ? [buildBridgeOperation(spec)] : [];
-  if (link?.alias === undefined) operations.push({ do: "link.set", dev: name, set: { alias: aliasOf(spec.overlay) } });
+  if (link?.alias === undefined) operations.push({ do: "link.set", dev: name, set: { alias: bridgeAlias(spec.overlay) } });
   const set = { ...(link?.mtu === mtu ? {} : { mtu }), ...(link?.up === false ? { up: true } : {}) };
   // A bridge tracks the lowest MTU of its ports unless an MTU is set after creation.
   if (Object.keys(set).length > 0) operations.push({ do: "link.set", dev: name, set });
@@ -42,13 +42,13 @@ export function removeBridge(kernel: Kernel, spec: BridgeSpec): void {
 }
 
 /** The ownership alias. It must not use the overlay reconciler's prefix, or that reconciler would delete the bridge. */
-function aliasOf(overlay: string): string {
+function bridgeAlias(overlay: string): string {
   return `dcos-net docker bridge ${overlay}`;
 }
 
 /** Falls back to the derived MAC address, because the agent may have been killed before it set the alias. */
 function isManaged({ kind, alias, mac }: Link, { overlay, gateways: [first] }: BridgeSpec): boolean {
-  if (alias !== undefined) return alias === aliasOf(overlay);
+  if (alias !== undefined) return alias === bridgeAlias(overlay);
   return kind === "bridge" && first !== undefined && mac === bridgeMac(first.ip);
 }
 
@@ -76,7 +76,7 @@ function findMissingAddresses(kernel: Kernel, { name, gateways }: BridgeSpec): A
   return gateways
     .filter((gateway) => !present.some(({ address }) => equalPrefix(address, gateway)))
     .map((address) => {
-      const broadcast = broadcastOf(address);
+      const broadcast = broadcastAddress(address);
       return { dev: name, address, noDad: address.ip.family === 6, ...(broadcast && { broadcast }) };
     });
 }

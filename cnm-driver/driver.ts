@@ -37,9 +37,9 @@ export class DockerDriver {
     this.store = new DockerStore(files, stateDir, log);
     this.overlays = createPendingValue(clock, "the overlays of this node", OVERLAY_WAIT_MS);
     this.ipam = new IpamDriver({
-      place: { files, dataDir, bootId },
+      leaseLocation: { files, dataDir, bootId },
       clock,
-      isKept: (overlay, ip) => this.#isAddressInUse(overlay, ip),
+      isInUse: (overlay, ip) => this.#isAddressInUse(overlay, ip),
       onRelease: (overlay, ip) => this.#handleAddressRelease(overlay, ip),
     });
     this.network = new NetworkDriver({

@@ -12,11 +12,11 @@ import type { Files } from "../lib/files.ts";
 import { leaseNetwork } from "./lease.ts";
 import type { EndpointRecord, NetworkRecord } from "./record.ts";
 
-/** The inputs for an endpoint's firewall entries. `inside` lists overlay ranges, which are exempt from masquerading. */
+/** The inputs for an endpoint's firewall entries. Traffic to `overlayRanges` is exempt from masquerading. */
 export interface EndpointFirewallSpec {
   readonly network: NetworkRecord;
   readonly endpoint: EndpointRecord;
-  readonly inside: readonly Prefix[];
+  readonly overlayRanges: readonly Prefix[];
 }
 
 const TABLES = [MASQUERADE[4], MASQUERADE[6], HOST_PORTS[4], HOST_PORTS[6]];
@@ -45,22 +45,22 @@ export function hasEndpointFirewall(kernel: Kernel, spec: EndpointFirewallSpec):
 
 /** Removes the endpoint's masquerading and host ports. */
 export function removeEndpointFirewall(kernel: Kernel, files: Files, overlay: string, endpoint: string): void {
-  flushUdpFlows(kernel, removeFirewall(kernel, files, TABLES, ownerOf(overlay, endpoint)));
+  flushUdpFlows(kernel, removeFirewall(kernel, files, TABLES, firewallOwner(overlay, endpoint)));
 }
 
 /** Removes the host ports only. */
 export function closePorts(kernel: Kernel, files: Files, overlay: string, endpoint: string): void {
-  closeHostPorts(kernel, files, ownerOf(overlay, endpoint));
+  closeHostPorts(kernel, files, firewallOwner(overlay, endpoint));
 }
 
 /** Uses a separate network name so that CNI GC on the overlay does not remove Docker's entries. */
-function ownerOf(overlay: string, endpoint: string): Owner {
+function firewallOwner(overlay: string, endpoint: string): Owner {
   return { network: leaseNetwork(overlay, 4), containerId: endpoint, ifname: "docker" };
 }
 
-function buildFirewallEntries({ network, endpoint, inside }: EndpointFirewallSpec): FirewallEntry[] {
+function buildFirewallEntries({ network, endpoint, overlayRanges }: EndpointFirewallSpec): FirewallEntry[] {
   if (!endpoint.joined || network.internal) return [];
-  const owner = ownerOf(network.overlay, endpoint.id);
+  const owner = firewallOwner(network.overlay, endpoint.id);
   const addresses = endpoint.addresses.map(parsePrefix);
   const mappings = endpoint.ports.map(({ protocol, hostPort, containerPort, hostIp }) => ({
     protocol,
@@ -70,6 +70,6 @@ function buildFirewallEntries({ network, endpoint, inside }: EndpointFirewallSpe
   }));
   return [
     ...buildHostPortEntries({ owner, addresses, mappings, ...DEFAULT_NAT_OPTIONS }),
-    ...(network.masquerade ? buildMasqueradeEntries({ owner, addresses, excludes: inside }) : []),
+    ...(network.masquerade ? buildMasqueradeEntries({ owner, addresses, excludes: overlayRanges }) : []),
   ];
 }

@@ -36,7 +36,7 @@ export function ensurePair(kernel: Kernel, spec: VethSpec): boolean {
   const [error] = kernel.attempt([buildVethOperation(spec)]);
   if (error !== undefined && !hasErrno(error, "EEXIST")) throw error;
   const link = error === undefined ? undefined : kernel.link(name);
-  if (link?.alias === aliasOf(spec.endpoint)) {
+  if (link?.alias === endpointAlias(spec.endpoint)) {
     if (link.up && link.master !== undefined && link.master === kernel.link(spec.bridge)?.index) return false;
   } else if (error !== undefined) {
     if (link !== undefined) removePartialPair(kernel, name, link.mac, link.alias);
@@ -48,14 +48,14 @@ export function ensurePair(kernel: Kernel, spec: VethSpec): boolean {
 
 /** Returns true if the pair exists, regardless of the peer's namespace. */
 export function hasPair(kernel: Kernel, endpoint: string): boolean {
-  return kernel.link(hostVethName(endpoint))?.alias === aliasOf(endpoint);
+  return kernel.link(hostVethName(endpoint))?.alias === endpointAlias(endpoint);
 }
 
 /** Removes the pair if it exists, regardless of the peer's namespace. */
 export function removePair(kernel: Kernel, endpoint: string): void {
   const name = hostVethName(endpoint);
   const link = kernel.link(name);
-  if (link === undefined || (link.alias !== aliasOf(endpoint) && !isPartiallyCreated(name, link.mac, link.alias)))
+  if (link === undefined || (link.alias !== endpointAlias(endpoint) && !isPartiallyCreated(name, link.mac, link.alias)))
     return;
   const [error] = kernel.attempt([{ do: "link.delete", dev: name }]);
   if (error !== undefined && !hasErrno(error, "ENODEV")) throw error;
@@ -71,7 +71,7 @@ export function deriveMac(addresses: readonly Prefix[]): Mac {
 }
 
 /** Avoids the prefix `dcos-net docker`, which would collide with a CNI network named docker. */
-function aliasOf(endpoint: string): string {
+function endpointAlias(endpoint: string): string {
   return `dcos-net-docker ${endpoint}`;
 }
 
@@ -83,7 +83,7 @@ function buildVethOperation({ endpoint, mac, mtu }: VethSpec): Operation {
 
 function attachToBridge(kernel: Kernel, dev: string, { endpoint, bridge, isolated }: VethSpec): void {
   kernel.apply([
-    { do: "link.set", dev, set: { alias: aliasOf(endpoint), master: bridge, up: true } },
+    { do: "link.set", dev, set: { alias: endpointAlias(endpoint), master: bridge, up: true } },
     // Hairpin mode lets a container reach its own host ports.
     { do: "port.set", dev, set: { hairpin: true, isolated } },
   ]);

@@ -136,19 +136,19 @@ async function ignoreNotFound<T>(response: Promise<T>): Promise<T | undefined> {
   try {
     return await response;
   } catch (error) {
-    if (statusOf(error) === 404) return undefined;
+    if (errorStatusCode(error) === 404) return undefined;
     throw error;
   }
 }
 
 /** Returns the error's HTTP status, or undefined if no response arrived. */
-function statusOf(error: unknown): unknown {
+function errorStatusCode(error: unknown): unknown {
   return typeof error === "object" && error !== null && "statusCode" in error ? error.statusCode : undefined;
 }
 
 function toEngineError(tried: string, error: unknown, timedOut: boolean): NetError {
   if (timedOut) return new NetError("timeout", { tried, said: "the request timed out", cause: error });
-  const code = statusOf(error) === undefined ? "unavailable" : "conflict";
+  const code = errorStatusCode(error) === undefined ? "unavailable" : "conflict";
   return new NetError(code, { tried, said: messageOf(error), cause: error });
 }
 

@@ -23,10 +23,10 @@ const RETRY_WINDOW_MS = 5000;
 const ABANDONED_MS = 15_000;
 
 export interface IpamDependencies {
-  readonly place: LeaseLocation;
+  readonly leaseLocation: LeaseLocation;
   readonly clock: Clock;
   /** Returns true if a running container uses the address or a network reserves it. */
-  readonly isKept: (overlay: string, ip: Ip) => boolean;
+  readonly isInUse: (overlay: string, ip: Ip) => boolean;
   /** Called for each address that Docker releases. */
   readonly onRelease: (overlay: string, ip: Ip) => void;
 }
@@ -82,7 +82,7 @@ export class IpamDriver {
 
   /** Restores the lease of a reserved address if it was lost, for example in a reboot. */
   keep(overlay: string, pool: DockerPool, address: Ip): void {
-    const store = openLeaseStore(this.#dependencies.place, overlay, address.family);
+    const store = openLeaseStore(this.#dependencies.leaseLocation, overlay, address.family);
     if (store.writtenAt(address) !== undefined) return;
     allocate(store, buildRangeSets(pool, undefined), { id: `docker-reserved-${formatIp(address)}`, ifname: "docker" }, [
       address,
@@ -91,11 +91,11 @@ export class IpamDriver {
 
   /** Records a lease for an address allocated by another IPAM driver. Throws `conflict` if the address is in use. */
   hold(overlay: string, address: Ip, holder: string): void {
-    const { place, isKept } = this.#dependencies;
-    const taken = openLeaseStore(place, overlay, address.family).locked((leases) => {
+    const { leaseLocation: location, isInUse } = this.#dependencies;
+    const taken = openLeaseStore(location, overlay, address.family).locked((leases) => {
       const owner = { id: endpointOwnerId(holder), ifname: "docker" };
       if (leases.of(owner.id).some(({ ip }) => equalIp(ip, address)) || leases.reserve(address, owner)) return false;
-      if (isKept(overlay, address)) return true;
+      if (isInUse(overlay, address)) return true;
       // No container uses the address, so the lease is left over from a Docker or host crash.
       for (const lease of leases.all()) if (equalIp(lease.ip, address)) leases.release(lease);
       return !leases.reserve(address, owner);
@@ -110,7 +110,7 @@ export class IpamDriver {
 
   /** Releases the lease recorded by {@link hold}, if any. */
   drop(overlay: string, address: Ip, holder: string): void {
-    openLeaseStore(this.#dependencies.place, overlay, address.family).lockedIfPresent((leases) => {
+    openLeaseStore(this.#dependencies.leaseLocation, overlay, address.family).lockedIfPresent((leases) => {
       const own = leases.of(endpointOwnerId(holder)).filter(({ ip }) => equalIp(ip, address));
       for (const lease of own) leases.release(lease);
     });
@@ -118,13 +118,13 @@ export class IpamDriver {
 
   /** Releases and returns unused leases that are too old to belong to a starting container. */
   collect(overlay: string): Ip[] {
-    const { place, clock, isKept } = this.#dependencies;
+    const { leaseLocation: location, clock, isInUse } = this.#dependencies;
     return ([4, 6] as const).flatMap((family) => {
-      const store = openLeaseStore(place, overlay, family);
+      const store = openLeaseStore(location, overlay, family);
       const freed = store.lockedIfPresent((leases) => {
         const stale = leases
           .all()
-          .filter(({ ip }) => !isKept(overlay, ip) && isOld(store.writtenAt(ip), clock.now(), ABANDONED_MS * 4));
+          .filter(({ ip }) => !isInUse(overlay, ip) && isOld(store.writtenAt(ip), clock.now(), ABANDONED_MS * 4));
         for (const lease of stale) leases.release(lease);
         return stale.map(({ ip }) => ip);
       });
@@ -134,7 +134,7 @@ export class IpamDriver {
 
   #allocateLease(name: PoolName, pool: DockerPool, { address, name: container }: RequestAddressRequest): Ip {
     const family = pool.pool.ip.family;
-    const store = openLeaseStore(this.#dependencies.place, name.overlay, family);
+    const store = openLeaseStore(this.#dependencies.leaseLocation, name.overlay, family);
     if (address !== undefined) this.#reclaimAbandoned(name.overlay, address);
     const owner = { id: generateOwnerId(container), ifname: "docker" };
     const sets = buildRangeSets(pool, address === undefined ? name.sub : undefined);
@@ -145,14 +145,14 @@ export class IpamDriver {
 
   /** Frees a requested address if an interrupted call left it leased. */
   #reclaimAbandoned(overlay: string, address: Ip): void {
-    const { place, clock, isKept } = this.#dependencies;
-    const written = openLeaseStore(place, overlay, address.family).writtenAt(address);
-    if (written === undefined || isKept(overlay, address) || !isOld(written, clock.now(), ABANDONED_MS)) return;
+    const { leaseLocation: location, clock, isInUse } = this.#dependencies;
+    const written = openLeaseStore(location, overlay, address.family).writtenAt(address);
+    if (written === undefined || isInUse(overlay, address) || !isOld(written, clock.now(), ABANDONED_MS)) return;
     this.#release(overlay, address);
   }
 
   #release(overlay: string, address: Ip): void {
-    openLeaseStore(this.#dependencies.place, overlay, address.family).lockedIfPresent((leases) => {
+    openLeaseStore(this.#dependencies.leaseLocation, overlay, address.family).lockedIfPresent((leases) => {
       for (const lease of leases.all()) if (equalIp(lease.ip, address)) leases.release(lease);
     });
   }

@@ -1,6 +1,6 @@
 import { completeRangeSets, type RangeSet } from "../ipam/range.ts";
 import { type LeaseStore, openStore } from "../ipam/store.ts";
-import { contains, firstOf, formatPrefix, lastOf, type Prefix } from "../lib/address.ts";
+import { contains, firstAddress, formatPrefix, lastAddress, type Prefix } from "../lib/address.ts";
 import { NetError } from "../lib/error.ts";
 import type { Files } from "../lib/files.ts";
 import type { DockerPool } from "./overlay.ts";
@@ -49,8 +49,8 @@ export function buildRangeSets({ pool, gateway }: DockerPool, sub: Prefix | unde
       said: `the range is not inside ${formatPrefix(pool)}`,
     });
   }
-  const first = firstOf(sub);
-  const last = lastOf(sub);
+  const first = firstAddress(sub);
+  const last = lastAddress(sub);
   const clipped = poolRanges.map(([{ start, end }]) => ({
     subnet: pool,
     gateway,

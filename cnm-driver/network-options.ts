@@ -110,6 +110,6 @@ function readBinding(value: string | undefined): string | undefined {
   );
 }
 
-function optionError(key: string, said: string, remedy: string): NetError {
-  return new NetError("invalid", { tried: `use driver option ${JSON.stringify(key.slice(0, 100))}`, said, remedy });
+function optionError(key: string, reason: string, remedy: string): NetError {
+  return new NetError("invalid", { tried: `use driver option ${JSON.stringify(key.slice(0, 100))}`, said: reason, remedy });
 }

@@ -4,7 +4,7 @@ import {
   equalPrefix,
   formatIp,
   formatPrefix,
-  networkOf,
+  networkPrefix,
   offsetIp,
   overlaps,
   parsePrefix,
@@ -76,7 +76,7 @@ function isHostLocal(overlays: readonly DockerOverlay[], pools: readonly PoolDat
 }
 
 function toLocalPool({ pool, gateway, aux }: PoolData): NetworkRecord["pools"][number] {
-  const first = offsetIp(networkOf(pool).ip, 1) ?? pool.ip;
+  const first = offsetIp(networkPrefix(pool).ip, 1) ?? pool.ip;
   return { pool: formatPrefix(pool), gateway: formatIp(gateway ?? first), aux: aux.map(formatIp) };
 }
 
@@ -95,10 +95,10 @@ function findOverlayByPools(overlays: readonly DockerOverlay[], pools: readonly 
 
 function toRecordedPool(overlay: DockerOverlay, { pool, gateway, aux }: PoolData): NetworkRecord["pools"][number] {
   const own = overlay.pools.find((candidate) => equalPrefix(candidate.pool, pool));
-  const poolError = (said: string) =>
+  const poolError = (reason: string) =>
     new NetError("invalid", {
       tried: `create a network with ${formatPrefix(pool)} on overlay ${overlay.name}`,
-      said,
+      said: reason,
       remedy: "create the network with --ipam-driver dcos and without --subnet and --gateway",
     });
   if (own === undefined) throw poolError(`this node's Docker containers must use ${describePools(overlay)}`);

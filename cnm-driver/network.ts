@@ -128,7 +128,7 @@ export class NetworkDriver {
     const joined = { ...endpoint, joined: true };
     if (!hasPair(kernel, endpoint.id)) this.#connect(joined, network, network.mtu ?? overlay.mtu);
     store.putEndpoint(joined);
-    addEndpointFirewall(kernel, files, { network, endpoint: joined, inside: overlay.inside });
+    addEndpointFirewall(kernel, files, { network, endpoint: joined, overlayRanges: overlay.overlayRanges });
     return {
       InterfaceName: { SrcName: containerVethName(endpoint.id), DstPrefix: network.ifacePrefix ?? "eth" },
       ...(network.internal
@@ -162,7 +162,7 @@ export class NetworkDriver {
     addEndpointFirewall(kernel, files, {
       network,
       endpoint: programmed,
-      inside: masqueradeExclusions(overlays, network),
+      overlayRanges: masqueradeExclusions(overlays, network),
     });
     store.putEndpoint(programmed);
     return {};
@@ -252,8 +252,8 @@ export function buildBridgeSpec(network: NetworkRecord, overlayMtu: number): Par
 
 /** Returns all overlay ranges, or an empty list if the network's overlay no longer exists on this node. */
 function masqueradeExclusions(overlays: readonly DockerOverlay[], network: NetworkRecord): readonly Prefix[] {
-  if (network.isLocal === true) return resolveOverlay(overlays, network).inside;
-  return overlays.find(({ name }) => name === network.overlay)?.inside ?? [];
+  if (network.isLocal === true) return resolveOverlay(overlays, network).overlayRanges;
+  return overlays.find(({ name }) => name === network.overlay)?.overlayRanges ?? [];
 }
 
 function buildGatewayFields({ pools }: NetworkRecord, { addresses }: EndpointRecord): object {

@@ -17,7 +17,7 @@ export interface DockerOverlay {
   /** One pool per address family. */
   readonly pools: readonly DockerPool[];
   /** All overlay ranges. Traffic to them is not masqueraded. */
-  readonly inside: readonly Prefix[];
+  readonly overlayRanges: readonly Prefix[];
 }
 
 /** The Docker address pool for one family: the upper half of the node's subnet. */
@@ -53,7 +53,7 @@ export function resolveOverlay(overlays: readonly DockerOverlay[], network: Netw
     return { pool: subnet, gateway: parseIp(gateway), range: subnet };
   });
   const mtu = Math.min(ETHERNET_MTU, ...overlays.map((overlay) => overlay.mtu));
-  return { name, bridge, cniBridge: bridge, mtu, pools, inside: pools.map(({ pool }) => pool) };
+  return { name, bridge, cniBridge: bridge, mtu, pools, overlayRanges: pools.map(({ pool }) => pool) };
 }
 
 /** Formats an overlay's pools for messages: `9.0.1.128/25 and fd01::1:8000:0:0/81`. */

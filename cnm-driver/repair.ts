@@ -39,8 +39,8 @@ export class Repairer {
         problems.push(`${what}: ${messageOf(error)}`);
       }
     };
-    const inside = overlays.flatMap((overlay) => overlay.inside.map(formatPrefix)).join();
-    const rangesChanged = inside !== this.#exemptRanges;
+    const overlayRanges = overlays.flatMap((overlay) => overlay.overlayRanges.map(formatPrefix)).join();
+    const rangesChanged = overlayRanges !== this.#exemptRanges;
     for (const network of driver.store.networks()) {
       attempt(`network ${network.id.slice(0, 12)}`, () => this.#repairNetwork(network, overlays));
       for (const endpoint of driver.store.endpoints(network.id)) {
@@ -51,7 +51,7 @@ export class Repairer {
     }
     // Keep a range change pending until it has been applied to every endpoint.
     if (problems.length > 0) throw new Error(`${problems[0]}${formatRemainder(problems.length - 1)}`);
-    this.#exemptRanges = inside;
+    this.#exemptRanges = overlayRanges;
   }
 
   #repairNetwork(network: NetworkRecord, overlays: readonly DockerOverlay[]): void {
@@ -74,13 +74,13 @@ export class Repairer {
     rangesChanged: boolean,
   ): void {
     const { kernel, log } = this.#dependencies;
-    const { mtu, inside } = resolveOverlay(overlays, network);
+    const { mtu, overlayRanges } = resolveOverlay(overlays, network);
     // A missing veth pair means that the container is gone, so do not recreate it.
     if (!hasPair(kernel, endpoint.id)) return;
     const { bridge, isolated } = network;
     const spec = { endpoint: endpoint.id, bridge, mac: endpoint.mac, mtu: network.mtu ?? mtu, isolated };
     const linkRepaired = ensurePair(kernel, spec);
-    const firewallRepaired = this.#repairFirewall(network, endpoint, inside, rangesChanged);
+    const firewallRepaired = this.#repairFirewall(network, endpoint, overlayRanges, rangesChanged);
     if (linkRepaired || firewallRepaired)
       log.warn("Docker endpoint repaired", { endpoint: endpoint.id.slice(0, 12), bridge });
   }
@@ -89,11 +89,11 @@ export class Repairer {
   #repairFirewall(
     network: NetworkRecord,
     endpoint: EndpointRecord,
-    inside: readonly Prefix[],
+    overlayRanges: readonly Prefix[],
     rangesChanged: boolean,
   ): boolean {
     const { kernel, files } = this.#dependencies;
-    const spec = { network, endpoint, inside };
+    const spec = { network, endpoint, overlayRanges };
     const missing = !hasEndpointFirewall(kernel, spec);
     if (missing || rangesChanged) addEndpointFirewall(kernel, files, spec);
     return missing;

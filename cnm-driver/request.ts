@@ -8,12 +8,12 @@ import {
   asText,
   type ConfigObject,
   child,
-  listOf,
+  readList,
   optional,
   required,
   unexpectedValueError,
 } from "../cni/config.ts";
-import { type Ip, networkOf, type Prefix } from "../lib/address.ts";
+import { type Ip, networkPrefix, type Prefix } from "../lib/address.ts";
 import type { Parser } from "../lib/shape.ts";
 
 /** One element of IPv4Data or IPv6Data. */
@@ -101,7 +101,7 @@ export function readEndpointRequest(body: ConfigObject): EndpointRequest {
 }
 
 export function readCreateNetwork(body: ConfigObject): CreateNetworkRequest {
-  const pools = [...listOf(body, "IPv4Data", asPoolData(4)), ...listOf(body, "IPv6Data", asPoolData(6))];
+  const pools = [...readList(body, "IPv4Data", asPoolData(4)), ...readList(body, "IPv6Data", asPoolData(6))];
   return { network: readNetworkId(body), options: child(body, "Options"), pools };
 }
 
@@ -117,7 +117,7 @@ export function readCreateEndpoint(body: ConfigObject): CreateEndpointRequest {
 
 /** The host ports among the options of CreateEndpoint, Join or ProgramExternalConnectivity. */
 export function readPortRequests(body: ConfigObject): readonly PortRequest[] {
-  return listOf(child(body, "Options"), PORT_MAP, asPortRequest);
+  return readList(child(body, "Options"), PORT_MAP, asPortRequest);
 }
 
 export function readRequestPool(body: ConfigObject): RequestPoolRequest {
@@ -165,7 +165,7 @@ function asPoolData(family: 4 | 6): Parser<PoolData> {
     const gateway = optional(data, "Gateway", asFamily(family));
     return {
       // If the IPAM driver returned a /0 placeholder, recover the real pool from the gateway.
-      pool: pool.length === 0 && gateway !== undefined ? networkOf(gateway) : pool,
+      pool: pool.length === 0 && gateway !== undefined ? networkPrefix(gateway) : pool,
       gateway: gateway?.ip,
       addressSpace: optional(data, "AddressSpace", asText),
       aux: Object.keys(aux.fields).map((name) => required(aux, name, asFamily(family)).ip),

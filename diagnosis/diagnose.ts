@@ -22,7 +22,7 @@ export function diagnose(
     Array.from(row.find(observations), (found): Match => ({ row, found })).slice(0, MAX_FINDINGS_PER_KIND),
   );
   return matches
-    .filter((match) => !matches.some((other) => hides(other, match)))
+    .filter((match) => !matches.some((other) => suppresses(other, match)))
     .map(({ row, found: { since, scope, severity = row.severity, ...found } }) => ({
       kind: row.kind,
       severity,
@@ -32,7 +32,7 @@ export function diagnose(
     .sort(compareFindings);
 }
 
-function hides({ row, found }: Match, consequence: Match): boolean {
-  if (row.hides?.includes(consequence.row.kind) !== true) return false;
+function suppresses({ row, found }: Match, consequence: Match): boolean {
+  if (row.suppresses?.includes(consequence.row.kind) !== true) return false;
   return found.scope === undefined || found.scope === consequence.found.scope;
 }

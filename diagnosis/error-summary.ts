@@ -9,9 +9,9 @@ export interface ErrorSummary {
 /** Splits an error into its message and suggested fix, which findings display separately. */
 export function summarizeError(error: unknown): ErrorSummary {
   if (!(error instanceof NetError)) return { said: messageOf(error) };
-  const { tried, said, remedy } = error;
+  const { tried, said: reason, remedy } = error;
   return {
-    said: said === undefined ? `cannot ${tried}` : `cannot ${tried}: ${said}`,
+    said: reason === undefined ? `cannot ${tried}` : `cannot ${tried}: ${reason}`,
     ...(remedy !== undefined && { remedy }),
   };
 }

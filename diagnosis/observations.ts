@@ -18,20 +18,20 @@ export interface Observations {
   /** Tunnel paths to the nodes that are reachable by gossip or listed in the nodes file. */
   readonly paths?: readonly PathObservation[];
   /** Overlay subnets that the kernel does not route through the tunnel. */
-  readonly detours?: readonly MisroutedSubnet[];
+  readonly misroutedSubnets?: readonly MisroutedSubnet[];
   /** Third-party firewall rules that drop cluster traffic. */
   readonly droppers?: readonly BlockingRule[];
   /** Local virtual IP backends that are not listening on their declared endpoint. */
-  readonly deaf?: readonly ListenerMismatch[];
+  readonly missingListeners?: readonly ListenerMismatch[];
   /** IP addresses assigned to more than one local container. */
-  readonly twins?: readonly DuplicateAddress[];
+  readonly duplicateAddresses?: readonly DuplicateAddress[];
   /** Containers whose addresses are outside this node's subnets. */
   readonly outdatedAddresses?: readonly { readonly container: string; readonly address: string }[];
   /** Failed operations that are being retried. `since` is in Unix milliseconds. */
   readonly unfinished?: readonly PendingRetry[];
   readonly sources?: readonly SourceObservation[];
   /** Problems reported by other nodes that can affect the rest of the cluster. */
-  readonly told?: readonly RemoteFinding[];
+  readonly remoteFindings?: readonly RemoteFinding[];
 }
 
 /** The agent's state as observed by another process. */
@@ -89,7 +89,7 @@ export interface ClusterObservation {
     }[];
   };
   /** True if another node uses this node's ID. */
-  readonly hasDouble: boolean;
+  readonly hasDuplicateNodeId: boolean;
   /** Set if the other nodes reject this node's identity. */
   readonly rejection?: { readonly said: string; readonly remedy: string } | undefined;
   /** Set if membership comes from a nodes file instead of gossip. */
@@ -100,9 +100,9 @@ export interface ClusterObservation {
 
 export interface HostResources {
   /** Directories to which the agent or its plugins cannot write. */
-  readonly folders: readonly UnwritableDirectory[];
-  /** File descriptor usage. `limit` is the soft limit and `most` is the hard limit. */
-  readonly descriptors?: { readonly pid: number; readonly open: number; readonly limit: number; readonly most: number };
+  readonly unwritableDirectories: readonly UnwritableDirectory[];
+  /** File descriptor usage. `limit` is the soft limit and `hardLimit` is the hard limit. */
+  readonly descriptors?: { readonly pid: number; readonly open: number; readonly limit: number; readonly hardLimit: number };
 }
 
 export interface UnwritableDirectory {
@@ -141,9 +141,9 @@ export interface PathObservation {
   /** Duration of the current outage. Omitted while the peer responds. */
   readonly silentMs?: number;
   /** Set if pings are dropped but connections succeed. */
-  readonly hidesPings?: true;
+  readonly dropsPings?: true;
   /** Time since the last probe from the peer. Used to detect one-way failures. */
-  readonly heardMs?: number;
+  readonly lastProbeAgeMs?: number;
   /** The peer's wall clock minus the local wall clock. */
   readonly clockMs?: number;
   readonly full?: MtuObservation;
@@ -154,7 +154,7 @@ export interface MtuObservation {
   readonly bytes: number;
   readonly passes: boolean;
   /** The largest packet size that got a reply. */
-  readonly most?: number;
+  readonly pathMtu?: number;
 }
 
 export interface MisroutedSubnet {

@@ -19,6 +19,6 @@ export interface DiagnosisRule<Input = Observations> {
    * The finding kinds that this problem causes, which are therefore suppressed. A match that has a scope suppresses
    * only findings with the same scope.
    */
-  readonly hides?: readonly string[];
+  readonly suppresses?: readonly string[];
   find(observations: Input): Iterable<RuleMatch>;
 }

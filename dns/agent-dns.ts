@@ -40,7 +40,7 @@ const DNS_PORT = 53;
 /** The Mesos-DNS port on DC/OS (gen/dcos-config.yaml). */
 export const MESOS_DNS_PORT = 61_053;
 /** The Mesos-DNS forward zone, and the maximum number of masters used as its upstreams. */
-const MESOS_DNS = { zone: "mesos", port: MESOS_DNS_PORT, most: 8 } as const;
+const MESOS_DNS = { zone: "mesos", port: MESOS_DNS_PORT, maxMasters: 8 } as const;
 /** TTL cap for Mesos-DNS responses, in seconds. The Mesos-DNS default of 60 s is too long after a leader change. */
 const MAX_MESOS_TTL = 5;
 
@@ -307,9 +307,9 @@ export class AgentDns {
     const { masters: all, node } = this.#clusterOf(this.#view.snapshot().nodes);
     const masters = this.#mesosZone === undefined ? all : all.filter((address) => !node.includes(address));
     const defaultUpstreams = upstreams ?? readOriginalServers(this.#settings);
-    const mesos = masters.slice(0, MESOS_DNS.most).map((address) => ({ ip: parseIp(address), port: MESOS_DNS.port }));
+    const mesos = masters.slice(0, MESOS_DNS.maxMasters).map((address) => ({ ip: parseIp(address), port: MESOS_DNS.port }));
     const { zone } = MESOS_DNS;
-    const mesosForwardZone = { zone, upstreams: mesos, assumed: true, keptMost: MAX_MESOS_TTL };
+    const mesosForwardZone = { zone, upstreams: mesos, assumed: true, maxTtlSeconds: MAX_MESOS_TTL };
     return [
       ...(this.#hasMesosNames ? [] : [mesosForwardZone]),
       { zone: "", upstreams: defaultUpstreams },

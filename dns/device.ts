@@ -24,8 +24,8 @@ export function planDevice(name: string, wanted: readonly Ip[], state: DeviceSta
   const surplus = isManaged(link)
     ? addresses.filter(({ address, scope }) => scope === "global" && !isWanted(address))
     : [];
-  const kept = addresses.filter((entry) => !surplus.includes(entry));
-  const missing = wanted.filter((ip) => !kept.some(({ address }) => equalIp(address.ip, ip)));
+  const retained = addresses.filter((entry) => !surplus.includes(entry));
+  const missing = wanted.filter((ip) => !retained.some(({ address }) => equalIp(address.ip, ip)));
   return [
     ...(link === undefined ? [buildLinkAddition(name, kind)] : []),
     ...(link !== undefined && !link.up ? [{ do: "link.set" as const, dev: name, set: { up: true } }] : []),

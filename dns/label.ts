@@ -7,8 +7,8 @@ import { labelCharacters, mapLabels } from "../lib/dcos-label.ts";
 export type LabelMode = "rfc1123" | "rfc952";
 
 const MODE = {
-  rfc1123: { most: 63, leading: /^-+/ },
-  rfc952: { most: 24, leading: /^[-0-9]+/ },
+  rfc1123: { maxLength: 63, leading: /^-+/ },
+  rfc952: { maxLength: 24, leading: /^[-0-9]+/ },
 } as const;
 
 /**
@@ -16,7 +16,7 @@ const MODE = {
  * replaced once with the following characters, so the result can still end in a dash.
  */
 export function toMesosLabel(text: string, mode: LabelMode): string {
-  const { most: maxLength, leading } = MODE[mode];
+  const { maxLength, leading } = MODE[mode];
   const all = labelCharacters(text).replace(leading, "");
   const cut = all.slice(0, maxLength);
   const label = cut.replace(/-+$/, "");

@@ -151,7 +151,7 @@ export function parseName(text: string): Name | undefined {
 }
 
 /** Removes the first label. The root is its own parent. */
-export function parentOf(name: Name): Name {
+export function parentName(name: Name): Name {
   const dot = name.indexOf(".");
   return dot < 0 ? "" : name.slice(dot + 1);
 }

@@ -45,7 +45,7 @@ export interface DnsRecord {
   readonly data: RecordData;
 }
 
-export function typeOf(data: RecordData): number {
+export function recordType(data: RecordData): number {
   return TYPE[data.type];
 }
 

@@ -1,7 +1,7 @@
 import { CLASS, EDNS_UDP_BYTES, FLAG, OPTION, TCP_BYTES, TYPE } from "./codes.ts";
 import { HEADER_BYTES, type Query } from "./message.ts";
-import { type Name, parentOf } from "./name.ts";
-import { type DnsRecord, encodeAddress, type RecordData, typeOf } from "./record.ts";
+import { type Name, parentName } from "./name.ts";
+import { type DnsRecord, encodeAddress, type RecordData, recordType } from "./record.ts";
 
 /** An Extended DNS Error (RFC 8914). */
 export interface ExtendedError {
@@ -103,7 +103,7 @@ class Writer {
   begin({ question, name }: Query): void {
     this.#put(question);
     let offset = HEADER_BYTES;
-    for (let rest = name; rest !== ""; rest = parentOf(rest)) {
+    for (let rest = name; rest !== ""; rest = parentName(rest)) {
       this.#offsets.set(rest, offset);
       offset += (question[offset - HEADER_BYTES] ?? 0) + 1;
     }
@@ -135,7 +135,7 @@ class Writer {
 
   #writeRecord({ name, ttl, data }: DnsRecord): void {
     this.#writeName(name, true);
-    this.#writeU16(typeOf(data));
+    this.#writeU16(recordType(data));
     this.#writeU16(CLASS.IN);
     this.#writeU32(ttl);
     const lengthAt = this.#length;
@@ -174,7 +174,7 @@ class Writer {
   }
 
   #writeName(name: Name, compress: boolean): void {
-    for (let rest = name; rest !== ""; rest = parentOf(rest)) {
+    for (let rest = name; rest !== ""; rest = parentName(rest)) {
       const before = this.#offsets.get(rest);
       if (before !== undefined && compress) {
         this.#writeU16(0xc000 | before);

@@ -85,7 +85,7 @@ export class ResolvConfFile {
     this.#attempt("write", () => {
       if (!this.isManaged()) this.#writeBackup();
       const { path } = this.#paths;
-      replace(this.#isReplaceable() ? path : realpathSync(path), text, modeOf(statOf(path)));
+      replace(this.#isReplaceable() ? path : realpathSync(path), text, fileMode(tryStat(path)));
     });
     return true;
   }
@@ -119,7 +119,7 @@ export class ResolvConfFile {
   }
 
   #isDeleted(): boolean {
-    return statOf(this.#paths.path) === undefined && this.#readBackup() !== undefined;
+    return tryStat(this.#paths.path) === undefined && this.#readBackup() !== undefined;
   }
 
   #writeBackup(): void {
@@ -129,10 +129,10 @@ export class ResolvConfFile {
   }
 
   #captureState(path: string): ResolvConfBackup {
-    const stat = statOf(path);
+    const stat = tryStat(path);
     if (stat === undefined) return { path, kind: "nothing" };
     if (stat.isSymbolicLink() && this.#isReplaceable()) return { path, kind: "link", target: readlinkSync(path) };
-    return { path, kind: "file", text: this.text() ?? "", mode: modeOf(stat) };
+    return { path, kind: "file", text: this.text() ?? "", mode: fileMode(stat) };
   }
 
   #readBackup(): ResolvConfBackup | undefined {
@@ -145,7 +145,7 @@ export class ResolvConfFile {
   /** Returns false for a symlink that the operator created, which must be preserved. */
   #isReplaceable(): boolean {
     const { path } = this.#paths;
-    if (statOf(path)?.isSymbolicLink() !== true) return true;
+    if (tryStat(path)?.isSymbolicLink() !== true) return true;
     return !existsSync(path) || RUNTIME_DIRECTORY.test(resolve(dirname(path), readlinkSync(path)));
   }
 
@@ -190,10 +190,10 @@ function restoreBackup(before: ResolvConfBackup, path: string): void {
   }
 }
 
-function statOf(path: string): BigIntStats | undefined {
+function tryStat(path: string): BigIntStats | undefined {
   return lstatSync(path, { throwIfNoEntry: false, bigint: true });
 }
 
-function modeOf(stat: BigIntStats | undefined): number {
+function fileMode(stat: BigIntStats | undefined): number {
   return stat === undefined || stat.isSymbolicLink() ? 0o644 : Number(stat.mode) & 0o777;
 }

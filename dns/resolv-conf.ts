@@ -72,10 +72,10 @@ export function renderResolvConf({ servers, search, before }: OwnResolvConf): st
 
 /** Returns up to three distinct name servers to use as upstreams, excluding this server's addresses. */
 export function selectUpstreams({ servers }: ResolvConf, own: readonly Ip[]): Ip[] {
-  const ours = new Set(own.map(formatIp));
+  const ownAddresses = new Set(own.map(formatIp));
   const texts = servers.flatMap((text) => {
     const ip = tryParseIp(text);
-    return ip === undefined || ours.has(formatIp(ip)) ? [] : formatIp(ip);
+    return ip === undefined || ownAddresses.has(formatIp(ip)) ? [] : formatIp(ip);
   });
   return [...new Set(texts)].slice(0, MAX_SERVERS).flatMap((text) => tryParseIp(text) ?? []);
 }

@@ -1,5 +1,5 @@
 import type { Prefix } from "../lib/address.ts";
-import { type Name, parentOf } from "./name.ts";
+import { type Name, parentName } from "./name.ts";
 import { reverseName, reverseZones } from "./reverse.ts";
 import { createDcosZone, type Zone } from "./zone.ts";
 
@@ -31,6 +31,6 @@ export function buildReverseZones({ ranges, addresses, forwarded }: ReverseClaim
 
 /** Returns true if any zone other than the root is a proper ancestor of the name. */
 export function isBelow(name: Name, zones: { has(name: Name): boolean }): boolean {
-  for (let above = parentOf(name); above !== ""; above = parentOf(above)) if (zones.has(above)) return true;
+  for (let above = parentName(name); above !== ""; above = parentName(above)) if (zones.has(above)) return true;
   return false;
 }

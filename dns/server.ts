@@ -87,7 +87,7 @@ export class DnsServer {
       table: this.#table,
       count: workers,
       recursion,
-      onHanded: (deferred) => this.#answerDeferred(deferred),
+      onDeferred: (deferred) => this.#answerDeferred(deferred),
       onFailure: (error) => log.error("worker failed, another takes its place", { error }),
     });
     forward?.publishTo(this.#table);

@@ -59,7 +59,7 @@ export interface DnsSettings {
   readonly search: readonly Name[];
   readonly resolvConf: ResolvConfPaths & {
     /** If false, the file is never written. */
-    readonly isKept: boolean;
+    readonly isEnabled: boolean;
   };
 }
 
@@ -69,9 +69,9 @@ export function parseDnsSettings(config: RawSettings): DnsSettings {
   const extraAddresses = parseAddressList(config, "dns_listen");
   const listen = distinct([...addresses, ...extraAddresses]).map((ip) => ({ ip, port: config.dns_port }));
   if (listen.length === 0 || listen.length > MAX_ADDRESSES) {
-    const said = `dns_addresses and dns_listen contain ${listen.length} addresses`;
+    const reason = `dns_addresses and dns_listen contain ${listen.length} addresses`;
     const remedy = `specify 1 to ${MAX_ADDRESSES} addresses`;
-    throw new NetError("invalid", { tried: "start the DNS server", said, remedy });
+    throw new NetError("invalid", { tried: "start the DNS server", said: reason, remedy });
   }
   const upstreams = splitWords(config.dns_upstreams).map((word) => parseUpstream("dns_upstreams", word));
   return {
@@ -91,7 +91,7 @@ export function parseDnsSettings(config: RawSettings): DnsSettings {
     resolvConf: {
       path: config.dns_resolv_conf || DEFAULT_RESOLV_CONF,
       backup: backupPathIn(config.state_dir),
-      isKept: config.dns_resolv_conf !== "",
+      isEnabled: config.dns_resolv_conf !== "",
     },
   };
 }
@@ -151,6 +151,6 @@ function parseDomainName(key: Key, word: string): Name {
 }
 
 function settingError(key: Key, word: string, problem: string, remedy: string): NetError {
-  const said = `${JSON.stringify(word.slice(0, 100))} ${problem}`;
-  return new NetError("invalid", { tried: `use the setting ${key}`, said, remedy });
+  const reason = `${JSON.stringify(word.slice(0, 100))} ${problem}`;
+  return new NetError("invalid", { tried: `use the setting ${key}`, said: reason, remedy });
 }

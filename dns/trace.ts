@@ -66,13 +66,13 @@ export function traceName(queryName: Name, type: number, { zones, aliases, sourc
 
 function findOrigins(records: readonly DnsRecord[], sources: Iterable<RecordSource>): TracedRecord[] {
   if (records.length === 0) return [];
-  const found = new Map(records.map((record) => [keyOf(record), new OriginCollector(record)]));
+  const found = new Map(records.map((record) => [recordKey(record), new OriginCollector(record)]));
   const names = new Set(records.map(({ name }) => name));
   for (const source of sources) {
     if (!mayGenerate(source.subject, names)) continue;
     for (const rule of NAMING_RULES) {
       if (rule.kind !== source.subject.kind) continue;
-      for (const key of new Set(rule.records(source.subject).map(keyOf))) found.get(key)?.add(rule, source);
+      for (const key of new Set(rule.records(source.subject).map(recordKey))) found.get(key)?.add(rule, source);
     }
   }
   return [...found.values()];
@@ -104,6 +104,6 @@ function mayGenerate(subject: Subject, names: ReadonlySet<Name>): boolean {
   );
 }
 
-function keyOf({ name, data }: DnsRecord): string {
+function recordKey({ name, data }: DnsRecord): string {
   return `${name} ${data.type} ${formatRecordData(data)}`;
 }

@@ -1,6 +1,6 @@
 import { TYPE } from "./codes.ts";
-import { type Name, parentOf } from "./name.ts";
-import { type DnsRecord, isSendable, typeOf } from "./record.ts";
+import { type Name, parentName } from "./name.ts";
+import { type DnsRecord, isSendable, recordType } from "./record.ts";
 import { Arena, NULL } from "./store/arena.ts";
 import { Lists } from "./store/lists.ts";
 import { NameTree } from "./store/name-tree.ts";
@@ -132,7 +132,7 @@ export class Zones implements ZoneLookup {
   }
 
   #findEnclosingZone(name: Name): Zone | undefined {
-    for (let rest = name; rest !== ""; rest = parentOf(rest)) {
+    for (let rest = name; rest !== ""; rest = parentName(rest)) {
       const zone = this.#zones.get(rest);
       if (zone !== undefined) return zone;
     }
@@ -284,7 +284,7 @@ const ZERO_COUNT: ZoneCount = { names: 0, records: 0 };
 function groupRecordSets(sorted: readonly DnsRecord[]): RecordSet[] {
   const sets: { readonly type: number; readonly records: DnsRecord[] }[] = [];
   for (const record of sorted) {
-    const type = typeOf(record.data);
+    const type = recordType(record.data);
     const last = sets.at(-1);
     if (last?.type === type) last.records.push(record);
     else sets.push({ type, records: [record] });

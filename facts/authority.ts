@@ -5,7 +5,7 @@ import type { MasterAuthority } from "./kind.ts";
 /** The effects of a change to a node's claims. */
 export interface AuthorityChange {
   /** Agent IDs and addresses that the node added or removed. */
-  readonly places: readonly string[];
+  readonly agentKeys: readonly string[];
   /** True if the authoritative master snapshot changed. */
   readonly master: boolean;
   /** True if the latest fully published overlay epoch changed. */
@@ -48,12 +48,12 @@ export class AuthorityIndex {
     setClaim(this.#epochs, owner, after?.body.speaks.overlayEpoch);
     this.#master = findLatestClaim(this.#masters);
     this.#epoch = Math.max(0, ...this.#epochs.values());
-    const places = [
+    const agentKeys = [
       ...this.#authorities.move(owner, before?.body.speaks.agents, after?.body.speaks.agents),
       ...this.#hosts.move(owner, before?.body.addresses, after?.body.addresses),
     ];
     const isSame = master?.owner === this.#master?.owner && master?.since === this.#master?.since;
-    return { places, master: !isSame, epoch: epoch !== this.#epoch };
+    return { agentKeys, master: !isSame, epoch: epoch !== this.#epoch };
   }
 }
 

@@ -1,5 +1,5 @@
 import { NetError } from "../lib/error.ts";
-import { fieldOf, interned, object, oneOf, type Parser, ShapeError, text } from "../lib/shape.ts";
+import { readField, interned, object, oneOf, type Parser, ShapeError, text } from "../lib/shape.ts";
 import { FACT_KINDS, type Fact, KIND_BY_NAME, mapKinds } from "./fact.ts";
 import { natural, nodeId, positive } from "./fields.ts";
 import { LIMIT } from "./limit.ts";
@@ -57,7 +57,7 @@ function parseJson(tried: string, bytes: Uint8Array): unknown {
 
 function validateFact(tried: string, value: unknown): Fact {
   try {
-    const fact = PARSERS[kindName(fieldOf(value, "kind"), "kind")](value, "");
+    const fact = PARSERS[kindName(readField(value, "kind"), "kind")](value, "");
     const expectedKey = KIND_BY_NAME[fact.kind].keyOf(fact.body, fact.owner);
     if (fact.key !== expectedKey)
       throw new ShapeError("key", `is ${quoteKey(fact.key)}, but the content belongs to ${quoteKey(expectedKey)}`);

@@ -92,14 +92,14 @@ export class TaskEnds {
 
   /**
    * Marks tasks as ended if they are missing from a source in two consecutive audits. One audit is not enough, because
-   * an update may be in transit. Checks only Mesos agents for which the source sees every task (`knows`). `before` is
-   * the same source's previous result.
+   * an update may be in transit. Checks only Mesos agents for which the source sees every task (`hasAgent`). `before`
+   * is the same source's previous result.
    */
-  audit(before: Suspects, knows: (agent: string) => boolean, has: (key: string) => boolean): Suspects {
+  audit(before: Suspects, hasAgent: (agent: string) => boolean, has: (key: string) => boolean): Suspects {
     const suspects = new Map<string, number>();
     for (const [key, fact] of this.#options.view.snapshot().tasks) {
       const { agent, at } = fact.body;
-      if (at === undefined || has(key) || !knows(agent.id)) continue;
+      if (at === undefined || has(key) || !hasAgent(agent.id)) continue;
       if (before.get(key) === at) this.#end(key, at + 1, "master");
       else suspects.set(key, at);
     }

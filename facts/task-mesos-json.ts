@@ -1,10 +1,10 @@
-import { objectOf } from "../lib/object.ts";
+import { asRecord } from "../lib/object.ts";
 
 /** An unvalidated JSON object. */
 export type JsonObject = Readonly<Record<string, unknown>>;
 
 /** Returns the value if it is an array, or else an empty array. */
-export function listOf(value: unknown): readonly unknown[] {
+export function asList(value: unknown): readonly unknown[] {
   return Array.isArray(value) ? value : [];
 }
 
@@ -14,15 +14,15 @@ export function stringOrUndefined(value: unknown): string | undefined {
 }
 
 /** The member reached by `keys` through nested objects; undefined when one of them is missing. */
-export function memberOf(value: unknown, ...keys: readonly string[]): unknown {
+export function readMember(value: unknown, ...keys: readonly string[]): unknown {
   let at = value;
-  for (const key of keys) at = objectOf(at)[key];
+  for (const key of keys) at = asRecord(at)[key];
   return at;
 }
 
 /** Reads a Mesos ID, `{"value": "…"}`. Returns undefined for lone surrogates, which cannot be encoded in a key. */
-export function idOf(value: unknown): string | undefined {
-  const text = stringOrUndefined(memberOf(value, "value"));
+export function readId(value: unknown): string | undefined {
+  const text = stringOrUndefined(readMember(value, "value"));
   return text?.isWellFormed() ? text : undefined;
 }
 
@@ -35,9 +35,9 @@ export function integerInRange(value: unknown, min: number, max: number): number
 }
 
 /** Converts Mesos `Labels` to key-value pairs, in order. A missing value becomes an empty string. */
-export function labelsOf(value: unknown): readonly (readonly [key: string, value: string])[] {
-  return listOf(memberOf(value, "labels")).flatMap((label) => {
-    const key = stringOrUndefined(memberOf(label, "key"));
-    return key === undefined ? [] : [[key, stringOrUndefined(memberOf(label, "value")) ?? ""] as const];
+export function readLabels(value: unknown): readonly (readonly [key: string, value: string])[] {
+  return asList(readMember(value, "labels")).flatMap((label) => {
+    const key = stringOrUndefined(readMember(label, "key"));
+    return key === undefined ? [] : [[key, stringOrUndefined(readMember(label, "value")) ?? ""] as const];
   });
 }

@@ -1,6 +1,6 @@
 import { LIMIT } from "./limit.ts";
 import { type Protocol, readBalanceLabels, type TaskPort } from "./task.ts";
-import { integerInRange, labelsOf, listOf, memberOf, stringOrUndefined } from "./task-mesos-json.ts";
+import { integerInRange, readLabels, asList, readMember, stringOrUndefined } from "./task-mesos-json.ts";
 
 /** A port from a mapping, a task label or discovery information. */
 export interface MesosPort extends TaskPort {
@@ -14,10 +14,10 @@ const PROTOCOLS: Readonly<Record<string, Protocol>> = { tcp: "tcp", udp: "udp", 
 
 /** Parses Docker or CNI `port_mappings`. The protocol defaults to TCP, as in the Mesos port mapper. */
 export function parsePortMappings(mappings: unknown): MesosPort[] {
-  return listOf(mappings).flatMap((mapping) => {
-    const protocol = PROTOCOLS[(stringOrUndefined(memberOf(mapping, "protocol")) ?? "tcp").toLowerCase()];
-    const host = parsePort(memberOf(mapping, "host_port"));
-    const container = parsePort(memberOf(mapping, "container_port"));
+  return asList(mappings).flatMap((mapping) => {
+    const protocol = PROTOCOLS[(stringOrUndefined(readMember(mapping, "protocol")) ?? "tcp").toLowerCase()];
+    const host = parsePort(readMember(mapping, "host_port"));
+    const container = parsePort(readMember(mapping, "container_port"));
     if (protocol === undefined || container === undefined) return [];
     return [{ protocol, ...(host !== undefined && { host }), container, vips: [] }];
   });
@@ -28,12 +28,12 @@ export function parsePortMappings(mappings: unknown): MesosPort[] {
  * number 0 or an invalid scope. (DC/OS drops all of a task's ports if one scope is invalid.)
  */
 export function parseDiscoveryPorts(ports: unknown): MesosPort[] {
-  return listOf(ports).flatMap((port) => {
-    const number = parsePort(memberOf(port, "number"));
-    const labels = labelsOf(memberOf(port, "labels"));
-    const scope = scopeOf(labels);
+  return asList(ports).flatMap((port) => {
+    const number = parsePort(readMember(port, "number"));
+    const labels = readLabels(readMember(port, "labels"));
+    const scope = networkScope(labels);
     if (number === undefined || scope === undefined) return [];
-    const name = stringOrUndefined(memberOf(port, "name"));
+    const name = stringOrUndefined(readMember(port, "name"));
     const network = labels.find(([key]) => key === "network-name")?.[1];
     const balance = readBalanceLabels((wanted) => labels.find(([key]) => key === wanted)?.[1]);
     const common = {
@@ -43,22 +43,22 @@ export function parseDiscoveryPorts(ports: unknown): MesosPort[] {
       ...(balance && { balance }),
       ...(network && { network }),
     };
-    return parseProtocols(memberOf(port, "protocol")).map((protocol) => ({ protocol, ...common }));
+    return parseProtocols(readMember(port, "protocol")).map((protocol) => ({ protocol, ...common }));
   });
 }
 
 /** Expands the `ports` resources to individual numbers, in order, up to the per-task limit. */
 export function resourcePorts(resources: unknown): number[] {
   const numbers: number[] = [];
-  for (const resource of listOf(resources)) {
-    if (memberOf(resource, "name") !== "ports") continue;
-    for (const range of listOf(memberOf(resource, "ranges", "range"))) {
-      const begin = parsePort(memberOf(range, "begin"));
-      const end = parsePort(memberOf(range, "end"));
+  for (const resource of asList(resources)) {
+    if (readMember(resource, "name") !== "ports") continue;
+    for (const range of asList(readMember(resource, "ranges", "range"))) {
+      const begin = parsePort(readMember(range, "begin"));
+      const end = parsePort(readMember(range, "end"));
       if (begin === undefined || end === undefined) continue;
       for (let port = begin; port <= end && numbers.length < LIMIT.agentPorts; port++) numbers.push(port);
     }
-    const single = parsePort(memberOf(resource, "scalar", "value"));
+    const single = parsePort(readMember(resource, "scalar", "value"));
     if (single !== undefined && numbers.length < LIMIT.agentPorts) numbers.push(single);
   }
   return numbers;
@@ -104,7 +104,7 @@ function mergeDuplicates(ports: readonly MesosPort[], keyOf: (port: MesosPort) =
   return [...byKey.values()];
 }
 
-function scopeOf(labels: readonly (readonly [string, string])[]): "host" | "container" | undefined {
+function networkScope(labels: readonly (readonly [string, string])[]): "host" | "container" | undefined {
   const scopes = labels.filter(([key]) => key === "network-scope").map(([, value]) => value);
   const [scope = "container"] = scopes;
   return scopes.length <= 1 && (scope === "host" || scope === "container") ? scope : undefined;

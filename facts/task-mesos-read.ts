@@ -1,8 +1,8 @@
 import { formatIp, tryParseIp } from "../lib/address.ts";
-import { objectOf } from "../lib/object.ts";
+import { asRecord } from "../lib/object.ts";
 import { extractL7Labels, type L7Labels } from "./l7-labels.ts";
 import type { Discovery, Health, Protocol, TaskAddress, TaskState, Visibility } from "./task.ts";
-import { idOf, type JsonObject, labelsOf, listOf, memberOf, stringOrUndefined } from "./task-mesos-json.ts";
+import { readId, type JsonObject, readLabels, asList, readMember, stringOrUndefined } from "./task-mesos-json.ts";
 import { type MesosPort, parseDiscoveryPorts, parsePortMappings, resourcePorts } from "./task-mesos-ports.ts";
 
 /** The network mode declared in the task definition. */
@@ -58,14 +58,14 @@ const LOST_CONTACT_STATES = new Set(["TASK_UNREACHABLE", "TASK_LOST"]);
  * treated as absent, so they do not invalidate the task.
  */
 export function readTask(value: unknown): MesosTask | undefined {
-  const task = objectOf(value);
-  const id = idOf(task["task_id"]);
-  const frameworkId = idOf(task["framework_id"]);
-  const agentId = idOf(task["agent_id"]);
+  const task = asRecord(value);
+  const id = readId(task["task_id"]);
+  const frameworkId = readId(task["framework_id"]);
+  const agentId = readId(task["agent_id"]);
   if (!id || !frameworkId || !agentId) return undefined;
   const newest = newestStatus(task["statuses"]);
   const agentPorts = resourcePorts(task["resources"]);
-  const type = stringOrUndefined(memberOf(task, "container", "type"));
+  const type = stringOrUndefined(readMember(task, "container", "type"));
   return {
     id,
     frameworkId,
@@ -76,14 +76,14 @@ export function readTask(value: unknown): MesosTask | undefined {
     attachment: readAttachment(task["container"]),
     mappings: readMappings(task["container"]),
     labelled: readPortLabels(task["labels"], agentPorts),
-    published: parseDiscoveryPorts(memberOf(task, "discovery", "ports", "ports")).map((port) => ({
+    published: parseDiscoveryPorts(readMember(task, "discovery", "ports", "ports")).map((port) => ({
       name: "default",
       ...port,
     })),
     agentPorts,
-    l7: extractL7Labels(labelsOf(task["labels"])),
+    l7: extractL7Labels(readLabels(task["labels"])),
     hasHealthCheck: task["health_check"] !== undefined,
-    state: stateOf(stringOrUndefined(task["state"]) ?? stringOrUndefined(memberOf(newest, "state"))),
+    state: toTaskState(stringOrUndefined(task["state"]) ?? stringOrUndefined(readMember(newest, "state"))),
     status: newest === undefined ? NO_STATUS : readStatus(newest),
   };
 }
@@ -94,13 +94,13 @@ export function readTask(value: unknown): MesosTask | undefined {
  * merely lost contact with the task.
  */
 export function updateTask(task: MesosTask, updated: JsonObject): MesosTask {
-  const status = objectOf(updated["status"]);
+  const status = asRecord(updated["status"]);
   const { timestamp, healthy, addresses, mappings } = readStatus(status);
   const hasLostContact =
     status["source"] === "SOURCE_MASTER" && LOST_CONTACT_STATES.has(stringOrUndefined(status["state"]) ?? "");
   return {
     ...task,
-    state: stateOf(stringOrUndefined(updated["state"]) ?? stringOrUndefined(status["state"])),
+    state: toTaskState(stringOrUndefined(updated["state"]) ?? stringOrUndefined(status["state"])),
     status: {
       timestamp: hasLostContact ? task.status.timestamp : Math.max(timestamp, task.status.timestamp),
       healthy,
@@ -111,14 +111,14 @@ export function updateTask(task: MesosTask, updated: JsonObject): MesosTask {
 }
 
 /** Maps a Mesos state to a TaskState. All other states, including TASK_UNREACHABLE, map to `preparing`. */
-export function stateOf(name: string | undefined): TaskState {
+export function toTaskState(name: string | undefined): TaskState {
   if (name === "TASK_RUNNING") return "running";
   if (name === "TASK_KILLING") return "killing";
   return name !== undefined && FINAL_STATES.has(name) ? "terminal" : "preparing";
 }
 
 /** A task with a health check is unhealthy until its first result, so that it receives no traffic too early. */
-export function healthOf(task: MesosTask): Health {
+export function mesosTaskHealth(task: MesosTask): Health {
   const { healthy } = task.status;
   if (healthy !== undefined) return healthy ? "healthy" : "unhealthy";
   return task.hasHealthCheck ? "unhealthy" : "unknown";
@@ -126,33 +126,33 @@ export function healthOf(task: MesosTask): Health {
 
 function newestStatus(value: unknown): unknown {
   let newest: unknown;
-  for (const status of listOf(value)) {
-    if (newest === undefined || timestampOf(status) >= timestampOf(newest)) newest = status;
+  for (const status of asList(value)) {
+    if (newest === undefined || readTimestamp(status) >= readTimestamp(newest)) newest = status;
   }
   return newest;
 }
 
-function timestampOf(status: unknown): number {
-  const timestamp = memberOf(status, "timestamp");
+function readTimestamp(status: unknown): number {
+  const timestamp = readMember(status, "timestamp");
   return typeof timestamp === "number" ? timestamp : 0;
 }
 
 function readStatus(status: unknown): MesosStatus {
-  const infos = listOf(memberOf(status, "container_status", "network_infos"));
-  const healthy = memberOf(status, "healthy");
+  const infos = asList(readMember(status, "container_status", "network_infos"));
+  const healthy = readMember(status, "healthy");
   return {
-    timestamp: timestampOf(status),
+    timestamp: readTimestamp(status),
     healthy: typeof healthy === "boolean" ? healthy : undefined,
     addresses: infos.flatMap(readAddresses),
-    mappings: infos.flatMap((info) => parsePortMappings(memberOf(info, "port_mappings"))),
+    mappings: infos.flatMap((info) => parsePortMappings(readMember(info, "port_mappings"))),
   };
 }
 
 /** Mesos passes CNI results through, so an IPv6 address may include a prefix length. */
 function readAddresses(info: unknown): TaskAddress[] {
-  const network = stringOrUndefined(memberOf(info, "name"));
-  return listOf(memberOf(info, "ip_addresses")).flatMap((entry) => {
-    const [text = ""] = (stringOrUndefined(memberOf(entry, "ip_address")) ?? "").split("/");
+  const network = stringOrUndefined(readMember(info, "name"));
+  return asList(readMember(info, "ip_addresses")).flatMap((entry) => {
+    const [text = ""] = (stringOrUndefined(readMember(entry, "ip_address")) ?? "").split("/");
     const ip = tryParseIp(text);
     if (ip === undefined) return [];
     return [network ? { address: formatIp(ip), network } : { address: formatIp(ip) }];
@@ -161,8 +161,8 @@ function readAddresses(info: unknown): TaskAddress[] {
 
 function readDiscovery(value: unknown): Discovery | undefined {
   if (value === undefined || value === null) return undefined;
-  const name = stringOrUndefined(memberOf(value, "name"));
-  const ports = parseDiscoveryPorts(memberOf(value, "ports", "ports")).flatMap((port) => {
+  const name = stringOrUndefined(readMember(value, "name"));
+  const ports = parseDiscoveryPorts(readMember(value, "ports", "ports")).flatMap((port) => {
     const number = port.host ?? port.container;
     if (number === undefined) return [];
     const scope: "host" | "container" = port.host === undefined ? "container" : "host";
@@ -176,7 +176,7 @@ function readDiscovery(value: unknown): Discovery | undefined {
       },
     ];
   });
-  const visibility = VISIBILITY[stringOrUndefined(memberOf(value, "visibility")) ?? ""] ?? "framework";
+  const visibility = VISIBILITY[stringOrUndefined(readMember(value, "visibility")) ?? ""] ?? "framework";
   return name === undefined ? { visibility, ports } : { name, visibility, ports };
 }
 
@@ -190,9 +190,9 @@ const VISIBILITY: Readonly<Record<string, Visibility>> = {
 const UCR_BRIDGE = "mesos-bridge";
 
 function readAttachment(container: unknown): Attachment | undefined {
-  const type = stringOrUndefined(memberOf(container, "type"));
-  if (type === "DOCKER") return dockerAttachment(stringOrUndefined(memberOf(container, "docker", "network")));
-  const names = listOf(memberOf(container, "network_infos")).map((info) => stringOrUndefined(memberOf(info, "name")));
+  const type = stringOrUndefined(readMember(container, "type"));
+  if (type === "DOCKER") return dockerAttachment(stringOrUndefined(readMember(container, "docker", "network")));
+  const names = asList(readMember(container, "network_infos")).map((info) => stringOrUndefined(readMember(info, "name")));
   if (names.includes(UCR_BRIDGE)) return "bridge";
   if (names.some((name) => name !== undefined)) return "container";
   return type === "MESOS" ? "host" : undefined;
@@ -204,15 +204,15 @@ function dockerAttachment(network: string | undefined): Attachment {
 }
 
 function readMappings(container: unknown): readonly MesosPort[] | undefined {
-  const type = stringOrUndefined(memberOf(container, "type"));
-  if (type === "DOCKER") return parsePortMappings(memberOf(container, "docker", "port_mappings"));
-  const lists = listOf(memberOf(container, "network_infos")).map((info) => memberOf(info, "port_mappings"));
+  const type = stringOrUndefined(readMember(container, "type"));
+  if (type === "DOCKER") return parsePortMappings(readMember(container, "docker", "port_mappings"));
+  const lists = asList(readMember(container, "network_infos")).map((info) => readMember(info, "port_mappings"));
   return lists.some(Array.isArray) ? lists.flatMap(parsePortMappings) : undefined;
 }
 
 /** Task labels `VIP_PORT<n>` = `tcp://<vip>`: the n-th port of the task's resources has that virtual IP. */
 function readPortLabels(labels: unknown, agentPorts: readonly number[]): MesosPort[] {
-  return labelsOf(labels).flatMap(([key, value]) => {
+  return readLabels(labels).flatMap(([key, value]) => {
     const index = /^vip_port(\d{1,4})$/i.exec(key)?.[1];
     const [, protocol, vip] = /^(tcp|udp):\/\/(.+)$/s.exec(value) ?? [];
     const host = agentPorts[Number(index ?? Number.NaN)];

@@ -1,6 +1,6 @@
 import { buildTaskPort, type NetworkMode, type Observer, type Runtime, type Task, type TaskAgent } from "./task.ts";
 import { hostModePorts, mergePorts } from "./task-mesos-ports.ts";
-import { healthOf, type MesosTask } from "./task-mesos-read.ts";
+import { mesosTaskHealth, type MesosTask } from "./task-mesos-read.ts";
 
 /** The context needed to derive a task. */
 export interface TaskContext {
@@ -15,7 +15,7 @@ export interface TaskContext {
  * information. DC/OS reacts only to state changes; this pure function also reflects new addresses and ports.
  */
 export function deriveTask(task: MesosTask, { frameworkName, agent, observer }: TaskContext): Task {
-  const mode = modeOf(task, agent);
+  const mode = taskNetworkMode(task, agent);
   const mapped = task.mappings ?? task.status.mappings;
   const merged = mergePorts(mergePorts(mapped, task.labelled), task.published);
   return {
@@ -31,7 +31,7 @@ export function deriveTask(task: MesosTask, { frameworkName, agent, observer }: 
     agentPorts: task.agentPorts,
     ...(task.l7 !== undefined && { l7: task.l7 }),
     state: task.state,
-    health: healthOf(task),
+    health: mesosTaskHealth(task),
     observer,
     at: statusTimestamp(task),
   };
@@ -48,7 +48,7 @@ const RUNTIMES: Readonly<Record<string, Runtime>> = { MESOS: "mesos", DOCKER: "d
  * A task that has only node addresses is in host mode, regardless of its definition. Otherwise the container definition
  * decides. Pod tasks share the executor's container, so the network in the status decides for them.
  */
-function modeOf({ attachment, status }: MesosTask, agent: TaskAgent): NetworkMode {
+function taskNetworkMode({ attachment, status }: MesosTask, agent: TaskAgent): NetworkMode {
   const { addresses } = status;
   if (addresses.length > 0 && addresses.every(({ address }) => agent.addresses.includes(address))) return "host";
   if (attachment !== undefined && attachment !== "host") return attachment;

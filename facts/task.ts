@@ -162,7 +162,7 @@ export interface TaskRef {
   readonly taskId: string;
 }
 
-export function refOf(task: Task): TaskRef {
+export function taskRef(task: Task): TaskRef {
   return { frameworkId: task.framework.id, taskId: task.id };
 }
 
@@ -172,7 +172,7 @@ export function taskKey({ frameworkId, taskId }: TaskRef): string {
 }
 
 export function keyOfTask(task: Task): string {
-  return taskKey(refOf(task));
+  return taskKey(taskRef(task));
 }
 
 /** Returns the name used by DNS and Mesos-DNS. Ignores an empty discovery name. */

@@ -52,7 +52,7 @@ export class TrieMap<T> {
   }
 
   with(key: string, value: T): TrieMap<T> {
-    const leaf = { hash: hashOf(key), key, value, next: undefined };
+    const leaf = { hash: hashKey(key), key, value, next: undefined };
     const root = this.#root === undefined ? leaf : insert(this.#root, leaf, 0);
     return new TrieMap(root, this.has(key) ? this.size : this.size + 1);
   }
@@ -60,7 +60,7 @@ export class TrieMap<T> {
   /** Returns this map if the key is absent. */
   without(key: string): TrieMap<T> {
     if (this.#root === undefined || !this.has(key)) return this;
-    return new TrieMap(remove(this.#root, hashOf(key), key, 0), this.size - 1);
+    return new TrieMap(remove(this.#root, hashKey(key), key, 0), this.size - 1);
   }
 
   /** Yields the differences from `before`. Skips shared subtrees, so the cost is proportional to the changes. */
@@ -82,12 +82,12 @@ export class TrieMap<T> {
   }
 
   #find(key: string): Leaf<T> | undefined {
-    const hash = hashOf(key);
+    const hash = hashKey(key);
     let node = this.#root;
     for (let shift = 0; node !== undefined; shift += BITS) {
       if (isLeaf(node)) return findLeaf(node, key);
-      const bit = bitOf(hash, shift);
-      node = (node.bitmap & bit) === 0 ? undefined : node.children[positionOf(node.bitmap, bit)];
+      const bit = hashBit(hash, shift);
+      node = (node.bitmap & bit) === 0 ? undefined : node.children[childIndex(node.bitmap, bit)];
     }
     return undefined;
   }
@@ -95,8 +95,8 @@ export class TrieMap<T> {
 
 function insert<T>(node: TrieNode<T>, leaf: Leaf<T>, shift: number): TrieNode<T> {
   if (isLeaf(node)) return node.hash === leaf.hash ? merge(node, leaf) : split(node, leaf, shift);
-  const bit = bitOf(leaf.hash, shift);
-  const position = positionOf(node.bitmap, bit);
+  const bit = hashBit(leaf.hash, shift);
+  const position = childIndex(node.bitmap, bit);
   const child = node.children[position];
   if ((node.bitmap & bit) === 0 || child === undefined)
     return { bitmap: node.bitmap | bit, children: node.children.toSpliced(position, 0, leaf) };
@@ -128,8 +128,8 @@ function isLeaf<T>(node: TrieNode<T>): node is Leaf<T> {
 
 /** Builds a branch for two leaves whose hashes diverge at this level or deeper. */
 function split<T>(a: Leaf<T>, b: Leaf<T>, shift: number): Branch<T> {
-  const bitA = bitOf(a.hash, shift);
-  const bitB = bitOf(b.hash, shift);
+  const bitA = hashBit(a.hash, shift);
+  const bitB = hashBit(b.hash, shift);
   if (bitA === bitB) return { bitmap: bitA, children: [split(a, b, shift + BITS)] };
   return { bitmap: bitA | bitB, children: bitA >>> 0 < bitB >>> 0 ? [a, b] : [b, a] };
 }
@@ -137,8 +137,8 @@ function split<T>(a: Leaf<T>, b: Leaf<T>, shift: number): Branch<T> {
 /** Removes an existing key. Collapses a branch with a single leaf to keep the form canonical. */
 function remove<T>(node: TrieNode<T>, hash: number, key: string, shift: number): TrieNode<T> | undefined {
   if (isLeaf(node)) return drop(node, key);
-  const bit = bitOf(hash, shift);
-  const position = positionOf(node.bitmap, bit);
+  const bit = hashBit(hash, shift);
+  const position = childIndex(node.bitmap, bit);
   const child = node.children[position];
   const remainingChild = child === undefined ? undefined : remove(child, hash, key, shift + BITS);
   const children =
@@ -178,15 +178,15 @@ function* differences<T>(before: TrieNode<T> | undefined, after: TrieNode<T> | u
 }
 
 function childAt<T>({ bitmap, children }: Branch<T>, bit: number): TrieNode<T> | undefined {
-  return (bitmap & bit) === 0 ? undefined : children[positionOf(bitmap, bit)];
+  return (bitmap & bit) === 0 ? undefined : children[childIndex(bitmap, bit)];
 }
 
-function bitOf(hash: number, shift: number): number {
+function hashBit(hash: number, shift: number): number {
   return 1 << ((hash >>> shift) & MASK);
 }
 
 /** Returns the index in `children` of the child that `bit` selects. */
-function positionOf(bitmap: number, bit: number): number {
+function childIndex(bitmap: number, bit: number): number {
   let rest = bitmap & (bit - 1);
   let count = 0;
   while (rest !== 0) {
@@ -197,7 +197,7 @@ function positionOf(bitmap: number, bit: number): number {
 }
 
 /** FNV-1a over UTF-16 code units. The final mix strengthens the low bits for keys that differ only at the end. */
-function hashOf(key: string): number {
+function hashKey(key: string): number {
   let hash = 0x811c9dc5;
   for (let index = 0; index < key.length; index++) hash = Math.imul(hash ^ key.charCodeAt(index), 0x01000193);
   hash = Math.imul(hash ^ (hash >>> 16), 0x85ebca6b);

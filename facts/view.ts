@@ -270,8 +270,8 @@ export class FactView {
 
   #updateAuthority(before: NodeFact | undefined, after: NodeFact | undefined): void {
     const owner = after?.owner ?? before?.owner ?? "";
-    const { places, master, epoch } = this.#authorities.update(owner, before, after);
-    for (const agentKey of places) this.#touchAgent(agentKey);
+    const { agentKeys, master, epoch } = this.#authorities.update(owner, before, after);
+    for (const agentKey of agentKeys) this.#touchAgent(agentKey);
     if (master) for (const agentKey of this.#fromMasters.buckets()) this.#touchAgent(agentKey);
     if (epoch) this.#byKind.get("assignment")?.touchAll();
   }
@@ -301,8 +301,8 @@ export class FactView {
   #unindexFromMaster({ key, body }: TaskFact): void {
     if (body.observer !== "master") return;
     const others = this.#tasks.candidates(key).filter((fact) => fact.body.observer === "master");
-    const kept = new Set(others.flatMap((fact) => agentKeys(fact.body.agent)));
-    for (const agentKey of agentKeys(body.agent)) if (!kept.has(agentKey)) this.#fromMasters.delete(agentKey, key);
+    const retained = new Set(others.flatMap((fact) => agentKeys(fact.body.agent)));
+    for (const agentKey of agentKeys(body.agent)) if (!retained.has(agentKey)) this.#fromMasters.delete(agentKey, key);
   }
 }
 

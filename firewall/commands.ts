@@ -121,8 +121,8 @@ export function planRemoval(
   const ref = tableRef(table);
   const removed = held.filter(isGone);
   if (removed.length === held.length) return { commands: [`delete table ${ref}`], left: undefined };
-  const used = new Set(held.filter((element) => !isGone(element)).flatMap(targetOf));
-  const orphans = new Set(removed.flatMap(targetOf).filter((chain) => !used.has(chain)));
+  const used = new Set(held.filter((element) => !isGone(element)).flatMap(elementTarget));
+  const orphans = new Set(removed.flatMap(elementTarget).filter((chain) => !used.has(chain)));
   const isOrphan = (chain: string) => orphans.has(chain) || [...orphans].some((orphan) => isRevisionOf(chain, orphan));
   return {
     commands: [
@@ -187,7 +187,7 @@ export function isRevisionOf(chain: string, name: string): boolean {
 }
 
 /** Returns the chain that the element jumps to, if any. */
-export function targetOf(element: FirewallElement): string[] {
+export function elementTarget(element: FirewallElement): string[] {
   const [verdict = ""] = element.data;
   return verdict.startsWith("goto ") ? [verdict.slice("goto ".length)] : [];
 }
@@ -200,7 +200,7 @@ function formatFields(fields: readonly string[]): string {
 const UNQUOTED_FIELD = /^(goto \S+|[0-9.]+|[0-9a-f:]*:[0-9a-f:.]*|tcp|udp|sctp)$/;
 
 /** Identifies an element by its set, key and value. */
-export function identityOf({ set, key, data }: FirewallElement): string {
+export function elementIdentity({ set, key, data }: FirewallElement): string {
   return [set, ...key, ":", ...data].join(" ");
 }
 

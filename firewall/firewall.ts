@@ -10,7 +10,7 @@ import {
   type FirewallEntry,
   type FirewallTable,
   type HeldElement,
-  identityOf,
+  elementIdentity,
   isStale,
   type OwnerFilter,
   planRemoval,
@@ -112,9 +112,9 @@ export function checkFirewall(kernel: Kernel, entries: readonly FirewallEntry[])
     if (missingChain !== undefined) throw missingEntryError(entry, `chain ${missingChain.name}`);
     const held = readTable(kernel.nftables, table, present);
     const [ownElements, others] = partition(held, belongsTo(owner));
-    const own = new Set(ownElements.map(identityOf));
+    const own = new Set(ownElements.map(elementIdentity));
     const onOtherNetworks = others.filter(({ comment }) => isSameContainer(comment, ownerComment(owner)));
-    const absent = omitElements(entry, onOtherNetworks).elements.find((element) => !own.has(identityOf(element)));
+    const absent = omitElements(entry, onOtherNetworks).elements.find((element) => !own.has(elementIdentity(element)));
     if (absent !== undefined) throw missingEntryError(entry, table.describe(absent));
   }
 }
@@ -145,13 +145,13 @@ function planReplacement(kernel: Kernel, entry: FirewallEntry): Addition {
   const staleOwners = new Set([ownerComment(owner), ...reused.map(({ comment }) => comment)]);
   const holders = new Holders(kernel);
   const others = findConflictingElements(entry, held).filter(({ comment }) => !staleOwners.has(comment));
-  const [kept, conflicts] = partition(others, ({ comment }) => isSameContainer(comment, ownerComment(owner)));
+  const [retained, conflicts] = partition(others, ({ comment }) => isSameContainer(comment, ownerComment(owner)));
   for (const holder of conflicts) {
     const owned = held.filter(({ comment }) => comment === holder.comment);
     if (!holders.isGone(holder.comment, owned)) throw conflictError(entry, holder);
     staleOwners.add(holder.comment);
   }
-  const wanted = kept.length === 0 ? entry : omitElements(entry, kept);
+  const wanted = retained.length === 0 ? entry : omitElements(entry, retained);
   const hasStaleOwner = ({ comment }: HeldElement) => staleOwners.has(comment);
   const cleared = held.some(hasStaleOwner)
     ? planRemoval(table, held, present, hasStaleOwner)
@@ -161,11 +161,11 @@ function planReplacement(kernel: Kernel, entry: FirewallEntry): Addition {
 }
 
 /**
- * Omits the elements whose keys are already in `kept`. A container on two networks requests its host ports on both, and
- * the ports must remain forwarded to the first network.
+ * Omits the elements whose keys are already in `retained`. A container on two networks requests its host ports on both,
+ * and the ports must remain forwarded to the first network.
  */
-function omitElements(entry: FirewallEntry, kept: readonly HeldElement[]): FirewallEntry {
-  const isKept = ({ key }: FirewallElement) => kept.some((held) => endsWith(held.key, key) || endsWith(key, held.key));
+function omitElements(entry: FirewallEntry, retained: readonly HeldElement[]): FirewallEntry {
+  const isKept = ({ key }: FirewallElement) => retained.some((held) => endsWith(held.key, key) || endsWith(key, held.key));
   const elements = entry.elements.filter((element) => !isKept(element));
   return { ...entry, elements, chains: elements.length === 0 ? [] : entry.chains };
 }
@@ -225,9 +225,9 @@ function removeElements(nft: Nftables, tables: readonly FirewallTable[], isGone:
     const present = nft.chains(table.family, table.name);
     if (present === undefined) return [];
     const held = readTable(nft, table, present);
-    const gone = held.filter(isGone);
-    removed.push(...gone);
-    return gone.length === 0 ? [] : planRemoval(table, held, present, isGone).commands;
+    const stale = held.filter(isGone);
+    removed.push(...stale);
+    return stale.length === 0 ? [] : planRemoval(table, held, present, isGone).commands;
   });
   nft.run(commands);
   return removed;

@@ -24,7 +24,7 @@ export class Holders {
    */
   isGone(comment: string | undefined, elements: readonly FirewallElement[]): boolean {
     if (!isOwnerComment(comment) || this.linkIndex(comment) !== undefined) return false;
-    const addresses = elements.flatMap(addressOf);
+    const addresses = elements.flatMap(elementAddresses);
     if (addresses.length === 0) return !elements.some(({ key }) => this.#links.some(({ name }) => name === key[0]));
     this.#mayBeHeld ??= createUnknownHolderCheck(this.#kernel, this.#links);
     return !addresses.some(this.#mayBeHeld);
@@ -76,7 +76,7 @@ function createUnknownHolderCheck(kernel: Kernel, links: readonly Link[]): (ip: 
 }
 
 /** Extracts the container's address from a map value, or from the key of a verdict map. */
-function addressOf({ key, data }: FirewallElement): Ip[] {
+function elementAddresses({ key, data }: FirewallElement): Ip[] {
   const [address] = [data[0], ...key].flatMap((field) => (field && tryParseIp(field)) || []);
   return address === undefined ? [] : [address];
 }

@@ -1,4 +1,4 @@
-import { type Family, formatIp, formatPrefix, networkOf, type Prefix, parsePrefix } from "../lib/address.ts";
+import { type Family, formatIp, formatPrefix, networkPrefix, type Prefix, parsePrefix } from "../lib/address.ts";
 import type { FirewallChain, FirewallEntry, FirewallTable } from "./commands.ts";
 import { digest, type Owner, shorten } from "./owner.ts";
 import { prefixName, removeCoveredPrefixes } from "./prefix.ts";
@@ -50,8 +50,8 @@ export function buildMasqueradeEntries({ owner, addresses, excludes }: Masquerad
     if (familyAddresses.length === 0) return [];
     const chain = buildMasqueradeChain(
       owner.network,
-      familyAddresses.map(networkOf),
-      excludes.filter(({ ip }) => ip.family === family).map(networkOf),
+      familyAddresses.map(networkPrefix),
+      excludes.filter(({ ip }) => ip.family === family).map(networkPrefix),
       family,
     );
     const texts = familyAddresses.map(({ ip }) => formatIp(ip));

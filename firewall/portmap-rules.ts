@@ -1,4 +1,4 @@
-import { type Family, formatIp, formatPrefix, type Ip, networkOf, type Prefix } from "../lib/address.ts";
+import { type Family, formatIp, formatPrefix, type Ip, networkPrefix, type Prefix } from "../lib/address.ts";
 import { NetError } from "../lib/error.ts";
 import type { FirewallChain, FirewallElement, FirewallEntry, FirewallTable } from "./commands.ts";
 import { digest, type Owner } from "./owner.ts";
@@ -186,7 +186,7 @@ function buildHairpinChain(
 ): FirewallChain | undefined {
   if (!snat) return undefined;
   if (masqAll) return { name: `${HAIRPIN_PREFIX}_all-0`, rules: ["masquerade"] };
-  const network = networkOf(subnet);
+  const network = networkPrefix(subnet);
   const senders = family === 4 ? [LOOPBACK, formatPrefix(network)] : [formatPrefix(network)];
   return {
     name: `${HAIRPIN_PREFIX}_${prefixName(network)}`,

@@ -5,9 +5,9 @@ import {
   type FirewallElement,
   type FirewallTable,
   type HeldElement,
-  identityOf,
+  elementIdentity,
   tableRef,
-  targetOf,
+  elementTarget,
 } from "./commands.ts";
 import type { Holders } from "./holder.ts";
 import { describeHolder, isOwnerComment } from "./owner.ts";
@@ -106,12 +106,12 @@ function adoptUnrecorded(
   recorded: readonly HeldElement[],
 ): Map<string, FirewallRecord> {
   const adopted = new Map<string, FirewallRecord>();
-  const recordedKeys = new Set(recorded.map(keyOf));
+  const recordedKeys = new Set(recorded.map(elementKey));
   for (const [owner, owned] of Map.groupBy(held, ({ comment }) => comment)) {
     if (!isOwnerComment(owner) || current.has(owner) || holders.isGone(owner, owned)) continue;
-    if (owned.some((element) => recordedKeys.has(keyOf(element)))) continue;
+    if (owned.some((element) => recordedKeys.has(elementKey(element)))) continue;
     adopted.set(owner, {
-      chains: [...new Set(owned.flatMap(targetOf))].map(readChain),
+      chains: [...new Set(owned.flatMap(elementTarget))].map(readChain),
       elements: owned.map(({ set, key, data }) => ({ set, key, data })),
     });
   }
@@ -126,7 +126,7 @@ function resolveConflicts(
   const byKey = new Map<string, HeldElement>();
   const problems: string[] = [];
   for (const element of candidates) {
-    const first = byKey.getOrInsert(keyOf(element), element);
+    const first = byKey.getOrInsert(elementKey(element), element);
     if (first === element) continue;
     problems.push(
       `${describeHolder(element.comment)} lost ${table.describe(element)} to ${describeHolder(first.comment)}; stop one of the containers`,
@@ -137,7 +137,7 @@ function resolveConflicts(
 
 /** Returns the first definition of each chain that an element uses, preferring a definition that has rules. */
 function selectChains(records: readonly FirewallRecord[], elements: readonly FirewallElement[]): FirewallChain[] {
-  const used = new Set(elements.flatMap(targetOf));
+  const used = new Set(elements.flatMap(elementTarget));
   const byName = new Map<string, FirewallChain>();
   for (const chain of records.flatMap(({ chains }) => chains)) {
     if (used.has(chain.name) && (byName.get(chain.name)?.rules.length ?? 0) === 0) byName.set(chain.name, chain);
@@ -159,10 +159,10 @@ function ownedElements(comment: string, { elements }: FirewallRecord): HeldEleme
   return elements.map((element) => ({ ...element, comment }));
 }
 
-function keyOf({ set, key }: FirewallElement): string {
+function elementKey({ set, key }: FirewallElement): string {
   return `${set} ${key.join(" ")}`;
 }
 
 function ownedIdentity(element: HeldElement): string {
-  return `${identityOf(element)} ${element.comment}`;
+  return `${elementIdentity(element)} ${element.comment}`;
 }

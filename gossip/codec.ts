@@ -51,11 +51,11 @@ export function encodePacket({ sender, messages, reads }: Packet, version: numbe
     if (reads > COMMON_VERSION) putMessage(out, buildVersionAnnouncement(reads));
     for (const message of messages) putMessage(out, message);
   } else {
-    out.varint(sizeOf((counter) => putHead(counter, sender, reads)));
+    out.varint(encodedSize((counter) => putHead(counter, sender, reads)));
     putHead(out, sender, reads);
     for (const message of messages) {
       out.byte(TYPES.indexOf(message.type));
-      out.varint(sizeOf((counter) => putBody(counter, message)));
+      out.varint(encodedSize((counter) => putBody(counter, message)));
       putBody(out, message);
     }
   }
@@ -118,7 +118,7 @@ function buildVersionAnnouncement(reads: number): Message {
 
 /** Returns the maximum size of an empty packet across all versions, in bytes. */
 export function sizeOfEmpty(sender: MemberRecord): number {
-  const common = sizeOf((counter) => {
+  const common = encodedSize((counter) => {
     putSender(counter, sender);
     putMessage(counter, buildVersionAnnouncement(NEWEST_VERSION));
   });
@@ -127,11 +127,11 @@ export function sizeOfEmpty(sender: MemberRecord): number {
 
 /** Returns the maximum encoded size of a message across all versions, in bytes. */
 export function sizeOfMessage(message: Message): number {
-  const length = sizeOf((counter) => putBody(counter, message));
-  return 1 + sizeOf((counter) => counter.varint(length)) + length;
+  const length = encodedSize((counter) => putBody(counter, message));
+  return 1 + encodedSize((counter) => counter.varint(length)) + length;
 }
 
-function sizeOf(put: (counter: Counter) => void): number {
+function encodedSize(put: (counter: Counter) => void): number {
   const counter = new Counter();
   put(counter);
   return counter.length;

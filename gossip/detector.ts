@@ -22,7 +22,7 @@ export interface DetectorOptions {
 interface Probe {
   readonly sequence: number;
   readonly target: MemberRecord;
-  askHelpersAt: number;
+  indirectProbeAt: number;
   failsAt: number;
   /** Number of indirect probe helpers that have not responded. */
   silentHelpers: number;
@@ -73,7 +73,7 @@ export class Detector {
   /** Returns the monotonic time at which {@link tick} is next due. */
   due(): number {
     let due = this.#nextProbeAt;
-    for (const probe of this.#probes) due = Math.min(due, probe.askHelpersAt, probe.failsAt);
+    for (const probe of this.#probes) due = Math.min(due, probe.indirectProbeAt, probe.failsAt);
     for (const { failsAt } of this.#relays) due = Math.min(due, failsAt);
     return due;
   }
@@ -92,9 +92,9 @@ export class Detector {
     if (this.#probes.some((probe) => probe.target.name === target.name)) return;
     const { directTimeoutMs, probeTimeoutMs } = this.#options.settings;
     const sequence = ++this.#sequence;
-    const askHelpersAt = now + directTimeoutMs * this.slowness;
+    const indirectProbeAt = now + directTimeoutMs * this.slowness;
     const failsAt = now + probeTimeoutMs * this.slowness;
-    this.#probes.push({ sequence, target, askHelpersAt, failsAt, silentHelpers: 0 });
+    this.#probes.push({ sequence, target, indirectProbeAt, failsAt, silentHelpers: 0 });
     this.ping(target.address, target.name, sequence);
   }
 
@@ -133,7 +133,7 @@ export class Detector {
   /** Extends all probe deadlines after this node stalled for `ms`. */
   postpone(ms: number): void {
     for (const probe of this.#probes) {
-      probe.askHelpersAt += ms;
+      probe.indirectProbeAt += ms;
       probe.failsAt += ms;
     }
     for (const relay of this.#relays) relay.failsAt += ms;
@@ -148,8 +148,8 @@ export class Detector {
       if (present !== undefined && isPresent(present)) this.#options.onFailure(present);
       return;
     }
-    if (now < probe.askHelpersAt) return;
-    probe.askHelpersAt = Number.POSITIVE_INFINITY;
+    if (now < probe.indirectProbeAt) return;
+    probe.indirectProbeAt = Number.POSITIVE_INFINITY;
     this.#probeIndirectly(probe);
   }
 

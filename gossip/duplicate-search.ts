@@ -11,7 +11,7 @@ export interface DuplicateSearchOptions {
   /** This node's advertised address. */
   readonly address: string;
   /** The last known address for the name. */
-  readonly former: string | undefined;
+  readonly lastAddress: string | undefined;
   /** Addresses of the members to query. */
   readonly peers: readonly string[];
   readonly clock: Pick<Clock, "monotonic">;
@@ -45,12 +45,12 @@ export class DuplicateSearch {
   #isOver = false;
 
   constructor(options: DuplicateSearchOptions) {
-    const { name, address, former, peers, clock } = options;
+    const { name, address, lastAddress, peers, clock } = options;
     this.#options = { ...options, peers: peers.filter((peer) => peer !== address).slice(0, MAX_PEERS) };
     this.#self = memberRecord(name, address, 0, 0, "alive");
     this.#queryAt = clock.monotonic();
     this.#endsAt = this.#queryAt + FIRST_RESPONSE_TIMEOUT_MS;
-    if (former !== undefined && former !== address) this.#addCandidate(former);
+    if (lastAddress !== undefined && lastAddress !== address) this.#addCandidate(lastAddress);
   }
 
   nextWake(): number {

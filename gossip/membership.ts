@@ -33,7 +33,7 @@ export interface MembershipOptions {
 /** Maximum probes triggered by the death reports in one packet. Further members are only notified. */
 const MAX_PROBES_PER_PACKET = 8;
 /** An unknown absent member is ignored if it would be forgotten within this time. */
-const ALMOST_FORGOTTEN_MS = 60_000;
+const FORGET_MARGIN_MS = 60_000;
 
 /** The membership state machine, which decides whether to accept, verify or refute each member record. */
 export class Membership {
@@ -165,7 +165,7 @@ export class Membership {
     const { members, settings, onFull } = this.#options;
     const absentMs = absentSeconds * 1000;
     // Treat the death of an unknown member as stale, unless a digest shows that it is recent enough.
-    const isOld = source !== "digest" || absentMs >= settings.forgetAfterMs - ALMOST_FORGOTTEN_MS;
+    const isOld = source !== "digest" || absentMs >= settings.forgetAfterMs - FORGET_MARGIN_MS;
     if (!isPresent(record) && isOld && !members.remembered().has(record.name)) return;
     if (members.count >= settings.maxMembers) {
       onFull(record.name);
@@ -231,8 +231,8 @@ export class Membership {
     if (record.state === "suspect") this.#startSuspicion(record, by);
     else if (this.#suspicions.delete(record.name)) this.#updateDeadline();
     spread(record, by);
-    const status = statusOf(record);
-    const hasChanged = known === undefined || statusOf(known) !== status || known.generation !== record.generation;
+    const status = memberStatus(record);
+    const hasChanged = known === undefined || memberStatus(known) !== status || known.generation !== record.generation;
     if (hasChanged) onStatus(record, status);
   }
 
@@ -241,7 +241,7 @@ export class Membership {
     const suspicion = new Suspicion(now(), by, members.present - 2, settings);
     this.#suspicions.set(record.name, suspicion);
     this.#due = Math.min(this.#due, suspicion.deadline());
-    if (by !== this.#self.name && random() * members.present < settings.opinions) probe(record);
+    if (by !== this.#self.name && random() * members.present < settings.suspectProbers) probe(record);
   }
 
   #confirm(record: MemberRecord, by: string): void {
@@ -282,7 +282,7 @@ export class Membership {
   }
 }
 
-function statusOf(record: MemberRecord): MemberStatus {
+function memberStatus(record: MemberRecord): MemberStatus {
   if (isPresent(record)) return "alive";
   return record.state === "dead" ? "unreachable" : record.state === "left" ? "left" : "forgotten";
 }

@@ -216,7 +216,7 @@ export class GossipNode {
     this.#membership.tick(now);
     this.#join(now);
     this.#reconnect(now);
-    this.#housekeep(now);
+    this.#runHousekeeping(now);
     const outgoing = this.#drainQueues();
     if (now >= this.#flushAt) this.#flush(now, outgoing);
     return outgoing;
@@ -261,11 +261,11 @@ export class GossipNode {
   leave(): Outgoing[] {
     const record = this.#membership.leave();
     const outgoing: Outgoing[] = [];
-    const asked = new Set([this.self.name]);
+    const selected = new Set([this.self.name]);
     for (let count = 0; count < timesToSend(this.#members.present); count++) {
-      const member = this.#members.pick(this.#options.random, ({ name }) => !asked.has(name));
+      const member = this.#members.pick(this.#options.random, ({ name }) => !selected.has(name));
       if (member === undefined) break;
-      asked.add(member.name);
+      selected.add(member.name);
       this.#send("datagram", member.address, { type: "member", record, by: "" });
     }
     outgoing.push(...this.#drainQueues());
@@ -399,9 +399,9 @@ export class GossipNode {
     if (outcome === "gap") this.#reconciler.onAnnouncement(via, from, { owner, generation, version, base: 0 }, false);
     if (outcome === "staged") this.#reconciler.onAnnouncement(via, from, { owner, generation, version, base: 0 }, true);
     if (outcome !== "applied") return;
-    const { asked, news } = this.#reconciler.onApplied(owner);
-    if (news !== undefined) this.#announce(news);
-    else if (!asked) this.#spreadDelta(delta);
+    const { asked: selected, announcement } = this.#reconciler.onApplied(owner);
+    if (announcement !== undefined) this.#announce(announcement);
+    else if (!selected) this.#spreadDelta(delta);
   }
 
   #onStatus(record: MemberRecord, status: MemberStatus): void {
@@ -440,11 +440,11 @@ export class GossipNode {
   #spreadWrite(before: Position): void {
     const pieces: Delta[] = [];
     let { version } = before;
-    const room = this.#settings.datagramBytes - this.#headSize;
-    for (let piece = this.#replica.delta({ ...before, version }, room); piece !== undefined; ) {
+    const availableBytes = this.#settings.datagramBytes - this.#headSize;
+    for (let piece = this.#replica.delta({ ...before, version }, availableBytes); piece !== undefined; ) {
       pieces.push(piece);
       version = piece.to;
-      piece = this.#replica.delta({ ...before, version }, room);
+      piece = this.#replica.delta({ ...before, version }, availableBytes);
       if (pieces.length > MAX_PUSHED_DATAGRAMS) break;
     }
     if (pieces.length > MAX_PUSHED_DATAGRAMS) this.#announce(this.#replica.held(before.owner));
@@ -465,7 +465,7 @@ export class GossipNode {
   #flush(now: number, outgoing: Outgoing[]): void {
     const { fanout, gossipDelayMs, gossipIntervalMs, datagramBytes } = this.#settings;
     const limit = timesToSend(this.#members.present);
-    const room = datagramBytes - this.#headSize;
+    const availableBytes = datagramBytes - this.#headSize;
     const recipients = new Set([this.self.name]);
     this.#flushedAt = now;
     for (let count = 0; count < fanout * ROUND_DATAGRAMS; count++) {
@@ -478,12 +478,12 @@ export class GossipNode {
       if (member === undefined) break;
       recipients.add(member.name);
       const messages: Message[] = [];
-      const size = datagramBytes - this.#rumors.take(room, limit, messages);
+      const size = datagramBytes - this.#rumors.take(availableBytes, limit, messages);
       if (messages.length === 0) break;
       const packet = this.#buildPacket(messages);
       outgoing.push({ via: "datagram", to: member.address, packet, size, version: COMMON_VERSION });
     }
-    const gapMs = Math.min(gossipIntervalMs, gossipDelayMs * 2 ** (this.#rumors.leastSent() / fanout));
+    const gapMs = Math.min(gossipIntervalMs, gossipDelayMs * 2 ** (this.#rumors.minSendCount() / fanout));
     this.#flushAt = this.#rumors.size > 0 ? now + gapMs : Number.POSITIVE_INFINITY;
   }
 
@@ -515,7 +515,7 @@ export class GossipNode {
     }
   }
 
-  #housekeep(now: number): void {
+  #runHousekeeping(now: number): void {
     if (now < this.#housekeepingAt) return;
     this.#housekeepingAt = now + HOUSEKEEPING_MS;
     this.#membership.housekeeping();
@@ -569,13 +569,13 @@ export class GossipNode {
   #pack(outgoing: Outgoing[], via: Via, to: string, messages: readonly Message[], version: number): void {
     const isDatagram = via === "datagram";
     const bytes = isDatagram ? this.#settings.datagramBytes : this.#settings.frameBytes;
-    const room = bytes - this.#headSize;
-    let left = room;
+    const availableBytes = bytes - this.#headSize;
+    let left = availableBytes;
     let packed: Message[] = [];
     const emitPacket = (): void => {
       outgoing.push({ via, to, packet: this.#buildPacket(packed), size: bytes - left, version });
       packed = [];
-      left = room;
+      left = availableBytes;
     };
     for (const message of messages) {
       const size = sizeOfMessage(message);

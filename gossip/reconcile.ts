@@ -24,16 +24,16 @@ export interface ReconcilerOptions {
 
 /** A log range that a peer has and this node is missing. */
 interface MissingRange {
-  readonly mine: Position;
-  readonly theirs: Position;
+  readonly local: Position;
+  readonly remote: Position;
 }
 
 interface PendingRequest {
-  readonly theirs: Position;
+  readonly remote: Position;
   /** Monotonic time of the last request, or −∞ if none was sent. */
-  askedAt: number;
+  requestedAt: number;
   /** True if the update was announced by a rumor, which this node must forward. */
-  readonly isNews: boolean;
+  readonly wasAnnounced: boolean;
 }
 
 /** A digest with more names than this is sent over a stream. */
@@ -48,7 +48,7 @@ const RETRY_MS = 300;
 /** An unanswered request is abandoned after this time. */
 const REQUEST_EXPIRY_MS = 60_000;
 /** A node that is missing more than `owners` logs fetches from a single peer, until that peer times out. */
-const BACKLOG = { owners: 128, patienceMs: 2000 } as const;
+const BACKLOG = { owners: 128, timeoutMs: 2000 } as const;
 /** Bytes reserved for the packet header. */
 const HEADER_BYTES = 350;
 
@@ -63,7 +63,7 @@ export class Reconciler {
   readonly #pendingRequests = new Map<string, PendingRequest>();
   #startedAt = Number.NEGATIVE_INFINITY;
   /** The peer with an outstanding stream request. */
-  #source: { readonly peer: string; readonly askedAt: number } | undefined;
+  #source: { readonly peer: string; readonly requestedAt: number } | undefined;
 
   constructor(options: ReconcilerOptions) {
     this.#options = options;
@@ -117,29 +117,29 @@ export class Reconciler {
   }
 
   /** Fetches an update that was too large to push or that follows a gap. */
-  onAnnouncement(via: Via, peer: string, news: Position, isNews: boolean): void {
-    if (this.#options.members.get(news.owner) === undefined) return;
-    const missingRange = this.#missingRange(news);
-    if (missingRange !== undefined) this.#request(via, peer, [missingRange], isNews);
+  onAnnouncement(via: Via, peer: string, announcement: Position, wasAnnounced: boolean): void {
+    if (this.#options.members.get(announcement.owner) === undefined) return;
+    const missingRange = this.#missingRange(announcement);
+    if (missingRange !== undefined) this.#request(via, peer, [missingRange], wasAnnounced);
   }
 
   /**
-   * Records the arrival of an owner's facts. In the result, `asked` is true if this node requested them, and `news` is
-   * a position to announce to peers.
+   * Records the arrival of an owner's facts. In the result, `wasRequested` is true if this node requested them, and
+   * `announcement` is a position to announce to peers.
    */
-  onApplied(owner: string): { readonly asked: boolean; readonly news: Position | undefined } {
+  onApplied(owner: string): { readonly wasRequested: boolean; readonly announcement: Position | undefined } {
     const pending = this.#pendingRequests.get(owner);
-    if (pending === undefined) return { asked: false, news: undefined };
-    if (this.#missingRange(pending.theirs) !== undefined) return { asked: true, news: undefined };
+    if (pending === undefined) return { wasRequested: false, announcement: undefined };
+    if (this.#missingRange(pending.remote) !== undefined) return { wasRequested: true, announcement: undefined };
     this.#pendingRequests.delete(owner);
-    return { asked: true, news: pending.isNews ? pending.theirs : undefined };
+    return { wasRequested: true, announcement: pending.wasAnnounced ? pending.remote : undefined };
   }
 
   onRequest(via: Via, peer: string, wants: readonly Position[]): void {
     const { settings, send } = this.#options;
-    const room = settings.datagramBytes - HEADER_BYTES;
+    const availableBytes = settings.datagramBytes - HEADER_BYTES;
     if (via === "datagram") {
-      const answer = this.#buildResponse(wants, room * MAX_RESPONSE_DATAGRAMS, room);
+      const answer = this.#buildResponse(wants, availableBytes * MAX_RESPONSE_DATAGRAMS, availableBytes);
       if (answer !== undefined) {
         for (const delta of answer.deltas) send("datagram", peer, { type: "delta", delta });
         return;
@@ -155,11 +155,11 @@ export class Reconciler {
   onEnd(via: Via, peer: string, more: boolean): void {
     if (this.#source?.peer === peer) this.#source = undefined;
     const rest: Position[] = [];
-    for (const [owner, { theirs, askedAt }] of this.#pendingRequests) {
+    for (const [owner, { remote, requestedAt }] of this.#pendingRequests) {
       if (rest.length === MAX_POSITIONS) break;
-      const missingRange = this.#missingRange(theirs);
+      const missingRange = this.#missingRange(remote);
       if (missingRange === undefined) this.#pendingRequests.delete(owner);
-      else if (more || askedAt === Number.NEGATIVE_INFINITY) rest.push(missingRange.mine);
+      else if (more || requestedAt === Number.NEGATIVE_INFINITY) rest.push(missingRange.local);
     }
     this.#sendRequests(via, peer, rest);
   }
@@ -167,8 +167,8 @@ export class Reconciler {
   /** Drops fulfilled and expired requests. */
   housekeeping(): void {
     const { now } = this.#options;
-    for (const [owner, { theirs, askedAt }] of this.#pendingRequests) {
-      if (this.#missingRange(theirs) === undefined || now() - askedAt > REQUEST_EXPIRY_MS)
+    for (const [owner, { remote, requestedAt }] of this.#pendingRequests) {
+      if (this.#missingRange(remote) === undefined || now() - requestedAt > REQUEST_EXPIRY_MS)
         this.#pendingRequests.delete(owner);
     }
   }
@@ -176,28 +176,28 @@ export class Reconciler {
   /** Returns true while one peer is sending a large backlog. Querying other peers would only fetch duplicates. */
   isCatchingUp(): boolean {
     if (this.#source === undefined || this.#pendingRequests.size <= BACKLOG.owners) return false;
-    return this.#options.now() - this.#source.askedAt < BACKLOG.patienceMs;
+    return this.#options.now() - this.#source.requestedAt < BACKLOG.timeoutMs;
   }
 
   /** Returns the range that this node is missing up to a peer's position, if any. */
-  #missingRange(theirs: Position): MissingRange | undefined {
+  #missingRange(remote: Position): MissingRange | undefined {
     const { replica, self, onPreviousRun } = this.#options;
-    const mine = replica.position(theirs.owner);
+    const local = replica.position(remote.owner);
     // An empty new generation matters only if it removes facts from the previous one.
-    if (theirs.version === 0 && mine.version === 0) return undefined;
-    const isSame = theirs.generation === mine.generation;
-    const isLater = isSame ? theirs.version > mine.version : theirs.generation > mine.generation;
+    if (remote.version === 0 && local.version === 0) return undefined;
+    const isSame = remote.generation === local.generation;
+    const isLater = isSame ? remote.version > local.version : remote.generation > local.generation;
     if (!isLater) return undefined;
-    if (theirs.owner !== self) return { mine, theirs };
-    onPreviousRun(theirs.generation);
+    if (remote.owner !== self) return { local, remote };
+    onPreviousRun(remote.generation);
     return undefined;
   }
 
   #hasMore(known: MemberRecord, entry: DigestEntry): boolean {
     if (supersedes(known, entry.record)) return true;
-    const mine = this.#options.replica.held(known.name);
-    if (mine.version === 0 && entry.version === 0) return false;
-    return mine.generation === entry.generation ? mine.version > entry.version : mine.generation > entry.generation;
+    const local = this.#options.replica.held(known.name);
+    if (local.version === 0 && entry.version === 0) return false;
+    return local.generation === entry.generation ? local.version > entry.version : local.generation > entry.generation;
   }
 
   /** Returns the locally known members that fall within the digest's coverage but are missing from it. */
@@ -211,14 +211,14 @@ export class Reconciler {
     );
   }
 
-  #request(via: Via, peer: string, missingRanges: readonly MissingRange[], isNews: boolean): void {
+  #request(via: Via, peer: string, missingRanges: readonly MissingRange[], wasAnnounced: boolean): void {
     const { now } = this.#options;
     const due: Position[] = [];
-    for (const { mine, theirs } of missingRanges) {
-      const askedAt = this.#pendingRequests.get(theirs.owner)?.askedAt ?? Number.NEGATIVE_INFINITY;
-      if (now() - askedAt < RETRY_MS) continue;
-      this.#pendingRequests.set(theirs.owner, { theirs, askedAt: Number.NEGATIVE_INFINITY, isNews });
-      due.push(mine);
+    for (const { local, remote } of missingRanges) {
+      const requestedAt = this.#pendingRequests.get(remote.owner)?.requestedAt ?? Number.NEGATIVE_INFINITY;
+      if (now() - requestedAt < RETRY_MS) continue;
+      this.#pendingRequests.set(remote.owner, { remote, requestedAt: Number.NEGATIVE_INFINITY, wasAnnounced });
+      due.push(local);
     }
     this.#sendRequests(due.length > MAX_DATAGRAM_POSITIONS ? "stream" : via, peer, due);
   }
@@ -226,8 +226,8 @@ export class Reconciler {
   #sendRequests(via: Via, peer: string, wants: readonly Position[]): void {
     const { now, send, settings } = this.#options;
     if (wants.length === 0 || this.isCatchingUp()) return;
-    if (via === "stream") this.#source = { peer, askedAt: now() };
-    const room = via === "datagram" ? settings.datagramBytes - HEADER_BYTES : settings.frameBytes;
+    if (via === "stream") this.#source = { peer, requestedAt: now() };
+    const availableBytes = via === "datagram" ? settings.datagramBytes - HEADER_BYTES : settings.frameBytes;
     let list: Position[] = [];
     let size = 0;
     const flush = (): void => {
@@ -237,9 +237,9 @@ export class Reconciler {
     };
     for (const want of wants.slice(0, MAX_POSITIONS)) {
       const pending = this.#pendingRequests.get(want.owner);
-      if (pending !== undefined) pending.askedAt = now();
+      if (pending !== undefined) pending.requestedAt = now();
       const length = want.owner.length + 30;
-      if (size + length > room) flush();
+      if (size + length > availableBytes) flush();
       list.push(want);
       size += length;
     }
@@ -311,7 +311,7 @@ export class Reconciler {
   /** Batches digest entries into messages that fit in a packet. */
   #createDigestBatch(via: Via, peer: string, reply: boolean) {
     const { send, settings } = this.#options;
-    const room = (via === "datagram" ? settings.datagramBytes : settings.frameBytes) - HEADER_BYTES;
+    const availableBytes = (via === "datagram" ? settings.datagramBytes : settings.frameBytes) - HEADER_BYTES;
     let cover: Coverage[] = [];
     let entries: DigestEntry[] = [];
     let size = 0;
@@ -323,7 +323,7 @@ export class Reconciler {
     };
     const add = (coverage: readonly Coverage[], piece: readonly DigestEntry[]): void => {
       const length = piece.reduce((sum, { record }) => sum + record.name.length + record.address.length + 42, 8);
-      if (size > 0 && size + length > room) flush();
+      if (size > 0 && size + length > availableBytes) flush();
       cover.push(...coverage);
       entries.push(...piece);
       size += length;

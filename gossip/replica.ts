@@ -83,7 +83,7 @@ export class Replica {
     const effectiveChanges = [...last.values()].filter((change) => changesValue(log, change));
     this.#checkWrite(log, effectiveChanges);
     if (effectiveChanges.length === 0) return undefined;
-    const before = positionOf(self, log);
+    const before = logPosition(self, log);
     this.#change(log, () => {
       for (const { key, value } of effectiveChanges) log.put({ key, version: log.version + 1, value }, now());
     });
@@ -112,17 +112,17 @@ export class Replica {
 
   /** Returns the position from which to request an owner's facts. */
   position(owner: string): Position {
-    return positionOf(owner, this.#stages.get(owner)?.log ?? this.#logs.get(owner));
+    return logPosition(owner, this.#stages.get(owner)?.log ?? this.#logs.get(owner));
   }
 
   /** Returns the position up to which this node can serve an owner's facts. Generation 0 means none. */
   held(owner: string): Position {
-    return positionOf(owner, this.#unconfirmed.has(owner) ? undefined : this.#logs.get(owner));
+    return logPosition(owner, this.#unconfirmed.has(owner) ? undefined : this.#logs.get(owner));
   }
 
   /** Returns the position that is visible to local readers. */
   shown(owner: string): Position {
-    return positionOf(owner, this.#logs.get(owner));
+    return logPosition(owner, this.#logs.get(owner));
   }
 
   /** Returns the entries after a position, if any. Only the first entry may exceed `limit` bytes. */
@@ -193,8 +193,8 @@ export class Replica {
 
   /** Discards expired and excess tombstones. */
   housekeeping(): void {
-    const { tombstoneLifeMs, maxRemovalsPerOwner } = this.#options.settings;
-    const cutoff = this.#options.now() - tombstoneLifeMs;
+    const { tombstoneLifetimeMs, maxRemovalsPerOwner } = this.#options.settings;
+    const cutoff = this.#options.now() - tombstoneLifetimeMs;
     for (const log of this.#logs.values()) log.dropRemovals(cutoff, maxRemovalsPerOwner);
   }
 
@@ -331,7 +331,7 @@ export class Replica {
   }
 }
 
-function positionOf(owner: string, log: OwnerLog | undefined): Position {
+function logPosition(owner: string, log: OwnerLog | undefined): Position {
   return { owner, generation: log?.generation ?? 0, version: log?.version ?? 0, base: log?.floor ?? 0 };
 }
 

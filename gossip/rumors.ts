@@ -47,20 +47,20 @@ export class Rumors {
 
   /** Returns true if any rumor has not been sent yet. */
   hasFresh(): boolean {
-    return this.leastSent() === 0;
+    return this.minSendCount() === 0;
   }
 
   /** Returns the lowest transmission count, or -1 if the queue is empty. */
-  leastSent(): number {
+  minSendCount(): number {
     return this.#tiers.findIndex(({ size }) => size > 0);
   }
 
   /**
-   * Appends up to `room` bytes of rumors to `messages` and returns the remaining space. A rumor leaves the queue after
-   * `limit` transmissions.
+   * Appends up to `availableBytes` bytes of rumors to `messages` and returns the remaining space. A rumor leaves the
+   * queue after `limit` transmissions.
    */
-  take(room: number, limit: number, messages: Message[]): number {
-    let left = room;
+  take(availableBytes: number, limit: number, messages: Message[]): number {
+    let left = availableBytes;
     const taken: Rumor[] = [];
     for (const tier of this.#tiers) {
       for (const rumor of tier) {

@@ -15,7 +15,7 @@ export interface GossipSettings {
   /** Number of independent confirmations that reduce the suspicion timeout to its minimum. */
   readonly confirmations: number;
   /** Average number of nodes that immediately probe a newly suspected member. */
-  readonly opinions: number;
+  readonly suspectProbers: number;
   /** Minimum interval between rumor rounds, used to batch updates. The interval doubles while no new rumor arrives. */
   readonly gossipDelayMs: number;
   /** Maximum interval between rounds while rumors are queued. */
@@ -33,7 +33,7 @@ export interface GossipSettings {
   /** Retention period for a dead node and its facts. */
   readonly forgetAfterMs: number;
   /** Retention period for a deleted fact's tombstone. */
-  readonly tombstoneLifeMs: number;
+  readonly tombstoneLifetimeMs: number;
   /** Maximum plaintext per datagram. With headers and encryption, it fits a 1500-byte MTU. */
   readonly datagramBytes: number;
   /** Maximum plaintext per stream frame, unless a single message is larger. */
@@ -59,7 +59,7 @@ export const DEFAULT_SETTINGS: GossipSettings = {
   suspicionMinMs: 1200,
   suspicionMaxMs: 5000,
   confirmations: 3,
-  opinions: 8,
+  suspectProbers: 8,
   gossipDelayMs: 10,
   gossipIntervalMs: 100,
   fanout: 3,
@@ -68,7 +68,7 @@ export const DEFAULT_SETTINGS: GossipSettings = {
   joinIntervalMs: 1000,
   rememberMs: 30_000,
   forgetAfterMs: 72 * HOUR,
-  tombstoneLifeMs: 24 * HOUR,
+  tombstoneLifetimeMs: 24 * HOUR,
   datagramBytes: 1350,
   frameBytes: 48 * 1024,
   maxMembers: 20_000,

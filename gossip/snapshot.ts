@@ -163,9 +163,9 @@ function getList<T>(input: Reader, get: (input: Reader) => T): T[] {
   return list;
 }
 
-function corruptSnapshotError(path: string, said: string): NetError {
+function corruptSnapshotError(path: string, reason: string): NetError {
   const remedy = "move the file aside; the node will resync from its peers";
-  return new NetError("invalid", { tried: `read the snapshot ${path}`, said, remedy });
+  return new NetError("invalid", { tried: `read the snapshot ${path}`, said: reason, remedy });
 }
 
 function unsupportedFormatError(path: string, format: number): NetError {

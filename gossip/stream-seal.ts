@@ -103,6 +103,6 @@ export class StreamSeal {
   }
 }
 
-function streamError(code: "invalid" | "permission" | "unsupported", said: string): NetError {
-  return new NetError(code, { tried: "read a gossip stream", said });
+function streamError(code: "invalid" | "permission" | "unsupported", reason: string): NetError {
+  return new NetError(code, { tried: "read a gossip stream", said: reason });
 }

@@ -39,7 +39,7 @@ export const RPC_MAGIC = Uint8Array.of(0x44, 0x4e, 0x4a);
  * Prefixes for the UDP connectivity test, whose reply echoes the request's payload. The prefixes differ, so that a
  * spoofed packet cannot start an endless loop between two nodes.
  */
-export const ECHO = { asked: Uint8Array.of(...RPC_MAGIC, 0x3f), answered: Uint8Array.of(...RPC_MAGIC, 0x21) } as const;
+export const ECHO = { request: Uint8Array.of(...RPC_MAGIC, 0x3f), reply: Uint8Array.of(...RPC_MAGIC, 0x21) } as const;
 const ECHO_BYTES = 32;
 
 /** Handles one join or peer RPC connection. */
@@ -203,8 +203,8 @@ class SocketTransport implements Transport {
   #onDatagram(bytes: Uint8Array, from: string): void {
     this.#counts.receivedDatagrams++;
     this.#counts.receivedBytes += bytes.length;
-    if (this.#options.visit !== undefined && bytes.length <= ECHO_BYTES && startsWith(bytes, ECHO.asked)) {
-      this.#sendBytes(from, Buffer.concat([ECHO.answered, bytes.subarray(ECHO.asked.length)]));
+    if (this.#options.visit !== undefined && bytes.length <= ECHO_BYTES && startsWith(bytes, ECHO.request)) {
+      this.#sendBytes(from, Buffer.concat([ECHO.reply, bytes.subarray(ECHO.request.length)]));
       return;
     }
     const opened = this.#opener.open(bytes);
@@ -241,12 +241,12 @@ class SocketTransport implements Transport {
   }
 
   /** Logs a rejection once per address, which reveals a wrong secret without letting a sender flood the log. */
-  #logRejection(from: string, said: string): void {
+  #logRejection(from: string, reason: string): void {
     const { host } = parseEndpoint(from);
     if (this.#loggedHosts.has(host) || this.#loggedHosts.size >= MAX_LOGGED_HOSTS) return;
     this.#loggedHosts.add(host);
     const remedy = "use the same cluster secret, identity and release on all nodes";
-    this.#options.log.warn("gossip from a stranger was refused", { address: from, said, remedy });
+    this.#options.log.warn("gossip from a stranger was refused", { address: from, said: reason, remedy });
   }
 
   #sendAll(outgoing: readonly Outgoing[]): void {

@@ -196,7 +196,7 @@ export class Reader {
     }
   }
 
-  refusal(said: string): NetError {
-    return new NetError("invalid", { tried: `read a ${this.#label} of ${this.#bytes.length} bytes`, said });
+  refusal(reason: string): NetError {
+    return new NetError("invalid", { tried: `read a ${this.#label} of ${this.#bytes.length} bytes`, said: reason });
   }
 }

@@ -14,7 +14,7 @@ import { join } from "node:path";
 import { messageOf, NetError } from "../lib/error.ts";
 import type { Files } from "../lib/files.ts";
 import { readText } from "../lib/text-file.ts";
-import { processOf } from "./process.ts";
+import { identifyProcess } from "./process.ts";
 
 export const DEFAULT_PLUGIN_DIR = "/opt/cni/bin";
 /** The plugin names that are always installed. */
@@ -131,7 +131,7 @@ function removeUnfinished(dir: string): void {
   const managedNames: readonly string[] = [".dcos-net", MANIFEST, ...OWN_PLUGINS, ...REFERENCE_PLUGINS];
   for (const file of readdirSync(dir)) {
     const [, name = "", pid] = /^(.+)\.(\d+)\.tmp$/.exec(file) ?? [];
-    if (managedNames.includes(name) && processOf(Number(pid)) === undefined) rmSync(join(dir, file), { force: true });
+    if (managedNames.includes(name) && identifyProcess(Number(pid)) === undefined) rmSync(join(dir, file), { force: true });
   }
 }
 

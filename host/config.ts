@@ -1,5 +1,5 @@
-import { findDuplicateKeys, readDocument, syntaxOf } from "../lib/document.ts";
-import { DocumentError, placeText } from "../lib/encoding.ts";
+import { findDuplicateKeys, readDocument, syntaxForPath } from "../lib/document.ts";
+import { DocumentError, formatTextPosition } from "../lib/encoding.ts";
 import { NetError } from "../lib/error.ts";
 import { findClosestMatch } from "../lib/nearest.ts";
 import { isObject } from "../lib/object.ts";
@@ -57,12 +57,12 @@ export interface Settings {
 export const KEYS = Object.keys(SCHEMA) as Key[];
 
 /** Environment variable that overrides a key: `DCOS_NET_RUN_DIR` for `run_dir`. */
-export function variableOf(key: Key): string {
+export function environmentVariable(key: Key): string {
   return `${ENVIRONMENT_PREFIX}${key.toUpperCase()}`;
 }
 
 /** The variable with which a systemd unit can change a default. The configuration file overrides it. */
-function defaultVariableOf(key: Key): string {
+function defaultEnvironmentVariable(key: Key): string {
   return `${DEFAULT_PREFIX}${key.toUpperCase()}`;
 }
 
@@ -118,10 +118,10 @@ function findRawValue(
   file: string,
   env: ConfigSources["env"],
 ): [value: unknown, origin: string] {
-  const variable = variableOf(key);
+  const variable = environmentVariable(key);
   if (env[variable] !== undefined) return [env[variable], variable];
   if (given[key] !== undefined) return [given[key], file];
-  const defaultVariable = defaultVariableOf(key);
+  const defaultVariable = defaultEnvironmentVariable(key);
   return [env[defaultVariable], defaultVariable];
 }
 
@@ -149,11 +149,11 @@ function openFile(content: ConfigSources["text"], file: string): OpenedFile {
   const invalidFile = (problem: string): OpenedFile => ({ given: {}, positionOf: () => file, problems: [problem] });
   if (content === undefined) return { given: {}, positionOf: () => file, problems: [] };
   try {
-    const { value, positionOf } = readDocument(content, syntaxOf(file));
+    const { value, positionOf } = readDocument(content, syntaxForPath(file));
     if (!isObject(value)) return invalidFile(`${file}: must be a JSON object`);
     const other = OTHER_FILES.find(([key]) => Object.hasOwn(value, key));
     if (other !== undefined) return invalidFile(`${file}: this is ${other[1]}`);
-    const formatKeyPosition = (key: string): string => `${file}, ${placeText(positionOf(key))}`;
+    const formatKeyPosition = (key: string): string => `${file}, ${formatTextPosition(positionOf(key))}`;
     return { given: value, positionOf: formatKeyPosition, problems: [], warnings: findDuplicateKeys(content, file) };
   } catch (error) {
     if (error instanceof DocumentError) return invalidFile(`${file}, ${error.message}`);

@@ -8,7 +8,7 @@ export interface ProcessId {
 }
 
 /** Returns the process with this PID, or undefined if it does not exist or is a zombie. */
-export function processOf(pid: number): ProcessId | undefined {
+export function identifyProcess(pid: number): ProcessId | undefined {
   const { start } = readProcessStat(pid) ?? {};
   return start === undefined ? undefined : { pid, start };
 }
@@ -35,7 +35,7 @@ function readProcessStat(pid: number): { readonly state: string; readonly start:
 }
 
 export function isAlive({ pid, start }: ProcessId): boolean {
-  return processOf(pid)?.start === start;
+  return identifyProcess(pid)?.start === start;
 }
 
 /** Lists the processes in the given network namespaces, identified by {@link netnsIdentity}. */
@@ -45,7 +45,7 @@ export function listProcessesIn(namespaces: ReadonlySet<string>): ProcessId[] {
     const identity = netnsIdentity(`/proc/${name}/ns/net`);
     if (identity === undefined || !namespaces.has(identity)) return [];
     if (!namespaces.has(findMajorityNetns(Number(name)) ?? "")) return [];
-    return processOf(Number(name)) ?? [];
+    return identifyProcess(Number(name)) ?? [];
   });
 }
 

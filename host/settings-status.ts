@@ -2,7 +2,7 @@ import { redactPasswords } from "../lib/zookeeper-url.ts";
 import { type Config, KEYS, type Key, SCHEMA, type Settings } from "./config.ts";
 import type { RunningSettings } from "./running-settings.ts";
 import { needsRestart } from "./settings/reload.ts";
-import { CLUSTER_ORIGIN, isSetLocally, type SettingValue, scopeOf } from "./settings/scope.ts";
+import { CLUSTER_ORIGIN, isSetLocally, type SettingValue, settingScope } from "./settings/scope.ts";
 
 interface ValueWithOrigin {
   readonly value: SettingValue;
@@ -68,7 +68,7 @@ export function findChanges(
   const config = Object.fromEntries(KEYS.map((key) => [key, values[key]?.value ?? SCHEMA[key].fallback])) as Config;
   return KEYS.flatMap((key): PendingChange[] => {
     const running = config[key];
-    if (scopeOf(key) === "cluster" && effective.origins[key] === CLUSTER_ORIGIN) {
+    if (settingScope(key) === "cluster" && effective.origins[key] === CLUSTER_ORIGIN) {
       const next = local.config[key];
       const loaded = values[key]?.local?.value;
       const isEdited = isSetLocally(local, key) ? next !== loaded : isLeader && loaded === running;

@@ -161,7 +161,7 @@ function legacyObservations({
     cluster: {
       isSettled: true,
       hasAssignment: true,
-      hasDouble: false,
+      hasDuplicateNodeId: false,
       others: 0,
       ...(clusterProblem !== undefined && { problem: clusterProblem }),
     },

@@ -25,8 +25,8 @@ interface SetRequest {
   readonly requestedIp: Ip | undefined;
 }
 
-/** Creates an allocation error. `said` uses the wording of the reference host-local plugin. */
-type ErrorFactory = (code: ErrorCode, said: string, remedy?: string) => NetError;
+/** Creates an allocation error. `reason` uses the wording of the reference host-local plugin. */
+type ErrorFactory = (code: ErrorCode, reason: string, remedy?: string) => NetError;
 
 /**
  * Allocates one address from each range set to `owner`, or none if any set fails. Each set uses the first `requested`
@@ -44,37 +44,37 @@ export function allocate(
   requested: readonly Ip[] = [],
 ): readonly Lease[] {
   const tried = `allocate an address in network ${store.network} for container ${owner.id} interface ${owner.ifname}`;
-  const toError: ErrorFactory = (code, said, remedy) =>
-    new NetError(code, { tried, said, ...(remedy === undefined ? {} : { remedy }) });
+  const toError: ErrorFactory = (code, reason, remedy) =>
+    new NetError(code, { tried, said: reason, ...(remedy === undefined ? {} : { remedy }) });
   const requests = planRequests(sets, requested, toError);
-  const draw = (prepare?: (leases: Leases) => unknown) =>
+  const setRequest = (prepare?: (leases: Leases) => unknown) =>
     store.locked((leases) => {
       prepare?.(leases);
       rejectDuplicate(leases, requests, owner, toError);
       return reserveAll(leases, requests, owner, toError);
     });
   try {
-    return draw();
+    return setRequest();
   } catch (error) {
     if (!(error instanceof ExhaustedError)) throw error;
     // Confirm exhaustion without the lock, because listing a large pool is slow and would block releases. If another
     // program has removed a lease file, the index is stale: rebuild it and retry.
-    if (store.isFull(error.draw.set)) throw exhaustedError(store, error.draw, toError);
+    if (store.isFull(error.setRequest.set)) throw exhaustedError(store, error.setRequest, toError);
   }
   try {
-    return draw((leases) => leases.all());
+    return setRequest((leases) => leases.all());
   } catch (error) {
-    throw error instanceof ExhaustedError ? exhaustedError(store, error.draw, toError) : error;
+    throw error instanceof ExhaustedError ? exhaustedError(store, error.setRequest, toError) : error;
   }
 }
 
 /** A range set has no free address. */
 class ExhaustedError extends Error {
-  readonly draw: SetRequest;
+  readonly setRequest: SetRequest;
 
-  constructor(draw: SetRequest) {
+  constructor(setRequest: SetRequest) {
     super("no free address");
-    this.draw = draw;
+    this.setRequest = setRequest;
   }
 }
 
@@ -117,23 +117,23 @@ function planRequests(
     throw toError("invalid", formatRangeError(index, `requested ip ${formatIp(requestedIp)} is subnet's gateway`));
   });
   if (unassigned.length === 0) return requests;
-  const said = `failed to allocate all requested IPs: ${unassigned.map(formatIp).join(" ")}`;
-  throw toError("invalid", said, "request addresses within the configured ranges, at most one per range set");
+  const reason = `failed to allocate all requested IPs: ${unassigned.map(formatIp).join(" ")}`;
+  throw toError("invalid", reason, "request addresses within the configured ranges, at most one per range set");
 }
 
 function rejectDuplicate(leases: Leases, requests: readonly SetRequest[], owner: Owner, toError: ErrorFactory): void {
   const ownLeases = leases
     .of(owner.id)
     .filter(({ holder }) => holder.ifname === undefined || holder.ifname === owner.ifname);
-  for (const draw of requests) {
-    const present = ownLeases.map(({ ip }) => ip).filter((ip) => rangeFor(draw.set, ip) !== undefined);
+  for (const setRequest of requests) {
+    const present = ownLeases.map(({ ip }) => ip).filter((ip) => rangeFor(setRequest.set, ip) !== undefined);
     const [first] = present;
     if (first === undefined) continue;
-    const { requestedIp } = draw;
+    const { requestedIp } = setRequest;
     if (requestedIp !== undefined && present.some((ip) => equalIp(ip, requestedIp)))
-      throw toError("conflict", formatAddressInUse(draw, requestedIp));
-    const said = `${formatIp(first)} has been allocated to ${owner.id}, duplicate allocation is not allowed`;
-    throw toError("conflict", formatRangeError(draw.index, said));
+      throw toError("conflict", formatAddressInUse(setRequest, requestedIp));
+    const reason = `${formatIp(first)} has been allocated to ${owner.id}, duplicate allocation is not allowed`;
+    throw toError("conflict", formatRangeError(setRequest.index, reason));
   }
 }
 
@@ -146,18 +146,18 @@ function reserveAll(
 ): readonly Lease[] {
   const reserved: HeldLease[] = [];
   try {
-    const granted = requests.map((draw) => {
+    const granted = requests.map((setRequest) => {
       const ip =
-        draw.requestedIp === undefined
-          ? reserveNext(leases, draw, owner)
-          : reserveRequested(leases, draw.requestedIp, owner);
+        setRequest.requestedIp === undefined
+          ? reserveNext(leases, setRequest, owner)
+          : reserveRequested(leases, setRequest.requestedIp, owner);
       if (ip === undefined) {
-        throw draw.requestedIp === undefined
-          ? new ExhaustedError(draw)
-          : toError("conflict", formatAddressInUse(draw, draw.requestedIp));
+        throw setRequest.requestedIp === undefined
+          ? new ExhaustedError(setRequest)
+          : toError("conflict", formatAddressInUse(setRequest, setRequest.requestedIp));
       }
       reserved.push({ ip, holder: owner });
-      return toLease(draw, ip);
+      return toLease(setRequest, ip);
     });
     for (const { set, address } of granted) leases.setLastReserved(set, address.ip);
     return granted;

@@ -1,15 +1,15 @@
 import {
   contains,
   equalIp,
-  firstOf,
+  firstAddress,
   formatIp,
   formatPrefix,
   type Ip,
   isNetwork,
-  lastOf,
+  lastAddress,
   offsetIp,
   type Prefix,
-  widthOf,
+  addressBits,
 } from "../lib/address.ts";
 import { NetError } from "../lib/error.ts";
 
@@ -75,9 +75,9 @@ function completeSet(configs: readonly RangeConfig[], index: number): RangeSet {
 
 function completeRange(config: RangeConfig, index: number): Range {
   const { subnet } = config;
-  const rangeError = (said: string) => configError(`invalid range set ${index}: ${said}`);
+  const rangeError = (reason: string) => configError(`invalid range set ${index}: ${reason}`);
   if (!isNetwork(subnet)) {
-    const networkAddress = formatIp(firstOf(subnet));
+    const networkAddress = formatIp(firstAddress(subnet));
     throw rangeError(
       `Network has host bits set. For a subnet mask of length ${subnet.length} the network address is ${networkAddress}`,
     );
@@ -107,10 +107,10 @@ function minIp(a: Ip, b: Ip): Ip {
 }
 
 function defaultRange(subnet: Prefix): Omit<Range, "subnet"> {
-  const network = firstOf(subnet);
-  const last = lastOf(subnet);
+  const network = firstAddress(subnet);
+  const last = lastAddress(subnet);
   const first = offsetIp(network, 1);
-  if (subnet.length >= widthOf(subnet.ip.family) - 1 || first === undefined) {
+  if (subnet.length >= addressBits(subnet.ip.family) - 1 || first === undefined) {
     return { start: network, end: last, gateway: undefined };
   }
   const end = subnet.ip.family === 4 ? { ...last, value: last.value - 1n } : last;
@@ -172,6 +172,6 @@ function setsOverlap(a: RangeSet, b: RangeSet): boolean {
   return a.some((range) => b.some((other) => rangesOverlap(range, other)));
 }
 
-function configError(said: string): NetError {
-  return new NetError("invalid", { tried: "use the configured address ranges", said });
+function configError(reason: string): NetError {
+  return new NetError("invalid", { tried: "use the configured address ranges", said: reason });
 }

@@ -1,4 +1,4 @@
-import { ipBytes, ipFromBytes, widthOf } from "../lib/address.ts";
+import { ipBytes, ipFromBytes, addressBits } from "../lib/address.ts";
 import { MessageWriter, readAttributes, readU8, readU32 } from "./attribute.ts";
 import type { AddressSpec, LinkAddress, Scope } from "./kernel.ts";
 import { type Message, NLM_F_CREATE, NLM_F_EXCL, NLM_F_REPLACE, NLM_F_REQUEST } from "./netlink.ts";
@@ -67,7 +67,7 @@ export function decodeAddress({
   const flags = flagBytes === undefined ? readU8(payload, 2) : readU32(flagBytes);
   return {
     index: readU32(payload, 4),
-    address: { ip, length: Math.min(readU8(payload, 1), widthOf(ip.family)) },
+    address: { ip, length: Math.min(readU8(payload, 1), addressBits(ip.family)) },
     scope: scopeName(readU8(payload, 3)),
     broadcast: broadcast && ipFromBytes(broadcast),
     tentative: (flags & IFA_F_TENTATIVE) !== 0,

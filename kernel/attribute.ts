@@ -156,10 +156,10 @@ function attributeLength(bytes: Uint8Array, offset: number): number {
 }
 
 /** Creates the error for a malformed netlink reply. */
-export function malformedReplyError(said: string): NetError {
+export function malformedReplyError(reason: string): NetError {
   return new NetError("kernel", {
     tried: "read a netlink reply",
-    said,
+    said: reason,
     remedy: "report this with your kernel version",
   });
 }

@@ -29,10 +29,10 @@ export function beginConnect(ip: Ip, port: number): ConnectAttempt {
   const fd = systemCall(tried, "socket", family, SOCK_STREAM | SOCK_NONBLOCK | SOCK_CLOEXEC, 0);
   const address = encodeSocketAddress(family, ip, port);
   const result = -trySystemCall("connect", fd, address, address.length);
-  let finalOutcome = result === EINPROGRESS ? undefined : outcomeOf(result);
+  let finalOutcome = result === EINPROGRESS ? undefined : describeOutcome(result);
   return {
     outcome() {
-      if (finalOutcome === undefined && isReady(fd)) finalOutcome = outcomeOf(readSocketError(fd));
+      if (finalOutcome === undefined && isReady(fd)) finalOutcome = describeOutcome(readSocketError(fd));
       return finalOutcome;
     },
     close() {
@@ -41,7 +41,7 @@ export function beginConnect(ip: Ip, port: number): ConnectAttempt {
   };
 }
 
-function outcomeOf(errno: number): string {
+function describeOutcome(errno: number): string {
   return errno === 0 ? "connected" : errnoName(errno);
 }
 

@@ -45,7 +45,7 @@ export function openConntrack(enter: <T>(action: () => T) => T): Conntrack & { c
     return opened;
   };
   return {
-    list: (family) => socket().dump(buildDumpRequest(family), (answer) => decodeFlow(attributesOf(answer))),
+    list: (family) => socket().dump(buildDumpRequest(family), (answer) => decodeFlow(messageAttributes(answer))),
     delete(family, match, only) {
       const deleteRequests = socket().dump(buildDumpRequest(family, only), createDeleteMapper(family, match));
       return deleteRequests.length === 0 ? 0 : countDeleted(socket().transact(deleteRequests));
@@ -64,7 +64,7 @@ export function openConntrack(enter: <T>(action: () => T) => T): Conntrack & { c
     },
     deleteUnanswered(family, matchSource) {
       const deleteRequests = socket().dump(buildDumpRequest(family), (answer) => {
-        const attributes = attributesOf(answer);
+        const attributes = messageAttributes(answer);
         const source = decodeUnansweredSource(attributes);
         return source !== undefined && matchSource(source) ? buildDeleteRequest(family, attributes) : undefined;
       });
@@ -84,14 +84,14 @@ function buildDumpRequest(family: 4 | 6, only?: FlowDestination): Request {
   return { message: writer.finish(), tried: () => `list tracked IPv${family} connections` };
 }
 
-function attributesOf({ payload }: Message): Attributes {
+function messageAttributes({ payload }: Message): Attributes {
   return readAttributes(payload, FAMILY_HEADER);
 }
 
 /** Returns a decoder that maps each matching flow to a delete request. */
 function createDeleteMapper(family: 4 | 6, match: (flow: Flow) => boolean): (answer: Message) => Request | undefined {
   return (answer) => {
-    const attributes = attributesOf(answer);
+    const attributes = messageAttributes(answer);
     const flow = decodeFlow(attributes);
     return flow !== undefined && match(flow) ? buildDeleteRequest(family, attributes) : undefined;
   };

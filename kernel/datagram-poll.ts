@@ -1,5 +1,5 @@
-import { addressOf, trySystemCall } from "./ffi.ts";
-import { bytesOf } from "./message-header.ts";
+import { bufferAddress, trySystemCall } from "./ffi.ts";
+import { asBytes } from "./message-header.ts";
 
 const POLLIN = 1;
 /** Size of struct pollfd in 32-bit words: `fd`, then `events` in the low half and `revents` in the high half. */
@@ -14,11 +14,11 @@ export class DatagramPoll {
   readonly #setAt: number;
   /** struct timespec, with 64-bit seconds and nanoseconds. The kernel overwrites it with the remaining time. */
   readonly #timeout = new Int32Array(4);
-  readonly #timeoutAt = addressOf(bytesOf(this.#timeout));
+  readonly #timeoutAt = bufferAddress(asBytes(this.#timeout));
 
   constructor(maxSockets: number) {
     this.#set = new Int32Array(maxSockets * POLLFD_WORDS);
-    this.#setAt = addressOf(bytesOf(this.#set));
+    this.#setAt = bufferAddress(asBytes(this.#set));
   }
 
   get fds(): readonly number[] {

@@ -1,7 +1,7 @@
 import { formatIp, type Ip, ipBytes } from "../lib/address.ts";
-import { addressOf, systemCall, trySystemCall } from "./ffi.ts";
+import { bufferAddress, systemCall, trySystemCall } from "./ffi.ts";
 import {
-  bytesOf,
+  asBytes,
   FLAGS,
   IOV,
   IOV_COUNT,
@@ -59,7 +59,7 @@ export function openDatagram({ ip, port, receiveBytes, waitMs }: DatagramOptions
     set(SOL_SOCKET, SO_REUSEADDR, 1);
     set(SOL_SOCKET, SO_REUSEPORT, 1);
     set(SOL_SOCKET, SO_RCVBUF, receiveBytes);
-    const wait = bytesOf(toTimeval(waitMs));
+    const wait = asBytes(toTimeval(waitMs));
     systemCall(tried, "setsockopt", fd, SOL_SOCKET, SO_RCVTIMEO, wait, wait.length);
     if (ip.family === 6) set(SOL_IPV6, IPV6_V6ONLY, 1);
     const address = encodeSocketAddress(ip, port);
@@ -124,9 +124,9 @@ class DatagramSender {
   readonly #header = new Uint32Array(MMSGHDR_WORDS);
 
   constructor() {
-    setPointer(this.#vector, 0, addressOf(this.#message));
-    setPointer(this.#header, NAME, addressOf(this.#address));
-    setPointer(this.#header, IOV, addressOf(bytesOf(this.#vector)));
+    setPointer(this.#vector, 0, bufferAddress(this.#message));
+    setPointer(this.#header, NAME, bufferAddress(this.#address));
+    setPointer(this.#header, IOV, bufferAddress(asBytes(this.#vector)));
     this.#header[IOV_COUNT] = 1;
   }
 
@@ -136,7 +136,7 @@ class DatagramSender {
     this.#address.set(to);
     this.#vector[2] = message.length;
     this.#header[NAME_LENGTH] = to.length;
-    return trySystemCall("sendmmsg", fd, bytesOf(this.#header), 1, MSG_DONTWAIT);
+    return trySystemCall("sendmmsg", fd, asBytes(this.#header), 1, MSG_DONTWAIT);
   }
 }
 
@@ -171,11 +171,11 @@ export class DatagramBatch {
     this.sources = new Uint8Array(count * SOURCE_BYTES);
     this.#replies = new ReplyBatch(count, slot, this.sources);
     this.#received = new Uint32Array(count * MMSGHDR_WORDS);
-    this.#receivedAt = addressOf(bytesOf(this.#received));
+    this.#receivedAt = bufferAddress(asBytes(this.#received));
     this.#written = count;
     this.#vectors = buildIovecs(this.input, count, slot);
     attachIovecs(this.#received, this.#vectors, count);
-    const sourcesAt = addressOf(this.sources);
+    const sourcesAt = bufferAddress(this.sources);
     for (let index = 0; index < count; index++) {
       setPointer(this.#received, index * MMSGHDR_WORDS + NAME, sourcesAt + index * SOURCE_BYTES);
     }
@@ -231,7 +231,7 @@ export class DatagramBatch {
 
 function buildIovecs(buffer: Uint8Array, count: number, slot: number): Uint32Array {
   const vectors = new Uint32Array(count * IOVEC_WORDS);
-  const base = addressOf(buffer);
+  const base = bufferAddress(buffer);
   for (let index = 0; index < count; index++) {
     setPointer(vectors, index * IOVEC_WORDS, base + index * slot);
     vectors[index * IOVEC_WORDS + 2] = slot;
@@ -240,7 +240,7 @@ function buildIovecs(buffer: Uint8Array, count: number, slot: number): Uint32Arr
 }
 
 function attachIovecs(headers: Uint32Array, vectors: Uint32Array, count: number): void {
-  const base = addressOf(bytesOf(vectors));
+  const base = bufferAddress(asBytes(vectors));
   for (let index = 0; index < count; index++) {
     setPointer(headers, index * MMSGHDR_WORDS + IOV, base + index * IOVEC_WORDS * 4);
     headers[index * MMSGHDR_WORDS + IOV_COUNT] = 1;

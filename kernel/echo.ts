@@ -1,9 +1,9 @@
 import { type Ip, ipBytes, ipFromBytes } from "../lib/address.ts";
 import { trySendDatagram } from "./datagram.ts";
 import { errnoName } from "./errno.ts";
-import { addressOf, systemCall, trySystemCall } from "./ffi.ts";
+import { bufferAddress, systemCall, trySystemCall } from "./ffi.ts";
 import {
-  bytesOf,
+  asBytes,
   CONTROL,
   CONTROL_LENGTH,
   IOV,
@@ -61,11 +61,11 @@ export class EchoSocket {
 
   private constructor(fd: number) {
     this.#fd = fd;
-    setPointer(this.#vector, 0, addressOf(this.#buffer));
+    setPointer(this.#vector, 0, bufferAddress(this.#buffer));
     this.#vector[2] = this.#buffer.length;
-    setPointer(this.#header, IOV, addressOf(bytesOf(this.#vector)));
+    setPointer(this.#header, IOV, bufferAddress(asBytes(this.#vector)));
     this.#header[IOV_COUNT] = 1;
-    setPointer(this.#header, CONTROL, addressOf(bytesOf(this.#control)));
+    setPointer(this.#header, CONTROL, bufferAddress(asBytes(this.#control)));
   }
 
   /** Throws a NetError, such as EADDRNOTAVAIL if `from` is not a local address. */
@@ -107,7 +107,7 @@ export class EchoSocket {
     const echoes: Echo[] = [];
     for (;;) {
       this.#header[CONTROL_LENGTH] = this.#control.byteLength;
-      if (trySystemCall("recvmmsg", this.#fd, bytesOf(this.#header), 1, MSG_DONTWAIT, null) !== 1) return echoes;
+      if (trySystemCall("recvmmsg", this.#fd, asBytes(this.#header), 1, MSG_DONTWAIT, null) !== 1) return echoes;
       const echo = decodeEcho(this.#buffer, this.#readTimestamp());
       if (echo !== undefined) echoes.push(echo);
     }

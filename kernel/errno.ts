@@ -87,6 +87,6 @@ export function errnoError(errno: number, details: Omit<NetErrorDetails, "errno"
 
 /** Like {@link errnoError}, but takes an errno name. */
 export function namedErrnoError(name: string, details: Omit<NetErrorDetails, "errno">): NetError {
-  const said = details.said === undefined || details.said === "" ? name : `${name} (${details.said})`;
-  return new NetError(ERROR_CODES[name] ?? "kernel", { ...details, said, errno: name });
+  const reason = details.said === undefined || details.said === "" ? name : `${name} (${details.said})`;
+  return new NetError(ERROR_CODES[name] ?? "kernel", { ...details, said: reason, errno: name });
 }

@@ -106,7 +106,7 @@ export function systemCall(tried: string, name: SystemCall, ...args: Arguments):
 }
 
 /** Returns a buffer's address for use in a C struct. The caller must keep the buffer alive. */
-export function addressOf(bytes: Uint8Array): number {
+export function bufferAddress(bytes: Uint8Array): number {
   return Number(ptr(bytes));
 }
 

@@ -52,7 +52,7 @@ function withDescriptor<T>(descriptor: number, action: () => T): T {
   }
 }
 
-function bytesOf(content: string | Uint8Array): Uint8Array {
+function toBytes(content: string | Uint8Array): Uint8Array {
   return typeof content === "string" ? utf8.encode(content) : content;
 }
 
@@ -76,7 +76,7 @@ export function readAll(descriptor: number, what: string, limit: number): Uint8A
 
 /** Writes all bytes, continuing after short writes. */
 export function writeAll(descriptor: number, what: string, content: string | Uint8Array): void {
-  let rest = bytesOf(content);
+  let rest = toBytes(content);
   while (rest.length > 0) {
     rest = rest.subarray(systemCall(`write ${what}`, "write", descriptor, rest, rest.length));
   }
@@ -93,7 +93,7 @@ function writeNew(path: string, flags: number, content: string | Uint8Array, mod
  */
 function write(path: string, content: string | Uint8Array, mode = 0o600): void {
   const descriptor = openOrThrow("write", path, O_WRONLY | O_CREAT, mode);
-  const bytes = bytesOf(content);
+  const bytes = toBytes(content);
   withDescriptor(descriptor, () => {
     writeAll(descriptor, path, bytes);
     systemCall(`truncate ${path}`, "ftruncate", descriptor, bytes.length);

@@ -20,6 +20,6 @@ export function setPointer(words: Uint32Array, index: number, address: number): 
 }
 
 /** Returns a byte view without copying. */
-export function bytesOf({ buffer, byteOffset, byteLength }: Uint32Array | Int32Array | BigInt64Array): Uint8Array {
+export function asBytes({ buffer, byteOffset, byteLength }: Uint32Array | Int32Array | BigInt64Array): Uint8Array {
   return new Uint8Array(buffer as ArrayBuffer, byteOffset, byteLength);
 }

@@ -1,6 +1,6 @@
-import { addressOf, trySystemCall } from "./ffi.ts";
+import { bufferAddress, trySystemCall } from "./ffi.ts";
 import {
-  bytesOf,
+  asBytes,
   CONTROL,
   CONTROL_LENGTH,
   IOV,
@@ -67,16 +67,16 @@ export class ReplyBatch {
   /** Allocates `count` slots of `slot` bytes each. `sources` holds sockaddr structs, SOURCE_BYTES apart. */
   constructor(count: number, slot: number, sources: Uint8Array) {
     this.output = new Uint8Array(count * slot);
-    this.#outputAt = addressOf(this.output);
+    this.#outputAt = bufferAddress(this.output);
     this.#slot = slot;
     this.#sources = new Uint32Array(sources.buffer, sources.byteOffset, sources.length / 4);
-    this.#sourcesAt = addressOf(sources);
+    this.#sourcesAt = bufferAddress(sources);
     this.#headers = new Uint32Array(count * MMSGHDR_WORDS);
-    this.#headersAt = addressOf(bytesOf(this.#headers));
+    this.#headersAt = bufferAddress(asBytes(this.#headers));
     this.#vectors = new Uint32Array(count * IOVEC_WORDS);
-    this.#vectorsAt = addressOf(bytesOf(this.#vectors));
+    this.#vectorsAt = bufferAddress(asBytes(this.#vectors));
     this.#controls = new Uint32Array(count * CONTROL_WORDS);
-    this.#controlsAt = addressOf(bytesOf(this.#controls));
+    this.#controlsAt = bufferAddress(asBytes(this.#controls));
     const numbers = () => new Int32Array(count);
     [this.#peer, this.#length, this.#message] = [numbers(), numbers(), numbers()];
     [this.#first, this.#size, this.#next] = [numbers(), numbers(), numbers()];

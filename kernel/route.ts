@@ -60,7 +60,7 @@ export function encodeRouteMessage(verb: keyof typeof VERB_FLAGS, route: Route, 
     .u8(0)
     .u8(table < 256 ? table : 0)
     .u8(route.protocol ?? (removing ? 0 : RTPROT_BOOT))
-    .u8(removing && route.scope === undefined ? RT_SCOPE_NOWHERE : SCOPE_NUMBER[scopeOf(route)])
+    .u8(removing && route.scope === undefined ? RT_SCOPE_NOWHERE : SCOPE_NUMBER[routeScope(route)])
     .u8(route.local === true ? RTN_LOCAL : RTN_UNICAST)
     .u32(route.onlink === true ? RTNH_F_ONLINK : 0);
   if (dst.length > 0) writer.attribute(RTA_DST, ipBytes(dst.ip));
@@ -81,7 +81,7 @@ function writeRouteMetrics(writer: MessageWriter, { mtu, lockedMtu, advmss }: Ro
 }
 
 /** IPv4 routes without a gateway need link scope. IPv6 routes have no scope. */
-function scopeOf(route: Route): Scope {
+function routeScope(route: Route): Scope {
   if (route.scope !== undefined) return route.scope;
   if (route.local === true && route.dst.ip.family === 4) return "host";
   return route.gateway === undefined && route.dst.ip.family === 4 ? "link" : "global";

@@ -21,7 +21,7 @@ const NODE_PREFIX = "\0";
  * depends on the claims, names and reserved addresses, but not on their arrival order. Claims outside the pool are
  * ignored so that the pool can be changed.
  */
-export class AddressBook {
+export class VipAddressTable {
   readonly #pool: VipPool;
   readonly #claims = new Claims();
   readonly #probing: ProbingAllocator;

@@ -96,7 +96,7 @@ export class VipReconciler {
     const startedAt = monotonic();
     metrics.passes += 1;
     try {
-      const { made } = dataplane.prepare();
+      const { created } = dataplane.prepare();
       const before = new Map(this.#kernelServices);
       const previouslyRejected = new Set(this.#rejections.keys());
       this.#resetKnown(dataplane.read());
@@ -105,7 +105,7 @@ export class VipReconciler {
       const drifted = this.#hasReconciled
         ? changes.flatMap((change) => describeDrift(change, before, previouslyRejected))
         : [];
-      const repaired = this.#hasReconciled ? [...made, ...drifted] : [];
+      const repaired = this.#hasReconciled ? [...created, ...drifted] : [];
       this.#hasReconciled = true;
       const refused = this.#apply(changes);
       metrics.repairs += repaired.length;

@@ -26,9 +26,9 @@ export function chooseDataplane(
   for (const [kind, open] of factories) {
     if (wanted !== "auto" && wanted !== kind) continue;
     try {
-      const { dataplane, lacking } = prepareOrClose(open(kernel), prepare);
+      const { dataplane, missingFeatures } = prepareOrClose(open(kernel), prepare);
       const reason = wanted === "auto" ? "selected automatically" : "selected by the l4lb setting";
-      const limitations = lacking.map((feature) => `running without ${feature}`);
+      const limitations = missingFeatures.map((feature) => `running without ${feature}`);
       return { dataplane, reason: [reason, ...limitations, ...skipped].join("; ") };
     } catch (error) {
       if (wanted !== "auto") throw error;
@@ -45,10 +45,10 @@ export function chooseDataplane(
 function prepareOrClose(
   dataplane: Dataplane,
   prepare: (dataplane: Dataplane) => PrepareResult,
-): { readonly dataplane: Dataplane; readonly lacking: readonly string[] } {
+): { readonly dataplane: Dataplane; readonly missingFeatures: readonly string[] } {
   try {
-    const { lacking = [] } = prepare(dataplane);
-    return { dataplane, lacking };
+    const { missingFeatures = [] } = prepare(dataplane);
+    return { dataplane, missingFeatures };
   } catch (error) {
     dataplane.close();
     throw error;

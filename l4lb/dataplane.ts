@@ -32,9 +32,9 @@ export interface ServiceCounters {
 /** The result of preparing a data plane's shared objects: tables, devices, routes, rules, programs and sysctls. */
 export interface PrepareResult {
   /** Descriptions of the objects that were created or repaired, such as `table inet dcos_l4lb`. */
-  readonly made: readonly string[];
+  readonly created: readonly string[];
   /** Features that this host does not support, each with the reason. If set, some clients cannot be served. */
-  readonly lacking?: readonly string[];
+  readonly missingFeatures?: readonly string[];
 }
 
 /**

@@ -11,7 +11,7 @@ export interface Membership {
   readonly id: string;
   readonly vip: Vip;
   /** The task's endpoints in the address families that the virtual IP supports. */
-  readonly places: readonly TaskEndpoint[];
+  readonly endpoints: readonly TaskEndpoint[];
   readonly balance: BalanceOptions;
 }
 
@@ -38,7 +38,7 @@ export function parseTaskVips(task: Task, isOwn: boolean, families: ReadonlySet<
       continue;
     }
     const balance = readBalance(port.balance, (label, problem) => problems.push(`label ${label}: ${problem}`));
-    const places = taskEndpoints(task, port, isOwn);
+    const endpoints = taskEndpoints(task, port, isOwn);
     for (const label of port.vips) {
       const parsed = parseVip(label, protocol, task.framework.name);
       if ("problem" in parsed) problems.push(`VIP label ${JSON.stringify(label.slice(0, 100))} ${parsed.problem}`);
@@ -46,13 +46,13 @@ export function parseTaskVips(task: Task, isOwn: boolean, families: ReadonlySet<
         mergeMembership(memberships, {
           id: formatVip(parsed),
           vip: parsed,
-          places: filterByFamily(places, parsed, families),
+          endpoints: filterByFamily(endpoints, parsed, families),
           balance,
         });
     }
   }
-  for (const { id, vip, places } of memberships.values()) {
-    if (places.length === 0) problems.push(`${id} ${explainNoBackend(vip, task)}`);
+  for (const { id, vip, endpoints } of memberships.values()) {
+    if (endpoints.length === 0) problems.push(`${id} ${explainNoBackend(vip, task)}`);
   }
   return { memberships: [...memberships.values()], problems };
 }
@@ -67,23 +67,23 @@ function mergeMembership(memberships: Map<string, Membership>, membership: Membe
   const existing = memberships.get(membership.id);
   memberships.set(
     membership.id,
-    existing === undefined ? membership : { ...existing, places: [...existing.places, ...membership.places] },
+    existing === undefined ? membership : { ...existing, endpoints: [...existing.endpoints, ...membership.endpoints] },
   );
 }
 
 function filterByFamily(
-  places: readonly TaskEndpoint[],
-  { place }: Vip,
+  endpoints: readonly TaskEndpoint[],
+  { host }: Vip,
   families: ReadonlySet<Family>,
 ): TaskEndpoint[] {
-  return places.filter(({ ip }) => (place.kind === "ip" ? ip.family === place.ip.family : families.has(ip.family)));
+  return endpoints.filter(({ ip }) => (host.kind === "ip" ? ip.family === host.ip.family : families.has(ip.family)));
 }
 
-function explainNoBackend({ place }: Vip, task: Task): string {
+function explainNoBackend({ host }: Vip, task: Task): string {
   if (task.addresses.length === 0 && task.agent.addresses.length === 0)
     return "gets no backend from this task: neither the task nor its node has a known address";
-  return place.kind === "ip"
-    ? `gets no backend from this task: the task has no IPv${place.ip.family} address`
+  return host.kind === "ip"
+    ? `gets no backend from this task: the task has no IPv${host.ip.family} address`
     : "gets no backend from this task: no virtual IP pool matches the task's address family";
 }
 

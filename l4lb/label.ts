@@ -12,7 +12,7 @@ export type VipHost =
 /** The identity of a virtual IP. */
 export interface Vip {
   readonly protocol: VipProtocol;
-  readonly place: VipHost;
+  readonly host: VipHost;
   /** 1 … 65535. */
   readonly port: number;
 }
@@ -37,8 +37,8 @@ export function readVipLabel(value: string, framework: string): Omit<Vip, "proto
   const port = /^[1-9]\d{0,4}$/.test(digits) ? Number(digits) : 0;
   if (colon < 1) return { problem: "is not <name or address>:<port>, such as /app:80" };
   if (port < 1 || port > 65_535) return { problem: "has no port from 1 to 65535 after its last colon" };
-  const place = parseHost(value.slice(0, colon), framework);
-  return "problem" in place ? place : { place, port };
+  const host = parseHost(value.slice(0, colon), framework);
+  return "problem" in host ? host : { host, port };
 }
 
 function parseHost(text: string, framework: string): VipHost | LabelError {
@@ -61,8 +61,8 @@ function isUsable({ family, value }: Ip): boolean {
 }
 
 /** Formats a virtual IP as a unique key: `tcp app.marathon:80`, `tcp ip 10.1.2.3:80`, `udp ip [fd01::1]:53`. */
-export function formatVip({ protocol, place, port }: Vip): string {
-  if (place.kind === "name") return `${protocol} ${place.name}:${port}`;
-  const address = formatIp(place.ip);
-  return `${protocol} ip ${place.ip.family === 6 ? `[${address}]` : address}:${port}`;
+export function formatVip({ protocol, host, port }: Vip): string {
+  if (host.kind === "name") return `${protocol} ${host.name}:${port}`;
+  const address = formatIp(host.ip);
+  return `${protocol} ip ${host.ip.family === 6 ? `[${address}]` : address}:${port}`;
 }

@@ -3,7 +3,7 @@ import type { VipFact } from "../facts/fact.ts";
 import type { NodeView } from "../facts/view.ts";
 import { type Family, type Ip, parseIp } from "../lib/address.ts";
 import type { VipPools } from "./address.ts";
-import { AddressBook, type NameAssignment } from "./address-book.ts";
+import { VipAddressTable, type NameAssignment } from "./address-book.ts";
 
 export interface NameKey {
   readonly name: string;
@@ -16,9 +16,9 @@ const FAMILIES: readonly Family[] = [4, 6];
 export class VipNames {
   /** The address families that have a pool. */
   readonly families: ReadonlySet<Family>;
-  readonly #books: ReadonlyMap<Family, AddressBook>;
+  readonly #addressTables: ReadonlyMap<Family, VipAddressTable>;
   /** The number of virtual IPs that use each name, per address book. */
-  readonly #referenceCounts = new Map<AddressBook, Map<string, number>>();
+  readonly #referenceCounts = new Map<VipAddressTable, Map<string, number>>();
   /** By owner, then key. */
   readonly #claims = new Map<string, Map<string, VipFact>>();
   readonly #unreachable = new Set<string>();
@@ -26,13 +26,13 @@ export class VipNames {
   readonly #reserved = new Map<string, readonly string[]>();
 
   constructor(pools: VipPools) {
-    const books = FAMILIES.flatMap((family) => {
+    const tables = FAMILIES.flatMap((family) => {
       const pool = pools[family];
-      return pool === undefined ? [] : [[family, new AddressBook(pool)] as const];
+      return pool === undefined ? [] : [[family, new VipAddressTable(pool)] as const];
     });
-    this.#books = new Map(books);
-    this.families = new Set(this.#books.keys());
-    for (const book of this.#books.values()) this.#referenceCounts.set(book, new Map());
+    this.#addressTables = new Map(tables);
+    this.families = new Set(this.#addressTables.keys());
+    for (const table of this.#addressTables.values()) this.#referenceCounts.set(table, new Map());
   }
 
   /** Applies the claim and node changes from a view delta. */
@@ -49,38 +49,38 @@ export class VipNames {
   }
 
   addName({ name, family }: NameKey): void {
-    const book = this.#books.get(family);
-    const counts = book && this.#referenceCounts.get(book);
-    if (book === undefined || counts === undefined) return;
+    const table = this.#addressTables.get(family);
+    const counts = table && this.#referenceCounts.get(table);
+    if (table === undefined || counts === undefined) return;
     const count = counts.get(name) ?? 0;
     counts.set(name, count + 1);
-    if (count === 0) book.addName(name);
+    if (count === 0) table.addName(name);
   }
 
   removeName({ name, family }: NameKey): void {
-    const book = this.#books.get(family);
-    const counts = book && this.#referenceCounts.get(book);
+    const table = this.#addressTables.get(family);
+    const counts = table && this.#referenceCounts.get(table);
     const count = counts?.get(name) ?? 0;
     if (count > 1) counts?.set(name, count - 1);
-    else if (counts?.delete(name)) book?.removeName(name);
+    else if (counts?.delete(name)) table?.removeName(name);
   }
 
   /** Reserves the address of a literal virtual IP. */
   take(ip: Ip): void {
-    this.#books.get(ip.family)?.take(ip);
+    this.#addressTables.get(ip.family)?.take(ip);
   }
 
   free(ip: Ip): void {
-    this.#books.get(ip.family)?.free(ip);
+    this.#addressTables.get(ip.family)?.free(ip);
   }
 
   assignment({ name, family }: NameKey): NameAssignment | undefined {
-    return this.#books.get(family)?.assignment(name);
+    return this.#addressTables.get(family)?.assignment(name);
   }
 
   /** Applies pending updates and returns the names whose assignment may have changed. */
   settle(): NameKey[] {
-    return [...this.#books].flatMap(([family, book]) => [...book.settle()].map((name) => ({ name, family })));
+    return [...this.#addressTables].flatMap(([family, table]) => [...table.settle()].map((name) => ({ name, family })));
   }
 
   #claim(fact: VipFact): void {
@@ -93,12 +93,12 @@ export class VipNames {
     const claims = this.#claims.get(owner);
     claims?.delete(key);
     if (claims?.size === 0) this.#claims.delete(owner);
-    this.#books.get(parseIp(address).family)?.withdraw(owner, name);
+    this.#addressTables.get(parseIp(address).family)?.withdraw(owner, name);
   }
 
   #registerClaim({ owner, body: { name, address, since } }: VipFact): void {
     const ip = parseIp(address);
-    this.#books.get(ip.family)?.claim({ owner, name, address: ip, since, reachable: !this.#unreachable.has(owner) });
+    this.#addressTables.get(ip.family)?.claim({ owner, name, address: ip, since, reachable: !this.#unreachable.has(owner) });
   }
 
   /** Assigning a node's address to a name would make that node unreachable. */
@@ -106,11 +106,11 @@ export class VipNames {
     const before = this.#reserved.get(node) ?? [];
     for (const address of before) {
       const ip = parseIp(address);
-      if (!addresses.includes(address)) this.#books.get(ip.family)?.unreserve(node, ip);
+      if (!addresses.includes(address)) this.#addressTables.get(ip.family)?.unreserve(node, ip);
     }
     for (const address of addresses) {
       const ip = parseIp(address);
-      if (!before.includes(address)) this.#books.get(ip.family)?.reserve(node, ip);
+      if (!before.includes(address)) this.#addressTables.get(ip.family)?.reserve(node, ip);
     }
     if (addresses.length === 0) this.#reserved.delete(node);
     else this.#reserved.set(node, addresses);

@@ -19,7 +19,7 @@ export interface ClaimUpdate {
 export interface ClaimView {
   /** Whether a task that this node reports is a backend of the name. */
   readonly hosts: boolean;
-  readonly standing: NameAssignment | undefined;
+  readonly currentAssignment: NameAssignment | undefined;
 }
 
 /**
@@ -33,7 +33,7 @@ const WITHDRAW_DELAY_MS = 60_000;
 interface HeldClaim {
   readonly claim: OwnClaim;
   /** When (in monotonic time) and why the claim became stale. */
-  readonly unfit: { readonly since: number; readonly reason: "address" | "gone" } | undefined;
+  readonly stale: { readonly since: number; readonly reason: "address" | "gone" } | undefined;
 }
 
 /**
@@ -45,37 +45,37 @@ export class OwnClaims {
 
   /** Restores the claims from the agent's previous run. Call before any other method. */
   resume(claims: Iterable<OwnClaim>): void {
-    for (const claim of claims) this.#claims.set(formatNameKey(claim), { claim, unfit: undefined });
+    for (const claim of claims) this.#claims.set(formatNameKey(claim), { claim, stale: undefined });
   }
 
   /** Returns the claim updates for one name. `now` is Unix time and `at` is monotonic time, both in milliseconds. */
   evaluate(key: NameKey, view: ClaimView, now: number, at: number): ClaimUpdate[] {
     const mapKey = formatNameKey(key);
     const current = this.#claims.get(mapKey);
-    const wanted = view.hosts ? buildDesiredClaim(key, view.standing, current?.claim, now) : undefined;
+    const wanted = view.hosts ? buildDesiredClaim(key, view.currentAssignment, current?.claim, now) : undefined;
     if (current === undefined) return wanted === undefined ? [] : this.#setClaim(mapKey, wanted);
     if (wanted !== undefined && equalIp(wanted.address, current.claim.address)) {
-      this.#claims.set(mapKey, { claim: current.claim, unfit: undefined });
+      this.#claims.set(mapKey, { claim: current.claim, stale: undefined });
       return wanted.since === current.claim.since ? [] : this.#setClaim(mapKey, wanted);
     }
     const reason = wanted === undefined ? ("gone" as const) : ("address" as const);
-    const unfit = current.unfit?.reason === reason ? current.unfit : { since: at, reason };
-    this.#claims.set(mapKey, { claim: current.claim, unfit });
-    if (at - unfit.since < (reason === "gone" ? WITHDRAW_DELAY_MS : REPLACE_DELAY_MS)) return [];
+    const stale = current.stale?.reason === reason ? current.stale : { since: at, reason };
+    this.#claims.set(mapKey, { claim: current.claim, stale });
+    if (at - stale.since < (reason === "gone" ? WITHDRAW_DELAY_MS : REPLACE_DELAY_MS)) return [];
     if (wanted !== undefined) return this.#setClaim(mapKey, wanted);
     this.#claims.delete(mapKey);
     return [{ key: { name: key.name, family: key.family }, claim: undefined }];
   }
 
   /** Returns the names with stale claims, which the caller must reevaluate periodically. */
-  unfit(): NameKey[] {
+  stale(): NameKey[] {
     const keys: NameKey[] = [];
-    for (const { claim, unfit } of this.#claims.values()) if (unfit !== undefined) keys.push(claim);
+    for (const { claim, stale } of this.#claims.values()) if (stale !== undefined) keys.push(claim);
     return keys;
   }
 
   #setClaim(mapKey: string, claim: OwnClaim): ClaimUpdate[] {
-    this.#claims.set(mapKey, { claim, unfit: undefined });
+    this.#claims.set(mapKey, { claim, stale: undefined });
     return [{ key: { name: claim.name, family: claim.family }, claim }];
   }
 }

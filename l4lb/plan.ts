@@ -5,15 +5,15 @@ import { type Backend, backendName, compareBackends, type Service, serviceName }
 /** Returns the changes that turn `have` into `want`. Deletions come first to free their resources. */
 export function planServices(have: Iterable<Service>, want: Iterable<Service>): Change[] {
   const unmatched = new Map([...have].map((service) => [serviceName(service), service]));
-  const puts: Change[] = [];
+  const upserts: Change[] = [];
   for (const service of want) {
     const name = serviceName(service);
     const before = unmatched.get(name);
     unmatched.delete(name);
-    if (before === undefined || !equalServices(before, service)) puts.push({ do: "put", service, before });
+    if (before === undefined || !equalServices(before, service)) upserts.push({ do: "put", service, before });
   }
   const deletes = [...unmatched.values()].map((before): Change => ({ do: "delete", key: before, before }));
-  return [...deletes, ...puts];
+  return [...deletes, ...upserts];
 }
 
 /**

@@ -42,7 +42,7 @@ const NO_PROBLEMS: readonly string[] = [];
  */
 export function buildRow(vip: Vip, ip: Ip, all: Iterable<Member>): VipRow | undefined {
   const members = [...all]
-    .filter(({ places }) => places.some((place) => place.ip.family === ip.family))
+    .filter(({ endpoints }) => endpoints.some((endpoint) => endpoint.ip.family === ip.family))
     .sort((a, b) => (a.task < b.task ? -1 : 1));
   if (members.length === 0) return undefined;
   const lost = members.every((member) => member.lost);
@@ -78,12 +78,12 @@ export function collectBackends({
     // UDP has no connections to wait for, so remove draining backends immediately.
     if (drain !== undefined && (service.protocol === "udp" || drain.isOver)) continue;
     const weight = drain === undefined ? balance.weight : 0;
-    for (const place of member.places) {
-      if (place.ip.family !== service.ip.family) continue;
-      const name = backendName(place);
+    for (const endpoint of member.endpoints) {
+      if (endpoint.ip.family !== service.ip.family) continue;
+      const name = backendName(endpoint);
       const existing = backends.get(name);
       backends.set(name, {
-        ...place,
+        ...endpoint,
         weight: Math.max(weight, existing?.weight ?? 0),
         members: [...(existing?.members ?? []), member],
       });

@@ -89,6 +89,6 @@ export class Rows {
 
 /** Orders competing rows by precedence. */
 function byPrecedence({ vip: a }: VipRow, { vip: b }: VipRow): number {
-  if (a.place.kind !== b.place.kind) return a.place.kind === "name" ? -1 : 1;
+  if (a.host.kind !== b.host.kind) return a.host.kind === "name" ? -1 : 1;
   return formatVip(a) < formatVip(b) ? -1 : 1;
 }

@@ -140,8 +140,8 @@ export class VipTable {
   /** True when a task that this node reports is a backend of the name in this family. */
   hosts({ name, family }: NameKey): boolean {
     const { node } = this.#options;
-    const isHosted = ({ lost, fact, places }: Member): boolean =>
-      !lost && fact.owner === node && places.some(({ ip }) => ip.family === family);
+    const isHosted = ({ lost, fact, endpoints }: Member): boolean =>
+      !lost && fact.owner === node && endpoints.some(({ ip }) => ip.family === family);
     return this.vipsOf(name).some((vip) => this.#members.at(vip).some(isHosted));
   }
 
@@ -171,10 +171,10 @@ export class VipTable {
     if (problems.length > 0) this.#labelProblems.set(key, { fact, problems });
     else this.#labelProblems.delete(key);
     const drain = this.#updateDrain(key, fact, now);
-    const members = memberships.map(({ places, balance, ...declared }) => {
+    const members = memberships.map(({ endpoints, balance, ...declared }) => {
       // Share one object among all members to save memory.
       const { id, vip } = this.#vips.get(declared.id) ?? this.#createVip(declared.id, declared.vip);
-      return { id, vip, places, balance, task: key, fact, lost, drain };
+      return { id, vip, endpoints, balance, task: key, fact, lost, drain };
     });
     this.#replaceMembers(key, members);
   }
@@ -201,18 +201,18 @@ export class VipTable {
   #createVip(id: string, vip: Vip): KnownVip {
     const known: KnownVip = { id, vip, rows: [], families: [] };
     this.#vips.set(id, known);
-    const { place } = vip;
-    if (place.kind === "ip") this.#names.take(place.ip);
-    else this.#byName.set(place.name, [...this.vipsOf(place.name), id]);
+    const { host } = vip;
+    if (host.kind === "ip") this.#names.take(host.ip);
+    else this.#byName.set(host.name, [...this.vipsOf(host.name), id]);
     return known;
   }
 
-  #removeVip({ id, vip: { place } }: KnownVip): void {
+  #removeVip({ id, vip: { host } }: KnownVip): void {
     this.#vips.delete(id);
-    if (place.kind === "ip") return;
-    const others = this.vipsOf(place.name).filter((each) => each !== id);
-    if (others.length === 0) this.#byName.delete(place.name);
-    else this.#byName.set(place.name, others);
+    if (host.kind === "ip") return;
+    const others = this.vipsOf(host.name).filter((each) => each !== id);
+    if (others.length === 0) this.#byName.delete(host.name);
+    else this.#byName.set(host.name, others);
   }
 
   #updateAllDrains(now: number): void {
@@ -247,7 +247,7 @@ export class VipTable {
     for (const id of this.#dirty) {
       const known = this.#vips.get(id);
       if (known === undefined) continue;
-      if (known.vip.place.kind === "name") dirtyNames.add(known.vip.place.name);
+      if (known.vip.host.kind === "name") dirtyNames.add(known.vip.host.name);
       this.#updateAddressRequests(known);
     }
     const names = this.#names.settle();
@@ -259,16 +259,16 @@ export class VipTable {
   }
 
   #updateAddressRequests(known: KnownVip): void {
-    const { place } = known.vip;
-    if (place.kind === "ip") {
-      if (!this.#members.has(known.id)) this.#names.free(place.ip);
+    const { host } = known.vip;
+    if (host.kind === "ip") {
+      if (!this.#members.has(known.id)) this.#names.free(host.ip);
       return;
     }
     const wanted = this.#familiesOf(known);
     for (const family of FAMILIES) {
       const [before, after] = [known.families.includes(family), wanted.includes(family)];
-      if (after && !before) this.#names.addName({ name: place.name, family });
-      else if (before && !after) this.#names.removeName({ name: place.name, family });
+      if (after && !before) this.#names.addName({ name: host.name, family });
+      else if (before && !after) this.#names.removeName({ name: host.name, family });
     }
     known.families = wanted;
   }
@@ -276,7 +276,7 @@ export class VipTable {
   /** Returns the address families of the virtual IP's backends. */
   #familiesOf({ id }: KnownVip): readonly Family[] {
     return FAMILIES.filter((family) =>
-      this.#members.at(id).some(({ places }) => places.some(({ ip }) => ip.family === family)),
+      this.#members.at(id).some(({ endpoints }) => endpoints.some(({ ip }) => ip.family === family)),
     );
   }
 
@@ -294,9 +294,9 @@ export class VipTable {
     if (members.length === 0) this.#removeVip(known);
   }
 
-  #addressOf({ place }: Vip, family: Family): Ip | undefined {
-    if (place.kind === "ip") return place.ip.family === family ? place.ip : undefined;
-    return this.#names.assignment({ name: place.name, family })?.address;
+  #addressOf({ host }: Vip, family: Family): Ip | undefined {
+    if (host.kind === "ip") return host.ip.family === family ? host.ip : undefined;
+    return this.#names.assignment({ name: host.name, family })?.address;
   }
 }
 

@@ -35,10 +35,10 @@ function explainPortMismatch(name: string, { port, protocol }: VipTraceQuery, ot
 /** Explains a virtual IP that has running tasks but no backend, no address or a conflict. */
 function explainUnservedVip(name: string, { table }: VipTraceInput): TraceHop | undefined {
   for (const { id, vip, members } of table.unserved()) {
-    if (!namesOf(vip).includes(name)) continue;
+    if (!vipHostNames(vip).includes(name)) continue;
     const conflict = [...table.rows.conflicts()].find((each) => each.vip === id);
     if (conflict !== undefined) return fail("address", conflict.message);
-    if (members.every(({ places }) => places.length === 0))
+    if (members.every(({ endpoints }) => endpoints.length === 0))
       return fail("task", `${id} gets no backend: ${formatReasons(members, table)}`);
     return fail("address", `${id} has no address: the address pool is full`);
   }
@@ -57,7 +57,7 @@ function explainIneligibleTask(name: string, { port }: VipTraceQuery, input: Vip
   for (const fact of input.tasks) {
     const { body, owner, observedAt } = fact;
     const match = parseLabels(body).find(
-      ({ vip }) => vip && namesOf(vip).includes(name) && (port ?? vip.port) === vip.port,
+      ({ vip }) => vip && vipHostNames(vip).includes(name) && (port ?? vip.port) === vip.port,
     );
     if (match === undefined) continue;
     if (match.protocol === "sctp")
@@ -85,7 +85,7 @@ function explainInvalidLabel(name: string, { tasks }: VipTraceInput): TraceHop |
 function explainUnknownName(name: string, { tasks, suggest }: VipTraceInput): TraceHop {
   const names = new Set<string>();
   for (const { body } of tasks)
-    for (const { vip } of parseLabels(body)) for (const each of vip ? namesOf(vip) : []) names.add(each);
+    for (const { vip } of parseLabels(body)) for (const each of vip ? vipHostNames(vip) : []) names.add(each);
   const suggestion = suggest(name, names);
   const hint = suggestion === undefined ? "" : `; did you mean ${suggestion}?`;
   return fail("label", `no task known to this node has a VIP label for ${name}${hint}`);
@@ -94,7 +94,7 @@ function explainUnknownName(name: string, { tasks, suggest }: VipTraceInput): Tr
 interface ParsedLabel {
   readonly label: string;
   readonly protocol: string;
-  readonly vip?: Pick<Vip, "place" | "port">;
+  readonly vip?: Pick<Vip, "host" | "port">;
   readonly problem?: string;
 }
 
@@ -108,8 +108,8 @@ function parseLabels({ ports, framework }: Task): ParsedLabel[] {
 }
 
 /** Returns the names by which a virtual IP can be queried. */
-function namesOf({ place }: Pick<Vip, "place">): string[] {
-  return place.kind === "name" ? [place.name, place.label] : [formatIp(place.ip)];
+function vipHostNames({ host }: Pick<Vip, "host">): string[] {
+  return host.kind === "name" ? [host.name, host.label] : [formatIp(host.ip)];
 }
 
 function formatTask({ body }: TaskFact): string {

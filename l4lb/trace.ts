@@ -52,10 +52,10 @@ function sortUniqueHops(hops: readonly TraceHop[]): TraceHop[] {
   return ORDER.flatMap((hop) => uniqueHops.filter((each) => each.hop === hop));
 }
 
-function isNamed({ vip: { place }, service }: VipRow, name: string): boolean {
+function isNamed({ vip: { host }, service }: VipRow, name: string): boolean {
   const ip = tryParseIp(name);
   if (ip !== undefined) return formatIp(ip) === formatIp(service.ip);
-  return place.kind === "name" && (place.name === name || place.label === name);
+  return host.kind === "name" && (host.name === name || host.label === name);
 }
 
 function matchesQuery(vip: Vip, { port, protocol }: VipTraceQuery): boolean {
@@ -111,19 +111,19 @@ function traceService(row: VipRow, input: VipTraceInput): TraceHop[] {
   return [fail("task", `${name}: no task accepts new connections: ${formatList(reasons)}`)];
 }
 
-function traceAddress({ vip: { place }, service }: VipRow, { table, now }: VipTraceInput): TraceHop {
+function traceAddress({ vip: { host }, service }: VipRow, { table, now }: VipTraceInput): TraceHop {
   const name = serviceName(service);
-  if (place.kind === "ip") return pass("address", `${name}: the address is in the label`);
-  const since = table.assignment({ name: place.name, family: service.ip.family })?.since;
+  if (host.kind === "ip") return pass("address", `${name}: the address is in the label`);
+  const since = table.assignment({ name: host.name, family: service.ip.family })?.since;
   const claimed = since === undefined ? "no node has claimed it yet" : `claimed ${formatAge(now - since)} ago`;
-  return pass("address", `${name} for ${place.name}, ${claimed}`);
+  return pass("address", `${name} for ${host.name}, ${claimed}`);
 }
 
-function traceDnsName({ vip: { place }, service: { ip } }: VipRow, { hasDns, isNamed }: VipTraceInput): TraceHop[] {
-  if (place.kind === "ip") return [];
-  const fqdn = `${place.name}.${VIP_ZONE}`;
+function traceDnsName({ vip: { host }, service: { ip } }: VipRow, { hasDns, isNamed }: VipTraceInput): TraceHop[] {
+  if (host.kind === "ip") return [];
+  const fqdn = `${host.name}.${VIP_ZONE}`;
   if (!hasDns) return [pass("name", "the DNS server is disabled on this node (setting dns)")];
-  if (isNamed(place.name, ip)) return [pass("name", `${fqdn} resolves to ${formatIp(ip)} on this node`)];
+  if (isNamed(host.name, ip)) return [pass("name", `${fqdn} resolves to ${formatIp(ip)} on this node`)];
   return [
     fail(
       "name",

@@ -195,10 +195,10 @@ export class Vips implements VipReport {
    */
   #inspectKernel(): KernelView {
     const { dataplane } = this.#options.chosen;
-    const { made } = dataplane.prepare();
+    const { created } = dataplane.prepare();
     const services = new Map(dataplane.read().map((service) => [serviceName(service), service]));
     this.request();
-    return { problem: this.#failure, missing: made, services };
+    return { problem: this.#failure, missing: created, services };
   }
 
   /** Requests a full reconciliation pass. */
@@ -290,7 +290,7 @@ export class Vips implements VipReport {
     this.#cancelNextPass?.();
     const complete = isComplete();
     const names = new Set([...this.#names.names(), ...[...this.#changedNames.values()].map((key) => key.name)]);
-    for (const { vip } of this.#table.rows) if (vip.place.kind === "name") names.add(vip.place.name);
+    for (const { vip } of this.#table.rows) if (vip.host.kind === "name") names.add(vip.host.name);
     this.#withdrawNames(names);
     const wanted = new Map<string, Service>();
     for (const service of this.#retired.services()) wanted.set(serviceName(service), service);
@@ -347,7 +347,7 @@ export class Vips implements VipReport {
     if (this.#table.draining > 0) this.#queueChanges(this.#table.tick());
     const complete = this.#options.isComplete();
     if (complete && !this.#wasComplete) this.#handleInitialSync();
-    else if (complete) this.#updateClaims(this.#claims.unfit());
+    else if (complete) this.#updateClaims(this.#claims.stale());
   }
 
   /** Runs after the initial sync, when it becomes safe to claim names and remove stale services. */
@@ -358,7 +358,7 @@ export class Vips implements VipReport {
     this.#claims.resume(own.map(toOwnClaim));
     this.#options.publish(own.map((fact) => ({ key: toOwnClaim(fact), claim: toOwnClaim(fact) })));
     const named = [...this.#table.rows].flatMap(({ vip, service: { ip } }) => {
-      return vip.place.kind === "name" ? [{ name: vip.place.name, family: ip.family }] : [];
+      return vip.host.kind === "name" ? [{ name: vip.host.name, family: ip.family }] : [];
     });
     this.#updateClaims([...named, ...own.map(toOwnClaim)]);
     this.request();
@@ -367,7 +367,7 @@ export class Vips implements VipReport {
   #updateClaims(names: Iterable<NameKey>): void {
     const { clock, publish } = this.#options;
     const updates = [...names].flatMap((key) => {
-      const view = { hosts: this.#table.hosts(key), standing: this.#table.assignment(key) };
+      const view = { hosts: this.#table.hosts(key), currentAssignment: this.#table.assignment(key) };
       return this.#claims.evaluate(key, view, clock.now(), clock.monotonic());
     });
     if (updates.length > 0) publish(updates);

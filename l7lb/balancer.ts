@@ -231,9 +231,9 @@ export class Balancer {
     this.#scheduleDriftCheck(clock.monotonic() - startedAt);
   }
 
-  #scheduleDriftCheck(tookMs: number): void {
+  #scheduleDriftCheck(elapsedMs: number): void {
     this.#nextDriftCheckAt =
-      this.#options.clock.monotonic() + Math.max(DRIFT_INTERVAL_MS, DRIFT_INTERVAL_FACTOR * tookMs) - DEBOUNCE_MS;
+      this.#options.clock.monotonic() + Math.max(DRIFT_INTERVAL_MS, DRIFT_INTERVAL_FACTOR * elapsedMs) - DEBOUNCE_MS;
   }
 
   /** Applies changes to routes, options and the set of backends. */

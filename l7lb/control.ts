@@ -62,8 +62,8 @@ export class Control {
     let payload = "";
     const flush = async (): Promise<void> => {
       if (payload === "") return;
-      const said = (await this.#runCommand(`add map @${version} ${file} <<\n${payload}`)).trim();
-      if (said !== "") throw this.#commandError(`add map ${file}`, said);
+      const response = (await this.#runCommand(`add map @${version} ${file} <<\n${payload}`)).trim();
+      if (response !== "") throw this.#commandError(`add map ${file}`, response);
       payload = "";
     };
     for (const [key, value] of lines) {
@@ -71,8 +71,8 @@ export class Control {
       payload += `${key} ${value}\n`;
     }
     await flush();
-    const said = (await this.#runCommand(`commit map @${version} ${file}`)).trim();
-    if (said !== "") throw this.#commandError(`commit map ${file}`, said);
+    const response = (await this.#runCommand(`commit map @${version} ${file}`)).trim();
+    if (response !== "") throw this.#commandError(`commit map ${file}`, response);
   }
 
   /** Reloads the configuration file. HAProxy 2.6 does not report the result, so check `structure` and `workers`. */
@@ -92,8 +92,8 @@ export class Control {
     return this.#send(this.#environment.runtimeSocket, command);
   }
 
-  #commandError(tried: string, said: string): NetError {
-    return new NetError("unavailable", { tried, said: said.slice(0, 200) });
+  #commandError(tried: string, response: string): NetError {
+    return new NetError("unavailable", { tried, said: response.slice(0, 200) });
   }
 }
 
@@ -167,8 +167,8 @@ export function createSocketSender(clock: Clock): SendCommand {
     const { promise, resolve, reject } = Promise.withResolvers<string>();
     const chunks: Uint8Array[] = [];
     let rest = new TextEncoder().encode(`${command}\n`);
-    const fail = (said: string): void => {
-      reject(new NetError("unavailable", { tried: `query HAProxy at ${socket}`, said }));
+    const fail = (reason: string): void => {
+      reject(new NetError("unavailable", { tried: `query HAProxy at ${socket}`, said: reason }));
     };
     const send = (to: Bun.Socket): void => {
       if (rest.length === 0) return;

@@ -22,8 +22,8 @@ export function withoutBackend(pool: Pool, backend: string): Pool {
   const frontends = pool.frontends.flatMap((frontend) => {
     const { fallback, rules, ...rest } = frontend;
     if (frontend.by === "fallback" && fallback === backend) return [];
-    const kept = rules?.filter((rule) => !usesBackend(rule));
-    return [{ ...rest, ...(fallback !== backend && fallback && { fallback }), ...(kept && { rules: kept }) }];
+    const retained = rules?.filter((rule) => !usesBackend(rule));
+    return [{ ...rest, ...(fallback !== backend && fallback && { fallback }), ...(retained && { rules: retained }) }];
   });
   return {
     ...pool,

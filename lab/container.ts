@@ -1,5 +1,5 @@
 import { closeSync, existsSync, openSync, readdirSync, rmSync } from "node:fs";
-import { listProcessesIn, netnsIdentity, type ProcessId, processOf, terminateProcesses } from "../host/process.ts";
+import { listProcessesIn, netnsIdentity, type ProcessId, identifyProcess, terminateProcesses } from "../host/process.ts";
 import { formatIp, parsePrefix } from "../lib/address.ts";
 import { NetError } from "../lib/error.ts";
 import type { Files } from "../lib/files.ts";
@@ -119,7 +119,7 @@ async function createContainer(
       );
     });
     if (!options.attach) child.unref();
-    const started = processOf(child.pid);
+    const started = identifyProcess(child.pid);
     const task = {
       container: options.name,
       name: options.task,

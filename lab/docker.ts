@@ -1,6 +1,6 @@
 import { closeSync, openSync } from "node:fs";
 import { SCHEMA } from "../host/config.ts";
-import { isAlive, type ProcessId, processOf } from "../host/process.ts";
+import { isAlive, type ProcessId, identifyProcess } from "../host/process.ts";
 import { NetError } from "../lib/error.ts";
 import { readWhole } from "../lib/stream.ts";
 import { readLastLines } from "../lib/text-file.ts";
@@ -129,7 +129,7 @@ async function startEngine(
       ),
     );
     child.unref();
-    await waitForEngine(paths, processOf(child.pid), networks, signal);
+    await waitForEngine(paths, identifyProcess(child.pid), networks, signal);
   } finally {
     closeSync(log);
   }

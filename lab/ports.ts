@@ -26,10 +26,10 @@ function parsePort(digits: string, text: string): number {
   return port;
 }
 
-function invalidMappingError(text: string, said: string): NetError {
+function invalidMappingError(text: string, reason: string): NetError {
   return new NetError("invalid", {
     tried: `publish ${JSON.stringify(text.slice(0, 100))}`,
-    said,
+    said: reason,
     remedy: "use a value such as 8080:80, 127.0.0.1:5353:53/udp or [fd77::1]:8080:80",
   });
 }

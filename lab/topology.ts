@@ -91,10 +91,10 @@ export function parseOverlay(spec: string): LabOverlay {
   return overlay;
 }
 
-function invalidOverlayError(spec: string, said: string): NetError {
+function invalidOverlayError(spec: string, reason: string): NetError {
   return new NetError("invalid", {
     tried: `read overlay ${JSON.stringify(spec.slice(0, 100))}`,
-    said,
+    said: reason,
     remedy: "use a value such as dev=10.90.0.0/16,fd01:90::/64,isolated",
   });
 }

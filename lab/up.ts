@@ -1,6 +1,6 @@
 import { closeSync, mkdirSync, openSync, symlinkSync } from "node:fs";
 import { formatCount } from "../host/output.ts";
-import { isAlive, type ProcessId, processOf } from "../host/process.ts";
+import { isAlive, type ProcessId, identifyProcess } from "../host/process.ts";
 import { assessHealth, readStatus } from "../host/status-file.ts";
 import { messageOf, NetError } from "../lib/error.ts";
 import { readLastLines } from "../lib/text-file.ts";
@@ -183,7 +183,7 @@ function formatNodeAddresses({ name, address, address6 }: LabNode): string {
 }
 
 interface StartedAgent {
-  readonly place: NodeLayout;
+  readonly paths: NodeLayout;
   readonly process: ProcessId | undefined;
 }
 
@@ -195,23 +195,23 @@ async function startAgent(
   settings: Settings,
 ): Promise<StartedAgent> {
   const { kernel, files, executable } = context;
-  const place = nodeLayout(layout, node.name);
+  const paths = nodeLayout(layout, node.name);
   const hostSettings = {
     node: node.name,
-    run_dir: place.runDir,
-    state_dir: place.stateDir,
-    cni_dir: place.cniDir,
-    data_dir: place.leases,
-    task_dir: place.tasks,
+    run_dir: paths.runDir,
+    state_dir: paths.stateDir,
+    cni_dir: paths.cniDir,
+    data_dir: paths.leases,
+    task_dir: paths.tasks,
   };
   // Hosts share the machine's cgroups, so use a data plane that is scoped to the network namespace.
   const config = { ...hostSettings, lab_dir: context.root, dns: "on", l4lb: "nftables", ...settings };
-  files.replace(place.config, `${JSON.stringify(config, null, 2)}\n`);
-  const log = openSync(place.agentLog, "a", 0o644);
+  files.replace(paths.config, `${JSON.stringify(config, null, 2)}\n`);
+  const log = openSync(paths.agentLog, "a", 0o644);
   try {
-    const child = await inNamespace(kernel, place.netns, (host) =>
+    const child = await inNamespace(kernel, paths.netns, (host) =>
       host.enter(() =>
-        Bun.spawn([executable, "--config", place.config, "agent"], {
+        Bun.spawn([executable, "--config", paths.config, "agent"], {
           cwd: "/",
           env: { PATH: process.env["PATH"] ?? "/usr/sbin:/usr/bin:/sbin:/bin" },
           stdio: ["ignore", log, log],
@@ -220,7 +220,7 @@ async function startAgent(
       ),
     );
     child.unref();
-    return { place, process: processOf(child.pid) };
+    return { paths, process: identifyProcess(child.pid) };
   } finally {
     closeSync(log);
   }
@@ -229,36 +229,36 @@ async function startAgent(
 /** Waits for the agent's first successful reconciliation pass with all peers. */
 async function waitForConvergence(
   { files, out }: LabContext,
-  { place, process: agent }: StartedAgent,
+  { paths, process: agent }: StartedAgent,
   peers: number,
   signal: AbortSignal,
 ): Promise<void> {
   const start = performance.now();
   for (;;) {
-    const status = readStatus(files, place.runDir);
-    if (status !== undefined && assessHealth(status, place.runDir).isReady && status.counts.peers >= peers) {
+    const status = readStatus(files, paths.runDir);
+    if (status !== undefined && assessHealth(status, paths.runDir).isReady && status.counts.peers >= peers) {
       const elapsedMs = Math.round(performance.now() - start);
       out.note(
-        `${place.name}: agent (process ${status.process.pid}) converged after ${elapsedMs} ms, ${formatCount(peers, "peer")}`,
+        `${paths.name}: agent (process ${status.process.pid}) converged after ${elapsedMs} ms, ${formatCount(peers, "peer")}`,
       );
       return;
     }
     signal.throwIfAborted();
-    if (agent === undefined || !isAlive(agent)) throw agentFailure(place, "the agent exited");
+    if (agent === undefined || !isAlive(agent)) throw agentFailure(paths, "the agent exited");
     if (performance.now() - start > MAX_STEP_MS) {
       const limit = `not healthy within ${MAX_STEP_MS / 1000} s`;
-      const [problem] = status === undefined ? [] : assessHealth(status, place.runDir).news;
-      if (problem === undefined) throw agentFailure(place, limit);
-      throw new NetError("unavailable", { tried: `start host ${place.name}`, said: `${limit}: ${problem}` });
+      const [problem] = status === undefined ? [] : assessHealth(status, paths.runDir).news;
+      if (problem === undefined) throw agentFailure(paths, limit);
+      throw new NetError("unavailable", { tried: `start host ${paths.name}`, said: `${limit}: ${problem}` });
     }
     await Bun.sleep(POLL_MS);
   }
 }
 
-function agentFailure(place: NodeLayout, what: string): NetError {
+function agentFailure(paths: NodeLayout, what: string): NetError {
   return new NetError("unavailable", {
-    tried: `start host ${place.name}`,
-    said: `${what}; last log lines: ${readLogTail(place.agentLog)}`,
+    tried: `start host ${paths.name}`,
+    said: `${what}; last log lines: ${readLogTail(paths.agentLog)}`,
     remedy: "run `dcos-net preflight` to check this machine's requirements",
   });
 }

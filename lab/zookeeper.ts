@@ -1,5 +1,5 @@
 import { closeSync, existsSync, openSync, readFileSync } from "node:fs";
-import { isAlive, type ProcessId, processOf } from "../host/process.ts";
+import { isAlive, type ProcessId, identifyProcess } from "../host/process.ts";
 import { parseSocketTable } from "../host/socket-table.ts";
 import { parsePrefix } from "../lib/address.ts";
 import { NetError } from "../lib/error.ts";
@@ -68,7 +68,7 @@ export async function startZooKeeper(context: LabContext, layout: LabLayout, bri
     });
     child.unref();
     files.replace(`${dir}/pid`, `${child.pid}\n`, 0o644);
-    await waitUntilListening(processOf(child.pid), dir);
+    await waitUntilListening(identifyProcess(child.pid), dir);
   } finally {
     closeSync(log);
   }

@@ -19,7 +19,7 @@ export interface Prefix {
 const WIDTH = { 4: 32, 6: 128 } as const;
 
 /** Returns the address width in bits: 32 or 128. */
-export function widthOf(family: Family): number {
+export function addressBits(family: Family): number {
   return WIDTH[family];
 }
 
@@ -94,7 +94,7 @@ export function ipFromBytes(bytes: Uint8Array): Ip {
 }
 
 /** The prefix with its host bits cleared. */
-export function networkOf(prefix: Prefix): Prefix {
+export function networkPrefix(prefix: Prefix): Prefix {
   return { ip: { family: prefix.ip.family, value: firstValue(prefix) }, length: prefix.length };
 }
 
@@ -104,18 +104,18 @@ export function isNetwork(prefix: Prefix): boolean {
 }
 
 /** Counts the addresses in a prefix, including the network and broadcast addresses. */
-export function sizeOf(prefix: Prefix): bigint {
+export function prefixSize(prefix: Prefix): bigint {
   return 1n << BigInt(WIDTH[prefix.ip.family] - prefix.length);
 }
 
 /** Returns the lowest address in a prefix. */
-export function firstOf(prefix: Prefix): Ip {
+export function firstAddress(prefix: Prefix): Ip {
   return { family: prefix.ip.family, value: firstValue(prefix) };
 }
 
 /** Returns the highest address in a prefix, which for IPv4 is the broadcast address. */
-export function lastOf(prefix: Prefix): Ip {
-  return { family: prefix.ip.family, value: firstValue(prefix) + sizeOf(prefix) - 1n };
+export function lastAddress(prefix: Prefix): Ip {
+  return { family: prefix.ip.family, value: firstValue(prefix) + prefixSize(prefix) - 1n };
 }
 
 export function contains(prefix: Prefix, ip: Ip): boolean {
@@ -130,7 +130,7 @@ export function overlaps(a: Prefix, b: Prefix): boolean {
 }
 
 /** Returns the IPv4 broadcast address. IPv6, /31 and /32 networks have none (RFC 3021). */
-export function broadcastOf({ ip, length }: Prefix): Ip | undefined {
+export function broadcastAddress({ ip, length }: Prefix): Ip | undefined {
   if (ip.family === 6 || length > 30) return undefined;
   return { family: 4, value: ip.value | ((1n << BigInt(32 - length)) - 1n) };
 }

@@ -43,9 +43,9 @@ export async function openDBus(timeoutMs: number = REPLY_TIMEOUT_MS): Promise<DB
   let received = new Uint8Array();
   let authenticated = false;
   let serial = 0;
-  const fail = (said: string): void => {
+  const fail = (reason: string): void => {
     for (const { reject } of waiting.values())
-      reject(new NetError("unavailable", { tried: `call a D-Bus method on ${SYSTEM_BUS}`, said }));
+      reject(new NetError("unavailable", { tried: `call a D-Bus method on ${SYSTEM_BUS}`, said: reason }));
     waiting.clear();
   };
   const handleData = (data: Uint8Array): void => {

@@ -1,4 +1,4 @@
-import { DocumentError, decodeText, placeText, positionAt, type TextPosition } from "./encoding.ts";
+import { DocumentError, decodeText, formatTextPosition, positionAt, type TextPosition } from "./encoding.ts";
 import { NetError } from "./error.ts";
 import type { YamlText } from "./yaml-text.ts";
 
@@ -19,7 +19,7 @@ export interface Document {
  * careless edit does not invalidate a file that is in use. In YAML, duplicate keys are a parse error.
  */
 export function findDuplicateKeys(content: Uint8Array | string, path: string): string[] {
-  if (syntaxOf(path) === "yaml") return [];
+  if (syntaxForPath(path) === "yaml") return [];
   const text = typeof content === "string" ? content : decodeText(content);
   const json = tryJson(text);
   if (json === undefined || !hasDuplicateKey(text, json.value)) return [];
@@ -27,12 +27,12 @@ export function findDuplicateKeys(content: Uint8Array | string, path: string): s
     .findDuplicateKeyOffsets(text)
     .map(({ name, offset, first }) => {
       const [duplicate, original] = [positionAt(text, offset), positionAt(text, first)];
-      return `${path}, ${placeText(duplicate)}: ${JSON.stringify(name)} is already defined on line ${original.line}; the last value is used`;
+      return `${path}, ${formatTextPosition(duplicate)}: ${JSON.stringify(name)} is already defined on line ${original.line}; the last value is used`;
     });
 }
 
 /** Detects the syntax from the file extension, ignoring case. */
-export function syntaxOf(path: string): Syntax {
+export function syntaxForPath(path: string): Syntax {
   return /\.ya?ml$/i.test(path) ? "yaml" : "json";
 }
 
@@ -46,8 +46,8 @@ export function readDocument(content: Uint8Array | string, syntax: Syntax): Docu
   const text = typeof content === "string" ? content : decodeText(content);
   const codeFence = /^\s*```/.exec(text);
   if (codeFence !== null) {
-    const said = "unexpected Markdown code fence: remove this line and the closing fence";
-    throw new DocumentError(said, positionAt(text, codeFence[0].length - 3));
+    const reason = "unexpected Markdown code fence: remove this line and the closing fence";
+    throw new DocumentError(reason, positionAt(text, codeFence[0].length - 3));
   }
   // The first character identifies most YAML, which avoids the cost of a failed JSON.parse.
   const json = syntax === "json" || /^\s*[[{]/.test(text) ? tryJson(text) : undefined;
@@ -57,18 +57,18 @@ export function readDocument(content: Uint8Array | string, syntax: Syntax): Docu
   }
   if (json !== undefined && !hasDuplicateKey(text, json.value)) {
     let parsedYaml: YamlText | undefined;
-    const positionOf = (key: string): TextPosition => {
+    const keyPosition = (key: string): TextPosition => {
       parsedYaml ??= loadYaml().parseYamlText(text);
       return parsedYaml.positionOf(splitKeyPath(key));
     };
-    return { value: json.value, positionOf };
+    return { value: json.value, positionOf: keyPosition };
   }
-  const { value, positionOf } = readYaml(text);
-  return { value, positionOf: (key) => positionOf(splitKeyPath(key)) };
+  const { value, positionOf: keyPosition } = readYaml(text);
+  return { value, positionOf: (key) => keyPosition(splitKeyPath(key)) };
 }
 
 /** Returns the value in the file at `path`. Throws a NetError `invalid` with the line and cause of a syntax error. */
-export function parseFileContent(content: Uint8Array | string, path: string, syntax = syntaxOf(path)): unknown {
+export function parseFileContent(content: Uint8Array | string, path: string, syntax = syntaxForPath(path)): unknown {
   try {
     return readDocument(content, syntax).value;
   } catch (cause) {
@@ -134,6 +134,6 @@ function wrongFormatError(text: string): DocumentError | undefined {
   const lines = text.split("\n").map((line) => line.trim());
   const index = lines.findIndex((line) => line !== "" && !line.startsWith("#"));
   const first = lines[index] ?? "";
-  const said = OTHER_FORMATS.find(([pattern]) => pattern.test(first))?.[1];
-  return said === undefined ? undefined : new DocumentError(said, { line: Math.max(0, index) + 1, column: 1 });
+  const reason = OTHER_FORMATS.find(([pattern]) => pattern.test(first))?.[1];
+  return reason === undefined ? undefined : new DocumentError(reason, { line: Math.max(0, index) + 1, column: 1 });
 }

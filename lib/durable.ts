@@ -12,7 +12,7 @@ export async function replaceDurably(
   mode = 0o600,
 ): Promise<void> {
   const temporaryPath = `${path}.part`;
-  const directory = parentOf(path);
+  const directory = parentDirectory(path);
   files.makeDirectory(directory, 0o700);
   try {
     // A leftover temporary file could be a hard link to the target.
@@ -32,12 +32,12 @@ export async function replaceDurably(
 
 async function flushAncestors(files: Files, directory: string): Promise<void> {
   for (let child = directory; child !== "/" && child !== "."; ) {
-    child = parentOf(child);
+    child = parentDirectory(child);
     await files.flush(child);
   }
 }
 
-function parentOf(path: string): string {
+function parentDirectory(path: string): string {
   const slash = path.lastIndexOf("/");
   return slash < 0 ? "." : path.slice(0, slash) || "/";
 }

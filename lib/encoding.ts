@@ -6,19 +6,19 @@ export interface TextPosition {
 
 /** A syntax or encoding error at a position in a file. */
 export class DocumentError extends Error {
-  readonly place: TextPosition;
+  readonly position: TextPosition;
   /** The message without the position. */
   readonly said: string;
 
-  constructor(said: string, position: TextPosition) {
-    super(`${placeText(position)}: ${said}`);
+  constructor(reason: string, position: TextPosition) {
+    super(`${formatTextPosition(position)}: ${reason}`);
     this.name = "DocumentError";
-    this.said = said;
-    this.place = position;
+    this.said = reason;
+    this.position = position;
   }
 }
 
-export function placeText({ line, column }: TextPosition): string {
+export function formatTextPosition({ line, column }: TextPosition): string {
   return `line ${line}, column ${column}`;
 }
 

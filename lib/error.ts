@@ -50,8 +50,8 @@ export class NetError extends Error {
   }
 }
 
-function formatMessage({ tried, said, remedy }: NetErrorDetails): string {
-  const first = said === undefined ? `cannot ${tried}` : `cannot ${tried}: ${said}`;
+function formatMessage({ tried, said: reason, remedy }: NetErrorDetails): string {
+  const first = reason === undefined ? `cannot ${tried}` : `cannot ${tried}: ${reason}`;
   return remedy === undefined ? first : `${first}; ${remedy}`;
 }
 

@@ -8,8 +8,8 @@ export function jsonSyntaxError(text: string): DocumentError {
   const errors: ParseError[] = [];
   parseTree(text, errors, { disallowComments: true, allowTrailingComma: false });
   const first = errors.toSorted((a, b) => a.offset - b.offset)[0];
-  const { said, offset } = first === undefined ? { said: "invalid JSON", offset: 0 } : explainError(text, first);
-  return new DocumentError(said, positionAt(text, offset));
+  const { said: reason, offset } = first === undefined ? { said: "invalid JSON", offset: 0 } : explainError(text, first);
+  return new DocumentError(reason, positionAt(text, offset));
 }
 
 /** Returns the offset of the key or array element at `path`, or of its nearest existing ancestor. */
@@ -66,7 +66,7 @@ interface Explanation {
 function explainError(text: string, { error, offset, length }: ParseError): Explanation {
   const remaining = text.slice(offset);
   const before = text.slice(0, offset).trimEnd();
-  const explainHere = (said: string): Explanation => ({ said, offset });
+  const explainHere = (reason: string): Explanation => ({ said: reason, offset });
   if (before.endsWith(",") && /^\s*[\]}]/.test(remaining))
     return { said: "trailing comma: remove it", offset: before.length - 1 };
   if (/^(?:\/\/|\/\*|#)/.test(remaining)) return explainHere("JSON does not allow comments: remove this comment");

@@ -38,7 +38,7 @@ const CONTROL = /\p{Cc}/u;
 /** Accepts a well-formed Unicode string of `min` to `max` UTF-16 code units without control characters. */
 export function text(max: number, min = 1): Parser<string> {
   return (value, at) => {
-    if (typeof value !== "string") throw new ShapeError(at, `expected text, got ${kindOf(value)}`);
+    if (typeof value !== "string") throw new ShapeError(at, `expected text, got ${describeType(value)}`);
     if (value.length < min) throw new ShapeError(at, "is empty");
     if (value.length > max) throw new ShapeError(at, `is longer than ${max} characters`);
     if (CONTROL.test(value)) throw new ShapeError(at, "contains a control character");
@@ -84,7 +84,7 @@ const EMPTY: readonly never[] = [];
 
 export function list<T>(item: Parser<T>, max: number, min = 0): Parser<readonly T[]> {
   return (value, at) => {
-    if (!Array.isArray(value)) throw new ShapeError(at, `expected a list, got ${kindOf(value)}`);
+    if (!Array.isArray(value)) throw new ShapeError(at, `expected a list, got ${describeType(value)}`);
     if (value.length < min) throw new ShapeError(at, "is an empty list");
     if (value.length > max) throw new ShapeError(at, `has more than ${max} entries`);
     return value.length === 0 ? EMPTY : value.map((entry, index) => item(entry, `${at}[${index}]`));
@@ -118,7 +118,7 @@ export function textRecord(item: Parser<string>, max: number): Parser<Readonly<R
   return (value, at) => {
     const names = Object.keys(plainObject(value, at)).sort();
     if (names.length > max) throw new ShapeError(at, `has more than ${max} entries`);
-    return Object.fromEntries(names.map((name) => [item(name, at), item(fieldOf(value, name), `${at}.${name}`)]));
+    return Object.fromEntries(names.map((name) => [item(name, at), item(readField(value, name), `${at}.${name}`)]));
   };
 }
 
@@ -133,7 +133,7 @@ export function object<T>(shape: Shape<T>, strict: "strict" | "lenient" = "lenie
       throw new ShapeError(join(at, unknown), `is not a known key; expected one of ${[...known].join(", ")}`);
     const found: Record<string, unknown> = {};
     for (const [name, parser] of fields) {
-      const field = fieldOf(input, name);
+      const field = readField(input, name);
       if (field !== undefined)
         found[name] = (typeof parser === "function" ? parser : parser.maybe)(field, join(at, name));
       else if (typeof parser === "function") throw new ShapeError(join(at, name), "is missing");
@@ -165,12 +165,12 @@ export function prefixText(family?: 4 | 6): Parser<string> {
 
 function plainObject(value: unknown, at: string): object {
   if (typeof value !== "object" || value === null || Array.isArray(value))
-    throw new ShapeError(at, `expected an object, got ${kindOf(value)}`);
+    throw new ShapeError(at, `expected an object, got ${describeType(value)}`);
   return value;
 }
 
 /** Returns an own property, ignoring inherited properties. */
-export function fieldOf(value: unknown, name: string): unknown {
+export function readField(value: unknown, name: string): unknown {
   if (typeof value !== "object" || value === null || !Object.hasOwn(value, name)) return undefined;
   return (value as Readonly<Record<string, unknown>>)[name];
 }
@@ -181,11 +181,11 @@ function join(at: string, name: string): string {
 
 /** Formats and truncates a value for an error message. */
 function quote(value: unknown): string {
-  const words = typeof value === "object" ? kindOf(value) : (JSON.stringify(value) ?? kindOf(value));
+  const words = typeof value === "object" ? describeType(value) : (JSON.stringify(value) ?? describeType(value));
   return words.length > 80 ? `${words.slice(0, 80)}…` : words;
 }
 
-function kindOf(value: unknown): string {
+function describeType(value: unknown): string {
   if (value === null) return "null";
   if (Array.isArray(value)) return "a list";
   if (typeof value === "object") return "an object";

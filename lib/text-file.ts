@@ -26,7 +26,7 @@ export function readTextFile(path: string, limit = LIMIT): Uint8Array | undefine
     const stat = fstatSync(descriptor);
     const isOwnPipe = stat.isFIFO() && /^\/(?:dev|proc\/(?:self|\d+))\/(?:fd\/\d+|stdin)$/.test(path);
     if (!stat.isFile() && !isOwnPipe)
-      throw invalidFileError(path, `the path is a ${kindOf(stat)}`, "specify a regular file");
+      throw invalidFileError(path, `the path is a ${describeFileType(stat)}`, "specify a regular file");
     return readAll(descriptor, path, limit);
   } catch (error) {
     throw error instanceof NetError ? error : systemError(path, error);
@@ -93,7 +93,7 @@ function tryRead(descriptor: number, into: Uint8Array): number | undefined {
   }
 }
 
-function kindOf(stat: ReturnType<typeof fstatSync>): string {
+function describeFileType(stat: ReturnType<typeof fstatSync>): string {
   if (stat.isDirectory()) return "directory";
   if (stat.isFIFO()) return "named pipe";
   return stat.isSocket() ? "socket" : "device";
@@ -103,8 +103,8 @@ function isCode(error: unknown, code: string): boolean {
   return error instanceof Error && "code" in error && error.code === code;
 }
 
-function invalidFileError(path: string, said: string, remedy: string): NetError {
-  return new NetError("invalid", { tried: `read ${path}`, said, remedy });
+function invalidFileError(path: string, reason: string, remedy: string): NetError {
+  return new NetError("invalid", { tried: `read ${path}`, said: reason, remedy });
 }
 
 function systemError(path: string, cause: unknown): NetError {

@@ -171,10 +171,10 @@ export class ZooKeeperSession {
     );
   }
 
-  /** Returns whether the znode exists. If so, calls `gone` once when it may have been deleted. */
-  watch(path: string, gone: () => void): Promise<boolean> {
+  /** Returns whether the znode exists. If so, calls `onGone` once when it may have been deleted. */
+  watch(path: string, onGone: () => void): Promise<boolean> {
     return this.#call(`watch ${path}`, (done) =>
-      this.#client.exists(path, gone, (error, stat) => done(error, stat !== null && stat !== undefined)),
+      this.#client.exists(path, onGone, (error, stat) => done(error, stat !== null && stat !== undefined)),
     );
   }
 
@@ -259,7 +259,7 @@ function zooKeeperError(tried: string, error: Error | Exception): NetError {
   );
 }
 
-function sessionError(code: ErrorCode, tried: string, said: string, cause?: unknown): NetError {
+function sessionError(code: ErrorCode, tried: string, reason: string, cause?: unknown): NetError {
   const remedy = "check that the ZooKeeper servers are running, have a quorum and accept the credentials";
-  return new NetError(code, { tried, said, remedy, cause });
+  return new NetError(code, { tried, said: reason, remedy, cause });
 }

@@ -30,7 +30,7 @@ export interface DcosNode {
     readonly upstreams: readonly string[];
     readonly forwardZones: Readonly<Record<string, readonly string[]>>;
     /** The DNS server listens on all host addresses, as on masters, instead of only its dedicated addresses. */
-    readonly everywhere: boolean;
+    readonly listensOnAllAddresses: boolean;
   };
   /** The address range for named virtual IPs. Undefined for the DC/OS default. */
   readonly vipPool: string | undefined;
@@ -67,7 +67,7 @@ export function readDcosNode(files: Files): DcosNode {
       forwardZones: Object.fromEntries(
         Object.entries(asObject(dns["forward_zones"])).map(([zone, servers]) => [zone, asStringList(servers)]),
       ),
-      everywhere: role === "master" && dns["bind_interface"] === undefined,
+      listensOnAllAddresses: role === "master" && dns["bind_interface"] === undefined,
     },
     vipPool: readVipPool(files),
     token: token === undefined ? undefined : `token=${token}`,

@@ -30,7 +30,7 @@ export interface MigrationPlan {
 
 export function planMigration(
   found: Survey,
-  host: Pick<MigrationHost, "files" | "units" | "configFile" | "plugins" | "lacks">,
+  host: Pick<MigrationHost, "files" | "units" | "configFile" | "plugins" | "findUnmetRequirements">,
 ): MigrationPlan {
   const { node, settings, journal } = found;
   const stage = journal === undefined ? "not begun" : isComplete(journal) ? "done" : "begun";
@@ -47,27 +47,27 @@ export function planMigration(
 }
 
 function listKeptResources(found: Survey): string[] {
-  const { living, node, allocations } = found;
+  const { liveState, node, allocations } = found;
   const record = findOwnRecord(found);
   const subnets = [...(record?.subnets ?? [])].flatMap(([name, { v4, v6 }]) =>
     [v4, v6].flatMap((subnet) => (subnet === undefined ? [] : `subnet ${formatPrefix(subnet)} of overlay ${name}`)),
   );
-  const leases = Object.entries(living.leases).filter(([, number]) => number > 0);
+  const leases = Object.entries(liveState.leases).filter(([, number]) => number > 0);
   return [
     ...(record === undefined ? [] : [`tunnel endpoint ${formatIp(record.vtep.ip)}, ${record.vtep.mac}`]),
     ...subnets,
-    ...living.links.map(({ name, addresses }) => `link ${name} with ${addresses.join(" and ") || "no address"}`),
+    ...liveState.links.map(({ name, addresses }) => `link ${name} with ${addresses.join(" and ") || "no address"}`),
     ...leases.map(
       ([network, number]) => `${formatCount(number, "container")} on network ${network}, with address and ports`,
     ),
-    ...(living.virtualIps === 0
+    ...(liveState.virtualIps === 0
       ? []
-      : [`${formatCount(living.virtualIps, "virtual IP")} in IPVS, with their connections`]),
+      : [`${formatCount(liveState.virtualIps, "virtual IP")} in IPVS, with their connections`]),
     `tunnels to ${formatCount(Math.max(0, allocations.records.length - 1), "other node")}, migrated or not`,
-    ...(living.hostPorts === 0 ? [] : [`${formatCount(living.hostPorts, "host port")}, until their containers exit`]),
-    ...(living.resolvers.length === 0
+    ...(liveState.hostPorts === 0 ? [] : [`${formatCount(liveState.hostPorts, "host port")}, until their containers exit`]),
+    ...(liveState.resolvers.length === 0
       ? []
-      : [`resolv.conf with ${living.resolvers.join(", ")}, served by the dcos-net agent`]),
+      : [`resolv.conf with ${liveState.resolvers.join(", ")}, served by the dcos-net agent`]),
     ...(node.role === "master"
       ? ["Admin Router's route from /net/ to 127.0.0.1:62080: the API has the same routes"]
       : []),
@@ -93,7 +93,7 @@ function listChanges(
   ];
 }
 
-function listLimitations({ living, dockerNetworks, node, awaited, settings }: Survey): PlanIssue[] {
+function listLimitations({ liveState, dockerNetworks, node, awaited, settings }: Survey): PlanIssue[] {
   const found: PlanIssue[] = [
     {
       what: "unmigrated hosts do not discover tasks that start on migrated hosts",
@@ -106,9 +106,9 @@ function listLimitations({ living, dockerNetworks, node, awaited, settings }: Su
       remedy: "no action is required; to use the dcos driver, enable the docker setting once the network is empty",
     });
   }
-  if (living.legacyTables.length > 0) {
+  if (liveState.legacyTables.length > 0) {
     found.push({
-      what: `iptables-legacy has rules in ${living.legacyTables.join(", ")}, which are not removed with their containers`,
+      what: `iptables-legacy has rules in ${liveState.legacyTables.join(", ")}, which are not removed with their containers`,
       remedy: "reboot to release the host ports of containers that started before the migration",
     });
   }
@@ -147,11 +147,11 @@ function tokenExpiry(token: string): string | undefined {
 
 function obstacles(
   found: Survey,
-  { files, units, lacks }: Pick<MigrationHost, "files" | "units" | "lacks">,
+  { files, units, findUnmetRequirements }: Pick<MigrationHost, "files" | "units" | "findUnmetRequirements">,
 ): PlanIssue[] {
   const { node, config, journal } = found;
   // Skip the preflight checks once the migration has started, so that it can always be resumed.
-  const obstacles: PlanIssue[] = journal === undefined ? [...lacks()] : [];
+  const obstacles: PlanIssue[] = journal === undefined ? [...findUnmetRequirements()] : [];
   if (findOwnRecord(found) === undefined) {
     obstacles.push({
       what: `DC/OS has no allocation for node ${node.address}`,

@@ -41,7 +41,7 @@ export function buildMigratedSettings(node: DcosNode, ipvs: boolean, given: Give
     ...(node.tls && caFile !== undefined ? { mesos_ca_file: caFile } : {}),
     ...(dns.upstreams.length === 0 ? {} : { dns_upstreams: dns.upstreams.join(",") }),
     ...(zones.length === 0 ? {} : { dns_forward_zones: zones.join(" ") }),
-    ...(dns.everywhere ? { dns_listen: address } : {}),
+    ...(dns.listensOnAllAddresses ? { dns_listen: address } : {}),
     ...(ipvs ? { l4lb: "ipvs" } : {}),
     ...(node.vipPool === undefined ? {} : { l4lb_pool: node.vipPool }),
     ...given,

@@ -30,7 +30,7 @@ const READY_MS = 90_000;
 const POLL_INTERVAL_MS = 50;
 
 export interface StepContext {
-  readonly place: MigrationHost;
+  readonly host: MigrationHost;
   readonly found: Survey;
   readonly journal: Journal;
 }
@@ -64,7 +64,7 @@ export const STEPS: readonly Step[] = [
     message: "DC/OS allocations imported",
     role: "master",
     repeats: true,
-    apply: ({ place, found }) => importAllocations(found.config, place.files, found.allocations),
+    apply: ({ host, found }) => importAllocations(found.config, host.files, found.allocations),
   },
   { name: "plugins", message: "CNI plugins installed", role: "agent", apply: placePlugins, undo: removePlugins },
   {
@@ -77,12 +77,12 @@ export const STEPS: readonly Step[] = [
     name: "daemon",
     message: "DC/OS daemon stopped; DNS queries paused",
     apply(context) {
-      pauseDns(context.place.kernel, dnsAddresses(context.found.config));
+      pauseDns(context.host.kernel, dnsAddresses(context.found.config));
       stopUnits(context, [DCOS_UNIT]);
     },
     async undo(context) {
       startUnits(context, [DCOS_UNIT]);
-      await waitForDns(context.place.kernel, context.found.config, context.journal.before.vips);
+      await waitForDns(context.host.kernel, context.found.config, context.journal.before.vips);
       await removeVips(context);
     },
   },
@@ -90,19 +90,19 @@ export const STEPS: readonly Step[] = [
   { name: "check", message: "network state verified", apply: checkHost },
 ];
 
-async function writeSettings({ place, found, journal }: StepContext): Promise<void> {
+async function writeSettings({ host, found, journal }: StepContext): Promise<void> {
   const { node, allocations, settings, config } = found;
   // An agent left over from an earlier attempt would keep its old settings.
-  if (place.units.isActive(AGENT_UNIT)) place.units.stop(AGENT_UNIT);
+  if (host.units.isActive(AGENT_UNIT)) host.units.stop(AGENT_UNIT);
   const write = (path: string, value: object, mode: number) =>
     journal.replace(path, `${JSON.stringify(value, null, 2)}\n`, mode);
   if (node.role === "master") await write(AGENT_PATHS.network, serializeNetwork(allocations.network), 0o644);
   if (node.token !== undefined) await journal.replace(AGENT_PATHS.token, `${node.token}\n`, 0o600);
   // Imported allocations use this ID, so the node keeps its subnets.
   await journal.replace(`${config.state_dir}/node-id`, `${dcosNodeId(node.address)}\n`, 0o644);
-  for (const name of place.files.list(config.cni_dir)) await journal.save(`${config.cni_dir}/${name}`);
+  for (const name of host.files.list(config.cni_dir)) await journal.save(`${config.cni_dir}/${name}`);
   // Write this file last, because the agent's unit can start as soon as it exists.
-  await write(place.configFile, settings, hasPassword(settings) ? 0o600 : 0o644);
+  await write(host.configFile, settings, hasPassword(settings) ? 0o600 : 0o644);
 }
 
 /** The agent's CNI files have already been removed, so any file that remains in the directory is a third party's. */
@@ -115,19 +115,19 @@ function hasPassword(settings: GivenSettings): boolean {
   return Object.values(settings).some((value) => /^\w+:\/\/.*@/.test(String(value)));
 }
 
-function placePlugins({ place }: StepContext): void {
-  installPlugins(place.files, executable(), place.plugins, OWN_PLUGINS);
+function placePlugins({ host }: StepContext): void {
+  installPlugins(host.files, executable(), host.plugins, OWN_PLUGINS);
 }
 
 /**
  * Uninstalls the plugins, unless attached containers still need them for DEL. Leaving the plugins in place is safe,
  * because they are compatible with the DC/OS plugins.
  */
-function removePlugins({ place }: StepContext): void {
-  if (listContainerLinks(place).length === 0 && isInstalled(place.plugins)) uninstallPlugins(place.plugins);
+function removePlugins({ host }: StepContext): void {
+  if (listContainerLinks(host).length === 0 && isInstalled(host.plugins)) uninstallPlugins(host.plugins);
 }
 
-function stopUnits({ place: { units }, journal }: StepContext, names: readonly string[]): void {
+function stopUnits({ host: { units }, journal }: StepContext, names: readonly string[]): void {
   for (const unit of names) {
     if (!units.exists(unit)) continue;
     units.hold(unit, journal.path);
@@ -135,7 +135,7 @@ function stopUnits({ place: { units }, journal }: StepContext, names: readonly s
   }
 }
 
-function startUnits({ place: { units } }: StepContext, names: readonly string[]): void {
+function startUnits({ host: { units } }: StepContext, names: readonly string[]): void {
   for (const unit of names) {
     if (!units.exists(unit)) continue;
     units.release(unit);
@@ -143,7 +143,7 @@ function startUnits({ place: { units } }: StepContext, names: readonly string[])
   }
 }
 
-async function startAgent({ place: { units, kernel }, found: { config }, journal }: StepContext): Promise<void> {
+async function startAgent({ host: { units, kernel }, found: { config }, journal }: StepContext): Promise<void> {
   units.enable(AGENT_UNIT, true);
   // DNS queries are paused, and must resume as soon as the agent answers. The unit becomes ready later.
   units.startInBackground(AGENT_UNIT);
@@ -151,7 +151,7 @@ async function startAgent({ place: { units, kernel }, found: { config }, journal
 }
 
 /** Leaves the agent's virtual IPs active until the DC/OS daemon has programmed its own. */
-async function stopAgent({ place: { units, kernel, files }, found: { config }, journal }: StepContext): Promise<void> {
+async function stopAgent({ host: { units, kernel, files }, found: { config }, journal }: StepContext): Promise<void> {
   pauseDns(kernel, dnsAddresses(config));
   units.stop(AGENT_UNIT);
   units.enable(AGENT_UNIT, false);
@@ -174,21 +174,21 @@ function releaseLinks(kernel: Kernel, before: readonly LinkState[]): void {
 }
 
 /** Removes the agent's virtual IPs, except for IPVS services, which the DC/OS daemon adopts. */
-async function removeVips({ place: { kernel, files }, found: { config } }: StepContext): Promise<void> {
+async function removeVips({ host: { kernel, files }, found: { config } }: StepContext): Promise<void> {
   const vips = vipResources({ config, kernel, files }).filter(({ dataplane }) => dataplane !== "ipvs");
   for (const { remove } of vips) await remove();
 }
 
-async function checkHost({ place, found, journal }: StepContext): Promise<void> {
+async function checkHost({ host, found, journal }: StepContext): Promise<void> {
   const { config, node, allocations } = found;
   const deadline = performance.now() + READY_MS;
   for (;;) {
-    const health = assessHealth(readStatus(place.files, config.run_dir), config.run_dir);
+    const health = assessHealth(readStatus(host.files, config.run_dir), config.run_dir);
     if (health.isReady) break;
     if (performance.now() > deadline) throw notReadyError(health.news, node.role === "agent");
     await Bun.sleep(POLL_INTERVAL_MS);
   }
-  const now = readLiveState(place.kernel, place.files, node, allocations.network);
+  const now = readLiveState(host.kernel, host.files, node, allocations.network);
   const lost = describeLinkChanges(journal.before.links, now.links);
   if (lost.length === 0) return;
   throw new NetError("conflict", {

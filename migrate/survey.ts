@@ -28,7 +28,7 @@ export interface MigrationHost {
   /** Path of a saved `/overlay-master/state` response to use instead of querying the masters. */
   readonly state: string | undefined;
   /** Returns the agent requirements that this host does not meet. */
-  readonly lacks: () => readonly { readonly what: string; readonly remedy: string }[];
+  readonly findUnmetRequirements: () => readonly { readonly what: string; readonly remedy: string }[];
 }
 
 /** Host and cluster state, collected before any change. */
@@ -37,7 +37,7 @@ export interface Survey {
   readonly allocations: DcosAllocations;
   /** The response that `allocations` was parsed from. */
   readonly state: unknown;
-  readonly living: LiveState;
+  readonly liveState: LiveState;
   /** Docker bridge networks that are named after an overlay. */
   readonly dockerNetworks: readonly string[];
   /**
@@ -65,13 +65,13 @@ export async function survey(host: MigrationHost, refreshState: boolean): Promis
   const read = () => (host.state === undefined ? readMasterState(node, ca) : readJsonFile(files, host.state));
   const state = journal === undefined || refreshState ? await read() : journal.before.state;
   const allocations = parseDcosState(state, host.state ?? "/overlay-master/state");
-  const living = readLiveState(kernel, files, node, allocations.network);
-  const settings = buildMigratedSettings(node, living.virtualIps > 0, given);
+  const liveState = readLiveState(kernel, files, node, allocations.network);
+  const settings = buildMigratedSettings(node, liveState.virtualIps > 0, given);
   const { config } = readConfig({ text: JSON.stringify(settings), file: configFile, env });
   const overlays = allocations.network.overlays.map(({ name }) => name);
   const dockerNetworks = await listDockerNetworks(config.docker_socket, overlays);
   const awaited = node.role === "master" || journal !== undefined || (await checkMasterReady(config, node.address));
-  return { awaited, node, allocations, state, living, dockerNetworks, settings, config, journal };
+  return { awaited, node, allocations, state, liveState, dockerNetworks, settings, config, journal };
 }
 
 async function checkMasterReady(config: Config, address: string): Promise<boolean | string> {

@@ -233,10 +233,10 @@ class Reconciler implements OverlayReconciler {
 
 /** Drops all deletions from a plan. `hasIsolation` is true if any overlay is isolated. */
 function withoutRemovals(plan: Plan, hasIsolation: boolean): Plan {
-  const kept = (operations: readonly Operation[]) =>
+  const retained = (operations: readonly Operation[]) =>
     operations.filter((operation) => !operation.do.endsWith(".delete"));
   const isolation = hasIsolation ? plan.isolation : [];
-  return { ...plan, isolation, links: kept(plan.links), local: kept(plan.local), peers: kept(plan.peers) };
+  return { ...plan, isolation, links: retained(plan.links), local: retained(plan.local), peers: retained(plan.peers) };
 }
 
 interface FailedStep {

@@ -9,7 +9,7 @@ export interface LocalNetwork {
   /** The lower half of the node's subnet and its gateway, per address family. */
   readonly ranges: readonly { readonly subnet: Prefix; readonly gateway: Ip }[];
   /** All overlay ranges. Traffic to them is not masqueraded. */
-  readonly inside: readonly Prefix[];
+  readonly overlayRanges: readonly Prefix[];
 }
 
 /**
@@ -62,14 +62,14 @@ export function generateCniFiles(networks: readonly LocalNetwork[], dataDir: str
   return files;
 }
 
-function buildPluginConfig({ bridge, mtu, ranges, inside }: LocalNetwork, dataDir: string | undefined) {
+function buildPluginConfig({ bridge, mtu, ranges, overlayRanges }: LocalNetwork, dataDir: string | undefined) {
   return {
     type: "dcos",
     bridge,
     isGateway: true,
     hairpinMode: true,
     ipMasq: true,
-    ipMasqExclude: inside.map(formatPrefix),
+    ipMasqExclude: overlayRanges.map(formatPrefix),
     mtu,
     ipam: {
       type: "host-local",

@@ -1,5 +1,5 @@
 import type { Files } from "../lib/files.ts";
-import { isObject, objectOf } from "../lib/object.ts";
+import { isObject, asRecord } from "../lib/object.ts";
 
 /** Far larger than any generated CNI configuration. */
 const MAX_FILE = 1024 * 1024;
@@ -87,7 +87,7 @@ function isDcosModuleFile(text: string): boolean {
 /** Returns an empty object if the text is not a JSON object. */
 function parseJsonObject(text: string): Readonly<Record<string, unknown>> {
   try {
-    return objectOf(JSON.parse(text));
+    return asRecord(JSON.parse(text));
   } catch {
     return {};
   }

@@ -4,7 +4,7 @@ import { NetError } from "../lib/error.ts";
 import type { Files } from "../lib/files.ts";
 import type { Cluster, NodeSubnets, Overlay } from "./cluster.ts";
 import { addressKey } from "./key.ts";
-import { bridgeName, rangeOf } from "./subnet.ts";
+import { bridgeName, overlayRange } from "./subnet.ts";
 import type { DesiredState } from "./table.ts";
 
 /** The DC/OS lease directory. Like the containers, it does not survive a reboot. */
@@ -33,9 +33,9 @@ export function findLinkConflicts(
   const link = (name: string, kind: Link["kind"]) => found.find((each) => each.name === name && each.kind === kind);
   const tunnel = desired.vtep && link(desired.vtep.name, "vxlan");
   // The plan would treat the addresses, routes and neighbors of a link with the tunnel's name as its own.
-  const namesake = found.find(({ name, kind }) => name === desired.vtep?.name && kind !== "vxlan");
+  const conflictingLink = found.find(({ name, kind }) => name === desired.vtep?.name && kind !== "vxlan");
   return [
-    ...(namesake === undefined ? [] : [`${namesake.name} is a ${namesake.kind ?? "hardware"} link, not a vxlan`]),
+    ...(conflictingLink === undefined ? [] : [`${conflictingLink.name} is a ${conflictingLink.kind ?? "hardware"} link, not a vxlan`]),
     ...(tunnel === undefined ? [] : findTunnelConflicts(tunnel, desired, observed)),
     ...cluster.overlays.flatMap((overlay) => {
       const cni = link(bridgeName("m", overlay.name), "bridge");
@@ -102,7 +102,7 @@ function findAddressesOutsideSubnet(
 ): string[] {
   return observed.addresses.flatMap(({ dev, address }) => {
     const { family } = address.ip;
-    const range = dev === name ? rangeOf(overlay, family) : undefined;
+    const range = dev === name ? overlayRange(overlay, family) : undefined;
     if (range === undefined || !contains(range.subnet, address.ip)) return [];
     const subnet = family === 4 ? own?.v4 : own?.v6;
     if (subnet !== undefined && contains(subnet, address.ip)) return [];

@@ -4,8 +4,8 @@ import {
   type Family,
   formatPrefix,
   type Ip,
-  lastOf,
-  networkOf,
+  lastAddress,
+  networkPrefix,
   offsetIp,
   overlaps,
   type Prefix,
@@ -38,7 +38,7 @@ export function listUsedRanges(
   const routes = kernel.routes({ family }).filter(({ dst, dev }) => dst.length >= MIN_PREFIX_LENGTH && isForeign(dev));
   const addresses = kernel.addresses().filter(({ address, dev }) => address.ip.family === family && isForeign(dev));
   return [
-    ...addresses.map(({ address, dev }) => ({ prefix: networkOf(address), by: `${formatPrefix(address)} on ${dev}` })),
+    ...addresses.map(({ address, dev }) => ({ prefix: networkPrefix(address), by: `${formatPrefix(address)} on ${dev}` })),
     ...routes.map(({ dst, dev }) => ({ prefix: dst, by: `the route ${formatPrefix(dst)} dev ${dev ?? "?"}` })),
   ];
 }
@@ -48,25 +48,25 @@ export function listUsedRanges(
  */
 export function findFreeRange(
   lengths: readonly number[],
-  taken: readonly UsedRange[],
+  usedRanges: readonly UsedRange[],
   family: Family = 4,
 ): Prefix | undefined {
   for (const length of lengths) {
     for (const space of SPACES) {
-      const found = space.ip.family === family && length >= space.length && findHighestFree(space, length, taken);
+      const found = space.ip.family === family && length >= space.length && findHighestFree(space, length, usedRanges);
       if (found) return found;
     }
   }
   return undefined;
 }
 
-function findHighestFree(space: Prefix, length: number, taken: readonly UsedRange[]): Prefix | undefined {
-  for (let last: Ip | undefined = lastOf(space); last !== undefined && contains(space, last); ) {
-    const candidate = networkOf({ ip: last, length });
-    const conflict = taken.find(({ prefix }) => overlaps(prefix, candidate))?.prefix;
+function findHighestFree(space: Prefix, length: number, usedRanges: readonly UsedRange[]): Prefix | undefined {
+  for (let last: Ip | undefined = lastAddress(space); last !== undefined && contains(space, last); ) {
+    const candidate = networkPrefix({ ip: last, length });
+    const conflict = usedRanges.find(({ prefix }) => overlaps(prefix, candidate))?.prefix;
     if (conflict === undefined) return candidate;
     // Skip a wider range in one step, because it can contain billions of IPv6 candidates.
-    last = offsetIp(networkOf(conflict.length < length ? conflict : candidate).ip, -1);
+    last = offsetIp(networkPrefix(conflict.length < length ? conflict : candidate).ip, -1);
   }
   return undefined;
 }

@@ -1,5 +1,5 @@
 import type { Route } from "../kernel/kernel.ts";
-import { contains, formatIp, formatPrefix, networkOf, overlaps } from "../lib/address.ts";
+import { contains, formatIp, formatPrefix, networkPrefix, overlaps } from "../lib/address.ts";
 import { AGENT_TABLE, MAIN_TABLE, metricOfRoute, routeKey } from "./key.ts";
 import { type DesiredState, KERNEL_PROTOCOL, ROUTE_PROTOCOL } from "./table.ts";
 
@@ -34,7 +34,7 @@ export function findRouteConflicts(desired: DesiredState, routes: readonly Route
     ...desired.addresses
       .values()
       .filter(({ dev }) => bridges.has(dev))
-      .map(({ dev, address }) => ({ dev, dst: networkOf(address) })),
+      .map(({ dev, address }) => ({ dev, dst: networkPrefix(address) })),
     ...desired.routes.values().filter(({ table = MAIN_TABLE }) => table === MAIN_TABLE),
   ];
   const conflicts = candidates.values().flatMap((route): RouteConflict[] => {

@@ -1,6 +1,6 @@
 import { type Family, formatIp, formatPrefix, type Prefix, parseIp } from "../lib/address.ts";
 import type { Overlay } from "./cluster.ts";
-import { bridgeName, rangeOf } from "./subnet.ts";
+import { bridgeName, overlayRange } from "./subnet.ts";
 
 /** The overlay's nftables table. dcos-net owns all of its contents. */
 export const ISOLATION_TABLE = "dcos_overlay";
@@ -83,7 +83,7 @@ function buildFamilySets(family: Family, overlays: readonly Overlay[], isolated:
 }
 
 function subnets(family: Family, overlays: readonly Overlay[]): Prefix[] {
-  return overlays.flatMap((overlay) => rangeOf(overlay, family)?.subnet ?? []);
+  return overlays.flatMap((overlay) => overlayRange(overlay, family)?.subnet ?? []);
 }
 
 function set(name: string, type: string, interval: boolean, elements: readonly string[]): string {

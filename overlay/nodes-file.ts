@@ -1,14 +1,14 @@
 import {
   contains,
   type Family,
-  firstOf,
+  firstAddress,
   formatIp,
   formatPrefix,
-  lastOf,
+  lastAddress,
   offsetIp,
   type Prefix,
   parsePrefix,
-  sizeOf,
+  prefixSize,
 } from "../lib/address.ts";
 import type { Cluster, ClusterNode, NodeSubnets, Overlay, OverlayRange, Vtep } from "./cluster.ts";
 import { MAX_MTU, MIN_MTU } from "./mtu.ts";
@@ -20,7 +20,7 @@ import {
   findOverlayContaining,
   type NamedPrefix,
   nthBlock,
-  rangeOf,
+  overlayRange,
   vtepMac,
 } from "./subnet.ts";
 
@@ -207,13 +207,13 @@ function assignIndices(sections: readonly Section[]): number[] {
 }
 
 function vtepAt(section: Section, pool: TunnelPool, index: number): Vtep | undefined {
-  const ip = offsetIp(firstOf(pool.v4), index + 1);
-  const ip6 = offsetIp(firstOf(pool.v6), index + 1);
+  const ip = offsetIp(firstAddress(pool.v4), index + 1);
+  const ip6 = offsetIp(firstAddress(pool.v6), index + 1);
   // The last address of an IPv4 subnet is its broadcast address.
-  if (ip === undefined || ip.value >= lastOf(pool.v4).value) {
+  if (ip === undefined || ip.value >= lastAddress(pool.v4).value) {
     return section.problem("index", `${index} is past the last endpoint of vtep_subnet ${formatPrefix(pool.v4)}`);
   }
-  if (ip6 === undefined || BigInt(index) + 1n >= sizeOf(pool.v6)) {
+  if (ip6 === undefined || BigInt(index) + 1n >= prefixSize(pool.v6)) {
     return section.problem("index", `${index} is past the last endpoint of vtep_subnet6 ${formatPrefix(pool.v6)}`);
   }
   return {
@@ -236,7 +236,7 @@ function assignFamily(
   overlay: Overlay,
   family: Family,
 ): (Prefix | undefined)[] {
-  const range = rangeOf(overlay, family);
+  const range = overlayRange(overlay, family);
   if (range === undefined) return [];
   const key = subnetsKey(family);
   const owners = new Map<string, Section>();
@@ -278,7 +278,7 @@ function readExplicitSubnet(section: Section, key: string, overlay: string, rang
  */
 function checkOverlayKeys(sections: readonly Section[], definitions: readonly Definition[]): void {
   for (const family of [4, 6] as const) {
-    const names = definitions.filter(({ overlay }) => rangeOf(overlay, family) !== undefined);
+    const names = definitions.filter(({ overlay }) => overlayRange(overlay, family) !== undefined);
     for (const section of sections) {
       const key = subnetsKey(family);
       if (section.has(key)) section.section(key)?.allow(names.map(({ overlay }) => overlay.name));

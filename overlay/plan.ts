@@ -12,7 +12,7 @@ import type {
   Rule,
   VxlanSpec,
 } from "../kernel/kernel.ts";
-import { equalIp, firstOf, hostPrefix, type Ip } from "../lib/address.ts";
+import { equalIp, firstAddress, hostPrefix, type Ip } from "../lib/address.ts";
 import { findRouteConflicts, isOwnRoute, type RouteConflict } from "./host-routes.ts";
 import { buildIsolationRemoval } from "./isolation.ts";
 import { AGENT_TABLE, addressKey, fdbKey, neighborKey, routeKey, ruleKey } from "./key.ts";
@@ -69,13 +69,13 @@ export interface Plan {
  */
 export function planOverlay(desired: DesiredState, observed: KernelState): Plan {
   const links = planLinks(desired, observed);
-  const kept = withoutLinks(observed, links.replaced);
+  const retained = withoutLinks(observed, links.replaced);
   const local = [
-    ...planAddresses(desired, kept, links.replaced),
-    ...planConnectedRoutes(desired, kept),
+    ...planAddresses(desired, retained, links.replaced),
+    ...planConnectedRoutes(desired, retained),
     ...planRules(desired, observed),
   ];
-  const peers = [...planNeighbors(desired, kept), ...planFdb(desired, kept), ...planRoutes(desired, kept)];
+  const peers = [...planNeighbors(desired, retained), ...planFdb(desired, retained), ...planRoutes(desired, retained)];
   return {
     isolation: planIsolation(desired, observed),
     links: links.operations,
@@ -83,7 +83,7 @@ export function planOverlay(desired: DesiredState, observed: KernelState): Plan 
     local,
     peers,
     conflicts: links.conflicts,
-    routeConflicts: findRouteConflicts(desired, kept.routes),
+    routeConflicts: findRouteConflicts(desired, retained.routes),
   };
 }
 
@@ -224,19 +224,19 @@ function planAddresses(desired: DesiredState, observed: KernelState, replaced: R
  *  the route, local containers are unreachable until it is restored. */
 function planConnectedRoutes(desired: DesiredState, observed: KernelState): Operation[] {
   const up = new Set(observed.links.filter((link) => link.up).map(({ name }) => name));
-  const keyOf = (route: Route): string => `${route.dev} ${routeKey(route)}`;
-  const present = new Set(observed.routes.filter(({ protocol }) => protocol === KERNEL_PROTOCOL).map(keyOf));
+  const deviceRouteKey = (route: Route): string => `${route.dev} ${routeKey(route)}`;
+  const present = new Set(observed.routes.filter(({ protocol }) => protocol === KERNEL_PROTOCOL).map(deviceRouteKey));
   return observed.addresses
     .filter((entry) => desired.addresses.has(addressKey(entry)) && up.has(entry.dev) && !entry.dadFailed)
     .filter(({ address }) => address.length < hostPrefix(address.ip).length)
     .map(connectedRoute)
-    .filter((route) => !present.has(keyOf(route)))
+    .filter((route) => !present.has(deviceRouteKey(route)))
     .map((route) => ({ do: "route.append", route }));
 }
 
 /** Returns the route that the kernel creates for an address. */
 export function connectedRoute({ dev, address }: Pick<AddressSpec, "dev" | "address">): Route {
-  const route = { dst: { ip: firstOf(address), length: address.length }, dev, protocol: KERNEL_PROTOCOL };
+  const route = { dst: { ip: firstAddress(address), length: address.length }, dev, protocol: KERNEL_PROTOCOL };
   return address.ip.family === 4 ? { ...route, source: address.ip } : { ...route, priority: IPV6_CONNECTED_METRIC };
 }
 
@@ -315,10 +315,10 @@ function planFdb(desired: DesiredState, observed: KernelState): Operation[] {
  * avoid packet loss. Multiple remotes need explicit deletion, because a replace affects only the first.
  */
 function planFdbChanges(entry: FdbEntry, present: readonly FdbEntry[]): Operation[] {
-  const wrong = present.filter(({ remote }) => !equalIp(remote, entry.remote));
-  if (wrong.length === present.length && wrong.length <= 1) return [{ do: "fdb.replace", entry }];
-  const removals = wrong.map((other): Operation => ({ do: "fdb.delete", entry: other }));
-  return wrong.length < present.length ? removals : [...removals, { do: "fdb.add", entry }];
+  const mismatched = present.filter(({ remote }) => !equalIp(remote, entry.remote));
+  if (mismatched.length === present.length && mismatched.length <= 1) return [{ do: "fdb.replace", entry }];
+  const removals = mismatched.map((other): Operation => ({ do: "fdb.delete", entry: other }));
+  return mismatched.length < present.length ? removals : [...removals, { do: "fdb.add", entry }];
 }
 
 /** Deletes last, so that a subnet stays routable when it moves to a node with a different metric. */
@@ -346,12 +346,12 @@ function planRoutes(desired: DesiredState, observed: KernelState): Operation[] {
 function planRouteChanges(route: Route, present: readonly Route[], desired: DesiredState): Operation[] {
   // Unlike a replacement, an addition fails if an unobserved route, such as a blackhole route, has the same key.
   if (present.length === 0) return [{ do: "route.add", route }];
-  const wrong = present.filter((other) => !sameRoute(route, other));
-  const ownWrong = wrong.filter((other) => isOwnRoute(other, desired));
-  if (ownWrong.length < wrong.length) return ownWrong.map((other) => ({ do: "route.delete", route: other }));
-  const removed = wrong.length < present.length ? wrong : wrong.slice(1);
+  const mismatched = present.filter((other) => !sameRoute(route, other));
+  const ownWrong = mismatched.filter((other) => isOwnRoute(other, desired));
+  if (ownWrong.length < mismatched.length) return ownWrong.map((other) => ({ do: "route.delete", route: other }));
+  const removed = mismatched.length < present.length ? mismatched : mismatched.slice(1);
   const operations = removed.map((other): Operation => ({ do: "route.delete", route: other }));
-  return wrong.length < present.length ? operations : [...operations, { do: "route.replace", route }];
+  return mismatched.length < present.length ? operations : [...operations, { do: "route.replace", route }];
 }
 
 /** Also compares the protocol, so that DC/OS routes (proto boot) are adopted and can be removed later. */

@@ -1,6 +1,6 @@
-import { type Family, type Ip, networkOf, type Prefix, tryParseIp, tryParsePrefix } from "../lib/address.ts";
-import { type Document, readDocument, syntaxOf } from "../lib/document.ts";
-import { DocumentError, placeText } from "../lib/encoding.ts";
+import { type Family, type Ip, networkPrefix, type Prefix, tryParseIp, tryParsePrefix } from "../lib/address.ts";
+import { type Document, readDocument, syntaxForPath } from "../lib/document.ts";
+import { DocumentError, formatTextPosition } from "../lib/encoding.ts";
 import { NetError } from "../lib/error.ts";
 import { isObject } from "../lib/object.ts";
 
@@ -92,7 +92,7 @@ export class Section {
     const text = this.text(key);
     if (text === undefined) return undefined;
     const prefix = tryParsePrefix(text);
-    if (prefix?.ip.family === family) return networkOf(prefix);
+    if (prefix?.ip.family === family) return networkPrefix(prefix);
     return this.problem(key, `must be an IPv${family} network such as ${EXAMPLE[family]}, not ${shown(text)}`);
   }
 
@@ -132,7 +132,7 @@ export interface ObjectFile {
  */
 export function readObject(content: Uint8Array | string, source: string): ObjectFile {
   try {
-    const document = readDocument(content, syntaxOf(source));
+    const document = readDocument(content, syntaxForPath(source));
     const { value } = document;
     if (isObject(value)) return { values: value, document };
     throw new DocumentError(`must be a JSON object, not ${shown(value)}`, document.positionOf(""));
@@ -160,7 +160,7 @@ export function invalidConfigError(source: string, problems: readonly Problem[],
 function formatPosition({ key }: Problem, file: ObjectFile | undefined): string {
   if (key === undefined) return "";
   const [top = ""] = key.split(/[.[]/);
-  return file !== undefined && Object.hasOwn(file.values, top) ? `${placeText(file.document.positionOf(key))}, ` : "";
+  return file !== undefined && Object.hasOwn(file.values, top) ? `${formatTextPosition(file.document.positionOf(key))}, ` : "";
 }
 
 function shown(value: unknown): string {

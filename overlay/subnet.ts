@@ -3,11 +3,11 @@ import {
   type Family,
   formatPrefix,
   type Ip,
-  networkOf,
+  networkPrefix,
   overlaps,
   type Prefix,
   parsePrefix,
-  widthOf,
+  addressBits,
 } from "../lib/address.ts";
 import type { Overlay, OverlayRange } from "./cluster.ts";
 import type { Problem } from "./section.ts";
@@ -74,15 +74,15 @@ export function blockCount(subnet: Prefix, length: number): bigint {
  */
 export function nthBlock(subnet: Prefix, length: number, index: number): Prefix | undefined {
   if (BigInt(index) >= blockCount(subnet, length)) return undefined;
-  const { ip } = networkOf(subnet);
-  const hostBits = BigInt(widthOf(ip.family) - length);
+  const { ip } = networkPrefix(subnet);
+  const hostBits = BigInt(addressBits(ip.family) - length);
   return { ip: { family: ip.family, value: ip.value + (BigInt(index) << hostBits) }, length };
 }
 
 /** Validates an overlay range. Each returned message is worded to follow the key name. */
 export function validateRange({ subnet, nodeLength }: OverlayRange): string[] {
   const problems: string[] = [];
-  const maxPrefixLength = widthOf(subnet.ip.family) - 3;
+  const maxPrefixLength = addressBits(subnet.ip.family) - 3;
   if (nodeLength < subnet.length) {
     problems.push(`has a node prefix /${nodeLength} wider than the overlay ${formatPrefix(subnet)}`);
   }
@@ -133,18 +133,18 @@ export function findOverlaps(spaces: readonly NamedPrefix[]): Problem[] {
 /** Returns the overlay that contains `ip`. */
 export function findOverlayContaining(overlays: readonly Overlay[], ip: Ip): Overlay | undefined {
   return overlays.find((overlay) => {
-    const range = rangeOf(overlay, ip.family);
+    const range = overlayRange(overlay, ip.family);
     return range !== undefined && contains(range.subnet, ip);
   });
 }
 
 /** Returns the overlay's IPv4 or IPv6 range, or undefined if the overlay does not use that address family. */
-export function rangeOf(overlay: Overlay, family: Family): OverlayRange | undefined {
+export function overlayRange(overlay: Overlay, family: Family): OverlayRange | undefined {
   return family === 4 ? overlay.v4 : overlay.v6;
 }
 
 function byFirstAddress(a: NamedPrefix, b: NamedPrefix): number {
-  const [left, right] = [networkOf(a.prefix), networkOf(b.prefix)];
+  const [left, right] = [networkPrefix(a.prefix), networkPrefix(b.prefix)];
   if (left.ip.family !== right.ip.family) return left.ip.family - right.ip.family;
   if (left.ip.value !== right.ip.value) return left.ip.value < right.ip.value ? -1 : 1;
   return left.length - right.length;

@@ -1,12 +1,12 @@
 import type { AddressSpec, BridgeSpec, FdbEntry, Neighbor, Route, Rule, VxlanSpec } from "../kernel/kernel.ts";
-import { type Family, firstOf, halves, hostPrefix, type Ip, offsetIp, type Prefix, parseIp } from "../lib/address.ts";
+import { type Family, firstAddress, halves, hostPrefix, type Ip, offsetIp, type Prefix, parseIp } from "../lib/address.ts";
 import { bridgeMac } from "../lib/bridge-mac.ts";
 import type { Cluster, ClusterNode, NodeSubnets, Overlay } from "./cluster.ts";
 import type { LocalNetwork } from "./cni-config.ts";
 import { buildIsolationCommands } from "./isolation.ts";
 import { AGENT_TABLE, addressKey, fdbKey, neighborKey, routeKey, ruleKey } from "./key.ts";
 import { MIN_MTU_IPV6, type MtuChoice, overlayMtu } from "./mtu.ts";
-import { bridgeName, rangeOf } from "./subnet.ts";
+import { bridgeName, overlayRange } from "./subnet.ts";
 import type { Underlay } from "./underlay.ts";
 
 /**
@@ -77,9 +77,9 @@ function vtepName(cluster: Cluster): string {
 }
 
 /** Returns the containers' gateway address on the bridge: the first host address in the lower half of the subnet. */
-export function gatewayOf(subnet: Prefix): Prefix {
+export function subnetGateway(subnet: Prefix): Prefix {
   const [lower] = halves(subnet);
-  const ip = offsetIp(firstOf(lower), 1) ?? firstOf(lower);
+  const ip = offsetIp(firstAddress(lower), 1) ?? firstAddress(lower);
   return { ip, length: lower.length };
 }
 
@@ -111,7 +111,7 @@ export function computeDesiredState({ cluster, self, underlay, ipv6, narrow }: D
           dev,
           v6,
           pathMtu: narrow?.get(peer.name),
-          remote: remoteOf(self, peer),
+          remote: remoteEndpoint(self, peer),
         });
     }
   }
@@ -134,7 +134,7 @@ export function computeDesiredState({ cluster, self, underlay, ipv6, narrow }: D
 
 /** Reports peers that are unreachable because they have no address in this node's underlay family. */
 function unreachablePeerWarnings({ nodes }: Cluster, self: ClusterNode): string[] {
-  const names = nodes.filter((node) => remoteOf(self, node) === undefined).map(({ name }) => name);
+  const names = nodes.filter((node) => remoteEndpoint(self, node) === undefined).map(({ name }) => name);
   if (names.length === 0) return [];
   return [
     `no tunnel to ${names.join(", ")}: this node uses an IPv${self.address.family} underlay, and those nodes have no address in that family`,
@@ -191,7 +191,7 @@ function addAddress(draft: StateMaps, dev: string, address: Prefix): void {
 
 function addBridge(draft: StateMaps, overlay: Overlay, self: ClusterNode, mtu: number): BridgeSpec {
   const name = bridgeName("m", overlay.name);
-  const gateways = listSubnets(subnetsOf(self, overlay)).map(gatewayOf);
+  const gateways = listSubnets(subnetsOf(self, overlay)).map(subnetGateway);
   for (const gateway of gateways) addAddress(draft, name, gateway);
   const mac = gateways[0] === undefined ? {} : { mac: bridgeMac(gateways[0].ip) };
   return { kind: "bridge", name, ...mac, mtu, up: true, alias: `${OWNER_ALIAS} ${overlay.name}` };
@@ -199,7 +199,7 @@ function addBridge(draft: StateMaps, overlay: Overlay, self: ClusterNode, mtu: n
 
 function addRules(draft: StateMaps, overlay: Overlay): void {
   for (const family of [4, 6] as const) {
-    const range = rangeOf(overlay, family);
+    const range = overlayRange(overlay, family);
     if (range === undefined) continue;
     // systemd-networkd deletes the rules that it did not create, unless their protocol is `kernel`.
     const rule: Rule = {
@@ -220,9 +220,9 @@ function addRules(draft: StateMaps, overlay: Overlay): void {
 const PEERS_PER_METRIC = 256n;
 
 /** Derives the route metric from the peer's endpoint number. The metric serves only to speed up insertion. */
-export function metricOf({ vtep: { ip } }: ClusterNode, family: Family): Pick<Route, "priority"> {
+export function routeMetric({ vtep: { ip } }: ClusterNode, family: Family): Pick<Route, "priority"> {
   if (family === 6) return {};
-  const priority = Number((ip.ip.value - firstOf(ip).value) / PEERS_PER_METRIC);
+  const priority = Number((ip.ip.value - firstAddress(ip).value) / PEERS_PER_METRIC);
   return priority === 0 ? {} : { priority };
 }
 
@@ -235,7 +235,7 @@ interface Tunnel {
   readonly remote: Ip | undefined;
 }
 
-function remoteOf({ address }: ClusterNode, peer: ClusterNode): Ip | undefined {
+function remoteEndpoint({ address }: ClusterNode, peer: ClusterNode): Ip | undefined {
   return [peer.address, peer.address6].find((ip) => ip?.family === address.family);
 }
 
@@ -251,7 +251,7 @@ function addPeer(
 ): void {
   const egress = { dev, ...(pathMtu === undefined ? {} : { mtu: pathMtu, lockedMtu: true }) };
   const { ip, ip6, mac } = peer.vtep;
-  const metric = metricOf(peer, 4);
+  const metric = routeMetric(peer, 4);
   if (remote !== undefined) draft.fdb.set(fdbKey({ dev, mac }), { dev, mac, remote });
   addNeighbor(draft, dev, ip.ip, mac);
   const [address4, address6] = peer.address.family === 4 ? [peer.address, peer.address6] : [undefined, peer.address];
@@ -300,10 +300,10 @@ function listSubnets({ v4, v6 }: NodeSubnets): Prefix[] {
 function buildLocalNetwork(overlay: Overlay, all: readonly Overlay[], self: ClusterNode, mtu: number): LocalNetwork {
   const ranges = listSubnets(subnetsOf(self, overlay)).map((subnet) => ({
     subnet: halves(subnet)[0],
-    gateway: gatewayOf(subnet).ip,
+    gateway: subnetGateway(subnet).ip,
   }));
-  const inside = all.flatMap(({ v4, v6 }) => [v4, v6].flatMap((range) => range?.subnet ?? []));
-  return { name: overlay.name, bridge: bridgeName("m", overlay.name), mtu, ranges, inside };
+  const overlayRanges = all.flatMap(({ v4, v6 }) => [v4, v6].flatMap((range) => range?.subnet ?? []));
+  return { name: overlay.name, bridge: bridgeName("m", overlay.name), mtu, ranges, overlayRanges };
 }
 
 /** Returns the required sysctls. `own` lists the overlays that have a bridge on this node. */
@@ -325,5 +325,5 @@ function buildSysctls(vtep: string, own: readonly Overlay[], v6: boolean): Sysct
 }
 
 function withFamily(overlays: readonly Overlay[], family: Family): Overlay[] {
-  return overlays.filter((overlay) => rangeOf(overlay, family) !== undefined);
+  return overlays.filter((overlay) => overlayRange(overlay, family) !== undefined);
 }

@@ -3,8 +3,8 @@ import { contains, equalIp, formatIp, formatPrefix, halves, hostPrefix, type Ip,
 import type { Cluster, ClusterNode, Overlay } from "./cluster.ts";
 import { AGENT_TABLE, addressKey, fdbKey, neighborKey, routeKey, ruleKey } from "./key.ts";
 import type { Plan } from "./plan.ts";
-import { bridgeName, findOverlayContaining, rangeOf } from "./subnet.ts";
-import { type DesiredState, gatewayOf, metricOf } from "./table.ts";
+import { bridgeName, findOverlayContaining, overlayRange } from "./subnet.ts";
+import { type DesiredState, subnetGateway, routeMetric } from "./table.ts";
 
 /** A kernel object on a packet's path. */
 export interface TraceStep {
@@ -97,7 +97,7 @@ function explainOverlayAddress(ip: Ip, overlay: Overlay, input: TraceInput): Exp
   const gateway = vtepAddress(node, ip);
   const dev = desired.vtep?.name;
   if (gateway === undefined || dev === undefined) return { about: `${where} node ${node.name}`, objects: [] };
-  const route = { dst: subnet, gateway, dev, ...metricOf(node, ip.family) };
+  const route = { dst: subnet, gateway, dev, ...routeMetric(node, ip.family) };
   const object = `route ${formatPrefix(subnet)} via ${formatIp(gateway)} dev ${dev}`;
   return {
     about: `${where} node ${node.name}`,
@@ -107,7 +107,7 @@ function explainOverlayAddress(ip: Ip, overlay: Overlay, input: TraceInput): Exp
 
 function buildBridgeSteps(overlay: Overlay, subnet: Prefix): Step[] {
   const dev = bridgeName("m", overlay.name);
-  const address = gatewayOf(subnet);
+  const address = subnetGateway(subnet);
   return [
     { id: { kind: "link", key: dev }, object: `bridge ${dev}` },
     {
@@ -139,12 +139,12 @@ function buildNodeAddressSteps(node: ClusterNode, ip: Ip, input: TraceInput): St
   const gateway = vtepAddress(node, ip);
   if (dev === undefined || gateway === undefined) return [];
   const rules = input.cluster.overlays.flatMap((overlay): Step[] => {
-    const from = rangeOf(overlay, ip.family)?.subnet;
+    const from = overlayRange(overlay, ip.family)?.subnet;
     if (from === undefined) return [];
     const key = ruleKey({ family: ip.family, from, table: AGENT_TABLE });
     return [{ id: { kind: "rule", key }, object: `rule from ${formatPrefix(from)} lookup ${AGENT_TABLE}` }];
   });
-  const route = { dst: hostPrefix(ip), gateway, dev, table: AGENT_TABLE, ...metricOf(node, ip.family) };
+  const route = { dst: hostPrefix(ip), gateway, dev, table: AGENT_TABLE, ...routeMetric(node, ip.family) };
   const object = `route ${formatIp(ip)} via ${formatIp(gateway)} dev ${dev} table ${AGENT_TABLE}`;
   return [...rules, { id: { kind: "route", key: routeKey(route) }, object }, ...buildTunnelSteps(node, gateway, input)];
 }
@@ -168,7 +168,7 @@ function plannedObjects(plan: Plan): Set<string> {
   const blocked = plan.routeConflicts.flatMap(({ blockedRoute: key }): ObjectId[] =>
     key === undefined ? [] : [{ kind: "route", key }],
   );
-  return new Set([...[...plan.links, ...plan.local, ...plan.peers].flatMap(objectOf), ...blocked].map(formatObjectId));
+  return new Set([...[...plan.links, ...plan.local, ...plan.peers].flatMap(affectedObjects), ...blocked].map(formatObjectId));
 }
 
 function formatObjectId({ kind, key }: ObjectId): string {
@@ -192,7 +192,7 @@ function wantedObjects(desired: DesiredState): (id: ObjectId) => boolean {
 }
 
 /** Returns the object that an operation creates or corrects. Empty for deletions. */
-function objectOf(operation: Operation): ObjectId[] {
+function affectedObjects(operation: Operation): ObjectId[] {
   switch (operation.do) {
     case "link.add":
       return [{ kind: "link", key: operation.link.name }];

@@ -1,5 +1,5 @@
 import type { Kernel, Link, Operation } from "../kernel/kernel.ts";
-import { networkOf } from "../lib/address.ts";
+import { networkPrefix } from "../lib/address.ts";
 import type { Cluster } from "./cluster.ts";
 import type { Plan } from "./plan.ts";
 import { OWNER_ALIAS, ROUTE_PROTOCOL } from "./table.ts";
@@ -40,7 +40,7 @@ function planSink({ overlays, nodes: [node] }: Cluster): Operation[] {
   return [
     { do: "link.add", link: { kind: "bridge", name: SINK, alias: OWNER_ALIAS, up: true } },
     ...ranges.flatMap((range): Operation[] =>
-      range ? [{ do: "route.add", route: { ...route, dst: networkOf(range) } }] : [],
+      range ? [{ do: "route.add", route: { ...route, dst: networkPrefix(range) } }] : [],
     ),
   ];
 }

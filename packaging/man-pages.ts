@@ -1,7 +1,7 @@
 import type { Argument, Command, Option } from "commander";
 import { createApp } from "../bin/app.ts";
 import { buildCommandTree } from "../bin/cli.ts";
-import { DEFAULT_CONFIG_FILE, KEYS, SCHEMA, variableOf } from "../host/config.ts";
+import { DEFAULT_CONFIG_FILE, KEYS, SCHEMA, environmentVariable } from "../host/config.ts";
 import { VERSION } from "../lib/version.ts";
 
 /** A man page in man(7) format. */
@@ -122,7 +122,7 @@ Environment variables override the file, and command-line options override both.
         `.B ${escapeTroff(key)}`,
         escapeTroff(doc),
         ".br",
-        escapeTroff(`${type}${unit === undefined ? "" : ` (${unit})`}${defaultText}; ${variableOf(key)}`),
+        escapeTroff(`${type}${unit === undefined ? "" : ` (${unit})`}${defaultText}; ${environmentVariable(key)}`),
       ];
     }),
     ...seeAlso(["dcos-net (8)", "dcos-net-config (8)"]),

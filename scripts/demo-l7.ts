@@ -15,16 +15,16 @@ export async function showL7(tools: DemoTools, certificates: string): Promise<vo
   writeFileSync(certificate, createSelfSigned(POOL, Date.now()), { mode: 0o600 });
   console.log(`  saved a certificate for ${POOL} in ${certificates}; the client trusts only this certificate`);
   const target = ["--cacert", certificate, `https://${POOL}/`];
-  const ask = inside("client", ...fetch("--resolver", "198.51.100.1", "--count", "30", ...target));
+  const requestCommand = inside("client", ...fetch("--resolver", "198.51.100.1", "--count", "30", ...target));
   const end = performance.now() + tools.limitMs;
-  for (let asked = await run(ask, false); asked.status !== 0; asked = await run(ask, false)) {
-    if (performance.now() > end) tools.fail(`no load balancer responded: ${asked.output}`);
+  for (let response = await run(requestCommand, false); response.status !== 0; response = await run(requestCommand, false)) {
+    if (performance.now() > end) tools.fail(`no load balancer responded: ${response.output}`);
     await Bun.sleep(200);
   }
   await step(lab("exec", "--node", "2", "--", "dcos-net", "l7", "ls"), /^shop|:shop/m);
 
   printHeading("Send 500 requests while replacing the instance on host 3 with one on host 2");
-  const asked = await runUnderLoad(
+  const response = await runUnderLoad(
     tools,
     500,
     "shop3",
@@ -37,9 +37,9 @@ export async function showL7(tools: DemoTools, certificates: string): Promise<vo
     target,
   );
   // Depending on the machine's speed, all 500 requests may finish before the new instance is up.
-  let [answers, count] = [asked, 500];
+  let [answers, count] = [response, 500];
   const deadline = performance.now() + tools.limitMs;
   for (; !/^shop4$/m.test(answers) && performance.now() < deadline; count += 30)
-    answers += `\n${(await run(ask, false)).output}`;
+    answers += `\n${(await run(requestCommand, false)).output}`;
   checkResponses(tools, answers, count, ["shop1", "shop3", "shop4"]);
 }

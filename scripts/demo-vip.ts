@@ -35,16 +35,16 @@ export async function showVip(tools: DemoTools): Promise<void> {
   await until(tools, onHost2("vip", "ls"), /web\.lab\.l4lb\.thisdcos\.directory:80 +tcp .* 6\/6 .*ok$/m);
 
   printHeading("Send 30 requests to the virtual IP; the client's host selects an instance for each");
-  const ask = (count: number) =>
+  const requestCommand = (count: number) =>
     inside("client", ...fetch("--resolver", "198.51.100.1", "--count", String(count), URL_OF_VIP));
-  checkResponses(tools, (await run(ask(30), false)).output, 30, ["shop1", "shop2", "shop3"]);
+  checkResponses(tools, (await run(requestCommand(30), false)).output, 30, ["shop1", "shop2", "shop3"]);
 
   printHeading("Send 1000 more requests while stopping the instance on host 2");
-  const asked = await runUnderLoad(tools, 1000, "shop2", async () => {
+  const response = await runUnderLoad(tools, 1000, "shop2", async () => {
     await step(lab("stop", "--name", "shop2"), /^shop2 is stopped$/);
   });
-  checkResponses(tools, asked, 1000, ["shop1", "shop2", "shop3"]);
-  checkResponses(tools, (await run(ask(30), false)).output, 30, ["shop1", "shop3"]);
+  checkResponses(tools, response, 1000, ["shop1", "shop2", "shop3"]);
+  checkResponses(tools, (await run(requestCommand(30), false)).output, 30, ["shop1", "shop3"]);
 
   printHeading("Trace the virtual IP, then block one instance with a firewall and trace again");
   await step(onHost2("trace", "vip", "web.lab"), /all hops are ok$/);
@@ -79,12 +79,12 @@ export async function runUnderLoad(
 
 /** Fails unless every request succeeded and the responses came from exactly these servers. */
 export function checkResponses({ fail }: DemoTools, output: string, count: number, servers: readonly string[]): void {
-  const good = output.match(/^200 /gm)?.length ?? 0;
+  const successCount = output.match(/^200 /gm)?.length ?? 0;
   const counts = servers.map((server) => [server, output.match(new RegExp(`^${server}$`, "gm"))?.length ?? 0] as const);
   console.log(
-    `  ${good} of ${count} requests answered: ${counts.map(([server, times]) => `${times} by ${server}`).join(", ")}`,
+    `  ${successCount} of ${count} requests answered: ${counts.map(([server, times]) => `${times} by ${server}`).join(", ")}`,
   );
-  if (good !== count) fail(`${count - good} requests failed: ${output.slice(-500)}`);
+  if (successCount !== count) fail(`${count - successCount} requests failed: ${output.slice(-500)}`);
   if (counts.some(([, times]) => times === 0)) fail("some instances received no requests");
   const others = counts.reduce((sum, [, times]) => sum + times, 0);
   if (others !== count) fail("an unexpected instance responded");

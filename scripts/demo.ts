@@ -103,7 +103,7 @@ async function status(): Promise<Status> {
   return JSON.parse(output) as Status;
 }
 
-function addressOf(of: Status, container: string, family: 4 | 6): string {
+function containerAddress(of: Status, container: string, family: 4 | 6): string {
   const addresses = of.containers.find(({ name }) => name === container)?.addresses ?? [];
   const found = addresses.find((address) => address.includes(":") === (family === 6));
   if (found === undefined) throw new StepFailed(`container ${container} has no IPv${family} address`);
@@ -136,15 +136,15 @@ async function show(): Promise<Status> {
 
   printHeading("Show container addresses and agent health");
   await step(lab("status"), /running/);
-  const made = await status();
-  const [web4, web6] = [addressOf(made, "web", 4), addressOf(made, "web", 6)];
+  const labStatus = await status();
+  const [web4, web6] = [containerAddress(labStatus, "web", 4), containerAddress(labStatus, "web", 6)];
 
   printHeading("Ping the web container on host 1 from the client on host 2, over IPv4 and IPv6");
   await step(inside("client", "ping", "-c", "3", "-i", "0.2", web4), / 0% packet loss/);
   await step(inside("client", "ping", "-c", "3", "-i", "0.2", web6), / 0% packet loss/);
 
   printHeading("Send HTTP requests; the server sees the client's real address");
-  const [client4, client6] = [addressOf(made, "client", 4), addressOf(made, "client", 6)];
+  const [client4, client6] = [containerAddress(labStatus, "client", 4), containerAddress(labStatus, "client", 6)];
   await step(inside("client", ...fetch(...WAIT, `http://${web4}/`)), new RegExp(`^200 [\\s\\S]*client ${client4}$`));
   await step(inside("client", ...fetch(`http://[${web6}]/`)), new RegExp(`^200 [\\s\\S]*client ${client6}$`));
 
@@ -270,8 +270,8 @@ async function down(): Promise<boolean> {
 }
 
 /** Lists any resources that the lab leaked. */
-function leftovers(made: Status): string[] {
-  const pids = [...made.nodes.map(({ agent }) => agent.pid), ...made.containers.map(({ pid }) => pid)];
+function leftovers(labStatus: Status): string[] {
+  const pids = [...labStatus.nodes.map(({ agent }) => agent.pid), ...labStatus.containers.map(({ pid }) => pid)];
   const mounts = readFileSync("/proc/self/mountinfo", "utf8").split("\n");
   return [
     ...pids.filter((pid) => namespaces.get(pid) === namespaceOf(pid)).map((pid) => `process ${pid}`),
@@ -300,9 +300,9 @@ function ownLinks(): string[] {
 
 async function demo(): Promise<number> {
   const start = performance.now();
-  let made: Status;
+  let labStatus: Status;
   try {
-    made = await show();
+    labStatus = await show();
   } catch (error) {
     if (!(error instanceof StepFailed)) throw error;
     if (interrupted) {
@@ -316,11 +316,11 @@ async function demo(): Promise<number> {
     return 1;
   }
   printHeading("Clean up");
-  for (const pid of [...made.nodes.map(({ agent }) => agent.pid), ...made.containers.map((each) => each.pid)]) {
+  for (const pid of [...labStatus.nodes.map(({ agent }) => agent.pid), ...labStatus.containers.map((each) => each.pid)]) {
     namespaces.set(pid, namespaceOf(pid));
   }
   if (!(await down())) return 1;
-  const left = leftovers(made);
+  const left = leftovers(labStatus);
   if (left.length > 0) {
     console.error(`FAILED: resources remain after cleanup: ${left.join(", ")}`);
     return 1;

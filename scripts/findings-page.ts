@@ -26,13 +26,13 @@ export function findingsPage(): string {
     examples.flatMap((seen) => diagnose({ ...HEALTHY_NODE, ...seen }, () => SEEN_AT, RULES)),
   );
   const parts = PARTS.map(([severity, title]) => {
-    const rows = findings.filter((finding) => finding.severity === severity).map(rowOf);
+    const rows = findings.filter((finding) => finding.severity === severity).map(formatRow);
     return `\n## ${title}\n| Kind | Example message | Suggested fix |\n|---|---|---|\n${[...new Set(rows)].join("")}`;
   });
   return `${HEAD}${parts.join("")}`;
 }
 
-function rowOf({ kind, object, cause, remedy }: Finding): string {
+function formatRow({ kind, object, cause, remedy }: Finding): string {
   return `| \`${kind}\` | ${[`**${object}**: ${cause}`, remedy].map(cell).join(" | ")} |\n`;
 }
 

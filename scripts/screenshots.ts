@@ -33,19 +33,19 @@ const VIEWS: Readonly<Record<string, string>> = {
   search: "search?search=cart",
 };
 
-interface Picture {
+interface Screenshot {
   readonly file: string;
   readonly view: string;
   readonly colorScheme: "light" | "dark";
   readonly size: typeof WIDE;
 }
 
-const MANUAL: readonly Picture[] = [
+const MANUAL: readonly Screenshot[] = [
   { file: "docs/images/page-now.png", view: "now", colorScheme: "light", size: WIDE },
   { file: "docs/images/page-vip.png", view: BROKEN, colorScheme: "dark", size: WIDE },
 ];
 
-function everyPicture(): Picture[] {
+function allScreenshots(): Screenshot[] {
   return Object.entries(VIEWS).flatMap(([name, view]) =>
     (["light", "dark"] as const).flatMap((colorScheme) => [
       { file: `dist/screenshots/${name}-${colorScheme}.png`, view, colorScheme, size: WIDE },
@@ -90,7 +90,7 @@ try {
   await injectEvents(cluster);
   const page = await browser.context.newPage();
   for (const directory of ["docs/images", "dist/screenshots"]) mkdirSync(join(ROOT, directory), { recursive: true });
-  for (const { file, view, colorScheme, size } of process.argv.includes("--all") ? everyPicture() : MANUAL) {
+  for (const { file, view, colorScheme, size } of process.argv.includes("--all") ? allScreenshots() : MANUAL) {
     await page.setViewportSize(size);
     await page.emulateMedia({ colorScheme });
     await page.goto(`http://127.0.0.1:${api.port}/ui/#/${view}`);

@@ -59,7 +59,7 @@ function useAddress(): Address {
 function Page() {
   const address = useAddress();
   const view = selectView(address);
-  const answers = useResponses([FRAME, ...view.asks(address)]);
+  const answers = useResponses([FRAME, ...view.subscriptions(address)]);
   const frame = answers.of(FRAME);
   const views = listNavigationViews(frame);
   const isHelpOpen = useKeys(views.map(([name]) => name).join());
@@ -74,7 +74,7 @@ function Page() {
     <ExplanationPanel>
       <Header address={address} frame={frame} />
       <main id="main" tabIndex={-1}>
-        <ApiErrors asked={view.asks(address)} answers={answers} />
+        <ApiErrors subscriptions={view.subscriptions(address)} answers={answers} />
         <Body address={address} answers={answers} />
       </main>
       <Footer answers={answers} frame={frame} />
@@ -128,13 +128,13 @@ function Badge({ count }: { readonly count: number }) {
 }
 
 /** Shows the API errors for the current view. */
-function ApiErrors({ asked, answers }: { readonly asked: ReturnType<View["asks"]>; readonly answers: Responses }) {
-  const errors = asked.flatMap((each) => (each.name === "name" ? [] : (answers.errorOf(each) ?? [])));
+function ApiErrors({ subscriptions, answers }: { readonly subscriptions: ReturnType<View["subscriptions"]>; readonly answers: Responses }) {
+  const errors = subscriptions.flatMap((each) => (each.name === "name" ? [] : (answers.errorOf(each) ?? [])));
   return (
     <>
-      {errors.map(({ tried, said, remedy }) => (
-        <p class="trouble" key={tried}>
-          <State is="unknown">{[said ?? tried, remedy].filter(Boolean).join("; ")}</State>
+      {errors.map(({ tried, said: reason, remedy }) => (
+        <p class="problem-notice" key={tried}>
+          <State is="unknown">{[reason ?? tried, remedy].filter(Boolean).join("; ")}</State>
         </p>
       ))}
     </>
@@ -148,7 +148,7 @@ function Footer({ answers, frame }: { readonly answers: Responses; readonly fram
         <State is="ok">live</State>
       ) : (
         <State is="failing">
-          reconnecting to the agent; last update <Age at={toAgentTime(answers.heardAt)} /> ago
+          reconnecting to the agent; last update <Age at={toAgentTime(answers.lastMessageAt)} /> ago
         </State>
       )}
       {frame !== undefined && (

@@ -46,16 +46,16 @@ export function UserText({ text }: { readonly text: string }) {
 }
 
 /** Renders the first few items of a list, followed by a count of the rest. */
-export function TruncatedList({ texts, most = 3 }: { readonly texts: readonly string[]; readonly most?: number }) {
+export function TruncatedList({ texts, maxItems = 3 }: { readonly texts: readonly string[]; readonly maxItems?: number }) {
   if (texts.length === 0) return <span class="none">–</span>;
   return (
     <>
-      {texts.slice(0, most).map((text) => (
+      {texts.slice(0, maxItems).map((text) => (
         <span class="item" key={text}>
           <UserText text={text} />
         </span>
       ))}
-      {texts.length > most && <span class="item more">+{texts.length - most}</span>}
+      {texts.length > maxItems && <span class="item more">+{texts.length - maxItems}</span>}
     </>
   );
 }

@@ -37,12 +37,12 @@ export class Responses {
   /** False while the stream is disconnected. */
   readonly isLive: boolean;
   /** Time of the last message, by the browser's clock. */
-  readonly heardAt: number;
+  readonly lastMessageAt: number;
 
-  constructor(messages: ReadonlyMap<string, Message>, isLive: boolean, heardAt: number) {
+  constructor(messages: ReadonlyMap<string, Message>, isLive: boolean, lastMessageAt: number) {
     this.#messages = messages;
     this.isLive = isLive;
-    this.heardAt = heardAt;
+    this.lastMessageAt = lastMessageAt;
   }
 
   /** Returns undefined if no response has arrived or the response is an error. */
@@ -63,12 +63,12 @@ export class Responses {
 
   /** Returns a copy that contains only the given paths. */
   only(paths: readonly string[]): Responses {
-    const kept = [...this.#messages].filter(([path]) => paths.includes(path));
-    return new Responses(new Map(kept), this.isLive, this.heardAt);
+    const retained = [...this.#messages].filter(([path]) => paths.includes(path));
+    return new Responses(new Map(retained), this.isLive, this.lastMessageAt);
   }
 
   disconnected(): Responses {
-    return this.isLive ? new Responses(this.#messages, false, this.heardAt) : this;
+    return this.isLive ? new Responses(this.#messages, false, this.lastMessageAt) : this;
   }
 }
 

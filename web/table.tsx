@@ -131,13 +131,13 @@ function buildExplanation<Row>(column: Column<Row>, row: Row, table: TableProps<
 /** Returns the new rows in the previous order. Removed rows keep their last values. */
 function preserveOrder<Row>(before: readonly Row[], now: readonly Row[], keyOf: (row: Row) => string): readonly Row[] {
   const remaining = new Map(now.map((row) => [keyOf(row), row]));
-  const kept = before.map((row) => {
+  const retained = before.map((row) => {
     const key = keyOf(row);
     const newest = remaining.get(key) ?? row;
     remaining.delete(key);
     return newest;
   });
-  return [...kept, ...remaining.values()];
+  return [...retained, ...remaining.values()];
 }
 
 /** Pagination controls and a filter field. */

@@ -11,6 +11,6 @@ export interface ViewProps {
 export interface View {
   readonly title: string;
   /** Returns the data to subscribe to while the view is visible. */
-  readonly asks: (address: Address) => readonly Subscription<keyof Views>[];
+  readonly subscriptions: (address: Address) => readonly Subscription<keyof Views>[];
   readonly Body: ComponentType<ViewProps>;
 }

@@ -32,7 +32,7 @@ export function listClusterChecks(context: CheckContext): (() => unknown)[] {
     () => parseSeeds(config.join, config.gossip_port),
     () => validateStore(config.overlay_store),
     () => isMaster(context) && loadOverlayNetwork(config, log),
-    () => advertise !== "" && selectOwnAddresses(kernel, { advertise, toward: [] }),
+    () => advertise !== "" && selectOwnAddresses(kernel, { advertise, peerAddresses: [] }),
     () => checkGossipEndpoint(context),
   ];
 }
@@ -69,6 +69,6 @@ function checkGossipEndpoint({ config, kernel, files, log }: CheckContext): void
   log.warn("odd settings", { problem: `gossip_port: port ${port} is in use` });
 }
 
-function settingError(key: Key, said: string): NetError {
-  return new NetError("invalid", { tried: `use the setting ${key}`, said });
+function settingError(key: Key, reason: string): NetError {
+  return new NetError("invalid", { tried: `use the setting ${key}`, said: reason });
 }

@@ -24,14 +24,14 @@ export async function findContainerProblems(
   cluster: Cluster,
   state: Observed,
   leaseDir: string,
-): Promise<Pick<Observations, "deaf" | "twins" | "outdatedAddresses">> {
+): Promise<Pick<Observations, "missingListeners" | "duplicateAddresses" | "outdatedAddresses">> {
   const networks = cluster.overlays.map(({ name }) => name);
   const inspections: ContainerInspection[] = [];
   const bridges = networks.map((name) => bridgeName("m", name));
   await forEachSliced(inspectContainers(kernel, bridges), (batch) => inspections.push(...batch));
   return {
-    deaf: findMissingListeners(inspections, state),
-    twins: findDuplicateAddresses(inspections, networks, leaseDir),
+    missingListeners: findMissingListeners(inspections, state),
+    duplicateAddresses: findDuplicateAddresses(inspections, networks, leaseDir),
     outdatedAddresses: findOutdatedAddresses(inspections, cluster, state.self.id),
   };
 }

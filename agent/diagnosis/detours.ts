@@ -3,15 +3,15 @@ import type { Kernel, Route } from "../../kernel/kernel.ts";
 import { lookUpRoutes, type RoutedPacket, type RouteLookupResult } from "../../kernel/route-lookup.ts";
 import { contains, formatIp, formatPrefix, type Ip, type Prefix } from "../../lib/address.ts";
 import type { Cluster } from "../../overlay/cluster.ts";
-import { bridgeName, rangeOf } from "../../overlay/subnet.ts";
+import { bridgeName, overlayRange } from "../../overlay/subnet.ts";
 
 /** Number of nodes checked per poll. */
 const NODES_PER_POLL = 32;
 const MAIN_TABLE = 254;
 
-export interface DetourPoll {
+export interface MisroutePoll {
   /** Poll counter, which selects the batch of nodes. */
-  readonly turn: number;
+  readonly pollCount: number;
   /** Nodes that were misrouted in the previous poll. They are always checked again. */
   readonly previouslyMisrouted: ReadonlySet<string>;
 }
@@ -28,18 +28,18 @@ interface OverlayPath {
  * Uses kernel route lookups to find overlay traffic that bypasses the tunnel, for example because of policy routing, a
  * VPN or a more specific route.
  */
-export function findDetours(
+export function findMisroutedSubnets(
   kernel: Kernel,
   cluster: Cluster,
   self: string,
   nameOf: (node: string) => string,
-  { turn, previouslyMisrouted }: DetourPoll,
+  { pollCount, previouslyMisrouted }: MisroutePoll,
 ): MisroutedSubnet[] {
   const tunnel = kernel.link(`vtep${cluster.vni}`);
   if (tunnel === undefined) return [];
   const batchCount = Math.ceil(cluster.nodes.length / NODES_PER_POLL);
   const nodes = cluster.nodes.filter(
-    ({ name }, index) => index % batchCount === turn % batchCount || name === self || previouslyMisrouted.has(name),
+    ({ name }, index) => index % batchCount === pollCount % batchCount || name === self || previouslyMisrouted.has(name),
   );
   const paths = buildOverlayPaths(kernel, { ...cluster, nodes }, self);
   const lookup = kernel.enter(() => lookUpRoutes(paths.map(({ packet }) => packet)));
@@ -52,7 +52,7 @@ export function findDetours(
   const own = kernel.enter(() => lookUpRoutes(misrouted.map(({ way: path }) => ({ to: path.packet.to }))));
   return misrouted.flatMap(({ way: path, route }, index) => {
     if (route === undefined && own[index]?.link === tunnel.index) return [];
-    return describeDetour(kernel, path, route ?? own[index], nameOf);
+    return describeMisroute(kernel, path, route ?? own[index], nameOf);
   });
 }
 
@@ -63,7 +63,7 @@ export function findDetours(
 function buildOverlayPaths(kernel: Kernel, { overlays, nodes }: Cluster, self: string): OverlayPath[] {
   const own = nodes.find(({ name }) => name === self);
   return overlays.flatMap((overlay): OverlayPath[] => {
-    const range = rangeOf(overlay, 4)?.subnet;
+    const range = overlayRange(overlay, 4)?.subnet;
     const from = own?.subnets.get(overlay.name)?.v4;
     const bridge = kernel.link(bridgeName("m", overlay.name));
     if (range === undefined) return [];
@@ -85,7 +85,7 @@ function firstContainerAddress({ ip }: Prefix): Ip {
   return { family: ip.family, value: ip.value + 2n };
 }
 
-function describeDetour(
+function describeMisroute(
   kernel: Kernel,
   { node, range, subnet, packet }: OverlayPath,
   lookup: RouteLookupResult | undefined,

@@ -46,7 +46,7 @@ export function readDescriptorUsage(pid: number): HostResources["descriptors"] {
   try {
     const limits = readFileSync(`/proc/${pid}/limits`, "utf8");
     const [, soft, hard] = /^Max open files\s+(\d+)\s+(\d+)/m.exec(limits) ?? [];
-    return { pid, open: readdirSync(`/proc/${pid}/fd`).length, limit: Number(soft), most: Number(hard) };
+    return { pid, open: readdirSync(`/proc/${pid}/fd`).length, limit: Number(soft), hardLimit: Number(hard) };
   } catch {
     return undefined;
   }

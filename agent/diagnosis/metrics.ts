@@ -1,7 +1,7 @@
 import { countBy, gauge, labelled, type Metric } from "../../api/metric.ts";
 import { SEVERITIES } from "../../diagnosis/finding.ts";
 import type { PathObservation } from "../../diagnosis/observations.ts";
-import { lossOf } from "../../diagnosis/paths/loss.ts";
+import { lossRatio } from "../../diagnosis/paths/loss.ts";
 
 const STATES = ["good", "lossy", "narrow", "silent"] as const;
 /** Loss ratio at which a path counts as lossy. */
@@ -31,7 +31,7 @@ export const DIAGNOSIS_METRICS: readonly Metric[] = [
     ({ state }) => countBy(STATES, state.paths().map(classifyPath)),
   ),
   gauge("dcos_net_tunnel_loss_ratio", "Highest recent probe loss ratio of any tunnel path.", ({ state }) =>
-    maxOrZero(state.paths().map(lossOf)),
+    maxOrZero(state.paths().map(lossRatio)),
   ),
   gauge("dcos_net_tunnel_delay_seconds", "Highest smoothed round-trip time of any tunnel path.", ({ state }) =>
     maxOrZero(state.paths().flatMap(({ delayMs }) => (delayMs === undefined ? [] : delayMs / 1000))),
@@ -39,9 +39,9 @@ export const DIAGNOSIS_METRICS: readonly Metric[] = [
 ];
 
 function classifyPath(path: PathObservation): (typeof STATES)[number] {
-  if (path.hidesPings === true) return "good";
+  if (path.dropsPings === true) return "good";
   if (path.silentMs !== undefined) return "silent";
-  if (lossOf(path) >= LOSSY_THRESHOLD) return "lossy";
+  if (lossRatio(path) >= LOSSY_THRESHOLD) return "lossy";
   return path.full?.passes === false ? "narrow" : "good";
 }
 

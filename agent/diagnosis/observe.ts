@@ -38,11 +38,11 @@ function observeCore(state: Observed, problem: string | undefined): Observations
     overlay: observeOverlay(state),
     cluster: observeCluster(state, problem),
     unfinished: state.unfinished(),
-    sources: [...state.sources()].map(({ name, problem: said }) => ({
+    sources: [...state.sources()].map(({ name, problem: reason }) => ({
       name,
-      ...(said !== undefined && { problem: said }),
+      ...(reason !== undefined && { problem: reason }),
     })),
-    ...(reported.length > 0 && { told: reported }),
+    ...(reported.length > 0 && { remoteFindings: reported }),
   };
 }
 
@@ -61,7 +61,7 @@ function observeOverlay({ overlay, facts, self, now }: Observed): OverlayObserva
     warnings,
     refusals: [
       ...(refusal === undefined ? [] : [{ said: refusal }]),
-      ...overlays.flatMap(({ name, refusal: said }) => (said === undefined ? [] : { overlay: name, said })),
+      ...overlays.flatMap(({ name, refusal: reason }) => (reason === undefined ? [] : { overlay: name, said: reason })),
     ],
     repairs: Array.from(repairCounts, ([object, count]) => ({
       object,
@@ -87,7 +87,7 @@ function observeCluster(
     ...(leadership !== undefined && { leadership }),
     ...(report !== undefined && { masters: report }),
     ...(rejection !== undefined && { rejection }),
-    hasDouble: (gossip()?.nameConflicts ?? 0) > 0,
+    hasDuplicateNodeId: (gossip()?.nameConflicts ?? 0) > 0,
     others: [...members()].filter(({ id, status }) => id !== self.id && isCurrentMember(status)).length,
   };
 }
@@ -99,7 +99,7 @@ export function isCurrentMember(status: MemberState["status"]): boolean {
 
 const listPeerProblems = memoLast((nodes: Snapshot["nodes"], self: string): readonly RemoteFinding[] =>
   [...nodes].flatMap(([node, { fact }]) => {
-    const { name, troubles = [] } = fact.body;
-    return node === self ? [] : troubles.map((reported) => ({ node, name, ...reported }));
+    const { name, troubles: problems = [] } = fact.body;
+    return node === self ? [] : problems.map((reported) => ({ node, name, ...reported }));
   }),
 );

@@ -7,7 +7,7 @@ import type { PathObservation } from "../../diagnosis/observations.ts";
 export class PathMtuTracker {
   readonly #mtus = new Map<string, number>();
 
-  get most(): ReadonlyMap<string, number> {
+  get mtus(): ReadonlyMap<string, number> {
     return this.#mtus;
   }
 
@@ -21,7 +21,7 @@ export class PathMtuTracker {
   update(paths: readonly Pick<PathObservation, "node" | "full">[]): void {
     for (const { node, full } of paths) {
       if (full?.passes === true) this.#mtus.delete(node);
-      else if (full?.most !== undefined) this.#mtus.set(node, full.most);
+      else if (full?.pathMtu !== undefined) this.#mtus.set(node, full.pathMtu);
     }
   }
 }

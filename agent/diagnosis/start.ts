@@ -25,7 +25,7 @@ import { memoLast } from "../../lib/memo.ts";
 import type { Cluster } from "../../overlay/cluster.ts";
 import type { Feature, HostObservations } from "../feature.ts";
 import { findContainerProblems } from "./container-problems.ts";
-import { findDetours } from "./detours.ts";
+import { findMisroutedSubnets } from "./detours.ts";
 import { ForeignRules } from "./foreign-rules.ts";
 import { findUnwritableDirectories, readDescriptorUsage, readUplinkState } from "./host.ts";
 import { collectDiagnosisRules, isCurrentMember, type Observed, observe } from "./observe.ts";
@@ -40,7 +40,7 @@ const POLLS_PER_SLOW_CHECK = 3;
 /** A reserved address (RFC 2544) that only a default route matches. */
 const EXTERNAL_TEST_ADDRESS = parseIp("198.18.0.1");
 /** Number of consecutive polls in which a detour must appear before it is reported. */
-const MIN_DETOUR_POLLS = 3;
+const MIN_MISROUTED_POLLS = 3;
 /** Maximum number of unreachable nodes to probe. */
 const MAX_PROBED_HOSTS = 8;
 /** Size of underlay pings, which test only reachability. */
@@ -55,7 +55,7 @@ const PUBLISHED_KINDS: ReadonlySet<string> = new Set([
 ]);
 const MAX_REPORTED = 4;
 
-export interface DiagnosisParts {
+export interface DiagnosisDependencies {
   readonly config: Config;
   readonly kernel: Kernel;
   readonly source: ClusterSource;
@@ -66,7 +66,7 @@ export interface DiagnosisParts {
 
 /** Monitors the health of a running agent. */
 export class RunningDiagnosis {
-  readonly #parts: DiagnosisParts;
+  readonly #dependencies: DiagnosisDependencies;
   readonly #tunnelPings: Probes;
   readonly #underlayPings: Probes;
   readonly #tunnelTcpProbes: ConnectionProbes;
@@ -83,13 +83,13 @@ export class RunningDiagnosis {
   readonly #stopPolling: () => void;
   #pollCount = 0;
   /** Number of consecutive polls in which each node was misrouted. */
-  #detours = new Map<string, number>();
+  #misroutedPolls = new Map<string, number>();
   #isInspectingContainers = false;
   #hasDefaultRoute = false;
 
-  constructor(parts: DiagnosisParts) {
-    const { kernel, config, features, state } = parts;
-    this.#parts = parts;
+  constructor(dependencies: DiagnosisDependencies) {
+    const { kernel, config, features, state } = dependencies;
+    this.#dependencies = dependencies;
     this.#tunnelPings = new Probes(kernel);
     this.#underlayPings = new Probes(kernel);
     this.#tunnelTcpProbes = new ConnectionProbes(kernel, config.gossip_port);
@@ -126,13 +126,13 @@ export class RunningDiagnosis {
 
   /** Returns the path MTUs that are below the link MTU, in bytes, keyed by node. */
   narrow(): ReadonlyMap<string, number> {
-    return this.#pathMtus.most;
+    return this.#pathMtus.mtus;
   }
 
   #collectObservations(state: ApiState): Observations {
-    const { source, features } = this.#parts;
+    const { source, features } = this.#dependencies;
     // Skip the per-node report if all paths are healthy; it is expensive in a large cluster.
-    const allPathsHealthy = this.#tunnelPings.isCalm && this.#pathMtus.most.size === 0;
+    const allPathsHealthy = this.#tunnelPings.areAllHealthy && this.#pathMtus.mtus.size === 0;
     const paths = classifyPaths(allPathsHealthy ? [] : this.#tunnelPings.report(), this.#tunnelTcpProbes);
     this.#pathMtus.update(paths);
     const host: HostObservations = {
@@ -152,7 +152,7 @@ export class RunningDiagnosis {
   }
 
   #poll(state: Observed): void {
-    const { source, kernel, config } = this.#parts;
+    const { source, kernel, config } = this.#dependencies;
     const cluster = source.current()?.cluster;
     const isSlowCheckDue = this.#pollCount % POLLS_PER_SLOW_CHECK === 0;
     this.#pollCount += 1;
@@ -167,9 +167,9 @@ export class RunningDiagnosis {
       const isGossiping = state.gossip() !== undefined;
       this.#runCheck("tunnel", () => this.#updateTunnelProbes(cluster, state));
       this.#runCheck("routes", () => {
-        const pollState = { turn: this.#pollCount, previouslyMisrouted: new Set(this.#detours.keys()) };
-        const detours = findDetours(kernel, cluster, source.self.id, createNameLookup(state.facts()), pollState);
-        this.#record({ detours: this.#filterPersistentDetours(detours) });
+        const pollState = { pollCount: this.#pollCount, previouslyMisrouted: new Set(this.#misroutedPolls.keys()) };
+        const misrouted = findMisroutedSubnets(kernel, cluster, source.self.id, createNameLookup(state.facts()), pollState);
+        this.#record({ misroutedSubnets: this.#filterPersistentMisroutes(misrouted) });
       });
       this.#runCheck("firewall", () => {
         const gossip = isGossiping ? config.gossip_port : undefined;
@@ -181,9 +181,9 @@ export class RunningDiagnosis {
   }
 
   /** Ignores a detour until it has lasted several polls, so that reconciliation can first restore a deleted route. */
-  #filterPersistentDetours(detours: readonly MisroutedSubnet[]): MisroutedSubnet[] {
-    this.#detours = new Map(detours.map(({ node }) => [node, (this.#detours.get(node) ?? 0) + 1]));
-    return detours.filter(({ node }) => (this.#detours.get(node) ?? 0) >= MIN_DETOUR_POLLS);
+  #filterPersistentMisroutes(misrouted: readonly MisroutedSubnet[]): MisroutedSubnet[] {
+    this.#misroutedPolls = new Map(misrouted.map(({ node }) => [node, (this.#misroutedPolls.get(node) ?? 0) + 1]));
+    return misrouted.filter(({ node }) => (this.#misroutedPolls.get(node) ?? 0) >= MIN_MISROUTED_POLLS);
   }
 
   #record(update: Partial<Observations>): void {
@@ -191,10 +191,10 @@ export class RunningDiagnosis {
   }
 
   #inspectHost(): void {
-    const { state_dir, run_dir, data_dir } = this.#parts.config;
+    const { state_dir, run_dir, data_dir } = this.#dependencies.config;
     const open = readDescriptorUsage(process.pid);
     this.#record({
-      host: { folders: findUnwritableDirectories([state_dir, run_dir, data_dir]), ...(open && { descriptors: open }) },
+      host: { unwritableDirectories: findUnwritableDirectories([state_dir, run_dir, data_dir]), ...(open && { descriptors: open }) },
     });
     this.#holders = new Map(
       [...this.#contested].map((address) => {
@@ -209,7 +209,7 @@ export class RunningDiagnosis {
     if (this.#isInspectingContainers) return;
     this.#isInspectingContainers = true;
     try {
-      this.#record(await findContainerProblems(this.#parts.kernel, cluster, state, this.#parts.config.data_dir));
+      this.#record(await findContainerProblems(this.#dependencies.kernel, cluster, state, this.#dependencies.config.data_dir));
     } catch (error) {
       this.#logFailure("containers", error);
     } finally {
@@ -218,7 +218,7 @@ export class RunningDiagnosis {
   }
 
   #updateTunnelProbes(cluster: Cluster, state: Observed): void {
-    const { kernel, source } = this.#parts;
+    const { kernel, source } = this.#dependencies;
     const members = state.gossip() === undefined ? undefined : state.members();
     const { own, peers } = this.#listTunnelEndpoints(cluster, source.self.id, state.facts().nodes, members);
     this.#pathMtus.retain(cluster.nodes);
@@ -242,7 +242,7 @@ export class RunningDiagnosis {
   }
 
   #describeUnreachableNodes(state: Observed): UnreachableNode[] {
-    const { gossip_port: gossipPort } = this.#parts.config;
+    const { gossip_port: gossipPort } = this.#dependencies.config;
     const pinged = new Map(this.#underlayPings.report().map((path) => [path.node, path]));
     const nameOf = createNameLookup(state.facts());
     return listMissingMembers(state).map(({ id, ip, since }) => {
@@ -274,7 +274,7 @@ export class RunningDiagnosis {
   }
 
   #logFailure(what: string, error: unknown): void {
-    if (!this.#failedChecks.has(what)) this.#parts.log.debug("not diagnosed", { what, problem: messageOf(error) });
+    if (!this.#failedChecks.has(what)) this.#dependencies.log.debug("not diagnosed", { what, problem: messageOf(error) });
     this.#failedChecks.add(what);
   }
 }

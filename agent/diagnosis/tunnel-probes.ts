@@ -35,7 +35,7 @@ export class Probes {
     this.#prober?.setPeers(peers);
   }
 
-  get isCalm(): boolean {
+  get areAllHealthy(): boolean {
     return this.#prober?.isHealthy ?? true;
   }
 
@@ -102,7 +102,7 @@ export function classifyPaths(paths: readonly PathObservation[], connections: Co
     if (path.silentMs === undefined) return path;
     const result = connections.resultOf(path.endpoint);
     // A TCP reset also proves that the tunnel works.
-    if (result === "connected" || result === "ECONNREFUSED") return { ...path, hidesPings: true };
+    if (result === "connected" || result === "ECONNREFUSED") return { ...path, dropsPings: true };
     if (result !== undefined) return path;
     const { silentMs: _, ...rest } = path;
     return rest;

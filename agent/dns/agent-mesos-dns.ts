@@ -33,8 +33,8 @@ export function loadEmbeddedMesosDnsConfig(config: Config, nowSeconds: number): 
     return readMesosDnsConfig(content, path, nowSeconds);
   }
   if (masters === "") {
-    const said = "no Mesos masters are configured";
-    throw new NetError("invalid", { tried: "start Mesos-DNS", said, remedy: "set mesos_master" });
+    const reason = "no Mesos masters are configured";
+    throw new NetError("invalid", { tried: "start Mesos-DNS", said: reason, remedy: "set mesos_master" });
   }
   const discovery = masters.startsWith("zk://") ? { zk: masters } : { masters: toHostPorts(masters) };
   const https = masters.startsWith("https:") || (masters.startsWith("zk://") && config.mesos_scheme === "https");

@@ -3,7 +3,7 @@ import { DEVICE_ALIAS } from "../../dns/device.ts";
 import { renderResolvConf } from "../../dns/resolv-conf.ts";
 import { backupPathIn, ResolvConfFile } from "../../dns/resolv-conf-file.ts";
 import type { Host } from "../../host/cleanup/host.ts";
-import { type Config, variableOf } from "../../host/config.ts";
+import { type Config, environmentVariable } from "../../host/config.ts";
 import { executable } from "../../host/self.ts";
 import { findStandby } from "../../host/standby.ts";
 import { formatIp, type Ip, tryParseIp } from "../../lib/address.ts";
@@ -61,7 +61,7 @@ export function failoverEnvironment(config: Config): Record<string, string | und
   return {
     PATH: "/usr/sbin:/usr/bin:/sbin:/bin",
     JOURNAL_STREAM: process.env["JOURNAL_STREAM"],
-    ...Object.fromEntries(settings.map((key) => [variableOf(key), config[key]])),
+    ...Object.fromEntries(settings.map((key) => [environmentVariable(key), config[key]])),
   };
 }
 

@@ -11,9 +11,9 @@ export const DNS_FINDINGS: FeatureFindings<DnsObservations> = {
 };
 
 function observeDns({ waiting, problems, forwarding }: DnsReport, host: HostObservations): ObservedDns {
-  const hasOutside = host.hasDefaultRoute;
+  const hasDefaultRoute = host.hasDefaultRoute;
   return {
-    hasOutside,
+    hasDefaultRoute,
     waiting: waiting.map((address) => {
       const holder = host.portHolder(address);
       return { address, ...(holder && { holder }) };
@@ -25,7 +25,7 @@ function observeDns({ waiting, problems, forwarding }: DnsReport, host: HostObse
         upstream,
         health,
         invents,
-        isOutside: !hasOutside && answered === 0 && lastFailure?.startsWith("ENETUNREACH") === true,
+        isUnroutable: !hasDefaultRoute && answered === 0 && lastFailure?.startsWith("ENETUNREACH") === true,
         ...(latencyMs !== undefined && { latencyMs }),
         ...(lastFailure !== undefined && { lastFailure }),
       })),

@@ -44,7 +44,7 @@ export class HostResolver {
   /** Resolves after the first attempt. Registers first, so that cluster names survive restoring resolv.conf. */
   async start(): Promise<void> {
     await this.#startLoop("systemd-resolved", RESOLVED_INTERVAL_MS, () => this.#syncResolved());
-    if (this.#options.settings.resolvConf.isKept)
+    if (this.#options.settings.resolvConf.isEnabled)
       await this.#startLoop("resolv.conf", FILE_INTERVAL_MS, () => this.#syncFile());
   }
 
@@ -165,5 +165,5 @@ export class HostResolver {
 }
 
 function isKeepingHostFile({ resolvConf }: DnsSettings): boolean {
-  return resolvConf.isKept && isHostResolvConf(resolvConf.path);
+  return resolvConf.isEnabled && isHostResolvConf(resolvConf.path);
 }

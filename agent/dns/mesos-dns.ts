@@ -1,6 +1,6 @@
 import { resolveHosts } from "../../dns/hosts.ts";
 import { MesosDnsApi } from "../../dns/mesos/api.ts";
-import { labelModeOf, listensEverywhere, type MesosDnsConfig } from "../../dns/mesos/config.ts";
+import { configuredLabelMode, listensOnAllAddresses, type MesosDnsConfig } from "../../dns/mesos/config.ts";
 import {
   generateMesosRecords,
   type MesosRecords,
@@ -68,7 +68,7 @@ export class MesosDns {
     this.zone = buildMesosZone(config, config.SOASerial);
     this.#served = new ServedNames(config);
     const { serial } = this.zone.soa;
-    this.#api = new MesosDnsApi(() => ({ config, made: this.#generated, serial, version: VERSION }));
+    this.#api = new MesosDnsApi(() => ({ config, generated: this.#generated, serial, version: VERSION }));
   }
 
   /** Starts polling. As in Mesos-DNS, the HTTP API (if enabled) starts after the first successful refresh. */
@@ -135,12 +135,12 @@ export class MesosDns {
     ]);
     return {
       domain: config.Domain,
-      labels: labelModeOf(config),
+      labels: configuredLabelMode(config),
       sources: config.IPSources,
       sourceRule,
       masters,
       server: config.SOAMname,
-      serverAddresses: listensEverywhere(config) ? listHostAddresses() : [config.Listener],
+      serverAddresses: listensOnAllAddresses(config) ? listHostAddresses() : [config.Listener],
       resolve,
     };
   }

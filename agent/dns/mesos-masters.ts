@@ -52,7 +52,7 @@ function createZooKeeperDiscovery(url: string, scheme: "http" | "https", listed:
   let masters = listed;
   let onChange = (): void => {};
   const finder = createZooKeeperLeaderFinder({
-    place: parseZooKeeperUrl(url),
+    url: parseZooKeeperUrl(url),
     scheme,
     clock: systemClock,
     onMasters: (bases) => {

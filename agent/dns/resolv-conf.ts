@@ -19,7 +19,7 @@ export async function restoreResolvConf(paths: ResolvConfPaths): Promise<boolean
  *  `dns resolvconf --apply` is not recorded, so it is left alone. */
 export async function releasePreviousResolvConf(config: Config, files: Files): Promise<void> {
   const { resolvConf, port } = parseDnsSettings(config);
-  const current = resolvConf.isKept && port === RESOLVER_PORT ? resolvConf.path : undefined;
+  const current = resolvConf.isEnabled && port === RESOLVER_PORT ? resolvConf.path : undefined;
   const history = openResolvConfHistory(config, files);
   if (current !== undefined) history.add(current);
   const restored: string[] = [];

@@ -23,7 +23,7 @@ import { MesosDns } from "./mesos-dns.ts";
 import { createEmbeddedCaller } from "./mesos-state.ts";
 import { releasePreviousResolvConf } from "./resolv-conf.ts";
 
-export interface DnsParts {
+export interface DnsDependencies {
   readonly config: Config;
   readonly kernel: Kernel;
   readonly files: Files;
@@ -40,7 +40,7 @@ const POLL_INTERVAL_MS = 5;
 export class RunningDns implements RunningFeature {
   readonly dns: AgentDns;
   readonly state: Pick<FeatureState, "dns">;
-  readonly #parts: DnsParts;
+  readonly #dependencies: DnsDependencies;
   readonly #mesosDns: MesosDns | undefined;
   readonly #mesosNamesLoaded = Promise.withResolvers<void>();
   readonly #expectedNames: Promise<unknown>[] = [this.#mesosNamesLoaded.promise];
@@ -53,10 +53,10 @@ export class RunningDns implements RunningFeature {
   #overlays: string | undefined;
 
   /** Throws a NetError `invalid` if the settings are invalid. */
-  constructor(parts: DnsParts) {
-    const { config, kernel, files, log, retries, source } = parts;
+  constructor(dependencies: DnsDependencies) {
+    const { config, kernel, files, log, retries, source } = dependencies;
     const { view } = source.facts;
-    this.#parts = parts;
+    this.#dependencies = dependencies;
     const mesosConfig =
       config.mesos_dns === "on" ? loadEmbeddedMesosDnsConfig(config, Math.floor(systemClock.now() / 1000)) : undefined;
     const mesosDns = mesosConfig && this.#makeMesosDns(mesosConfig);
@@ -120,7 +120,7 @@ export class RunningDns implements RunningFeature {
 
   /** Starts listening. A standby keeps serving until this server has all names, so that no query fails in between. */
   async #takeOver(): Promise<void> {
-    const { files, config } = this.#parts;
+    const { files, config } = this.#dependencies;
     const hasStandby = findStandby(files, config.run_dir) !== undefined;
     const all = Promise.all(this.#expectedNames);
     if (hasStandby) await waitAtMost(TAKEOVER_TIMEOUT_MS, Promise.race([all, this.#stopRequested.promise]));
@@ -138,7 +138,7 @@ export class RunningDns implements RunningFeature {
 
   /** On a restart, starts a standby responder that answers queries until the next agent takes over. */
   async stop(reason: StopReason): Promise<void> {
-    const { config, files, log } = this.#parts;
+    const { config, files, log } = this.#dependencies;
     const { run_dir: runDir } = config;
     this.#isStopped = true;
     this.#stopRequested.resolve();
@@ -155,13 +155,13 @@ export class RunningDns implements RunningFeature {
   }
 
   #makeMesosDns(config: MesosDnsConfig): MesosDns {
-    const { files, log } = this.#parts;
+    const { files, log } = this.#dependencies;
     return new MesosDns({
       config,
       sourceRule: "together",
       files,
       log,
-      caller: createEmbeddedCaller(config, createMesosCaller(this.#parts.config, files, systemClock)),
+      caller: createEmbeddedCaller(config, createMesosCaller(this.#dependencies.config, files, systemClock)),
       onProblem: (problem) => this.dns.noteProblem("Mesos-DNS", problem),
       onName: (name, records) => this.dns.setMesosName(name, records),
       onRead: () => {

@@ -1,8 +1,8 @@
 import type { DockerOverlay, DockerPool } from "../../cnm-driver/overlay.ts";
-import { firstOf, halves, offsetIp, type Prefix } from "../../lib/address.ts";
+import { firstAddress, halves, offsetIp, type Prefix } from "../../lib/address.ts";
 import type { Cluster, Overlay } from "../../overlay/cluster.ts";
 import type { LocalNetwork } from "../../overlay/cni-config.ts";
-import { bridgeName, rangeOf } from "../../overlay/subnet.ts";
+import { bridgeName, overlayRange } from "../../overlay/subnet.ts";
 
 /**
  * Returns the Docker address pools of node `self`. Docker gets the upper half of each subnet and CNI the lower half.
@@ -23,14 +23,14 @@ export function buildDockerOverlays(
       subnet !== undefined && families.has(subnet.ip.family) ? buildDockerPool(overlay, subnet) : [],
     );
     if (pools.length === 0) return [];
-    const { name, mtu, inside } = network;
-    return [{ name, bridge: bridgeName("d", name), cniBridge: network.bridge, mtu, pools, inside }];
+    const { name, mtu, overlayRanges } = network;
+    return [{ name, bridge: bridgeName("d", name), cniBridge: network.bridge, mtu, pools, overlayRanges }];
   });
 }
 
 function buildDockerPool(overlay: Overlay, subnet: Prefix): DockerPool[] {
   const [, pool] = halves(subnet);
-  const gateway = offsetIp(firstOf(pool), 1);
-  const range = rangeOf(overlay, subnet.ip.family)?.subnet;
+  const gateway = offsetIp(firstAddress(pool), 1);
+  const range = overlayRange(overlay, subnet.ip.family)?.subnet;
   return gateway === undefined || range === undefined ? [] : [{ pool, gateway, range }];
 }

@@ -23,7 +23,7 @@ const MAX_GAP_MS = 5000;
 const FIRST_RETRY_MS = 1000;
 const MAX_RETRY_MS = 10_000;
 
-export interface DockerParts {
+export interface DockerDependencies {
   readonly config: Config;
   readonly kernel: Kernel;
   readonly files: Files;
@@ -44,8 +44,8 @@ export interface DockerService extends RunningFeature {
  * because a starting Docker engine may call the plugin while holding locks. If a call needs the overlays, it waits a
  * few seconds for them to be applied.
  */
-export async function startDocker(parts: DockerParts): Promise<DockerService> {
-  const { config, kernel, files, log, bootId, clock = systemClock } = parts;
+export async function startDocker(dependencies: DockerDependencies): Promise<DockerService> {
+  const { config, kernel, files, log, bootId, clock = systemClock } = dependencies;
   const stateDir = config.docker_dir;
   const driver = new DockerDriver({
     kernel,
@@ -61,7 +61,7 @@ export async function startDocker(parts: DockerParts): Promise<DockerService> {
   files.makeDirectory(config.docker_plugin_socket.replace(/\/[^/]*$/, "") || "/");
   const socket = openPluginSocket(config.docker_plugin_socket, (method, text) => driver.answer(method, text));
   log.info("Docker plugin listens", { socket: config.docker_plugin_socket });
-  return new Service(parts, clock, driver, socket);
+  return new Service(dependencies, clock, driver, socket);
 }
 
 function describePortHolder(address: string, port: number): string | undefined {
@@ -77,7 +77,7 @@ class Service implements DockerService {
   #overlaysKey = "";
 
   constructor(
-    { config, kernel, files, log, retries }: DockerParts,
+    { config, kernel, files, log, retries }: DockerDependencies,
     clock: Clock,
     driver: DockerDriver,
     socket: PluginSocket,

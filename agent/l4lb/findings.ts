@@ -27,11 +27,11 @@ function observeVips(vips: VipState): ObservedVips {
 function* findIdleVips(rows: Iterable<VipRow>): Generator<IdleVip> {
   for (const { vip, service, members, lost } of rows) {
     if (!lost && service.backends.some(({ weight }) => weight > 0)) continue;
-    const { place, port } = vip;
+    const { host, port } = vip;
     const count = (predicate: (member: VipRow["members"][number]) => boolean): number =>
       members.filter(predicate).length;
     yield {
-      vip: `${place.kind === "name" ? place.name : place.ip}:${port}`,
+      vip: `${host.kind === "name" ? host.name : host.ip}:${port}`,
       tasks: members.length,
       unhealthy: count(({ drain }) => drain?.cause === "unhealthy"),
       drained: count(({ drain }) => drain?.cause === "drained"),

@@ -40,14 +40,14 @@ export interface VipDependencies {
 type RemovalDependencies = Omit<VipDependencies, "source" | "dns">;
 
 /** Removes the kernel objects of all recorded data planes when virtual IPs are disabled. */
-export function removeVips(parts: RemovalDependencies): void {
-  removeOtherDataplanes(parts, new UsedDataplanes(parts.files, parts.config.state_dir), undefined);
+export function removeVips(dependencies: RemovalDependencies): void {
+  removeOtherDataplanes(dependencies, new UsedDataplanes(dependencies.files, dependencies.config.state_dir), undefined);
 }
 
 /** Runs the agent's virtual IPs. Retries periodically until a data plane is available. */
 export class RunningVips implements VipState {
   #settings: VipSettings;
-  readonly #parts: VipDependencies;
+  readonly #dependencies: VipDependencies;
   readonly #used: UsedDataplanes;
   #vips: Vips | undefined;
   #problem: string | undefined;
@@ -56,10 +56,10 @@ export class RunningVips implements VipState {
   #onChange = () => {};
 
   /** Throws an `invalid` NetError if a setting is invalid. */
-  constructor(parts: VipDependencies) {
-    this.#parts = parts;
-    this.#settings = parseVipSettings(parts.config);
-    this.#used = new UsedDataplanes(parts.files, parts.config.state_dir);
+  constructor(dependencies: VipDependencies) {
+    this.#dependencies = dependencies;
+    this.#settings = parseVipSettings(dependencies.config);
+    this.#used = new UsedDataplanes(dependencies.files, dependencies.config.state_dir);
     this.#tryStart();
   }
 
@@ -93,7 +93,7 @@ export class RunningVips implements VipState {
   }
 
   #tryStart(): void {
-    const { log } = this.#parts;
+    const { log } = this.#dependencies;
     try {
       this.#vips = this.#start();
       this.#problem = undefined;
@@ -108,19 +108,19 @@ export class RunningVips implements VipState {
   }
 
   #start(): Vips {
-    const { config, kernel, log, source, dns, retries } = this.#parts;
+    const { config, kernel, log, source, dns, retries } = this.#dependencies;
     // Skip the self-test if nftables has worked on this node before. The test would delay every restart.
     const needsSelfTest = config.l4lb === "auto" && !this.#used.others(undefined).includes("nftables");
     const openers = needsSelfTest ? withSelfTest(createDataplaneFactories(config)) : createDataplaneFactories(config);
     const chosen = chooseDataplane(openers, kernel, config.l4lb === "off" ? "auto" : config.l4lb, (dataplane) => {
       if (dataplane.kind === "socket") {
-        void retries.attempt("record l4lb_bpf_dir", () => bpfDirHistory(this.#parts).add(config.l4lb_bpf_dir));
+        void retries.attempt("record l4lb_bpf_dir", () => bpfDirHistory(this.#dependencies).add(config.l4lb_bpf_dir));
       }
       const result = this.#used.prepare(dataplane);
-      if (result.made.length > 0)
+      if (result.created.length > 0)
         log.info("data plane prepared", {
           dataplane: dataplane.kind,
-          objects: truncateList(result.made, MAX_LISTED_OBJECTS),
+          objects: truncateList(result.created, MAX_LISTED_OBJECTS),
         });
       return result;
     });
@@ -139,9 +139,9 @@ export class RunningVips implements VipState {
       onSettled: () => {
         this.#namesPublished.resolve();
         void retries.attempt("clean up the previous l4lb_bpf_dir", () =>
-          releaseBpfDirs(this.#parts, config.l4lb_bpf_dir),
+          releaseBpfDirs(this.#dependencies, config.l4lb_bpf_dir),
         );
-        return removeOtherDataplanes(this.#parts, this.#used, kind);
+        return removeOtherDataplanes(this.#dependencies, this.#used, kind);
       },
       onChange: () => this.#onChange(),
       clock: systemClock,
@@ -150,17 +150,17 @@ export class RunningVips implements VipState {
   }
 }
 
-/** Removes all recorded data planes except `kept`. Returns true if there were any. */
+/** Removes all recorded data planes except `activeKind`. Returns true if there were any. */
 function removeOtherDataplanes(
-  parts: RemovalDependencies,
+  dependencies: RemovalDependencies,
   used: UsedDataplanes,
-  kept: DataplaneKind | undefined,
+  activeKind: DataplaneKind | undefined,
 ): boolean {
-  const { log, retries } = parts;
-  const others = used.others(kept);
+  const { log, retries } = dependencies;
+  const others = used.others(activeKind);
   for (const kind of others) {
     void retries.attempt(`remove the previous virtual IP data plane (${kind})`, () => {
-      removeDataplane(parts, kind);
+      removeDataplane(dependencies, kind);
       used.delete(kind);
       log.info("former data plane of virtual IPs removed", { dataplane: kind });
     });

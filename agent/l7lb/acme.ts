@@ -20,7 +20,7 @@ const REQUEST_TIMEOUT_MS = 30_000;
 const PROBE_TIMEOUT_MS = 2000;
 const HOSTNAME_PATTERN = /^[a-z0-9_-]{1,63}(?:\.[a-z0-9_-]{1,63})+$/;
 
-export interface AcmeParts {
+export interface AcmeDependencies {
   readonly config: Config;
   readonly files: Files;
   readonly log: Log;
@@ -32,23 +32,23 @@ export interface AcmeParts {
 /** Obtains ACME certificates and shares them with the other load balancers. */
 export class RunningAcme {
   /** The directory of issued certificates, stored in the same format as operator-supplied ones. */
-  readonly folder: string;
-  readonly #parts: AcmeParts;
+  readonly directory: string;
+  readonly #dependencies: AcmeDependencies;
   readonly #manager: AcmeManager;
   readonly #stopServing: () => void;
 
   /** Throws a NetError `invalid` if a setting is invalid. */
-  constructor(parts: AcmeParts) {
-    const { config, files, log, source } = parts;
-    this.#parts = parts;
+  constructor(dependencies: AcmeDependencies) {
+    const { config, files, log, source } = dependencies;
+    this.#dependencies = dependencies;
     const directory = resolveDirectoryUrl(config.l7_acme);
     const server = new URL(directory).host;
     const serverDir = `${config.state_dir}/l7/acme/${server.replace(/[^\w.-]/g, "_")}`;
-    this.folder = `${serverDir}/certificates`;
-    files.makeDirectory(this.folder, 0o700);
+    this.directory = `${serverDir}/certificates`;
+    files.makeDirectory(this.directory, 0o700);
     const store = {
-      read: (name: string) => readTextIfExists(files, `${this.folder}/${name}.pem`),
-      write: (name: string, pem: string) => files.replace(`${this.folder}/${name}.pem`, pem, 0o600),
+      read: (name: string) => readTextIfExists(files, `${this.directory}/${name}.pem`),
+      write: (name: string, pem: string) => files.replace(`${this.directory}/${name}.pem`, pem, 0o600),
     };
     let client: AcmeClient | undefined;
     this.#manager = new AcmeManager({
@@ -84,7 +84,7 @@ export class RunningAcme {
 
   /** Maintains certificates for the exact names in `l7_acme_names` and for the `hosts` that match its wildcards. */
   setHostnames(hosts: Iterable<string>): void {
-    const { config, source, isCovered } = this.#parts;
+    const { config, source, isCovered } = this.#dependencies;
     const allowed = config.l7_acme_names.split(/[\s,]+/).map((name) => name.toLowerCase());
     const wildcardSuffixes = allowed.flatMap((name) => (name.startsWith("*.") ? [name.slice(1)] : []));
     const matchedHosts = [...hosts].filter((host) => wildcardSuffixes.some((suffix) => host.endsWith(suffix)));
@@ -144,8 +144,8 @@ function createTransport(files: Files, authorities: string): AcmeOptions["sendRe
 }
 
 async function readBody({ body }: Response, maxBytes: number): Promise<string> {
-  const whole = await readWhole(body, maxBytes);
-  if (whole !== undefined) return new TextDecoder().decode(whole);
+  const bytes = await readWhole(body, maxBytes);
+  if (bytes !== undefined) return new TextDecoder().decode(bytes);
   throw new NetError("invalid", { tried: "read an ACME response", said: `the body exceeds ${maxBytes} bytes` });
 }
 

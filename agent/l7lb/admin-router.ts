@@ -22,7 +22,7 @@ import { startBalancer } from "./start-balancer.ts";
 
 const POLL_INTERVAL_MS = 500;
 
-export interface AdminRouterParts {
+export interface AdminRouterDependencies {
   readonly config: Config;
   readonly files: Files;
   readonly log: Log;
@@ -34,7 +34,7 @@ export interface AdminRouterParts {
 
 /** Runs the `admin-router` pool, which terminates TLS with the operator's certificate and proxies to the masters. */
 export class RunningAdminRouter {
-  readonly #parts: AdminRouterParts;
+  readonly #dependencies: AdminRouterDependencies;
   readonly #stopWaiting: Cancel;
   #balancer: Balancer | undefined;
   #unsubscribe = (): void => {};
@@ -42,11 +42,11 @@ export class RunningAdminRouter {
   #problem: string | undefined;
 
   /** Throws a NetError `invalid` if a setting is invalid. */
-  constructor(parts: AdminRouterParts) {
-    this.#parts = parts;
-    checkAdminRouterAddress(parts.config.l7_admin_router_address);
+  constructor(dependencies: AdminRouterDependencies) {
+    this.#dependencies = dependencies;
+    checkAdminRouterAddress(dependencies.config.l7_admin_router_address);
     this.#stopWaiting = every(systemClock, POLL_INTERVAL_MS, () => {
-      if (!parts.canStart() || parts.certificateStore.lines.length === 0) return;
+      if (!dependencies.canStart() || dependencies.certificateStore.lines.length === 0) return;
       this.#problem = this.#checkCaFile();
       if (this.#problem !== undefined) return;
       this.#stopWaiting();
@@ -73,7 +73,7 @@ export class RunningAdminRouter {
 
   /** Checks the CA file, which HAProxy needs in order to start. */
   #checkCaFile(): string | undefined {
-    const { config, files, log } = this.#parts;
+    const { config, files, log } = this.#dependencies;
     const path = config.l7_admin_router_authorities;
     const text = new TextDecoder().decode(files.read(path) ?? new Uint8Array(0));
     if (parsePemBlocks(text).some(isCertificate)) return undefined;
@@ -84,7 +84,7 @@ export class RunningAdminRouter {
   }
 
   #start(): void {
-    const { config, files, log, source, certificateStore } = this.#parts;
+    const { config, files, log, source, certificateStore } = this.#dependencies;
     const { view } = source.facts;
     this.#masters = listMasters(view.snapshot());
     const options = (): AdminRouterOptions => ({
@@ -132,7 +132,7 @@ function listMasters({ nodes }: Snapshot): Master[] {
 
 export function checkAdminRouterAddress(address: string): void {
   if (address !== "" && tryParseIp(address) === undefined) {
-    const said = `${JSON.stringify(address)} is not an IP address`;
-    throw new NetError("invalid", { tried: "use the setting l7_admin_router_address", said });
+    const reason = `${JSON.stringify(address)} is not an IP address`;
+    throw new NetError("invalid", { tried: "use the setting l7_admin_router_address", said: reason });
   }
 }

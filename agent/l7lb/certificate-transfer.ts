@@ -14,7 +14,7 @@ const FETCH_CERTIFICATE = defineMethod({
 /** Fetches a hostname's certificate and private key from another node. */
 export async function fetchCertificate(source: ClusterSource, node: string, name: string): Promise<string> {
   if (source.trust?.isLegacy(node)) {
-    return source.legacyRpc.ask(node, JSON.stringify({ node: source.self.id, certificate: name }));
+    return source.legacyRpc.call(node, JSON.stringify({ node: source.self.id, certificate: name }));
   }
   return (await source.rpc.call(node, FETCH_CERTIFICATE, { name })).pem;
 }

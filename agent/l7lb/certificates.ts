@@ -134,8 +134,8 @@ export class RunningCertificates {
     if (signature !== this.#signature || systemClock.now() - this.#checkedAt > RECHECK_INTERVAL_MS)
       this.#loop.request();
     else this.#logProblems();
-    const tookMs = systemClock.monotonic() - startedAt;
-    this.#cancel = systemClock.schedule(Math.max(POLL_INTERVAL_MS, SCAN_INTERVAL_FACTOR * tookMs), () => this.#poll());
+    const elapsedMs = systemClock.monotonic() - startedAt;
+    this.#cancel = systemClock.schedule(Math.max(POLL_INTERVAL_MS, SCAN_INTERVAL_FACTOR * elapsedMs), () => this.#poll());
   }
 
   #scan() {

@@ -19,14 +19,14 @@ import { startBalancer } from "./start-balancer.ts";
 /** Interval between DNS lookups of backend hostnames. */
 const LOOKUP_INTERVAL_MS = 5000;
 
-export interface DocumentParts {
+export interface DocumentDependencies {
   readonly config: Config;
   readonly files: Files;
   readonly log: Log;
   readonly source: ClusterSource;
   readonly certificateStore: CertificateStore;
   /** The names of this node's built-in pools. They are reserved because they identify processes and files. */
-  readonly taken: readonly string[];
+  readonly reservedNames: readonly string[];
   /** Called after the pools change. */
   readonly onChange: () => void;
 }
@@ -40,15 +40,15 @@ interface RunningPool {
 
 /** Runs one HAProxy for each Edge-LB pool definition. */
 export class RunningDocuments {
-  readonly #parts: DocumentParts;
+  readonly #dependencies: DocumentDependencies;
   readonly #pools = new Map<string, RunningPool>();
   readonly #addresses = new Map<string, string>();
   readonly #cancels: Cancel[];
   #syncing: Promise<void> = Promise.resolve();
 
-  constructor(parts: DocumentParts) {
-    this.#parts = parts;
-    const { source } = parts;
+  constructor(dependencies: DocumentDependencies) {
+    this.#dependencies = dependencies;
+    const { source } = dependencies;
     this.#cancels = [
       source.facts.view.subscribe((delta) => {
         for (const { table, balancer } of this.#pools.values()) {
@@ -82,7 +82,7 @@ export class RunningDocuments {
         table?.refresh();
         balancer?.change([], true);
       } catch (error) {
-        this.#parts.log.error("a pool goes on as it was", { problem: messageOf(error) });
+        this.#dependencies.log.error("a pool goes on as it was", { problem: messageOf(error) });
       }
     }
   }
@@ -96,7 +96,7 @@ export class RunningDocuments {
 
   #sync(): void {
     this.#syncing = this.#syncing.then(async () => {
-      const { source, onChange } = this.#parts;
+      const { source, onChange } = this.#dependencies;
       for (const [name, stored] of source.pools.latest()) {
         const running = this.#pools.get(name);
         if (!Bun.deepEquals(running?.stored, stored) || running?.problem !== undefined)
@@ -111,17 +111,17 @@ export class RunningDocuments {
     const { document } = stored;
     await this.#pools.get(name)?.balancer?.stop();
     this.#pools.delete(name);
-    if (this.#parts.taken.includes(name)) {
+    if (this.#dependencies.reservedNames.includes(name)) {
       if (document !== undefined) this.#pools.set(name, { stored, problem: RESERVED_NAME });
       return;
     }
     if (document === undefined) await this.#stopPool(name);
     else this.#pools.set(name, this.#startPool(name, stored));
-    this.#parts.log.info("pool", { name, state: document === undefined ? "deleted" : "served" });
+    this.#dependencies.log.info("pool", { name, state: document === undefined ? "deleted" : "served" });
   }
 
   #startPool(name: string, stored: StoredPool): RunningPool {
-    const { config, files, log, source, certificateStore } = this.#parts;
+    const { config, files, log, source, certificateStore } = this.#dependencies;
     try {
       const table = new DocumentTable(readDocument(JSON.parse(stored.document ?? "")), {
         addresses: source.self.addresses,
@@ -147,7 +147,7 @@ export class RunningDocuments {
 
   /** Stops the HAProxy of a deleted pool. */
   async #stopPool(name: string): Promise<void> {
-    const { config, log } = this.#parts;
+    const { config, log } = this.#dependencies;
     for (const { pool, remove } of balancerResources({ config })) {
       if (pool !== name) continue;
       try {

@@ -31,15 +31,15 @@ export function createHaproxyHost(
       if (unit !== undefined && (await hasUnit(unit))) {
         // Enable the unit, so that after a reboot HAProxy serves traffic before the agent is up.
         await run(["systemctl", "enable", unit]);
-        const { status, said } = await run(["systemctl", "restart", unit]);
+        const { status, said: output } = await run(["systemctl", "restart", unit]);
         if (status === 0) return;
-        throw new NetError("unavailable", { tried: `start ${unit}`, said, remedy: `run \`systemctl status ${unit}\`` });
+        throw new NetError("unavailable", { tried: `start ${unit}`, said: output, remedy: `run \`systemctl status ${unit}\`` });
       }
       const { config, masterSocket } = environment;
       const master = `${masterSocket},mode,600`;
       const pid = `${dirname(masterSocket)}/haproxy.pid`;
-      const { status, said } = await run([program, "-W", "-D", "-f", config, "-S", master, "-p", pid]);
-      if (status !== 0) throw new NetError("unavailable", { tried: `start ${program}`, said });
+      const { status, said: output } = await run([program, "-W", "-D", "-f", config, "-S", master, "-p", pid]);
+      if (status !== 0) throw new NetError("unavailable", { tried: `start ${program}`, said: output });
     },
     isFree(address, port) {
       try {
@@ -57,9 +57,9 @@ export function createHaproxyHost(
 /** Stops a unit and prevents it from starting at boot. Does nothing if the unit is not installed. */
 export async function disableUnit(unit: string): Promise<void> {
   if (!(await hasUnit(unit))) return;
-  const { status, said } = await run(["systemctl", "disable", "--now", unit]);
+  const { status, said: output } = await run(["systemctl", "disable", "--now", unit]);
   if (status === 0) return;
-  throw new NetError("unavailable", { tried: `disable ${unit}`, said, remedy: `run \`systemctl status ${unit}\`` });
+  throw new NetError("unavailable", { tried: `disable ${unit}`, said: output, remedy: `run \`systemctl status ${unit}\`` });
 }
 
 async function hasUnit(unit: string): Promise<boolean> {
@@ -68,14 +68,14 @@ async function hasUnit(unit: string): Promise<boolean> {
 
 /** Runs `haproxy -c`. Returns the errors, or undefined if the configuration file is valid. */
 export async function checkConfigFile(program: string, file: string): Promise<string | undefined> {
-  const { status, said } = await run([program, "-c", "-f", file]);
-  return status === 0 ? undefined : said;
+  const { status, said: output } = await run([program, "-c", "-f", file]);
+  return status === 0 ? undefined : output;
 }
 
 /** Extracts HAProxy's alerts. If there are none, returns the whole output. */
-function extractAlerts(said: string): string {
-  const alerts = [...said.matchAll(/^\[ALERT\]\s+\(\d+\) : (.*)$/gm)].map(([, alert = ""]) => alert);
-  return alerts.length === 0 ? said.trim() : alerts.join("; ");
+function extractAlerts(output: string): string {
+  const alerts = [...output.matchAll(/^\[ALERT\]\s+\(\d+\) : (.*)$/gm)].map(([, alert = ""]) => alert);
+  return alerts.length === 0 ? output.trim() : alerts.join("; ");
 }
 
 async function run(command: readonly string[]) {

@@ -34,7 +34,7 @@ export interface GivenCertificates {
   readonly paths: readonly string[];
 }
 
-export interface MarathonLbParts {
+export interface MarathonLbDependencies {
   readonly config: Config;
   readonly files: Files;
   readonly log: Log;
@@ -42,7 +42,7 @@ export interface MarathonLbParts {
 }
 
 /** Starts a standalone replacement for marathon-lb. It joins no cluster and reads all tasks from Marathon. */
-export function startMarathonLb({ config: settings, files, log, options }: MarathonLbParts): RunningL7 {
+export function startMarathonLb({ config: settings, files, log, options }: MarathonLbDependencies): RunningL7 {
   const certificates = `${settings.state_dir}/marathon-lb`;
   const hasCertificates = gatherCertificates(certificates, options.certificates);
   const config: Config = {

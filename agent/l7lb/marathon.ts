@@ -7,7 +7,7 @@ import type { Files } from "../../lib/files.ts";
 import type { Log } from "../../lib/log.ts";
 import { splitWords } from "../../lib/words.ts";
 
-export interface MarathonParts {
+export interface MarathonDependencies {
   readonly config: Config;
   readonly files: Files;
   readonly log: Log;
@@ -20,7 +20,7 @@ export interface MarathonParts {
  * Starts watching Marathon's applications. Requests use the Mesos credentials. Returns undefined if `l7_marathon` is
  * empty. Throws a NetError `invalid` if a URL is invalid.
  */
-export function startMarathonClient({ config, files, log, onChange, onApps }: MarathonParts): Marathon | undefined {
+export function startMarathonClient({ config, files, log, onChange, onApps }: MarathonDependencies): Marathon | undefined {
   const urls = parseMarathonUrls(config.l7_marathon);
   if (urls.length === 0) return undefined;
   const caller = createMesosCaller(config, files, systemClock);

@@ -2,7 +2,7 @@ import { existsSync, readdirSync, rmdirSync, rmSync } from "node:fs";
 import type { Host } from "../../host/cleanup/host.ts";
 import { type ManagedResource, removeUnused } from "../../host/cleanup/resource.ts";
 import { type Config, SCHEMA } from "../../host/config.ts";
-import { type ProcessId, processOf, terminateProcesses } from "../../host/process.ts";
+import { type ProcessId, identifyProcess, terminateProcesses } from "../../host/process.ts";
 import { NetError } from "../../lib/error.ts";
 import type { Log } from "../../lib/log.ts";
 import { readText } from "../../lib/text-file.ts";
@@ -54,7 +54,7 @@ async function removeBalancer(config: Config, pool: string): Promise<void> {
 /** Checks the process name, because the PID in a stale file can belong to another program. */
 function findMaster(pidFile: string): ProcessId[] {
   const pid = Number(readText(pidFile, 64));
-  const master = readText(`/proc/${pid}/comm`, 64)?.trim() === "haproxy" ? processOf(pid) : undefined;
+  const master = readText(`/proc/${pid}/comm`, 64)?.trim() === "haproxy" ? identifyProcess(pid) : undefined;
   return master === undefined ? [] : [master];
 }
 

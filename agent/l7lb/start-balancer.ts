@@ -52,7 +52,7 @@ export function startBalancer({
   const hasUnit = (["run_dir", "state_dir", "l7_haproxy"] as const).every(
     (key) => config[key] === SCHEMA[key].fallback,
   );
-  const ask = createSocketSender(systemClock);
+  const sendCommand = createSocketSender(systemClock);
   return new Balancer({
     name,
     environment,
@@ -61,8 +61,8 @@ export function startBalancer({
     source,
     clock: systemClock,
     random: Math.random,
-    control: new Control(environment, ask),
-    runtimeSync: new ProcessCertificates({ certificateStore, ask, log, socket: environment.runtimeSocket }),
+    control: new Control(environment, sendCommand),
+    runtimeSync: new ProcessCertificates({ certificateStore, sendCommand, log, socket: environment.runtimeSocket }),
     host: createHaproxyHost(config.l7_haproxy, hasUnit ? `dcos-net-l7@${name}` : undefined, environment),
     onChange: onChange ?? (() => {}),
   });

@@ -33,7 +33,7 @@ const POLL_INTERVAL_MS = 100;
 /** Maximum wait for Marathon's first response. */
 const MARATHON_TIMEOUT_MS = 10_000;
 
-export interface L7Parts {
+export interface L7Dependencies {
   readonly config: Config;
   readonly files: Files;
   readonly log: Log;
@@ -46,7 +46,7 @@ export interface L7Parts {
 
 /** Runs the agent's layer 7 load balancers: the label pool, Edge-LB pools and the Admin Router pool. */
 export class RunningL7 implements L7State {
-  readonly #parts: L7Parts;
+  readonly #dependencies: L7Dependencies;
   readonly #table: LabelTable;
   readonly #certificates: RunningCertificates;
   readonly #acme: RunningAcme | undefined;
@@ -62,24 +62,24 @@ export class RunningL7 implements L7State {
   #hasStarted = false;
 
   /** Throws a NetError `invalid` if a setting is invalid. */
-  constructor(parts: L7Parts) {
-    const { config, source } = parts;
-    this.#parts = parts;
+  constructor(dependencies: L7Dependencies) {
+    const { config, source } = dependencies;
+    this.#dependencies = dependencies;
     const statistics = parseStatisticsAddress(config.l7_statistics);
     this.#taskSink = createPublishingSink(source.facts.publisher, (error) => {
-      parts.log.error("virtual IP of a pool not published", { problem: error.message });
+      dependencies.log.error("virtual IP of a pool not published", { problem: error.message });
     });
     if (config.l7_acme !== "") {
-      this.#acme = new RunningAcme({ ...parts, isCovered: (name) => this.#certificates.hasOwn(name) });
+      this.#acme = new RunningAcme({ ...dependencies, isCovered: (name) => this.#certificates.hasOwn(name) });
     }
     this.#certificates = new RunningCertificates({
       directory: config.l7_certificates,
-      acmeDirectory: this.#acme?.folder,
+      acmeDirectory: this.#acme?.directory,
       clientAuthorities: config.l7_client_authorities,
       stateDir: `${config.state_dir}/l7`,
       haproxy: config.l7_haproxy,
-      files: parts.files,
-      log: parts.log,
+      files: dependencies.files,
+      log: dependencies.log,
       onChange: () => this.#applyCertificates(),
     });
     this.#table = new LabelTable({
@@ -94,11 +94,11 @@ export class RunningL7 implements L7State {
     const { certificateStore } = this.#certificates;
     if (config.l7_admin_router === "on")
       this.#adminRouter = new RunningAdminRouter({
-        ...parts,
+        ...dependencies,
         certificateStore,
         canStart: () => this.#arePortsReleased,
       });
-    this.#marathon = startMarathonClient({ ...parts, onChange: () => this.#applyChange(this.#table.refresh()) });
+    this.#marathon = startMarathonClient({ ...dependencies, onChange: () => this.#applyChange(this.#table.refresh()) });
     const startedAt = systemClock.monotonic();
     // Leave HAProxy unchanged until the initial sync completes; a partial view would remove live backends.
     this.#stopWaiting = every(systemClock, POLL_INTERVAL_MS, () => {
@@ -111,8 +111,8 @@ export class RunningL7 implements L7State {
       if (config.l7 === "on") {
         this.#startLabelPool(statistics);
         const { certificateStore } = this.#certificates;
-        const taken = [labelPoolName(config), ADMIN_ROUTER];
-        this.#documents = new RunningDocuments({ ...parts, certificateStore, taken, onChange: () => this.#publish() });
+        const reservedNames = [labelPoolName(config), ADMIN_ROUTER];
+        this.#documents = new RunningDocuments({ ...dependencies, certificateStore, reservedNames, onChange: () => this.#publish() });
       }
       this.#updateAcmeHostnames();
     });
@@ -120,9 +120,9 @@ export class RunningL7 implements L7State {
 
   *pools(): Generator<PoolReport> {
     yield* this.#documents?.reports() ?? [];
-    if (this.#parts.config.l7 === "off") return;
+    if (this.#dependencies.config.l7 === "off") return;
     yield {
-      name: labelPoolName(this.#parts.config),
+      name: labelPoolName(this.#dependencies.config),
       pool: () => this.#table.assembled().pool,
       balancer: () => this.#balancer,
       problems: () => this.#listProblems(),
@@ -164,7 +164,7 @@ export class RunningL7 implements L7State {
 
   /** Runs before any HAProxy starts, because an obsolete one can hold the same ports. */
   async #removeObsolete(): Promise<void> {
-    const { config, source, removeObsolete } = this.#parts;
+    const { config, source, removeObsolete } = this.#dependencies;
     await removeObsolete?.((pool) => {
       if (pool === ADMIN_ROUTER && config.l7_admin_router === "on") return true;
       if (config.l7 === "off") return false;
@@ -176,7 +176,7 @@ export class RunningL7 implements L7State {
 
   /** Publishes each load balancer as a task, which gives its pool a cluster-wide virtual IP and DNS name. */
   #publish(): void {
-    const { id, addresses } = this.#parts.source.self;
+    const { id, addresses } = this.#dependencies.source.self;
     const agent = { id, addresses: [...addresses] };
     this.#taskSink.replace([...this.pools()].map(({ name, pool }) => buildPoolTask(name, pool(), agent)));
   }
@@ -198,7 +198,7 @@ export class RunningL7 implements L7State {
   }
 
   #startLabelPool(statistics: HaproxyEnvironment["statistics"]): void {
-    const { config, files, log, source } = this.#parts;
+    const { config, files, log, source } = this.#dependencies;
     const name = labelPoolName(config);
     const { view } = source.facts;
     this.#table.begin(view.snapshot());
@@ -244,7 +244,7 @@ function buildSharedPorts(
     http: config.l7_http_port,
     https: config.l7_https_port,
     application: config.l7_application_port,
-    taken: statistics === undefined ? [] : [statistics.port],
+    reservedNames: statistics === undefined ? [] : [statistics.port],
     tls: { list, revision, ...(clientAuthorities !== undefined && { clientAuthorities }) },
   };
 }

@@ -4,17 +4,17 @@ import {
   type Family,
   formatPrefix,
   isNetwork,
-  networkOf,
+  networkPrefix,
   overlaps,
   type Prefix,
   tryParsePrefix,
-  widthOf,
+  addressBits,
 } from "../../lib/address.ts";
 import { NetError } from "../../lib/error.ts";
 import type { OverlayRange } from "../../overlay/cluster.ts";
 import { findFreeRange, type UsedRange } from "../../overlay/free-range.ts";
 import type { OverlayNetwork } from "../../overlay/leader/network.ts";
-import { blockCount, overlayNameProblem, rangeOf, validateRange } from "../../overlay/subnet.ts";
+import { blockCount, overlayNameProblem, overlayRange, validateRange } from "../../overlay/subnet.ts";
 
 const DEFAULT_NODE_PREFIX = { 4: 24, 6: 80 } as const;
 /** An automatic range has subnets for at least 256 nodes (IPv4) or 65,536 nodes (IPv6). */
@@ -54,7 +54,7 @@ export function planOverlay(input: PlanInput): OverlaySpec {
   const nameProblem = overlayNameProblem(request.name);
   if (nameProblem !== undefined) throw new NetError("invalid", { tried, said: `the name ${nameProblem}` });
   const before = network.overlays.find(({ name }) => name === request.name);
-  const [v4, v6] = ([4, 6] as const).map((family) => planRange(input, family, before && rangeOf(before, family)));
+  const [v4, v6] = ([4, 6] as const).map((family) => planRange(input, family, before && overlayRange(before, family)));
   if (v4 === undefined && v6 === undefined) {
     throw new NetError("invalid", { tried, said: "the network has no address family", remedy: "add --ipv6" });
   }
@@ -86,8 +86,8 @@ function planRange(input: PlanInput, family: Family, before: OverlayRange | unde
     (text === undefined ? before?.subnet : parseSubnet(text, family, tried)) ??
     chooseSubnet(input, family, length ?? DEFAULT_NODE_PREFIX[family], nodeBits);
   // A small range is divided more finely, down to the smallest usable node subnet.
-  const fitting = Math.min(widthOf(family) - 3, Math.max(DEFAULT_NODE_PREFIX[family], subnet.length + nodeBits));
-  const range = { subnet, nodeLength: length ?? before?.nodeLength ?? fitting };
+  const prefixLength = Math.min(addressBits(family) - 3, Math.max(DEFAULT_NODE_PREFIX[family], subnet.length + nodeBits));
+  const range = { subnet, nodeLength: length ?? before?.nodeLength ?? prefixLength };
   checkRange(input, range);
   return range;
 }
@@ -102,7 +102,7 @@ function parseSubnet(text: string, family: Family, tried: string): Prefix {
   throw new NetError("invalid", {
     tried,
     said: `${text} has host bits set`,
-    remedy: `use ${formatPrefix(networkOf(subnet))}`,
+    remedy: `use ${formatPrefix(networkPrefix(subnet))}`,
   });
 }
 
@@ -113,20 +113,20 @@ function chooseSubnet(
   nodeBits: number,
 ): Prefix {
   const lengths = [Math.max(MIN_NODE_BITS[family], nodeBits), nodeBits].map(
-    (bits) => Math.min(nodeLength, widthOf(family)) - bits,
+    (bits) => Math.min(nodeLength, addressBits(family)) - bits,
   );
   const subnet = findFreeRange(lengths, [...listNetworkRanges(network), ...reserved, ...hostRanges], family);
   if (subnet !== undefined) return subnet;
-  const said = `no free private IPv${family} range has room for a /${nodeLength} on each node`;
-  throw new NetError("exhausted", { tried, said, remedy: "specify the subnet, or a longer prefix" });
+  const reason = `no free private IPv${family} range has room for a /${nodeLength} on each node`;
+  throw new NetError("exhausted", { tried, said: reason, remedy: "specify the subnet, or a longer prefix" });
 }
 
 function checkRange({ request, network, reserved, hostRanges, nodes, tried }: PlanInput, range: OverlayRange): void {
   const [problem] = validateRange(range);
   if (problem !== undefined) throw new NetError("invalid", { tried, said: `the range ${problem}` });
   const text = formatPrefix(range.subnet);
-  const rejectOverlap = (taken: readonly UsedRange[], remedy: string): void => {
-    const conflict = taken.find(({ prefix }) => overlaps(prefix, range.subnet));
+  const rejectOverlap = (usedRanges: readonly UsedRange[], remedy: string): void => {
+    const conflict = usedRanges.find(({ prefix }) => overlaps(prefix, range.subnet));
     if (conflict !== undefined)
       throw new NetError("conflict", { tried, said: `${text} overlaps ${conflict.by}`, remedy });
   };
@@ -134,6 +134,6 @@ function checkRange({ request, network, reserved, hostRanges, nodes, tried }: Pl
   if (request.force !== true) rejectOverlap(hostRanges, "choose another range, or pass --force");
   const capacity = blockCount(range.subnet, range.nodeLength);
   if (capacity >= BigInt(nodes)) return;
-  const said = `${text} provides a /${range.nodeLength} for only ${capacity} of ${nodes} nodes`;
-  throw new NetError("invalid", { tried, said, remedy: "choose a wider range or a longer prefix" });
+  const reason = `${text} provides a /${range.nodeLength} for only ${capacity} of ${nodes} nodes`;
+  throw new NetError("invalid", { tried, said: reason, remedy: "choose a wider range or a longer prefix" });
 }

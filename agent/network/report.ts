@@ -41,8 +41,8 @@ export class NetworkReport {
   list(): NetworkEntry[] {
     const network = networkInEffect(this.#source);
     if (network === undefined) {
-      const said = "this node has no overlay assignment yet";
-      throw new NetError("unavailable", { tried: "list the networks", said, remedy: "see `dcos-net status`" });
+      const reason = "this node has no overlay assignment yet";
+      throw new NetError("unavailable", { tried: "list the networks", said: reason, remedy: "see `dcos-net status`" });
     }
     const applied = toSpecs(network).overlays;
     const records = this.#source.definition.list(overlayKind);

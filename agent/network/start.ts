@@ -51,8 +51,8 @@ async function forwardToLeader(
 ): Promise<NetworkResult> {
   const tried = describeRequest(request);
   if (isStatic) {
-    const said = `the networks of a static cluster are defined in ${config.nodes_file}`;
-    throw new NetError("unsupported", { tried, said, remedy: "edit that file on each node" });
+    const reason = `the networks of a static cluster are defined in ${config.nodes_file}`;
+    throw new NetError("unsupported", { tried, said: reason, remedy: "edit that file on each node" });
   }
   requireSynced(source, tried);
   return source.rpc.call(requireLeader(source, tried), CHANGE_NETWORK, request);

@@ -59,7 +59,7 @@ type OverlayStatus = Pick<
 /** Reconciles the kernel and the CNI configuration files with the cluster's overlays. */
 export class RunningOverlay implements RunningFeature {
   readonly state: Pick<FeatureState, "overlay"> = { overlay: () => this.#buildState() };
-  readonly #parts: OverlayOptions;
+  readonly #dependencies: OverlayOptions;
   readonly #metrics: OverlayMetrics = newOverlayMetrics();
   readonly #reconciler: OverlayReconciler;
   /** Starts only once the cluster is known, so that an empty pass cannot delay the first real one. */
@@ -78,9 +78,9 @@ export class RunningOverlay implements RunningFeature {
   #repairs = 0;
   #polls = 0;
 
-  constructor(parts: OverlayOptions) {
-    const { config, kernel, files, clock } = parts;
-    this.#parts = parts;
+  constructor(dependencies: OverlayOptions) {
+    const { config, kernel, files, clock } = dependencies;
+    this.#dependencies = dependencies;
     const cni = { dir: config.cni_dir, dataDir: config.data_dir };
     this.#reconciler = createOverlayReconciler({
       kernel,
@@ -104,7 +104,7 @@ export class RunningOverlay implements RunningFeature {
 
   /** Requests a reconciliation if the cluster has changed. */
   stateChanged(): void {
-    const known = this.#parts.source.current();
+    const known = this.#dependencies.source.current();
     const previous = this.#lastSeenCluster?.cluster;
     // Nodes with different tunnel settings cannot reach each other, so all nodes must switch at the same time.
     const hasTunnelChanged = known?.cluster.port !== previous?.port || known?.cluster.vni !== previous?.vni;
@@ -129,7 +129,7 @@ export class RunningOverlay implements RunningFeature {
       failuresInARow: loop.failuresInARow,
       warnings,
       ...(mtu && { mtu: { bytes: mtu.mtu, reason: mtu.reason } }),
-      overlays: (this.#parts.source.current()?.cluster.overlays ?? []).map(({ name }) => name),
+      overlays: (this.#dependencies.source.current()?.cluster.overlays ?? []).map(({ name }) => name),
       counts: { peers, passes, changes: changes + files, repairs: this.#repairs },
       repaired,
     };
@@ -140,11 +140,11 @@ export class RunningOverlay implements RunningFeature {
     // The status is written during a successful pass, before the loop has recorded the success.
     const lastPassSucceeded = this.#report !== undefined && this.#failure === undefined;
     const loop = lastPassSucceeded
-      ? { ...loopStatus, failuresInARow: 0, lastSuccess: loopStatus.lastSuccess ?? this.#parts.clock.now() }
+      ? { ...loopStatus, failuresInARow: 0, lastSuccess: loopStatus.lastSuccess ?? this.#dependencies.clock.now() }
       : loopStatus;
     const { desired, conflicts = [] } = this.#report ?? {};
     return {
-      attempts: this.#parts.source.attempts,
+      attempts: this.#dependencies.source.attempts,
       metrics: this.#metrics,
       loop,
       repaired: this.#repaired,
@@ -157,10 +157,10 @@ export class RunningOverlay implements RunningFeature {
   #startLoop(): Loop {
     return startLoop({
       run: () => this.#reconcile(),
-      clock: this.#parts.clock,
-      random: this.#parts.random,
+      clock: this.#dependencies.clock,
+      random: this.#dependencies.random,
       minGapMs: MIN_GAP_MS,
-      maxGapMs: this.#parts.config.resync_ms,
+      maxGapMs: this.#dependencies.config.resync_ms,
       firstRetryMs: FIRST_RETRY_MS,
       maxRetryMs: MAX_RETRY_MS,
       onFailure: (error, retryMs) => this.#handleFailure(error, retryMs),
@@ -168,7 +168,7 @@ export class RunningOverlay implements RunningFeature {
   }
 
   #reconcile(): void {
-    const { source, log } = this.#parts;
+    const { source, log } = this.#dependencies;
     const known = source.current();
     if (known === undefined) throw new Error("cannot reconcile the overlay before the cluster is known");
     const { cluster, isComplete } = known;
@@ -185,27 +185,27 @@ export class RunningOverlay implements RunningFeature {
       log.warn("foreign change repaired", { count: objects.length, objects: repair.objects });
     }
     const blocking = truncateList(listRouteConflicts(report, true), MAX_LISTED_OBJECTS);
-    this.#parts.retries.note("route overlay traffic", blocking.length === 0 ? undefined : blocking.join("; "));
+    this.#dependencies.retries.note("route overlay traffic", blocking.length === 0 ? undefined : blocking.join("; "));
     this.#appliedCluster = known;
     this.#report = report;
     this.#failure = undefined;
     this.#problem = undefined;
     this.#lastSuccess = this.#now();
     source.recordPass({ cluster, failure: undefined });
-    this.#parts.notifyOverlayApplied({ cluster, node: source.self.id, networks: report.desired.networks });
+    this.#dependencies.notifyOverlayApplied({ cluster, node: source.self.id, networks: report.desired.networks });
   }
 
   #handleFailure(error: unknown, retryMs: number): void {
     this.#failure = messageOf(error);
     this.#problem = summarizeError(error);
-    this.#parts.log.error("overlay not as it should be", { problem: this.#failure, retryMs: Math.round(retryMs) });
-    this.#parts.notifyStateChanged();
-    const cluster = this.#parts.source.current()?.cluster;
-    if (cluster !== undefined) this.#parts.source.recordPass({ cluster, failure: this.#failure });
+    this.#dependencies.log.error("overlay not as it should be", { problem: this.#failure, retryMs: Math.round(retryMs) });
+    this.#dependencies.notifyStateChanged();
+    const cluster = this.#dependencies.source.current()?.cluster;
+    if (cluster !== undefined) this.#dependencies.source.recordPass({ cluster, failure: this.#failure });
   }
 
   #pollKernel(): void {
-    const { config, kernel, log } = this.#parts;
+    const { config, kernel, log } = this.#dependencies;
     try {
       const isDriftCheckDue = ++this.#polls * config.kernel_poll_ms >= DRIFT_CHECK_INTERVAL_MS;
       if (isDriftCheckDue) this.#polls = 0;
@@ -218,7 +218,7 @@ export class RunningOverlay implements RunningFeature {
   }
 
   #now(): string {
-    return new Date(this.#parts.clock.now()).toISOString();
+    return new Date(this.#dependencies.clock.now()).toISOString();
   }
 }
 

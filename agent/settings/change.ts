@@ -10,7 +10,7 @@ import { settingKind } from "../../cluster/definition/kinds/setting.ts";
 import { requireSupport } from "../../cluster/definition/support.ts";
 import { parseDnsSettings } from "../../dns/settings.ts";
 import { describeType, type Key, readConfigFromEnv, SCHEMA } from "../../host/config.ts";
-import { requireClusterKey, type SettingValue, scopeOf } from "../../host/settings/scope.ts";
+import { requireClusterKey, type SettingValue, settingScope } from "../../host/settings/scope.ts";
 import { overlaps } from "../../lib/address.ts";
 import { NetError } from "../../lib/error.ts";
 import { truncateList } from "../../lib/log.ts";
@@ -41,14 +41,14 @@ export async function changeSetting(context: ChangeContext, request: SettingRequ
     ...checks.flatMap(([id, { problem }]) => (problem === undefined ? [] : `on ${nodeName(source, id)}, ${problem}`)),
   ];
   if (problems.length > 0 && !force) {
-    const said = truncateList(problems, MAX_PROBLEMS_SHOWN).join("; ");
-    throw new NetError("conflict", { tried, said, remedy: "choose another value, or pass --force" });
+    const reason = truncateList(problems, MAX_PROBLEMS_SHOWN).join("; ");
+    throw new NetError("conflict", { tried, said: reason, remedy: "choose another value, or pass --force" });
   }
   const before = definition.get(settingKind, key)?.value ?? SCHEMA[key].fallback;
   let reached = new Set(checks.map(([id]) => id));
   if (!dryRun) {
     // Without a record, each node would fall back to its own file, and the nodes could disagree.
-    if (action === "set" || scopeOf(key) === "cluster") definition.put(settingKind, key, { value });
+    if (action === "set" || settingScope(key) === "cluster") definition.put(settingKind, key, { value });
     else definition.delete(settingKind, key);
     log.info("cluster-wide setting changed", { key, value, by: `config ${action}` });
     reached = new Set((await definition.replicate()).stored);
@@ -71,8 +71,8 @@ export async function changeSetting(context: ChangeContext, request: SettingRequ
 function parseValue(key: Key, given: SettingValue, tried: string): SettingValue {
   const value = SCHEMA[key].accept(given);
   if (value !== undefined) return value;
-  const said = `the value must be ${describeType(SCHEMA[key])}, not ${JSON.stringify(given).slice(0, 80)}`;
-  throw new NetError("invalid", { tried, said, remedy: `see \`dcos-net config explain ${key}\`` });
+  const reason = `the value must be ${describeType(SCHEMA[key])}, not ${JSON.stringify(given).slice(0, 80)}`;
+  throw new NetError("invalid", { tried, said: reason, remedy: `see \`dcos-net config explain ${key}\`` });
 }
 
 function requireChangeable({ source, isStatic }: ChangeContext, key: Key, tried: string): void {
@@ -97,11 +97,11 @@ function validateValue(source: ChangeSource, key: Key, value: SettingValue, trie
     });
   }
   const network = networkInEffect(source);
-  const taken = network === undefined ? [] : listNetworkRanges(network);
+  const usedRanges = network === undefined ? [] : listNetworkRanges(network);
   for (const range of listPoolRanges(key, next)) {
-    const conflict = taken.find(({ prefix }) => overlaps(prefix, range));
-    const said = checkReservedOverlap(range) ?? (conflict && `the pool overlaps ${conflict.by}`);
-    if (said !== undefined) throw new NetError("conflict", { tried, said, remedy: "choose another range" });
+    const conflict = usedRanges.find(({ prefix }) => overlaps(prefix, range));
+    const reason = checkReservedOverlap(range) ?? (conflict && `the pool overlaps ${conflict.by}`);
+    if (reason !== undefined) throw new NetError("conflict", { tried, said: reason, remedy: "choose another range" });
   }
 }
 
@@ -121,6 +121,6 @@ function findSideEffects(source: ChangeSource, key: Key, value: SettingValue): s
 function requireStillSet({ definition }: ChangeSource, key: Key, value: SettingValue, tried: string): void {
   const stored = definition.get(settingKind, key)?.value ?? SCHEMA[key].fallback;
   if (stored === value) return;
-  const said = `a concurrent change set the value to ${JSON.stringify(stored)}`;
-  throw new NetError("conflict", { tried, said, remedy: "run the command again to replace that value" });
+  const reason = `a concurrent change set the value to ${JSON.stringify(stored)}`;
+  throw new NetError("conflict", { tried, said: reason, remedy: "run the command again to replace that value" });
 }

@@ -4,7 +4,7 @@ import { defineMethod } from "../../cluster/rpc/rpc.ts";
 import { parseDnsSettings } from "../../dns/settings.ts";
 import { type Config, isKey, type Key, SCHEMA } from "../../host/config.ts";
 import { needsRestart } from "../../host/settings/reload.ts";
-import { isSetLocally, scopeOf } from "../../host/settings/scope.ts";
+import { isSetLocally, settingScope } from "../../host/settings/scope.ts";
 import { listBoundSockets } from "../../host/socket-table.ts";
 import { parseVipSettings, vipRanges } from "../../l4lb/settings.ts";
 import { contains, formatIp, overlaps, type Prefix } from "../../lib/address.ts";
@@ -33,10 +33,10 @@ export function checkOnHost(
   { key, value }: v.InferOutput<typeof checkRequest>,
 ): v.InferOutput<typeof checkResponse> {
   const { config, local } = context.settings;
-  if (!isKey(key) || scopeOf(key) === "node" || SCHEMA[key].accept(value) === undefined) {
+  if (!isKey(key) || settingScope(key) === "node" || SCHEMA[key].accept(value) === undefined) {
     return { effect: "overridden", problem: "the node's release does not support the value" };
   }
-  if (scopeOf(key) === "cluster-default" && isSetLocally(local, key)) return { effect: "overridden" };
+  if (settingScope(key) === "cluster-default" && isSetLocally(local, key)) return { effect: "overridden" };
   if (config[key] === value) return { effect: "live" };
   const next = { ...config, [key]: value };
   return { effect: needsRestart(key, config, next) ? "restart" : "live", problem: findProblem(context, key, next) };

@@ -1,5 +1,5 @@
 import type { ClusterSource } from "../../cluster/source.ts";
-import { type ProcessId, processOf } from "../../host/process.ts";
+import { type ProcessId, identifyProcess } from "../../host/process.ts";
 import { buildSettingsStatus } from "../../host/settings-status.ts";
 import { type AgentStatus, writeStatus } from "../../host/status-file.ts";
 import type { Cancel } from "../../lib/clock.ts";
@@ -29,7 +29,7 @@ export class StatusWriter implements RunningFeature {
   #pending: Cancel | undefined;
 
   constructor(options: StatusOptions) {
-    const agentProcess = processOf(process.pid);
+    const agentProcess = identifyProcess(process.pid);
     if (agentProcess === undefined) throw new Error("the agent process has no entry in /proc");
     this.#options = options;
     this.#process = agentProcess;

@@ -17,7 +17,7 @@ export interface ListedNode {
   readonly name: string;
   readonly state: NodeState;
   /** The node's allocation or overlay error, if any. */
-  readonly trouble: string | undefined;
+  readonly problem: string | undefined;
 }
 
 /** Lists all nodes: first those that are not alive, then those with errors. Ties are sorted by name. */
@@ -34,14 +34,14 @@ export function listNodes(state: ApiState): ListedNode[] {
   const ids = new Set([...members.keys(), ...nodes.keys(), ...assignments.keys()]);
   return Array.from(ids, (id) => {
     const name = nodes.get(id)?.fact.body.name ?? id;
-    const listed = { id, name, state: members.get(id)?.status ?? "unknown", trouble: failures.get(id) } as const;
-    return { listed, rank: rankOf(listed), sortable: sortable(name) };
+    const listed = { id, name, state: members.get(id)?.status ?? "unknown", problem: failures.get(id) } as const;
+    return { listed, rank: nodeSortRank(listed), sortable: sortable(name) };
   })
     .sort((a, b) => a.rank - b.rank || compareText(a.sortable, b.sortable))
     .map(({ listed }) => listed);
 }
 
-function rankOf({ state, trouble: problem }: ListedNode): number {
+function nodeSortRank({ state, problem }: ListedNode): number {
   return state === "alive" && problem !== undefined ? ORDER.length - 1.5 : ORDER.indexOf(state);
 }
 
@@ -116,7 +116,7 @@ export function createRowBuilder(state: ApiState): (node: ListedNode) => NodeRow
   const members = indexMembers(state);
   const leader = findLeader(state)?.id;
   const paths = new Map(state.paths().map((path) => [path.node, path]));
-  return ({ id, name, state: nodeState, trouble: problem }) => {
+  return ({ id, name, state: nodeState, problem }) => {
     const fact = snapshot.nodes.get(id)?.fact;
     const assignment = snapshot.assignments.get(id);
     const member = members.get(id);
@@ -137,7 +137,7 @@ export function createRowBuilder(state: ApiState): (node: ListedNode) => NodeRow
       ...(drained !== undefined && { drained }),
       ...(id === leader && { leader: true }),
       ...(id === state.self.id && { self: true }),
-      ...(problem !== undefined && { trouble: problem }),
+      ...(problem !== undefined && { problem }),
       ...(path && { path: toNodePath(path, state.now()) }),
       ...(fact && { fact: toFactSource(fact, snapshot) }),
       ...(assignment && { assignment: toFactSource(assignment, snapshot) }),

@@ -43,7 +43,7 @@ export function overviewView(state: ApiState, query: URLSearchParams): OverviewV
   return {
     problems: state.findings(),
     nodes: countStates(nodes),
-    needs: [...findAttentionItems(state, nodes, served)].slice(0, MAX_ATTENTION_ITEMS),
+    attentionItems: [...findAttentionItems(state, nodes, served)].slice(0, MAX_ATTENTION_ITEMS),
     ...(leader && { leader }),
     tasks: { running: taskIndex.in("ok"), unhealthy: taskIndex.in("failing"), lost: taskIndex.in("unknown") },
     ...(vips && { vips: countConditions(served) }),
@@ -52,7 +52,7 @@ export function overviewView(state: ApiState, query: URLSearchParams): OverviewV
     sources: Array.from(state.sources(), ({ name, tasks, problem }) => {
       return { name, tasks, ...(problem !== undefined && { problem }) };
     }),
-    ...(history.updatedAt !== undefined && { newsAt: history.updatedAt }),
+    ...(history.updatedAt !== undefined && { updatedAt: history.updatedAt }),
     recent: entries,
   };
 }
@@ -92,7 +92,7 @@ const NODE_CONDITION: Readonly<Record<NodeState, Condition>> = {
 };
 
 function nodeAttentionItem(
-  { id, name, state, trouble: problem }: ListedNode,
+  { id, name, state, problem }: ListedNode,
   tasks: number,
 ): AttentionItem | undefined {
   if (state === "alive" && problem === undefined) return undefined;

@@ -47,8 +47,8 @@ async function serveAsset({ name, query, acceptsGzip }: RouteRequest): Promise<R
   const { PAGE_FILES } = await import("./files.ts");
   const file = PAGE_FILES.get(name);
   if (file === undefined) {
-    const said = "no such file";
-    throw new NetError("not-found", { tried: "load a web UI asset", said, remedy: "open /ui/" });
+    const reason = "no such file";
+    throw new NetError("not-found", { tried: "load a web UI asset", said: reason, remedy: "open /ui/" });
   }
   const compressed = Bun.file(file.path);
   const headers = { "Content-Security-Policy": POLICY, "Referrer-Policy": "no-referrer", Vary: "Accept-Encoding" };

@@ -5,7 +5,7 @@ import { listNodes, nodeSearchTerms } from "./nodes.ts";
 import type { SearchResult, SearchView } from "./shape.ts";
 import { getTaskIndex } from "./task-index.ts";
 import { taskSearchTerms } from "./tasks.ts";
-import { addressesOf, listVips } from "./vips.ts";
+import { groupAddresses, listVips } from "./vips.ts";
 import { hasWords, readWindow, WINDOW_KEYS } from "./window.ts";
 
 /** A possible result and its search terms. */
@@ -49,7 +49,7 @@ function* listCandidates(state: ApiState): Generator<Candidate> {
   const vips = state.vips()?.current();
   for (const each of vips === undefined ? [] : listVips(vips)) {
     const { name: vip, protocol, state: status } = each;
-    const addresses = addressesOf(each);
+    const addresses = groupAddresses(each);
     const link = `vips/${encodeURIComponent(vip)}/${protocol}`;
     yield { kind: "vip", name: vip, text: `${addresses.join(" ")}, ${status}`, link, words: [vip, ...addresses] };
   }

@@ -51,7 +51,7 @@ export interface OverviewView {
   readonly problems: readonly Problem[];
   readonly nodes: Readonly<Record<NodeState, number>>;
   /** The most urgent unhealthy objects that no finding covers. */
-  readonly needs: readonly AttentionItem[];
+  readonly attentionItems: readonly AttentionItem[];
   readonly leader?: { readonly id: string; readonly name: string; readonly address: string };
   readonly tasks: { readonly running: number; readonly unhealthy: number; readonly lost: number };
   /** Omitted if virtual IPs are disabled. */
@@ -61,7 +61,7 @@ export interface OverviewView {
   readonly networks: number;
   readonly sources: readonly { readonly name: string; readonly tasks: number; readonly problem?: string }[];
   /** Time of the last cluster update, if any. */
-  readonly newsAt?: number;
+  readonly updatedAt?: number;
   readonly recent: readonly HistoryEntry[];
 }
 
@@ -92,7 +92,7 @@ export interface NodeRow {
   readonly leader?: true;
   readonly self?: true;
   /** The node's allocation or overlay error, if any. */
-  readonly trouble?: string;
+  readonly problem?: string;
   /** Omitted for the local node and for nodes that have not been probed. */
   readonly path?: NodePath;
   readonly fact?: FactSource;

@@ -13,7 +13,7 @@ export interface IndexedTask {
   readonly lost: boolean;
   readonly condition: Condition;
   /** Identifies the task's node by node ID, Mesos agent ID or address. */
-  readonly place: string;
+  readonly nodeKey: string;
   readonly networks: readonly string[];
 }
 
@@ -49,7 +49,7 @@ export class TaskIndex {
 
   countOnNodes(nodeKeys: Iterable<string>): number {
     let tasks = 0;
-    for (const place of new Set(nodeKeys)) tasks += this.#countByNode.get(place) ?? 0;
+    for (const nodeKey of new Set(nodeKeys)) tasks += this.#countByNode.get(nodeKey) ?? 0;
     return tasks;
   }
 
@@ -85,14 +85,14 @@ export class TaskIndex {
 
   #indexTask(key: string, fact: TaskFact, lost: boolean, snapshot: Pick<Snapshot, "assignments">): IndexedTask {
     const condition = assessTask(fact.body, lost);
-    const task = { fact, lost, condition, place: nodeKeyOf(fact), networks: networkNames(fact, snapshot) };
+    const task = { fact, lost, condition, nodeKey: taskNodeKey(fact), networks: networkNames(fact, snapshot) };
     this.#byKey.set(key, task);
     this.#count(task, 1);
     return task;
   }
 
-  #count({ place, networks, condition }: IndexedTask, delta: number): void {
-    add(this.#countByNode, place, delta);
+  #count({ nodeKey, networks, condition }: IndexedTask, delta: number): void {
+    add(this.#countByNode, nodeKey, delta);
     add(this.#countByCondition, condition, delta);
     for (const network of networks) add(this.#countByNetwork, network, delta);
   }
@@ -130,7 +130,7 @@ function assessTask({ health, state }: Task, lost: boolean): Condition {
   return state === "running" ? "ok" : "degraded";
 }
 
-function nodeKeyOf({ owner, body: { agent, observer } }: TaskFact): string {
+function taskNodeKey({ owner, body: { agent, observer } }: TaskFact): string {
   return observer === "node" ? owner : (agent.addresses[0] ?? agent.id);
 }
 

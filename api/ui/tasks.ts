@@ -11,7 +11,7 @@ import { hasWords, paginateRows, readWindow, toFactSource, WINDOW_KEYS } from ".
 /** Maps node IDs, Mesos agent IDs and addresses to node IDs. */
 const nodesByKey = memoByObject((nodes: Snapshot["nodes"]): ReadonlyMap<string, string> => {
   const nodeIds = new Map<string, string>();
-  for (const [id, { fact }] of nodes) for (const place of nodeKeys(id, fact)) nodeIds.set(place, id);
+  for (const [id, { fact }] of nodes) for (const nodeKey of nodeKeys(id, fact)) nodeIds.set(nodeKey, id);
   return nodeIds;
 });
 
@@ -24,7 +24,7 @@ export function nodeKeys(id: string, fact: NodeFact | undefined): readonly strin
 export function findTaskNode({ owner, body: { agent, observer } }: TaskFact, nodes: Snapshot["nodes"]): string {
   if (observer === "node") return owner;
   const nodeIds = nodesByKey(nodes);
-  return [agent.id, ...agent.addresses].flatMap((place) => nodeIds.get(place) ?? [])[0] ?? agent.id;
+  return [agent.id, ...agent.addresses].flatMap((nodeKey) => nodeIds.get(nodeKey) ?? [])[0] ?? agent.id;
 }
 
 /** Lists tasks, most urgent first. Supports the filters `node` (ID), `network` (name) and `key`. */
@@ -35,9 +35,9 @@ export function tasksView(state: ApiState, query: URLSearchParams): Rows<TaskRow
   const { key, network, node } = params;
   const nodeIds = node === undefined ? undefined : nodeKeys(node, snapshot.nodes.get(node)?.fact);
   const { sorted } = getTaskIndex(state);
-  const matchesFilters = ({ fact, place, networks }: IndexedTask): boolean =>
+  const matchesFilters = ({ fact, nodeKey, networks }: IndexedTask): boolean =>
     (key === undefined || fact.key === key) &&
-    (nodeIds === undefined || nodeIds.includes(place)) &&
+    (nodeIds === undefined || nodeIds.includes(nodeKey)) &&
     (network === undefined || networks.includes(network)) &&
     (window.words.length === 0 || hasWords(window.words, taskSearchTerms(fact.body)));
   const isUnfiltered = [key, node, network].every((each) => each === undefined) && window.words.length === 0;

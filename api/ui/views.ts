@@ -45,6 +45,6 @@ const MAX_UNIX_SECONDS = 8_640_000_000;
 function historyView(state: ApiState, query: URLSearchParams): HistoryView {
   const { until, ...params } = readQuery(query, [...WINDOW_KEYS, "until"]);
   const { words, limit } = readWindow(params);
-  const seconds = readNumber("until", until, { least: 0, most: MAX_UNIX_SECONDS, fallback: MAX_UNIX_SECONDS });
+  const seconds = readNumber("until", until, { min: 0, max: MAX_UNIX_SECONDS, fallback: MAX_UNIX_SECONDS });
   return state.history().view(seconds * 1000, limit, ({ object, text }) => hasWords(words, [object, text]));
 }

@@ -51,7 +51,7 @@ export function listVips(vips: VipReport): ListedVip[] {
     .sort((a, b) => CONDITIONS.indexOf(a.condition) - CONDITIONS.indexOf(b.condition) || compareText(a.name, b.name));
 }
 
-export function addressesOf({ rows }: Group): string[] {
+export function groupAddresses({ rows }: Group): string[] {
   return rows.map(({ service }) => formatIp(service.ip));
 }
 
@@ -65,7 +65,7 @@ export function vipsView(state: ApiState, query: URLSearchParams): VipsView {
   const window = readWindow(readQuery(query, WINDOW_KEYS));
   const vips = requireVips(state.vips());
   const all = listVips(vips);
-  const listSearchTerms = (vip: ListedVip): string[] => [vip.name, vip.protocol, vip.state, ...addressesOf(vip)];
+  const listSearchTerms = (vip: ListedVip): string[] => [vip.name, vip.protocol, vip.state, ...groupAddresses(vip)];
   const found = window.words.length === 0 ? all : all.filter((vip) => hasWords(window.words, listSearchTerms(vip)));
   const counters = readCounters(vips);
   const { kind, reason } = vips.dataplane;
@@ -94,7 +94,7 @@ export function vipView(state: ApiState, query: URLSearchParams): VipView {
     addresses: (group?.rows ?? []).map((row) => ({
       ip: formatIp(row.service.ip),
       ...vips.stateOf(row.service),
-      ...(row.vip.place.kind === "name" && { inDns: vips.isNamed(row.vip.place.name, row.service.ip) }),
+      ...(row.vip.host.kind === "name" && { inDns: vips.isNamed(row.vip.host.name, row.service.ip) }),
     })),
     backends: (group?.rows ?? []).flatMap((row) =>
       listEndpoints(row).map((each) => toBackendRow(each, row, state, counters)),
@@ -116,11 +116,11 @@ function listEndpoints(row: VipRow): readonly VipBackend[] {
   const { members, service } = row;
   const endpoints = new Map(collectBackends(row).map((backend) => [backendName(backend), backend]));
   for (const member of members)
-    for (const place of member.places) {
-      const name = backendName(place);
+    for (const endpoint of member.endpoints) {
+      const name = backendName(endpoint);
       const existing = endpoints.get(name);
-      if (place.ip.family !== service.ip.family || existing?.members.includes(member)) continue;
-      endpoints.set(name, { ...place, weight: 0, ...existing, members: [...(existing?.members ?? []), member] });
+      if (endpoint.ip.family !== service.ip.family || existing?.members.includes(member)) continue;
+      endpoints.set(name, { ...endpoint, weight: 0, ...existing, members: [...(existing?.members ?? []), member] });
     }
   return [...endpoints.values()];
 }
@@ -156,7 +156,7 @@ function assessVip(rows: readonly VipRow[], vips: VipReport): readonly [Conditio
     return ["failing", members.every(isUnhealthy) ? "all backends unhealthy" : "no available backends"];
   if (found === "differs") return ["degraded", "kernel out of sync"];
   const unnamed = rows.some(
-    ({ vip, service }) => vip.place.kind === "name" && !vips.isNamed(vip.place.name, service.ip),
+    ({ vip, service }) => vip.host.kind === "name" && !vips.isNamed(vip.host.name, service.ip),
   );
   if (unnamed) return ["degraded", "not in DNS"];
   if (rows.some(({ problems }) => problems.length > 0)) return ["degraded", "conflicting labels"];

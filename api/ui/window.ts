@@ -11,8 +11,8 @@ export interface Window {
   readonly words: readonly string[];
 }
 
-const LIMIT = { least: 1, most: 500, fallback: 100 } as const;
-const FROM = { least: 0, most: 10_000_000, fallback: 0 } as const;
+const LIMIT = { min: 1, max: 500, fallback: 100 } as const;
+const FROM = { min: 0, max: 10_000_000, fallback: 0 } as const;
 
 /** The query parameters that every list accepts. */
 export const WINDOW_KEYS = ["search", "from", "limit"] as const;

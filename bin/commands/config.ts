@@ -1,9 +1,9 @@
 import type { Command } from "commander";
-import { isKey, KEYS, type Key, SCHEMA, suggestKey, variableOf } from "../../host/config.ts";
+import { isKey, KEYS, type Key, SCHEMA, suggestKey, environmentVariable } from "../../host/config.ts";
 import { readEffectiveSettings } from "../../host/effective-settings.ts";
 import { show, table } from "../../host/output.ts";
 import { RELOAD_CLASSES } from "../../host/settings/reload.ts";
-import { type Scope, scopeOf } from "../../host/settings/scope.ts";
+import { type Scope, settingScope } from "../../host/settings/scope.ts";
 import { withoutPassword } from "../../host/settings-status.ts";
 import { type App, EXIT } from "../app.ts";
 import { UsageError } from "../checked.ts";
@@ -48,7 +48,7 @@ export function addConfig(program: Command, app: App): void {
     .action((text: string, { json = false }: { json?: boolean }) => {
       const key = requireKey(text, "get");
       const { config: values, origins } = readEffectiveSettings(app.files, app.settings());
-      const setting = { key, value: withoutPassword(values[key]), origin: origins[key], scope: scopeOf(key) };
+      const setting = { key, value: withoutPassword(values[key]), origin: origins[key], scope: settingScope(key) };
       show(app.out, json, setting, ({ value }) => [String(value)]);
     });
   addConfigSet(config, app);
@@ -92,8 +92,8 @@ function describeSetting(key: Key) {
     type,
     unit,
     fallback,
-    variable: variableOf(key),
-    scope: scopeOf(key),
+    variable: environmentVariable(key),
+    scope: settingScope(key),
     reload: RELOAD_CLASSES[key],
   };
 }

@@ -6,7 +6,7 @@ import { startForwarder } from "../../dns/forwarding.ts";
 import { DnsServer } from "../../dns/server.ts";
 import { Zones } from "../../dns/zones.ts";
 import { readConfigFromEnv } from "../../host/config.ts";
-import { processOf } from "../../host/process.ts";
+import { identifyProcess } from "../../host/process.ts";
 import { findStandby, standbyPath } from "../../host/standby.ts";
 import { systemClock } from "../../lib/clock.ts";
 import { waitAtMost } from "../../lib/time-limit.ts";
@@ -58,7 +58,7 @@ async function runStandby(app: App, runDir: string): Promise<void> {
   while (server.bound().length < listen.length && performance.now() < deadline) await Bun.sleep(POLL_INTERVAL_MS);
   const path = standbyPath(runDir);
   const shutdown = waitForShutdownSignal();
-  app.files.replace(path, `${JSON.stringify(processOf(process.pid))}\n`, 0o644);
+  app.files.replace(path, `${JSON.stringify(identifyProcess(process.pid))}\n`, 0o644);
   await waitAtMost(LINGER_MS, shutdown);
   // A newer standby may have replaced the file.
   if (findStandby(app.files, runDir)?.pid === process.pid) app.files.remove(path);

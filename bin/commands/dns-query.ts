@@ -19,39 +19,39 @@ export function addDnsQueries(dns: Command, app: App): void {
 }
 
 async function query(app: App, name: string, type: string, options: ApiOptions): Promise<void> {
-  const asked = new URLSearchParams({ name, type });
-  const body = (await queryAgent(app, options, `/v1/dns/query?${asked}`)) as QueryBody;
+  const queried = new URLSearchParams({ name, type });
+  const body = (await queryAgent(app, options, `/v1/dns/query?${queried}`)) as QueryBody;
   show(app.out, options.json === true, body, formatQuery);
   if (body.records.length === 0 && body.forwarded === undefined) app.exitCode = EXIT.bad;
 }
 
-function formatQuery({ asked, name, type, status, zone, records, reason, forwarded }: QueryBody): string[] {
+function formatQuery({ asked: queried, name, type, status, zone, records, reason, forwarded }: QueryBody): string[] {
   return [
-    `${asked} ${type}: ${status}${reason === undefined ? "" : `, ${reason}`}`,
-    ...(name === asked ? [] : [`  is an alias for ${name}`]),
+    `${queried} ${type}: ${status}${reason === undefined ? "" : `, ${reason}`}`,
+    ...(name === queried ? [] : [`  is an alias for ${name}`]),
     ...(zone === undefined ? ["  not in a local zone"] : [`  in zone ${zone}`]),
     ...records.flatMap(formatRecord),
     ...(forwarded === undefined ? [] : formatForwarding(forwarded)),
   ];
 }
 
-function formatForwarding({ zone, kept, upstreams }: ForwardExplanation): string[] {
-  const state = kept?.expired === true ? "expired, served only if no upstream responds" : "cached";
+function formatForwarding({ zone, kept: cachedResponse, upstreams }: ForwardExplanation): string[] {
+  const state = cachedResponse?.expired === true ? "expired, served only if no upstream responds" : "cached";
   return [
     `  forwarded to the upstreams for zone ${zone === "" ? "." : zone}`,
-    kept === undefined
+    cachedResponse === undefined
       ? "  no cached answer"
-      : `  ${kept.from} answered ${formatAge(kept.ageSeconds * 1000)} ago, TTL ${kept.lifetimeSeconds} s; ${state}`,
+      : `  ${cachedResponse.from} answered ${formatAge(cachedResponse.ageSeconds * 1000)} ago, TTL ${cachedResponse.lifetimeSeconds} s; ${state}`,
     ...formatUpstreams(upstreams).map((line) => `  ${line}`),
   ];
 }
 
 function formatUpstreams(upstreams: readonly UpstreamStatus[]): string[] {
-  const rows = upstreams.map(({ upstream, health, latencyMs, asked, answered, lastFailure }) => [
+  const rows = upstreams.map(({ upstream, health, latencyMs, asked: queried, answered, lastFailure }) => [
     upstream,
     health,
     latencyMs === undefined ? "" : `${latencyMs.toFixed(1)} ms`,
-    String(asked),
+    String(queried),
     String(answered),
     lastFailure ?? "",
   ]);

@@ -61,7 +61,7 @@ async function runResolvConf(app: App, options: Options): Promise<void> {
   if (options.apply === true) did = file.apply(renderDesiredFile(file, settings)) ? "applied" : "was so already";
   if (options.restore === true) did = (await restoreResolvConf(paths)) ? "restored" : "left alone, it isn't ours";
   if (options.restore === true && path === DEFAULT_RESOLV_CONF) await removeDropIn(app.files);
-  const shown = {
+  const output = {
     file: path,
     own: file.isOwn(),
     did,
@@ -72,7 +72,7 @@ async function runResolvConf(app: App, options: Options): Promise<void> {
     ).map(formatIp),
     wanted: renderDesiredFile(file, settings),
   };
-  show(app.out, options.json === true, shown, ({ own, servers, upstreams, wanted: text }) => [
+  show(app.out, options.json === true, output, ({ own, servers, upstreams, wanted: text }) => [
     `${path} ${own ? "points to this node's DNS server" : "is not managed by dcos-net"}: ${servers.join(" ") || "no name server"}`,
     ...(did === "nothing" ? [] : [did]),
     `upstream resolvers: ${upstreams.join(" ") || "none listed in the original file"}`,

@@ -60,8 +60,8 @@ async function setDrain(
 
 async function list(app: App, options: ApiOptions): Promise<void> {
   const drains = (await queryAgent(app, options, "/v1/drains")) as readonly DrainEntry[];
-  show(app.out, options.json === true, drains, (shown) => {
-    const rows = shown.map(({ target, id, since, owner }) => [
+  show(app.out, options.json === true, drains, (output) => {
+    const rows = output.map(({ target, id, since, owner }) => [
       target,
       id,
       formatAge(Date.now() - Date.parse(since)),

@@ -21,7 +21,7 @@ export function addFacts(program: Command, app: App): void {
 async function list(app: App, options: Options): Promise<void> {
   const { kind, owner } = options;
   const facts = await queryAgentPages(app, options, "/v1/facts", { kind, owner }, (page: FactPage) => page.facts);
-  show(app.out, options.json === true, facts, (shown) => formatFacts(shown, Date.now()));
+  show(app.out, options.json === true, facts, (output) => formatFacts(output, Date.now()));
 }
 
 /** Formats one line per fact, then the total. `now` is Unix time in milliseconds. */

@@ -71,15 +71,15 @@ async function init(app: App, options: Options): Promise<void> {
     const remedy = "to add the token, pass it to `dcos-net token create`";
     throw alreadyMemberError(OPERATION, "the cluster was created with a different token", remedy);
   }
-  const shown = { address, ranges, files: describeFiles(plan) };
-  if (dryRun) return show(out, json, shown, () => [`This node's address: ${address}`, ...formatFiles(shown.files)]);
+  const output = { address, ranges, files: describeFiles(plan) };
+  if (dryRun) return show(out, json, output, () => [`This node's address: ${address}`, ...formatFiles(output.files)]);
 
   await applyPlan(app, host, plan);
   // Register the token before the agent listens, because other hosts may already be waiting.
   if (token !== undefined && !wasComplete) record = registerToken(tokens, token, options);
   const { node, changed } = await startMember(app, host, 1, TIMEOUT_REMEDY);
   if (wasComplete) {
-    return show(out, json, { node, ...shown, changed }, () => [
+    return show(out, json, { node, ...output, changed }, () => [
       `${node} at ${address} is healthy and has already created its cluster.`,
       describeUnchangedToken(tokens, record),
     ]);
@@ -88,7 +88,7 @@ async function init(app: App, options: Options): Promise<void> {
   const invitation = record
     ? describeInvitation(config, address, record)
     : createInvitation(app, config, address, options);
-  show(out, json, { node, ...shown, changed, invitation }, () => [
+  show(out, json, { node, ...output, changed, invitation }, () => [
     `${node} at ${address} is healthy and is the first node of a new cluster.`,
     ...formatInvitation(invitation),
     `Allow TCP and UDP port ${config.gossip_port} and UDP port ${config.vxlan_port} between the hosts.`,
@@ -163,7 +163,7 @@ function planCluster(app: App, host: NewHost, options: Options) {
 function planSecretFile({ files }: App, path: string): PlannedFile {
   const present = files.read(path);
   const generated = `${crypto.getRandomValues(new Uint8Array(32)).toBase64()}\n`;
-  return { path, content: present ?? generated, mode: 0o600, isSecret: true, isThere: present !== undefined };
+  return { path, content: present ?? generated, mode: 0o600, isSecret: true, isUnchanged: present !== undefined };
 }
 
 function planOverlayFile({ files }: App, path: string, content: string): PlannedFile {

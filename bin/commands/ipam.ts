@@ -9,7 +9,7 @@ import { type RangeSet, rangeFor } from "../../ipam/range.ts";
 import { type LeaseStore, openStore } from "../../ipam/store.ts";
 import { computeUsage, listNetworks, type Usage } from "../../ipam/usage.ts";
 import { formatIp } from "../../lib/address.ts";
-import { readDocument, syntaxOf } from "../../lib/document.ts";
+import { readDocument, syntaxForPath } from "../../lib/document.ts";
 import { DocumentError } from "../../lib/encoding.ts";
 import { messageOf, NetError } from "../../lib/error.ts";
 import { readTextFile } from "../../lib/text-file.ts";
@@ -90,10 +90,10 @@ function selectNetworks(app: App, { dataDir, ranges }: LeaseDirectory, only: str
   const all = [...new Set([...listNetworks(app.files, dataDir), ...ranges.keys()])].sort();
   if (only === undefined) return all;
   if (all.includes(only)) return [only];
-  const said = all.length === 0 ? `${dataDir} contains no networks` : `known networks: ${all.join(", ")}`;
+  const reason = all.length === 0 ? `${dataDir} contains no networks` : `known networks: ${all.join(", ")}`;
   throw new NetError("not-found", {
     tried: `find network ${JSON.stringify(only)}`,
-    said,
+    said: reason,
     remedy: "see `dcos-net ipam show`",
   });
 }
@@ -231,18 +231,18 @@ function isValid(lease: HeldLease, valid: readonly Owner[]): boolean {
 }
 
 function readValidAttachments(path: string): Owner[] {
-  const invalidFileError = (said: string) =>
-    new NetError("invalid", { tried: `read valid attachments from ${path}`, said, remedy: "see `ipam gc --help`" });
+  const invalidFileError = (reason: string) =>
+    new NetError("invalid", { tried: `read valid attachments from ${path}`, said: reason, remedy: "see `ipam gc --help`" });
   const text = readTextFile(path);
   if (text === undefined) throw invalidFileError("the file does not exist");
   try {
-    const { value: list, positionOf } = readDocument(text, syntaxOf(path));
+    const { value: list, positionOf } = readDocument(text, syntaxForPath(path));
     if (!Array.isArray(list)) throw invalidFileError("expected a JSON list");
     return list.map((entry: unknown, index) => {
       const { containerID, ifname } = (entry ?? {}) as { containerID?: unknown; ifname?: unknown };
       if (typeof containerID === "string" && typeof ifname === "string") return { id: containerID, ifname };
-      const said = `${JSON.stringify(entry).slice(0, 100)} must have containerID and ifname`;
-      throw new DocumentError(said, positionOf(`[${index}]`));
+      const reason = `${JSON.stringify(entry).slice(0, 100)} must have containerID and ifname`;
+      throw new DocumentError(reason, positionOf(`[${index}]`));
     });
   } catch (error) {
     throw error instanceof DocumentError ? invalidFileError(error.message) : error;

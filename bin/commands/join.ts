@@ -91,15 +91,15 @@ async function join(app: App, address: string, options: Options): Promise<void> 
     const secret = dryRun ? "" : await requestSecret(app, host.config, trial.endpoint, token);
     return { offer: trial.offer, plan: withSecret(checked, secret) };
   });
-  const shown = { member: offer.node, files: describeFiles(plan) };
-  if (dryRun) return show(out, json, shown, ({ files }) => formatFiles(files));
+  const output = { member: offer.node, files: describeFiles(plan) };
+  if (dryRun) return show(out, json, output, ({ files }) => formatFiles(files));
 
   await applyPlan(app, host, plan);
-  const ports = portsOf(parseSharedSettings(offer));
+  const ports = clusterPorts(parseSharedSettings(offer));
   const { node, changed } = await startAgent(app, host, seed, ports, 2);
   await completeJoin(app, host, offer.node, ports);
   const others = await listLivePeers(host.config);
-  show(out, json, { node, ...shown, others, changed }, () => [
+  show(out, json, { node, ...output, others, changed }, () => [
     `${node} is healthy and has joined the cluster through ${offer.node}. Peers: ${others.join(", ")}.`,
   ]);
 }
@@ -121,7 +121,7 @@ async function repeatJoin(
   if (dryRun) return show(out, json, { member: await findMember(), files }, () => formatFiles(files));
 
   await applyPlan(app, host, remaining);
-  const ports = portsOf(host.config);
+  const ports = clusterPorts(host.config);
   // A host that has finished joining remains a member while all other nodes are down.
   const isJoining = record.command === "join" && !record.isComplete;
   const { node, changed } = await waitForCluster(wait, out.note, () =>
@@ -146,7 +146,7 @@ async function planJoin(
   checkClock(offer.time, Date.now(), parseEndpoint(endpoint).host);
   const shared = parseSharedSettings(offer);
   checkRanges(offer, shared, listUsedRanges(app.kernel));
-  await checkUdp(endpoint, portsOf(shared));
+  await checkUdp(endpoint, clusterPorts(shared));
   const path = `${host.dir}/secret`;
   const join = formatSeeds(seed, offer, shared.gossip_port);
   const needed = { role: "agent", cluster_secret_file: path, join, ...shared, ...addressSettings };
@@ -170,21 +170,21 @@ async function listLivePeers(config: Config): Promise<string[]> {
   return nodes.filter(({ self, status }) => self !== true && status === "alive").map(({ id }) => id);
 }
 
-function portsOf({ gossip_port, vxlan_port }: Pick<Config, "gossip_port" | "vxlan_port">): ClusterPorts {
+function clusterPorts({ gossip_port, vxlan_port }: Pick<Config, "gossip_port" | "vxlan_port">): ClusterPorts {
   return { gossip: gossip_port, vxlan: vxlan_port };
 }
 
 /** Plans the secret file; {@link withSecret} adds the content. Throws a NetError if a different secret exists. */
 function planSecretFile({ files }: App, path: string, offer: JoinResponse): PlannedFile {
-  const isThere = files.stat(path) !== undefined;
-  if (isThere && !hasClusterSecret(files, path, offer)) {
+  const isUnchanged = files.stat(path) !== undefined;
+  if (isUnchanged && !hasClusterSecret(files, path, offer)) {
     throw new NetError("conflict", {
       tried: "join",
       said: `${path} contains another cluster's secret`,
       remedy: `rename the file: mv ${path} ${path}.old`,
     });
   }
-  return { path, content: "", mode: 0o600, isSecret: true, isThere };
+  return { path, content: "", mode: 0o600, isSecret: true, isUnchanged };
 }
 
 function withSecret(plan: SetupPlan, secret: string): SetupPlan {

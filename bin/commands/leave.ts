@@ -63,17 +63,17 @@ async function leave(app: App, { force = false, json = false }: Options): Promis
     lock.release();
   }
   if (!isClean(steps)) {
-    const said = formatCleanupSteps(steps.filter(({ did }) => did !== "removed")).join("; ");
-    throw new NetError("busy", { tried, said, remedy: "fix the cause, then run `dcos-net leave` again" });
+    const reason = formatCleanupSteps(steps.filter(({ did }) => did !== "removed")).join("; ");
+    throw new NetError("busy", { tried, said: reason, remedy: "fix the cause, then run `dcos-net leave` again" });
   }
   // A stale status file would be reported as an agent failure.
   files.remove(statusPath(config.run_dir));
   const result = { node: agent?.node, steps };
-  const wasAlone = (peers?.length ?? countPeers(agent)) === 0;
+  const wasOnlyNode = (peers?.length ?? countPeers(agent)) === 0;
   const forgetHint = `To release its subnets, run this on another node: dcos-net node forget ${agent?.node}`;
   show(app.out, json, result, () => [
     ...formatCleanupSteps(result.steps),
-    `This host has left its cluster. ${wasAlone ? "It was the only node." : forgetHint}`,
+    `This host has left its cluster. ${wasOnlyNode ? "It was the only node." : forgetHint}`,
   ]);
 }
 

@@ -51,10 +51,10 @@ The server logs JSON lines to standard output and stops on SIGTERM or SIGINT.`,
 async function run(app: App, { ipSourceRule }: Options): Promise<void> {
   const file = app.configFile;
   if (file === undefined) {
-    const said = "a Mesos-DNS configuration file is required";
+    const reason = "a Mesos-DNS configuration file is required";
     throw new UsageError("invalid", {
       tried: "start the Mesos-DNS replacement",
-      said,
+      said: reason,
       remedy: "specify the file with --config FILE",
     });
   }

@@ -47,9 +47,9 @@ If a command is interrupted, run it again to resume.`,
 
 async function plan(app: App, options: Options): Promise<void> {
   requireRoot("inspect this host");
-  const { place, found } = await surveyHost(app, options);
+  const { host, found } = await surveyHost(app, options);
   const { formatPlan: planLines, planMigration } = await import("../../migrate/plan.ts");
-  const migrationPlan = planMigration(found, place);
+  const migrationPlan = planMigration(found, host);
   const settings = Object.fromEntries(
     Object.entries(migrationPlan.settings).map(([key, value]) => [key, withoutPassword(value)]),
   );
@@ -59,9 +59,9 @@ async function plan(app: App, options: Options): Promise<void> {
 
 async function apply(app: App, options: Options): Promise<void> {
   requireRoot("migrate this host");
-  const { place, found } = await surveyHost(app, options);
+  const { host, found } = await surveyHost(app, options);
   const { planMigration } = await import("../../migrate/plan.ts");
-  const { obstacles } = planMigration(found, place);
+  const { obstacles } = planMigration(found, host);
   const [first] = obstacles;
   if (first !== undefined) {
     throw new NetError("conflict", {
@@ -73,16 +73,16 @@ async function apply(app: App, options: Options): Promise<void> {
   const { Journal } = await import("../../migrate/journal.ts");
   const { fetchNamedVips: namedVips } = await import("../../migrate/dns-handover.ts");
   const { applySteps } = await import("../../migrate/steps.ts");
-  const { living, config, state } = found;
+  const { liveState, config, state } = found;
   const begin = async () =>
-    Journal.begin(app.files, config.state_dir, { links: living.links, vips: await namedVips(config), state });
+    Journal.begin(app.files, config.state_dir, { links: liveState.links, vips: await namedVips(config), state });
   const journal = found.journal ?? (await begin());
-  await report(app, options, (onStep) => applySteps({ place, found, journal }, onStep));
+  await report(app, options, (onStep) => applySteps({ host, found, journal }, onStep));
 }
 
 async function undo(app: App, options: Options): Promise<void> {
   requireRoot("undo the migration");
-  const { place, found } = await surveyHost(app, options, false);
+  const { host, found } = await surveyHost(app, options, false);
   const { undoSteps } = await import("../../migrate/steps.ts");
   const { journal } = found;
   if (journal === undefined) {
@@ -92,7 +92,7 @@ async function undo(app: App, options: Options): Promise<void> {
       remedy: "no action is needed",
     });
   }
-  await report(app, options, (onStep) => undoSteps({ place, found, journal }, onStep));
+  await report(app, options, (onStep) => undoSteps({ host, found, journal }, onStep));
 }
 
 /** Prints each step as it completes. In JSON mode, prints all steps at the end. */
@@ -129,11 +129,11 @@ async function surveyHost(
   app: App,
   { cniBinDir, state }: Options,
   refreshState = true,
-): Promise<{ place: MigrationHost; found: Survey }> {
+): Promise<{ host: MigrationHost; found: Survey }> {
   const { preflight, CONDITIONS_OF_HOST_PORTS } = await import("../preflight.ts");
   const { systemdUnits } = await import("../../migrate/units.ts");
   const { survey } = await import("../../migrate/survey.ts");
-  const place: MigrationHost = {
+  const host: MigrationHost = {
     files: app.files,
     kernel: app.kernel,
     units: systemdUnits(app.files),
@@ -141,7 +141,7 @@ async function surveyHost(
     configFile: app.configFile ?? DEFAULT_CONFIG_FILE,
     plugins: resolve(cniBinDir),
     state: state === undefined ? undefined : resolve(state),
-    lacks: () => listMissingFeatures(preflight(app.kernel), CONDITIONS_OF_HOST_PORTS),
+    findUnmetRequirements: () => listMissingFeatures(preflight(app.kernel), CONDITIONS_OF_HOST_PORTS),
   };
-  return { place, found: await survey(place, refreshState) };
+  return { host, found: await survey(host, refreshState) };
 }

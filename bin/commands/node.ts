@@ -60,7 +60,7 @@ async function showOne(app: App, selector: string | undefined, options: ApiOptio
   const nodes = (await queryAgent(app, options, "/v1/nodes")) as readonly NodeEntry[];
   const id = resolveNodeId(selector, nodes);
   const found = nodes.filter((node) => node.id === id);
-  show(app.out, options.json === true, found, (shown) => shown.flatMap(formatNodeDetails));
+  show(app.out, options.json === true, found, (output) => output.flatMap(formatNodeDetails));
 }
 
 function formatNodeDetails(node: NodeEntry): string[] {

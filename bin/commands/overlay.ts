@@ -10,8 +10,8 @@ import { describeOperation } from "../../kernel/encode.ts";
 import { formatIp, formatPrefix, type Ip, parseIp } from "../../lib/address.ts";
 import type { ClusterNode, Overlay } from "../../overlay/cluster.ts";
 import { isEmpty, type Plan } from "../../overlay/plan.ts";
-import { bridgeName, rangeOf } from "../../overlay/subnet.ts";
-import { gatewayOf } from "../../overlay/table.ts";
+import { bridgeName, overlayRange } from "../../overlay/subnet.ts";
+import { subnetGateway } from "../../overlay/table.ts";
 import { traceAddress } from "../../overlay/trace.ts";
 import { type App, EXIT } from "../app.ts";
 import { withUsageErrors } from "../checked.ts";
@@ -75,7 +75,7 @@ async function fetchFacts(app: App): Promise<readonly Fact[] | undefined> {
 async function showOverlay(app: App, options: Options): Promise<void> {
   const view = await loadView(app, options);
   const { self, desired, plan, cluster } = view;
-  const shown = {
+  const output = {
     node: self.name,
     tunnel: desired.vtep === undefined ? undefined : describeTunnel(view),
     mtu: desired.mtu,
@@ -84,7 +84,7 @@ async function showOverlay(app: App, options: Options): Promise<void> {
     missing: describePendingChanges(plan),
     conflicts: [...desired.omitted, ...plan.conflicts, ...plan.routeConflicts.map(({ message }) => message)],
   };
-  show(app.out, options.json === true, shown, formatOverlays);
+  show(app.out, options.json === true, output, formatOverlays);
   if (!isEmpty(plan)) app.exitCode = EXIT.bad;
 }
 
@@ -102,13 +102,13 @@ function describeTunnel({ self, cluster }: OverlayView) {
 function describeOverlay(overlay: Overlay, self: ClusterNode) {
   const { v4, v6 } = self.subnets.get(overlay.name) ?? {};
   const localSubnets = [v4, v6].flatMap((prefix) => prefix ?? []);
-  const ranges = ([4, 6] as const).flatMap((family) => rangeOf(overlay, family) ?? []);
+  const ranges = ([4, 6] as const).flatMap((family) => overlayRange(overlay, family) ?? []);
   return {
     name: overlay.name,
     subnets: ranges.map(({ subnet }) => formatPrefix(subnet)),
     here: localSubnets.map(formatPrefix),
     bridge: bridgeName("m", overlay.name),
-    gateways: localSubnets.map((prefix) => formatIp(gatewayOf(prefix).ip)),
+    gateways: localSubnets.map((prefix) => formatIp(subnetGateway(prefix).ip)),
     isolated: overlay.isolated,
   };
 }
@@ -124,7 +124,7 @@ function describePendingChanges({ isolation, links, sysctls, local, peers }: Pla
 
 const MAX_MISSING_SHOWN = 20;
 
-function formatOverlays(shown: {
+function formatOverlays(output: {
   readonly node: string;
   readonly tunnel: ReturnType<typeof describeTunnel> | undefined;
   readonly mtu: { readonly reason: string };
@@ -133,7 +133,7 @@ function formatOverlays(shown: {
   readonly missing: readonly string[];
   readonly conflicts: readonly string[];
 }): string[] {
-  const { node, tunnel, mtu, peers, overlays, missing, conflicts } = shown;
+  const { node, tunnel, mtu, peers, overlays, missing, conflicts } = output;
   const rows = overlays.map(({ name, subnets, here, bridge, gateways, isolated }) => [
     name,
     subnets.join(" "),

@@ -70,10 +70,10 @@ async function fetchServices(app: App, destination: string, options: Options): P
   const query = new URLSearchParams({ name, protocol: "tcp", ...(port === undefined ? {} : { port }) });
   const { hops, services } = (await queryAgent(app, options, `/v1/vips/trace?${query}`)) as VipTraceBody;
   if (services.length > 0) return services;
-  const said = hops.find(({ ok }) => !ok)?.text ?? "no such TCP virtual IP";
+  const reason = hops.find(({ ok }) => !ok)?.text ?? "no such TCP virtual IP";
   throw new NetError("not-found", {
     tried: `ping ${destination.slice(0, 100)}`,
-    said,
+    said: reason,
     remedy: "see `dcos-net vip ls`",
   });
 }

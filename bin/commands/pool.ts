@@ -101,8 +101,8 @@ async function fetchDefinition(app: App, options: ApiOptions, name: string): Pro
   const pools = (await queryAgent(app, options, "/v1/pools")) as readonly DocumentEntry[];
   const found = pools.find((each) => each.name === name);
   if (found !== undefined) return found;
-  const said = "the pool does not exist";
-  throw new NetError("not-found", { tried: `show pool ${name}`, said, remedy: "see `dcos-net pool list`" });
+  const reason = "the pool does not exist";
+  throw new NetError("not-found", { tried: `show pool ${name}`, said: reason, remedy: "see `dcos-net pool list`" });
 }
 
 async function showStatus(app: App, options: ApiOptions, name: string): Promise<void> {

@@ -58,10 +58,10 @@ async function requestStore(app: App, options: ApiOptions, body?: object): Promi
 }
 
 export function formatStoreStatus({ store, masters, leader }: StoreStatus, nodes: readonly NodeEntry[]): string[] {
-  const nameOf = (id: string): string => nodes.find((node) => node.id === id)?.hostname || id;
+  const displayName = (id: string): string => nodes.find((node) => node.id === id)?.hostname || id;
   return fields({
     store,
-    masters: masters.map(nameOf).sort().join(", ") || "none reachable",
-    leader: leader === undefined ? "none" : nameOf(leader),
+    masters: masters.map(displayName).sort().join(", ") || "none reachable",
+    leader: leader === undefined ? "none" : displayName(leader),
   });
 }

@@ -39,7 +39,7 @@ async function showTasks(app: App, selector: string | undefined, options: ApiOpt
     selector,
     await queryAgentPages(app, options, "/v1/tasks", {}, (page: TaskPage) => page.tasks),
   );
-  show(app.out, options.json === true, tasks, (shown) => shown.flatMap(formatTaskDetails));
+  show(app.out, options.json === true, tasks, (output) => output.flatMap(formatTaskDetails));
 }
 
 /** Finds tasks by ID, or else by name. Throws a NetError `not-found` if none match. */

@@ -116,11 +116,11 @@ async function create(app: App, options: CreateOptions): Promise<void> {
 
 function list(app: App, json: boolean): void {
   const tokens = new JoinTokens(app.files, requireMemberConfig(app, "list tokens").state_dir, Date.now);
-  const shown = tokens.list().map(({ key: _key, receipts: _receipts, ...record }) => ({
+  const output = tokens.list().map(({ key: _key, receipts: _receipts, ...record }) => ({
     ...record,
     state: tokens.problemOf(record) ?? "works",
   }));
-  show(app.out, json, shown, (rows) =>
+  show(app.out, json, output, (rows) =>
     table(
       ["ID", "STATE", "EXPIRES", "USES LEFT", "USED BY"],
       rows.map(({ id, state, expires, left, joined }) => [

@@ -33,7 +33,7 @@ async function showOne(app: App, name: string, options: ApiOptions): Promise<voi
       remedy: "list the virtual IPs with `dcos-net vip ls`, or diagnose a missing one with `dcos-net trace vip`",
     });
   }
-  show(app.out, options.json === true, vips, (shown) => shown.flatMap(formatVipDetails));
+  show(app.out, options.json === true, vips, (output) => output.flatMap(formatVipDetails));
   if (!vips.every(isServed)) app.exitCode = EXIT.bad;
 }
 

@@ -76,7 +76,7 @@ function attemptPath({ state_dir }: Config): string {
 function sendRequest(files: Files, config: Config, endpoint: string, token: string, trial: boolean) {
   const id = readSavedId(files, config.state_dir);
   const attempt = files.read(attemptPath(config));
-  const question = {
+  const request = {
     release: VERSION,
     name: config.node || hostname(),
     ...(id !== undefined && { id }),
@@ -84,7 +84,7 @@ function sendRequest(files: Files, config: Config, endpoint: string, token: stri
     trial,
   };
   const randomBytes = (count: number): Uint8Array => crypto.getRandomValues(new Uint8Array(count));
-  return requestJoin({ endpoint, key: deriveTokenKey(token), question, randomBytes, limitMs: REQUEST_TIMEOUT_MS });
+  return requestJoin({ endpoint, key: deriveTokenKey(token), request, randomBytes, limitMs: REQUEST_TIMEOUT_MS });
 }
 
 /** Returns true if the file at `path` contains the secret of the cluster that made the offer. */

@@ -47,8 +47,8 @@ export async function waitUntilHealthy({
       });
     }
     if (performance.now() - start > TIMEOUT_MS) {
-      const said = `still waiting after ${TIMEOUT_MS / 1000} s: ${waitReason}; the agent keeps retrying`;
-      throw new NetError("timeout", { tried: "complete the node setup", said, remedy });
+      const reason = `still waiting after ${TIMEOUT_MS / 1000} s: ${waitReason}; the agent keeps retrying`;
+      throw new NetError("timeout", { tried: "complete the node setup", said: reason, remedy });
     }
     if (waitReason !== lastReported) note(`waiting: ${waitReason}`);
     lastReported = waitReason;

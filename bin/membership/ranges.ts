@@ -1,5 +1,5 @@
 import { SCHEMA } from "../../host/config.ts";
-import { formatIp, formatPrefix, lastOf, overlaps, type Prefix, parsePrefix } from "../../lib/address.ts";
+import { formatIp, formatPrefix, lastAddress, overlaps, type Prefix, parsePrefix } from "../../lib/address.ts";
 import { NetError } from "../../lib/error.ts";
 import { findFreeRange, type UsedRange } from "../../overlay/free-range.ts";
 import { DEFAULT_NETWORK } from "../../overlay/leader/network.ts";
@@ -25,12 +25,12 @@ const PURPOSE = { overlay: "containers", pool: "virtual IPs", endpoints: "tunnel
 
 /** Returns the default ranges, replacing any that are in use. Throws a NetError `exhausted` if no range is free. */
 export function chooseRanges(used: readonly UsedRange[]): ChosenRanges {
-  const taken = [...used];
+  const unavailable = [...used];
   const reasons: string[] = [];
   const choose = (purpose: keyof typeof DEFAULT_RANGES): Prefix => {
     const builtIn = DEFAULT_RANGES[purpose];
-    const conflict = taken.find(({ prefix }) => overlaps(prefix, builtIn));
-    const chosen = conflict === undefined ? builtIn : findFreeRange(LENGTHS[purpose], taken);
+    const conflict = unavailable.find(({ prefix }) => overlaps(prefix, builtIn));
+    const chosen = conflict === undefined ? builtIn : findFreeRange(LENGTHS[purpose], unavailable);
     if (chosen === undefined) {
       throw new NetError("exhausted", {
         tried: `find addresses for ${PURPOSE[purpose]}`,
@@ -43,7 +43,7 @@ export function chooseRanges(used: readonly UsedRange[]): ChosenRanges {
         `${PURPOSE[purpose]} will use ${formatPrefix(chosen)}, because ${formatPrefix(builtIn)} is used by ${conflict.by}`,
       );
     }
-    taken.push({ prefix: chosen, by: PURPOSE[purpose] });
+    unavailable.push({ prefix: chosen, by: PURPOSE[purpose] });
     return chosen;
   };
   const [overlay, pool, endpoints] = [choose("overlay"), choose("pool"), choose("endpoints")];
@@ -61,5 +61,5 @@ export function renderOverlayNetwork({ overlay, endpoints }: ChosenRanges): stri
 
 function formatPool(pool: Prefix): string {
   if (formatPrefix(pool) === formatPrefix(DEFAULT_RANGES.pool)) return SCHEMA.l4lb_pool.fallback;
-  return `${formatIp(pool.ip)}-${formatIp(lastOf(pool))}`;
+  return `${formatIp(pool.ip)}-${formatIp(lastAddress(pool))}`;
 }

@@ -19,8 +19,8 @@ export async function checkTcp(kernel: Kernel, endpoint: string, ports: ClusterP
   const { host, port } = parseEndpoint(endpoint);
   const { result } = await probe({ kernel, clock: systemClock }, parseIp(host), port, CONNECT_LIMIT_MS);
   if (result === "connected") return;
-  const fail = (code: ErrorCode, said: string, remedy: string): never => {
-    throw new NetError(code, { tried: `connect to ${endpoint}`, said, remedy });
+  const fail = (code: ErrorCode, reason: string, remedy: string): never => {
+    throw new NetError(code, { tried: `connect to ${endpoint}`, said: reason, remedy });
   };
   switch (result) {
     case "ENETUNREACH":

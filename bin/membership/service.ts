@@ -1,7 +1,7 @@
 import { closeSync, existsSync, mkdirSync, openSync } from "node:fs";
 import { dirname } from "node:path";
 import { DEFAULT_CONFIG_FILE } from "../../host/config.ts";
-import { isAlive, type ProcessId, processOf } from "../../host/process.ts";
+import { isAlive, type ProcessId, identifyProcess } from "../../host/process.ts";
 import { runProgram } from "../../host/run-program.ts";
 import { executable } from "../../host/self.ts";
 import { NetError } from "../../lib/error.ts";
@@ -49,7 +49,7 @@ export async function startService(configFile: string, findPid: () => number | u
     return { kind: "unit", wasRunning, how: `unit ${UNIT}`, log: `journalctl -u ${UNIT}`, isRunning: () => true };
   }
   const pid = runningPid ?? spawnAgent(configFile);
-  const agent = processOf(pid);
+  const agent = identifyProcess(pid);
   // The agent of an interrupted command can lock the run directory before the new process does.
   const isRunning = (): boolean => (agent !== undefined && isAlive(agent)) || findPid() !== undefined;
   return { kind: "process", wasRunning, how: `process ${pid}`, log: `tail ${LOG}`, isRunning };
@@ -101,9 +101,9 @@ async function hasUnit(): Promise<boolean> {
 }
 
 async function systemctl(verb: string, unit: string): Promise<void> {
-  const { status, said } = await run(verb, unit);
+  const { status, said: reason } = await run(verb, unit);
   if (status === 0) return;
-  throw new NetError("unavailable", { tried: `${verb} ${unit}`, said, remedy: `see: systemctl status ${unit}` });
+  throw new NetError("unavailable", { tried: `${verb} ${unit}`, said: reason, remedy: `see: systemctl status ${unit}` });
 }
 
 async function run(verb: string, unit: string) {

@@ -1,6 +1,6 @@
 import { statSync } from "node:fs";
 import { type Config, type Key, SCHEMA } from "../../host/config.ts";
-import { parseFileContent, syntaxOf } from "../../lib/document.ts";
+import { parseFileContent, syntaxForPath } from "../../lib/document.ts";
 import { replaceDurably } from "../../lib/durable.ts";
 import { NetError } from "../../lib/error.ts";
 import type { Files } from "../../lib/files.ts";
@@ -14,7 +14,7 @@ export interface PlannedFile {
   /** If true, the content must never be printed. */
   readonly isSecret?: boolean;
   /** True if the file already exists with this content. */
-  readonly isThere: boolean;
+  readonly isUnchanged: boolean;
 }
 
 export interface SettingsPlan {
@@ -32,12 +32,12 @@ export function planSettings(files: Files, path: string, needed: Settings, offer
   const present = readSettings(files, path);
   const conflicting = (Object.keys(needed) as Key[]).filter((key) => (present[key] ?? needed[key]) !== needed[key]);
   if (conflicting.length > 0) {
-    const said = conflicting.map(
+    const reason = conflicting.map(
       (key) => `${key} is ${JSON.stringify(present[key])}, not ${JSON.stringify(needed[key])}`,
     );
     throw new NetError("conflict", {
       tried: `update the settings in ${path}`,
-      said: `in that file, ${said.join("; ")}`,
+      said: `in that file, ${reason.join("; ")}`,
       remedy: `remove ${conflicting.join(", ")}, or rename the file: mv ${path} ${path}.old`,
     });
   }
@@ -49,14 +49,14 @@ export function planSettings(files: Files, path: string, needed: Settings, offer
   ]);
   const content = formatJson({ ...present, ...added });
   const mode = files.stat(path) === undefined ? 0o644 : statSync(path).mode & 0o777;
-  return { file: { path, content, mode, isThere: Object.keys(added).length === 0 }, added };
+  return { file: { path, content, mode, isUnchanged: Object.keys(added).length === 0 }, added };
 }
 
 /** Plans a new file. Throws a NetError `conflict` if it exists with different content. */
-export function planFile(files: Files, file: Omit<PlannedFile, "isThere">, conflictMessage: string): PlannedFile {
+export function planFile(files: Files, file: Omit<PlannedFile, "isUnchanged">, conflictMessage: string): PlannedFile {
   const present = files.read(file.path);
-  const isThere = present !== undefined && trimContent(present) === trimContent(file.content);
-  if (present === undefined || isThere) return { ...file, isThere };
+  const isUnchanged = present !== undefined && trimContent(present) === trimContent(file.content);
+  if (present === undefined || isUnchanged) return { ...file, isUnchanged };
   throw new NetError("conflict", {
     tried: `write ${file.path}`,
     said: conflictMessage,
@@ -111,7 +111,7 @@ export async function writeAll(
   setup?: SetupRecord,
 ): Promise<void> {
   const secretLast = others.toSorted((a, b) => Number(a.isSecret === true) - Number(b.isSecret === true));
-  const missing = [...secretLast, settings.file].filter(({ isThere }) => !isThere);
+  const missing = [...secretLast, settings.file].filter(({ isUnchanged }) => !isUnchanged);
   const created = missing.flatMap(({ path }) => (files.stat(path) === undefined ? [path] : []));
   // `leave` must also remove the files of an interrupted run.
   const inherited = readMembership(files, config)?.files ?? [];
@@ -164,7 +164,7 @@ export function removeAll(files: Files, { configFile, settings, files: createdFi
  * file would lose its comments.
  */
 function readSettings(files: Files, path: string): Settings {
-  if (syntaxOf(path) === "yaml") {
+  if (syntaxForPath(path) === "yaml") {
     const remedy = "convert the settings to JSON, and pass that file with --config";
     throw new NetError("unsupported", {
       tried: `change ${path}`,

@@ -33,8 +33,8 @@ export async function applyPlan({ files }: App, { config }: NewHost, plan: Setup
 }
 
 /**
- * Starts the agent unless it is running, and waits until it is healthy and `members` nodes are alive. `changed` is false
- * if the host needed no change.
+ * Starts the agent unless it is running, and waits until it is healthy and `members` nodes are alive. `changed` is
+ * false if the host needed no change.
  */
 export async function startMember(
   app: App,
@@ -65,10 +65,10 @@ function installHostFiles({ files, out }: App, { task_dir }: Settings): void {
 /** Describes the planned files for text and JSON output, with secrets redacted. */
 export function describeFiles(plan: SetupPlan | undefined) {
   return (plan === undefined ? [] : [...plan.others, plan.settings.file]).map(
-    ({ path, content, mode, isSecret, isThere }) => ({
+    ({ path, content, mode, isSecret, isUnchanged }) => ({
       path,
       mode: mode.toString(8).padStart(4, "0"),
-      isNew: !isThere,
+      isNew: !isUnchanged,
       content: isSecret === true ? "(cluster secret)" : String(withoutPassword(String(content))),
     }),
   );

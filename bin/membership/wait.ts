@@ -21,12 +21,12 @@ export async function waitForCluster<T>(
     try {
       return await attempt();
     } catch (cause) {
-      const { code, tried, said, message } = asNetError(cause);
+      const { code, tried, said: detail, message } = asNetError(cause);
       if (waitMs === 0 || !TRANSIENT_CODES.has(code)) throw cause;
       const remainingMs = deadline - clock.monotonic();
       if (remainingMs <= 0)
         throw new NetError("timeout", { tried: `join within ${formatAge(waitMs)}`, said: message, cause });
-      const reason = `cannot ${tried}: ${said ?? code}`;
+      const reason = `cannot ${tried}: ${detail ?? code}`;
       if (reason !== lastReason) note(`waiting: ${reason}`);
       lastReason = reason;
       const delayMs = Math.min(remainingMs, code === "busy" ? BUSY_RETRY_MS : RETRY_MS);

@@ -8,7 +8,7 @@ import type { App } from "../app.ts";
 import { findFreeSubnet, findSubnetConflicts } from "../cni-subnet.ts";
 import {
   NETWORK_OPTIONS,
-  overlayOf,
+  overlayNameOption,
   type PodmanNetwork,
   type PodmanSubnet,
   readOverlayConfig,
@@ -26,7 +26,7 @@ const PODMAN_NETWORK_DIR = "/etc/containers/networks";
  */
 export async function createNetwork(app: App, config: Config, request: PodmanNetwork): Promise<PodmanNetwork> {
   checkOptions(request);
-  const overlay = overlayOf(request) ?? (readOverlayConfig(app.files, config.cni_dir, request.name) && request.name);
+  const overlay = overlayNameOption(request) ?? (readOverlayConfig(app.files, config.cni_dir, request.name) && request.name);
   const network =
     overlay === undefined
       ? buildLocalNetwork(app, config, request)
@@ -64,14 +64,14 @@ function buildOverlayNetwork({ files }: App, config: Config, request: PodmanNetw
   const tried = `create network ${request.name} on overlay ${overlay}`;
   const cni = readOverlayConfig(files, config.cni_dir, overlay);
   if (cni === undefined) {
-    const said = "this host has no such overlay";
-    throw new NetError("not-found", { tried, said, remedy: "run `dcos-net overlay show` to list the overlays" });
+    const reason = "this host has no such overlay";
+    throw new NetError("not-found", { tried, said: reason, remedy: "run `dcos-net overlay show` to list the overlays" });
   }
   const subnets = toPodmanSubnets(cni);
   const isOutsideOverlay = ({ subnet }: PodmanSubnet): boolean => subnets.every((own) => own.subnet !== subnet);
   if (request.subnets?.some(isOutsideOverlay) === true || request.internal === true) {
-    const said = "the overlay determines the network's addresses and routes";
-    throw new NetError("invalid", { tried, said, remedy: "omit --subnet, --gateway and --internal" });
+    const reason = "the overlay determines the network's addresses and routes";
+    throw new NetError("invalid", { tried, said: reason, remedy: "omit --subnet, --gateway and --internal" });
   }
   return {
     ...request,

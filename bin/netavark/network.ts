@@ -1,6 +1,6 @@
-import { asText, type ConfigObject, listOf, optional, parseObject } from "../../cni/config.ts";
+import { asText, type ConfigObject, readList, optional, parseObject } from "../../cni/config.ts";
 import { asRangeSet } from "../../cni/request.ts";
-import { formatIp, formatPrefix, networkOf, offsetIp, type Prefix, parsePrefix } from "../../lib/address.ts";
+import { formatIp, formatPrefix, networkPrefix, offsetIp, type Prefix, parsePrefix } from "../../lib/address.ts";
 import { NetError } from "../../lib/error.ts";
 import type { Files } from "../../lib/files.ts";
 import { isObject } from "../../lib/object.ts";
@@ -32,7 +32,7 @@ export const NETWORK_OPTIONS: Readonly<Record<string, string>> = {
 };
 
 /** Returns the network's overlay name, or undefined for a local network. */
-export function overlayOf({ options }: PodmanNetwork): string | undefined {
+export function overlayNameOption({ options }: PodmanNetwork): string | undefined {
   return options?.["overlay"];
 }
 
@@ -42,7 +42,7 @@ export function buildCniConfig(
   files: Files,
   cniDir: string,
 ): Readonly<Record<string, unknown>> {
-  const overlay = overlayOf(network);
+  const overlay = overlayNameOption(network);
   if (overlay !== undefined) {
     const found = readOverlayConfig(files, cniDir, overlay);
     if (found !== undefined) return found;
@@ -96,7 +96,7 @@ export function readOverlayConfig(
 export function toPodmanSubnets(config: Readonly<Record<string, unknown>>): PodmanSubnet[] {
   const top: ConfigObject = { at: "", fields: config };
   const ipam = optional(top, "ipam", (value, at) => ({ at, fields: value as ConfigObject["fields"] }));
-  const sets = ipam === undefined ? [] : listOf(ipam, "ranges", asRangeSet);
+  const sets = ipam === undefined ? [] : readList(ipam, "ranges", asRangeSet);
   return sets.flatMap((set) =>
     set.map(({ subnet, gateway }) => ({
       subnet: formatPrefix(subnet),
@@ -108,7 +108,7 @@ export function toPodmanSubnets(config: Readonly<Record<string, unknown>>): Podm
 /** Defaults the gateway to the subnet's first host address. */
 export function withGateway(subnet: PodmanSubnet): PodmanSubnet {
   if (subnet.gateway !== undefined) return subnet;
-  const network = networkOf(parsePrefix(subnet.subnet));
+  const network = networkPrefix(parsePrefix(subnet.subnet));
   return { ...subnet, gateway: formatIp(offsetIp(network.ip, 1) ?? network.ip) };
 }
 
@@ -118,7 +118,7 @@ export function readPodmanSubnets(files: Files, directory: string, except: strin
     const bytes = file.endsWith(".json") && file !== `${except}.json` ? files.read(`${directory}/${file}`) : undefined;
     if (bytes === undefined) return [];
     const top: ConfigObject = { at: "", fields: parseObject(new TextDecoder().decode(bytes), file) };
-    return listOf(top, "subnets", (value, at) => {
+    return readList(top, "subnets", (value, at) => {
       const subnet = isObject(value) ? asText(value["subnet"], `${at}.subnet`) : "";
       return parsePrefix(subnet);
     });

@@ -81,8 +81,8 @@ function buildRouteHop(
         : `run \`ip route add default via ${gateway}\` in the container's network namespace`;
     return { hop: "route", ok: false, text: `${origin.name} has no route to ${address}`, remedy };
   }
-  const detour = context.findings.find(({ kind }) => kind === "detour");
-  const reason = detour && explainFailure({ ...context, findings: [detour] }, address, undefined);
+  const misrouted = context.findings.find(({ kind }) => kind === "detour");
+  const reason = misrouted && explainFailure({ ...context, findings: [misrouted] }, address, undefined);
   if (reason !== undefined) return { hop: "route", ok: false, text: reason.cause, remedy: reason.remedy };
   const name = origin.kernel.linkAt(route.link)?.name ?? `link ${route.link}`;
   return { hop: "route", ok: true, text: `packets from ${origin.name} leave through ${name}` };
@@ -120,8 +120,8 @@ function buildPingHops(context: TraceContext, address: string, pinged: PingResul
   const { sent, answered, full, delayMs = 0 } = pinged;
   const broken = (text: string): Hop => {
     const reason = explainFailure(context, address, undefined);
-    const why = reason === undefined ? "" : `: ${reason.cause}`;
-    return { hop: "ping", ok: false, text: `${text}${why}`, ...(reason && { remedy: reason.remedy }) };
+    const explanation = reason === undefined ? "" : `: ${reason.cause}`;
+    return { hop: "ping", ok: false, text: `${text}${explanation}`, ...(reason && { remedy: reason.remedy }) };
   };
   if (answered === 0) {
     if (isReached) return [{ hop: "ping", ok: true, text: `${address} does not answer pings but accepts connections` }];

@@ -49,9 +49,9 @@ export async function probeHttp(origin: TraceOrigin, url: string, resolver: stri
 
 /** Interprets the error output of `lab fetch --json`. */
 export function interpretFetchError(url: string, stderr: string): Hop {
-  const { code, said = stderr.trim().split("\n")[0] || "no answer" } = parseFetchOutput(stderr).error ?? {};
+  const { code, said: reason = stderr.trim().split("\n")[0] || "no answer" } = parseFetchOutput(stderr).error ?? {};
   // Match only the runtime's own message: the rest of the error contains the URL and display text.
-  const errorText = code === "unavailable" ? said.replace(/https?:\/\/\S+/g, "") : "";
+  const errorText = code === "unavailable" ? reason.replace(/https?:\/\/\S+/g, "") : "";
   // A certificate error still proves that the server is reachable.
   if (/certificate|ERR_TLS_CERT/i.test(errorText))
     return { hop: "answer", ok: true, text: `${url} presented a certificate` };
@@ -63,7 +63,7 @@ export function interpretFetchError(url: string, stderr: string): Hop {
       remedy: "the application is hung or waiting for a dependency: check its log and restart it",
     };
   }
-  return { hop: "answer", ok: false, text: `${url}: ${said}` };
+  return { hop: "answer", ok: false, text: `${url}: ${reason}` };
 }
 
 interface FetchOutput {

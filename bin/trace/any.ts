@@ -37,23 +37,23 @@ export async function fetchTraceContext(app: App, options: ApiOptions): Promise<
 }
 
 /** Traces the path to a node, a task or an external destination. */
-export async function traceAny(app: App, options: ApiOptions, place: TraceOrigin, wanted: Destination): Promise<Hop[]> {
+export async function traceAny(app: App, options: ApiOptions, origin: TraceOrigin, wanted: Destination): Promise<Hop[]> {
   const known = await fetchTraceContext(app, options);
   const tasks = await queryAgentPages<TaskPage, TaskEntry>(app, options, "/v1/tasks", {}, (page) => page.tasks);
-  const found = await resolveDestination(app, options, { wanted, known, tasks, place });
+  const found = await resolveDestination(app, options, { wanted, known, tasks, origin });
   const targetHops: Hop[] = [];
   for (const target of found.targets.slice(0, MAX_TARGETS))
-    targetHops.push(...(await traceTarget(known, place, target)));
+    targetHops.push(...(await traceTarget(known, origin, target)));
   const all = [...found.hops, ...targetHops];
   if (all.some(({ ok }) => !ok)) return all;
-  return [...all, ...(await probeHttpTargets(place, wanted, found))];
+  return [...all, ...(await probeHttpTargets(origin, wanted, found))];
 }
 
 interface Search {
   readonly wanted: Destination;
   readonly known: TraceContext;
   readonly tasks: readonly TaskEntry[];
-  readonly place: TraceOrigin;
+  readonly origin: TraceOrigin;
 }
 
 interface Resolution {
@@ -111,7 +111,7 @@ function selectPorts({ port }: Destination, others: readonly number[]): number[]
 async function resolveWithDns(
   app: App,
   options: ApiOptions,
-  { wanted, known, place, tasks }: Search,
+  { wanted, known, origin, tasks }: Search,
 ): Promise<Resolution> {
   const { host } = wanted;
   for (const name of [host, `${host}.${CONTAINER_ZONE}`]) {
@@ -125,7 +125,7 @@ async function resolveWithDns(
       targets: addresses.map((each) => buildAddressTarget(each, wanted, tasks)),
     };
   }
-  const server = place.resolver ?? (await findLocalDnsServer(app, options));
+  const server = origin.resolver ?? (await findLocalDnsServer(app, options));
   const resolver = new Resolver({ timeout: RESOLVE_MS, tries: 1 });
   if (server !== undefined) resolver.setServers([server]);
   const resolverName = server ?? "this host's resolver";
@@ -136,10 +136,10 @@ async function resolveWithDns(
     return { hops: [{ hop: "name", ok: true, text }], targets, ...(server !== undefined && { resolver: server }) };
   } catch (error) {
     const cause = known.findings.find(({ kind }) => /^(?:upstream|dns)/.test(kind));
-    const why = cause === undefined ? messageOf(error) : `${cause.object}: ${cause.cause}`;
+    const explanation = cause === undefined ? messageOf(error) : `${cause.object}: ${cause.cause}`;
     const remedy = cause?.remedy ?? `inspect the lookup: \`dcos-net dns query ${host}\``;
     return {
-      hops: [{ hop: "name", ok: false, text: `cannot resolve ${host} using ${resolverName}: ${why}`, remedy }],
+      hops: [{ hop: "name", ok: false, text: `cannot resolve ${host} using ${resolverName}: ${explanation}`, remedy }],
       targets: [],
     };
   }
@@ -153,13 +153,13 @@ async function findLocalDnsServer(app: App, options: ApiOptions): Promise<string
 
 /** Sends an HTTP request if the destination is a URL or uses a common HTTP port. */
 async function probeHttpTargets(
-  place: TraceOrigin,
+  origin: TraceOrigin,
   { url }: Destination,
   { targets, resolver }: Resolution,
 ): Promise<Hop[]> {
-  if (url !== undefined) return [await probeHttp(place, url, resolver)];
+  if (url !== undefined) return [await probeHttp(origin, url, resolver)];
   const urls = targets.flatMap(({ ip, ports }) =>
     ports.filter(isHttpPort).map((port) => `http://${formatEndpoint(formatIp(ip), port)}/`),
   );
-  return Promise.all(urls.slice(0, MAX_TARGETS).map((each) => probeHttp(place, each, undefined)));
+  return Promise.all(urls.slice(0, MAX_TARGETS).map((each) => probeHttp(origin, each, undefined)));
 }

@@ -1,5 +1,5 @@
 import type { Snapshot } from "../../facts/view.ts";
-import { objectOf } from "../../lib/object.ts";
+import { asRecord } from "../../lib/object.ts";
 import { adopt } from "../../overlay/leader/adopt.ts";
 import { buildRegistry, createDraft } from "../../overlay/leader/registry.ts";
 import { activeNetworkKind, allocationKind } from "../definition/kinds/allocation.ts";
@@ -23,7 +23,7 @@ const OMITTED_KINDS: ReadonlySet<string> = new Set(
 
 /** Unknown kinds are included. Revocations are included, but pins are not, because a rebuilt host has a new key. */
 export function belongsInBackup({ kind, value }: DefinitionRecord): boolean {
-  return kind === identityKind.name ? objectOf(value)["state"] === "revoked" : !OMITTED_KINDS.has(kind);
+  return kind === identityKind.name ? asRecord(value)["state"] === "revoked" : !OMITTED_KINDS.has(kind);
 }
 
 /** Returns undefined if the node has not received any allocations. */

@@ -48,7 +48,7 @@ export function readClusterBackup(files: Files, path: string): ClusterBackup {
 
 export function parseClusterBackup(bytes: Uint8Array, source: string): ClusterBackup {
   const allocations = parseBackup(bytes, source);
-  return { allocations, ...validateJson(additionsSchema, bytes, (said) => unreadableDataError(source, said)) };
+  return { allocations, ...validateJson(additionsSchema, bytes, (reason) => unreadableDataError(source, reason)) };
 }
 
 /** The CLI passes a backup to the agent in this file, because a backup can exceed the API's request limit. */

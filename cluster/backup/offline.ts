@@ -30,10 +30,10 @@ export interface OfflineRestoreOptions {
 export function loadSavedBackup(files: Files, stateDir: string): ClusterBackup {
   const { records, damage, hasSynced } = loadDefinitionFile(files, stateDir);
   if (damage !== undefined || (!hasSynced && files.stat(unreadableDefinitionPath(stateDir)) !== undefined)) {
-    const said = damage ?? "the file was damaged, and no other node has replaced the lost records yet";
+    const reason = damage ?? "the file was damaged, and no other node has replaced the lost records yet";
     throw new NetError("invalid", {
       tried: `back up ${definitionPath(stateDir)}`,
-      said,
+      said: reason,
       remedy: "take the backup on another node",
     });
   }

@@ -182,8 +182,8 @@ export class Replicator implements Replication {
     const senders = new Set(this.#recent.values());
     const retried = this.#sample([...this.#failures.keys()], this.#fanout());
     if (senders.size > 0) {
-      const lacking = live.filter((peer) => senders.size > 1 || !senders.has(peer));
-      return [...retried, ...this.#sample(lacking, this.#fanout())];
+      const stalePeers = live.filter((peer) => senders.size > 1 || !senders.has(peer));
+      return [...retried, ...this.#sample(stalePeers, this.#fanout())];
     }
     if (this.#options.definition.syncState === "synced") return [...retried, ...this.#sample(live, 1)];
     const unconsulted = live.filter((peer) => !this.#consulted.has(peer));

@@ -26,6 +26,6 @@ export function requireSupport(view: NodeList, tried: string): void {
   const names = olderNodes(view).map(({ name }) => name);
   if (names.length === 0) return;
   const rest = names.length > MAX_NAMES_SHOWN ? ` and ${names.length - MAX_NAMES_SHOWN} more` : "";
-  const said = `these nodes run an older release: ${names.sort().slice(0, MAX_NAMES_SHOWN).join(", ")}${rest}`;
-  throw new NetError("unsupported", { tried, said, remedy: "upgrade or remove the nodes first" });
+  const reason = `these nodes run an older release: ${names.sort().slice(0, MAX_NAMES_SHOWN).join(", ")}${rest}`;
+  throw new NetError("unsupported", { tried, said: reason, remedy: "upgrade or remove the nodes first" });
 }

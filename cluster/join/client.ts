@@ -20,7 +20,7 @@ export interface JoinClientOptions {
   readonly endpoint: string;
   /** The key derived from the join token. */
   readonly key: ClusterKey;
-  readonly question: Omit<JoinRequest, "key">;
+  readonly request: Omit<JoinRequest, "key">;
   readonly randomBytes: (count: number) => Uint8Array;
   readonly limitMs: number;
 }
@@ -31,14 +31,14 @@ export interface JoinClientOptions {
 export async function requestJoin({
   endpoint,
   key,
-  question,
+  request,
   randomBytes,
   limitMs,
 }: JoinClientOptions): Promise<JoinResponse> {
   const agreement = new KeyAgreement();
   const seal = new StreamSeal("initiator", { primary: key, others: [] }, randomBytes(STREAM_NONCE_BYTES));
   const connection = new Connection(endpoint, "initiator", seal);
-  connection.send(Buffer.from(JSON.stringify({ ...question, key: agreement.publicKey })));
+  connection.send(Buffer.from(JSON.stringify({ ...request, key: agreement.publicKey })));
   const { promise, resolve, reject } = Promise.withResolvers<Uint8Array>();
   const timer = setTimeout(() => reject(notANodeError(endpoint, "the join handshake timed out")), limitMs);
   const { host: hostname, port } = parseEndpoint(endpoint);
@@ -107,10 +107,10 @@ function connectError(endpoint: string, cause: unknown): NetError {
   });
 }
 
-function notANodeError(endpoint: string, said: string): NetError {
+function notANodeError(endpoint: string, reason: string): NetError {
   return new NetError("unsupported", {
     tried: `join through ${endpoint}`,
-    said: `${said}: the peer is not a dcos-net node, or its release does not support join tokens`,
+    said: `${reason}: the peer is not a dcos-net node, or its release does not support join tokens`,
     remedy: "use the address printed by `dcos-net init`, or install this release on that host",
   });
 }

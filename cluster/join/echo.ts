@@ -15,7 +15,7 @@ const RETRY_INTERVAL_MS = 300;
 export async function checkUdpConnectivity(endpoint: string, ownPort: number): Promise<boolean> {
   const { host, port } = parseEndpoint(endpoint);
   const nonce = crypto.getRandomValues(new Uint8Array(NONCE_BYTES));
-  const expectedReply = Buffer.concat([ECHO.answered, nonce]);
+  const expectedReply = Buffer.concat([ECHO.reply, nonce]);
   const { promise, resolve } = Promise.withResolvers<void>();
   let isAnswered = false;
   const socket = await Bun.udpSocket({
@@ -33,7 +33,7 @@ export async function checkUdpConnectivity(endpoint: string, ownPort: number): P
   });
   try {
     for (let tries = 0; tries < MAX_ATTEMPTS && !isAnswered; tries++) {
-      socket.send(Buffer.concat([ECHO.asked, nonce]), port, host);
+      socket.send(Buffer.concat([ECHO.request, nonce]), port, host);
       await waitAtMost(RETRY_INTERVAL_MS, promise);
     }
     return isAnswered;

@@ -1,7 +1,7 @@
 import type { Snapshot } from "../../facts/view.ts";
 import { parseEndpoint } from "../../gossip/endpoint.ts";
 import { deriveClusterKey } from "../../gossip/key.ts";
-import { formatPrefix, networkOf } from "../../lib/address.ts";
+import { formatPrefix, networkPrefix } from "../../lib/address.ts";
 import { systemClock } from "../../lib/clock.ts";
 import { NetError } from "../../lib/error.ts";
 import type { Files } from "../../lib/files.ts";
@@ -115,6 +115,6 @@ function listClusterRanges({ overlays, nodes }: Cluster): ClusterRange[] {
     ),
   );
   const endpoints = nodes.slice(0, 1).flatMap(({ vtep: { ip, ip6 } }) => [ip, ...(ip6 === undefined ? [] : [ip6])]);
-  const tunnel = endpoints.map((ip) => ({ what: "tunnel endpoints", prefix: formatPrefix(networkOf(ip)) }));
+  const tunnel = endpoints.map((ip) => ({ what: "tunnel endpoints", prefix: formatPrefix(networkPrefix(ip)) }));
   return [...ranges, ...tunnel];
 }

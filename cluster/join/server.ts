@@ -152,8 +152,8 @@ class JoinSession {
     } catch (error) {
       if (!(error instanceof NetError)) throw error;
       log.warn("host not let in", { ...host, problem: error.message });
-      const { said = error.tried, remedy = "try again with a new token" } = error;
-      return { refusal: { said, remedy, code: error.code } };
+      const { said: reason = error.tried, remedy = "try again with a new token" } = error;
+      return { refusal: { said: reason, remedy, code: error.code } };
     }
   }
 }

@@ -69,16 +69,16 @@ export class JoinTokens {
   }
 
   /**
-   * Creates a token that is valid for `lifeMs` and, optionally, a limited number of `uses`. The token is returned but
-   * never stored. Throws a NetError `exhausted` if too many tokens are valid.
+   * Creates a token that is valid for `lifetimeMs` and, optionally, a limited number of `uses`. The token is returned
+   * but never stored. Throws a NetError `exhausted` if too many tokens are valid.
    */
-  create(lifeMs: number, uses: number | undefined, randomBytes: (count: number) => Uint8Array) {
-    return this.#add(newToken(randomBytes), lifeMs, uses, {});
+  create(lifetimeMs: number, uses: number | undefined, randomBytes: (count: number) => Uint8Array) {
+    return this.#add(newToken(randomBytes), lifetimeMs, uses, {});
   }
 
   /** Adds or renews a token that the user chose. Throws a NetError `permission` if the token was revoked. */
-  register(token: string, lifeMs: number, uses: number | undefined) {
-    return this.#add(token, lifeMs, uses, { chosen: true });
+  register(token: string, lifetimeMs: number, uses: number | undefined) {
+    return this.#add(token, lifetimeMs, uses, { chosen: true });
   }
 
   /** Returns the record of a token, whether or not the token is still valid. */
@@ -87,7 +87,7 @@ export class JoinTokens {
     return this.list().find(({ id }) => id === tokenId);
   }
 
-  #add(token: string, lifeMs: number, uses: number | undefined, origin: Pick<TokenRecord, "chosen">) {
+  #add(token: string, lifetimeMs: number, uses: number | undefined, origin: Pick<TokenRecord, "chosen">) {
     return this.#updateRecords((records) => {
       const previous = this.get(token);
       if (previous?.revoked !== undefined) {
@@ -106,7 +106,7 @@ export class JoinTokens {
       const record: TokenRecord = {
         id: key.fingerprint.toHex(),
         created: new Date(now).toISOString(),
-        expires: new Date(now + lifeMs).toISOString(),
+        expires: new Date(now + lifetimeMs).toISOString(),
         ...(uses === undefined ? {} : { left: uses }),
         ...origin,
         joined: previous?.joined ?? [],
@@ -121,7 +121,7 @@ export class JoinTokens {
     const bytes = this.#files.read(this.#path, MAX_FILE);
     if (bytes === undefined) return [];
     const remedy = `remove the file, then create new tokens: rm ${this.#path}`;
-    const invalid = (said: string): NetError => new NetError("invalid", { tried: `read ${this.#path}`, said, remedy });
+    const invalid = (reason: string): NetError => new NetError("invalid", { tried: `read ${this.#path}`, said: reason, remedy });
     return validateJson(tokenFile, bytes, invalid).tokens;
   }
 
@@ -188,10 +188,10 @@ export class JoinTokens {
     const lock = this.#files.lock(`${this.#path}.lock`, LOCK_WAIT_MS);
     try {
       const { records, result } = change(this.list());
-      const kept = records.filter(
+      const retained = records.filter(
         ({ expires, chosen }) => chosen === true || this.#now() < Date.parse(expires) + RETENTION_MS,
       );
-      const tokens = kept.map(({ key, ...record }) =>
+      const tokens = retained.map(({ key, ...record }) =>
         key === undefined || !this.#needsKey(record) ? record : { ...record, key },
       );
       this.#files.replace(this.#path, `${JSON.stringify({ version: VERSION, tokens }, null, 2)}\n`, 0o600);

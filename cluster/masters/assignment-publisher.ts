@@ -3,7 +3,7 @@ import { type Tunnel, toAssignmentBody } from "../../overlay/leader/fact-body.ts
 import type { Publication } from "../../overlay/leader/leader.ts";
 import type { OverlayNetwork } from "../../overlay/leader/network.ts";
 import type { Assignment } from "../../overlay/leader/types.ts";
-import { epochOf, type MastersContext, nodeFact } from "./context.ts";
+import { nodeEpoch, type MastersContext, nodeFact } from "./context.ts";
 
 /** Publishes a leader's assignments as facts. They stay published after the term, until a successor replaces them. */
 export class AssignmentPublisher {
@@ -18,7 +18,7 @@ export class AssignmentPublisher {
 
   constructor(context: MastersContext) {
     this.#context = context;
-    this.#epoch = epochOf(nodeFact(context.member, context.member.id));
+    this.#epoch = nodeEpoch(nodeFact(context.member, context.member.id));
   }
 
   problem(): string | undefined {

@@ -7,7 +7,7 @@ import { withChanges } from "../../overlay/leader/stored.ts";
 import { allocationKind } from "../definition/kinds/allocation.ts";
 import { openUncheckedStore, storePath } from "../store.ts";
 import type { Appointments } from "./appointments.ts";
-import { epochOf, findNodes, type MastersContext, nodeFact, publishers, type StoreContext } from "./context.ts";
+import { nodeEpoch, findNodes, type MastersContext, nodeFact, publishers, type StoreContext } from "./context.ts";
 import { recordAssignments } from "./recorder.ts";
 import { activeNetwork, allocationsFromDefinition, type StoredAllocations } from "./records.ts";
 
@@ -81,7 +81,7 @@ export async function importAllocations(
 }
 
 /** Renames the file store, so that this node cannot later lead from its outdated content. */
-export function setFileStoreAside({ files, config }: MastersContext): void {
+export function archiveFileStore({ files, config }: MastersContext): void {
   const path = storePath(config.state_dir);
   if (files.stat(path) !== undefined) files.rename(path, `${path}.unused`);
 }
@@ -97,7 +97,7 @@ function watchForExistingCluster(context: MastersContext, term: Term): void {
     if (leader === undefined) return;
     if (leader === member.id) return cancel();
     try {
-      setFileStoreAside(context);
+      archiveFileStore(context);
     } catch (error) {
       log.error("can't lead the overlay", { problem: messageOf(error) });
       return;
@@ -126,7 +126,7 @@ async function claimFileStore(context: MastersContext, appointments: Appointment
   const epoch = readStoredEpoch(files, storePath(config.state_dir));
   const others = findNodes(member, (node) => {
     if (node.key === member.id || node.body.role !== "master") return false;
-    return member.isAlive(node.key) || (epochOf(node) >= Math.max(1, epoch) && node.body.addresses[0] !== ownAddress);
+    return member.isAlive(node.key) || (nodeEpoch(node) >= Math.max(1, epoch) && node.body.addresses[0] !== ownAddress);
   }).map(({ key }) => key);
   if (others.length > 0) {
     throw new NetError("conflict", {

@@ -8,7 +8,7 @@ import { roleKind } from "../definition/kinds/leadership.ts";
 import { supportsDefinition } from "../definition/support.ts";
 import { validateStore } from "../store.ts";
 import { type Appointments, GET_STORE } from "./appointments.ts";
-import { epochOf, findNodes, liveMasters, type MastersContext, nodeFact, nodeName, publishers } from "./context.ts";
+import { nodeEpoch, findNodes, liveMasters, type MastersContext, nodeFact, nodeName, publishers } from "./context.ts";
 import { FORGET, MOVE_STORE, PAUSE, PROMOTE, RENUMBER, STATUS } from "./methods.ts";
 import { recordAssignments } from "./recorder.ts";
 import { activeNetwork, findConflicts, heldAllocations, isReleased, storeRelease } from "./records.ts";
@@ -180,8 +180,8 @@ export class MasterCommands implements MasterOperations {
     await this.#awaitLeader(tried);
     const winner = this.#appointments.current();
     if (winner?.store !== redactPasswords(store) || this.#appointments.role() !== "master") {
-      const said = `a simultaneous command on ${nodeName(member, winner?.master ?? "")} took precedence`;
-      throw new NetError("conflict", { tried, said, remedy: "check the result with `dcos-net store show`" });
+      const reason = `a simultaneous command on ${nodeName(member, winner?.master ?? "")} took precedence`;
+      throw new NetError("conflict", { tried, said: reason, remedy: "check the result with `dcos-net store show`" });
     }
     return this.#localStatus();
   }
@@ -263,7 +263,7 @@ export class MasterCommands implements MasterOperations {
     const { member } = this.#context;
     if (this.#candidacy.leader() !== undefined) return member.id;
     const [latest] = liveMasters(member);
-    const isCurrent = epochOf(latest) >= Math.max(1, this.#appointments.highestEpoch());
+    const isCurrent = nodeEpoch(latest) >= Math.max(1, this.#appointments.highestEpoch());
     return isCurrent && latest?.key !== member.id ? latest?.key : undefined;
   }
 
@@ -320,8 +320,8 @@ export class MasterCommands implements MasterOperations {
     while (!isDone()) {
       if (this.#isStopped || clock.monotonic() >= deadline) {
         const problem = this.#candidacy.problem();
-        const said = problem === undefined ? pending : `${pending}: ${problem}`;
-        throw new NetError("timeout", { tried, said, remedy: "check `dcos-net status`, and then repeat the command" });
+        const reason = problem === undefined ? pending : `${pending}: ${problem}`;
+        throw new NetError("timeout", { tried, said: reason, remedy: "check `dcos-net status`, and then repeat the command" });
       }
       await this.#sleep();
     }

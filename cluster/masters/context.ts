@@ -47,7 +47,7 @@ export function nodeName(member: MastersMember, id: string): string {
   return nodeFact(member, id)?.body.name ?? id;
 }
 
-export function epochOf(node: NodeFact | undefined): number {
+export function nodeEpoch(node: NodeFact | undefined): number {
   return node?.body.speaks.overlayEpoch ?? 0;
 }
 
@@ -55,7 +55,7 @@ export function epochOf(node: NodeFact | undefined): number {
 export function findNodes(member: MastersMember, matches: (node: NodeFact) => boolean): NodeFact[] {
   const found: NodeFact[] = [];
   for (const { fact } of member.view.snapshot().nodes.values()) if (matches(fact)) found.push(fact);
-  return found.sort((a, b) => epochOf(b) - epochOf(a) || (a.key < b.key ? -1 : 1));
+  return found.sort((a, b) => nodeEpoch(b) - nodeEpoch(a) || (a.key < b.key ? -1 : 1));
 }
 
 export function liveMasters(member: MastersMember): NodeFact[] {
@@ -64,5 +64,5 @@ export function liveMasters(member: MastersMember): NodeFact[] {
 
 /** Returns the current and former leaders whose assignments are still published. */
 export function publishers(member: MastersMember): NodeFact[] {
-  return findNodes(member, (node) => epochOf(node) > 0);
+  return findNodes(member, (node) => nodeEpoch(node) > 0);
 }

@@ -12,7 +12,7 @@ import { ACTIVE_NETWORK_KEY, activeNetworkKind, allocationKind } from "../defini
 import { desiredNetwork, desiredTunnel } from "../desired-network.ts";
 import { underlayAddresses } from "../facts-cluster.ts";
 import type { AssignmentPublisher } from "./assignment-publisher.ts";
-import { epochOf, type MastersContext, publishers } from "./context.ts";
+import { nodeEpoch, type MastersContext, publishers } from "./context.ts";
 import { recordAssignments } from "./recorder.ts";
 import {
   activeNetwork,
@@ -79,20 +79,20 @@ export class Leadership {
   }
 
   /** Returns the ID of another leader whose epoch is at least as high as the epoch of this node's current term. */
-  rival(): string | undefined {
+  competingLeader(): string | undefined {
     const { member, definition } = this.#options;
     const epoch = this.leader()?.epoch;
     if (epoch === undefined) return undefined;
     const active = activeNetwork(definition);
     if (active !== undefined && active.leader !== member.id && active.epoch >= epoch) return active.leader;
-    return publishers(member).find((node) => node.key !== member.id && epochOf(node) >= epoch)?.key;
+    return publishers(member).find((node) => node.key !== member.id && nodeEpoch(node) >= epoch)?.key;
   }
 
   /** Applies the cluster definition and the nodes' requests, and stores the resulting allocations on all nodes. */
   async reconcile(): Promise<void> {
     const { member, publisher } = this.#options;
     const leader = this.leader();
-    if (leader === undefined || this.rival() !== undefined) return;
+    if (leader === undefined || this.competingLeader() !== undefined) return;
     recordAssignments(this.#options, member.id);
     await this.#campaign.reconfigure();
     const { records, refusals } = leader.registry;
@@ -101,7 +101,7 @@ export class Leadership {
     const stored = Promise.all([leader.forget(forgotten), leader.adoptExisting()]);
     for (const request of this.#takeChangedRequests()) this.#campaign.observe(request);
     await stored;
-    if (this.leader() !== leader || this.rival() !== undefined) return;
+    if (this.leader() !== leader || this.competingLeader() !== undefined) return;
     if (!Bun.deepEquals(this.tunnel, this.#desiredTunnel())) {
       this.#publishedTunnel = this.#desiredTunnel();
       publisher.publish(
@@ -150,7 +150,7 @@ export class Leadership {
     const isInTransit = body.allocated === true && this.#options.definition.record(allocationKind, id) === undefined;
     if (this.#isForgotten(id) || (isInTransit && !this.leader()?.registry.records.has(id))) return undefined;
     const addresses = underlayAddresses(body.addresses.map(parseIp));
-    return addresses && { id, ...addresses, wish: body.wish };
+    return addresses && { id, ...addresses, allocationRequest: body.wish };
   }
 
   #desiredNetwork(inForce: OverlayNetwork | undefined): OverlayNetwork {

@@ -18,7 +18,7 @@ import { allocationRequestFor } from "../prepare.ts";
 import type { MasterReport } from "../source.ts";
 import { Appointments, storeUrlPath } from "./appointments.ts";
 import { AssignmentPublisher } from "./assignment-publisher.ts";
-import { openCheckedStore, setFileStoreAside } from "./checked-store.ts";
+import { openCheckedStore, archiveFileStore } from "./checked-store.ts";
 import { MasterCommands } from "./commands.ts";
 import { liveMasters, type MastersContext, nodeName } from "./context.ts";
 import { Leadership } from "./leadership.ts";
@@ -95,13 +95,13 @@ export class Masters implements MasterControl {
 
   leader(): OverlayLeader | undefined {
     const isCurrent = Bun.deepEquals(this.#appointment, this.#appointments.current());
-    return isCurrent && this.#leadership?.rival() === undefined ? this.#leadership?.leader() : undefined;
+    return isCurrent && this.#leadership?.competingLeader() === undefined ? this.#leadership?.leader() : undefined;
   }
 
   problem(): string | undefined {
-    const rival = this.#leadership?.rival();
-    if (rival === undefined) return this.#leadership?.problem() ?? this.#passProblem;
-    return `${nodeName(this.#context.member, rival)} has also acted as the leader; if this persists, select one master with \`dcos-net node promote NODE\``;
+    const competingLeader = this.#leadership?.competingLeader();
+    if (competingLeader === undefined) return this.#leadership?.problem() ?? this.#passProblem;
+    return `${nodeName(this.#context.member, competingLeader)} has also acted as the leader; if this persists, select one master with \`dcos-net node promote NODE\``;
   }
 
   /** Returns undefined unless this node is a master. */
@@ -190,7 +190,7 @@ export class Masters implements MasterControl {
   }
 
   async #updateCandidacy(): Promise<void> {
-    if (await this.#mustOutrankRival()) await this.#stopLeadership();
+    if (await this.#mustSupersedeCompetingLeader()) await this.#stopLeadership();
     const appointment = this.#appointments.current();
     const hasChanged = !Bun.deepEquals(appointment, this.#appointment);
     if (hasChanged || (this.role !== "master" && this.#leadership !== undefined)) {
@@ -216,12 +216,12 @@ export class Masters implements MasterControl {
    * Returns true if this appointed leader needs a new term, because a deposed leader reached an equal or higher epoch.
    * While the rival still acts as a master, either node may be the one that has yet to learn of a later appointment.
    */
-  async #mustOutrankRival(): Promise<boolean> {
+  async #mustSupersedeCompetingLeader(): Promise<boolean> {
     const { member, definition } = this.#context;
-    const rival = this.#leadership?.rival();
+    const competingLeader = this.#leadership?.competingLeader();
     const appointment = this.#appointments.current();
-    if (rival === undefined || appointment === undefined) return false;
-    const isContested = liveMasters(member).some(({ key, body }) => key === rival && supportsDefinition(body));
+    if (competingLeader === undefined || appointment === undefined) return false;
+    const isContested = liveMasters(member).some(({ key, body }) => key === competingLeader && supportsDefinition(body));
     if (isContested && appointment.store === "file") return false;
     await definition.replicate();
     return true;
@@ -230,7 +230,7 @@ export class Masters implements MasterControl {
   #discardUnusedFiles(appointment: Appointment | undefined): void {
     const { files, config } = this.#context;
     if (appointment === undefined) return;
-    if (this.role !== "master" || appointment.store !== "file") setFileStoreAside(this.#context);
+    if (this.role !== "master" || appointment.store !== "file") archiveFileStore(this.#context);
     if (this.role !== "master" || appointment.store === "file") files.remove(storeUrlPath(config.state_dir));
   }
 

@@ -6,7 +6,7 @@ import { serializeNetwork } from "../../overlay/leader/stored.ts";
 import { ACTIVE_NETWORK_KEY, activeNetworkKind, allocationKind } from "../definition/kinds/allocation.ts";
 import { supportsDefinition } from "../definition/support.ts";
 import { recordsFromAssignments } from "../remembered.ts";
-import { epochOf, type MastersContext, nodeFact, publishers } from "./context.ts";
+import { nodeEpoch, type MastersContext, nodeFact, publishers } from "./context.ts";
 import { activeNetwork, findConflicts, heldAllocations, storeAllocation, storeRelease } from "./records.ts";
 
 type Context = Pick<MastersContext, "member" | "definition">;
@@ -41,7 +41,7 @@ export function recordAssignments(context: Context, ignoredLeader?: string): voi
 
 function recordLeader(context: Context, leader: NodeFact, facts: readonly AssignmentFact[]): void {
   const { member, definition } = context;
-  const epoch = epochOf(leader);
+  const epoch = nodeEpoch(leader);
   const storedEpoch = activeNetwork(definition)?.epoch ?? 0;
   const records = recordsFromAssignments(facts, member.view.snapshot().nodes);
   const isOlderLiveLeader = member.isAlive(leader.key) && !supportsDefinition(leader.body);
@@ -62,7 +62,7 @@ function recordNetwork({ definition }: Context, leader: NodeFact, facts: readonl
   const network = body && networkFromBody(body)?.network;
   if (body?.vtep === undefined || network === undefined) return;
   definition.put(activeNetworkKind, ACTIVE_NETWORK_KEY, {
-    epoch: epochOf(leader),
+    epoch: nodeEpoch(leader),
     leader: leader.key,
     network: serializeNetwork(network),
     tunnel: { vni: body.vtep.vni, port: body.vtep.port },

@@ -81,8 +81,8 @@ export function findConflicts(records: readonly NodeRecord[]): AllocationConflic
   const holders = new Map<string, string>();
   const conflicts = new Map<string, AllocationConflict>();
   for (const record of records) {
-    for (const { piece } of listAllocatedBlocks(record)) {
-      const address = formatPrefix(piece);
+    for (const { block } of listAllocatedBlocks(record)) {
+      const address = formatPrefix(block);
       const holder = holders.get(address);
       if (holder === undefined) {
         holders.set(address, record.id);

@@ -15,8 +15,8 @@ const PROBE_TIMEOUT_MS = 10_000;
 export async function prepareZooKeeper(context: StoreContext, url: string, current: string): Promise<void> {
   const { definition, clock } = context;
   const tried = `use ${redactPasswords(url)}`;
-  const inUse = (said: string) =>
-    new NetError("conflict", { tried, said, remedy: "choose another path; the store was not moved" });
+  const inUse = (reason: string) =>
+    new NetError("conflict", { tried, said: reason, remedy: "choose another path; the store was not moved" });
   const abort = new AbortController();
   const cancel = clock.schedule(PROBE_TIMEOUT_MS, () => abort.abort());
   let hasLeader = false;

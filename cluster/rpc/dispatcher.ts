@@ -20,13 +20,13 @@ export class RpcDispatcher implements Rpc {
   async call<Request, Response>(node: string, method: RpcMethod<Request, Response>, request: Request) {
     const response =
       node === this.#self ? this.dispatch(method.name, request, node) : this.#send(node, method, request);
-    return validate(method.response, await response, (said) => {
-      return new NetError("invalid", { tried: `read the ${method.name} response from node ${node}`, said });
+    return validate(method.response, await response, (reason) => {
+      return new NetError("invalid", { tried: `read the ${method.name} response from node ${node}`, said: reason });
     });
   }
 
   handle<Request, Response>(method: RpcMethod<Request, Response>, handler: MethodHandler<Request, Response>) {
-    const invalid = (said: string) => new NetError("invalid", { tried: `read the ${method.name} request`, said });
+    const invalid = (reason: string) => new NetError("invalid", { tried: `read the ${method.name} request`, said: reason });
     const validating = (request: unknown, caller: string) =>
       handler(validate(method.request, request, invalid), caller);
     this.#handlers.set(method.name, validating);

@@ -20,6 +20,7 @@ const TIMEOUT_MS = 10_000;
 const MAX_BYTES = 64 * 1024;
 const MAX_CONNECTIONS = 16;
 
+// `question` holds the request. The name is part of the released wire format.
 const request = v.object({ key: v.string(), question: v.string() });
 const response = v.object({ key: v.string(), sealed: v.string() });
 
@@ -38,8 +39,8 @@ async function queryMember(endpoint: string, keys: KeyRing, question: string, cl
   const connection = new Connection(endpoint, "initiator", seal);
   connection.send(Buffer.from(JSON.stringify({ question, key: agreement.publicKey })));
   const { promise, resolve, reject } = Promise.withResolvers<Uint8Array>();
-  const fail = (said: string): void => {
-    reject(new NetError("unavailable", { tried: `fetch the certificate from the node at ${endpoint}`, said }));
+  const fail = (reason: string): void => {
+    reject(new NetError("unavailable", { tried: `fetch the certificate from the node at ${endpoint}`, said: reason }));
   };
   const cancel = clock.schedule(TIMEOUT_MS, () => fail("the request timed out"));
   const { host: hostname, port } = parseEndpoint(endpoint);
@@ -97,7 +98,7 @@ export class LegacyRpc {
   }
 
   /** Sends a request to a node. Rejects with a NetError `unavailable` if the node does not respond or declines. */
-  async ask(node: string, question: string): Promise<string> {
+  async call(node: string, question: string): Promise<string> {
     const { keys, members, clock } = this.#options;
     const member = [...members()].find(({ id, status }) => id === node && status === "alive");
     if (member !== undefined) return queryMember(member.address, keys(), question, clock);
@@ -145,10 +146,10 @@ export class LegacyRpc {
           const [content] = connection.receive(bytes);
           if (content === undefined) return;
           const { question, key } = validateJson(request, content, malformedMessageError);
-          const said = this.#requestHandler(question);
-          if (said === undefined) return wire.end();
+          const answer = this.#requestHandler(question);
+          if (answer === undefined) return wire.end();
           const agreement = new KeyAgreement();
-          connection.send(Buffer.from(JSON.stringify({ key: agreement.publicKey, sealed: agreement.seal(said, key) })));
+          connection.send(Buffer.from(JSON.stringify({ key: agreement.publicKey, sealed: agreement.seal(answer, key) })));
         } catch (error) {
           log.warn("member not answered", { address: host, problem: messageOf(error) });
           wire.end();
@@ -166,6 +167,6 @@ export class LegacyRpc {
   }
 }
 
-function malformedMessageError(said: string): NetError {
-  return new NetError("invalid", { tried: "read a peer RPC message", said });
+function malformedMessageError(reason: string): NetError {
+  return new NetError("invalid", { tried: "read a peer RPC message", said: reason });
 }

@@ -118,8 +118,8 @@ export class TrustCommands {
     const tried = "add the host to the cluster";
     const verdict = this.#options.identities.ownVerdict();
     if (verdict === "removed" || verdict === "unknown") {
-      const said = "the node that created the token is no longer a member of the cluster";
-      throw new NetError("permission", { tried, said, remedy: "create a token on another node" });
+      const reason = "the node that created the token is no longer a member of the cluster";
+      throw new NetError("permission", { tried, said: reason, remedy: "create a token on another node" });
     }
     if (!keyring.isRotating) return { secret: keyring.primary, fingerprint: keyring.fingerprint(keyring.primary) };
     const remedy = "try again when `dcos-net secret ls` shows that the rotation is complete";
@@ -138,8 +138,8 @@ export class TrustCommands {
     const { rotator, definition, isSettled } = this.#options;
     this.#requireTrusted(tried);
     if (!isSettled() || definition.syncState === "pending") {
-      const said = "this node has not completed its initial sync";
-      throw new NetError("unavailable", { tried, said, remedy: "try again in a few seconds" });
+      const reason = "this node has not completed its initial sync";
+      throw new NetError("unavailable", { tried, said: reason, remedy: "try again in a few seconds" });
     }
     // The pin of a node that has just joined may not have arrived yet.
     if (this.#listNodes().some(({ identity, status }) => identity === "unknown" && status === "alive")) {
@@ -161,8 +161,8 @@ export class TrustCommands {
       ({ identity, status }) => status === "alive" && (identity === "mismatch" || identity === "unknown"),
     );
     if (untrusted.length > 0) {
-      const said = `the identity keys of these nodes are not pinned: ${nameNodes(untrusted)}`;
-      throw new NetError("conflict", { tried, said, remedy: "run `dcos-net status` on these nodes" });
+      const reason = `the identity keys of these nodes are not pinned: ${nameNodes(untrusted)}`;
+      throw new NetError("conflict", { tried, said: reason, remedy: "run `dcos-net status` on these nodes" });
     }
     const ahead = rotator.peersAhead().find((node) => node !== excluded);
     if (ahead !== undefined) await rotator.fetchFrom(ahead);

@@ -113,7 +113,7 @@ export class Path {
   }
 
   /** Records a probe from the peer. `clockMs` is the peer's wall clock minus the local one. */
-  heard(now: number, clockMs: number): void {
+  recordPeerProbe(now: number, clockMs: number): void {
     this.#lastPeerProbe = { at: now, clockMs };
   }
 
@@ -134,7 +134,7 @@ export class Path {
       lost: this.#smallOutcomes.filter((replied) => !replied).length,
       ...(this.#delay !== undefined && { delayMs: this.#delay }),
       ...(this.#lostInRow >= OUTAGE_THRESHOLD && { silentMs: now - (this.#silentSince ?? now) }),
-      ...(this.#lastPeerProbe && { heardMs: now - this.#lastPeerProbe.at, clockMs: this.#lastPeerProbe.clockMs }),
+      ...(this.#lastPeerProbe && { lastProbeAgeMs: now - this.#lastPeerProbe.at, clockMs: this.#lastPeerProbe.clockMs }),
       ...(full && { full }),
     };
   }
@@ -144,7 +144,7 @@ export class Path {
     return {
       bytes: this.#tunnelMtu,
       passes: this.#fullPassed,
-      ...(!this.#fullPassed && this.#pathMtu !== undefined && { most: this.#pathMtu }),
+      ...(!this.#fullPassed && this.#pathMtu !== undefined && { pathMtu: this.#pathMtu }),
     };
   }
 

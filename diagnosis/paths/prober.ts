@@ -49,7 +49,7 @@ interface ProbeTarget {
  * A wall clock with sub-millisecond resolution, for comparison with kernel receive timestamps. The millisecond clock
  * rounds down, so its largest observed offset from the monotonic clock is the most accurate.
  */
-class FineClock {
+class HighResolutionClock {
   readonly #clock: Clock;
   #offset = Number.NEGATIVE_INFINITY;
 
@@ -75,7 +75,7 @@ export class PathProber {
   readonly #options: ProberOptions;
   readonly #session: number;
   readonly #stop: () => void;
-  readonly #wallClock: FineClock;
+  readonly #wallClock: HighResolutionClock;
   #peers: readonly Peer[] = [];
   #targets: readonly ProbeTarget[] = [];
   #byEndpoint = new Map<string, ProbeTarget>();
@@ -86,7 +86,7 @@ export class PathProber {
   constructor(options: ProberOptions) {
     this.#options = options;
     this.#session = Math.floor(options.random() * 2 ** 32);
-    this.#wallClock = new FineClock(options.clock);
+    this.#wallClock = new HighResolutionClock(options.clock);
     this.#stop = every(options.clock, TICK_MS, () => this.#tick());
   }
 
@@ -168,7 +168,7 @@ export class PathProber {
       const path = this.#byEndpoint.get(formatIp(from))?.path;
       const payload = decodeProbePayload(content);
       if (path === undefined || payload === undefined) continue;
-      if (type === "request") path.heard(clock.monotonic(), payload.at - at);
+      if (type === "request") path.recordPeerProbe(clock.monotonic(), payload.at - at);
       else if (payload.session === this.#session) path.returned(payload, Math.max(0, at - payload.at));
     }
   }

@@ -41,10 +41,10 @@ export const CERTIFICATE_RULES: readonly DiagnosisRule<TlsObservations>[] = [
     kind: "certificate-refused",
     severity: "degraded",
     *find({ tls }) {
-      for (const { name, said } of tls?.refusals ?? []) {
+      for (const { name, said: reason } of tls?.refusals ?? []) {
         yield {
           object: `certificate for ${name}`,
-          cause: `ACME issuance failed: ${said}`,
+          cause: `ACME issuance failed: ${reason}`,
           remedy: `make sure that http://${name} reaches the load balancers on port 80 from the internet; the agent retries automatically`,
         };
       }

@@ -6,8 +6,8 @@ export const CONTAINER_RULES: readonly DiagnosisRule[] = [
   {
     kind: "address-twice",
     severity: "failing",
-    *find({ twins = [] }) {
-      for (const { address, containers } of twins) {
+    *find({ duplicateAddresses = [] }) {
+      for (const { address, containers } of duplicateAddresses) {
         const other = containers.at(-1);
         if (other === undefined) continue;
         const { id, pid, dev, prefix } = other;
@@ -39,13 +39,13 @@ export const CONTAINER_RULES: readonly DiagnosisRule[] = [
   {
     kind: "not-listening",
     severity: "failing",
-    *find({ deaf = [] }) {
-      for (const { task, listening, ...wanted } of deaf) {
-        const why = diagnoseListener(wanted, listening);
-        if (why === undefined) continue;
+    *find({ missingListeners = [] }) {
+      for (const { task, listening, ...wanted } of missingListeners) {
+        const explanation = diagnoseListener(wanted, listening);
+        if (explanation === undefined) continue;
         yield {
           object: `task ${task} (${wanted.address})`,
-          ...why,
+          ...explanation,
           impact: `connections to task ${task} on port ${wanted.port} are refused`,
           scope: wanted.address,
         };

@@ -10,7 +10,7 @@ export interface ObservedDns {
   readonly waiting: readonly { readonly address: string; readonly holder?: BoundProcess }[];
   readonly problems: readonly string[];
   /** True if the host has a default route, and therefore needs to resolve external names. */
-  readonly hasOutside: boolean;
+  readonly hasDefaultRoute: boolean;
   readonly zones: readonly { readonly zone: string; readonly upstreams: readonly ObservedUpstream[] }[];
 }
 
@@ -25,7 +25,7 @@ export interface ObservedUpstream {
    * True if the resolver has never responded and the host has no route to it. External names are of no use on such a
    * host, so this is not reported.
    */
-  readonly isOutside?: boolean;
+  readonly isUnroutable?: boolean;
 }
 
 /** Latency above which users notice the delay. */
@@ -69,7 +69,7 @@ export const DNS_RULES: readonly DiagnosisRule<DnsObservations>[] = [
     severity: "failing",
     *find({ dns }) {
       const root = dns?.zones.find(({ zone }) => zone === "");
-      if (root === undefined || root.upstreams.length > 0 || !dns?.hasOutside) return;
+      if (root === undefined || root.upstreams.length > 0 || !dns?.hasDefaultRoute) return;
       yield {
         object: "DNS upstreams",
         cause: `no resolver is configured for ${EXTERNAL_NAMES}: /etc/resolv.conf lists no name server other than this node`,
@@ -81,7 +81,7 @@ export const DNS_RULES: readonly DiagnosisRule<DnsObservations>[] = [
   {
     kind: "upstreams-dead",
     severity: "failing",
-    hides: ["upstream"],
+    suppresses: ["upstream"],
     *find({ dns }) {
       for (const { zone, upstreams } of dns?.zones ?? []) {
         if (upstreams.length === 0 || !upstreams.every(isDead)) continue;
@@ -129,8 +129,8 @@ function* eachUpstream(
   }
 }
 
-function isDead({ health, isOutside }: ObservedUpstream): boolean {
-  return (health === "down" || health === "loop") && isOutside !== true;
+function isDead({ health, isUnroutable }: ObservedUpstream): boolean {
+  return (health === "down" || health === "loop") && isUnroutable !== true;
 }
 
 function describeFailure({ upstream, health, lastFailure = "no answer" }: ObservedUpstream): string {
@@ -139,7 +139,7 @@ function describeFailure({ upstream, health, lastFailure = "no answer" }: Observ
 
 function diagnoseUpstream(upstream: ObservedUpstream): string | undefined {
   const { health, invents, latencyMs = 0 } = upstream;
-  if (upstream.isOutside === true) return undefined;
+  if (upstream.isUnroutable === true) return undefined;
   if (health === "loop") return "forwarding loop: the resolver sends queries back to this node";
   if (health === "down") return `the resolver is down: ${upstream.lastFailure ?? "no response"}`;
   if (invents === true) return "the resolver returns addresses for nonexistent names (NXDOMAIN hijacking)";

@@ -23,7 +23,7 @@ export const FIREWALL_RULES: readonly DiagnosisRule[] = [
   {
     kind: "dropped",
     severity: "failing",
-    hides: ["tunnel-silent", "tunnel-lossy", "node-missing", "cut-off"],
+    suppresses: ["tunnel-silent", "tunnel-lossy", "node-missing", "cut-off"],
     *find({ droppers = [] }) {
       for (const blockingRule of droppers) {
         if (!blockingRule.isCertain) continue;

@@ -15,9 +15,9 @@ export const HOST_RULES: readonly DiagnosisRule[] = [
   {
     kind: "disk",
     severity: "failing",
-    hides: ["agent-hung"],
+    suppresses: ["agent-hung"],
     *find({ host }) {
-      for (const { path, problem, mount } of host?.folders ?? []) {
+      for (const { path, problem, mount } of host?.unwritableDirectories ?? []) {
         yield {
           object: path,
           cause: DISK_CAUSES[problem],
@@ -33,10 +33,10 @@ export const HOST_RULES: readonly DiagnosisRule[] = [
   {
     kind: "descriptors",
     severity: "failing",
-    hides: ["agent-hung"],
+    suppresses: ["agent-hung"],
     *find({ host }) {
       if (host?.descriptors === undefined) return;
-      const { pid, open, limit, most: hardLimit } = host.descriptors;
+      const { pid, open, limit, hardLimit } = host.descriptors;
       if (open < limit * DESCRIPTOR_USAGE_THRESHOLD) return;
       yield {
         object: "agent",
@@ -64,7 +64,7 @@ export const HOST_RULES: readonly DiagnosisRule[] = [
   {
     kind: "link-dead",
     severity: "failing",
-    hides: ["cut-off", "node-missing", "tunnel-silent"],
+    suppresses: ["cut-off", "node-missing", "tunnel-silent"],
     *find({ uplink }) {
       if (uplink === undefined || (uplink.isUp && uplink.isRunning)) return;
       const { name, isUp } = uplink;

@@ -10,7 +10,7 @@ export const NODE_RULES: readonly DiagnosisRule[] = [
   {
     kind: "node-untrusted",
     severity: "failing",
-    hides: ["starting", "cluster-problem", "cut-off", "node-missing", "no-master", "definition-not-replicated"],
+    suppresses: ["starting", "cluster-problem", "cut-off", "node-missing", "no-master", "definition-not-replicated"],
     *find({ cluster }) {
       if (cluster?.rejection === undefined) return;
       const { said: cause, remedy } = cluster.rejection;
@@ -20,7 +20,7 @@ export const NODE_RULES: readonly DiagnosisRule[] = [
   {
     kind: "starting",
     severity: "failing",
-    hides: ["overlay-missing", "unassigned", "cluster-problem"],
+    suppresses: ["overlay-missing", "unassigned", "cluster-problem"],
     *find({ cluster }) {
       if (cluster?.isSettled !== false) return;
       yield {
@@ -34,7 +34,7 @@ export const NODE_RULES: readonly DiagnosisRule[] = [
   {
     kind: "cluster-problem",
     severity: "failing",
-    hides: ["unassigned", "overlay-missing", "leadership"],
+    suppresses: ["unassigned", "overlay-missing", "leadership"],
     *find({ cluster }) {
       if (cluster?.problem === undefined) return;
       yield {
@@ -48,7 +48,7 @@ export const NODE_RULES: readonly DiagnosisRule[] = [
   {
     kind: "overlay-failing",
     severity: "failing",
-    hides: ["overlay-missing"],
+    suppresses: ["overlay-missing"],
     *find({ overlay }) {
       if (overlay === undefined || overlay.failuresInARow === 0) return;
       const { failuresInARow: times, failure } = overlay;
@@ -64,7 +64,7 @@ export const NODE_RULES: readonly DiagnosisRule[] = [
   {
     kind: "unassigned",
     severity: "degraded",
-    hides: ["overlay-missing"],
+    suppresses: ["overlay-missing"],
     *find({ cluster, overlay }) {
       if (cluster?.hasAssignment !== false || (overlay?.refusals.length ?? 0) > 0) return;
       yield {
@@ -150,7 +150,7 @@ export const NODE_RULES: readonly DiagnosisRule[] = [
     kind: "node-copied",
     severity: "degraded",
     *find({ cluster }) {
-      if (cluster?.hasDouble !== true) return;
+      if (cluster?.hasDuplicateNodeId !== true) return;
       yield {
         object: "this node",
         cause: "another node uses this node's ID, probably because a disk was cloned",

@@ -15,7 +15,7 @@ export const PATH_RULES: readonly DiagnosisRule[] = [
   {
     kind: "cut-off",
     severity: "failing",
-    hides: ["node-missing", "tunnel-silent"],
+    suppresses: ["node-missing", "tunnel-silent"],
     *find({ cluster, missing = [] }) {
       const others = cluster?.others ?? 0;
       if (others < 2 || missing.length < others || missing.some(({ answersPings }) => answersPings)) return;
@@ -31,7 +31,7 @@ export const PATH_RULES: readonly DiagnosisRule[] = [
   {
     kind: "node-missing",
     severity: "degraded",
-    hides: ["tunnel-silent"],
+    suppresses: ["tunnel-silent"],
     *find({ missing = [] }) {
       for (const observation of missing) {
         const { node, name, since, tasks } = observation;
@@ -50,13 +50,13 @@ export const PATH_RULES: readonly DiagnosisRule[] = [
   {
     kind: "detour",
     severity: "failing",
-    hides: ["tunnel-silent", "tunnel-lossy", "tunnel-narrow"],
-    *find({ detours = [] }) {
-      for (const observation of detours) {
+    suppresses: ["tunnel-silent", "tunnel-lossy", "tunnel-narrow"],
+    *find({ misroutedSubnets = [] }) {
+      for (const observation of misroutedSubnets) {
         yield {
           object: observation.subnet,
-          cause: describeDetour(observation),
-          remedy: suggestDetourFix(observation),
+          cause: describeMisroute(observation),
+          remedy: suggestMisrouteFix(observation),
           impact: `local containers cannot reach containers on ${observation.name}`,
           scope: observation.node,
         };
@@ -66,17 +66,17 @@ export const PATH_RULES: readonly DiagnosisRule[] = [
   {
     kind: "tunnel-silent",
     severity: "failing",
-    hides: ["tunnel-lossy", "tunnel-narrow"],
+    suppresses: ["tunnel-lossy", "tunnel-narrow"],
     *find({ paths = [], cluster }) {
-      const why = cluster?.isStatic === true ? "the remote host is down, or" : "the remote host is up, but";
+      const explanation = cluster?.isStatic === true ? "the remote host is down, or" : "the remote host is up, but";
       for (const path of paths) {
-        if (path.silentMs === undefined || path.hidesPings) continue;
-        const inboundWorks = path.heardMs !== undefined && path.heardMs < RECENT_PROBE_MS;
+        if (path.silentMs === undefined || path.dropsPings) continue;
+        const inboundWorks = path.lastProbeAgeMs !== undefined && path.lastProbeAgeMs < RECENT_PROBE_MS;
         yield {
           object: `tunnel to ${path.name}`,
           cause: inboundWorks
             ? `packets from ${path.name} arrive, but probes sent to it get no reply`
-            : `${why} tunnel traffic is blocked in both directions`,
+            : `${explanation} tunnel traffic is blocked in both directions`,
           remedy: `run \`dcos-net status\` on ${path.name} to check for a blocking rule; if none is reported, allow the VXLAN port (UDP 64000 by default) in the firewalls between the nodes`,
           impact: `local containers cannot reach containers on ${path.name}`,
           owner: path.node,
@@ -91,7 +91,7 @@ export const PATH_RULES: readonly DiagnosisRule[] = [
     *find({ paths = [], droppers = [] }) {
       for (const path of paths) {
         const lossRatio = path.lost / path.sent;
-        if (path.sent < MIN_PROBES || lossRatio < LOSS.degraded || path.hidesPings) continue;
+        if (path.sent < MIN_PROBES || lossRatio < LOSS.degraded || path.dropsPings) continue;
         yield {
           object: `tunnel to ${path.name}`,
           ...withSuspect(
@@ -116,7 +116,7 @@ export const PATH_RULES: readonly DiagnosisRule[] = [
     *find({ paths = [], droppers = [] }) {
       for (const { name, node, full } of paths) {
         // Once the path MTU is known, the agent sets it on the routes and clients are unaffected.
-        if (full === undefined || full.passes || full.most !== undefined) continue;
+        if (full === undefined || full.passes || full.pathMtu !== undefined) continue;
         const { bytes } = full;
         yield {
           object: `tunnel to ${name}`,
@@ -196,17 +196,17 @@ function diagnoseUnreachable(
   };
 }
 
-function describeDetour({ name, link, route, rule }: MisroutedSubnet): string {
-  const how = [
+function describeMisroute({ name, link, route, rule }: MisroutedSubnet): string {
+  const selectors = [
     ...(rule === undefined ? [] : [`policy routing rule ${rule.priority}`]),
     ...(route === undefined ? [] : [`route \`${route}\``]),
   ].join(" and ");
   const where = link === undefined ? "are rejected instead of entering" : `are routed through ${link} instead of`;
-  return `packets for containers on ${name} ${where} the tunnel${how === "" ? "" : `, because of ${how}`}`;
+  return `packets for containers on ${name} ${where} the tunnel${selectors === "" ? "" : `, because of ${selectors}`}`;
 }
 
 /** Suggests a higher-priority rule, so that the conflicting rule (often from a VPN) still applies to other traffic. */
-function suggestDetourFix({ range, rule, route, table }: MisroutedSubnet): string {
+function suggestMisrouteFix({ range, rule, route, table }: MisroutedSubnet): string {
   if (rule !== undefined) {
     const priority = Math.max(1, rule.priority - 1);
     return `give overlay routes priority: \`ip rule add priority ${priority} to ${range} lookup main\`; then find the program that added rule ${rule.priority} (usually a VPN client) and configure it not to route ${range}`;

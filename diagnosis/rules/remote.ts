@@ -6,8 +6,8 @@ export const REMOTE_RULES: readonly DiagnosisRule[] = [
   {
     kind: "elsewhere",
     severity: "degraded",
-    hides: ["tunnel-silent", "tunnel-lossy"],
-    *find({ told: reported = [], paths = [] }) {
+    suppresses: ["tunnel-silent", "tunnel-lossy"],
+    *find({ remoteFindings: reported = [], paths = [] }) {
       for (const { node, name, object, cause, remedy, since } of reported) {
         const affectsThisNode = paths.some((path) => path.node === node && isBroken(path));
         yield {
@@ -27,6 +27,6 @@ export const REMOTE_RULES: readonly DiagnosisRule[] = [
   },
 ];
 
-function isBroken({ silentMs, hidesPings }: PathObservation): boolean {
-  return silentMs !== undefined && hidesPings === undefined;
+function isBroken({ silentMs, dropsPings }: PathObservation): boolean {
+  return silentMs !== undefined && dropsPings === undefined;
 }

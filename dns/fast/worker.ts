@@ -13,11 +13,11 @@ export interface WorkerStart {
   readonly worker: number;
   readonly recursion: boolean;
   /** Memory of the {@link QueryRing} that carries queries to the main thread. */
-  readonly handed: SharedArrayBuffer;
+  readonly deferredQueryMemory: SharedArrayBuffer;
 }
 
 /** Notifies the main thread that queries are queued or that the worker has stopped. */
-export type WorkerEvent = "handed" | "ended";
+export type WorkerEvent = "deferred" | "ended";
 
 const BATCH = 64;
 /** Maximum query size. Legitimate queries are much shorter, and longer ones are dropped. */
@@ -50,11 +50,11 @@ class QueryWorker {
   readonly #rateLimit = new RateLimit(crypto.getRandomValues(new Int32Array(1))[0] ?? 0);
   #shouldPause = false;
 
-  constructor({ memory, worker, recursion, handed }: WorkerStart) {
+  constructor({ memory, worker, recursion, deferredQueryMemory }: WorkerStart) {
     this.#control = new Int32Array(memory);
     this.#worker = worker;
     this.#responder = new Responder(memory, recursion);
-    this.#deferredQueries = new QueryRing(handed);
+    this.#deferredQueries = new QueryRing(deferredQueryMemory);
   }
 
   serve(): void {
@@ -103,7 +103,7 @@ class QueryWorker {
       if (received > PAUSE_THRESHOLD && received < BATCH && messages * 1.25 <= received) this.#shouldPause = true;
       Atomics.add(this.#control, CONTROL.answered + this.#worker, batch.nextReply);
     }
-    if (hasDeferred && this.#deferredQueries.requestWakeup()) notifyMainThread("handed");
+    if (hasDeferred && this.#deferredQueries.requestWakeup()) notifyMainThread("deferred");
     return received;
   }
 

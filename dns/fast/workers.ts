@@ -27,7 +27,7 @@ export interface WorkersOptions {
   /** Whether responses set the RA flag. */
   readonly recursion: boolean;
   /** Handles queries that the workers cannot answer. */
-  readonly onHanded: (query: DeferredQuery) => void;
+  readonly onDeferred: (query: DeferredQuery) => void;
   /** Called when a worker fails, before it is restarted. */
   readonly onFailure: (message: string) => void;
 }
@@ -103,11 +103,11 @@ export class Workers {
   }
 
   #start(worker: number, onEnded: () => void): void {
-    const { table, recursion, onHanded, onFailure } = this.#options;
+    const { table, recursion, onDeferred, onFailure } = this.#options;
     const thread = new Worker(WORKER);
     const ring = new QueryRing();
     const drainRing = (): void => {
-      for (const query of ring.take()) onHanded(query);
+      for (const query of ring.take()) onDeferred(query);
     };
     let problem = "the DNS worker thread exited";
     thread.addEventListener("message", ({ data }: MessageEvent<WorkerEvent>) => {
@@ -126,7 +126,7 @@ export class Workers {
       // The sockets keep receiving queries, which the replacement thread will answer.
       systemClock.schedule(RESTART_MS, () => this.#start(worker, onEnded));
     });
-    const start: WorkerStart = { memory: table.memory, worker, recursion, handed: ring.memory };
+    const start: WorkerStart = { memory: table.memory, worker, recursion, deferredQueryMemory: ring.memory };
     thread.postMessage(start);
     this.#threads.set(worker, thread);
   }

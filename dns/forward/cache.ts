@@ -11,8 +11,8 @@ const PREFETCH = { share: 0.9, uses: 3, leastSeconds: 5 } as const;
 
 /** A mirror of fresh responses from which the workers answer. */
 export interface AnswerTable {
-  /** `bornSeconds` is the monotonic time at which the response arrived. */
-  putAnswer(question: Question, answer: Answer, bornSeconds: number): void;
+  /** `cachedAtSeconds` is the monotonic time at which the response arrived. */
+  putAnswer(question: Question, answer: Answer, cachedAtSeconds: number): void;
   removeAnswer(question: Question): void;
   /** Returns and resets the workers' hit count for the question. */
   takeUses(question: Question): number;
@@ -23,7 +23,7 @@ export interface CachedAnswer {
   readonly answer: Answer;
   /** The upstream that sent the response, for display. */
   readonly from: string;
-  readonly bornSeconds: number;
+  readonly cachedAtSeconds: number;
   readonly bytes: number;
   uses: number;
 }
@@ -62,7 +62,7 @@ export class AnswerCache {
     const key = questionKey(question);
     const cached = this.#entries.get(key);
     if (cached === undefined) return undefined;
-    const ageSeconds = now - cached.bornSeconds;
+    const ageSeconds = now - cached.cachedAtSeconds;
     const expired = ageSeconds >= cached.answer.lifetime;
     if (ageSeconds >= cached.answer.lifetime + MAX_STALE_SECONDS) {
       this.#removeEntry(key, cached);
@@ -79,7 +79,7 @@ export class AnswerCache {
     if (before !== undefined) this.#removeEntry(key, before);
     const bytes = ENTRY_BYTES + 2 * (answer.body.length + question.name.length) + RECORD_BYTES * answer.records.length;
     if (answer.lifetime === 0 || bytes > this.#limit) return;
-    this.#entries.set(key, { question, answer, from, bornSeconds: now, bytes, uses: 0 });
+    this.#entries.set(key, { question, answer, from, cachedAtSeconds: now, bytes, uses: 0 });
     this.#bytes += bytes;
     this.#table.putAnswer(question, answer, now);
     if (answer.lifetime >= PREFETCH.leastSeconds)
@@ -143,6 +143,6 @@ export class AnswerCache {
   }
 }
 
-function computePrefetchTime({ bornSeconds, answer }: CachedAnswer): number {
-  return bornSeconds + Math.floor(answer.lifetime * PREFETCH.share);
+function computePrefetchTime({ cachedAtSeconds, answer }: CachedAnswer): number {
+  return cachedAtSeconds + Math.floor(answer.lifetime * PREFETCH.share);
 }

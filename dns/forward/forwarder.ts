@@ -152,7 +152,7 @@ export class Forwarder implements Forwarding {
     const reply = await this.#answer(query, transport);
     const times = this.#times.get(this.#routes.routeOf(query.name)?.zone ?? "");
     times?.durations.observe((clock.monotonic() - startedAt) / 1000);
-    if (times !== undefined && rcodeOf(reply) === RCODE.SERVFAIL) times.failures += 1;
+    if (times !== undefined && replyRcode(reply) === RCODE.SERVFAIL) times.failures += 1;
     return reply;
   }
 
@@ -203,13 +203,13 @@ export class Forwarder implements Forwarding {
     if (route === undefined) return undefined;
     const question = { name, type, dnssecOk: false, checkingDisabled: false };
     const cacheHit = this.#cache.get(question, this.#seconds());
-    const kept = cacheHit && {
+    const cachedResponse = cacheHit && {
       from: cacheHit.cached.from,
       ageSeconds: cacheHit.ageSeconds,
       lifetimeSeconds: cacheHit.cached.answer.lifetime,
       expired: cacheHit.expired,
     };
-    return { zone: route.zone, upstreams: this.#statusOf(route), kept };
+    return { zone: route.zone, upstreams: this.#statusOf(route), kept: cachedResponse };
   }
 
   stop(): void {
@@ -243,10 +243,10 @@ export class Forwarder implements Forwarding {
     const key = questionKey(question);
     const recent = this.#failures.recent(key, this.#options.clock.monotonic());
     if (recent !== undefined) return recent;
-    const hadNoAnswer = this.#failures.has(key);
+    const hadFailed = this.#failures.has(key);
     const pendingResult = this.#queryOnce(question, route);
     if (cacheHit === undefined) return await pendingResult;
-    if (hadNoAnswer) return undefined;
+    if (hadFailed) return undefined;
     const { promise, resolve } = Promise.withResolvers<undefined>();
     const cancel = this.#options.clock.schedule(STALE_AFTER_MS, () => resolve(undefined));
     const first = await Promise.race([pendingResult, promise]);
@@ -393,15 +393,15 @@ function buildServfailReply(code: number, text: string): Reply {
   return emptyReply(RCODE.SERVFAIL, error);
 }
 
-function applyTtlCap(result: QueryOutcome, { keptMost }: ForwardZone): QueryOutcome {
-  if (result.outcome !== "answer" || keptMost === undefined) return result;
-  return { ...result, answer: capTtls(result.answer, keptMost) };
+function applyTtlCap(result: QueryOutcome, { maxTtlSeconds }: ForwardZone): QueryOutcome {
+  if (result.outcome !== "answer" || maxTtlSeconds === undefined) return result;
+  return { ...result, answer: capTtls(result.answer, maxTtlSeconds) };
 }
 
 function comparableZones(zones: readonly ForwardZone[]): unknown {
   return zones.map(({ zone, upstreams }) => [zone, upstreams.map(formatEndpoint)]);
 }
 
-function rcodeOf(reply: Uint8Array | Reply): number {
+function replyRcode(reply: Uint8Array | Reply): number {
   return reply instanceof Uint8Array ? (reply[3] ?? 0) & 0xf : reply.rcode;
 }

@@ -7,7 +7,7 @@ const MIN_RETRY_MS = 250;
 export interface Candidate<T> {
   readonly upstream: T;
   /** How long to wait for this upstream before also querying the next. */
-  readonly patienceMs: number;
+  readonly hedgeDelayMs: number;
 }
 
 /**
@@ -39,14 +39,14 @@ export class Hedge<T> {
     this.#attemptCount++;
     this.#countAttempt(next.upstream);
     this.#waitingFor.add(next.upstream);
-    const again = this.#attemptCount >= this.#usableCandidates().length;
-    const wait = next.patienceMs * 2 ** round;
-    this.#dueAt = now + (again ? Math.max(MIN_RETRY_MS, wait) : wait);
+    const countRetry = this.#attemptCount >= this.#usableCandidates().length;
+    const wait = next.hedgeDelayMs * 2 ** round;
+    this.#dueAt = now + (countRetry ? Math.max(MIN_RETRY_MS, wait) : wait);
     return next.upstream;
   }
 
   /** Counts a retry with different query options. Returns false if the upstream has no attempts left. */
-  again(upstream: T): boolean {
+  countRetry(upstream: T): boolean {
     const canRetry = this.#hasAttemptsLeft(upstream);
     if (canRetry) this.#countAttempt(upstream);
     return canRetry;

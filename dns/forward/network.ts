@@ -8,8 +8,8 @@ import type { Endpoint } from "../endpoint.ts";
 /** Callbacks for one exchange. They are never called synchronously and may fire repeatedly until cancellation. */
 export interface ExchangeCallbacks {
   message(bytes: Uint8Array): void;
-  /** Reports that no further response can arrive. `said` is the cause. */
-  failed(said: string): void;
+  /** Reports that no further response can arrive. `reason` is the cause. */
+  failed(reason: string): void;
 }
 
 /**
@@ -58,8 +58,8 @@ function tcp({ ip, port }: Endpoint, message: Uint8Array, callbacks: ExchangeCal
   let ended = false;
   let close = (): void => {};
   let received: Uint8Array = new Uint8Array(0);
-  const fail = (said: string): void => {
-    if (!ended) callbacks.failed(said);
+  const fail = (reason: string): void => {
+    if (!ended) callbacks.failed(reason);
   };
   const socket = {
     open(opened: Socket) {

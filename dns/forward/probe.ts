@@ -79,7 +79,7 @@ export class Probes {
     const stop = network.udp(upstream.endpoint, sent.message, {
       message: (bytes) => {
         const validation = validateResponse(bytes, sent, true);
-        if (validation.verdict === "not-ours") return;
+        if (validation.verdict === "unrelated") return;
         if (validation.verdict === "answer")
           upstream.recordHijacking(validation.answer.rcode === RCODE.NOERROR && validation.answer.answers > 0);
         // A looping upstream counts as recovered only when it resolves the probe.
@@ -90,8 +90,8 @@ export class Probes {
           this.#recordLatency(upstream, [...slowProbesMs, clock.monotonic() - startedAt]);
         }
       },
-      failed: (said) => {
-        if (upstream.failed(clock.monotonic(), "unreachable", said)) onChange(upstream, false);
+      failed: (reason) => {
+        if (upstream.failed(clock.monotonic(), "unreachable", reason)) onChange(upstream, false);
         retryLater();
       },
     });

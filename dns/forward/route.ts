@@ -1,6 +1,6 @@
 import { NetError } from "../../lib/error.ts";
 import { type Endpoint, formatEndpoint, tryParseUpstream } from "../endpoint.ts";
-import { type Name, parentOf, parseName } from "../name.ts";
+import { type Name, parentName, parseName } from "../name.ts";
 
 /** Maximum number of upstreams per zone. */
 const MAX_UPSTREAMS = 16;
@@ -14,7 +14,7 @@ export interface ForwardZone {
   /** The upstreams were inferred rather than configured, so it is not a problem if they never respond. */
   readonly assumed?: boolean;
   /** Optional cap on the cache lifetime and on TTLs sent to clients, in seconds. */
-  readonly keptMost?: number;
+  readonly maxTtlSeconds?: number;
 }
 
 /** Parses `corp.example=10.0.0.1,10.0.0.2:5353`. Returns undefined for invalid input. */
@@ -35,15 +35,15 @@ export class Routes {
   constructor(zones: readonly ForwardZone[]) {
     for (const { zone, upstreams } of zones) {
       if (upstreams.length <= MAX_UPSTREAMS) continue;
-      const said = `the zone has ${upstreams.length} upstreams, but at most ${MAX_UPSTREAMS} are allowed`;
-      throw new NetError("invalid", { tried: `forward zone ${zone === "" ? "." : zone}`, said });
+      const reason = `the zone has ${upstreams.length} upstreams, but at most ${MAX_UPSTREAMS} are allowed`;
+      throw new NetError("invalid", { tried: `forward zone ${zone === "" ? "." : zone}`, said: reason });
     }
     this.#zones = new Map(zones.map((zone) => [zone.zone, zone]));
   }
 
   /** Returns undefined if the name is not forwarded. */
   routeOf(name: Name): ForwardZone | undefined {
-    for (let rest = name; ; rest = parentOf(rest)) {
+    for (let rest = name; ; rest = parentName(rest)) {
       const found = this.#zones.get(rest);
       if (found !== undefined) return found.upstreams.length === 0 ? undefined : found;
       if (rest === "") return undefined;

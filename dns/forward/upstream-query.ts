@@ -63,7 +63,7 @@ class UpstreamQuery {
     this.#deadline = now + deadlineMs;
     const candidates = rankUpstreams(upstreams, now, random).map((upstream) => ({
       upstream,
-      patienceMs: upstream.patienceMs(),
+      hedgeDelayMs: upstream.hedgeDelayMs(),
     }));
     this.#hedge = new Hedge(candidates, now, this.#deadline);
   }
@@ -96,7 +96,7 @@ class UpstreamQuery {
     const sent = writeQuestion(this.#question, features, random);
     this.#exchange(upstream, "udp", sent, (message, latencyMs) => {
       const validation = validateResponse(message, sent, true);
-      if (validation.verdict === "not-ours") return false;
+      if (validation.verdict === "unrelated") return false;
       if (validation.verdict === "answer") this.#handleUdpResponse(upstream, features, validation.answer, latencyMs);
       else if (validation.verdict === "garbage") this.#recordFailure(upstream, "garbage", "sent a malformed response");
       else {
@@ -135,7 +135,7 @@ class UpstreamQuery {
       this.#retry(upstream);
     } else if (mixedCase && !hasRecords && DEFINITIVE_RCODES.has(answer.rcode) && !upstream.hasReadMixedCase) {
       // Some servers match names case-sensitively.
-      if (!this.#settled && this.#hedge.again(upstream)) this.#sendUdp(upstream, { mixedCase: false });
+      if (!this.#settled && this.#hedge.countRetry(upstream)) this.#sendUdp(upstream, { mixedCase: false });
       else this.#handleAnswer(upstream, answer, latencyMs);
     } else {
       const now = this.#options.clock.monotonic();
@@ -153,7 +153,7 @@ class UpstreamQuery {
 
   #retry(upstream: Upstream): void {
     if (this.#settled) return;
-    if (this.#hedge.again(upstream)) this.#sendUdp(upstream);
+    if (this.#hedge.countRetry(upstream)) this.#sendUdp(upstream);
     else this.#recordFailure(upstream, "garbage", "sent no usable response");
   }
 
@@ -171,7 +171,7 @@ class UpstreamQuery {
     const { clock, network } = this.#options;
     const startedAt = clock.monotonic();
     let mismatched = 0;
-    upstream.asked();
+    upstream.recordQuery();
     const stop = network[transport](upstream.endpoint, sent.message, {
       message: (bytes) => {
         if (onMessage(bytes, clock.monotonic() - startedAt)) end();

@@ -14,7 +14,7 @@ const FEATURE_DISABLE_MS = 900_000;
 /** Assumed latency before the first response. */
 const INITIAL_LATENCY_MS = 50;
 /** Bounds on the delay before a hedged request goes to the next upstream. */
-const HEDGE_DELAY_MS = { least: 15, most: 400 } as const;
+const HEDGE_DELAY_MS = { min: 15, max: 400 } as const;
 
 /** Upstream statistics for status output and metrics. */
 export interface UpstreamStatus {
@@ -63,7 +63,7 @@ export class Upstream {
     this.endpoint = endpoint;
   }
 
-  asked(): void {
+  recordQuery(): void {
     this.#queryCount++;
   }
 
@@ -153,9 +153,9 @@ export class Upstream {
   }
 
   /** Returns the hedge delay, within which nearly all of this upstream's responses arrive. */
-  patienceMs(): number {
+  hedgeDelayMs(): number {
     const delayMs = (this.#smoothedLatencyMs ?? INITIAL_LATENCY_MS) + 4 * this.#deviation;
-    return Math.min(HEDGE_DELAY_MS.most, Math.max(HEDGE_DELAY_MS.least, delayMs));
+    return Math.min(HEDGE_DELAY_MS.max, Math.max(HEDGE_DELAY_MS.min, delayMs));
   }
 
   status(): UpstreamStatus {

@@ -10,14 +10,14 @@ import type { SentQuestion } from "./question.ts";
  * - `answer`: a valid response.
  * - `truncated`: the full response requires TCP.
  * - `case`: the question's letter case differs.
- * - `not-ours`: the message does not match the query, and the real response may still arrive.
+ * - `unrelated`: the message does not match the query, and the real response may still arrive.
  * - `garbage`: the message matches the query but is malformed.
  */
 export type ValidationResult =
   | { readonly verdict: "answer"; readonly answer: Answer }
   | { readonly verdict: "truncated" }
   | { readonly verdict: "case" }
-  | { readonly verdict: "not-ours" }
+  | { readonly verdict: "unrelated" }
   | { readonly verdict: "garbage" };
 
 /** Bounds parsing time. No legitimate response has more records. */
@@ -28,12 +28,12 @@ const MAX_RECORDS = 6000;
  * match the query. Over UDP, the letter case must match too.
  */
 export function validateResponse(message: Uint8Array, sent: SentQuestion, overUdp: boolean): ValidationResult {
-  if (message.length < HEADER_BYTES || u16(message, 0) !== sent.id) return NOT_OURS;
+  if (message.length < HEADER_BYTES || u16(message, 0) !== sent.id) return UNRELATED_RESPONSE;
   const flags = u16(message, 2);
-  if ((flags & FLAG.QR) === 0 || (flags & OPCODE) !== 0) return NOT_OURS;
+  if ((flags & FLAG.QR) === 0 || (flags & OPCODE) !== 0) return UNRELATED_RESPONSE;
   if (u16(message, 4) !== 1) return validateWithoutQuestion(message, flags);
   const comparison = compareQuestion(message, sent.question);
-  if (comparison === "other") return NOT_OURS;
+  if (comparison === "other") return UNRELATED_RESPONSE;
   if (overUdp && comparison === "case") return { verdict: "case" };
   if (overUdp && (flags & FLAG.TC) !== 0) return { verdict: "truncated" };
   const answer = readAnswer(message, HEADER_BYTES + sent.question.length);
@@ -41,7 +41,7 @@ export function validateResponse(message: Uint8Array, sent: SentQuestion, overUd
 }
 
 const OPCODE = 0x7800;
-const NOT_OURS: ValidationResult = { verdict: "not-ours" };
+const UNRELATED_RESPONSE: ValidationResult = { verdict: "unrelated" };
 const GARBAGE: ValidationResult = { verdict: "garbage" };
 
 /**
@@ -51,7 +51,7 @@ const GARBAGE: ValidationResult = { verdict: "garbage" };
 function validateWithoutQuestion(message: Uint8Array, flags: number): ValidationResult {
   const rcode = flags & 0xf;
   if (u16(message, 4) !== 0 || (rcode !== RCODE.FORMERR && rcode !== RCODE.NOTIMP && rcode !== RCODE.REFUSED))
-    return NOT_OURS;
+    return UNRELATED_RESPONSE;
   const emptyAnswer = { authenticated: false, answers: 0, authority: 0, additional: 0, body: EMPTY, records: [] };
   return { verdict: "answer", answer: { ...emptyAnswer, rcode, lifetime: 0, extendedError: undefined } };
 }

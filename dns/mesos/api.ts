@@ -5,7 +5,7 @@ import type { MesosRecord, MesosRecords, TaskRecords } from "./records.ts";
 export interface ApiState {
   readonly config: MesosDnsConfig;
   /** Undefined until the first successful refresh. */
-  readonly made: MesosRecords | undefined;
+  readonly generated: MesosRecords | undefined;
   /** Serial of the SOA record. */
   readonly serial: number;
   readonly version: string;
@@ -52,12 +52,12 @@ export class MesosDnsApi {
   }
 
   #getResource(kind: string): unknown {
-    const { config, made, serial, version } = this.#state();
+    const { config, generated, serial, version } = this.#state();
     if (kind === "version") return { Service: "Mesos-DNS", URL: MESOS_DNS_URL, Version: version };
     if (kind === "config") return { ...redactConfig(config), Zk: redactPasswords(config.Zk) };
     if (!config.EnumerationOn) return undefined;
-    if (kind === "enumerate") return buildEnumeration(made?.tasks ?? []);
-    return kind === "axfr" ? buildZoneTransfer(config, made?.records ?? [], serial) : undefined;
+    if (kind === "enumerate") return buildEnumeration(generated?.tasks ?? []);
+    return kind === "axfr" ? buildZoneTransfer(config, generated?.records ?? [], serial) : undefined;
   }
 
   #getNamedResource(kind: string, name: string, rest: string | undefined): unknown {
@@ -67,10 +67,10 @@ export class MesosDnsApi {
   }
 
   #find(rtype: MesosRecord["rtype"], name: string): readonly MesosRecord[] {
-    const { made } = this.#state();
-    if (this.#index === undefined || this.#index.of !== made) {
-      const records = Map.groupBy(made?.records ?? [], (record) => `${record.rtype} ${record.name.toLowerCase()}`);
-      this.#index = { of: made, records };
+    const { generated } = this.#state();
+    if (this.#index === undefined || this.#index.of !== generated) {
+      const records = Map.groupBy(generated?.records ?? [], (record) => `${record.rtype} ${record.name.toLowerCase()}`);
+      this.#index = { of: generated, records };
     }
     return this.#index.records.get(`${rtype} ${name}`) ?? [];
   }

@@ -1,6 +1,6 @@
 import { formatIp, parseIp, tryParseIp } from "../../lib/address.ts";
-import { readDocument, syntaxOf } from "../../lib/document.ts";
-import { DocumentError, placeText } from "../../lib/encoding.ts";
+import { readDocument, syntaxForPath } from "../../lib/document.ts";
+import { DocumentError, formatTextPosition } from "../../lib/encoding.ts";
 import { NetError } from "../../lib/error.ts";
 import { isObject } from "../../lib/object.ts";
 import { type Endpoint, tryParseUpstream } from "../endpoint.ts";
@@ -142,12 +142,12 @@ export function redactConfig(config: MesosDnsConfig): MesosDnsConfig {
   return { ...config, MesosCredentials: { Principal: config.MesosCredentials.Principal, Secret: "" } };
 }
 
-export function labelModeOf({ EnforceRFC952 }: MesosDnsConfig): LabelMode {
+export function configuredLabelMode({ EnforceRFC952 }: MesosDnsConfig): LabelMode {
   return EnforceRFC952 ? "rfc952" : "rfc1123";
 }
 
 /** Returns true for a wildcard listener. As in Go, both an empty string and `::` include IPv4. */
-export function listensEverywhere({ Listener }: MesosDnsConfig): boolean {
+export function listensOnAllAddresses({ Listener }: MesosDnsConfig): boolean {
   return ["", "::", "0.0.0.0"].includes(Listener);
 }
 
@@ -174,11 +174,11 @@ interface ConfigEntry {
 /** Returns the file's values by lowercase key. */
 function parseEntries(content: Uint8Array | string, file: string, problems: string[]): Map<string, ConfigEntry> {
   try {
-    const { value, positionOf } = readDocument(content, syntaxOf(file));
+    const { value, positionOf } = readDocument(content, syntaxForPath(file));
     if (!isObject(value)) throw new DocumentError("the configuration is not a JSON object", positionOf(""));
     const entries = Object.entries(value).map(([key, each]): [string, ConfigEntry] => [
       key.toLowerCase(),
-      { value: each, positionOf: () => placeText(positionOf(key)) },
+      { value: each, positionOf: () => formatTextPosition(positionOf(key)) },
     ]);
     return new Map(entries);
   } catch (error) {

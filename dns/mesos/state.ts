@@ -1,6 +1,6 @@
 import { formatIp, tryParseIp } from "../../lib/address.ts";
 import { NetError } from "../../lib/error.ts";
-import { objectOf } from "../../lib/object.ts";
+import { asRecord } from "../../lib/object.ts";
 import { TimeSlice } from "../../lib/time-slice.ts";
 import type { IpSource } from "./config.ts";
 
@@ -58,20 +58,20 @@ type Json = Readonly<Record<string, unknown>>;
  * `onSkipped`. Rejects with a NetError `invalid` if the response has no valid leader.
  */
 export async function readState(value: unknown, onSkipped: (description: string) => void): Promise<MesosState> {
-  const state = objectOf(value);
+  const state = asRecord(value);
   const leader = parsePid(asString(state["leader"]));
   if (leader === undefined) {
-    const said = `the response has an invalid leader: ${JSON.stringify(state["leader"])?.slice(0, 100)}`;
-    throw new NetError("invalid", { tried: "read the state of a Mesos master", said });
+    const reason = `the response has an invalid leader: ${JSON.stringify(state["leader"])?.slice(0, 100)}`;
+    throw new NetError("invalid", { tried: "read the state of a Mesos master", said: reason });
   }
   const timeSlice = await TimeSlice.begin();
   const agents: StateAgent[] = [];
-  await timeSlice.each(asArray(state["slaves"]), (each) => agents.push(...readAgent(objectOf(each), onSkipped)));
+  await timeSlice.each(asArray(state["slaves"]), (each) => agents.push(...readAgent(asRecord(each), onSkipped)));
   const frameworks: StateFramework[] = [];
   for (const each of asArray(state["frameworks"])) {
-    const framework = objectOf(each);
+    const framework = asRecord(each);
     const tasks: StateTask[] = [];
-    await timeSlice.each(asArray(framework["tasks"]), (task) => tasks.push(...readTask(objectOf(task))));
+    await timeSlice.each(asArray(framework["tasks"]), (task) => tasks.push(...readTask(asRecord(task))));
     frameworks.push(...readFramework(framework, tasks, onSkipped));
   }
   return { leader, agents, frameworks };
@@ -113,23 +113,23 @@ function readFramework(
 /** Only running tasks get records. */
 function readTask(task: Json): StateTask[] {
   if (task["state"] !== "TASK_RUNNING") return [];
-  const discovery = objectOf(task["discovery"]);
+  const discovery = asRecord(task["discovery"]);
   const name = asString(discovery["name"]);
   return [
     {
       id: asString(task["id"]),
       name: asString(task["name"]),
       agentId: asString(task["slave_id"]),
-      ports: readPorts(asString(objectOf(task["resources"])["ports"])),
+      ports: readPorts(asString(asRecord(task["resources"])["ports"])),
       discovery:
-        name === "" ? undefined : { name, ports: asArray(objectOf(discovery["ports"])["ports"]).flatMap(readPort) },
-      addresses: readAddresses(asArray(task["statuses"]).map(objectOf)),
+        name === "" ? undefined : { name, ports: asArray(asRecord(discovery["ports"])["ports"]).flatMap(readPort) },
+      addresses: readAddresses(asArray(task["statuses"]).map(asRecord)),
     },
   ];
 }
 
 function readPort(value: unknown): StatePort[] {
-  const port = objectOf(value);
+  const port = asRecord(value);
   const number = port["number"];
   if (typeof number !== "number" || !Number.isInteger(number) || number < 0 || number > 65_535) return [];
   return [{ number, protocol: asString(port["protocol"]), name: asString(port["name"]) }];
@@ -149,12 +149,12 @@ function readAddresses(statuses: readonly Json[]): StateTask["addresses"] {
   const running = statuses.filter((status) => status["state"] === "TASK_RUNNING");
   const time = (status: Json): number => (typeof status["timestamp"] === "number" ? status["timestamp"] : 0);
   const newest = running.reduce<Json>((a, b) => (time(b) > time(a) ? b : a), running[0] ?? {});
-  const labels = asArray(newest["labels"]).map(objectOf);
+  const labels = asArray(newest["labels"]).map(asRecord);
   const getLabelValues = (key: string): string[] =>
     labels.filter((each) => each["key"] === key).map((each) => asString(each["value"]));
   return {
     netinfo: parseAddresses(
-      asArray(objectOf(newest["container_status"])["network_infos"]).flatMap(readNetworkAddresses),
+      asArray(asRecord(newest["container_status"])["network_infos"]).flatMap(readNetworkAddresses),
     ),
     docker: parseAddresses(getLabelValues("Docker.NetworkSettings.IPAddress")),
     mesos: parseAddresses(getLabelValues("MesosContainerizer.NetworkSettings.IPAddress")),
@@ -162,8 +162,8 @@ function readAddresses(statuses: readonly Json[]): StateTask["addresses"] {
 }
 
 function readNetworkAddresses(value: unknown): string[] {
-  const network = objectOf(value);
-  const addresses = asArray(network["ip_addresses"]).map((each) => asString(objectOf(each)["ip_address"]));
+  const network = asRecord(value);
+  const addresses = asArray(network["ip_addresses"]).map((each) => asString(asRecord(each)["ip_address"]));
   return addresses.length > 0 ? addresses : [asString(network["ip_address"])];
 }
 

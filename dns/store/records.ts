@@ -1,7 +1,7 @@
 import { formatIp, ipFromBytes } from "../../lib/address.ts";
 import { TYPE } from "../codes.ts";
 import type { Name } from "../name.ts";
-import { type DnsRecord, type RecordData, typeOf, writeAddress } from "../record.ts";
+import { type DnsRecord, type RecordData, recordType, writeAddress } from "../record.ts";
 import type { Arena } from "./arena.ts";
 import type { NameTree } from "./name-tree.ts";
 
@@ -49,7 +49,7 @@ export class Records {
     const record = arena.allocate(FIELD.data + words.length);
     arena.set(record + FIELD.owner, this.#tree.intern(name));
     arena.set(record + FIELD.ttl, ttl);
-    arena.set(record + FIELD.counted, ONE_REFERENCE | typeOf(data));
+    arena.set(record + FIELD.counted, ONE_REFERENCE | recordType(data));
     for (const [index, word] of words.entries()) arena.set(record + FIELD.data + index, word);
     return record;
   }

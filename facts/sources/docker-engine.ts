@@ -126,11 +126,11 @@ class SocketEngine implements DockerEngine {
   #toNetError(tried: string, error: unknown, timedOut: boolean): NetError {
     const operation = `${tried} of the Docker engine at ${this.#socketPath}`;
     if (timedOut) {
-      const [said, remedy] = [
+      const [reason, remedy] = [
         `no answer in ${this.#timeoutMs} ms`,
         "restart Docker; tasks keep their last known state",
       ];
-      return new NetError("timeout", { tried: operation, said, remedy, cause: error });
+      return new NetError("timeout", { tried: operation, said: reason, remedy, cause: error });
     }
     const status = typeof error === "object" && error !== null && "statusCode" in error ? error.statusCode : undefined;
     if (status === 404) return new NetError("not-found", { tried: operation, said: messageOf(error), cause: error });

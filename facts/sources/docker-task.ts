@@ -39,10 +39,10 @@ export function containerToTask(
   stopping: boolean,
 ): Task | undefined {
   const labels = container.Config.Labels ?? {};
-  const state = stateOf(container, stopping);
+  const state = containerState(container, stopping);
   if (state === undefined || !shouldRegister(labels)) return undefined;
-  const mode = modeOf(container);
-  const ports = applyPortLabels(portsOf(container, mode, agent), labels);
+  const mode = containerNetworkMode(container);
+  const ports = applyPortLabels(containerTaskPorts(container, mode, agent), labels);
   const framework = labels["dcos.framework"] || "docker";
   const l7 = extractL7Labels(Object.entries(labels));
   const task: Task = {
@@ -51,14 +51,14 @@ export function containerToTask(
     name: labels["dcos.task"] || container.Name.replace(/^\//, ""),
     discovery: { visibility: "cluster", ports: publishedPorts(ports) },
     agent,
-    addresses: mode === "host" ? agent.addresses.map((address) => ({ address })) : addressesOf(container),
+    addresses: mode === "host" ? agent.addresses.map((address) => ({ address })) : containerAddresses(container),
     mode,
     runtime: "docker",
     ports,
     agentPorts: nodePorts(ports),
     ...(l7 !== undefined && { l7 }),
     state,
-    health: healthOf(container),
+    health: containerHealth(container),
     observer: "node",
   };
   return taskShape(task, "");
@@ -70,19 +70,19 @@ function shouldRegister(labels: Readonly<Record<string, string>>): boolean {
   return isBalanced || labels["dcos.task"] !== undefined || Object.keys(labels).some(isVipLabel);
 }
 
-function stateOf({ State: { Status } }: ContainerInspection, stopping: boolean): TaskState | undefined {
+function containerState({ State: { Status } }: ContainerInspection, stopping: boolean): TaskState | undefined {
   if (Status === "running" || Status === "paused") return stopping ? "killing" : "running";
   return Status === "restarting" ? "preparing" : undefined;
 }
 
 /** A container is unhealthy while it is paused or until its health check passes. */
-function healthOf({ State: { Status, Health: check } }: ContainerInspection): Health {
+function containerHealth({ State: { Status, Health: check } }: ContainerInspection): Health {
   if (Status === "paused") return "unhealthy";
   if (check === undefined || check.Status === "none" || check.Status === "") return "unknown";
   return check.Status === "healthy" ? "healthy" : "unhealthy";
 }
 
-function modeOf({ HostConfig, NetworkSettings }: ContainerInspection): NetworkMode {
+function containerNetworkMode({ HostConfig, NetworkSettings }: ContainerInspection): NetworkMode {
   const mode = HostConfig.NetworkMode ?? "default";
   if (mode === "host") return "host";
   if (mode === "default" || mode === "bridge") return "bridge";
@@ -92,7 +92,7 @@ function modeOf({ HostConfig, NetworkSettings }: ContainerInspection): NetworkMo
 }
 
 /** In host mode, the image's exposed ports are node ports and have no mappings. */
-function portsOf({ Config, NetworkSettings }: ContainerInspection, mode: NetworkMode, agent: LocalAgent) {
+function containerTaskPorts({ Config, NetworkSettings }: ContainerInspection, mode: NetworkMode, agent: LocalAgent) {
   const exposed = Object.fromEntries(Object.keys(Config.ExposedPorts ?? {}).map((name) => [name, null]));
   const published = mode === "host" ? {} : (NetworkSettings.Ports ?? {});
   return containerPorts({ ...exposed, ...published }, (hostIp) => isReachable(hostIp, agent));
@@ -105,7 +105,7 @@ function isReachable(hostIp: string, agent: LocalAgent): boolean {
   );
 }
 
-function addressesOf({ NetworkSettings }: ContainerInspection): TaskAddress[] {
+function containerAddresses({ NetworkSettings }: ContainerInspection): TaskAddress[] {
   return Object.entries(NetworkSettings.Networks ?? {})
     .sort(([a], [b]) => (a < b ? -1 : 1))
     .flatMap(([network, { IPAddress = "", GlobalIPv6Address = "" } = {}]) =>

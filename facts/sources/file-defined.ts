@@ -1,4 +1,4 @@
-import { keyOfTask, refOf, type Task } from "../task.ts";
+import { keyOfTask, taskRef, type Task } from "../task.ts";
 import { sameTask, type TaskDelta } from "./source.ts";
 
 /** A task definition that another file overrides. */
@@ -27,16 +27,16 @@ export class DefinedTasks {
 
   /** Replaces a file's tasks. Pass an empty list for a deleted file. */
   set(file: string, tasks: readonly Task[]): void {
-    const gone = new Map(this.definedIn(file).map((task) => [keyOfTask(task), task]));
+    const removed = new Map(this.definedIn(file).map((task) => [keyOfTask(task), task]));
     const defined = [...new Map(tasks.map((task) => [keyOfTask(task), task]))].map(([key, task]) => {
-      const before = gone.get(key);
-      gone.delete(key);
+      const before = removed.get(key);
+      removed.delete(key);
       // Reuse the existing object, which other components also reference.
       if (before !== undefined && sameTask(before, task)) return before;
       this.#define(key, file, task);
       return task;
     });
-    for (const key of gone.keys()) this.#define(key, file, undefined);
+    for (const key of removed.keys()) this.#define(key, file, undefined);
     if (defined.length === 0) this.#files.delete(file);
     else this.#files.set(file, defined);
   }
@@ -60,11 +60,11 @@ export class DefinedTasks {
   /** Returns the changes since the last call. */
   settle(): TaskDelta {
     const put: Task[] = [];
-    const removed: ReturnType<typeof refOf>[] = [];
+    const removed: ReturnType<typeof taskRef>[] = [];
     for (const [key, before] of this.#reported) {
       const task = this.#active.get(key)?.task;
       if (task !== undefined && !sameTask(before, task)) put.push(task);
-      else if (task === undefined && before !== undefined) removed.push(refOf(before));
+      else if (task === undefined && before !== undefined) removed.push(taskRef(before));
     }
     this.#reported.clear();
     return { put, removed };

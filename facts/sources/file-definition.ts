@@ -1,5 +1,5 @@
 import {
-  fieldOf,
+  readField,
   integer,
   ipText,
   list,
@@ -65,7 +65,7 @@ interface FileDefinition {
 
 /** An invalid task definition. */
 export interface RefusedTask {
-  readonly mistake: ShapeError;
+  readonly error: ShapeError;
   /** Used to find the task's last valid definition. */
   readonly id: string;
   /** Undefined if the name is missing or is not a string. */
@@ -136,14 +136,14 @@ export function parseTaskDefinitions(content: unknown, stem: string, agent: Loca
       tasks.set(id, parsedTask);
     } catch (error) {
       if (!(error instanceof ShapeError)) throw error;
-      refused.push({ mistake: error, id, name: textAt(entry, "name") });
+      refused.push({ error, id, name: textAt(entry, "name") });
     }
   }
   return { tasks: [...tasks.values()], refused };
 }
 
 function textAt(entry: unknown, key: string): string | undefined {
-  const found = fieldOf(entry, key);
+  const found = readField(entry, key);
   return typeof found === "string" ? found : undefined;
 }
 

@@ -36,13 +36,13 @@ export function readDefinitions(bytes: Uint8Array, stem: string, agent: LocalAge
     });
     try {
       const { tasks, refused } = parseTaskDefinitions(document.value, stem, agent);
-      return { tasks, refused: refused.map(({ mistake: error, id, name }) => ({ ...toFileProblem(error), id, name })) };
+      return { tasks, refused: refused.map(({ error, id, name }) => ({ ...toFileProblem(error), id, name })) };
     } catch (cause) {
       if (!(cause instanceof ShapeError)) throw cause;
       return { problem: toFileProblem(cause) };
     }
   } catch (cause) {
     if (!(cause instanceof DocumentError)) throw cause;
-    return { problem: { ...cause.place, key: "", said: cause.said } };
+    return { problem: { ...cause.position, key: "", said: cause.said } };
   }
 }

@@ -1,5 +1,5 @@
 import type { Clock } from "../../lib/clock.ts";
-import { placeText } from "../../lib/encoding.ts";
+import { formatTextPosition } from "../../lib/encoding.ts";
 import { NetError } from "../../lib/error.ts";
 import type { FileStat, Files } from "../../lib/files.ts";
 import { type Loop, startLoop } from "../../lib/loop.ts";
@@ -183,8 +183,8 @@ class FileSource implements Source {
       throw this.#invalidFileError(formatLocation(name, content.problem), content.problem.said, remedy);
     }
     const ids = new Set(content.tasks.map(({ id }) => id));
-    const kept = this.#findLastValidTasks(name, content.refused).filter(({ id }) => !ids.has(id));
-    return [...content.tasks, ...kept];
+    const retained = this.#findLastValidTasks(name, content.refused).filter(({ id }) => !ids.has(id));
+    return [...content.tasks, ...retained];
   }
 
   #reportInvalidTasks(name: string, refused: readonly TaskProblem[]): void {
@@ -195,8 +195,8 @@ class FileSource implements Source {
       this.#problems.set(`${name} task ${index}`, error);
     }
     const more = refused.length - MAX_REPORTED_TASKS;
-    const said = `${more} more tasks in the file are invalid`;
-    const rest = more > 0 ? this.#invalidFileError(name, said, "correct the reported tasks first") : undefined;
+    const reason = `${more} more tasks in the file are invalid`;
+    const rest = more > 0 ? this.#invalidFileError(name, reason, "correct the reported tasks first") : undefined;
     this.#problems.set(`${name} more`, rest);
   }
 
@@ -213,8 +213,8 @@ class FileSource implements Source {
     });
   }
 
-  #invalidFileError(location: string, said: string, remedy: string): NetError {
-    return new NetError("invalid", { tried: `read task definitions in ${this.#pathOf(location)}`, said, remedy });
+  #invalidFileError(location: string, reason: string, remedy: string): NetError {
+    return new NetError("invalid", { tried: `read task definitions in ${this.#pathOf(location)}`, said: reason, remedy });
   }
 
   #report(): void {
@@ -231,10 +231,10 @@ class FileSource implements Source {
       this.#problems.clear(`${name} twice`);
       return;
     }
-    const said = `the task ${JSON.stringify(twice.id)} is also defined in ${twice.other}, which takes precedence`;
+    const reason = `the task ${JSON.stringify(twice.id)} is also defined in ${twice.other}, which takes precedence`;
     this.#problems.note(
       `${name} twice`,
-      this.#invalidFileError(name, said, "change the task's id or remove one definition"),
+      this.#invalidFileError(name, reason, "change the task's id or remove one definition"),
     );
   }
 
@@ -244,7 +244,7 @@ class FileSource implements Source {
 }
 
 function formatLocation(name: string, problem: FileProblem): string {
-  return `${name}, ${placeText(problem)}${problem.key === "" ? "" : `, ${problem.key}`}`;
+  return `${name}, ${formatTextPosition(problem)}${problem.key === "" ? "" : `, ${problem.key}`}`;
 }
 
 function sameFile(a: FileStat | undefined, b: FileStat): boolean {

@@ -56,8 +56,8 @@ export function tasksOfApp(app: MarathonApp, addressOf = (host: string): string 
 
 function convertTask(app: MarathonApp, task: MarathonTask, node: string | undefined): Task[] {
   if (node === undefined) return [];
-  const mode = modeOf(app);
-  const ports = portsOf(app, task, mode);
+  const mode = appNetworkMode(app);
+  const ports = marathonTaskPorts(app, task, mode);
   const l7 = extractL7Labels(Object.entries(app.labels ?? {}));
   const containerAddresses = (task.ipAddresses ?? []).flatMap(({ ipAddress }) =>
     ipAddress ? [{ address: ipAddress }] : [],
@@ -75,13 +75,13 @@ function convertTask(app: MarathonApp, task: MarathonTask, node: string | undefi
     agentPorts: task.ports ?? [],
     ...(l7 && { l7 }),
     state: STATES[task.state ?? "TASK_RUNNING"] ?? "preparing",
-    health: healthOf(app, task),
+    health: marathonTaskHealth(app, task),
     observer: "node",
   };
   return [taskShape(converted, "")];
 }
 
-function modeOf(app: MarathonApp): NetworkMode {
+function appNetworkMode(app: MarathonApp): NetworkMode {
   const [network] = app.networks ?? [];
   if (network !== undefined) return network.mode === "container/bridge" ? "bridge" : network.mode;
   const legacyNetwork = app.container?.docker?.network;
@@ -90,7 +90,7 @@ function modeOf(app: MarathonApp): NetworkMode {
 }
 
 /** Returns ports in definition order. A port with two protocols appears once, as TCP. */
-function portsOf(app: MarathonApp, task: MarathonTask, mode: NetworkMode): TaskPort[] {
+function marathonTaskPorts(app: MarathonApp, task: MarathonTask, mode: NetworkMode): TaskPort[] {
   const hostPorts: readonly number[] = task.ports ?? [];
   if (mode === "host") {
     const definitions: readonly Mapping[] = app.portDefinitions ?? (app.ports ?? []).map((port) => ({ port }));
@@ -121,7 +121,7 @@ function toDiscoveryPort({ protocol, name, host, container = 0 }: TaskPort, mode
 }
 
 /** Mesos reports only the health checks that it runs itself. */
-function healthOf(app: MarathonApp, task: MarathonTask): Health {
+function marathonTaskHealth(app: MarathonApp, task: MarathonTask): Health {
   if (!(app.healthChecks ?? []).some(({ protocol }) => /^MESOS_|COMMAND/.test(protocol))) return "unknown";
   const results = task.healthCheckResults ?? [];
   if (results.length === 0) return "unknown";

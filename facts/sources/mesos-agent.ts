@@ -1,6 +1,6 @@
 import { messageOf, NetError } from "../../lib/error.ts";
 import { type Loop, startLoop } from "../../lib/loop.ts";
-import { listOf, memberOf } from "../task-mesos-json.ts";
+import { asList, readMember } from "../task-mesos-json.ts";
 import { type MesosAgentEntry, MesosCluster, readAgent, readFramework, readTasks } from "./mesos-cluster.ts";
 import { Hostnames, type Resolve } from "./mesos-hostname.ts";
 import { type Caller, callMesos, readBody, readHttpError } from "./mesos-http.ts";
@@ -17,7 +17,7 @@ export interface MesosAgentOptions {
   /** Returns a number in [0, 1). */
   readonly random: () => number;
   /** Returns true while the cluster has a master event stream. The stream is faster, so polling slows down. */
-  readonly hearsMaster?: () => boolean;
+  readonly hasMasterStream?: () => boolean;
   readonly limits?: Partial<AgentLimits>;
 }
 
@@ -25,9 +25,9 @@ export interface AgentLimits {
   /** Polling interval while a master stream is available, with ±10% jitter. */
   readonly pollMs: number;
   /** Minimum polling interval. */
-  readonly quickMs: number;
+  readonly minPollMs: number;
   /** Polling interval without a master stream, as a multiple of the response time. Limits load on the Mesos agent. */
-  readonly rest: number;
+  readonly pollFactor: number;
   /** Maximum retry delay. */
   readonly maxRetryMs: number;
   /** Timeout for the response headers. */
@@ -43,8 +43,8 @@ const RESPONSE_TIME_SAMPLES = 8;
 
 const DEFAULT_AGENT_LIMITS: AgentLimits = {
   pollMs: 2_000,
-  quickMs: 40,
-  rest: 10,
+  minPollMs: 40,
+  pollFactor: 10,
   maxRetryMs: 60_000,
   answerMs: 5_000,
   callMs: 30_000,
@@ -61,7 +61,7 @@ export class MesosAgentSource implements Source {
   #sink: SourceSink | undefined;
   readonly #problems = new Problems(
     (error) => this.#sink?.problem(error),
-    (rest) => this.#sink?.problemResolved?.(rest),
+    (problem) => this.#sink?.problemResolved?.(problem),
   );
   readonly #stopping = new AbortController();
   #loop: Loop | undefined;
@@ -108,14 +108,14 @@ export class MesosAgentSource implements Source {
 
   start(sink: SourceSink): void {
     this.#sink = sink;
-    const { pollMs, quickMs, maxRetryMs } = this.#limits;
+    const { pollMs, minPollMs, maxRetryMs } = this.#limits;
     const { caller, random } = this.#options;
     const gap = (): number => this.#computePollIntervalMs();
     this.#loop = startLoop({
       run: () => this.#poll(),
       clock: caller.clock,
       random,
-      minGapMs: quickMs,
+      minGapMs: minPollMs,
       // Read at the end of each pass.
       get maxGapMs() {
         return gap();
@@ -139,11 +139,11 @@ export class MesosAgentSource implements Source {
 
   /** Adds jitter so that nodes do not poll in lockstep. */
   #computePollIntervalMs(): number {
-    const { pollMs, quickMs, rest } = this.#limits;
-    const { random, hearsMaster } = this.#options;
+    const { pollMs, minPollMs, pollFactor } = this.#limits;
+    const { random, hasMasterStream } = this.#options;
     // The fastest response best reflects the cost; slower ones include scheduling delays.
-    const quick = rest * Math.min(pollMs, ...this.#responseTimes);
-    const gap = hearsMaster === undefined || hearsMaster() ? pollMs : Math.min(pollMs, Math.max(quickMs, quick));
+    const quick = pollFactor * Math.min(pollMs, ...this.#responseTimes);
+    const gap = hasMasterStream === undefined || hasMasterStream() ? pollMs : Math.min(pollMs, Math.max(minPollMs, quick));
     return gap * (0.9 + random() / 5);
   }
 
@@ -168,12 +168,12 @@ export class MesosAgentSource implements Source {
     if (Bun.hash(state) === this.#stateHash && agentHash === this.#agentHash) return;
     this.#polledAt = moment;
     const entry = this.#parseAgentEntry(parse(agent, "GET_AGENT"));
-    if (entry !== undefined) this.#applyState(entry, memberOf(parse(state, "GET_STATE"), "get_state"));
+    if (entry !== undefined) this.#applyState(entry, readMember(parse(state, "GET_STATE"), "get_state"));
     this.#agentHash = agentHash;
   }
 
   #parseAgentEntry(answer: unknown): MesosAgentEntry | undefined {
-    const entry = readAgent(memberOf(answer, "get_agent", "agent_info"), undefined);
+    const entry = readAgent(readMember(answer, "get_agent", "agent_info"), undefined);
     const { nodeAddress } = this.#options;
     return entry === undefined || nodeAddress === undefined ? entry : { ...entry, pidAddress: nodeAddress };
   }
@@ -182,8 +182,8 @@ export class MesosAgentSource implements Source {
     if (this.#agentId !== undefined && this.#agentId !== agent.id) this.#cluster.removeAgent(this.#agentId);
     this.#cluster.putAgent(agent);
     const frameworks = new Set<string>();
-    for (const item of listOf(memberOf(getState, "get_frameworks", "frameworks"))) {
-      const framework = readFramework(memberOf(item, "framework_info"));
+    for (const item of asList(readMember(getState, "get_frameworks", "frameworks"))) {
+      const framework = readFramework(readMember(item, "framework_info"));
       if (framework === undefined) continue;
       this.#cluster.putFramework(framework);
       frameworks.add(framework.id);
@@ -222,9 +222,9 @@ export class MesosAgentSource implements Source {
       return await readBody(answer, url, bodyBytes);
     } catch (error) {
       if (error instanceof NetError) throw error;
-      const said = messageOf(timeout.signal.aborted ? timeout.signal.reason : error);
+      const reason = messageOf(timeout.signal.aborted ? timeout.signal.reason : error);
       const remedy = "check that the Mesos agent is running; tasks keep their last known state";
-      throw new NetError("unavailable", { tried: `read the ${type} of ${url}`, said, remedy, cause: error });
+      throw new NetError("unavailable", { tried: `read the ${type} of ${url}`, said: reason, remedy, cause: error });
     } finally {
       cancel();
     }

@@ -1,9 +1,9 @@
 import { formatIp, tryParseIp } from "../../lib/address.ts";
 import { messageOf, NetError } from "../../lib/error.ts";
-import { objectOf } from "../../lib/object.ts";
-import { type Observer, refOf, type Task, taskKey } from "../task.ts";
+import { asRecord } from "../../lib/object.ts";
+import { type Observer, taskRef, type Task, taskKey } from "../task.ts";
 import { deriveTask, statusTimestamp } from "../task-mesos.ts";
-import { idOf, listOf, memberOf, stringOrUndefined } from "../task-mesos-json.ts";
+import { readId, asList, readMember, stringOrUndefined } from "../task-mesos-json.ts";
 import { type MesosTask, readTask } from "../task-mesos-read.ts";
 import { taskShape } from "../task-shape.ts";
 import type { TaskDelta, TaskEnd } from "./source.ts";
@@ -18,18 +18,18 @@ export interface MesosAgentEntry {
 
 /** Parses `agent_info` and `pid`. Returns undefined for an unregistered agent, which has no ID. */
 export function readAgent(agentInfo: unknown, pid: unknown): MesosAgentEntry | undefined {
-  const id = idOf(memberOf(agentInfo, "id"));
+  const id = readId(readMember(agentInfo, "id"));
   if (!id) return undefined;
   const [, host = ""] = /@\[?([^\]]+?)\]?:\d+$/.exec(stringOrUndefined(pid) ?? "") ?? [];
   const ip = tryParseIp(host);
-  const hostname = stringOrUndefined(memberOf(agentInfo, "hostname")) ?? "";
+  const hostname = stringOrUndefined(readMember(agentInfo, "hostname")) ?? "";
   return ip === undefined ? { id, hostname } : { id, hostname, pidAddress: formatIp(ip) };
 }
 
 /** Parses `framework_info`. Returns undefined if it has no ID. */
 export function readFramework(info: unknown): { readonly id: string; readonly name: string } | undefined {
-  const id = idOf(memberOf(info, "id"));
-  return id ? { id, name: stringOrUndefined(memberOf(info, "name")) ?? "" } : undefined;
+  const id = readId(readMember(info, "id"));
+  return id ? { id, name: stringOrUndefined(readMember(info, "name")) ?? "" } : undefined;
 }
 
 export interface ClusterOptions {
@@ -85,7 +85,7 @@ export class MesosCluster {
       const task = this.#derive(key);
       if (wasRefused && !this.#refused.has(key)) this.#options.onProblem(key, undefined);
       if (task === undefined) {
-        const end = this.#ends.get(key) ?? (before && refOf(before));
+        const end = this.#ends.get(key) ?? (before && taskRef(before));
         if (end !== undefined) removed.push(end);
         this.#published.delete(key);
       } else if (before === undefined || !Bun.deepEquals(before, task, true)) {
@@ -226,8 +226,8 @@ function isIpv6(address: string): boolean {
 
 /** The tasks of a `get_state`: `get_tasks.tasks` of a master, `get_tasks.launched_tasks` of an agent. */
 export function* readTasks(getState: unknown): Generator<MesosTask, void> {
-  const tasks = objectOf(memberOf(getState, "get_tasks"));
-  for (const item of listOf(tasks["tasks"] ?? tasks["launched_tasks"])) {
+  const tasks = asRecord(readMember(getState, "get_tasks"));
+  for (const item of asList(tasks["tasks"] ?? tasks["launched_tasks"])) {
     const task = readTask(item);
     if (task !== undefined) yield task;
   }

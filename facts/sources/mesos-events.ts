@@ -1,7 +1,7 @@
 import type { Cancel, Clock } from "../../lib/clock.ts";
-import { objectOf } from "../../lib/object.ts";
+import { asRecord } from "../../lib/object.ts";
 import { taskKey } from "../task.ts";
-import { idOf, type JsonObject, listOf, memberOf, stringOrUndefined } from "../task-mesos-json.ts";
+import { readId, type JsonObject, asList, readMember, stringOrUndefined } from "../task-mesos-json.ts";
 import { readTask, updateTask } from "../task-mesos-read.ts";
 import { type MesosCluster, readAgent, readFramework, readTasks } from "./mesos-cluster.ts";
 
@@ -71,12 +71,12 @@ export class MesosEvents {
   /** Applies one event, yielding between steps so that other work can run. Ignores irrelevant event types. */
   *apply(event: JsonObject): Generator<void, void> {
     const type = stringOrUndefined(event["type"]) ?? "";
-    const body = objectOf(event[type.toLowerCase()]);
+    const body = asRecord(event[type.toLowerCase()]);
     if (type === "SUBSCRIBED") yield* this.#applySnapshot(body["get_state"]);
     else if (type === "TASK_ADDED") this.#handleTaskAdded(body["task"]);
     else if (type === "TASK_UPDATED") this.#handleTaskUpdated(body);
-    else if (type === "AGENT_ADDED") this.#handleAgentAdded(objectOf(body["agent"]));
-    else if (type === "AGENT_REMOVED") this.#handleAgentRemoved(idOf(body["agent_id"]) ?? "");
+    else if (type === "AGENT_ADDED") this.#handleAgentAdded(asRecord(body["agent"]));
+    else if (type === "AGENT_REMOVED") this.#handleAgentRemoved(readId(body["agent_id"]) ?? "");
     else if (type === "FRAMEWORK_ADDED" || type === "FRAMEWORK_UPDATED") this.#updateFramework(body["framework"]);
     else if (type === "FRAMEWORK_REMOVED") {
       this.#cluster.removeFramework(readFramework(body["framework_info"])?.id ?? "");
@@ -85,13 +85,13 @@ export class MesosEvents {
 
   /** Applies the stream's initial snapshot. Missing tasks are removed only at the end. */
   *#applySnapshot(getState: unknown): Generator<void, void> {
-    const frameworks = listOf(memberOf(getState, "get_frameworks", "frameworks"))
-      .map((framework) => readFramework(memberOf(framework, "framework_info")))
+    const frameworks = asList(readMember(getState, "get_frameworks", "frameworks"))
+      .map((framework) => readFramework(readMember(framework, "framework_info")))
       .filter((framework) => framework !== undefined);
     for (const framework of frameworks) this.#cluster.putFramework(framework);
-    const registered = this.#putAgents(listOf(memberOf(getState, "get_agents", "agents")), "agent_info");
+    const registered = this.#putAgents(asList(readMember(getState, "get_agents", "agents")), "agent_info");
     this.#registered = registered;
-    const recovered = this.#putAgents(listOf(memberOf(getState, "get_agents", "recovered_agents")));
+    const recovered = this.#putAgents(asList(readMember(getState, "get_agents", "recovered_agents")));
     const expected = this.#clock.monotonic() + this.#gracePeriods.expectedMs;
     const before = new Map(this.#awaited);
     this.#awaited.clear();
@@ -103,9 +103,9 @@ export class MesosEvents {
       this.#unconfirmed.delete(key);
       yield;
     }
-    const gone = yield* endedTasks(getState);
+    const removed = yield* endedTasks(getState);
     for (const key of this.#cluster.keys()) {
-      if (!listed.has(key)) this.#handleMissingTask(key, gone.has(key), registered, recovered);
+      if (!listed.has(key)) this.#handleMissingTask(key, removed.has(key), registered, recovered);
     }
     const known = new Set([...registered, ...recovered]);
     this.#cluster.retain(known, new Set(frameworks.map(({ id }) => id)));
@@ -119,7 +119,7 @@ export class MesosEvents {
   #putAgents(agents: readonly unknown[], ...infoPath: readonly string[]): Set<string> {
     const ids = new Set<string>();
     for (const agent of agents) {
-      const entry = readAgent(memberOf(agent, ...infoPath), memberOf(agent, "pid"));
+      const entry = readAgent(readMember(agent, ...infoPath), readMember(agent, "pid"));
       if (entry === undefined) continue;
       this.#cluster.putAgent(entry);
       ids.add(entry.id);
@@ -148,8 +148,8 @@ export class MesosEvents {
   }
 
   #handleTaskUpdated(body: JsonObject): void {
-    const frameworkId = idOf(body["framework_id"]) ?? "";
-    const key = taskKey({ frameworkId, taskId: idOf(memberOf(body, "status", "task_id")) ?? "" });
+    const frameworkId = readId(body["framework_id"]) ?? "";
+    const key = taskKey({ frameworkId, taskId: readId(readMember(body, "status", "task_id")) ?? "" });
     const task = this.#cluster.task(key);
     if (task === undefined) return;
     this.#unconfirmed.delete(key);
@@ -183,7 +183,7 @@ export class MesosEvents {
   }
 
   #updateFramework(value: unknown): void {
-    const framework = readFramework(memberOf(value, "framework_info"));
+    const framework = readFramework(readMember(value, "framework_info"));
     if (framework !== undefined) this.#cluster.putFramework(framework);
   }
 
@@ -219,11 +219,11 @@ export class MesosEvents {
 
 /** Keys of the tasks that a snapshot lists as unreachable or completed. */
 function* endedTasks(getState: unknown): Generator<void, Set<string>> {
-  const tasks = objectOf(memberOf(getState, "get_tasks"));
+  const tasks = asRecord(readMember(getState, "get_tasks"));
   const ended = new Set<string>();
-  for (const task of [...listOf(tasks["unreachable_tasks"]), ...listOf(tasks["completed_tasks"])]) {
-    const frameworkId = idOf(memberOf(task, "framework_id")) ?? "";
-    ended.add(taskKey({ frameworkId, taskId: idOf(memberOf(task, "task_id")) ?? "" }));
+  for (const task of [...asList(tasks["unreachable_tasks"]), ...asList(tasks["completed_tasks"])]) {
+    const frameworkId = readId(readMember(task, "framework_id")) ?? "";
+    ended.add(taskKey({ frameworkId, taskId: readId(readMember(task, "task_id")) ?? "" }));
     yield;
   }
   return ended;

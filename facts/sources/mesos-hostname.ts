@@ -67,13 +67,13 @@ export class Hostnames {
   #refresh(hostname: string, entry: Entry): void {
     const { resolve, clock } = this.#options;
     let open = true;
-    const settle = (found: readonly string[], said: string | undefined): void => {
+    const settle = (found: readonly string[], reason: string | undefined): void => {
       if (!open) return;
       open = false;
       entry.cancel();
       if (this.#entries.get(hostname) !== entry) return;
-      entry.cancel = clock.schedule(said === undefined ? REFRESH_MS : RETRY_MS, () => this.#refresh(hostname, entry));
-      this.#recordResult(hostname, entry, found, said);
+      entry.cancel = clock.schedule(reason === undefined ? REFRESH_MS : RETRY_MS, () => this.#refresh(hostname, entry));
+      this.#recordResult(hostname, entry, found, reason);
     };
     entry.cancel = clock.schedule(MAX_RESOLVE_MS, () => settle([], "no answer"));
     resolve(hostname).then(
@@ -81,26 +81,26 @@ export class Hostnames {
         const ips = texts.flatMap((text) => tryParseIp(text) ?? []).map(formatIp);
         const others = [...new Set(ips)].filter((address) => !isLoopback(address));
         const sorted = others.sort((a, b) => rank(a) - rank(b) || (a < b ? -1 : 1));
-        const said = ips.length > 0 ? `the name resolves only to loopback (${ips.join(" and ")})` : "no address";
-        settle(sorted, sorted.length > 0 ? undefined : said);
+        const reason = ips.length > 0 ? `the name resolves only to loopback (${ips.join(" and ")})` : "no address";
+        settle(sorted, sorted.length > 0 ? undefined : reason);
       },
       (error) => settle([], messageOf(error)),
     );
   }
 
   /** Keeps the previous addresses after a failure, because a resolver outage does not mean that the host moved. */
-  #recordResult(hostname: string, entry: Entry, found: readonly string[], said: string | undefined): void {
+  #recordResult(hostname: string, entry: Entry, found: readonly string[], reason: string | undefined): void {
     const before = entry.addresses;
-    entry.addresses = said !== undefined && before !== undefined ? before : found;
-    this.#options.onProblem(hostname, said === undefined ? undefined : resolutionError(hostname, said));
+    entry.addresses = reason !== undefined && before !== undefined ? before : found;
+    this.#options.onProblem(hostname, reason === undefined ? undefined : resolutionError(hostname, reason));
     if (before === undefined || before.join() !== entry.addresses.join()) this.#options.onChange(hostname);
   }
 }
 
-function resolutionError(hostname: string, said: string): NetError {
+function resolutionError(hostname: string, reason: string): NetError {
   return new NetError("not-found", {
     tried: `resolve the Mesos agent's host name ${hostname}`,
-    said,
+    said: reason,
     remedy: "start the Mesos agent with --hostname=<its address>, or make the name resolvable on this node",
   });
 }

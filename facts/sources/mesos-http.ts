@@ -51,7 +51,7 @@ export function createHttpClient(tls: TlsOptions = {}): HttpSend {
       return await send(request, { ...options, ...(serverName !== undefined && { serverName }) });
     } catch (error) {
       const isByAddress = tls.caFile !== undefined && tryParseIp(host) !== undefined;
-      if (codeOf(error) !== "ERR_TLS_CERT_ALTNAME_INVALID" || !isByAddress) throw error;
+      if (errorCode(error) !== "ERR_TLS_CERT_ALTNAME_INVALID" || !isByAddress) throw error;
       const found = await sendByName(request, options, (await tls.namesOf?.(host)) ?? []);
       if (found === undefined) throw error;
       names.set(host, found.name);
@@ -121,9 +121,9 @@ export async function sendRequest(
     return await caller.http({ method, url, headers, signal, ...(body !== undefined && { body }) });
   } catch (error) {
     if (error instanceof NetError) throw error;
-    const said = timeout.signal.aborted ? messageOf(timeout.signal.reason) : fetchErrorMessage(error);
-    const remedy = REMEDIES[codeOf(error) ?? ""];
-    throw new NetError("unavailable", { tried: `${method} ${url}`, said, cause: error, ...(remedy && { remedy }) });
+    const reason = timeout.signal.aborted ? messageOf(timeout.signal.reason) : fetchErrorMessage(error);
+    const remedy = REMEDIES[errorCode(error) ?? ""];
+    throw new NetError("unavailable", { tried: `${method} ${url}`, said: reason, cause: error, ...(remedy && { remedy }) });
   } finally {
     cancel();
   }
@@ -131,8 +131,8 @@ export async function sendRequest(
 
 /** Reads the body. Stops and throws a NetError `exhausted` if it exceeds `limit` bytes. */
 export async function readBody(answer: HttpResponse, url: string, limit: number): Promise<Uint8Array> {
-  const whole = await readWhole(answer.body, limit);
-  if (whole !== undefined) return whole;
+  const bytes = await readWhole(answer.body, limit);
+  if (bytes !== undefined) return bytes;
   const remedy = "lower the Mesos --max_completed_… flags to retain less history";
   throw new NetError("exhausted", { tried: `read the response from ${url}`, said: `more than ${limit} bytes`, remedy });
 }
@@ -142,11 +142,11 @@ const SHOWN_BYTES = 300;
 /** Converts a non-200 response to an error that quotes the start of the body. */
 export async function readHttpError(answer: HttpResponse, url: string): Promise<NetError> {
   const body = await readStart(answer);
-  const said = `HTTP ${answer.status}${body === "" ? "" : `: ${body}`}`;
+  const reason = `HTTP ${answer.status}${body === "" ? "" : `: ${body}`}`;
   if (answer.status === 401 || answer.status === 403) {
     return new NetError("permission", {
       tried: `call ${url}`,
-      said,
+      said: reason,
       remedy: "put valid Mesos credentials in the file named by mesos_token_file",
     });
   }
@@ -154,7 +154,7 @@ export async function readHttpError(answer: HttpResponse, url: string): Promise<
     answer.status < 500
       ? "check that the URL points to Mesos"
       : "check the Mesos log on that host; the request is retried automatically";
-  return new NetError("unavailable", { tried: `call ${url}`, said, remedy });
+  return new NetError("unavailable", { tried: `call ${url}`, said: reason, remedy });
 }
 
 async function readStart(answer: HttpResponse): Promise<string> {
@@ -212,7 +212,7 @@ const REMEDIES: Readonly<Record<string, string>> = {
   UNABLE_TO_GET_ISSUER_CERT_LOCALLY: CA_REMEDY,
 };
 
-function codeOf(error: unknown): string | undefined {
+function errorCode(error: unknown): string | undefined {
   return error instanceof Error && "code" in error && typeof error.code === "string" ? error.code : undefined;
 }
 

@@ -1,4 +1,4 @@
-import { memberOf, stringOrUndefined } from "../task-mesos-json.ts";
+import { readMember, stringOrUndefined } from "../task-mesos-json.ts";
 
 /**
  * Converts a Mesos credentials file to an Authorization header, or undefined if the file is empty. Accepts:
@@ -24,8 +24,8 @@ function parseCredential(text: string): { readonly principal: string; readonly s
   try {
     const value: unknown = JSON.parse(text);
     const [principal, secret] = [
-      stringOrUndefined(memberOf(value, "principal")),
-      stringOrUndefined(memberOf(value, "secret")),
+      stringOrUndefined(readMember(value, "principal")),
+      stringOrUndefined(readMember(value, "secret")),
     ];
     return principal === undefined || secret === undefined ? undefined : { principal, secret };
   } catch {

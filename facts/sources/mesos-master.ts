@@ -18,7 +18,7 @@ export interface MesosMasterOptions {
   /** Returns a number in [0, 1). */
   readonly random: () => number;
   readonly limits?: Partial<SubscribeLimits>;
-  readonly patience?: GracePeriods;
+  readonly gracePeriods?: GracePeriods;
 }
 
 export interface MesosMasterStatus {
@@ -91,7 +91,7 @@ export class MesosMasterSource implements Source {
       lookup: (hostname) => this.#hostnames.lookup(hostname),
       onProblem: (key, error) => this.#problems.set(`task ${key}`, error),
     });
-    this.#events = new MesosEvents(this.#cluster, clock, () => this.#publish(), options.patience);
+    this.#events = new MesosEvents(this.#cluster, clock, () => this.#publish(), options.gracePeriods);
   }
 
   start(sink: SourceSink): void {
@@ -121,7 +121,7 @@ export class MesosMasterSource implements Source {
     };
   }
 
-  knows(agent: string): boolean {
+  hasAgent(agent: string): boolean {
     return this.#since !== undefined && this.#complete && this.#events.isRegistered(agent);
   }
 

@@ -76,9 +76,9 @@ export class RecordDecoder {
     return record;
   }
 
-  #fail(said: string): never {
+  #fail(reason: string): never {
     this.#parts = [];
-    this.#failure = new NetError("invalid", { tried: "read a RecordIO stream", said });
+    this.#failure = new NetError("invalid", { tried: "read a RecordIO stream", said: reason });
     throw this.#failure;
   }
 }

@@ -1,7 +1,7 @@
 import { messageOf, NetError } from "../../lib/error.ts";
 import { parseLargeJson } from "../../lib/large-json.ts";
-import { objectOf } from "../../lib/object.ts";
-import { type JsonObject, memberOf } from "../task-mesos-json.ts";
+import { asRecord } from "../../lib/object.ts";
+import { type JsonObject, readMember } from "../task-mesos-json.ts";
 import { type Caller, callMesos, type HttpResponse, readHttpError } from "./mesos-http.ts";
 import { redirectTarget } from "./mesos-leader.ts";
 import { RecordDecoder } from "./mesos-recordio.ts";
@@ -25,7 +25,7 @@ export const DEFAULT_LIMITS: SubscribeLimits = {
 };
 
 /** The default heartbeat interval, and the bounds applied to the interval in SUBSCRIBED. */
-const HEARTBEAT_SECONDS = { usual: 15, least: 1, most: 300 };
+const HEARTBEAT_SECONDS = { usual: 15, min: 1, max: 300 };
 const MAX_REDIRECT_CHAIN = 3;
 
 export interface Subscription {
@@ -73,18 +73,18 @@ export async function subscribe(subscription: Subscription): Promise<never> {
     await readChunks(answer, AbortSignal.any([subscription.signal, silence.signal]), handleChunk);
   } catch (error) {
     if (error instanceof NetError) throw error;
-    const said = messageOf(silence.signal.aborted ? silence.signal.reason : error);
+    const reason = messageOf(silence.signal.aborted ? silence.signal.reason : error);
     throw new NetError("unavailable", {
       tried: `read the events of ${url}`,
-      said,
+      said: reason,
       remedy: RECONNECT_REMEDY,
       cause: error,
     });
   } finally {
     cancel();
   }
-  const said = decoder.atBoundary ? "the master ended the stream" : "the stream ended inside a record";
-  throw new NetError("unavailable", { tried: `read the events of ${url}`, said, remedy: RECONNECT_REMEDY });
+  const reason = decoder.atBoundary ? "the master ended the stream" : "the stream ended inside a record";
+  throw new NetError("unavailable", { tried: `read the events of ${url}`, said: reason, remedy: RECONNECT_REMEDY });
 }
 
 async function open({ caller, base, signal, limits }: Subscription): Promise<{ url: string; answer: HttpResponse }> {
@@ -136,7 +136,7 @@ async function readChunks(
 async function parseEvent(record: Uint8Array, url: string): Promise<JsonObject> {
   if (record.length === 0) return {};
   try {
-    return objectOf(await parseLargeJson(record));
+    return asRecord(await parseLargeJson(record));
   } catch (error) {
     const remedy = "set mesos_master to the URL of a Mesos master";
     throw new NetError("invalid", { tried: `read an event of ${url}`, said: messageOf(error), remedy, cause: error });
@@ -145,7 +145,7 @@ async function parseEvent(record: Uint8Array, url: string): Promise<JsonObject> 
 
 function computeIdleTimeoutMs(event: JsonObject, { heartbeats }: SubscribeLimits): number | undefined {
   if (event["type"] !== "SUBSCRIBED") return undefined;
-  const said = memberOf(event, "subscribed", "heartbeat_interval_seconds");
-  const seconds = typeof said === "number" ? said : HEARTBEAT_SECONDS.usual;
-  return heartbeats * 1000 * Math.min(HEARTBEAT_SECONDS.most, Math.max(HEARTBEAT_SECONDS.least, seconds));
+  const announced = readMember(event, "subscribed", "heartbeat_interval_seconds");
+  const seconds = typeof announced === "number" ? announced : HEARTBEAT_SECONDS.usual;
+  return heartbeats * 1000 * Math.min(HEARTBEAT_SECONDS.max, Math.max(HEARTBEAT_SECONDS.min, seconds));
 }

@@ -1,6 +1,6 @@
 import { tryParseIp } from "../../lib/address.ts";
 import { parseZooKeeperUrl as parse, type ZooKeeperUrl } from "../../lib/zookeeper-url.ts";
-import { integerInRange, memberOf, stringOrUndefined } from "../task-mesos-json.ts";
+import { integerInRange, readMember, stringOrUndefined } from "../task-mesos-json.ts";
 
 /**
  * Parses a Mesos `--zk` or `--master` URL: `zk://[user:password@]host[:port],…/path`. Throws a NetError `invalid` that
@@ -27,9 +27,9 @@ export function leadingCandidate(children: readonly string[]): string | undefine
 
 /** Returns the base URL from a JSON MasterInfo, or undefined if it has no address. */
 export function masterBase(info: unknown, scheme: "http" | "https"): string | undefined {
-  const [, pidHost, pidPort] = /@\[?([^\]]+?)\]?:(\d+)$/.exec(stringOrUndefined(memberOf(info, "pid")) ?? "") ?? [];
-  const host = stringOrUndefined(memberOf(info, "address", "ip")) ?? pidHost;
-  const port = integerInRange(memberOf(info, "address", "port"), 1, 65_535) ?? integerInRange(pidPort, 1, 65_535);
+  const [, pidHost, pidPort] = /@\[?([^\]]+?)\]?:(\d+)$/.exec(stringOrUndefined(readMember(info, "pid")) ?? "") ?? [];
+  const host = stringOrUndefined(readMember(info, "address", "ip")) ?? pidHost;
+  const port = integerInRange(readMember(info, "address", "port"), 1, 65_535) ?? integerInRange(pidPort, 1, 65_535);
   const ip = tryParseIp(host ?? "");
   if (ip === undefined || port === undefined) return undefined;
   return `${scheme}://${ip.family === 6 ? `[${host}]` : host}:${port}`;

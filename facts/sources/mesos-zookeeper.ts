@@ -6,7 +6,7 @@ import type { LeaderFinder } from "./mesos-leader.ts";
 import { candidatesAmong, leadingCandidate, masterBase, onlyOldCandidates } from "./mesos-zookeeper-url.ts";
 
 export interface ZooKeeperLeaderOptions {
-  readonly place: ZooKeeperUrl;
+  readonly url: ZooKeeperUrl;
   /** URL scheme of the masters' API. */
   readonly scheme: "http" | "https";
   readonly clock: Clock;
@@ -53,11 +53,11 @@ class ZooKeeperLeader implements LeaderFinder {
     void this.#run();
     if (this.#leader === undefined) await this.#pause(FIND_MS, signal, this.#waiting);
     if (this.#leader !== undefined) return this.#leader;
-    const { servers, path } = this.#options.place;
-    const { said, remedy } = this.#problem;
+    const { servers, path } = this.#options.url;
+    const { said: reason, remedy } = this.#problem;
     throw new NetError("unavailable", {
       tried: `find the leading Mesos master at ${path} of ZooKeeper ${servers.join(",")}`,
-      ...(said !== undefined && { said }),
+      ...(reason !== undefined && { said: reason }),
       ...(remedy !== undefined && { remedy }),
     });
   }
@@ -70,7 +70,7 @@ class ZooKeeperLeader implements LeaderFinder {
   async #run(): Promise<void> {
     if (this.#isRunning) return;
     this.#isRunning = true;
-    const { place: url, clock } = this.#options;
+    const { url, clock } = this.#options;
     const { signal } = this.#stopping;
     while (!signal.aborted) {
       try {
@@ -102,7 +102,7 @@ class ZooKeeperLeader implements LeaderFinder {
 
   /** Returns true if a leader is registered. Otherwise the previous leader stays in use as a fallback. */
   async #readMasters(session: ZooKeeperSession, onChange: () => void): Promise<boolean> {
-    const { path } = this.#options.place;
+    const { path } = this.#options.url;
     try {
       const names = await session.watchChildren(path, onChange);
       const znodes = candidatesAmong(names).map((name) => `${path}/${name}`);

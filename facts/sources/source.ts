@@ -1,6 +1,6 @@
 import type { NetError } from "../../lib/error.ts";
 import type { LeadingMaster } from "../fact.ts";
-import { refOf, type Task, type TaskRef } from "../task.ts";
+import { taskRef, type Task, type TaskRef } from "../task.ts";
 
 /** Changes to a set of tasks. */
 export interface TaskDelta {
@@ -45,7 +45,7 @@ export interface Source {
   /** Returns the task sets that were reported completely. A source without this method claims no authority. */
   authority?(): SourceAuthority;
   /** Returns true while the source receives immediate updates for all tasks of this agent. */
-  knows?(agent: string): boolean;
+  hasAgent?(agent: string): boolean;
   /** Requests an immediate poll, because another source has reported a newer state. */
   pollNow?(): void;
   /** Starts the source. Call only once. Failures are reported to the sink and retried, never thrown. */
@@ -60,7 +60,7 @@ export type TaskMap = ReadonlyMap<string, Task>;
 /** Computes the delta between two sets in linear time. Compares tasks by value, ignoring field order. */
 export function diffTasks(before: TaskMap, after: TaskMap): TaskDelta {
   const put = [...after].filter(([key, task]) => !sameTask(before.get(key), task)).map(([, task]) => task);
-  const removed = [...before].filter(([key]) => !after.has(key)).map(([, task]) => refOf(task));
+  const removed = [...before].filter(([key]) => !after.has(key)).map(([, task]) => taskRef(task));
   return { put, removed };
 }
 

@@ -18,18 +18,18 @@ export type SettingValue = string | number;
 /** The settings in the cluster definition. A newer release may have stored keys that this release does not know. */
 export type ClusterValues = ReadonlyMap<string, SettingValue>;
 
-export function scopeOf(key: Key): Scope {
+export function settingScope(key: Key): Scope {
   if (CLUSTER_DEFAULT_KEYS.includes(key)) return "cluster-default";
   return CLUSTER_KEYS.includes(key) ? "cluster" : "node";
 }
 
 /** Throws a NetError `invalid` unless `key` is a cluster-wide setting. */
 export function requireClusterKey(key: string, tried: string): Key {
-  if (isKey(key) && scopeOf(key) !== "node") return key;
-  const said = isKey(key)
+  if (isKey(key) && settingScope(key) !== "node") return key;
+  const reason = isKey(key)
     ? `${key} is a per-node setting, so you must change it in each node's configuration file`
     : `unknown setting ${JSON.stringify(key)}${suggestKey(key)}`;
-  throw new NetError("invalid", { tried, said, remedy: `the cluster-wide settings are ${CLUSTER_KEYS.join(", ")}` });
+  throw new NetError("invalid", { tried, said: reason, remedy: `the cluster-wide settings are ${CLUSTER_KEYS.join(", ")}` });
 }
 
 /** Returns true if the node's file, environment or command line sets the key. */
@@ -43,7 +43,7 @@ export function withClusterValues(local: Settings, values: ClusterValues): Setti
   const origins = { ...local.origins };
   for (const key of CLUSTER_KEYS) {
     const value = SCHEMA[key].accept(values.get(key));
-    if (value === undefined || (scopeOf(key) === "cluster-default" && isSetLocally(local, key))) continue;
+    if (value === undefined || (settingScope(key) === "cluster-default" && isSetLocally(local, key))) continue;
     Object.assign(config, { [key]: value });
     origins[key] = CLUSTER_ORIGIN;
   }

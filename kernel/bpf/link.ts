@@ -21,10 +21,10 @@ export class CgroupLink {
     if (result >= 0) return new CgroupLink(result);
     const tried = `attach a BPF program to cgroup hook ${hook}`;
     if (result !== -EPERM) throw bpfError(-result, { tried });
-    const said = "permission denied, or another program is attached exclusively";
+    const reason = "permission denied, or another program is attached exclusively";
     throw bpfError(EPERM, {
       tried,
-      said,
+      said: reason,
       remedy: "run as root, and check for other programs with `bpftool cgroup tree`",
     });
   }

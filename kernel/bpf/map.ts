@@ -1,5 +1,5 @@
 import { fromCString } from "../../lib/bytes.ts";
-import { addressOf, trySystemCall } from "../ffi.ts";
+import { bufferAddress, trySystemCall } from "../ffi.ts";
 import { BPF_NAME_MAX, bpfError, encodeBpfAttribute, openPinnedBpf, pinBpf, readBpfInfo, tryBpf } from "./syscall.ts";
 
 /** Map types (linux/bpf.h, enum bpf_map_type). A full `lru-hash` evicts old elements automatically. */
@@ -50,8 +50,8 @@ export class BpfMap {
     // Allocate explicit ArrayBuffers. Otherwise the runtime moves a small array when its buffer is first accessed.
     this.#key = new Uint8Array(new ArrayBuffer(spec.keyBytes));
     this.#value = new Uint8Array(new ArrayBuffer(spec.valueBytes));
-    const key = addressOf(this.#key);
-    this.#attribute = encodeBpfAttribute({ u32: { 0: descriptor }, u64: { 8: key, 16: addressOf(this.#value) } });
+    const key = bufferAddress(this.#key);
+    this.#attribute = encodeBpfAttribute({ u32: { 0: descriptor }, u64: { 8: key, 16: bufferAddress(this.#value) } });
     this.#deleteAttribute = encodeBpfAttribute({ u32: { 0: descriptor }, u64: { 8: key } });
   }
 
@@ -65,7 +65,7 @@ export class BpfMap {
         4: spec.keyBytes,
         8: spec.valueBytes,
         12: spec.capacity,
-        16: flagsOf(spec),
+        16: mapFlags(spec),
       },
       name: [28, spec.name],
     });
@@ -179,7 +179,7 @@ export class BpfMap {
     position?: Uint8Array,
     next?: Uint8Array,
   ): Uint8Array {
-    const pointerTo = (bytes: Uint8Array | undefined): number => (bytes === undefined ? 0 : addressOf(bytes));
+    const pointerTo = (bytes: Uint8Array | undefined): number => (bytes === undefined ? 0 : bufferAddress(bytes));
     return encodeBpfAttribute({
       u64: { 0: pointerTo(position), 8: pointerTo(next), 16: pointerTo(keys), 24: pointerTo(values) },
       u32: { 32: count, 36: this.descriptor },
@@ -198,7 +198,7 @@ function readBatchCount(attribute: Uint8Array): number {
   return new DataView(attribute.buffer).getUint32(32, true);
 }
 
-function flagsOf({ type }: MapSpec): number {
+function mapFlags({ type }: MapSpec): number {
   return type === "hash" ? BPF_F_NO_PREALLOC : 0;
 }
 
@@ -207,7 +207,7 @@ function matchesSpec(descriptor: number, spec: MapSpec): boolean {
   const info = readBpfInfo(descriptor, MAP_INFO_BYTES);
   const name = fromCString(new Uint8Array(info.buffer, 24, BPF_NAME_MAX + 1));
   const numbers = [0, 8, 12, 16, 20].map((offset) => info.getUint32(offset, true));
-  const expected = [TYPE[spec.type], spec.keyBytes, spec.valueBytes, spec.capacity, flagsOf(spec)];
+  const expected = [TYPE[spec.type], spec.keyBytes, spec.valueBytes, spec.capacity, mapFlags(spec)];
   return name === spec.name && expected.every((value, index) => value === numbers[index]);
 }
 

@@ -1,5 +1,5 @@
 import { fromCString } from "../../lib/bytes.ts";
-import { addressOf, trySystemCall } from "../ffi.ts";
+import { bufferAddress, trySystemCall } from "../ffi.ts";
 import { withoutSignals } from "../signal.ts";
 import { BPF_NAME_MAX, bpfError, encodeBpfAttribute, readBpfInfo, tryBpf } from "./syscall.ts";
 
@@ -72,7 +72,7 @@ function load({ name, hook, instructions }: ProgramSpec, log: Uint8Array | undef
       28: log?.length ?? 0,
       68: attach,
     },
-    u64: { 8: addressOf(instructions), 16: addressOf(license), 32: log === undefined ? 0 : addressOf(log) },
+    u64: { 8: bufferAddress(instructions), 16: bufferAddress(license), 32: log === undefined ? 0 : bufferAddress(log) },
     name: [48, name],
   });
   // A signal makes the verifier fail with EAGAIN, and Bun's garbage collector sends signals.
@@ -97,7 +97,7 @@ export function programInfo(descriptor: number): ProgramInfo {
   const maps = new Uint8Array(new ArrayBuffer(4 * MAPS_MAX));
   const info = readBpfInfo(descriptor, PROGRAM_INFO_BYTES, (view) => {
     view.setUint32(52, MAPS_MAX, true);
-    view.setBigUint64(56, BigInt(addressOf(maps)), true);
+    view.setBigUint64(56, BigInt(bufferAddress(maps)), true);
   });
   const count = Math.min(info.getUint32(52, true), MAPS_MAX);
   const view = new DataView(maps.buffer);

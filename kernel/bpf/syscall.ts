@@ -1,7 +1,7 @@
 import { cString } from "../../lib/bytes.ts";
 import type { NetErrorDetails } from "../../lib/error.ts";
 import { errnoError } from "../errno.ts";
-import { addressOf, trySystemCall } from "../ffi.ts";
+import { bufferAddress, trySystemCall } from "../ffi.ts";
 
 /** The bpf(2) commands that we use (linux/bpf.h, enum bpf_cmd). */
 const COMMAND = {
@@ -81,14 +81,14 @@ export function pinBpf(descriptor: number, path: string): void {
   bpf(
     `pin a BPF object at ${path}`,
     "objectPin",
-    encodeBpfAttribute({ u64: { 0: addressOf(text) }, u32: { 8: descriptor } }),
+    encodeBpfAttribute({ u64: { 0: bufferAddress(text) }, u32: { 8: descriptor } }),
   );
 }
 
 /** Returns a file descriptor for the object pinned at `path`, if any. */
 export function openPinnedBpf(path: string): number | undefined {
   const text = cString(path);
-  const result = tryBpf("objectGet", encodeBpfAttribute({ u64: { 0: addressOf(text) } }));
+  const result = tryBpf("objectGet", encodeBpfAttribute({ u64: { 0: bufferAddress(text) } }));
   if (result === -ENOENT) return undefined;
   if (result < 0) throw bpfError(-result, { tried: `open the BPF object at ${path}` });
   return result;
@@ -102,7 +102,7 @@ export function readBpfInfo(descriptor: number, size: number, prepare?: (view: D
   const info = new Uint8Array(size);
   const view = new DataView(info.buffer);
   prepare?.(view);
-  const attribute = encodeBpfAttribute({ u32: { 0: descriptor, 4: size }, u64: { 8: addressOf(info) } });
+  const attribute = encodeBpfAttribute({ u32: { 0: descriptor, 4: size }, u64: { 8: bufferAddress(info) } });
   bpf("query a BPF object", "objectInfo", attribute);
   return view;
 }

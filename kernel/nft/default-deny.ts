@@ -42,7 +42,7 @@ export function readDefaultDenyChains(enter: <T>(action: () => T) => T): Default
   try {
     const chains = dump(GETCHAIN, decodeBaseChain);
     const lastRuleDrops = new Map(
-      dump(GETRULE, (rule, family) => [keyOf(rule, RULE.chain, family), dropsAll(rule)] as const),
+      dump(GETRULE, (rule, family) => [objectKey(rule, RULE.chain, family), dropsAll(rule)] as const),
     );
     return chains.filter(({ key, drops }) => drops || lastRuleDrops.get(key) === true).map(({ found }) => found);
   } finally {
@@ -54,11 +54,11 @@ function decodeBaseChain(chain: Attributes, family: string) {
   const hook = HOOKS[numberAt(readAttributes(chain.get(CHAIN.hook) ?? new Uint8Array()), HOOK_NUMBER) ?? -1];
   if (hook === undefined || textAt(chain, CHAIN.type) !== "filter") return undefined;
   const found: DefaultDenyChain = { family, table: textAt(chain, CHAIN.table), chain: textAt(chain, CHAIN.name), hook };
-  return { key: keyOf(chain, CHAIN.name, family), drops: numberAt(chain, CHAIN.policy) === DROP, found };
+  return { key: objectKey(chain, CHAIN.name, family), drops: numberAt(chain, CHAIN.policy) === DROP, found };
 }
 
 /** Chains and rules both store the table name in attribute 1. */
-function keyOf(object: Attributes, name: number, family: string): string {
+function objectKey(object: Attributes, name: number, family: string): string {
   return `${family} ${textAt(object, CHAIN.table)} ${textAt(object, name)}`;
 }
 

@@ -59,11 +59,11 @@ const EMPTY = new Uint8Array();
 export function readSetTypes(socket: Netlink, family: string, table: string, set: string): SetTypes | undefined {
   const message = encodeSetRequest(NFT_MSG_GETSET, family, table, set);
   return socket.get({ message, tried: () => `list set ${family} ${table} ${set}` }, (reply) => {
-    const description = attributesOf(reply);
-    const key = decodeFieldTypes(u32Of(description, NFTA_SET_KEY_TYPE) ?? 0);
-    const dataNumber = u32Of(description, NFTA_SET_DATA_TYPE);
+    const description = messageAttributes(reply);
+    const key = decodeFieldTypes(readU32Attribute(description, NFTA_SET_KEY_TYPE) ?? 0);
+    const dataNumber = readU32Attribute(description, NFTA_SET_DATA_TYPE);
     const data = dataNumber === NFT_DATA_VERDICT ? "verdict" : dataNumber && decodeFieldTypes(dataNumber);
-    const interval = ((u32Of(description, NFTA_SET_FLAGS) ?? 0) & NFT_SET_INTERVAL) !== 0;
+    const interval = ((readU32Attribute(description, NFTA_SET_FLAGS) ?? 0) & NFT_SET_INTERVAL) !== 0;
     if (key === undefined || interval || (dataNumber !== undefined && data === undefined)) return undefined;
     return { key, data: data === 0 ? undefined : data };
   });
@@ -125,7 +125,7 @@ export function readChains(socket: Netlink, family: string, table: string): stri
   socket.get({ message: tableRequest, tried }, () => undefined);
   const message = request(NFT_MSG_GETCHAIN, family).attributeText(NFTA_CHAIN_TABLE, table).finish();
   return socket.dump({ message, tried }, (reply) => {
-    const attributes = attributesOf(reply);
+    const attributes = messageAttributes(reply);
     const name = attributes.get(NFTA_CHAIN_NAME);
     const owner = attributes.get(NFTA_CHAIN_TABLE);
     return name !== undefined && owner !== undefined && fromCString(owner) === table ? fromCString(name) : undefined;
@@ -147,12 +147,12 @@ function encodeSetRequest(type: number, family: string, table: string, set: stri
   return request(type, family).attributeText(NFTA_SET_TABLE, table).attributeText(NFTA_SET_NAME, set).finish();
 }
 
-function attributesOf(message: Message): Attributes {
+function messageAttributes(message: Message): Attributes {
   return readAttributes(message.payload, FAMILY_HEADER);
 }
 
 /** nf_tables numbers are in network byte order. */
-function u32Of(attributes: Attributes, type: number): number | undefined {
+function readU32Attribute(attributes: Attributes, type: number): number | undefined {
   const bytes = attributes.get(type);
   return bytes === undefined ? undefined : readU16Network(bytes) * 0x10000 + readU16Network(bytes, 2);
 }
@@ -160,7 +160,7 @@ function u32Of(attributes: Attributes, type: number): number | undefined {
 /** Decodes the elements in one dump message. Exported for the fuzz test. */
 export function decodeElements(message: Message, types: SetTypes): NftElement[] {
   const elements: NftElement[] = [];
-  const list = attributesOf(message).get(NFTA_ELEMENTS) ?? EMPTY;
+  const list = messageAttributes(message).get(NFTA_ELEMENTS) ?? EMPTY;
   forEachAttribute(list, 0, (_, bytes) => elements.push(decodeElement(bytes, types)));
   return elements;
 }
@@ -192,7 +192,7 @@ function decodeValueFields(bytes: Uint8Array, types: SetTypes["key"] | undefined
 
 function decodeVerdict(bytes: Uint8Array): string {
   const attributes = readAttributes(readAttributes(bytes).get(NFTA_DATA_VERDICT) ?? EMPTY);
-  const word = VERDICT[(u32Of(attributes, NFTA_VERDICT_CODE) ?? 0) | 0] ?? "unknown";
+  const word = VERDICT[(readU32Attribute(attributes, NFTA_VERDICT_CODE) ?? 0) | 0] ?? "unknown";
   const chain = attributes.get(NFTA_VERDICT_CHAIN);
   return chain === undefined ? word : `${word} ${fromCString(chain)}`;
 }

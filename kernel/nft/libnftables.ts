@@ -117,11 +117,11 @@ function runText({ library, context }: LibrarySession, text: string): string {
 }
 
 function nftError(text: string, errors: string): NetError {
-  const said = errors.trim() === "" ? "nft gave no reason" : errors.trim();
-  const known = ERRNO_OF_TEXT.find(([phrase]) => said.includes(phrase));
+  const reason = errors.trim() === "" ? "nft gave no reason" : errors.trim();
+  const known = ERRNO_OF_TEXT.find(([phrase]) => reason.includes(phrase));
   return new NetError(known?.[2] ?? "kernel", {
     tried: `run nft ${quote(text.trim())}`,
-    said: quote(said),
+    said: quote(reason),
     ...(known === undefined ? {} : { errno: known[1] }),
   });
 }

@@ -35,12 +35,12 @@ export function readGeneration(socket: Netlink): number {
 
 /** Returns the generation in a message, or 0 if it has none. */
 export function decodeGeneration(message: Message): number {
-  return numberAt(attributesOf(message), GENERATION) ?? 0;
+  return numberAt(messageAttributes(message), GENERATION) ?? 0;
 }
 
 /** Returns the table name in a message of any object type. */
 export function decodeTableName(message: Message): string {
-  return textAt(attributesOf(message), TABLE);
+  return textAt(messageAttributes(message), TABLE);
 }
 
 /** Reads a table's structure without its set elements. Throws ENOENT if the table is missing. */
@@ -50,12 +50,12 @@ export function readOutline(socket: Netlink, family: number, table: string): Nft
   const tried = () => `list table ${table}`;
   const dump = <T>(type: number, decode: (attributes: Attributes) => T): T[] =>
     socket.dump({ message: message(type), tried }, (reply) => {
-      const attributes = attributesOf(reply);
+      const attributes = messageAttributes(reply);
       return textAt(attributes, TABLE) === table ? decode(attributes) : undefined;
     });
   const dormant = socket.get(
     { message: message(GETTABLE), tried },
-    (reply) => ((numberAt(attributesOf(reply), TABLE_FLAGS) ?? 0) & TABLE_DORMANT) !== 0,
+    (reply) => ((numberAt(messageAttributes(reply), TABLE_FLAGS) ?? 0) & TABLE_DORMANT) !== 0,
   );
   const chains = dump(GETCHAIN, (chain) => ({
     name: textAt(chain, CHAIN_NAME),
@@ -79,7 +79,7 @@ export function ruleComment(rule: Attributes): string | undefined {
   return comment && fromCString(comment.subarray(2));
 }
 
-function attributesOf(message: Message): Attributes {
+function messageAttributes(message: Message): Attributes {
   return readAttributes(message.payload, FAMILY_HEADER);
 }
 

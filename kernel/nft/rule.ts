@@ -1,4 +1,4 @@
-import { ipBytes, tryParsePrefix, widthOf } from "../../lib/address.ts";
+import { ipBytes, tryParsePrefix, addressBits } from "../../lib/address.ts";
 import { expression, NESTED, REG_1, REG32_FIRST, u32, type Write } from "./expression.ts";
 import { IFNAME_BYTES, parseIfname } from "./fields.ts";
 import { compileLoads, countRegisters, NETWORK_PROTOCOL, type Selector, takeSelectors, takeWords } from "./selector.ts";
@@ -153,7 +153,7 @@ function compileComparison({ bytes }: Selector, value: string, operator: number)
     return name && [compare(operator, name)];
   }
   const prefix = tryParsePrefix(value);
-  if (prefix === undefined || widthOf(prefix.ip.family) / 8 !== bytes) return undefined;
+  if (prefix === undefined || addressBits(prefix.ip.family) / 8 !== bytes) return undefined;
   const mask = new Uint8Array(bytes);
   const network = ipBytes(prefix.ip);
   for (let index = 0; index < bytes; index++) {

@@ -9,11 +9,11 @@ const MAX_AFFINITY = 86_400;
 
 /** Throws an `invalid` NetError if the service is malformed. */
 export function checkService(service: Service): void {
-  const said = findServiceProblem(service);
-  if (said === undefined) return;
+  const reason = findServiceProblem(service);
+  if (reason === undefined) return;
   throw new NetError("invalid", {
     tried: `configure service ${serviceName(service)}`,
-    said,
+    said: reason,
     remedy: "correct the service",
   });
 }
@@ -25,8 +25,8 @@ function findServiceProblem(service: Service): string | undefined {
     return `affinity ${affinity} s is not between 0 and ${MAX_AFFINITY}`;
   if (backends.length > MAX_BACKENDS) return `${backends.length} backends exceed the limit of ${MAX_BACKENDS}`;
   for (const [index, backend] of backends.entries()) {
-    const said = findBackendProblem(service, backend, backends[index - 1]);
-    if (said !== undefined) return `backend ${backendName(backend)} ${said}`;
+    const reason = findBackendProblem(service, backend, backends[index - 1]);
+    if (reason !== undefined) return `backend ${backendName(backend)} ${reason}`;
   }
   return undefined;
 }

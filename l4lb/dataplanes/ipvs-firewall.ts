@@ -84,7 +84,7 @@ const TABLE_COMMANDS: readonly string[] = [
 /** The nftables rules that support IPVS in one namespace. */
 export interface IpvsFirewall {
   /** The error message if nftables is unavailable. */
-  readonly lacking: string | undefined;
+  readonly unavailableReason: string | undefined;
   /** Reconciles the table and its addresses. Returns descriptions of the created objects. */
   prepare(addresses: readonly Ip[]): string[];
   /** Adds and removes addresses in one transaction. */
@@ -102,37 +102,37 @@ export function createIpvsFirewall(kernel: Kernel): IpvsFirewall {
  * that backends can reach.
  */
 export const NO_FIREWALL: IpvsFirewall = {
-  lacking: undefined,
+  unavailableReason: undefined,
   prepare: () => [],
   change: () => undefined,
   remove: () => undefined,
 };
 
 class Firewall implements IpvsFirewall {
-  lacking: string | undefined;
+  unavailableReason: string | undefined;
 
   constructor(private readonly kernel: Kernel) {}
 
   prepare(addresses: readonly Ip[]): string[] {
     // Every retry would make the kernel search for modules.
-    if (this.lacking !== undefined) return [];
+    if (this.unavailableReason !== undefined) return [];
     try {
       return this.#prepare(addresses);
     } catch (error) {
       if (!isUnsupported(error)) throw error;
-      this.lacking = error.message;
+      this.unavailableReason = error.message;
       return [];
     }
   }
 
   change(add: readonly Ip[], remove: readonly Ip[] = []): void {
-    if (this.lacking !== undefined) return;
+    if (this.unavailableReason !== undefined) return;
     const commands = [...buildElementCommands("add", add), ...buildElementCommands("delete", remove)];
     if (commands.length > 0) this.kernel.nftables.run(commands);
   }
 
   remove(): void {
-    if (this.lacking !== undefined) return;
+    if (this.unavailableReason !== undefined) return;
     try {
       if (this.#readOutline() !== undefined) this.kernel.nftables.run([`delete table ${TABLE}`]);
     } catch (error) {

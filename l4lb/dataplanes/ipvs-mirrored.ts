@@ -15,8 +15,8 @@ export class MirroredIpvsDataplane implements Dataplane {
   ) {}
 
   prepare(): PrepareResult {
-    const { made, ...rest } = this.node.prepare();
-    return { made: [...made, ...this.namespaces.reconcile(() => this.node.read())], ...rest };
+    const { created, ...rest } = this.node.prepare();
+    return { created: [...created, ...this.namespaces.reconcile(() => this.node.read())], ...rest };
   }
 
   read(): Service[] {

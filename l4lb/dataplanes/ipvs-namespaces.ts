@@ -119,7 +119,7 @@ export class IpvsNamespaces {
 
 /** Reconciles one namespace and returns its repairs and errors. */
 function repair(plane: Dataplane, services: readonly Service[]): string[] {
-  const { made } = plane.prepare();
+  const { created } = plane.prepare();
   const outcome = plane.apply(planServices(plane.read(), services));
-  return [...made, ...outcome.flatMap((error) => (error === undefined ? [] : [error.message]))];
+  return [...created, ...outcome.flatMap((error) => (error === undefined ? [] : [error.message]))];
 }

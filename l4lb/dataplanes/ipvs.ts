@@ -74,11 +74,11 @@ class IpvsDataplane implements Dataplane {
     const inherited = this.#adoptDcosServices();
     const own = this.#readManagedServices();
     // The sysctls exist only once the module is loaded, which listing the services has just triggered.
-    const made = [...this.#applySysctls(), ...inherited];
-    made.push(...this.#addresses.prepare(unique(own.map(({ key }) => key.ip))));
-    made.push(...this.#firewall.prepare(this.#addresses.all()));
-    const { lacking } = this.#firewall;
-    return lacking === undefined ? { made } : { made, lacking: [`masquerading: ${lacking}`] };
+    const created = [...this.#applySysctls(), ...inherited];
+    created.push(...this.#addresses.prepare(unique(own.map(({ key }) => key.ip))));
+    created.push(...this.#firewall.prepare(this.#addresses.all()));
+    const { missingFeatures } = this.#firewall;
+    return missingFeatures === undefined ? { created } : { created, missingFeatures: [`masquerading: ${missingFeatures}`] };
   }
 
   read(): Service[] {

@@ -1,5 +1,5 @@
 import type { NftRawElement } from "../../kernel/nft/nftables.ts";
-import { type Family, type Ip, ipFromBytes, widthOf } from "../../lib/address.ts";
+import { type Family, type Ip, ipFromBytes, addressBits } from "../../lib/address.ts";
 import { fromHex } from "../../lib/bytes.ts";
 import { type Backend, compareBackends, type Scheduler, type Service, type ServiceKey } from "../service.ts";
 import { buildSlots } from "./nftables-slots.ts";
@@ -112,7 +112,7 @@ export function encodeTarget({ ip, port }: Pick<Backend, "ip" | "port">): string
 
 /** Returns the number of hex digits in an address. */
 export function addressDigits(family: Family): number {
-  return widthOf(family) / 4;
+  return addressBits(family) / 4;
 }
 
 function encodePort(port: number): string {

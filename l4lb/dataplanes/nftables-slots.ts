@@ -123,8 +123,8 @@ function isWithinTolerance(weights: readonly number[], counts: readonly number[]
  */
 function buildMaglevTable(backends: readonly Backend[]): number[] {
   const active = backends.flatMap((backend, index) => (backend.weight > 0 ? [{ backend, index }] : []));
-  const fitting = MAGLEV_SIZES.find(({ prime, each }) => prime >= each * active.length);
-  const size = fitting?.prime ?? MAX_TABLE;
+  const tableSize = MAGLEV_SIZES.find(({ prime, each }) => prime >= each * active.length);
+  const size = tableSize?.prime ?? MAX_TABLE;
   const total = sum(active.map(({ backend }) => backend.weight));
   const turns = active.map(({ backend, index }) => {
     const name = backendName(backend);

@@ -24,7 +24,7 @@ import { readVipRoutes } from "./vip-device.ts";
 /** Cached kernel state, indexed by service key (`encodeServiceKey`) and address key (`addressKey`). */
 export class NftablesState {
   /** Services whose elements are complete and consistent. */
-  readonly whole = new Map<string, Service>();
+  readonly intactServices = new Map<string, Service>();
   /** The slot maps of intact large services. */
   readonly #slotMaps = new Map<string, SlotMap>();
   /** The elements of incomplete or inconsistent services. */
@@ -43,19 +43,19 @@ export class NftablesState {
    * backend. That state is never valid, so the next plan rewrites or removes the service.
    */
   services(): Service[] {
-    const whole = [...this.whole].map(([serviceKey, service]) =>
+    const intactServices = [...this.intactServices].map(([serviceKey, service]) =>
       this.#hasAddressAndRoute(serviceKey) ? service : toInvalidService(service),
     );
     const damaged = [...this.damaged.values()].flatMap((setElements) => {
       const key = identifyService(setElements);
       return key === undefined ? [] : [toInvalidService(key)];
     });
-    return [...whole, ...damaged];
+    return [...intactServices, ...damaged];
   }
 
   /** Returns a service if it is intact. */
   held(serviceKey: string): ServiceEntry | undefined {
-    const service = this.whole.get(serviceKey);
+    const service = this.intactServices.get(serviceKey);
     return service && { service, lead: this.#slotMaps.get(serviceKey) ?? buildSlotMap(service) };
   }
 
@@ -69,7 +69,7 @@ export class NftablesState {
 
   delete(serviceKey: string, ip: Ip): void {
     this.damaged.delete(serviceKey);
-    this.whole.delete(serviceKey);
+    this.intactServices.delete(serviceKey);
     this.#slotMaps.delete(serviceKey);
     const key = addressKey(ip);
     const others = (this.#servicesByAddress.get(key) ?? []).filter((each) => each !== serviceKey);
@@ -94,7 +94,7 @@ export class NftablesState {
   }
 
   #storeEntry(serviceKey: string, { service, lead }: ServiceEntry): void {
-    this.whole.set(serviceKey, service);
+    this.intactServices.set(serviceKey, service);
     if (lead !== undefined && isLarge(service)) this.#slotMaps.set(serviceKey, lead);
     else this.#slotMaps.delete(serviceKey);
   }

@@ -187,7 +187,7 @@ export type SlotType = "integer" | "mark";
 /** A plan that creates the missing parts of the table. */
 export interface TableRepair {
   /** Descriptions of the objects to create. */
-  readonly made: readonly string[];
+  readonly created: readonly string[];
   /** nft commands, grouped by transaction. */
   readonly transactions: readonly (readonly string[])[];
 }
@@ -215,7 +215,7 @@ export function planTableRepair(
       return [`add chain inet ${L4LB_TABLE} ${name}${body}`];
     }),
   ];
-  const made = [
+  const created = [
     ...(needsTable ? [`table inet ${L4LB_TABLE}`] : []),
     ...missing.map(([object, name]) => `${object} ${name}`),
     ...outdated.map(({ name }) => `chain ${name}`),
@@ -225,7 +225,7 @@ export function planTableRepair(
   const direct = outdated.filter(({ name }) => DIRECTLY_ENCODED.test(name));
   const others = outdated.filter(({ name }) => !DIRECTLY_ENCODED.test(name));
   const transactions = [[...base, ...others.flatMap(buildChainCommands)], ...direct.map(buildChainCommands)];
-  return { made, transactions: transactions.filter((commands) => commands.length > 0) };
+  return { created, transactions: transactions.filter((commands) => commands.length > 0) };
 }
 
 /** Returns the names of the chains that do not belong in the table. */

@@ -109,7 +109,7 @@ class NftablesDataplane implements Dataplane {
     const device = prepareVipDevice(this.kernel);
     this.#removeExpiredAddresses();
     this.#cleanups.retry(this.kernel);
-    return { made: [...table, ...device] };
+    return { created: [...table, ...device] };
   }
 
   read(): Service[] {
@@ -156,7 +156,7 @@ class NftablesDataplane implements Dataplane {
 
   counters(): ServiceCounters[] {
     const state = this.#state ?? this.#readAll();
-    return readCounters(this.kernel, [...state.whole.values()]);
+    return readCounters(this.kernel, [...state.intactServices.values()]);
   }
 
   remove(): void {
@@ -239,7 +239,7 @@ class NftablesDataplane implements Dataplane {
     return indexes.flatMap((index) => {
       const change = changes[index];
       if (change === undefined) return [];
-      const serviceKey = encodeServiceKey(keyOf(change));
+      const serviceKey = encodeServiceKey(changedServiceKey(change));
       const before = state.held(serviceKey);
       const after = change.do === "put" ? assignSlots(change.service, before) : undefined;
       const damaged = state.damaged.has(serviceKey);
@@ -271,7 +271,7 @@ class NftablesDataplane implements Dataplane {
       add,
     );
     for (const { change, after } of steps) {
-      const key = keyOf(change);
+      const key = changedServiceKey(change);
       if (after !== undefined) state.put(encodeServiceKey(key), after);
       else state.delete(encodeServiceKey(key), key.ip);
       this.#trackUnused(state, key.ip);
@@ -289,7 +289,7 @@ class NftablesDataplane implements Dataplane {
   /** Returns descriptions of the created objects. */
   #ensureTable(requiredMaps: readonly MapSpec[], slots: SlotType = "integer"): string[] {
     const { nftables } = this.kernel;
-    const { made, transactions } = planTableRepair(nftables.outline("inet", L4LB_TABLE), requiredMaps, slots);
+    const { created, transactions } = planTableRepair(nftables.outline("inet", L4LB_TABLE), requiredMaps, slots);
     try {
       for (const commands of transactions) this.#tableWatcher.change(0, () => nftables.run(commands));
     } catch (error) {
@@ -297,7 +297,7 @@ class NftablesDataplane implements Dataplane {
       if (slots === "mark" || !(error instanceof NetError) || error.errno !== undefined) throw error;
       return this.#ensureTable(requiredMaps, "mark");
     }
-    return [...made];
+    return [...created];
   }
 
   /** A foreign chain can drop or redirect traffic. Returns a description of each removed chain. */
@@ -334,7 +334,7 @@ class NftablesDataplane implements Dataplane {
       attempt(() => this.#addMissingRoutes(done, fail)),
     );
     for (const { change, before, damaged } of done) {
-      const key = keyOf(change);
+      const key = changedServiceKey(change);
       const after = change.do === "put" ? change.service : undefined;
       this.#cleanups.add(encodeServiceKey(key), { key, before, after, damaged });
     }
@@ -347,11 +347,11 @@ class NftablesDataplane implements Dataplane {
   #addMissingRoutes(done: readonly Step[], fail: (indexes: readonly number[], error: Error | undefined) => void): void {
     const state = this.#state;
     if (state === undefined) return;
-    const touched = Map.groupBy(done, ({ change }) => addressKey(keyOf(change).ip));
+    const touched = Map.groupBy(done, ({ change }) => addressKey(changedServiceKey(change).ip));
     const unrouted = [...touched].flatMap(([key, [first, ...others]]) =>
-      first === undefined || state.routes.has(key) || !state.isOwned(keyOf(first.change).ip)
+      first === undefined || state.routes.has(key) || !state.isOwned(changedServiceKey(first.change).ip)
         ? []
-        : [{ key, ip: keyOf(first.change).ip, indexes: [first, ...others].map(({ index }) => index) }],
+        : [{ key, ip: changedServiceKey(first.change).ip, indexes: [first, ...others].map(({ index }) => index) }],
     );
     const outcome = changeVipRoutes(
       this.kernel,
@@ -403,7 +403,7 @@ function checkChange(change: Change): void {
   if (change.do === "put") checkService(change.service);
 }
 
-function keyOf(change: Change): ServiceKey {
+function changedServiceKey(change: Change): ServiceKey {
   const { protocol, ip, port } = change.do === "put" ? change.service : change.key;
   return { protocol, ip, port };
 }

@@ -20,7 +20,7 @@ interface DataplaneSettings {
 export function createDataplaneFactories(settings: DataplaneSettings): DataplaneFactories {
   const { l4lb_cgroup: cgroup, l4lb_bpf_dir: pins, l4lb_cni_dir: directory } = settings;
   const socket = () => {
-    const paths = { bpffs: dirname(pins), folder: basename(pins) };
+    const paths = { bpffs: dirname(pins), directory: basename(pins) };
     return openSocketDataplane({ ...paths, cgroup: cgroup === "" ? ensureRootCgroup() : cgroup });
   };
   const namespaces = { files: linuxFiles, directory };

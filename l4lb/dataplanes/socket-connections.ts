@@ -17,22 +17,22 @@ export interface Connection {
 /** Yields the sockets in both the connection array and the overflow map. */
 export function* readConnections({ connections, crowded }: SocketMaps): Generator<Connection> {
   const parts = connections.dump();
-  const cells = viewOf(parts.values);
+  const cells = toDataView(parts.values);
   for (let part = 0; part < parts.count; part++) {
     const end = (part + 1) * PART.bytes;
-    for (let cellOffset = part * PART.bytes + PART.places; cellOffset < end; cellOffset += CELL_VALUE.bytes) {
+    for (let cellOffset = part * PART.bytes + PART.cells; cellOffset < end; cellOffset += CELL_VALUE.bytes) {
       const cookie = cells.getBigUint64(cellOffset + CELL_VALUE.cookie, true);
       if (cookie !== 0n) yield decodeConnection(cells, cellOffset + CELL_VALUE.connection, cookie);
     }
   }
   const { keys, values, count } = crowded.dump();
-  const [cookies, connected] = [viewOf(keys), viewOf(values)];
+  const [cookies, connected] = [toDataView(keys), toDataView(values)];
   for (let index = 0; index < count; index++) {
     yield decodeConnection(connected, index * CONNECTION_VALUE.bytes, cookies.getBigUint64(index * 8, true));
   }
 }
 
-function viewOf(bytes: Uint8Array): DataView {
+function toDataView(bytes: Uint8Array): DataView {
   return new DataView(bytes.buffer, bytes.byteOffset, bytes.byteLength);
 }
 

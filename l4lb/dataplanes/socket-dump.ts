@@ -24,46 +24,46 @@ export class MapDump {
   }
 
   /** Returns an entry's key, or its first `bytes`, in hex. */
-  name(place: number, bytes = this.#keyWidth / 2): string {
-    const start = place * this.#keyWidth;
+  name(index: number, bytes = this.#keyWidth / 2): string {
+    const start = index * this.#keyWidth;
     return this.#keyDigits.slice(start, start + 2 * bytes);
   }
 
   /** Returns an entry's value, or its first `bytes`, in hex. */
-  valueDigits(place: number, bytes = this.#valueWidth / 2): string {
-    const start = place * this.#valueWidth;
+  valueDigits(index: number, bytes = this.#valueWidth / 2): string {
+    const start = index * this.#valueWidth;
     return this.#valueDigits.slice(start, start + 2 * bytes);
   }
 
   /** Returns the index of the entry with this hex key. */
-  place(name: string): number | undefined {
-    this.#indexes ??= new Map(Array.from({ length: this.count }, (_, place) => [this.name(place), place]));
+  indexOf(name: string): number | undefined {
+    this.#indexes ??= new Map(Array.from({ length: this.count }, (_, index) => [this.name(index), index]));
     return this.#indexes.get(name);
   }
 
   /** Returns all keys in hex. */
   names(): string[] {
-    return Array.from({ length: this.count }, (_, place) => this.name(place));
+    return Array.from({ length: this.count }, (_, index) => this.name(index));
   }
 }
 
 /** Returns the hex `members` key for a service and the backend in a slot. */
-export function buildMemberKey(service: string, slots: MapDump, place: number): string {
-  return service + slots.valueDigits(place, PORT_AT + 2) + service.slice(2 * (PORT_AT + 2));
+export function buildMemberKey(service: string, slots: MapDump, index: number): string {
+  return service + slots.valueDigits(index, PORT_AT + 2) + service.slice(2 * (PORT_AT + 2));
 }
 
 /** Indexes the dump by version, then by slot number. */
 export function indexSlots(slots: MapDump): ReadonlyMap<bigint, ReadonlyMap<number, number>> {
   const indexesByVersion = new Map<bigint, Map<number, number>>();
-  for (let place = 0; place < slots.count; place++) {
-    const offset = place * SLOT_KEY.bytes;
+  for (let index = 0; index < slots.count; index++) {
+    const offset = index * SLOT_KEY.bytes;
     const version = slots.keys.getBigUint64(offset + SLOT_KEY.version, true);
     let versionIndexes = indexesByVersion.get(version);
     if (versionIndexes === undefined) {
       versionIndexes = new Map();
       indexesByVersion.set(version, versionIndexes);
     }
-    versionIndexes.set(slots.keys.getUint32(offset + SLOT_KEY.index, true), place);
+    versionIndexes.set(slots.keys.getUint32(offset + SLOT_KEY.index, true), index);
   }
   return indexesByVersion;
 }

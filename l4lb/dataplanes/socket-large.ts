@@ -30,8 +30,8 @@ interface SlotLayout {
 interface Patch {
   readonly before: SlotLayout;
   readonly after: SlotLayout;
-  readonly going: readonly Backend[];
-  readonly coming: readonly Backend[];
+  readonly removed: readonly Backend[];
+  readonly added: readonly Backend[];
   /** Indexes of the added, removed and changed slots. */
   readonly touched: readonly number[];
 }
@@ -53,7 +53,7 @@ export class LargeServices {
   /**
    * Returns undefined if the service needs a full write. Otherwise, reports whether a removed backend had connections.
    */
-  patch(maps: SocketMaps, change: Change): { readonly isBereft: boolean } | undefined {
+  patch(maps: SocketMaps, change: Change): { readonly orphansConnections: boolean } | undefined {
     const name = serviceName(change.do === "put" ? change.service : change.key);
     const known = this.#known.get(name);
     this.#known.delete(name);
@@ -64,7 +64,7 @@ export class LargeServices {
     if (patch === undefined || totals === undefined || !writePatch(maps, patch, totals)) return undefined;
     this.#known.set(name, patch.after);
     return {
-      isBereft: subtractBackends(patch.going, patch.coming).some((gone) => totals.get(backendName(gone)) !== 0n),
+      orphansConnections: subtractBackends(patch.removed, patch.added).some((backend) => totals.get(backendName(backend)) !== 0n),
     };
   }
 }
@@ -78,31 +78,31 @@ function isPatchable({ scheduler, backends }: Service): boolean {
 function planPatch(before: SlotLayout, service: Service): Patch | undefined {
   const { scheduler, affinity, backends } = before.service;
   if (service.scheduler !== scheduler || service.affinity !== affinity || !isPatchable(service)) return undefined;
-  const going: Backend[] = [];
-  const coming: Backend[] = [];
+  const removed: Backend[] = [];
+  const added: Backend[] = [];
   joinBackends(backends, service.backends, (from = -1, to = -1) => {
     const [old, next] = [backends[from], service.backends[to]];
     if (old?.weight === next?.weight) return;
-    if (old !== undefined) going.push(old);
-    if (next !== undefined) coming.push(next);
+    if (old !== undefined) removed.push(old);
+    if (next !== undefined) added.push(next);
   });
-  const count = going.length + coming.length;
+  const count = removed.length + added.length;
   if (count === 0 || count > MAX_PATCH) return undefined;
-  const { slots, choices } = rearrangeSlots(before, going, coming);
+  const { slots, choices } = rearrangeSlots(before, removed, added);
   const touched: number[] = [];
   for (let number = 0; number < Math.max(slots.length, before.slots.length); number++) {
     if (slots[number] !== before.slots[number]) touched.push(number);
   }
   const value = { ...before.value, choices, backends: slots.length };
-  return { before, after: { service, value, slots }, going, coming, touched };
+  return { before, after: { service, value, slots }, removed, added, touched };
 }
 
 /** Keeps active backends in the first slots. Each addition or removal moves at most two other backends. */
-function rearrangeSlots(before: SlotLayout, going: readonly Backend[], coming: readonly Backend[]) {
+function rearrangeSlots(before: SlotLayout, removed: readonly Backend[], added: readonly Backend[]) {
   const slots = [...before.slots];
   let { choices } = before.value;
   const move = (from: number, to: number) => slots.copyWithin(to, from, from + 1);
-  for (const backend of going) {
+  for (const backend of removed) {
     let gap = slots.findIndex((each) => compareBackends(each, backend) === 0);
     if (gap < choices) {
       move(--choices, gap);
@@ -111,7 +111,7 @@ function rearrangeSlots(before: SlotLayout, going: readonly Backend[], coming: r
     move(slots.length - 1, gap);
     slots.pop();
   }
-  for (const backend of coming) {
+  for (const backend of added) {
     slots.push(backend);
     if (backend.weight === 0) continue;
     move(choices, slots.length - 1);
@@ -121,11 +121,11 @@ function rearrangeSlots(before: SlotLayout, going: readonly Backend[], coming: r
 }
 
 /** Returns the connection totals of moved and removed backends, or undefined if the maps have drifted. */
-function readTotals(maps: SocketMaps, { before, going, touched }: Patch): ReadonlyMap<string, bigint> | undefined {
+function readTotals(maps: SocketMaps, { before, removed, touched }: Patch): ReadonlyMap<string, bigint> | undefined {
   const { service, value, slots } = before;
   const present = maps.services.get(serviceKey(service));
   if (present === undefined || !Bun.deepEquals(decodeService(new DataView(present.buffer), 0), value)) return undefined;
-  const totals = new Map(going.map((backend) => [backendName(backend), readAffinityTotal(maps, service, backend)]));
+  const totals = new Map(removed.map((backend) => [backendName(backend), readAffinityTotal(maps, service, backend)]));
   for (const number of touched) {
     const expected = slots[number];
     if (expected === undefined) continue;
@@ -139,7 +139,7 @@ function readTotals(maps: SocketMaps, { before, going, touched }: Patch): Readon
 
 /** Returns false if the kernel rejects a write. */
 function writePatch(maps: SocketMaps, patch: Patch, totals: ReadonlyMap<string, bigint>): boolean {
-  const { before, after, going, coming, touched } = patch;
+  const { before, after, removed, added, touched } = patch;
   const { service, value } = after;
   const refusals: (Error | undefined)[] = [];
   const writes = new MapWrites(maps, refusals);
@@ -158,11 +158,11 @@ function writePatch(maps: SocketMaps, patch: Patch, totals: ReadonlyMap<string, 
     writes.flush();
   };
   // Start with the writes that need map space. Clients cannot select these entries yet.
-  for (const backend of coming) writes.set("members", 0, pairWriter(service, backend), u32Writer(backend.weight));
+  for (const backend of added) writes.set("members", 0, pairWriter(service, backend), u32Writer(backend.weight));
   setSlots(before.slots.length, value.backends);
   writes.flush();
   if (refusals.length > 0) {
-    trim(before, subtractBackends(coming, going));
+    trim(before, subtractBackends(added, removed));
     return false;
   }
   const steps = [
@@ -175,7 +175,7 @@ function writePatch(maps: SocketMaps, patch: Patch, totals: ReadonlyMap<string, 
     writes.flush();
     if (refusals.length > 0) return false;
   }
-  trim(after, subtractBackends(going, coming));
+  trim(after, subtractBackends(removed, added));
   return true;
 }
 

@@ -95,7 +95,7 @@ export const PART_BITS = 10;
 const PART_CELLS = 2 ** PART_BITS;
 export const PART = {
   held: 0,
-  places: 8 * PART_CELLS,
+  cells: 8 * PART_CELLS,
   bytes: (8 + CELL_VALUE.bytes) * PART_CELLS,
 } as const;
 export const PARTS = 16;

@@ -67,7 +67,7 @@ function findCell(writer: ProgramWriter, stack: RecordStack): void {
   writer.store(4, "r10", part, "r1").lookUp("connections", part).jumpIf("r0", "==", 0, "allow");
   writer.load(8, "r1", "r10", stack.cookie).compute("and", "r1", 2 ** PART_BITS - 1);
   writer.move("r3", "r1").compute("mul", "r3", CELL_VALUE.bytes);
-  writer.move("r2", "r0").compute("add", "r2", "r3").compute("add", "r2", PART.places);
+  writer.move("r2", "r0").compute("add", "r2", "r3").compute("add", "r2", PART.cells);
   writer.compute("lsh", "r1", 3).compute("add", "r0", "r1");
 }
 

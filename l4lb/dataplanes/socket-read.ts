@@ -23,7 +23,7 @@ import type { SocketMaps } from "./socket-resources.ts";
 interface BackendDumps {
   readonly slots: MapDump;
   /** Indexes into `slots`, by version and slot number. */
-  readonly places: ReadonlyMap<bigint, ReadonlyMap<number, number>>;
+  readonly slotIndexesByVersion: ReadonlyMap<bigint, ReadonlyMap<number, number>>;
   readonly tables: MapDump;
   readonly members: MapDump;
 }
@@ -34,7 +34,7 @@ export function readServices(maps: SocketMaps): Service[] {
   const slots = new MapDump(maps.slots);
   const dumps: BackendDumps = {
     slots,
-    places: indexSlots(slots),
+    slotIndexesByVersion: indexSlots(slots),
     tables: new MapDump(maps.tables),
     members: new MapDump(maps.members),
   };
@@ -53,11 +53,11 @@ export function readServices(maps: SocketMaps): Service[] {
 /** Returns the sorted backends, or undefined if the service's entries are inconsistent. */
 function readBackends(service: string, value: ServiceValue, dumps: BackendDumps): Backend[] | undefined {
   const present = new Map<number, NewSlot>();
-  const slotIndexes = dumps.places.get(value.version) ?? new Map<number, number>();
+  const slotIndexes = dumps.slotIndexesByVersion.get(value.version) ?? new Map<number, number>();
   if (slotIndexes.size !== value.backends) return undefined;
   for (const [number, entryIndex] of slotIndexes) {
     const slot = decodeSlot(dumps.slots.values, entryIndex * SLOT_VALUE.bytes);
-    const member = dumps.members.place(buildMemberKey(service, dumps.slots, entryIndex));
+    const member = dumps.members.indexOf(buildMemberKey(service, dumps.slots, entryIndex));
     if (member === undefined || weightAt(dumps.members, member) !== slot.backend.weight) return undefined;
     present.set(number, slot);
   }
@@ -74,7 +74,7 @@ function readBackends(service: string, value: ServiceValue, dumps: BackendDumps)
 }
 
 function hasExpectedTable(version: bigint, activeBackends: readonly Backend[], { tables }: BackendDumps): boolean {
-  const entryIndex = tables.place(encodeU64(version).toHex());
+  const entryIndex = tables.indexOf(encodeU64(version).toHex());
   return (
     entryIndex !== undefined &&
     tables.valueDigits(entryIndex) === new Uint8Array(buildMaglevTable(activeBackends).buffer).toHex()
@@ -116,7 +116,7 @@ export function readCounters(maps: SocketMaps): ServiceCounters[] {
       const { backend, total } = decodeSlot(slots.values, slot * SLOT_VALUE.bytes);
       const { ip, port } = backend;
       const connections = key.protocol === "tcp" ? { active: active.get(pair) ?? 0 } : {};
-      backends.push({ ip, port, total: Number(total + totalAt(members, members.place(pair))), ...connections });
+      backends.push({ ip, port, total: Number(total + totalAt(members, members.indexOf(pair))), ...connections });
     }
     counters.push({ key, backends: backends.sort((a, b) => compareIp(a.ip, b.ip) || a.port - b.port) });
   }

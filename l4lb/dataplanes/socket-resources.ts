@@ -16,7 +16,7 @@ export interface SocketPaths {
   /** The BPF file system's mount point. Mounted automatically if necessary. */
   readonly bpffs: string;
   /** The subdirectory of `bpffs` that this data plane owns exclusively. */
-  readonly folder: string;
+  readonly directory: string;
 }
 
 /** Returns the root cgroup. Mounts cgroup v2 if it is not mounted yet. */
@@ -53,8 +53,8 @@ export class SocketResources {
 
   readonly #pinDirectory: string;
 
-  constructor(private readonly places: SocketPaths) {
-    this.#pinDirectory = `${places.bpffs}/${places.folder}`;
+  constructor(private readonly paths: SocketPaths) {
+    this.#pinDirectory = `${paths.bpffs}/${paths.directory}`;
   }
 
   /** Returns the maps, or undefined if any is missing. */
@@ -71,12 +71,12 @@ export class SocketResources {
     const cgroup = this.#cgroupId();
     if (cgroup === undefined) {
       throw new NetError("not-found", {
-        tried: `use cgroup ${this.places.cgroup}`,
+        tried: `use cgroup ${this.paths.cgroup}`,
         said: "the directory does not exist",
         remedy: "mount cgroup2, or set l4lb_cgroup to an existing cgroup directory",
       });
     }
-    const { bpffs } = this.places;
+    const { bpffs } = this.paths;
     const created = mountBpfFilesystem(bpffs) ? [`BPF file system ${bpffs}`] : [];
     const isNew = linuxFiles.stat(this.#pinDirectory) === undefined;
     try {
@@ -101,7 +101,7 @@ export class SocketResources {
 
   /** Returns the cgroup ID, which is the directory's inode number. The trailing slash makes `stat` follow a symlink. */
   #cgroupId(): bigint | undefined {
-    return linuxFiles.stat(`${this.places.cgroup}/`)?.inode;
+    return linuxFiles.stat(`${this.paths.cgroup}/`)?.inode;
   }
 
   #isPinned(name: MapName, maps: SocketMaps): boolean {
@@ -182,16 +182,16 @@ export class SocketResources {
       pinned?.close();
       linuxFiles.remove(path);
       created.push(map === undefined ? `BPF map ${name}` : `pin of BPF map ${name}`);
-      const kept = map ?? BpfMap.create(MAPS[name]);
-      kept.pin(path);
-      return [name, kept];
+      const retained = map ?? BpfMap.create(MAPS[name]);
+      retained.pin(path);
+      return [name, retained];
     });
     this.#maps = byName(entries);
     return this.#maps;
   }
 
   /** Ensures that a pinned link attaches the current program to the configured cgroup. */
-  #prepareLink(hook: CgroupHook, maps: SocketMaps, cgroup: bigint, made: string[]): void {
+  #prepareLink(hook: CgroupHook, maps: SocketMaps, cgroup: bigint, createdObjects: string[]): void {
     const path = this.#linkPath(hook);
     const pinned = CgroupLink.pinned(path);
     const cached = this.#links.get(hook);
@@ -205,23 +205,23 @@ export class SocketResources {
       const created = this.#attach(hook, maps);
       this.#links.set(hook, created);
       created.pin(path);
-      made.push(`BPF link ${hook}`);
+      createdObjects.push(`BPF link ${hook}`);
       return;
     }
     this.#links.set(hook, link);
     if (pinned?.info()?.id !== info.id) {
       linuxFiles.remove(path);
       link.pin(path);
-      made.push(`pin of BPF link ${hook}`);
+      createdObjects.push(`pin of BPF link ${hook}`);
     }
     if (link !== pinned) pinned?.close();
     if (this.#isCurrentProgram(info.program, hook, maps)) return;
     this.#load(hook, maps, (program) => link.update(program));
-    made.push(`BPF program ${hook}`);
+    createdObjects.push(`BPF program ${hook}`);
   }
 
   #attach(hook: CgroupHook, maps: SocketMaps): CgroupLink {
-    const directory = openDirectory(this.places.cgroup);
+    const directory = openDirectory(this.paths.cgroup);
     try {
       return this.#load(hook, maps, (program) => CgroupLink.attach(program, directory, hook));
     } finally {

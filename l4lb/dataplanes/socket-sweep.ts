@@ -55,7 +55,7 @@ function findCompleteServices(services: MapDump, slots: MapDump, members: MapDum
     const pairs = new Set<string>();
     for (const slot of serviceSlots?.values() ?? []) pairs.add(buildMemberKey(service, slots, slot));
     if (pairs.size !== services.values.getUint32(offset + SERVICE_VALUE.backends, true)) continue;
-    if ([...pairs].every((pair) => members.place(pair) !== undefined)) complete.set(service, pairs);
+    if ([...pairs].every((pair) => members.indexOf(pair) !== undefined)) complete.set(service, pairs);
   }
   return complete;
 }
@@ -71,7 +71,7 @@ function repairAddressCounts(maps: SocketMaps): boolean {
   }
   let hasChanged = deleteStaleEntries(maps.addresses, addresses, (address) => !expectedCounts.has(address));
   for (const [address, number] of expectedCounts) {
-    const entryIndex = addresses.place(address);
+    const entryIndex = addresses.indexOf(address);
     if (entryIndex !== undefined && addresses.values.getUint32(4 * entryIndex, true) === number) continue;
     maps.addresses.set(Uint8Array.fromHex(address), encodeU32(number));
     hasChanged = true;

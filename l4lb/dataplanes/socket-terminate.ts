@@ -23,7 +23,7 @@ export class ConnectionTerminator {
   #missed: ReadonlySet<bigint> = new Set();
 
   /** True if some sockets were not found and need a second search. */
-  get isLooking(): boolean {
+  get needsSecondSearch(): boolean {
     return this.#missed.size > 0;
   }
 

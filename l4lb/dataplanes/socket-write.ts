@@ -66,7 +66,7 @@ export function writeChanges(maps: SocketMaps, changes: readonly Change[], large
       if (outcome[index] !== undefined) continue;
       const patched = large.patch(maps, change);
       if (patched === undefined) steps.push(prepareStep(maps, change, index));
-      else if (patched.isBereft) orphaning.push(index);
+      else if (patched.orphansConnections) orphaning.push(index);
     }
     orphaning.push(...writeBatch(maps, steps, outcome, large));
     start = end;
@@ -99,8 +99,8 @@ function validateChange(change: Change): NetError | undefined {
   }
   const mapped = [service, ...service.backends].find(({ ip }) => isMapped(ip));
   if (mapped === undefined) return undefined;
-  const said = `${formatIp(mapped.ip)} is an IPv4 address in IPv6 form`;
-  return new NetError("invalid", { tried: `configure service ${serviceName(service)}`, said });
+  const reason = `${formatIp(mapped.ip)} is an IPv4 address in IPv6 form`;
+  return new NetError("invalid", { tried: `configure service ${serviceName(service)}`, said: reason });
 }
 
 function prepareStep(maps: SocketMaps, change: Change, index: number): Step {

@@ -29,13 +29,13 @@ class SocketDataplane implements Dataplane {
   constructor(private readonly resources: SocketResources) {}
 
   prepare(): PrepareResult {
-    const made = this.resources.prepare();
+    const created = this.resources.prepare();
     const maps = this.resources.maps();
-    if (maps === undefined) return { made };
+    if (maps === undefined) return { created };
     const { repaired, broken } = sweep(maps, this.#broken);
     this.#broken = broken;
     this.#terminator.end(maps, (service) => !broken.has(service));
-    return { made: [...made, ...repaired] };
+    return { created: [...created, ...repaired] };
   }
 
   read(): Service[] {
@@ -48,7 +48,7 @@ class SocketDataplane implements Dataplane {
   isQuiet(): boolean {
     const maps = this.resources.maps();
     if (maps === undefined || this.#lastFingerprint === undefined) return false;
-    if (this.#broken.size > 0 || this.#terminator.isLooking || !this.resources.isIntact()) return false;
+    if (this.#broken.size > 0 || this.#terminator.needsSecondSearch || !this.resources.isIntact()) return false;
     return computeFingerprint(maps) === this.#lastFingerprint;
   }
 
@@ -58,7 +58,7 @@ class SocketDataplane implements Dataplane {
     this.#lastFingerprint = undefined;
     const { outcome, orphaning } = writeChanges(maps, changes, this.#large);
     if (orphaning.length === 0) return outcome;
-    const affected = new Set(orphaning.map((index) => keyOf(changes[index])));
+    const affected = new Set(orphaning.map((index) => changedServiceName(changes[index])));
     try {
       this.#terminator.end(maps, (service) => affected.has(service));
     } catch (error) {
@@ -92,7 +92,7 @@ function unpreparedError(): NetError {
 }
 
 /** Returns the hex key of the changed service. */
-function keyOf(change: Change | undefined): string | undefined {
+function changedServiceName(change: Change | undefined): string | undefined {
   if (change === undefined) return undefined;
   return serviceKey(change.do === "put" ? change.service : change.key).toHex();
 }

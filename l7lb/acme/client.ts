@@ -53,8 +53,8 @@ export class AcmeError extends NetError {
   /** The delay that the server requested with `Retry-After`, if any. */
   readonly waitMs: number | undefined;
 
-  constructor(tried: string, said: string, waitMs: number | undefined) {
-    super("unavailable", { tried, said });
+  constructor(tried: string, reason: string, waitMs: number | undefined) {
+    super("unavailable", { tried, said: reason });
     this.waitMs = waitMs;
   }
 }

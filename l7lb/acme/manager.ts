@@ -111,7 +111,7 @@ export class AcmeManager {
       const step = this.#planNextStep(name);
       if (step.kind === "fetch") await this.#fetch(name, step.node, step.has).catch((error) => (failure = error));
       // Place one order at a time to limit load on the ACME server. Fetches from peers continue meanwhile.
-      if (step.kind !== "ask" || this.#isOrdering) continue;
+      if (step.kind !== "order" || this.#isOrdering) continue;
       this.#isOrdering = true;
       void this.#order(name)
         .catch((error) => this.#options.log.error("certificate not asked for", { name, problem: messageOf(error) }))
@@ -143,7 +143,7 @@ export class AcmeManager {
     if (before === undefined) return;
     this.#publishState({ ...before, asking: clock.now() });
     await this.#wait(CLAIM_PROPAGATION_MS);
-    if (this.#planNextStep(name).kind !== "ask") return this.#publishState(before);
+    if (this.#planNextStep(name).kind !== "order") return this.#publishState(before);
     log.info("certificate asked for", { name, server: before.server });
     try {
       this.#store(name, (await obtain(name, (token, answer) => this.#publishChallenge(name, token, answer))).pem);
@@ -151,9 +151,9 @@ export class AcmeManager {
     } catch (error) {
       const times = this.#failureCount(name) + 1;
       const waitMs = backoffMs(times, error instanceof AcmeError ? error.waitMs : undefined);
-      const said = error instanceof NetError && error.said !== undefined ? error.said : messageOf(error);
-      log.warn("certificate refused", { name, problem: said, again_in_s: Math.round(waitMs / 1000) });
-      this.#publishState({ ...before, refusal: { said: said.slice(0, 1000), times, until: clock.now() + waitMs } });
+      const reason = error instanceof NetError && error.said !== undefined ? error.said : messageOf(error);
+      log.warn("certificate refused", { name, problem: reason, again_in_s: Math.round(waitMs / 1000) });
+      this.#publishState({ ...before, refusal: { said: reason.slice(0, 1000), times, until: clock.now() + waitMs } });
     }
   }
 

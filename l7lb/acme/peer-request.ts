@@ -9,6 +9,6 @@ export function parsePeerRequest(json: string): v.InferOutput<typeof peerRequest
   return validateJson(
     peerRequest,
     json,
-    (said) => new NetError("invalid", { tried: "read a certificate request", said }),
+    (reason) => new NetError("invalid", { tried: "read a certificate request", said: reason }),
   );
 }

@@ -22,7 +22,7 @@ export type Step =
   | { readonly kind: "wait" }
   /** Another node has a newer certificate. */
   | { readonly kind: "fetch"; readonly node: string; readonly has: IssuedCertificate }
-  | { readonly kind: "ask" };
+  | { readonly kind: "order" };
 
 /**
  * Decides without a coordinator: one load balancer orders the certificate, and the others fetch it from that node. If
@@ -39,7 +39,7 @@ export function planNextStep(self: string, own: CertificateBody, others: readonl
   if (states.some(({ refusal }) => refusal !== undefined && refusal.until > now)) return { kind: "wait" };
   const orderingPeers = alive.filter(({ body: { asking } }) => asking !== undefined && now - asking < MAX_ORDER_MS);
   const isFirst = own.asking !== undefined && orderingPeers.every(({ node }) => self < node);
-  return orderingPeers.length === 0 || isFirst ? { kind: "ask" } : { kind: "wait" };
+  return orderingPeers.length === 0 || isFirst ? { kind: "order" } : { kind: "wait" };
 }
 
 export function computeRenewalTime({ from, until }: IssuedCertificate): number {

@@ -1,4 +1,4 @@
-import { fieldOf } from "../../lib/shape.ts";
+import { readField } from "../../lib/shape.ts";
 import type { DefinedCheck, Definition } from "./application.ts";
 
 /**
@@ -6,17 +6,17 @@ import type { DefinedCheck, Definition } from "./application.ts";
  * fields are treated as missing.
  */
 export function readDefinition(app: unknown): { readonly id: string; readonly definition: Definition } | undefined {
-  const id = asString(fieldOf(app, "id"));
+  const id = asString(readField(app, "id"));
   if (id === undefined) return undefined;
-  const version = fieldOf(fieldOf(app, "versionInfo"), "lastScalingAt");
+  const version = readField(readField(app, "versionInfo"), "lastScalingAt");
   const scaledAt = Date.parse(asString(version) ?? "");
   return {
     id,
     definition: {
       servicePorts: readServicePorts(app),
-      checks: asArray(fieldOf(app, "healthChecks")).map(readCheck),
-      labels: asStringMap(fieldOf(app, "labels")),
-      instances: asUnsigned(fieldOf(app, "instances")) ?? 0,
+      checks: asArray(readField(app, "healthChecks")).map(readCheck),
+      labels: asStringMap(readField(app, "labels")),
+      instances: asUnsigned(readField(app, "instances")) ?? 0,
       scaledAt: Number.isNaN(scaledAt) ? 0 : scaledAt,
     },
   };
@@ -24,37 +24,37 @@ export function readDefinition(app: unknown): { readonly id: string; readonly de
 
 /** With container networking, each port mapping has a `servicePort`. Otherwise the defined port is the service port. */
 function readServicePorts(app: unknown): number[] {
-  const container = fieldOf(app, "container");
-  const docker = fieldOf(container, "docker");
-  const mappings = [fieldOf(docker, "portMappings"), fieldOf(container, "portMappings")].map(asArray);
+  const container = readField(app, "container");
+  const docker = readField(container, "docker");
+  const mappings = [readField(docker, "portMappings"), readField(container, "portMappings")].map(asArray);
   const mapped = mappings.find((list) => list.length > 0) ?? [];
   if (!isHostMode(app, docker) && mapped.length > 0) {
-    return mapped.map((mapping) => asPort(fieldOf(mapping, "servicePort")) ?? 0);
+    return mapped.map((mapping) => asPort(readField(mapping, "servicePort")) ?? 0);
   }
-  const definitions = asArray(fieldOf(app, "portDefinitions"));
-  if (definitions.length > 0) return definitions.map((definition) => asPort(fieldOf(definition, "port")) ?? 0);
-  return asArray(fieldOf(app, "ports")).map((port) => asPort(port) ?? 0);
+  const definitions = asArray(readField(app, "portDefinitions"));
+  if (definitions.length > 0) return definitions.map((definition) => asPort(readField(definition, "port")) ?? 0);
+  return asArray(readField(app, "ports")).map((port) => asPort(port) ?? 0);
 }
 
 function isHostMode(app: unknown, docker: unknown): boolean {
-  const networks = asArray(fieldOf(app, "networks"));
-  if (networks.length > 0) return networks.every((network) => fieldOf(network, "mode") === "host");
-  const network = asString(fieldOf(docker, "network"));
+  const networks = asArray(readField(app, "networks"));
+  if (networks.length > 0) return networks.every((network) => readField(network, "mode") === "host");
+  const network = asString(readField(docker, "network"));
   return network === undefined || network === "HOST";
 }
 
 function readCheck(check: unknown): DefinedCheck {
-  const port = asPort(fieldOf(check, "port"));
-  const index = asUnsigned(fieldOf(check, "portIndex"));
-  const path = asString(fieldOf(check, "path"));
+  const port = asPort(readField(check, "port"));
+  const index = asUnsigned(readField(check, "portIndex"));
+  const path = asString(readField(check, "path"));
   return {
-    protocol: asString(fieldOf(check, "protocol")) ?? "HTTP",
+    protocol: asString(readField(check, "protocol")) ?? "HTTP",
     path: path !== undefined && /^\/[!-~]*$/.test(path) ? path : undefined,
     portIndex: index,
     port,
-    intervalSeconds: readSeconds(fieldOf(check, "intervalSeconds"), 60),
-    timeoutSeconds: readSeconds(fieldOf(check, "timeoutSeconds"), 20),
-    maxConsecutiveFailures: Math.min(asUnsigned(fieldOf(check, "maxConsecutiveFailures")) ?? 3, 1000),
+    intervalSeconds: readSeconds(readField(check, "intervalSeconds"), 60),
+    timeoutSeconds: readSeconds(readField(check, "timeoutSeconds"), 20),
+    maxConsecutiveFailures: Math.min(asUnsigned(readField(check, "maxConsecutiveFailures")) ?? 3, 1000),
   };
 }
 

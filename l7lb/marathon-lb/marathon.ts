@@ -2,7 +2,7 @@ import type { Cancel, Clock } from "../../lib/clock.ts";
 import { messageOf, NetError } from "../../lib/error.ts";
 import type { Log } from "../../lib/log.ts";
 import { type Loop, startLoop } from "../../lib/loop.ts";
-import { fieldOf } from "../../lib/shape.ts";
+import { readField } from "../../lib/shape.ts";
 import type { Application, Definition } from "./application.ts";
 import { readDefinition } from "./definition.ts";
 
@@ -110,8 +110,8 @@ export class Marathon {
     const info = JSON.parse(await this.#fetchText("/v2/info")) as unknown;
     const { onApps } = this.#options;
     const apps = JSON.parse(await this.#fetchText(onApps ? "/v2/apps?embed=apps.tasks" : "/v2/apps")) as unknown;
-    const framework = fieldOf(info, "name");
-    const list = fieldOf(apps, "apps");
+    const framework = readField(info, "name");
+    const list = readField(apps, "apps");
     if (!Array.isArray(list))
       throw new NetError("invalid", {
         tried: "read Marathon's applications",
@@ -162,8 +162,8 @@ export class Marathon {
       if (response.status === 200) return response;
       if (to === undefined || count === MAX_REDIRECTS) {
         const remedy = response.status === 401 ? "set mesos_token_file to a file with valid credentials" : undefined;
-        const said = `status ${response.status}`;
-        throw new NetError("unavailable", { tried: `GET ${url}`, said, ...(remedy && { remedy }) });
+        const reason = `status ${response.status}`;
+        throw new NetError("unavailable", { tried: `GET ${url}`, said: reason, ...(remedy && { remedy }) });
       }
       url = new URL(to, url).href;
     }

@@ -13,7 +13,7 @@ const SUCCESS_PATTERN = /^(?:Success!|New empty|Transaction (?:created|updated)|
 export interface ProcessOptions {
   readonly certificateStore: CertificateStore;
   readonly socket: string;
-  readonly ask: SendCommand;
+  readonly sendCommand: SendCommand;
   readonly log: Log;
 }
 
@@ -140,7 +140,7 @@ export class ProcessCertificates {
   }
 
   #send(command: string): Promise<string> {
-    return this.#options.ask(this.#options.socket, command);
+    return this.#options.sendCommand(this.#options.socket, command);
   }
 }
 

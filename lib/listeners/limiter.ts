@@ -39,8 +39,8 @@ export class ConnectionLimiter {
   }
 
   /**
-   * Admits a connection, evicting an idle one if a limit is reached. If no connection is idle, calls `close` and returns
-   * undefined. `close` must not wait for the client.
+   * Admits a connection, evicting an idle one if a limit is reached. If no connection is idle, calls `close` and
+   * returns undefined. `close` must not wait for the client.
    */
   admit(client: string, close: () => void): ConnectionSlot | undefined {
     if (!this.#makeRoom(client)) {
@@ -81,12 +81,12 @@ export class ConnectionLimiter {
     const own = this.#clients.get(client);
     const isAtQuota = own !== undefined && own.size >= this.#limits.perClient;
     if (!isAtQuota && this.#total < this.#limits.total) return true;
-    const victim = selectVictim(isAtQuota ? [own] : this.#clients.values());
+    const evicted = selectEntryToEvict(isAtQuota ? [own] : this.#clients.values());
     this.#stats.dropped[isAtQuota ? "client_quota" : "total_limit"] += 1;
     // Closing an idle connection that has been served is routine on a busy listener.
-    if (!victim?.isEstablished) this.#stats.recordRejection(victim?.client ?? client, this.#clock.monotonic());
-    if (victim !== undefined) this.#close(victim);
-    return victim !== undefined;
+    if (!evicted?.isEstablished) this.#stats.recordRejection(evicted?.client ?? client, this.#clock.monotonic());
+    if (evicted !== undefined) this.#close(evicted);
+    return evicted !== undefined;
   }
 
   /** The timer is rescheduled only when it fires, which keeps `touch` cheap. */
@@ -116,17 +116,17 @@ export class ConnectionLimiter {
 }
 
 /** Among the clients with the most connections, selects the idle connection that is closest to its deadline. */
-function selectVictim(clients: Iterable<ReadonlySet<Entry>>): Entry | undefined {
-  let victim: Entry | undefined;
+function selectEntryToEvict(clients: Iterable<ReadonlySet<Entry>>): Entry | undefined {
+  let evicted: Entry | undefined;
   let maxSize = 0;
   for (const entries of clients) {
     if (entries.size < maxSize) continue;
     for (const entry of entries) {
-      const isBetter = victim === undefined || entries.size > maxSize || entry.deadline < victim.deadline;
+      const isBetter = evicted === undefined || entries.size > maxSize || entry.deadline < evicted.deadline;
       if (entry.holds > 0 || !isBetter) continue;
-      victim = entry;
+      evicted = entry;
       maxSize = entries.size;
     }
   }
-  return victim;
+  return evicted;
 }

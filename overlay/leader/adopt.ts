@@ -60,10 +60,10 @@ function adoptSubnets(draft: Draft, known: NodeRecord, existing: NodeRecord): vo
 function reserveAll(draft: Draft, blocks: ReturnType<typeof listAllocatedBlocks>): string[] {
   const updated = new Map<string, Pool>();
   const taken: string[] = [];
-  for (const { key, piece } of blocks) {
+  for (const { key, block } of blocks) {
     const pool = draft.pools.get(key);
-    const rest = pool && reserve(pool, piece);
-    if (rest === undefined) taken.push(formatPrefix(piece));
+    const rest = pool && reserve(pool, block);
+    if (rest === undefined) taken.push(formatPrefix(block));
     else updated.set(key, rest);
   }
   if (taken.length === 0) for (const [key, pool] of updated) draft.pools.set(key, pool);

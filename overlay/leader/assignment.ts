@@ -18,7 +18,7 @@ export function buildAssignment(
     address6: undefined,
     vtep: undefined,
     subnets: new Map(),
-    wish: EMPTY_REQUEST,
+    allocationRequest: EMPTY_REQUEST,
   };
   if (record === undefined) return { node, epoch, ...unallocated, refused };
   const { ip, ip6, mac } = record.vtep;
@@ -34,7 +34,7 @@ export function buildAssignment(
       mac,
     },
     subnets: record.subnets,
-    wish: record.wish,
+    allocationRequest: record.allocationRequest,
     refused,
   };
 }
@@ -52,13 +52,13 @@ export function currentAssignments(all: Iterable<Assignment>): Assignment[] {
   }
   const owners = new Map<string, Assignment>();
   for (const assignment of newest.values()) {
-    for (const piece of exclusiveResources(assignment)) {
-      const owner = owners.get(piece);
-      if (owner === undefined || assignment.epoch > owner.epoch) owners.set(piece, assignment);
+    for (const block of exclusiveResources(assignment)) {
+      const owner = owners.get(block);
+      if (owner === undefined || assignment.epoch > owner.epoch) owners.set(block, assignment);
     }
   }
   return [...newest.values()]
-    .filter((assignment) => exclusiveResources(assignment).every((piece) => owners.get(piece) === assignment))
+    .filter((assignment) => exclusiveResources(assignment).every((block) => owners.get(block) === assignment))
     .sort((a, b) => (a.node < b.node ? -1 : 1));
 }
 
@@ -66,5 +66,5 @@ export function currentAssignments(all: Iterable<Assignment>): Assignment[] {
 function exclusiveResources({ vtep, subnets }: Assignment): string[] {
   if (vtep === undefined) return [];
   const endpoint = { ip: vtep.ip.ip, ip6: vtep.ip6?.ip, mac: vtep.mac };
-  return [vtep.mac, ...listAllocatedBlocks({ vtep: endpoint, subnets }).map(({ piece }) => formatPrefix(piece))];
+  return [vtep.mac, ...listAllocatedBlocks({ vtep: endpoint, subnets }).map(({ block }) => formatPrefix(block))];
 }

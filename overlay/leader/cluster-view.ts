@@ -77,13 +77,13 @@ function subnetsWithin(
   network: OverlayNetwork,
   subnets: ReadonlyMap<string, NodeSubnets>,
 ): ReadonlyMap<string, NodeSubnets> {
-  const kept = new Map<string, NodeSubnets>();
+  const retained = new Map<string, NodeSubnets>();
   for (const overlay of network.overlays) {
     const held = subnets.get(overlay.name);
     if (held === undefined) continue;
-    kept.set(overlay.name, { v4: keepIfInRange(overlay.v4, held.v4), v6: keepIfInRange(overlay.v6, held.v6) });
+    retained.set(overlay.name, { v4: keepIfInRange(overlay.v4, held.v4), v6: keepIfInRange(overlay.v6, held.v6) });
   }
-  return kept;
+  return retained;
 }
 
 function keepIfInRange(range: OverlayRange | undefined, held: Prefix | undefined): Prefix | undefined {

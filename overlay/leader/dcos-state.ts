@@ -1,4 +1,4 @@
-import { formatIp, isNetwork, networkOf, type Prefix, tryParseIp, tryParsePrefix } from "../../lib/address.ts";
+import { formatIp, isNetwork, networkPrefix, type Prefix, tryParseIp, tryParsePrefix } from "../../lib/address.ts";
 import { isObject } from "../../lib/object.ts";
 import type { NodeSubnets } from "../cluster.ts";
 import { invalidConfigError, type Problem, Section } from "../section.ts";
@@ -58,7 +58,7 @@ function readAgentRecord(agent: Section): NodeRecord | undefined {
     address6: undefined,
     superseded: false,
     // DC/OS gives its masters a subnet without bridges.
-    wish: {
+    allocationRequest: {
       allocateSubnet: has("mesos_bridge") || has("docker_bridge"),
       mesosBridge: has("mesos_bridge"),
       dockerBridge: has("docker_bridge"),
@@ -78,6 +78,6 @@ function readSubnet(section: Section, key: string, family: 4 | 6): Prefix | unde
   const text = section.text(key);
   const prefix = text === undefined ? undefined : tryParsePrefix(text);
   if (text === undefined) return undefined;
-  if (prefix?.ip.family === family && isNetwork(prefix)) return networkOf(prefix);
+  if (prefix?.ip.family === family && isNetwork(prefix)) return networkPrefix(prefix);
   return section.problem(key, `must be an IPv${family} network`);
 }

@@ -1,5 +1,5 @@
 import type { AssignmentBody, OverlayAssignment } from "../../facts/fact.ts";
-import { formatPrefix, networkOf, type Prefix, parsePrefix } from "../../lib/address.ts";
+import { formatPrefix, networkPrefix, type Prefix, parsePrefix } from "../../lib/address.ts";
 import type { NodeSubnets, Overlay, OverlayRange } from "../cluster.ts";
 import type { OverlayNetwork } from "./network.ts";
 import type { Assignment, LeaderNetwork, Refusal } from "./types.ts";
@@ -57,7 +57,7 @@ export function assignmentFromBody({ node, epoch, vtep, overlays }: AssignmentBo
     address6: undefined,
     vtep: vtep && { ip: parsePrefix(vtep.ip), ip6: parseOptionalPrefix(vtep.ip6), mac: vtep.mac },
     subnets,
-    wish: {
+    allocationRequest: {
       allocateSubnet: subnets.size > 0,
       mesosBridge: overlays.some(({ mesosBridge }) => mesosBridge),
       dockerBridge: overlays.some(({ dockerBridge }) => dockerBridge),
@@ -73,8 +73,8 @@ export function networkFromBody({ epoch, vtep, overlays }: AssignmentBody): Lead
   return {
     epoch,
     network: {
-      vtepSubnet: networkOf(parsePrefix(vtep.ip)),
-      vtepSubnet6: ip6 && networkOf(ip6),
+      vtepSubnet: networkPrefix(parsePrefix(vtep.ip)),
+      vtepSubnet6: ip6 && networkPrefix(ip6),
       macOui: vtep.mac.slice(0, 8),
       vtepMtu: vtep.mtu,
       overlays: overlays.map(({ name, range, range6, enabled, isolated }) => {
@@ -84,7 +84,7 @@ export function networkFromBody({ epoch, vtep, overlays }: AssignmentBody): Lead
   };
 }
 
-function buildOverlayAssignment(overlay: Overlay, { subnets, wish, refused }: Assignment): OverlayAssignment {
+function buildOverlayAssignment(overlay: Overlay, { subnets, allocationRequest, refused }: Assignment): OverlayAssignment {
   const { name, v4, v6, isolated, enabled } = overlay;
   const held = subnets.get(name);
   const refusal = refused.find((each) => each.overlay === name);
@@ -96,8 +96,8 @@ function buildOverlayAssignment(overlay: Overlay, { subnets, wish, refused }: As
     ...(held?.v6 && { subnet6: formatPrefix(held.v6) }),
     isolated,
     enabled,
-    mesosBridge: held !== undefined && wish.mesosBridge,
-    dockerBridge: held !== undefined && wish.dockerBridge,
+    mesosBridge: held !== undefined && allocationRequest.mesosBridge,
+    dockerBridge: held !== undefined && allocationRequest.dockerBridge,
     ...(refusal && { refusal: formatRefusal(refusal) }),
   };
 }

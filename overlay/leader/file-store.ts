@@ -166,7 +166,7 @@ function fileSignature(stat: FileStat | undefined): string {
   return stat === undefined ? "missing" : `${stat.device}:${stat.inode}:${stat.size}:${stat.modifiedNs}`;
 }
 
-function termEndedError(path: string, said: string): NetError {
+function termEndedError(path: string, reason: string): NetError {
   const remedy = "wait for the next leadership term, which reloads the store";
-  return new NetError("conflict", { tried: `store allocations in ${path}`, said, remedy });
+  return new NetError("conflict", { tried: `store allocations in ${path}`, said: reason, remedy });
 }

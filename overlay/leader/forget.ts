@@ -12,10 +12,10 @@ export function forget(draft: Draft, id: string): void {
   draft.refusals.delete(id);
   const record = draft.records.get(id);
   if (record === undefined) return;
-  for (const { key, piece } of listAllocatedBlocks(record)) {
+  for (const { key, block } of listAllocatedBlocks(record)) {
     const pool = draft.pools.get(key);
     if (pool === undefined) throw new Error(`node ${id} holds a piece of ${key}, which is not configured`);
-    draft.pools.set(key, releaseBlock(pool, piece));
+    draft.pools.set(key, releaseBlock(pool, block));
   }
   freeAddress(draft.byAddress, record);
   draft.records.delete(id);
@@ -50,20 +50,20 @@ export function decideDelete(
   const alive = ids.filter((id) => isAlive(id));
   // If a live node has taken over a dead node's address, the request refers to the dead node.
   const deadIds = ids.filter((id) => !isAlive(id));
-  const deadAddresses = new Set(deadIds.map((id) => addressOf(registry, id)));
-  const refused = alive.filter((id) => !deadAddresses.has(addressOf(registry, id)));
+  const deadAddresses = new Set(deadIds.map((id) => nodeAddress(registry, id)));
+  const refused = alive.filter((id) => !deadAddresses.has(nodeAddress(registry, id)));
   if (refused.length > 0) return { status: 409, message: aliveMessage(registry, refused) };
   return { forget: deadIds };
 }
 
 function aliveMessage(registry: Registry, ids: readonly string[]): string {
-  const shown = ids.slice(0, NAMES_SHOWN).map((id) => `${addressOf(registry, id)} (${id})`);
+  const shown = ids.slice(0, NAMES_SHOWN).map((id) => `${nodeAddress(registry, id)} (${id})`);
   const more = ids.length > shown.length ? ` and ${ids.length - shown.length} more` : "";
   const nodes = `${shown.join(", ")}${more}`;
   return `alive: ${nodes}. Stop the agent on these nodes and wait until they are unreachable; nothing was deleted`;
 }
 
-function addressOf(registry: Registry, id: string): string {
+function nodeAddress(registry: Registry, id: string): string {
   const record = registry.records.get(id);
   return record === undefined ? "" : formatIp(record.address);
 }

@@ -1,6 +1,6 @@
-import { type Family, formatPrefix, type Ip, networkOf, type Prefix, sizeOf, widthOf } from "../../lib/address.ts";
+import { type Family, formatPrefix, type Ip, networkPrefix, type Prefix, prefixSize, addressBits } from "../../lib/address.ts";
 import type { Overlay } from "../cluster.ts";
-import { blockCount, rangeOf } from "../subnet.ts";
+import { blockCount, overlayRange } from "../subnet.ts";
 import { countTaken, isTaken, lowestFree, release, type TakenNumbers, take } from "./interval.ts";
 import type { OverlayNetwork } from "./network.ts";
 
@@ -44,10 +44,10 @@ export function createEmptyPools(network: OverlayNetwork): Map<string, Pool> {
 }
 
 /** Allocates the lowest free block and returns it with the updated pool. Returns undefined if the pool is exhausted. */
-export function allocateBlock(pool: Pool): { readonly piece: Prefix; readonly rest: Pool } | undefined {
+export function allocateBlock(pool: Pool): { readonly block: Prefix; readonly rest: Pool } | undefined {
   const number = lowestFree(pool.taken, pool.min, pool.max);
   if (number === undefined) return undefined;
-  return { piece: blockAt(pool, number), rest: { ...pool, taken: take(pool.taken, number) } };
+  return { block: blockAt(pool, number), rest: { ...pool, taken: take(pool.taken, number) } };
 }
 
 /** Returns an error message if `block` is not a valid block of this pool. */
@@ -71,33 +71,33 @@ export function releaseBlock(pool: Pool, block: Prefix): Pool {
   return { ...pool, taken: release(pool.taken, number) };
 }
 
-export function usageOf(pool: Pool): PoolUsage {
+export function summarizeUsage(pool: Pool): PoolUsage {
   const { key, space, min, max, taken } = pool;
   return { key, space: formatPrefix(space), size: max - min + 1n, used: countTaken(taken) };
 }
 
 /** Converts an address to an endpoint pool block. */
 export function endpointBlock(ip: Ip): Prefix {
-  return { ip, length: widthOf(ip.family) };
+  return { ip, length: addressBits(ip.family) };
 }
 
 /** Excludes the network and broadcast addresses. As in DC/OS, IPv6 pools also exclude their first and last address. */
 function createEndpointPool(space: Prefix, family: Family): Pool {
-  const max = sizeOf(space) - 2n;
-  return { key: poolKey(family), space: networkOf(space), length: widthOf(family), min: 1n, max, taken: [] };
+  const max = prefixSize(space) - 2n;
+  return { key: poolKey(family), space: networkPrefix(space), length: addressBits(family), min: 1n, max, taken: [] };
 }
 
 function createSubnetPools(overlay: Overlay, family: Family): Pool[] {
-  const range = rangeOf(overlay, family);
+  const range = overlayRange(overlay, family);
   if (range === undefined) return [];
   const max = blockCount(range.subnet, range.nodeLength) - 1n;
   const key = poolKey(family, overlay.name);
-  return [{ key, space: networkOf(range.subnet), length: range.nodeLength, min: 0n, max, taken: [] }];
+  return [{ key, space: networkPrefix(range.subnet), length: range.nodeLength, min: 0n, max, taken: [] }];
 }
 
 function blockAt({ space, length }: Pool, number: bigint): Prefix {
   const { family, value } = space.ip;
-  return { ip: { family, value: value + (number << BigInt(widthOf(family) - length)) }, length };
+  return { ip: { family, value: value + (number << BigInt(addressBits(family) - length)) }, length };
 }
 
 /** Returns undefined if `block` has the wrong length or family, starts before the pool, or is misaligned. */
@@ -105,6 +105,6 @@ function blockNumber({ space, length }: Pool, block: Prefix): bigint | undefined
   const { family, value } = space.ip;
   if (block.length !== length || block.ip.family !== family || block.ip.value < value) return undefined;
   const offset = block.ip.value - value;
-  const bits = BigInt(widthOf(family) - length);
+  const bits = BigInt(addressBits(family) - length);
   return (offset >> bits) << bits === offset ? offset >> bits : undefined;
 }

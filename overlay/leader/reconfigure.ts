@@ -1,7 +1,7 @@
 import { contains, type Family, formatIp, formatPrefix, type Prefix } from "../../lib/address.ts";
 import { NetError } from "../../lib/error.ts";
 import type { NodeSubnets, Overlay, OverlayRange } from "../cluster.ts";
-import { findOverlayContaining, rangeOf } from "../subnet.ts";
+import { findOverlayContaining, overlayRange } from "../subnet.ts";
 import type { OverlayNetwork } from "./network.ts";
 import { blockProblem, createEmptyPools, endpointBlock, poolKey } from "./pool.ts";
 import { buildRegistry, type Draft, type NodeRecord, putRecord, type Registry } from "./registry.ts";
@@ -55,8 +55,8 @@ export function findObstacles(registry: Registry, next: OverlayNetwork, containe
 export function reconfigure(draft: Draft, next: OverlayNetwork, containers: ContainerCount): void {
   requireNoObstacles(draft, next, containers);
   for (const record of draft.records.values()) {
-    const kept = dropObsoleteAllocations(record, next);
-    if (kept !== record) putRecord(draft, kept);
+    const retained = dropObsoleteAllocations(record, next);
+    if (retained !== record) putRecord(draft, retained);
   }
   const { pools } = buildRegistry(next, draft.records.values());
   draft.pools.clear();
@@ -160,12 +160,12 @@ export function dropObsoleteAllocations(record: NodeRecord, next: OverlayNetwork
   const subnets = new Map<string, NodeSubnets>();
   let dropped = dropsIp6;
   for (const [name, held] of record.subnets) {
-    const kept = {
+    const retained = {
       v4: rangeAfter(next, name, 4) === undefined ? undefined : held.v4,
       v6: rangeAfter(next, name, 6) === undefined ? undefined : held.v6,
     };
-    if (kept.v4 !== held.v4 || kept.v6 !== held.v6) dropped = true;
-    if (kept.v4 !== undefined || kept.v6 !== undefined) subnets.set(name, kept);
+    if (retained.v4 !== held.v4 || retained.v6 !== held.v6) dropped = true;
+    if (retained.v4 !== undefined || retained.v6 !== undefined) subnets.set(name, retained);
   }
   if (!dropped) return record;
   return { ...record, subnets, vtep: dropsIp6 ? { ...record.vtep, ip6: undefined } : record.vtep };
@@ -173,7 +173,7 @@ export function dropObsoleteAllocations(record: NodeRecord, next: OverlayNetwork
 
 function rangeAfter(next: OverlayNetwork, name: string, family: Family): OverlayRange | undefined {
   const overlay = next.overlays.find((each) => each.name === name);
-  return overlay === undefined ? undefined : rangeOf(overlay, family);
+  return overlay === undefined ? undefined : overlayRange(overlay, family);
 }
 
 function subnetOf(record: NodeRecord, overlay: string, family: Family): Prefix | undefined {

@@ -1,6 +1,6 @@
 import { contains, equalIp, type Family, formatIp, formatPrefix, type Ip, type Prefix } from "../../lib/address.ts";
 import type { NodeSubnets, Overlay } from "../cluster.ts";
-import { findOverlayContaining, rangeOf, vtepMac } from "../subnet.ts";
+import { findOverlayContaining, overlayRange, vtepMac } from "../subnet.ts";
 import { allocateBlock, type Pool, poolKey } from "./pool.ts";
 import { type Draft, freeAddress, type NodeRecord, putRecord } from "./registry.ts";
 import type { NodeRequest, Refusal } from "./types.ts";
@@ -89,8 +89,8 @@ function allocateEndpoint(
   known: NodeRecord | undefined,
   refusals: Refusal[],
 ): NodeRecord | undefined {
-  const { id, address, address6, wish } = node;
-  const present = { id, address, address6, wish, superseded: false };
+  const { id, address, address6, allocationRequest } = node;
+  const present = { id, address, address6, allocationRequest, superseded: false };
   const families: Family[] = known === undefined ? [4] : [];
   if (known?.vtep.ip6 === undefined && draft.network.vtepSubnet6 !== undefined) families.push(6);
   const blocks = allocateBlocks(draft, pools, families, undefined, refusals);
@@ -108,10 +108,10 @@ function addSubnets(
   draft: Draft,
   pools: Map<string, Pool>,
   record: NodeRecord,
-  { wish }: NodeRequest,
+  { allocationRequest }: NodeRequest,
   refusals: Refusal[],
 ): NodeRecord {
-  if (!wish.allocateSubnet) return record;
+  if (!allocationRequest.allocateSubnet) return record;
   const subnets = new Map(record.subnets);
   for (const overlay of draft.network.overlays) {
     const held = subnets.get(overlay.name);
@@ -126,7 +126,7 @@ function addSubnets(
 function missingFamilies(overlay: Overlay, held: NodeSubnets | undefined): Family[] {
   return ([4, 6] as const).filter((family) => {
     const has = family === 4 ? held?.v4 : held?.v6;
-    return has === undefined && rangeOf(overlay, family) !== undefined;
+    return has === undefined && overlayRange(overlay, family) !== undefined;
   });
 }
 
@@ -149,7 +149,7 @@ function allocateBlocks(
       return undefined;
     }
     if (allocation === undefined) throw new Error(`the configuration has no pool ${key}`);
-    blocks.set(family, allocation.piece);
+    blocks.set(family, allocation.block);
     updatedPools.set(key, allocation.rest);
   }
   for (const [key, rest] of updatedPools) pools.set(key, rest);
@@ -179,9 +179,9 @@ function sameRecord(a: NodeRecord, b: NodeRecord): boolean {
     sameIp(a.address, b.address) &&
     sameIp(a.address6, b.address6) &&
     sameIp(a.vtep.ip6, b.vtep.ip6) &&
-    a.wish.allocateSubnet === b.wish.allocateSubnet &&
-    a.wish.mesosBridge === b.wish.mesosBridge &&
-    a.wish.dockerBridge === b.wish.dockerBridge &&
+    a.allocationRequest.allocateSubnet === b.allocationRequest.allocateSubnet &&
+    a.allocationRequest.mesosBridge === b.allocationRequest.mesosBridge &&
+    a.allocationRequest.dockerBridge === b.allocationRequest.dockerBridge &&
     a.subnets.size === b.subnets.size &&
     [...b.subnets].every(([name, { v4, v6 }]) => {
       const other = a.subnets.get(name);

@@ -15,7 +15,7 @@ export interface NodeRecord {
   readonly superseded: boolean;
   /** Set from a restore until the node registers. A new node at the same address inherits such a record. */
   readonly restored?: true;
-  readonly wish: AllocationRequest;
+  readonly allocationRequest: AllocationRequest;
   /** The tunnel endpoint. The prefix lengths of its addresses come from the endpoint pools. */
   readonly vtep: { readonly ip: Ip; readonly ip6: Ip | undefined; readonly mac: string };
   /** By overlay name. */
@@ -76,11 +76,11 @@ export function buildRegistry(network: OverlayNetwork, records: Iterable<NodeRec
   for (const record of records) {
     byId.set(record.id, record);
     if (!record.superseded) claimAddress(byAddress, record);
-    for (const { key, piece } of listAllocatedBlocks(record)) {
+    for (const { key, block } of listAllocatedBlocks(record)) {
       const pool = pools.get(key);
-      const updatedPool = pool === undefined ? undefined : reserve(pool, piece);
+      const updatedPool = pool === undefined ? undefined : reserve(pool, block);
       if (updatedPool === undefined)
-        throw corruptStoreError(record.id, `${formatIp(piece.ip)}/${piece.length} of ${key}`);
+        throw corruptStoreError(record.id, `${formatIp(block.ip)}/${block.length} of ${key}`);
       pools.set(key, updatedPool);
     }
   }
@@ -89,18 +89,18 @@ export function buildRegistry(network: OverlayNetwork, records: Iterable<NodeRec
 
 /** Returns each allocated block with its pool key. */
 export function listAllocatedBlocks({ vtep, subnets }: Pick<NodeRecord, "vtep" | "subnets">): AllocatedBlock[] {
-  const holdings: AllocatedBlock[] = [{ key: poolKey(4), piece: endpointBlock(vtep.ip) }];
-  if (vtep.ip6 !== undefined) holdings.push({ key: poolKey(6), piece: endpointBlock(vtep.ip6) });
+  const blocks: AllocatedBlock[] = [{ key: poolKey(4), block: endpointBlock(vtep.ip) }];
+  if (vtep.ip6 !== undefined) blocks.push({ key: poolKey(6), block: endpointBlock(vtep.ip6) });
   for (const [overlay, { v4, v6 }] of subnets) {
-    if (v4 !== undefined) holdings.push({ key: poolKey(4, overlay), piece: v4 });
-    if (v6 !== undefined) holdings.push({ key: poolKey(6, overlay), piece: v6 });
+    if (v4 !== undefined) blocks.push({ key: poolKey(4, overlay), block: v4 });
+    if (v6 !== undefined) blocks.push({ key: poolKey(6, overlay), block: v6 });
   }
-  return holdings;
+  return blocks;
 }
 
 interface AllocatedBlock {
   readonly key: string;
-  readonly piece: Prefix;
+  readonly block: Prefix;
 }
 
 /** Sets a record and queues the change. Its blocks must already be reserved in the pools. */

@@ -3,7 +3,7 @@ import type { NodeSubnets, Overlay } from "../cluster.ts";
 import { bridgeName } from "../subnet.ts";
 import { buildAssignment } from "./assignment.ts";
 import type { OverlayNetwork } from "./network.ts";
-import { type PoolUsage, usageOf } from "./pool.ts";
+import { type PoolUsage, summarizeUsage } from "./pool.ts";
 import type { Registry } from "./registry.ts";
 import type { Assignment, OverlayStatus } from "./types.ts";
 
@@ -56,7 +56,7 @@ export function buildAgentOverlay(
 
 /** Returns each pool's size and usage, for metrics and status output. */
 export function poolUsage(registry: Registry): PoolUsage[] {
-  return [...registry.pools.values()].map(usageOf);
+  return [...registry.pools.values()].map(summarizeUsage);
 }
 
 /** Returns one message per exhausted pool and per denied request. */
@@ -76,7 +76,7 @@ function describeExhaustion(registry: Registry): string[] {
 }
 
 function overlayEntries(assignment: Assignment, network: OverlayNetwork, statusOf: StatusOf, vni: number): Json[] {
-  const { vtep, subnets, wish } = assignment;
+  const { vtep, subnets, allocationRequest } = assignment;
   if (vtep === undefined) return [];
   return [...network.overlays]
     .sort((a, b) => (a.name < b.name ? -1 : 1))
@@ -85,9 +85,9 @@ function overlayEntries(assignment: Assignment, network: OverlayNetwork, statusO
       const held = subnets.get(overlay.name);
       return withoutEmpty({
         backend: { vxlan: vxlanJson(vtep, network, vni) },
-        docker_bridge: held && wish.dockerBridge ? bridgeJson("d", overlay.name, held) : undefined,
+        docker_bridge: held && allocationRequest.dockerBridge ? bridgeJson("d", overlay.name, held) : undefined,
         info: infoJson(overlay),
-        mesos_bridge: held && wish.mesosBridge ? bridgeJson("m", overlay.name, held) : undefined,
+        mesos_bridge: held && allocationRequest.mesosBridge ? bridgeJson("m", overlay.name, held) : undefined,
         state: stateJson(assignment, overlay.name, statusOf),
         subnet: held?.v4 && formatPrefix(held.v4),
         subnet6: held?.v6 && formatPrefix(held.v6),

@@ -37,7 +37,7 @@ export function withChanges(state: StoredState, changes: readonly Change[]): Sto
 
 /** Converts a node record to its stored JSON value. */
 export function serializeRecord(record: NodeRecord): object {
-  const { id, address, address6, superseded, wish, vtep } = record;
+  const { id, address, address6, superseded, allocationRequest, vtep } = record;
   const subnets = Object.fromEntries(
     [...record.subnets].map(([name, { v4, v6 }]) => [
       name,
@@ -50,7 +50,8 @@ export function serializeRecord(record: NodeRecord): object {
     ...(address6 && { address6: formatIp(address6) }),
     ...(superseded && { superseded }),
     ...(record.restored && { restored: true }),
-    wish,
+    // `wish` is the key of the allocation request in the released format.
+    wish: allocationRequest,
     vtep: { ip: formatIp(vtep.ip), ...(vtep.ip6 && { ip6: formatIp(vtep.ip6) }), mac: vtep.mac },
     subnets,
   };
@@ -70,7 +71,7 @@ export function readRecord(value: unknown): NodeRecord {
     address6: optional(record["address6"], (part) => readIp(part, `address6 of ${id}`)),
     superseded: record["superseded"] === true,
     ...(record["restored"] === true && { restored: true }),
-    wish: readAllocationRequest(record["wish"], id),
+    allocationRequest: readAllocationRequest(record["wish"], id),
     vtep: {
       ip: readIp(vtep["ip"], `endpoint of ${id}`, 4),
       ip6: optional(vtep["ip6"], (part) => readIp(part, `endpoint of ${id}`, 6)),
@@ -126,17 +127,17 @@ export function parseStored(bytes: Uint8Array, source: string): Readonly<Record<
 }
 
 /** The error for stored content that can't be used. */
-export function unreadableDataError(source: string, said: string): NetError {
+export function unreadableDataError(source: string, reason: string): NetError {
   const remedy = "restore the data from a backup; nothing was changed, and allocation is suspended";
-  return new NetError("invalid", { tried: `read ${source}`, said, remedy });
+  return new NetError("invalid", { tried: `read ${source}`, said: reason, remedy });
 }
 
 function readAllocationRequest(value: unknown, id: string): AllocationRequest {
-  const wish = readObject(value, `wish of ${id}`);
+  const allocationRequest = readObject(value, `wish of ${id}`);
   return {
-    allocateSubnet: wish["allocateSubnet"] === true,
-    mesosBridge: wish["mesosBridge"] === true,
-    dockerBridge: wish["dockerBridge"] === true,
+    allocateSubnet: allocationRequest["allocateSubnet"] === true,
+    mesosBridge: allocationRequest["mesosBridge"] === true,
+    dockerBridge: allocationRequest["dockerBridge"] === true,
   };
 }
 

@@ -19,7 +19,7 @@ export interface NodeRequest {
   /** Underlay address. */
   readonly address: Ip;
   readonly address6: Ip | undefined;
-  readonly wish: AllocationRequest;
+  readonly allocationRequest: AllocationRequest;
 }
 
 /** The reason that all or part of a request was denied. */
@@ -45,7 +45,7 @@ export interface Assignment {
   readonly vtep: Vtep | undefined;
   /** By overlay name. */
   readonly subnets: ReadonlyMap<string, NodeSubnets>;
-  readonly wish: AllocationRequest;
+  readonly allocationRequest: AllocationRequest;
   readonly refused: readonly Refusal[];
 }
 

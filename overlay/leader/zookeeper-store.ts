@@ -195,7 +195,7 @@ class ZooKeeperTerm implements Term {
   }
 
   #buildWrite(change: Change): Write {
-    const path = change.do === "network" ? `${this.#options.url.path}/network` : this.#nodePath(idOf(change));
+    const path = change.do === "network" ? `${this.#options.url.path}/network` : this.#nodePath(changedNodeId(change));
     if (change.do === "remove") {
       this.#existingZnodes.delete(path);
       return { do: "remove", path };
@@ -235,7 +235,7 @@ class ZooKeeperTerm implements Term {
   }
 }
 
-function idOf(change: Exclude<Change, { readonly do: "network" }>): string {
+function changedNodeId(change: Exclude<Change, { readonly do: "network" }>): string {
   return change.do === "put" ? change.record.id : change.id;
 }
 
@@ -263,7 +263,7 @@ function encode(value: object): Uint8Array {
   return new TextEncoder().encode(JSON.stringify(value));
 }
 
-function leadershipLostError(tried: string, said: string): NetError {
+function leadershipLostError(tried: string, reason: string): NetError {
   const remedy = "wait for the next leader election";
-  return new NetError("conflict", { tried, said, remedy });
+  return new NetError("conflict", { tried, said: reason, remedy });
 }

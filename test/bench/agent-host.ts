@@ -7,17 +7,17 @@ import { SimulatedCluster, TASKS_PER_APP, TASKS_PER_NODE, VTEP_SUBNET } from "./
 import { startReferenceStack } from "./agent-reference.ts";
 import { cpuTimeMs } from "./dns-tools.ts";
 import { hostSpec, runTool, serve } from "./host.ts";
-import { ADDRESS, agentStatus, DIRECTORY, memoryOf, SECRET, startLoneAgent, timeToKernel } from "./lone-agent.ts";
+import { ADDRESS, agentStatus, DIRECTORY, memoryOf, SECRET, startSingleAgent, timeToKernel } from "./lone-agent.ts";
 
 // The host process for agent.ts. Runs a real agent and a simulated cluster in private namespaces.
 
 export interface Spec {
   readonly nodes: number;
   /**
-   * `overlay` runs only the overlay, `names` adds DNS and `vips` adds virtual IPs. `rivals` runs flanneld and CoreDNS
-   * instead of the agent.
+   * `overlay` runs only the overlay, `names` adds DNS and `vips` adds virtual IPs. `reference` runs flanneld and
+   * CoreDNS instead of the agent.
    */
-  readonly runs: "overlay" | "names" | "vips" | "rivals";
+  readonly runs: "overlay" | "names" | "vips" | "reference";
 }
 
 /** An idle period, followed by a number of sequential task changes. */
@@ -63,7 +63,7 @@ async function startAgent(): Promise<number[]> {
   mkdirSync(`${DIRECTORY}/state`, { recursive: true, mode: 0o700 });
   writeFileSync(`${DIRECTORY}/state/node-id`, `${GUEST.id}\n`);
   const startedAt = performance.now();
-  const agent = startLoneAgent([EXECUTABLE], {
+  const agent = startSingleAgent([EXECUTABLE], {
     gossip_address: ADDRESS,
     join: cluster.seed,
     dns: runs === "overlay" ? "off" : "on",
@@ -89,7 +89,7 @@ async function isSynced(): Promise<boolean> {
 }
 
 await serve<Request, Reply>(async ({ seconds, changes = 0 }) => {
-  pids ??= await (runs === "rivals" ? startReferenceStack(nodes) : startAgent());
+  pids ??= await (runs === "reference" ? startReferenceStack(nodes) : startAgent());
   const sum = (of: (pid: number) => number): number => (pids ?? []).reduce((all, pid) => all + of(pid), 0);
   const megabytes = (key: Parameters<typeof memoryOf>[1]): number => sum((pid) => memoryOf(pid, key)) / 1e6;
   const [usedMs, sentBytes] = [sum(cpuTimeMs), cluster?.receivedBytes ?? 0];

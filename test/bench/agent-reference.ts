@@ -48,8 +48,8 @@ async function startDns(nodes: number): Promise<number> {
   );
   writeFileSync(`${DIRECTORY}/zone`, lines.join(""));
   const pid = killOnExit(startCoreDns(DIRECTORY, 53, ".", `file ${DIRECTORY}/zone`));
-  const ask = () => Bun.$`dig +short @127.0.0.1 ${records[0]?.name}`.nothrow().text();
-  await eventually(HANG_MS, ask, (answer) => answer.includes(machineOf(0).address));
+  const request = () => Bun.$`dig +short @127.0.0.1 ${records[0]?.name}`.nothrow().text();
+  await eventually(HANG_MS, request, (answer) => answer.includes(machineOf(0).address));
   return pid;
 }
 

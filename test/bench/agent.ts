@@ -25,28 +25,28 @@ export const AGENT: Benchmark = {
   async run(runs) {
     const referenceError = checkPrograms("etcd") ?? (await buildGoProgram(FLANNELD)) ?? (await buildGoProgram(COREDNS));
     if (referenceError !== undefined) console.log(`skipping flanneld and CoreDNS: ${referenceError}`);
-    const sides: Spec["runs"][] = referenceError === undefined ? ["overlay", "names", "rivals"] : ["overlay", "names"];
-    const [overlay = [], names = [], rivals] = await measure(1000, sides, new Array(runs).fill(RUN));
+    const sides: Spec["runs"][] = referenceError === undefined ? ["overlay", "names", "reference"] : ["overlay", "names"];
+    const [overlay = [], names = [], baselines] = await measure(1000, sides, new Array(runs).fill(RUN));
     const compare = (name: string, unit: string, figure: Figure): Measurement => {
-      const line = { name, unit, ours: sampleOf(names, figure) };
-      return rivals === undefined
+      const line = { name, unit, dcosNet: sampleOf(names, figure) };
+      return baselines === undefined
         ? line
-        : { ...line, reference: "flanneld and CoreDNS", theirs: sampleOf(rivals, figure) };
+        : { ...line, reference: "flanneld and CoreDNS", baseline: sampleOf(baselines, figure) };
     };
     return [
-      { name: "Overlay only: RSS", unit: "MB", ours: sampleOf(overlay, "resident"), budget: { most: 80 } },
-      { name: "Overlay only: anonymous RSS", unit: "MB", ours: sampleOf(overlay, "own") },
+      { name: "Overlay only: RSS", unit: "MB", dcosNet: sampleOf(overlay, "resident"), budget: { max: 80 } },
+      { name: "Overlay only: anonymous RSS", unit: "MB", dcosNet: sampleOf(overlay, "own") },
       {
         name: "Overlay only: idle CPU",
         unit: "%",
-        ours: sampleOf(overlay, "processor"),
-        budget: { most: 0.5 },
+        dcosNet: sampleOf(overlay, "processor"),
+        budget: { max: 0.5 },
       },
       compare("Overlay and DNS: RSS", "MB", "resident"),
       compare("Overlay and DNS: anonymous RSS", "MB", "own"),
       compare("Overlay and DNS: peak RSS", "MB", "peak"),
       compare("Overlay and DNS: idle CPU", "%", "processor"),
-      { name: "Overlay and DNS: initial sync", unit: "s", ours: sampleOf(names, "joinSeconds") },
+      { name: "Overlay and DNS: initial sync", unit: "s", dcosNet: sampleOf(names, "joinSeconds") },
     ];
   },
 };
@@ -60,13 +60,13 @@ export const SCALE: Benchmark = {
     const [replies = []] = await measure(10_000, ["vips"], [{ ...RUN, changes }]);
     const delays = replies.flatMap((reply) => reply.delays);
     return [
-      { name: "Initial sync", unit: "s", ours: sampleOf(replies, "joinSeconds") },
-      { name: "Task update to kernel, median", ours: summarize(delays) },
-      { name: `Task update to kernel, worst of ${changes}`, ours: summarize([Math.max(...delays)]) },
-      { name: "RSS", unit: "MB", ours: sampleOf(replies, "resident") },
-      { name: "Peak RSS", unit: "MB", ours: sampleOf(replies, "peak") },
-      { name: "Idle CPU", unit: "%", ours: sampleOf(replies, "processor") },
-      { name: "Idle gossip traffic sent", unit: "B/s", ours: sampleOf(replies, "sent") },
+      { name: "Initial sync", unit: "s", dcosNet: sampleOf(replies, "joinSeconds") },
+      { name: "Task update to kernel, median", dcosNet: summarize(delays) },
+      { name: `Task update to kernel, worst of ${changes}`, dcosNet: summarize([Math.max(...delays)]) },
+      { name: "RSS", unit: "MB", dcosNet: sampleOf(replies, "resident") },
+      { name: "Peak RSS", unit: "MB", dcosNet: sampleOf(replies, "peak") },
+      { name: "Idle CPU", unit: "%", dcosNet: sampleOf(replies, "processor") },
+      { name: "Idle gossip traffic sent", unit: "B/s", dcosNet: sampleOf(replies, "sent") },
     ];
   },
 };

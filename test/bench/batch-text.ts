@@ -43,8 +43,8 @@ function ipLines(operation: Operation): string[] {
     }
     case "rule.add": {
       const { from, table, priority } = operation.rule;
-      const place = priority === undefined ? "" : ` priority ${priority}`;
-      return [`rule add from ${from === undefined ? "all" : formatPrefix(from)} lookup ${table}${place}`];
+      const priorityClause = priority === undefined ? "" : ` priority ${priority}`;
+      return [`rule add from ${from === undefined ? "all" : formatPrefix(from)} lookup ${table}${priorityClause}`];
     }
     case "neighbor.replace": {
       const { ip, mac, dev } = operation.neighbor;

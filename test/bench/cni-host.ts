@@ -5,7 +5,7 @@ import { RELAY_SOCKET } from "../../cni/relay/wire.ts";
 import { eventually } from "../support/lab.ts";
 import { HANG_MS } from "../support/wait.ts";
 import { hostSpec, runTool, serve } from "./host.ts";
-import { memoryOf, startLoneAgent } from "./lone-agent.ts";
+import { memoryOf, startSingleAgent } from "./lone-agent.ts";
 import type { Step } from "./plugins.ts";
 
 // The host process for cni.ts (see host.ts). Runs plugins for the network namespaces c0, c1 and so on.
@@ -68,22 +68,22 @@ function parseResult(step: Step, verb: string, exitCode: number | null, stdout: 
 function cycle(): Reply {
   const container = `bench-${++containers}`;
   let prevResult: unknown;
-  const call = (verb: string, step: Step): { took: number; result: unknown } => {
+  const call = (verb: string, step: Step): { elapsed: number; result: unknown } => {
     const stdin = inputOf(step, prevResult);
     const env = environmentOf(verb, container, "c0");
     const start = Bun.nanoseconds();
     const { exitCode, stdout, stderr } = Bun.spawnSync([step.plugin], { stdin, stdout: "pipe", stderr: "pipe", env });
-    const took = (Bun.nanoseconds() - start) / 1e6;
-    return { took, result: parseResult(step, verb, exitCode, stdout.toString(), stderr.toString()) };
+    const elapsed = (Bun.nanoseconds() - start) / 1e6;
+    return { elapsed, result: parseResult(step, verb, exitCode, stdout.toString(), stderr.toString()) };
   };
   let add = 0;
   for (const step of steps) {
-    const { took, result } = call("ADD", step);
-    add += took;
+    const { elapsed, result } = call("ADD", step);
+    add += elapsed;
     prevResult = result;
   }
   let del = 0;
-  for (const step of steps.toReversed()) del += call("DEL", step).took;
+  for (const step of steps.toReversed()) del += call("DEL", step).elapsed;
   return { add, del };
 }
 
@@ -117,7 +117,7 @@ function ensureNamespaces(count: number): void {
 
 async function handleRequest(request: Request): Promise<Reply> {
   if (agent !== undefined) {
-    running ??= startLoneAgent([agent], { dns: "off", l4lb: "off" });
+    running ??= startSingleAgent([agent], { dns: "off", l4lb: "off" });
     await eventually(HANG_MS, async () => existsSync(RELAY_SOCKET), Boolean);
   }
   if (request.do === "cycle") {

@@ -6,7 +6,7 @@ import type { Reply, Request, Spec } from "./cni-host.ts";
 import { Host } from "./host.ts";
 import { type Benchmark, type Measurement, summarize } from "./measurement.ts";
 import { measureAlternately } from "./paired.ts";
-import { chainOf, type NetworkOptions, OURS, REFERENCE } from "./plugins.ts";
+import { chainOf, type NetworkOptions, DCOS_NET_PLUGINS, REFERENCE } from "./plugins.ts";
 
 /** The row label and budget ratio for each CNI command. The budget applies only with a running agent. */
 type Lines = Readonly<Record<"add" | "del", readonly [name: string, ratio: number]>>;
@@ -50,30 +50,30 @@ export const BURST: Benchmark = {
 function whyNot(): string | undefined {
   if (process.getuid?.() !== 0) return "needs root";
   if (!existsSync(join(REFERENCE, "portmap"))) return `${REFERENCE} is missing: install containernetworking-plugins`;
-  if (!existsSync(OURS)) return `${OURS} is missing; run make build`;
+  if (!existsSync(DCOS_NET_PLUGINS)) return `${DCOS_NET_PLUGINS} is missing; run make build`;
   return undefined;
 }
 
 async function compare(options: NetworkOptions, request: Request, runs: number, lines: Lines): Promise<Measurement[]> {
-  const hosts = [hostOf(relayedPlugins(), options, EXECUTABLE), hostOf(OURS, options), hostOf(REFERENCE, options)];
+  const hosts = [hostOf(relayedPlugins(), options, EXECUTABLE), hostOf(DCOS_NET_PLUGINS, options), hostOf(REFERENCE, options)];
   const reference = `bridge + host-local${options.hostPort === undefined ? "" : ", then portmap"}`;
   try {
-    const [served = [], alone = [], others = []] = await measureAlternately(
+    const [served = [], direct = [], others = []] = await measureAlternately(
       runs,
       hosts.map((host) => () => host.send(request)),
     );
     const times = (["add", "del"] as const).flatMap((verb) => {
       const [name, ratio] = lines[verb];
       const sample = (replies: readonly Reply[]) => summarize(replies.map((reply) => reply[verb]));
-      const theirs = sample(others);
+      const baseline = sample(others);
       return [
-        { name, reference, ours: sample(served), theirs, budget: { ratio } },
-        { name: `${name}, no agent`, reference, ours: sample(alone), theirs },
+        { name, reference, dcosNet: sample(served), baseline, budget: { ratio } },
+        { name: `${name}, no agent`, reference, dcosNet: sample(direct), baseline },
       ];
     });
     const held = served.flatMap((reply) => (reply.held === undefined ? [] : reply.held / 1e6));
     if (held.length === 0) return times;
-    return [...times, { name: "CNI server anonymous RSS after the burst", unit: "MB", ours: summarize(held) }];
+    return [...times, { name: "CNI server anonymous RSS after the burst", unit: "MB", dcosNet: summarize(held) }];
   } finally {
     await Promise.all(hosts.map((host) => host.close()));
   }

@@ -39,20 +39,20 @@ export interface ServerUnderTest {
 export async function compareServers(
   runs: number,
   queries: string,
-  ours: ServerUnderTest,
-  theirs: ServerUnderTest & { readonly reference: string },
+  dcosNet: ServerUnderTest,
+  baseline: ServerUnderTest & { readonly reference: string },
   what: string,
 ): Promise<Measurement[]> {
   const taken = await paired(
     runs,
-    () => runDnsperf(queries, ours.port, ours.pid),
-    () => runDnsperf(queries, theirs.port, theirs.pid),
+    () => runDnsperf(queries, dcosNet.port, dcosNet.pid),
+    () => runDnsperf(queries, baseline.port, baseline.pid),
   );
   return (["elapsed", "processor"] as const).map((figure) => ({
     name: `DNS ${figure === "elapsed" ? "time" : "CPU time"} per 1,000 ${what}`,
-    reference: theirs.reference,
-    ours: summarize(taken.ours.map((run) => run[figure])),
-    theirs: summarize(taken.theirs.map((run) => run[figure])),
+    reference: baseline.reference,
+    dcosNet: summarize(taken.dcosNet.map((run) => run[figure])),
+    baseline: summarize(taken.baseline.map((run) => run[figure])),
     budget: { ratio: 0.83 },
   }));
 }

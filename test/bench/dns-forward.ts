@@ -24,8 +24,8 @@ function measure(runs: number): Promise<Measurement[]> {
     keep(startKnot(directory, KNOT_PORT, NAMES, 3600));
     const { pid } = keep(startUnboundForward(directory, UNBOUND_PORT, KNOT_PORT));
     const { server, port } = await startDnsServer(0, KNOT_PORT);
-    const ours = { port, pid: keep(server).pid };
-    const theirs = { port: UNBOUND_PORT, pid, reference: "unbound, one thread" };
-    return await compareServers(runs, queries, ours, theirs, "cached queries");
+    const dcosNet = { port, pid: keep(server).pid };
+    const baseline = { port: UNBOUND_PORT, pid, reference: "unbound, one thread" };
+    return await compareServers(runs, queries, dcosNet, baseline, "cached queries");
   });
 }

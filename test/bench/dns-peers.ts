@@ -43,8 +43,8 @@ interface Peer extends ServerUnderTest {
 
 /** The p50 and p99 latency of one run, in microseconds. */
 interface Latencies {
-  readonly half: number;
-  readonly most: number;
+  readonly p50: number;
+  readonly p99: number;
 }
 
 interface Candidate {
@@ -81,25 +81,25 @@ function sizeText(names: number): string {
 
 /** Results for dcos-net and a reference server, in run order. */
 interface Pair<T> {
-  readonly ours: readonly T[];
-  readonly theirs: readonly T[];
+  readonly dcosNet: readonly T[];
+  readonly baseline: readonly T[];
 }
 
-const NOTHING = { ours: [], theirs: [] };
+const NOTHING = { dcosNet: [], baseline: [] };
 
 /** Builds a report row that compares one metric. */
 function line<T>(reference: string, name: string, unit: string, pair: Pair<T>, figure: (taken: T) => number): Compared {
-  const [ours, theirs] = [summarize(pair.ours.map(figure)), summarize(pair.theirs.map(figure))];
-  return { name, reference, unit, ours, theirs };
+  const [dcosNet, baseline] = [summarize(pair.dcosNet.map(figure)), summarize(pair.baseline.map(figure))];
+  return { name, reference, unit, dcosNet, baseline };
 }
 
 function speedLines(
   title: string,
   peer: string,
-  rival: string,
+  baselineName: string,
   pair: Pair<Run>,
 ): [elapsed: Compared, processor: Compared] {
-  const budget = peer === rival ? { budget: BUDGET } : {};
+  const budget = peer === baselineName ? { budget: BUDGET } : {};
   return [
     { ...line(peer, `${title}: time per 1,000 queries`, "ms", pair, (run) => run.elapsed), ...budget },
     { ...line(peer, `${title}: CPU time per 1,000 queries`, "ms", pair, (run) => run.processor), ...budget },
@@ -108,13 +108,13 @@ function speedLines(
 
 function latencyLines(title: string, peer: string, pair: Pair<Latencies>): Compared[] {
   return [
-    line(peer, `${title}: p50 latency`, "µs", pair, ({ half }) => half),
-    line(peer, `${title}: p99 latency`, "µs", pair, ({ most }) => most),
+    line(peer, `${title}: p50 latency`, "µs", pair, ({ p50 }) => p50),
+    line(peer, `${title}: p99 latency`, "µs", pair, ({ p99 }) => p99),
   ];
 }
 
-function memoryLine(title: string, peer: string, ours: ServerUnderTest, theirs: ServerUnderTest): Compared {
-  const pair = { ours: [residentMb(ours.pid)], theirs: [residentMb(theirs.pid)] };
+function memoryLine(title: string, peer: string, dcosNet: ServerUnderTest, baseline: ServerUnderTest): Compared {
+  const pair = { dcosNet: [residentMb(dcosNet.pid)], baseline: [residentMb(baseline.pid)] };
   return line(peer, `${title}: RSS`, "MB", pair, (megabytes) => megabytes);
 }
 
@@ -123,13 +123,13 @@ function measureLocal(names: number, runs: number): Promise<Compared[]> {
   return withServers(async (directory, keep) => {
     const queries = writeQueries(directory, names);
     const { server, port } = await startDnsServer(names);
-    const ours: ServerUnderTest = { port, pid: keep(server).pid };
+    const dcosNet: ServerUnderTest = { port, pid: keep(server).pid };
     const candidates = installed().map(({ name, start }) => ({
       name,
       start: (own: string, port: number) => start(own, port, names),
     }));
     const peers = await startPeers(directory, keep, names, sizeText(names), candidates);
-    const speeds = await measureThroughput(queries, ours, peers, runs);
+    const speeds = await measureThroughput(queries, dcosNet, peers, runs);
     const lines: Compared[] = [];
     for (const [index, peer] of peers.entries()) {
       const title = `${sizeText(names)} vs. ${peer.name}`;
@@ -137,15 +137,15 @@ function measureLocal(names: number, runs: number): Promise<Compared[]> {
       const rate = halfOfSlower(speed[0]);
       const take = async (side: ServerUnderTest): Promise<Latencies> => {
         const waits = await measureLatencies(directory, queries, side.port, rate, LATENCY_SECONDS);
-        return { half: latencyQuantile(waits, 0.5) * 1000, most: latencyQuantile(waits, 0.99) * 1000 };
+        return { p50: latencyQuantile(waits, 0.5) * 1000, p99: latencyQuantile(waits, 0.99) * 1000 };
       };
       const waits = await paired(
         Math.ceil(runs / 2),
-        () => take(ours),
+        () => take(dcosNet),
         () => take(peer),
       );
       const isBudgeted = peer.name === BASELINES.local && names === MEMORY.names;
-      const memory = { ...memoryLine(title, peer.name, ours, peer), ...(isBudgeted && { budget: MEMORY.budget }) };
+      const memory = { ...memoryLine(title, peer.name, dcosNet, peer), ...(isBudgeted && { budget: MEMORY.budget }) };
       lines.push(...speed, ...latencyLines(title, peer.name, waits), memory);
     }
     return lines;
@@ -160,16 +160,16 @@ function measureCached(runs: number): Promise<Compared[]> {
     const upstream = keep(startKnot(directory, upstreamPort, CACHED.names, CACHED.ttl));
     await isReady(upstream, upstreamPort, CACHED.names, LOAD_LIMIT_MS);
     const { server, port } = await startDnsServer(0, upstreamPort);
-    const ours: ServerUnderTest = { port, pid: keep(server).pid };
+    const dcosNet: ServerUnderTest = { port, pid: keep(server).pid };
     const candidates = installed().flatMap(({ name, forward }) =>
       forward === undefined ? [] : [{ name, start: (own: string, port: number) => forward(own, port, upstreamPort) }],
     );
     const peers = await startPeers(directory, keep, CACHED.names, "cache", candidates);
-    const speeds = await measureThroughput(queries, ours, peers, runs);
+    const speeds = await measureThroughput(queries, dcosNet, peers, runs);
     return peers.flatMap((peer, index) => {
       const title = `Cache vs. ${peer.name}`;
       const speed = speedLines(title, peer.name, BASELINES.kept, speeds[index] ?? NOTHING);
-      return [...speed, memoryLine(title, peer.name, ours, peer)];
+      return [...speed, memoryLine(title, peer.name, dcosNet, peer)];
     });
   });
 }
@@ -181,18 +181,18 @@ function installed(): readonly Program[] {
 /** Measures the servers alternately. Returns one comparison per peer, in order. */
 async function measureThroughput(
   queries: string,
-  ours: ServerUnderTest,
+  dcosNet: ServerUnderTest,
   peers: readonly Peer[],
   runs: number,
 ): Promise<Pair<Run>[]> {
-  const sides = [ours, ...peers].map((side) => () => runDnsperf(queries, side.port, side.pid, LOAD));
-  const [ourRuns = [], ...theirRuns] = await measureAlternately(runs, sides);
-  return theirRuns.map((theirs) => ({ ours: ourRuns, theirs }));
+  const sides = [dcosNet, ...peers].map((side) => () => runDnsperf(queries, side.port, side.pid, LOAD));
+  const [dcosNetRuns = [], ...baselineRuns] = await measureAlternately(runs, sides);
+  return baselineRuns.map((baseline) => ({ dcosNet: dcosNetRuns, baseline }));
 }
 
 /** Returns half the slower server's throughput, in queries per second. */
-function halfOfSlower({ ours, theirs }: Compared): number {
-  return Math.floor(1e6 / Math.max(ours.median, theirs.median) / 2);
+function halfOfSlower({ dcosNet, baseline }: Compared): number {
+  return Math.floor(1e6 / Math.max(dcosNet.median, baseline.median) / 2);
 }
 
 const { values, positionals } = parseArgs({

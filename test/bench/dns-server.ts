@@ -26,13 +26,13 @@ function change(index: number, turn: number): void {
   zones.put(`task/${index}`, [{ name: benchName(index), ttl: 5, data }]);
 }
 
-const quiet = { debug() {}, info() {}, warn() {}, error: console.error };
+const silentLog = { debug() {}, info() {}, warn() {}, error: console.error };
 const upstream = { ip: parseIp("127.0.0.1"), port: upstreamPort };
 const forward = startForwarder({
   zones: [{ zone: "", upstreams: upstreamPort === 0 ? [] : [upstream] }],
   listen: [],
   cacheBytes: 1 << 26,
-  log: quiet,
+  log: silentLog,
 });
 const server = new DnsServer({
   listen: [{ ip: parseIp("127.0.0.1"), port: 0 }],
@@ -42,7 +42,7 @@ const server = new DnsServer({
   workers: 1,
   tableBytes: names > 100_000 ? 1 << 29 : 1 << 26,
   clock: systemClock,
-  log: quiet,
+  log: silentLog,
 });
 const ready = setInterval(() => {
   if (server.fastPath().names < names) return;
@@ -71,17 +71,17 @@ async function changeOne(): Promise<number> {
       },
     },
   });
-  const began = performance.now();
+  const startedAt = performance.now();
   change(index, turn);
   server.publish();
   socket.send(question);
   await answered.promise;
   socket.close();
-  return performance.now() - began;
+  return performance.now() - startedAt;
 }
 
 async function changeAll(): Promise<number> {
-  const began = performance.now();
+  const startedAt = performance.now();
   for (let index = 0; index < names; index++) {
     change(index, turn);
     if (index % 1000 !== 999) continue;
@@ -89,5 +89,5 @@ async function changeAll(): Promise<number> {
     await Bun.sleep(0);
   }
   server.publish();
-  return performance.now() - began;
+  return performance.now() - startedAt;
 }

@@ -39,13 +39,13 @@ function measure(runs: number): Promise<Measurement[]> {
       await line();
     }
     return [
-      { name: "DNS update delay, one record", ours: summarize(visible), budget: { most: 5 } },
+      { name: "DNS update delay, one record", dcosNet: summarize(visible), budget: { max: 5 } },
       {
         name: "DNS p99.9 latency while all records change",
         reference: "the same server without updates",
-        ours: summarize(busy),
-        theirs: summarize(quiet),
-        budget: { most: 5 },
+        dcosNet: summarize(busy),
+        baseline: summarize(quiet),
+        budget: { max: 5 },
       },
     ];
   });

@@ -19,8 +19,8 @@ function measure(runs: number): Promise<Measurement[]> {
     const queries = writeQueries(directory, NAMES);
     const { pid } = keep(startKnot(directory, KNOT_PORT, NAMES));
     const { server, port } = await startDnsServer(NAMES);
-    const ours = { port, pid: keep(server).pid };
-    const theirs = { port: KNOT_PORT, pid, reference: "knotd, one UDP worker" };
-    return await compareServers(runs, queries, ours, theirs, "local queries");
+    const dcosNet = { port, pid: keep(server).pid };
+    const baseline = { port: KNOT_PORT, pid, reference: "knotd, one UDP worker" };
+    return await compareServers(runs, queries, dcosNet, baseline, "local queries");
   });
 }

@@ -38,7 +38,7 @@ function benchmark(name: string, engine: DockerEngine, missing: () => string | u
         return [
           await compare(node, runs, `IPv4, ${engine.name}`, "closed", "plain"),
           await compare(node, runs, `IPv4+6, ${engine.name}`, "dcos", "plain6"),
-          { name: `Agent startup to first response, ${engine.name}`, ours: summarize(started), budget: { most: 200 } },
+          { name: `Agent startup to first response, ${engine.name}`, dcosNet: summarize(started), budget: { max: 200 } },
         ];
       } finally {
         await node.stop();
@@ -47,17 +47,17 @@ function benchmark(name: string, engine: DockerEngine, missing: () => string | u
   };
 }
 
-async function compare(node: DockerNode, runs: number, what: string, ours: string, theirs: string): Promise<Compared> {
+async function compare(node: DockerNode, runs: number, what: string, dcosNet: string, baseline: string): Promise<Compared> {
   const times = await paired(
     runs,
-    () => containerTime(node, ours),
-    () => containerTime(node, theirs),
+    () => containerTime(node, dcosNet),
+    () => containerTime(node, baseline),
   );
   return {
     name: `docker run --rm, ${AT_ONCE} at once, ${what}`,
     reference: "Docker's bridge driver",
-    ours: summarize(times.ours),
-    theirs: summarize(times.theirs),
+    dcosNet: summarize(times.dcosNet),
+    baseline: summarize(times.baseline),
     budget: { ratio: 1.1 },
   };
 }

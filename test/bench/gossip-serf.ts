@@ -26,12 +26,12 @@ type LineParser = (line: string) => readonly (readonly [name: string, isAlive: b
 
 const nameOf = (index: number): string => `n${index}`;
 
-function oursCommand(index: number): string[] {
+function dcosNetCommand(index: number): string[] {
   const address = `127.0.0.1:${7000 + index}`;
   return [process.execPath, PROGRAM, "--name", nameOf(index), "--address", address, "--seed", "127.0.0.1:7000"];
 }
 
-function oursLine(line: string): readonly (readonly [string, boolean])[] {
+function parseDcosNetLine(line: string): readonly (readonly [string, boolean])[] {
   const { event, name, status } = JSON.parse(line) as { event: string; name?: string; status?: string };
   return event === "member" && name !== undefined ? [[name, status === "alive"]] : [];
 }
@@ -71,10 +71,10 @@ function loopbackBytes(): number {
   return link?.stats64.tx.bytes ?? Number.NaN;
 }
 
-async function measure(who: string, nodes: number, command: Start, parseLine: LineParser): Promise<void> {
+async function measure(implementation: string, nodes: number, command: Start, parseLine: LineParser): Promise<void> {
   const members: Member[] = [];
   const before = loopbackBytes();
-  const began = performance.now();
+  const startedAt = performance.now();
   for (let index = 0; index < nodes; index++) {
     const child = Bun.spawn([...command(index)], { stdio: ["pipe", "pipe", "ignore"] });
     const member = { name: nameOf(index), process: child, alive: new Set([nameOf(index)]) };
@@ -82,7 +82,7 @@ async function measure(who: string, nodes: number, command: Start, parseLine: Li
     void follow(member, parseLine);
   }
   await until(() => members.every(({ alive }) => alive.size === nodes));
-  const joined = performance.now() - began;
+  const joined = performance.now() - startedAt;
   const joinBytes = loopbackBytes() - before;
   await Bun.sleep(5_000);
   const idleFrom = loopbackBytes();
@@ -90,16 +90,16 @@ async function measure(who: string, nodes: number, command: Start, parseLine: Li
   const idle = (loopbackBytes() - idleFrom) / IDLE_S / nodes;
   const deaths: number[] = [];
   for (let kill = 0; kill < KILLS; kill++) {
-    const victim = members.splice(1 + Math.floor(Math.random() * (members.length - 1)), 1)[0];
-    victim?.process.kill("SIGKILL");
-    deaths.push(await until(() => members.every(({ alive }) => !alive.has(victim?.name ?? ""))));
+    const target = members.splice(1 + Math.floor(Math.random() * (members.length - 1)), 1)[0];
+    target?.process.kill("SIGKILL");
+    deaths.push(await until(() => members.every(({ alive }) => !alive.has(target?.name ?? ""))));
     await Bun.sleep(2_000);
   }
   for (const member of members) member.process.kill("SIGKILL");
   await Promise.all(members.map((member) => member.process.exited));
   const seconds = (ms: number): string => `${(ms / 1000).toFixed(2)} s`;
   console.log(
-    `${who.padEnd(5)} ${nodes} processes: full membership after ${seconds(joined)} (${(joinBytes / 1000).toFixed(0)} kB); ` +
+    `${implementation.padEnd(5)} ${nodes} processes: full membership after ${seconds(joined)} (${(joinBytes / 1000).toFixed(0)} kB); ` +
       `idle ${idle.toFixed(0)} B/s per node; failure detected by all nodes after ${deaths.map(seconds).join(", ")}`,
   );
 }
@@ -112,6 +112,6 @@ if (!inside) {
   process.exit(await child.exited);
 }
 Bun.spawnSync(["ip", "link", "set", "lo", "up"]);
-await measure("ours", nodes, oursCommand, oursLine);
+await measure("dcos-net", nodes, dcosNetCommand, parseDcosNetLine);
 if (existsSync(SERF)) await measure("serf", nodes, serfCommand, serfLine);
 else console.log(`skipping serf: ${SERF} is missing`);

@@ -40,8 +40,8 @@ function cluster(seed: number, loss: number, nodes: number, tasks: number): Worl
       Array.from({ length: tasks }, (_, index) => ({ key: `task-${index}`, value: task(0) })),
     );
   }
-  const took = world.runUntil(() => hasConverged(world), 120_000, 50);
-  report(`${nodes} nodes: initial convergence (seed ${seed})`, seconds(took ?? Number.NaN), "", took !== undefined);
+  const elapsed = world.runUntil(() => hasConverged(world), 120_000, 50);
+  report(`${nodes} nodes: initial convergence (seed ${seed})`, seconds(elapsed ?? Number.NaN), "", elapsed !== undefined);
   world.run(10_000);
   return world;
 }
@@ -61,21 +61,21 @@ function randomUp(world: World): Host {
 
 function spread(world: World, changes = CHANGES): void {
   const [sentBefore, startedAt] = [sentBy(world), world.now];
-  const most: number[] = [];
+  const p99Times: number[] = [];
   const all: number[] = [];
   for (let change = 1; change <= changes; change++) {
     const owner = randomUp(world);
     const up = world.up();
     world.write(owner, [{ key: "task-0", value: task(change) }]);
-    const knowing = (): number =>
+    const countUpdatedNodes = (): number =>
       up.filter(({ node }) => node?.replica.get(owner.name, "task-0")?.[0] === change).length;
     const start = world.now;
-    most.push(world.runUntil(() => knowing() >= 0.99 * up.length, 30_000, 5) ?? Number.POSITIVE_INFINITY);
-    world.runUntil(() => knowing() === up.length, 30_000, 5);
+    p99Times.push(world.runUntil(() => countUpdatedNodes() >= 0.99 * up.length, 30_000, 5) ?? Number.POSITIVE_INFINITY);
+    world.runUntil(() => countUpdatedNodes() === up.length, 30_000, 5);
     all.push(world.now - start);
     world.run(2_000);
   }
-  report(`${changes} changes, 1 % loss: propagation to 99 %`, formatTimes(most), "≤ 1 s", Math.max(...most) <= 1_000);
+  report(`${changes} changes, 1 % loss: propagation to 99 %`, formatTimes(p99Times), "≤ 1 s", Math.max(...p99Times) <= 1_000);
   report(
     `${changes} changes, 1 % loss: propagation to all nodes`,
     formatTimes(all),
@@ -104,11 +104,11 @@ function idle(world: World, spanSeconds = 60): void {
 function deaths(world: World): void {
   const all: number[] = [];
   for (let kill = 0; kill < KILLS; kill++) {
-    const victim = randomUp(world);
-    world.kill(victim);
+    const target = randomUp(world);
+    world.kill(target);
     const up = world.up();
-    const knowing = (): boolean => up.every(({ node }) => node?.members.get(victim.name)?.state === "dead");
-    all.push(world.runUntil(knowing, 30_000, 20) ?? Number.POSITIVE_INFINITY);
+    const countUpdatedNodes = (): boolean => up.every(({ node }) => node?.members.get(target.name)?.state === "dead");
+    all.push(world.runUntil(countUpdatedNodes, 30_000, 20) ?? Number.POSITIVE_INFINITY);
     world.run(2_000);
   }
   report(`${KILLS} sequential failures: detection by all nodes`, formatTimes(all), "≤ 5 s", Math.max(...all) <= 5_000);
@@ -126,8 +126,8 @@ function hour(seed: number): void {
     world.run(60_000);
     suspected = Math.max(suspected, ...world.up().map(({ node }) => node?.self.incarnation ?? 0));
   }
-  const took = seconds(performance.now() - start);
-  const text = `${falseDeaths} (${took} to simulate)`;
+  const elapsed = seconds(performance.now() - start);
+  const text = `${falseDeaths} (${elapsed} to simulate)`;
   report(`1 hour, 5 % loss, ${NODES} nodes (seed ${seed}): false positives`, text, "0", falseDeaths === 0);
   console.log(`  maximum refutations by one node: ${suspected}; packets: ${world.packets}`);
 }
@@ -144,19 +144,19 @@ function large(seed: number): void {
   world.run(5_000);
   idle(world, 10);
   spread(world, LARGE_CHANGES);
-  const victim = randomUp(world);
-  world.kill(victim);
+  const target = randomUp(world);
+  world.kill(target);
   const up = world.up();
-  const took = world.runUntil(
-    () => up.every(({ node }) => node?.members.get(victim.name)?.state === "dead"),
+  const elapsed = world.runUntil(
+    () => up.every(({ node }) => node?.members.get(target.name)?.state === "dead"),
     30_000,
     100,
   );
-  world.start(victim, world.hosts.slice(0, 3));
+  world.start(target, world.hosts.slice(0, 3));
   const joined = world.runUntil(() => hasConverged(world), 60_000, 250);
   const memory = `${(process.memoryUsage.rss() / 1e9).toFixed(1)} GB`;
   const name = `${LARGE} nodes (seed ${seed})`;
-  report(`${name}: failure detection by all nodes`, seconds(took ?? Number.NaN), "≤ 5 s", (took ?? 9e9) <= 5_000);
+  report(`${name}: failure detection by all nodes`, seconds(elapsed ?? Number.NaN), "≤ 5 s", (elapsed ?? 9e9) <= 5_000);
   report(`${name}: convergence after a join`, seconds(joined ?? Number.NaN), "", joined !== undefined);
   console.log(
     `  ${seconds(world.now)} simulated in ${seconds(performance.now() - start)}, ${memory}, ${world.packets} packets`,

@@ -2,7 +2,7 @@ import type { AgentStatus } from "../../host/status-file.ts";
 import { FakeMesos } from "../fake-mesos/mesos.ts";
 import { EXECUTABLE, eventually } from "../support/lab.ts";
 import { hostSpec, serve } from "./host.ts";
-import { ADDRESS, addressOf, agentStatus, DIRECTORY, discovery, memoryOf, startLoneAgent } from "./lone-agent.ts";
+import { ADDRESS, addressOf, agentStatus, DIRECTORY, discovery, memoryOf, startSingleAgent } from "./lone-agent.ts";
 
 // The host process for growth.ts. Starts an agent with an input of the requested size.
 
@@ -13,7 +13,7 @@ export interface Spec {
 
 export interface Reply {
   /** Milliseconds from startup until the kernel is fully programmed. */
-  readonly took: number;
+  readonly elapsed: number;
   /** Peak RSS during startup, in bytes. */
   readonly peak: number;
 }
@@ -71,12 +71,12 @@ const SCENARIOS = {
 await serve<null, Reply>(async () => {
   const { settings, isDone } = await SCENARIOS[way]();
   const start = performance.now();
-  const agent = startLoneAgent([EXECUTABLE], settings);
-  const ask = async () => {
+  const agent = startSingleAgent([EXECUTABLE], settings);
+  const request = async () => {
     if (agent.exitCode !== null) throw new Error("the agent exited; see its output above");
     return agentStatus();
   };
-  await eventually(LIMIT_MS, ask, (status) => status !== undefined && isDone(status));
-  return { took: performance.now() - start, peak: memoryOf(agent.pid, "VmHWM") };
+  await eventually(LIMIT_MS, request, (status) => status !== undefined && isDone(status));
+  return { elapsed: performance.now() - start, peak: memoryOf(agent.pid, "VmHWM") };
 });
 process.exit(0);

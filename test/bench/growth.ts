@@ -24,8 +24,8 @@ export const GROWTH: Benchmark = {
       while (replies.length < runs) replies.push(await measure(spec));
       const input = `${spec.count.toLocaleString("en")} ${spec.way}`;
       lines.push(
-        { name: `${input}: startup time`, ours: summarize(replies.map(({ took }) => took)) },
-        { name: `${input}: peak RSS`, unit: "MB", ours: summarize(replies.map(({ peak }) => peak / 1e6)) },
+        { name: `${input}: startup time`, dcosNet: summarize(replies.map(({ elapsed }) => elapsed)) },
+        { name: `${input}: peak RSS`, unit: "MB", dcosNet: summarize(replies.map(({ peak }) => peak / 1e6)) },
       );
     }
     return lines;

@@ -18,7 +18,7 @@ export interface Spec {
 
 export type Request =
   /** Replaces instances one by one under load. */
-  | { readonly what: "deploys"; readonly side: "ours" | "marathon-lb"; readonly replaced: number }
+  | { readonly what: "deploys"; readonly side: "dcosNet" | "marathon-lb"; readonly replaced: number }
   /** Changes one of many applications. */
   | { readonly what: "change"; readonly apps: number; readonly tasks: number; readonly changes: number }
   /** Compares requests per second with a manually configured HAProxy. */
@@ -31,25 +31,25 @@ export interface Reply {
   readonly failures: number;
   readonly workers: number;
   readonly megabytes: number;
-  readonly rates?: { readonly ours: number; readonly plain: number };
+  readonly rates?: { readonly dcosNet: number; readonly plain: number };
 }
 
 const NOTHING: Reply = { delays: [], requests: 0, failures: 0, workers: 0, megabytes: 0 };
 const { marathonLb } = hostSpec<Spec>();
 
 await serve<Request, Reply>(async (request) => {
-  if (request.what === "deploys") return request.side === "ours" ? ours(request.replaced) : theirs(request.replaced);
+  if (request.what === "deploys") return request.side === "dcosNet" ? dcosNet(request.replaced) : baseline(request.replaced);
   return request.what === "change" ? change(request) : throughput(request.seconds);
 });
 
-async function ours(replaced: number): Promise<Reply> {
+async function dcosNet(replaced: number): Promise<Reply> {
   const balancer = new L7Balancer();
   const reply = await deploy(byFacts(balancer), replaced, () => balancer.start());
   await balancer.stop();
   return reply;
 }
 
-async function theirs(replaced: number): Promise<Reply> {
+async function baseline(replaced: number): Promise<Reply> {
   const marathon = new MarathonLb();
   const reply = await deploy(marathon, replaced, async () => marathon.start(marathonLb ?? ""));
   marathon.stop();
@@ -95,7 +95,7 @@ async function change({ apps, tasks, changes }: Extract<Request, { what: "change
   const balancer = new L7Balancer();
   const target = byFacts(balancer);
   for (let app = 0; app < apps; app++) {
-    for (let task = 0; task < tasks; task++) target.tell(`app${app}`, `app${app}.${task}`, 10_000 + task, "running");
+    for (let task = 0; task < tasks; task++) target.reportTask(`app${app}`, `app${app}.${task}`, 10_000 + task, "running");
   }
   await balancer.start();
   const [pool] = balancer.pools;
@@ -104,10 +104,10 @@ async function change({ apps, tasks, changes }: Extract<Request, { what: "change
   for (let count = 0; count < changes; count++) {
     const before = metrics?.changes ?? 0;
     const startedAt = performance.now();
-    target.tell("app1", `app1.new${count}`, 20_000 + count, "running");
+    target.reportTask("app1", `app1.new${count}`, 20_000 + count, "running");
     while ((metrics?.changes ?? 0) === before) await Bun.sleep(0.2);
     delays.push(performance.now() - startedAt);
-    target.tell("app1", `app1.new${count}`, 20_000 + count, "terminal");
+    target.reportTask("app1", `app1.new${count}`, 20_000 + count, "terminal");
     while ((metrics?.changes ?? 0) === before + 1) await Bun.sleep(0.2);
   }
   const { megabytes } = processes();
@@ -140,13 +140,13 @@ async function throughput(seconds: number): Promise<Reply> {
     writeFileSync(`/run/${name}.cfg`, `${[...common, ...lines].join("\n")}\n`);
     runTool(["haproxy", "-D", "-f", `/run/${name}.cfg`, "-p", `/run/${name}.pid`]);
   }
-  for (const port of ports) target.tell("web", `web.${port}`, port, "running");
+  for (const port of ports) target.reportTask("web", `web.${port}`, port, "running");
   await balancer.start();
-  const rates = { ours: 0, plain: 0 };
+  const rates = { dcosNet: 0, plain: 0 };
   // Alternate, so that background load affects both sides equally.
   for (let turn = 0; turn < 2 * TURNS; turn++) {
-    const side = turn % 2 === 0 ? "ours" : "plain";
-    rates[side] += rateOf(side === "ours" ? balancer.http : PLAIN_PORT, seconds) / TURNS;
+    const side = turn % 2 === 0 ? "dcosNet" : "plain";
+    rates[side] += rateOf(side === "dcosNet" ? balancer.http : PLAIN_PORT, seconds) / TURNS;
   }
   await balancer.stop();
   for (const name of ["servers", "plain"]) runTool(["sh", "-c", `kill $(cat /run/${name}.pid)`]);

@@ -37,7 +37,7 @@ export class MarathonLb implements DeployTarget {
   readonly #cleanups: (() => void)[] = [];
   readonly #streams = new Set<ReadableStreamDefaultController<Uint8Array>>();
 
-  tell(app: string, id: string, port: number, state: TaskState): void {
+  reportTask(app: string, id: string, port: number, state: TaskState): void {
     const instances = this.#apps.get(app) ?? new Map<string, Instance>();
     this.#apps.set(app, instances);
     if (state === "terminal") instances.delete(id);

@@ -27,8 +27,8 @@ export const L7: Benchmark = {
   run: async () => {
     if (MARATHON_LB === undefined) console.log("skipping marathon-lb: MARATHON_LB is not set");
     const spec: Spec = { ...(MARATHON_LB !== undefined && { marathonLb: MARATHON_LB }) };
-    const ours = await runInHost(spec, { what: "deploys", side: "ours", replaced: REPLACED });
-    const theirs =
+    const dcosNet = await runInHost(spec, { what: "deploys", side: "dcosNet", replaced: REPLACED });
+    const baseline =
       MARATHON_LB === undefined
         ? undefined
         : await runInHost(spec, { what: "deploys", side: "marathon-lb", replaced: MARATHON_LB_REPLACED });
@@ -36,30 +36,30 @@ export const L7: Benchmark = {
     const many = await runInHost(spec, { what: "change", apps: MANY, tasks: TASKS, changes: CHANGES });
     const { rates } = await runInHost(spec, { what: "throughput", seconds: 1 });
     return [
-      buildRow("Task start to first request, p99", of(ours, 0.99), theirs && of(theirs, 0.99), { most: 100 }),
-      buildRow("Task start to first request, p50", of(ours, 0.5), theirs && of(theirs, 0.5)),
-      buildRow("Failures per 10,000 requests", failed(ours), theirs && failed(theirs), undefined, "requests"),
+      buildRow("Task start to first request, p99", of(dcosNet, 0.99), baseline && of(baseline, 0.99), { max: 100 }),
+      buildRow("Task start to first request, p50", of(dcosNet, 0.5), baseline && of(baseline, 0.5)),
+      buildRow("Failures per 10,000 requests", failed(dcosNet), baseline && failed(baseline), undefined, "requests"),
       buildRow(
         "HAProxy workers after the deployment",
-        one(ours.workers),
-        theirs && one(theirs.workers),
-        { most: 1 },
+        one(dcosNet.workers),
+        baseline && one(baseline.workers),
+        { max: 1 },
         "workers",
       ),
       {
         name: `Update delay, ${MANY} apps × ${TASKS} tasks, p50`,
         reference: `${FEW} apps`,
         budget: { ratio: 1.5 },
-        ours: of(many, 0.5),
-        theirs: of(few, 0.5),
+        dcosNet: of(many, 0.5),
+        baseline: of(few, 0.5),
       },
       {
         name: "Request throughput",
         unit: "/s",
         reference: "manually configured HAProxy",
-        budget: { atLeast: 0.98 },
-        ours: one(rates?.ours ?? 0),
-        theirs: one(rates?.plain ?? 0),
+        budget: { minRatio: 0.98 },
+        dcosNet: one(rates?.dcosNet ?? 0),
+        baseline: one(rates?.plain ?? 0),
       },
     ];
   },
@@ -90,11 +90,11 @@ function one(value: number): Sample {
 
 function buildRow(
   name: string,
-  ours: Sample,
-  theirs: Sample | undefined,
-  budget?: { readonly most: number },
+  dcosNet: Sample,
+  baseline: Sample | undefined,
+  budget?: { readonly max: number },
   unit?: string,
 ): Measurement {
-  const common = { name, ours, ...(budget && { budget }), ...(unit && { unit }) };
-  return theirs === undefined ? common : { ...common, reference: "marathon-lb", theirs };
+  const common = { name, dcosNet, ...(budget && { budget }), ...(unit && { unit }) };
+  return baseline === undefined ? common : { ...common, reference: "marathon-lb", baseline };
 }

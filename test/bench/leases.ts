@@ -26,14 +26,14 @@ export const LEASES: Benchmark = {
   run: async (runs) => {
     const directory = mkdtempSync(join(tmpdir(), "dcos-net-bench-"));
     try {
-      const { ours, theirs } = await paired(runs, oursIn(fill(directory, "ours")), theirsIn(fill(directory, "theirs")));
+      const { dcosNet, baseline } = await paired(runs, dcosNetAllocator(fill(directory, "dcosNet")), baselineAllocator(fill(directory, "baseline")));
       return [
         {
           name: `Address allocation with ${HELD} leases`,
           reference: "host-local, a process",
-          ours: summarize(ours),
-          theirs: summarize(theirs),
-          budget: { most: 1 },
+          dcosNet: summarize(dcosNet),
+          baseline: summarize(baseline),
+          budget: { max: 1 },
         },
       ];
     } finally {
@@ -56,19 +56,19 @@ function fill(parent: string, name: string): string {
   return dataDir;
 }
 
-function oursIn(dataDir: string): () => number {
+function dcosNetAllocator(dataDir: string): () => number {
   const sets = completeRangeSets([[{ subnet: parsePrefix(SUBNET) }]]);
   const options = { dataDir, network: NETWORK, bootId: "bench", lockWaitMs: 1000 };
   let serial = 0;
   return () => {
     const owner = { id: `new-${serial++}`, ifname: "eth0" };
-    const took = measureMs(() => allocate(openStore(linuxFiles, options), sets, owner));
+    const elapsed = measureMs(() => allocate(openStore(linuxFiles, options), sets, owner));
     release(openStore(linuxFiles, options), owner);
-    return took;
+    return elapsed;
   };
 }
 
-function theirsIn(dataDir: string): () => number {
+function baselineAllocator(dataDir: string): () => number {
   const ipam = { type: "host-local", ranges: [[{ subnet: SUBNET }]], dataDir };
   const stdin = new TextEncoder().encode(JSON.stringify({ cniVersion: "1.0.0", name: NETWORK, ipam }));
   let serial = 0;
@@ -87,9 +87,9 @@ function theirsIn(dataDir: string): () => number {
       });
       if (exitCode !== 0) throw new Error(`host-local ${verb} exited with status ${exitCode}: ${stdout.toString()}`);
     };
-    const took = measureMs(() => call("ADD"));
+    const elapsed = measureMs(() => call("ADD"));
     call("DEL");
     serial++;
-    return took;
+    return elapsed;
   };
 }

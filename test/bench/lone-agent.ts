@@ -18,7 +18,7 @@ export function addUplink(): void {
 }
 
 /** Creates the uplink and starts an agent with these extra settings. The agent is killed when this process exits. */
-export function startLoneAgent(command: readonly string[], settings: object): Bun.Subprocess {
+export function startSingleAgent(command: readonly string[], settings: object): Bun.Subprocess {
   addUplink();
   mkdirSync(`${DIRECTORY}/state`, { mode: 0o700, recursive: true });
   writeFileSync(`${DIRECTORY}/secret`, SECRET, { mode: 0o600 });
@@ -47,13 +47,13 @@ export function agentStatus() {
 /** Calls `change` and returns the milliseconds until the nftables ruleset changes. */
 export async function timeToKernel({ nftables }: Kernel, change: () => void): Promise<number> {
   const before = nftables.generation();
-  const begun = performance.now();
+  const startedAt = performance.now();
   change();
   while (nftables.generation() === before) {
-    if (performance.now() - begun > KERNEL_LIMIT_MS) throw new Error("timed out waiting for an nftables update");
+    if (performance.now() - startedAt > KERNEL_LIMIT_MS) throw new Error("timed out waiting for an nftables update");
     await Bun.sleep(0.5);
   }
-  return performance.now() - begun;
+  return performance.now() - startedAt;
 }
 
 /** Returns a memory field of /proc/PID/status in bytes. */

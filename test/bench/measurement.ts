@@ -7,36 +7,36 @@ export interface Sample {
   readonly smallest: number;
 }
 
-/** A report row. `ours` is dcos-net, and `theirs` is the baseline from the same run. */
+/** A report row. `dcosNet` is dcos-net, and `baseline` is the baseline from the same run. */
 export type Measurement = Compared | Standalone;
 
 interface Measured {
   readonly name: string;
   /** The unit of the samples and the budget. Defaults to `ms`. */
   readonly unit?: string;
-  readonly ours: Sample;
+  readonly dcosNet: Sample;
 }
 
 export interface Compared extends Measured {
   /** Describes the baseline. */
   readonly reference: string;
-  readonly theirs: Sample;
+  readonly baseline: Sample;
   /** Omitted for informational comparisons. */
   readonly budget?: Budget;
 }
 
 /** A measurement without a baseline. */
 export interface Standalone extends Measured {
-  readonly theirs?: never;
+  readonly baseline?: never;
   /** Omitted for informational measurements. */
-  readonly budget?: { readonly most: number };
+  readonly budget?: { readonly max: number };
 }
 
 /**
- * A limit on the dcos-net median: a maximum ratio to the baseline (`ratio`), an absolute maximum (`most`), or a minimum
- * ratio if higher is better (`atLeast`).
+ * A limit on the dcos-net median: a maximum ratio to the baseline (`ratio`), an absolute maximum (`max`), or a minimum
+ * ratio if higher is better (`minRatio`).
  */
-export type Budget = { readonly ratio: number } | { readonly most: number } | { readonly atLeast: number };
+export type Budget = { readonly ratio: number } | { readonly max: number } | { readonly minRatio: number };
 
 /** A benchmark that `make bench` can run. */
 export interface Benchmark {
@@ -60,17 +60,17 @@ export function summarize(times: readonly number[]): Sample {
 }
 
 /** Returns the ratio of dcos-net to the baseline, or undefined if the baseline is missing or zero. */
-export function ratioOf({ ours, theirs }: Measurement): number | undefined {
-  return theirs === undefined || theirs.median === 0 ? undefined : ours.median / theirs.median;
+export function ratioOf({ dcosNet, baseline }: Measurement): number | undefined {
+  return baseline === undefined || baseline.median === 0 ? undefined : dcosNet.median / baseline.median;
 }
 
 /** Returns the fraction of the budget used, or undefined without a budget. A value above 1 is a miss. */
 export function budgetUsage(measurement: Measurement): number | undefined {
-  const { budget, ours } = measurement;
+  const { budget, dcosNet } = measurement;
   if (budget === undefined) return undefined;
-  if ("most" in budget) return ours.median / budget.most;
+  if ("max" in budget) return dcosNet.median / budget.max;
   const ratio = ratioOf(measurement) ?? Number.NaN;
-  return "ratio" in budget ? ratio / budget.ratio : budget.atLeast / ratio;
+  return "ratio" in budget ? ratio / budget.ratio : budget.minRatio / ratio;
 }
 
 function median(values: readonly number[]): number {

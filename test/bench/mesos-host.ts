@@ -4,14 +4,14 @@ import { openLinux } from "../../kernel/linux.ts";
 import { FakeMesos } from "../fake-mesos/mesos.ts";
 import { queryBytes } from "../support/dns.ts";
 import { hostSpec, serve } from "./host.ts";
-import { ADDRESS, addressOf, discovery, startLoneAgent } from "./lone-agent.ts";
+import { ADDRESS, addressOf, discovery, startSingleAgent } from "./lone-agent.ts";
 
 export interface Spec {
   readonly executable: string;
   /** Number of background tasks. */
   readonly tasks: number;
   /** The Mesos APIs that the agent uses as task sources. */
-  readonly hears: "agent" | "master" | "both";
+  readonly taskSource: "agent" | "master" | "both";
 }
 
 /** The number of tasks to start and stop sequentially. */
@@ -41,7 +41,7 @@ const POLL_INTERVAL_MS = 1;
 /** Delay between changes, so that they are not processed together. */
 const PAUSE_MS = 50;
 
-const { executable, tasks, hears } = hostSpec<Spec>();
+const { executable, tasks, taskSource } = hostSpec<Spec>();
 const { nftables } = openLinux();
 let agent: Bun.Subprocess | undefined;
 let mesos: FakeMesos | undefined;
@@ -54,7 +54,7 @@ function launch(id: string, number: number): void {
 
 /** Starts the background tasks. If the master is a task source, they run on other nodes, four per name. */
 function startBackgroundTasks(): void {
-  if (hears === "agent") for (let number = 0; number < tasks; number++) launch(backgroundTaskName(number), number);
+  if (taskSource === "agent") for (let number = 0; number < tasks; number++) launch(backgroundTaskName(number), number);
   else {
     mesos?.fill(tasks, (number) => {
       return { id: `kept-${number}`, address: addressOf(number), more: discovery(backgroundTaskName(number)) };
@@ -63,15 +63,15 @@ function startBackgroundTasks(): void {
 }
 
 function backgroundTaskName(number: number): string {
-  return hears === "agent" ? `kept-${number}` : `kept-${number >> 2}`;
+  return taskSource === "agent" ? `kept-${number}` : `kept-${number >> 2}`;
 }
 
 async function start(): Promise<void> {
   mesos = new FakeMesos({ id: "S1", hostname: ADDRESS, pidAddress: ADDRESS });
   startBackgroundTasks();
-  agent = startLoneAgent(["nice", "-n", AGENT_NICE, executable], {
-    ...(hears === "master" ? {} : { mesos_agent: mesos.agent.url }),
-    ...(hears === "agent" ? {} : { mesos_master: mesos.master.url }),
+  agent = startSingleAgent(["nice", "-n", AGENT_NICE, executable], {
+    ...(taskSource === "master" ? {} : { mesos_agent: mesos.agent.url }),
+    ...(taskSource === "agent" ? {} : { mesos_master: mesos.master.url }),
   });
   launch("first", tasks);
   while (answers === undefined) {
@@ -97,13 +97,13 @@ async function start(): Promise<void> {
 /** Returns the milliseconds until a task's name appears in or disappears from the node's DNS server. */
 async function until(task: string, state: "there" | "gone"): Promise<number> {
   const query = queryBytes(`${task}.marathon.containerip.dcos.thisdcos.directory`, "A");
-  const begun = performance.now();
-  while (performance.now() - begun < LIMIT_MS) {
+  const startedAt = performance.now();
+  while (performance.now() - startedAt < LIMIT_MS) {
     const { promise, resolve } = Promise.withResolvers<string>();
     answered = resolve;
     answers?.send(query);
-    const said = await Promise.race([promise, Bun.sleep(1000).then(() => "silence")]);
-    if (said === state) return performance.now() - begun;
+    const output = await Promise.race([promise, Bun.sleep(1000).then(() => "silence")]);
+    if (output === state) return performance.now() - startedAt;
     await Bun.sleep(POLL_INTERVAL_MS);
   }
   throw new Error(
@@ -113,12 +113,12 @@ async function until(task: string, state: "there" | "gone"): Promise<number> {
 
 /** Returns the milliseconds until the nftables ruleset changes. */
 async function balanced(before: number): Promise<number> {
-  const begun = performance.now();
+  const startedAt = performance.now();
   while (nftables.generation() === before) {
-    if (performance.now() - begun > LIMIT_MS) throw new Error("timed out waiting for a virtual IP update in nftables");
+    if (performance.now() - startedAt > LIMIT_MS) throw new Error("timed out waiting for a virtual IP update in nftables");
     await Bun.sleep(POLL_INTERVAL_MS);
   }
-  return performance.now() - begun;
+  return performance.now() - startedAt;
 }
 
 setPriority(OWN_NICE);

@@ -8,7 +8,7 @@ const EXECUTABLE = resolve(import.meta.dir, "../../dist/dcos-net");
 const CHANGES = 100;
 const TASKS = 100;
 const MANY_TASKS = 20_000;
-const BUDGET = { most: 100 };
+const BUDGET = { max: 100 };
 
 /** Measures how quickly a node applies Mesos task changes, for each combination of task sources. */
 export const MESOS: Benchmark = {
@@ -20,25 +20,25 @@ export const MESOS: Benchmark = {
   },
   run: async (runs) => {
     const all: Measurement[] = [];
-    for (const hears of ["both", "agent", "master"] as const) all.push(...(await measure(hears, TASKS, runs)));
+    for (const taskSource of ["both", "agent", "master"] as const) all.push(...(await measure(taskSource, TASKS, runs)));
     return [...all, ...(await measure("both", MANY_TASKS, runs))];
   },
 };
 
-async function measure(hears: Spec["hears"], tasks: number, runs: number): Promise<Measurement[]> {
-  const spec: Spec = { executable: EXECUTABLE, tasks, hears };
+async function measure(taskSource: Spec["taskSource"], tasks: number, runs: number): Promise<Measurement[]> {
+  const spec: Spec = { executable: EXECUTABLE, tasks, taskSource };
   const host = new Host<Request, Reply>(join(import.meta.dir, "mesos-host.ts"), spec);
   const among = tasks === TASKS ? "" : `, ${tasks.toLocaleString("en-US")} tasks`;
-  const source = `${hears === "both" ? "mesos_agent and mesos_master" : `mesos_${hears}`}${among}`;
+  const source = `${taskSource === "both" ? "mesos_agent and mesos_master" : `mesos_${taskSource}`}${among}`;
   try {
     const replies: Reply[] = [];
     while (replies.length < runs) replies.push(await host.send({ changes: CHANGES }));
     const late = (key: keyof Reply): Sample => summarize(replies.map((reply) => p99(reply[key])));
     return [
-      { name: `${source}: DNS record added, p99`, ours: late("named"), budget: BUDGET },
-      { name: `${source}: VIP programmed, p99`, ours: late("balanced"), budget: BUDGET },
-      { name: `${source}: DNS record removed, p99`, ours: late("gone"), budget: BUDGET },
-      { name: `${source}: backend removed, p99`, ours: late("unbalanced"), budget: BUDGET },
+      { name: `${source}: DNS record added, p99`, dcosNet: late("named"), budget: BUDGET },
+      { name: `${source}: VIP programmed, p99`, dcosNet: late("balanced"), budget: BUDGET },
+      { name: `${source}: DNS record removed, p99`, dcosNet: late("gone"), budget: BUDGET },
+      { name: `${source}: backend removed, p99`, dcosNet: late("unbalanced"), budget: BUDGET },
     ];
   } finally {
     await host.close();

@@ -44,10 +44,10 @@ export const PAGE: Benchmark = {
     const of = (key: keyof Run): Sample => summarize(all.map((run) => run[key]));
     const size = "1,000 nodes, 10,000 tasks";
     return [
-      { name: `${size}: time to first content`, ours: of("first"), budget: { most: 1000 } },
-      { name: "Longest main-thread task, 100 changes/s", ours: of("longest"), budget: { most: 100 } },
-      { name: "Browser heap growth in 20 s", unit: "MB", ours: of("pageMegabytes"), budget: { most: 1 } },
-      { name: "Agent RSS growth with the web UI open", unit: "MB", ours: of("agentMegabytes"), budget: { most: 5 } },
+      { name: `${size}: time to first content`, dcosNet: of("first"), budget: { max: 1000 } },
+      { name: "Longest main-thread task, 100 changes/s", dcosNet: of("longest"), budget: { max: 100 } },
+      { name: "Browser heap growth in 20 s", unit: "MB", dcosNet: of("pageMegabytes"), budget: { max: 1 } },
+      { name: "Agent RSS growth with the web UI open", unit: "MB", dcosNet: of("agentMegabytes"), budget: { max: 5 } },
     ] satisfies Measurement[];
   },
 };
@@ -56,17 +56,17 @@ async function measure(): Promise<Run> {
   const command = [process.execPath, join(import.meta.dir, "page-host.ts"), JSON.stringify(SIZE)];
   const host = Bun.spawn(command, { stdio: ["pipe", "pipe", "inherit"] });
   const replies = linesOf(host.stdout);
-  const ask = async (): Promise<Reply> => {
+  const request = async (): Promise<Reply> => {
     host.stdin.write("\n");
     await host.stdin.flush();
     return JSON.parse((await replies.next()).value ?? "") as Reply;
   };
   const browser = await openBrowser();
   try {
-    await ask();
+    await request();
     // Let the agent's memory settle first, so that the cost of task updates is not attributed to the web UI.
     await Bun.sleep(WATCHED_MS);
-    const before = await ask();
+    const before = await request();
     const page = await browser.context.newPage();
     await page.addInitScript(OBSERVE);
     await page.goto(`http://127.0.0.1:${before.port}/ui/#/now`);
@@ -79,7 +79,7 @@ async function measure(): Promise<Run> {
     await Bun.sleep(WATCHED_MS - SETTLED_MS);
     const seen = (await page.evaluate("window.seen")) as Seen;
     const pageMegabytes = (await heapOf(page)) - settled;
-    return { ...seen, pageMegabytes, agentMegabytes: (await ask()).megabytes - before.megabytes };
+    return { ...seen, pageMegabytes, agentMegabytes: (await request()).megabytes - before.megabytes };
   } finally {
     await browser.close();
     await host.stdin.end();

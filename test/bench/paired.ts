@@ -6,7 +6,7 @@ export async function measureAlternately<T>(runs: number, sides: readonly (() =>
   const takers = sides.map((measure) => ({ measure, taken: [] as T[], turn: 0 }));
   const warmUp = Math.max(1, Math.ceil(runs / 20));
   for (let run = 0; run < warmUp + runs; run++) {
-    for (const taker of takers) taker.turn = Math.random();
+    for (const side of takers) side.turn = Math.random();
     for (const { measure, taken } of takers.toSorted((a, b) => a.turn - b.turn)) {
       const value = await measure();
       if (run >= warmUp) taken.push(value);
@@ -18,9 +18,9 @@ export async function measureAlternately<T>(runs: number, sides: readonly (() =>
 /** Measures dcos-net and one baseline alternately. */
 export async function paired<T>(
   runs: number,
-  ours: () => T | Promise<T>,
-  theirs: () => T | Promise<T>,
-): Promise<{ ours: T[]; theirs: T[] }> {
-  const [takenOurs = [], takenTheirs = []] = await measureAlternately(runs, [ours, theirs]);
-  return { ours: takenOurs, theirs: takenTheirs };
+  dcosNet: () => T | Promise<T>,
+  baseline: () => T | Promise<T>,
+): Promise<{ dcosNet: T[]; baseline: T[] }> {
+  const [dcosNetSamples = [], baselineSamples = []] = await measureAlternately(runs, [dcosNet, baseline]);
+  return { dcosNet: dcosNetSamples, baseline: baselineSamples };
 }

@@ -13,11 +13,11 @@ export type Request = "program";
 
 export interface Reply {
   /** Milliseconds. */
-  readonly took: number;
+  readonly elapsed: number;
 }
 
 export interface Spec {
-  readonly side: "ours" | "theirs";
+  readonly side: "dcosNet" | "baseline";
   readonly peers: number;
 }
 
@@ -25,14 +25,14 @@ const { side, peers } = hostSpec<Spec>();
 const bench = overlayBench(peers);
 
 /** Each function returns the action to time, which builds the overlay in an empty namespace. */
-const PROGRAM = { ours: programOurs, theirs: programTheirs } as const;
+const PROGRAM = { dcosNet: programDcosNet, baseline: programBaseline } as const;
 
-function programOurs(): () => void {
+function programDcosNet(): () => void {
   const kernel = openLinux();
   return () => kernel.apply(firstSync(bench));
 }
 
-function programTheirs(): () => void {
+function programBaseline(): () => void {
   const directory = mkdtempSync(join(tmpdir(), "dcos-net-bench-"));
   process.on("exit", () => rmSync(directory, { recursive: true, force: true }));
   const text = batchText(firstSync(bench));
@@ -73,8 +73,8 @@ function check(): void {
 
 const program = PROGRAM[side]();
 await serve<Request, Reply>(() => {
-  const took = measureMs(program);
+  const elapsed = measureMs(program);
   check();
   clear();
-  return { took };
+  return { elapsed };
 });

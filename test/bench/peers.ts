@@ -15,25 +15,25 @@ export const PEERS_PROGRAMMED: Benchmark = {
   runs: 10,
   whyNot: () => (process.getuid?.() === 0 ? undefined : "needs root"),
   run: async (runs) => {
-    const ours = hostOf("ours");
-    const theirs = hostOf("theirs");
+    const dcosNet = hostOf("dcosNet");
+    const baseline = hostOf("baseline");
     try {
       const times = await paired(
         runs,
-        async () => (await ours.send("program")).took,
-        async () => (await theirs.send("program")).took,
+        async () => (await dcosNet.send("program")).elapsed,
+        async () => (await baseline.send("program")).elapsed,
       );
       return [
         {
           name: `${PEERS} peers programmed`,
           reference: "ip -batch, then bridge -batch",
-          ours: summarize(times.ours),
-          theirs: summarize(times.theirs),
+          dcosNet: summarize(times.dcosNet),
+          baseline: summarize(times.baseline),
           budget: { ratio: 1.2 },
         },
       ];
     } finally {
-      await Promise.all([ours.close(), theirs.close()]);
+      await Promise.all([dcosNet.close(), baseline.close()]);
     }
   },
 };

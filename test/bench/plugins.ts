@@ -8,7 +8,7 @@ export const REFERENCE = "/usr/lib/cni";
  * The plugins under test: OUR_PLUGINS if set, otherwise the build output. To check the harness for bias, point it at a
  * copy of the reference plugins; every ratio should be close to 1.
  */
-export const OURS = process.env["OUR_PLUGINS"] ?? resolve(import.meta.dir, "../../dist/cni");
+export const DCOS_NET_PLUGINS = process.env["OUR_PLUGINS"] ?? resolve(import.meta.dir, "../../dist/cni");
 
 /** One plugin call of a chain. */
 export interface Step {

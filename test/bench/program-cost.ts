@@ -38,8 +38,8 @@ export async function programCost(
     const before = watched.map(({ link, idle }) => [readStats(link), readStats(idle)] as const);
     await action();
     const costs = watched.map(({ link, idle }, index) => {
-      const [ours, plain] = before[index] ?? [];
-      const { nanoseconds, runs } = since(readStats(link), ours);
+      const [dcosNet, plain] = before[index] ?? [];
+      const { nanoseconds, runs } = since(readStats(link), dcosNet);
       const empty = since(readStats(idle), plain);
       return nanoseconds - (runs * empty.nanoseconds) / empty.runs;
     });

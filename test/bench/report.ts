@@ -21,8 +21,8 @@ function sampleText({ median, mad }: Sample, unit: string): string {
 
 export function formatBudget({ budget, unit = "ms" }: Measurement): string {
   if (budget === undefined) return "";
-  if ("most" in budget) return `≤ ${budget.most} ${unit}`;
-  return "ratio" in budget ? `≤ ${budget.ratio} ×` : `≥ ${budget.atLeast} ×`;
+  if ("max" in budget) return `≤ ${budget.max} ${unit}`;
+  return "ratio" in budget ? `≤ ${budget.ratio} ×` : `≥ ${budget.minRatio} ×`;
 }
 
 export function formatVerdict(share: number | undefined): string {
@@ -32,13 +32,13 @@ export function formatVerdict(share: number | undefined): string {
 
 /** Formats a measurement as a row of the console report. */
 export function formatMeasurement(measurement: Measurement): string {
-  const { name, ours, theirs, unit = "ms" } = measurement;
-  const theirText = theirs === undefined ? "" : sampleText(theirs, unit);
+  const { name, dcosNet, baseline, unit = "ms" } = measurement;
+  const baselineText = baseline === undefined ? "" : sampleText(baseline, unit);
   const ratio = ratioOf(measurement)?.toFixed(2) ?? "";
   return row(
     name,
-    sampleText(ours, unit),
-    theirText,
+    sampleText(dcosNet, unit),
+    baselineText,
     ratio,
     formatBudget(measurement),
     formatVerdict(budgetUsage(measurement)),

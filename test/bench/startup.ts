@@ -16,7 +16,7 @@ export const STARTUP: Benchmark = {
     const directory = mkdtempSync(join(tmpdir(), "dcos-net-bench-"));
     try {
       const hello = compileHello(directory);
-      const { ours, theirs } = await paired(
+      const { dcosNet, baseline } = await paired(
         runs,
         () => timeOf([EXECUTABLE], { CNI_COMMAND: "VERSION" }, '{"cniVersion":"1.0.0"}'),
         () => timeOf([hello], {}, ""),
@@ -25,8 +25,8 @@ export const STARTUP: Benchmark = {
         {
           name: "Startup, CNI VERSION",
           reference: "compiled hello world",
-          ours: summarize(ours),
-          theirs: summarize(theirs),
+          dcosNet: summarize(dcosNet),
+          baseline: summarize(baseline),
           budget: { ratio: 1.3 },
         },
       ];
@@ -50,7 +50,7 @@ function timeOf(command: string[], env: Record<string, string>, stdin: string): 
   const input = new TextEncoder().encode(stdin);
   const start = Bun.nanoseconds();
   const { exitCode, stdout } = Bun.spawnSync(command, { env, stdin: input, stdout: "pipe", stderr: "pipe" });
-  const took = (Bun.nanoseconds() - start) / 1e6;
+  const elapsed = (Bun.nanoseconds() - start) / 1e6;
   if (exitCode !== 0) throw new Error(`${command.join(" ")} exited with status ${exitCode}: ${stdout.toString()}`);
-  return took;
+  return elapsed;
 }

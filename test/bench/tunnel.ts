@@ -67,13 +67,13 @@ export const TUNNEL: Benchmark = {
           if (error !== undefined) throw new Error(`iperf3 to ${address}: ${error}`);
           return end.sum_received.bits_per_second / bits;
         };
-        const [ours = [], ...theirs] = await measureAlternately(
+        const [dcosNet = [], ...baseline] = await measureAlternately(
           runs,
           ways.map((way) => () => rate(way)),
         );
         for (const [index, reference] of ["bare VXLAN", "Docker's overlay"].entries()) {
-          const samples = { ours: summarize(ours), theirs: summarize(theirs[index] ?? []) };
-          lines.push({ name: `${name} vs. ${reference}`, unit, reference, ...samples, budget: { atLeast: 0.99 } });
+          const samples = { dcosNet: summarize(dcosNet), baseline: summarize(baseline[index] ?? []) };
+          lines.push({ name: `${name} vs. ${reference}`, unit, reference, ...samples, budget: { minRatio: 0.99 } });
         }
       }
       return lines;
@@ -106,12 +106,12 @@ async function setUpDockerOverlay(lab: ClusterLab, serve: (netns: string) => voi
   await Bun.$`sh -ec ${imageScript(lab.path(1, "rootfs"), tar)}`.quiet();
   await docker(1, "swarm", "init", "--advertise-addr", "10.77.0.1");
   await docker(2, "swarm", "join", "--token", await docker(1, "swarm", "join-token", "-q", "worker"), "10.77.0.1");
-  await docker(1, "network", "create", "--driver", "overlay", "--attachable", "--subnet", "10.8.0.0/24", "theirs");
+  await docker(1, "network", "create", "--driver", "overlay", "--attachable", "--subnet", "10.8.0.0/24", "baseline");
   const container = async (host: number): Promise<string> => {
     await docker(host, "import", tar, IMAGE);
     // Docker runs in a separate PID namespace, so identify the container by its unique sleep duration.
     const seconds = `${process.pid}000${host}`;
-    await docker(host, "run", "--detach", "--network", "theirs", "--ip", `10.8.0.10${host}`, IMAGE, "sleep", seconds);
+    await docker(host, "run", "--detach", "--network", "baseline", "--ip", `10.8.0.10${host}`, IMAGE, "sleep", seconds);
     return `/proc/${(await Bun.$`pgrep -fx ${`sleep ${seconds}`}`.text()).trim()}/ns/net`;
   };
   const netns = await container(1);

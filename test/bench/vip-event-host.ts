@@ -1,7 +1,7 @@
 import { mkdirSync, renameSync, writeFileSync } from "node:fs";
 import { openLinux } from "../../kernel/linux.ts";
 import { hostSpec, serve } from "./host.ts";
-import { addressOf, agentStatus, DIRECTORY, memoryOf, startLoneAgent, timeToKernel } from "./lone-agent.ts";
+import { addressOf, agentStatus, DIRECTORY, memoryOf, startSingleAgent, timeToKernel } from "./lone-agent.ts";
 
 export interface Spec {
   readonly executable: string;
@@ -53,7 +53,7 @@ async function start(): Promise<Bun.Subprocess> {
     writeTasks(`part-${at}.json`, all.slice(at, at + TASKS_PER_FILE));
   }
   change(0);
-  const child = startLoneAgent([executable], { task_dir: TASKS });
+  const child = startSingleAgent([executable], { task_dir: TASKS });
   const started = performance.now();
   while (services() !== vips + 1) {
     if (child.exitCode !== null) throw new Error("the agent exited; see its output above");

@@ -24,8 +24,8 @@ export const VIP_EVENT: Benchmark = {
   run: async (runs) => {
     const [few, many] = [await measure(FEW, runs), await measure(MANY, runs)];
     const event = (vips: number) => `Task file to kernel, ${vips} VIPs`;
-    const late = (vips: number, ours: Sample): Measurement => {
-      return { name: `${event(vips)}, p99`, ours, budget: { most: 100 } };
+    const late = (vips: number, dcosNet: Sample): Measurement => {
+      return { name: `${event(vips)}, p99`, dcosNet, budget: { max: 100 } };
     };
     return [
       late(FEW, few.late),
@@ -34,11 +34,11 @@ export const VIP_EVENT: Benchmark = {
         name: `${event(MANY)}, p50`,
         reference: `${FEW} VIPs`,
         budget: { ratio: 1.2 },
-        ours: many.middle,
-        theirs: few.middle,
+        dcosNet: many.middle,
+        baseline: few.middle,
       },
-      { name: `Agent RSS, ${MANY} VIPs × 3`, unit: "MB", ours: many.resident, budget: { most: 160 } },
-      { name: "Agent peak RSS", unit: "MB", ours: many.peak },
+      { name: `Agent RSS, ${MANY} VIPs × 3`, unit: "MB", dcosNet: many.resident, budget: { max: 160 } },
+      { name: "Agent peak RSS", unit: "MB", dcosNet: many.peak },
     ];
   },
 };

@@ -16,7 +16,7 @@ import { paired } from "./paired.ts";
 
 /** Times in milliseconds. */
 export interface IpvsTimes {
-  readonly first: { readonly ours: number[]; readonly theirs: number[] };
+  readonly first: { readonly dcosNet: number[]; readonly baseline: number[] };
   readonly change: { readonly many: number[]; readonly few: number[] };
 }
 
@@ -105,30 +105,30 @@ function expectServices(kernel: Kernel): void {
 }
 
 /** Times the initial sync of all services and their addresses. */
-function firstOurs(services: readonly Service[]): number {
+function firstDcosNet(services: readonly Service[]): number {
   return withNamespace((kernel) => {
     const plane = planeOf(kernel);
     plane.prepare();
-    const took = timed(() => settle(plane, services));
+    const elapsed = timed(() => settle(plane, services));
     expectServices(kernel);
-    return took;
+    return elapsed;
   });
 }
 
-function firstTheirs(): number {
+function firstBaseline(): number {
   return withNamespace((kernel) => {
-    const took = timed(() => {
+    const elapsed = timed(() => {
       const { success, stderr } = kernel.enter(() => Bun.spawnSync(["ipvsadm", "-R"], { stdin: Bun.file(RULES) }));
       if (!success) throw new Error(`ipvsadm: ${stderr}`);
     });
     expectServices(kernel);
-    return took;
+    return elapsed;
   });
 }
 
 /** Returns the mean milliseconds to remove or restore one backend. */
 function change(plane: Dataplane, services: readonly Service[]): number {
-  const took = timed(() => {
+  const elapsed = timed(() => {
     for (let index = 0; index < CHANGES; index++) {
       const service = services[(index * 7919) % services.length];
       if (service === undefined) throw new Error("no service");
@@ -142,7 +142,7 @@ function change(plane: Dataplane, services: readonly Service[]): number {
       }
     }
   });
-  return took / CHANGES / 2;
+  return elapsed / CHANGES / 2;
 }
 
 async function changes(runs: number): Promise<IpvsTimes["change"]> {
@@ -158,14 +158,14 @@ async function changes(runs: number): Promise<IpvsTimes["change"]> {
   if (many === undefined || few === undefined) throw new Error("expected two sides to compare");
   const times = await paired(runs, many.measure, few.measure);
   for (const { close } of sides) close();
-  return { many: times.ours, few: times.theirs };
+  return { many: times.dcosNet, few: times.baseline };
 }
 
 if (import.meta.main) {
   const runs = Number(process.argv[2]);
   const services = servicesOf(MANY);
   await Bun.write(RULES, rulesOf(services));
-  const first = await paired(runs, () => firstOurs(services), firstTheirs);
+  const first = await paired(runs, () => firstDcosNet(services), firstBaseline);
   const times: IpvsTimes = { first, change: await changes(runs * 5) };
   console.log(JSON.stringify(times));
 }

@@ -16,15 +16,15 @@ export const VIP_IPVS: Benchmark = {
       {
         name: `ipvs: initial sync, ${MANY} VIPs`,
         reference: "ipvsadm -R",
-        ours: summarize(first.ours),
-        theirs: summarize(first.theirs),
+        dcosNet: summarize(first.dcosNet),
+        baseline: summarize(first.baseline),
         budget: { ratio: 0.5 },
       },
       {
         name: `ipvs: backend update, ${MANY} vs. ${FEW} VIPs`,
         reference: `dcos-net with ${FEW} virtual IPs`,
-        ours: summarize(change.many),
-        theirs: summarize(change.few),
+        dcosNet: summarize(change.many),
+        baseline: summarize(change.few),
         budget: { ratio: 1.2 },
       },
     ];

@@ -21,10 +21,10 @@ export type Change = "backend" | "weight";
 
 const CHANGES = 20;
 
-const place = openBpfSandbox();
+const sandbox = openBpfSandbox();
 const planes: Readonly<Record<Plane, Dataplane>> = {
   nftables: openNftablesDataplane(openLinux(), systemClock),
-  socket: openSocketDataplane(place),
+  socket: openSocketDataplane(sandbox),
 };
 for (const plane of Object.values(planes)) plane.prepare();
 
@@ -50,13 +50,13 @@ function changed(plane: Dataplane, what: Change, count: number): number {
     if (error !== undefined) throw error;
   };
   put(whole, undefined);
-  const took = measureMs(() => {
+  const elapsed = measureMs(() => {
     for (let time = 0; time < CHANGES / 2; time++) {
       put(less, whole);
       put(whole, less);
     }
   });
-  return took / CHANGES;
+  return elapsed / CHANGES;
 }
 
 await serve<Request, number>((request) => {
@@ -65,6 +65,6 @@ await serve<Request, number>((request) => {
     plane.remove();
     plane.close();
   }
-  place.close();
+  sandbox.close();
   return 0;
 });

@@ -30,13 +30,13 @@ async function measure(runs: number): Promise<Measurement[]> {
     for (const plane of PLANES) {
       for (const what of ["backend", "weight"] as const) {
         const change = (backends: number) => () => host.send({ do: "change", plane, what, backends });
-        const { ours, theirs } = await paired(runs, change(MANY), change(FEW));
+        const { dcosNet, baseline } = await paired(runs, change(MANY), change(FEW));
         measurements.push({
           name: `${plane}: ${WHAT[what]} of ${MANY}`,
           reference: `${FEW} backends`,
-          ours: summarize(ours),
-          theirs: summarize(theirs),
-          budget: { most: LIMIT },
+          dcosNet: summarize(dcosNet),
+          baseline: summarize(baseline),
+          budget: { max: LIMIT },
         });
       }
     }

@@ -17,18 +17,18 @@ import { planeWith, serviceNumber, servicesOf, settle } from "./vip-nft-plane.ts
 // The host process for vip-nft.ts (see host.ts). Three otherwise identical nodes each have a backend server: one has no
 // firewall, one has 10,000 virtual IPs and one has a handwritten DNAT rule. A fourth node has ten virtual IPs.
 
-export type NodeKind = "direct" | "ours" | "rule";
+export type NodeKind = "direct" | "dcosNet" | "rule";
 
 export type Request =
-  | { readonly do: "talk"; readonly what: "connects" | "requests"; readonly place: NodeKind }
+  | { readonly do: "runClient"; readonly what: "connects" | "requests"; readonly nodeKind: NodeKind }
   /** An initial sync by dcos-net, by `nft -f` with the same table, or by `nft -f` with a minimal table. */
-  | { readonly do: "sync"; readonly by: "ours" | "same" | "least" }
+  | { readonly do: "sync"; readonly by: "dcosNet" | "same" | "minimal" }
   | { readonly do: "change"; readonly what: "weight" | "backend"; readonly services: "few" | "many" }
-  | { readonly do: "stream"; readonly place: NodeKind }
+  | { readonly do: "stream"; readonly nodeKind: NodeKind }
   | { readonly do: "memory" | "kernel memory" | "close" };
 
 export interface Reply {
-  /** Milliseconds for `sync`, microseconds for one `talk` or `change`, Gbit/s for `stream`, MB for both kinds of
+  /** Milliseconds for `sync`, microseconds for one `runClient` or `change`, Gbit/s for `stream`, MB for both kinds of
    *  memory. */
   readonly value: number;
 }
@@ -40,7 +40,7 @@ const COUNT = { connects: 500, requests: 2000 } as const;
 const VIP = "11.255.0.1";
 const SERVER = { address: "10.88.0.2", port: 8080 } as const;
 const STREAM_PORT = 5201;
-const TALK = join(import.meta.dir, "vip-talk.ts");
+const ECHO_PROGRAM = join(import.meta.dir, "vip-talk.ts");
 const FILL = join(import.meta.dir, "vip-nft-fill.ts");
 
 const ALL = servicesOf(MANY);
@@ -79,16 +79,16 @@ async function openNode(name: string) {
     { do: "link.set", dev: "eth0", set: { up: true } },
     { do: "address.add", address: { dev: "eth0", address: parsePrefix(`${SERVER.address}/24`) } },
   ]);
-  const serverCommand = [process.execPath, TALK, "serve", SERVER.address, String(SERVER.port)];
+  const serverCommand = [process.execPath, ECHO_PROGRAM, "serve", SERVER.address, String(SERVER.port)];
   const server = behind.enter(() => Bun.spawn(serverCommand, { stdio: ["pipe", "pipe", "inherit"] }));
-  const client = node.enter(() => Bun.spawn([process.execPath, TALK, "ask"], { stdio: ["pipe", "pipe", "inherit"] }));
+  const client = node.enter(() => Bun.spawn([process.execPath, ECHO_PROGRAM, "client"], { stdio: ["pipe", "pipe", "inherit"] }));
   cleanups.push(() => {
     server.kill();
     client.kill();
   });
   await linesOf(server.stdout).next();
   const answers = linesOf(client.stdout);
-  const talk = async (what: keyof typeof COUNT, address: string, port: number): Promise<number> => {
+  const runClient = async (what: keyof typeof COUNT, address: string, port: number): Promise<number> => {
     client.stdin.write(`${what} ${address} ${port} ${COUNT[what]}\n`);
     await client.stdin.flush();
     return Number((await answers.next()).value);
@@ -100,7 +100,7 @@ async function openNode(name: string) {
       listens: { address: SERVER.address, port: STREAM_PORT },
       to: { address, port: STREAM_PORT },
     });
-  return { node, talk, stream };
+  return { node, talk: runClient, stream };
 }
 
 function startIn(kernel: Kernel): Start {
@@ -113,14 +113,14 @@ function targetService(port: number, backendPort: number): Service {
   return { ...serviceNumber(0), ip: parseIp(VIP), port, backends };
 }
 
-const nodes = { direct: await openNode("direct"), ours: await openNode("ours"), rule: await openNode("rule") };
+const nodes = { direct: await openNode("direct"), dcosNet: await openNode("dcosNet"), rule: await openNode("rule") };
 /** Pairs of virtual IP port and backend port. */
 const reached = [
   [80, SERVER.port],
   [STREAM_PORT, STREAM_PORT],
 ] as const;
 const planes = {
-  many: planeWith(nodes.ours.node, [...ALL, ...reached.map(([from, to]) => targetService(from, to))]),
+  many: planeWith(nodes.dcosNet.node, [...ALL, ...reached.map(([from, to]) => targetService(from, to))]),
   few: planeWith(namespace("few"), ALL.slice(0, FEW)),
 };
 
@@ -137,28 +137,28 @@ const vacant = namespace("empty");
 const texts = writeRuleSets();
 
 /** Writes two nft files: the full ruleset, and a minimal one without the set elements used only for counters. */
-function writeRuleSets(): Readonly<Record<"same" | "least", string>> {
+function writeRuleSets(): Readonly<Record<"same" | "minimal", string>> {
   const plane = planeWith(vacant, ALL);
   const same = vacant.nftables.table("inet", "dcos_l4lb") ?? "";
   plane.remove();
-  const least = same.replaceAll(/(set (?:services|backends)4 \{[^{}]*?)elements = \{[^{}]*\}/g, "$1");
-  const files = { same: `${directory}/same.nft`, least: `${directory}/least.nft` } as const;
+  const minimal = same.replaceAll(/(set (?:services|backends)4 \{[^{}]*?)elements = \{[^{}]*\}/g, "$1");
+  const files = { same: `${directory}/same.nft`, minimal: `${directory}/least.nft` } as const;
   writeFileSync(files.same, same);
-  writeFileSync(files.least, least);
+  writeFileSync(files.minimal, minimal);
   return files;
 }
 
-function sync(by: "ours" | "same" | "least"): number {
-  if (by !== "ours") {
-    const took = vacant.enter(() => measureMs(() => runTool(["nft", "-f", texts[by]])));
+function sync(by: "dcosNet" | "same" | "minimal"): number {
+  if (by !== "dcosNet") {
+    const elapsed = vacant.enter(() => measureMs(() => runTool(["nft", "-f", texts[by]])));
     vacant.nftables.run(["delete table inet dcos_l4lb"]);
-    return took;
+    return elapsed;
   }
   const plane = openNftablesDataplane(vacant, systemClock);
   plane.prepare();
-  const took = measureMs(() => settle(plane, ALL));
+  const elapsed = measureMs(() => settle(plane, ALL));
   plane.remove();
-  return took;
+  return elapsed;
 }
 
 let turn = 0;
@@ -167,25 +167,25 @@ let turn = 0;
 function change(what: "weight" | "backend", plane: Dataplane): number {
   const changed = (number: number): Service =>
     what === "weight" ? serviceNumber(number, (turn % 7) + 1) : serviceNumber(number, 1, 2 + (turn % 2));
-  const took = measureMs(() => {
+  const elapsed = measureMs(() => {
     for (let time = 0; time < CHANGES; time++) {
       if (time % FEW === 0) turn++;
       const [error] = plane.apply([{ do: "put", service: changed(time % FEW), before: undefined }]);
       if (error !== undefined) throw error;
     }
   });
-  return (took * 1000) / CHANGES;
+  return (elapsed * 1000) / CHANGES;
 }
 
 async function measured(request: Request): Promise<number> {
   switch (request.do) {
-    case "talk": {
-      const through = request.place !== "direct";
-      const { talk } = nodes[request.place];
-      return through ? talk(request.what, VIP, 80) : talk(request.what, SERVER.address, SERVER.port);
+    case "runClient": {
+      const through = request.nodeKind !== "direct";
+      const { talk: runClient } = nodes[request.nodeKind];
+      return through ? runClient(request.what, VIP, 80) : runClient(request.what, SERVER.address, SERVER.port);
     }
     case "stream":
-      return nodes[request.place].stream(request.place === "direct" ? SERVER.address : VIP);
+      return nodes[request.nodeKind].stream(request.nodeKind === "direct" ? SERVER.address : VIP);
     case "sync":
       return sync(request.by);
     case "change":

@@ -25,13 +25,13 @@ export const VIP_NFT: Benchmark = {
 
 async function measure(runs: number): Promise<Measurement[]> {
   const host = new Host<Request, Reply>(join(import.meta.dir, "vip-nft-host.ts"), {});
-  const both = async (count: number, ours: Request, theirs: Request) => {
+  const both = async (count: number, dcosNet: Request, baseline: Request) => {
     const times = await paired(
       count,
-      async () => (await host.send(ours)).value,
-      async () => (await host.send(theirs)).value,
+      async () => (await host.send(dcosNet)).value,
+      async () => (await host.send(baseline)).value,
     );
-    return { ours: summarize(times.ours), theirs: summarize(times.theirs) };
+    return { dcosNet: summarize(times.dcosNet), baseline: summarize(times.baseline) };
   };
   try {
     return [
@@ -48,17 +48,17 @@ async function measure(runs: number): Promise<Measurement[]> {
   }
 }
 
-type Both = (runs: number, ours: Request, theirs: Request) => Promise<Pick<Compared, "ours" | "theirs">>;
+type Both = (runs: number, dcosNet: Request, baseline: Request) => Promise<Pick<Compared, "dcosNet" | "baseline">>;
 
 async function measureLatency(runs: number, both: Both): Promise<Measurement[]> {
   const references = [
-    { place: "direct", reference: "direct connection", ratio: 1.5 },
-    { place: "rule", reference: "DNAT rule", ratio: 1.1 },
+    { nodeKind: "direct", reference: "direct connection", ratio: 1.5 },
+    { nodeKind: "rule", reference: "DNAT rule", ratio: 1.1 },
   ] as const;
   const measurements: Measurement[] = [];
   for (const what of ["connects", "requests"] as const) {
-    for (const { place, reference, ratio } of references) {
-      const times = await both(runs, { do: "talk", what, place: "ours" }, { do: "talk", what, place });
+    for (const { nodeKind, reference, ratio } of references) {
+      const times = await both(runs, { do: "runClient", what, nodeKind: "dcosNet" }, { do: "runClient", what, nodeKind });
       const name = `nftables: ${what.slice(0, -1)} latency vs. ${reference}`;
       measurements.push({ name, unit: "µs", reference, ...times, budget: { ratio } });
     }
@@ -68,14 +68,14 @@ async function measureLatency(runs: number, both: Both): Promise<Measurement[]> 
 
 async function streams(runs: number, both: Both): Promise<Measurement[]> {
   const references = [
-    { place: "direct", reference: "direct connection", atLeast: 0.8 },
-    { place: "rule", reference: "DNAT rule", atLeast: 0.9 },
+    { nodeKind: "direct", reference: "direct connection", minRatio: 0.8 },
+    { nodeKind: "rule", reference: "DNAT rule", minRatio: 0.9 },
   ] as const;
   const measurements: Measurement[] = [];
-  for (const { place, reference, atLeast } of references) {
-    const rates = await both(runs, { do: "stream", place: "ours" }, { do: "stream", place });
+  for (const { nodeKind, reference, minRatio } of references) {
+    const rates = await both(runs, { do: "stream", nodeKind: "dcosNet" }, { do: "stream", nodeKind });
     const name = `nftables: throughput vs. ${reference}`;
-    measurements.push({ name, unit: "Gbit/s", reference, ...rates, budget: { atLeast } });
+    measurements.push({ name, unit: "Gbit/s", reference, ...rates, budget: { minRatio } });
   }
   return measurements;
 }
@@ -83,11 +83,11 @@ async function streams(runs: number, both: Both): Promise<Measurement[]> {
 async function syncs(runs: number, both: Both): Promise<Measurement[]> {
   const references = [
     { by: "same", reference: "full table", ratio: 1.2 },
-    { by: "least", reference: "minimal table", ratio: 2 },
+    { by: "minimal", reference: "minimal table", ratio: 2 },
   ] as const;
   const measurements: Measurement[] = [];
   for (const { by, reference, ratio } of references) {
-    const times = await both(runs, { do: "sync", by: "ours" }, { do: "sync", by });
+    const times = await both(runs, { do: "sync", by: "dcosNet" }, { do: "sync", by });
     measurements.push({ name: `nftables: initial sync vs. ${reference}`, reference, ...times, budget: { ratio } });
   }
   return measurements;
@@ -105,15 +105,15 @@ async function changes(runs: number, both: Both): Promise<Measurement[]> {
 }
 
 async function ownMemory(host: Host<Request, Reply>): Promise<Measurement> {
-  const ours = await sampleRepeatedly(host, { do: "memory" });
-  return { name: "nftables: heap memory, 10,000 VIPs × 3", unit: "MB", ours, budget: { most: 30 } };
+  const dcosNet = await sampleRepeatedly(host, { do: "memory" });
+  return { name: "nftables: heap memory, 10,000 VIPs × 3", unit: "MB", dcosNet, budget: { max: 30 } };
 }
 
 /** Returns no rows if the cgroup memory controller is unavailable. */
 async function kernelMemory(host: Host<Request, Reply>): Promise<Measurement[]> {
   if (memoryGroupUnavailable() !== undefined) return [];
-  const ours = await sampleRepeatedly(host, { do: "kernel memory" });
-  return [{ name: "nftables: kernel memory, 10,000 VIPs × 3", unit: "MB", ours, budget: { most: 64 } }];
+  const dcosNet = await sampleRepeatedly(host, { do: "kernel memory" });
+  return [{ name: "nftables: kernel memory, 10,000 VIPs × 3", unit: "MB", dcosNet, budget: { max: 64 } }];
 }
 
 async function sampleRepeatedly(host: Host<Request, Reply>, request: Request): Promise<Sample> {

@@ -21,7 +21,7 @@ import { measureThroughput, type Start } from "./stream.ts";
 export type ClientMode = "direct" | "beside" | "through";
 
 export type Request =
-  | { readonly do: "talk"; readonly what: "connects" | "requests"; readonly how: ClientMode }
+  | { readonly do: "runClient"; readonly what: "connects" | "requests"; readonly how: ClientMode }
   | { readonly do: "stream"; readonly how: ClientMode }
   | { readonly do: "cost"; readonly how: "beside" | "through" }
   | { readonly do: "sync" | "memory" | "close" }
@@ -48,26 +48,26 @@ function serviceNumber(number: number, weight = 1): Service {
 }
 
 interface Node {
-  readonly place: BpfSandbox;
+  readonly sandbox: BpfSandbox;
   readonly plane: Dataplane;
 }
 
 function nodeWith(services: readonly Service[]): Node {
-  const place = openBpfSandbox();
-  const plane = openSocketDataplane(place);
+  const sandbox = openBpfSandbox();
+  const plane = openSocketDataplane(sandbox);
   plane.prepare();
   settle(plane, services);
-  return { place, plane };
+  return { sandbox, plane };
 }
 
 function settle(plane: Dataplane, services: readonly Service[]): void {
   for (const error of plane.apply(planServices(plane.read(), services))) if (error !== undefined) throw error;
 }
 
-function end({ place, plane }: Node): void {
+function end({ sandbox, plane }: Node): void {
   plane.remove();
   plane.close();
-  place.close();
+  sandbox.close();
 }
 
 const all = Array.from({ length: MANY }, (_, number) => serviceNumber(number));
@@ -89,14 +89,14 @@ function targetService(from: number, to: number): Service {
   };
 }
 
-const client = Bun.spawn([process.execPath, PEER, "ask"], { stdio: ["pipe", "pipe", "inherit"] });
+const client = Bun.spawn([process.execPath, PEER, "client"], { stdio: ["pipe", "pipe", "inherit"] });
 const answers = linesOf(client.stdout);
 
 /**
  * Returns the nanoseconds per operation. One client process serves all cases and moves between cgroups; its new sockets
  * belong to its current cgroup.
  */
-async function talk({ what, how }: Extract<Request, { do: "talk" }>): Promise<number> {
+async function runClient({ what, how }: Extract<Request, { do: "runClient" }>): Promise<number> {
   writeFileSync(join(cgroupOf(how), "cgroup.procs"), String(client.pid));
   const target = how === "through" ? `${VIP} 80` : `${LOOPBACK} ${port}`;
   client.stdin.write(`${what} ${target} ${COUNT[what]}\n`);
@@ -105,7 +105,7 @@ async function talk({ what, how }: Extract<Request, { do: "talk" }>): Promise<nu
 }
 
 function cgroupOf(how: ClientMode): string {
-  return how === "direct" ? testCgroups() : many.place.cgroup;
+  return how === "direct" ? testCgroups() : many.sandbox.cgroup;
 }
 
 /** Returns the throughput in Gbit/s for a client in the selected cgroup. */
@@ -124,14 +124,14 @@ function stream(how: ClientMode): Promise<number> {
 
 await serve<Request, number>(async (request) => {
   switch (request.do) {
-    case "talk":
-      return (await talk(request)) / 1000;
+    case "runClient":
+      return (await runClient(request)) / 1000;
     case "stream":
       return stream(request.how);
     case "cost": {
       const { how } = request;
-      const connects = () => talk({ do: "talk", what: "connects", how });
-      return programCost(many.place, ["connect4", "release"], COUNT.connects, connects);
+      const connects = () => runClient({ do: "runClient", what: "connects", how });
+      return programCost(many.sandbox, ["connect4", "release"], COUNT.connects, connects);
     }
     case "sync": {
       const node = nodeWith([]);
@@ -143,17 +143,17 @@ await serve<Request, number>(async (request) => {
     }
     case "change": {
       const { plane } = request.services === "few" ? few : many;
-      const took = measureMs(() => {
+      const elapsed = measureMs(() => {
         for (let time = 0; time < CHANGES; time++) {
           const service = serviceNumber(time % FEW, (weight++ % 100) + 2);
           const [error] = plane.apply([{ do: "put", service, before: undefined }]);
           if (error !== undefined) throw error;
         }
       });
-      return (took * 1000) / CHANGES;
+      return (elapsed * 1000) / CHANGES;
     }
     case "memory":
-      return memoryOf(many.place);
+      return memoryOf(many.sandbox);
     case "close":
       for (const child of [client, server]) {
         child.kill();

@@ -1,7 +1,7 @@
 import { linesOf } from "./lines.ts";
 
 /**
- * The client and server for vip-socket.ts. `serve` runs an echo server on loopback and prints its port. `ask` reads
+ * The client and server for vip-socket.ts. `serve` runs an echo server on loopback and prints its port. `client` reads
  * lines of the form `connects HOST PORT COUNT` or `requests HOST PORT COUNT` and prints nanoseconds per operation.
  */
 const [role] = process.argv.slice(2);

@@ -33,15 +33,15 @@ async function measure(runs: number): Promise<Measurement[]> {
       for (const how of ["through", "beside"] as const) {
         const times = await paired(
           runs * MORE,
-          () => host.send({ do: "talk", what, how }),
-          () => host.send({ do: "talk", what, how: "direct" }),
+          () => host.send({ do: "runClient", what, how }),
+          () => host.send({ do: "runClient", what, how: "direct" }),
         );
         latencies.push({
           name: `socket: ${what.slice(0, -1)} latency, ${how === "through" ? "VIP" : "non-VIP"}`,
           unit: "µs",
           reference: "direct connection without BPF",
-          ours: summarize(times.ours),
-          theirs: summarize(times.theirs),
+          dcosNet: summarize(times.dcosNet),
+          baseline: summarize(times.baseline),
           budget: { ratio: RATIOS[what] },
         });
       }
@@ -67,32 +67,32 @@ async function measure(runs: number): Promise<Measurement[]> {
         name: "socket: BPF run time per connection",
         unit: "ns",
         reference: "non-VIP connection",
-        ours: summarize(costs.ours),
-        theirs: summarize(costs.theirs),
+        dcosNet: summarize(costs.dcosNet),
+        baseline: summarize(costs.baseline),
       },
       {
         name: "socket: throughput, VIP",
         unit: "Gbit/s",
         reference: "direct connection without BPF",
-        ours: summarize(rates.ours),
-        theirs: summarize(rates.theirs),
-        budget: { atLeast: MIN_STREAM },
+        dcosNet: summarize(rates.dcosNet),
+        baseline: summarize(rates.baseline),
+        budget: { minRatio: MIN_STREAM },
       },
       {
         name: "socket: weight update, 10,000 vs. 10 VIPs",
         unit: "µs",
         reference: "among 10 VIPs",
-        ours: summarize(changes.ours),
-        theirs: summarize(changes.theirs),
+        dcosNet: summarize(changes.dcosNet),
+        baseline: summarize(changes.baseline),
         budget: { ratio: 1.2 },
       },
-      alone(
+      standaloneRow(
         "socket: initial sync, 10,000 VIPs × 3",
         "ms",
         await sampleRepeatedly(5, () => host.send({ do: "sync" })),
         500,
       ),
-      alone(
+      standaloneRow(
         "socket: kernel memory, 10,000 VIPs × 3",
         "MB",
         await sampleRepeatedly(1, () => host.send({ do: "memory" })),
@@ -105,12 +105,12 @@ async function measure(runs: number): Promise<Measurement[]> {
   }
 }
 
-async function sampleRepeatedly(times: number, ask: () => Promise<number>): Promise<Sample> {
+async function sampleRepeatedly(times: number, measureOnce: () => Promise<number>): Promise<Sample> {
   const taken: number[] = [];
-  for (let time = 0; time < times; time++) taken.push(await ask());
+  for (let time = 0; time < times; time++) taken.push(await measureOnce());
   return summarize(taken);
 }
 
-function alone(name: string, unit: string, ours: Sample, most: number): Measurement {
-  return { name, unit, ours, budget: { most } };
+function standaloneRow(name: string, unit: string, dcosNet: Sample, max: number): Measurement {
+  return { name, unit, dcosNet, budget: { max } };
 }

@@ -1,7 +1,7 @@
 import { linesOf } from "./lines.ts";
 
 /**
- * The client and server for vip-nft.ts. `serve ADDRESS PORT` runs an echo server. `ask` reads lines of the form
+ * The client and server for vip-nft.ts. `serve ADDRESS PORT` runs an echo server. `client` reads lines of the form
  * `connects ADDRESS PORT COUNT` or `requests ADDRESS PORT COUNT` and prints microseconds per operation.
  */
 const [role = "", hostname = "", port = ""] = process.argv.slice(2);

@@ -17,7 +17,7 @@ const NOT_HERE = new Set(["DcosNetCertificateEnds"]);
 const VIP_DELAY = "dcos_net_l4lb_last_delay_seconds";
 /** Spaces out rewrites of a task file so that the agents apply each one. */
 const CHANGE_GAP_MS = 500;
-const NOBODY = "10.77.0.99";
+const UNUSED_ADDRESS = "10.77.0.99";
 
 const value = (page: string | undefined, series: string): number =>
   Number(
@@ -37,7 +37,7 @@ describeLab("Prometheus alerts on a real cluster", function () {
   this.timeout(TEST_LIMIT_MS);
   const lab = new ClusterLab();
   const plays: AlertScenario[] = [];
-  let well: Scrape;
+  let healthy: Scrape;
   /** Scraped before host 2 gets a dead upstream, which its agent eventually detects without any queries. */
   let untouched: Scrape;
 
@@ -59,14 +59,14 @@ describeLab("Prometheus alerts on a real cluster", function () {
   const scrape = async (): Promise<Scrape> =>
     Object.fromEntries(await Promise.all(HOSTS.map(async (host) => [`n${host}`, await scrapeOne(host)] as const)));
   /** Waits until one host's metrics show the fault, then records the metrics of all agents. */
-  const sees = async (host: number, alerts: readonly string[], says: (page: string | undefined) => boolean) => {
+  const sees = async (host: number, alerts: readonly string[], matches: (page: string | undefined) => boolean) => {
     await eventually(
       HANG_MS,
-      async () => says(await scrapeOne(host)),
+      async () => matches(await scrapeOne(host)),
       (is) => is,
     );
     const fault = await scrape();
-    for (const alert of alerts) plays.push({ alert, well, fault });
+    for (const alert of alerts) plays.push({ alert, healthy, fault });
   };
   const write = (host: number, name: string, content: object): void => {
     const path = lab.path(host, name);
@@ -84,7 +84,7 @@ describeLab("Prometheus alerts on a real cluster", function () {
     untouched = await eventually(HANG_MS, scrape, (pages) =>
       Object.values(pages).every((page) => value(page, 'dcos_net_findings{severity="failing"}') === 0),
     );
-    await restart(2, { dns_upstreams: NOBODY });
+    await restart(2, { dns_upstreams: UNUSED_ADDRESS });
     const gone = { name: "gone", addresses: ["9.0.0.99"], ports: [{ container: 80, vips: ["/gone:80"] }] };
     write(3, "tasks/gone.json", { tasks: [gone] });
     await eventually(
@@ -95,7 +95,7 @@ describeLab("Prometheus alerts on a real cluster", function () {
     await lab.agree(HOSTS, 3);
     // On a busy machine, a change can really be slow enough for an alert. Repeat it until one is not.
     let weight = 0;
-    well = await retry(async () => {
+    healthy = await retry(async () => {
       write(3, "tasks/gone.json", { tasks: [{ ...gone, ports: [{ ...gone.ports[0], weight: 2 + (weight++ % 2) }] }] });
       await Bun.sleep(CHANGE_GAP_MS);
       const pages = await scrape();
@@ -110,8 +110,8 @@ describeLab("Prometheus alerts on a real cluster", function () {
   after(() => lab.labs.clear());
 
   it("have metrics for unreadable tasks and a service with no healthy backend", async () => {
-    const ill = { name: "ill", health: "unhealthy", ports: [{ container: 80, vips: ["/ill:80"] }] };
-    write(2, "tasks/ill.json", { tasks: [ill] });
+    const unhealthy = { name: "ill", health: "unhealthy", ports: [{ container: 80, vips: ["/ill:80"] }] };
+    write(2, "tasks/ill.json", { tasks: [unhealthy] });
     await sees(2, ["DcosNetVipWithoutBackend", "DcosNetClientsSuffer"], (page) => {
       return value(page, "dcos_net_l4lb_idle_vips") > 0 && value(page, 'dcos_net_findings{severity="failing"}') > 0;
     });
@@ -129,7 +129,7 @@ describeLab("Prometheus alerts on a real cluster", function () {
         await lab.onHost(2, "sh", "-c", "ip link delete m-dcos || true");
         return repairs(await scrapeOne(2));
       },
-      (now) => now > repairs(well["n2"]),
+      (now) => now > repairs(healthy["n2"]),
     );
     await sees(2, ["DcosNetForeignChanges"], () => true);
     const late = (page: string | undefined): number => {
@@ -139,19 +139,19 @@ describeLab("Prometheus alerts on a real cluster", function () {
     const { pid = 0 } = (await lab.node(2)).agent;
     await sees(2, ["DcosNetAgentBlocked"], (page) => {
       stall(pid);
-      return late(page) - late(well["n2"]) > 4;
+      return late(page) - late(healthy["n2"]) > 4;
     });
     // A signal cannot be timed to land between an update and its application, so only this value is substituted.
     // test/unit/l4lb/vips.test.ts checks the measurement of a slow change on the fake clock.
-    const slow = well["n2"]?.replace(new RegExp(`^${VIP_DELAY} .*$`, "m"), `${VIP_DELAY} 1.5`);
-    plays.push({ alert: "DcosNetVipsSlow", well, fault: { ...well, n2: slow } });
+    const slow = healthy["n2"]?.replace(new RegExp(`^${VIP_DELAY} .*$`, "m"), `${VIP_DELAY} 1.5`);
+    plays.push({ alert: "DcosNetVipsSlow", healthy, fault: { ...healthy, n2: slow } });
   });
 
   it("have metrics for unanswered DNS queries", async () => {
     await lab.onHost(2, "sh", "-c", "dig +tries=1 @198.51.100.1 www.example.org || true");
     await sees(2, ["DcosNetUpstreamDown", "DcosNetNamesFailing"], (page) => {
       const failures = value(page, 'dcos_net_dns_forwarder_failures_total{zone="."}');
-      return failures > 0 && value(page, `dcos_net_dns_worker_up{upstream_address="${NOBODY}:53"}`) === 0;
+      return failures > 0 && value(page, `dcos_net_dns_worker_up{upstream_address="${UNUSED_ADDRESS}:53"}`) === 0;
     });
   });
 
@@ -186,7 +186,7 @@ describeLab("Prometheus alerts on a real cluster", function () {
     const later = await eventually(HANG_MS, scrape, ({ n2 }) => {
       return value(n2, "dcos_net_overlay_failures_in_a_row") > failures;
     });
-    plays.push({ alert: "DcosNetOverlayStale", well, fault, later });
+    plays.push({ alert: "DcosNetOverlayStale", healthy, fault, later });
   });
 
   it("have metrics for a partitioned node, a dead node and a node from another cluster", async () => {
@@ -206,7 +206,7 @@ describeLab("Prometheus alerts on a real cluster", function () {
     });
     const secret = lab.path(3, "secret");
     writeFileSync(secret, Buffer.alloc(32, 7).toString("base64"), { mode: 0o600 });
-    lab.configure(3, { ...lab.config(3), cluster_secret_file: secret, dns_listen: NOBODY });
+    lab.configure(3, { ...lab.config(3), cluster_secret_file: secret, dns_listen: UNUSED_ADDRESS });
     await lab.start(3);
     await sees(3, ["DcosNetNodeAlone", "DcosNetDnsAddressMissing"], (page) => {
       return value(page, "dcos_net_gossip_settled") === 0 && value(page, "dcos_net_dns_waiting") > 0;
@@ -228,11 +228,11 @@ describeLab("Prometheus alerts on a real cluster", function () {
       .sort();
     expect(plays.map(({ alert }) => alert).sort()).to.deep.equal(alerts);
     const before = alerts.filter((alert) => !FROM_THE_START.has(alert));
-    const calm = before.map((alert) => {
-      const pages = alert === "DcosNetClientsSuffer" ? untouched : well;
-      return { alert, well: pages, fault: pages };
+    const healthyScenarios = before.map((alert) => {
+      const pages = alert === "DcosNetClientsSuffer" ? untouched : healthy;
+      return { alert, healthy: pages, fault: pages };
     });
-    expect(await firing(calm)).to.deep.equal([]);
+    expect(await firing(healthyScenarios)).to.deep.equal([]);
     expect((await firing(plays)).sort()).to.deep.equal(alerts);
   });
 });

@@ -3,7 +3,7 @@ import { fileURLToPath } from "node:url";
 import { expect } from "chai";
 import { ClusterLab } from "../support/cluster-lab.ts";
 import { printsLogsOfFailures } from "../support/failure-logs.ts";
-import { becomes, describeLab, eventually, sweepLabs } from "../support/lab.ts";
+import { eventuallyEquals, describeLab, eventually, sweepLabs } from "../support/lab.ts";
 import { HANG_MS, REPLY_SECONDS, TEST_LIMIT_MS } from "../support/wait.ts";
 
 const STATE_SERVER = fileURLToPath(new URL("../support/mesos-state-server.ts", import.meta.url));
@@ -26,8 +26,8 @@ describeLab("Mesos-DNS names in a three-host cluster", function () {
       const program = [process.execPath, STATE_SERVER, address, PORT, cluster.path(1, "mesos-leader")];
       masters.push(labs.spawn("lab", "exec", "--node", String(index + 1), "--", ...program));
     }
-    const places = MASTERS.map((address) => `http://${address}:${PORT}`).join(",");
-    cluster.configure(1, { ...cluster.config(1), mesos_dns: "on", mesos_master: places });
+    const masterUrls = MASTERS.map((address) => `http://${address}:${PORT}`).join(",");
+    cluster.configure(1, { ...cluster.config(1), mesos_dns: "on", mesos_master: masterUrls });
     await cluster.signal(1, "SIGTERM");
     await cluster.start(1);
     await labs.ok("lab", "run", "--node", "2", "--name", "client", "--", "sleep", "1h");
@@ -47,8 +47,8 @@ describeLab("Mesos-DNS names in a three-host cluster", function () {
     cluster.onHost(1, "dig", "+short", "+tries=1", `+timeout=${REPLY_SECONDS}`, ...query).catch(String);
 
   it("resolve in both zones on the master's DNS addresses and its Mesos-DNS endpoint", async () => {
-    const ask = () => onMaster("@198.51.100.1", "nginx.marathon.mesos");
-    await becomes(HANG_MS, ask, "10.1.1.1\n");
+    const request = () => onMaster("@198.51.100.1", "nginx.marathon.mesos");
+    await eventuallyEquals(HANG_MS, request, "10.1.1.1\n");
     expect(await onMaster("@10.77.0.1", "-p", "61053", "nginx.*.marathon.mesos")).to.equal("10.1.1.1\n");
     expect(await onMaster("@198.51.100.1", "nginx.marathon.mesos.thisdcos.directory")).to.equal("10.1.1.1\n");
     expect(await onMaster("@198.51.100.1", "_nginx._tcp.marathon.mesos", "SRV")).to.match(/^0 1 31000 nginx-\w+-s1\./);
@@ -56,7 +56,7 @@ describeLab("Mesos-DNS names in a three-host cluster", function () {
   });
 
   it("resolve through the master for containers on other hosts, with complete responses", async () => {
-    await becomes(HANG_MS, () => short("nginx.marathon.mesos"), "10.1.1.1\n");
+    await eventuallyEquals(HANG_MS, () => short("nginx.marathon.mesos"), "10.1.1.1\n");
     expect(await dig("nothing.marathon.mesos"))
       .to.match(/status: NXDOMAIN/)
       .and.to.match(/SOA\s+ns1\.mesos/);
@@ -68,16 +68,16 @@ describeLab("Mesos-DNS names in a three-host cluster", function () {
   });
 
   it("point to the new leading master on every host within seconds of a failover", async () => {
-    const ask = (host: number) =>
+    const request = (host: number) =>
       cluster.onHost(host, "dig", "+short", "+tries=1", "@198.51.100.1", "leader.mesos").catch(String);
-    const leaders = async () => (await Promise.all([1, 2, 3].map(ask))).join("");
-    await becomes(HANG_MS, leaders, `${MASTERS[0]}\n`.repeat(3));
-    const begun = performance.now();
+    const leaders = async () => (await Promise.all([1, 2, 3].map(request))).join("");
+    await eventuallyEquals(HANG_MS, leaders, `${MASTERS[0]}\n`.repeat(3));
+    const startedAt = performance.now();
     lead(MASTERS[1]);
-    await becomes(HANG_MS, leaders, `${MASTERS[1]}\n`.repeat(3));
-    console.log(`      after ${((performance.now() - begun) / 1000).toFixed(1)} s`);
+    await eventuallyEquals(HANG_MS, leaders, `${MASTERS[1]}\n`.repeat(3));
+    console.log(`      after ${((performance.now() - startedAt) / 1000).toFixed(1)} s`);
     lead(MASTERS[0]);
-    await becomes(HANG_MS, leaders, `${MASTERS[0]}\n`.repeat(3));
+    await eventuallyEquals(HANG_MS, leaders, `${MASTERS[0]}\n`.repeat(3));
   });
 
   it("are available from the Mesos-DNS HTTP API", async () => {

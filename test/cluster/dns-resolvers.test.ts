@@ -6,7 +6,7 @@ import { stopStandby } from "../../host/standby.ts";
 import { linuxFiles } from "../../kernel/file.ts";
 import { ClusterLab } from "../support/cluster-lab.ts";
 import { printsLogsOfFailures } from "../support/failure-logs.ts";
-import { becomes, describeLab, eventually, sweepLabs } from "../support/lab.ts";
+import { eventuallyEquals, describeLab, eventually, sweepLabs } from "../support/lab.ts";
 import { HANG_MS, REPLY_SECONDS, TEST_LIMIT_MS } from "../support/wait.ts";
 
 const ZONE = "lab.containerip.dcos.thisdcos.directory";
@@ -103,8 +103,8 @@ describeLab("third-party resolvers in a container", function () {
         ports: [{ name: "http", container: 8080 }],
       },
     ]);
-    await becomes(HANG_MS, () => dig("+short", `web.${ZONE}`), `${v4}\n`);
-    await becomes(HANG_MS, () => dig("+short", `shop.${ZONE}`), "9.0.77.1\n");
+    await eventuallyEquals(HANG_MS, () => dig("+short", `web.${ZONE}`), `${v4}\n`);
+    await eventuallyEquals(HANG_MS, () => dig("+short", `shop.${ZONE}`), "9.0.77.1\n");
   });
   printsLogsOfFailures(() => labs.logs());
   after(async () => {
@@ -162,11 +162,11 @@ describeLab("third-party resolvers in a container", function () {
 
   it("kdig gets authoritative answers over UDP and TCP, and reuses a connection for many queries", async function () {
     needs(this, "kdig");
-    const ask = (...how: string[]) =>
+    const request = (...how: string[]) =>
       resolving("kdig", "@198.51.100.1", "+retry=0", `+timeout=${REPLY_SECONDS}`, ...how);
-    for (const how of ["+notcp", "+tcp"]) expect(await ask(how, `web.${ZONE}`)).to.match(/Flags: qr aa rd ra?/);
+    for (const how of ["+notcp", "+tcp"]) expect(await request(how, `web.${ZONE}`)).to.match(/Flags: qr aa rd ra?/);
     const names = Array.from({ length: 20 }, () => `web.${ZONE}`);
-    const answers = (await ask("+tcp", "+keepopen", "+short", ...names)).trim().split("\n");
+    const answers = (await request("+tcp", "+keepopen", "+short", ...names)).trim().split("\n");
     expect(answers).to.deep.equal(names.map(() => v4));
   });
 
@@ -296,7 +296,7 @@ options timeout:1 attempts:3
   const ownText = async () => (await read()).replace(/^#.*\n/, "");
 
   it("points to the agent once it serves DNS, and the previous nameservers become upstreams", async () => {
-    await becomes(HANG_MS, ownText, OWN);
+    await eventuallyEquals(HANG_MS, ownText, OWN);
     expect(await command("dns", "zones")).to.include("10.77.0.99:53");
     expect(await command("dns", "query", "www.example.org")).to.include("10.77.0.99:53");
   });
@@ -305,7 +305,7 @@ options timeout:1 attempts:3
     // Replace the file atomically, or the agent may read it while it is empty.
     writeFileSync(`${file}.new`, "nameserver 10.77.0.88\nnameserver 198.51.100.1\n");
     renameSync(`${file}.new`, file);
-    await becomes(HANG_MS, ownText, OWN.replace(" corp.example", ""));
+    await eventuallyEquals(HANG_MS, ownText, OWN.replace(" corp.example", ""));
     await eventually(
       HANG_MS,
       () => command("dns", "zones"),
@@ -319,9 +319,9 @@ options timeout:1 attempts:3
     for (const signal of ["SIGKILL", "SIGTERM"] as const) {
       await cluster.signal(1, signal);
       if (signal === "SIGTERM") expect(stopStandby(linuxFiles, cluster.path(1, "run"))).to.equal(true);
-      await becomes(HANG_MS, read, original);
+      await eventuallyEquals(HANG_MS, read, original);
       await cluster.start(1);
-      await becomes(HANG_MS, ownText, OWN.replace(" corp.example", ""));
+      await eventuallyEquals(HANG_MS, ownText, OWN.replace(" corp.example", ""));
     }
   });
 
@@ -337,8 +337,8 @@ options timeout:1 attempts:3
     writeFileSync(file, "nameserver 198.51.100.1\n");
     cluster.configure(1, { ...cluster.config(1), dns_upstreams: "10.77.0.77" });
     await cluster.start(1);
-    await becomes(HANG_MS, ownText, OWN.replace(" corp.example", ""));
+    await eventuallyEquals(HANG_MS, ownText, OWN.replace(" corp.example", ""));
     await cluster.signal(1, "SIGKILL");
-    await becomes(HANG_MS, ownText, "nameserver 10.77.0.77\noptions timeout:1 attempts:3\n");
+    await eventuallyEquals(HANG_MS, ownText, "nameserver 10.77.0.77\noptions timeout:1 attempts:3\n");
   });
 });

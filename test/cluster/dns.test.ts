@@ -3,7 +3,7 @@ import { expect } from "chai";
 import { NOTRACK_TABLE } from "../../dns/notrack.ts";
 import { ClusterLab } from "../support/cluster-lab.ts";
 import { printsLogsOfFailures } from "../support/failure-logs.ts";
-import { becomes, describeLab, eventually, sweepLabs } from "../support/lab.ts";
+import { eventuallyEquals, describeLab, eventually, sweepLabs } from "../support/lab.ts";
 import { HANG_MS, PROBE_SECONDS, REPLY_SECONDS, TEST_LIMIT_MS } from "../support/wait.ts";
 
 const DIRECTORY = "thisdcos.directory";
@@ -36,7 +36,7 @@ describeLab("DNS names in a three-host cluster", function () {
 
   it("resolve in a container on every server address, over UDP and TCP", async () => {
     const v4 = await cluster.addressOf("web");
-    await becomes(HANG_MS, () => lookUp("client", web), `${v4}\n`);
+    await eventuallyEquals(HANG_MS, () => lookUp("client", web), `${v4}\n`);
     for (const server of ["198.51.100.1", "198.51.100.2", "198.51.100.3", "fd01:d::c633:6401"]) {
       for (const how of ["+nocookie", "+notcp", "+tcp"]) {
         expect(await digIn("client", server, how, web), `${server} ${how}`).to.equal(`${v4}\n`);
@@ -111,7 +111,7 @@ describeLab("DNS names in a three-host cluster", function () {
         (tables) => tables.includes(NOTRACK_TABLE),
       );
       for (const server of ["198.51.100.2", "fd01:d::c633:6401"])
-        await becomes(HANG_MS, () => probe(`thisnode.${DIRECTORY}`, server), "10.77.0.2\n");
+        await eventuallyEquals(HANG_MS, () => probe(`thisnode.${DIRECTORY}`, server), "10.77.0.2\n");
     });
   }
 
@@ -119,7 +119,7 @@ describeLab("DNS names in a three-host cluster", function () {
   it("keep resolving while the only master is down and the local agent restarts", async () => {
     await labs.ok("lab", "run", "--node", "3", "--name", "far", "--", "sleep", "1h");
     const far = [`far.lab.containerip.dcos.${DIRECTORY}`, `${await cluster.addressOf("far")}\n`] as const;
-    const isAnswered = () => becomes(HANG_MS, () => probe(far[0]), far[1]);
+    const isAnswered = () => eventuallyEquals(HANG_MS, () => probe(far[0]), far[1]);
     await isAnswered();
     await cluster.signal(1, "SIGKILL");
     await isAnswered();
@@ -128,7 +128,7 @@ describeLab("DNS names in a three-host cluster", function () {
     await isAnswered();
     await cluster.start(1);
     await cluster.agree([1, 2, 3], 3);
-    await becomes(HANG_MS, () => lookUp("client", web), `${await cluster.addressOf("web")}\n`);
+    await eventuallyEquals(HANG_MS, () => lookUp("client", web), `${await cluster.addressOf("web")}\n`);
   });
 
   it("resolve for thousands of queries without loss while the local agent restarts twice", async () => {

@@ -7,7 +7,7 @@ import { describeLab, eventually, sweepLabs } from "../support/lab.ts";
 import { IS_FULL } from "../support/level.ts";
 import { HANG_MS, TEST_LIMIT_MS } from "../support/wait.ts";
 
-interface Said {
+interface Diagnosis {
   /** `object: cause`, or the text of the broken hop. */
   readonly text: string;
   readonly remedy: string;
@@ -24,23 +24,23 @@ describeLab("fault diagnosis in a cluster", () => {
   printsLogsOfFailures(() => lab.labs.logs());
   after(() => lab.labs.clear());
 
-  const ask = async (host: number, ...command: string[]): Promise<string> =>
+  const request = async (host: number, ...command: string[]): Promise<string> =>
     (await lab.labs.run("lab", "exec", "--node", String(host), "--", "dcos-net", ...command)).stdout;
-  const findings = async (host: number): Promise<Said[]> => {
-    const status = JSON.parse(await ask(host, "status", "--json")) as { readonly findings: readonly Finding[] };
+  const findings = async (host: number): Promise<Diagnosis[]> => {
+    const status = JSON.parse(await request(host, "status", "--json")) as { readonly findings: readonly Finding[] };
     return status.findings.map(({ object, cause, remedy }) => ({ text: `${object}: ${cause}`, remedy }));
   };
-  const isWell = () =>
+  const isHealthy = () =>
     eventually(
       HANG_MS,
       async () => (await Promise.all([1, 2, 3].map(findings))).flat(),
-      (said) => said.length === 0,
+      (findings) => findings.length === 0,
     );
 
   /** Returns the `status` finding for the fault, or the failed hop of a trace. */
-  const said = async ({ on, seenOn = on, traced }: Fault): Promise<Said[]> => {
+  const diagnosis = async ({ on, seenOn = on, traced }: Fault): Promise<Diagnosis[]> => {
     if (traced === undefined) return findings(seenOn);
-    const { broken } = JSON.parse(await ask(seenOn, "trace", await traced(lab), "--json")) as {
+    const { broken } = JSON.parse(await request(seenOn, "trace", await traced(lab), "--json")) as {
       readonly broken?: { readonly text: string; readonly remedy?: string };
     };
     return broken === undefined ? [] : [{ text: broken.text, remedy: broken.remedy ?? "" }];
@@ -53,7 +53,7 @@ describeLab("fault diagnosis in a cluster", () => {
     else await lab.onHost(Number(named), "bash", "-c", command);
   };
 
-  it("reports no findings initially", isWell);
+  it("reports no findings initially", isHealthy);
 
   for (const fault of FAULTS.filter(({ isQuick }) => isQuick === true || IS_FULL)) {
     const { name, on, seenOn = on, breaks, cause, fix, after } = fault;
@@ -63,7 +63,7 @@ describeLab("fault diagnosis in a cluster", () => {
       const brokenAt = performance.now();
       const all = await eventually(
         HANG_MS,
-        () => said(fault),
+        () => diagnosis(fault),
         (each) => each.some(({ text }) => cause.test(text)),
       );
       console.log(`      named after ${((performance.now() - brokenAt) / 1000).toFixed(1)} s`);
@@ -71,7 +71,7 @@ describeLab("fault diagnosis in a cluster", () => {
       expect(remedy).to.match(/\w/);
       if (fix === undefined) await carryOut(remedy, seenOn);
       else await fix(lab, remedy);
-      await isWell();
+      await isHealthy();
       if (after !== undefined) await lab.onHost(on, "bash", "-c", after);
     });
   }

@@ -34,8 +34,8 @@ describeLab("init and join", () => {
   const couldJoin = (through?: string, given?: string) => b.must(`${line(through, given)} --dry-run`);
   const files = (host: BareHost) => host.must("find /etc/dcos-net /var/lib/dcos-net /opt/cni/bin 2>/dev/null || true");
   const createToken = async (options: string): Promise<string> => {
-    const made = JSON.parse(await a.must(`dcos-net token create ${options} --json`)) as { readonly token: string };
-    return made.token;
+    const created = JSON.parse(await a.must(`dcos-net token create ${options} --json`)) as { readonly token: string };
+    return created.token;
   };
 
   describe("init", () => {
@@ -85,8 +85,8 @@ describeLab("init and join", () => {
     });
 
     it("creates a cluster, keeps existing settings and prints the next command", async () => {
-      const said = await a.must("dcos-net init");
-      token = commandIn(said, /^ {2}dcos-net join 192\.168\.7\.11 --token (\S+)$/m);
+      const output = await a.must("dcos-net init");
+      token = commandIn(output, /^ {2}dcos-net join 192\.168\.7\.11 --token (\S+)$/m);
       const settings = JSON.parse((await a.machine.read("/etc/dcos-net/config.json")) ?? "");
       expect(settings).to.include({ log_level: "debug", role: "master", overlay_subnets: "yes" });
       expect(await a.must("stat --format %a /etc/dcos-net/secret /var/lib/dcos-net/join-tokens.json")).to.equal(
@@ -122,7 +122,7 @@ describeLab("init and join", () => {
       expect(await b.refused(line("192.168.7.99"))).to.contain("no host answers at 192.168.7.99; check the address");
     });
 
-    for (const [rule, said] of [
+    for (const [rule, output] of [
       ["tcp dport 62501 drop", "a firewall is probably dropping packets"],
       ["tcp dport 62501 reject", "the port is closed, or a firewall rejected the connection"],
       ["tcp dport 62501 reject with icmpx admin-prohibited", "a firewall rejected the connection"],
@@ -131,7 +131,7 @@ describeLab("init and join", () => {
       it(`a firewall with: ${rule}`, async () => {
         await a.must(`${FIREWALL}; nft 'add rule inet filter input ${rule}'`);
         const refusal = await b.refused(line());
-        expect(refusal).to.contain(said);
+        expect(refusal).to.contain(output);
         await a.must(commandIn(refusal, /with nftables: (nft '[^']*')/));
         await couldJoin();
         await a.must("nft delete table inet filter");
@@ -153,30 +153,30 @@ describeLab("init and join", () => {
       expect(refusal).to.contain("a token is dcosnet-").and.not.contain("hunter2");
     });
 
-    for (const [title, said, make] of [
+    for (const [title, output, make] of [
       ["an unknown token", "unknown token; a token is valid only", async () => GARBAGE],
       [
         "a revoked token",
         "the token was revoked",
         async () => {
-          const { token: made, id } = JSON.parse(await a.must("dcos-net token create --json"));
+          const { token: created, id } = JSON.parse(await a.must("dcos-net token create --json"));
           await a.must(`dcos-net token revoke ${id}`);
-          return made;
+          return created;
         },
       ],
       [
         "an expired token",
         "the token has expired",
         async () => {
-          const made = await createToken("--ttl 1s");
+          const created = await createToken("--ttl 1s");
           await Bun.sleep(1100);
-          return made;
+          return created;
         },
       ],
     ] as const) {
       it(title, async () => {
         const refusal = await b.refused(line(a.address, await make()));
-        expect(refusal).to.contain(said);
+        expect(refusal).to.contain(output);
         const invitation = await a.must(commandIn(refusal, /on that node: (dcos-net token create)$/));
         await b.must(`${commandIn(invitation, /^ {2}(dcos-net join .*)$/m)} --dry-run`);
       });
@@ -220,7 +220,7 @@ describeLab("init and join", () => {
 
   describe("a token", () => {
     it("is prompted for if omitted, and is not echoed", async () => {
-      const said = await b.must(
+      const output = await b.must(
         `cd /run; mkfifo keys
         script --quiet --return --command 'dcos-net join ${a.address} --dry-run' /dev/null <keys >screen &
         exec 3>keys
@@ -228,8 +228,8 @@ describeLab("init and join", () => {
         head --lines 1 >&3; wait $!; cat screen`,
         { stdin: `${token}x\u007f\n` },
       );
-      expect(said).to.contain("token (input is hidden):").and.contain("/etc/dcos-net/secret, mode 0600");
-      expect(said).not.to.contain(token);
+      expect(output).to.contain("token (input is hidden):").and.contain("/etc/dcos-net/secret, mode 0600");
+      expect(output).not.to.contain(token);
     });
 
     it("is read from standard input if that is not a terminal", async () => {
@@ -269,8 +269,8 @@ describeLab("init and join", () => {
       expect((await joining).code).to.equal(0);
       expect([...seen].join("\n")).to.match(/join 192\.168\.7\.11 --token \*+$/m);
       for (const host of [a, b]) {
-        const places = "/etc/dcos-net /var/lib/dcos-net /var/log/dcos-net /run/dcos-net";
-        expect(await host.must(`grep --recursive --files-with-matches ${token} ${places} || true`)).to.equal("");
+        const directories = "/etc/dcos-net /var/lib/dcos-net /var/log/dcos-net /run/dcos-net";
+        expect(await host.must(`grep --recursive --files-with-matches ${token} ${directories} || true`)).to.equal("");
       }
     });
   });

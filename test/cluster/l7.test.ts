@@ -2,7 +2,7 @@ import { existsSync, readdirSync, readFileSync } from "node:fs";
 import { expect } from "chai";
 import { ClusterLab } from "../support/cluster-lab.ts";
 import { printsLogsOfFailures } from "../support/failure-logs.ts";
-import { becomes, describeLab, eventually, sweepLabs } from "../support/lab.ts";
+import { eventuallyEquals, describeLab, eventually, sweepLabs } from "../support/lab.ts";
 import { HANG_MS, TEST_LIMIT_MS } from "../support/wait.ts";
 
 const LABELS = ["--label", "HAPROXY_GROUP=external", "--label", "HAPROXY_0_VHOST=*"];
@@ -34,7 +34,7 @@ describeLab("layer 7 load balancers on three hosts", function () {
     await lab.up("--nodes", "3", "--l7");
     await lab.labs.ok("lab", "run", "--node", "2", "--name", "client", "--", "sleep", "1h");
     await deploy("shop1", 2);
-    for (const host of [1, 2, 3]) await becomes(HANG_MS, () => servers(`10.77.0.${host}`), "shop1");
+    for (const host of [1, 2, 3]) await eventuallyEquals(HANG_MS, () => servers(`10.77.0.${host}`), "shop1");
   });
   printsLogsOfFailures(() => lab.labs.logs());
   after(() => lab.labs.clear());
@@ -42,7 +42,7 @@ describeLab("layer 7 load balancers on three hosts", function () {
   it("keep serving while one is killed and restarted by its agent", async () => {
     killBalancer(3);
     for (const host of [1, 2]) expect(await servers(`10.77.0.${host}`)).to.equal("shop1");
-    await becomes(HANG_MS, () => servers("10.77.0.3"), "shop1");
+    await eventuallyEquals(HANG_MS, () => servers("10.77.0.3"), "shop1");
   });
 
   const restartWith = async (settings: object) => {
@@ -66,24 +66,24 @@ describeLab("layer 7 load balancers on three hosts", function () {
 
   it("release the ports of a renamed pool to its successor", async () => {
     await restartWith({ l7_groups: "edge,external" });
-    await becomes(HANG_MS, pools, "edge");
-    await becomes(HANG_MS, () => servers("10.77.0.3"), "shop1");
+    await eventuallyEquals(HANG_MS, pools, "edge");
+    await eventuallyEquals(HANG_MS, () => servers("10.77.0.3"), "shop1");
   });
 
   it("stop when disabled, and serve again when enabled", async () => {
     await restartWith({ l7: "off" });
-    await becomes(HANG_MS, pools, "");
+    await eventuallyEquals(HANG_MS, pools, "");
     expect(await haproxyListeners()).to.deep.equal([]);
     await restartWith({ l7: "on", l7_groups: "external" });
-    await becomes(HANG_MS, () => servers("10.77.0.3"), "shop1");
+    await eventuallyEquals(HANG_MS, () => servers("10.77.0.3"), "shop1");
   });
 
   it("follow a deployment while the only master and its load balancer are down", async () => {
     await lab.signal(1, "SIGKILL");
     killBalancer(1);
     await deploy("shop2", 3);
-    await becomes(HANG_MS, () => servers(POOL), "shop1,shop2");
+    await eventuallyEquals(HANG_MS, () => servers(POOL), "shop1,shop2");
     await lab.labs.ok("lab", "stop", "--name", "shop1");
-    for (const balancer of ["10.77.0.2", "10.77.0.3", POOL]) await becomes(HANG_MS, () => servers(balancer), "shop2");
+    for (const balancer of ["10.77.0.2", "10.77.0.3", POOL]) await eventuallyEquals(HANG_MS, () => servers(balancer), "shop2");
   });
 });

@@ -2,10 +2,10 @@ import { closeSync, existsSync, openSync, readdirSync, readFileSync, writeFileSy
 import { join } from "node:path";
 import { expect } from "chai";
 import type { PeerView } from "../../bin/overlay-view.ts";
-import { findMajorityNetns, isAlive, listProcessesIn, processOf } from "../../host/process.ts";
+import { findMajorityNetns, isAlive, listProcessesIn, identifyProcess } from "../../host/process.ts";
 import type { LabStatus } from "../../lab/status.ts";
 import { printsLogsOfFailures } from "../support/failure-logs.ts";
-import { becomes, describeLab, eventually, Labs, mountsWith, sweepLabs } from "../support/lab.ts";
+import { eventuallyEquals, describeLab, eventually, Labs, mountsWith, sweepLabs } from "../support/lab.ts";
 import { HANG_MS, PROBE_SECONDS, REPLY_SECONDS, TEST_LIMIT_MS } from "../support/wait.ts";
 
 /** Prints a host's overlay state with standard tools, omitting numbers that the kernel reassigns. */
@@ -121,21 +121,21 @@ describeLab("a static lab of three hosts", function () {
   });
 
   it("lists its nodes and each host's local tasks, which have DNS names and virtual IPs on that host", async () => {
-    const ask = async (...command: string[]) => JSON.parse(await onHost(1, "dcos-net", ...command, "--json"));
-    const nodes = (await ask("node", "ls")) as { id: string; status: string; subnets: object }[];
+    const request = async (...command: string[]) => JSON.parse(await onHost(1, "dcos-net", ...command, "--json"));
+    const nodes = (await request("node", "ls")) as { id: string; status: string; subnets: object }[];
     expect(nodes.map(({ id, status: how, subnets }) => [id, how, subnets])).to.deep.equal([
       ["n1", "alive", { dcos: ["9.0.0.0/24", "fd01:b::/80"] }],
       ["n2", "unknown", { dcos: ["9.0.1.0/24", "fd01:b:0:0:1::/80"] }],
       ["n3", "unknown", { dcos: ["9.0.2.0/24", "fd01:b:0:0:2::/80"] }],
     ]);
-    const tasks = (await ask("task", "ls")) as { name: string }[];
+    const tasks = (await request("task", "ls")) as { name: string }[];
     expect(tasks.map(({ name }) => name)).to.deep.equal(["web"]);
-    const made = await eventually(
+    const created = await eventually(
       HANG_MS,
       () => labs.run("lab", "exec", "--node", "1", "--", "dcos-net", "ping", "web.lab", "--count", "2"),
       (answer) => answer.status === 0,
     );
-    expect(made.stdout).to.include("4 of 4 connections succeeded");
+    expect(created.stdout).to.include("4 of 4 connections succeeded");
     const health = JSON.parse(await onHost(1, "curl", "-s", "http://127.0.0.1:62080/health")) as { healthy: boolean };
     expect(health.healthy).to.equal(true);
   });
@@ -170,7 +170,7 @@ describeLab("a static lab of three hosts", function () {
         const repairs = async () => (await status()).nodes[2]?.repairs ?? 0;
         const before = await repairs();
         await onHost(3, "sh", "-ec", damage, "sh", cniDir(3));
-        await becomes(HANG_MS, () => snapshot(3), whole);
+        await eventuallyEquals(HANG_MS, () => snapshot(3), whole);
         await eventually(HANG_MS, repairs, (now) => now > before);
       });
     }
@@ -181,7 +181,7 @@ describeLab("a static lab of three hosts", function () {
       const all = async () => [await snapshot(3), await ports()].join("\n");
       const whole = await all();
       await onHost(3, "ip", "link", "delete", "m-dcos");
-      await becomes(HANG_MS, all, whole);
+      await eventuallyEquals(HANG_MS, all, whole);
       for (const url of ["http://9.0.0.2/", "http://[fd01:b::2]/"]) {
         expect(await fetchFrom("third", url)).to.match(/^200 /);
       }
@@ -210,7 +210,7 @@ describeLab("a static lab of three hosts", function () {
     expect(await snapshot(3)).to.equal(departed);
     expect(await fetchFrom("client", "http://9.0.0.2/")).to.match(/^200 /);
     writeFileSync(nodesFile(), text);
-    await becomes(HANG_MS, () => snapshot(1), whole);
+    await eventuallyEquals(HANG_MS, () => snapshot(1), whole);
     await eventually(
       HANG_MS,
       () => labs.run("lab", "status"),
@@ -365,22 +365,22 @@ describeLab("labs", function () {
         ["open1", "1", "open"],
         ["open2", "2", "open"],
       ] as const) {
-        const place = ["--lab", lab, "--node", node, "--name", name, "--overlay", overlay];
-        await labs.ok("lab", "run", ...place, "--", "dcos-net", "lab", "serve", "--text", `${lab} ${name}`);
+        const placementArguments = ["--lab", lab, "--node", node, "--name", name, "--overlay", overlay];
+        await labs.ok("lab", "run", ...placementArguments, "--", "dcos-net", "lab", "serve", "--text", `${lab} ${name}`);
       }
-      const ask = (from: string, url: string, ...patience: string[]) =>
-        labs.run("lab", "exec", "--lab", lab, "--name", from, "--", "dcos-net", "lab", "fetch", url, ...patience);
-      const answered = (from: string, url: string) => ask(from, url, "--wait", String(REPLY_SECONDS));
+      const request = (from: string, url: string, ...timeoutOptions: string[]) =>
+        labs.run("lab", "exec", "--lab", lab, "--name", from, "--", "dcos-net", "lab", "fetch", url, ...timeoutOptions);
+      const answered = (from: string, url: string) => request(from, url, "--wait", String(REPLY_SECONDS));
       const refused = async (from: string, url: string) => {
-        const { status, stderr } = await ask(from, url, "--timeout", String(PROBE_SECONDS));
+        const { status, stderr } = await request(from, url, "--timeout", String(PROBE_SECONDS));
         expect(status, `${from} to ${url}`).to.equal(1);
         expect(stderr).to.include("cannot fetch");
       };
-      const dark = ["http://9.2.1.2/", "http://[fd01:e::1:0:0:2]/"];
+      const unreachableUrls = ["http://9.2.1.2/", "http://[fd01:e::1:0:0:2]/"];
       const open = ["http://9.1.1.2/", "http://[fd01:c::1:0:0:2]/", "http://9.1.0.2/"];
-      for (const url of dark) expect((await answered("dark1", url)).stdout).to.include(`${lab} dark2\n`);
+      for (const url of unreachableUrls) expect((await answered("dark1", url)).stdout).to.include(`${lab} dark2\n`);
       for (const url of open) expect((await answered("open2", url)).stdout).to.include(`${lab} open`);
-      await Promise.all([...dark.map((url) => refused("open1", url)), ...open.map((url) => refused("dark1", url))]);
+      await Promise.all([...unreachableUrls.map((url) => refused("open1", url)), ...open.map((url) => refused("dark1", url))]);
     }
     await labs.ok("lab", "down", "--lab", "one");
     const left = [
@@ -403,13 +403,13 @@ describeLab("labs", function () {
   it("leave nothing behind on teardown, regardless of running processes", async () => {
     await labs.ok("lab", "up", "--lab", "gone", "--nodes", "2");
     // Keeps forking during the grace period of `lab down`.
-    const stubborn = ["sh", "-c", "trap '' TERM; while :; do sleep 600 & sleep 0.5; done"];
-    await labs.ok("lab", "run", "--lab", "gone", "--node", "1", "--name", "stubborn", "--", ...stubborn);
+    const ignoresSigterm = ["sh", "-c", "trap '' TERM; while :; do sleep 600 & sleep 0.5; done"];
+    await labs.ok("lab", "run", "--lab", "gone", "--node", "1", "--name", "stubborn", "--", ...ignoresSigterm);
     const { nodes, containers } = await labs.json<LabStatus>("lab", "status", "--lab", "gone");
     const pids = [...nodes.map(({ agent }) => agent.pid), ...containers.map(({ pid }) => pid)];
     const namespaces = new Set(pids.flatMap((pid = 0) => findMajorityNetns(pid) ?? []));
     expect(namespaces.size).to.equal(3);
-    const processes = [...pids.flatMap((pid = 0) => processOf(pid) ?? []), ...listProcessesIn(namespaces)];
+    const processes = [...pids.flatMap((pid = 0) => identifyProcess(pid) ?? []), ...listProcessesIn(namespaces)];
     expect(mountsWith(labs.root)).to.have.lengthOf(4);
     // Open descriptors keep the kernel from reusing these inode numbers for another test's namespaces.
     const pinned = mountsWith(labs.root).map((path) => openSync(path, "r"));

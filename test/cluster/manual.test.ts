@@ -5,7 +5,7 @@ import { matchesOutput, type Step } from "../support/manual.ts";
 import { prepareHost, WORK_DIR } from "../support/manual-hosts.ts";
 import { type StepOptions, WALKS, type Walk, walkSteps } from "../support/manual-walks.ts";
 import { skipBecause } from "../support/needs-root.ts";
-import { whyNoCni } from "../support/peer-podman.ts";
+import { cniUnavailableReason } from "../support/peer-podman.ts";
 import { retry } from "../support/wait.ts";
 import { zooKeeperProblem } from "../support/zookeeper-server.ts";
 
@@ -22,7 +22,7 @@ describeDocker("the manual's commands on two hosts", ["podman", "haproxy", "open
   let probes = 0;
 
   before(async function () {
-    const reason = whyNoCni() ?? zooKeeperProblem();
+    const reason = cniUnavailableReason() ?? zooKeeperProblem();
     if (reason !== undefined) skipBecause(this, reason);
     hosts = await bareHosts();
     await Promise.all([hosts.a, hosts.b].map(prepareHost));

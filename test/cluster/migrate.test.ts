@@ -35,12 +35,12 @@ describePeer("migrating a live DC/OS cluster", NEEDS, function () {
 
   before(async () => {
     cluster = await DcosCluster.start();
-    addresses = await everywhere(addressesOf);
+    addresses = await onAllHosts(addressesOf);
     await cluster.startTraffic();
   });
   after(() => cluster?.stop());
 
-  const everywhere = <T>(action: (host: Host) => Promise<T>) => Promise.all(cluster.hosts.map(action));
+  const onAllHosts = <T>(action: (host: Host) => Promise<T>) => Promise.all(cluster.hosts.map(action));
   const run = (host: Host, script: string) => cluster.machine(host).script(script);
   /** Runs a command exactly as the manual shows it. */
   const manual = (host: Host, command: string) => {
@@ -73,8 +73,8 @@ describePeer("migrating a live DC/OS cluster", NEEDS, function () {
       Object.keys(start).length === 8 &&
       Object.entries(now).every(([target, { answered }]) => answered > (start[target]?.answered ?? 0) + 5);
     const now = await eventually(HANG_MS, () => cluster.traffic(), isOn);
-    const failures = Object.entries(now).flatMap(([target, asked]) =>
-      asked.failures.filter((text) => !mayMissNames || !text.includes("not found")).map((text) => `${target}: ${text}`),
+    const failures = Object.entries(now).flatMap(([target, stats]) =>
+      stats.failures.filter((text) => !mayMissNames || !text.includes("not found")).map((text) => `${target}: ${text}`),
     );
     expect(failures).to.deep.equal([]);
   }
@@ -97,7 +97,7 @@ describePeer("migrating a live DC/OS cluster", NEEDS, function () {
     const [, command] = /`(.*)`/.exec(plan.obstacles[1]?.remedy ?? "") ?? [];
     await manual(host, command ?? "");
     const secret = await run(host, "cat /etc/dcos-net/secret");
-    await everywhere((each) => run(each, `mkdir -p /etc/dcos-net; umask 077; echo '${secret}' >/etc/dcos-net/secret`));
+    await onAllHosts((each) => run(each, `mkdir -p /etc/dcos-net; umask 077; echo '${secret}' >/etc/dcos-net/secret`));
     const [master] = cluster.hosts;
     if (master !== undefined) {
       expect(await manual(master, "dcos-net migrate plan")).to.include("ready: dcos-net migrate apply");
@@ -111,7 +111,7 @@ describePeer("migrating a live DC/OS cluster", NEEDS, function () {
   it("proceeds host by host without losing requests or changing addresses", async () => {
     for (const host of cluster.hosts) {
       expect(await manual(host, "dcos-net migrate apply")).to.include("network state verified");
-      expect(await everywhere(addressesOf)).to.deep.equal(addresses);
+      expect(await onAllHosts(addressesOf)).to.deep.equal(addresses);
       await expectTraffic();
     }
     expect(await manual(cluster.hosts[4] as Host, "dcos-net node ls")).to.match(/(\balive\b[\s\S]*){5}/);
@@ -181,8 +181,8 @@ describePeer("migrating a live DC/OS cluster", NEEDS, function () {
       machine.must([`${PLUGINS}/mesos-cni-port-mapper`], { env: { CNI_COMMAND: verb, ...env }, stdin });
     await call("ADD");
     await run(host, "ip netns exec ucr busybox httpd -p 80 -h /etc");
-    const ask = () => cluster.machine(other).run(["busybox", "wget", "-qO-", `http://${host.address}:31080/hostname`]);
-    await eventually(HANG_MS, ask, ({ code }) => code === 0);
+    const request = () => cluster.machine(other).run(["busybox", "wget", "-qO-", `http://${host.address}:31080/hostname`]);
+    await eventually(HANG_MS, request, ({ code }) => code === 0);
     await run(host, `ip netns exec ucr ping -c 1 -W ${REPLY_SECONDS} ${other.address}`);
     await expectTraffic();
     await call("DEL");
@@ -204,7 +204,7 @@ describePeer("migrating a live DC/OS cluster", NEEDS, function () {
       // Two errors are expected: the undo finished before the kill, or an agent is waiting for a master.
       const refusals = /this host has not been migrated|no migrated master is running/;
       if (code !== 0) expect(stderr, `${verb} on ${host.address} after ${moment} s`).to.match(refusals);
-      expect(await everywhere(addressesOf), `${verb} on ${host.address} after ${moment} s`).to.deep.equal(addresses);
+      expect(await onAllHosts(addressesOf), `${verb} on ${host.address} after ${moment} s`).to.deep.equal(addresses);
       await expectTraffic(true);
     }
   });
@@ -222,8 +222,8 @@ describePeer("migrating a live DC/OS cluster", NEEDS, function () {
       if (isAgent?.(host))
         expect(JSON.parse(await run(host, `cat ${CNI_DIR}/dcos.conf`))).to.deep.equal(moduleConfig(host));
     }
-    expect(await everywhere(addressesOf)).to.deep.equal(addresses);
-    const left = await everywhere((host) =>
+    expect(await onAllHosts(addressesOf)).to.deep.equal(addresses);
+    const left = await onAllHosts((host) =>
       run(host, `ip link show | grep -E 'alias|m-dcos6' || ls -A ${PLUGINS} || true`),
     );
     expect(left.join(""), "marks, links and plugins of ours").to.equal("");

@@ -37,8 +37,8 @@ for (const release of byLevel([LATEST_RELEASE], RELEASES)) {
     /** Waits until a virtual IP's name resolves on all hosts, or on none. */
     async function awaitName(label: string, wanted: boolean): Promise<void> {
       for (const host of lab.hosts) {
-        const ask = () => lab.cluster.onHost(host, "dig", "+short", "@198.51.100.1", `${label}.${VIP_SUFFIX}`);
-        await eventually(HANG_MS, ask, (answer) => answer.startsWith("11.") === wanted);
+        const request = () => lab.cluster.onHost(host, "dig", "+short", "@198.51.100.1", `${label}.${VIP_SUFFIX}`);
+        await eventually(HANG_MS, request, (answer) => answer.startsWith("11.") === wanted);
       }
     }
 

@@ -37,7 +37,7 @@ describeLab("the web UI in a browser", function () {
   let page: Page;
   let router: AdminRouter;
   /** Browser errors, including Content Security Policy violations. */
-  const complaints: string[] = [];
+  const browserErrors: string[] = [];
 
   before(async function () {
     const isThere = browserPath() !== undefined && Bun.which("nginx") !== null;
@@ -57,9 +57,9 @@ describeLab("the web UI in a browser", function () {
     browser = await openBrowser({ netns, host: CLUSTER, baseURL: `http://${CLUSTER}/net/` });
     context = browser.context;
     context.on("console", (message) => {
-      if (message.type() === "error" || message.type() === "warning") complaints.push(message.text());
+      if (message.type() === "error" || message.type() === "warning") browserErrors.push(message.text());
     });
-    context.on("weberror", (error) => complaints.push(error.error().message));
+    context.on("weberror", (error) => browserErrors.push(error.error().message));
     page = await context.newPage();
   });
 
@@ -70,7 +70,7 @@ describeLab("the web UI in a browser", function () {
   });
 
   afterEach(() => {
-    expect(complaints.splice(0)).to.deep.equal([]);
+    expect(browserErrors.splice(0)).to.deep.equal([]);
   });
 
   /** Opens a view and waits for it to show data from the agent. */
@@ -108,10 +108,10 @@ describeLab("the web UI in a browser", function () {
     /^label: trial.lab has tcp port 80, but not tcp port 81/,
     "trial.lab:81",
   ];
-  for (const [fault, said, named, asked = "trial.lab"] of [...BROKEN_TASKS, otherPort]) {
+  for (const [fault, message, named, target = "trial.lab"] of [...BROKEN_TASKS, otherPort]) {
     it(`shows the failed hop for ${fault}`, async () => {
-      const vip = asked.includes("::") ? `[${asked}]:80` : asked.replace(/^[^:]*$/, "$&:80");
-      lab.setTask(1, "trial", said);
+      const vip = target.includes("::") ? `[${target}]:80` : target.replace(/^[^:]*$/, "$&:80");
+      lab.setTask(1, "trial", message);
       try {
         await show(`vips/${encodeURIComponent(vip)}/tcp`);
         const hop = async () => (await page.locator(".chain .broken > *").allTextContents()).join(": ");
@@ -182,8 +182,8 @@ describeLab("the web UI in a browser", function () {
 
   it("is read-only behind Admin Router and accepts only the cluster's hostname", async () => {
     const statusOf = (host: string, path: string, ...options: readonly string[]): Promise<string> => {
-      const ask = ["curl", "-s", "-o", "/dev/null", "-w", "%{http_code}", "-H", `Host: ${host}`, ...options];
-      return lab.onHost(1, ...ask, `http://127.0.0.1/net/${path}`);
+      const requestCommand = ["curl", "-s", "-o", "/dev/null", "-w", "%{http_code}", "-H", `Host: ${host}`, ...options];
+      return lab.onHost(1, ...requestCommand, `http://127.0.0.1/net/${path}`);
     };
     const body = ["-H", "Content-Type: application/json", "-d", '{"nodes": ["n9"]}'];
     for (const path of ["ui/", "v1/nodes", "v1/vips", "overlay-master/state"])
@@ -195,8 +195,8 @@ describeLab("the web UI in a browser", function () {
   it("gets API responses that match docs/openapi.yaml", async () => {
     const api = new OpenApi();
     for (const { path, target } of api.questions()) {
-      const ask = ["curl", "-s", "-w", "\\n%{http_code} %{content_type}", `http://127.0.0.1:62080${target}`];
-      const [, body = "", status, type] = /^(.*)\n(\d+) (\S+)/s.exec(await lab.onHost(1, ...ask)) ?? [];
+      const requestCommand = ["curl", "-s", "-w", "\\n%{http_code} %{content_type}", `http://127.0.0.1:62080${target}`];
+      const [, body = "", status, type] = /^(.*)\n(\d+) (\S+)/s.exec(await lab.onHost(1, ...requestCommand)) ?? [];
       if (type === "application/json;")
         expect(api.problemOf(path, Number(status), JSON.parse(body))).to.equal(undefined);
       else expect([path, status], body).to.deep.equal([path, "200"]);
@@ -204,11 +204,11 @@ describeLab("the web UI in a browser", function () {
   });
 
   it("allows changes only by root and the configured users", async () => {
-    const ask = "curl -s -H Content-Type:application/json -d @- http://127.0.0.1:62080/v1/drains";
+    const requestCommand = "curl -s -H Content-Type:application/json -d @- http://127.0.0.1:62080/v1/drains";
     const body = '{"target": "task", "id": "nothing", "drain": true}';
-    const asked = (user: string) => lab.onHost(1, "sh", "-c", `echo '${body}' | ${user} ${ask}`);
-    expect(await asked("")).to.include("no such task");
-    expect(await asked("setpriv --reuid=65534 --clear-groups")).to.include("user 65534 has read-only access");
+    const requestAs = (user: string) => lab.onHost(1, "sh", "-c", `echo '${body}' | ${user} ${requestCommand}`);
+    expect(await requestAs("")).to.include("no such task");
+    expect(await requestAs("setpriv --reuid=65534 --clear-groups")).to.include("user 65534 has read-only access");
   });
 
   it("marks a dead node and its containers", async () => {

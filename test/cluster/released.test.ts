@@ -58,13 +58,13 @@ for (const recorded of RECORDED) {
 
     const expectRecorded = async (number: number, words: keyof typeof KEPT, file: string) => {
       const keep = KEPT[words] as (value: unknown) => unknown;
-      const ask = async () => {
+      const request = async () => {
         const config = lab.path(number, "config.json");
         const text = await lab.onHost(number, "dcos-net", "--config", config, ...words.split(" "), "--json");
         return JSON.stringify(keep(JSON.parse(text)), null, 1);
       };
       const wanted = JSON.stringify(keep(JSON.parse(readFileSync(join(recorded, file), "utf8"))), null, 1);
-      const actual = await eventually(HANG_MS, ask, (answer) => answer === wanted).catch(ask);
+      const actual = await eventually(HANG_MS, request, (answer) => answer === wanted).catch(request);
       expect(actual).to.equal(wanted);
     };
 

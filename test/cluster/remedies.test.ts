@@ -21,10 +21,10 @@ describeLab("the suggested fix for an error in a cluster", function () {
 
   const onHost = (words: readonly string[], ...variables: readonly string[]) =>
     labs.run("lab", "exec", "--node", "1", "--", "env", ...variables, "dcos-net", ...words);
-  const fails = async (run: Promise<Finished>, said: string): Promise<Finished> => {
+  const fails = async (run: Promise<Finished>, message: string): Promise<Finished> => {
     const finished = await run;
     expect(finished.status, finished.stdout).to.be.greaterThan(0);
-    expect(finished.stderr).to.include(said);
+    expect(finished.stderr).to.include(message);
     return finished;
   };
 
@@ -52,15 +52,15 @@ describeLab("the suggested fix for an error in a cluster", function () {
     await labs.ok(...run, "--node", host, "--overlay", overlay, ...sleep);
   });
 
-  for (const [wrong, said] of [
+  for (const [invalid, message] of [
     [["vip", "show", "none"], "no virtual IP has this name"],
     [["node", "forget", "n9"], "no node has this ID or name"],
     [["drain", "task", "none"], "no task has this ID"],
     [["ping", "none"], "see `dcos-net vip ls`"],
     [["ipam", "gc", "--network", "none"], "see `dcos-net ipam show`"],
   ] as const) {
-    it(`is a working command after \`${wrong.join(" ")}\``, async () => {
-      const commands = commandsIn(await fails(onHost(wrong), said));
+    it(`is a working command after \`${invalid.join(" ")}\``, async () => {
+      const commands = commandsIn(await fails(onHost(invalid), message));
       expect(commands).to.not.be.empty;
       for (const words of commands.filter(([first]) => first !== "trace"))
         expect(await onHost(words), words.join(" ")).to.include({ status: 0 });
@@ -68,9 +68,9 @@ describeLab("the suggested fix for an error in a cluster", function () {
   }
 
   it("lists valid query types", async () => {
-    const wrong = await fails(onHost(["dns", "query", "leader.mesos", "FOO"]), "use A, AAAA, SRV");
-    expect(wrong.status).to.equal(2);
-    const types = /use ([A-Z, ]+) or/.exec(wrong.stderr)?.[1]?.split(", ") ?? [];
+    const invalid = await fails(onHost(["dns", "query", "leader.mesos", "FOO"]), "use A, AAAA, SRV");
+    expect(invalid.status).to.equal(2);
+    const types = /use ([A-Z, ]+) or/.exec(invalid.stderr)?.[1]?.split(", ") ?? [];
     for (const type of types) expect((await onHost(["dns", "query", "thisdcos.directory", type])).stderr).to.equal("");
   });
 

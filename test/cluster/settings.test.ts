@@ -4,7 +4,7 @@ import type { NetworkEntry } from "../../api/networks.ts";
 import { readStatus } from "../../host/status-file.ts";
 import { linuxFiles } from "../../kernel/file.ts";
 import { printsLogsOfFailures } from "../support/failure-logs.ts";
-import { becomes, describeLab, eventually, sweepLabs } from "../support/lab.ts";
+import { eventuallyEquals, describeLab, eventually, sweepLabs } from "../support/lab.ts";
 import { IS_FULL } from "../support/level.ts";
 import { VIP_SUFFIX, VipLab } from "../support/vip-lab.ts";
 import { expectServed } from "../support/vip-load-judge.ts";
@@ -131,7 +131,7 @@ describeLab("settings and networks in a running cluster", function () {
     for (const host of lab.hosts) {
       const objects = `ip link; ip rule; ip -6 rule; ip route show table all; nft list ruleset; ls ${cluster.path(host, "cni")}`;
       const pattern = `\\bred\\b|${subnet.replace("0.0/16", "")}|fd01:e:`;
-      await becomes(HANG_MS, () => cluster.onHost(host, "sh", "-c", `(${objects}) | grep -E '${pattern}' || true`), "");
+      await eventuallyEquals(HANG_MS, () => cluster.onHost(host, "sh", "-c", `(${objects}) | grep -E '${pattern}' || true`), "");
     }
   });
 
@@ -143,7 +143,7 @@ describeLab("settings and networks in a running cluster", function () {
     const green = { name: "green", subnet: "10.64.0.0/16", prefix: 24 };
     writeFileSync(path, JSON.stringify({ ...network, overlays: [...network.overlays, green] }));
     await lab.restart(1, { overlay_network_file: path, vxlan_port: 4790 });
-    await becomes(HANG_MS, () => networks(2), "blue,dcos,green");
+    await eventuallyEquals(HANG_MS, () => networks(2), "blue,dcos,green");
     await showsTunnel(2, /dstport 4790/);
     edit(2, { l4lb_pool: "13.0.0.0-13.0.0.255" });
     await cluster.signal(2, "SIGHUP");

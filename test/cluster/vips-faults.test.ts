@@ -3,7 +3,7 @@ import { NO_RESPONSE_TIMEOUT_MS } from "../../cluster/initial-sync.ts";
 import { computePreferredAddress } from "../../l4lb/address.ts";
 import { parseIp } from "../../lib/address.ts";
 import { printsLogsOfFailures } from "../support/failure-logs.ts";
-import { becomes, describeLab, eventually, sweepLabs } from "../support/lab.ts";
+import { eventuallyEquals, describeLab, eventually, sweepLabs } from "../support/lab.ts";
 import { VIP_SUFFIX, type VipContainer, VipLab } from "../support/vip-lab.ts";
 import { expectServed } from "../support/vip-load-judge.ts";
 import { HANG_MS, REPLY_MS, TEST_LIMIT_MS } from "../support/wait.ts";
@@ -129,11 +129,11 @@ describeLab("virtual IPs in a cluster of three hosts", function () {
     const agreed = (labels: readonly string[]) => agreedOn(labels, lab.hosts);
 
     for (const container of [a, b, c]) declare(container, first, second);
-    const standing = await agreed([first, second]);
-    expect(new Set(standing).size).to.equal(2);
+    const initial = await agreed([first, second]);
+    expect(new Set(initial).size).to.equal(2);
     for (const host of lab.hosts) await lab.restart(host, {}, "SIGKILL");
     await lab.agree();
-    expect(await agreed([first, second]), "after restarts").to.deep.equal(standing);
+    expect(await agreed([first, second]), "after restarts").to.deep.equal(initial);
 
     // During the partition, each side adds a name. Both names hash to the same address.
     await cluster.plug(3, false);
@@ -143,11 +143,11 @@ describeLab("virtual IPs in a cluster of three hosts", function () {
     const [taken] = await agreedOn([third], [1, 2]);
     declare(c, first, second, fourth);
     expect(await agreedOn([fourth], [3])).to.deep.equal([taken]);
-    expect(await agreedOn([first, second], [3]), "in a partition").to.deep.equal(standing);
+    expect(await agreedOn([first, second], [3]), "in a partition").to.deep.equal(initial);
     await cluster.plug(3, true);
     await lab.agree();
     const whole = await agreed([first, second, third, fourth]);
-    expect(whole.slice(0, 3), "who was first keeps it").to.deep.equal([...standing, taken]);
+    expect(whole.slice(0, 3), "who was first keeps it").to.deep.equal([...initial, taken]);
     expect(new Set(whole).size).to.equal(4);
     for (const host of lab.hosts) {
       await eventually(
@@ -188,31 +188,31 @@ describeLab("virtual IPs in a cluster of three hosts", function () {
 
   /** Damages a host's kernel state, then waits until the agent restores it and reports the repair. */
   async function repairs(host: number, { command, named }: Damage): Promise<void> {
-    const before = await look(host);
+    const before = await snapshotState(host);
     const { repairs: count = 0 } = (await lab.status(host)).vips ?? {};
     await cluster.onHost(host, "sh", "-ec", command);
-    await becomes(HANG_MS, () => look(host), before);
+    await eventuallyEquals(HANG_MS, () => snapshotState(host), before);
     await eventually(
       HANG_MS,
       () => lab.status(host),
       ({ vips }) => (vips?.repairs ?? 0) > count,
     );
-    const said = () => cluster.labs.ok("--config", cluster.path(host, "config.json"), "status");
-    await eventually(HANG_MS, said, (text) => new RegExp(`repaired .*${named}`).test(text));
+    const readStatus = () => cluster.labs.ok("--config", cluster.path(host, "config.json"), "status");
+    await eventually(HANG_MS, readStatus, (text) => new RegExp(`repaired .*${named}`).test(text));
     const peer = containers.client.node === host ? containers.client.peer : undefined;
-    if (peer !== undefined) expect(Object.values(await peer.ask(TCP, 3))).to.not.include("refused");
+    if (peer !== undefined) expect(Object.values(await peer.probe(TCP, 3))).to.not.include("refused");
   }
 
   /** Returns the kernel state that the agent manages on a host. */
-  async function look(host: number): Promise<string> {
+  async function snapshotState(host: number): Promise<string> {
     const services = Object.entries(lab.inKernel(host)).map((entry) => JSON.stringify(entry));
     return [...services.sort(), await cluster.onHost(host, "sh", "-c", LOOK)].join("\n");
   }
 
   /** Waits until the hosts agree on the addresses of the names, and returns them. */
   async function agreedOn(labels: readonly string[], hosts: readonly number[]): Promise<(string | undefined)[]> {
-    const ask = () => Promise.all(hosts.map((host) => Promise.all(labels.map((label) => lab.addressOf(host, label)))));
-    const answers = await eventually(HANG_MS, ask, (all) => {
+    const probe = () => Promise.all(hosts.map((host) => Promise.all(labels.map((label) => lab.addressOf(host, label)))));
+    const answers = await eventually(HANG_MS, probe, (all) => {
       return all.every((answer) => !answer.includes(undefined) && Bun.deepEquals(answer, all[0]));
     });
     return answers[0] ?? [];

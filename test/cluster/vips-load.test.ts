@@ -30,27 +30,27 @@ const POLL_MS = 100;
 describeLab("virtual IPs under load", function () {
   this.timeout(TEST_LIMIT_MS);
   const lab = new VipLab();
-  let place: BpfSandbox;
+  let sandbox: BpfSandbox;
   let containers: Record<"a" | "b" | "c" | "d" | "client", VipContainer>;
 
   before(async function () {
     const reason = bpfSandboxUnavailable();
     if (reason !== undefined) skipBecause(this, reason);
     await sweepLabs();
-    place = openBpfSandbox();
+    sandbox = openBpfSandbox();
     await lab.up(3, { l4lb_drain_ms: DRAIN_MS });
     containers = {
       a: await lab.container("a", 1),
       b: await lab.container("b", 2),
       c: await lab.container("c", 3),
       d: await lab.container("d", 1),
-      client: await lab.container("client", HOST, place.cgroup),
+      client: await lab.container("client", HOST, sandbox.cgroup),
     };
   });
   printsLogsOfFailures(() => lab.cluster.labs.logs());
   after(async () => {
     await lab.clear();
-    place?.close();
+    sandbox?.close();
   });
   afterEach(async () => {
     await lab.abandonPrograms();
@@ -77,9 +77,9 @@ describeLab("virtual IPs under load", function () {
       const drained = await lab.countsOf(a);
 
       await lab.restart(HOST, {}, "SIGTERM");
-      expect(await held.say("restarted")).to.equal(`${a.address} restarted`);
+      expect(await held.exchange("restarted")).to.equal(`${a.address} restarted`);
       await lab.restart(HOST, {}, "SIGKILL");
-      expect(await held.say("killed")).to.equal(`${a.address} killed`);
+      expect(await held.exchange("killed")).to.equal(`${a.address} killed`);
       const repaired = resynced(plane);
 
       const deaths = [await die(plane, b, [c, d]), await die(plane, c, [d])];
@@ -101,7 +101,7 @@ describeLab("virtual IPs under load", function () {
     for (const plane of ["socket", "nftables"] as const) {
       await use(plane);
       await balances(plane, [a, c]);
-      const other = plane === "socket" ? undefined : place;
+      const other = plane === "socket" ? undefined : sandbox;
       await eventually(
         HANG_MS,
         async () => lab.inKernel(HOST, other),
@@ -113,15 +113,15 @@ describeLab("virtual IPs under load", function () {
   });
 
   function start({ kernel }: VipContainer) {
-    return lab.load(kernel, { tcp: TCP, udp: UDP, everyMs: EVERY_MS, timeoutMs: REPLY_MS }, place.cgroup);
+    return lab.load(kernel, { tcp: TCP, udp: UDP, everyMs: EVERY_MS, timeoutMs: REPLY_MS }, sandbox.cgroup);
   }
 
   /** Switches the host to the given data plane. */
   async function use(plane: Plane): Promise<void> {
     await lab.restart(HOST, {
       l4lb: plane,
-      l4lb_cgroup: place.cgroup,
-      l4lb_bpf_dir: place.pins,
+      l4lb_cgroup: sandbox.cgroup,
+      l4lb_bpf_dir: sandbox.pins,
       l4lb_drain_ms: DRAIN_MS,
     });
     await eventually(
@@ -132,7 +132,7 @@ describeLab("virtual IPs under load", function () {
     await lab.agree();
   }
 
-  const placeOf = (plane: Plane) => (plane === "socket" ? place : undefined);
+  const placeOf = (plane: Plane) => (plane === "socket" ? sandbox : undefined);
 
   /** Waits until the host's kernel has these backends. Drained backends keep only their existing connections. */
   async function balances(plane: Plane, backends: readonly VipContainer[], drained: readonly VipContainer[] = []) {
@@ -146,7 +146,7 @@ describeLab("virtual IPs under load", function () {
 
   /** Damages another virtual IP and waits for the agent to repair it with a full resync. */
   async function resynced(plane: Plane): Promise<void> {
-    if (plane === "socket") rmSync(join(place.pins, "links/connect6"));
+    if (plane === "socket") rmSync(join(sandbox.pins, "links/connect6"));
     else forget(lab.kernel(HOST), "backends4", "0b090002");
     await eventually(
       HANG_MS,
@@ -159,17 +159,17 @@ describeLab("virtual IPs under load", function () {
    * Kills a backend, notifies its node and waits for its removal from the host's kernel. Then asserts that it receives
    * no more traffic.
    */
-  async function die(plane: Plane, doomed: VipContainer, others: readonly VipContainer[]): Promise<Death> {
+  async function die(plane: Plane, target: VipContainer, others: readonly VipContainer[]): Promise<Death> {
     const at = Date.now();
-    await lab.kill(doomed);
-    lab.withdraw(doomed);
+    await lab.kill(target);
+    lab.withdraw(target);
     const tables = async () => JSON.stringify(lab.inKernel(HOST, placeOf(plane)));
-    await eventually(HANG_MS, tables, (text) => !text.includes(`"${doomed.address}:`));
-    await lab.leaves(doomed, others);
+    await eventually(HANG_MS, tables, (text) => !text.includes(`"${target.address}:`));
+    await lab.leaves(target, others);
     const until = Date.now();
-    const before = await lab.countsOf(doomed);
+    const before = await lab.countsOf(target);
     await Bun.sleep(500);
-    expect(await lab.countsOf(doomed), `what still comes to ${doomed.name}`).to.deep.equal(before);
+    expect(await lab.countsOf(target), `what still comes to ${target.name}`).to.deep.equal(before);
     return { at, until };
   }
 });
@@ -195,13 +195,13 @@ async function holdOn({ peer }: VipContainer, { address }: VipContainer): Promis
 /** Asserts that a connection stays open until `moment` and closes soon afterward. */
 async function endsAt(connection: PeerConnection, moment: number): Promise<void> {
   for (;;) {
-    const said = Date.now();
-    const isAlive = (await connection.say("on")).endsWith(" on");
+    const reportedAt = Date.now();
+    const isAlive = (await connection.exchange("on")).endsWith(" on");
     if (!isAlive) {
       expect(Date.now(), "the end of a drained connection").to.be.at.least(moment);
       return;
     }
-    expect(said, "a drained connection lives").to.be.lessThan(moment + HANG_MS);
+    expect(reportedAt, "a drained connection lives").to.be.lessThan(moment + HANG_MS);
     await Bun.sleep(POLL_MS);
   }
 }

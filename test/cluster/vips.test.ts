@@ -71,20 +71,20 @@ describeLab("virtual IPs on three hosts", function () {
   const servers = (output: string): string[] => [...new Set(output.match(/^web\d$/gm))].sort();
 
   /** Returns the first failed hop that `trace vip` reports on host 1. */
-  async function broken(...asked: readonly string[]): Promise<string> {
+  async function broken(...target: readonly string[]): Promise<string> {
     const { stdout, stderr } = await lab.labs.run(
-      ...["lab", "exec", "--node", "1", "--", "dcos-net", "trace", "vip", ...asked, "--json"],
+      ...["lab", "exec", "--node", "1", "--", "dcos-net", "trace", "vip", ...target, "--json"],
     );
     if (stdout === "") return stderr;
     const { broken: hop } = JSON.parse(stdout) as { readonly broken?: { readonly hop: string; readonly text: string } };
     return hop === undefined ? "nothing" : `${hop.hop}: ${hop.text}`;
   }
 
-  const named = (wanted: RegExp, ...asked: readonly string[]) =>
+  const named = (wanted: RegExp, ...target: readonly string[]) =>
     eventually(
       HANG_MS,
-      () => broken(...asked),
-      (said) => wanted.test(said),
+      () => broken(...target),
+      (message) => wanted.test(message),
     );
 
   it("have the same address on all hosts and reach every instance by name from hosts and containers", async () => {
@@ -215,10 +215,10 @@ describeLab("virtual IPs on three hosts", function () {
         /^(?:route: backend 9\.0\.9\.9:80 .* no route to it|backend: backend 9\.0\.9\.9:80 \(trial\) does not respond)/,
       ],
     ];
-    for (const [fault, said, wanted, asked = "trial.lab"] of TASKS) {
+    for (const [fault, message, wanted, target = "trial.lab"] of TASKS) {
       it(fault, async () => {
-        lab.setTask(1, "trial", said);
-        await named(wanted, asked);
+        lab.setTask(1, "trial", message);
+        await named(wanted, target);
       });
     }
 
@@ -271,7 +271,7 @@ describeLab("virtual IPs on three hosts", function () {
         await lab.labs.run("lab", "exec", "--node", "1", "--", "nft", "delete", "table", "inet", "dcos_l4lb");
         return broken("web.lab:80");
       };
-      await eventually(HANG_MS, deletedAndTraced, (said) => wanted.test(said));
+      await eventually(HANG_MS, deletedAndTraced, (message) => wanted.test(message));
       await named(/^nothing$/, "web.lab:80");
     });
 
@@ -280,12 +280,12 @@ describeLab("virtual IPs on three hosts", function () {
       await lab.signal(2, "SIGTERM");
       lab.configure(2, { ...config, l4lb: "ipvs" });
       await lab.start(2);
-      const ask = () => lab.labs.run("lab", "exec", "--node", "2", "--", "dcos-net", "trace", "vip", "web.lab");
-      await eventually(HANG_MS, ask, ({ stderr }) => /this node's virtual IPs: .*(?:IPVS|ipvs|ip_vs)/.test(stderr));
+      const request = () => lab.labs.run("lab", "exec", "--node", "2", "--", "dcos-net", "trace", "vip", "web.lab");
+      await eventually(HANG_MS, request, ({ stderr }) => /this node's virtual IPs: .*(?:IPVS|ipvs|ip_vs)/.test(stderr));
       await lab.signal(2, "SIGTERM");
       lab.configure(2, { ...config, l4lb: "off" });
       await lab.start(2);
-      await eventually(HANG_MS, ask, ({ stderr }) => stderr.includes("the setting l4lb is off"));
+      await eventually(HANG_MS, request, ({ stderr }) => stderr.includes("the setting l4lb is off"));
       await lab.signal(2, "SIGTERM");
       lab.configure(2, config);
       await lab.start(2);

@@ -44,12 +44,12 @@ describeDocker("a Compose file with dcos-net networks", ["docker-compose", "curl
 
   it("starts with DNS names, static addresses, options and ports, and leaves nothing behind on teardown", async () => {
     await compose("up", "--detach");
-    for (const [asked, name] of [
+    for (const [queriedName, name] of [
       ["web", "web"],
       ["10.71.0.7", "db"],
       ["fd71::7", "db"],
     ] as const) {
-      await node.until(`${asked} answers`, async () => (await node.fetch("app", asked)) === name);
+      await node.until(`${queriedName} answers`, async () => (await node.fetch("app", queriedName)) === name);
     }
     expect(await node.docker("exec", "db", "cat", "/sys/class/net/eth0/mtu")).to.equal("1400");
     expect(await node.address("app")).to.match(/^9\.0\.0\./);

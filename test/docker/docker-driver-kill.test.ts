@@ -7,7 +7,7 @@ import { SEED } from "../support/seed.ts";
 import { REPLY_SECONDS } from "../support/wait.ts";
 
 /** Node n1's half of the overlay. */
-const PLACE = { v4: "9.0.0", v6: "fd01:b::8000:0" };
+const PREFIXES = { v4: "9.0.0", v6: "fd01:b::8000:0" };
 const KILLS_WITHIN = 40;
 /** Approximate duration of one call. */
 const CALL_SECONDS = 0.03;
@@ -74,11 +74,11 @@ describePeer("an agent that is killed while serving Docker", { programs: ["curl"
     const early = release >= 28;
     // Allocation is round-robin. Reset it so that each replay gets the first address.
     await node.machine.script("rm -rf /var/lib/leases-n1/dcos.docker*");
-    for (const [index, life] of lifecycleCalls(PLACE, release).entries()) {
-      const [method, , expected] = life;
+    for (const [index, calls] of lifecycleCalls(PREFIXES, release).entries()) {
+      const [method, , expected] = calls;
       if (method === "NetworkDriver.RevokeExternalConnectivity") seen = await container();
       if (method === "NetworkDriver.Join" && early) await node.machine.script(MAKE_NAMESPACE);
-      const reply = await disturb(index, () => node.call(method, bodyOf(life)));
+      const reply = await disturb(index, () => node.call(method, bodyOf(calls)));
       expect(JSON.parse(reply), method).to.deep.equal(expected);
       if (method === "NetworkDriver.Join") await node.machine.script(early ? MOVE_IN : MAKE_NAMESPACE + MOVE_IN);
       if (method === "NetworkDriver.Leave") await node.machine.script(MOVE_OUT);
@@ -94,7 +94,7 @@ describePeer("an agent that is killed while serving Docker", { programs: ["curl"
 
   for (const release of RECORDED) {
     it(`recovers from SIGKILL between any two calls from Docker ${release}`, async () => {
-      const calls = lifecycleCalls(PLACE, release).length;
+      const calls = lifecycleCalls(PREFIXES, release).length;
       // Each release covers half of the kill points.
       for (let kill = release === 20 ? 0 : 1; kill < calls; kill += 2) {
         const seen = await live(release, async (index, call) => {
@@ -111,7 +111,7 @@ describePeer("an agent that is killed while serving Docker", { programs: ["curl"
 
   it(`leaks nothing after ${KILLS_WITHIN} kills during calls that Docker retries`, async () => {
     let within = 0;
-    const methods = lifecycleCalls(PLACE, 28).map(([method]) => method);
+    const methods = lifecycleCalls(PREFIXES, 28).map(([method]) => method);
     for (let kills = 0; kills < KILLS_WITHIN; ) {
       const seen = await live(28, async (index, call) => {
         // If the response is lost, the allocated address can only be reclaimed by age.

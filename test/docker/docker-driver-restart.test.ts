@@ -98,8 +98,8 @@ describeDockers("Docker containers that outlive the engine and the agent", PROGR
     await node.killEngine();
     // Reject every call immediately. Without a listener, Docker would retry each call for 15 s.
     await node.machine.script(`rm ${PLUGIN_SOCKET}`);
-    const nobody = ["/run/nowhere.sock", "/run/refused"];
-    const refusal = await node.machine.start([process.execPath, RECORDER, PLUGIN_SOCKET, ...nobody]);
+    const deadSockets = ["/run/nowhere.sock", "/run/refused"];
+    const refusal = await node.machine.start([process.execPath, RECORDER, PLUGIN_SOCKET, ...deadSockets]);
     await node.startEngine();
     await node.docker("rm", "--force", "gone");
     const endpoints = () => node.docker("network", "inspect", "dcos", "--format", "{{json .Containers}}");

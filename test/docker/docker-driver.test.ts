@@ -112,8 +112,8 @@ describeDockers("Docker with the dcos-net driver", ["curl", "ping", "iptables"],
   });
 
   it("assigns requested addresses only once and keeps them for the container", async () => {
-    const wish = ["--network", "dcos", "--ip", "9.0.0.200", "--ip6", "fd01:b::8000:0:99"];
-    await node.run("web", ...wish);
+    const addressOptions = ["--network", "dcos", "--ip", "9.0.0.200", "--ip6", "fd01:b::8000:0:99"];
+    await node.run("web", ...addressOptions);
     expect([await node.address("web"), await node.address("web", "dcos", true)]).to.deep.equal([
       "9.0.0.200",
       "fd01:b::8000:0:99",
@@ -225,8 +225,8 @@ describeDockers("Docker with the dcos-net driver", ["curl", "ping", "iptables"],
   it("rejects and reports a host port that a local process listens on", async () => {
     const listener = await node.machine.start(["sh", "-c", "echo; exec busybox nc -l -p 9999"]);
     await node.until("it listens", async () => (await node.machine.must(["ss", "-ltn"])).includes(":9999"));
-    const said = await node.refusal("run", "--network", "dcos", "-p", "9999:80", IMAGE, "sleep", "1");
-    expect(said).to.include("port 9999").and.to.include("busybox (process ");
+    const output = await node.refusal("run", "--network", "dcos", "-p", "9999:80", IMAGE, "sleep", "1");
+    expect(output).to.include("port 9999").and.to.include("busybox (process ");
     await listener.stop();
   });
 

@@ -81,18 +81,18 @@ describePeer("two hosts with a Docker engine each", NEEDS, function () {
 
   /** Waits until a container's server listens. */
   async function serves(member: Member): Promise<void> {
-    const ask = () => fetchFrom(member, addressOf(member, 4)).catch(String);
-    await eventually(HANG_MS, ask, (answer) => answer.includes(member.name));
+    const request = () => fetchFrom(member, addressOf(member, 4)).catch(String);
+    await eventually(HANG_MS, request, (answer) => answer.includes(member.name));
   }
 
   it("allocate the upper half of each host's subnet to Docker and the lower half to CNI", () => {
-    const places = members.map(({ addresses }) => {
+    const subnets = members.map(({ addresses }) => {
       const [, subnet, last] = /^(9\.0\.\d+)\.(\d+)$/.exec(addresses[0] ?? "") ?? [];
       return { subnet, half: Number(last) < 128 ? "lower" : "upper", v6: addresses[1]?.includes(":8000:0:") };
     });
-    const [one, two] = places.map(({ subnet }) => subnet);
+    const [one, two] = subnets.map(({ subnet }) => subnet);
     expect(one).not.to.equal(two);
-    expect(places).to.deep.equal([
+    expect(subnets).to.deep.equal([
       { subnet: one, half: "upper", v6: true },
       { subnet: two, half: "upper", v6: true },
       { subnet: one, half: "lower", v6: false },
@@ -122,8 +122,8 @@ describePeer("two hosts with a Docker engine each", NEEDS, function () {
         const answer = await fetchFrom(from, addressOf(to, family));
         expect(answer, `${from.name} asks ${to.name}`).to.match(new RegExp(`^${to.name}$`, "m"));
         // The servers in CNI containers echo the client address.
-        const asked = to.name.startsWith("cni") ? /^client (.*)$/m.exec(answer)?.[1] : addressOf(from, family);
-        expect(asked, `${to.name} is asked by ${from.name}`).to.equal(addressOf(from, family));
+        const client = to.name.startsWith("cni") ? /^client (.*)$/m.exec(answer)?.[1] : addressOf(from, family);
+        expect(client, `${to.name} is asked by ${from.name}`).to.equal(addressOf(from, family));
       }
     });
   }
@@ -153,9 +153,9 @@ describePeer("two hosts with a Docker engine each", NEEDS, function () {
       (tasks) => tasks.includes('"shop"') && hasAll(tasks),
     );
     // Docker's embedded resolver forwards the query to the agent on the container's host.
-    const asked = ["busybox", "nslookup", "shop.docker.containerip.dcos.thisdcos.directory", "127.0.0.11"];
+    const client = ["busybox", "nslookup", "shop.docker.containerip.dcos.thisdcos.directory", "127.0.0.11"];
     for (const host of [1, 2]) {
-      await eventually(HANG_MS, () => docker(host, "exec", `docker${host}`, ...asked).catch(String), hasAll);
+      await eventually(HANG_MS, () => docker(host, "exec", `docker${host}`, ...client).catch(String), hasAll);
     }
     await docker(1, "rm", "--force", "labelled");
   });

@@ -1,5 +1,5 @@
 import type { AddressSpec, LinkAddress, Scope } from "../../kernel/kernel.ts";
-import { contains, equalIp, equalPrefix, type Ip, networkOf, type Prefix, parsePrefix } from "../../lib/address.ts";
+import { contains, equalIp, equalPrefix, type Ip, networkPrefix, type Prefix, parsePrefix } from "../../lib/address.ts";
 import { hasIpv6, isLocal } from "./local.ts";
 import { KernelRefusal } from "./refusal.ts";
 import { dropRoutes, dropRoutesFrom, insertConnected, removeConnected } from "./route.ts";
@@ -28,7 +28,7 @@ export function addAddress(link: FakeLink, spec: AddressSpec, replace: boolean):
     broadcast: ip.family === 4 ? spec.broadcast : undefined,
     noDad: spec.noDad === true,
     settled: false,
-    secondary: ip.family === 4 && subnetMates(link, spec.address).length > 0,
+    secondary: ip.family === 4 && addressesInSameSubnet(link, spec.address).length > 0,
   });
 }
 
@@ -49,9 +49,9 @@ function findSame(link: FakeLink, address: Prefix): FakeAddress | undefined {
 }
 
 /** IPv4 addresses of the link in exactly the same subnet. */
-function subnetMates(link: FakeLink, address: Prefix): FakeAddress[] {
-  const network = networkOf(address);
-  return addressesOf(link).filter((other) => equalPrefix(networkOf(other.address), network));
+function addressesInSameSubnet(link: FakeLink, address: Prefix): FakeAddress[] {
+  const network = networkPrefix(address);
+  return addressesOf(link).filter((other) => equalPrefix(networkPrefix(other.address), network));
 }
 
 function addressesOf(link: FakeLink): FakeAddress[] {
@@ -74,10 +74,10 @@ export function deleteAddress(link: FakeLink, wanted: Prefix): void {
   if (wanted.ip.family === 6 && !hasIpv6(link)) throw new KernelRefusal("ENXIO");
   const found = addressesOf(link).find(({ address }) => equalPrefix(address, wanted));
   if (found === undefined) throw new KernelRefusal("EADDRNOTAVAIL", "Address not found");
-  const heirs = found.secondary || wanted.ip.family === 6 ? [] : subnetMates(link, wanted).filter((x) => x !== found);
+  const secondaries = found.secondary || wanted.ip.family === 6 ? [] : addressesInSameSubnet(link, wanted).filter((x) => x !== found);
   take(found);
-  if (link.stack.sysctl.isOn("ipv4", link.name, "promote_secondaries")) promote(link, heirs[0]);
-  else for (const heir of heirs) take(heir);
+  if (link.stack.sysctl.isOn("ipv4", link.name, "promote_secondaries")) promote(link, secondaries[0]);
+  else for (const promoted of secondaries) take(promoted);
   // Removing the last IPv4 address disables IPv4 on the link: fib_inetaddr_event calls fib_disable_ip.
   const last = wanted.ip.family === 4 && !addressesOf(link).some(({ address }) => address.ip.family === 4);
   if (last) disableIpv4(link);
@@ -90,10 +90,10 @@ function disableIpv4(link: FakeLink): void {
   }
 }
 
-function promote(link: FakeLink, heir: FakeAddress | undefined): void {
-  if (heir === undefined) return;
-  heir.secondary = false;
-  if (link.up) insertConnected(link, heir.address);
+function promote(link: FakeLink, promoted: FakeAddress | undefined): void {
+  if (promoted === undefined) return;
+  promoted.secondary = false;
+  if (link.up) insertConnected(link, promoted.address);
 }
 
 /** Removes an address with its connected route and the routes that name it as their source. */
@@ -101,7 +101,7 @@ function take(found: FakeAddress): void {
   const { stack } = found.link;
   stack.addresses = stack.addresses.filter((each) => each !== found);
   const { ip } = found.address;
-  const shared = ip.family === 6 && subnetMates(found.link, found.address).length > 0;
+  const shared = ip.family === 6 && addressesInSameSubnet(found.link, found.address).length > 0;
   if (!found.secondary && !shared) removeConnected(found.link, found.address);
   if (!isLocal(stack, ip)) dropRoutesFrom(stack, ip);
 }

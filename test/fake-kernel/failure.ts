@@ -31,7 +31,7 @@ export class FakeFailures {
   }
 
   /** Runs `action` unless an injected failure is due. Converts kernel errors to NetError. */
-  doing<T>(point: FailurePoint, tried: () => string, action: () => T): T {
+  perform<T>(point: FailurePoint, tried: () => string, action: () => T): T {
     const next = this.#coming.findIndex((failure) => failure.point === undefined || failure.point === point);
     try {
       const failure = this.#coming[next];
@@ -47,10 +47,10 @@ export class FakeFailures {
     }
   }
 
-  /** Like {@link doing}, but returns the error. */
+  /** Like {@link perform}, but returns the error. */
   attempt(point: FailurePoint, tried: () => string, action: () => void): Error | undefined {
     try {
-      this.doing(point, tried, action);
+      this.perform(point, tried, action);
       return undefined;
     } catch (error) {
       if (error instanceof NetError) return error;

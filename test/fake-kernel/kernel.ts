@@ -89,7 +89,7 @@ export class FakeKernel implements Kernel {
     stack.users++;
     this.nftables = {
       run: (commands) =>
-        this.failures.doing(
+        this.failures.perform(
           "nftables",
           () => `run nft ${commands.join("; ")}`,
           () => stack.nftables.run(commands),
@@ -98,7 +98,7 @@ export class FakeKernel implements Kernel {
       chains: (family, table) => stack.nftables.chains(family, table),
       table: (family, table) => stack.nftables.table(family, table),
       changeElements: (family, table, changes) =>
-        this.failures.doing(
+        this.failures.perform(
           "nftables",
           () => `change elements of table ${family} ${table}`,
           () => stack.nftables.changeElements(family, table, changes),
@@ -110,7 +110,7 @@ export class FakeKernel implements Kernel {
       rules: (family, table, chain) => stack.nftables.chainRules(family, table, chain),
     };
     const deleteFlows: Conntrack["delete"] = (family, match, only) =>
-      this.failures.doing(
+      this.failures.perform(
         "conntrack",
         () => "delete tracked connections",
         () => this.forgetFlows(family, (flow) => (only === undefined || isSentTo(flow, only)) && match(flow)),
@@ -202,11 +202,11 @@ export class FakeKernel implements Kernel {
     if (!path.startsWith("net/")) throw new Error(`sysctl ${path} is not below net/`);
     const present = this.sysctl(path);
     if (present === undefined) {
-      const said = "the kernel has no such sysctl";
-      throw new NetError("unsupported", { tried: tried(), said, errno: "ENOENT" });
+      const reason = "the kernel has no such sysctl";
+      throw new NetError("unsupported", { tried: tried(), said: reason, errno: "ENOENT" });
     }
     if (present === value) return;
-    this.failures.doing("sysctl", tried, () => {
+    this.failures.perform("sysctl", tried, () => {
       for (const changed of this.stack.sysctl.set(path, value)) this.afterSysctl(changed);
     });
   }
@@ -228,7 +228,7 @@ export class FakeKernel implements Kernel {
 
   createNetns(path: string): void {
     const { machine } = this.stack;
-    this.failures.doing(
+    this.failures.perform(
       "netns",
       () => `create network namespace ${path}`,
       () => {

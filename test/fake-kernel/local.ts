@@ -1,4 +1,4 @@
-import { contains, equalIp, type Ip, lastOf } from "../../lib/address.ts";
+import { contains, equalIp, type Ip, lastAddress } from "../../lib/address.ts";
 import type { FakeLink, FakeStack } from "./state.ts";
 
 const IPV6_MTU_MIN = 1280;
@@ -22,6 +22,6 @@ export function isBroadcast(stack: FakeStack, ip: Ip, through?: FakeLink): boole
       link.up &&
       address.length < 31 &&
       contains(address, ip) &&
-      equalIp(lastOf(address), ip),
+      equalIp(lastAddress(address), ip),
   );
 }

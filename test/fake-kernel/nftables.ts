@@ -180,7 +180,7 @@ const VERBS: Readonly<Record<string, (tables: Tables, command: NftCommand) => vo
   "delete element": deleteElements,
 };
 
-const SAID: Readonly<Record<string, string>> = {
+const ERROR_MESSAGES: Readonly<Record<string, string>> = {
   EBUSY: "Device or resource busy",
   EEXIST: "File exists",
   ENOENT: "No such file or directory",
@@ -188,7 +188,7 @@ const SAID: Readonly<Record<string, string>> = {
 };
 
 function refusal(errno: string): KernelRefusal {
-  return new KernelRefusal(errno, `Error: Could not process rule: ${SAID[errno] ?? errno}`);
+  return new KernelRefusal(errno, `Error: Could not process rule: ${ERROR_MESSAGES[errno] ?? errno}`);
 }
 
 function tableKey({ family, table }: NftCommand): string {

@@ -5,9 +5,9 @@ import {
   equalPrefix,
   type Ip,
   isNetwork,
-  networkOf,
+  networkPrefix,
   type Prefix,
-  widthOf,
+  addressBits,
 } from "../../lib/address.ts";
 import { hasIpv6, isBroadcast, isLocal } from "./local.ts";
 import { KernelRefusal } from "./refusal.ts";
@@ -126,7 +126,7 @@ function complete6(stack: FakeStack, spec: Route): FakeRoute {
   const link = spec.gateway === undefined ? directLink(given, false) : gatewayLink6(stack, spec, spec.gateway, given);
   if (!link.up) throw new KernelRefusal("ENETDOWN", "Nexthop device is not up");
   checkSource(stack, spec.source, "Invalid source address");
-  return filled({ ...spec, dst: networkOf(spec.dst) }, link, "global", spec.priority ?? PRIORITY_6);
+  return filled({ ...spec, dst: networkPrefix(spec.dst) }, link, "global", spec.priority ?? PRIORITY_6);
 }
 
 function gatewayLink6(stack: FakeStack, spec: Route, gateway: Ip, given: FakeLink | undefined): FakeLink {
@@ -162,7 +162,7 @@ function connectedLink(stack: FakeStack, table: number, ip: Ip, through: FakeLin
 
 /** Tries only the prefix lengths in use, so even a large table needs few lookups. */
 function mostSpecific(stack: FakeStack, table: number, ip: Ip, through: FakeLink | undefined): FakeRoute | undefined {
-  for (let length = widthOf(ip.family); length >= 0; length--) {
+  for (let length = addressBits(ip.family); length >= 0; length--) {
     if (!stack.routeLengths.has(lengthKey(table, ip.family, length))) continue;
     const slot = stack.routes.get(keyOf(table, { ip, length })) ?? [];
     const route = slot.find(({ link }) => through === undefined || link === through);
@@ -171,8 +171,8 @@ function mostSpecific(stack: FakeStack, table: number, ip: Ip, through: FakeLink
   return undefined;
 }
 
-function checkSource(stack: FakeStack, source: Ip | undefined, said: string): void {
-  if (source !== undefined && !isLocal(stack, source)) throw new KernelRefusal("EINVAL", said);
+function checkSource(stack: FakeStack, source: Ip | undefined, reason: string): void {
+  if (source !== undefined && !isLocal(stack, source)) throw new KernelRefusal("EINVAL", reason);
 }
 
 function filled(spec: Route, link: FakeLink, scope: FakeRoute["scope"], priority: number): FakeRoute {
@@ -200,7 +200,7 @@ export function insertConnected(link: FakeLink, address: Prefix): void {
   const { family } = address.ip;
   const none4 = family === 4 && (link.kind === undefined || address.length === 32 || address.length === 0);
   if (none4 || (family === 6 && address.ip.value === 1n)) return;
-  const dst = networkOf(address);
+  const dst = networkPrefix(address);
   const route: FakeRoute = {
     dst,
     table: MAIN,
@@ -221,7 +221,7 @@ export function insertConnected(link: FakeLink, address: Prefix): void {
 
 /** The reverse of {@link insertConnected}. */
 export function removeConnected(link: FakeLink, address: Prefix): void {
-  const slot = slotOf(link.stack, MAIN, networkOf(address));
+  const slot = slotOf(link.stack, MAIN, networkPrefix(address));
   const index = slot.findIndex(
     (route) =>
       route.link === link &&
@@ -265,7 +265,7 @@ export function* allRoutes(stack: FakeStack): Generator<FakeRoute> {
 
 /** Returns a key that identifies the table and network. */
 function keyOf(table: number, { ip, length }: Prefix): string {
-  return `${lengthKey(table, ip.family, length)} ${ip.value >> BigInt(widthOf(ip.family) - length)}`;
+  return `${lengthKey(table, ip.family, length)} ${ip.value >> BigInt(addressBits(ip.family) - length)}`;
 }
 
 function lengthKey(table: number, family: 4 | 6, length: number): string {

@@ -86,13 +86,13 @@ export class FakeMachine {
   readonly stacks = new Set<FakeStack>();
   /** Namespaces kept alive by a mount, by path. */
   readonly mounts = new Map<string, FakeStack>();
-  private made = 0;
+  private linkCount = 0;
 
   constructor(readonly features: FakeFeatures) {}
 
   /** Returns a unique number, used for inode numbers and MAC addresses. */
   next(): number {
-    return ++this.made;
+    return ++this.linkCount;
   }
 
   /** A locally administered unicast address, different each time. */

@@ -1,16 +1,16 @@
 import { expect } from "chai";
 import { RecordDecoder } from "../../facts/sources/mesos-recordio.ts";
-import { memberOf } from "../../facts/task-mesos-json.ts";
+import { readMember } from "../../facts/task-mesos-json.ts";
 import { FakeAgent } from "./agent.ts";
 import { describeWithFixtures, fixture, fixtureText } from "./fixtures.ts";
 import { containerStatus, type Json } from "./json.ts";
 import { FakeMaster } from "./master.ts";
 
 /** Lists captured fields that the fake lacks. Compares arrays by their first item; empty fake values always match. */
-function lacks(captured: unknown, faked: unknown, at: string): string[] {
+function findMissingFields(captured: unknown, faked: unknown, at: string): string[] {
   if (Array.isArray(captured)) {
     if (!Array.isArray(faked)) return [`${at} is no list`];
-    return captured.length === 0 || faked.length === 0 ? [] : lacks(captured[0], faked[0], `${at}[0]`);
+    return captured.length === 0 || faked.length === 0 ? [] : findMissingFields(captured[0], faked[0], `${at}[0]`);
   }
   if (typeof captured !== "object" || captured === null) {
     return typeof captured === typeof faked ? [] : [`${at} is ${typeof faked}, not ${typeof captured}`];
@@ -19,7 +19,7 @@ function lacks(captured: unknown, faked: unknown, at: string): string[] {
   return members.flatMap(([key, value]) =>
     faked === null || typeof faked !== "object" || !(key in faked)
       ? [`${at}.${key} is missing`]
-      : lacks(value, (faked as Json)[key], `${at}.${key}`),
+      : findMissingFields(value, (faked as Json)[key], `${at}.${key}`),
   );
 }
 
@@ -102,11 +102,11 @@ describeWithFixtures("fake Mesos master compared with real captures", () => {
       ...state.removeFramework(framework),
     ]);
     const wanted = real.filter(({ type }) => type !== "HEARTBEAT");
-    const got = await readEvents(response, wanted.length);
-    expect(got.slice(0, 2).map(summary)).to.deep.equal(real.slice(0, 2).map(summary));
-    const fake = got.filter(({ type }) => type !== "HEARTBEAT");
+    const received = await readEvents(response, wanted.length);
+    expect(received.slice(0, 2).map(summary)).to.deep.equal(real.slice(0, 2).map(summary));
+    const fake = received.filter(({ type }) => type !== "HEARTBEAT");
     expect(fake.map(summary)).to.deep.equal(wanted.map(summary));
-    expect(wanted.flatMap((event, index) => lacks(event, fake[index], `event ${index}`))).to.deep.equal([]);
+    expect(wanted.flatMap((event, index) => findMissingFields(event, fake[index], `event ${index}`))).to.deep.equal([]);
   });
 
   it("matches the captured failover: recovered agents, no initial tasks, then tasks before their agent", async () => {
@@ -119,16 +119,16 @@ describeWithFixtures("fake Mesos master compared with real captures", () => {
     const next = start({ state: old.state.successor() });
     const response = await call(next.url, "SUBSCRIBE");
     next.emit(next.state.reregister({ id: "A", hostname: "127.0.0.1" }, old.state.tasksOf("A")));
-    const got = await readEvents(response, 3);
-    expect(got.map(summary)).to.deep.equal(captures.map(summary));
+    const received = await readEvents(response, 3);
+    expect(received.map(summary)).to.deep.equal(captures.map(summary));
     const counts = (event: Json | undefined): unknown => {
-      const state = memberOf(event, "subscribed", "get_state") as Record<string, Record<string, unknown[]>>;
+      const state = readMember(event, "subscribed", "get_state") as Record<string, Record<string, unknown[]>>;
       const { get_tasks: tasks, get_frameworks: frameworks, get_agents: agents } = state;
       return [tasks?.["tasks"], frameworks?.["frameworks"], agents?.["agents"], agents?.["recovered_agents"]].map(
         (list) => list?.length,
       );
     };
-    expect(counts(got[0])).to.deep.equal(counts(captures[0]));
+    expect(counts(received[0])).to.deep.equal(counts(captures[0]));
   });
 
   it("matches the responses of a following, electing or recovering master", async () => {
@@ -162,7 +162,7 @@ describeWithFixtures("fake Mesos master compared with real captures", () => {
     for (const type of ["GET_STATE", "GET_AGENT"]) {
       const real = JSON.parse(fixtureText(`${directory}/agent-v1-${type}.json`));
       const fake = await (await call(agent.url, type)).json();
-      expect(lacks(real, fake, type)).to.deep.equal([]);
+      expect(findMissingFields(real, fake, type)).to.deep.equal([]);
     }
     await agent.stop();
   });

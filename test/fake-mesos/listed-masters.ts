@@ -2,6 +2,6 @@ import type { LeaderFinder } from "../../facts/sources/mesos-leader.ts";
 
 /** Tries each master URL in turn. Non-leading masters redirect subscribers to the leader (307). */
 export function listedMasters(bases: readonly string[]): LeaderFinder {
-  let asked = 0;
-  return { find: async () => bases[asked++ % bases.length] ?? "", watch: () => {}, stop: async () => {} };
+  let requestCount = 0;
+  return { find: async () => bases[requestCount++ % bases.length] ?? "", watch: () => {}, stop: async () => {} };
 }

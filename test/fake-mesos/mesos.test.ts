@@ -29,7 +29,7 @@ function listen(mesos: FakeMesos, token: string) {
   const sources = new TaskSources({
     sources: [
       new MesosMasterSource({ ...common, leader: createRedirectLeaderFinder([mesos.master.url], caller) }),
-      new MesosAgentSource({ ...common, base: mesos.agent.url, nodeAddress: "10.0.0.9", hearsMaster: () => true }),
+      new MesosAgentSource({ ...common, base: mesos.agent.url, nodeAddress: "10.0.0.9", hasMasterStream: () => true }),
     ],
     member: { id: "node", view, publisher, withdrawStale: () => {} },
     clock: systemClock,
@@ -84,8 +84,8 @@ describe("node with both Mesos agent and master sources", () => {
     mesos.agent.failure = { status: 503, body: "Agent has not finished recovery" };
     const broken = (): number => again.sources.reports().filter(({ problem }) => problem !== undefined).length;
     await until(() => broken() === 1, "the failure");
-    const [said] = again.sources.reports().flatMap(({ problem }) => problem ?? []);
-    expect(said).to.include("check the Mesos log on that host");
+    const [output] = again.sources.reports().flatMap(({ problem }) => problem ?? []);
+    expect(output).to.include("check the Mesos log on that host");
     mesos.agent.failure = undefined;
     await until(() => broken() === 0, "its end");
     await again.sources.stop();

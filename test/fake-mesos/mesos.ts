@@ -26,7 +26,7 @@ export class FakeMesos {
   launch(id: string, address: string, more: Json = {}): void {
     const { state } = this.master;
     const launched = state.launch({ id, framework: FRAMEWORK.id, agent: this.spec.id, more });
-    this.#tell([
+    this.#broadcast([
       ...launched,
       ...this.#update(id, "TASK_RUNNING", { container_status: containerStatus([address], "dcos") }),
     ]);
@@ -39,9 +39,9 @@ export class FakeMesos {
   ): void {
     const { state } = this.master;
     for (let number = 0; number < count; number++) {
-      const place = Math.floor(number / 100);
-      const agent = `elsewhere-${place}`;
-      if (number % 100 === 0) state.addAgent({ id: agent, hostname: `10.200.${place >> 8}.${place & 255}` });
+      const groupIndex = Math.floor(number / 100);
+      const agent = `elsewhere-${groupIndex}`;
+      if (number % 100 === 0) state.addAgent({ id: agent, hostname: `10.200.${groupIndex >> 8}.${groupIndex & 255}` });
       const { id, address, more } = taskOf(number);
       state.launch({ id, framework: FRAMEWORK.id, agent, more });
       this.#update(id, "TASK_RUNNING", { container_status: containerStatus([address], "dcos") });
@@ -49,7 +49,7 @@ export class FakeMesos {
   }
 
   end(id: string): void {
-    this.#tell(this.#update(id, "TASK_KILLED"));
+    this.#broadcast(this.#update(id, "TASK_KILLED"));
   }
 
   /** Fails over to a new master. The agent stays unregistered until `reregister` is called. */
@@ -75,7 +75,7 @@ export class FakeMesos {
     return this.master.state.update({ task, framework: FRAMEWORK.id, state, more: { timestamp, ...more } });
   }
 
-  #tell(events: readonly Json[]): void {
+  #broadcast(events: readonly Json[]): void {
     this.agent.launched = this.master.state.tasksOf(this.spec.id);
     this.master.emit(events);
   }

@@ -192,8 +192,8 @@ class Judge {
       this.#socket?.send(message);
     }
     for (let tries = 0; this.#waiting.size > 0; tries++) {
-      const came = await Promise.race([this.#done.promise.then(() => true), Bun.sleep(LOST_MS).then(() => false)]);
-      if (came) break;
+      const completed = await Promise.race([this.#done.promise.then(() => true), Bun.sleep(LOST_MS).then(() => false)]);
+      if (completed) break;
       if (tries === TRIES) throw new Error(`no answer to ${[...this.#waiting].map((id) => this.#textOf(id))}`);
       for (const id of this.#waiting) this.#socket?.send(this.#byId.get(id)?.message ?? "");
     }
@@ -292,7 +292,7 @@ describe(`DNS server with ${ROUNDS * ROUND} mutated packets over UDP and TCP (SE
   });
 
   it("answers or drops each packet as the RFCs require, without leaking memory", async () => {
-    const began = residentKb(served.pid);
+    const initialKb = residentKb(served.pid);
     const peaks: number[] = [];
     for (let round = 0; round < ROUNDS; round++) {
       let peak = 0;
@@ -310,7 +310,7 @@ describe(`DNS server with ${ROUNDS * ROUND} mutated packets over UDP and TCP (SE
       );
     }
     const codes = Object.entries(judge.codes).map(([code, count]) => `${count} ${code}`);
-    console.log(`      ${began} kB before; answers: ${codes.join(", ")}; silence for ${judge.silences}`);
+    console.log(`      ${initialKb} kB before; answers: ${codes.join(", ")}; silence for ${judge.silences}`);
     expect(Math.max(...peaks)).to.be.lessThan(MAX_KB);
     const [first = 0, second = first] = peaks;
     expect(peaks.at(-1)).to.be.lessThan(Math.max(first, second) + GROWTH_KB);

@@ -40,8 +40,8 @@ const PACKETS: Uint8Array[] = (() => {
 const damage = fc.oneof(
   fc.tuple(fc.nat(), fc.integer({ min: 1, max: 255 })).map(([at, bits]) => (bytes: Uint8Array): Uint8Array => {
     const changed = Uint8Array.from(bytes);
-    const place = at % Math.max(1, changed.length);
-    changed[place] = (changed[place] ?? 0) ^ bits;
+    const offset = at % Math.max(1, changed.length);
+    changed[offset] = (changed[offset] ?? 0) ^ bits;
     return changed;
   }),
   fc.nat().map(
@@ -133,20 +133,20 @@ describe("gossip fuzzing", function () {
         fc.array(fc.constantFrom(...PACKETS), { minLength: 1, maxLength: 4 }),
         fc.integer({ min: 1, max: 700 }),
         fc.option(damage, { nil: undefined }),
-        (contents, size, harm) => {
+        (contents, size, corruption) => {
           const initiator = new StreamSeal("initiator", RING, randomBytes(16));
           const acceptor = new StreamSeal("acceptor", RING, randomBytes(16));
           acceptor.receive(initiator.hello());
           initiator.receive(acceptor.hello());
           const frames = Buffer.concat(contents.map((content) => initiator.seal(content)));
-          const sent = harm === undefined ? frames : harm(frames);
-          const got: Uint8Array[] = [];
+          const sent = corruption === undefined ? frames : corruption(frames);
+          const received: Uint8Array[] = [];
           refuses(() => {
-            for (let at = 0; at < sent.length; at += size) got.push(...acceptor.receive(sent.slice(at, at + size)));
+            for (let at = 0; at < sent.length; at += size) received.push(...acceptor.receive(sent.slice(at, at + size)));
           });
-          const expected = contents.slice(0, got.length).map((content) => Buffer.from(content).toString("hex"));
-          expect(got.map((content) => Buffer.from(content).toString("hex"))).to.deep.equal(expected);
-          if (harm === undefined) expect(got).to.have.length(contents.length);
+          const expected = contents.slice(0, received.length).map((content) => Buffer.from(content).toString("hex"));
+          expect(received.map((content) => Buffer.from(content).toString("hex"))).to.deep.equal(expected);
+          if (corruption === undefined) expect(received).to.have.length(contents.length);
         },
       ),
       { ...LIMITS, numRuns: Math.min(500, LIMITS.numRuns) },
@@ -159,8 +159,8 @@ describe("gossip fuzzing", function () {
     second.receive(first.hello());
     first.receive(second.hello());
     const recorded = Buffer.concat([first.hello(), first.seal(Buffer.from("old"))]);
-    const victim = new StreamSeal("acceptor", RING, randomBytes(16));
-    expect(() => victim.receive(recorded)).to.throw(NetError, "failed authentication");
+    const acceptor = new StreamSeal("acceptor", RING, randomBytes(16));
+    expect(() => acceptor.receive(recorded)).to.throw(NetError, "failed authentication");
   });
 
   it("rejects corrupted snapshots", () => {
@@ -172,8 +172,8 @@ describe("gossip fuzzing", function () {
     };
     const bytes = encodeSnapshot(state);
     fc.assert(
-      fc.property(damage, (harm) => {
-        const changed = harm(bytes);
+      fc.property(damage, (corruption) => {
+        const changed = corruption(bytes);
         if (Buffer.compare(changed, bytes) === 0) return;
         expect(() => decodeSnapshot(changed, "/facts")).to.throw(NetError);
       }),

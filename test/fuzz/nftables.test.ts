@@ -38,12 +38,12 @@ const attributes = fc.letrec<{ node: Uint8Array }>((tie) => ({
       .array(
         fc.record({ type: fc.integer({ min: 0, max: 20 }), payload: tie("node"), lie: fc.constantFrom(0, 0, 0, 1, 9) }),
       )
-      .map((list) => Uint8Array.from(list.flatMap(({ type, payload, lie }) => encoded(type, payload, lie)))),
+      .map((list) => Uint8Array.from(list.flatMap(({ type, payload, lie: lengthError }) => encoded(type, payload, lengthError)))),
   ),
 })).node;
 
-function encoded(type: number, payload: Uint8Array, lie: number): number[] {
-  const length = 4 + payload.length + lie;
+function encoded(type: number, payload: Uint8Array, lengthError: number): number[] {
+  const length = 4 + payload.length + lengthError;
   const padding = Array<number>((4 - (payload.length % 4)) % 4).fill(0);
   return [length & 255, length >> 8, type, 0, ...payload, ...padding];
 }

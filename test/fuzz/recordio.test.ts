@@ -16,25 +16,25 @@ const records = fc.array(fc.uint8Array({ maxLength: LIMIT }), { maxLength: 20 })
 const cuts = fc.array(fc.nat(), { maxLength: 30 });
 
 /** Decodes records until the input ends or an error occurs. */
-function read(decoder: RecordDecoder, input: readonly Uint8Array[]): { got: Uint8Array[]; error: unknown } {
-  const got: Uint8Array[] = [];
+function read(decoder: RecordDecoder, input: readonly Uint8Array[]): { records: Uint8Array[]; error: unknown } {
+  const records: Uint8Array[] = [];
   try {
-    for (const piece of input) for (const record of decoder.push(piece)) got.push(Uint8Array.from(record));
-    return { got, error: undefined };
+    for (const piece of input) for (const record of decoder.push(piece)) records.push(Uint8Array.from(record));
+    return { records, error: undefined };
   } catch (error) {
-    return { got, error };
+    return { records, error };
   }
 }
 
 describe("RecordIO fuzzing", () => {
   it("round-trips records regardless of chunking", () => {
     fc.assert(
-      fc.property(records, cuts, (contents, places) => {
+      fc.property(records, cuts, (contents, offsets) => {
         const bytes = Buffer.concat(contents.map(encodeRecord));
         const decoder = new RecordDecoder(LIMIT);
-        const { got, error } = read(decoder, pieces(bytes, places));
+        const { records, error } = read(decoder, pieces(bytes, offsets));
         expect(error).to.equal(undefined);
-        expect(got.map((record) => record.toHex())).to.deep.equal(contents.map((content) => content.toHex()));
+        expect(records.map((record) => record.toHex())).to.deep.equal(contents.map((content) => content.toHex()));
         expect(decoder.atBoundary).to.equal(true);
       }),
       { numRuns: 2_000 },
@@ -44,14 +44,14 @@ describe("RecordIO fuzzing", () => {
   it("throws only NetError, and fails identically regardless of chunking", () => {
     const garbage = fc.oneof(fc.uint8Array({ maxLength: 200 }), fc.stringMatching(/^[0-9\n ax-]{0,60}$/).map(toBytes));
     fc.assert(
-      fc.property(records, garbage, cuts, (contents, tail, places) => {
+      fc.property(records, garbage, cuts, (contents, tail, offsets) => {
         const bytes = Buffer.concat([...contents.map(encodeRecord), tail]);
         const whole = read(new RecordDecoder(LIMIT), [bytes]);
-        const cut = read(new RecordDecoder(LIMIT), pieces(bytes, places));
+        const cut = read(new RecordDecoder(LIMIT), pieces(bytes, offsets));
         if (whole.error !== undefined) expect(whole.error).to.be.instanceOf(NetError);
         expect(String(cut.error)).to.equal(String(whole.error));
-        expect(cut.got.map((record) => record.toHex())).to.deep.equal(whole.got.map((record) => record.toHex()));
-        expect(whole.got.every((record) => record.length <= LIMIT)).to.equal(true);
+        expect(cut.records.map((record) => record.toHex())).to.deep.equal(whole.records.map((record) => record.toHex()));
+        expect(whole.records.every((record) => record.length <= LIMIT)).to.equal(true);
       }),
       { numRuns: 5_000 },
     );

@@ -7,7 +7,7 @@ import { expect } from "chai";
 export function attributeLines(
   above: string,
   bytes: Uint8Array,
-  say: (path: string, payload: Uint8Array) => readonly string[],
+  describeAttribute: (path: string, payload: Uint8Array) => readonly string[],
 ): string[] {
   const view = new DataView(bytes.buffer, bytes.byteOffset, bytes.length);
   const lines: string[] = [];
@@ -16,7 +16,7 @@ export function attributeLines(
     expect(length, "an attribute's length").to.be.within(4, bytes.length - offset);
     // The two highest bits are flags (NLA_F_NESTED, NLA_F_NET_BYTEORDER).
     const path = `${above}${view.getUint16(offset + 2, true) & 0x3fff}`;
-    lines.push(...say(path, bytes.subarray(offset + 4, offset + length)));
+    lines.push(...describeAttribute(path, bytes.subarray(offset + 4, offset + length)));
     offset += (length + 3) & ~3;
   }
   return lines;

@@ -9,7 +9,7 @@ import { buildCommandTree } from "../../bin/cli.ts";
 import { KEYS, SCHEMA } from "../../host/config.ts";
 
 /** The public interface that external programs may rely on. */
-export interface Offered {
+export interface PublicInterface {
   /** Each command's arguments and options (such as `--api <address>`), keyed by command path. */
   readonly commands: Readonly<Record<string, readonly string[]>>;
   /** Each setting's default and enumerated values. */
@@ -21,7 +21,7 @@ export interface Offered {
 }
 
 /** Extracts the public interface from the current code. */
-export function offered(): Offered {
+export function currentPublicInterface(): PublicInterface {
   const program = buildCommandTree(createApp({ line: () => {}, note: () => {} }, {}));
   const settings = KEYS.map((key) => {
     const { fallback, type } = SCHEMA[key];

@@ -25,13 +25,13 @@ export const REPLY_SETUP: readonly string[] = [
 ];
 
 /** A command and the type of the reply messages to record. */
-export interface Question {
+export interface DumpRequest {
   readonly command: string;
   readonly type: number;
 }
 
 /** Commands that dump each object type, plus one that fails with an error message (NLMSG_ERROR). */
-export const QUESTIONS: readonly Question[] = [
+export const DUMP_REQUESTS: readonly DumpRequest[] = [
   { command: "ip link show", type: 16 },
   { command: "ip address show", type: 20 },
   { command: "ip -4 route show table all", type: 24 },

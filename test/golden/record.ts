@@ -1,7 +1,7 @@
 import { fileURLToPath } from "node:url";
 import { HANG_MS } from "../support/wait.ts";
 import { CASES, type Recording, type Recordings, SETUP } from "./cases.ts";
-import { QUESTIONS, type Question, REPLY_SETUP, type Replies } from "./questions.ts";
+import { DUMP_REQUESTS, type DumpRequest, REPLY_SETUP, type Replies } from "./questions.ts";
 import { datagramsIn } from "./strace.ts";
 
 /**
@@ -63,9 +63,9 @@ function recordChange(command: string): Recording {
 }
 
 /** For a failing command, keeps only the last error. Earlier errors come from the tool's feature probes. */
-function recordReply({ command, type }: Question): Recording[] {
-  const got = inNetns(REPLY_SETUP, (netns) => traced(netns, ["-e", "trace=recvmsg", "-e", "read=all"], command));
-  const answers = got.filter((each) => typeOf(each) === type);
+function recordReply({ command, type }: DumpRequest): Recording[] {
+  const received = inNetns(REPLY_SETUP, (netns) => traced(netns, ["-e", "trace=recvmsg", "-e", "read=all"], command));
+  const answers = received.filter((each) => typeOf(each) === type);
   if (answers.length === 0) throw new Error(`${command} got no answer`);
   return (type === NLMSG_ERROR ? answers.slice(-1) : answers).map((hex) => ({ command, hex }));
 }
@@ -81,7 +81,7 @@ const changes: Recordings = {
   recordings: CASES.map(({ command }) => recordChange(command)),
 };
 const kernel = must(["uname", "-r"]).trim();
-const replies: Replies = { kernel, replies: QUESTIONS.flatMap(recordReply) };
+const replies: Replies = { kernel, replies: DUMP_REQUESTS.flatMap(recordReply) };
 await write("iproute2.json", changes);
 await write("replies.json", replies);
 console.log(`${changes.recordings.length} messages of ${versions.join(" and ")}`);

@@ -24,13 +24,13 @@ const START_AGENT = `
   done`;
 const LIMIT_MS = 600_000;
 /** Paths that dpkg, ldconfig and the test itself write to. */
-const NOT_OURS = "^/(var/lib/dpkg|var/cache/ldconfig|var/log/[a-z]+[.]log|etc/ld.so.cache|proc|sys|run|root|tmp)(/| )";
+const UNRELATED_PATHS = "^/(var/lib/dpkg|var/cache/ldconfig|var/log/[a-z]+[.]log|etc/ld.so.cache|proc|sys|run|root|tmp)(/| )";
 
 /** Lists the files, network objects and dcos-net processes of a host. */
 async function stateOf(root: BareRoot): Promise<ReadonlySet<string>> {
   const files = await root.must(String.raw`
     find / -xdev \( -type d -printf '%p %y %u:%g %m\n' \) -o -printf '%p %y %u:%g %m %s %l\n' |
-      sort | grep -vE '${NOT_OURS}'
+      sort | grep -vE '${UNRELATED_PATHS}'
     find /run -mindepth 1 | sort
     for process in /proc/[0-9]*; do readlink $process/exe || true; done | grep dcos-net || true`);
   const network = await root.machine.script(`

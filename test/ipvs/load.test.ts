@@ -17,7 +17,7 @@ const ROUNDS = 12;
 const PAUSE_MS = 100;
 const DATAGRAM_PAUSE_MS = 10;
 /** Time after which an unanswered datagram counts as lost. */
-const PATIENCE_MS = 1000;
+const TIMEOUT_MS = 1000;
 const [FIRST, SECOND, THIRD] = ADDRESS[4].far;
 const TCP = { address: "11.0.0.1", port: 80 };
 const UDP = { address: "11.0.0.1", port: 53, localPort: 6000 };
@@ -25,7 +25,7 @@ const UDP = { address: "11.0.0.1", port: 53, localPort: 6000 };
 type Weighted = readonly (readonly [string, number])[];
 
 /** Results observed by the continuous client. */
-interface Met {
+interface LoadOutcome {
   /** Connection counts by server address or error. */
   readonly connections: Record<string, number>;
   /** Number of unanswered datagrams. */
@@ -41,7 +41,7 @@ describe("IPVS under continuous traffic and updates", () => {
   let plane: Dataplane;
   let client: Peer;
   /** Number of TCP requests so far. */
-  let asked = 0;
+  let requestCount = 0;
   /** History of the UDP service's backends, oldest first. */
   const present: (readonly string[])[] = [];
 
@@ -77,26 +77,26 @@ describe("IPVS under continuous traffic and updates", () => {
   it("drops no connection to a live backend and sends no datagram to a removed one", async () => {
     set([[FIRST, 1]], [FIRST]);
     const held = await client.open("tcp", TCP);
-    const met: Met = { connections: {}, lost: 0, late: 0, datagrams: 0 };
-    let going = true;
-    const clients = [connect(met, () => going), send(met, () => going)];
+    const outcome: LoadOutcome = { connections: {}, lost: 0, late: 0, datagrams: 0 };
+    let isRunning = true;
+    const clients = [connect(outcome, () => isRunning), send(outcome, () => isRunning)];
     for (let round = 0; round < ROUNDS; round++) await change(round);
-    going = false;
+    isRunning = false;
     await Promise.all(clients);
 
-    expect(Object.keys(met.connections).sort()).to.deep.equal([FIRST, SECOND, THIRD]);
-    expect(met.datagrams).to.be.greaterThan(ROUNDS);
-    expect(met.late).to.equal(0);
+    expect(Object.keys(outcome.connections).sort()).to.deep.equal([FIRST, SECOND, THIRD]);
+    expect(outcome.datagrams).to.be.greaterThan(ROUNDS);
+    expect(outcome.late).to.equal(0);
     // The kernel cannot remove a backend and move its flows atomically, so a datagram sent in between is lost.
-    expect(met.lost).to.be.at.most(ROUNDS);
+    expect(outcome.lost).to.be.at.most(ROUNDS);
     // This backend was drained repeatedly but never removed.
-    expect(await held.say("still here")).to.equal(`${FIRST} still here`);
+    expect(await held.exchange("still here")).to.equal(`${FIRST} still here`);
     await held.close();
   });
 
   /** Adds a backend, drains and removes another, simulates an agent restart, and verifies the kernel state. */
   async function change(round: number): Promise<void> {
-    const [stays, goes] = round % 2 === 0 ? [SECOND, THIRD] : [THIRD, SECOND];
+    const [remaining, removed] = round % 2 === 0 ? [SECOND, THIRD] : [THIRD, SECOND];
     const steps: (() => void)[] = [
       () =>
         set(
@@ -111,23 +111,23 @@ describe("IPVS under continuous traffic and updates", () => {
         set(
           [
             [FIRST, 0],
-            [stays, 2],
-            [goes, 0],
+            [remaining, 2],
+            [removed, 0],
           ],
-          [stays],
+          [remaining],
         ),
       () =>
         set(
           [
             [FIRST, 1],
-            [stays, 1],
+            [remaining, 1],
           ],
           [FIRST],
         ),
       () => {
         plane.close();
         plane = open();
-        expect(plane.prepare().made).to.deep.equal([]);
+        expect(plane.prepare().created).to.deep.equal([]);
       },
     ];
     for (const step of steps) {
@@ -139,28 +139,28 @@ describe("IPVS under continuous traffic and updates", () => {
 
   /** Waits for in-flight connections to finish, as the agent does before it removes a drained backend. */
   async function drained(): Promise<void> {
-    for (const since = asked; asked < since + 2; ) await Bun.sleep(1);
+    for (const since = requestCount; requestCount < since + 2; ) await Bun.sleep(1);
   }
 
-  async function connect({ connections }: Met, going: () => boolean): Promise<void> {
-    while (going()) {
-      const heard = await client.ask(TCP, 3);
-      asked += 1;
-      for (const [name, count] of Object.entries(heard)) connections[name] = (connections[name] ?? 0) + count;
+  async function connect({ connections }: LoadOutcome, isRunning: () => boolean): Promise<void> {
+    while (isRunning()) {
+      const responses = await client.probe(TCP, 3);
+      requestCount += 1;
+      for (const [name, count] of Object.entries(responses)) connections[name] = (connections[name] ?? 0) + count;
     }
   }
 
-  async function send(met: Met, going: () => boolean): Promise<void> {
+  async function send(outcome: LoadOutcome, isRunning: () => boolean): Promise<void> {
     const sender = await client.open("udp", UDP);
-    while (going()) {
+    while (isRunning()) {
       const before = present.length - 1;
-      const answer = await sender.say("hello", PATIENCE_MS);
-      met.datagrams += 1;
+      const answer = await sender.exchange("hello", TIMEOUT_MS);
+      outcome.datagrams += 1;
       const server = answer.split(" ")[0] ?? "";
-      if (answer === "timeout") met.lost += 1;
+      if (answer === "timeout") outcome.lost += 1;
       // A reply that is in flight when its flow is deleted is not translated.
-      else if (server === "answer") met.lost += 1;
-      else if (!present.slice(before).flat().includes(server)) met.late += 1;
+      else if (server === "answer") outcome.lost += 1;
+      else if (!present.slice(before).flat().includes(server)) outcome.late += 1;
       await Bun.sleep(DATAGRAM_PAUSE_MS);
     }
     await sender.close();

@@ -102,21 +102,21 @@ describe("virtual IPs inside a container's namespace", () => {
       service("tcp 11.0.0.1:81", [ADDRESS[4].client]),
       service("tcp [fd11::1]:80", [ADDRESS[6].far[0]]),
     );
-    expect(await client.ask({ address: "11.0.0.1", port: 80 }, 10)).to.deep.equal({ [first]: 5, [second]: 5 });
-    expect(await client.ask({ address: "fd11::1", port: 80 }, 3)).to.deep.equal({ [ADDRESS[6].far[0]]: 3 });
-    expect(await client.askUdp({ address: "11.0.0.1", port: 53 })).to.match(new RegExp(`^${first} hello `));
-    expect(await client.ask({ address: "11.0.0.1", port: 81 }, 3)).to.deep.equal({ [ADDRESS[4].client]: 3 });
+    expect(await client.probe({ address: "11.0.0.1", port: 80 }, 10)).to.deep.equal({ [first]: 5, [second]: 5 });
+    expect(await client.probe({ address: "fd11::1", port: 80 }, 3)).to.deep.equal({ [ADDRESS[6].far[0]]: 3 });
+    expect(await client.probeUdp({ address: "11.0.0.1", port: 53 })).to.match(new RegExp(`^${first} hello `));
+    expect(await client.probe({ address: "11.0.0.1", port: 81 }, 3)).to.deep.equal({ [ADDRESS[4].client]: 3 });
 
     // The backend sees the container's own address.
     expect(await client.greeting({ address: "11.0.0.1", port: 80 })).to.include(` ${ADDRESS[4].client} `);
     expect(await balanced(11)).to.equal(11);
 
     want(service("tcp 11.0.0.1:80", [second]));
-    expect(await client.ask({ address: "11.0.0.1", port: 80 }, 4)).to.deep.equal({ [second]: 4 });
+    expect(await client.probe({ address: "11.0.0.1", port: 80 }, 4)).to.deep.equal({ [second]: 4 });
 
     expect(call("DEL")).to.include({ exitCode: 0 });
     plane.prepare();
     expect(network.client.link("minuteman")).to.equal(undefined);
-    expect(await client.ask({ address: "11.0.0.1", port: 80, timeoutMs: PROBE_MS }, 1)).to.not.have.property(second);
+    expect(await client.probe({ address: "11.0.0.1", port: 80, timeoutMs: PROBE_MS }, 1)).to.not.have.property(second);
   });
 });

@@ -59,8 +59,8 @@ describe("IPVS with rapid source port reuse", () => {
     // One client's TCP timestamps lag the other's, so test both orders.
     for (const peer of [client, host, client]) {
       plane.apply([{ do: "put", service: whole, before: empty }]);
-      const heard = await peer.ask({ address: "11.0.0.2", port: 80 }, SHARED_CONNECTIONS);
-      expect(heard).to.deep.equal({ [backend]: SHARED_CONNECTIONS });
+      const responses = await peer.probe({ address: "11.0.0.2", port: 80 }, SHARED_CONNECTIONS);
+      expect(responses).to.deep.equal({ [backend]: SHARED_CONNECTIONS });
       // Removing the backend clears the node's connection state, but the backend keeps its own.
       plane.apply([{ do: "put", service: empty, before: whole }]);
       await Bun.sleep(EXPIRY_MS);

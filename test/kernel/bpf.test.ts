@@ -51,7 +51,7 @@ function refused(action: () => unknown): NetError {
 }
 
 describe("eBPF on the real kernel", () => {
-  let place: BpfSandbox;
+  let sandbox: BpfSandbox;
   const undo: (() => void)[] = [];
   const create = (spec: MapSpec): BpfMap => {
     const map = BpfMap.create(spec);
@@ -65,9 +65,9 @@ describe("eBPF on the real kernel", () => {
     skipBecause(this, reason);
   });
   beforeEach(() => {
-    place = openBpfSandbox();
-    undo.push(() => place.close());
-    linuxFiles.makeDirectory(place.pins);
+    sandbox = openBpfSandbox();
+    undo.push(() => sandbox.close());
+    linuxFiles.makeDirectory(sandbox.pins);
   });
   afterEach(() => {
     for (const step of undo.splice(0).reverse()) step();
@@ -135,7 +135,7 @@ describe("eBPF on the real kernel", () => {
   });
 
   it("keeps a pinned map after its descriptor closes, and reuses it if compatible", () => {
-    const path = `${place.pins}/map`;
+    const path = `${sandbox.pins}/map`;
     expect(BpfMap.pinned(path, HASH)).to.equal(undefined);
     const map = BpfMap.create(HASH);
     map.pin(path);
@@ -175,27 +175,27 @@ describe("eBPF on the real kernel", () => {
   });
 
   it("attaches, updates, reopens and detaches a pinned link", () => {
-    const directory = openDirectory(place.cgroup);
+    const directory = openDirectory(sandbox.cgroup);
     undo.push(() => closeDirectory(directory));
     const link = withPlainProgram("connect4", (program) => CgroupLink.attach(program, directory, "connect4"));
     undo.push(() => link.close());
     const first = link.info();
     expect(first?.attachType).to.equal(attachTypeOf("connect4"));
-    expect(first?.cgroup).to.equal(linuxFiles.stat(place.cgroup)?.inode);
-    expect(programsOf(place.cgroup, "connect4")).to.deep.equal([first?.program]);
+    expect(first?.cgroup).to.equal(linuxFiles.stat(sandbox.cgroup)?.inode);
+    expect(programsOf(sandbox.cgroup, "connect4")).to.deep.equal([first?.program]);
     expect(programInfoById(first?.program ?? 0)?.name).to.equal("plain");
-    link.pin(`${place.pins}/link`);
+    link.pin(`${sandbox.pins}/link`);
     withPlainProgram("connect4", (program) => link.update(program));
-    const again = CgroupLink.pinned(`${place.pins}/link`);
+    const again = CgroupLink.pinned(`${sandbox.pins}/link`);
     const second = again?.info();
     expect(second?.id).to.equal(first?.id);
     expect(second?.program).to.not.equal(first?.program);
-    expect(programsOf(place.cgroup, "connect4")).to.deep.equal([second?.program]);
+    expect(programsOf(sandbox.cgroup, "connect4")).to.deep.equal([second?.program]);
     again?.detach();
     again?.close();
     expect(link.info()?.cgroup).to.equal(0n);
-    expect(programsOf(place.cgroup, "connect4")).to.deep.equal([]);
-    expect(CgroupLink.pinned(`${place.pins}/nothing`)).to.equal(undefined);
+    expect(programsOf(sandbox.cgroup, "connect4")).to.deep.equal([]);
+    expect(CgroupLink.pinned(`${sandbox.pins}/nothing`)).to.equal(undefined);
   });
 
   it("cannot attach to a path that is not a cgroup", () => {

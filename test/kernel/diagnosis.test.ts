@@ -71,14 +71,14 @@ describe("kernel queries for diagnosis", () => {
   });
 
   it("follows policy routing rules in route lookups", () => {
-    const ask = () => kernel.enter(() => lookUpRoutes([{ to: THERE }, { to: parseIp("9.0.0.1") }]));
+    const request = () => kernel.enter(() => lookUpRoutes([{ to: THERE }, { to: parseIp("9.0.0.1") }]));
     const index = kernel.link("a")?.index;
-    expect(ask()).to.deep.equal([{ link: index, table: 254 }, undefined]);
+    expect(request()).to.deep.equal([{ link: index, table: 254 }, undefined]);
     kernel.apply([
       { do: "route.add", route: { dst: parsePrefix("9.0.0.0/8"), gateway: THERE, dev: "a", table: 52 } },
       { do: "rule.add", rule: { family: 4, to: parsePrefix("9.0.0.0/8"), table: 52, priority: 100 } },
     ]);
-    expect(ask()[1]).to.deep.equal({ link: index, table: 52 });
+    expect(request()[1]).to.deep.equal({ link: index, table: 52 });
   });
 
   it("reads third-party rules with their jump targets, and omits dcos-net rules", () => {

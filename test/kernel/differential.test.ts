@@ -30,7 +30,7 @@ import {
 const RUNS = Number(process.env["DIFFERENTIAL_RUNS"] ?? byLevel(60, 600));
 const OPERATIONS_MAX = 40;
 /** Prefix of the MAC addresses that this test assigns. Kernel-generated addresses are random. */
-const OURS = "0a:00:00:00:00:";
+const MAC_PREFIX = "0a:00:00:00:00:";
 const ZERO_MAC = "00:00:00:00:00:00";
 
 /** Use few names so that random operations often affect the same objects. */
@@ -56,7 +56,7 @@ const dev = from(LINKS);
  */
 const ports = from(LINKS.filter((name) => name !== "lo"));
 const maybe = <T>(value: fc.Arbitrary<T>): fc.Arbitrary<T | undefined> => fc.option(value, { nil: undefined });
-const mac = fc.integer({ min: 1, max: 9 }).map((number) => `${OURS}0${number}`);
+const mac = fc.integer({ min: 1, max: 9 }).map((number) => `${MAC_PREFIX}0${number}`);
 const mtu = from([68, 1280, 1400, 1500, 67, 65536]);
 
 /** Removes keys whose value is undefined. */
@@ -157,7 +157,7 @@ const operation = fc.oneof(
 /** Returns the machine-independent part of the kernel state. */
 function comparable(kernel: Kernel): object {
   const { links, ...rest } = snapshot(kernel);
-  const known = (text: string) => (text.startsWith(OURS) || text === ZERO_MAC ? text : "random");
+  const known = (text: string) => (text.startsWith(MAC_PREFIX) || text === ZERO_MAC ? text : "random");
   return { links: links.map((link) => ({ ...link, mac: known(link.mac) })), ...rest };
 }
 

@@ -48,8 +48,8 @@ describe("DNS server on a wildcard address", () => {
         [servers[1], "fd00:123::1", "fd00:123::2"],
       ] as const) {
         const port = server?.bound()[0]?.udpPort;
-        const ask = ["dig", "-b", from, `@${to}`, "-p", `${port}`, "+tries=1", "some.name"];
-        const dig = Bun.spawn(["nsenter", `--net=${path}`, ...ask], { stdio: ["ignore", "pipe", "inherit"] });
+        const clientCommand = ["dig", "-b", from, `@${to}`, "-p", `${port}`, "+tries=1", "some.name"];
+        const dig = Bun.spawn(["nsenter", `--net=${path}`, ...clientCommand], { stdio: ["ignore", "pipe", "inherit"] });
         expect(await dig.stdout.text(), `${from} asks ${to}`).to.include("status: REFUSED");
       }
     } finally {

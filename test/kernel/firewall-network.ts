@@ -23,7 +23,7 @@ export interface FirewallNetwork {
   /** The real file system, with locks redirected to a private directory. */
   readonly files: Files;
   /** The lock directory. */
-  readonly folder: string;
+  readonly directory: string;
   close(): void;
 }
 
@@ -89,7 +89,7 @@ export function openFirewallNetwork(): FirewallNetwork {
       job: job.kernel,
       outside: outside.kernel,
       files,
-      folder: directory,
+      directory,
       close,
     };
   } catch (error) {
@@ -168,9 +168,9 @@ function plain(address: string): string {
 }
 
 /** Returns a TCP server's reply, or `no answer` if the connection times out or is refused. */
-export function askTcp(from: Kernel, hostname: string, port: number, limitMs = REPLY_MS): Promise<string> {
+export function requestTcp(from: Kernel, hostname: string, port: number, limitMs = REPLY_MS): Promise<string> {
   return new Promise((resolve) => {
-    let heard = "";
+    let received = "";
     const timer = setTimeout(() => resolve("no answer"), limitMs);
     const done = (text: string) => {
       clearTimeout(timer);
@@ -178,9 +178,9 @@ export function askTcp(from: Kernel, hostname: string, port: number, limitMs = R
     };
     const socket = {
       data: (_: unknown, data: Uint8Array) => {
-        heard += new TextDecoder().decode(data);
+        received += new TextDecoder().decode(data);
       },
-      close: () => done(heard === "" ? "no answer" : heard),
+      close: () => done(received === "" ? "no answer" : received),
       connectError: () => done("no answer"),
     };
     from.enter(() => Bun.connect({ hostname, port, socket })).catch(() => done("no answer"));
@@ -189,18 +189,18 @@ export function askTcp(from: Kernel, hostname: string, port: number, limitMs = R
 
 /** Creates a UDP client with a fixed source port, so that it uses a single conntrack entry. */
 export async function udpClient(from: Kernel, hostname: string, port: number) {
-  let hear: (text: string) => void = () => undefined;
+  let onMessage: (text: string) => void = () => undefined;
   const socket = await from.enter(() =>
     Bun.udpSocket({
       hostname: hostname.includes(":") ? "::" : "0.0.0.0",
-      socket: { data: (_, data) => hear(data.toString()), error: () => undefined },
+      socket: { data: (_, data) => onMessage(data.toString()), error: () => undefined },
     }),
   );
   return {
-    ask: (limitMs = REPLY_MS) =>
+    request: (limitMs = REPLY_MS) =>
       new Promise<string>((resolve) => {
         const timer = setTimeout(() => resolve("no answer"), limitMs);
-        hear = (text) => {
+        onMessage = (text) => {
           clearTimeout(timer);
           resolve(text);
         };
@@ -211,10 +211,10 @@ export async function udpClient(from: Kernel, hostname: string, port: number) {
 }
 
 /** Returns a UDP server's reply to a new client in `from`. */
-export async function askUdp(from: Kernel, hostname: string, port: number, limitMs = REPLY_MS): Promise<string> {
+export async function requestUdp(from: Kernel, hostname: string, port: number, limitMs = REPLY_MS): Promise<string> {
   const client = await udpClient(from, hostname, port);
   try {
-    return await client.ask(limitMs);
+    return await client.request(limitMs);
   } finally {
     client.close();
   }

@@ -17,7 +17,7 @@ import { addHostEnd } from "../support/cni-host.ts";
 import { fakeClock } from "../support/fake-clock.ts";
 import { needsRoot } from "../support/needs-root.ts";
 import { PROBE_MS } from "../support/wait.ts";
-import { askTcp, type FirewallNetwork, openFirewallNetwork, ruleset, serve, udpClient } from "./firewall-network.ts";
+import { requestTcp, type FirewallNetwork, openFirewallNetwork, ruleset, serve, udpClient } from "./firewall-network.ts";
 
 const DEADLINE_MS = 2000;
 const DAMAGE = [
@@ -211,13 +211,13 @@ describe("restoring container firewall rules", () => {
     ]);
     const servers = [await serve(net.web, "web", 80), await serve(net.outside, "outside", 99)];
     const clients = [await udpClient(net.outside, "192.0.2.1", 8080), await udpClient(net.web, "192.0.2.2", 99)];
-    const query = (limitMs?: number) => Promise.all(clients.map((client) => client.ask(limitMs)));
+    const query = (limitMs?: number) => Promise.all(clients.map((client) => client.request(limitMs)));
     try {
       nft("flush map ip dcos_host_ports ports; flush map ip dcos_masquerade containers");
       expect(await query(PROBE_MS)).to.deep.equal(["no answer", "no answer"]);
       startAgent();
       expect(await query()).to.deep.equal(["web sees 192.0.2.2", "outside sees 192.0.2.1"]);
-      expect(await askTcp(net.outside, "192.0.2.1", 8080)).to.equal("web sees 192.0.2.2");
+      expect(await requestTcp(net.outside, "192.0.2.1", 8080)).to.equal("web sees 192.0.2.2");
     } finally {
       for (const socket of [...servers, ...clients]) socket.close();
     }

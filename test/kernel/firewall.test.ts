@@ -10,12 +10,12 @@ import type { Owner } from "../../firewall/owner.ts";
 import { buildHostPortEntries, HOST_PORTS, type HostPortsRequest } from "../../firewall/portmap-rules.ts";
 import { parseIp, parsePrefix } from "../../lib/address.ts";
 import { NetError } from "../../lib/error.ts";
-import { becomes } from "../support/lab.ts";
+import { eventuallyEquals } from "../support/lab.ts";
 import { needsRoot } from "../support/needs-root.ts";
 import { HANG_MS, PROBE_MS, REPLY_MS, retrySync } from "../support/wait.ts";
 import {
-  askTcp,
-  askUdp,
+  requestTcp,
+  requestUdp,
   type FirewallNetwork,
   openFirewallNetwork,
   ruleset,
@@ -73,10 +73,10 @@ describe("firewall on the real kernel", () => {
   const add = (...entries: (FirewallEntry | FirewallEntry[])[]) => addFirewall(net.host, net.files, entries.flat());
   const remove = (owner: Owner) => removeFirewall(net.host, net.files, TABLES, owner);
   const both = async (from: "outside" | "web" | "job" | "host", address: string, port: number, limitMs = REPLY_MS) => [
-    await askTcp(net[from], address, port, limitMs),
-    await askUdp(net[from], address, port, limitMs),
+    await requestTcp(net[from], address, port, limitMs),
+    await requestUdp(net[from], address, port, limitMs),
   ];
-  const nobody = ["no answer", "no answer"];
+  const noAnswers = ["no answer", "no answer"];
 
   before(needsRoot);
   beforeEach(async () => {
@@ -93,7 +93,7 @@ describe("firewall on the real kernel", () => {
   });
 
   it("masquerades outbound traffic, except to the container subnet and excluded networks", async () => {
-    expect(await both("web", "192.0.2.2", 99, PROBE_MS), "no way back without").to.deep.equal(nobody);
+    expect(await both("web", "192.0.2.2", 99, PROBE_MS), "no way back without").to.deep.equal(noAnswers);
     add(buildMasqueradeEntries({ owner: WEB, addresses: WEB_ADDRESSES, excludes: [parsePrefix("198.51.100.0/24")] }));
     expect(await both("web", "192.0.2.2", 99)).to.deep.equal(["outside sees 192.0.2.1", "outside sees 192.0.2.1"]);
     expect(await both("web", "2001:db8::2", 99)).to.deep.equal([
@@ -116,9 +116,9 @@ describe("firewall on the real kernel", () => {
       { do: "route.add", route: { dst: parsePrefix("10.77.0.0/24"), gateway: parseIp("192.0.2.1") } },
     ]);
     add(buildMasqueradeEntries({ owner: WEB, addresses: WEB_ADDRESSES, excludes: [] }));
-    expect(await askTcp(net.web, "198.51.100.9", 99)).to.equal("outside sees 192.0.2.1");
+    expect(await requestTcp(net.web, "198.51.100.9", 99)).to.equal("outside sees 192.0.2.1");
     add(buildMasqueradeEntries({ owner: JOB, addresses: JOB_ADDRESSES, excludes: [parsePrefix("198.51.100.0/24")] }));
-    expect(await askTcp(net.web, "198.51.100.9", 99)).to.equal("outside sees 10.77.0.5");
+    expect(await requestTcp(net.web, "198.51.100.9", 99)).to.equal("outside sees 10.77.0.5");
     remove(WEB);
     remove(JOB);
     expect(ruleset(net.host)).to.equal("");
@@ -138,7 +138,7 @@ describe("firewall on the real kernel", () => {
       }
       expect(await both(container, "fd77::1", 8080)).to.deep.equal(["web sees fd77::1", "web sees fd77::1"]);
     }
-    expect(await both("outside", "192.0.2.1", 8081, PROBE_MS)).to.deep.equal(nobody);
+    expect(await both("outside", "192.0.2.1", 8081, PROBE_MS)).to.deep.equal(noAnswers);
     expect(await both("job", "10.77.0.5", 80), "direct").to.deep.equal(["web sees 10.77.0.6", "web sees 10.77.0.6"]);
   });
 
@@ -165,7 +165,7 @@ describe("firewall on the real kernel", () => {
     net.job.setSysctl("net/ipv4/conf/all/rp_filter", "0");
     net.job.apply([{ do: "address.delete", address: { dev: "lo", address: parsePrefix("127.0.0.1/8") } }]);
     allowLoopback(net.host, "br0");
-    expect(await both("job", "127.0.0.2", 7000, PROBE_MS)).to.deep.equal(nobody);
+    expect(await both("job", "127.0.0.2", 7000, PROBE_MS)).to.deep.equal(noAnswers);
     net.host.nftables.run(["flush chain ip dcos_host_ports guard"]);
     expect(await both("job", "127.0.0.2", 7000), "only the guard stood between").to.deep.equal([
       "host sees 10.77.0.6",
@@ -175,36 +175,36 @@ describe("firewall on the real kernel", () => {
 
   it("serves a port bound to one host address only on that address", async () => {
     add(ports(WEB, [mapping("tcp", 8080, 80, "192.0.2.1"), mapping("udp", 8080, 80, "2001:db8::1")]));
-    expect(await askTcp(net.outside, "192.0.2.1", 8080)).to.equal("web sees 192.0.2.2");
-    expect(await askUdp(net.outside, "192.0.2.1", 8080, PROBE_MS)).to.equal("no answer");
-    expect(await askTcp(net.outside, "2001:db8::1", 8080, PROBE_MS)).to.equal("no answer");
-    expect(await askUdp(net.outside, "2001:db8::1", 8080)).to.equal("web sees 2001:db8::2");
-    expect(await both("job", "10.77.0.1", 8080, PROBE_MS)).to.deep.equal(nobody);
+    expect(await requestTcp(net.outside, "192.0.2.1", 8080)).to.equal("web sees 192.0.2.2");
+    expect(await requestUdp(net.outside, "192.0.2.1", 8080, PROBE_MS)).to.equal("no answer");
+    expect(await requestTcp(net.outside, "2001:db8::1", 8080, PROBE_MS)).to.equal("no answer");
+    expect(await requestUdp(net.outside, "2001:db8::1", 8080)).to.equal("web sees 2001:db8::2");
+    expect(await both("job", "10.77.0.1", 8080, PROBE_MS)).to.deep.equal(noAnswers);
   });
 
   it("preserves source addresses and disables hairpin without snat; masqAll hides all sources", async () => {
     add(ports(WEB, [mapping("tcp", 8080, 80)], { snat: false }));
-    expect(await askTcp(net.outside, "192.0.2.1", 8080)).to.equal("web sees 192.0.2.2");
-    expect(await askTcp(net.job, "192.0.2.1", 8080, PROBE_MS)).to.equal("no answer");
+    expect(await requestTcp(net.outside, "192.0.2.1", 8080)).to.equal("web sees 192.0.2.2");
+    expect(await requestTcp(net.job, "192.0.2.1", 8080, PROBE_MS)).to.equal("no answer");
     add(ports(JOB, [mapping("tcp", 9090, 80)], { masqAll: true }));
-    expect(await askTcp(net.outside, "192.0.2.1", 9090)).to.equal("job sees 10.77.0.1");
+    expect(await requestTcp(net.outside, "192.0.2.1", 9090)).to.equal("job sees 10.77.0.1");
   });
 
   it("conditions limit only their own container's mapping", async () => {
     add(ports(WEB, [mapping("tcp", 8080, 80)], { conditions: { 4: "ip saddr 192.0.2.0/24", 6: "iifname lo" } }));
     add(ports(JOB, [mapping("tcp", 9090, 80)]));
-    expect(await askTcp(net.outside, "192.0.2.1", 8080)).to.equal("web sees 192.0.2.2");
-    expect(await askTcp(net.outside, "2001:db8::1", 8080, PROBE_MS)).to.equal("no answer");
-    expect(await askTcp(net.job, "192.0.2.1", 8080, PROBE_MS)).to.equal("no answer");
-    expect(await askTcp(net.job, "192.0.2.1", 9090)).to.equal("job sees 10.77.0.1");
+    expect(await requestTcp(net.outside, "192.0.2.1", 8080)).to.equal("web sees 192.0.2.2");
+    expect(await requestTcp(net.outside, "2001:db8::1", 8080, PROBE_MS)).to.equal("no answer");
+    expect(await requestTcp(net.job, "192.0.2.1", 8080, PROBE_MS)).to.equal("no answer");
+    expect(await requestTcp(net.job, "192.0.2.1", 9090)).to.equal("job sees 10.77.0.1");
   });
 
   it("does not forward from excluded interfaces, except for the container's own traffic", async () => {
     add(ports(WEB, [mapping("tcp", 8080, 80)], { excludeDevices: ["br0", "br1"] }));
-    expect(await askTcp(net.outside, "192.0.2.1", 8080)).to.equal("web sees 192.0.2.2");
-    expect(await askTcp(net.job, "192.0.2.1", 8080, PROBE_MS)).to.equal("no answer");
-    expect(await askTcp(net.web, "192.0.2.1", 8080)).to.equal("web sees 10.77.0.1");
-    expect(await askTcp(net.web, "fd77::1", 8080)).to.equal("web sees fd77::1");
+    expect(await requestTcp(net.outside, "192.0.2.1", 8080)).to.equal("web sees 192.0.2.2");
+    expect(await requestTcp(net.job, "192.0.2.1", 8080, PROBE_MS)).to.equal("no answer");
+    expect(await requestTcp(net.web, "192.0.2.1", 8080)).to.equal("web sees 10.77.0.1");
+    expect(await requestTcp(net.web, "fd77::1", 8080)).to.equal("web sees fd77::1");
     remove(WEB);
     expect(ruleset(net.host)).to.equal("");
   });
@@ -236,14 +236,14 @@ describe("firewall on the real kernel", () => {
       ports(WEB, [mapping("tcp", 8080, 80)]),
     );
     expect(net.host.nftables.elements("ip", "dcos_host_ports", "ports")).to.have.length(1);
-    const heir = { ...WEB, containerId: "web-2" };
+    const successor = { ...WEB, containerId: "web-2" };
     add(
-      buildMasqueradeEntries({ owner: heir, addresses: WEB_ADDRESSES, excludes: [] }),
-      ports(WEB, [mapping("tcp", 8080, 80)], { owner: heir }),
+      buildMasqueradeEntries({ owner: successor, addresses: WEB_ADDRESSES, excludes: [] }),
+      ports(WEB, [mapping("tcp", 8080, 80)], { owner: successor }),
     );
-    expect(await askTcp(net.outside, "192.0.2.1", 8080)).to.equal("web sees 192.0.2.2");
+    expect(await requestTcp(net.outside, "192.0.2.1", 8080)).to.equal("web sees 192.0.2.2");
     expect(remove(WEB), "nothing of the former holder is left").to.deep.equal([]);
-    remove(heir);
+    remove(successor);
     expect(ruleset(net.host)).to.equal("");
   });
 
@@ -252,18 +252,18 @@ describe("firewall on the real kernel", () => {
     try {
       const first = ports(WEB, [mapping("udp", 5353, 80)]);
       add(first);
-      expect(await client.ask()).to.equal("web sees 192.0.2.2");
+      expect(await client.request()).to.equal("web sees 192.0.2.2");
       const removed = remove(WEB);
       const second = ports(JOB, [mapping("udp", 5353, 80)]);
       add(second);
-      expect(await client.ask(), "the old flow still holds").to.equal("web sees 192.0.2.2");
+      expect(await client.request(), "the old flow still holds").to.equal("web sees 192.0.2.2");
       flushUdpFlows(net.host, removed);
-      expect(await client.ask()).to.equal("job sees 192.0.2.2");
+      expect(await client.request()).to.equal("job sees 192.0.2.2");
       flushUdpFlows(net.host, remove(JOB));
-      expect(await client.ask(PROBE_MS)).to.equal("no answer");
+      expect(await client.request(PROBE_MS)).to.equal("no answer");
       add(first);
       flushUdpFlows(net.host, elementsOf(first));
-      expect(await client.ask(), "also a flow that began while nobody listened").to.equal("web sees 192.0.2.2");
+      expect(await client.request(), "also a flow that began while nobody listened").to.equal("web sees 192.0.2.2");
     } finally {
       client.close();
     }
@@ -274,7 +274,7 @@ describe("firewall on the real kernel", () => {
       { do: "route.add", route: { dst: parsePrefix("10.77.0.0/24"), gateway: parseIp("192.0.2.1") } },
     ]);
     add(buildMasqueradeEntries({ owner: JOB, addresses: JOB_ADDRESSES, excludes: [] }));
-    expect(await askUdp(net.job, "192.0.2.2", 99)).to.equal("outside sees 192.0.2.1");
+    expect(await requestUdp(net.job, "192.0.2.2", 99)).to.equal("outside sees 192.0.2.1");
     const flows = () => net.host.conntrack.list(4).filter(({ destinationPort }) => destinationPort === 99).length;
     expect(flows()).to.equal(1);
     flushUdpFlows(net.host, elementsOf(ports(WEB, [mapping("udp", 99, 80)])));
@@ -284,23 +284,23 @@ describe("firewall on the real kernel", () => {
   it("blocks MAC spoofing on a protected bridge port", async () => {
     const mac = net.web.link("eth0")?.mac ?? "";
     add(buildMacSpoofEntry(WEB, "vweb", mac));
-    expect(await askTcp(net.web, "10.77.0.6", 80)).to.equal("job sees 10.77.0.5");
+    expect(await requestTcp(net.web, "10.77.0.6", 80)).to.equal("job sees 10.77.0.5");
     servers.push(await serve(net.host, "host", 7000));
     net.web.apply([{ do: "link.set", dev: "eth0", set: { mac: "02:00:00:00:00:99" } }]);
-    expect(await both("web", "10.77.0.1", 7000, PROBE_MS)).to.deep.equal(nobody);
+    expect(await both("web", "10.77.0.1", 7000, PROBE_MS)).to.deep.equal(noAnswers);
     net.job.apply([{ do: "link.set", dev: "eth0", set: { mac: "02:00:00:00:00:98" } }]);
-    expect(await askTcp(net.job, "10.77.0.1", 7000), "others are free").to.equal("host sees 10.77.0.6");
+    expect(await requestTcp(net.job, "10.77.0.1", 7000), "others are free").to.equal("host sees 10.77.0.6");
     remove(WEB);
     expect(ruleset(net.host)).to.equal("");
     // After neighbor resolution fails, the kernel rejects connections to that neighbor for a few seconds.
-    await becomes(HANG_MS, () => askTcp(net.web, "10.77.0.1", 7000, PROBE_MS), "host sees 10.77.0.5");
+    await eventuallyEquals(HANG_MS, () => requestTcp(net.web, "10.77.0.1", 7000, PROBE_MS), "host sees 10.77.0.5");
   });
 
   it("handles concurrent changes from sixteen processes without errors or leaks", async () => {
     const worker = join(import.meta.dirname, "firewall-worker.ts");
     const children = Array.from({ length: 16 }, (_, index) =>
       net.host.enter(() =>
-        Bun.spawn([process.execPath, worker, net.folder, String(index + 2), "10"], {
+        Bun.spawn([process.execPath, worker, net.directory, String(index + 2), "10"], {
           stderr: "pipe",
           stdout: "ignore",
         }),
@@ -339,8 +339,8 @@ describe("firewall on the real kernel", () => {
     expect(gcFirewall(net.host, net.files, TABLES, "dcos", [WEB, JOB])).to.deep.equal([]);
     const removed = gcFirewall(net.host, net.files, TABLES, "dcos", [JOB]);
     expect(new Set(removed.map(({ comment }) => comment))).to.deep.equal(new Set(["dcos web-1 eth0"]));
-    expect(await askTcp(net.outside, "192.0.2.1", 9090)).to.equal("job sees 192.0.2.2");
-    expect(await askTcp(net.job, "192.0.2.2", 99)).to.equal("outside sees 192.0.2.1");
+    expect(await requestTcp(net.outside, "192.0.2.1", 9090)).to.equal("job sees 192.0.2.2");
+    expect(await requestTcp(net.job, "192.0.2.2", 99)).to.equal("outside sees 192.0.2.1");
     gcFirewall(net.host, net.files, TABLES, "dcos", []);
     gcFirewall(net.host, net.files, TABLES, "dcos-2", []);
     expect(ruleset(net.host)).to.equal("");

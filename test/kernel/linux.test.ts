@@ -33,7 +33,7 @@ describe("real kernel", () => {
     const fixture = openFixture(machine, directory, sendUdp);
     return {
       ...fixture,
-      folder: directory,
+      directory,
       close: () => {
         fixture.close();
         machine.close();
@@ -45,7 +45,7 @@ describe("real kernel", () => {
   kernelSuite(open);
 
   it("rejects a named pipe as a namespace without blocking", () => {
-    const { machine, folder: directory, close } = open();
+    const { machine, directory, close } = open();
     try {
       const path = join(directory, "pipe");
       expect(Bun.spawnSync(["mkfifo", path]).exitCode).to.equal(0);

@@ -5,7 +5,7 @@ import type { Kernel } from "../../kernel/kernel.ts";
 import { type CallInput, callPlugin, errorOf } from "../support/cni-host.ts";
 import { needsRoot } from "../support/needs-root.ts";
 import { PROBE_MS } from "../support/wait.ts";
-import { askTcp, askUdp, type FirewallNetwork, openFirewallNetwork, ruleset, serve } from "./firewall-network.ts";
+import { requestTcp, requestUdp, type FirewallNetwork, openFirewallNetwork, ruleset, serve } from "./firewall-network.ts";
 
 /** Runs the plugins in-process in a host namespace with bridge `br0` (see firewall-network.ts). */
 describe("port mapping plugins on the real kernel", () => {
@@ -22,7 +22,7 @@ describe("port mapping plugins on the real kernel", () => {
   });
 
   function container(name: string): { readonly kernel: Kernel; readonly path: string } {
-    const path = `${net.folder}/${name}`;
+    const path = `${net.directory}/${name}`;
     net.host.createNetns(path);
     undo.push(() => net.host.deleteNetns(path));
     const netns = net.host.openNetns(path);
@@ -54,7 +54,7 @@ describe("port mapping plugins on the real kernel", () => {
       hairpinMode: true,
       ipam: {
         type: "host-local",
-        dataDir: `${net.folder}/leases`,
+        dataDir: `${net.directory}/leases`,
         ranges: [
           [{ subnet: "10.77.0.0/24", rangeStart: "10.77.0.50" }],
           [{ subnet: "fd77::/64", rangeStart: "fd77::50" }],
@@ -82,13 +82,13 @@ describe("port mapping plugins on the real kernel", () => {
     expect([result.ip4.ip, result.ip6.ip]).to.deep.equal(["10.77.0.50/24", "fd77::50/64"]);
     const server = await serve(task.kernel, "task", 80);
     undo.push(() => server.close());
-    expect(await askTcp(net.outside, "192.0.2.1", 31300)).to.equal("task sees 192.0.2.2");
-    expect(await askUdp(net.outside, "2001:db8::1", 31300)).to.equal("task sees 2001:db8::2");
-    expect(await askTcp(net.host, "127.0.0.1", 31300)).to.equal("task sees 10.77.0.1");
-    expect(await askTcp(task.kernel, "192.0.2.1", 31300), "itself, though br0 is excluded").to.equal(
+    expect(await requestTcp(net.outside, "192.0.2.1", 31300)).to.equal("task sees 192.0.2.2");
+    expect(await requestUdp(net.outside, "2001:db8::1", 31300)).to.equal("task sees 2001:db8::2");
+    expect(await requestTcp(net.host, "127.0.0.1", 31300)).to.equal("task sees 10.77.0.1");
+    expect(await requestTcp(task.kernel, "192.0.2.1", 31300), "itself, though br0 is excluded").to.equal(
       "task sees 10.77.0.1",
     );
-    expect(await askTcp(net.job, "192.0.2.1", 31300, PROBE_MS), "a neighbour on br0").to.equal("no answer");
+    expect(await requestTcp(net.job, "192.0.2.1", 31300, PROBE_MS), "a neighbour on br0").to.equal("no answer");
     for (let times = 0; times < 2; times++) {
       const deleted = call("mesos-cni-port-mapper", "DEL", mesos(31300), { CNI_NETNS: undefined });
       expect(deleted.exitCode, deleted.stdout).to.equal(0);
@@ -121,20 +121,20 @@ describe("port mapping plugins on the real kernel", () => {
       runtimeConfig: { portMappings: [{ hostPort: 8080, containerPort: 80, protocol: "tcp", hostIP: "" }] },
       prevResult: {
         cniVersion: "1.0.0",
-        interfaces: [{ name: "br0" }, { name: "eth0", sandbox: `${net.folder}/web` }],
+        interfaces: [{ name: "br0" }, { name: "eth0", sandbox: `${net.directory}/web` }],
         ips: [
           { interface: 1, address: "10.77.0.5/24" },
           { interface: 1, address: "fd77::5/64" },
         ],
       },
     };
-    const env = { CNI_NETNS: `${net.folder}/web` };
+    const env = { CNI_NETNS: `${net.directory}/web` };
     const outcome = call("portmap", "ADD", config, env);
     expect(outcome.exitCode, outcome.stdout).to.equal(0);
     expect(JSON.parse(outcome.stdout)).to.deep.equal(config.prevResult);
-    expect(await askTcp(net.outside, "192.0.2.1", 8080)).to.equal("web sees 192.0.2.2");
-    expect(await askTcp(net.host, "127.0.0.1", 8080)).to.equal("web sees 10.77.0.1");
-    expect(await askTcp(net.job, "fd77::1", 8080)).to.equal("web sees fd77::1");
+    expect(await requestTcp(net.outside, "192.0.2.1", 8080)).to.equal("web sees 192.0.2.2");
+    expect(await requestTcp(net.host, "127.0.0.1", 8080)).to.equal("web sees 10.77.0.1");
+    expect(await requestTcp(net.job, "fd77::1", 8080)).to.equal("web sees fd77::1");
     expect(call("portmap", "CHECK", config, env).exitCode).to.equal(0);
     expect(call("portmap", "DEL", { cniVersion: "1.0.0", name: "podman" }).exitCode).to.equal(0);
     expect(ruleset(net.host)).to.equal("");
@@ -148,7 +148,7 @@ describe("port mapping plugins on the real kernel", () => {
       runtimeConfig: { portMappings: [{ hostPort: 8080, containerPort: 80 }] },
       prevResult: { cniVersion: "1.0.0", ips: [{ address: "10.77.0.5/24" }] },
     };
-    const error = errorOf(call("portmap", "ADD", config, { CNI_NETNS: `${net.folder}/web` }));
+    const error = errorOf(call("portmap", "ADD", config, { CNI_NETNS: `${net.directory}/web` }));
     expect(error.code).to.equal(7);
     expect(error.msg).to.include("syntax error");
     expect(ruleset(net.host)).to.equal("");
@@ -156,6 +156,6 @@ describe("port mapping plugins on the real kernel", () => {
 
   /** Lists the leases of network `dcos`. */
   function leases(): string[] {
-    return net.files.list(`${net.folder}/leases/dcos`).filter((name) => /^(10\.77|fd77)/.test(name));
+    return net.files.list(`${net.directory}/leases/dcos`).filter((name) => /^(10\.77|fd77)/.test(name));
   }
 });

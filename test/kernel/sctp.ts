@@ -32,13 +32,13 @@ export function sendSctpInit(
   frame.set([0x08, 0x00], 12);
   frame.set(ipHeader(addresses), ETHERNET_HEADER);
   frame.set(initPacket(ports), ETHERNET_HEADER + IP_HEADER);
-  const place = new Uint8Array(20);
-  new DataView(place.buffer).setUint16(0, AF_PACKET, true);
-  new DataView(place.buffer).setUint16(2, 0x0800);
-  new DataView(place.buffer).setUint32(4, link.index, true);
+  const socketAddress = new Uint8Array(20);
+  new DataView(socketAddress.buffer).setUint16(0, AF_PACKET, true);
+  new DataView(socketAddress.buffer).setUint16(2, 0x0800);
+  new DataView(socketAddress.buffer).setUint32(4, link.index, true);
   const descriptor = from.enter(() => systemCall("open a packet socket", "socket", AF_PACKET, SOCK_RAW, 0));
   try {
-    systemCall("bind the packet socket", "bind", descriptor, place, place.length);
+    systemCall("bind the packet socket", "bind", descriptor, socketAddress, socketAddress.length);
     systemCall("send a frame", "write", descriptor, frame, frame.length);
   } finally {
     trySystemCall("close", descriptor);

@@ -105,17 +105,17 @@ describe("socket diagnostics", () => {
 
   it("terminates both ends of a connection idempotently", async () => {
     const { port, accepted } = await server("127.0.0.1");
-    const doomed = await client("127.0.0.1", port);
+    const affected = await client("127.0.0.1", port);
     const kept = await client("127.0.0.1", port);
     const error = new Promise<string>((resolve) =>
-      doomed.once("error", ({ code }: NodeJS.ErrnoException) => resolve(code ?? "")),
+      affected.once("error", ({ code }: NodeJS.ErrnoException) => resolve(code ?? "")),
     );
     while (accepted.length < 2) await Bun.sleep(1);
     const reset = new Promise((resolve) =>
-      accepted.find(({ remotePort }) => remotePort === doomed.localPort)?.once("close", resolve),
+      accepted.find(({ remotePort }) => remotePort === affected.localPort)?.once("close", resolve),
     );
     const found = diag.connected("tcp", [{ ip: LOOPBACK, port }]);
-    const own = found.filter(({ id }) => new DataView(id.buffer).getUint16(0) === doomed.localPort);
+    const own = found.filter(({ id }) => new DataView(id.buffer).getUint16(0) === affected.localPort);
     expect(diag.destroy(own)).to.equal(1);
     expect(await error).to.equal("ECONNABORTED");
     await reset;

@@ -33,8 +33,8 @@ export function attemptCases(current: () => Fixture): void {
 
   it("apply throws the first error, after the whole batch", () => {
     const { kernel } = current();
-    const wrong = route("delete", "10.77.0.0/24");
-    expect(() => kernel.apply([wrong, remove("nothing"), bridge("br0")])).to.throw(describeOperation(wrong));
+    const invalid = route("delete", "10.77.0.0/24");
+    expect(() => kernel.apply([invalid, remove("nothing"), bridge("br0")])).to.throw(describeOperation(invalid));
     expect(kernel.link("br0")?.name).to.equal("br0");
   });
 

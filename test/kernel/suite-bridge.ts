@@ -31,7 +31,7 @@ const PROGRAM = { name: "dcos", load: () => ({ plugin, answer: executeCall }) };
 
 /** A host namespace, a container namespace and the leases of one test. */
 export class BridgeBench {
-  readonly folder = mkdtempSync(join(tmpdir(), "dcos-net-bridge-"));
+  readonly directory = mkdtempSync(join(tmpdir(), "dcos-net-bridge-"));
   readonly container: ReturnType<Fixture["another"]>;
   /** The real file system, with locks private to this test. */
   readonly files: Files = {
@@ -47,7 +47,7 @@ export class BridgeBench {
   }
 
   #own(path: string): string {
-    return path.startsWith("/run/") ? join(this.folder, path.slice(path.lastIndexOf("/"))) : path;
+    return path.startsWith("/run/") ? join(this.directory, path.slice(path.lastIndexOf("/"))) : path;
   }
 
   /** Returns a configuration with one IPv4 range and the given overrides. */
@@ -59,13 +59,13 @@ export class BridgeBench {
       bridge: "br0",
       isGateway: true,
       ipam: this.ipam({ subnet: "10.1.0.0/24" }),
-      dcosNet: { logFile: join(this.folder, "cni.log") },
+      dcosNet: { logFile: join(this.directory, "cni.log") },
       ...changes,
     };
   }
 
   ipam(changes: Config): Config {
-    return { type: "host-local", dataDir: join(this.folder, "leases"), routes: [{ dst: "0.0.0.0/0" }], ...changes };
+    return { type: "host-local", dataDir: join(this.directory, "leases"), routes: [{ dst: "0.0.0.0/0" }], ...changes };
   }
 
   call(verb: string, config: Config, env: Env = {}, files = this.files): Answer {
@@ -109,7 +109,7 @@ export class BridgeBench {
   /** Names of the lease files. */
   leases(): string[] {
     try {
-      return readdirSync(join(this.folder, "leases/net")).filter(
+      return readdirSync(join(this.directory, "leases/net")).filter(
         (name) => /^[0-9a-f]*[.:]/.test(name) && !name.startsWith("last"),
       );
     } catch {
@@ -136,7 +136,7 @@ export class BridgeBench {
 
   close(): void {
     this.fixture.close();
-    rmSync(this.folder, { recursive: true, force: true });
+    rmSync(this.directory, { recursive: true, force: true });
   }
 }
 
@@ -230,12 +230,12 @@ export function bridgeSuite(open: () => Fixture): void {
     it("takes the container's MAC address from runtimeConfig, then args.cni, then CNI_ARGS", () => {
       const macs = ["02:00:00:00:00:0a", "02:00:00:00:00:0b", "02:00:00:00:00:0c"] as const;
       const env = { CNI_ARGS: `IgnoreUnknown=1;MAC=${macs[2]}` };
-      const wishes = [
+      const requests = [
         bench.config({ runtimeConfig: { mac: macs[0] }, args: { cni: { mac: macs[1] } } }),
         bench.config({ args: { cni: { mac: macs[1] } } }),
         bench.config(),
       ];
-      for (const [index, config] of wishes.entries()) {
+      for (const [index, config] of requests.entries()) {
         bench.succeed("ADD", config, env);
         expect(bench.container.kernel.link("eth0")?.mac).to.equal(macs[index]);
         bench.succeed("DEL", config, env);
@@ -263,16 +263,16 @@ export function bridgeSuite(open: () => Fixture): void {
       const config = bench.config();
       bench.succeed("ADD", config);
       const held = lockAttachment(bench.files, { network: "net", containerId: "c1", ifname: "eth0" });
-      const impatient: Files = {
+      const nonBlockingFiles: Files = {
         ...bench.files,
         lockByte: (path, offset) => bench.files.lockByte(path, offset, 0),
       };
-      const refusal = bench.fail("DEL", config, {}, impatient);
+      const refusal = bench.fail("DEL", config, {}, nonBlockingFiles);
       expect(refusal.msg).to.include("another process has held the lock");
       expect(bench.leases()).to.deep.equal(["10.1.0.2"]);
-      bench.succeed("DEL", config, { CNI_IFNAME: "eth1" }, impatient);
+      bench.succeed("DEL", config, { CNI_IFNAME: "eth1" }, nonBlockingFiles);
       held.release();
-      bench.succeed("DEL", config, {}, impatient);
+      bench.succeed("DEL", config, {}, nonBlockingFiles);
       bench.expectNothingLeft();
     });
 
@@ -398,7 +398,7 @@ export function bridgeSuite(open: () => Fixture): void {
       kernel.apply([{ do: "link.set", dev: port, set: { master: null } }]);
       kernel.apply([{ do: "link.delete", dev: port }]);
       expect(bench.fail("CHECK", config).msg).to.include("interface eth0");
-      rmSync(join(bench.folder, "leases/net/10.1.0.2"));
+      rmSync(join(bench.directory, "leases/net/10.1.0.2"));
       expect(bench.fail("CHECK", config).msg).to.include("Failed to find address");
     });
 
@@ -428,8 +428,8 @@ export function bridgeSuite(open: () => Fixture): void {
       const attachment = { network: "another", containerId: "c9", ifname: "eth0" };
       const name = hostLinkName(attachment);
       const add = { kind: "veth", name, mac: hostMac(name), peer: { name: "eth9" } } as const;
-      const stranger = { ...add, name: "veth00000001", mac: "02:00:00:00:00:01", peer: { name: "eth8" } } as const;
-      bench.fixture.kernel.apply([add, stranger].map((link) => ({ do: "link.add", link })));
+      const foreign = { ...add, name: "veth00000001", mac: "02:00:00:00:00:01", peer: { name: "eth8" } } as const;
+      bench.fixture.kernel.apply([add, foreign].map((link) => ({ do: "link.add", link })));
       const config = bench.config({ "cni.dev/valid-attachments": [] });
       const running = lockAttachment(bench.files, attachment);
       bench.succeed("GC", config);
@@ -442,7 +442,7 @@ export function bridgeSuite(open: () => Fixture): void {
     it("removes firewall entries even if there is no record of them", () => {
       const config = bench.config({ ipMasq: true, "cni.dev/valid-attachments": [] });
       bench.succeed("ADD", config);
-      rmSync(join(bench.folder, "firewall.lock"));
+      rmSync(join(bench.directory, "firewall.lock"));
       bench.succeed("GC", config);
       bench.expectNothingLeft();
     });

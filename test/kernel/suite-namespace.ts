@@ -137,8 +137,8 @@ export function namespaceCases(current: () => Fixture): void {
     expect(kernel.sysctl("net/ipv4/no_such_setting")).to.equal(undefined);
     const error = thrownBy(() => kernel.setSysctl("net/ipv4/no_such_setting", "1"));
     expect(error).to.be.instanceOf(NetError).and.to.include({ errno: "ENOENT", code: "unsupported" });
-    const wrong = thrownBy(() => kernel.setSysctl("net/ipv4/ip_forward", "many"));
-    expect(hasErrno(wrong, "EINVAL")).to.equal(true);
+    const invalid = thrownBy(() => kernel.setSysctl("net/ipv4/ip_forward", "many"));
+    expect(hasErrno(invalid, "EINVAL")).to.equal(true);
   });
 
   it("treats a sysctl outside net as a programming error", () => {

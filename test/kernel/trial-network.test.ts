@@ -17,21 +17,21 @@ describe("probes with real packets", () => {
   });
 
   it("make `auto` skip a data plane that installs but forwards no traffic", () => {
-    const sound = (kernel: Kernel) => openNftablesDataplane(kernel, systemClock);
-    const idle = (kernel: Kernel) => Object.assign(sound(kernel), { apply: () => [undefined] });
-    const reasonWith = (first: typeof sound) => {
+    const openWorkingDataplane = (kernel: Kernel) => openNftablesDataplane(kernel, systemClock);
+    const idle = (kernel: Kernel) => Object.assign(openWorkingDataplane(kernel), { apply: () => [undefined] });
+    const reasonWith = (first: typeof openWorkingDataplane) => {
       using scratch = new ScratchNamespaces(openLinux());
       const openers = withSelfTest(
         new Map([
           ["nftables", first],
-          ["ipvs", sound],
+          ["ipvs", openWorkingDataplane],
         ]),
       );
       const { dataplane, reason } = chooseDataplane(openers, scratch.namespace().kernel, "auto");
       dataplane.close();
       return reason;
     };
-    expect(reasonWith(sound)).to.not.include("unavailable");
+    expect(reasonWith(openWorkingDataplane)).to.not.include("unavailable");
     expect(reasonWith(idle)).to.match(/nftables is unavailable: .*a test connection failed/);
   });
 });

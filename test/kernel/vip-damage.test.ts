@@ -38,17 +38,17 @@ describe("external deletion of data plane objects", () => {
   it("socket: restores and reports each object", function () {
     const reason = bpfSandboxUnavailable();
     if (reason !== undefined) skipBecause(this, reason);
-    const place = openBpfSandbox();
+    const sandbox = openBpfSandbox();
     try {
       const damages = expectRepairs(
-        () => openSocketDataplane(place),
+        () => openSocketDataplane(sandbox),
         network.node,
-        () => [...links(place), ...maps(place)],
+        () => [...links(sandbox), ...maps(sandbox)],
       );
       expect(damages.filter((what) => what.startsWith("link "))).to.have.length.greaterThan(5);
       expect(damages.filter((what) => what.startsWith("element "))).to.have.length.greaterThan(10);
     } finally {
-      place.close();
+      sandbox.close();
     }
   });
 });
@@ -141,12 +141,12 @@ function mapElements(name: MapName, path: string): VipDamage[] {
   if (map === undefined) return [];
   const { count, keys } = map.dump();
   map.close();
-  return Array.from({ length: count }, (_, place) => ({
-    what: `element ${place} of map ${name}`,
+  return Array.from({ length: count }, (_, sandbox) => ({
+    what: `element ${sandbox} of map ${name}`,
     do() {
       const size = MAPS[name].keyBytes;
       const open = BpfMap.pinned(path, MAPS[name]);
-      open?.delete(keys.slice(place * size, (place + 1) * size));
+      open?.delete(keys.slice(sandbox * size, (sandbox + 1) * size));
       open?.close();
     },
   }));

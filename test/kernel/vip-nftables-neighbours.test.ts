@@ -20,8 +20,8 @@ const [FAR] = far;
 describe("virtual IPs on nftables alongside other dcos-net tables", () => {
   let network: VipNetwork;
   const peers: Peer[] = [];
-  const start = async (place: "node" | "client" | "far" | "job"): Promise<Peer> => {
-    const peer = await startPeer(network[place]);
+  const start = async (location: "node" | "client" | "far" | "job"): Promise<Peer> => {
+    const peer = await startPeer(network[location]);
     peers.push(peer);
     return peer;
   };
@@ -58,8 +58,8 @@ describe("virtual IPs on nftables alongside other dcos-net tables", () => {
     expect(network.node.nftables.chains("ip", HOST_PORTS[4].name)).to.include("prerouting");
     want(service("tcp 11.0.0.1:80", [FAR]));
     for (const peer of [job, await start("node")]) {
-      expect(await peer.ask({ address: "11.0.0.1", port: 80 }, 3)).to.deep.equal({ [FAR]: 3 });
-      expect(await peer.ask({ address: node, port: 80 }, 3)).to.deep.equal({ [client]: 3 });
+      expect(await peer.probe({ address: "11.0.0.1", port: 80 }, 3)).to.deep.equal({ [FAR]: 3 });
+      expect(await peer.probe({ address: node, port: 80 }, 3)).to.deep.equal({ [client]: 3 });
     }
   });
 
@@ -73,9 +73,9 @@ describe("virtual IPs on nftables alongside other dcos-net tables", () => {
     const overlay: Overlay = { name: "shut", enabled: true, isolated: true, v4, v6: undefined };
     network.node.nftables.run(buildIsolationCommands([overlay]));
     want(service("tcp 11.0.0.1:80", [FAR]));
-    expect(await isolated.ask({ address: FAR, port: BACKEND_PORT }, 1), "directly").to.not.have.property(FAR);
-    expect(await isolated.ask({ address: "11.0.0.1", port: 80 }, 3)).to.deep.equal({ [FAR]: 3 });
-    const [refusal] = Object.keys(await isolated.ask({ address: "11.0.0.1", port: 81 }, 1));
+    expect(await isolated.probe({ address: FAR, port: BACKEND_PORT }, 1), "directly").to.not.have.property(FAR);
+    expect(await isolated.probe({ address: "11.0.0.1", port: 80 }, 3)).to.deep.equal({ [FAR]: 3 });
+    const [refusal] = Object.keys(await isolated.probe({ address: "11.0.0.1", port: 81 }, 1));
     expect(refusal).to.be.oneOf(["refused", "unreachable"]);
   });
 
@@ -85,8 +85,8 @@ describe("virtual IPs on nftables alongside other dcos-net tables", () => {
     await elsewhere.serve({ protocol: "tcp", address: FAR, port: BACKEND_PORT });
     want(service("tcp 11.0.0.1:80", [FAR]));
     for (const peer of [web, host]) {
-      expect(await peer.ask({ address: "11.0.0.1", port: 81 }, 1)).to.deep.equal({ refused: 1 });
-      expect(await peer.ask({ address: node, port: 81 }, 1)).to.deep.equal({ [node]: 1 });
+      expect(await peer.probe({ address: "11.0.0.1", port: 81 }, 1)).to.deep.equal({ refused: 1 });
+      expect(await peer.probe({ address: node, port: 81 }, 1)).to.deep.equal({ [node]: 1 });
     }
   });
 });

@@ -35,10 +35,10 @@ describe("virtual IP reconciler with failing calls to the real kernel", () => {
   const planeOf = (kernel: Kernel) => openNftablesDataplane(kernel, systemClock);
 
   it("converges on nftables", () => {
-    const went = expectConvergence(open, planeOf, 40);
-    expect(went.failures).to.be.greaterThan(40);
-    expect(went.refusals).to.be.greaterThan(5);
-    expect(went.failedPasses).to.be.greaterThan(5);
+    const stats = expectConvergence(open, planeOf, 40);
+    expect(stats.failures).to.be.greaterThan(40);
+    expect(stats.refusals).to.be.greaterThan(5);
+    expect(stats.failedPasses).to.be.greaterThan(5);
   });
 
   const WEB = [service("tcp 11.0.0.1:80", ["9.0.1.5", "9.0.1.6"]), service("tcp [fd11::1]:80", ["fd01:b::5"])];

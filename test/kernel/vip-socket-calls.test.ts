@@ -25,7 +25,7 @@ import {
   testCgroups,
   withExclusiveProgram,
 } from "../support/bpf-sandbox.ts";
-import { becomes } from "../support/lab.ts";
+import { eventuallyEquals } from "../support/lab.ts";
 import { skipBecause } from "../support/needs-root.ts";
 import { SEED } from "../support/seed.ts";
 import { service, sorted } from "../support/vip-services.ts";
@@ -45,7 +45,7 @@ function ownCgroup(): string {
 }
 
 /** Starts a loopback server that sends its name to each client. */
-async function greeter(name: string, host = "127.0.0.1"): Promise<{ readonly port: number; readonly server: Server }> {
+async function startGreetingServer(name: string, host = "127.0.0.1"): Promise<{ readonly port: number; readonly server: Server }> {
   const server = createServer((socket) => {
     socket.on("error", () => undefined);
     socket.write(name);
@@ -130,26 +130,26 @@ function onLoopback(name: string, ports: readonly (number | readonly [port: numb
 
 describe("socket-level load balancing", () => {
   const undo: (() => void)[] = [];
-  let place: BpfSandbox;
+  let sandbox: BpfSandbox;
   let plane: Dataplane;
 
   const want = (...services: readonly Service[]): void => {
     const changes = planServices(plane.read(), services);
     expect(plane.apply(changes)).to.deep.equal(changes.map(() => undefined));
   };
-  const openPlace = (): { readonly place: BpfSandbox; readonly plane: Dataplane } => {
-    const made = openBpfSandbox();
-    undo.push(() => made.close());
-    const opened = openSocketDataplane(made);
+  const openSandbox = (): { readonly sandbox: BpfSandbox; readonly plane: Dataplane } => {
+    const newSandbox = openBpfSandbox();
+    undo.push(() => newSandbox.close());
+    const opened = openSocketDataplane(newSandbox);
     undo.push(() => {
       opened.remove();
       opened.close();
     });
     opened.prepare();
-    return { place: made, plane: opened };
+    return { sandbox: newSandbox, plane: opened };
   };
-  const greet = async (name: string, host?: string): Promise<number> => {
-    const { port, server } = await greeter(name, host);
+  const serveGreeting = async (name: string, host?: string): Promise<number> => {
+    const { port, server } = await startGreetingServer(name, host);
     undo.push(() => server.close());
     return port;
   };
@@ -169,7 +169,7 @@ describe("socket-level load balancing", () => {
     return socket;
   };
   const map = (name: MapName): BpfMap => {
-    const found = BpfMap.pinned(`${place.pins}/maps/${name}`, MAPS[name]);
+    const found = BpfMap.pinned(`${sandbox.pins}/maps/${name}`, MAPS[name]);
     if (found === undefined) throw new Error(`no map ${name}`);
     undo.push(() => found.close());
     return found;
@@ -181,15 +181,15 @@ describe("socket-level load balancing", () => {
   const held = (): string[] => {
     const { values, count } = map("connections").dump();
     return Array.from({ length: count }, (_, part) =>
-      values.subarray(part * PART.bytes + PART.held, part * PART.bytes + PART.places).toHex(),
+      values.subarray(part * PART.bytes + PART.held, part * PART.bytes + PART.cells).toHex(),
     );
   };
   /** Marks every slot in the connections map as occupied. */
-  const takePlaces = (): void => {
+  const occupySlots = (): void => {
     const { keys, values, count } = map("connections").dump();
     const view = new DataView(values.buffer, values.byteOffset);
     for (let part = 0; part < count; part++) {
-      for (let at = PART.held; at < PART.places; at += 8) view.setBigUint64(part * PART.bytes + at, 1n, true);
+      for (let at = PART.held; at < PART.cells; at += 8) view.setBigUint64(part * PART.bytes + at, 1n, true);
     }
     map("connections").setMany({ keys, values, count }, (_, error) => {
       throw error;
@@ -202,7 +202,7 @@ describe("socket-level load balancing", () => {
     ) as MapDescriptors;
     const instructions = assembleSocketProgram(hook, { maps: descriptors, isRecent });
     const program = loadProgram({ name: "next_version", hook, instructions });
-    const link = CgroupLink.pinned(`${place.pins}/links/${hook}`);
+    const link = CgroupLink.pinned(`${sandbox.pins}/links/${hook}`);
     link?.update(program);
     link?.close();
     closeProgram(program);
@@ -215,9 +215,9 @@ describe("socket-level load balancing", () => {
   });
   beforeEach(() => {
     const home = ownCgroup();
-    ({ place, plane } = openPlace());
+    ({ sandbox, plane } = openSandbox());
     undo.push(() => enterCgroup(home));
-    enterCgroup(place.cgroup);
+    enterCgroup(sandbox.cgroup);
   });
   afterEach(() => {
     for (const step of undo.splice(0).reverse()) step();
@@ -225,8 +225,8 @@ describe("socket-level load balancing", () => {
 
   it("reports the virtual IP as the peer address", async () => {
     want(
-      onLoopback("tcp 11.0.0.1:80", [await greet("four")]),
-      onLoopback("tcp [fd11::1]:80", [await greet("six", "::1")]),
+      onLoopback("tcp 11.0.0.1:80", [await serveGreeting("four")]),
+      onLoopback("tcp [fd11::1]:80", [await serveGreeting("six", "::1")]),
     );
     for (const [host, name, family] of [
       ["11.0.0.1", "four", "IPv4"],
@@ -243,7 +243,7 @@ describe("socket-level load balancing", () => {
   });
 
   it("reports the backend as the peer of a direct connection", async () => {
-    const port = await greet("direct");
+    const port = await serveGreeting("direct");
     want(onLoopback("tcp 11.0.0.1:80", [port]));
     const { socket } = await dial("127.0.0.1", port);
     expect(socket.remotePort).to.equal(port);
@@ -274,9 +274,9 @@ describe("socket-level load balancing", () => {
       const socket = await connected(type, host, 53);
       expect(socket.remoteAddress().address).to.equal(shown);
       expect(socket.remoteAddress().port).to.equal(53);
-      const heard = next(socket);
+      const received = next(socket);
       socket.send("hello");
-      expect(await heard).to.equal(`served from ${shown}:53`);
+      expect(await received).to.equal(`served from ${shown}:53`);
     });
   }
 
@@ -289,16 +289,16 @@ describe("socket-level load balancing", () => {
   it("terminates only the connected UDP sockets of a removed backend", async () => {
     const [first, second] = [await answer("first"), await answer("second")];
     want(onLoopback("udp 11.0.0.1:53", [first]));
-    const doomed = await connected("udp4", "11.0.0.1", 53);
+    const affected = await connected("udp4", "11.0.0.1", 53);
     want(onLoopback("udp 11.0.0.1:53", [[first, 0], second]));
     const kept = await connected("udp4", "11.0.0.1", 53);
-    const end = next(doomed);
+    const end = next(affected);
     want(onLoopback("udp 11.0.0.1:53", [second]));
-    doomed.send("hello", () => undefined);
+    affected.send("hello", () => undefined);
     expect(await end).to.be.oneOf(["ECONNABORTED", "EDESTADDRREQ"]);
-    const heard = next(kept);
+    const received = next(kept);
     kept.send("hello");
-    expect(await heard).to.equal("second from 11.0.0.1:53");
+    expect(await received).to.equal("second from 11.0.0.1:53");
   });
 
   it("keeps an unconnected UDP socket on a zero-weight backend and sends new sockets elsewhere", async () => {
@@ -322,12 +322,12 @@ describe("socket-level load balancing", () => {
 
   const cases: readonly [where: string, prepare: () => void][] = [
     ["with free slots", () => undefined],
-    ["with all slots occupied", takePlaces],
+    ["with all slots occupied", occupySlots],
     ["with programs for older kernels", () => replaceProgram("connect4", false)],
   ];
   for (const [where, prepare] of cases) {
     it(`counts connections, reports the virtual IP as their peer and terminates them with their backend (${where})`, async () => {
-      const port = await greet("counted");
+      const port = await serveGreeting("counted");
       want(onLoopback("tcp 11.0.0.1:80", [port]));
       prepare();
       const before = held();
@@ -345,7 +345,7 @@ describe("socket-level load balancing", () => {
       const end = ended(second.socket);
       want(onLoopback("tcp 11.0.0.1:80", []));
       expect(await end).to.equal("ECONNABORTED");
-      await becomes(HANG_MS, async () => noted().join(), "");
+      await eventuallyEquals(HANG_MS, async () => noted().join(), "");
       expect(held()).to.deep.equal(before);
     });
   }
@@ -366,28 +366,28 @@ describe("socket-level load balancing", () => {
   }
 
   it("does not affect processes outside the cgroup", async () => {
-    const port = await greet("inside");
+    const port = await serveGreeting("inside");
     want(onLoopback("tcp 127.0.0.1:81", [port]));
     expect(await greetingOf("127.0.0.1", 81)).to.equal("inside");
     enterCgroup(testCgroups());
     expect(await dial("127.0.0.1", 81).catch((error: Error) => error.message)).to.equal("ECONNREFUSED");
-    enterCgroup(place.cgroup);
+    enterCgroup(sandbox.cgroup);
   });
 
   it("isolates data planes in separate cgroups", async () => {
-    const other = openPlace();
-    want(onLoopback("tcp 11.0.0.1:80", [await greet("mine")]));
+    const other = openSandbox();
+    want(onLoopback("tcp 11.0.0.1:80", [await serveGreeting("mine")]));
     expect(other.plane.read()).to.deep.equal([]);
-    const changes = planServices([], [onLoopback("tcp 11.0.0.1:80", [await greet("theirs")])]);
+    const changes = planServices([], [onLoopback("tcp 11.0.0.1:80", [await serveGreeting("theirs")])]);
     expect(other.plane.apply(changes)).to.deep.equal([undefined]);
     expect(await greetingOf("11.0.0.1")).to.equal("mine");
-    enterCgroup(other.place.cgroup);
+    enterCgroup(other.sandbox.cgroup);
     expect(await greetingOf("11.0.0.1")).to.equal("theirs");
-    enterCgroup(place.cgroup);
+    enterCgroup(sandbox.cgroup);
   });
 
   it("keeps accepting connections while services and programs are replaced", async () => {
-    const ports = [await greet("a"), await greet("b"), await greet("c")];
+    const ports = [await serveGreeting("a"), await serveGreeting("b"), await serveGreeting("c")];
     const variants = ports.map((gone) =>
       onLoopback(
         "tcp 11.0.0.1:80",
@@ -397,20 +397,20 @@ describe("socket-level load balancing", () => {
     want(onLoopback("tcp 11.0.0.1:80", ports));
     let dialled = 0;
     let stop = false;
-    const hammer = async (): Promise<void> => {
+    const connectRepeatedly = async (): Promise<void> => {
       for (; !stop; dialled++) {
         const { socket } = await dial("11.0.0.1");
         socket.destroy();
       }
     };
-    const hammers = Promise.all([hammer(), hammer(), hammer()]);
+    const hammers = Promise.all([connectRepeatedly(), connectRepeatedly(), connectRepeatedly()]);
     for (let round = 0; round < ROUNDS || dialled < ROUNDS; round++) {
       // Change only weights, because removing a backend would terminate its connections.
       const present = variants[round % 3];
       const all = ports.map((port) => [port, present?.backends.some((each) => each.port === port) ? 1 : 0] as const);
       want(onLoopback("tcp 11.0.0.1:80", all));
       if (round % 3 === 0) replaceProgram("connect4", true);
-      if (round % 3 === 1) expect(plane.prepare().made).to.deep.equal(["BPF program connect4"]);
+      if (round % 3 === 1) expect(plane.prepare().created).to.deep.equal(["BPF program connect4"]);
       await Bun.sleep(2);
     }
     stop = true;
@@ -418,11 +418,11 @@ describe("socket-level load balancing", () => {
   });
 
   it("preserves and adopts the state of a killed process", async () => {
-    const port = await greet("survivor");
+    const port = await serveGreeting("survivor");
     plane.remove();
     const program = `
       import { openSocketDataplane } from "${join(import.meta.dir, "../../l4lb/dataplanes/socket.ts")}";
-      const plane = openSocketDataplane(${JSON.stringify(place)});
+      const plane = openSocketDataplane(${JSON.stringify(sandbox)});
       plane.prepare();
       const loopback = { ip: { family: 4, value: 0x7f000001n }, port: ${port}, weight: 1 };
       const ip = { family: 4, value: 0x0b000001n };
@@ -433,7 +433,7 @@ describe("socket-level load balancing", () => {
     expect(child.signalCode).to.equal("SIGKILL");
     const { socket, greeting } = await dial("11.0.0.1");
     expect(greeting).to.equal("survivor");
-    expect(plane.prepare().made).to.deep.equal([]);
+    expect(plane.prepare().created).to.deep.equal([]);
     expect(plane.read()).to.deep.equal([onLoopback("tcp 11.0.0.1:80", [port])]);
     const end = ended(socket);
     want();
@@ -442,38 +442,38 @@ describe("socket-level load balancing", () => {
 
   it("reports an exclusively attached hook and leaves no partial state", async () => {
     plane.remove();
-    withExclusiveProgram(place.cgroup, "connect6", () => {
+    withExclusiveProgram(sandbox.cgroup, "connect6", () => {
       expect(() => plane.prepare()).to.throw(/cgroup hook connect6: EPERM .*is attached exclusively/);
     });
-    expect(existsSync(place.pins)).to.equal(false);
-    expect(programsOf(place.cgroup, "connect4")).to.deep.equal([]);
-    expect(plane.prepare().made).to.include("BPF link connect6");
-    want(onLoopback("tcp 11.0.0.1:80", [await greet("later")]));
+    expect(existsSync(sandbox.pins)).to.equal(false);
+    expect(programsOf(sandbox.cgroup, "connect4")).to.deep.equal([]);
+    expect(plane.prepare().created).to.include("BPF link connect6");
+    want(onLoopback("tcp 11.0.0.1:80", [await serveGreeting("later")]));
     expect(await greetingOf("11.0.0.1")).to.equal("later");
   });
 
   it("recreates objects that were deleted between runs", async () => {
     const services = [
-      onLoopback("tcp 11.0.0.1:80", [await greet("again")]),
-      onLoopback("tcp 11.0.0.1:81", [await greet("other")]),
+      onLoopback("tcp 11.0.0.1:80", [await serveGreeting("again")]),
+      onLoopback("tcp 11.0.0.1:81", [await serveGreeting("other")]),
     ];
     const pins = ["state", "slots", "services", "members"].map((name) => `maps/${name}`);
     for (const pin of [...pins, "links/connect4", "links/release"]) {
       want(...services);
       plane.close();
-      rmSync(join(place.pins, pin));
-      expect(plane.prepare().made, pin).to.not.deep.equal([]);
+      rmSync(join(sandbox.pins, pin));
+      expect(plane.prepare().created, pin).to.not.deep.equal([]);
       want(...services.map((each) => ({ ...each, affinity: 1 })));
       want(...services);
       expect(sorted(plane.read()), pin).to.deep.equal(services);
       expect(await greetingOf("11.0.0.1"), pin).to.equal("again");
       expect(await greetingOf("11.0.0.1", 81), pin).to.equal("other");
-      expect(plane.prepare().made, pin).to.deep.equal([]);
+      expect(plane.prepare().created, pin).to.deep.equal([]);
     }
   });
 
   it("cleans up an interrupted update only after the plan has had a chance to complete it", async () => {
-    const port = await greet("half");
+    const port = await serveGreeting("half");
     want(onLoopback("tcp 11.0.0.1:80", [port]));
     const { socket } = await dial("11.0.0.1");
     const end = ended(socket);
@@ -486,13 +486,13 @@ describe("socket-level load balancing", () => {
     expect(map("members").get(pairKey(kept, kept.backends[0] ?? { ip: kept.ip, port })), "may be wanted").to.not.equal(
       undefined,
     );
-    expect(plane.prepare().made).to.deep.equal(["leftovers in BPF maps"]);
+    expect(plane.prepare().created).to.deep.equal(["leftovers in BPF maps"]);
     expect(await end).to.equal("ECONNABORTED");
     for (const name of ["members", "slots", "addresses"] as const) {
       expect(map(name).dump().count, name).to.equal(0);
     }
-    await becomes(HANG_MS, async () => noted().join(), "");
-    expect(plane.prepare().made).to.deep.equal([]);
+    await eventuallyEquals(HANG_MS, async () => noted().join(), "");
+    expect(plane.prepare().created).to.deep.equal([]);
   });
 
   it("rejects an IPv4-mapped address, which the programs cannot distinguish from IPv4", () => {
@@ -513,7 +513,7 @@ describe("socket-level load balancing", () => {
     map("slots").setMany({ keys, values: new Uint8Array(count * valueBytes), count }, (_, error) => {
       throw error;
     });
-    const small = onLoopback("tcp 11.0.0.1:80", [await greet("small")]);
+    const small = onLoopback("tcp 11.0.0.1:80", [await serveGreeting("small")]);
     const large = onLoopback("tcp 11.0.0.2:80", [1, 2, 3, 4, 5, 6]);
     const outcome = plane.apply(
       [small, large].map((each): Change => ({ do: "put", service: each, before: undefined })),
@@ -529,7 +529,7 @@ describe("socket-level load balancing", () => {
   });
 
   it("updates a large service in place and preserves backend counters", async () => {
-    const port = await greet("any", "0.0.0.0");
+    const port = await serveGreeting("any", "0.0.0.0");
     const weights = new Map(Array.from({ length: 260 }, (_, index) => [index, 1]));
     const large = (): Service => {
       const backends = [...weights]
@@ -551,7 +551,7 @@ describe("socket-level load balancing", () => {
         else weights.set(index, weight);
       }
       want(large());
-      expect([plane.read(), plane.prepare().made, version()]).to.deep.equal([[large()], [], first]);
+      expect([plane.read(), plane.prepare().created, version()]).to.deep.equal([[large()], [], first]);
       for (const [ip, total] of totals()) expect(total).to.equal(before.get(ip) ?? 0);
     }
     weights.set(0, 2);

@@ -37,13 +37,13 @@ function unmount(directory: string): void {
 let opened: BpfSandbox | undefined;
 const foreign: CgroupLink[] = [];
 
-function place(): BpfSandbox {
+function sandbox(): BpfSandbox {
   if (opened === undefined) throw new Error("there is no control group yet");
   return opened;
 }
 
 function link(hook: CgroupHook): CgroupLink {
-  const found = CgroupLink.pinned(`${place().pins}/links/${hook}`);
+  const found = CgroupLink.pinned(`${sandbox().pins}/links/${hook}`);
   if (found === undefined) throw new Error(`no link ${hook}`);
   return found;
 }
@@ -66,7 +66,7 @@ function linkDamages(hook: CgroupHook): VipDamage[] {
         found.close();
       },
     },
-    { what: `pin of link ${hook} removed`, do: () => rmSync(`${place().pins}/links/${hook}`) },
+    { what: `pin of link ${hook} removed`, do: () => rmSync(`${sandbox().pins}/links/${hook}`) },
   ];
 }
 
@@ -75,7 +75,7 @@ function mapDamages(name: MapName): VipDamage[] {
     {
       what: `an element of ${name} deleted`,
       do() {
-        const map = BpfMap.pinned(`${place().pins}/maps/${name}`, MAPS[name]);
+        const map = BpfMap.pinned(`${sandbox().pins}/maps/${name}`, MAPS[name]);
         if (map === undefined) throw new Error(`no map ${name}`);
         map.delete(map.dump().keys.slice(0, map.spec.keyBytes));
         map.close();
@@ -84,7 +84,7 @@ function mapDamages(name: MapName): VipDamage[] {
     {
       what: `an element of ${name} overwritten`,
       do() {
-        const map = BpfMap.pinned(`${place().pins}/maps/${name}`, MAPS[name]);
+        const map = BpfMap.pinned(`${sandbox().pins}/maps/${name}`, MAPS[name]);
         if (map === undefined) throw new Error(`no map ${name}`);
         map.set(map.dump().keys.slice(0, map.spec.keyBytes), new Uint8Array(map.spec.valueBytes).fill(7));
         map.close();
@@ -93,14 +93,14 @@ function mapDamages(name: MapName): VipDamage[] {
     {
       what: `map ${name} emptied`,
       do() {
-        const map = BpfMap.pinned(`${place().pins}/maps/${name}`, MAPS[name]);
+        const map = BpfMap.pinned(`${sandbox().pins}/maps/${name}`, MAPS[name]);
         if (map === undefined) throw new Error(`no map ${name}`);
         const { keys, count } = map.dump();
         map.deleteMany(keys, count);
         map.close();
       },
     },
-    { what: `pin of map ${name} removed`, do: () => rmSync(`${place().pins}/maps/${name}`) },
+    { what: `pin of map ${name} removed`, do: () => rmSync(`${sandbox().pins}/maps/${name}`) },
   ];
 }
 
@@ -108,26 +108,26 @@ vipBehaviour({
   name: "sockets (eBPF)",
   unavailable: bpfSandboxUnavailable,
   openCgroup() {
-    const made = openBpfSandbox();
-    opened = made;
+    const newSandbox = openBpfSandbox();
+    opened = newSandbox;
     return {
-      path: made.cgroup,
+      path: newSandbox.cgroup,
       close() {
         for (const each of foreign.splice(0)) each.close();
-        made.close();
+        newSandbox.close();
       },
     };
   },
-  open: () => openSocketDataplane(place()),
+  open: () => openSocketDataplane(sandbox()),
   damages: [
     ...HOOKS.flatMap(linkDamages),
     ...SERVING.flatMap(mapDamages),
-    { what: "the BPF file system unmounted", do: () => unmount(place().bpffs) },
-    { what: "all pins removed", do: () => rmSync(place().pins, { recursive: true }) },
+    { what: "the BPF file system unmounted", do: () => unmount(sandbox().bpffs) },
+    { what: "all pins removed", do: () => rmSync(sandbox().pins, { recursive: true }) },
   ],
   foreign: {
     make() {
-      const directory = openDirectory(place().cgroup);
+      const directory = openDirectory(sandbox().cgroup);
       for (const hook of ["connect4", "release"] as const) {
         foreign.push(withPlainProgram(hook, (program) => CgroupLink.attach(program, directory, hook)));
       }
@@ -136,7 +136,7 @@ vipBehaviour({
     look: () => foreign.map((each) => JSON.stringify(each.info(), (_, value) => String(value))).join("\n"),
   },
   left() {
-    const { cgroup, pins } = place();
+    const { cgroup, pins } = sandbox();
     const pinned = existsSync(pins) ? readdirSync(pins) : [];
     return JSON.stringify([pinned, HOOKS.map((hook) => programsOf(cgroup, hook))]);
   },

@@ -16,11 +16,11 @@ const NEEDS = { programs: ["dockerd", "docker", "containerd", "runc", "busybox",
 describePeer("host cleanup", NEEDS, () => {
   const lab = new ClusterLab();
   const directory = mkdtempSync(join(tmpdir(), "cleanup-"));
-  let place: BpfSandbox;
+  let sandbox: BpfSandbox;
 
   before(async () => {
     await sweepLabs();
-    place = openBpfSandbox();
+    sandbox = openBpfSandbox();
     await lab.up("--nodes", "1", "--docker");
     const tar = join(directory, "rootfs.tar");
     await Bun.$`sh -ec ${imageScript(join(directory, "rootfs"), tar)}`.quiet();
@@ -29,7 +29,7 @@ describePeer("host cleanup", NEEDS, () => {
 
   after(async () => {
     await lab.labs.clear();
-    place.close();
+    sandbox.close();
     rmSync(directory, { recursive: true });
   });
 
@@ -119,11 +119,11 @@ describePeer("host cleanup", NEEDS, () => {
   });
 
   it("removes the socket data plane's programs and, if forced, resources still in use", async () => {
-    const variables = ["L4LB=socket", `L4LB_CGROUP=${place.cgroup}`, `L4LB_BPF_DIR=${place.pins}`].map(
+    const variables = ["L4LB=socket", `L4LB_CGROUP=${sandbox.cgroup}`, `L4LB_BPF_DIR=${sandbox.pins}`].map(
       (variable) => `DCOS_NET_${variable}`,
     );
     await lab.start(1, ...variables);
-    const isThere = async () => existsSync(place.pins) && existsSync(lab.path(1, "cni/dcos-net.conflist"));
+    const isThere = async () => existsSync(sandbox.pins) && existsSync(lab.path(1, "cni/dcos-net.conflist"));
     await eventually(HANG_MS, isThere, (yes) => yes);
     await lab.labs.ok("lab", "run", "--node", "1", "--name", "again", "--publish", "8081:80", "--", "sleep", "1d");
     await lab.signal(1, "SIGTERM");
@@ -132,7 +132,7 @@ describePeer("host cleanup", NEEDS, () => {
     expect(stdout).to.include("removed: link m-dcos");
     expect(stdout).to.not.match(/^(left|failed)/m);
     expect(status).to.equal(0);
-    expect(existsSync(place.pins)).to.equal(false);
+    expect(existsSync(sandbox.pins)).to.equal(false);
     expect(await kernel()).to.not.match(/vtep|m-dcos|dcos_|veth/);
   });
 });

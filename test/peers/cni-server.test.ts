@@ -47,7 +47,7 @@ describePeer("the agent's CNI server", { programs: ["pgrep", "flock"], files: [R
     eventually(
       HANG_MS,
       () => via("DEL"),
-      (who) => who === "server",
+      (handler) => handler === "server",
     );
   const startAgent = () =>
     machine.script(`DCOS_NET_DNS=off DCOS_NET_L4LB=off setsid -f \

@@ -11,37 +11,37 @@ import { scenarios } from "../support/peer-scenarios.ts";
 function compare(
   { name, steps }: Scenario,
   reference: readonly Observation[],
-  ours: readonly Observation[],
+  dcosNet: readonly Observation[],
 ): Difference[] {
   const added = new Set<string>();
   const refused = new Set<string>();
   return steps.flatMap((step, index) => {
-    const [theirs, mine] = [reference[index], ours[index]];
-    if (theirs === undefined || mine === undefined) throw new Error(`call ${index} was not observed`);
+    const [expected, actual] = [reference[index], dcosNet[index]];
+    if (expected === undefined || actual === undefined) throw new Error(`call ${index} was not observed`);
     if (step.verb === "ADD") {
-      const bothRefuse = theirs.get("exit") !== "0" && mine.get("exit") !== "0";
+      const bothRefuse = expected.get("exit") !== "0" && actual.get("exit") !== "0";
       const container = step.container ?? CONTAINERS[0];
       if (!bothRefuse) added.add(container);
       else if (!added.has(container)) refused.add(container);
     }
     const [anyAdded, anyRefused] = [added.size > 0, refused.size > 0];
-    return [...new Set([...theirs.keys(), ...mine.keys()])]
-      .filter((path) => theirs.get(path) !== mine.get(path))
+    return [...new Set([...expected.keys(), ...actual.keys()])]
+      .filter((path) => expected.get(path) !== actual.get(path))
       .map((path) => ({
         scenario: name,
         index,
         step,
         path,
-        reference: theirs.get(path),
-        ours: mine.get(path),
+        reference: expected.get(path),
+        dcosNet: actual.get(path),
         anyAdded,
         anyRefused,
       }));
   });
 }
 
-function describeDifference({ index, step, path, reference, ours }: Difference): string {
-  return `${index} ${step.verb}: ${path}: reference ${reference ?? "nothing"}, ours ${ours ?? "nothing"}`;
+function describeDifference({ index, step, path, reference, dcosNet }: Difference): string {
+  return `${index} ${step.verb}: ${path}: reference ${reference ?? "nothing"}, ours ${dcosNet ?? "nothing"}`;
 }
 
 const needs = { programs: ["iptables"], files: [`${REFERENCE}/bridge`] };
@@ -57,7 +57,7 @@ describePeer("identical calls to the reference plugins and the dcos-net plugins"
         ...modesForCase(index).map(({ plugins }) => runScenario(scenario, plugins())),
       ]);
       calls += scenario.steps.length;
-      const differences = ways.flatMap((ours) => compare(scenario, reference, ours));
+      const differences = ways.flatMap((dcosNet) => compare(scenario, reference, dcosNet));
       const unexplained = differences.filter((difference) => {
         const intended = INTENDED.find(({ covers }) => covers(difference));
         if (intended !== undefined) used.add(intended.reason);

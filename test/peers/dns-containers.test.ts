@@ -5,7 +5,7 @@ import { EXECUTABLE, eventually } from "../support/lab.ts";
 import { ROOTFS_TAR, writeImage } from "../support/peer-image.ts";
 import { Machine, NODE } from "../support/peer-machine.ts";
 import { describePeer, PLUGINS } from "../support/peer-needs.ts";
-import { configurePodman, whyNoCni } from "../support/peer-podman.ts";
+import { configurePodman, cniUnavailableReason } from "../support/peer-podman.ts";
 import { HANG_MS, PROBE_SECONDS } from "../support/wait.ts";
 
 /** The test machine's uplink already uses the first default DNS address. */
@@ -20,10 +20,10 @@ async function startAgent(machine: Pick<Machine, "write" | "start" | "run">): Pr
   const settings = { dns: "on", dns_addresses: `${SERVER},fd01:d::c633:6403`, task_dir: "/etc/dcos-net/tasks" };
   await machine.write("/etc/dcos-net/config.json", JSON.stringify({ ...settings, node: "node-a" }));
   await machine.start([EXECUTABLE, "agent", "--nodes", "/etc/dcos-net/nodes.json"]);
-  const ask = ["dig", "+short", "+tries=1", `+timeout=${PROBE_SECONDS}`, `@${SERVER}`, NAME];
+  const clientCommand = ["dig", "+short", "+tries=1", `+timeout=${PROBE_SECONDS}`, `@${SERVER}`, NAME];
   await eventually(
     HANG_MS,
-    async () => (await machine.run(ask)).stdout,
+    async () => (await machine.run(clientCommand)).stdout,
     (text) => text === "9.0.77.1\n",
   );
 }
@@ -40,7 +40,7 @@ async function resolves(inside: (...command: string[]) => Promise<string>): Prom
   expect(await inside("busybox", "nslookup", "-type=a", "ready.spartan")).to.include("127.0.0.1");
 }
 
-const PODMAN = { programs: ["podman", "runc", "busybox", "dig"], unavailable: whyNoCni() };
+const PODMAN = { programs: ["podman", "runc", "busybox", "dig"], unavailable: cniUnavailableReason() };
 
 describePeer("DNS names in a Podman container", PODMAN, () => {
   let machine: Machine;

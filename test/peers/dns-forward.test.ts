@@ -65,9 +65,9 @@ function freePort(): number {
 }
 
 const missing = ["dig", "unbound"].filter((program) => Bun.which(program) === null);
-const why = missing.length === 0 ? "" : ` (skipped: ${missing.join(" and ")} missing)`;
+const reason = missing.length === 0 ? "" : ` (skipped: ${missing.join(" and ")} missing)`;
 
-(missing.length === 0 ? describe : describe.skip)(`queries forwarded to a real resolver${why}`, () => {
+(missing.length === 0 ? describe : describe.skip)(`queries forwarded to a real resolver${reason}`, () => {
   const stops: (() => unknown)[] = [];
   let served: DnsProcess;
   let unbound: Unbound;
@@ -149,7 +149,7 @@ const why = missing.length === 0 ? "" : ` (skipped: ${missing.join(" and ")} mis
   });
 
   it("succeed despite dead or silent upstreams and forged or malformed responses", async () => {
-    const liars = [
+    const badUpstreams = [
       (message: Buffer, send: (bytes: Uint8Array) => void) =>
         send(answerTo(message, { id: 1, answers: [a("a", "203.0.113.1")] })),
       (message: Buffer, send: (bytes: Uint8Array) => void) =>
@@ -162,7 +162,7 @@ const why = missing.length === 0 ? "" : ` (skipped: ${missing.join(" and ")} mis
         ),
       () => {},
     ];
-    const bad = await Promise.all(liars.map((liar) => scripted(liar)));
+    const bad = await Promise.all(badUpstreams.map((badUpstream) => scripted(badUpstream)));
     for (const { stop } of bad) stops.push(stop);
     await start("--upstream", "127.0.0.1:9", ...bad.flatMap(({ upstream }) => ["--upstream", upstream]));
     // Each query must succeed within the client's timeout, without a retry.

@@ -2,7 +2,7 @@ import { existsSync, readFileSync } from "node:fs";
 import { fileURLToPath } from "node:url";
 import { expect } from "chai";
 import type { LabStatus } from "../../lab/status.ts";
-import { becomes, EXECUTABLE, eventually } from "../support/lab.ts";
+import { eventuallyEquals, EXECUTABLE, eventually } from "../support/lab.ts";
 import { Machine } from "../support/peer-machine.ts";
 import { describePeer, PLUGINS } from "../support/peer-needs.ts";
 import { HANG_MS, PROBE_SECONDS, REPLY_SECONDS, TEST_LIMIT_MS } from "../support/wait.ts";
@@ -103,7 +103,7 @@ describePeer("a host firewall", NEEDS, function () {
   async function startFirewalld(): Promise<void> {
     const argv = ["/usr/bin/python3", "/usr/sbin/firewalld", "--nofork", "--nopid", "--log-target", "console"];
     await machine.script(`setsid ${onHost(1, ...argv).join(" ")} >/run/firewalld.log 2>&1 </dev/null &`);
-    await becomes(HANG_MS, async () => (await machine.run(["firewall-cmd", "--state"])).stdout, "running\n");
+    await eventuallyEquals(HANG_MS, async () => (await machine.run(["firewall-cmd", "--state"])).stdout, "running\n");
   }
 
   async function stopFirewalld(): Promise<void> {
@@ -116,7 +116,7 @@ describePeer("a host firewall", NEEDS, function () {
   const ufw = (...words: string[]) => machine.must(onHost(1, "ufw", ...words));
 
   it("blocks nothing before it is configured", async () => {
-    await becomes(HANG_MS, open, OPEN);
+    await eventuallyEquals(HANG_MS, open, OPEN);
   });
 
   it("is checked by preflight, which reports dropped traffic and suggests rules to allow it", async () => {
@@ -133,7 +133,7 @@ describePeer("a host firewall", NEEDS, function () {
     expect(closed?.problem).to.contain("chain incoming of table inet site").and.contain("chain passing of");
     const commands = closed?.remedy.split("\n").filter((line) => line.trim().startsWith("nft ")) ?? [];
     await machine.must(onHost(1, "sh", "-e"), { stdin: commands.join("\n") });
-    await becomes(HANG_MS, open, OPEN);
+    await eventuallyEquals(HANG_MS, open, OPEN);
     expect(await preflight()).to.include({ works: true });
     await machine.must(onHost(1, "nft", "delete table inet site"));
   });
@@ -143,11 +143,11 @@ describePeer("a host firewall", NEEDS, function () {
     await ufw("--force", "enable");
     expect(await open(), "before").to.equal("");
     await startAgent();
-    await becomes(HANG_MS, open, OPEN);
+    await eventuallyEquals(HANG_MS, open, OPEN);
     await ufw("default", "reject", "routed");
     await ufw("--force", "disable");
     await ufw("--force", "enable");
-    await becomes(HANG_MS, open, OPEN);
+    await eventuallyEquals(HANG_MS, open, OPEN);
     await ufw("--force", "disable");
   });
 
@@ -156,7 +156,7 @@ describePeer("a host firewall", NEEDS, function () {
     await startFirewalld();
     expect(await open("host port"), "before").to.equal("host port");
     await startAgent();
-    await becomes(HANG_MS, open, OPEN);
+    await eventuallyEquals(HANG_MS, open, OPEN);
     await machine.must([
       "firewall-cmd",
       "--zone=trusted",
@@ -187,7 +187,7 @@ describePeer("a host firewall", NEEDS, function () {
     expect(await machine.must(onHost(1, "iptables-save"))).not.to.contain("DCOS-NET");
     await stopAgent();
     await startAgent();
-    await becomes(HANG_MS, open, OPEN);
+    await eventuallyEquals(HANG_MS, open, OPEN);
     await stopAgent();
   });
 

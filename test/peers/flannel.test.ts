@@ -16,7 +16,7 @@ describePeer("flannel on the same hosts", { programs: ["etcd", "curl", "iptables
   this.timeout(TEST_LIMIT_MS);
   const lab = new ClusterLab();
   /** Addresses of flannel's containers, by host. */
-  const theirs = new Map<number, string>();
+  const flannelAddresses = new Map<number, string>();
   const script = (host: number, text: string) => lab.onHost(host, "bash", "-ec", `cd ${lab.path(host, "")}; ${text}`);
   const pings = async (netns: string, address = "") =>
     (await Bun.$`nsenter --net=${netns} ping -c 1 -W ${PROBE_SECONDS} ${address}`.nothrow().quiet()).exitCode === 0;
@@ -38,7 +38,7 @@ describePeer("flannel on the same hosts", { programs: ["etcd", "curl", "iptables
       CNI_COMMAND=ADD CNI_CONTAINERID=pod CNI_NETNS=$PWD/pod CNI_IFNAME=eth0 CNI_PATH=${REFERENCE} \
         ${REFERENCE}/bridge <<<'${JSON.stringify(config)}'`,
     );
-    theirs.set(host, JSON.parse(result).ips[0].address.replace("/24", ""));
+    flannelAddresses.set(host, JSON.parse(result).ips[0].address.replace("/24", ""));
   }
 
   before(async () => {
@@ -60,7 +60,7 @@ describePeer("flannel on the same hosts", { programs: ["etcd", "curl", "iptables
   it("exchanges traffic with dcos-net containers unless a rule isolates them", async () => {
     for (const host of [1, 2]) await lab.onHost(host, "nft", APART);
     for (const host of [1, 2]) {
-      await reaches(await lab.netnsOf("dcos"), theirs.get(host));
+      await reaches(await lab.netnsOf("dcos"), flannelAddresses.get(host));
       await reaches(lab.path(host, "pod"), await lab.addressOf("dcos"));
       expect(await pings(lab.path(host, "pod"), await lab.addressOf("closed")), `from n${host}`).to.equal(false);
     }
@@ -70,7 +70,7 @@ describePeer("flannel on the same hosts", { programs: ["etcd", "curl", "iptables
     expect(await lab.onHost(1, "dcos-net", "status"))
       .to.match(/^other networks +flannel$/m)
       .and.include("0 of them repairs");
-    expect(await lab.onHost(1, "dcos-net", "trace", theirs.get(2) ?? "")).to.include("in a network managed by flannel");
+    expect(await lab.onHost(1, "dcos-net", "trace", flannelAddresses.get(2) ?? "")).to.include("in a network managed by flannel");
   });
 
   it("keeps its routes and rules when dcos-net is removed from a host", async () => {
@@ -79,6 +79,6 @@ describePeer("flannel on the same hosts", { programs: ["etcd", "curl", "iptables
     await lab.signal(2, "SIGTERM");
     await script(2, "dcos-net cleanup --cni-bin-dir $PWD/none");
     expect(await state()).to.equal(before);
-    await reaches(lab.path(2, "pod"), theirs.get(1));
+    await reaches(lab.path(2, "pod"), flannelAddresses.get(1));
   });
 });

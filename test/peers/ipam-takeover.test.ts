@@ -54,11 +54,11 @@ describe("Debian's host-local and dcos-net IPAM sharing a lease directory", () =
     return answer.msg ?? (answer.ips ?? []).map(({ address }) => address);
   }
 
-  const ours = (id: string) => [...addresses(allocate(scratch.store(), sets, eth0(id)))];
+  const allocateWithDcosNet = (id: string) => [...addresses(allocate(scratch.store(), sets, eth0(id)))];
 
   it("continue each other's allocation order without duplicates", () => {
     const given = ["a", "b", "c", "d", "e", "f"].flatMap((id, turn) =>
-      turn % 2 === 0 ? ours(id) : reference("ADD", id),
+      turn % 2 === 0 ? allocateWithDcosNet(id) : reference("ADD", id),
     );
     expect(given).to.deep.equal([
       ...["10.0.0.2/24", "fd01::a/64", "10.0.0.3/24", "fd01::b/64", "10.0.0.4/24", "fd01::c/64"],
@@ -67,18 +67,18 @@ describe("Debian's host-local and dcos-net IPAM sharing a lease directory", () =
   });
 
   it("write the same files", () => {
-    ours("c1");
+    allocateWithDcosNet("c1");
     reference("ADD", "c2");
     const text = (name: string) => readFileSync(join(scratch.path, name), "utf8");
     expect(text("10.0.0.2").replace("c1", "c2")).to.equal(text("10.0.0.3"));
     expect(text("fd01::a").replace("c1", "c2")).to.equal(text("fd01::b"));
     expect([text("last_reserved_ip.0"), text("last_reserved_ip.1")]).to.deep.equal(["10.0.0.3", "fd01::b"]);
-    ours("c3");
+    allocateWithDcosNet("c3");
     expect([text("last_reserved_ip.0"), text("last_reserved_ip.1")]).to.deep.equal(["10.0.0.4", "fd01::c"]);
   });
 
   it("release each other's leases", () => {
-    ours("ours");
+    allocateWithDcosNet("ours");
     reference("ADD", "theirs");
     expect(reference("CHECK", "ours")).to.deep.equal([]);
     expect(heldAddresses(scratch.store(), eth0("theirs")).map(formatIp)).to.deep.equal(["10.0.0.3", "fd01::b"]);
@@ -91,30 +91,30 @@ describe("Debian's host-local and dcos-net IPAM sharing a lease directory", () =
 
   it("reject the same requests with the same messages", () => {
     reference("ADD", "a");
-    ours("b");
+    allocateWithDcosNet("b");
     const refused = (id: string, ...requested: string[]) =>
       netErrorOf(() => allocate(scratch.store(), sets, eth0(id), requested.map(parseIp))).said;
     expect(refused("a")).to.equal(reference("ADD", "a"));
     expect(refused("b")).to.equal(reference("ADD", "b"));
-    for (const wish of ["10.0.0.1", "10.0.0.2", "10.0.0.99", "192.0.2.1"]) {
-      expect(refused("c", wish)).to.equal(reference("ADD", "c", `IP=${wish}`));
+    for (const requested of ["10.0.0.1", "10.0.0.2", "10.0.0.99", "192.0.2.1"]) {
+      expect(refused("c", requested)).to.equal(reference("ADD", "c", `IP=${requested}`));
     }
   });
 
   it("find the pool exhausted at the same address", () => {
     const given = Array.from({ length: 8 }, (_, turn) =>
-      turn % 2 === 0 ? ours(`c${turn}`) : reference("ADD", `c${turn}`),
+      turn % 2 === 0 ? allocateWithDcosNet(`c${turn}`) : reference("ADD", `c${turn}`),
     );
     expect(new Set(given.flat()).size).to.equal(16);
-    const said = netErrorOf(() => ours("late")).said;
-    expect(said?.startsWith(String(reference("ADD", "late")))).to.equal(true);
+    const output = netErrorOf(() => allocateWithDcosNet("late")).said;
+    expect(output?.startsWith(String(reference("ADD", "late")))).to.equal(true);
   });
 
   it("alternate over many adds and deletes without losing a lease", () => {
     const alive = new Map<string, string[]>();
     for (let turn = 0; turn < 60; turn++) {
       const id = `c${turn}`;
-      const leases = turn % 3 === 0 ? reference("ADD", id) : ours(id);
+      const leases = turn % 3 === 0 ? reference("ADD", id) : allocateWithDcosNet(id);
       expect(leases, id).to.be.an("array");
       for (const present of alive.values()) for (const one of leases) expect(present).not.to.include(one);
       alive.set(id, [...leases]);

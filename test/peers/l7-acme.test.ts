@@ -23,7 +23,7 @@ const NAME = "dcos.example";
 
 /** A gossip node that runs HAProxy on its own address. */
 class Node {
-  readonly folder = mkdtempSync(`${tmpdir()}/acme-`);
+  readonly directory = mkdtempSync(`${tmpdir()}/acme-`);
   readonly log: string[] = [];
   readonly address: string;
   member: ClusterMember | undefined;
@@ -40,10 +40,10 @@ class Node {
     const { member, peers } = await startRpcNode({ id: `n-${this.address}`, endpoint, seeds, log, random });
     this.member = member;
     const defaults = Object.fromEntries(Object.entries(SCHEMA).map(([key, { fallback }]) => [key, fallback])) as Config;
-    const places = { run_dir: `${this.folder}/run`, state_dir: `${this.folder}/state` };
-    mkdirSync(`${this.folder}/certificates`);
+    const directories = { run_dir: `${this.directory}/run`, state_dir: `${this.directory}/state` };
+    mkdirSync(`${this.directory}/certificates`);
     this.#running = new RunningL7({
-      config: { ...defaults, ...places, l7_certificates: `${this.folder}/certificates`, ...settings },
+      config: { ...defaults, ...directories, l7_certificates: `${this.directory}/certificates`, ...settings },
       files: linuxFiles,
       log,
       source: {
@@ -61,8 +61,8 @@ class Node {
   async stop(): Promise<void> {
     await this.#running?.stop();
     this.member?.stop(false);
-    await endPrograms(`${this.folder}/run/l7`);
-    rmSync(this.folder, { recursive: true, force: true });
+    await endPrograms(`${this.directory}/run/l7`);
+    rmSync(this.directory, { recursive: true, force: true });
   }
 }
 
@@ -82,8 +82,8 @@ describe("ACME certificates", () => {
       http,
       nodes.map(({ address }) => address),
     );
-    await pebble.knows(NAME);
-    writeFileSync(`${nodes[0]?.folder}/cluster.crt`, cluster.root);
+    await pebble.addHost(NAME);
+    writeFileSync(`${nodes[0]?.directory}/cluster.crt`, cluster.root);
     for (const [index, node] of nodes.entries()) {
       const seeds = nodes.slice(0, index).map(({ address }) => `${address}:${gossip}`);
       await node.start(gossip, seeds, {
@@ -92,7 +92,7 @@ describe("ACME certificates", () => {
         l7_admin_router_address: node.address,
         l7_admin_router_port: port,
         l7_admin_router_http_port: http,
-        l7_admin_router_authorities: `${nodes[0]?.folder}/cluster.crt`,
+        l7_admin_router_authorities: `${nodes[0]?.directory}/cluster.crt`,
         l7_acme: pebble.directory,
         l7_acme_authorities: pebble.authorities,
         l7_acme_names: `${NAME},no.example`,
@@ -125,9 +125,9 @@ describe("ACME certificates", () => {
   it("are not reordered by any node soon after a rejection", async () => {
     const refusals = () => nodes.flatMap(({ log }) => log.filter((line) => /certificate refused/.test(line)));
     await until(() => refusals().length > 0, logs);
-    const said = () => [...(nodes[0]?.member?.view.snapshot().certificates.values() ?? [])];
+    const certificateFacts = () => [...(nodes[0]?.member?.view.snapshot().certificates.values() ?? [])];
     await until(
-      () => said().some(({ body }) => body.name === "no.example" && (body.refusal?.until ?? 0) > Date.now()),
+      () => certificateFacts().some(({ body }) => body.name === "no.example" && (body.refusal?.until ?? 0) > Date.now()),
       logs,
     );
     expect(refusals()).to.have.length(1);
@@ -137,7 +137,7 @@ describe("ACME certificates", () => {
     const facts = [...(nodes[0]?.member?.view.snapshot().certificates.values() ?? [])];
     expect(facts.length).to.be.greaterThan(2);
     expect(JSON.stringify(facts) + logs()).not.to.match(/PRIVATE|-----BEGIN/);
-    for (const { folder: directory } of nodes) {
+    for (const { directory } of nodes) {
       const [server = ""] = readdirSync(`${directory}/state/l7/acme`);
       const file = `${directory}/state/l7/acme/${server}/certificates/${NAME}.pem`;
       expect(readFileSync(file, "utf8")).to.include("PRIVATE KEY");

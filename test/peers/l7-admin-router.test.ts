@@ -14,13 +14,13 @@ describe("the admin-router pool", () => {
   let balancer: L7Balancer;
   let own: TestAuthority;
   let cluster: TestAuthority;
-  let stranger: TestAuthority;
+  let untrustedAuthority: TestAuthority;
   const masters = new Map<string, Server>();
   let masterPort = 0;
   let port = 0;
 
   before(async () => {
-    [own, cluster, stranger] = [new TestAuthority(), new TestAuthority(), new TestAuthority()];
+    [own, cluster, untrustedAuthority] = [new TestAuthority(), new TestAuthority(), new TestAuthority()];
     balancer = new L7Balancer();
     [port, masterPort] = [await freePort(), await freePort()];
     writeFileSync(`${balancer.directory}/own.crt`, own.root);
@@ -43,7 +43,7 @@ describe("the admin-router pool", () => {
   after(async () => {
     for (const address of masters.keys()) end(address);
     await balancer.stop();
-    for (const authority of [own, cluster, stranger]) authority.remove();
+    for (const authority of [own, cluster, untrustedAuthority]) authority.remove();
   });
 
   /** Starts a master that, like nginx, redirects to absolute URLs that omit the requested port. */
@@ -101,14 +101,14 @@ describe("the admin-router pool", () => {
   });
 
   it("loses no requests when a master stops, and never uses an untrusted server", async () => {
-    await begin("127.0.0.4", stranger);
+    await begin("127.0.0.4", untrustedAuthority);
     const seen = new Map<string, number>();
     let isOver = false;
     const askers = Array.from({ length: ASKERS }, async () => {
       while (!isOver) {
         const answer = (await curl("/", "-w", " %{http_code}")).split(" ");
-        const who = answer.at(-1) === "200" ? (answer[0] ?? "") : answer.join(" ");
-        seen.set(who, (seen.get(who) ?? 0) + 1);
+        const responder = answer.at(-1) === "200" ? (answer[0] ?? "") : answer.join(" ");
+        seen.set(responder, (seen.get(responder) ?? 0) + 1);
       }
     });
     const served = (address: string): number => seen.get(address) ?? 0;

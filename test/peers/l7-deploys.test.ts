@@ -21,7 +21,7 @@ for (const program of HAPROXIES) {
       for (const app of APPS) for (const keepAlive of [true, false]) deploys.load(app, keepAlive);
       await deploys.openSockets("live", 20);
       for (let round = 0; round < ROUNDS; round++) await Promise.all(APPS.map((app) => deploys.deploy(app)));
-      await deploys.askSockets();
+      await deploys.probeSockets();
       const [pool] = balancer.pools;
       const workers = await pool?.balancer()?.workers();
       await deploys.end();

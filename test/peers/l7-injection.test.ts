@@ -74,9 +74,9 @@ const bit = fc.oneof(
   fc.constantFrom(...WORDS),
   fc.string({ maxLength: 5, unit: "grapheme" }),
 );
-const nasty = fc.array(bit, { maxLength: 6 }).map((parts) => parts.join(""));
+const hostileText = fc.array(bit, { maxLength: 6 }).map((parts) => parts.join(""));
 const value = (good: string) => {
-  const around = fc.tuple(fc.constantFrom("", good), nasty, fc.constantFrom("", good));
+  const around = fc.tuple(fc.constantFrom("", good), hostileText, fc.constantFrom("", good));
   return fc.oneof(
     { weight: 2, arbitrary: fc.constant(good) },
     { weight: 1, arbitrary: around.map((all) => all.join("")) },
@@ -85,11 +85,11 @@ const value = (good: string) => {
 const labels = fc.record(Object.fromEntries(Object.entries(GOOD).map(([name, good]) => [name, value(good)])), {
   requiredKeys: [],
 });
-const application = fc.record({ name: fc.oneof(nasty, fc.constant("web")), labels });
+const application = fc.record({ name: fc.oneof(hostileText, fc.constant("web")), labels });
 
 describePeer("layer 7: user input", { programs: ["haproxy"] }, () => {
   const directory = mkdtempSync(join(tmpdir(), "l7-text-"));
-  const places: HaproxyEnvironment = {
+  const environment: HaproxyEnvironment = {
     config: `${directory}/haproxy.cfg`,
     maps: directory,
     runtimeSocket: `${directory}/r`,
@@ -112,7 +112,7 @@ describePeer("layer 7: user input", { programs: ["haproxy"] }, () => {
       "-pkeyopt",
       "ec_paramgen_curve:P-256",
     ];
-    const made = spawnSync("openssl", [
+    const openssl = spawnSync("openssl", [
       "req",
       "-x509",
       ...name,
@@ -121,7 +121,7 @@ describePeer("layer 7: user input", { programs: ["haproxy"] }, () => {
       "-out",
       `${directory}/chain`,
     ]);
-    expect(made.status, String(made.stderr)).to.equal(0);
+    expect(openssl.status, String(openssl.stderr)).to.equal(0);
     spawnSync("sh", ["-c", `cat ${directory}/chain ${directory}/key >${directory}/cert.pem`]);
   });
   after(() => rmSync(directory, { recursive: true, force: true }));
@@ -129,8 +129,8 @@ describePeer("layer 7: user input", { programs: ["haproxy"] }, () => {
   it("is never interpreted as HAProxy configuration", () => {
     fc.assert(
       fc.property(fc.array(application, { minLength: 40, maxLength: 60 }), (applications) => {
-        const text = write(applications, places);
-        const { status, stderr } = spawnSync("haproxy", ["-c", "-f", places.config]);
+        const text = write(applications, environment);
+        const { status, stderr } = spawnSync("haproxy", ["-c", "-f", environment.config]);
         expect(status, `${stderr}${text}`).to.equal(0);
         // User input may appear only inside quotes.
         const own = text.replace(/'[^']*'/g, "");
@@ -143,7 +143,7 @@ describePeer("layer 7: user input", { programs: ["haproxy"] }, () => {
 
 function write(
   applications: readonly { name: string; labels: Readonly<Record<string, string | undefined>> }[],
-  places: HaproxyEnvironment,
+  environment: HaproxyEnvironment,
 ): string {
   const view = new FactView();
   for (const [index, { name, labels }] of applications.entries()) {
@@ -159,17 +159,17 @@ function write(
     addresses: [],
     definitionOf: () => undefined,
     shared: () => ({ http: 80, https: 0, application: 9091, taken: [], tls: undefined }),
-    certificate: (name) => (name === "cert.pem" ? `${places.maps}/${name}` : undefined),
+    certificate: (name) => (name === "cert.pem" ? `${environment.maps}/${name}` : undefined),
   });
   table.begin(view.snapshot());
   const { pool } = table.assembled();
   const slots = [...pool.backends].map(([name, { servers }]) => [name, planSlots([undefined], servers).after] as const);
   const text = renderConfigFile(
-    buildConfig(pool, places, () => 1),
+    buildConfig(pool, environment, () => 1),
     new Map(slots),
   );
-  writeFileSync(places.config, text);
+  writeFileSync(environment.config, text);
   const maps = buildMaps(pool);
-  for (const name of MAPS) writeFileSync(mapFile(places, name), renderMap(maps[name]));
+  for (const name of MAPS) writeFileSync(mapFile(environment, name), renderMap(maps[name]));
   return text;
 }

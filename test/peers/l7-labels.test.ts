@@ -1,6 +1,6 @@
 import { expect } from "chai";
 import type { L7Result } from "../support/l7-case.ts";
-import { OWN_CASE, wrongWith } from "../support/l7-own-cases.ts";
+import { OWN_CASE, findMismatch } from "../support/l7-own-cases.ts";
 import { HAPROXY, runL7Cases } from "../support/l7-play.ts";
 import { describePeer } from "../support/peer-needs.ts";
 
@@ -14,8 +14,8 @@ describePeer("layer 7: labels, through a real HAProxy", HAPROXY, () => {
   });
 
   it("take effect even if other applications have invalid labels", () => {
-    const wrong = result.answers.flatMap((answers, index) => wrongWith(index, answers) ?? []);
-    expect(wrong).to.deep.equal([]);
+    const mismatches = result.answers.flatMap((answers, index) => findMismatch(index, answers) ?? []);
+    expect(mismatches).to.deep.equal([]);
   });
 
   it("are reported with their application if invalid", () => {

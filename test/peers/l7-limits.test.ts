@@ -22,14 +22,14 @@ describePeer("layer 7: limits and compression, through a real HAProxy", { progra
   });
   after(() => balancer.stop());
 
-  function ask(host: string, path = "/", encoding = "identity") {
+  function request(host: string, path = "/", encoding = "identity") {
     const headers = { Host: host, "accept-encoding": encoding };
     return fetch(`http://127.0.0.1:${balancer.http}${path}`, { headers, decompress: false });
   }
 
   async function isServed(host: string): Promise<void> {
     await until(
-      async () => (await ask(host)).status === 200,
+      async () => (await request(host)).status === 200,
       () => balancer.log.join(""),
     );
   }
@@ -37,18 +37,18 @@ describePeer("layer 7: limits and compression, through a real HAProxy", { progra
   it("return 429 to a client that exceeds the label's request limit per 10 s", async () => {
     await isServed("limited.example");
     let taken = 1;
-    while ((await ask("limited.example")).status === 200) taken += 1;
+    while ((await request("limited.example")).status === 200) taken += 1;
     // More requests are accepted if sending them takes longer than 10 s.
     expect(taken).to.be.at.least(20);
-    expect((await ask("limited.example")).status).to.equal(429);
-    expect((await ask("small.example")).status).to.equal(200);
+    expect((await request("limited.example")).status).to.equal(429);
+    expect((await request("small.example")).status).to.equal(200);
   });
 
   it("compress only text, and only for clients that accept it", async () => {
-    const packed = await ask("small.example", "/", "gzip");
+    const packed = await request("small.example", "/", "gzip");
     expect(packed.headers.get("content-encoding")).to.equal("gzip");
     expect(gunzipSync(await packed.arrayBuffer()).toString()).to.equal(PAGE);
-    const plain = [await ask("small.example"), await ask("small.example", "/image", "gzip")];
+    const plain = [await request("small.example"), await request("small.example", "/image", "gzip")];
     for (const each of plain) expect(await each.text()).to.equal(PAGE);
   });
 });

@@ -3,7 +3,7 @@ import { listDocumentEntries, writePool } from "../../api/pools.ts";
 import { createSelfSigned } from "../../l7lb/tls/make.ts";
 import { freePort } from "../support/free-port.ts";
 import { L7Balancer } from "../support/l7-balancer.ts";
-import { becomes } from "../support/lab.ts";
+import { eventuallyEquals } from "../support/lab.ts";
 import { describePeer } from "../support/peer-needs.ts";
 import { HANG_MS } from "../support/wait.ts";
 
@@ -45,7 +45,7 @@ describePeer("layer 7: pool examples from the Edge-LB manual", { programs: ["hap
     return bindPort;
   }
   const answers = (url: string, wanted: string, ...options: string[]) =>
-    becomes(
+    eventuallyEquals(
       HANG_MS,
       () => Bun.$`curl -sS --noproxy '*' --connect-to ::127.0.0.1: ${options} ${url} 2>&1`.nothrow().text(),
       wanted,
@@ -75,8 +75,8 @@ describePeer("layer 7: pool examples from the Edge-LB manual", { programs: ["hap
     );
     const port = await create({ linkBackend: { ...TO_SHOP, map } }, [backend("shop"), ...rewriting]);
     await answers(`http://r0.example:${port}/other`, "shop /other");
-    for (const [index, [, , asked, seen]] of REWRITES.entries()) {
-      await answers(`http://r${index}.example:${port}${asked}`, `wiki ${seen}`);
+    for (const [index, [, , requested, seen]] of REWRITES.entries()) {
+      await answers(`http://r${index}.example:${port}${requested}`, `wiki ${seen}`);
     }
   });
 

@@ -119,11 +119,11 @@ for (const program of HAPROXIES) {
 
     it("reject an invalid definition, report the error's location and stay unchanged", async () => {
       const bad = document([{ endpoint: { type: "ADDRESS", address: "a b", port: 1 } }]);
-      let said = "";
+      let output = "";
       await writePool(state, { action: "update", pool: bad }).catch((error: Error) => {
-        said = error.message;
+        output = error.message;
       });
-      expect(said).to.contain("haproxy.backends[0].services[0].endpoint.address");
+      expect(output).to.contain("haproxy.backends[0].services[0].endpoint.address");
       expect(JSON.stringify(listDocumentEntries(state)[0]?.pool)).to.contain("weight 30");
     });
 
@@ -147,11 +147,11 @@ for (const program of HAPROXIES) {
   });
 }
 
-async function eventually<T extends { readonly status: number }>(ask: () => Promise<T>): Promise<T> {
+async function eventually<T extends { readonly status: number }>(request: () => Promise<T>): Promise<T> {
   let last: T | undefined;
   await until(
     async () => {
-      last = await ask().catch(() => undefined);
+      last = await request().catch(() => undefined);
       return last?.status === 200;
     },
     () => JSON.stringify(last),

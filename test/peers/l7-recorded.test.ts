@@ -20,8 +20,8 @@ describePeer("layer 7: a replay of requests to marathon-lb", { ...HAPROXY, recor
   it("matches the recorded responses, except for intended differences", () => {
     const found = cases.flatMap((each, index) =>
       each.requests.flatMap((request, position) => {
-        const ours = kindsOf(results[index]?.answers[position] ?? [], (server) => server);
-        return Bun.deepEquals(ours, recordedKinds(each, request)) ? [] : [`${each.name} ${position}`];
+        const actual = kindsOf(results[index]?.answers[position] ?? [], (server) => server);
+        return Bun.deepEquals(actual, recordedKinds(each, request)) ? [] : [`${each.name} ${position}`];
       }),
     );
     const intended = INTENDED.flatMap(({ requests }) =>

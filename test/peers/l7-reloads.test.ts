@@ -39,11 +39,11 @@ for (const program of HAPROXIES) {
           () => reloads() >= round,
           () => balancer.log.join(""),
         );
-        const asked = deploys.requests;
+        const requestCount = deploys.requests;
         await until(
           async () => {
             const present = (await workers()).find((worker) => worker.reloads === 0)?.pid;
-            if (present === undefined || present === former || deploys.requests < asked + 20) return false;
+            if (present === undefined || present === former || deploys.requests < requestCount + 20) return false;
             former = present;
             return true;
           },

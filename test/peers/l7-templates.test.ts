@@ -15,9 +15,9 @@ const HEADS = {
 for (const program of HAPROXIES) {
   describePeer(`layer 7: template labels and error pages (${program})`, { programs: ["haproxy"] }, () => {
     const balancer = new L7Balancer();
-    const ask = (app: string) =>
+    const request = (app: string) =>
       fetch(`http://127.0.0.1:${balancer.http}/`, { headers: { host: `${app}.example` }, keepalive: false });
-    const markOf = async (app: string) => (await ask(app)).headers.get("x-backend");
+    const markOf = async (app: string) => (await request(app)).headers.get("x-backend");
     const problems = () => JSON.stringify([...(balancer.pools[0]?.problems() ?? [])]);
 
     before(async () => {
@@ -34,7 +34,7 @@ for (const program of HAPROXIES) {
     after(() => balancer.stop());
 
     it("serves a custom error page and reports an oversized one", async () => {
-      const answer = await ask("nobody");
+      const answer = await request("nobody");
       expect([answer.status, await answer.text()]).to.deep.equal([503, "<p>Back soon: 100% sure…"]);
       expect(balancer.logged(/error page not used.*502\.html/)).to.equal(true);
     });
@@ -44,9 +44,9 @@ for (const program of HAPROXIES) {
       expect(problems()).to.include("l7_templates");
       await balancer.leave();
       await balancer.start({ l7_haproxy: program, l7_templates: "on" });
-      await until(async () => (await markOf("good")) === "good.0" && (await ask("refused")).status === 503, problems);
+      await until(async () => (await markOf("good")) === "good.0" && (await request("refused")).status === 503, problems);
       for (const app of ["section", "unknown"]) {
-        expect([await (await ask(app)).text(), await markOf(app)]).to.deep.equal([app, null]);
+        expect([await (await request(app)).text(), await markOf(app)]).to.deep.equal([app, null]);
       }
       expect(problems()).to.include("listen").and.include("{constructor}").and.include("HAProxy rejected the backend");
     });

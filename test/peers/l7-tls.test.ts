@@ -4,7 +4,7 @@ import type { PeerCertificate } from "node:tls";
 import { expect } from "chai";
 import { type Issued, TestAuthority } from "../support/certificates.ts";
 import { HAPROXIES, L7Balancer } from "../support/l7-balancer.ts";
-import { askHttp2, shownCertificate } from "../support/l7-clients.ts";
+import { requestHttp2, shownCertificate } from "../support/l7-clients.ts";
 import { REPLY_SECONDS, until } from "../support/wait.ts";
 
 for (const program of HAPROXIES) suite(program);
@@ -183,14 +183,14 @@ function suite(program: string): void {
         fetch: (request, server) => (server.upgrade(request) ? undefined : new Response("no", { status: 400 })),
         websocket: { message: (socket, text) => void socket.send(text) },
       });
-      const standing = {
+      const currentAssignment = {
         listen: (_port: number, _host: string, ready: () => void) => ready(),
         close: () => sockets.stop(true),
       };
       await balancer.serveWith(
         "chat",
         { HAPROXY_0_VHOST: "web.example", HAPROXY_0_PATH: "/chat" },
-        { ...standing, address: () => ({ port: sockets.port }) },
+        { ...currentAssignment, address: () => ({ port: sockets.port }) },
       );
       await until(
         async () => (await curl("web.example")) === "hello",
@@ -201,7 +201,7 @@ function suite(program: string): void {
 
       const at = `127.0.0.1:${balancer.https}`;
       const tls = { rejectUnauthorized: false, servername: "grpc.example" };
-      const call = await askHttp2(`https://${at}`, "/shop.Cart/Add", "shoe", tls);
+      const call = await requestHttp2(`https://${at}`, "/shop.Cart/Add", "shoe", tls);
       expect([call.status, call.text, call.trailers["grpc-status"]]).to.deep.equal([200, "shoe", "0"]);
 
       const alice = authority.issue([], { commonName: "alice" });
@@ -215,8 +215,8 @@ function suite(program: string): void {
         headers: { Host: "web.example" },
         tls: { rejectUnauthorized: false },
       } as never);
-      const heard: string[] = [];
-      chat.onmessage = ({ data }) => void heard.push(String(data));
+      const received: string[] = [];
+      chat.onmessage = ({ data }) => void received.push(String(data));
       await until(
         () => chat.readyState === WebSocket.OPEN,
         () => "no WebSocket",
@@ -226,7 +226,7 @@ function suite(program: string): void {
       await shows("web.example", renewed);
       chat.send("still here");
       await until(
-        () => heard.includes("still here"),
+        () => received.includes("still here"),
         () => `WebSocket ${chat.readyState}`,
       );
       chat.close();

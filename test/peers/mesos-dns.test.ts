@@ -9,9 +9,9 @@ import { sampleMesosState } from "../support/mesos-state.ts";
 import { ZooKeeperServer, zooKeeperProblem } from "../support/zookeeper-server.ts";
 
 const problem = Bun.which("dig") === null ? "there is no dig" : zooKeeperProblem();
-const why = problem === undefined ? "" : ` (skipped: ${problem})`;
+const reason = problem === undefined ? "" : ` (skipped: ${problem})`;
 
-(problem === undefined ? describe : describe.skip)(`dcos-net mesos-dns with a Mesos-DNS config file${why}`, () => {
+(problem === undefined ? describe : describe.skip)(`dcos-net mesos-dns with a Mesos-DNS config file${reason}`, () => {
   const stops: (() => unknown)[] = [];
   const served = new DnsProcess();
   let zooKeeper: ZooKeeperServer;

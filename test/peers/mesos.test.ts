@@ -227,8 +227,8 @@ for (const { way, plugins } of PLUGIN_MODES) {
       const { ip4 = "none" } = parseAsMesos((await replay(machine, add)).stdout);
       const inside = [`nsenter`, `--net=${add.env.CNI_NETNS}`, "--", process.execPath, ECHO];
       await machine.start([...inside, "80", ip4.replace(/\/.*/, "")]);
-      const ask = `exec 3<>/dev/tcp/${NODE.v4}/31300; head -n 1 <&3`;
-      const seen = await machine.must(["nsenter", "--net=/run/netns/internet", "--", "bash", "-ec", ask]);
+      const clientCommand = `exec 3<>/dev/tcp/${NODE.v4}/31300; head -n 1 <&3`;
+      const seen = await machine.must(["nsenter", "--net=/run/netns/internet", "--", "bash", "-ec", clientCommand]);
       expect(seen.split(" ")[0]).to.equal(INTERNET.v4);
     });
   });

@@ -13,8 +13,8 @@ import { SEED } from "../support/seed.ts";
 
 const [url = "", name = "", sessionMs = "2000"] = process.argv.slice(2);
 const nodes = new Map<string, NodeRequest>();
-const say = (value: object) => console.log(JSON.stringify(value));
-const note = (event: string, fields: object = {}) => say({ event, ...fields });
+const emit = (value: object) => console.log(JSON.stringify(value));
+const note = (event: string, fields: object = {}) => emit({ event, ...fields });
 
 const campaign = startCampaign({
   store: createZooKeeperStore({
@@ -28,7 +28,7 @@ const campaign = startCampaign({
   containers: () => 0,
   nodes: () => nodes.values(),
   publish: ({ assignments }) => {
-    for (const { node, epoch, vtep } of assignments) say({ event: "published", node, epoch, mac: vtep?.mac });
+    for (const { node, epoch, vtep } of assignments) emit({ event: "published", node, epoch, mac: vtep?.mac });
   },
   log: { debug: note, info: note, warn: note, error: note },
   clock: systemClock,
@@ -37,7 +37,7 @@ const campaign = startCampaign({
 
 createInterface({ input: process.stdin }).on("line", (line) => {
   const [id = "", address = ""] = line.split(" ");
-  const fact = { id, address: parseIp(address), address6: undefined, wish: defaultAllocationRequest("agent") };
+  const fact = { id, address: parseIp(address), address6: undefined, allocationRequest: defaultAllocationRequest("agent") };
   nodes.set(id, fact);
   campaign.observe(fact);
 });

@@ -38,7 +38,7 @@ const SHORT_SESSION_MS = 2000;
 const NETWORK = parseOverlayNetwork(DEFAULT_NETWORK);
 const CANDIDATE = fileURLToPath(new URL("./overlay-leader-candidate.ts", import.meta.url));
 const never = new AbortController().signal;
-const quiet: Log = { debug() {}, info() {}, warn() {}, error() {} };
+const silentLog: Log = { debug() {}, info() {}, warn() {}, error() {} };
 
 function record(id: string, low: number): NodeRecord {
   const mac = `70:b3:d5:80:${(low >> 8).toString(16).padStart(2, "0")}:${(low & 255).toString(16).padStart(2, "0")}`;
@@ -50,7 +50,7 @@ function record(id: string, low: number): NodeRecord {
     address,
     address6: undefined,
     superseded: false,
-    wish: defaultAllocationRequest("agent"),
+    allocationRequest: defaultAllocationRequest("agent"),
     vtep,
     subnets: new Map(),
   };
@@ -61,7 +61,7 @@ function put(id: string, low: number): Change {
 }
 
 function fact(id: string, address: string): NodeRequest {
-  return { id, address: parseIp(address), address6: undefined, wish: defaultAllocationRequest("agent") };
+  return { id, address: parseIp(address), address6: undefined, allocationRequest: defaultAllocationRequest("agent") };
 }
 
 async function codeOf(promise: Promise<unknown>): Promise<string> {
@@ -107,13 +107,13 @@ describe("leader election with a real ZooKeeper", () => {
   }
 
   /** Waits until `count` candidates are registered in ZooKeeper. */
-  async function standing(count: number, admin: ZooKeeperSession): Promise<void> {
+  async function awaitCandidates(count: number, admin: ZooKeeperSession): Promise<void> {
     const election = `${url.path}/election`;
     await until(async () => (await admin.children(election)).length === count, `${count} candidates`);
   }
 
   /** Deletes the leader's candidate znode, so that a successor is elected without the leader noticing. */
-  async function dethrone(): Promise<void> {
+  async function forceFailover(): Promise<void> {
     const admin = await session();
     const election = `${url.path}/election`;
     const [lowest] = (await admin.children(election)).sort();
@@ -131,7 +131,7 @@ describe("leader election with a real ZooKeeper", () => {
       containers: () => 0,
       nodes: () => nodes.values(),
       publish: (publication) => publications.push(publication),
-      log: quiet,
+      log: silentLog,
       clock: systemClock,
       random,
     });
@@ -170,9 +170,9 @@ describe("leader election with a real ZooKeeper", () => {
       return term;
     };
     const second = join("second");
-    await standing(2, admin);
+    await awaitCandidates(2, admin);
     const third = join("third");
-    await standing(3, admin);
+    await awaitCandidates(3, admin);
     await pause(500);
     expect(order).to.deep.equal([]);
     await first.resign();
@@ -206,7 +206,7 @@ describe("leader election with a real ZooKeeper", () => {
   it("fences a leader that has not noticed its successor", async () => {
     const first = await lead("first");
     await first.commit([put("a", 1)]);
-    await dethrone();
+    await forceFailover();
     const second = await lead("second");
     expect(second.epoch).to.equal(first.epoch + 1);
     await second.commit([put("b", 2)]);
@@ -219,7 +219,7 @@ describe("leader election with a real ZooKeeper", () => {
 
   it("fences the old leader as soon as the new one starts, before its first write", async () => {
     const first = await lead("first");
-    await dethrone();
+    await forceFailover();
     const second = await lead("second");
     expect(await codeOf(first.commit([put("late", 1)]))).to.equal("conflict");
     await second.resign();
@@ -234,7 +234,7 @@ describe("leader election with a real ZooKeeper", () => {
     const waiting = lead("second");
     // Make sure that the server has registered this candidate before cutting the connection.
     const admin = await session();
-    await standing(2, admin);
+    await awaitCandidates(2, admin);
     cable.cut();
     const second = await waiting;
     expect(second.epoch).to.equal(first.epoch + 1);
@@ -248,10 +248,10 @@ describe("leader election with a real ZooKeeper", () => {
     const controller = new AbortController();
     const outcome = codeOf(lead("second", url, controller.signal));
     const admin = await session();
-    await standing(2, admin);
+    await awaitCandidates(2, admin);
     controller.abort();
     expect(await outcome).to.equal("conflict");
-    await standing(1, admin);
+    await awaitCandidates(1, admin);
   });
 
   it("does not modify a store written by a newer release", async () => {
@@ -266,9 +266,9 @@ describe("leader election with a real ZooKeeper", () => {
     const secret = parseZooKeeperUrl(`zk://us:secret@127.0.0.1:${server.port}${url.path}`);
     const first = await lead("first", secret);
     await first.commit([put("a", 1)]);
-    const stranger = await session();
-    expect(await codeOf(stranger.read(`${url.path}/nodes/a`))).to.equal("permission");
-    expect(await codeOf(stranger.set(`${url.path}/epoch`, new Uint8Array()))).to.equal("permission");
+    const otherSession = await session();
+    expect(await codeOf(otherSession.read(`${url.path}/nodes/a`))).to.equal("permission");
+    expect(await codeOf(otherSession.set(`${url.path}/epoch`, new Uint8Array()))).to.equal("permission");
   });
 
   it("reports that no server is reachable", async () => {
@@ -323,19 +323,19 @@ describe("leader election with a real ZooKeeper", () => {
       await child.exited;
     });
     void collect(child.stdout, (line) => lines.push(JSON.parse(line)));
-    const tell = (text: string) => {
+    const writeInput = (text: string) => {
       child.stdin.write(text);
       child.stdin.flush();
     };
     const published = () => lines.filter(({ event }) => event === "published");
 
-    tell("a 10.0.0.1\n");
+    writeInput("a 10.0.0.1\n");
     await until(() => published().some(({ node }) => node === "a"), "the child leads");
     const nodes = new Map([["b", fact("b", "10.0.0.2")]]);
     const { running, publications } = campaign("other", nodes);
     child.kill("SIGSTOP");
     // When the child resumes, it reads these nodes while still acting as the leader.
-    tell("c 10.0.0.3\nd 10.0.0.4\n");
+    writeInput("c 10.0.0.3\nd 10.0.0.4\n");
     await until(() => running.leader()?.registry.records.size === 2, "the other leads");
     nodes.set("e", fact("e", "10.0.0.5"));
     running.observe(fact("e", "10.0.0.5"));

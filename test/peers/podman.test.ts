@@ -3,12 +3,12 @@ import { nameServer, ROOTFS_TAR, writeImage } from "../support/peer-image.ts";
 import { Machine } from "../support/peer-machine.ts";
 import { describePeer } from "../support/peer-needs.ts";
 import { networkCases } from "../support/peer-networks.ts";
-import { configurePodman, whyNoCni } from "../support/peer-podman.ts";
+import { configurePodman, cniUnavailableReason } from "../support/peer-podman.ts";
 import { type Container, PORTS, type Runtime, runtimeCases } from "../support/peer-runtime.ts";
 
 const IMAGE = "localhost/peer:1";
 const { PODMAN_DIR: OTHER } = process.env;
-const NEEDS = { programs: ["podman", "runc", "busybox", "curl"], unavailable: whyNoCni() };
+const NEEDS = { programs: ["podman", "runc", "busybox", "curl"], unavailable: cniUnavailableReason() };
 
 async function openPodman(plugins: string, conflist: string): Promise<Runtime> {
   const machine = await Machine.start(plugins, OTHER === undefined ? [] : [OTHER]);

@@ -41,8 +41,8 @@ async function run(machine: Machine, name: string, ...options: string[]): Promis
 }
 
 async function inspect(machine: Machine, name: string): Promise<Container> {
-  const said = await machine.must(["podman", "inspect", name, "--format", "{{.Id}} {{.State.Pid}}"]);
-  const [id = "", pid = ""] = said.split(" ");
+  const output = await machine.must(["podman", "inspect", name, "--format", "{{.Id}} {{.State.Pid}}"]);
+  const [id = "", pid = ""] = output.split(" ");
   return { name, id, pid: Number(pid) };
 }
 
@@ -131,7 +131,7 @@ describePeer("podman 5 on an overlay", NEEDS, function () {
   let machine: Machine;
   const podman = (...words: string[]) =>
     machine.must(["dcos-net", "lab", "exec", "--node", "1", "--", ...ENVIRONMENT, "podman", ...words]);
-  const ask = async (name: string) => {
+  const request = async (name: string) => {
     const fetching = ["dcos-net", "lab", "fetch", "--resolver", "198.51.100.1", `http://${name}.${DOMAIN}/`];
     return (await machine.run(["dcos-net", "lab", "exec", "--name", "far", "--", ...fetching])).code;
   };
@@ -154,7 +154,7 @@ describePeer("podman 5 on an overlay", NEEDS, function () {
     for (const name of ["web", "shop"])
       await eventually(
         HANG_MS,
-        () => ask(name),
+        () => request(name),
         (status) => status === 0,
       );
     const resolving = await podman("exec", "web", "cat", "/etc/resolv.conf");
@@ -165,7 +165,7 @@ describePeer("podman 5 on an overlay", NEEDS, function () {
     await podman("rm", "--force", "--time", "0", "web");
     await eventually(
       HANG_MS,
-      () => ask("web"),
+      () => request("web"),
       (status) => status !== 0,
     );
   });
@@ -180,8 +180,8 @@ describePeer("podman 5 on an overlay", NEEDS, function () {
     await podman("run", "--detach", "--name", "named", ...placing, IMAGE, ...nameServer("named"));
     await onHost(`mv ${tasks} ${tasks}.aside && touch ${tasks}`);
     const refused = ["podman", "run", "--name", "nameless", ...placing, IMAGE, "busybox", "true"];
-    const said = await machine.run(["dcos-net", "lab", "exec", "--node", "1", "--", ...ENVIRONMENT, ...refused]);
-    expect(said.code).not.to.equal(0);
+    const output = await machine.run(["dcos-net", "lab", "exec", "--node", "1", "--", ...ENVIRONMENT, ...refused]);
+    expect(output.code).not.to.equal(0);
     await machine.run([
       ...["dcos-net", "lab", "exec", "--node", "1", "--", ...ENVIRONMENT],
       ...["podman", "rm", "--force", "--time", "0", "named"],

@@ -25,7 +25,7 @@ interface Case {
   /** A key of {@link DIFFERENCES}, if the two implementations differ intentionally. */
   readonly differs?: string;
   /** The expected dcos-net result, if it differs. */
-  readonly ours?: Seen;
+  readonly dcosNet?: Seen;
 }
 
 /** All intended differences and their reasons. */
@@ -99,54 +99,54 @@ const REFUSED: Readonly<Record<string, Case>> = {
   "empty input": {
     stdin: "",
     differs: "own words",
-    ours: { ...CODE_6, msg: "cannot decode network config: JSON Parse error: Unexpected EOF" },
+    dcosNet: { ...CODE_6, msg: "cannot decode network config: JSON Parse error: Unexpected EOF" },
   },
   "half an object": {
     stdin: '{"name":',
     differs: "own words",
-    ours: { ...CODE_6, msg: "cannot decode network config: JSON Parse error: Unexpected EOF" },
+    dcosNet: { ...CODE_6, msg: "cannot decode network config: JSON Parse error: Unexpected EOF" },
   },
   "two objects": {
     stdin: "{}{}",
     differs: "own words",
-    ours: { ...CODE_6, msg: "cannot decode network config: JSON Parse error: Unable to parse JSON string" },
+    dcosNet: { ...CODE_6, msg: "cannot decode network config: JSON Parse error: Unable to parse JSON string" },
   },
   "a list": {
     stdin: "[]",
     differs: "own words",
-    ours: { ...CODE_6, msg: "cannot decode network config: [] is not an object" },
+    dcosNet: { ...CODE_6, msg: "cannot decode network config: [] is not an object" },
   },
   "a string": {
     stdin: '"x"',
     differs: "own words",
-    ours: { ...CODE_6, msg: 'cannot decode network config: "x" is not an object' },
+    dcosNet: { ...CODE_6, msg: 'cannot decode network config: "x" is not an object' },
   },
   null: {
     stdin: "null",
     differs: "null is no object",
-    ours: { ...CODE_6, msg: "cannot decode network config: null is not an object" },
+    dcosNet: { ...CODE_6, msg: "cannot decode network config: null is not an object" },
   },
   "a name that is a number": {
     stdin: named(5),
     differs: "own words",
-    ours: { ...CODE_6, msg: "cannot read name: the value is 5; specify a string" },
+    dcosNet: { ...CODE_6, msg: "cannot read name: the value is 5; specify a string" },
   },
   "a version that is a number": {
     stdin: named("n", { cniVersion: 1 }),
     differs: "own words",
-    ours: { ...CODE_6, msg: "cannot read cniVersion: the value is 1; specify a string" },
+    dcosNet: { ...CODE_6, msg: "cannot read cniVersion: the value is 1; specify a string" },
   },
   "a bad id and a bad name": {
     env: { CNI_CONTAINERID: "-" },
     stdin: named("a b"),
     differs: "environment first",
-    ours: { ...CODE_4, msg: "invalid characters in containerID" },
+    dcosNet: { ...CODE_4, msg: "invalid characters in containerID" },
   },
   "a bad interface and no JSON": {
     env: { CNI_IFNAME: ".." },
     stdin: "x",
     differs: "environment first",
-    ours: { ...CODE_4, msg: "interface name is . or .." },
+    dcosNet: { ...CODE_4, msg: "interface name is . or .." },
   },
   "an unknown command": { env: { CNI_COMMAND: "FOO" }, stdin: named("n") },
   "a command in lower case": { env: { CNI_COMMAND: "add" }, stdin: named("n") },
@@ -154,43 +154,43 @@ const REFUSED: Readonly<Record<string, Case>> = {
     env: { CNI_COMMAND: "FOO" },
     stdin: "",
     differs: "unknown command first",
-    ours: { ...CODE_4, msg: "unknown CNI_COMMAND: FOO" },
+    dcosNet: { ...CODE_4, msg: "unknown CNI_COMMAND: FOO" },
   },
   "an unknown command without id": {
     env: { CNI_COMMAND: "FOO", CNI_CONTAINERID: "" },
     stdin: named("n"),
     differs: "unknown command first",
-    ours: { ...CODE_4, msg: "unknown CNI_COMMAND: FOO" },
+    dcosNet: { ...CODE_4, msg: "unknown CNI_COMMAND: FOO" },
   },
   "CHECK of an unknown version": {
     env: { CNI_COMMAND: "CHECK" },
     stdin: named("n", { cniVersion: "9.9.9" }),
     differs: "one rule for versions",
-    ours: { ...CODE_1, msg: "incompatible CNI versions" },
+    dcosNet: { ...CODE_1, msg: "incompatible CNI versions" },
   },
   "CHECK of no version at all": {
     env: { CNI_COMMAND: "CHECK" },
     stdin: named("n", { cniVersion: "abc" }),
     differs: "one rule for versions",
-    ours: { ...CODE_1, msg: "incompatible CNI versions" },
+    dcosNet: { ...CODE_1, msg: "incompatible CNI versions" },
   },
   "GC of 1.0.0": {
     env: { CNI_COMMAND: "GC" },
     stdin: named("n", V1),
     differs: "verbs of 1.1.0",
-    ours: { ...CODE_1, msg: "config version does not allow GC" },
+    dcosNet: { ...CODE_1, msg: "config version does not allow GC" },
   },
   "STATUS of 1.0.0": {
     env: { CNI_COMMAND: "STATUS" },
     stdin: named("n", V1),
     differs: "verbs of 1.1.0",
-    ours: { ...CODE_1, msg: "config version does not allow STATUS" },
+    dcosNet: { ...CODE_1, msg: "config version does not allow STATUS" },
   },
   VERSION: {
     env: { CNI_COMMAND: "VERSION" },
     stdin: "x",
     differs: "verbs of 1.1.0",
-    ours: {
+    dcosNet: {
       exit: 0,
       output: {
         cniVersion: "1.1.0",
@@ -219,35 +219,35 @@ const LOOPBACK: Readonly<Record<string, Case>> = {
     env: { CNI_COMMAND: "CHECK" },
     stdin: named("n", V1),
     differs: "real code",
-    ours: { exit: 1, code: 114, msg: "loopback interface is down" },
+    dcosNet: { exit: 1, code: 114, msg: "loopback interface is down" },
   },
   "ADD without a version": { stdin: named("n") },
-  "ADD of 0.1.0": { stdin: named("n", { cniVersion: "0.1.0" }), differs: "right shape", ours: OLDEST },
+  "ADD of 0.1.0": { stdin: named("n", { cniVersion: "0.1.0" }), differs: "right shape", dcosNet: OLDEST },
   "ADD with a version that is null": { stdin: named("n", { cniVersion: null }) },
   "ADD of 0.2.0": {
     stdin: named("n", { cniVersion: "0.2.0" }),
     differs: "right shape",
-    ours: { exit: 0, output: { cniVersion: "0.2.0", ip4: { ip: "127.0.0.1/8" }, ip6: { ip: "::1/128" }, dns: {} } },
+    dcosNet: { exit: 0, output: { cniVersion: "0.2.0", ip4: { ip: "127.0.0.1/8" }, ip6: { ip: "::1/128" }, dns: {} } },
   },
   "ADD of 0.3.0": {
     stdin: named("n", { cniVersion: "0.3.0" }),
     differs: "right shape",
-    ours: { exit: 0, output: { cniVersion: "0.3.0", ...VERSIONED } },
+    dcosNet: { exit: 0, output: { cniVersion: "0.3.0", ...VERSIONED } },
   },
   "ADD of 0.3.1": {
     stdin: named("n", { cniVersion: "0.3.1" }),
     differs: "right shape",
-    ours: { exit: 0, output: { cniVersion: "0.3.1", ...VERSIONED } },
+    dcosNet: { exit: 0, output: { cniVersion: "0.3.1", ...VERSIONED } },
   },
   "ADD of 0.4.0": {
     stdin: named("n", { cniVersion: "0.4.0" }),
     differs: "right shape",
-    ours: { exit: 0, output: { cniVersion: "0.4.0", ...VERSIONED } },
+    dcosNet: { exit: 0, output: { cniVersion: "0.4.0", ...VERSIONED } },
   },
   "ADD of 1.0.0": {
     stdin: named("n", V1),
     differs: "no empty dns",
-    ours: { exit: 0, output: { ...V1, interfaces: [LO], ips: IPS } },
+    dcosNet: { exit: 0, output: { ...V1, interfaces: [LO], ips: IPS } },
   },
   "ADD for another interface name": { env: { CNI_IFNAME: "eth0" }, stdin: named("n") },
   "ADD with arguments that nobody reads": { env: { CNI_ARGS: "a;b=c=d" }, stdin: named("n") },
@@ -255,13 +255,13 @@ const LOOPBACK: Readonly<Record<string, Case>> = {
   "ADD with the version in another case": {
     stdin: '{"name":"n","CNIVERSION":"0.1.0"}',
     differs: "right shape",
-    ours: OLDEST,
+    dcosNet: OLDEST,
   },
   "ADD with two spellings, the exact one last": { stdin: '{"NAME":"a b","name":"n"}' },
   "ADD with two spellings, the exact one first": {
     stdin: '{"name":"n","NAME":"a b"}',
     differs: "exact spelling wins",
-    ours: OLDEST,
+    dcosNet: OLDEST,
   },
   "ADD in a chain": { stdin: named("n", { cniVersion: "0.4.0", prevResult: { cniVersion: "0.4.0", ...CHAINED } }) },
   "ADD in a chain without the result's version": { stdin: named("n", { cniVersion: "0.4.0", prevResult: CHAINED }) },
@@ -272,45 +272,45 @@ const LOOPBACK: Readonly<Record<string, Case>> = {
   "ADD with a prevResult of another generation": {
     stdin: named("n", { cniVersion: "0.4.0", prevResult: { ...V1, ips: [{ address: "10.1.0.5/16" }] } }),
     differs: "any prevResult",
-    ours: { exit: 0, output: { cniVersion: "0.4.0", ...CHAINED } },
+    dcosNet: { exit: 0, output: { cniVersion: "0.4.0", ...CHAINED } },
   },
   "ADD after an empty result of 0.2.0": {
     stdin: named("n", { cniVersion: "0.2.0", prevResult: { cniVersion: "0.2.0" } }),
     differs: "no address, no old result",
-    ours: { ...CODE_7, msg: "cannot convert: no valid IP addresses" },
+    dcosNet: { ...CODE_7, msg: "cannot convert: no valid IP addresses" },
   },
   "ADD with a bad prevResult": {
     stdin: named("n", { cniVersion: "0.4.0", prevResult: { ips: 5 } }),
     differs: "real code",
-    ours: { ...CODE_7, msg: "could not parse prevResult" },
+    dcosNet: { ...CODE_7, msg: "could not parse prevResult" },
   },
   "ADD with a prevResult that is a number": {
     stdin: named("n", { cniVersion: "0.4.0", prevResult: 5 }),
     differs: "real code",
-    ours: { ...CODE_7, msg: "could not parse prevResult" },
+    dcosNet: { ...CODE_7, msg: "could not parse prevResult" },
   },
   "ADD into a namespace that is gone": {
     env: { CNI_NETNS: "/nonexistent" },
     stdin: named("n"),
     differs: "real code",
-    ours: noNamespace("/nonexistent"),
+    dcosNet: noNamespace("/nonexistent"),
   },
   "ADD into a file that is no namespace": {
     env: { CNI_NETNS: "/etc/passwd" },
     stdin: named("n"),
     differs: "real code",
-    ours: noNamespace("/etc/passwd"),
+    dcosNet: noNamespace("/etc/passwd"),
   },
   "ADD with a long id": {
     env: { CNI_CONTAINERID: long(300) },
     stdin: named("n"),
     differs: "names have an end",
-    ours: { ...CODE_4, msg: "containerID is too long" },
+    dcosNet: { ...CODE_4, msg: "containerID is too long" },
   },
   "ADD with a long network name": {
     stdin: named(long(300)),
     differs: "names have an end",
-    ours: { ...CODE_7, msg: "network name is too long" },
+    dcosNet: { ...CODE_7, msg: "network name is too long" },
   },
   CHECK: { env: { CNI_COMMAND: "CHECK" }, stdin: named("n", V1) },
   "CHECK of 0.4.0": { env: { CNI_COMMAND: "CHECK" }, stdin: named("n", { cniVersion: "0.4.0" }) },
@@ -318,7 +318,7 @@ const LOOPBACK: Readonly<Record<string, Case>> = {
     env: { CNI_COMMAND: "CHECK", CNI_NETNS: "/nonexistent" },
     stdin: named("n", V1),
     differs: "real code",
-    ours: noNamespace("/nonexistent"),
+    dcosNet: noNamespace("/nonexistent"),
   },
   "DEL without a namespace": { env: { CNI_COMMAND: "DEL", CNI_NETNS: "" }, stdin: named("n") },
   "DEL in a namespace that is gone": { env: { CNI_COMMAND: "DEL", CNI_NETNS: "/nonexistent" }, stdin: named("n", V1) },
@@ -326,7 +326,7 @@ const LOOPBACK: Readonly<Record<string, Case>> = {
     env: { CNI_COMMAND: "DEL", CNI_NETNS: "/etc/passwd" },
     stdin: named("n"),
     differs: "DEL succeeds",
-    ours: { exit: 0 },
+    dcosNet: { exit: 0 },
   },
   DEL: { env: { CNI_COMMAND: "DEL" }, stdin: named("n", V1) },
   "DEL again": { env: { CNI_COMMAND: "DEL" }, stdin: named("n", V1) },
@@ -334,7 +334,7 @@ const LOOPBACK: Readonly<Record<string, Case>> = {
     env: { CNI_COMMAND: "CHECK" },
     stdin: named("n", V1),
     differs: "real code",
-    ours: { exit: 1, code: 114, msg: "loopback interface is down" },
+    dcosNet: { exit: 1, code: 114, msg: "loopback interface is down" },
   },
 };
 
@@ -374,27 +374,27 @@ describePeer("the CNI protocol compared with the reference plugins", { files: [j
     ...changes,
   });
 
-  function theirs(program: string, { env, stdin = named("n") }: Case): Seen {
+  function callReference(program: string, { env, stdin = named("n") }: Case): Seen {
     const options = { env: environment("theirs", env), stdin: new TextEncoder().encode(stdin), timeout: HANG_MS };
     const child = host.enter(() => Bun.spawnSync([join(REFERENCE, program)], options));
     return seen(child.exitCode ?? -1, child.stdout.toString(), environment("theirs").CNI_NETNS);
   }
 
-  function ours(plugin: Plugin, { env, stdin = named("n") }: Case): Seen {
+  function dcosNet(plugin: Plugin, { env, stdin = named("n") }: Case): Seen {
     const outcome = callPlugin(plugin, { env: environment("ours", env), stdin, kernel: host });
     return seen(outcome.exitCode, outcome.stdout, environment("ours").CNI_NETNS);
   }
 
   function compare(program: string, plugin: Plugin, one: Case): void {
-    const reference = theirs(program, one);
-    const own = ours(plugin, one);
+    const reference = callReference(program, one);
+    const own = dcosNet(plugin, one);
     if (one.differs === undefined) {
       expect(own).to.deep.equal(reference);
       return;
     }
-    expect(own).to.deep.equal(one.ours);
+    expect(own).to.deep.equal(one.dcosNet);
     // The differences apply to Debian's release. Later releases match dcos-net in many of these cases.
-    if (process.env["REFERENCE_DIR"] === undefined) expect(reference).not.to.deep.equal(one.ours);
+    if (process.env["REFERENCE_DIR"] === undefined) expect(reference).not.to.deep.equal(one.dcosNet);
   }
 
   for (const program of ["bridge", "host-local", "portmap", "loopback"]) {

@@ -21,7 +21,7 @@ const SECOND = "http://10.0.0.2:5050";
 const forever = new AbortController().signal;
 
 function finderFor(url: string): LeaderFinder {
-  return createZooKeeperLeaderFinder({ place: parseZooKeeperUrl(url), scheme: "http", clock: systemClock });
+  return createZooKeeperLeaderFinder({ url: parseZooKeeperUrl(url), scheme: "http", clock: systemClock });
 }
 
 /** Returns a promise's rejection reason. */
@@ -104,9 +104,9 @@ describeWithZooKeeper("the leading master in a real ZooKeeper (skipped without D
 
   it("is reported as missing with the reason and location, but without the password", async () => {
     await join(FIRST, { label: "info_" });
-    const said = await rejection(find(open(url("user:secret@"))));
-    expect(said).to.include(`${path} of ZooKeeper 127.0.0.1:${server.port}`).and.include("older than Mesos 0.24");
-    expect(said).to.not.include("secret");
+    const output = await rejection(find(open(url("user:secret@"))));
+    expect(output).to.include(`${path} of ZooKeeper 127.0.0.1:${server.port}`).and.include("older than Mesos 0.24");
+    expect(output).to.not.include("secret");
   });
 
   it("is found only with credentials if read access is restricted", async () => {

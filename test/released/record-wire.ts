@@ -69,7 +69,7 @@ export async function captureJoin(netns: string, token: string): Promise<JoinCap
     const response = await requestJoin({
       endpoint: `127.0.0.1:${(relay.address() as AddressInfo).port}`,
       key: deriveTokenKey(token),
-      question: { release: VERSION, name: "n4", id: "n4-000000000000", trial: false },
+      request: { release: VERSION, name: "n4", id: "n4-000000000000", trial: false },
       randomBytes,
       limitMs: HANG_MS,
     });

@@ -1,6 +1,6 @@
 import { readFileSync } from "node:fs";
 import { join } from "node:path";
-import { type Offered, offered } from "../golden/offered.ts";
+import { type PublicInterface, currentPublicInterface } from "../golden/offered.ts";
 import { METRICS, RULES } from "../support/features.ts";
 
 const TREE = join(import.meta.dir, "../..");
@@ -9,7 +9,7 @@ const LOG_CALL =
   /(?:(?<!console|self)\.(?:debug|info|warn|error)|(?<!\.)\blog)\(\s*(?:[^"(),]+\?\s*"([^"]+)"\s*:\s*)?"([^"]+)"/g;
 
 /** The names that other programs depend on. The recording of eb7dac5 lacks the optional lists. */
-export interface Surface extends Offered {
+export interface Surface extends PublicInterface {
   /** Name, type and label names. */
   readonly metrics?: readonly string[];
   readonly findings?: readonly string[];
@@ -19,7 +19,7 @@ export interface Surface extends Offered {
 /** Reads the surface from this source tree. */
 export function currentSurface(): Required<Surface> {
   return {
-    ...offered(),
+    ...currentPublicInterface(),
     metrics: METRICS.map(({ name, type, labels }) => [name, type, ...labels.toSorted()].join(" ")).sort(),
     findings: [...new Set(RULES.map(({ kind }) => kind))].sort(),
     logEvents: findLogEvents(),

@@ -36,11 +36,11 @@ export function writePage(names: readonly string[]): void {
 }
 
 function formatRow(measurement: Measurement): string {
-  const { name, ours, theirs, unit = "ms" } = measurement;
+  const { name, dcosNet, baseline, unit = "ms" } = measurement;
   const cells = [
     name,
-    sampleText(ours, unit),
-    theirs === undefined ? "" : sampleText(theirs, unit),
+    sampleText(dcosNet, unit),
+    baseline === undefined ? "" : sampleText(baseline, unit),
     ratioOf(measurement)?.toFixed(2) ?? "",
     formatBudget(measurement),
     formatVerdict(budgetUsage(measurement)),

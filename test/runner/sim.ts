@@ -29,11 +29,11 @@ if (![seed, nodes, seconds, runs].every((value) => Number.isInteger(value) && va
 function runOnce(runSeed: number): boolean {
   const start = performance.now();
   const { world, invariants, healedMs } = chaos({ seed: runSeed, nodes, seconds, loss: 0.02, doubled: 0.01 });
-  const took = ((performance.now() - start) / 1000).toFixed(1);
+  const elapsed = ((performance.now() - start) / 1000).toFixed(1);
   const trace = world.traceHash.toString(16).padStart(8, "0");
   const healed = healedMs === undefined ? "never" : `${(healedMs / 1000).toFixed(2)} s`;
   console.log(
-    `seed ${runSeed}: ${nodes} nodes, ${(world.now / 1000).toFixed(0)} s simulated in ${took} s, ` +
+    `seed ${runSeed}: ${nodes} nodes, ${(world.now / 1000).toFixed(0)} s simulated in ${elapsed} s, ` +
       `${world.packets} packets, convergence: ${healed}, trace ${trace}`,
   );
   if (healedMs === undefined || healedMs > HEAL_LIMIT_MS)

@@ -39,8 +39,8 @@ export function chaos(options: ChaosOptions): ChaosResult {
   const faults = createFaults(world, ({ name }) => invariants.violations.push(`a copy of ${name} takes its name`));
   for (let second = 0; second < options.seconds; second++) {
     for (let count = 0; count < 3; count++) writeSome(world, pick(world, world.up()));
-    const mishap = faults[Math.floor(world.random() * faults.length)];
-    mishap?.();
+    const fault = faults[Math.floor(world.random() * faults.length)];
+    fault?.();
     world.run(1_000);
     invariants.checkBounds();
   }
@@ -101,12 +101,12 @@ function writeSome(world: World, host: Host | undefined): void {
 
 /** `onDuplicate` is called if a clone fails to detect the original host. */
 function createFaults(world: World, onDuplicate: (host: Host) => void): (() => void)[] {
-  const awake = (): Host | undefined =>
+  const pickRunningHost = (): Host | undefined =>
     pick(
       world,
       world.up().filter(({ pausedUntil }) => pausedUntil <= world.now),
     );
-  const mostAreUp = (): boolean => world.up().length > world.hosts.length / 2;
+  const isMajorityUp = (): boolean => world.up().length > world.hosts.length / 2;
   const recorded = record(world);
   const restart = (): void => {
     const host = pick(
@@ -117,13 +117,13 @@ function createFaults(world: World, onDuplicate: (host: Host) => void): (() => v
     if (world.random() < 0.3) host.saved = undefined;
     world.start(host, seedsOf(world));
   };
-  const end = (how: (host: Host) => void) => (): void => {
-    const host = awake();
-    if (host !== undefined && mostAreUp()) how(host);
+  const end = (action: (host: Host) => void) => (): void => {
+    const host = pickRunningHost();
+    if (host !== undefined && isMajorityUp()) action(host);
   };
-  const each = (how: (host: Host) => void) => (): void => {
-    const host = awake();
-    if (host !== undefined) how(host);
+  const each = (action: (host: Host) => void) => (): void => {
+    const host = pickRunningHost();
+    if (host !== undefined) action(host);
   };
   /** The node detects the address change after a short delay. */
   const readdress = (host: Host): void => {
@@ -180,7 +180,7 @@ function record(world: World): { readonly from: string; readonly packet: Packet 
 
 /** Replays old packets, as an attacker would. Only running nodes can be affected. */
 function replay(world: World, recorded: readonly { readonly from: string; readonly packet: Packet }[]): void {
-  world.story.tell("attacker", "replays old packets");
+  world.eventLog.record("attacker", "replays old packets");
   const targets = world.up().filter(({ changedAt }) => world.now - changedAt > 5_000);
   for (const { from, packet } of recorded) {
     const target = pick(world, targets);

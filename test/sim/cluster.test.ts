@@ -25,8 +25,8 @@ function host(world: World, index: number): Host {
 
 /** Runs until the nodes converge, then checks that the converged state is correct. */
 function agree({ world, invariants }: { world: World; invariants: Invariants }, limitMs: number): void {
-  const took = world.runUntil(() => invariants.areEqual(), limitMs);
-  expect(took, `all agree\n${world.story.text()}`).to.be.a("number");
+  const elapsed = world.runUntil(() => invariants.areEqual(), limitMs);
+  expect(elapsed, `all agree\n${world.eventLog.text()}`).to.be.a("number");
   invariants.checkViews();
   invariants.checkBounds();
   invariants.assertKept();
@@ -189,7 +189,7 @@ describe("a simulated cluster", () => {
   });
 
   it("propagates deletions to a node that was away longer than the tombstone lifetime", () => {
-    const settings = { ...DEFAULT_SETTINGS, tombstoneLifeMs: 30_000 };
+    const settings = { ...DEFAULT_SETTINGS, tombstoneLifetimeMs: 30_000 };
     const run = cluster(8, { seed: 11, settings });
     const owner = host(run.world, 2);
     run.world.write(

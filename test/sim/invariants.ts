@@ -53,10 +53,10 @@ export class Invariants {
     const up = this.#world.up();
     let published = 0;
     for (const owner of up) {
-      const truth = serializeFacts(owner, owner.name);
-      published += truth.length;
+      const expected = serializeFacts(owner, owner.name);
+      published += expected.length;
       for (const reader of up) {
-        if (serializeFacts(reader, owner.name) !== truth)
+        if (serializeFacts(reader, owner.name) !== expected)
           this.#broken(`${reader.name} has other facts of ${owner.name} than itself`);
       }
     }
@@ -71,7 +71,7 @@ export class Invariants {
     if (this.violations.length === 0) return;
     const what = this.violations.slice(0, 10).join("\n  ");
     const more = this.violations.length > 10 ? `\n  and ${this.violations.length - 10} more` : "";
-    throw new Error(`broken:\n  ${what}${more}\n\nwhat happened:\n${this.#world.story.text()}`);
+    throw new Error(`broken:\n  ${what}${more}\n\nwhat happened:\n${this.#world.eventLog.text()}`);
   }
 
   /** A stopped owner's facts remain until it is forgotten, so they count as published. */

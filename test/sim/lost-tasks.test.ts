@@ -20,7 +20,7 @@ describe("tasks on a failed node in a simulated cluster", () => {
     const views = new Map<Host, FactView>();
     /** For each node, when it first saw the victim as unreachable and when it last listed one of its tasks. */
     const reportedAt = new Map<Host, number>();
-    let victim: Host | undefined;
+    let target: Host | undefined;
     world.listeners.push((host, event) => {
       const view = views.get(host);
       if (view === undefined) return;
@@ -28,13 +28,13 @@ describe("tasks on a failed node in a simulated cluster", () => {
       if (event.type !== "member" || event.status === "remembered" || event.status === "forgotten") return;
       const isAlive = event.status === "alive";
       view.apply([{ type: "owner", owner: event.record.name, liveness: isAlive ? "alive" : "unreachable" }]);
-      if (!isAlive && event.record.name === victim?.name) reportedAt.set(host, world.now);
+      if (!isAlive && event.record.name === target?.name) reportedAt.set(host, world.now);
     });
     for (let count = 0; count < NODES; count++) views.set(world.addHost(), new FactView());
     for (const host of world.hosts) world.start(host, world.hosts.slice(0, 3));
     const [master, agent] = world.hosts;
     if (master === undefined || agent === undefined) throw new Error("no hosts");
-    const say = (host: Host, observer: "master" | "node", ids: readonly string[]): void => {
+    const publishTasks = (host: Host, observer: "master" | "node", ids: readonly string[]): void => {
       const publisher = new Publisher({
         owner: host.name,
         now: () => world.now,
@@ -49,13 +49,13 @@ describe("tasks on a failed node in a simulated cluster", () => {
       publisher.put({ kind: "node", key: host.name, body });
       publisher.flush();
     };
-    say(master, "master", ["told-by-master", "told-by-both"]);
-    say(agent, "node", ["told-by-itself", "told-by-both"]);
+    publishTasks(master, "master", ["told-by-master", "told-by-both"]);
+    publishTasks(agent, "node", ["told-by-itself", "told-by-both"]);
     const others = world.hosts.filter((host) => host !== agent);
     const shown = (host: Host): number => views.get(host)?.snapshot().tasks.size ?? 0;
     expect(world.runUntil(() => others.every((host) => shown(host) === 3), 30_000)).to.be.a("number");
     world.run(5000);
-    victim = agent;
+    target = agent;
     const killedAt = world.now;
     world.kill(agent);
     for (let left = others; left.length > 0; world.run(1)) {

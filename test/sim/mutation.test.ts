@@ -39,12 +39,12 @@ describe("simulator invariants", () => {
 
   it("detect a replica that applies a delta after a gap", () => {
     const apply = Replica.prototype.apply;
-    const takeAnything: Replica["apply"] = function (this: Replica, delta) {
+    const applyUnchecked: Replica["apply"] = function (this: Replica, delta) {
       const { generation, version } = this.position(delta.owner);
       const from = generation === delta.generation ? Math.min(delta.from, version) : 0;
       return apply.call(this, { ...delta, from });
     };
-    broken(Replica.prototype, "apply", takeAnything, () => {
+    broken(Replica.prototype, "apply", applyUnchecked, () => {
       expect(violationsOf(2, 0.05)).to.contain("other facts of");
     });
   });
@@ -71,16 +71,16 @@ describe("simulator invariants", () => {
     for (let count = 0; count < 12; count++) world.addHost();
     for (const host of world.hosts) world.start(host, world.hosts.slice(0, 3));
     world.run(20_000);
-    const victim = world.hosts[5];
-    if (victim === undefined) throw new Error("too few hosts");
+    const target = world.hosts[5];
+    if (target === undefined) throw new Error("too few hosts");
     const last: Packet[] = [];
     world.taps.push((from, packet) => {
-      if (from === victim.address) last.push(packet);
+      if (from === target.address) last.push(packet);
     });
     world.run(2_000);
-    world.kill(victim);
+    world.kill(target);
     world.run(20_000);
-    for (const packet of last) for (const host of world.up()) world.inject(host, victim.address, packet);
+    for (const packet of last) for (const host of world.up()) world.inject(host, target.address, packet);
     world.run(20_000);
     return invariants.violations.join("\n");
   }
@@ -92,14 +92,14 @@ describe("simulator invariants", () => {
   it("detect a node that revives a dead member from replayed packets", () => {
     const world = new World({ seed: 3 });
     const learn = Membership.prototype.learn;
-    const believe: Membership["learn"] = function (this: Membership, record, source, by, seconds) {
+    const acceptUnverified: Membership["learn"] = function (this: Membership, record, source, by, seconds) {
       const { name, address, generation, incarnation } = record;
       const known = world.hosts.find((host) => host.name === this.self.name)?.node?.members.get(name);
       const isDead = source === "self" && known?.state === "dead";
       const update = isDead ? memberRecord(name, address, generation, incarnation + 1, "alive") : record;
       learn.call(this, update, source, by, seconds);
     };
-    broken(Membership.prototype, "learn", believe, () => {
+    broken(Membership.prototype, "learn", acceptUnverified, () => {
       expect(replayOfTheDead(world)).to.contain("as alive, which is dead");
     });
   });
@@ -168,9 +168,9 @@ describe("simulator invariants", () => {
     };
     expect(displaced()).to.equal(1);
     const conflicts = GossipNode.prototype.receive;
-    const deaf: GossipNode["receive"] = function (this: GossipNode, via, from, packet) {
+    const dropMessages: GossipNode["receive"] = function (this: GossipNode, via, from, packet) {
       return conflicts.call(this, via, from, { ...packet, reads: 1 });
     };
-    broken(GossipNode.prototype, "receive", deaf, () => expect(displaced()).to.equal(0));
+    broken(GossipNode.prototype, "receive", dropMessages, () => expect(displaced()).to.equal(0));
   });
 });

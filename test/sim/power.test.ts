@@ -13,7 +13,7 @@ import { byLevel } from "../support/level.ts";
 import { seededRandom } from "../support/random.ts";
 import { SEED } from "../support/seed.ts";
 import { TEST_LIMIT_MS } from "../support/wait.ts";
-import { network, node, quiet } from "../unit/overlay/leader/fixture.ts";
+import { network, node, silentLog } from "../unit/overlay/leader/fixture.ts";
 
 // Repeatedly cuts a master's power at random file operations. Everything it has published must remain valid.
 
@@ -69,7 +69,7 @@ class Host {
       term,
       network: network(),
       publish,
-      log: quiet,
+      log: silentLog,
       live: () => undefined,
       containers: () => 0,
     });
@@ -110,7 +110,7 @@ class Host {
 
   async #serveDocker(files: Files): Promise<never> {
     const problems: string[] = [];
-    const store = new DockerStore(files, `${STATE}/docker`, { ...quiet, error: (text) => void problems.push(text) });
+    const store = new DockerStore(files, `${STATE}/docker`, { ...silentLog, error: (text) => void problems.push(text) });
     expect(problems).to.deep.equal([]);
     const known = store.networks().map(({ id }) => id);
     expect(known).to.include.members([...this.#dockerNetworks]);

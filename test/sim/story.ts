@@ -4,7 +4,7 @@ const KEPT = 20_000;
 
 interface Line {
   readonly at: number;
-  readonly who: string;
+  readonly actor: string;
   readonly what: string;
 }
 
@@ -18,13 +18,13 @@ export class EventLog {
     this.#now = now;
   }
 
-  tell(who: string, what: string): void {
-    this.#lines[this.#next % KEPT] = { at: this.#now(), who, what };
+  record(actor: string, what: string): void {
+    this.#lines[this.#next % KEPT] = { at: this.#now(), actor, what };
     this.#next++;
   }
 
-  tellStatus(who: string, about: string, status: MemberStatus): void {
-    this.tell(who, `counts ${about} as ${status}`);
+  recordStatus(actor: string, about: string, status: MemberStatus): void {
+    this.record(actor, `counts ${about} as ${status}`);
   }
 
   /** Returns the latest lines, oldest first. Near-simultaneous identical events from many nodes are merged. */
@@ -33,15 +33,15 @@ export class EventLog {
     const lines = Array.from({ length: this.#next - start }, (_, index) => this.#lines[(start + index) % KEPT]);
     const groups = new Map<
       string,
-      { readonly at: number; until: number; readonly who: string[]; readonly what: string }
+      { readonly at: number; until: number; readonly actor: string[]; readonly what: string }
     >();
     for (const line of lines) {
       if (line === undefined) continue;
       const key = `${line.what} ${Math.floor(line.at / 2000)}`;
       const group = groups.get(key);
-      if (group === undefined) groups.set(key, { at: line.at, until: line.at, who: [line.who], what: line.what });
+      if (group === undefined) groups.set(key, { at: line.at, until: line.at, actor: [line.actor], what: line.what });
       else {
-        group.who.push(line.who);
+        group.actor.push(line.actor);
         group.until = line.at;
       }
     }
@@ -49,10 +49,10 @@ export class EventLog {
   }
 }
 
-function sentence(group: { at: number; until: number; who: readonly string[]; what: string }): string {
-  const { at, until, who, what } = group;
-  const first = who[0] ?? "";
+function sentence(group: { at: number; until: number; actor: readonly string[]; what: string }): string {
+  const { at, until, actor, what } = group;
+  const first = actor[0] ?? "";
   const time = `${(at / 1000).toFixed(3).padStart(10)} s`;
-  if (who.length === 1) return `${time}  ${first} ${what}`;
-  return `${time}  ${first} and ${who.length - 1} others until ${(until / 1000).toFixed(3)} s: ${what}`;
+  if (actor.length === 1) return `${time}  ${first} ${what}`;
+  return `${time}  ${first} and ${actor.length - 1} others until ${(until / 1000).toFixed(3)} s: ${what}`;
 }

@@ -11,22 +11,22 @@ describe("a mixed-version cluster", () => {
     for (let seed = 1; seed <= 6; seed++) {
       const world = new World({ seed, loss: 0.02, codec: true });
       const invariants = new Invariants(world);
-      for (let count = 0; count < NODES; count++) world.addHost().speaks = COMMON_VERSION;
+      for (let count = 0; count < NODES; count++) world.addHost().protocolVersion = COMMON_VERSION;
       const seeds = world.hosts.slice(0, 3);
       for (const host of world.hosts) world.start(host, seeds);
       const settle = (): void => {
-        const took = world.runUntil(() => invariants.areEqual(), 10_000);
-        expect(took, `seed ${seed}: all agree\n${world.story.text()}`).to.be.a("number");
+        const elapsed = world.runUntil(() => invariants.areEqual(), 10_000);
+        expect(elapsed, `seed ${seed}: all agree\n${world.eventLog.text()}`).to.be.a("number");
         invariants.checkViews();
       };
       settle();
-      for (const speaks of [NEWEST_VERSION, COMMON_VERSION]) {
+      for (const protocolVersion of [NEWEST_VERSION, COMMON_VERSION]) {
         const order = world.hosts.toSorted(() => world.random() - 0.5);
         for (const host of order) {
           world.save(host);
           world.kill(host);
           world.run(RESTART_MS);
-          host.speaks = speaks;
+          host.protocolVersion = protocolVersion;
           world.start(host, seeds);
           for (const each of world.hosts)
             world.write(each, [{ key: "task", value: Uint8Array.of(world.random() * 256) }]);

@@ -63,7 +63,7 @@ export interface Host {
   skewMs: number;
   wakeAt: number;
   /** Highest supported wire format version. A version 1 host has no version negotiation. */
-  speaks: number;
+  protocolVersion: number;
   /** The snapshot on disk. */
   saved: NodeState | undefined;
   sentBytes: number;
@@ -75,7 +75,7 @@ export class World {
   readonly names = new Names();
   readonly hosts: Host[] = [];
   readonly settings: GossipSettings;
-  readonly story: EventLog;
+  readonly eventLog: EventLog;
   readonly random: () => number;
   /** Called for each node event. */
   readonly listeners: ((host: Host, event: GossipEvent) => void)[] = [];
@@ -103,7 +103,7 @@ export class World {
     this.settings = options.settings ?? DEFAULT_SETTINGS;
     this.loss = options.loss ?? 0;
     this.random = seededRandom(options.seed);
-    this.story = new EventLog(() => this.now);
+    this.eventLog = new EventLog(() => this.now);
   }
 
   /** Adds a host without starting its node. */
@@ -122,7 +122,7 @@ export class World {
       group: 0,
       skewMs: 0,
       wakeAt: Number.POSITIVE_INFINITY,
-      speaks: NEWEST_VERSION,
+      protocolVersion: NEWEST_VERSION,
       saved: undefined,
       sentBytes: 0,
       sentPackets: 0,
@@ -138,7 +138,7 @@ export class World {
     host.address = this.#freshAddress();
     this.#byAddress.set(host.address, host);
     host.changedAt = this.now;
-    this.story.tell(host.name, `has the address ${host.address} now`);
+    this.eventLog.record(host.name, `has the address ${host.address} now`);
   }
 
   /** Notifies a node of its host's new address. */
@@ -152,14 +152,14 @@ export class World {
     if (host.node !== undefined) this.kill(host);
     host.isGone = true;
     const reinstalled = this.addHost(`${host.name}.anew-${this.hosts.length}`, host.address);
-    this.story.tell(host.name, `is reinstalled as ${reinstalled.name}`);
+    this.eventLog.record(host.name, `is reinstalled as ${reinstalled.name}`);
     return reinstalled;
   }
 
   /** Clones a host and its disk, then runs the duplicate name search. Reports the original's address if found. */
   searchOriginal(original: Host, peers: readonly Host[]): string | undefined {
     const { name, saved } = original;
-    const former = saved?.members.find((record) => record.name === name)?.address;
+    const lastAddress = saved?.members.find((record) => record.name === name)?.address;
     const copy = this.addHost(name);
     copy.isGone = true;
     let found: string | undefined;
@@ -167,7 +167,7 @@ export class World {
     copy.search = new DuplicateSearch({
       name,
       address: copy.address,
-      former,
+      lastAddress,
       peers: peers.map(({ address }) => address),
       clock: { monotonic: () => this.now },
       onEnd: (address) => {
@@ -189,7 +189,7 @@ export class World {
 
   /** Starts a host's node, which joins through `seeds`. */
   start(host: Host, seeds: readonly Host[]): GossipNode {
-    this.story.tell(host.name, `starts${host.saved === undefined ? "" : " with its snapshot"}`);
+    this.eventLog.record(host.name, `starts${host.saved === undefined ? "" : " with its snapshot"}`);
     const random = seededRandom(Math.floor(this.random() * 0x1_0000_0000));
     const state = host.saved === undefined ? {} : { state: host.saved };
     host.seeds = seeds.map(({ address }) => address);
@@ -213,13 +213,13 @@ export class World {
 
   /** Stops a node abruptly, like a power failure. Its saved snapshot survives. */
   kill(host: Host): void {
-    this.story.tell(host.name, "is killed");
+    this.eventLog.record(host.name, "is killed");
     this.#end(host);
   }
 
   /** Stops a node with a graceful leave. */
   leave(host: Host): void {
-    this.story.tell(host.name, "leaves");
+    this.eventLog.record(host.name, "leaves");
     if (host.node !== undefined) this.#sendAll(host, host.node.leave());
     this.#end(host);
   }
@@ -231,7 +231,7 @@ export class World {
 
   /** Stalls a node and queues its incoming packets. */
   pause(host: Host, ms: number): void {
-    this.story.tell(host.name, `stalls for ${ms} ms`);
+    this.eventLog.record(host.name, `stalls for ${ms} ms`);
     host.pausedUntil = this.now + ms;
     this.disturbedAt = Math.max(this.disturbedAt, this.now + ms);
     this.#schedule(host, host.pausedUntil);
@@ -241,18 +241,18 @@ export class World {
   split(groupOf: (host: Host) => number): void {
     for (const host of this.hosts) host.group = groupOf(host);
     this.disturbedAt = Math.max(this.disturbedAt, this.now);
-    this.story.tell("network", `splits into ${new Set(this.hosts.map(({ group }) => group)).size} parts`);
+    this.eventLog.record("network", `splits into ${new Set(this.hosts.map(({ group }) => group)).size} parts`);
   }
 
   heal(): void {
     for (const host of this.hosts) host.group = 0;
     this.disturbedAt = Math.max(this.disturbedAt, this.now);
-    this.story.tell("network", "is healed");
+    this.eventLog.record("network", "is healed");
   }
 
   /** Sets a machine's wall clock forward or back. */
   jump(host: Host, ms: number): void {
-    this.story.tell(host.name, `has its clock moved by ${ms} ms`);
+    this.eventLog.record(host.name, `has its clock moved by ${ms} ms`);
     host.skewMs += ms;
   }
 
@@ -264,7 +264,7 @@ export class World {
 
   /** Runs `forget` on a node. */
   forget(host: Host, name: string): void {
-    this.story.tell(host.name, `forgets ${name}`);
+    this.eventLog.record(host.name, `forgets ${name}`);
     if (host.node !== undefined) this.#sendAll(host, host.node.forget(name));
     this.#plan(host);
   }
@@ -314,7 +314,7 @@ export class World {
   }
 
   #onEvent(host: Host, event: GossipEvent): void {
-    if (event.type === "member") this.story.tellStatus(host.name, event.record.name, event.status);
+    if (event.type === "member") this.eventLog.recordStatus(host.name, event.record.name, event.status);
     for (const listener of this.listeners) listener(host, event);
   }
 
@@ -388,14 +388,14 @@ export class World {
   /** Returns the packet as the receiver decodes it, or undefined if its release rejects the version. */
   #carried(from: Host, to: Host, { packet, version }: Outgoing): Packet | undefined {
     if (this.#options.codec !== true) return packet;
-    const spoken = Math.min(version, from.speaks);
-    if (spoken > to.speaks) {
+    const negotiatedVersion = Math.min(version, from.protocolVersion);
+    if (negotiatedVersion > to.protocolVersion) {
       this.refused++;
       return undefined;
     }
-    const bytes = encodePacket({ ...packet, reads: from.speaks }, spoken);
+    const bytes = encodePacket({ ...packet, reads: from.protocolVersion }, negotiatedVersion);
     if (bytes.length > WIRE.frame) throw new Error(`a packet of ${bytes.length} bytes`);
     const read = decodePacket(bytes);
-    return to.speaks === COMMON_VERSION ? { ...read, reads: COMMON_VERSION } : read;
+    return to.protocolVersion === COMMON_VERSION ? { ...read, reads: COMMON_VERSION } : read;
   }
 }

@@ -17,13 +17,13 @@ interface Series {
 }
 
 /** Durations in minutes of the healthy phase and the fault phase. */
-const WELL = 12;
+const HEALTHY_SAMPLES = 12;
 const FAULT = 5;
 
 /** An alert with the scrapes from before and after its fault. */
 export interface AlertScenario {
   readonly alert: string;
-  readonly well: Scrape;
+  readonly healthy: Scrape;
   readonly fault: Scrape;
   /** A later scrape during the fault. A timestamp that is unchanged since `fault` is treated as stalled. */
   readonly later?: Scrape;
@@ -35,19 +35,19 @@ export function withScrapeTime(page: string, unixSeconds: number): string {
 }
 
 /**
- * Returns the alerts that fire if Prometheus scrapes `well` and then `fault` for 5 minutes. `promtool` replays the
+ * Returns the alerts that fire if Prometheus scrapes `healthy` and then `fault` for 5 minutes. `promtool` replays the
  * agents' series in simulated time.
  */
 export async function firing(plays: readonly AlertScenario[]): Promise<string[]> {
   const directory = mkdtempSync(join(tmpdir(), "dcos-net-alerts-"));
   try {
-    const tests = plays.map(({ alert, well, fault, later }) => ({
+    const tests = plays.map(({ alert, healthy, fault, later }) => ({
       interval: "1m",
-      input_series: seriesOf(well, fault, later),
+      input_series: seriesOf(healthy, fault, later),
       promql_expr_test: [
         {
           expr: `count(ALERTS{alertname="${alert}",alertstate="firing"}) or vector(0)`,
-          eval_time: `${WELL + FAULT - 1}m`,
+          eval_time: `${HEALTHY_SAMPLES + FAULT - 1}m`,
           exp_samples: [{ labels: "{}", value: 0 }],
         },
       ],
@@ -55,12 +55,12 @@ export async function firing(plays: readonly AlertScenario[]): Promise<string[]>
     const file = join(directory, "test.yaml");
     writeFileSync(file, JSON.stringify({ rule_files: [RULES], evaluation_interval: "1m", tests }));
     const promtool = Bun.spawn(["promtool", "test", "rules", file], { stdio: ["ignore", "pipe", "pipe"] });
-    const [said, status] = await Promise.all([promtool.stderr.text(), promtool.exited]);
+    const [output, status] = await Promise.all([promtool.stderr.text(), promtool.exited]);
     // If any alert fires, promtool fails and lists it.
-    const fired = [...said.matchAll(/alertname=\\?"(\w+)\\?"[\s\S]*?got:\s*\{\} (\d+)/g)].filter(
+    const fired = [...output.matchAll(/alertname=\\?"(\w+)\\?"[\s\S]*?got:\s*\{\} (\d+)/g)].filter(
       ([, , count]) => count !== "0",
     );
-    if (status !== 0 && fired.length === 0) throw new Error(`promtool: ${said}`);
+    if (status !== 0 && fired.length === 0) throw new Error(`promtool: ${output}`);
     return fired.map(([, alert = ""]) => alert);
   } finally {
     rmSync(directory, { recursive: true });
@@ -68,20 +68,20 @@ export async function firing(plays: readonly AlertScenario[]): Promise<string[]>
 }
 
 /** Converts the scrapes to promtool input series: the healthy value, then the value during the fault. */
-function seriesOf(well: Scrape, fault: Scrape, later: Scrape = {}): { series: string; values: string }[] {
-  const before = new Map(Object.entries(well).flatMap(([host, page]) => read(host, page)));
+function seriesOf(healthy: Scrape, fault: Scrape, later: Scrape = {}): { series: string; values: string }[] {
+  const before = new Map(Object.entries(healthy).flatMap(([host, page]) => read(host, page)));
   const after = new Map(Object.entries(fault).flatMap(([host, page]) => read(host, page)));
   const last = new Map(Object.entries(later).flatMap(([host, page]) => read(host, page)));
   return [...new Set([...before.keys(), ...after.keys()])].map((series) => {
     const [old, now] = [before.get(series), after.get(series)];
-    const stands = now !== undefined && last.get(series)?.value === now.value;
-    const values = [run(series, old, WELL, 0, false), run(series, now, FAULT, WELL, stands)];
+    const isUnchanged = now !== undefined && last.get(series)?.value === now.value;
+    const values = [run(series, old, HEALTHY_SAMPLES, 0, false), run(series, now, FAULT, HEALTHY_SAMPLES, isUnchanged)];
     return { series, values: values.join(" ") };
   });
 }
 
 /** Repeats a value `samples` times. Simulated time starts at 0, so timestamps are made relative to their scrape. */
-function run(series: string, found: Series | undefined, samples: number, minute: number, stands: boolean): string {
+function run(series: string, found: Series | undefined, samples: number, minute: number, isUnchanged: boolean): string {
   // A series that the host no longer exports becomes stale immediately.
   if (found === undefined) return minute === 0 ? `_x${samples - 1}` : `stale _x${samples - 2}`;
   const { value, scrapedAt } = found;
@@ -89,7 +89,7 @@ function run(series: string, found: Series | undefined, samples: number, minute:
   if (series.includes("_end_timestamp_seconds")) return `${value - scrapedAt}x${samples - 1}`;
   if (!series.includes("last_success_timestamp_seconds") || value === 0) return `${value}x${samples - 1}`;
   const age = scrapedAt - value;
-  return `${minute * 60 - age}+${age < 60 && !stands ? 60 : 0}x${samples - 1}`;
+  return `${minute * 60 - age}+${age < 60 && !isUnchanged ? 60 : 0}x${samples - 1}`;
 }
 
 function read(host: string, page: string | undefined): [string, Series][] {

@@ -4,7 +4,7 @@ import { join } from "node:path";
 import { BpfAssembler } from "../../kernel/bpf/assembler.ts";
 import { attachTypeOf, type CgroupHook, closeProgram, loadProgram } from "../../kernel/bpf/program.ts";
 import { closeDirectory, openDirectory } from "../../kernel/directory.ts";
-import { addressOf, systemCall } from "../../kernel/ffi.ts";
+import { bufferAddress, systemCall } from "../../kernel/ffi.ts";
 import { listMounts, mountBpfFilesystem } from "../../kernel/mounts.ts";
 import type { SocketPaths } from "../../l4lb/dataplanes/socket-resources.ts";
 
@@ -38,7 +38,7 @@ export function openBpfSandbox(): BpfSandbox {
   return {
     cgroup,
     bpffs,
-    folder: "l4lb",
+    directory: "l4lb",
     pins: join(bpffs, "l4lb"),
     close() {
       run("umount", bpffs);
@@ -114,7 +114,7 @@ export function programsOf(cgroup: string, hook: CgroupHook): number[] {
     const view = new DataView(attribute.buffer);
     view.setUint32(0, directory, true);
     view.setUint32(4, attachTypeOf(hook), true);
-    view.setBigUint64(16, BigInt(addressOf(ids)), true);
+    view.setBigUint64(16, BigInt(bufferAddress(ids)), true);
     view.setUint32(24, 64, true);
     systemCall("query programs", "bpf", BPF_PROG_QUERY, attribute, attribute.length);
     const found = new DataView(ids.buffer);

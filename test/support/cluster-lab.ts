@@ -41,10 +41,10 @@ export class ClusterLab {
   }
 
   /** Writes a task file on a host, or removes the task if no definition is given. */
-  setTask(number: number, name: string, said?: object): void {
+  setTask(number: number, name: string, overrides?: object): void {
     const path = this.path(number, `tasks/${name}.json`);
-    if (said === undefined) rmSync(path, { force: true });
-    else writeFileSync(path, JSON.stringify({ framework: "lab", tasks: [{ id: name, name, ...said }] }));
+    if (overrides === undefined) rmSync(path, { force: true });
+    else writeFileSync(path, JSON.stringify({ framework: "lab", tasks: [{ id: name, name, ...overrides }] }));
   }
 
   log(number: number): string {
@@ -184,9 +184,9 @@ export class ClusterLab {
   /** Waits until the agents are healthy and have converged on the given member counts. */
   async agree(numbers: readonly number[], alive: number, unreachable = 0): Promise<void> {
     const names = numbers.map((number) => `n${number}`);
-    const ask = async (): Promise<Agreement> =>
+    const request = async (): Promise<Agreement> =>
       agreementOf((await this.status()).nodes.filter(({ name }) => names.includes(name)));
-    await eventually(HANG_MS, ask, (seen) => {
+    await eventually(HANG_MS, request, (seen) => {
       return (
         seen.problems.length === 0 &&
         seen.contents.length === 1 &&
@@ -217,8 +217,8 @@ export class ClusterLab {
     const config = this.path(number, "config.json");
     const show = ["dcos-net", "--config", config, "overlay", "show", "--json"];
     // The command reads state that the agent saves periodically.
-    const ask = () => this.labs.run("lab", "exec", "--node", String(number), "--", ...show);
-    const { stdout } = await eventually(HANG_MS, ask, ({ status }) => status === 0);
+    const request = () => this.labs.run("lab", "exec", "--node", String(number), "--", ...show);
+    const { stdout } = await eventually(HANG_MS, request, ({ status }) => status === 0);
     return JSON.parse(stdout) as Explained;
   }
 

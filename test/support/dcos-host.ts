@@ -122,7 +122,7 @@ export class DcosCluster {
     const cluster = new DcosCluster();
     try {
       await cluster.#connect();
-      await Promise.all(HOSTS.map((host) => cluster.#furnish(host)));
+      await Promise.all(HOSTS.map((host) => cluster.#provision(host)));
       // ZooKeeper is the slowest service to start.
       await cluster.machine(HOSTS[0] as Host).script("until ss -Hltn sport = 2181 | grep -q .; do sleep 0.1; done");
       return cluster;
@@ -142,9 +142,9 @@ export class DcosCluster {
   async startTraffic(): Promise<void> {
     const [master, , , first, second] = HOSTS as readonly [Host, Host, Host, Host, Host];
     const targets = (agent: Host) => [`${containerOf(agent)}:80`, `${agent.address}:${HOST_PORT}`, `${VIP_NAME}:80`];
-    const ask = [BUN, file("dcos-traffic.ts"), "ask", REPORT];
-    await this.machine(first).start(["ip", "netns", "exec", "web", ...ask, ...targets(second)]);
-    await this.machine(master).start([...ask, ...targets(first)]);
+    const clientCommand = [BUN, file("dcos-traffic.ts"), "client", REPORT];
+    await this.machine(first).start(["ip", "netns", "exec", "web", ...clientCommand, ...targets(second)]);
+    await this.machine(master).start([...clientCommand, ...targets(first)]);
   }
 
   /** Returns the traffic results so far, by target. */
@@ -152,8 +152,8 @@ export class DcosCluster {
     const reports = [HOSTS[0] as Host, HOSTS[3] as Host].flatMap((host) => {
       // Open the file only once, because it is replaced four times per second.
       const path = this.machine(host).path(REPORT);
-      const asked: Record<string, TrafficStats> = existsSync(path) ? JSON.parse(readFileSync(path, "utf8")) : {};
-      return Object.entries(asked).map(([target, value]) => [`${host.address} ${target}`, value] as const);
+      const stats: Record<string, TrafficStats> = existsSync(path) ? JSON.parse(readFileSync(path, "utf8")) : {};
+      return Object.entries(stats).map(([target, value]) => [`${host.address} ${target}`, value] as const);
     });
     return Object.fromEntries(reports);
   }
@@ -177,15 +177,15 @@ export class DcosCluster {
       await machine.script(`mkdir -p ${PROGRAMS}
         ln -s ${file("dcos-systemctl.sh")} ${PROGRAMS}/systemctl; ln -s ${DCOS_NET} ${PROGRAMS}/dcos-net`);
       const port = `port${address.split(".")[3]}`;
-      const place = `nsenter --target ${this.#wire.pid} --net ip link`;
-      await Bun.$`sh -ec ${`${place} add ${port} type veth peer name eth0 netns ${machine.pid}
-        ${place} set ${port} master wire up`}`.quiet();
+      const linkCommand = `nsenter --target ${this.#wire.pid} --net ip link`;
+      await Bun.$`sh -ec ${`${linkCommand} add ${port} type veth peer name eth0 netns ${machine.pid}
+        ${linkCommand} set ${port} master wire up`}`.quiet();
       await machine.script(`ip address add ${address}/24 dev eth0; ip link set eth0 up
         sysctl -qw net.ipv4.ip_forward=1 net.ipv6.conf.all.forwarding=1`);
     }
   }
 
-  async #furnish(host: Host): Promise<void> {
+  async #provision(host: Host): Promise<void> {
     const machine = this.machine(host);
     await machine.script(kernelScript(host));
     for (const [path, content] of filesOf(host)) await machine.write(path, content);

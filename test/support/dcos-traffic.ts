@@ -3,9 +3,9 @@ import { REPLY_MS } from "./wait.ts";
 
 // Traffic generator for a test cluster.
 // `bun dcos-traffic.ts serve NAME` replies with NAME to each line received on port 80.
-// `bun dcos-traffic.ts ask REPORT TARGET…` sends requests to each target in a loop and keeps one active connection to
-// the first. A target is ADDRESS:PORT, or a cluster name that is resolved through resolv.conf. REPORT is rewritten four
-// times per second.
+// `bun dcos-traffic.ts client REPORT TARGET…` sends requests to each target in a loop and keeps one active connection
+// to the first. A target is ADDRESS:PORT, or a cluster name that is resolved through resolv.conf. REPORT is rewritten
+// four times per second.
 
 /** The results for one target. */
 export interface TrafficStats {
@@ -64,18 +64,18 @@ async function lookUp(name: string): Promise<string> {
   return address;
 }
 
-async function ask(target: string, asked: TrafficStats): Promise<void> {
+async function request(target: string, stats: TrafficStats): Promise<void> {
   const [host = "", port = "80"] = target.split(":");
   for (;;) {
     const start = performance.now();
     try {
       await exchange(/^[\d.]+$/.test(host) ? host : await lookUp(host), Number(port));
-      asked.answered += 1;
+      stats.answered += 1;
     } catch (error) {
       const words = `${new Date().toISOString()} ${error instanceof Error ? error.message : error}`;
-      if (asked.failures.length < FAILURES_KEPT) asked.failures.push(words);
+      if (stats.failures.length < FAILURES_KEPT) stats.failures.push(words);
     }
-    asked.slowest = Math.max(asked.slowest, Math.round(performance.now() - start));
+    stats.slowest = Math.max(stats.slowest, Math.round(performance.now() - start));
     await Bun.sleep(PAUSE_MS);
   }
 }
@@ -91,7 +91,7 @@ async function main([verb, first = "", ...targets]: readonly string[]): Promise<
     report[name] = { answered: 0, slowest: 0, failures: [] };
     return report[name];
   };
-  for (const target of targets) void ask(target, enter(target));
+  for (const target of targets) void request(target, enter(target));
   const held = enter("held");
   const [address = "", port] = (targets[0] ?? "").split(":");
   void exchange(

@@ -30,7 +30,7 @@ const PATH: PathObservation = {
   sent: 40,
   lost: 0,
   delayMs: 0.3,
-  heardMs: 900,
+  lastProbeAgeMs: 900,
   clockMs: 0,
   full: { bytes: 1450, passes: true },
 };
@@ -56,10 +56,10 @@ const DROP_POLICY: BlockingRule = {
   bridges: ["m-dcos"],
 };
 const BLOCKING_RULE: BlockingRule = { ...DROP_POLICY, handle: 7, text: "udp dport 64000 drop" };
-const CLUSTER = { isSettled: true, hasAssignment: true, hasDouble: false, others: 2 };
+const CLUSTER = { isSettled: true, hasAssignment: true, hasDuplicateNodeId: false, others: 2 };
 const OVERLAY = { failuresInARow: 0, hasSucceeded: true, warnings: [], refusals: [], repairs: [] };
 const UPSTREAM = { upstream: "192.168.7.1:53", health: "good" as const };
-const DNS = { waiting: [], problems: [], hasOutside: true, zones: [{ zone: "", upstreams: [UPSTREAM] }] };
+const DNS = { waiting: [], problems: [], hasDefaultRoute: true, zones: [{ zone: "", upstreams: [UPSTREAM] }] };
 const EXPECTED_LISTENER = { task: "web.1", address: "9.0.1.2", port: 80, protocol: "tcp" as const };
 const LISTENING = { protocol: "tcp" as const, ip: "0.0.0.0", port: 80, isDual: false };
 const IDLE = { vip: "web.marathon:80", tasks: 2, unhealthy: 2, drained: 0, lost: 0 };
@@ -76,11 +76,11 @@ export const HEALTHY_NODE: Example = {
   agent: { pid: 4711, isAlive: true, state: "S", silentMs: 900, runDir: "/run/dcos-net" },
   overlay: OVERLAY,
   cluster: CLUSTER,
-  host: { folders: [], descriptors: { pid: 4711, open: 60, limit: 1024, most: 524_288 } },
+  host: { unwritableDirectories: [], descriptors: { pid: 4711, open: 60, limit: 1024, hardLimit: 524_288 } },
   uplink: { name: "eth0", isUp: true, isRunning: true },
   missing: [],
   paths: [PATH],
-  detours: [],
+  misroutedSubnets: [],
   droppers: [],
   sources: [{ name: "file" }],
   dns: DNS,
@@ -98,13 +98,13 @@ export const EXAMPLES: Readonly<Record<string, readonly Example[]>> = {
     { agent: { pid: 4711, isAlive: true, state: "T", silentMs: 2000, runDir: "/run/dcos-net" } },
   ],
   disk: [
-    { host: { folders: [{ path: "/var/lib/dcos-net", problem: "full", mount: "/var" }] } },
-    { host: { folders: [{ path: "/var/lib/dcos-net", problem: "no inodes", mount: "/var" }] } },
-    { host: { folders: [{ path: "/var/lib/dcos-net", problem: "read-only", mount: "/var" }] } },
+    { host: { unwritableDirectories: [{ path: "/var/lib/dcos-net", problem: "full", mount: "/var" }] } },
+    { host: { unwritableDirectories: [{ path: "/var/lib/dcos-net", problem: "no inodes", mount: "/var" }] } },
+    { host: { unwritableDirectories: [{ path: "/var/lib/dcos-net", problem: "read-only", mount: "/var" }] } },
   ],
   descriptors: [
-    { host: { folders: [], descriptors: { pid: 4711, open: 1000, limit: 1024, most: 524_288 } } },
-    { host: { folders: [], descriptors: { pid: 4711, open: 1000, limit: 1024, most: 1024 } } },
+    { host: { unwritableDirectories: [], descriptors: { pid: 4711, open: 1000, limit: 1024, hardLimit: 524_288 } } },
+    { host: { unwritableDirectories: [], descriptors: { pid: 4711, open: 1000, limit: 1024, hardLimit: 1024 } } },
   ],
   unfinished: [
     { unfinished: [{ what: "open the HTTP API", problem: "port 62080 is in use", since: SEEN_AT - 60_000 }] },
@@ -154,7 +154,7 @@ export const EXAMPLES: Readonly<Record<string, readonly Example[]>> = {
     const conflict = { node: "node-d-5f3a", name: "node-d", isAlive, holder: "node-e", addresses: ["9.0.3.0/24"] };
     return { cluster: { ...CLUSTER, masters: { hasMaster: true, replacedMasters: [], conflicts: [conflict] } } };
   }),
-  "node-copied": [{ cluster: { ...CLUSTER, hasDouble: true } }],
+  "node-copied": [{ cluster: { ...CLUSTER, hasDuplicateNodeId: true } }],
   dropped: [
     { droppers: [BLOCKING_RULE], paths: [{ ...PATH, silentMs: 9000 }] },
     {
@@ -179,7 +179,7 @@ export const EXAMPLES: Readonly<Record<string, readonly Example[]>> = {
   ],
   elsewhere: [
     {
-      told: [
+      remoteFindings: [
         {
           node: "n2-84c6",
           name: "n2",
@@ -206,7 +206,7 @@ export const EXAMPLES: Readonly<Record<string, readonly Example[]>> = {
   ],
   detour: [
     {
-      detours: [
+      misroutedSubnets: [
         {
           node: "n2-84c6",
           name: "n2",
@@ -220,7 +220,7 @@ export const EXAMPLES: Readonly<Record<string, readonly Example[]>> = {
       ],
     },
     {
-      detours: [
+      misroutedSubnets: [
         {
           node: "n2-84c6",
           name: "n2",
@@ -235,8 +235,8 @@ export const EXAMPLES: Readonly<Record<string, readonly Example[]>> = {
   ],
   "tunnel-silent": [
     { paths: [{ ...PATH, silentMs: 9000 }] },
-    { paths: [{ ...PATH, silentMs: 9000, heardMs: 60_000 }] },
-    { paths: [{ ...PATH, silentMs: 9000, heardMs: 60_000 }], cluster: { ...CLUSTER, isStatic: true } },
+    { paths: [{ ...PATH, silentMs: 9000, lastProbeAgeMs: 60_000 }] },
+    { paths: [{ ...PATH, silentMs: 9000, lastProbeAgeMs: 60_000 }], cluster: { ...CLUSTER, isStatic: true } },
   ],
   "tunnel-lossy": [
     { paths: [{ ...PATH, lost: 8 }] },
@@ -253,7 +253,7 @@ export const EXAMPLES: Readonly<Record<string, readonly Example[]>> = {
   ],
   "address-twice": [
     {
-      twins: [
+      duplicateAddresses: [
         {
           address: "9.0.1.2",
           containers: [
@@ -265,11 +265,11 @@ export const EXAMPLES: Readonly<Record<string, readonly Example[]>> = {
     },
   ],
   "not-listening": [
-    { deaf: [{ ...EXPECTED_LISTENER, listening: [] }] },
-    { deaf: [{ ...EXPECTED_LISTENER, listening: [{ ...LISTENING, ip: "127.0.0.1" }] }] },
-    { deaf: [{ ...EXPECTED_LISTENER, listening: [{ ...LISTENING, port: 8080 }] }] },
-    { deaf: [{ ...EXPECTED_LISTENER, listening: [{ ...LISTENING, ip: "::" }] }] },
-    { deaf: [{ ...EXPECTED_LISTENER, listening: [{ ...LISTENING, ip: "9.0.1.9" }] }] },
+    { missingListeners: [{ ...EXPECTED_LISTENER, listening: [] }] },
+    { missingListeners: [{ ...EXPECTED_LISTENER, listening: [{ ...LISTENING, ip: "127.0.0.1" }] }] },
+    { missingListeners: [{ ...EXPECTED_LISTENER, listening: [{ ...LISTENING, port: 8080 }] }] },
+    { missingListeners: [{ ...EXPECTED_LISTENER, listening: [{ ...LISTENING, ip: "::" }] }] },
+    { missingListeners: [{ ...EXPECTED_LISTENER, listening: [{ ...LISTENING, ip: "9.0.1.9" }] }] },
   ],
   "vips-failing": [{ vips: { labels: [], idle: [], problem: "the kernel has neither nft_nat nor ip_vs" } }],
   "vip-idle": [

@@ -12,7 +12,7 @@ const MINIMUM = 200;
 const counts = { sent: 0, good: 0, again: 0 };
 
 /** Sends a query on a new connection. Returns undefined if the connection is refused or closes early. */
-async function ask(message: Uint8Array): Promise<Uint8Array | undefined> {
+async function request(message: Uint8Array): Promise<Uint8Array | undefined> {
   const { promise, resolve } = Promise.withResolvers<Uint8Array | undefined>();
   let received = new Uint8Array(0);
   const socket = {
@@ -32,20 +32,20 @@ async function ask(message: Uint8Array): Promise<Uint8Array | undefined> {
 }
 
 async function lookUp(message: Uint8Array): Promise<void> {
-  let answer = await ask(message);
+  let answer = await request(message);
   if (answer === undefined) {
     counts.again++;
-    answer = await ask(message);
+    answer = await request(message);
   }
   if (answer !== undefined && (decoded(answer).answers?.length ?? 0) > 0) counts.good++;
 }
 
-const asked: Promise<void>[] = [];
+const pending: Promise<void>[] = [];
 const enough = performance.now() + Number(duration);
 for (; performance.now() < enough || counts.sent < MINIMUM; await Bun.sleep(GAP_MS)) {
-  asked.push(lookUp(queryBytes(name, "A", counts.sent % 65_536)));
+  pending.push(lookUp(queryBytes(name, "A", counts.sent % 65_536)));
   counts.sent++;
 }
-await Promise.race([Promise.all(asked), Bun.sleep(REPLY_MS)]);
+await Promise.race([Promise.all(pending), Bun.sleep(REPLY_MS)]);
 console.log(JSON.stringify(counts));
 process.exit(0);

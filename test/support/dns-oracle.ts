@@ -66,7 +66,7 @@ export function expectedResponse(message: Uint8Array, over: Over, world: ServerM
   return { ...read, ...answerOf(name.labels, { type, over, isRecursive }, world) };
 }
 
-interface Asked {
+interface OracleQuery {
   readonly type: number;
   readonly over: Over;
   readonly isRecursive: boolean;
@@ -74,10 +74,10 @@ interface Asked {
 
 function answerOf(
   labels: readonly string[],
-  asked: Asked,
+  query: OracleQuery,
   world: ServerModel,
 ): Pick<ExpectedResponse, "rcodes" | "answers"> {
-  const { type, over, isRecursive } = asked;
+  const { type, over, isRecursive } = query;
   const key = aliased(keyOf(labels), world.aliases);
   if (world.zones.some((zone) => isWithin(key, keyOfText(zone)))) {
     if (type === AXFR || type === IXFR) return { rcodes: new Set([REFUSED]), answers: false };
@@ -93,9 +93,9 @@ function answerOf(
   if (isMeta || !isRecursive) return { rcodes: new Set([REFUSED]), answers: false };
   // RFC 8482: ANY over UDP gets a minimal response, here a truncated one that makes the client use TCP.
   if (type === ANY && over === "udp") return { rcodes: new Set([NOERROR]), answers: undefined };
-  const said = world.upstream(labels.join(".").toLowerCase());
+  const upstreamReply = world.upstream(labels.join(".").toLowerCase());
   // On a busy machine, the upstream can time out.
-  return { rcodes: said === "anything" ? ALL : new Set([said, SERVFAIL]), answers: undefined };
+  return { rcodes: upstreamReply === "anything" ? ALL : new Set([upstreamReply, SERVFAIL]), answers: undefined };
 }
 
 /** Describes how a response is invalid, or returns undefined if it is valid. */

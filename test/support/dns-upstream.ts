@@ -12,7 +12,7 @@ export interface Received {
   readonly name: string;
   readonly type: string;
   answer(bytes: Uint8Array): void;
-  fail(said: string): void;
+  fail(reason: string): void;
   /** Returns false once the sender has stopped waiting for a response. */
   isOpen(): boolean;
 }
@@ -40,7 +40,7 @@ export class ScriptedNetwork implements UpstreamNetwork {
       name: question?.name ?? "",
       type: question?.type ?? "",
       answer: (bytes) => open && replies.message(bytes),
-      fail: (said) => open && replies.failed(said),
+      fail: (reason) => open && replies.failed(reason),
       isOpen: () => open,
     };
     const isProbe = received.name.toLowerCase().endsWith("loop.dcos-net.test");
@@ -71,12 +71,12 @@ const RCODES: readonly string[] = ["NOERROR", "FORMERR", "SERVFAIL", "NXDOMAIN",
 
 /** Encodes a response with an independent DNS library. The options can make it invalid. */
 export function answerTo(query: Uint8Array, options: AnswerOptions): Uint8Array {
-  const asked = packet.decode(Buffer.from(query));
-  const [question] = asked.questions ?? [];
+  const decodedQuery = packet.decode(Buffer.from(query));
+  const [question] = decodedQuery.questions ?? [];
   const name = options.question ?? question?.name ?? "";
   return packet.encode({
     type: "response",
-    id: options.id ?? asked.id ?? 0,
+    id: options.id ?? decodedQuery.id ?? 0,
     flags: (options.flags ?? packet.RECURSION_AVAILABLE) | RCODES.indexOf(options.rcode ?? "NOERROR"),
     questions: question === undefined ? [] : [{ ...question, name }],
     answers: [...(options.answers ?? [])],

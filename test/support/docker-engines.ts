@@ -65,7 +65,7 @@ export function describeDockers(
 
 function engineIn(directories: readonly string[]): DockerEngine {
   const dockerd = Bun.which("dockerd", { PATH: directories.join(":") });
-  const said = dockerd === null ? "" : Bun.spawnSync([dockerd, "--version"]).stdout.toString();
-  const release = Number(/^Docker version (\d+)\./.exec(said)?.[1] ?? 0);
+  const output = dockerd === null ? "" : Bun.spawnSync([dockerd, "--version"]).stdout.toString();
+  const release = Number(/^Docker version (\d+)\./.exec(output)?.[1] ?? 0);
   return { name: release === 0 ? "Docker" : `Docker ${release}`, release, directories };
 }

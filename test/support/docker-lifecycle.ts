@@ -36,8 +36,8 @@ export function poolData({ v4, v6 }: SubnetPrefixes) {
 }
 
 /** The call that creates the network of {@link lifecycleCalls}. */
-export function createNetworkCall(place: SubnetPrefixes, release: Release) {
-  const [IPv4Data, IPv6Data] = poolData(place);
+export function createNetworkCall(prefixes: SubnetPrefixes, release: Release) {
+  const [IPv4Data, IPv6Data] = poolData(prefixes);
   const ipv4 = release < 28 ? {} : { "com.docker.network.enable_ipv4": true };
   return {
     NetworkID: NETWORK,
@@ -63,8 +63,8 @@ export function createEndpointCall({ v4, v6 }: SubnetPrefixes) {
  * - `docker rm --force web` and `docker network rm life`
  * `docker-calls.test.ts` verifies the sequence against a real engine.
  */
-export function lifecycleCalls(place: SubnetPrefixes, release: Release): readonly LifecycleCall[] {
-  return [...activation(), ...creation(place, release), ...start(place, release), ...end(place)];
+export function lifecycleCalls(prefixes: SubnetPrefixes, release: Release): readonly LifecycleCall[] {
+  return [...activation(), ...creation(prefixes, release), ...start(prefixes, release), ...end(prefixes)];
 }
 
 function activation(): LifecycleCall[] {
@@ -76,9 +76,9 @@ function activation(): LifecycleCall[] {
   ];
 }
 
-function creation(place: SubnetPrefixes, release: Release): LifecycleCall[] {
-  const { v4, v6 } = place;
-  const { pool4, pool6 } = poolIds(place);
+function creation(prefixes: SubnetPrefixes, release: Release): LifecycleCall[] {
+  const { v4, v6 } = prefixes;
+  const { pool4, pool6 } = poolIds(prefixes);
   const spaces: LifecycleCall = [
     "IpamDriver.GetDefaultAddressSpaces",
     undefined,
@@ -99,13 +99,13 @@ function creation(place: SubnetPrefixes, release: Release): LifecycleCall[] {
     ...again,
     ["IpamDriver.RequestPool", { ...pool, Pool: "", V6: true }, { PoolID: pool6, Pool: `${v6}:0/81`, Data: {} }],
     ["IpamDriver.RequestAddress", { PoolID: pool6, ...gateway }, { Address: `${v6}:1/81`, Data: {} }],
-    ["NetworkDriver.CreateNetwork", createNetworkCall(place, release), {}],
+    ["NetworkDriver.CreateNetwork", createNetworkCall(prefixes, release), {}],
   ];
 }
 
-function start(place: SubnetPrefixes, release: Release): LifecycleCall[] {
-  const { v4, v6 } = place;
-  const { pool4, pool6 } = poolIds(place);
+function start(prefixes: SubnetPrefixes, release: Release): LifecycleCall[] {
+  const { v4, v6 } = prefixes;
+  const { pool4, pool6 } = poolIds(prefixes);
   const bytes = [...v4.split(".").map(Number), 130];
   const mac = `02:42:${bytes.map((byte) => byte.toString(16).padStart(2, "0")).join(":")}`;
   const joined = {
@@ -124,7 +124,7 @@ function start(place: SubnetPrefixes, release: Release): LifecycleCall[] {
   return [
     ["IpamDriver.RequestAddress", { PoolID: pool4, Address: "", Options: null }, { Address: `${v4}.130/25`, Data: {} }],
     ["IpamDriver.RequestAddress", { PoolID: pool6, Address: "", Options: null }, { Address: `${v6}:2/81`, Data: {} }],
-    ["NetworkDriver.CreateEndpoint", createEndpointCall(place), { Interface: { MacAddress: mac } }],
+    ["NetworkDriver.CreateEndpoint", createEndpointCall(prefixes), { Interface: { MacAddress: mac } }],
     ["NetworkDriver.Join", JOIN, joined],
     ["NetworkDriver.ProgramExternalConnectivity", { ...PROGRAM, Options: { ...proxy, ...PORT_OPTIONS } }, {}],
     infoCall,
@@ -132,9 +132,9 @@ function start(place: SubnetPrefixes, release: Release): LifecycleCall[] {
   ];
 }
 
-function end(place: SubnetPrefixes): LifecycleCall[] {
-  const { v4, v6 } = place;
-  const { pool4, pool6 } = poolIds(place);
+function end(prefixes: SubnetPrefixes): LifecycleCall[] {
+  const { v4, v6 } = prefixes;
+  const { pool4, pool6 } = poolIds(prefixes);
   return [
     ["NetworkDriver.RevokeExternalConnectivity", BOTH, {}],
     ["NetworkDriver.Leave", BOTH, {}],

@@ -28,14 +28,14 @@ export class DockerMachine {
   static async start(): Promise<DockerMachine> {
     const plugins = mkdtempSync(join(tmpdir(), "docker-machine-"));
     const machine = await Machine.start(plugins, DOCKER.directories);
-    const made = new DockerMachine(machine, plugins);
+    const created = new DockerMachine(machine, plugins);
     try {
       await writeImage(machine);
-      await made.startEngine();
-      await made.docker("import", ROOTFS_TAR, IMAGE);
-      return made;
+      await created.startEngine();
+      await created.docker("import", ROOTFS_TAR, IMAGE);
+      return created;
     } catch (error) {
-      await made.stop();
+      await created.stop();
       throw error;
     }
   }

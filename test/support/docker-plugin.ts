@@ -26,7 +26,7 @@ export const OVERLAYS: readonly DockerOverlay[] = [
         range: parsePrefix("fd01:b::/64"),
       },
     ],
-    inside: [parsePrefix("9.0.0.0/8"), parsePrefix("10.64.0.0/16"), parsePrefix("fd01:b::/64")],
+    overlayRanges: [parsePrefix("9.0.0.0/8"), parsePrefix("10.64.0.0/16"), parsePrefix("fd01:b::/64")],
   },
   {
     name: "small",
@@ -34,7 +34,7 @@ export const OVERLAYS: readonly DockerOverlay[] = [
     cniBridge: "m-small",
     mtu: 1420,
     pools: [{ pool: parsePrefix("10.64.1.4/30"), gateway: parseIp("10.64.1.5"), range: parsePrefix("10.64.0.0/16") }],
-    inside: [parsePrefix("9.0.0.0/8"), parsePrefix("10.64.0.0/16"), parsePrefix("fd01:b::/64")],
+    overlayRanges: [parsePrefix("9.0.0.0/8"), parsePrefix("10.64.0.0/16"), parsePrefix("fd01:b::/64")],
   },
 ];
 
@@ -46,8 +46,8 @@ export interface Reply {
 /** Runs the plugin on a real socket with a fake kernel and a temporary directory. */
 export class DockerPlugin {
   readonly kernel: FakeKernel = openFake();
-  readonly folder = mkdtempSync(join(tmpdir(), "docker-plugin-"));
-  readonly path = join(this.folder, "dcos.sock");
+  readonly directory = mkdtempSync(join(tmpdir(), "docker-plugin-"));
+  readonly path = join(this.directory, "dcos.sock");
   #driver: DockerDriver = this.#newDriver();
   #socket: PluginSocket | undefined;
 
@@ -83,10 +83,10 @@ export class DockerPlugin {
 
   /** Returns the names and contents of all files in the plugin's directory, except the socket. */
   state(): string {
-    const names = [...new Bun.Glob("**/*").scanSync({ cwd: this.folder, dot: true })].filter(
+    const names = [...new Bun.Glob("**/*").scanSync({ cwd: this.directory, dot: true })].filter(
       (name) => !name.endsWith(".sock") && !name.endsWith("/lock") && !name.includes(".dcos-net/"),
     );
-    const content = (name: string) => new TextDecoder().decode(linuxFiles.read(join(this.folder, name)));
+    const content = (name: string) => new TextDecoder().decode(linuxFiles.read(join(this.directory, name)));
     return names
       .sort()
       .map((name) => `${name}: ${content(name)}`)
@@ -95,7 +95,7 @@ export class DockerPlugin {
 
   async close(): Promise<void> {
     await this.#socket?.close();
-    rmSync(this.folder, { recursive: true });
+    rmSync(this.directory, { recursive: true });
   }
 
   async #listen(): Promise<void> {
@@ -104,7 +104,7 @@ export class DockerPlugin {
 
   #newDriver(): DockerDriver {
     // The machine's own lock directory is writable only by root.
-    const redirect = (path: string): string => path.replace(/^\/run\/dcos-net/, join(this.folder, ".dcos-net"));
+    const redirect = (path: string): string => path.replace(/^\/run\/dcos-net/, join(this.directory, ".dcos-net"));
     return new DockerDriver({
       kernel: this.kernel,
       files: {
@@ -119,8 +119,8 @@ export class DockerPlugin {
       },
       clock: systemClock,
       log: QUIET,
-      stateDir: join(this.folder, "state"),
-      dataDir: join(this.folder, "leases"),
+      stateDir: join(this.directory, "state"),
+      dataDir: join(this.directory, "leases"),
       bootId: "boot",
     });
   }

@@ -13,7 +13,7 @@ import { keyOfTask, type Task } from "../../facts/task.ts";
 import { vipKey } from "../../facts/vip-key.ts";
 
 /** Returns a running `marathon` task on Mesos agent `S0`, with the given overrides. */
-export function sampleTask(said: Partial<Task> = {}): Task {
+export function sampleTask(overrides: Partial<Task> = {}): Task {
   return {
     id: "app.1",
     framework: { id: "F-0000", name: "marathon" },
@@ -27,7 +27,7 @@ export function sampleTask(said: Partial<Task> = {}): Task {
     state: "running",
     health: "unknown",
     observer: "node",
-    ...said,
+    ...overrides,
   };
 }
 
@@ -41,7 +41,7 @@ export function taskFact(owner: string, body: Task, version = 1, observedAt = 10
 }
 
 /** Returns the node fact of `owner`, with the given authority. */
-export function nodeFact(owner: string, speaks: Partial<NodeAuthority> = {}, version = 1): NodeFact {
+export function nodeFact(owner: string, authority: Partial<NodeAuthority> = {}, version = 1): NodeFact {
   return {
     kind: "node",
     owner,
@@ -54,7 +54,7 @@ export function nodeFact(owner: string, speaks: Partial<NodeAuthority> = {}, ver
       addresses: ["10.0.0.1"],
       wish: { allocateSubnet: true, mesosBridge: true, dockerBridge: false },
       versions: { "dcos-net": "0.1.0" },
-      speaks: { agents: [], ...speaks },
+      speaks: { agents: [], ...authority },
     },
   };
 }

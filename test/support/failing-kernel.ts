@@ -18,7 +18,7 @@ function refusal({ errno }: Failure): NetError {
 }
 
 /** Runs `action` with failure injection. */
-function perhaps<T>(decide: Decide, action: () => T): T {
+function withFailure<T>(decide: Decide, action: () => T): T {
   const failure = decide();
   if (failure === undefined) return action();
   if (failure.isDone) action();
@@ -26,7 +26,7 @@ function perhaps<T>(decide: Decide, action: () => T): T {
 }
 
 /** Runs a batch in which each item can fail independently. */
-function perhapsEach<T>(
+function withFailurePerItem<T>(
   decide: Decide,
   operations: readonly T[],
   attempt: (operations: readonly T[]) => (Error | undefined)[],
@@ -40,14 +40,14 @@ function perhapsEach<T>(
 
 /** Wraps a kernel to inject failures into changes and dumps. Namespace and link state calls never fail. */
 export function failingKernel(kernel: Kernel, decide: Decide): Kernel {
-  const attempt: Kernel["attempt"] = (operations) => perhapsEach(decide, operations, (some) => kernel.attempt(some));
+  const attempt: Kernel["attempt"] = (operations) => withFailurePerItem(decide, operations, (some) => kernel.attempt(some));
   const overrides: Partial<Kernel> = {
     attempt,
     apply(operations) {
       for (const error of attempt(operations)) if (error !== undefined) throw error;
     },
-    routes: (filter) => perhaps(decide, () => kernel.routes(filter)),
-    setSysctl: (path, value) => perhaps(decide, () => kernel.setSysctl(path, value)),
+    routes: (filter) => withFailure(decide, () => kernel.routes(filter)),
+    setSysctl: (path, value) => withFailure(decide, () => kernel.setSysctl(path, value)),
     nftables: failingNftables(kernel.nftables, decide),
     conntrack: failingConntrack(kernel.conntrack, decide),
     ipvs: failingIpvs(kernel.ipvs, decide),
@@ -63,32 +63,32 @@ export function failingKernel(kernel: Kernel, decide: Decide): Kernel {
 
 function failingNftables(nftables: Nftables, decide: Decide): Nftables {
   return {
-    run: (commands) => perhaps(decide, () => nftables.run(commands)),
-    elements: (...set) => perhaps(decide, () => nftables.elements(...set)),
-    chains: (...table) => perhaps(decide, () => nftables.chains(...table)),
-    table: (...table) => perhaps(decide, () => nftables.table(...table)),
-    changeElements: (...change) => perhaps(decide, () => nftables.changeElements(...change)),
-    rawElements: (...set) => perhaps(decide, () => nftables.rawElements(...set)),
+    run: (commands) => withFailure(decide, () => nftables.run(commands)),
+    elements: (...set) => withFailure(decide, () => nftables.elements(...set)),
+    chains: (...table) => withFailure(decide, () => nftables.chains(...table)),
+    table: (...table) => withFailure(decide, () => nftables.table(...table)),
+    changeElements: (...change) => withFailure(decide, () => nftables.changeElements(...change)),
+    rawElements: (...set) => withFailure(decide, () => nftables.rawElements(...set)),
     watch: (...table) => nftables.watch(...table),
     generation: () => nftables.generation(),
-    outline: (...table) => perhaps(decide, () => nftables.outline(...table)),
-    rules: (...chain) => perhaps(decide, () => nftables.rules(...chain)),
+    outline: (...table) => withFailure(decide, () => nftables.outline(...table)),
+    rules: (...chain) => withFailure(decide, () => nftables.rules(...chain)),
   };
 }
 
 function failingConntrack(conntrack: Conntrack, decide: Decide): Conntrack {
   return {
-    list: (family) => perhaps(decide, () => conntrack.list(family)),
-    delete: (...flows) => perhaps(decide, () => conntrack.delete(...flows)),
-    deleteUnanswered: (...flows) => perhaps(decide, () => conntrack.deleteUnanswered(...flows)),
-    deleteAsync: async (...flows) => perhaps(decide, () => conntrack.deleteAsync(...flows)),
+    list: (family) => withFailure(decide, () => conntrack.list(family)),
+    delete: (...flows) => withFailure(decide, () => conntrack.delete(...flows)),
+    deleteUnanswered: (...flows) => withFailure(decide, () => conntrack.deleteUnanswered(...flows)),
+    deleteAsync: async (...flows) => withFailure(decide, () => conntrack.deleteAsync(...flows)),
   };
 }
 
 function failingIpvs(ipvs: Ipvs, decide: Decide): Ipvs {
   return {
-    attempt: (operations) => perhapsEach(decide, operations, (some) => ipvs.attempt(some)),
-    services: () => perhaps(decide, () => ipvs.services()),
-    destinations: (service) => perhaps(decide, () => ipvs.destinations(service)),
+    attempt: (operations) => withFailurePerItem(decide, operations, (some) => ipvs.attempt(some)),
+    services: () => withFailure(decide, () => ipvs.services()),
+    destinations: (service) => withFailure(decide, () => ipvs.destinations(service)),
   };
 }

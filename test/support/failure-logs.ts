@@ -16,15 +16,15 @@ export function onFailureLog(listener: Listener): void {
  */
 export function printsLogsOfFailures(logs: () => Readonly<Record<string, string>>): void {
   afterEach("print logs of a failure", function () {
-    if (this.currentTest?.state === "failed") tell(logs());
+    if (this.currentTest?.state === "failed") printLogs(logs());
   });
   after("print logs of a failure before the tests", function () {
     const tests = this.test?.parent?.tests ?? [];
-    if (tests.length > 0 && tests.every(({ state, pending }) => state === undefined && !pending)) tell(logs());
+    if (tests.length > 0 && tests.every(({ state, pending }) => state === undefined && !pending)) printLogs(logs());
   });
 }
 
-function tell(logs: Readonly<Record<string, string>>): void {
+function printLogs(logs: Readonly<Record<string, string>>): void {
   for (const [name, text] of Object.entries(logs)) {
     console.error(`--- log of ${name}\n${text}`);
     const tail = text.trimEnd().split("\n").slice(-TAIL_LINES).join("\n");

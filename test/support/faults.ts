@@ -47,12 +47,12 @@ while True:
 `;
 
 /** Configures {@link RESOLVER} as the upstream of host 3. */
-const asking = (seconds: string) => async (lab: ClusterLab) => {
+const queryWithTimeout = (seconds: string) => async (lab: ClusterLab) => {
   const command = ["--", "python3", "-c", RESOLVER, seconds];
   await lab.labs.ok("lab", "run", "--node", "3", "--name", "resolver", ...command);
   await restarted(3, `DCOS_NET_DNS_UPSTREAMS=${await lab.addressOf("resolver")}`)(lab);
 };
-const askingNobody = async (lab: ClusterLab) => {
+const queryDeadUpstream = async (lab: ClusterLab) => {
   await restarted(3)(lab);
   await lab.labs.ok("lab", "stop", "--name", "resolver");
 };
@@ -65,7 +65,7 @@ const serving =
 const httpd = (...options: string[]): string[] => ["python3", "-m", "http.server", ...options];
 
 /** Restarts a container's server on the address in the suggested fix. */
-const listensAsSaid = (name: string) => async (lab: ClusterLab, remedy: string) => {
+const listensAsSuggested = (name: string) => async (lab: ClusterLab, remedy: string) => {
   const [, address = "", port = ""] = /listen on ([\d.]+):(\d+)/.exec(remedy) ?? [];
   await lab.labs.ok("lab", "stop", "--name", name);
   await serving(name, ...httpd("--bind", address, port))(lab);
@@ -190,7 +190,7 @@ export const FAULTS: readonly Fault[] = [
     breaks: serving("inner", ...httpd("--bind", "127.0.0.1", "80")),
     traced: async () => "inner.lab",
     cause: /listens only on 127\.0\.0\.1:80/,
-    fix: listensAsSaid("inner"),
+    fix: listensAsSuggested("inner"),
     isQuick: true,
   },
   {
@@ -198,7 +198,7 @@ export const FAULTS: readonly Fault[] = [
     on: 2,
     breaks: serving("shifted", ...httpd("8080")),
     cause: /^task shifted .* the container listens on port 8080, not on 80/,
-    fix: listensAsSaid("shifted"),
+    fix: listensAsSuggested("shifted"),
   },
   {
     name: "a task accepts connections and never responds",
@@ -206,7 +206,7 @@ export const FAULTS: readonly Fault[] = [
     breaks: serving("mute", "python3", "-c", "import socket,time\ns=socket.create_server(('',80))\ntime.sleep(1e6)"),
     traced: async () => "mute.lab",
     cause: /accepted the connection but did not respond/,
-    fix: (lab) => listensAsSaid("mute")(lab, "listen on 0.0.0.0:80"),
+    fix: (lab) => listensAsSuggested("mute")(lab, "listen on 0.0.0.0:80"),
   },
   {
     name: "a full disk prevents writing leases",
@@ -275,16 +275,16 @@ export const FAULTS: readonly Fault[] = [
   {
     name: "the upstream is slow",
     on: 3,
-    breaks: asking("0.9"),
+    breaks: queryWithTimeout("0.9"),
     cause: /^upstream 9\.[\d.]+:53: the resolver takes \d+ ms/,
-    fix: askingNobody,
+    fix: queryDeadUpstream,
   },
   {
     name: "the upstream resolves nonexistent names",
     on: 3,
-    breaks: asking("0"),
+    breaks: queryWithTimeout("0"),
     cause: /^upstream 9\.[\d.]+:53: the resolver returns addresses for nonexistent names/,
-    fix: askingNobody,
+    fix: queryDeadUpstream,
   },
   {
     name: "the tunnel's packets are lost in one direction",
@@ -318,7 +318,7 @@ export const FAULTS: readonly Fault[] = [
     },
     cause: /^DNS upstreams: no resolver is configured/,
     fix: async (lab) => {
-      await asking("0.001")(lab);
+      await queryWithTimeout("0.001")(lab);
       await lab.onHost(3, "ip", "route", "del", "default");
     },
   },
@@ -333,7 +333,7 @@ export const FAULTS: readonly Fault[] = [
     ),
     traced: async (lab) => `${await lab.addressOf("six")}:80`,
     cause: /listens on port 80 for IPv6 only/,
-    fix: listensAsSaid("six"),
+    fix: listensAsSuggested("six"),
   },
   {
     name: "a task has no listening socket",
@@ -341,7 +341,7 @@ export const FAULTS: readonly Fault[] = [
     breaks: serving("deaf", "sleep", "1d"),
     traced: async () => "deaf.lab",
     cause: /is not listening on any tcp port/,
-    fix: listensAsSaid("deaf"),
+    fix: listensAsSuggested("deaf"),
   },
   {
     name: "all backends are unhealthy",

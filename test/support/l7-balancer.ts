@@ -76,9 +76,9 @@ export class L7Balancer {
       log: createJsonLog("test", "info", () => new Date(), write),
       source: this.source,
     });
-    const begun = this.log.length;
+    const logOffset = this.log.length;
     await until(
-      () => this.log.slice(begun).some((line) => /balancer (?:started|met)/.test(line)),
+      () => this.log.slice(logOffset).some((line) => /balancer (?:started|met)/.test(line)),
       () => this.log.join(""),
     );
   }

@@ -18,7 +18,7 @@ export async function shownCertificate(
 }
 
 /** Sends one HTTP/2 request and returns the response with its trailers. */
-export async function askHttp2(
+export async function requestHttp2(
   url: string,
   path: string,
   body: string,

@@ -39,7 +39,7 @@ function namesOf({ apps }: L7Case): Map<string, string> {
     for (const [index, { host, container }] of task.ports.entries()) {
       const own = task.addresses.map(({ address }) => `${address}:${container}`);
       const mapped = task.agent.addresses.map((address) => `${address}:${host ?? container}`);
-      for (const place of [...own, ...mapped]) if (!names.has(place)) names.set(place, `${task.id}/${index}`);
+      for (const endpoint of [...own, ...mapped]) if (!names.has(endpoint)) names.set(endpoint, `${task.id}/${index}`);
     }
   }
   return names;

@@ -9,7 +9,7 @@ export interface DeployTarget {
   /** The HTTP port that serves each application as `<name>.example`. */
   readonly http: number;
   /** Reports that an instance has started (`running`), is stopping (`killing`) or has exited. */
-  readonly tell: (app: string, id: string, port: number, state: TaskState) => void;
+  readonly reportTask: (app: string, id: string, port: number, state: TaskState) => void;
 }
 
 const ADDRESS = "127.0.0.1";
@@ -47,10 +47,10 @@ export class Deploys {
 
   /** Sends requests to an application in a loop until `end` is called. */
   load(app: string, keepAlive: boolean): void {
-    this.#loads.push(this.#ask(app, keepAlive));
+    this.#loads.push(this.#sendRequests(app, keepAlive));
   }
 
-  async #ask(app: string, keepAlive: boolean): Promise<void> {
+  async #sendRequests(app: string, keepAlive: boolean): Promise<void> {
     const headers = { host: `${app}.example`, connection: keepAlive ? "keep-alive" : "close" };
     while (!this.#isOver) {
       this.requests += 1;
@@ -83,8 +83,8 @@ export class Deploys {
   }
 
   /** Replaces an application's oldest instances one at a time and returns the number replaced. */
-  async replace(app: string, most: number): Promise<number> {
-    const all = (this.#instances.get(app) ?? []).slice(0, most);
+  async replace(app: string, max: number): Promise<number> {
+    const all = (this.#instances.get(app) ?? []).slice(0, max);
     for (const old of all) {
       const reportedAt = performance.now();
       const { id } = this.#begin(app);
@@ -99,7 +99,7 @@ export class Deploys {
   }
 
   /** Checks that every WebSocket still echoes messages. */
-  async askSockets(): Promise<void> {
+  async probeSockets(): Promise<void> {
     await Promise.all(
       this.#sockets.map(async (socket) => {
         const answer = new Promise((take) => socket.addEventListener("message", take, { once: true }));
@@ -128,23 +128,23 @@ export class Deploys {
     });
     const instance = { id, server };
     this.#instances.set(app, [...(this.#instances.get(app) ?? []), instance]);
-    this.#tell(app, instance, "running");
+    this.#reportTask(app, instance, "running");
     return instance;
   }
 
   /** Stops an instance as Mesos does: the stop signal and the status update are simultaneous. */
   async #end(app: string, instance: Instance): Promise<void> {
-    this.#tell(app, instance, "killing");
+    this.#reportTask(app, instance, "killing");
     await instance.server.stop();
     this.#instances.set(
       app,
       (this.#instances.get(app) ?? []).filter((each) => each !== instance),
     );
-    this.#tell(app, instance, "terminal");
+    this.#reportTask(app, instance, "terminal");
   }
 
-  #tell(app: string, { id, server }: Instance, state: TaskState): void {
-    this.#target.tell(app, id, server.port ?? 0, state);
+  #reportTask(app: string, { id, server }: Instance, state: TaskState): void {
+    this.#target.reportTask(app, id, server.port ?? 0, state);
   }
 }
 
@@ -155,7 +155,7 @@ export function byFacts(balancer: L7Balancer): DeployTarget {
     get http() {
       return balancer.http;
     },
-    tell(app, id, port, state) {
+    reportTask(app, id, port, state) {
       const task = sampleTask({
         id,
         name: app,

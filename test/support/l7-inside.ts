@@ -6,11 +6,11 @@ import { RunningL7 } from "../../agent/l7lb/start.ts";
 import { tasksOfApp } from "../../facts/sources/marathon-apps.ts";
 import type { Task } from "../../facts/task.ts";
 import { type Config, SCHEMA } from "../../host/config.ts";
-import { processOf } from "../../host/process.ts";
+import { identifyProcess } from "../../host/process.ts";
 import { linuxFiles } from "../../kernel/file.ts";
 import { createJsonLog } from "../../lib/log.ts";
 import { nodeFact, taskFact } from "./facts.ts";
-import { ask } from "./l7-ask.ts";
+import { sendRequest } from "./l7-ask.ts";
 import type { L7Answer, L7Case, L7Result } from "./l7-case.ts";
 import { localFacts, sourceOf } from "./l7-source.ts";
 import { until } from "./wait.ts";
@@ -23,7 +23,7 @@ const [directory = ""] = process.argv.slice(2);
 const cases = JSON.parse(readFileSync(`${directory}/cases.json`, "utf8")) as readonly L7Case[];
 ip("link set lo up");
 const results: L7Result[] = [];
-for (const [index, each] of cases.entries()) results.push(await play(each, `${directory}/${index}`));
+for (const [index, each] of cases.entries()) results.push(await runCase(each, `${directory}/${index}`));
 writeFileSync(`${directory}/results.json`, JSON.stringify(results));
 process.exit(0);
 
@@ -41,7 +41,7 @@ function apart({ ports, discovery, ...task }: Task): Task {
   };
 }
 
-async function play(each: L7Case, place: string): Promise<L7Result> {
+async function runCase(each: L7Case, directory: string): Promise<L7Result> {
   const tasks = each.apps.flatMap((app) =>
     tasksOfApp(app)
       .map(apart)
@@ -53,7 +53,7 @@ async function play(each: L7Case, place: string): Promise<L7Result> {
   }
   const servers = [...tasks.flatMap(({ task, app }) => echoes(task, app, each)), marathonOf(each.apps)];
   await Promise.all(servers.map((server) => server.ready));
-  const certificates = makeCertificates(each, `${place}/certificates`);
+  const certificates = makeCertificates(each, `${directory}/certificates`);
   const log: string[] = [];
   const write = createJsonLog(
     "test",
@@ -67,7 +67,7 @@ async function play(each: L7Case, place: string): Promise<L7Result> {
     ...tasks.map(({ task }) => ({ type: "put", fact: taskFact("balancer", task) }) as const),
   ]);
   const running = new RunningL7({
-    config: configOf(each, place),
+    config: configOf(each, directory),
     files: linuxFiles,
     log: write,
     source: sourceOf(facts, ["192.0.2.1"]),
@@ -78,7 +78,7 @@ async function play(each: L7Case, place: string): Promise<L7Result> {
       () => `${each.name}: no balancer\n${log.join("")}`,
     );
     await Bun.sleep((each.wait_seconds ?? 0) * 1000);
-    const most = Math.max(
+    const maxCount = Math.max(
       1,
       ...Map.groupBy(tasks, ({ app }) => app)
         .values()
@@ -87,18 +87,18 @@ async function play(each: L7Case, place: string): Promise<L7Result> {
     const answers: (readonly L7Answer[])[] = [];
     for (const request of each.requests) {
       const found = await Promise.all(
-        Array.from({ length: 2 * most }, () => ask(request, (print) => certificates.get(print) ?? "unknown")),
+        Array.from({ length: 2 * maxCount }, () => sendRequest(request, (print) => certificates.get(print) ?? "unknown")),
       );
       answers.push(found);
     }
     return { answers, problems: [...running.pools()].flatMap(({ problems }) => [...problems()]) };
   } finally {
     await running.stop();
-    const pid = Number(readFileSync(`${place}/run/l7/${poolOf(each)}/haproxy.pid`, "utf8"));
+    const pid = Number(readFileSync(`${directory}/run/l7/${poolOf(each)}/haproxy.pid`, "utf8"));
     process.kill(pid, "SIGTERM");
-    while (processOf(pid) !== undefined) await Bun.sleep(5);
+    while (identifyProcess(pid) !== undefined) await Bun.sleep(5);
     for (const server of servers) server.close();
-    rmSync(place, { recursive: true, force: true });
+    rmSync(directory, { recursive: true, force: true });
   }
 }
 
@@ -112,14 +112,14 @@ function addressesOf({ agent, addresses }: Task): string[] {
 }
 
 /** Starts an echo server on every endpoint at which a task port could be reached. */
-function echoes(task: Task, app: string, { server_answers: said = {} }: L7Case) {
-  const places = task.ports.flatMap(({ host, container }, index) => [
+function echoes(task: Task, app: string, { server_answers: serverAnswers = {} }: L7Case) {
+  const endpoints = task.ports.flatMap(({ host, container }, index) => [
     ...(host === undefined ? [] : task.agent.addresses.map((address) => ({ address, port: host, index }))),
     ...(container === undefined ? [] : task.addresses.map(({ address }) => ({ address, port: container, index }))),
   ]);
-  const distinct = new Map(places.map((place) => [`${place.address}:${place.port}`, place]));
+  const distinct = new Map(endpoints.map((directory) => [`${directory.address}:${directory.port}`, directory]));
   return [...distinct].flatMap(([name, { address, port, index }]) => {
-    const answers = said[name];
+    const answers = serverAnswers[name];
     if (answers === "refuses") return [];
     const server = createServer((request, response) => {
       const path = request.url ?? "";
@@ -192,15 +192,15 @@ function poolOf(each: L7Case): string {
   return group === "*" ? "all" : group;
 }
 
-function configOf(each: L7Case, place: string): Config {
+function configOf(each: L7Case, directory: string): Config {
   const defaults = Object.fromEntries(Object.entries(SCHEMA).map(([key, { fallback }]) => [key, fallback])) as Config;
   const isApart = each.arguments.includes("--dont-bind-http-https");
   return {
     ...defaults,
     l7: "on",
-    run_dir: `${place}/run`,
-    state_dir: `${place}/state`,
-    l7_certificates: `${place}/certificates`,
+    run_dir: `${directory}/run`,
+    state_dir: `${directory}/state`,
+    l7_certificates: `${directory}/certificates`,
     l7_templates: each.name.startsWith("template-") ? "on" : "off",
     l7_groups: argumentsOf(each, "--group").join(","),
     l7_marathon: `http://127.0.0.1:${MARATHON_PORT}`,

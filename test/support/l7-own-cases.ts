@@ -30,8 +30,8 @@ const APPS: Readonly<Record<string, Readonly<Record<string, string>>>> = {
   "/bad/group": { DEPLOYMENT: "", VHOST: "bad-group.example" },
 };
 
-function appOf([id, said]: [string, Readonly<Record<string, string>>], index: number): MarathonApp {
-  const labels = Object.entries(said).map(([name, value]) => [`HAPROXY_0_${name}`, value]);
+function appOf([id, appLabels]: [string, Readonly<Record<string, string>>], index: number): MarathonApp {
+  const labels = Object.entries(appLabels).map(([name, value]) => [`HAPROXY_0_${name}`, value]);
   const task = `${id.slice(1).replaceAll("/", "_")}.instance-00000000-0000-4000-8000-${String(index).padStart(12, "0")}`;
   return {
     id,
@@ -110,13 +110,13 @@ export const OWN_CASE: L7Case = {
 };
 
 /** Describes how the responses to request `index` are wrong, or returns undefined if they match. */
-export function wrongWith(index: number, answers: readonly L7Answer[]): string | undefined {
+export function findMismatch(index: number, answers: readonly L7Answer[]): string | undefined {
   const [host, { path, app, status = 200, seen, location, header }] = QUESTIONS[index] ?? ["", { path: "" }];
   const isRight = (answer: L7Answer): boolean => {
     const others = [answer.status === status, answer.app === app, answer.location === location];
     const path = seen === undefined || answer.seen?.path === seen;
     return others.every(Boolean) && path && (header === undefined || answer.headers?.[header[0]] === header[1]);
   };
-  const wrong = answers.find((answer) => !isRight(answer));
-  return wrong === undefined ? undefined : `${host}${path}: ${JSON.stringify(wrong)}`;
+  const invalid = answers.find((answer) => !isRight(answer));
+  return invalid === undefined ? undefined : `${host}${path}: ${JSON.stringify(invalid)}`;
 }

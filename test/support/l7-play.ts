@@ -16,12 +16,12 @@ const INSIDE = fileURLToPath(new URL("./l7-inside.ts", import.meta.url));
 export async function insideNetwork(program: string, ...args: readonly string[]): Promise<string> {
   const apart = ["--net", "--pid", "--fork", "--mount-proc", "--kill-child"];
   const child = spawn("unshare", [...apart, process.execPath, program, ...args], { stdio: ["ignore", "pipe", "pipe"] });
-  const [printed, said]: [Buffer[], Buffer[]] = [[], []];
-  child.stdout.on("data", (chunk: Buffer) => printed.push(chunk));
-  child.stderr.on("data", (chunk: Buffer) => said.push(chunk));
+  const [stdoutChunks, stderrChunks]: [Buffer[], Buffer[]] = [[], []];
+  child.stdout.on("data", (chunk: Buffer) => stdoutChunks.push(chunk));
+  child.stderr.on("data", (chunk: Buffer) => stderrChunks.push(chunk));
   const status = await new Promise((end) => child.once("close", end));
-  if (status !== 0) throw new Error(`${program} ended with ${status}: ${Buffer.concat(said)}${Buffer.concat(printed)}`);
-  return Buffer.concat(printed).toString();
+  if (status !== 0) throw new Error(`${program} ended with ${status}: ${Buffer.concat(stderrChunks)}${Buffer.concat(stdoutChunks)}`);
+  return Buffer.concat(stdoutChunks).toString();
 }
 
 /** Runs the cases sequentially, each with a new load balancer and HAProxy. */

@@ -98,34 +98,34 @@ async function takeDownAll(root: string): Promise<void> {
 }
 
 /** Polls until the result satisfies the predicate. After `limitMs`, throws with the last result. */
-export async function eventually<T>(limitMs: number, ask: () => Promise<T>, right: (answer: T) => boolean): Promise<T> {
+export async function eventually<T>(limitMs: number, poll: () => Promise<T>, isExpected: (answer: T) => boolean): Promise<T> {
   const start = performance.now();
   for (;;) {
-    const askedAt = performance.now();
-    const answer = await ask();
-    if (right(answer)) return answer;
+    const requestedAt = performance.now();
+    const answer = await poll();
+    if (isExpected(answer)) return answer;
     if (performance.now() - start > limitMs) {
       throw new Error(`after ${limitMs} ms still: ${JSON.stringify(answer, null, 1)}`);
     }
-    await pause(askedAt);
+    await pause(requestedAt);
   }
 }
 
 /** Polls until the result equals `wanted`. After `limitMs`, fails with a diff. */
-export async function becomes(limitMs: number, ask: () => Promise<string>, wanted: string): Promise<void> {
+export async function eventuallyEquals(limitMs: number, poll: () => Promise<string>, wanted: string): Promise<void> {
   const start = performance.now();
-  let askedAt = start;
-  let answer = await ask();
+  let requestedAt = start;
+  let answer = await poll();
   while (answer !== wanted && performance.now() - start < limitMs) {
-    await pause(askedAt);
-    askedAt = performance.now();
-    answer = await ask();
+    await pause(requestedAt);
+    requestedAt = performance.now();
+    answer = await poll();
   }
   expect(answer).to.equal(wanted);
 }
 
-function pause(askedAt: number): Promise<void> {
-  return Bun.sleep(Math.max(POLL_MS, POLL_SHARE * (performance.now() - askedAt)));
+function pause(requestedAt: number): Promise<void> {
+  return Bun.sleep(Math.max(POLL_MS, POLL_SHARE * (performance.now() - requestedAt)));
 }
 
 /** Mount points of this machine whose path contains `part`. */

@@ -45,8 +45,8 @@ export class OpenApi {
       const parameters = (get.parameters ?? []).map((each) => this.#parameter(each)).filter((each) => each.required);
       let target = path;
       const query = new URLSearchParams();
-      for (const { name, in: place, example = "" } of parameters) {
-        if (place === "path") target = target.replace(`{${name}}`, encodeURIComponent(example));
+      for (const { name, in: location, example = "" } of parameters) {
+        if (location === "path") target = target.replace(`{${name}}`, encodeURIComponent(example));
         else query.set(name, example);
       }
       return [{ path, target: query.size === 0 ? target : `${target}?${query}` }];

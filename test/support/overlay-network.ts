@@ -40,7 +40,7 @@ export interface OverlayNetwork {
   close(): void;
 }
 
-interface Room extends TestNamespace {
+interface Location extends TestNamespace {
   readonly netns: Netns;
 }
 
@@ -48,7 +48,7 @@ export function openOverlayNetwork(cluster: Cluster): OverlayNetwork {
   const directory = mkdtempSync(join(tmpdir(), "overlay-network-"));
   const machine = openLinux();
   const namespaces = new Namespaces(machine, directory);
-  const room = (name: string): Room => {
+  const createLocation = (name: string): Location => {
     const { kernel, netns } = namespaces.open(name);
     kernel.apply([{ do: "link.set", dev: "lo", set: { up: true } }]);
     return { ...placeOf(kernel), netns };
@@ -59,10 +59,10 @@ export function openOverlayNetwork(cluster: Cluster): OverlayNetwork {
     rmSync(directory, { recursive: true });
   };
   try {
-    const nodes = buildNodes(cluster, room);
+    const nodes = buildNodes(cluster, createLocation);
     const node = (number: number) => nodes[number - 1] ?? missing(`node ${number}`);
     const container = (number: number, overlay: string, index: number) =>
-      attach(node(number), room(`c-${overlay}-${number}-${index}`), overlay, index);
+      attach(node(number), createLocation(`c-${overlay}-${number}-${index}`), overlay, index);
     return { node, container, reconcile: (number) => node(number).reconcile(), close };
   } catch (error) {
     close();
@@ -70,16 +70,16 @@ export function openOverlayNetwork(cluster: Cluster): OverlayNetwork {
   }
 }
 
-type NodeRoom = Room & { readonly desired: DesiredState; reconcile(): void };
+type NodeRoom = Location & { readonly desired: DesiredState; reconcile(): void };
 
-function buildNodes(cluster: Cluster, room: (name: string) => Room): NodeRoom[] {
-  const fabric = room("fabric");
+function buildNodes(cluster: Cluster, createLocation: (name: string) => Location): NodeRoom[] {
+  const fabric = createLocation("fabric");
   fabric.kernel.apply([{ do: "link.add", link: { kind: "bridge", name: "switch", up: true } }]);
   return cluster.nodes.map(({ name, address }) => {
-    const place = room(name);
-    plug(fabric, name, place, "eth0", "switch");
-    place.kernel.apply([{ do: "address.add", address: { dev: "eth0", address: { ip: address, length: 24 } } }]);
-    const { kernel } = place;
+    const location = createLocation(name);
+    plug(fabric, name, location, "eth0", "switch");
+    location.kernel.apply([{ do: "address.add", address: { dev: "eth0", address: { ip: address, length: 24 } } }]);
+    const { kernel } = location;
     const reconciler = createOverlayReconciler({
       kernel,
       files: linuxFiles,
@@ -87,12 +87,12 @@ function buildNodes(cluster: Cluster, room: (name: string) => Room): NodeRoom[] 
       cni: undefined,
     });
     const reconcile = () => reconciler.reconcile(cluster, name);
-    return { ...place, desired: reconcile().desired, reconcile };
+    return { ...location, desired: reconcile().desired, reconcile };
   });
 }
 
 /** Connects a bridge to a namespace with a veth pair and brings both ends up. */
-function plug(from: Room, port: string, to: Room, name: string, bridge: string): void {
+function plug(from: Location, port: string, to: Location, name: string, bridge: string): void {
   from.kernel.apply([
     { do: "link.add", link: { kind: "veth", name: port, up: true, peer: { name, netns: to.netns } } },
     { do: "link.set", dev: port, set: { master: bridge } },
@@ -100,12 +100,12 @@ function plug(from: Room, port: string, to: Room, name: string, bridge: string):
   to.kernel.apply([{ do: "link.set", dev: name, set: { up: true } }]);
 }
 
-function attach(node: NodeRoom, place: Room, overlay: string, index: number): Container {
+function attach(node: NodeRoom, location: Location, overlay: string, index: number): Container {
   const network = node.desired.networks.find(({ name }) => name === overlay) ?? missing(`overlay ${overlay}`);
   plug(
     node,
     `p-${index}-${network.ranges[0]?.subnet.ip.value.toString(36)}`.slice(0, 15),
-    place,
+    location,
     "eth0",
     network.bridge,
   );
@@ -120,8 +120,8 @@ function attach(node: NodeRoom, place: Room, overlay: string, index: number): Co
     );
     ips.push(ip);
   }
-  place.kernel.apply(operations);
-  return { ...place, addresses: ips.map(formatIp) };
+  location.kernel.apply(operations);
+  return { ...location, addresses: ips.map(formatIp) };
 }
 
 function placeOf(kernel: Kernel): TestNamespace {
@@ -136,9 +136,9 @@ function placeOf(kernel: Kernel): TestNamespace {
     probeTcp(target, port) {
       // TCP reports an ICMP rejection only if the first retransmission, one second later, is also rejected.
       const { stderr } = run(["timeout", String(REPLY_SECONDS), "bash", "-c", `exec 3<>/dev/tcp/${target}/${port}`]);
-      const said = stderr.toString();
-      if (said.includes("Connection refused")) return "refused";
-      return /No route to host|Permission denied/.test(said) ? "filtered" : "nothing";
+      const output = stderr.toString();
+      if (output.includes("Connection refused")) return "refused";
+      return /No route to host|Permission denied/.test(output) ? "filtered" : "nothing";
     },
   };
 }

@@ -31,7 +31,7 @@ export function testCluster(count: number, file: object = {}): Cluster {
 /** One host under test: an empty namespace with an underlay link `eth0`, 10.0.0.1/24 and MTU 1500. */
 interface Host {
   readonly kernel: Kernel;
-  readonly keeper: OverlayReconciler;
+  readonly reconciler: OverlayReconciler;
   readonly metrics: OverlayMetrics;
   readonly cniDir: string;
 }
@@ -55,7 +55,7 @@ export function overlaySuite(open: () => { readonly kernel: Kernel; close(): voi
     rmSync(directory, { recursive: true, force: true });
   });
 
-  const reconcile = (cluster: Cluster) => host.keeper.reconcile(cluster, "n1");
+  const reconcile = (cluster: Cluster) => host.reconciler.reconcile(cluster, "n1");
 
   it("applies the desired state in one pass and changes nothing in the next", () => {
     const cluster = testCluster(4);
@@ -81,19 +81,19 @@ export function overlaySuite(open: () => { readonly kernel: Kernel; close(): voi
   it("changes nothing after a restart", () => {
     const cluster = testCluster(3);
     reconcile(cluster);
-    const { plan } = newReconciler(host.kernel, directory).keeper.reconcile(cluster, "n1");
+    const { plan } = newReconciler(host.kernel, directory).reconciler.reconcile(cluster, "n1");
     // A new process has no saved listing of the isolation table, so it replaces the table once, atomically.
     expect({ ...plan, isolation: [] }).to.deep.equal({ ...plan, ...NOTHING });
   });
 
-  for (const [what, harm] of HARMS) {
+  for (const [what, damage] of DAMAGES) {
     it(`detects and repairs the removal of ${what}`, () => {
       const cluster = testCluster(3);
       const { desired } = reconcile(cluster);
       reconcile(cluster);
       for (let round = 0; round < 3; round++) host.kernel.changed();
-      expect(host.keeper.hasDrift()).to.equal(false);
-      const steps = harm(desired);
+      expect(host.reconciler.hasDrift()).to.equal(false);
+      const steps = damage(desired);
       for (const step of steps) {
         host.kernel.apply([step]);
         expect(host.kernel.changed(), "a change notice").to.equal(true);
@@ -131,7 +131,7 @@ export function overlaySuite(open: () => { readonly kernel: Kernel; close(): voi
     const cluster = testCluster(2, { overlays: ISOLATED.slice(0, 1) });
     reconcile(cluster);
     host.kernel.nftables.run(isolation);
-    expect(host.keeper.hasDrift()).to.equal(true);
+    expect(host.reconciler.hasDrift()).to.equal(true);
     reconcile(cluster);
     expect(host.kernel.nftables.table("inet", "dcos_overlay")).to.equal(undefined);
   });
@@ -141,10 +141,10 @@ export function overlaySuite(open: () => { readonly kernel: Kernel; close(): voi
     const { desired } = reconcile(cluster);
     for (const { path, value } of desired.sysctls) {
       host.kernel.setSysctl(path, value === "1" ? "0" : "1");
-      expect(host.keeper.hasDrift()).to.equal(true);
+      expect(host.reconciler.hasDrift()).to.equal(true);
       reconcile(cluster);
       expect(host.kernel.sysctl(path)).to.equal(value);
-      expect(host.keeper.hasDrift()).to.equal(false);
+      expect(host.reconciler.hasDrift()).to.equal(false);
     }
     expectInForce(host.kernel, desired);
   });
@@ -155,10 +155,10 @@ export function overlaySuite(open: () => { readonly kernel: Kernel; close(): voi
     const listing = host.kernel.nftables.table("inet", "dcos_overlay");
     for (const command of ["flush chain inet dcos_overlay from_isolated", "delete table inet dcos_overlay"]) {
       host.kernel.nftables.run([command]);
-      expect(host.keeper.hasDrift()).to.equal(true);
+      expect(host.reconciler.hasDrift()).to.equal(true);
       reconcile(cluster);
       expect(host.kernel.nftables.table("inet", "dcos_overlay")).to.equal(listing);
-      expect(host.keeper.hasDrift()).to.equal(false);
+      expect(host.reconciler.hasDrift()).to.equal(false);
     }
   });
 
@@ -166,7 +166,7 @@ export function overlaySuite(open: () => { readonly kernel: Kernel; close(): voi
     const cluster = testCluster(2);
     reconcile(cluster);
     rmSync(join(host.cniDir, "dcos.conf"));
-    expect(host.keeper.hasDrift()).to.equal(true);
+    expect(host.reconciler.hasDrift()).to.equal(true);
     reconcile(cluster);
     expect(readdirSync(host.cniDir)).to.include("dcos.conf");
   });
@@ -228,8 +228,8 @@ export function overlaySuite(open: () => { readonly kernel: Kernel; close(): voi
   });
 
   it("recreates a tunnel device that has the wrong VNI", () => {
-    const wrong = { kind: "vxlan", name: "vtep1024", vni: 99, port: 64_000, learning: false, up: true } as const;
-    host.kernel.apply([{ do: "link.add", link: { ...wrong, mac: "70:b3:d5:80:00:01" } }]);
+    const invalid = { kind: "vxlan", name: "vtep1024", vni: 99, port: 64_000, learning: false, up: true } as const;
+    host.kernel.apply([{ do: "link.add", link: { ...invalid, mac: "70:b3:d5:80:00:01" } }]);
     const { desired } = reconcile(testCluster(3));
     expectInForce(host.kernel, desired);
     expect(host.kernel.link("vtep1024")?.vxlan?.vni).to.equal(1024);
@@ -280,12 +280,12 @@ export function overlaySuite(open: () => { readonly kernel: Kernel; close(): voi
       ]);
     }
     expect(isEmpty(reconcile(cluster).plan), "with everything in place").to.equal(true);
-    const harms: Operation[] = [
+    const damages: Operation[] = [
       { do: "link.delete", dev: "m-dcos" },
       { do: "link.set", dev: "c0", set: { master: null } },
     ];
-    for (const harm of harms) {
-      host.kernel.apply([harm]);
+    for (const damage of damages) {
+      host.kernel.apply([damage]);
       reconcile(cluster);
       expectInForce(host.kernel, desired);
       expect(CONTAINERS.map(([dev]) => masterOf(host.kernel, dev))).to.deep.equal(
@@ -366,7 +366,7 @@ export function overlaySuite(open: () => { readonly kernel: Kernel; close(): voi
   });
 
   it("rejects a node name that is not in the cluster and changes nothing", () => {
-    expect(() => host.keeper.reconcile(testCluster(2), "stranger")).to.throw('find node "stranger"');
+    expect(() => host.reconciler.reconcile(testCluster(2), "stranger")).to.throw('find node "stranger"');
     expect(host.kernel.link("vtep1024")).to.equal(undefined);
     expect(host.metrics).to.include({ passes: 1, failedPasses: 1, changes: 0 });
   });
@@ -399,11 +399,11 @@ function prepare(kernel: Kernel): void {
 function newReconciler(kernel: Kernel, directory: string) {
   const metrics = newOverlayMetrics();
   const cni = { dir: join(directory, "net.d"), dataDir: undefined };
-  return { metrics, keeper: createOverlayReconciler({ kernel, files: linuxFiles, metrics, cni }) };
+  return { metrics, reconciler: createOverlayReconciler({ kernel, files: linuxFiles, metrics, cni }) };
 }
 
 /** For each kind of object, one destructive operation per object in the desired state. */
-const HARMS: readonly (readonly [string, (desired: DesiredState) => Operation[]])[] = [
+const DAMAGES: readonly (readonly [string, (desired: DesiredState) => Operation[]])[] = [
   ["the tunnel device", ({ vtep }) => (vtep === undefined ? [] : [{ do: "link.delete", dev: vtep.name }])],
   ["a bridge", ({ bridges }) => bridges.map(({ name }) => ({ do: "link.delete", dev: name }))],
   [

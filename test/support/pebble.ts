@@ -52,7 +52,7 @@ export class Pebble {
   }
 
   /** Makes a hostname resolve to the configured addresses. */
-  async knows(host: string): Promise<void> {
+  async addHost(host: string): Promise<void> {
     await this.#addHost(host);
   }
   #addHost: (host: string) => Promise<void> = () => Promise.reject(new Error("it hasn't started"));

@@ -4,13 +4,13 @@ import { join } from "node:path";
 const ROOT = "/sys/fs/cgroup";
 const PREFIX = "dcos-net-peer-";
 
-let made = 0;
+let cgroupCount = 0;
 
 /**
  * Returns a cgroup name for one machine. It contains the owner's PID, so that {@link sweepCgroups} can detect orphans.
  */
 export function cgroupName(): string {
-  return `${PREFIX}${process.pid}-${made++}`;
+  return `${PREFIX}${process.pid}-${cgroupCount++}`;
 }
 
 /**

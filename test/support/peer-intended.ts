@@ -9,7 +9,7 @@ export interface Difference {
   readonly index: number;
   readonly path: string;
   readonly reference: string | undefined;
-  readonly ours: string | undefined;
+  readonly dcosNet: string | undefined;
   /** True if any ADD in the scenario has succeeded so far. */
   readonly anyAdded: boolean;
   /** True if both implementations rejected some container's only ADD so far. */
@@ -33,7 +33,7 @@ function withoutNamespace({ env }: Step): boolean {
 export const INTENDED: readonly Intended[] = [
   {
     reason: "errors use the specification's codes; the reference returns 999 for almost everything",
-    covers: ({ path, reference, ours }) => path === "error code" && reference === "999" && ours !== undefined,
+    covers: ({ path, reference, dcosNet }) => path === "error code" && reference === "999" && dcosNet !== undefined,
   },
   {
     reason: "specification 1.1.0 is supported",
@@ -47,24 +47,24 @@ export const INTENDED: readonly Intended[] = [
   },
   {
     reason: "a call that allocates no address creates no directory or lock",
-    covers: ({ path, ours }) => path === "file ./net/lock" && ours === undefined,
+    covers: ({ path, dcosNet }) => path === "file ./net/lock" && dcosNet === undefined,
   },
   {
     reason: "addresses use IFA_F_NODAD, so duplicate address detection stays enabled on the link",
-    covers: ({ path, reference, ours }) => path.endsWith("/accept_dad") && reference === "0" && ours === "1",
+    covers: ({ path, reference, dcosNet }) => path.endsWith("/accept_dad") && reference === "0" && dcosNet === "1",
   },
   {
     reason: "arp_notify is set only where there is an IPv4 address to announce",
-    covers: ({ path, reference, ours }) => path.endsWith("/arp_notify") && reference === "1" && ours === "0",
+    covers: ({ path, reference, dcosNet }) => path.endsWith("/arp_notify") && reference === "1" && dcosNet === "0",
   },
   {
     reason: "DEL without a namespace also removes the link; the reference relies on namespace deletion",
-    covers: ({ step, path, ours }) =>
+    covers: ({ step, path, dcosNet }) =>
       step.verb === "DEL" &&
       withoutNamespace(step) &&
       ATTACHMENT.test(path) &&
       // A bridge reverts to its default MTU when its last port is removed.
-      (ours === undefined || path === "node link br0 mtu"),
+      (dcosNet === undefined || path === "node link br0 mtu"),
   },
   {
     reason: "DEL succeeds even if CNI_NETNS is not a namespace",
@@ -75,13 +75,13 @@ export const INTENDED: readonly Intended[] = [
   },
   {
     reason: "a rejected ADD leaves no links; the reference leaves the container link and the new bridge",
-    covers: ({ path, ours, anyAdded, anyRefused }) =>
-      ours === undefined && ATTACHMENT.test(path) && anyRefused && !(anyAdded && path.startsWith("node link br0")),
+    covers: ({ path, dcosNet, anyAdded, anyRefused }) =>
+      dcosNet === undefined && ATTACHMENT.test(path) && anyRefused && !(anyAdded && path.startsWith("node link br0")),
   },
   {
     reason: "a requested address outside the ranges is rejected before any address is allocated",
-    covers: ({ path, ours, anyRefused }) =>
-      anyRefused && path.startsWith("file ./net/last_reserved_ip") && ours === undefined,
+    covers: ({ path, dcosNet, anyRefused }) =>
+      anyRefused && path.startsWith("file ./net/last_reserved_ip") && dcosNet === undefined,
   },
   {
     reason: "the address is allocated first and released on failure, which advances last_reserved_ip",

@@ -22,7 +22,7 @@ runroot = "/run/containers/storage"
 `;
 
 /** Returns the reason the installed Podman cannot use CNI (as on Debian 13), or undefined if it can or is absent. */
-export function whyNoCni(): string | undefined {
+export function cniUnavailableReason(): string | undefined {
   if (Bun.which("podman") === null) return undefined;
   const version = Bun.spawnSync(["podman", "--version"]).stdout.toString().trim();
   return Number(/(\d+)\./.exec(version)?.[1]) >= 5 ? `${version} has no CNI` : undefined;

@@ -111,8 +111,8 @@ export function runtimeCases(traits: RuntimeTraits, open: () => Promise<Runtime>
       ["ping", "-c", "3", GATEWAY.v4],
       ["ping6", "-c", "3", GATEWAY.v6],
     ];
-    for (const said of await Promise.all(pings.map((ping) => runtime.exec(web, ping))))
-      expect(said).to.match(/[123] packets received/);
+    for (const output of await Promise.all(pings.map((ping) => runtime.exec(web, ping))))
+      expect(output).to.match(/[123] packets received/);
   });
 
   it("masquerades outbound traffic as the node's address", async () => {
@@ -125,7 +125,7 @@ export function runtimeCases(traits: RuntimeTraits, open: () => Promise<Runtime>
   it("preserves source addresses between containers", async () => {
     const { v4, v6 } = await addresses(machine, web);
     for (const address of [v4, v6]) {
-      expect(await ask(runtime, other, address, PORTS.containerTcp)).to.equal("web");
+      expect(await request(runtime, other, address, PORTS.containerTcp)).to.equal("web");
     }
   });
 
@@ -142,8 +142,8 @@ export function runtimeCases(traits: RuntimeTraits, open: () => Promise<Runtime>
 
   it("serves a host port to another container and to the container itself", async function () {
     if (traits.ownPorts) skipBecause(this, "the runtime publishes ports itself");
-    expect(await ask(runtime, other, NODE.v4, PORTS.tcp)).to.equal("web");
-    expect(await ask(runtime, web, NODE.v4, PORTS.tcp)).to.equal("web");
+    expect(await request(runtime, other, NODE.v4, PORTS.tcp)).to.equal("web");
+    expect(await request(runtime, web, NODE.v4, PORTS.tcp)).to.equal("web");
   });
 
   it("serves a UDP host port and preserves the client address", async () => {
@@ -159,7 +159,7 @@ export function runtimeCases(traits: RuntimeTraits, open: () => Promise<Runtime>
       marks.push(v4, v6);
       udp = await startUdp(machine, web);
       expect(await curl(machine, "internet", `http://${NODE.v4}:${PORTS.tcp}/`)).to.equal("web");
-      expect(await ask(runtime, other, v4, PORTS.containerTcp)).to.equal("web");
+      expect(await request(runtime, other, v4, PORTS.containerTcp)).to.equal("web");
       expect((await udpFromInternet(machine)).split(" ")[0]).to.equal(INTERNET.v4);
     });
   }
@@ -223,7 +223,7 @@ function inNamespace(path: string, argv: readonly string[]): string[] {
 /** Fetches a web page from a named namespace of the machine, or from the node itself. */
 async function curl(machine: Machine, namespace: string | undefined, url: string): Promise<string> {
   // A newly started container may not be listening yet.
-  const patience = [
+  const timeoutOptions = [
     "--retry",
     String(REPLY_SECONDS),
     "--retry-delay",
@@ -232,13 +232,13 @@ async function curl(machine: Machine, namespace: string | undefined, url: string
     "--max-time",
     String(REPLY_SECONDS),
   ];
-  const argv = ["curl", "--silent", "--show-error", "--fail", "--noproxy", "*", ...patience, url];
+  const argv = ["curl", "--silent", "--show-error", "--fail", "--noproxy", "*", ...timeoutOptions, url];
   const text = await machine.must(namespace === undefined ? argv : inNamespace(`/run/netns/${namespace}`, argv));
   return text.trim();
 }
 
 /** Sends an HTTP request from a container and returns the last line of the response. */
-async function ask(runtime: Runtime, from: Container, address: string, port: number): Promise<string> {
+async function request(runtime: Runtime, from: Container, address: string, port: number): Promise<string> {
   const request = `printf 'GET / HTTP/1.0\\r\\n\\r\\n' | nc -w ${REPLY_SECONDS} ${address} ${port}`;
   const answer = await runtime.exec(from, ["sh", "-c", request]);
   return answer.trim().split("\n").at(-1) ?? "";

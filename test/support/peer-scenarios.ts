@@ -24,7 +24,7 @@ function bridge(cniVersion: string | undefined, extra: Config): Config {
  * The lifecycle of two attachments: ADD, CHECK, repeated ADD, repeated DEL, DEL without a namespace, and DEL without
  * ADD.
  */
-function life(plugin: string, config: Config): Step[] {
+function lifecycle(plugin: string, config: Config): Step[] {
   return [
     { plugin, verb: "ADD", config },
     { plugin, verb: "CHECK", config, previous: true },
@@ -42,7 +42,7 @@ function named(version: string | undefined): string {
   return version ?? "no version";
 }
 
-/** Valid `bridge` configurations. Each runs through {@link life} once per result format. */
+/** Valid `bridge` configurations. Each runs through {@link lifecycle} once per result format. */
 const BRIDGE_VARIANTS: Readonly<Record<string, Config>> = {
   gateway: { isGateway: true },
   "default gateway": { isDefaultGateway: true },
@@ -73,12 +73,12 @@ const BRIDGE_VARIANTS: Readonly<Record<string, Config>> = {
 function bridgeLives(): Scenario[] {
   const versions = ALL_VERSIONS.map((version) => ({
     name: `bridge, plain, ${named(version)}`,
-    steps: life("bridge", bridge(version, {})),
+    steps: lifecycle("bridge", bridge(version, {})),
   }));
   const variants = Object.entries(BRIDGE_VARIANTS).flatMap(([title, extra]) =>
     SHAPES.map((version) => ({
       name: `bridge, ${title}, ${version}`,
-      steps: life("bridge", bridge(version, extra)),
+      steps: lifecycle("bridge", bridge(version, extra)),
     })),
   );
   return [...versions, ...variants];
@@ -242,7 +242,7 @@ function hostLocal(): Scenario[] {
   return [
     ...ALL_VERSIONS.map((version) => ({
       name: `host-local, ${named(version)}`,
-      steps: life(plugin, config(version, ipam([[V4], [V6]], { routes: [{ dst: "0.0.0.0/0" }] }))),
+      steps: lifecycle(plugin, config(version, ipam([[V4], [V6]], { routes: [{ dst: "0.0.0.0/0" }] }))),
     })),
     {
       name: "host-local wraps around and exhausts its range",

@@ -1,7 +1,7 @@
 import { FEATURES } from "../../agent/features.ts";
 import { type Api, startApi } from "../../api/server.ts";
 import type { ApiState } from "../../api/state.ts";
-import { quiet } from "../unit/overlay/leader/fixture.ts";
+import { silentLog } from "../unit/overlay/leader/fixture.ts";
 import { ANYONE } from "./api-state.ts";
 import { fakeClock } from "./fake-clock.ts";
 
@@ -14,6 +14,6 @@ export function sampleApi(state: ApiState): Promise<Api> {
     access: ANYONE,
     port: 0,
     clock: fakeClock(),
-    log: quiet,
+    log: silentLog,
   });
 }

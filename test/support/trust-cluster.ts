@@ -21,7 +21,7 @@ export class TrustHost {
   readonly id: string;
   readonly view = new FactView();
   readonly definition: ClusterDefinition;
-  readonly heardAt = new Map<string, number>();
+  readonly lastContactAt = new Map<string, number>();
   readonly disk = new FakeDisk();
   readonly secretFiles: { primary: string; secondary?: string | undefined };
   publicKey: string;
@@ -78,7 +78,7 @@ export class TrustHost {
       advertise: (keys) => this.learn(this.id, keys),
       forget: async (nodes) => {
         for (const host of this.#cluster.hosts)
-          for (const node of nodes) if (this.reaches(host)) host.heardAt.delete(node);
+          for (const node of nodes) if (this.reaches(host)) host.lastContactAt.delete(node);
       },
       useKeys() {},
       onProblem() {},
@@ -95,7 +95,7 @@ export class TrustHost {
   }
 
   members(): KnownMember[] {
-    return [this.id, ...this.heardAt.keys()].map((id) => ({
+    return [this.id, ...this.lastContactAt.keys()].map((id) => ({
       id,
       address: id,
       status: this.isAlive(id) ? "alive" : "unreachable",
@@ -104,8 +104,8 @@ export class TrustHost {
   }
 
   isAlive(id: string): boolean {
-    const heardAt = this.heardAt.get(id) ?? Number.NEGATIVE_INFINITY;
-    return id === this.id || this.#cluster.clock.monotonic() - heardAt < FAILURE_DETECTION_MS;
+    const lastContactAt = this.lastContactAt.get(id) ?? Number.NEGATIVE_INFINITY;
+    return id === this.id || this.#cluster.clock.monotonic() - lastContactAt < FAILURE_DETECTION_MS;
   }
 
   learn(id: string, keys: NodeKeys | undefined): void {
@@ -168,7 +168,7 @@ export class TrustCluster {
       receiver.foreignPackets += 1;
       return;
     }
-    receiver.heardAt.set(sender.id, this.clock.monotonic());
+    receiver.lastContactAt.set(sender.id, this.clock.monotonic());
     // Facts need packets in both directions.
     if (!sender.decrypts(receiver) || this.random() < 0.3) return;
     receiver.learn(sender.id, sender.trust.advertisement());

@@ -71,7 +71,7 @@ export async function runInUml({ command, record = "/dev/null", onLine }: UmlCom
 async function statusOf(output: ReadableStream<Uint8Array>, onLine: (line: string) => void): Promise<number> {
   const decoder = new TextDecoder();
   const boot: string[] = [];
-  let begun = false;
+  let hasStarted = false;
   let rest = "";
   for await (const chunk of output) {
     const lines = (rest + decoder.decode(chunk, { stream: true })).split("\n");
@@ -79,9 +79,9 @@ async function statusOf(output: ReadableStream<Uint8Array>, onLine: (line: strin
     for (const line of lines.map((each) => each.replace(/\r$/, ""))) {
       const status = /^uml: end (\d+)$/.exec(line)?.[1];
       if (status !== undefined) return Number(status);
-      if (begun) onLine(line);
+      if (hasStarted) onLine(line);
       else boot.push(line);
-      begun ||= line === "uml: begin";
+      hasStarted ||= line === "uml: begin";
     }
   }
   throw new Error(`user-mode Linux ended before its command: ${[...boot, rest].slice(-20).join("\n")}`);

@@ -3,7 +3,7 @@ import type { Peer, PeerTarget } from "./vip-peers.ts";
 /** A continuous stream of connections or datagrams. */
 export interface Load {
   /** Result counts by server or failure type. */
-  readonly heard: Record<string, number>;
+  readonly responses: Record<string, number>;
   /** Stops sending after the current request completes. */
   stop(): Promise<void>;
 }
@@ -14,16 +14,16 @@ const INTERVAL_MS = 10;
 const LOST_MS = 2000;
 
 /** Opens a connection every 10 ms. */
-export function connectAlways(peer: Peer, where: PeerTarget): Load {
-  return always(async () => Object.keys(await peer.ask(where, 1))[0] ?? "");
+export function connectContinuously(peer: Peer, where: PeerTarget): Load {
+  return always(async () => Object.keys(await peer.probe(where, 1))[0] ?? "");
 }
 
 /** Sends a datagram from the same port every 10 ms. */
-export async function sendAlways(peer: Peer, where: PeerTarget): Promise<Load> {
+export async function sendContinuously(peer: Peer, where: PeerTarget): Promise<Load> {
   const sender = await peer.open("udp", where);
-  const load = always(async () => (await sender.say("tick", LOST_MS)).split(" ")[0] ?? "");
+  const load = always(async () => (await sender.exchange("tick", LOST_MS)).split(" ")[0] ?? "");
   return {
-    heard: load.heard,
+    responses: load.responses,
     async stop() {
       await load.stop();
       await sender.close();
@@ -32,20 +32,20 @@ export async function sendAlways(peer: Peer, where: PeerTarget): Promise<Load> {
 }
 
 function always(once: () => Promise<string>): Load {
-  const heard: Record<string, number> = {};
-  let going = true;
+  const responses: Record<string, number> = {};
+  let isRunning = true;
   const finished = (async () => {
-    while (going) {
+    while (isRunning) {
       const next = Bun.sleep(INTERVAL_MS);
       const answer = await once();
-      heard[answer] = (heard[answer] ?? 0) + 1;
+      responses[answer] = (responses[answer] ?? 0) + 1;
       await next;
     }
   })();
   return {
-    heard,
+    responses,
     async stop() {
-      going = false;
+      isRunning = false;
       await finished;
     },
   };

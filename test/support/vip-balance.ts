@@ -24,8 +24,8 @@ export function balanceCases(current: () => VipFixture): void {
           { scheduler },
         ),
       );
-      const heard = await peers.client.ask(VIP, 600);
-      expectShares(heard, { [FIRST]: 1 / 6, [SECOND]: 2 / 6, [THIRD]: 3 / 6 });
+      const responses = await peers.client.probe(VIP, 600);
+      expectShares(responses, { [FIRST]: 1 / 6, [SECOND]: 2 / 6, [THIRD]: 3 / 6 });
     });
   }
 
@@ -39,10 +39,10 @@ export function balanceCases(current: () => VipFixture): void {
         [THIRD, 1],
       ]),
     );
-    const heard = await peers.node.ask({ ...VIP, port: 8190 }, 300);
-    const few = heard[THIRD] ?? 0;
+    const responses = await peers.node.probe({ ...VIP, port: 8190 }, 300);
+    const few = responses[THIRD] ?? 0;
     expect(few).to.be.lessThan(10);
-    expectShares({ [FIRST]: heard[FIRST] ?? 0, [SECOND]: heard[SECOND] ?? 0 }, { [FIRST]: 5 / 6, [SECOND]: 1 / 6 });
+    expectShares({ [FIRST]: responses[FIRST] ?? 0, [SECOND]: responses[SECOND] ?? 0 }, { [FIRST]: 5 / 6, [SECOND]: 1 / 6 });
   });
 
   it("applies a weight change to new connections", async () => {
@@ -58,7 +58,7 @@ export function balanceCases(current: () => VipFixture): void {
         options,
       ),
     );
-    expectShares(await peers.client.ask(VIP, 200), { [FIRST]: 1 / 2, [SECOND]: 1 / 2 });
+    expectShares(await peers.client.probe(VIP, 200), { [FIRST]: 1 / 2, [SECOND]: 1 / 2 });
     want(
       service(
         NAME,
@@ -69,7 +69,7 @@ export function balanceCases(current: () => VipFixture): void {
         options,
       ),
     );
-    expectShares(await peers.client.ask(VIP, 200), { [FIRST]: 1 / 10, [SECOND]: 9 / 10 });
+    expectShares(await peers.client.probe(VIP, 200), { [FIRST]: 1 / 10, [SECOND]: 9 / 10 });
   });
 
   for (const scheduler of ["sh", "mh"] as const) {
@@ -88,7 +88,7 @@ export function balanceCases(current: () => VipFixture): void {
     want(service("udp [fd11::1]:53", far, { affinity: 300 }));
     const where = { address: "fd11::1", port: 53 };
     const answers = new Set<string>();
-    for (let times = 0; times < 20; times++) answers.add((await peers.client.askUdp(where)).split(" ")[0] ?? "");
+    for (let times = 0; times < 20; times++) answers.add((await peers.client.probeUdp(where)).split(" ")[0] ?? "");
     expect([...answers]).to.have.length(1);
     expect(far).to.include([...answers][0]);
   });
@@ -99,9 +99,9 @@ export function balanceCases(current: () => VipFixture): void {
     want(...names.map((name) => service(name, [FIRST, SECOND, THIRD], { affinity: 300 })));
     const chosen = new Set<string>();
     for (let port = 2000; port < 2012; port++) {
-      const heard = await peers.client.ask({ address: "11.0.0.1", port }, 4);
-      expect(Object.values(heard), `port ${port}`).to.deep.equal([4]);
-      chosen.add(Object.keys(heard)[0] ?? "");
+      const responses = await peers.client.probe({ address: "11.0.0.1", port }, 4);
+      expect(Object.values(responses), `port ${port}`).to.deep.equal([4]);
+      chosen.add(Object.keys(responses)[0] ?? "");
     }
     // The chance that all twelve pick the same one of three backends is 1 in 177,147.
     expect(chosen.size).to.be.greaterThan(1);
@@ -114,29 +114,29 @@ async function keepsBackend(
 ): Promise<void> {
   const all = [FIRST, SECOND, THIRD];
   want(service(NAME, all, options));
-  const own = await onlyServer(peers.client.ask(VIP, 30));
+  const own = await onlyServer(peers.client.probe(VIP, 30));
   expect(all).to.include(own);
   const others = all.filter((each) => each !== own);
   want(service(NAME, [...others, [own, 0]], options));
-  const second = await onlyServer(peers.client.ask(VIP, 30));
+  const second = await onlyServer(peers.client.probe(VIP, 30));
   expect(others).to.include(second);
   const last = others.filter((each) => each !== second);
   want(service(NAME, last, options));
-  expect(await onlyServer(peers.client.ask(VIP, 10))).to.equal(last[0]);
+  expect(await onlyServer(peers.client.probe(VIP, 10))).to.equal(last[0]);
 }
 
-async function onlyServer(asked: Promise<Record<string, number>>): Promise<string> {
-  const servers = Object.keys(await asked);
+async function onlyServer(responses: Promise<Record<string, number>>): Promise<string> {
+  const servers = Object.keys(await responses);
   expect(servers, "one backend answers all").to.have.length(1);
   return servers[0] ?? "";
 }
 
 /** Asserts that each backend's share of the replies is within five standard deviations of the expected share. */
-function expectShares(heard: Readonly<Record<string, number>>, shares: Readonly<Record<string, number>>): void {
-  expect(Object.keys(heard).sort()).to.deep.equal(Object.keys(shares).sort());
-  const total = Object.values(heard).reduce((sum, count) => sum + count, 0);
+function expectShares(responses: Readonly<Record<string, number>>, shares: Readonly<Record<string, number>>): void {
+  expect(Object.keys(responses).sort()).to.deep.equal(Object.keys(shares).sort());
+  const total = Object.values(responses).reduce((sum, count) => sum + count, 0);
   for (const [server, share] of Object.entries(shares)) {
     const deviation = Math.sqrt(total * share * (1 - share));
-    expect(heard[server], `${server} of ${total}`).to.be.closeTo(total * share, 5 * deviation);
+    expect(responses[server], `${server} of ${total}`).to.be.closeTo(total * share, 5 * deviation);
   }
 }

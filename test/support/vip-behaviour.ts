@@ -73,8 +73,8 @@ async function openWorld(harness: VipHarness, undo: (() => void | Promise<void>)
     plane.remove();
     plane.close();
   });
-  const start = async (place: "node" | "client" | "job" | "far"): Promise<Peer> => {
-    const peer = await startPeer(network[place], cgroup?.path);
+  const start = async (location: "node" | "client" | "job" | "far"): Promise<Peer> => {
+    const peer = await startPeer(network[location], cgroup?.path);
     undo.push(() => peer.stop());
     return peer;
   };

@@ -20,7 +20,7 @@ export interface Connects {
   /** Number of connections that were established and then closed by the server. */
   readonly served: number;
   /** Number of SYN retransmissions (TCPSynRetrans in the namespace). Each adds at least one second. */
-  readonly begunAgain: number;
+  readonly synRetransmitCount: number;
   /** Connections per second. */
   readonly rate: number;
   /** Maximum and p99.9 connect latency in milliseconds. */

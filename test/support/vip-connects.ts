@@ -23,8 +23,8 @@ const TRIES = HANG_MS / WAIT_MS;
 
 interface Tally {
   served: number;
-  begunAgain: number;
-  tookMs: number;
+  synRetransmitCount: number;
+  elapsedMs: number;
   readonly connectMs: number[];
 }
 
@@ -39,8 +39,8 @@ function socketAddress({ address, port }: ListenAddress): Uint8Array {
   ]);
 }
 
-async function listening(place: ListenAddress): Promise<void> {
-  const address = socketAddress(place);
+async function listening(endpoint: ListenAddress): Promise<void> {
+  const address = socketAddress(endpoint);
   for (let tries = 0; tries < TRIES; tries++) {
     const socket = systemCall("open a socket", "socket", AF_INET, SOCK_STREAM, 0);
     const result = trySystemCall("connect", socket, address, address.length);
@@ -48,21 +48,21 @@ async function listening(place: ListenAddress): Promise<void> {
     if (result === 0) return;
     await Bun.sleep(WAIT_MS);
   }
-  throw new Error(`nobody listens at ${place.address} port ${place.port}`);
+  throw new Error(`nobody listens at ${endpoint.address} port ${endpoint.port}`);
 }
 
 /** Opens `count` connections, waits for the server to close each, and adds the results to `tally`. */
-function connectAll(place: ListenAddress, count: number, tally: Tally): void {
-  const address = socketAddress(place);
+function connectAll(endpoint: ListenAddress, count: number, tally: Tally): void {
+  const address = socketAddress(endpoint);
   const nothing = new Uint8Array(1);
-  const begunAgain = synRetransmits();
+  const synRetransmitCount = synRetransmits();
   const start = performance.now();
   for (let left = count; left > 0; left -= AT_A_TIME) {
     const sockets: number[] = [];
     for (let open = 0; open < Math.min(left, AT_A_TIME); open++) {
       const socket = systemCall("open a socket", "socket", AF_INET, SOCK_STREAM, 0);
       const at = performance.now();
-      systemCall(`connect to ${place.address}`, "connect", socket, address, address.length);
+      systemCall(`connect to ${endpoint.address}`, "connect", socket, address, address.length);
       tally.connectMs.push(performance.now() - at);
       sockets.push(socket);
     }
@@ -71,31 +71,31 @@ function connectAll(place: ListenAddress, count: number, tally: Tally): void {
       trySystemCall("close", socket);
     }
   }
-  tally.tookMs += performance.now() - start;
-  tally.begunAgain += synRetransmits() - begunAgain;
+  tally.elapsedMs += performance.now() - start;
+  tally.synRetransmitCount += synRetransmits() - synRetransmitCount;
 }
 
-function reportOf({ served, begunAgain, tookMs, connectMs }: Tally): Connects {
+function reportOf({ served, synRetransmitCount, elapsedMs, connectMs }: Tally): Connects {
   const sorted = connectMs.sort((a, b) => b - a);
   const thousandthMs = sorted[Math.floor(sorted.length / 1000)] ?? 0;
-  return { served, begunAgain, rate: (served / tookMs) * 1000, longestMs: sorted[0] ?? 0, thousandthMs };
+  return { served, synRetransmitCount, rate: (served / elapsedMs) * 1000, longestMs: sorted[0] ?? 0, thousandthMs };
 }
 
-async function connect(places: Readonly<Record<string, ListenAddress>>, count: number): Promise<void> {
-  const all = Object.entries(places).map(([name, place]) => {
-    return { name, place, tally: { served: 0, begunAgain: 0, tookMs: 0, connectMs: [] } satisfies Tally };
+async function connect(targets: Readonly<Record<string, ListenAddress>>, count: number): Promise<void> {
+  const all = Object.entries(targets).map(([name, endpoint]) => {
+    return { name, place: endpoint, tally: { served: 0, synRetransmitCount: 0, elapsedMs: 0, connectMs: [] } satisfies Tally };
   });
-  for (const { place } of all) await listening(place);
+  for (const { place: endpoint } of all) await listening(endpoint);
   for (let round = 0; round < ROUNDS; round++) {
-    for (const { place, tally } of all) connectAll(place, Math.ceil(count / ROUNDS), tally);
+    for (const { place: endpoint, tally } of all) connectAll(endpoint, Math.ceil(count / ROUNDS), tally);
   }
   console.log(JSON.stringify(Object.fromEntries(all.map(({ name, tally }) => [name, reportOf(tally)]))));
 }
 
 /** Accepts connections until stdin closes. */
-async function serve(places: readonly ListenAddress[]): Promise<void> {
+async function serve(targets: readonly ListenAddress[]): Promise<void> {
   const served: Record<string, number> = {};
-  for (const { address, port } of places) {
+  for (const { address, port } of targets) {
     served[address] = 0;
     const socket = {
       open(peer: Bun.Socket) {

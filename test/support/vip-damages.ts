@@ -29,7 +29,7 @@ export function expectRepairs(open: () => Dataplane, node: Kernel, list: () => r
   try {
     reconciler.reconcile(wanted, true);
     reconciler.reconcile(wanted, true);
-    const whole = look(open, node, list);
+    const whole = snapshotState(open, node, list);
     const all = new Set(list().map(({ what }) => what));
     for (const what of all) {
       // Look up the object again, because its handle may have changed.
@@ -42,7 +42,7 @@ export function expectRepairs(open: () => Dataplane, node: Kernel, list: () => r
       expect(repaired, `named, after ${what} was deleted`).to.not.deep.equal([]);
       // A partially present object can take a second pass to repair.
       reconciler.reconcile(wanted, true);
-      expect(look(open, node, list), what).to.deep.equal(whole);
+      expect(snapshotState(open, node, list), what).to.deep.equal(whole);
       done.push(what);
     }
   } finally {
@@ -53,13 +53,13 @@ export function expectRepairs(open: () => Dataplane, node: Kernel, list: () => r
 }
 
 /** Returns the kernel objects and the state that a new data plane instance reads. */
-function look(open: () => Dataplane, node: Kernel, list: () => readonly VipDamage[]) {
+function snapshotState(open: () => Dataplane, node: Kernel, list: () => readonly VipDamage[]) {
   const other = open();
-  const { made } = other.prepare();
+  const { created } = other.prepare();
   const services = sorted(other.read());
   other.close();
   const objects = list().map(({ what }) => what);
-  return { made, services, objects: objects.sort(), device: node.link("minuteman")?.up };
+  return { created, services, objects: objects.sort(), device: node.link("minuteman")?.up };
 }
 
 /** Returns actions that delete the device and each of the given routes. */

@@ -26,9 +26,9 @@ export class MemoryDataplane implements Dataplane {
   }
 
   prepare(): PrepareResult {
-    if (this.hasTable) return { made: [] };
+    if (this.hasTable) return { created: [] };
     this.hasTable = true;
-    return { made: ["table"] };
+    return { created: ["table"] };
   }
 
   read(): Service[] {

@@ -19,7 +19,7 @@ export function drainCases(current: () => VipFixture): void {
       const connections = [await peers.client.open("tcp", where), await peers.node.open("tcp", where)];
       want(service(name, [[first, 0], second]));
       for (const peer of [peers.client, peers.node]) {
-        expect(await peer.ask(where, 25)).to.deep.equal({ [second]: 25 });
+        expect(await peer.probe(where, 25)).to.deep.equal({ [second]: 25 });
       }
       want(
         service(name, [
@@ -27,10 +27,10 @@ export function drainCases(current: () => VipFixture): void {
           [second, 0],
         ]),
       );
-      for (const connection of connections) expect(await connection.say("on")).to.equal(`${first} on`);
+      for (const connection of connections) expect(await connection.exchange("on")).to.equal(`${first} on`);
       want(service(name, [first, second]));
       for (const connection of connections) {
-        expect(await connection.say("and on")).to.equal(`${first} and on`);
+        expect(await connection.exchange("and on")).to.equal(`${first} and on`);
         await connection.close();
       }
     });
@@ -38,13 +38,13 @@ export function drainCases(current: () => VipFixture): void {
     it(`closes only the connections to a removed backend (IPv${family})`, async () => {
       const { peers, want } = current();
       want(service(name, [first]));
-      const doomed = [await peers.client.open("tcp", where), await peers.node.open("tcp", where)];
+      const affected = [await peers.client.open("tcp", where), await peers.node.open("tcp", where)];
       want(service(name, [[first, 0], second]));
       const kept = [await peers.client.open("tcp", where), await peers.node.open("tcp", where)];
       want(service(name, [second, third]));
-      for (const connection of doomed) await ends(connection);
+      for (const connection of affected) await ends(connection);
       for (const connection of kept) {
-        expect(await connection.say("still here")).to.equal(`${second} still here`);
+        expect(await connection.exchange("still here")).to.equal(`${second} still here`);
         await connection.close();
       }
     });
@@ -52,9 +52,9 @@ export function drainCases(current: () => VipFixture): void {
     it(`closes the connections to a removed service (IPv${family})`, async () => {
       const { peers, want } = current();
       want(service(name, [first]));
-      const doomed = [await peers.client.open("tcp", where), await peers.node.open("tcp", where)];
+      const affected = [await peers.client.open("tcp", where), await peers.node.open("tcp", where)];
       want();
-      for (const connection of doomed) await ends(connection);
+      for (const connection of affected) await ends(connection);
     });
 
     it(`immediately moves a continuous UDP flow off a removed backend (IPv${family})`, async () => {
@@ -66,15 +66,15 @@ export function drainCases(current: () => VipFixture): void {
         await peers.client.open("udp", { address, port, localPort: 5353 }),
         await peers.node.open("udp", { address, port, localPort: 5354 }),
       ];
-      for (const sender of senders) expect(await sender.say("one")).to.match(new RegExp(`^${first} one `));
+      for (const sender of senders) expect(await sender.exchange("one")).to.match(new RegExp(`^${first} one `));
       want(service(udp, [second]));
       const before = await peers.far.count({ protocol: "udp", address: first, port: BACKEND_PORT });
-      for (const sender of senders) expect(await sender.say("two")).to.match(new RegExp(`^${second} two `));
+      for (const sender of senders) expect(await sender.exchange("two")).to.match(new RegExp(`^${second} two `));
       want(service(udp, []));
-      for (const sender of senders) expect(await sender.say("three", 300)).to.equal("timeout");
+      for (const sender of senders) expect(await sender.exchange("three", 300)).to.equal("timeout");
       want(service(udp, [third]));
       for (const sender of senders) {
-        expect(await sender.say("four")).to.match(new RegExp(`^${third} four `));
+        expect(await sender.exchange("four")).to.match(new RegExp(`^${third} four `));
         await sender.close();
       }
       const after = await peers.far.count({ protocol: "udp", address: first, port: BACKEND_PORT });
@@ -89,11 +89,11 @@ export function drainCases(current: () => VipFixture): void {
       await peers.client.open("udp", { ...where, localPort: 5355 }),
       await peers.node.open("udp", { ...where, localPort: 5356 }),
     ];
-    for (const sender of senders) expect(await sender.say("early", 200)).to.equal("timeout");
+    for (const sender of senders) expect(await sender.exchange("early", 200)).to.equal("timeout");
     const { far } = ADDRESS[4];
     want(service("udp 11.0.0.3:53", [far[0]]));
     for (const sender of senders) {
-      expect(await sender.say("late")).to.match(new RegExp(`^${far[0]} late `));
+      expect(await sender.exchange("late")).to.match(new RegExp(`^${far[0]} late `));
       await sender.close();
     }
   });
@@ -105,11 +105,11 @@ export function drainCases(current: () => VipFixture): void {
     for (const peer of [peers.client, peers.node]) {
       const where = { address: "11.0.0.1", port: 80, localPort: 40_000 };
       want(service(name, [first]));
-      expect(await peer.ask(where, 10)).to.deep.equal({ [first]: 10 });
+      expect(await peer.probe(where, 10)).to.deep.equal({ [first]: 10 });
       want(service(name, [[first, 0], second]));
-      expect(await peer.ask(where, 10)).to.deep.equal({ [second]: 10 });
+      expect(await peer.probe(where, 10)).to.deep.equal({ [second]: 10 });
       want(service(name, [first]));
-      expect(await peer.ask(where, 10)).to.deep.equal({ [first]: 10 });
+      expect(await peer.probe(where, 10)).to.deep.equal({ [first]: 10 });
     }
   });
 
@@ -120,15 +120,15 @@ export function drainCases(current: () => VipFixture): void {
     const old = Array.from({ length: 10 }, (_, index) => service(`tcp 11.0.0.1:${100 + index}`, [far[0], far[1]]));
     want(kept, ...old);
     const stays = await peers.client.open("tcp", { address: "11.0.0.9", port: 80 });
-    const doomed = await Promise.all(old.map(({ port }) => peers.client.open("tcp", { address: "11.0.0.1", port })));
+    const affected = await Promise.all(old.map(({ port }) => peers.client.open("tcp", { address: "11.0.0.1", port })));
     const fresh = Array.from({ length: 10 }, (_, index) => service(`tcp 11.0.0.1:${105 + index}`, [far[2], job]));
     want(kept, ...fresh);
-    for (const connection of doomed) await ends(connection);
+    for (const connection of affected) await ends(connection);
     for (const { port } of fresh) {
-      const heard = await peers.client.ask({ address: "11.0.0.1", port }, 2);
-      expect([far[2], job]).to.include.members(Object.keys(heard));
+      const responses = await peers.client.probe({ address: "11.0.0.1", port }, 2);
+      expect([far[2], job]).to.include.members(Object.keys(responses));
     }
-    expect(await stays.say("untouched")).to.equal(`${far[2]} untouched`);
+    expect(await stays.exchange("untouched")).to.equal(`${far[2]} untouched`);
     await stays.close();
   });
 }
@@ -136,6 +136,6 @@ export function drainCases(current: () => VipFixture): void {
 /** Asserts that the connection is closed, or closes on the client's next write. */
 async function ends(connection: PeerConnection): Promise<void> {
   expect(connection.greeting).to.match(/ \d+$/);
-  expect(await connection.say("anyone?")).to.equal("closed");
+  expect(await connection.exchange("anyone?")).to.equal("closed");
   await connection.close();
 }

@@ -106,13 +106,13 @@ export class VipLab {
   }
 
   /** Registers or updates the container's task. */
-  declare({ name, node, address }: VipContainer, { vips, ...said }: TaskDefinition): void {
+  declare({ name, node, address }: VipContainer, { vips, ...overrides }: TaskDefinition): void {
     const ports = Object.entries(vips).map(([protocol, labels]) => ({
       protocol,
       container: BACKEND_PORT,
       vips: labels,
     }));
-    const task = { id: name, name, mode: "container", addresses: [address], ports, ...said };
+    const task = { id: name, name, mode: "container", addresses: [address], ports, ...overrides };
     this.writeTasks(node, name, [task]);
   }
 
@@ -148,9 +148,9 @@ export class VipLab {
   }
 
   /** Reads the services, backends and weights from a host's kernel. */
-  inKernel(host: number, place?: BpfSandbox): Record<string, Record<string, number>> {
+  inKernel(host: number, sandbox?: BpfSandbox): Record<string, Record<string, number>> {
     const plane =
-      place === undefined ? openNftablesDataplane(this.kernel(host), systemClock) : openSocketDataplane(place);
+      sandbox === undefined ? openNftablesDataplane(this.kernel(host), systemClock) : openSocketDataplane(sandbox);
     try {
       return Object.fromEntries(plane.read().map((service) => [serviceName(service), weightsOf(service)]));
     } finally {
@@ -163,20 +163,20 @@ export class VipLab {
     host: number,
     service: string,
     backends: Readonly<Record<string, number>> | undefined,
-    place?: BpfSandbox,
+    sandbox?: BpfSandbox,
   ): Promise<void> {
     const wanted =
       backends && Object.entries(backends).map(([address, weight]) => [`${address}:${BACKEND_PORT}`, weight]);
     await eventually(
       HANG_MS,
-      async () => this.inKernel(host, place)[service],
+      async () => this.inKernel(host, sandbox)[service],
       (found) => Bun.deepEquals(found, wanted && Object.fromEntries(wanted)),
     );
   }
 
   /** Starts the load generator in the namespace of `kernel`, optionally in a cgroup. */
   load(kernel: Kernel, order: LoadOptions, cgroup?: string): RunningProgram<LoadReport> {
-    return this.#begun(startProgram("vip-load.ts", kernel, order, cgroup));
+    return this.#track(startProgram("vip-load.ts", kernel, order, cgroup));
   }
 
   /** Returns the number of connections and datagrams that a container has received. */
@@ -205,10 +205,10 @@ export class VipLab {
 
   /** Starts vip-lookups.ts in the namespace of `kernel`. */
   lookUps(kernel: Kernel, order: LookupOptions): RunningProgram<LookupReport> {
-    return this.#begun(startProgram("vip-lookups.ts", kernel, order));
+    return this.#track(startProgram("vip-lookups.ts", kernel, order));
   }
 
-  #begun<Report>(program: RunningProgram<Report>): RunningProgram<Report> {
+  #track<Report>(program: RunningProgram<Report>): RunningProgram<Report> {
     this.#programs.push(program);
     return program;
   }

@@ -11,7 +11,7 @@ const NAME = "tcp 11.0.0.1:80";
 /** The remote machine owns this whole prefix, and one process listens on all its addresses. */
 const BACKENDS = { prefix: "10.99.0.0/16", count: 6000, port: 8081 } as const;
 const EXTRA = "10.99.255.1";
-const ASKED = 300;
+const PROBE_COUNT = 300;
 const TABLE_LOCAL = 255;
 
 const ALL = Array.from({ length: BACKENDS.count }, (_, index) => `10.99.${index >> 8}.${index & 255}`);
@@ -37,15 +37,15 @@ export function largeCases(current: () => VipFixture, { balances }: VipHarness):
         const [own = ""] = connection.greeting.split(" ");
         expect(ALL).to.include(own);
         want(large(ALL, scheduler, { [own]: 0 }));
-        expect(await connection.say("drained")).to.equal(`${own} drained`);
-        expect(await peers.client.ask(VIP, 20)).not.to.have.property(own);
+        expect(await connection.exchange("drained")).to.equal(`${own} drained`);
+        expect(await peers.client.probe(VIP, 20)).not.to.have.property(own);
         want(
           large(
             ALL.filter((each) => each !== own),
             scheduler,
           ),
         );
-        expect(await connection.say("gone")).to.equal("closed");
+        expect(await connection.exchange("gone")).to.equal("closed");
         await connection.close();
         want(large(ALL, scheduler));
         const again = await peers.client.greeting(VIP);
@@ -58,15 +58,15 @@ export function largeCases(current: () => VipFixture, { balances }: VipHarness):
       want(large(ALL, "wlc"));
       // Keep all connections open, so that the result does not depend on how quickly closed ones stop counting.
       const held = [];
-      for (let index = 0; index < ASKED; index++) held.push(await peers.client.open("tcp", VIP));
-      const heard = [...new Set(held.map(({ greeting }) => greeting.split(" ")[0] ?? ""))];
+      for (let index = 0; index < PROBE_COUNT; index++) held.push(await peers.client.open("tcp", VIP));
+      const responses = [...new Set(held.map(({ greeting }) => greeting.split(" ")[0] ?? ""))];
       for (const connection of held) await connection.close();
-      expect(ALL).to.include.members(heard);
+      expect(ALL).to.include.members(responses);
       // 300 random picks from 6,000 backends yield about 293 distinct backends.
-      expect(heard.length).to.be.greaterThan(ASKED * 0.9);
+      expect(responses.length).to.be.greaterThan(PROBE_COUNT * 0.9);
       const drained = Object.fromEntries(ALL.map((address) => [address, 0]));
       want(large([...ALL, EXTRA], "wlc", drained));
-      expect(await peers.client.ask(VIP, 20)).to.deep.equal({ [EXTRA]: 20 });
+      expect(await peers.client.probe(VIP, 20)).to.deep.equal({ [EXTRA]: 20 });
     });
   });
 }

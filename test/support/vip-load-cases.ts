@@ -1,7 +1,7 @@
 import { expect } from "chai";
 import { planServices } from "../../l4lb/plan.ts";
 import type { Service } from "../../l4lb/service.ts";
-import { connectAlways, type Load, sendAlways } from "./vip-always.ts";
+import { connectContinuously, type Load, sendContinuously } from "./vip-always.ts";
 import type { VipFixture } from "./vip-behaviour.ts";
 import { ADDRESS, BACKEND_PORT } from "./vip-network.ts";
 import { service } from "./vip-services.ts";
@@ -20,7 +20,7 @@ const UDP = "udp 11.0.0.1:53";
 type Backends = Parameters<typeof service>[1];
 
 const both = (backends: Backends): Service[] => [service(TCP, backends), service(UDP, backends)];
-const crowd = Array.from({ length: 300 }, (_, index) => service(`tcp 11.0.1.1:${index + 1}`, [SECOND]));
+const manyServices = Array.from({ length: 300 }, (_, index) => service(`tcp 11.0.1.1:${index + 1}`, [SECOND]));
 
 /** Declares the tests that change the data plane under load. */
 export function loadCases(current: () => VipFixture): void {
@@ -29,10 +29,10 @@ export function loadCases(current: () => VipFixture): void {
     const { peers, want } = world;
     want(...both([FIRST, SECOND]));
     const loads = [
-      connectAlways(peers.client, { address: "11.0.0.1", port: 80 }),
-      connectAlways(peers.node, { address: "11.0.0.1", port: 80 }),
-      await sendAlways(peers.client, { address: "11.0.0.1", port: 53, localPort: 5399 }),
-      await sendAlways(peers.node, { address: "11.0.0.1", port: 53, localPort: 5398 }),
+      connectContinuously(peers.client, { address: "11.0.0.1", port: 80 }),
+      connectContinuously(peers.node, { address: "11.0.0.1", port: 80 }),
+      await sendContinuously(peers.client, { address: "11.0.0.1", port: 53, localPort: 5399 }),
+      await sendContinuously(peers.node, { address: "11.0.0.1", port: 53, localPort: 5398 }),
     ];
     try {
       for (let round = 0; round < ROUNDS; round++) await oneRound(world, loads);
@@ -40,26 +40,26 @@ export function loadCases(current: () => VipFixture): void {
       await Promise.all(loads.map((load) => load.stop()));
     }
     const [tcp, udp] = [loads.slice(0, 2), loads.slice(2)];
-    for (const { heard } of tcp) expect(heard, summary(loads)).to.have.all.keys(FIRST, SECOND, THIRD);
-    for (const { heard } of udp) {
+    for (const { responses } of tcp) expect(responses, summary(loads)).to.have.all.keys(FIRST, SECOND, THIRD);
+    for (const { responses } of udp) {
       // A datagram that is in flight when its backend is removed may be lost.
-      expect(unanswered(heard), summary(loads)).to.be.at.most(REMOVALS * ROUNDS);
+      expect(unanswered(responses), summary(loads)).to.be.at.most(REMOVALS * ROUNDS);
     }
   });
 }
 
 /** Counts the requests that got no reply from a backend. */
-function unanswered(heard: Load["heard"]): number {
-  const others = Object.entries(heard).filter(([answer]) => ![FIRST, SECOND, THIRD].some((each) => each === answer));
+function unanswered(responses: Load["responses"]): number {
+  const others = Object.entries(responses).filter(([answer]) => ![FIRST, SECOND, THIRD].some((each) => each === answer));
   return others.reduce((sum, [, count]) => sum + count, 0);
 }
 
 function summary(loads: readonly Load[]): string {
-  return JSON.stringify(loads.map(({ heard }) => heard));
+  return JSON.stringify(loads.map(({ responses }) => responses));
 }
 
 async function waitForRequests(loads: readonly Load[]): Promise<void> {
-  const count = ({ heard }: Load): number => Object.values(heard).reduce((sum, each) => sum + each, 0);
+  const count = ({ responses }: Load): number => Object.values(responses).reduce((sum, each) => sum + each, 0);
   await Promise.all(
     loads.map((load) => {
       const target = count(load) + REQUESTS_PER_STATE;
@@ -81,10 +81,10 @@ async function oneRound(world: VipFixture, loads: readonly Load[]): Promise<void
   };
   await state(...both([FIRST, SECOND, THIRD]));
   await state(...both([[FIRST, 0], SECOND, THIRD]));
-  expect(await old.say("drained")).to.equal(`${own} drained`);
+  expect(await old.exchange("drained")).to.equal(`${own} drained`);
   await state(...both([SECOND, THIRD]));
   await endFirst(peers, loads);
-  await state(...both([SECOND, THIRD]), ...crowd);
+  await state(...both([SECOND, THIRD]), ...manyServices);
   takeOver(world, both([SECOND, THIRD]));
   await waitForRequests(loads);
   for (const protocol of ["tcp", "udp"] as const) {
@@ -108,12 +108,12 @@ async function endFirst({ far }: VipFixture["peers"], loads: readonly Load[]): P
 
 /** Simulates an agent restart: opens a new data plane instance, reads its state and applies the differences. */
 function takeOver({ harness, network, cgroup }: VipFixture, wanted: readonly Service[]): void {
-  const heir = harness.open(network.node, cgroup);
+  const successor = harness.open(network.node, cgroup);
   try {
-    heir.prepare();
-    const changes = planServices(heir.read(), wanted);
-    expect(heir.apply(changes)).to.deep.equal(changes.map(() => undefined));
+    successor.prepare();
+    const changes = planServices(successor.read(), wanted);
+    expect(successor.apply(changes)).to.deep.equal(changes.map(() => undefined));
   } finally {
-    heir.close();
+    successor.close();
   }
 }

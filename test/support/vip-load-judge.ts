@@ -12,15 +12,15 @@ export interface Death {
 
 /** Asserts that every connection and datagram got a reply, except during the given intervals. */
 export function expectServed({ connects, datagrams }: LoadReport, deaths: readonly Death[]): void {
-  const isExcused = ({ at, over }: { readonly at: number; readonly over: number }) =>
+  const isExpectedFailure = ({ at, over }: { readonly at: number; readonly over: number }) =>
     deaths.some((death) => over >= death.at && at <= death.until);
-  const failed = connects.filter((each) => each.failure !== undefined && !isExcused(each));
+  const failed = connects.filter((each) => each.failure !== undefined && !isExpectedFailure(each));
   expect(failed, `failed, of ${connects.length} connections`).to.deep.equal([]);
   // An unanswered datagram counts as in flight until a later one is answered.
   const overtakenAt = (index: number): number =>
     datagrams.slice(index).find(({ server }) => server !== undefined)?.answeredAt ?? Number.POSITIVE_INFINITY;
   const lost = datagrams.filter(
-    (each, index) => each.server === undefined && !isExcused({ at: each.at, over: overtakenAt(index) }),
+    (each, index) => each.server === undefined && !isExpectedFailure({ at: each.at, over: overtakenAt(index) }),
   );
   expect(lost, `not answered, of ${datagrams.length} datagrams`).to.deep.equal([]);
   expect(connects.length, "connections").to.be.at.least(MIN_LOAD);

@@ -15,7 +15,7 @@ let open = 0;
 function connectOnce(): void {
   const at = Date.now();
   open++;
-  let heard = "";
+  let received = "";
   let isOver = false;
   const socket = connect({ host: order.tcp.address, port: order.tcp.port });
   const over = (server: string | undefined, failure: string | undefined): void => {
@@ -29,9 +29,9 @@ function connectOnce(): void {
   const timer = setTimeout(() => over(undefined, "timeout"), order.timeoutMs);
   socket.setNoDelay(true);
   socket.on("data", (data) => {
-    heard += data.toString();
-    if (isOver || !heard.includes("\n")) return;
-    over(heard.split(" ")[0], undefined);
+    received += data.toString();
+    if (isOver || !received.includes("\n")) return;
+    over(received.split(" ")[0], undefined);
     socket.write("bye\n");
   });
   socket.on("end", () => socket.end());

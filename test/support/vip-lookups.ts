@@ -18,8 +18,8 @@ const CONCLUSIVE_MS = 150;
 
 const order = JSON.parse(process.argv[2] ?? "") as LookupOptions;
 const socket = createSocket("udp4");
-let hear: (answer: packet.Packet) => void = () => undefined;
-socket.on("message", (bytes) => hear(packet.decode(bytes)));
+let onMessage: (answer: packet.Packet) => void = () => undefined;
+socket.on("message", (bytes) => onMessage(packet.decode(bytes)));
 let id = 0;
 
 /** Returns the first address, or undefined if the response is empty or missing. */
@@ -28,7 +28,7 @@ function lookUp(): Promise<string | undefined> {
   const own = id;
   return new Promise((resolve) => {
     const timer = setTimeout(() => resolve(undefined), REPLY_MS);
-    hear = ({ id: answered, answers = [] }) => {
+    onMessage = ({ id: answered, answers = [] }) => {
       if (answered !== own) return;
       clearTimeout(timer);
       const [address] = answers.flatMap((answer) => (answer.type === "A" ? answer.data : []));

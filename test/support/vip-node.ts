@@ -24,15 +24,15 @@ export class VipNode {
   };
   readonly logged: string[] = [];
   /** Kernel and DNS changes, in order. */
-  readonly story: string[] = [];
+  readonly events: string[] = [];
   isComplete = true;
   settled = 0;
   #version = 1;
 
-  constructor(before: readonly FactChange[] = [], had: readonly Parameters<MemoryDataplane["hold"]>[0][] = []) {
+  constructor(before: readonly FactChange[] = [], initialServices: readonly Parameters<MemoryDataplane["hold"]>[0][] = []) {
     this.view.apply(before);
-    for (const service of had) this.dataplane.hold(service);
-    this.dataplane.onChange = (what) => this.story.push(what);
+    for (const service of initialServices) this.dataplane.hold(service);
+    this.dataplane.onChange = (what) => this.events.push(what);
     this.vips = new Vips({
       chosen: { dataplane: this.dataplane, reason: "a test says so" },
       settings: this.settings,
@@ -44,7 +44,7 @@ export class VipNode {
       isComplete: () => this.isComplete,
       publish: (words) => this.#publish(words),
       name: (names) => {
-        for (const { name, addresses } of names) this.story.push(`name ${name} ${addresses.join(" ") || "gone"}`);
+        for (const { name, addresses } of names) this.events.push(`name ${name} ${addresses.join(" ") || "gone"}`);
       },
       onSettled: () => {
         this.settled += 1;
@@ -65,7 +65,7 @@ export class VipNode {
     return { current: () => this.vips, problem: () => this.vips.failure };
   }
 
-  say(...changes: readonly FactChange[]): void {
+  applyFacts(...changes: readonly FactChange[]): void {
     this.view.apply(changes);
   }
 

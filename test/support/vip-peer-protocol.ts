@@ -2,13 +2,13 @@
 export type PeerCommand = { readonly id: number } & (
   | (ServedPort & { readonly do: "serve" | "end" | "count" })
   | (Target & {
-      readonly do: "ask";
+      readonly do: "probe";
       readonly times: number;
       /** Groups results by the full greeting instead of the server address. */
       readonly whole?: boolean;
     })
   | (Target & { readonly do: "open"; readonly protocol: "tcp" | "udp" })
-  | { readonly do: "say"; readonly connection: number; readonly text: string; readonly timeoutMs: number }
+  | { readonly do: "exchange"; readonly connection: number; readonly text: string; readonly timeoutMs: number }
   | { readonly do: "close"; readonly connection: number }
 );
 
@@ -28,8 +28,8 @@ export interface Target {
 }
 
 /**
- * For `ask`, `value` holds counts by server or failure (`refused`, `unreachable`, `closed`, `timeout`). For `count`, it
- * is the number of connections or datagrams received. Otherwise it is the received text.
+ * For `probe`, `value` holds counts by server or failure (`refused`, `unreachable`, `closed`, `timeout`). For `count`,
+ * it is the number of connections or datagrams received. Otherwise it is the received text.
  */
 export interface PeerResult {
   readonly id: number;

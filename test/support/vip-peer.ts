@@ -9,22 +9,22 @@ import type { PeerCommand, PeerResult } from "./vip-peer-protocol.ts";
 import { REPLY_MS } from "./wait.ts";
 
 /** Persistent connections and sockets, by the ID of the request that opened them. */
-const connections = new Map<number, Talk>();
+const connections = new Map<number, Conversation>();
 
 /** Retry interval and limit for a fixed source port that is still in use. */
 const PORT_WAIT_MS = 10;
 const PORT_TRIES = REPLY_MS / PORT_WAIT_MS;
 
-interface Talk {
-  say(text: string, timeoutMs: number): Promise<string>;
+interface Conversation {
+  exchange(text: string, timeoutMs: number): Promise<string>;
   close(): void;
 }
 
 const services = new Map<string, { readonly close: () => void; readonly count: () => number }>();
 
 /** Wraps a socket so that each read returns a line or the reason the connection ended. */
-function talkOver(socket: Socket): Talk {
-  let heard = "";
+function conversationOver(socket: Socket): Conversation {
+  let received = "";
   let ended: string | undefined;
   let wake = (): void => undefined;
   const end = (how: string): void => {
@@ -32,20 +32,20 @@ function talkOver(socket: Socket): Talk {
     wake();
   };
   socket.on("data", (data) => {
-    heard += data.toString();
+    received += data.toString();
     wake();
   });
   socket.on("error", (error: NodeJS.ErrnoException) => end(outcomeOf(error)));
   socket.on("close", () => end("closed"));
   const line = (): string | undefined => {
-    const length = heard.indexOf("\n");
+    const length = received.indexOf("\n");
     if (length < 0) return ended;
-    const found = heard.slice(0, length);
-    heard = heard.slice(length + 1);
+    const found = received.slice(0, length);
+    received = received.slice(length + 1);
     return found;
   };
   return {
-    say: (text, timeoutMs) =>
+    exchange: (text, timeoutMs) =>
       new Promise((resolve) => {
         const timer = setTimeout(() => finish("timeout"), timeoutMs);
         const finish = (answer: string): void => {
@@ -70,31 +70,31 @@ function outcomeOf({ code = "" }: NodeJS.ErrnoException): string {
   return code === "ECONNRESET" || code === "EPIPE" || code === "ECONNABORTED" ? "closed" : code;
 }
 
-function dial({ address, port, localPort }: { address: string; port: number; localPort?: number | undefined }): Talk {
+function dial({ address, port, localPort }: { address: string; port: number; localPort?: number | undefined }): Conversation {
   const socket = connect({
     host: address,
     port,
     ...(localPort === undefined ? {} : { localPort, localAddress: address.includes(":") ? "::" : "0.0.0.0" }),
   });
   socket.setNoDelay(true);
-  return talkOver(socket);
+  return conversationOver(socket);
 }
 
 /** Repeatedly connects and reads the greeting. The server closes first, so the client port is immediately reusable. */
-async function ask(question: Extract<PeerCommand, { do: "ask" }>): Promise<Record<string, number>> {
+async function probe(command: Extract<PeerCommand, { do: "probe" }>): Promise<Record<string, number>> {
   const answers: Record<string, number> = {};
-  for (let done = 0; done < question.times; done++) {
-    let talk = dial(question);
-    let answer = await talk.say("", question.timeoutMs);
+  for (let done = 0; done < command.times; done++) {
+    let conversation = dial(command);
+    let answer = await conversation.exchange("", command.timeoutMs);
     // On a slow machine, the previous connection's final ACK may still be in flight.
     for (let tries = 0; answer === "EADDRNOTAVAIL" && tries < PORT_TRIES; tries++) {
       await Bun.sleep(PORT_WAIT_MS);
-      talk = dial(question);
-      answer = await talk.say("", question.timeoutMs);
+      conversation = dial(command);
+      answer = await conversation.exchange("", command.timeoutMs);
     }
-    if (/^(?:\d|[0-9a-f]*:)/.test(answer)) await talk.say("bye", question.timeoutMs);
-    talk.close();
-    const name = question.whole === true ? answer : (answer.split(" ")[0] ?? "");
+    if (/^(?:\d|[0-9a-f]*:)/.test(answer)) await conversation.exchange("bye", command.timeoutMs);
+    conversation.close();
+    const name = command.whole === true ? answer : (answer.split(" ")[0] ?? "");
     answers[name] = (answers[name] ?? 0) + 1;
   }
   return answers;
@@ -148,29 +148,29 @@ function serveUdp(address: string, port: number): Promise<() => Served> {
 }
 
 /** Opens a UDP flow from one port to one address. The socket is unconnected, so it receives no ICMP errors. */
-function openUdp(address: string, port: number, localPort: number | undefined): Promise<Talk> {
+function openUdp(address: string, port: number, localPort: number | undefined): Promise<Conversation> {
   const socket = createSocket(address.includes(":") ? "udp6" : "udp4");
-  let hear: (text: string, from: string) => void = () => undefined;
-  socket.on("message", (text, from) => hear(text.toString(), from.address));
+  let onMessage: (text: string, from: string) => void = () => undefined;
+  socket.on("message", (text, from) => onMessage(text.toString(), from.address));
   socket.on("error", () => undefined);
   let number = 0;
-  const talk: Talk = {
-    say: (text, timeoutMs) =>
+  const conversation: Conversation = {
+    exchange: (text, timeoutMs) =>
       new Promise((resolve) => {
         // Tag each request so that a late reply is not attributed to the next one.
         const mark = `${text}#${++number}`;
         const timer = setTimeout(() => resolve("timeout"), timeoutMs);
-        hear = (heard, from) => {
-          if (!heard.includes(` ${mark} `)) return;
+        onMessage = (received, from) => {
+          if (!received.includes(` ${mark} `)) return;
           clearTimeout(timer);
-          resolve(from === address ? heard.replace(mark, text) : `answer from ${from}`);
+          resolve(from === address ? received.replace(mark, text) : `answer from ${from}`);
         };
         socket.send(mark, port, address, () => undefined);
       }),
     close: () => socket.close(),
   };
   return new Promise((resolve) => {
-    socket.bind(localPort ?? 0, address.includes(":") ? "::" : "0.0.0.0", () => resolve(talk));
+    socket.bind(localPort ?? 0, address.includes(":") ? "::" : "0.0.0.0", () => resolve(conversation));
   });
 }
 
@@ -179,33 +179,33 @@ function plain(address: string | undefined): string {
   return (address ?? "").replace(/^::ffff:/, "");
 }
 
-async function answer(question: PeerCommand): Promise<PeerResult["value"]> {
-  switch (question.do) {
+async function answer(command: PeerCommand): Promise<PeerResult["value"]> {
+  switch (command.do) {
     case "serve": {
-      const serve = question.protocol === "tcp" ? serveTcp : serveUdp;
-      services.set(serviceKey(question), (await serve(question.address, question.port))());
+      const serve = command.protocol === "tcp" ? serveTcp : serveUdp;
+      services.set(serviceKey(command), (await serve(command.address, command.port))());
       return "serving";
     }
     case "end": {
-      services.get(serviceKey(question))?.close();
-      services.delete(serviceKey(question));
+      services.get(serviceKey(command))?.close();
+      services.delete(serviceKey(command));
       return "ended";
     }
     case "count":
-      return services.get(serviceKey(question))?.count() ?? 0;
-    case "ask":
-      return ask(question);
+      return services.get(serviceKey(command))?.count() ?? 0;
+    case "probe":
+      return probe(command);
     case "open": {
-      const { address, port, localPort } = question;
-      const talk = question.protocol === "tcp" ? dial(question) : await openUdp(address, port, localPort);
-      connections.set(question.id, talk);
-      return question.protocol === "tcp" ? talk.say("", question.timeoutMs) : "open";
+      const { address, port, localPort } = command;
+      const conversation = command.protocol === "tcp" ? dial(command) : await openUdp(address, port, localPort);
+      connections.set(command.id, conversation);
+      return command.protocol === "tcp" ? conversation.exchange("", command.timeoutMs) : "open";
     }
-    case "say":
-      return connections.get(question.connection)?.say(question.text, question.timeoutMs) ?? "closed";
+    case "exchange":
+      return connections.get(command.connection)?.exchange(command.text, command.timeoutMs) ?? "closed";
     case "close":
-      connections.get(question.connection)?.close();
-      connections.delete(question.connection);
+      connections.get(command.connection)?.close();
+      connections.delete(command.connection);
       return "closed";
   }
 }
@@ -220,10 +220,10 @@ function reply(answered: PeerResult): void {
 
 const input = createInterface(process.stdin);
 input.on("line", (line) => {
-  const question = JSON.parse(line) as PeerCommand;
-  answer(question).then(
-    (value) => reply({ id: question.id, value }),
-    (error: Error) => reply({ id: question.id, error: error.message }),
+  const command = JSON.parse(line) as PeerCommand;
+  answer(command).then(
+    (value) => reply({ id: command.id, value }),
+    (error: Error) => reply({ id: command.id, error: error.message }),
   );
 });
 input.on("close", () => process.exit());

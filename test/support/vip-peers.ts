@@ -17,7 +17,7 @@ export interface PeerConnection {
   /** The server's greeting: `SERVER-ADDRESS CLIENT-ADDRESS CLIENT-PORT`. */
   readonly greeting: string;
   /** Sends a line and returns the reply, `closed` or `timeout`. */
-  say(text: string, timeoutMs?: number): Promise<string>;
+  exchange(text: string, timeoutMs?: number): Promise<string>;
   close(): Promise<void>;
 }
 
@@ -29,12 +29,12 @@ export interface Peer {
   /** Returns the number of connections or datagrams that a server has received. */
   count(port: ServedPort): Promise<number>;
   /** Opens TCP connections sequentially and returns the reply count per server. */
-  ask(where: PeerTarget, times: number): Promise<Record<string, number>>;
+  probe(where: PeerTarget, times: number): Promise<Record<string, number>>;
   /** Opens one connection and returns the full greeting. */
   greeting(where: PeerTarget): Promise<string>;
   open(protocol: "tcp" | "udp", where: PeerTarget): Promise<PeerConnection>;
   /** Sends one datagram from a new socket and returns the result. */
-  askUdp(where: PeerTarget): Promise<string>;
+  probeUdp(where: PeerTarget): Promise<string>;
   stop(): Promise<void>;
   /** Sends SIGKILL to the process. */
   kill(): Promise<void>;
@@ -47,7 +47,7 @@ export async function startPeer(kernel: Kernel, cgroup?: string): Promise<Peer> 
   const child = kernel.enter(() => Bun.spawn(command, { stdin: "pipe", stdout: "pipe", stderr: "inherit" }));
   const waiting = new Map<number, { resolve: (value: PeerResult["value"]) => void; reject: (error: Error) => void }>();
   let number = 0;
-  const heard = (async () => {
+  const received = (async () => {
     for await (const { id, value, error } of answersOf(child.stdout)) {
       const { resolve, reject } = waiting.get(id) ?? {};
       waiting.delete(id);
@@ -67,7 +67,7 @@ export async function startPeer(kernel: Kernel, cgroup?: string): Promise<Peer> 
   await ready;
   const gone = async () => {
     await child.exited;
-    await heard;
+    await received;
   };
   const stop = async () => {
     child.stdin.end();
@@ -89,15 +89,15 @@ type Put = (question: Unnumbered<PeerCommand>) => { id: number; answer: Promise<
 let nextSourcePort = 20_000;
 
 function peerOf(put: Put, ends: Pick<Peer, "stop" | "kill">): Peer {
-  const asked = async (where: PeerTarget, times: number, whole: boolean) =>
-    (await put({ do: "ask", timeoutMs: REPLY_MS, ...where, times, whole }).answer) as Record<string, number>;
+  const countResponses = async (where: PeerTarget, times: number, whole: boolean) =>
+    (await put({ do: "probe", timeoutMs: REPLY_MS, ...where, times, whole }).answer) as Record<string, number>;
   const open = async (protocol: "tcp" | "udp", where: PeerTarget): Promise<PeerConnection> => {
     const source = protocol === "tcp" ? { localPort: nextSourcePort++ } : {};
     const { id, answer } = put({ do: "open", protocol, timeoutMs: REPLY_MS, ...source, ...where });
     return {
       greeting: String(await answer),
-      say: async (text, timeoutMs = REPLY_MS) =>
-        String(await put({ do: "say", connection: id, text, timeoutMs }).answer),
+      exchange: async (text, timeoutMs = REPLY_MS) =>
+        String(await put({ do: "exchange", connection: id, text, timeoutMs }).answer),
       close: async () => void (await put({ do: "close", connection: id }).answer),
     };
   };
@@ -105,12 +105,12 @@ function peerOf(put: Put, ends: Pick<Peer, "stop" | "kill">): Peer {
     serve: async (port) => void (await put({ do: "serve", ...port }).answer),
     end: async (port) => void (await put({ do: "end", ...port }).answer),
     count: async (port) => Number(await put({ do: "count", ...port }).answer),
-    ask: (where, times) => asked(where, times, false),
-    greeting: async (where) => Object.keys(await asked(where, 1, true))[0] ?? "",
+    probe: (where, times) => countResponses(where, times, false),
+    greeting: async (where) => Object.keys(await countResponses(where, 1, true))[0] ?? "",
     open,
-    askUdp: async (where) => {
+    probeUdp: async (where) => {
       const socket = await open("udp", where);
-      const answer = await socket.say("hello");
+      const answer = await socket.exchange("hello");
       await socket.close();
       return answer;
     },

@@ -20,8 +20,8 @@ export function reachCases(current: () => VipFixture): void {
       const { peers, want } = current();
       want(service(name("tcp"), [far[0]]), service(name("udp"), [far[1]]));
       for (const peer of [peers.node, peers.client, peers.job]) {
-        expect(await peer.ask({ address, port: 80 }, 5)).to.deep.equal({ [far[0]]: 5 });
-        expect(await peer.askUdp({ address, port: 80 })).to.match(new RegExp(`^${far[1]} hello `));
+        expect(await peer.probe({ address, port: 80 }, 5)).to.deep.equal({ [far[0]]: 5 });
+        expect(await peer.probeUdp({ address, port: 80 })).to.match(new RegExp(`^${far[1]} hello `));
       }
     });
 
@@ -51,7 +51,7 @@ export function reachCases(current: () => VipFixture): void {
       want(service(name("tcp"), [far[2]]));
       const connection = await peers.client.open("tcp", { address, port: 80 });
       const text = "x".repeat(200_000);
-      expect(await connection.say(text)).to.equal(`${far[2]} ${text}`);
+      expect(await connection.exchange(text)).to.equal(`${far[2]} ${text}`);
       await connection.close();
     });
 
@@ -61,7 +61,7 @@ export function reachCases(current: () => VipFixture): void {
       want(service(name("tcp"), [far[0]]), service(name("udp"), [far[0]]), kept);
       want(kept);
       await refused(peers, address);
-      expect(await peers.client.ask({ address, port: 443 }, 3)).to.deep.equal({ [far[1]]: 3 });
+      expect(await peers.client.probe({ address, port: 443 }, 3)).to.deep.equal({ [far[1]]: 3 });
       want();
       await refused(peers, address);
       await refused(peers, address, 443);
@@ -74,8 +74,8 @@ export function reachCases(current: () => VipFixture): void {
       await refused(peers, address, 81);
       want(service(name("tcp"), [far[0]]), service(name("tcp", 81), [far[0]]));
       for (const port of [80, 81]) {
-        expect(await peers.client.ask({ address, port }, 3)).to.deep.equal({ [far[0]]: 3 });
-        expect(await peers.node.ask({ address, port }, 3)).to.deep.equal({ [far[0]]: 3 });
+        expect(await peers.client.probe({ address, port }, 3)).to.deep.equal({ [far[0]]: 3 });
+        expect(await peers.node.probe({ address, port }, 3)).to.deep.equal({ [far[0]]: 3 });
       }
     });
 
@@ -83,7 +83,7 @@ export function reachCases(current: () => VipFixture): void {
       const { peers, want } = current();
       want(service(name("udp"), [far[0]]));
       await refused(peers, address);
-      expect(await peers.client.askUdp({ address, port: 80 })).to.match(new RegExp(`^${far[0]} hello `));
+      expect(await peers.client.probeUdp({ address, port: 80 })).to.match(new RegExp(`^${far[0]} hello `));
     });
   }
 
@@ -94,7 +94,7 @@ export function reachCases(current: () => VipFixture): void {
     const ports = Array.from({ length: 60 }, (_, index) => 1000 + index);
     want(...ports.map((port) => service(`tcp 11.0.0.1:${port}`, [targets[port % 4] ?? ""])));
     for (const port of ports) {
-      expect(await peers.client.ask({ address: "11.0.0.1", port }, 1)).to.deep.equal({ [targets[port % 4] ?? ""]: 1 });
+      expect(await peers.client.probe({ address: "11.0.0.1", port }, 1)).to.deep.equal({ [targets[port % 4] ?? ""]: 1 });
     }
   });
 
@@ -105,10 +105,10 @@ export function reachCases(current: () => VipFixture): void {
     want(first, service("tcp 11.0.0.2:80", [far[0], far[1]]));
     const connection = await peers.client.open("tcp", { address: "11.0.0.1", port: 80 });
     want(first, service("tcp 11.0.0.2:80", [far[1]]));
-    expect(await connection.say("still")).to.equal(`${far[0]} still`);
+    expect(await connection.exchange("still")).to.equal(`${far[0]} still`);
     await connection.close();
-    expect(await peers.client.ask({ address: "11.0.0.2", port: 80 }, 10)).to.deep.equal({ [far[1]]: 10 });
-    expect(await peers.client.ask({ address: "11.0.0.1", port: 80 }, 10)).to.deep.equal({ [far[0]]: 10 });
+    expect(await peers.client.probe({ address: "11.0.0.2", port: 80 }, 10)).to.deep.equal({ [far[1]]: 10 });
+    expect(await peers.client.probe({ address: "11.0.0.1", port: 80 }, 10)).to.deep.equal({ [far[0]]: 10 });
   });
 
   it("does not affect traffic to other addresses", async () => {
@@ -117,9 +117,9 @@ export function reachCases(current: () => VipFixture): void {
     want(service(`tcp 11.0.0.1:${BACKEND_PORT}`, [far[0]]));
     for (const address of [far[1], job]) {
       const where = { address, port: BACKEND_PORT };
-      expect(await peers.client.ask(where, 3)).to.deep.equal({ [address]: 3 });
-      expect(await peers.node.ask(where, 3)).to.deep.equal({ [address]: 3 });
-      expect(await peers.client.askUdp(where)).to.match(new RegExp(`^${address} hello `));
+      expect(await peers.client.probe(where, 3)).to.deep.equal({ [address]: 3 });
+      expect(await peers.node.probe(where, 3)).to.deep.equal({ [address]: 3 });
+      expect(await peers.client.probeUdp(where)).to.match(new RegExp(`^${address} hello `));
     }
   });
 }
@@ -133,8 +133,8 @@ async function allReachAll({ peers, want }: VipFixture, family: Family): Promise
   for (const [from, peer] of Object.entries({ client: peers.client, job: peers.job, node: peers.node })) {
     for (const [port, target] of ports) {
       const where = { address: VIP[family], port };
-      expect(await peer.ask(where, 5), `${from} to ${target}`).to.deep.equal({ [target]: 5 });
-      expect(await peer.askUdp(where), `${from} to ${target}`).to.match(new RegExp(`^${target} hello `));
+      expect(await peer.probe(where, 5), `${from} to ${target}`).to.deep.equal({ [target]: 5 });
+      expect(await peer.probeUdp(where), `${from} to ${target}`).to.match(new RegExp(`^${target} hello `));
     }
   }
 }
@@ -145,7 +145,7 @@ async function allReachAll({ peers, want }: VipFixture, family: Family): Promise
  * have to retransmit after a second.
  */
 async function refused(peers: VipFixture["peers"], address: string, port = 80): Promise<void> {
-  const outcome = async (peer: Peer) => Object.keys(await peer.ask({ address, port }, 1))[0];
+  const outcome = async (peer: Peer) => Object.keys(await peer.probe({ address, port }, 1))[0];
   for (const peer of [peers.node, peers.client]) {
     expect(await outcome(peer), `${address} ${port}`).to.be.oneOf(["refused", "unreachable", "closed"]);
   }

@@ -15,14 +15,14 @@ function sanitised(text: string): string {
 }
 
 function sanitisedPart(part: string): string {
-  let made = "";
+  let encoded = "";
   for (const character of part.toLowerCase()) {
     if (/[a-z0-9]/.test(character)) {
-      if (made.length === 63) made = made.replace(/-+$/, "");
-      if (made.length < 63) made += character;
-    } else if (/[-_]/.test(character) && made !== "" && made.length < 63) made += "-";
+      if (encoded.length === 63) encoded = encoded.replace(/-+$/, "");
+      if (encoded.length < 63) encoded += character;
+    } else if (/[-_]/.test(character) && encoded !== "" && encoded.length < 63) encoded += "-";
   }
-  return made.replace(/-+$/, "");
+  return encoded.replace(/-+$/, "");
 }
 
 const POOL_4 = { first: 0x0b000000n, last: 0x0bffffffn };

@@ -112,9 +112,9 @@ function sharesOf(each: Known, local: ReadonlyMap<string, Place>): Share[] {
   if (weight === undefined) return [];
   return each.ports.flatMap((port) =>
     backendsOf(each, port).flatMap((backend) => {
-      const place = local.get(`${port.protocol} ${placeText(backend)}`) ?? backend;
-      const services = port.vips.flatMap((label) => serviceOf(label, port.protocol, each.framework, place) ?? []);
-      return services.map((service) => ({ service, backend: placeText(place), weight }));
+      const endpoint = local.get(`${port.protocol} ${formatEndpoint(backend)}`) ?? backend;
+      const services = port.vips.flatMap((label) => serviceOf(label, port.protocol, each.framework, endpoint) ?? []);
+      return services.map((service) => ({ service, backend: formatEndpoint(endpoint), weight }));
     }),
   );
 }
@@ -124,7 +124,7 @@ interface Place {
   readonly port: number;
 }
 
-function placeText({ ip, port }: Place): string {
+function formatEndpoint({ ip, port }: Place): string {
   return ip.includes(":") ? `[${ip}]:${port}` : `${ip}:${port}`;
 }
 
@@ -190,8 +190,8 @@ function discoveryPorts({ discovery }: RawTask): Port[] {
     const scope = all.find(({ key }) => key === "network-scope")?.value;
     const vips = all.filter(({ key }) => key.startsWith("VIP") || key.startsWith("vip")).map(({ value }) => value);
     if (number === 0 || !/^(tcp|udp)$/i.test(protocol)) return [];
-    const place = scope === "host" ? { host_port: number } : { port: number };
-    return [{ protocol: protocol.toLowerCase(), ...place, vips }];
+    const endpoint = scope === "host" ? { host_port: number } : { port: number };
+    return [{ protocol: protocol.toLowerCase(), ...endpoint, vips }];
   });
 }
 
@@ -199,15 +199,15 @@ function discoveryPorts({ discovery }: RawTask): Port[] {
 function merge(over: readonly Port[], under: readonly Port[]): Port[] {
   let all = [...under];
   for (const port of over) {
-    const place = all.findIndex(
+    const endpoint = all.findIndex(
       (each) =>
         each.protocol === port.protocol &&
         ((port.port !== undefined && each.port === port.port) ||
           (port.host_port !== undefined && each.host_port === port.host_port)),
     );
-    const there = all[place];
+    const there = all[endpoint];
     if (there === undefined) all = [port, ...all];
-    else all[place] = { ...there, ...port, vips: [...there.vips, ...port.vips] };
+    else all[endpoint] = { ...there, ...port, vips: [...there.vips, ...port.vips] };
   }
   return all;
 }

@@ -13,7 +13,7 @@ import { services, sorted } from "./vip-services.ts";
 /** One reconciler round: a new desired state, applied incrementally or by a full pass. */
 interface Round {
   readonly wanted: readonly Service[];
-  readonly isNews: boolean;
+  readonly isUpdate: boolean;
   /** The failure, if any, to inject into each consecutive kernel call. */
   readonly failures: readonly (Failure | undefined)[];
 }
@@ -24,7 +24,7 @@ const failure: fc.Arbitrary<Failure> = fc.record({
 });
 const round: fc.Arbitrary<Round> = fc.record({
   wanted: services,
-  isNews: fc.boolean(),
+  isUpdate: fc.boolean(),
   failures: fc.array(fc.option(failure, { nil: undefined, freq: 4 }), { maxLength: 30 }),
 });
 
@@ -47,31 +47,31 @@ export function expectConvergence(
   planeOf: (kernel: Kernel) => Dataplane,
   numRuns: number,
 ): FailureStats {
-  const went: FailureStats = { failures: 0, refusals: 0, failedPasses: 0 };
+  const stats: FailureStats = { failures: 0, refusals: 0, failedPasses: 0 };
   fc.assert(
     fc.property(fc.array(round, { minLength: 1, maxLength: 5 }), (rounds) => {
       const { kernel, close } = open();
       try {
-        tryOut(kernel, planeOf, rounds, went);
+        tryOut(kernel, planeOf, rounds, stats);
       } finally {
         close();
       }
     }),
     { numRuns },
   );
-  return went;
+  return stats;
 }
 
 function tryOut(
   kernel: Kernel,
   planeOf: (kernel: Kernel) => Dataplane,
   rounds: readonly Round[],
-  went: FailureStats,
+  stats: FailureStats,
 ): void {
   const queue: (Failure | undefined)[] = [];
   const decide = () => {
     const next = queue.shift();
-    if (next !== undefined) went.failures += 1;
+    if (next !== undefined) stats.failures += 1;
     return next;
   };
   const metrics = newVipMetrics();
@@ -79,16 +79,16 @@ function tryOut(
   const reconciler = new VipReconciler({ dataplane, metrics, monotonic: () => 0 });
   const seen = { refusals: 0, failedPasses: 0 };
   let before = new Map<string, Service>();
-  for (const { wanted, isNews, failures } of rounds) {
+  for (const { wanted, isUpdate, failures } of rounds) {
     queue.splice(0, queue.length, ...failures);
     const after = byName(wanted);
     try {
-      const news = isNews && reconciler.isTakenOver;
-      const refused = news
+      const hasUpdate = isUpdate && reconciler.isTakenOver;
+      const refused = hasUpdate
         ? reconciler.change(changes(before, after), true)
         : reconciler.reconcile(after, true).refused;
       seen.refusals += refused.length;
-      if (!news && refused.length > 0) seen.failedPasses += 1;
+      if (!hasUpdate && refused.length > 0) seen.failedPasses += 1;
       for (const { service, error } of refused) {
         expect(error, service).to.be.instanceOf(NetError);
         expect(reconciler.refusals().get(service), service).to.equal(error);
@@ -104,13 +104,13 @@ function tryOut(
   for (let pass = 1; reconciler.reconcile(before, true).refused.length > 0; pass++)
     expect(pass).to.be.below(MAX_PASSES);
   const other = planeOf(kernel);
-  expect(other.prepare().made).to.deep.equal([]);
+  expect(other.prepare().created).to.deep.equal([]);
   expect(sorted(other.read())).to.deep.equal(sorted([...before.values()]));
   expect([reconciler.refusals().size, metrics.pending]).to.deep.equal([0, 0]);
   other.close();
   dataplane.close();
-  went.refusals += seen.refusals;
-  went.failedPasses += seen.failedPasses;
+  stats.refusals += seen.refusals;
+  stats.failedPasses += seen.failedPasses;
 }
 
 function byName(all: readonly Service[]): Map<string, Service> {

@@ -31,13 +31,13 @@ export function reuseCases(current: () => VipFixture, harness: VipHarness): void
     const dropped = droppedPackets();
     // The server binds the direct endpoint last and the client waits for it first. This prevents early connections to
     // the virtual IP, which would be refused but still counted.
-    const places = { direct: { address: SECOND, port: PORT }, vip: VIP };
+    const targets = { direct: { address: SECOND, port: PORT }, vip: VIP };
     const served = [FIRST, SECOND].map((address) => ({ address, port: PORT }));
     const server = startProgram<ServesReport>("vip-connects.ts", network.far, { serve: served });
     const client = startProgram<ConnectsReport>(
       "vip-connects.ts",
       network.client,
-      { connect: places, count: connections },
+      { connect: targets, count: connections },
       cgroup,
     );
     try {
@@ -49,7 +49,7 @@ export function reuseCases(current: () => VipFixture, harness: VipHarness): void
       expect(report["vip"]).to.include({ served: connections });
       // A real stall would affect almost every connection.
       const lost = Math.min(droppedPackets() - dropped, connections / 100);
-      expect(report["vip"]?.begunAgain, "first packets sent again").to.be.at.most(lost);
+      expect(report["vip"]?.synRetransmitCount, "first packets sent again").to.be.at.most(lost);
       // The backend receives every connection plus the readiness probe.
       expect((await server.end())[FIRST]).to.equal(connections + 1);
       const counted = plane.counters()[0]?.backends[0]?.total;

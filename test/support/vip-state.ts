@@ -20,7 +20,7 @@ export function stateCases(current: () => VipFixture): void {
         want(...second);
         const other = harness.open(network.node, cgroup);
         try {
-          expect(other.prepare().made).to.deep.equal([]);
+          expect(other.prepare().created).to.deep.equal([]);
           expect(sorted(other.read())).to.deep.equal(sorted(second));
           expect(planServices(other.read(), second)).to.deep.equal([]);
         } finally {
@@ -37,16 +37,16 @@ export function stateCases(current: () => VipFixture): void {
     const [first, second] = ADDRESS[4].far;
     want(service("tcp 11.0.0.1:80", [first]));
     const connection = await peers.client.open("tcp", { address: "11.0.0.1", port: 80 });
-    const heir = harness.open(network.node, cgroup);
+    const successor = harness.open(network.node, cgroup);
     try {
-      heir.prepare();
-      expect(await connection.say("on")).to.equal(`${first} on`);
-      settle(heir, [service("tcp 11.0.0.1:80", [second])]);
-      expect(await connection.say("off")).to.equal("closed");
-      expect(await peers.client.ask({ address: "11.0.0.1", port: 80 }, 5)).to.deep.equal({ [second]: 5 });
-      settle(heir, []);
+      successor.prepare();
+      expect(await connection.exchange("on")).to.equal(`${first} on`);
+      settle(successor, [service("tcp 11.0.0.1:80", [second])]);
+      expect(await connection.exchange("off")).to.equal("closed");
+      expect(await peers.client.probe({ address: "11.0.0.1", port: 80 }, 5)).to.deep.equal({ [second]: 5 });
+      settle(successor, []);
     } finally {
-      heir.close();
+      successor.close();
       await connection.close();
     }
   });
@@ -56,8 +56,8 @@ export function stateCases(current: () => VipFixture): void {
     want(...THREE);
     const connection = await peers.client.open("tcp", { address: "11.0.0.1", port: 80 });
     const [server = ""] = connection.greeting.split(" ");
-    for (let times = 0; times < 3; times++) expect(plane.prepare().made).to.deep.equal([]);
-    expect(await connection.say("here")).to.equal(`${server} here`);
+    for (let times = 0; times < 3; times++) expect(plane.prepare().created).to.deep.equal([]);
+    expect(await connection.exchange("here")).to.equal(`${server} here`);
     await connection.close();
   });
 
@@ -73,8 +73,8 @@ export function stateCases(current: () => VipFixture): void {
     ];
     expect(plane.apply(changes)).to.deep.equal([undefined, undefined]);
     expect(sorted(plane.read())).to.deep.equal(sorted(THREE));
-    const heard = await peers.client.ask({ address: "11.0.0.1", port: 80 }, 10);
-    expect(ADDRESS[4].far).to.include.members(Object.keys(heard));
+    const responses = await peers.client.probe({ address: "11.0.0.1", port: 80 }, 10);
+    expect(ADDRESS[4].far).to.include.members(Object.keys(responses));
   });
 
   it("rejects an invalid change and applies the rest of the batch", async () => {
@@ -89,13 +89,13 @@ export function stateCases(current: () => VipFixture): void {
     expect(outcome[0]).to.be.instanceOf(Error);
     expect(outcome[0]?.message).to.include("11.0.0.2");
     expect(outcome[1]).to.equal(undefined);
-    expect(await peers.client.ask({ address: "11.0.0.1", port: 80 }, 3)).to.deep.equal({ [first]: 3 });
+    expect(await peers.client.probe({ address: "11.0.0.1", port: 80 }, 3)).to.deep.equal({ [first]: 3 });
   });
 
   it("reports counters for the current services and backends", async () => {
     const { peers, plane, want } = current();
     want(...THREE);
-    await peers.client.ask({ address: "11.0.0.1", port: 80 }, 3);
+    await peers.client.probe({ address: "11.0.0.1", port: 80 }, 3);
     const named = plane.counters().map(({ key, backends }) => ({
       ip: key.ip,
       port: key.port,
@@ -114,19 +114,19 @@ export function stateCases(current: () => VipFixture): void {
     for (const { what, do: damage } of harness.damages) {
       want(...THREE);
       damage(network.node);
-      const { made } = plane.prepare();
+      const { created } = plane.prepare();
       const changes = planServices(plane.read(), THREE);
-      expect(made.length + changes.length, `${what} is seen`).to.be.greaterThan(0);
+      expect(created.length + changes.length, `${what} is seen`).to.be.greaterThan(0);
       expect(plane.apply(changes), what).to.deep.equal(changes.map(() => undefined));
-      expect(plane.prepare().made, what).to.deep.equal([]);
+      expect(plane.prepare().created, what).to.deep.equal([]);
       expect(planServices(plane.read(), THREE), what).to.deep.equal([]);
       for (const [address, family] of [
         ["11.0.0.1", 4],
         ["fd11::1", 6],
       ] as const) {
         for (const peer of [peers.node, peers.client, peers.job]) {
-          const heard = await peer.ask({ address, port: 80 }, 4);
-          expect(ADDRESS[family].far, `${what}: ${JSON.stringify(heard)}`).to.include.members(Object.keys(heard));
+          const responses = await peer.probe({ address, port: 80 }, 4);
+          expect(ADDRESS[family].far, `${what}: ${JSON.stringify(responses)}`).to.include.members(Object.keys(responses));
         }
       }
     }
@@ -149,18 +149,18 @@ export function stateCases(current: () => VipFixture): void {
   it("removes all its resources and can recreate them", async () => {
     const { harness, network, peers, plane, want } = current();
     plane.remove();
-    const look = () => ({ ...withoutIndexes(snapshot(network.node)), left: harness.left(network.node) });
-    const before = look();
-    expect(plane.prepare().made).to.not.deep.equal([]);
+    const snapshotState = () => ({ ...withoutIndexes(snapshot(network.node)), left: harness.left(network.node) });
+    const before = snapshotState();
+    expect(plane.prepare().created).to.not.deep.equal([]);
     want(...THREE);
     plane.remove();
-    expect(look()).to.deep.equal(before);
+    expect(snapshotState()).to.deep.equal(before);
     plane.remove();
-    expect(look(), "removed twice").to.deep.equal(before);
+    expect(snapshotState(), "removed twice").to.deep.equal(before);
     plane.prepare();
     want(...THREE);
-    const heard = await peers.client.ask({ address: "fd11::1", port: 80 }, 4);
-    expect(ADDRESS[6].far).to.include.members(Object.keys(heard));
+    const responses = await peers.client.probe({ address: "fd11::1", port: 80 }, 4);
+    expect(ADDRESS[6].far).to.include.members(Object.keys(responses));
   });
 }
 

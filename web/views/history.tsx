@@ -144,4 +144,4 @@ function Chart({ minutes, until }: { readonly minutes: readonly HistoryMinute[];
   );
 }
 
-export const HISTORY: View = { title: "History", asks: (address) => [watchHistory(address)], Body };
+export const HISTORY: View = { title: "History", subscriptions: (address) => [watchHistory(address)], Body };

@@ -33,7 +33,7 @@ const COLUMNS: readonly Column<L7Row>[] = [
   },
   {
     head: "Tasks",
-    cell: ({ tasks }) => <TruncatedList texts={tasks} most={2} />,
+    cell: ({ tasks }) => <TruncatedList texts={tasks} maxItems={2} />,
     kind: "extra",
     meaning: "The tasks that serve requests.",
   },
@@ -49,7 +49,7 @@ function Body({ address, answers }: ViewProps) {
     <>
       <h1>Layer 7</h1>
       {view.problems.map(({ object, problem, remedy }) => (
-        <p class="trouble" key={`${object} ${problem}`}>
+        <p class="problem-notice" key={`${object} ${problem}`}>
           <State is="degraded">
             <UserText text={`${object}: ${problem}; ${remedy}`} />
           </State>
@@ -97,4 +97,4 @@ function Certificates({ certificates }: L7View) {
   );
 }
 
-export const L7: View = { title: "Layer 7", asks: (address) => [watchL7(address)], Body };
+export const L7: View = { title: "Layer 7", subscriptions: (address) => [watchL7(address)], Body };

@@ -76,7 +76,7 @@ function Body({ address, answers }: ViewProps) {
         </label>
       </div>
       {error !== undefined && (
-        <p class="trouble">
+        <p class="problem-notice">
           <State is="failing">{[error.said, error.remedy].filter(Boolean).join("; ")}</State>
         </p>
       )}
@@ -142,7 +142,7 @@ function Server({ listening, waiting, problems, zones, forwarded }: NamesView) {
       <h2>Local DNS server</h2>
       <p class="summary">
         <span>
-          listening on <TruncatedList texts={listening} most={4} />
+          listening on <TruncatedList texts={listening} maxItems={4} />
         </span>
         {waiting.length > 0 && (
           <State is="degraded">
@@ -151,7 +151,7 @@ function Server({ listening, waiting, problems, zones, forwarded }: NamesView) {
         )}
       </p>
       {problems.map((problem) => (
-        <p class="trouble" key={problem}>
+        <p class="problem-notice" key={problem}>
           <State is="degraded">{problem}</State>
         </p>
       ))}
@@ -205,6 +205,6 @@ function Server({ listening, waiting, problems, zones, forwarded }: NamesView) {
 
 export const NAMES: View = {
   title: "DNS",
-  asks: (address) => [readName(address) === "" ? createSubscription("names") : watchName(address)],
+  subscriptions: (address) => [readName(address) === "" ? createSubscription("names") : watchName(address)],
   Body,
 };

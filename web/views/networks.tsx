@@ -79,17 +79,17 @@ function ListBody({ answers }: ViewProps) {
   );
 }
 
-export const NETWORKS: View = { title: "Networks", asks: () => [createSubscription("networks")], Body: ListBody };
+export const NETWORKS: View = { title: "Networks", subscriptions: () => [createSubscription("networks")], Body: ListBody };
 
-const nameOf = ({ parts: [name = ""] }: Address): string => name;
+const networkNameParameter = ({ parts: [name = ""] }: Address): string => name;
 const watchNetwork = (address: Address) =>
-  createSubscription("network", { name: nameOf(address), ...listQuery(address.query) });
+  createSubscription("network", { name: networkNameParameter(address), ...listQuery(address.query) });
 
 function Body({ address, answers }: ViewProps) {
   const view = answers.of(watchNetwork(address));
   if (view === undefined) return null;
   const { network } = view;
-  const name = nameOf(address);
+  const name = networkNameParameter(address);
   return (
     <>
       <h1>
@@ -152,6 +152,6 @@ function Body({ address, answers }: ViewProps) {
 
 export const NETWORK: View = {
   title: "Network",
-  asks: (address) => [watchNetwork(address)],
+  subscriptions: (address) => [watchNetwork(address)],
   Body,
 };

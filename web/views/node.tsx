@@ -11,10 +11,10 @@ import { listQuery } from "./list.ts";
 import { NODE_CONDITION } from "./nodes.tsx";
 import { TaskTable } from "./tasks.tsx";
 
-const idOf = ({ parts: [id = ""] }: Address): string => id;
-const watchNode = (address: Address) => createSubscription("node", { id: idOf(address) });
+const nodeIdParameter = ({ parts: [id = ""] }: Address): string => id;
+const watchNode = (address: Address) => createSubscription("node", { id: nodeIdParameter(address) });
 const watchTasks = (address: Address) =>
-  createSubscription("tasks", { node: idOf(address), ...listQuery(address.query) });
+  createSubscription("tasks", { node: nodeIdParameter(address), ...listQuery(address.query) });
 
 export const STATUS_CONDITION: Readonly<Record<string, Condition>> = {
   ok: "ok",
@@ -31,7 +31,7 @@ function Body({ address, answers }: ViewProps) {
   if (view.node === undefined)
     return (
       <p class="empty">
-        No node has the ID <UserText text={idOf(address)} />. <a href={linkTo(["nodes"])}>All nodes</a>
+        No node has the ID <UserText text={nodeIdParameter(address)} />. <a href={linkTo(["nodes"])}>All nodes</a>
       </p>
     );
   return (
@@ -73,7 +73,7 @@ function Body({ address, answers }: ViewProps) {
       />
       {tasks !== undefined && (
         <>
-          <Pager rows={tasks} path={["nodes", idOf(address)]} query={address.query} noun="tasks" />
+          <Pager rows={tasks} path={["nodes", nodeIdParameter(address)]} query={address.query} noun="tasks" />
           <TaskTable tasks={tasks} caption="Tasks on this node" without="Node" />
         </>
       )}
@@ -83,7 +83,7 @@ function Body({ address, answers }: ViewProps) {
 
 function NodeSummary({ node, addresses, versions }: NodeView) {
   if (node === undefined) return null;
-  const { id, name, role, state, since, tunnel, trouble, drained, fact, leader } = node;
+  const { id, name, role, state, since, tunnel, problem, drained, fact, leader } = node;
   const buildExplanation = (title: string, meaning: string) => {
     return { title, of: name, meaning, fact, command: COMMANDS.nodes() };
   };
@@ -92,9 +92,9 @@ function NodeSummary({ node, addresses, versions }: NodeView) {
       <h1>
         <UserText text={name} /> <State is={NODE_CONDITION[state]}>{state}</State>
       </h1>
-      {trouble !== undefined && (
-        <p class="trouble">
-          <State is="degraded">{trouble}</State>
+      {problem !== undefined && (
+        <p class="problem-notice">
+          <State is="degraded">{problem}</State>
         </p>
       )}
       <dl class="facts">
@@ -118,7 +118,7 @@ function NodeSummary({ node, addresses, versions }: NodeView) {
         <dt>Addresses</dt>
         <dd class="code">
           <Value explanation={buildExplanation("Addresses", "The node's underlay addresses, in order of preference.")}>
-            <TruncatedList texts={addresses} most={6} />
+            <TruncatedList texts={addresses} maxItems={6} />
           </Value>
         </dd>
         {tunnel !== undefined && (
@@ -163,4 +163,4 @@ function NodeSummary({ node, addresses, versions }: NodeView) {
   );
 }
 
-export const NODE: View = { title: "Node", asks: (address) => [watchNode(address), watchTasks(address)], Body };
+export const NODE: View = { title: "Node", subscriptions: (address) => [watchNode(address), watchTasks(address)], Body };

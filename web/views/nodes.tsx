@@ -30,8 +30,8 @@ const COLUMNS: readonly Column<NodeRow>[] = [
   },
   {
     head: "State",
-    cell: ({ state, since, trouble }) => (
-      <State is={state === "alive" && trouble !== undefined ? "degraded" : NODE_CONDITION[state]}>
+    cell: ({ state, since, problem }) => (
+      <State is={state === "alive" && problem !== undefined ? "degraded" : NODE_CONDITION[state]}>
         {state}
         {state !== "alive" && since !== undefined && (
           <span class="faint">
@@ -47,7 +47,7 @@ const COLUMNS: readonly Column<NodeRow>[] = [
   { head: "Address", cell: ({ address }) => address, kind: "code", meaning: "The primary underlay address." },
   {
     head: "Subnets",
-    cell: ({ subnets }) => <TruncatedList texts={subnets} most={2} />,
+    cell: ({ subnets }) => <TruncatedList texts={subnets} maxItems={2} />,
     kind: "extra code",
     meaning: "The overlay subnets that the leader allocated to the node.",
     fact: ({ assignment }) => assignment,
@@ -133,4 +133,4 @@ function Body({ address, answers }: ViewProps) {
   );
 }
 
-export const NODES: View = { title: "Nodes", asks: (address) => [watchNodes(address)], Body };
+export const NODES: View = { title: "Nodes", subscriptions: (address) => [watchNodes(address)], Body };

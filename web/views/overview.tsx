@@ -19,7 +19,7 @@ const SEVERITY: Readonly<Record<Problem["severity"], Condition>> = {
 function Body({ answers }: ViewProps) {
   const view = answers.of(createSubscription("now"));
   if (view === undefined) return null;
-  const { problems, needs, recent } = view;
+  const { problems, attentionItems, recent } = view;
   return (
     <>
       <HealthSummary {...view} />
@@ -32,11 +32,11 @@ function Body({ answers }: ViewProps) {
       )}
       <Totals {...view} />
       <div class="beside">
-        {needs.length > 0 && (
+        {attentionItems.length > 0 && (
           <section>
             <h2>Needs attention</h2>
-            <ol class="needs">
-              {needs.map((item) => (
+            <ol class="attentionItems">
+              {attentionItems.map((item) => (
                 <AttentionRow key={item.link} {...item} />
               ))}
             </ol>
@@ -54,24 +54,24 @@ function Body({ answers }: ViewProps) {
 }
 
 /** Summarizes the cluster's health in one line. */
-function HealthSummary({ problems, needs, leader, newsAt }: OverviewView) {
+function HealthSummary({ problems, attentionItems, leader, updatedAt }: OverviewView) {
   const countProblems = (severity: Problem["severity"]): number =>
     problems.filter((problem) => problem.severity === severity).length;
   const [failing, degraded] = [countProblems("failing"), countProblems("degraded")];
-  const attentionText = needs.length === 1 ? "1 item needs attention" : `${needs.length} items need attention`;
-  const condition = failing > 0 ? "failing" : degraded + needs.length > 0 ? "degraded" : "ok";
+  const attentionText = attentionItems.length === 1 ? "1 item needs attention" : `${attentionItems.length} items need attention`;
+  const condition = failing > 0 ? "failing" : degraded + attentionItems.length > 0 ? "degraded" : "ok";
   const counts = [failing > 0 ? `${failing} failing` : "", degraded > 0 ? `${degraded} degraded` : ""].filter(Boolean);
   return (
     <div>
       <h1 class={`verdict ${condition}`}>
         <StatusIcon condition={condition} />
-        {counts.join(", ") || (needs.length > 0 ? attentionText : "No problems detected")}
+        {counts.join(", ") || (attentionItems.length > 0 ? attentionText : "No problems detected")}
       </h1>
       <p class="summary faint">
         <span>{leader === undefined ? "No overlay leader" : <Leader {...leader} />}</span>
-        {newsAt !== undefined && (
+        {updatedAt !== undefined && (
           <Value explanation={LAST_UPDATE}>
-            Last update <Age at={newsAt} /> ago
+            Last update <Age at={updatedAt} /> ago
           </Value>
         )}
       </p>
@@ -213,4 +213,4 @@ function ProblemCount({
   );
 }
 
-export const OVERVIEW: View = { title: "Overview", asks: () => [createSubscription("now")], Body };
+export const OVERVIEW: View = { title: "Overview", subscriptions: () => [createSubscription("now")], Body };

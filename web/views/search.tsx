@@ -46,4 +46,4 @@ function Body({ address, answers }: ViewProps) {
   );
 }
 
-export const SEARCH: View = { title: "Search", asks: (address) => [watchSearch(address)], Body };
+export const SEARCH: View = { title: "Search", subscriptions: (address) => [watchSearch(address)], Body };

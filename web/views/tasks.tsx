@@ -31,7 +31,7 @@ const COLUMNS: readonly Column<TaskRow>[] = [
   {
     head: "Addresses",
     cell: ({ addresses }) =>
-      addresses.length === 0 ? <span class="none">host network</span> : <TruncatedList texts={addresses} most={2} />,
+      addresses.length === 0 ? <span class="none">host network</span> : <TruncatedList texts={addresses} maxItems={2} />,
     kind: "code",
     meaning: "The container addresses reported by the runtime. A task without addresses uses the host network.",
     command: ({ addresses: [address], name }) =>
@@ -39,14 +39,14 @@ const COLUMNS: readonly Column<TaskRow>[] = [
   },
   {
     head: "Ports",
-    cell: ({ ports }) => <TruncatedList texts={ports} most={2} />,
+    cell: ({ ports }) => <TruncatedList texts={ports} maxItems={2} />,
     kind: "extra code",
     meaning:
       "Host port → container port, followed by the port name. A single number means that the port is not mapped.",
   },
   {
     head: "Virtual IPs",
-    cell: ({ vips }) => <TruncatedList texts={vips} most={2} />,
+    cell: ({ vips }) => <TruncatedList texts={vips} maxItems={2} />,
     kind: "extra code",
     meaning: "The virtual IP labels that register the task as a backend.",
     command: COMMANDS.vips,
@@ -140,4 +140,4 @@ function TaskDetails({ task }: { readonly task: TaskRow }) {
   );
 }
 
-export const TASKS: View = { title: "Tasks", asks: (address) => [watchTasks(address)], Body };
+export const TASKS: View = { title: "Tasks", subscriptions: (address) => [watchTasks(address)], Body };

@@ -51,7 +51,7 @@ const COLUMNS: readonly Column<VipRowView>[] = [
   },
   {
     head: "Address",
-    cell: ({ addresses }) => <TruncatedList texts={addresses} most={1} />,
+    cell: ({ addresses }) => <TruncatedList texts={addresses} maxItems={1} />,
     kind: "extra code",
     meaning: "The address that the name resolves to on every node.",
   },
@@ -114,7 +114,7 @@ function ListBody({ address, answers }: ViewProps) {
   );
 }
 
-export const VIPS: View = { title: "Virtual IPs", asks: (address) => [watchVips(address)], Body: ListBody };
+export const VIPS: View = { title: "Virtual IPs", subscriptions: (address) => [watchVips(address)], Body: ListBody };
 
 const watchVip = ({ parts: [vip = "", protocol = "tcp"] }: Address) => createSubscription("vip", { vip, protocol });
 
@@ -140,13 +140,13 @@ const BACKEND_COLUMNS: readonly Column<BackendRow>[] = [
   },
   {
     head: "Task",
-    cell: ({ tasks }) => <TruncatedList texts={tasks.map(({ name }) => name)} most={1} />,
+    cell: ({ tasks }) => <TruncatedList texts={tasks.map(({ name }) => name)} maxItems={1} />,
     link: ({ tasks: [task] }) => linkTo(["tasks", task?.key ?? ""]),
     meaning: "The task that provides the backend.",
   },
   {
     head: "Node",
-    cell: ({ tasks }) => <TruncatedList texts={tasks.map(({ node }) => node)} most={1} />,
+    cell: ({ tasks }) => <TruncatedList texts={tasks.map(({ node }) => node)} maxItems={1} />,
     link: ({ tasks: [task] }) => linkTo(["nodes", task?.nodeId ?? ""]),
     meaning: "The node that runs the task.",
   },
@@ -166,7 +166,7 @@ function DetailBody({ address, answers }: ViewProps) {
         {vip === undefined ? <State is="failing">not found</State> : <State is={vip.condition}>{vip.state}</State>}
       </h1>
       {problems.map((problem) => (
-        <p class="trouble" key={problem}>
+        <p class="problem-notice" key={problem}>
           <State is="degraded">{problem}</State>
         </p>
       ))}
@@ -255,4 +255,4 @@ function TraceHops({ hops, name }: { readonly hops: readonly Hop[]; readonly nam
   );
 }
 
-export const VIP: View = { title: "Virtual IP", asks: (address) => [watchVip(address)], Body: DetailBody };
+export const VIP: View = { title: "Virtual IP", subscriptions: (address) => [watchVip(address)], Body: DetailBody };

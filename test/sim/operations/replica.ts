@@ -82,7 +82,7 @@ export async function startReplica(network: Network, host: Host, options: Replic
   const initialSync = new InitialSync(clock);
   const stopPolling = every(clock, 50, () => {
     const { hasCaughtUp, isCatchingUp } = member.gossip;
-    const peers = { hasHeard: member.hasHeard(), expectsOthers: member.expectsOthers() };
+    const peers = { hasHadContact: member.hasHadContact(), expectsOthers: member.expectsOthers() };
     if (!initialSync.update({ ...peers, hasCaughtUp, isCatchingUp })) return;
     stopPolling();
     member.flush();

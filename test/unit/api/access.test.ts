@@ -3,7 +3,7 @@ import { type Access, authorizeWrite, type Owner } from "../../../api/access.ts"
 import { HttpError } from "../../../api/http-error.ts";
 import { ANYONE } from "../../support/api-state.ts";
 
-interface Asked {
+interface RequestOptions {
   readonly owner?: Owner;
   readonly headers?: Readonly<Record<string, string>>;
   readonly access?: Partial<Access>;
@@ -14,7 +14,7 @@ const ADMIN_ROUTER = { Host: "dcos.example.com", "X-Forwarded-For": "10.1.2.3", 
 
 describe("API write access", () => {
   /** Returns the reason for denial, or undefined if access is granted. */
-  function refusalOf({ owner = 0, headers = {}, access = {} }: Asked): string | undefined {
+  function refusalOf({ owner = 0, headers = {}, access = {} }: RequestOptions): string | undefined {
     const request = new Request("http://127.0.0.1:62080/v1/drains", {
       method: "POST",
       headers: { Host: "127.0.0.1:62080", ...headers },
@@ -54,10 +54,10 @@ describe("API write access", () => {
   });
 
   it("is denied to cross-origin requests", () => {
-    const said = "cross-origin requests cannot make changes";
-    expect(refusalOf({ headers: { Origin: "https://evil.example" } })).to.equal(said);
-    expect(refusalOf({ headers: { Origin: "null" } })).to.equal(said);
-    expect(refusalOf({ headers: { "Sec-Fetch-Site": "cross-site" } })).to.equal(said);
+    const message = "cross-origin requests cannot make changes";
+    expect(refusalOf({ headers: { Origin: "https://evil.example" } })).to.equal(message);
+    expect(refusalOf({ headers: { Origin: "null" } })).to.equal(message);
+    expect(refusalOf({ headers: { "Sec-Fetch-Site": "cross-site" } })).to.equal(message);
     const own = { Origin: "http://127.0.0.1:62080", "Sec-Fetch-Site": "same-origin" };
     expect(refusalOf({ headers: own })).to.equal(undefined);
   });

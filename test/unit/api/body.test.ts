@@ -54,7 +54,7 @@ describe("API request bodies", () => {
     });
   }
 
-  for (const [body, said] of [
+  for (const [body, message] of [
     [{ action: "delete", name: "web", dry_run: true }, "dry_run: unknown field (did you mean dryRun?)"],
     [{ action: "delete", name: "web", dryRun: "true" }, "dryRun: expected a boolean, got a string"],
     [{ action: "delete", name: "web", dryRun: null }, "dryRun: expected a boolean, got null"],
@@ -68,8 +68,8 @@ describe("API request bodies", () => {
     [{}, "action: is missing"],
     [[], "expected an object, got an array"],
   ] as const) {
-    it(`reports ${said}`, async () => {
-      expect(await rejectionOf(writePool(setUp().state, body))).to.include({ status: 400, said });
+    it(`reports ${message}`, async () => {
+      expect(await rejectionOf(writePool(setUp().state, body))).to.include({ status: 400, said: message });
     });
   }
 

@@ -74,10 +74,10 @@ describe("event streams", () => {
     const [first] = await next(reader);
     expect(first).to.deep.include({ watch: "/v1/tasks?limit=1", at: NOW, status: 200 });
     expect(first?.body).to.include({ total: 0 });
-    const news = reader.read();
+    const nextEvent = reader.read();
     sample.learn(taskFact("m1", sampleTask()));
     await clock.advance(600);
-    expect(eventsOf((await news).value)[0]?.body).to.include({ total: 1 });
+    expect(eventsOf((await nextEvent).value)[0]?.body).to.include({ total: 1 });
   });
 
   it("report the generation at which each fact kind changed", async () => {
@@ -103,11 +103,11 @@ describe("event streams", () => {
   });
 
   it("compute one response for all clients that watch the same path", async () => {
-    let asked = 0;
+    let callCount = 0;
     const { facts } = sample.state;
     const counting = { ...sample.state, facts: () => facts() };
     events = new Events({ state: counting, clock, onIdle: () => {} });
-    all = [{ method: "GET", path: "/x", isWatchable: true, answer: () => ({ status: 200, body: { asked: ++asked } }) }];
+    all = [{ method: "GET", path: "/x", isWatchable: true, answer: () => ({ status: 200, body: { asked: ++callCount } }) }];
     const readers = Array.from({ length: 10 }, () => open("/x"));
     const reads = readers.map((reader) => reader.read());
     await clock.advance(1);

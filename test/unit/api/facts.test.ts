@@ -38,9 +38,9 @@ describe("GET /v1/facts", () => {
   });
 
   it("paginates with a stable generation while the view is unchanged", () => {
-    const ask = sample();
-    const first = ask("limit=4");
-    const second = ask(`limit=4&after=${first.next}`);
+    const request = sample();
+    const first = request("limit=4");
+    const second = request(`limit=4&after=${first.next}`);
     expect(first.next).to.equal("status/m1/dcos");
     expect(second.facts).to.have.lengthOf(2);
     expect(second).to.include({ generation: first.generation }).and.not.to.have.property("next");

@@ -6,9 +6,9 @@ import { assignmentFact } from "../../support/facts.ts";
 import { network } from "../overlay/leader/fixture.ts";
 
 function sample() {
-  const made = sampleState();
-  made.learn(assignmentFact("m1", "m1", 1));
-  return made;
+  const sampled = sampleState();
+  sampled.learn(assignmentFact("m1", "m1", 1));
+  return sampled;
 }
 
 describe("GET /health", () => {
@@ -17,10 +17,10 @@ describe("GET /health", () => {
   });
 
   it("is unhealthy until the initial sync completes", () => {
-    const made = sample();
-    made.settled = false;
-    expect(buildHealthBody(made.state)).to.include({ healthy: false });
-    expect(buildHealthBody(made.state).problems.join()).to.include("still discovering other nodes");
+    const sampled = sample();
+    sampled.settled = false;
+    expect(buildHealthBody(sampled.state)).to.include({ healthy: false });
+    expect(buildHealthBody(sampled.state).problems.join()).to.include("still discovering other nodes");
   });
 
   it("is unhealthy if the overlay is unconfigured or failing", () => {
@@ -33,47 +33,47 @@ describe("GET /health", () => {
   });
 
   it("stays healthy and reports less severe findings as warnings", () => {
-    const made = sampleState();
-    made.master = { network: network(), leading: undefined, problem: "the store is away" };
-    made.sources.push(
+    const sampled = sampleState();
+    sampled.master = { network: network(), leading: undefined, problem: "the store is away" };
+    sampled.sources.push(
       { name: "docker", tasks: 0, problem: "no socket" },
       { name: "file", tasks: 1, problem: undefined },
     );
-    made.conflicts = 2;
-    made.nameConflicts = 1;
-    const { healthy, warnings } = buildHealthBody(made.state);
+    sampled.conflicts = 2;
+    sampled.nameConflicts = 1;
+    const { healthy, warnings } = buildHealthBody(sampled.state);
     expect(healthy).to.equal(true);
     expect(warnings).to.have.lengthOf(5);
-    for (const said of [
+    for (const message of [
       "waiting for a leader",
       "2 kernel objects",
       "store is away",
       "docker: no socket",
       "this node's ID",
     ]) {
-      expect(warnings.join("\n")).to.include(said);
+      expect(warnings.join("\n")).to.include(message);
     }
   });
 
   it("warns about rejected allocation requests", () => {
-    const made = sampleState();
+    const sampled = sampleState();
     const { body, ...head } = assignmentFact("m1", "m1", 1);
-    made.learn({ ...head, body: { node: "m1", epoch: 1, overlays: [], refusal: "vtep_subnet is used up" } });
-    expect(buildHealthBody(made.state).warnings).to.deep.equal([
+    sampled.learn({ ...head, body: { node: "m1", epoch: 1, overlays: [], refusal: "vtep_subnet is used up" } });
+    expect(buildHealthBody(sampled.state).warnings).to.deep.equal([
       "overlay: the leader rejected this node's allocation request: vtep_subnet is used up",
     ]);
-    made.learn({
+    sampled.learn({
       ...head,
       version: 2,
       body: { ...body, overlays: body.overlays.map((overlay) => ({ ...overlay, refusal: "used up" })) },
     });
-    expect(buildHealthBody(made.state).warnings).to.deep.equal([
+    expect(buildHealthBody(sampled.state).warnings).to.deep.equal([
       "overlay dcos: the leader rejected this node's subnet request: used up",
     ]);
   });
 
   it("reports unbound DNS addresses, DNS errors and failed upstream resolvers", () => {
-    const made = sample();
+    const sampled = sample();
     const upstream = {
       upstream: "10.0.0.53:53",
       latencyMs: 1,
@@ -89,8 +89,8 @@ describe("GET /health", () => {
     ];
     const report = { ...REPORT, waiting: ["198.51.100.2:53"], problems: ["no rules"] };
     const forwarding = { ...REPORT.forwarding, zones };
-    made.dns = { ...dnsState().dns, report: () => ({ ...report, forwarding }) };
-    expect(buildHealthBody(made.state)).to.deep.equal({
+    sampled.dns = { ...dnsState().dns, report: () => ({ ...report, forwarding }) };
+    expect(buildHealthBody(sampled.state)).to.deep.equal({
       healthy: false,
       problems: [
         "DNS at 198.51.100.2:53: the DNS server cannot bind this address",

@@ -59,11 +59,11 @@ if (Bun.which("promtool") === null) {
     });
 
     it("fire only under their conditions", async () => {
-      const plays = Object.entries(CASES).map(([alert, [series, well, fault]]) => {
+      const plays = Object.entries(CASES).map(([alert, [series, healthy, fault]]) => {
         const page = (value: number) => ({ n1: withScrapeTime(`${ALWAYS}${series} ${value}\n`, NOW) });
-        return { alert, well: page(well), fault: fault === undefined ? { n1: undefined } : page(fault) };
+        return { alert, healthy: page(healthy), fault: fault === undefined ? { n1: undefined } : page(fault) };
       });
-      expect(await firing(plays.map((play) => ({ ...play, fault: play.well })))).to.deep.equal([]);
+      expect(await firing(plays.map((play) => ({ ...play, fault: play.healthy })))).to.deep.equal([]);
       expect(await firing(plays)).to.deep.equal(Object.keys(CASES));
     });
   });

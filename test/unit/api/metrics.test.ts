@@ -124,9 +124,9 @@ describe("GET /metrics", () => {
           line !== "" && !/^process_(?:cpu|resident)/.test(line) && !histograms.some((name) => line.includes(name))
         );
       });
-    const ours = lines(await createMetricsPage(METRICS, sources).render());
-    expect(ours).to.have.members(lines(await registry.metrics()));
-    expect(ours).to.have.lengthOf.above(100);
+    const own = lines(await createMetricsPage(METRICS, sources).render());
+    expect(own).to.have.members(lines(await registry.metrics()));
+    expect(own).to.have.lengthOf.above(100);
     expect(METRICS_TYPE).to.equal(registry.contentType);
   });
 
@@ -153,8 +153,8 @@ describe("GET /metrics", () => {
       traffic: new RequestCounter(),
       loopDelays: createLoopDelayHistogram(),
     }).render();
-    const ours = text.split("\n").filter((line) => line.includes(name));
-    expect(ours).to.deep.equal((await registry.metrics()).split("\n").filter((line) => line !== ""));
+    const own = text.split("\n").filter((line) => line.includes(name));
+    expect(own).to.deep.equal((await registry.metrics()).split("\n").filter((line) => line !== ""));
     expect(text).to.include('dcos_net_dns_forwarder_failures_total{zone="."} 1');
   });
 

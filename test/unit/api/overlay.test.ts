@@ -17,7 +17,7 @@ import { network, node, rejectionOf } from "../overlay/leader/fixture.ts";
 function example(): Registry {
   const draft = createDraft(buildRegistry(network(), []));
   const master = { allocateSubnet: true, mesosBridge: false, dockerBridge: false };
-  register(draft, node("m1", "172.17.0.2", { wish: master }), () => undefined);
+  register(draft, node("m1", "172.17.0.2", { allocationRequest: master }), () => undefined);
   register(draft, node("a4", "172.17.0.4"), () => undefined);
   register(draft, node("a3", "172.17.0.3"), () => undefined);
   return draft;

@@ -10,7 +10,7 @@ describe("query parsing", () => {
     expect(read("")).to.deep.equal({});
   });
 
-  for (const [text, said] of [
+  for (const [text, message] of [
     ["nmae=x", "use one of name, limit"],
     ["name=a&name=b", "is repeated"],
     [`name=${"x".repeat(1101)}`, "exceeds 1100 characters"],
@@ -18,13 +18,13 @@ describe("query parsing", () => {
   ] as const) {
     it(`rejects ${text.slice(0, 20)}`, () => {
       expect(() => read(text))
-        .to.throw(NetError, said)
+        .to.throw(NetError, message)
         .that.includes({ code: "invalid" });
     });
   }
 
   it("checks numeric bounds and applies the default", () => {
-    const bounds = { least: 1, most: 10, fallback: 5 };
+    const bounds = { min: 1, max: 10, fallback: 5 };
     expect(readNumber("limit", "10", bounds)).to.equal(10);
     expect(readNumber("limit", undefined, bounds)).to.equal(5);
     for (const text of ["0", "11", "-1", "1.5", "1e1", "", "٣", "9".repeat(30)]) {

@@ -33,9 +33,9 @@ describe("the DNS record stream", () => {
   });
 
   it("is generated on demand and yields between chunks", async () => {
-    let made = 0;
+    let generatedCount = 0;
     function* endless() {
-      for (;;) yield address(`t${made++}.dcos.thisdcos.directory`);
+      for (;;) yield address(`t${generatedCount++}.dcos.thisdcos.directory`);
     }
     const reader = streamOf(endless()).getReader();
     let turns = 0;
@@ -43,11 +43,11 @@ describe("the DNS record stream", () => {
     for (let pieces = 0; pieces < 100; pieces++) await reader.read();
     clearInterval(turn);
     expect(turns).to.be.greaterThan(5);
-    expect(made).to.be.within(100, 100_000);
+    expect(generatedCount).to.be.within(100, 100_000);
     await reader.cancel();
-    const before = made;
+    const before = generatedCount;
     await Bun.sleep(5);
-    expect(made).to.equal(before);
+    expect(generatedCount).to.equal(before);
   });
 
   it("escapes names of any valid length", async () => {

@@ -43,13 +43,13 @@ describe("API routes", () => {
         query: new URLSearchParams("nonsense=1"),
         body: undefined,
       };
-      const said = await Promise.resolve()
+      const output = await Promise.resolve()
         .then(() => answer(question))
         .then(
           () => "answered",
           (error: Error) => error.message,
         );
-      expect(said, path).to.include('query parameter "nonsense"');
+      expect(output, path).to.include('query parameter "nonsense"');
     }
   });
 });

@@ -18,7 +18,7 @@ import { type FakeClock, fakeClock } from "../../support/fake-clock.ts";
 import { VipNode } from "../../support/vip-node.ts";
 import { network, rejectionOf } from "../overlay/leader/fixture.ts";
 
-interface Asked {
+interface RequestOptions {
   readonly method?: string;
   readonly headers?: Readonly<Record<string, string>>;
   readonly body?: string;
@@ -27,7 +27,7 @@ interface Asked {
 const JSON_TYPE = { "Content-Type": "application/json" };
 
 /** A raw connection to the API that records the received data. */
-function talk(port: number) {
+function openConnection(port: number) {
   const socket = connect(port, "127.0.0.1");
   const { promise: closed, resolve } = Promise.withResolvers<void>();
   let text = "";
@@ -75,7 +75,7 @@ describe("the HTTP API on a loopback port", () => {
 
   const at = () => ({ address: "127.0.0.1", port: api.port });
 
-  function ask(path: string, { method = "GET", headers = {}, body }: Asked = {}) {
+  function sendRequest(path: string, { method = "GET", headers = {}, body }: RequestOptions = {}) {
     const { promise, resolve, reject } = Promise.withResolvers<{
       status: number;
       headers: NodeJS.Dict<string | string[]>;
@@ -93,8 +93,8 @@ describe("the HTTP API on a loopback port", () => {
     return promise;
   }
 
-  async function errorOf(path: string, asked: Asked = {}) {
-    const { status, headers, text } = await ask(path, asked);
+  async function errorOf(path: string, options: RequestOptions = {}) {
+    const { status, headers, text } = await sendRequest(path, options);
     return { status, headers, error: (JSON.parse(text) as { error: Record<string, string> }).error };
   }
 
@@ -134,20 +134,20 @@ describe("the HTTP API on a loopback port", () => {
       const body = Object.entries(bodies).find(([end]) => path.endsWith(end))?.[1] ?? '{"agents": []}';
       // The event stream never ends.
       const reading = path === "/v1/events" ? { method: "HEAD" } : {};
-      const asked = method === "GET" ? reading : { method, headers: JSON_TYPE, body };
+      const options = method === "GET" ? reading : { method, headers: JSON_TYPE, body };
       if (path.endsWith("forget")) sample.members.push(member("n9", "left"));
-      expect((await ask(path, asked)).status, route).to.equal(200);
+      expect((await sendRequest(path, options)).status, route).to.equal(200);
     }
   });
 
   it("matches one path segment as the name and counts all names under one route", async () => {
     sample.dns = dnsState().dns;
-    expect((await ask("/v1/hosts/ready%2Espartan")).text).to.equal('[{"host":"ready.spartan","ip":"127.0.0.1"}]');
-    expect((await ask("/v1/hosts/a/b")).status).to.equal(404);
-    expect((await ask("/v1/hosts/")).status).to.equal(404);
-    expect((await ask("/v1/hosts/a..b")).status).to.equal(400);
-    expect((await ask("/v1/hosts/a", { method: "POST" })).status).to.equal(405);
-    const { text } = await ask("/metrics");
+    expect((await sendRequest("/v1/hosts/ready%2Espartan")).text).to.equal('[{"host":"ready.spartan","ip":"127.0.0.1"}]');
+    expect((await sendRequest("/v1/hosts/a/b")).status).to.equal(404);
+    expect((await sendRequest("/v1/hosts/")).status).to.equal(404);
+    expect((await sendRequest("/v1/hosts/a..b")).status).to.equal(400);
+    expect((await sendRequest("/v1/hosts/a", { method: "POST" })).status).to.equal(405);
+    const { text } = await sendRequest("/metrics");
     expect(text).to.include('dcos_net_http_requests_total{route="/v1/hosts/{name}",status="200"} 1');
   });
 
@@ -159,23 +159,23 @@ describe("the HTTP API on a loopback port", () => {
   });
 
   it("reports its version in the DC/OS format", async () => {
-    const { text, headers } = await ask("/v1/version");
+    const { text, headers } = await sendRequest("/v1/version");
     expect(text).to.equal(`{"Service":"dcos-net","Version":"${VERSION}"}`);
     expect(headers["content-type"]).to.equal("application/json; charset=utf-8");
   });
 
   it("returns 503 from /health if the node is unhealthy", async () => {
-    expect((await ask("/health")).status).to.equal(200);
+    expect((await sendRequest("/health")).status).to.equal(200);
     sample.settled = false;
-    const { status, text } = await ask("/health");
+    const { status, text } = await sendRequest("/health");
     expect(status).to.equal(503);
     expect(JSON.parse(text)).to.include({ healthy: false });
   });
 
   it("serves metrics that count earlier requests by route", async () => {
-    await ask("/v1/nodes");
-    await ask("/no/such/path");
-    const { text, headers } = await ask("/metrics");
+    await sendRequest("/v1/nodes");
+    await sendRequest("/no/such/path");
+    const { text, headers } = await sendRequest("/metrics");
     expect(headers["content-type"]).to.match(/^text\/plain; version=0\.0\.4/);
     expect(text).to.include('dcos_net_http_requests_total{route="/v1/nodes",status="200"} 1');
     expect(text).to.include('dcos_net_http_requests_total{route="none",status="404"} 1');
@@ -187,7 +187,7 @@ describe("the HTTP API on a loopback port", () => {
       expect(status).to.equal(421);
       expect(error).to.include({ code: "permission" });
     }
-    expect((await ask("/v1/nodes", { headers: { Host: `localhost:${api.port}` } })).status).to.equal(200);
+    expect((await sendRequest("/v1/nodes", { headers: { Host: `localhost:${api.port}` } })).status).to.equal(200);
   });
 
   it("rejects cross-site browser requests", async () => {
@@ -201,7 +201,7 @@ describe("the HTTP API on a loopback port", () => {
       expect(status, type).to.equal(415);
       expect(error["remedy"]).to.include("Content-Type: application/json");
     }
-    const preflight = await ask("/overlay-master/agents/delete", {
+    const preflight = await sendRequest("/overlay-master/agents/delete", {
       method: "OPTIONS",
       headers: { Origin: "http://evil.example", "Access-Control-Request-Method": "POST" },
     });
@@ -221,10 +221,10 @@ describe("the HTTP API on a loopback port", () => {
       expect(headers["allow"]).to.equal(allow);
       expect(error["tried"]).to.equal(`${method} ${path}`);
     }
-    expect(await ask("/v1/nodes", { method: "HEAD" })).to.include({ status: 200, text: "" });
+    expect(await sendRequest("/v1/nodes", { method: "HEAD" })).to.include({ status: 200, text: "" });
   });
 
-  for (const [what, wrong, remedy, right] of [
+  for (const [what, invalid, remedy, right] of [
     ["malformed JSON", { body: "{'nodes': [n2]}" }, "keys and strings in double quotes", { body: '{"nodes": ["n2"]}' }],
     ["another encoding", { type: "application/json; charset=latin1" }, "encode it as UTF-8", {}],
     ["a missing field", { body: "{}" }, 'send {"nodes": ["ID"]} with IDs from GET /v1/nodes', {}],
@@ -237,7 +237,7 @@ describe("the HTTP API on a loopback port", () => {
       const send = ({ type = "application/json", body = '{"nodes": ["n2"]}' }) => {
         return errorOf("/v1/nodes/forget", { method: "POST", headers: { "Content-Type": type }, body });
       };
-      const { status, error } = await send(wrong);
+      const { status, error } = await send(invalid);
       expect(status).to.be.within(400, 499);
       expect(error["remedy"]).to.include(remedy);
       expect((await send(right)).status).to.equal(200);
@@ -270,30 +270,30 @@ describe("the HTTP API on a loopback port", () => {
   });
 
   it("logs the client and outcome of each write request", async () => {
-    await ask("/overlay-master/agents/delete", { method: "POST", headers: JSON_TYPE, body: '{"agents": []}' });
+    await sendRequest("/overlay-master/agents/delete", { method: "POST", headers: JSON_TYPE, body: '{"agents": []}' });
     const line = logged.map((each) => JSON.parse(each)).find(({ event }) => event === "asked for a change");
     expect(line).to.include({ asked: "POST /overlay-master/agents/delete", from: "127.0.0.1", user: 0, status: 200 });
   });
 
   it("returns 429 above the rate limit and then recovers", async () => {
     const statuses: number[] = [];
-    for (let count = 0; count < 101; count++) statuses.push((await ask("/v1/version")).status);
+    for (let count = 0; count < 101; count++) statuses.push((await sendRequest("/v1/version")).status);
     expect(statuses.filter((status) => status === 200)).to.have.lengthOf(100);
-    const { status, headers } = await ask("/v1/version");
+    const { status, headers } = await sendRequest("/v1/version");
     expect({ status, after: headers["retry-after"] }).to.deep.equal({ status: 429, after: "1" });
     await clock.advance(1000);
-    expect((await ask("/v1/version")).status).to.equal(200);
+    expect((await sendRequest("/v1/version")).status).to.equal(200);
   });
 
   it("returns 504 if the store hangs", async () => {
     sample.members.push(member("n9", "left"));
-    const { promise: asked, resolve } = Promise.withResolvers<void>();
+    const { promise: received, resolve } = Promise.withResolvers<void>();
     sample.forget = () => {
       resolve();
       return new Promise<void>(() => {});
     };
     const answer = errorOf("/v1/nodes/forget", { method: "POST", headers: JSON_TYPE, body: '{"nodes": ["n9"]}' });
-    await asked;
+    await received;
     await clock.advance(30_000);
     const { status, error } = await answer;
     expect(status).to.equal(504);
@@ -301,13 +301,13 @@ describe("the HTTP API on a loopback port", () => {
   });
 
   it("disconnects a client that sends too slowly", async () => {
-    const { socket, said, closed } = talk(api.port);
+    const { socket, said: output, closed } = openConnection(api.port);
     socket.write("POST /v1/nodes/forget HTTP/1.1\r\nHost: localhost\r\nContent-Type: application/json\r\n");
     socket.write("Content-Length: 100\r\n\r\n{");
     while (clock.pending() === 0) await Bun.sleep(5);
     await clock.advance(15_000);
     await closed;
-    expect(said())
+    expect(output())
       .to.match(/^HTTP\/1\.1 408 /)
       .and.to.include('"code":"timeout"');
   });
@@ -315,28 +315,28 @@ describe("the HTTP API on a loopback port", () => {
   it("limits concurrency to 64 requests and then recovers", async () => {
     sample.members.push(member("n9", "left"));
     const { promise: stored, resolve } = Promise.withResolvers<void>();
-    let asked = 0;
+    let requestCount = 0;
     sample.forget = () => {
-      asked += 1;
+      requestCount += 1;
       return stored;
     };
-    const forget = () => ask("/v1/nodes/forget", { method: "POST", headers: JSON_TYPE, body: '{"nodes": ["n9"]}' });
+    const forget = () => sendRequest("/v1/nodes/forget", { method: "POST", headers: JSON_TYPE, body: '{"nodes": ["n9"]}' });
     const answers = Array.from({ length: 64 }, forget);
-    while (asked < 64) await Bun.sleep(5);
-    expect(await ask("/v1/version")).to.have.property("status", 429);
+    while (requestCount < 64) await Bun.sleep(5);
+    expect(await sendRequest("/v1/version")).to.have.property("status", 429);
     resolve();
     for (const answer of answers) expect(await answer).to.have.property("status", 200);
-    expect(await ask("/v1/version")).to.have.property("status", 200);
+    expect(await sendRequest("/v1/version")).to.have.property("status", 200);
   });
 
   it("closes the connection after an oversized request, with or without Content-Length", async () => {
-    const { socket, said, closed } = talk(api.port);
+    const { socket, said: output, closed } = openConnection(api.port);
     socket.write("POST /v1/nodes/forget HTTP/1.1\r\nHost: localhost\r\nContent-Type: application/json\r\n");
     socket.write("Transfer-Encoding: chunked\r\n\r\n");
     const piece = `10000\r\n${"x".repeat(0x10000)}\r\n`;
     for (let count = 0; count < 17; count++) socket.write(piece);
     await closed;
-    expect(said()).to.match(/^HTTP\/1\.1 413 /);
+    expect(output()).to.match(/^HTTP\/1\.1 413 /);
     expect(sample.forgotten).to.deep.equal([]);
   });
 

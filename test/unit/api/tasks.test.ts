@@ -49,10 +49,10 @@ describe("GET /v1/tasks", () => {
   }
 
   it("paginates", () => {
-    const ask = sample();
-    const first = ask("limit=3");
+    const request = sample();
+    const first = request("limit=3");
     expect(first).to.include({ total: 4, next: "F-0000/c" });
-    expect(ask(`limit=3&after=${first.next}`).tasks.map(({ id }) => id)).to.deep.equal(["a"]);
+    expect(request(`limit=3&after=${first.next}`).tasks.map(({ id }) => id)).to.deep.equal(["a"]);
   });
 
   it("rejects an unknown filter", () => {

@@ -11,19 +11,19 @@ function task(number: number, label: string, more: Partial<Parameters<typeof sam
 }
 
 async function node(...facts: readonly Fact[]): Promise<VipNode> {
-  const made = new VipNode(facts.map((fact) => ({ type: "put", fact })));
-  await made.clock.advance(1000);
-  return made;
+  const vipNode = new VipNode(facts.map((fact) => ({ type: "put", fact })));
+  await vipNode.clock.advance(1000);
+  return vipNode;
 }
 
-async function ask(made: VipNode, query = "") {
-  return [...(await listVipEntries(made.running(), made.clock.now(), new URLSearchParams(query)))];
+async function request(vipNode: VipNode, query = "") {
+  return [...(await listVipEntries(vipNode.running(), vipNode.clock.now(), new URLSearchParams(query)))];
 }
 
 describe("GET /v1/vips", () => {
   it("returns the DC/OS format plus weights, tasks and kernel state", async () => {
-    const made = await node(task(1, "/app:80"), task(2, "/app:80", { health: "unhealthy" }), task(3, "10.1.2.3:443"));
-    expect(await ask(made)).to.deep.equal([
+    const vipNode = await node(task(1, "/app:80"), task(2, "/app:80", { health: "unhealthy" }), task(3, "10.1.2.3:443"));
+    expect(await request(vipNode)).to.deep.equal([
       {
         vip: "10.1.2.3:443",
         protocol: "tcp",
@@ -54,9 +54,9 @@ describe("GET /v1/vips", () => {
   });
 
   it("filters by name, zone, address and port", async () => {
-    const made = await node(task(1, "/app:80"), task(2, "/app:81"), task(3, "10.1.2.3:443"));
+    const vipNode = await node(task(1, "/app:80"), task(2, "/app:81"), task(3, "10.1.2.3:443"));
     const found = async (vip: string): Promise<string[]> =>
-      (await ask(made, `vip=${vip}`)).map((each) => each.vip.replace(/^app\..*:/, "app:"));
+      (await request(vipNode, `vip=${vip}`)).map((each) => each.vip.replace(/^app\..*:/, "app:"));
     expect(await found("app.marathon")).to.deep.equal(["app:80", "app:81"]);
     expect(await found("app.marathon.l4lb.thisdcos.directory:81")).to.deep.equal(["app:81"]);
     expect(await found("11.0.0.189:80")).to.deep.equal(["app:80"]);
@@ -65,17 +65,17 @@ describe("GET /v1/vips", () => {
   });
 
   it("includes backend counters on request", async () => {
-    const made = await node(task(1, "/app:80"));
-    expect((await ask(made, "counters=yes"))[0]?.backend[0]?.counters).to.deep.equal({ active: 1, total: 2 });
-    expect((await ask(made))[0]?.backend[0]).not.to.have.property("counters");
+    const vipNode = await node(task(1, "/app:80"));
+    expect((await request(vipNode, "counters=yes"))[0]?.backend[0]?.counters).to.deep.equal({ active: 1, total: 2 });
+    expect((await request(vipNode))[0]?.backend[0]).not.to.have.property("counters");
   });
 
   it("explains why a service is missing from the kernel", async () => {
-    const made = await node();
-    made.dataplane.refuses.add("tcp 11.0.0.189:80");
-    made.say({ type: "put", fact: task(1, "/app:80") });
-    await made.clock.advance(100);
-    expect((await ask(made))[0]?.addresses).to.deep.equal([
+    const vipNode = await node();
+    vipNode.dataplane.refuses.add("tcp 11.0.0.189:80");
+    vipNode.applyFacts({ type: "put", fact: task(1, "/app:80") });
+    await vipNode.clock.advance(100);
+    expect((await request(vipNode))[0]?.addresses).to.deep.equal([
       {
         ip: "11.0.0.189",
         kernel: "refused",

@@ -56,7 +56,7 @@ describe("the manual", () => {
     const whole = calls.filter((args) => !args.some((arg) => PLACEHOLDER.test(arg)));
     if (whole.length === 0) continue;
     it(`uses valid commands and options in ${page}`, () => {
-      const wrong = whole.flatMap((args) => {
+      const invalid = whole.flatMap((args) => {
         const errors: string[] = [];
         const program = buildCommandTree(createApp({ line: () => {}, note: (text) => errors.push(text) }, {}), args);
         for (const command of program.commands) disableActions(command);
@@ -67,7 +67,7 @@ describe("the manual", () => {
           return [`dcos-net ${args.join(" ")}: ${errors[0] ?? error}`];
         }
       });
-      expect(wrong).to.deep.equal([]);
+      expect(invalid).to.deep.equal([]);
     });
   }
 });

@@ -47,7 +47,7 @@ describe("the command line", () => {
     expect(nested.notes).to.include("(Did you mean down?)");
   });
 
-  for (const [args, said] of [
+  for (const [args, message] of [
     [[], "Usage: dcos-net"],
     [["lab"], "Usage: dcos-net lab"],
     [["lab", "run", "--node", "1", "--name", "a"], "missing required argument 'command'"],
@@ -74,11 +74,11 @@ describe("the command line", () => {
     it(`rejects \`${["dcos-net", ...args].join(" ")}\` as a usage error`, async () => {
       const { status, notes } = await run(args);
       expect(status).to.equal(2);
-      expect(notes).to.include(said);
+      expect(notes).to.include(message);
     });
   }
 
-  for (const [typed, meant] of [
+  for (const [typed, expected] of [
     ["get nodes", "node ls"],
     ["get pods -o wide", "task ls"],
     ["--config x.json describe service web", "vip ls"],
@@ -92,7 +92,7 @@ describe("the command line", () => {
     it(`suggests the equivalent of \`dcos-net ${typed}\``, async () => {
       const { status, notes } = await run(typed.split(" "));
       expect(status).to.equal(2);
-      expect(notes).to.match(new RegExp(`Did you mean .*${meant}`));
+      expect(notes).to.match(new RegExp(`Did you mean .*${expected}`));
     });
   }
 
@@ -115,7 +115,7 @@ describe("the command line", () => {
     expect((await run(["version", "-o", "yaml"])).notes).to.include("Allowed choices are text, json");
   });
 
-  for (const [args, said] of [
+  for (const [args, message] of [
     [["node", "ls", "--jsno"], undefined],
     [["node", "ls", "--json", "--al"], "unknown option '--al'"],
     [["overlay", "explain", "9.0.0", "-o", "json"], "9.0.0"],
@@ -123,11 +123,11 @@ describe("the command line", () => {
     [["node", "--json"], "unknown option '--json'"],
     [["config", "explain", "dokcer", "--json"], 'did you mean "docker"?'],
   ] as const) {
-    it(`reports the error in \`${args.join(" ")}\` ${said === undefined ? "as text" : "in JSON"}, with status 2`, async () => {
+    it(`reports the error in \`${args.join(" ")}\` ${message === undefined ? "as text" : "in JSON"}, with status 2`, async () => {
       const { status, output, notes } = await run(args);
       expect([status, output]).to.deep.equal([2, ""]);
-      if (said === undefined) expect(notes).to.include("Did you mean --json?");
-      else expect(JSON.parse(notes).error.said).to.include(said);
+      if (message === undefined) expect(notes).to.include("Did you mean --json?");
+      else expect(JSON.parse(notes).error.said).to.include(message);
     });
   }
 
@@ -158,8 +158,8 @@ describe("the command line", () => {
     for (const [command, words] of leaves(buildCommandTree(createApp(silent, {})), [])) {
       const taken = command.registeredArguments;
       const tooMany = taken.some(({ variadic }) => variadic) ? [] : [...taken.map(() => "1"), "1"];
-      for (const wrong of [["--no-such-option"], tooMany].filter(({ length }) => length > 0))
-        expect((await run([...words, ...wrong])).status, [...words, ...wrong].join(" ")).to.equal(2);
+      for (const invalid of [["--no-such-option"], tooMany].filter(({ length }) => length > 0))
+        expect((await run([...words, ...invalid])).status, [...words, ...invalid].join(" ")).to.equal(2);
     }
   });
 

@@ -18,17 +18,17 @@ describe("subnet selection for sample networks", () => {
     writeFileSync(join(cniDir, `${name}.conflist`), JSON.stringify({ cniVersion: "1.0.0", name, plugins: [plugin] }));
   };
   type RouteText = readonly [dst: string, dev: string];
-  const place = (...routes: readonly RouteText[]) => ({
+  const hostWithRoutes = (...routes: readonly RouteText[]) => ({
     files: linuxFiles,
     cniDir,
     kernel: { routes: () => routes.map(([dst, dev]) => ({ dst: parsePrefix(dst), dev })) },
   });
-  const free = (name: string, ...routes: readonly RouteText[]) => formatPrefix(findFreeSubnet(name, place(...routes)));
+  const free = (name: string, ...routes: readonly RouteText[]) => formatPrefix(findFreeSubnet(name, hostWithRoutes(...routes)));
 
   it("gives similar long names distinct bridges, and keeps an existing network's truncated bridge", () => {
     const [front, back, truncated] = ["shop-production-front", "shop-production-back", "cni-shop-produc"];
     const choose = (name: string, subnet: string) =>
-      chooseBridgeName(name, [parsePrefix(subnet)], place(["10.1.0.0/24", truncated]));
+      chooseBridgeName(name, [parsePrefix(subnet)], hostWithRoutes(["10.1.0.0/24", truncated]));
     const fresh = [choose(front, "10.2.0.0/24"), choose(back, "10.3.0.0/24")];
     expect(new Set([...fresh, truncated]).size).to.equal(3);
     expect(fresh.map(({ length }) => length)).to.deep.equal([15, 15]);
@@ -56,7 +56,7 @@ describe("subnet selection for sample networks", () => {
   it("reports a requested subnet that is already in use", () => {
     configure("shop", "10.5.0.0/16");
     const shared = (name: string) =>
-      findSubnetConflicts(name, [parsePrefix("10.5.7.0/24"), parsePrefix("10.6.0.0/24")], place());
+      findSubnetConflicts(name, [parsePrefix("10.5.7.0/24"), parsePrefix("10.6.0.0/24")], hostWithRoutes());
     expect(shared("web")).to.deep.equal(["10.5.7.0/24 is also used by network shop (10.5.0.0/16)"]);
     expect(shared("shop")).to.deep.equal([]);
   });

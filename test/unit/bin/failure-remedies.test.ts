@@ -204,11 +204,11 @@ describe("the suggested fix in an error message", () => {
     ["a forward zone", settings("DNS_FORWARD_ZONES"), "corp.example"],
     ["search domains", settings("DNS_SEARCH"), "a..b"],
   ];
-  for (const [what, use, wrong] of EXAMPLES) {
+  for (const [what, use, invalid] of EXAMPLES) {
     it(`includes a valid example of ${what}`, () => {
       let message = "";
       try {
-        use(wrong);
+        use(invalid);
       } catch (error) {
         message = String(error);
       }

@@ -23,7 +23,7 @@ function facts(epoch: number): Fact[] {
   const ids = ["n1", "n2", "n3"];
   for (const [index, id] of ids.entries()) register(draft, node(id, `10.0.0.${index + 1}`), () => undefined);
   return ids.flatMap((id, index): Fact[] => {
-    const said = nodeFact(id);
+    const fact = nodeFact(id);
     const body = toAssignmentBody(
       buildAssignment(id, draft.records.get(id), [], draft.network, epoch),
       draft.network,
@@ -32,7 +32,7 @@ function facts(epoch: number): Fact[] {
     const addresses = [`10.0.0.${index + 1}`, `fd00::${index + 1}`];
     if (body === undefined) throw new Error("every node here has an assignment");
     return [
-      { ...said, body: { ...said.body, addresses } },
+      { ...fact, body: { ...fact.body, addresses } },
       { kind: "assignment", owner: "n1", key: id, version: epoch, observedAt: 1, body },
     ];
   });

@@ -18,10 +18,10 @@ describe("HostWatch", () => {
     const address = (action: "add" | "delete", text: string, dev = "eth0") =>
       kernel.apply([{ do: `address.${action}`, address: { dev, address: parsePrefix(text), noDad: true } }]);
     for (const text of ["10.0.0.1/24", ...more]) address("add", text);
-    const wish = { advertise: "", toward: [] as string[] };
+    const criteria = { advertise: "", peerAddresses: [] as string[] };
     const route: { source: string | undefined } = { source: undefined };
     const reported: HostFacts[] = [];
-    const addresses = await selectOwnAddresses(kernel, wish);
+    const addresses = await selectOwnAddresses(kernel, criteria);
     const watch = new HostWatch({
       kernel,
       files,
@@ -30,11 +30,11 @@ describe("HostWatch", () => {
       previousAddress: previous === undefined ? undefined : parseIp(previous),
       hasLivePeer: () => peer.isAlive,
       reachesPeer: async () => peer.isReachable,
-      criteria: () => wish,
+      criteria: () => criteria,
       onChange: (facts) => void reported.push(facts),
     });
     const last = () => reported.map((facts) => `${facts.name} ${formatIp(facts.addresses.address)}`).at(-1);
-    return { address, watch, last, files, wish, kernel, route, peer, told: reported };
+    return { address, watch, last, files, criteria, kernel, route, peer, remoteFindings: reported };
   }
 
   it("reports an address change, and a problem while the host has no address", async () => {
@@ -57,8 +57,8 @@ describe("HostWatch", () => {
   });
 
   it("reports the loss of a configured address", async () => {
-    const { address, watch, wish } = await start("web01");
-    wish.advertise = "10.0.0.1";
+    const { address, watch, criteria } = await start("web01");
+    criteria.advertise = "10.0.0.1";
     address("delete", "10.0.0.1/24");
     address("add", "10.0.0.2/24");
     await watch.poll();
@@ -68,7 +68,7 @@ describe("HostWatch", () => {
   /** Starts a node with one peer. `poll` sets the source address of the route to that peer, and polls once. */
   async function startJoined(more: readonly string[] = [], previous?: string) {
     const host = await start("web01", more, previous);
-    host.wish.toward.push("10.0.0.2");
+    host.criteria.peerAddresses.push("10.0.0.2");
     const poll = (source: string | undefined) => {
       host.route.source = source;
       return host.watch.poll();
@@ -79,7 +79,7 @@ describe("HostWatch", () => {
 
   for (const dev of ["docker0", "eth1"]) {
     it(`does not adopt the address of ${dev}, which has no route to a peer, during carrier loss`, async () => {
-      const { address, watch, told: reported, kernel, poll } = await startJoined();
+      const { address, watch, remoteFindings: reported, kernel, poll } = await startJoined();
       kernel.apply([{ do: "link.add", link: { kind: "bridge", name: "docker0", up: true } }]);
       address("add", "172.17.0.1/16", dev);
       address("delete", "10.0.0.1/24");
@@ -109,7 +109,7 @@ describe("HostWatch", () => {
   }
 
   it("keeps a confirmed address if only the route changes", async () => {
-    const { address, told: reported, poll } = await startJoined();
+    const { address, remoteFindings: reported, poll } = await startJoined();
     address("add", "10.1.0.1/24", "eth1");
     await poll("10.1.0.1");
     expect(reported).to.deep.equal([]);
@@ -144,7 +144,7 @@ describe("HostWatch", () => {
   });
 
   it("restores an IPv6 address that returns after the IPv4 address", async () => {
-    const { address, told: reported, poll } = await startJoined(["fd00::1/64"]);
+    const { address, remoteFindings: reported, poll } = await startJoined(["fd00::1/64"]);
     for (const action of ["delete", "add"] as const) {
       address(action, "fd00::1/64");
       await poll("10.0.0.1");
@@ -156,8 +156,8 @@ describe("HostWatch", () => {
   });
 
   it("replaces an address that was guessed at startup once a route to a peer appears", async () => {
-    const { address, watch, last, wish, route } = await start("web01");
-    wish.toward.push("10.1.0.2");
+    const { address, watch, last, criteria, route } = await start("web01");
+    criteria.peerAddresses.push("10.1.0.2");
     await watch.poll();
     address("add", "10.1.0.1/24", "eth1");
     route.source = "10.1.0.1";

@@ -15,7 +15,7 @@ import { eventually } from "../../support/lab.ts";
 import { seededRandom } from "../../support/random.ts";
 import { SEED } from "../../support/seed.ts";
 import { HANG_MS } from "../../support/wait.ts";
-import { quiet } from "../overlay/leader/fixture.ts";
+import { silentLog } from "../overlay/leader/fixture.ts";
 
 const random = seededRandom(SEED);
 
@@ -45,7 +45,7 @@ describe("the node ID", () => {
       keys,
       state: undefined,
       clock: systemClock,
-      log: quiet,
+      log: silentLog,
       randomBytes: (count) => new Uint8Array(count).fill(0xab),
       ...changes,
     });
@@ -54,7 +54,7 @@ describe("the node ID", () => {
   async function member(name: string, seeds: readonly string[] = []): Promise<string> {
     const address = `127.0.0.1:${await freePort()}`;
     const node = new GossipNode({ name, address, seeds, clock: systemClock, random, emit: () => {} });
-    running.push(await startTransport({ node, listen: address, keys, clock: systemClock, log: quiet, randomBytes }));
+    running.push(await startTransport({ node, listen: address, keys, clock: systemClock, log: silentLog, randomBytes }));
     if (seeds.length > 0) await eventually(HANG_MS, async () => node.hasCaughtUp, Boolean);
     return address;
   }

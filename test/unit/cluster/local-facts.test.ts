@@ -7,9 +7,9 @@ import { sampleTask } from "../../support/facts.ts";
 const QUIET = { debug: () => {}, info: () => {}, warn: () => {}, error: () => {} };
 const clock = { now: () => 1_800_000_000_000 };
 
-function facts(former?: LocalFacts): LocalFacts {
-  const state = former && decodeSnapshot(encodeSnapshot(former.state()), "test");
-  return new LocalFacts({ id: "n1", former: state, clock, log: QUIET });
+function facts(previousState?: LocalFacts): LocalFacts {
+  const state = previousState && decodeSnapshot(encodeSnapshot(previousState.state()), "test");
+  return new LocalFacts({ id: "n1", previousState: state, clock, log: QUIET });
 }
 
 function publish({ publisher }: LocalFacts, ...ids: readonly string[]): void {

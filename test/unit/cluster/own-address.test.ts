@@ -16,11 +16,11 @@ function host() {
   return kernel;
 }
 
-const toward: readonly string[] = [];
+const peerAddresses: readonly string[] = [];
 
 async function refusal(advertise: string, kernel = host()): Promise<string> {
   try {
-    await selectOwnAddresses(kernel, { advertise, toward });
+    await selectOwnAddresses(kernel, { advertise, peerAddresses });
   } catch (error) {
     return error instanceof Error ? error.message : "";
   }
@@ -29,7 +29,7 @@ async function refusal(advertise: string, kernel = host()): Promise<string> {
 
 describe("node address selection", () => {
   it("uses the configured address and the IPv6 address on the same link", async () => {
-    expect(await selectOwnAddresses(host(), { advertise: "10.0.0.1", toward })).to.deep.equal({
+    expect(await selectOwnAddresses(host(), { advertise: "10.0.0.1", peerAddresses })).to.deep.equal({
       address: parseIp("10.0.0.1"),
       address6: parseIp("fd00::1"),
     });
@@ -37,9 +37,9 @@ describe("node address selection", () => {
 
   it("uses IPv6 if configured, or if the peers use IPv6 and the host has no IPv4 address", async () => {
     const own = { address: parseIp("fd00::1"), address6: undefined };
-    expect(await selectOwnAddresses(host(), { advertise: "fd00::1", toward })).to.deep.equal(own);
+    expect(await selectOwnAddresses(host(), { advertise: "fd00::1", peerAddresses })).to.deep.equal(own);
     const kernel = host();
-    const others = { advertise: "", toward: ["fd00::2"] };
+    const others = { advertise: "", peerAddresses: ["fd00::2"] };
     expect(await selectOwnAddresses(kernel, others)).to.deep.include({ address: parseIp("10.0.0.1") });
     kernel.apply([{ do: "address.delete", address: { dev: "eth0", address: parsePrefix("10.0.0.1/24") } }]);
     expect(await selectOwnAddresses(kernel, others)).to.deep.equal(own);
@@ -64,7 +64,7 @@ describe("node address selection", () => {
     ["takes a newly configured address", "10.0.0.1", ["10.9.0.2"], undefined, "10.0.0.1"],
   ] as const) {
     it(`at startup, ${situation}`, async () => {
-      const criteria = { advertise, toward: peers };
+      const criteria = { advertise, peerAddresses: peers };
       const { address } = await selectStartupAddresses(host(), criteria, parseIp("10.9.0.1"), async () => source);
       expect(address).to.deep.equal(parseIp(expected));
     });
@@ -77,7 +77,7 @@ describe("node address selection", () => {
       { do: "address.add", address: { dev: "br0", address: parsePrefix("10.0.0.1/24") } },
     ]);
     expect(await refusal("", kernel)).to.not.equal("none");
-    const routed = await selectOwnAddresses(kernel, { advertise: "", toward: ["10.0.0.2"] }, async () => "10.0.0.1");
+    const routed = await selectOwnAddresses(kernel, { advertise: "", peerAddresses: ["10.0.0.2"] }, async () => "10.0.0.1");
     expect(routed.address).to.deep.equal(parseIp("10.0.0.1"));
   });
 
@@ -94,7 +94,7 @@ describe("node address selection", () => {
         { do: "address.add", address: { dev: name, address: parsePrefix(address) } },
       ]);
     }
-    expect(await selectOwnAddresses(kernel, { advertise: "", toward: [] })).to.deep.include({
+    expect(await selectOwnAddresses(kernel, { advertise: "", peerAddresses: [] })).to.deep.include({
       address: parseIp("10.0.0.1"),
     });
     kernel.apply([{ do: "address.add", address: { dev: "eth1", address: parsePrefix("10.1.0.1/24") } }]);

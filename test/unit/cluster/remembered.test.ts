@@ -20,7 +20,7 @@ describe("allocations recovered from the view", () => {
         const view = new FactView();
         for (const [number, each] of roles.entries()) {
           const { id, address, ...rest } = node(`n${number}`, `10.0.0.${number + 1}`);
-          register(draft, { ...rest, id, address, wish: defaultAllocationRequest(each) }, () => undefined);
+          register(draft, { ...rest, id, address, allocationRequest: defaultAllocationRequest(each) }, () => undefined);
           const fact = nodeFact(id);
           view.apply([{ type: "put", fact: { ...fact, body: { ...fact.body, addresses: [formatIp(address)] } } }]);
         }

@@ -15,8 +15,8 @@ describe("static cluster facts", () => {
   it("convert back to the original cluster", () => {
     const [view, wanted] = [new FactView(), cluster("n1", "n2", "n3")];
     view.apply(diffStaticFacts([], buildStaticFacts(wanted, "", 7)));
-    const made = clusterFromFacts(view.snapshot(), "n2", undefined);
-    expect(made).to.deep.equal(wanted);
+    const derived = clusterFromFacts(view.snapshot(), "n2", undefined);
+    expect(derived).to.deep.equal(wanted);
   });
 
   it("pass codec validation", () => {

@@ -5,16 +5,16 @@ import { type TaskAuthority, TaskSources } from "../../../cluster/task-sources.t
 import { changesFromGossip, type GossipedValue } from "../../../facts/gossiped.ts";
 import { Publisher } from "../../../facts/publisher.ts";
 import type { Source, SourceAuthority, SourceSink, TaskEnd } from "../../../facts/sources/source.ts";
-import { keyOfTask, refOf, type Task, taskKey } from "../../../facts/task.ts";
+import { keyOfTask, taskRef, type Task, taskKey } from "../../../facts/task.ts";
 import { FactView } from "../../../facts/view.ts";
 import type { Log } from "../../../lib/log.ts";
 import { nodeFact, sampleTask } from "../../support/facts.ts";
 import { type FakeClock, fakeClock } from "../../support/fake-clock.ts";
 
 /** The actual state of the cluster: the latest state of each task on each Mesos agent. */
-type Truth = ReadonlyMap<string, Task>;
+type TaskSet = ReadonlyMap<string, Task>;
 
-const keyed = (tasks: readonly Task[]): Truth => new Map(tasks.map((task) => [keyOfTask(task), task]));
+const keyed = (tasks: readonly Task[]): TaskSet => new Map(tasks.map((task) => [keyOfTask(task), task]));
 
 /** A Mesos agent or master source whose updates are delayed. */
 class Observer implements Source {
@@ -26,7 +26,7 @@ class Observer implements Source {
   readonly #observer: "node" | "master";
   readonly #agent: string;
   #sink: SourceSink | undefined;
-  #reported: Truth | undefined;
+  #reported: TaskSet | undefined;
   #since: number | undefined;
   #moment = 0;
 
@@ -46,7 +46,7 @@ class Observer implements Source {
 
   async stop(): Promise<void> {}
 
-  knows(): boolean {
+  hasAgent(): boolean {
     return this.#observer === "master" && !this.isBroken && this.isPrompt;
   }
 
@@ -55,8 +55,8 @@ class Observer implements Source {
   }
 
   /** Delivers an earlier state of the cluster, as a poll result or as events. */
-  take(truth: Truth, moment: number, ends: Iterable<Required<TaskEnd>>): void {
-    const seen = [...truth.values()].filter(({ agent }) => this.sees(agent.id));
+  take(actual: TaskSet, moment: number, ends: Iterable<Required<TaskEnd>>): void {
+    const seen = [...actual.values()].filter(({ agent }) => this.sees(agent.id));
     const tasks = keyed(seen.map((task) => ({ ...task, observer: this.#observer })));
     const before = this.#reported;
     this.#reported = tasks;
@@ -67,7 +67,7 @@ class Observer implements Source {
       const removed: TaskEnd[] =
         this.#observer === "master"
           ? [...ends].filter(({ at }) => at > this.#moment && at <= moment)
-          : [...before].flatMap(([key, task]) => (tasks.has(key) ? [] : { ...refOf(task), at: moment }));
+          : [...before].flatMap(([key, task]) => (tasks.has(key) ? [] : { ...taskRef(task), at: moment }));
       const put = [...tasks].flatMap(([key, task]) => (Bun.deepEquals(before.get(key), task) ? [] : task));
       if (put.length + removed.length > 0) this.#sink?.change({ put, removed });
     }
@@ -107,8 +107,8 @@ function startNode(clock: FakeClock, index: number, kinds: readonly ("node" | "m
   });
   const { id: agent, addresses } = agentOf(index);
   const observers = kinds.map((kind) => new Observer(kind, agent));
-  const claim = (speaks: TaskAuthority): void => {
-    const { body } = nodeFact(id, speaks);
+  const claim = (authority: TaskAuthority): void => {
+    const { body } = nodeFact(id, authority);
     publisher.put({ kind: "node", key: id, body: { ...body, addresses } });
     publisher.flush();
   };
@@ -119,9 +119,9 @@ function startNode(clock: FakeClock, index: number, kinds: readonly ("node" | "m
 }
 
 /** Delivers a limited number of pending writes from one node to another. */
-function deliver(from: Node, to: Node, most = Number.POSITIVE_INFINITY): void {
+function deliver(from: Node, to: Node, maxCount = Number.POSITIVE_INFINITY): void {
   const at = to.taken.get(from.id) ?? 0;
-  const next = from.writes.slice(at, at + most);
+  const next = from.writes.slice(at, at + maxCount);
   for (const values of next) to.view.apply(changesFromGossip(from.id, values, refuse));
   to.taken.set(from.id, at + next.length);
 }
@@ -131,11 +131,11 @@ const kindsOf = fc.constantFrom<Kinds[]>(["node"], ["master"], ["node", "master"
 const one = fc.nat(1000);
 const step = fc.oneof(
   { weight: 4, arbitrary: fc.record({ do: fc.constant("change" as const), task: fc.nat(5), ends: fc.boolean() }) },
-  { weight: 6, arbitrary: fc.record({ do: fc.constant("observe" as const), who: one, age: fc.nat(3) }) },
-  { weight: 12, arbitrary: fc.record({ do: fc.constant("deliver" as const), from: one, to: one, most: fc.nat(4) }) },
+  { weight: 6, arbitrary: fc.record({ do: fc.constant("observe" as const), observer: one, age: fc.nat(3) }) },
+  { weight: 12, arbitrary: fc.record({ do: fc.constant("deliver" as const), from: one, to: one, maxCount: fc.nat(4) }) },
   { weight: 2, arbitrary: fc.record({ do: fc.constant("wait" as const), ms: fc.nat(70_000) }) },
   { weight: 1, arbitrary: fc.record({ do: fc.constant("reach" as const), node: one, isBack: fc.boolean() }) },
-  { weight: 1, arbitrary: fc.record({ do: fc.constant("break" as const), who: one, isMended: fc.boolean() }) },
+  { weight: 1, arbitrary: fc.record({ do: fc.constant("break" as const), observer: one, isMended: fc.boolean() }) },
 );
 type Step = typeof step extends fc.Arbitrary<infer S> ? S : never;
 
@@ -143,8 +143,8 @@ type Step = typeof step extends fc.Arbitrary<infer S> ? S : never;
 class World {
   readonly #clock = fakeClock();
   readonly #nodes: readonly Node[];
-  #truth: Truth = new Map();
-  readonly #past: { readonly truth: Truth; readonly moment: number }[] = [];
+  #actual: TaskSet = new Map();
+  readonly #past: { readonly actual: TaskSet; readonly moment: number }[] = [];
   /** The last state that each observer saw. An observer never goes back in time. */
   readonly #seen = new Map<Observer, number>();
   readonly #lost = new Set<string>();
@@ -154,16 +154,16 @@ class World {
     this.#nodes = kinds.map((each, index) => startNode(this.#clock, index, each));
     this.#remember();
     for (const { id, view } of this.#nodes) view.subscribe(({ tasks }) => this.#check(id, tasks.removed));
-    for (const who of this.#observers) this.#observe(who, 0);
+    for (const observer of this.#observers) this.#observe(observer, 0);
   }
 
   async take(step: Step): Promise<void> {
     await this.#clock.advance(step.do === "wait" ? step.ms : 1);
     if (step.do === "change") this.#change(step.task, step.ends);
     else if (step.do === "reach") this.#reach(this.#pick(this.#nodes, step.node)?.id ?? "", step.isBack);
-    else if (step.do === "observe") this.#observe(this.#pick(this.#observers, step.who), step.age);
-    else if (step.do === "deliver") this.#deliver(step.from, step.to, step.most);
-    else if (step.do === "break") this.#break(this.#pick(this.#observers, step.who), step.isMended);
+    else if (step.do === "observe") this.#observe(this.#pick(this.#observers, step.observer), step.age);
+    else if (step.do === "deliver") this.#deliver(step.from, step.to, step.maxCount);
+    else if (step.do === "break") this.#break(this.#pick(this.#observers, step.observer), step.isMended);
   }
 
   /** Reconnects all nodes and delivers all updates, including the responses to late ones. */
@@ -172,9 +172,9 @@ class World {
     for (let round = 0; round < 4; round++) {
       await this.#clock.advance(31_000);
       this.#remember();
-      for (const who of this.#observers) {
-        this.#observe(who, 0);
-        who.isPrompt = true;
+      for (const observer of this.#observers) {
+        this.#observe(observer, 0);
+        observer.isPrompt = true;
       }
       for (const from of this.#nodes.keys()) for (const to of this.#nodes.keys()) this.#deliver(from, to);
     }
@@ -182,7 +182,7 @@ class World {
 
   /** Returns the running tasks that at least one observer can see. */
   expected(): string[] {
-    return this.#linesOf(this.#truth.values());
+    return this.#linesOf(this.#actual.values());
   }
 
   /** Returns each node's view of the tasks on observed agents. */
@@ -217,49 +217,49 @@ class World {
 
   #linesOf(tasks: Iterable<Task>): string[] {
     const working = this.#observers.filter(({ isBroken }) => !isBroken);
-    const seen = [...tasks].filter(({ agent }) => working.some((who) => who.sees(agent.id)));
+    const seen = [...tasks].filter(({ agent }) => working.some((observer) => observer.sees(agent.id)));
     return seen.map(({ id, health, at }) => `${id} ${health} ${at}`).sort();
   }
 
-  #break(who: Observer | undefined, isMended: boolean): void {
-    if (who !== undefined) who.isBroken = !isMended;
+  #break(observer: Observer | undefined, isRepaired: boolean): void {
+    if (observer !== undefined) observer.isBroken = !isRepaired;
   }
 
   #check(node: string, removed: readonly { readonly key: string }[]): void {
     if (this.#lost.size > 0) return;
-    for (const { key } of removed) expect(this.#truth.has(key), `${key} runs, and ${node} drops it`).to.equal(false);
+    for (const { key } of removed) expect(this.#actual.has(key), `${key} runs, and ${node} drops it`).to.equal(false);
   }
 
   /** Starts a task, changes it, or ends it. */
   #change(number: number, ends: boolean): void {
     const name = `t${number}`;
     const at = this.#clock.now() * 1000;
-    const before = this.#truth.values().find((task) => task.name === name);
+    const before = this.#actual.values().find((task) => task.name === name);
     const health = before?.health === "healthy" ? "unhealthy" : "healthy";
     const agent = agentOf(number % this.#nodes.length);
     const after = sampleTask({ id: before?.id ?? `${name}.${at}`, name, agent, health, at });
-    const others = [...this.#truth.values()].filter((task) => task !== before);
+    const others = [...this.#actual.values()].filter((task) => task !== before);
     const isEnd = before !== undefined && ends;
-    if (isEnd) this.#ends.push({ ...refOf(before), at });
-    this.#truth = keyed(isEnd ? others : [...others, after]);
+    if (isEnd) this.#ends.push({ ...taskRef(before), at });
+    this.#actual = keyed(isEnd ? others : [...others, after]);
     this.#remember();
   }
 
   #remember(): void {
-    this.#past.push({ truth: this.#truth, moment: this.#clock.now() * 1000 });
+    this.#past.push({ actual: this.#actual, moment: this.#clock.now() * 1000 });
   }
 
-  #observe(who: Observer | undefined, age: number): void {
-    if (who === undefined || who.isBroken) return;
-    const index = Math.max(this.#seen.get(who) ?? 0, this.#past.length - 1 - age);
-    this.#seen.set(who, index);
+  #observe(observer: Observer | undefined, age: number): void {
+    if (observer === undefined || observer.isBroken) return;
+    const index = Math.max(this.#seen.get(observer) ?? 0, this.#past.length - 1 - age);
+    this.#seen.set(observer, index);
     const state = this.#past[index];
-    if (state !== undefined) who.take(state.truth, state.moment, this.#ends);
+    if (state !== undefined) observer.take(state.actual, state.moment, this.#ends);
   }
 
-  #deliver(from: number, to: number, most?: number): void {
+  #deliver(from: number, to: number, maxCount?: number): void {
     const [sender, reader] = [this.#pick(this.#nodes, from), this.#pick(this.#nodes, to)];
-    if (sender !== undefined && reader !== undefined && sender !== reader) deliver(sender, reader, most);
+    if (sender !== undefined && reader !== undefined && sender !== reader) deliver(sender, reader, maxCount);
   }
 
   #reach(owner: string, isBack: boolean): void {
@@ -292,10 +292,10 @@ describe("task updates from multiple sources", () => {
       [[], ["node"], ["node", "master"]],
       [
         { do: "change", task: 1, ends: false },
-        { do: "observe", who: 0, age: 0 },
+        { do: "observe", observer: 0, age: 0 },
         { do: "change", task: 1, ends: true },
-        { do: "break", who: 0, isMended: false },
-        { do: "observe", who: 2, age: 0 },
+        { do: "break", observer: 0, isMended: false },
+        { do: "observe", observer: 2, age: 0 },
         // The master's node forgets the end before the stale report arrives, so only the audit can remove the task.
         { do: "wait", ms: 31_000 },
       ],
@@ -321,24 +321,24 @@ describe("task updates from multiple sources", () => {
   it("stay published across a source restart until the sources deliver full task lists", async () => {
     const clock = fakeClock();
     const { view, sources, member } = startNode(clock, 0, ["node"]);
-    const tell = (observer: Observer, ids: readonly string[], moment: number): void => {
+    const report = (observer: Observer, ids: readonly string[], moment: number): void => {
       observer.take(keyed(ids.map((id) => sampleTask({ id, agent: agentOf(0), at: 1 }))), moment, []);
     };
     const [first, second] = [new Observer("node", "S0"), new Observer("node", "S0")];
     await sources.stop();
     const begin = (observer: Observer): TaskSources => {
       const options = { sources: [observer], member, clock, log: SILENT, claim: () => {} };
-      const begun = new TaskSources(options);
-      begun.start();
-      return begun;
+      const restarted = new TaskSources(options);
+      restarted.start();
+      return restarted;
     };
     const names = (): string[] => [...view.snapshot().tasks.values()].map(({ body }) => body.id).sort();
     const before = begin(first);
-    tell(first, ["a", "b"], 2);
+    report(first, ["a", "b"], 2);
     await before.stop();
     const after = begin(second);
     expect(names()).to.deep.equal(["a", "b"]);
-    tell(second, ["b", "c"], 3);
+    report(second, ["b", "c"], 3);
     expect(names()).to.deep.equal(["b", "c"]);
     await after.stop();
   });
@@ -347,7 +347,7 @@ describe("task updates from multiple sources", () => {
     const clock = fakeClock();
     const { view, observers, sources } = startNode(clock, 0, ["node"]);
     const [own] = observers;
-    const some = (from: number, to: number): Truth => {
+    const some = (from: number, to: number): TaskSet => {
       const numbers = Array.from({ length: to - from }, (_, index) => from + index);
       return keyed(numbers.map((number) => sampleTask({ id: `t.${number}`, agent: agentOf(0), at: 1 })));
     };

@@ -14,7 +14,7 @@ import {
   type ConfigObject,
   child,
   field,
-  listOf,
+  readList,
   optional,
   parseConfig,
   parseObject,
@@ -187,7 +187,7 @@ describe("decoders", () => {
   });
 });
 
-describe("optional, required, child and listOf", () => {
+describe("optional, required, child and readList", () => {
   const config = section({ ipam: { Ranges: [[{ subnet: 5 }]] }, empty: "" });
 
   it("report the full path of an invalid value", () => {
@@ -202,6 +202,6 @@ describe("optional, required, child and listOf", () => {
       "cannot read empty: the key is missing",
     );
     expect(child(config, "none")).to.deep.equal({ at: "none", fields: {} });
-    expect(listOf(config, "none", asText)).to.deep.equal([]);
+    expect(readList(config, "none", asText)).to.deep.equal([]);
   });
 });

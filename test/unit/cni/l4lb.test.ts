@@ -97,14 +97,14 @@ describe("the l4lb plugin", () => {
   });
 
   it("detects a missing registration or device on CHECK", () => {
-    for (const harm of [
+    for (const damage of [
       () => rmSync(join(directory, "c1")),
       () => writeFileSync(join(directory, "c1"), "/run/netns/other"),
       (kernel: FakeKernel) => container(kernel).apply([{ do: "link.delete", dev: "minuteman" }]),
     ]) {
       const kernel = cniMachine();
       run(kernel, "ADD", chained());
-      harm(kernel);
+      damage(kernel);
       expect(errorOf(run(kernel, "CHECK", chained())).code).to.equal(114);
     }
   });
@@ -120,13 +120,13 @@ describe("the l4lb plugin", () => {
   });
 
   it("rejects unsupported and invalid configurations before making changes", () => {
-    const wrong: readonly [object, number][] = [
+    const invalid: readonly [object, number][] = [
       [chained({ spartan: true }), 2],
       [chained({ prevResult: undefined }), 7],
       [chained({ minuteman: { path: "relative" } }), 7],
       [chained({ minuteman: { enable: "yes" } }), 7],
     ];
-    for (const [stdin, code] of wrong) {
+    for (const [stdin, code] of invalid) {
       const kernel = cniMachine();
       expect(errorOf(run(kernel, "ADD", stdin)).code, JSON.stringify(stdin)).to.equal(code);
       expect(container(kernel).link("minuteman")).to.equal(undefined);

@@ -78,9 +78,9 @@ describe("readRuntimeRequest", () => {
     ["runtimeConfig.mac", { runtimeConfig: { mac: "x" } }],
     ["args.cni.ips", { args: { cni: { ips: "10.1.0.5" } } }],
   ];
-  for (const [place, fields] of bad) {
+  for (const [fieldPath, fields] of bad) {
     it(`rejects ${JSON.stringify(fields)}`, () => {
-      expect(netErrorOf(() => runtime(fields)).message).to.contain(`cannot read ${place}: `);
+      expect(netErrorOf(() => runtime(fields)).message).to.contain(`cannot read ${fieldPath}: `);
     });
   }
 });
@@ -130,9 +130,9 @@ describe("readMesosNetworkInfo", () => {
     ["network_info.ip_addresses[0].ip_address", { ip_addresses: [{ ip_address: "x" }] }],
     ["network_info.labels.labels[0].key", { labels: { labels: [{}] } }],
   ];
-  for (const [place, info] of bad) {
+  for (const [fieldPath, info] of bad) {
     it(`rejects ${JSON.stringify(info)}`, () => {
-      expect(netErrorOf(() => mesos(info)).message).to.contain(`cannot read args.org.apache.mesos.${place}: `);
+      expect(netErrorOf(() => mesos(info)).message).to.contain(`cannot read args.org.apache.mesos.${fieldPath}: `);
     });
   }
 });

@@ -182,9 +182,9 @@ describe("readResult", () => {
     ["dns", { dns: [] }],
     ["dns.nameservers", { dns: { nameservers: "10.1.0.1" } }],
   ];
-  for (const [place, document] of bad) {
+  for (const [fieldPath, document] of bad) {
     it(`rejects ${JSON.stringify(document)}`, () => {
-      expect(netErrorOf(() => read(document, "1.0.0")).message).to.contain(`cannot read ${place}: `);
+      expect(netErrorOf(() => read(document, "1.0.0")).message).to.contain(`cannot read ${fieldPath}: `);
     });
   }
 
@@ -266,22 +266,22 @@ describe("a result round trip through another version", () => {
       routes: fc.array(either(route), { maxLength: 4 }),
       dns: fc.record({ nameservers: words, domain: optional(word), search: words, options: words }),
     })
-    .chain((made) =>
-      fc.array(fc.nat(3), { minLength: made.ips.length, maxLength: made.ips.length }).map((indexes) => ({
-        ...made,
-        ips: made.ips.map((one, at) => {
+    .chain((created) =>
+      fc.array(fc.nat(3), { minLength: created.ips.length, maxLength: created.ips.length }).map((indexes) => ({
+        ...created,
+        ips: created.ips.map((one, at) => {
           const index = indexes[at] ?? 0;
-          return { ...one, interface: index < made.interfaces.length ? index : undefined };
+          return { ...one, interface: index < created.interfaces.length ? index : undefined };
         }),
       })),
     );
-  const through = (made: Result, version: CniVersion) => read(JSON.parse(formatResult(made, version)), version);
+  const through = (created: Result, version: CniVersion) => read(JSON.parse(formatResult(created, version)), version);
 
   it("keeps everything in 1.1.0", () => {
     fc.assert(
-      fc.property(result, (made) => {
-        const { dns, ...rest } = through(made, "1.1.0");
-        const { dns: before, ...expected } = made;
+      fc.property(result, (created) => {
+        const { dns, ...rest } = through(created, "1.1.0");
+        const { dns: before, ...expected } = created;
         expect(rest).to.deep.equal(expected);
         expect(JSON.stringify(dns)).to.equal(JSON.stringify(before));
       }),
@@ -289,17 +289,17 @@ describe("a result round trip through another version", () => {
   });
 
   it("loses only mtu, socketPath and pciID of interfaces from 0.3.0 to 1.0.0", () => {
-    const plain = result.map((made) => ({
-      ...made,
-      interfaces: made.interfaces.map((one) => ({ ...one, mtu: undefined, socketPath: undefined, pciID: undefined })),
+    const plain = result.map((created) => ({
+      ...created,
+      interfaces: created.interfaces.map((one) => ({ ...one, mtu: undefined, socketPath: undefined, pciID: undefined })),
     }));
     fc.assert(
-      fc.property(plain, fc.constantFrom<CniVersion>("0.3.0", "0.3.1", "0.4.0", "1.0.0"), (made, version) => {
-        const { interfaces, ips, routes } = through(made, version);
+      fc.property(plain, fc.constantFrom<CniVersion>("0.3.0", "0.3.1", "0.4.0", "1.0.0"), (created, version) => {
+        const { interfaces, ips, routes } = through(created, version);
         expect({ interfaces, ips, routes }).to.deep.equal({
-          interfaces: made.interfaces,
-          ips: made.ips,
-          routes: made.routes,
+          interfaces: created.interfaces,
+          ips: created.ips,
+          routes: created.routes,
         });
       }),
     );
@@ -310,20 +310,20 @@ describe("a result round trip through another version", () => {
       fc.property(
         result.filter(({ ips }) => ips.length > 0),
         fc.constantFrom(...OLD),
-        (made, version) => {
+        (created, version) => {
           const firsts = ([4, 6] as const).flatMap(
-            (family) => made.ips.find((one) => one.address.ip.family === family) ?? [],
+            (family) => created.ips.find((one) => one.address.ip.family === family) ?? [],
           );
           const families = firsts.map((one) => one.address.ip.family);
-          const after = through(made, version);
+          const after = through(created, version);
           expect(after.ips.map((one) => one.address)).to.deep.equal(firsts.map((one) => one.address));
           expect(after.ips.map((one) => one.gateway)).to.deep.equal(firsts.map((one) => one.gateway));
           expect(after.routes.map(({ dst, gw }) => ({ dst, gw }))).to.deep.equal(
             families.flatMap((family) =>
-              made.routes.filter((one) => one.dst.ip.family === family).map(({ dst, gw }) => ({ dst, gw })),
+              created.routes.filter((one) => one.dst.ip.family === family).map(({ dst, gw }) => ({ dst, gw })),
             ),
           );
-          expect(formatResult(after, version)).to.equal(formatResult(made, version));
+          expect(formatResult(after, version)).to.equal(formatResult(created, version));
         },
       ),
     );

@@ -17,7 +17,7 @@ function call(input: CallInput, overrides: Partial<Plugin> = {}) {
 }
 
 /** Captures the call that the plugin receives. */
-function handed(input: CallInput): Call {
+function toCall(input: CallInput): Call {
   const calls: Call[] = [];
   const keep = (one: Call) => void calls.push(one);
   call(input, {
@@ -207,7 +207,7 @@ describe("serve", () => {
 
     it("passes the validated runtime input to the plugin", () => {
       const stdin = '{"NAME":"net", "CNIVERSION":"1.0.0", "other":1}';
-      const one = handed({ stdin, env: { CNI_ARGS: "IP=10.1.0.5" } });
+      const one = toCall({ stdin, env: { CNI_ARGS: "IP=10.1.0.5" } });
       expect(one).to.include({
         verb: "ADD",
         containerId: "c1",
@@ -226,7 +226,7 @@ describe("serve", () => {
 
     it("passes no namespace to DEL if it is unset or deleted", () => {
       for (const path of [undefined, "", "/run/netns/gone"]) {
-        expect(handed({ env: { CNI_COMMAND: "DEL", CNI_NETNS: path } }).netns).to.equal(undefined);
+        expect(toCall({ env: { CNI_COMMAND: "DEL", CNI_NETNS: path } }).netns).to.equal(undefined);
       }
     });
 
@@ -301,10 +301,10 @@ describe("serve", () => {
 
     it("passes the attachments to the plugin", () => {
       const list = [{ containerID: "c1", ifname: "eth0" }];
-      expect(handed(gc({ "cni.dev/valid-attachments": list })).attachments).to.deep.equal([
+      expect(toCall(gc({ "cni.dev/valid-attachments": list })).attachments).to.deep.equal([
         { containerId: "c1", ifname: "eth0" },
       ]);
-      expect(handed(gc({ "cni.dev/valid-attachments": null })).attachments).to.deep.equal([]);
+      expect(toCall(gc({ "cni.dev/valid-attachments": null })).attachments).to.deep.equal([]);
     });
   });
 

@@ -56,8 +56,8 @@ describe("requireVerb", () => {
 describe("isAtLeast", () => {
   it("orders the versions as they were released", () => {
     for (const [index, version] of CNI_VERSIONS.entries()) {
-      for (const [other, least] of CNI_VERSIONS.entries()) {
-        expect(isAtLeast(version, least)).to.equal(index >= other);
+      for (const [other, min] of CNI_VERSIONS.entries()) {
+        expect(isAtLeast(version, min)).to.equal(index >= other);
       }
     }
   });

@@ -16,14 +16,14 @@ import { DockerPlugin, OVERLAYS } from "../../support/docker-plugin.ts";
 
 const GENERIC = "com.docker.network.generic";
 /** The node of {@link OVERLAYS}. */
-const PLACE = { v4: "9.0.1", v6: "fd01:b::1:8000:0" };
-const LIFE = lifecycleCalls(PLACE, 28);
-const CREATE_NETWORK = createNetworkCall(PLACE, 28);
-const CREATE_ENDPOINT = createEndpointCall(PLACE);
-const [V4] = poolData(PLACE);
+const PREFIXES = { v4: "9.0.1", v6: "fd01:b::1:8000:0" };
+const LIFECYCLE = lifecycleCalls(PREFIXES, 28);
+const CREATE_NETWORK = createNetworkCall(PREFIXES, 28);
+const CREATE_ENDPOINT = createEndpointCall(PREFIXES);
+const [V4] = poolData(PREFIXES);
 const POOL4 = "dcos,9.0.1.128/25";
-const BEFORE_JOIN = LIFE.findIndex(([method]) => method === "NetworkDriver.Join");
-const BEFORE_LEAVE = LIFE.findIndex(([method]) => method === "NetworkDriver.Leave");
+const BEFORE_JOIN = LIFECYCLE.findIndex(([method]) => method === "NetworkDriver.Join");
+const BEFORE_LEAVE = LIFECYCLE.findIndex(([method]) => method === "NetworkDriver.Leave");
 
 describe("the Docker drivers on their socket", () => {
   let plugin: DockerPlugin;
@@ -33,8 +33,8 @@ describe("the Docker drivers on their socket", () => {
   });
   afterEach(() => plugin.close());
 
-  async function live(upTo: number = LIFE.length): Promise<void> {
-    for (const [method, body] of LIFE.slice(0, upTo)) expect((await plugin.call(method, body)).status).to.equal(200);
+  async function live(upTo: number = LIFECYCLE.length): Promise<void> {
+    for (const [method, body] of LIFECYCLE.slice(0, upTo)) expect((await plugin.call(method, body)).status).to.equal(200);
   }
   const tableNames = () =>
     ["dcos_host_ports", "dcos_masquerade"].filter((name) => plugin.kernel.nftables.chains("ip", name) !== undefined);
@@ -49,7 +49,7 @@ describe("the Docker drivers on their socket", () => {
 
   for (const release of RECORDED) {
     it(`replay a recorded Docker ${release} lifecycle exactly and leave no resources behind`, async () => {
-      for (const [method, body, reply] of lifecycleCalls(PLACE, release)) {
+      for (const [method, body, reply] of lifecycleCalls(PREFIXES, release)) {
         expect({ method, ...(await plugin.call(method, body)) }).to.deep.equal({ method, status: 200, body: reply });
       }
       expectNothing();
@@ -65,7 +65,7 @@ describe("the Docker drivers on their socket", () => {
   });
 
   it("return the same responses if every call is repeated", async () => {
-    for (const [method, body, reply] of LIFE) {
+    for (const [method, body, reply] of LIFECYCLE) {
       const first = await plugin.call(method, body);
       expect(first.body).to.deep.equal(reply);
       // A repeated address request would correctly allocate a different address.
@@ -89,7 +89,7 @@ describe("the Docker drivers on their socket", () => {
   });
 
   it("resume after a restart between any two calls", async () => {
-    for (const [method, body, reply] of LIFE) {
+    for (const [method, body, reply] of LIFECYCLE) {
       expect((await plugin.call(method, body)).body, method).to.deep.equal(reply);
       await plugin.restart();
     }
@@ -97,7 +97,7 @@ describe("the Docker drivers on their socket", () => {
   });
 
   it("keep a network record until its bridge is deleted, so that an interrupted removal can resume", async () => {
-    const deletion = LIFE.findIndex(([method]) => method === "NetworkDriver.DeleteNetwork");
+    const deletion = LIFECYCLE.findIndex(([method]) => method === "NetworkDriver.DeleteNetwork");
     await live(deletion);
     const { kernel } = plugin;
     const attempt = kernel.attempt.bind(kernel);
@@ -105,11 +105,11 @@ describe("the Docker drivers on their socket", () => {
       if (operations.some((each) => each.do === "link.delete")) throw new Error("broken off");
       return attempt(operations);
     };
-    const [method = "", body] = LIFE[deletion] ?? [];
+    const [method = "", body] = LIFECYCLE[deletion] ?? [];
     expect((await plugin.call(method, body)).body).to.have.property("Err");
     expect(plugin.driver.store.networks()).to.have.length(1);
     kernel.attempt = attempt;
-    for (const [each, its] of LIFE.slice(deletion)) expect((await plugin.call(each, its)).status).to.equal(200);
+    for (const [each, its] of LIFECYCLE.slice(deletion)) expect((await plugin.call(each, its)).status).to.equal(200);
     expectNothing();
   });
 
@@ -207,10 +207,10 @@ describe("the Docker drivers on their socket", () => {
   it("reject calls without a body, except EndpointOperInfo", async () => {
     await live(BEFORE_LEAVE);
     const before = plugin.state();
-    for (const [method, body] of LIFE) {
-      const asked = await plugin.call(method, "");
+    for (const [method, body] of LIFECYCLE) {
+      const response = await plugin.call(method, "");
       const expected = body === undefined || method === "NetworkDriver.EndpointOperInfo" ? 200 : 400;
-      expect(asked.status, method).to.equal(expected);
+      expect(response.status, method).to.equal(expected);
     }
     expect(plugin.state()).to.equal(before);
   });
@@ -219,7 +219,7 @@ describe("the Docker drivers on their socket", () => {
     await live(BEFORE_JOIN);
     const before = [plugin.state(), names().join()];
     const generic = (options: object) => ({ ...CREATE_NETWORK, Options: { [GENERIC]: options } });
-    const wrong: readonly (readonly [method: string, body: object | string, said: string])[] = [
+    const invalid: readonly (readonly [method: string, body: object | string, said: string])[] = [
       ["NetworkDriver.Join", "", "the request has no body"],
       ["NetworkDriver.Join", "{", "cannot decode"],
       ["NetworkDriver.Join", "[]", "not an object"],
@@ -259,10 +259,10 @@ describe("the Docker drivers on their socket", () => {
         "9.0.1.129",
       ],
     ];
-    for (const [method, request, said] of wrong) {
+    for (const [method, request, message] of invalid) {
       const { status, body } = await plugin.call(method, request);
-      expect(status, `${method} ${said}`).to.equal(400);
-      expect(body["Err"]).to.include(said).and.to.equal(body["Error"]);
+      expect(status, `${method} ${message}`).to.equal(400);
+      expect(body["Err"]).to.include(message).and.to.equal(body["Error"]);
     }
     expect([plugin.state(), names().join()]).to.deep.equal(before);
   });

@@ -11,7 +11,7 @@ describe("the Docker plugin socket", () => {
   });
   afterEach(() => plugin.close());
 
-  const ask = (path: string, init: RequestInit = {}) => fetch(`http://plugin/${path}`, { unix: plugin.path, ...init });
+  const request = (path: string, init: RequestInit = {}) => fetch(`http://plugin/${path}`, { unix: plugin.path, ...init });
 
   it("is accessible only to its owner", () => {
     expect(statSync(plugin.path).mode & 0o777).to.equal(0o600);
@@ -19,7 +19,7 @@ describe("the Docker plugin socket", () => {
 
   it("accepts the Host header of every Docker version", async () => {
     for (const Host of ["plugin.moby.localhost", "%2Frun%2Fdocker%2Fplugins%2Fdcos.sock", "api.moby.localhost", ""]) {
-      const response = await ask("Plugin.Activate", { method: "POST", headers: { Host } });
+      const response = await request("Plugin.Activate", { method: "POST", headers: { Host } });
       expect(response.status, Host).to.equal(200);
     }
   });
@@ -31,7 +31,7 @@ describe("the Docker plugin socket", () => {
       ["a/b", { method: "POST" }],
       ["NetworkDriver.Unheard", { method: "POST", body: "{}" }],
     ] as const) {
-      const response = await ask(path, init);
+      const response = await request(path, init);
       expect(response.status, path).to.equal(404);
       expect(await response.json())
         .to.have.property("Err")
@@ -40,13 +40,13 @@ describe("the Docker plugin socket", () => {
   });
 
   it("rejects an oversized body and keeps serving", async () => {
-    const response = await ask("NetworkDriver.Join", { method: "POST", body: `"${"x".repeat(2 << 20)}"` });
+    const response = await request("NetworkDriver.Join", { method: "POST", body: `"${"x".repeat(2 << 20)}"` });
     expect(response.status).to.equal(413);
     expect((await plugin.call("Plugin.Activate")).status).to.equal(200);
   });
 
   it("replaces a stale socket file but preserves a newer process's socket", async () => {
-    const path = `${plugin.folder}/left.sock`;
+    const path = `${plugin.directory}/left.sock`;
     writeFileSync(path, "");
     const answer = () => Promise.resolve({ status: 200, body: {} });
     const first = openPluginSocket(path, answer);

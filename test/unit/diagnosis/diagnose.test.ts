@@ -26,10 +26,10 @@ describe("diagnose", () => {
   });
 
   it("suppresses consequences only within the cause's scope", () => {
-    const cause = row("cut", { scope: "n2" }, { hides: ["lossy"] });
+    const cause = row("cut", { scope: "n2" }, { suppresses: ["lossy"] });
     expect(kindsOf([row("lossy", { scope: "n2" }), cause])).to.deep.equal(["cut"]);
     expect(kindsOf([row("lossy", { scope: "n3" }), cause])).to.deep.equal(["lossy", "cut"]);
-    const general = row("cut", {}, { hides: ["lossy"] });
+    const general = row("cut", {}, { suppresses: ["lossy"] });
     expect(kindsOf([row("lossy", { scope: "n3" }), general])).to.deep.equal(["cut"]);
   });
 

@@ -1,6 +1,6 @@
 import { expect } from "chai";
 import fc from "fast-check";
-import { encodeName, isUnder, parentOf, parseName, readName } from "../../../dns/name.ts";
+import { encodeName, isUnder, parentName, parseName, readName } from "../../../dns/name.ts";
 
 describe("a name", () => {
   it("round-trips with arbitrary label bytes", () => {
@@ -40,7 +40,7 @@ describe("a name", () => {
     expect(isUnder("a.mesos", "mesos")).to.equal(true);
     expect(isUnder("mesos", "mesos")).to.equal(true);
     expect(isUnder("amesos", "mesos")).to.equal(false);
-    expect(parentOf("a.b.c")).to.equal("b.c");
+    expect(parentName("a.b.c")).to.equal("b.c");
     expect(parseName("A.Mesos.")).to.equal("a.mesos");
   });
 });

@@ -125,7 +125,7 @@ describe("reverse lookups", () => {
     const address = fc.constantFrom("10.1.2.3", "10.1.2.4", "10.9.0.1", "fd00::1", "fd00::1:1", "192.168.0.1");
     const number = fc.integer({ min: 0, max: 2 });
     const range = fc.constantFrom("10.0.0.0/8", "10.1.0.0/16", "10.1.2.0/23", "10.1.2.3/32", "fd00::/64", "fd00::/126");
-    const reported = (key: string, say: (names: Reported) => void) => ({ key, say });
+    const reported = (key: string, apply: (names: Reported) => void) => ({ key, apply });
     const list = fc.uniqueArray(address, { minLength: 1, maxLength: 2 });
     const step = fc.oneof(
       fc.uniqueArray(range, { maxLength: 3 }).map((ranges) => reported("ranges", (names) => names.ranges(ranges))),
@@ -139,8 +139,8 @@ describe("reverse lookups", () => {
     fc.assert(
       fc.property(fc.array(step, { maxLength: 20 }), (steps) => {
         const [long, fresh] = [new Reported(), new Reported()];
-        for (const { say } of steps) say(long);
-        for (const { say } of new Map(steps.map((each) => [each.key, each])).values()) say(fresh);
+        for (const { apply } of steps) apply(long);
+        for (const { apply } of new Map(steps.map((each) => [each.key, each])).values()) apply(fresh);
         expect(long.zones()).to.deep.equal(fresh.zones());
         expect(long.content()).to.deep.equal(fresh.content());
         expect(long.names.zones.counts()).to.deep.equal(fresh.names.zones.counts());

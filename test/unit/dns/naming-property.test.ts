@@ -2,9 +2,9 @@ import { expect } from "chai";
 import fc from "fast-check";
 import { answer } from "../../../dns/answer.ts";
 import { RCODE, TYPE } from "../../../dns/codes.ts";
-import { isUnder, parentOf } from "../../../dns/name.ts";
+import { isUnder, parentName } from "../../../dns/name.ts";
 import { buildDomainAliases, generateRecords, LOCAL_ZONES, type Subject } from "../../../dns/naming.ts";
-import { typeOf } from "../../../dns/record.ts";
+import { recordType } from "../../../dns/record.ts";
 import type { Reply } from "../../../dns/reply.ts";
 import { createDcosZone } from "../../../dns/zone.ts";
 import { Zones } from "../../../dns/zones.ts";
@@ -54,11 +54,11 @@ const subject: fc.Arbitrary<Subject> = fc.oneof(
 /** The known types, one unknown type and the highest non-meta type. */
 const TYPES = [...Object.values(TYPE).filter((type) => type < TYPE.OPT || type === TYPE.ANY), 65, 257, 0xfeff];
 
-function namesAndThoseAbove(zones: Zones): Set<string> {
+function namesWithAncestors(zones: Zones): Set<string> {
   const apexes = new Set(zones.zones().map(({ name }) => name));
   const all = new Set<string>();
   for (const { name } of zones) {
-    for (let each = name; !all.has(each); each = parentOf(each)) {
+    for (let each = name; !all.has(each); each = parentName(each)) {
       all.add(each);
       if (apexes.has(each)) break;
     }
@@ -66,7 +66,7 @@ function namesAndThoseAbove(zones: Zones): Set<string> {
   return all;
 }
 
-function ask(zones: Zones, name: string, type: number, overUdp: boolean): Reply {
+function resolve(zones: Zones, name: string, type: number, overUdp: boolean): Reply {
   const query = { id: 0, flags: 0, name, type, question: new Uint8Array(0), edns: undefined };
   const reply = answer(query, zones, { aliases: buildDomainAliases(), overUdp });
   if (reply === undefined) throw new Error(`${name} is nowhere`);
@@ -75,15 +75,15 @@ function ask(zones: Zones, name: string, type: number, overUdp: boolean): Reply 
 
 /** A response must contain either only records of the requested type or only the zone's SOA. */
 function checkExists(zones: Zones, name: string, type: number, overUdp: boolean): void {
-  const said = `${name} ${type}`;
-  const { rcode, authoritative, answers, authority } = ask(zones, name, type, overUdp);
+  const label = `${name} ${type}`;
+  const { rcode, authoritative, answers, authority } = resolve(zones, name, type, overUdp);
   const [first] = answers;
   // Custom aliases may loop or point to nonexistent names.
   if (isUnder(name, ALIASES) && (first?.data.type === "CNAME" || rcode === RCODE.SERVFAIL)) return;
-  expect([rcode, authoritative], said).to.deep.equal([RCODE.NOERROR, true]);
-  for (const { data } of answers) expect([typeOf(data), TYPE.ANY], said).to.include(type);
+  expect([rcode, authoritative], label).to.deep.equal([RCODE.NOERROR, true]);
+  for (const { data } of answers) expect([recordType(data), TYPE.ANY], label).to.include(type);
   const soas = authority.map(({ name: owner, ttl, data }) => `${owner} ${ttl} ${data.type}`);
-  expect(soas, said).to.deep.equal(first === undefined ? [`${zones.zoneOf(name)?.name} 1 SOA`] : []);
+  expect(soas, label).to.deep.equal(first === undefined ? [`${zones.zoneOf(name)?.name} 1 SOA`] : []);
 }
 
 describe("generated names and their ancestors", () => {
@@ -92,7 +92,7 @@ describe("generated names and their ancestors", () => {
       fc.property(fc.array(subject, { minLength: 1, maxLength: 8 }), fc.boolean(), (subjects, overUdp) => {
         const zones = new Zones([...LOCAL_ZONES, "9.in-addr.arpa", "ip6.arpa"].map(createDcosZone));
         for (const [index, each] of subjects.entries()) zones.put(String(index), generateRecords(each));
-        for (const name of namesAndThoseAbove(zones)) {
+        for (const name of namesWithAncestors(zones)) {
           for (const type of TYPES) checkExists(zones, name, type, overUdp);
         }
       }),

@@ -25,7 +25,7 @@ function at(zones: Zones, name: string): string[] {
   return records.map(({ data }) => `${data.type} ${formatRecordData(data)}`);
 }
 
-function ask(zones: Zones, name: string, type: string) {
+function resolve(zones: Zones, name: string, type: string) {
   const outcome = respond(queryBytes(name, type), "udp", {
     zones,
     aliases: buildDomainAliases(CLUSTER_ID),
@@ -40,8 +40,8 @@ const APP = `myapp-mygroup.marathon`;
 describe("DC/OS-compatible names", () => {
   it("use the DC/OS TTLs, NS and SOA records", () => {
     const zones = zonesOf({ kind: "fixed" }, { kind: "task", task: taskWith() });
-    expect(ask(zones, `${APP}.agentip.${DCOS}`, "A").answers?.[0]).to.have.property("ttl", 5);
-    const [soa] = ask(zones, DCOS, "SOA").answers ?? [];
+    expect(resolve(zones, `${APP}.agentip.${DCOS}`, "A").answers?.[0]).to.have.property("ttl", 5);
+    const [soa] = resolve(zones, DCOS, "SOA").answers ?? [];
     expect(soa).to.deep.include({ name: DCOS, ttl: 5 });
     expect(soa).to.have.property("data").that.deep.equals({
       mname: "ns.spartan",
@@ -52,7 +52,7 @@ describe("DC/OS-compatible names", () => {
       expire: 86_400,
       minimum: 1,
     });
-    const { answers, additionals } = ask(zones, DCOS, "NS");
+    const { answers, additionals } = resolve(zones, DCOS, "NS");
     expect(answers?.[0]).to.deep.include({ ttl: 3600, data: "ns.spartan" });
     expect(additionals?.map((each) => "data" in each && each.data)).to.deep.equal([
       "198.51.100.1",
@@ -68,7 +68,7 @@ describe("DC/OS-compatible names", () => {
     const addresses = (zones: Zones) => [1, 2, 3, 4, 5].map((number) => at(zones, `zk-${number}.zk`).join());
     expect(addresses(zonesOf(cluster(seven)))).to.deep.equal(seven.slice(0, 5).map((address) => `A ${address}`));
     expect(addresses(zonesOf(cluster([])))).to.deep.equal(["", "", "", "", ""]);
-    expect(ask(zonesOf(cluster([])), "zk-1.zk", "A").rcode).to.equal("NXDOMAIN");
+    expect(resolve(zonesOf(cluster([])), "zk-1.zk", "A").rcode).to.equal("NXDOMAIN");
   });
 
   it("resolve a task to its node, container and preferred addresses", () => {
@@ -86,7 +86,7 @@ describe("DC/OS-compatible names", () => {
   it("resolve a task without addresses to its node and omit containerip", () => {
     const zones = zonesOfTasks({ addresses: [] });
     expect(at(zones, `${APP}.autoip.${DCOS}`)).to.deep.equal(["A 172.17.0.4"]);
-    expect(ask(zones, `${APP}.containerip.${DCOS}`, "A").rcode).to.equal("NXDOMAIN");
+    expect(resolve(zones, `${APP}.containerip.${DCOS}`, "A").rcode).to.equal("NXDOMAIN");
   });
 
   it("use the node address as containerip for a host-mode task and add no PTR record", () => {
@@ -120,22 +120,22 @@ describe("DC/OS-compatible names", () => {
     const port = { protocol: "tcp", container: 80, name: "http", vips: [] } as const;
     const zones = zonesOfTasks({ ports: [port] });
     for (const to of [`dcos.thisdcos.global`, `dcos.${CLUSTER_ID}.dcos.directory`]) {
-      const [srv] = ask(zones, `_${"MyApp-MyGroup"}._tcp.marathon.autoip.${to.toUpperCase()}`, "SRV").answers ?? [];
+      const [srv] = resolve(zones, `_${"MyApp-MyGroup"}._tcp.marathon.autoip.${to.toUpperCase()}`, "SRV").answers ?? [];
       expect(srv).to.have.property("type", "SRV");
       const target = (srv as { data: { target: string } }).data.target;
       expect(target).to.match(new RegExp(`^myapp-mygroup-wn5mc-s1\\.marathon\\.autoip\\.${to}$`));
-      expect(ask(zones, target, "A").answers?.[0]).to.deep.include({ name: target, data: "9.0.2.5" });
-      expect(ask(zones, `nothing.${to}`, "A").authorities?.[0]?.name).to.equal(to);
+      expect(resolve(zones, target, "A").answers?.[0]).to.deep.include({ name: target, data: "9.0.2.5" });
+      expect(resolve(zones, `nothing.${to}`, "A").authorities?.[0]?.name).to.equal(to);
     }
-    expect(ask(zones, `${APP}.autoip.dcos.ybndrfg8ej.dcos.directory`, "A").rcode).to.equal("REFUSED");
+    expect(resolve(zones, `${APP}.autoip.dcos.ybndrfg8ej.dcos.directory`, "A").rcode).to.equal("REFUSED");
   });
 
   it("are never forwarded under thisdcos.directory, even if they do not exist", () => {
     const zones = zonesOf({ kind: "fixed" });
     for (const name of [`foo.bar.${DIRECTORY}`, `x.${DIRECTORY}`, "foo.bar.thisdcos.global"]) {
-      const { rcode, authorities } = ask(zones, name, "A");
+      const { rcode, authorities } = resolve(zones, name, "A");
       expect([rcode, authorities?.map(({ type }) => type)]).to.deep.equal(["NXDOMAIN", ["SOA"]]);
     }
-    expect(ask(zones, DIRECTORY, "A").rcode).to.equal("NOERROR");
+    expect(resolve(zones, DIRECTORY, "A").rcode).to.equal("NOERROR");
   });
 });

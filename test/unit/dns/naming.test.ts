@@ -86,9 +86,9 @@ describe("naming", () => {
   for (const [id, subject, expected] of EXAMPLES) {
     it(`applies rule ${id}: ${expected[0] ?? "nothing"}`, () => {
       const rule = NAMING_RULES.find((each) => each.id === id);
-      const made =
+      const generated =
         rule?.records(subject).map(({ name, data }) => `${name} ${data.type} ${formatRecordData(data)}`) ?? [];
-      expect(made.slice(0, expected.length || 1)).to.deep.equal(expected);
+      expect(generated.slice(0, expected.length || 1)).to.deep.equal(expected);
     });
   }
 

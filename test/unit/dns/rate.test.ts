@@ -12,9 +12,9 @@ function sockaddr(text: string): Uint8Array {
 }
 
 /** Returns how many responses in a burst are allowed. */
-function allowed(limit: RateLimit, text: string, asked: number, now: number): number {
+function allowed(limit: RateLimit, text: string, queryCount: number, now: number): number {
   let count = 0;
-  for (let index = 0; index < asked; index++) if (limit.allows(sockaddr(text), 5, now)) count++;
+  for (let index = 0; index < queryCount; index++) if (limit.allows(sockaddr(text), 5, now)) count++;
   return count;
 }
 

@@ -34,12 +34,12 @@ describe("the host's resolv.conf", () => {
   });
   afterEach(() => rmSync(directory, { recursive: true }));
 
-  const ours = () => renderResolvConf({ servers: [parseIp("198.51.100.1")], search: [], before: file.before() });
+  const own = () => renderResolvConf({ servers: [parseIp("198.51.100.1")], search: [], before: file.before() });
   const content = () => readFileSync(path, "utf8");
 
   it("keeps the backup if another path is restored", () => {
     writeFileSync(path, FOREIGN);
-    file.apply(ours());
+    file.apply(own());
     const other = new ResolvConfFile({ path: `${path}.other`, backup: join(directory, "state", "before") });
     expect(other.restore()).to.equal(false);
     expect(file.restore()).to.equal(true);
@@ -49,10 +49,10 @@ describe("the host's resolv.conf", () => {
   it("is backed up by apply and reverted by restore", () => {
     writeFileSync(path, FOREIGN, { mode: 0o640 });
     chmodSync(path, 0o640);
-    expect(file.apply(ours())).to.equal(true);
+    expect(file.apply(own())).to.equal(true);
     expect(content()).to.include("nameserver 198.51.100.1").and.to.include("search corp.example");
     expect(file.before()).to.deep.equal(parseResolvConf(FOREIGN));
-    expect(file.apply(ours()), "a second time").to.equal(false);
+    expect(file.apply(own()), "a second time").to.equal(false);
     expect(file.restore()).to.equal(true);
     expect(content()).to.equal(FOREIGN);
     expect(lstatSync(path).mode & 0o777).to.equal(0o640);
@@ -73,10 +73,10 @@ describe("the host's resolv.conf", () => {
 
   it("supplies new upstreams after another program rewrites it", () => {
     writeFileSync(path, FOREIGN);
-    file.apply(ours());
+    file.apply(own());
     writeFileSync(path, "nameserver 10.0.0.99\n");
     expect(file.before().servers).to.deep.equal(["10.0.0.99"]);
-    file.apply(ours());
+    file.apply(own());
     expect(file.before().servers).to.deep.equal(["10.0.0.99"]);
     file.restore();
     expect(content()).to.equal("nameserver 10.0.0.99\n");
@@ -84,7 +84,7 @@ describe("the host's resolv.conf", () => {
 
   it("is not restored if another program has replaced it", () => {
     writeFileSync(path, FOREIGN);
-    file.apply(ours());
+    file.apply(own());
     writeFileSync(path, "nameserver 10.0.0.99\n");
     expect(file.restore()).to.equal(false);
     expect(content()).to.equal("nameserver 10.0.0.99\n");
@@ -94,7 +94,7 @@ describe("the host's resolv.conf", () => {
     const target = join(directory, "resolv.real");
     writeFileSync(target, FOREIGN);
     symlinkSync("../resolv.real", path);
-    file.apply(ours());
+    file.apply(own());
     expect(readlinkSync(path)).to.equal("../resolv.real");
     expect(readFileSync(target, "utf8")).to.include("198.51.100.1");
     file.restore();
@@ -109,7 +109,7 @@ describe("the host's resolv.conf", () => {
       const stub = join(runtime, "stub-resolv.conf");
       writeFileSync(stub, FOREIGN);
       symlinkSync(stub, path);
-      file.apply(ours());
+      file.apply(own());
       expect(lstatSync(path).isSymbolicLink()).to.equal(false);
       expect(readFileSync(stub, "utf8")).to.equal(FOREIGN);
       // The other program keeps updating the target, which still determines the upstreams.
@@ -124,7 +124,7 @@ describe("the host's resolv.conf", () => {
 
   it("replaces and restores a dangling symlink", () => {
     symlinkSync("nowhere", path);
-    file.apply(ours());
+    file.apply(own());
     expect(content()).to.include("198.51.100.1");
     file.restore();
     expect(readlinkSync(path)).to.equal("nowhere");
@@ -132,10 +132,10 @@ describe("the host's resolv.conf", () => {
 
   it("keeps the saved upstream servers if another program deletes the file", () => {
     writeFileSync(path, FOREIGN);
-    file.apply(ours());
+    file.apply(own());
     const applied = content();
     rmSync(path);
-    file.apply(ours());
+    file.apply(own());
     expect(content()).to.equal(applied);
     rmSync(path);
     expect(file.restore()).to.equal(true);
@@ -144,7 +144,7 @@ describe("the host's resolv.conf", () => {
 
   it("is created if missing and then removed by restore", () => {
     expect(file.before().servers).to.deep.equal([]);
-    file.apply(ours());
+    file.apply(own());
     expect(content()).to.include("198.51.100.1");
     file.restore();
     expect(existsSync(path)).to.equal(false);
@@ -152,7 +152,7 @@ describe("the host's resolv.conf", () => {
 
   it("cannot be restored without a backup, and the error suggests a fix", () => {
     writeFileSync(path, FOREIGN);
-    file.apply(ours());
+    file.apply(own());
     rmSync(join(directory, "state"), { recursive: true });
     expect(() => file.restore())
       .to.throw("is missing")
@@ -162,7 +162,7 @@ describe("the host's resolv.conf", () => {
 
   it("is unchanged after a failed write", () => {
     rmSync(join(directory, "etc"), { recursive: true });
-    expect(() => file.apply(ours()))
+    expect(() => file.apply(own()))
       .to.throw("cannot write")
       .with.property("code", "io");
   });

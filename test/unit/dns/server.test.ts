@@ -10,7 +10,7 @@ const NAME = "myapp-mygroup.marathon.containerip.dcos.thisdcos.directory";
 describe("the server", () => {
   const zones = localZones();
   const warnings: string[] = [];
-  const quiet = { debug() {}, info() {}, warn: (event: string) => void warnings.push(event), error: console.error };
+  const silentLog = { debug() {}, info() {}, warn: (event: string) => void warnings.push(event), error: console.error };
   let server: DnsServer;
   let port = 0;
 
@@ -25,7 +25,7 @@ describe("the server", () => {
       workers: 2,
       tableBytes: 1 << 22,
       clock: systemClock,
-      log: quiet,
+      log: silentLog,
     });
     port = server.bound()[0]?.udpPort ?? 0;
   });

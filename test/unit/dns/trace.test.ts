@@ -73,11 +73,11 @@ describe("DNS tracing", () => {
     const { trace } = known(master("m1", "10.0.0.8"), master("m2", "10.0.0.9"));
     const { alias, name, records } = trace("registry.component.thisdcos.global");
     expect([alias?.from, name]).to.deep.equal(["thisdcos.global", CUSTOM.name]);
-    const made = records.map(({ record, origins }) => [
+    const generated = records.map(({ record, origins }) => [
       formatRecordData(record.data),
       ...origins.map(({ rule, source }) => `${rule} ${source.fact?.owner}`),
     ]);
-    expect(made).to.deep.equal([
+    expect(generated).to.deep.equal([
       [`${CUSTOM.target}.`, "custom undefined"],
       ["10.0.0.8", "master m1"],
       ["10.0.0.9", "master m2"],

@@ -27,12 +27,12 @@ describe("the zones", () => {
         const zones = new Zones(ZONE);
         const last = new Map<string, readonly DnsRecord[]>();
         for (const [origin, list] of steps) {
-          const made = list.map(([owner, number]) => record(owner, number));
-          zones.put(origin, made);
-          last.set(origin, made);
+          const generated = list.map(([owner, number]) => record(owner, number));
+          zones.put(origin, generated);
+          last.set(origin, generated);
         }
         const fresh = new Zones(ZONE);
-        for (const [origin, made] of last) fresh.put(origin, made);
+        for (const [origin, generated] of last) fresh.put(origin, generated);
         expect(contentOf(zones)).to.deep.equal(contentOf(fresh));
         expect(zones.counts()).to.deep.equal(fresh.counts());
         for (const each of ["a.zk", "b.a.zk", "c.b.a.zk", "d.zk", "b.zk", "zk"])

@@ -67,16 +67,16 @@ function refusal(bytes: Uint8Array): string | undefined {
 /** Returns the sample task fact with one field replaced. */
 function withField(path: readonly string[], value: unknown): Uint8Array {
   const fact = jsonOf(taskFact("node-a", sampleTask()));
-  let place: Record<string, unknown> = fact;
-  for (const name of path.slice(0, -1)) place = place[name] as Record<string, unknown>;
-  place[path.at(-1) ?? ""] = value;
+  let current: Record<string, unknown> = fact;
+  for (const name of path.slice(0, -1)) current = current[name] as Record<string, unknown>;
+  current[path.at(-1) ?? ""] = value;
   return bytesOf(fact);
 }
 
 /** Lists every position in a value, including the root. */
-function placesOf(value: unknown, path: readonly string[] = []): (readonly string[])[] {
+function listPaths(value: unknown, path: readonly string[] = []): (readonly string[])[] {
   if (typeof value !== "object" || value === null) return [path];
-  return [path, ...Object.entries(value).flatMap(([name, inner]) => placesOf(inner, [...path, name]))];
+  return [path, ...Object.entries(value).flatMap(([name, inner]) => listPaths(inner, [...path, name]))];
 }
 
 /** The object with its keys in reverse order, at every level. */
@@ -173,16 +173,16 @@ describe("encodeFact and decodeFact", () => {
   });
 
   it("accept or cleanly reject any value in any field", () => {
-    const samples = SAMPLES.map((fact) => ({ fact, places: placesOf(fact).filter((path) => path.length > 0) }));
+    const samples = SAMPLES.map((fact) => ({ fact, places: listPaths(fact).filter((path) => path.length > 0) }));
     const change = fc
       .constantFrom(...samples)
       .chain(({ fact, places }) => fc.record({ fact: fc.constant(fact), path: fc.constantFrom(...places) }));
     fc.assert(
       fc.property(change, fc.jsonValue(), ({ fact, path }, value) => {
         const changed = jsonOf(fact);
-        let place = changed;
-        for (const name of path.slice(0, -1)) place = place[name] as Record<string, unknown>;
-        place[path.at(-1) ?? ""] = value;
+        let current = changed;
+        for (const name of path.slice(0, -1)) current = current[name] as Record<string, unknown>;
+        current[path.at(-1) ?? ""] = value;
         if (refusal(bytesOf(changed)) !== undefined) return;
         const taken = decodeFact(bytesOf(changed));
         expect(decodeFact(encodeFact(taken))).to.deep.equal(taken);

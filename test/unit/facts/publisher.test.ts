@@ -5,7 +5,7 @@ import { changesFromGossip, type GossipedValue } from "../../../facts/gossiped.t
 import { createPublishingSink } from "../../../facts/publish-source.ts";
 import { Publisher } from "../../../facts/publisher.ts";
 import type { SourceSink, TaskMap } from "../../../facts/sources/source.ts";
-import { keyOfTask, refOf, type Task } from "../../../facts/task.ts";
+import { keyOfTask, taskRef, type Task } from "../../../facts/task.ts";
 import { FactView } from "../../../facts/view.ts";
 import { NetError } from "../../../lib/error.ts";
 import { nodeFact, sampleTask, statusFact, taskMap } from "../../support/facts.ts";
@@ -28,14 +28,14 @@ function loop() {
 }
 
 /** Reports a complete set, or a delta that removes the first task and puts the others. Returns the resulting set. */
-function tell(sink: SourceSink, whole: boolean, tasks: readonly Task[], before: TaskMap): Map<string, Task> {
+function report(sink: SourceSink, whole: boolean, tasks: readonly Task[], before: TaskMap): Map<string, Task> {
   const [first, ...rest] = tasks;
   if (whole || first === undefined) {
     sink.replace(tasks);
     return taskMap(tasks);
   }
   const put = rest.filter((task) => keyOfTask(task) !== keyOfTask(first));
-  sink.change({ put, removed: [refOf(first)] });
+  sink.change({ put, removed: [taskRef(first)] });
   const kept = [...before.values()].filter((task) => keyOfTask(task) !== keyOfTask(first));
   return taskMap([...kept, ...put]);
 }
@@ -153,7 +153,7 @@ describe("Publisher", () => {
         const expected: [Map<string, Task>, Map<string, Task>] = [new Map(), new Map()];
         for (const { docker, whole, tasks } of steps) {
           const which = docker ? 0 : 1;
-          expected[which] = tell(sinks[which], whole, tasks[which], expected[which]);
+          expected[which] = report(sinks[which], whole, tasks[which], expected[which]);
           const all = new Map([...expected[0], ...expected[1]]);
           const shown = new Map([...view.snapshot().tasks].map(([key, { body }]) => [key, body]));
           expect([...shown].sort()).to.deep.equal([...all].sort());

@@ -8,8 +8,8 @@ const NODE = { id: "S0", addresses: ["10.0.0.1", "10.9.0.1", "fd00::1"] };
 const MAPPED: TaskPort = { protocol: "tcp", host: 31_000, container: 80, vips: [] };
 const CONTAINER: TaskPort = { protocol: "tcp", container: 80, vips: [] };
 
-function places(said: Partial<Task>, port: TaskPort, isOwn = false): string[] {
-  return taskEndpoints(sampleTask({ agent: NODE, ...said }), port, isOwn).map(backendName);
+function endpoints(overrides: Partial<Task>, port: TaskPort, isOwn = false): string[] {
+  return taskEndpoints(sampleTask({ agent: NODE, ...overrides }), port, isOwn).map(backendName);
 }
 
 describe("task endpoints", () => {
@@ -70,10 +70,10 @@ describe("task endpoints", () => {
     ],
     ["container without address", { addresses: [] }, CONTAINER, [], []],
   ];
-  for (const [name, said, port, elsewhere, own] of CASES) {
-    it(`of ${name} are ${elsewhere.join(", ") || "none"} elsewhere, ${own.join(", ") || "none"} on its node`, () => {
-      expect(places(said, port)).to.deep.equal(elsewhere);
-      expect(places(said, port, true)).to.deep.equal(own);
+  for (const [name, overrides, port, remote, own] of CASES) {
+    it(`of ${name} are ${remote.join(", ") || "none"} elsewhere, ${own.join(", ") || "none"} on its node`, () => {
+      expect(endpoints(overrides, port)).to.deep.equal(remote);
+      expect(endpoints(overrides, port, true)).to.deep.equal(own);
     });
   }
 });

@@ -36,10 +36,10 @@ function ownerOf(view: FactView, task: Task): string | undefined {
 }
 
 const TASK = sampleTask();
-const TOLD = sampleTask({ observer: "master" });
+const MASTER_REPORTED = sampleTask({ observer: "master" });
 const OWN = taskFact("node-a", TASK);
-const FROM_MASTER = taskFact("master-1", TOLD);
-const SPEAKER = nodeFact("node-a", { agents: ["S0"] });
+const FROM_MASTER = taskFact("master-1", MASTER_REPORTED);
+const AUTHORITATIVE_NODE = nodeFact("node-a", { agents: ["S0"] });
 
 describe("FactView with a task reported by its node and a master", () => {
   it("prefers the task's node if the timestamps are equal", () => {
@@ -57,7 +57,7 @@ describe("FactView with a task reported by its node and a master", () => {
   });
 
   it("shows a task that only a master reports, since it may have just started", () => {
-    expect(ownerOf(viewOf(put(SPEAKER), put(FROM_MASTER)), TASK)).to.equal("master-1");
+    expect(ownerOf(viewOf(put(AUTHORITATIVE_NODE), put(FROM_MASTER)), TASK)).to.equal("master-1");
   });
 
   it("hides an ended task until a later state is reported", () => {
@@ -69,8 +69,8 @@ describe("FactView with a task reported by its node and a master", () => {
   });
 
   it("hides an unreachable node's tasks until it recovers", () => {
-    for (const speaker of [SPEAKER, nodeFact("node-a")]) {
-      const view = viewOf(put(FROM_MASTER), put(OWN), put(speaker), judge("node-a", "unreachable"));
+    for (const node of [AUTHORITATIVE_NODE, nodeFact("node-a")]) {
+      const view = viewOf(put(FROM_MASTER), put(OWN), put(node), judge("node-a", "unreachable"));
       expect(ownerOf(view, TASK)).to.equal(undefined);
       expect(view.snapshot().lostTasks.has(keyOfTask(TASK))).to.equal(true);
       view.apply([judge("node-a", "alive")]);
@@ -93,7 +93,7 @@ describe("FactView with a task reported by its node and a master", () => {
   });
 
   it("shows the master's report when the node is forgotten", () => {
-    const view = viewOf(put(FROM_MASTER), put(OWN), put(SPEAKER), judge("node-a", "unreachable"));
+    const view = viewOf(put(FROM_MASTER), put(OWN), put(AUTHORITATIVE_NODE), judge("node-a", "unreachable"));
     view.apply([judge("node-a", "forgotten")]);
     expect(ownerOf(view, TASK)).to.equal("master-1");
     expect(view.snapshot().nodes.size).to.equal(0);
@@ -108,27 +108,27 @@ describe("FactView with a task reported by its node and a master", () => {
     const since = sampleTask({ id: "app.3", observer: "master", at: 3_000_001 });
     const view = viewOf(
       put(nodeFact("master-1", { masterSince: 2000 })),
-      ...[TOLD, other, since].map((task) => put(taskFact("master-1", task))),
-      put(taskFact("master-2", TOLD)),
+      ...[MASTER_REPORTED, other, since].map((task) => put(taskFact("master-1", task))),
+      put(taskFact("master-2", MASTER_REPORTED)),
     );
-    expect(ownerOf(view, TOLD)).to.equal("master-1");
+    expect(ownerOf(view, MASTER_REPORTED)).to.equal("master-1");
     view.apply([put(nodeFact("master-2", { masterSince: 3000 }))]);
-    expect(ownerOf(view, TOLD)).to.equal("master-2");
+    expect(ownerOf(view, MASTER_REPORTED)).to.equal("master-2");
     expect([other, since].map((task) => ownerOf(view, task))).to.deep.equal([undefined, "master-1"]);
   });
 
   it("keeps a task while either of two masters reports it", () => {
-    const view = viewOf(put(FROM_MASTER), put(taskFact("master-2", TOLD)), remove(FROM_MASTER));
-    expect(ownerOf(view, TOLD)).to.equal("master-2");
-    view.apply([put(SPEAKER), judge("node-a", "unreachable")]);
-    expect(ownerOf(view, TOLD)).to.equal(undefined);
+    const view = viewOf(put(FROM_MASTER), put(taskFact("master-2", MASTER_REPORTED)), remove(FROM_MASTER));
+    expect(ownerOf(view, MASTER_REPORTED)).to.equal("master-2");
+    view.apply([put(AUTHORITATIVE_NODE), judge("node-a", "unreachable")]);
+    expect(ownerOf(view, MASTER_REPORTED)).to.equal(undefined);
   });
 
   it("breaks a tie between master snapshots by the lower ID", () => {
     const claims = ["master-1", "master-2"].map((name) => put(nodeFact(name, { masterSince: 9000 })));
-    const facts = [put(FROM_MASTER), put(taskFact("master-2", TOLD, 1, 9000))];
-    expect(ownerOf(viewOf(...facts, ...claims), TOLD)).to.equal("master-1");
-    expect(ownerOf(viewOf(...facts, ...claims.reverse()), TOLD)).to.equal("master-1");
+    const facts = [put(FROM_MASTER), put(taskFact("master-2", MASTER_REPORTED, 1, 9000))];
+    expect(ownerOf(viewOf(...facts, ...claims), MASTER_REPORTED)).to.equal("master-1");
+    expect(ownerOf(viewOf(...facts, ...claims.reverse()), MASTER_REPORTED)).to.equal("master-1");
   });
 
   it("prefers the later observation if two nodes claim a task", () => {
@@ -143,7 +143,7 @@ describe("FactView lost tasks", () => {
   const lostOwner = (view: FactView): string | undefined => view.snapshot().lostTasks.get(keyOfTask(TASK))?.owner;
 
   it("keep the last report until the node recovers or is forgotten", () => {
-    const view = viewOf(put(OWN), put(SPEAKER));
+    const view = viewOf(put(OWN), put(AUTHORITATIVE_NODE));
     expect([ownerOf(view, TASK), lostOwner(view)]).to.deep.equal(["node-a", undefined]);
     view.apply([judge("node-a", "unreachable")]);
     expect([ownerOf(view, TASK), lostOwner(view)]).to.deep.equal([undefined, "node-a"]);
@@ -184,11 +184,11 @@ describe("FactView", () => {
   });
 
   it("shows the highest epoch's assignment regardless of arrival order", () => {
-    const deposed = assignmentFact("master-1", "node-a", 1);
+    const superseded = assignmentFact("master-1", "node-a", 1);
     const present = assignmentFact("master-2", "node-a", 2, 9);
     for (const order of [
-      [deposed, present],
-      [present, deposed],
+      [superseded, present],
+      [present, superseded],
     ])
       expect(
         viewOf(...order.map(put))

@@ -51,7 +51,7 @@ function container(number: number, port: number, network = "dcos", hostIp?: bigi
 }
 
 /** Creates a host with unidentified containers, as other plugins create, so any holder may still be running. */
-function livingHost(): FakeKernel {
+function hostWithContainers(): FakeKernel {
   const kernel = openFake();
   kernel.apply([
     { do: "link.add", link: { kind: "bridge", name: "cni0", up: true } },
@@ -79,7 +79,7 @@ function refused(action: () => void): NetError | undefined {
 describe("firewall entries", () => {
   it("are changed under the lock, which is released even after an error", () => {
     const { files, log } = lockFiles();
-    const kernel = livingHost();
+    const kernel = hostWithContainers();
     addFirewall(kernel, files, container(1, 1));
     expect(log).to.deep.equal(["lock /run/dcos-net/firewall.lock", "release /run/dcos-net/firewall.lock"]);
     expect(refused(() => addFirewall(kernel, files, container(2, 1)))?.code).to.equal("conflict");
@@ -88,7 +88,7 @@ describe("firewall entries", () => {
 
   it("take no lock if there is nothing to add or remove", () => {
     const { files, log } = lockFiles();
-    const kernel = livingHost();
+    const kernel = hostWithContainers();
     addFirewall(kernel, files, []);
     expect(removeFirewall(kernel, files, TABLES, { network: "n", containerId: "c", ifname: "e" })).to.deep.equal([]);
     expect(gcFirewall(kernel, files, TABLES, "n", [])).to.deep.equal([]);
@@ -97,7 +97,7 @@ describe("firewall entries", () => {
 
   it("are all rolled back if the kernel rejects one", () => {
     const { files } = lockFiles();
-    const kernel = livingHost();
+    const kernel = hostWithContainers();
     kernel.failNext("ENOMEM", "nftables");
     expect(refused(() => addFirewall(kernel, files, container(1, 1)))?.errno).to.equal("ENOMEM");
     expect(text(kernel)).to.equal("");
@@ -105,7 +105,7 @@ describe("firewall entries", () => {
 
   it("report the port, container and network in a conflict", () => {
     const { files } = lockFiles();
-    const kernel = livingHost();
+    const kernel = hostWithContainers();
     addFirewall(kernel, files, container(1, 80, "dcos"));
     const error = refused(() => addFirewall(kernel, files, container(2, 80, "other")));
     expect(error?.message).to.equal(
@@ -117,7 +117,7 @@ describe("firewall entries", () => {
 
   it("forward to the first of a container's two networks and pass CHECK on both", () => {
     const { files } = lockFiles();
-    const kernel = livingHost();
+    const kernel = hostWithContainers();
     const first = container(1, 80, "dcos");
     const owner = { network: "other", containerId: "job-1", ifname: "eth1" };
     const second = container(2, 80).map((entry) => ({ ...entry, owner }));
@@ -131,7 +131,7 @@ describe("firewall entries", () => {
 
   it("pass CHECK only if the owner and data match", () => {
     const { files } = lockFiles();
-    const kernel = livingHost();
+    const kernel = hostWithContainers();
     addFirewall(kernel, files, container(1, 1));
     checkFirewall(kernel, container(1, 1));
     expect(refused(() => checkFirewall(kernel, container(1, 2)))?.message).to.include("lacks host port 8002/tcp");
@@ -164,7 +164,7 @@ type ModelStep =
 
 /** A host and a model of its expected state. */
 class Model {
-  private readonly kernel = livingHost();
+  private readonly kernel = hostWithContainers();
   private readonly files = lockFiles().files;
   private readonly running = new Map<number, Running>();
 

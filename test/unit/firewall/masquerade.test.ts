@@ -43,9 +43,9 @@ describe("the masquerade commands", () => {
   });
 
   it("use one table per address family", () => {
-    const made = commands(["fd00::/8"], undefined, ["fd01:b::5/81"]);
-    expect(made.every((command) => command.includes(" ip6 dcos_masquerade"))).to.equal(true);
-    expect(made.filter((command) => command.includes("daddr"))).to.deep.equal([
+    const generated = commands(["fd00::/8"], undefined, ["fd01:b::5/81"]);
+    expect(generated.every((command) => command.includes(" ip6 dcos_masquerade"))).to.equal(true);
+    expect(generated.filter((command) => command.includes("daddr"))).to.deep.equal([
       "add rule ip6 dcos_masquerade network_dcos_fd01_b__-81 ip6 daddr fd00::/8 return",
       "add rule ip6 dcos_masquerade network_dcos_fd01_b__-81 ip6 daddr ff00::/8 return",
     ]);
@@ -54,10 +54,10 @@ describe("the masquerade commands", () => {
   });
 
   it("rewrite the network's chain when the exclusions have changed", () => {
-    const made = commands(["9.0.0.0/8"], ["postrouting", CHAIN, `${CHAIN}.plain`]);
-    expect(made).to.include(`flush chain ip dcos_masquerade ${CHAIN}`);
-    expect(made).to.include(`add rule ip dcos_masquerade ${CHAIN} ip daddr 9.0.0.0/8 return`);
-    expect(made).to.include(`delete chain ip dcos_masquerade ${CHAIN}.plain`);
+    const generated = commands(["9.0.0.0/8"], ["postrouting", CHAIN, `${CHAIN}.plain`]);
+    expect(generated).to.include(`flush chain ip dcos_masquerade ${CHAIN}`);
+    expect(generated).to.include(`add rule ip dcos_masquerade ${CHAIN} ip daddr 9.0.0.0/8 return`);
+    expect(generated).to.include(`delete chain ip dcos_masquerade ${CHAIN}.plain`);
   });
 
   it("detect changed exclusions but ignore their order", () => {

@@ -31,8 +31,8 @@ const COMMENT = 'comment "dcos web-1 eth0"';
 
 describe("the host port commands", () => {
   it("create the whole table with its first element", () => {
-    const [made] = entries([HTTP]);
-    const all = made === undefined ? [] : buildAddCommands(made, undefined);
+    const [generated] = entries([HTTP]);
+    const all = generated === undefined ? [] : buildAddCommands(generated, undefined);
     const table = all.slice(0, all.length - commands([HTTP]).length);
     expect(table.map((line) => line.replace("ip dcos_host_ports", "@"))).to.deep.equal([
       "add table @",
@@ -74,8 +74,8 @@ describe("the host port commands", () => {
 
   it("map to the first address of each family", () => {
     const addresses = ["9.0.1.5/25", "fd01::5/64", "9.0.1.6/25"].map(parsePrefix);
-    const made = commands([{ hostPort: 53, containerPort: 5353, protocol: "udp" }], { addresses, snat: false });
-    expect(made).to.deep.equal([
+    const generated = commands([{ hostPort: 53, containerPort: 5353, protocol: "udp" }], { addresses, snat: false });
+    expect(generated).to.deep.equal([
       `create element ports { udp . 53 ${COMMENT} : 9.0.1.5 . 5353 }`,
       `create element ip6 ports { udp . 53 ${COMMENT} : fd01::5 . 5353 }`,
     ]);
@@ -97,9 +97,9 @@ describe("the host port commands", () => {
   });
 
   it("deduplicate hairpin elements and repeated mappings", () => {
-    const made = commands([HTTP, { ...HTTP, hostPort: 8081 }, HTTP]);
-    expect(made.filter((line) => line.includes("element ports"))).to.have.length(2);
-    expect(made.filter((line) => line.includes("element hairpins"))).to.have.length(1);
+    const generated = commands([HTTP, { ...HTTP, hostPort: 8081 }, HTTP]);
+    expect(generated.filter((line) => line.includes("element ports"))).to.have.length(2);
+    expect(generated.filter((line) => line.includes("element hairpins"))).to.have.length(1);
   });
 
   it("reject one host port for two container ports, naming all three", () => {
@@ -114,9 +114,9 @@ describe("the host port commands", () => {
   });
 
   it("evaluate conditions in a separate chain before DNAT", () => {
-    const made = commands([HTTP], { snat: false, conditions: { 4: "ip saddr 10.0.0.0/8", 6: undefined } });
-    const chain = /^add chain (only-[0-9a-f]{16})$/.exec(made[0] ?? "")?.[1];
-    expect(made).to.deep.equal([
+    const generated = commands([HTTP], { snat: false, conditions: { 4: "ip saddr 10.0.0.0/8", 6: undefined } });
+    const chain = /^add chain (only-[0-9a-f]{16})$/.exec(generated[0] ?? "")?.[1];
+    expect(generated).to.deep.equal([
       `add chain ${chain}`,
       `flush chain ${chain}`,
       `add rule ${chain} ip saddr 10.0.0.0/8 goto translate`,
@@ -130,9 +130,9 @@ describe("the host port commands", () => {
   });
 
   it("skip packets from all excluded devices unless the container sent them", () => {
-    const made = commands([HTTP], { excludeDevices: ["m-dcos", "m-other"] });
-    expect(made).to.include(`create element own { 9.0.1.5 . tcp . 8080 ${COMMENT} }`);
-    expect(made.filter((line) => line.includes("iifname")).map((line) => line.replace(/-\w+/, "-x"))).to.deep.equal([
+    const generated = commands([HTTP], { excludeDevices: ["m-dcos", "m-other"] });
+    expect(generated).to.include(`create element own { 9.0.1.5 . tcp . 8080 ${COMMENT} }`);
+    expect(generated.filter((line) => line.includes("iifname")).map((line) => line.replace(/-\w+/, "-x"))).to.deep.equal([
       'add rule only-x iifname "m-dcos" ip saddr . meta l4proto . th dport != @own return',
       'add rule only-x iifname "m-other" ip saddr . meta l4proto . th dport != @own return',
     ]);
@@ -145,9 +145,9 @@ describe("the host port commands", () => {
   });
 
   it("describe elements to an operator", () => {
-    const tell = (set: string, ...key: string[]) => HOST_PORTS[4].describe({ set, key, data: [] });
-    expect(tell("ports", "tcp", "80")).to.equal("host port 80/tcp");
-    expect(tell("bound", "192.0.2.1", "udp", "53")).to.equal("host port 192.0.2.1:53/udp");
-    expect(tell("bound", "fd01::1", "udp", "53")).to.equal("host port [fd01::1]:53/udp");
+    const element = (set: string, ...key: string[]) => HOST_PORTS[4].describe({ set, key, data: [] });
+    expect(element("ports", "tcp", "80")).to.equal("host port 80/tcp");
+    expect(element("bound", "192.0.2.1", "udp", "53")).to.equal("host port 192.0.2.1:53/udp");
+    expect(element("bound", "fd01::1", "udp", "53")).to.equal("host port [fd01::1]:53/udp");
   });
 });

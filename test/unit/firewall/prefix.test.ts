@@ -5,7 +5,7 @@ import {
   contains,
   formatPrefix,
   type Ip,
-  networkOf,
+  networkPrefix,
   overlaps,
   type Prefix,
   parsePrefix,
@@ -14,7 +14,7 @@ import {
 const IP: fc.Arbitrary<Ip> = fc.bigInt({ min: 0n, max: 2n ** 32n - 1n }).map((value) => ({ family: 4, value }));
 const PREFIX: fc.Arbitrary<Prefix> = fc
   .tuple(IP, fc.integer({ min: 0, max: 32 }))
-  .map(([ip, length]) => networkOf({ ip, length }));
+  .map(([ip, length]) => networkPrefix({ ip, length }));
 
 describe("nft prefixes", () => {
   it("are named without colon and slash", () => {

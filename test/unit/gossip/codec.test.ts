@@ -79,17 +79,17 @@ const version = fc.constantFrom(COMMON_VERSION, NEWEST_VERSION);
 describe("the gossip codec", () => {
   it("round-trips every packet", () => {
     fc.assert(
-      fc.property(packet, version, (original, spoken) => {
-        expect(decodePacket(encodePacket(original, spoken))).to.deep.equal(original);
+      fc.property(packet, version, (original, protocolVersion) => {
+        expect(decodePacket(encodePacket(original, protocolVersion))).to.deep.equal(original);
       }),
     );
   });
 
   it("computes an upper bound of the packet size without encoding", () => {
     fc.assert(
-      fc.property(packet, version, ({ sender: from, messages }, spoken) => {
+      fc.property(packet, version, ({ sender: from, messages }, protocolVersion) => {
         const size = messages.reduce((sum, each) => sum + sizeOfMessage(each), sizeOfEmpty(from));
-        const { length } = encodePacket({ sender: from, messages, reads: NEWEST_VERSION }, spoken);
+        const { length } = encodePacket({ sender: from, messages, reads: NEWEST_VERSION }, protocolVersion);
         expect(length).to.be.within(size - 3 * messages.length - 8, size);
       }),
     );
@@ -100,13 +100,13 @@ describe("the gossip codec", () => {
       fc.property(packet, fc.nat(), (original, at) => {
         const bytes = encodePacket(original);
         const cut = bytes.subarray(0, at % bytes.length);
-        let got: Packet | undefined;
+        let received: Packet | undefined;
         try {
-          got = decodePacket(cut);
+          received = decodePacket(cut);
         } catch (error) {
           expect(error).to.be.instanceOf(NetError);
         }
-        if (got !== undefined) expect(encodePacket(got)).to.deep.equal(cut);
+        if (received !== undefined) expect(encodePacket(received)).to.deep.equal(cut);
       }),
     );
     const bytes = encodePacket({ sender: SENDER, messages: [], reads: 1 }).slice();
@@ -114,9 +114,9 @@ describe("the gossip codec", () => {
     expect(() => decodePacket(bytes)).to.throw("the packet has version 9; this release supports 1 to 2");
   });
 
-  for (const [spoken, packets] of Object.entries(recorded)) {
-    it(`matches the released encoding of version ${spoken}`, () => {
-      const reads = Number(spoken);
+  for (const [protocolVersion, packets] of Object.entries(recorded)) {
+    it(`matches the released encoding of version ${protocolVersion}`, () => {
+      const reads = Number(protocolVersion);
       for (const [index, hex] of packets.entries()) {
         const original: Packet = { sender: SENDER, messages: MESSAGES.slice(index, index + 1), reads };
         expect(decodePacket(Uint8Array.fromHex(hex))).to.deep.equal(original);

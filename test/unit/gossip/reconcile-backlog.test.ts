@@ -6,7 +6,7 @@ import { GossipNode } from "../../../gossip/node.ts";
 
 const recordOf = (number: number) => memberRecord(`n${number}`, `10.0.0.1:${1000 + number}`, 1, 0, "alive");
 
-/** Creates a node that is missing some owners' facts. `asks` returns whether a peer's message triggers a request. */
+/** Creates a node that is missing some owners' facts. `requests` returns whether a message triggers a request. */
 function joiner(owners: number) {
   let now = 0;
   const clock = { now: () => now, monotonic: () => now };
@@ -26,13 +26,13 @@ describe("a node that is catching up", () => {
   const MORE: Message = { type: "end", more: true };
 
   it("fetches a large backlog from one peer and switches peers after a timeout", () => {
-    const asks = joiner(300);
-    expect([asks(1, 0), asks(2, 500), asks(1, 1000, MORE), asks(2, 2500)]).to.deep.equal([true, false, true, false]);
-    expect([asks(2, 3500), asks(1, 3600, MORE), asks(2, 3700, MORE)]).to.deep.equal([true, false, true]);
+    const requests = joiner(300);
+    expect([requests(1, 0), requests(2, 500), requests(1, 1000, MORE), requests(2, 2500)]).to.deep.equal([true, false, true, false]);
+    expect([requests(2, 3500), requests(1, 3600, MORE), requests(2, 3700, MORE)]).to.deep.equal([true, false, true]);
   });
 
   it("fetches a small backlog from any peer that has it", () => {
-    const asks = joiner(100);
-    expect([asks(1, 0), asks(2, 500)]).to.deep.equal([true, true]);
+    const requests = joiner(100);
+    expect([requests(1, 0), requests(2, 500)]).to.deep.equal([true, true]);
   });
 });

@@ -32,12 +32,12 @@ function peer(self: string, settings: GossipSettings = DEFAULT_SETTINGS): Peer {
     names: new Names(),
     summary,
     settings,
-    now: () => made.time,
+    now: () => created.time,
     onChange,
     onRefused,
   });
-  const made: Peer = Object.assign(result, { replica });
-  return made;
+  const created: Peer = Object.assign(result, { replica });
+  return created;
 }
 
 function viewOf({ replica }: Peer): Map<string, string> {
@@ -80,7 +80,7 @@ function carryOut(each: Step, owner: Peer, reader: Peer, nextGeneration: () => n
       owner.replica.begin(nextGeneration());
       return;
     case "wait":
-      owner.time += 2 * DEFAULT_SETTINGS.tombstoneLifeMs;
+      owner.time += 2 * DEFAULT_SETTINGS.tombstoneLifetimeMs;
       owner.replica.housekeeping();
       return;
     case "fetch": {

@@ -38,15 +38,15 @@ describe("datagram encryption", () => {
     const sealer = new DatagramSealer(ring("a"), randomBytes(16));
     const opener = new DatagramOpener(ring("a"));
     for (let step = 0; step + 1 < rings.length; step++) {
-      for (const [mine, theirs] of [
+      for (const [local, remote] of [
         [step, step],
         [step, step + 1],
         [step + 1, step],
         [step + 1, step + 1],
       ]) {
-        sealer.use(rings[mine ?? 0] ?? ring());
-        opener.use(rings[theirs ?? 0] ?? ring());
-        expect(opener.open(sealer.seal(content)).kind, `${mine} to ${theirs}`).to.equal("content");
+        sealer.use(rings[local ?? 0] ?? ring());
+        opener.use(rings[remote ?? 0] ?? ring());
+        expect(opener.open(sealer.seal(content)).kind, `${local} to ${remote}`).to.equal("content");
       }
     }
   });

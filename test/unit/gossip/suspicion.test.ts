@@ -2,7 +2,7 @@ import { expect } from "chai";
 import { DEFAULT_SETTINGS } from "../../../gossip/settings.ts";
 import { Suspicion } from "../../../gossip/suspicion.ts";
 
-const { suspicionMaxMs: most, suspicionMinMs: least } = DEFAULT_SETTINGS;
+const { suspicionMaxMs: max, suspicionMinMs: min } = DEFAULT_SETTINGS;
 
 describe("a suspicion", () => {
   it("expires sooner with each confirmation and ignores duplicates", () => {
@@ -16,14 +16,14 @@ describe("a suspicion", () => {
     }
     expect(suspicion.confirm("e")).to.equal(false);
     expect(deadlines).to.deep.equal(deadlines.toSorted((a, b) => b - a));
-    expect(deadlines[0]).to.equal(1000 + most);
-    expect(deadlines.at(-1)).to.equal(1000 + least);
+    expect(deadlines[0]).to.equal(1000 + max);
+    expect(deadlines.at(-1)).to.equal(1000 + min);
   });
 
   it("uses the midpoint timeout if no peer can confirm, and is extended after a stall", () => {
     const suspicion = new Suspicion(0, "a", 0, DEFAULT_SETTINGS);
-    expect(suspicion.deadline()).to.equal((most + least) / 2);
+    expect(suspicion.deadline()).to.equal((max + min) / 2);
     suspicion.postpone(700);
-    expect(suspicion.deadline()).to.equal((most + least) / 2 + 700);
+    expect(suspicion.deadline()).to.equal((max + min) / 2 + 700);
   });
 });

@@ -82,10 +82,10 @@ describe("the transport", () => {
   it("ignores a node from another cluster and logs its address once", async () => {
     const first = await startKept("a", [], keys);
     const foreign = { primary: deriveClusterKey(SECRET, undefined), others: [] };
-    const stranger = await startKept("stranger", [first.address], foreign);
+    const outsider = await startKept("stranger", [first.address], foreign);
     await until(() => first.transport.counts().foreign >= 3, "the nodes to exchange packets");
     expect(first.node.members.present).to.equal(1);
-    expect(stranger.node.members.present).to.equal(1);
+    expect(outsider.node.members.present).to.equal(1);
     expect(first.logged).to.have.length(1);
     expect(String(first.logged[0]?.["address"])).to.contain("127.0.0.1");
     expect(String(first.logged[0]?.["said"])).to.contain(foreign.primary.fingerprint.toHex());
@@ -119,12 +119,12 @@ describe("the transport", () => {
 
   it("reports the cause if the port is in use", async () => {
     const first = await startKept("a", [], keys);
-    let said = "";
+    let output = "";
     try {
       await startKept("b", [], keys, first.address);
     } catch (error) {
-      said = String(error);
+      output = String(error);
     }
-    expect(said).to.contain(`cannot listen on ${first.address}, UDP and TCP`);
+    expect(output).to.contain(`cannot listen on ${first.address}, UDP and TCP`);
   });
 });

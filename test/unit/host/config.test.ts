@@ -1,7 +1,7 @@
 import { readFileSync } from "node:fs";
 import { expect } from "chai";
 import fc from "fast-check";
-import { type Config, inspectConfig, KEYS, readConfig, SCHEMA, variableOf } from "../../../host/config.ts";
+import { type Config, inspectConfig, KEYS, readConfig, SCHEMA, environmentVariable } from "../../../host/config.ts";
 import { NetError } from "../../../lib/error.ts";
 
 const FILE = "/etc/example.json";
@@ -43,7 +43,7 @@ describe("the configuration", () => {
     const manual = readFileSync(new URL("../../../docs/configuration.md", import.meta.url), "utf8");
     const rows = [...manual.matchAll(/^\| `(\w+)` \| `(DCOS_NET_\w+)` \| `?([^`|]*?)`? \|/gm)];
     expect(rows.map(([, ...cells]) => cells)).to.deep.equal(
-      KEYS.map((key) => [key, variableOf(key), key === "node" ? "host name" : String(SCHEMA[key].fallback)]),
+      KEYS.map((key) => [key, environmentVariable(key), key === "node" ? "host name" : String(SCHEMA[key].fallback)]),
     );
   });
 
@@ -67,14 +67,14 @@ describe("the configuration", () => {
   });
 
   it("reports all errors together and suggests corrections for unknown keys", () => {
-    const said = refusal({ run_dri: "/x", resync_ms: 1, log_level: "loud" }, { DCOS_NET_CNI_DIR: "relative" });
-    expect(said).to.include('unknown setting "run_dri", did you mean "run_dir"?');
-    expect(said).to.include(`${FILE}, line 1, column 2: unknown setting "run_dri"`);
-    expect(said).to.include(`${FILE}, line 1, column 17: resync_ms must be a whole number from 1000 to 3600000, not 1`);
-    expect(said).to.include(
+    const output = refusal({ run_dri: "/x", resync_ms: 1, log_level: "loud" }, { DCOS_NET_CNI_DIR: "relative" });
+    expect(output).to.include('unknown setting "run_dri", did you mean "run_dir"?');
+    expect(output).to.include(`${FILE}, line 1, column 2: unknown setting "run_dri"`);
+    expect(output).to.include(`${FILE}, line 1, column 17: resync_ms must be a whole number from 1000 to 3600000, not 1`);
+    expect(output).to.include(
       `${FILE}, line 1, column 31: log_level must be one of debug, info, warn, error, not "loud"`,
     );
-    expect(said).to.include('DCOS_NET_CNI_DIR must be an absolute path, not "relative"');
+    expect(output).to.include('DCOS_NET_CNI_DIR must be an absolute path, not "relative"');
   });
 
   it("rejects a file that is not a JSON object", () => {
@@ -89,9 +89,9 @@ describe("the configuration", () => {
     ["a Mesos-DNS configuration", { zk: "zk://10.0.0.1/mesos", resolvers: ["8.8.8.8"] }],
   ] as const) {
     it(`detects ${what} passed as the configuration file`, () => {
-      const said = refusal(content);
-      expect(said).to.include(`this is ${what}`);
-      expect(said).to.not.include("unknown setting");
+      const output = refusal(content);
+      expect(output).to.include(`this is ${what}`);
+      expect(output).to.not.include("unknown setting");
     });
   }
 
@@ -145,6 +145,6 @@ describe("the configuration", () => {
   });
 
   it("names variables after keys", () => {
-    expect(variableOf("run_dir")).to.equal("DCOS_NET_RUN_DIR");
+    expect(environmentVariable("run_dir")).to.equal("DCOS_NET_RUN_DIR");
   });
 });

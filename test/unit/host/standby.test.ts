@@ -2,7 +2,7 @@ import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { expect } from "chai";
-import { processOf } from "../../../host/process.ts";
+import { identifyProcess } from "../../../host/process.ts";
 import { findStandby, standbyPath, stopStandby } from "../../../host/standby.ts";
 import { linuxFiles } from "../../../kernel/file.ts";
 
@@ -16,7 +16,7 @@ describe("the standby responder", () => {
   it("is found while it runs, and is stopped only once", async () => {
     expect(findStandby(linuxFiles, directory)).to.equal(undefined);
     const child = Bun.spawn(["sleep", "1h"]);
-    const own = processOf(child.pid);
+    const own = identifyProcess(child.pid);
     writeFileSync(standbyPath(directory), JSON.stringify(own));
     expect(findStandby(linuxFiles, directory)).to.deep.equal(own);
     expect(stopStandby(linuxFiles, directory)).to.equal(true);

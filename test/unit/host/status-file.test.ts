@@ -3,12 +3,12 @@ import { tmpdir, uptime } from "node:os";
 import { join } from "node:path";
 import { expect } from "chai";
 import { formatStatus } from "../../../bin/commands/status.ts";
-import { type ProcessId, processOf } from "../../../host/process.ts";
+import { type ProcessId, identifyProcess } from "../../../host/process.ts";
 import { type AgentStatus, assessHealth, readStatus, statusPath, writeStatus } from "../../../host/status-file.ts";
 import { linuxFiles } from "../../../kernel/file.ts";
 
 function running(): ProcessId {
-  const own = processOf(process.pid);
+  const own = identifyProcess(process.pid);
   if (own === undefined) throw new Error("this process runs");
   return own;
 }

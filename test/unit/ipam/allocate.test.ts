@@ -159,7 +159,7 @@ describe("ipam/allocate", () => {
       expect(addresses(allocate(scratch.store(), sets, eth0("a"), twice))[0]).to.equal("10.0.0.44/24");
     });
 
-    for (const [why, owner, requested, code, said] of [
+    for (const [reason, owner, requested, code, message] of [
       [
         "a gateway",
         "a",
@@ -191,13 +191,13 @@ describe("ipam/allocate", () => {
       ],
       ["one of another family than any", "a", ["::ffff:10.0.0.5"], "invalid", "failed to allocate all requested IPs"],
     ] as const) {
-      it(`rejects ${why} and allocates nothing`, () => {
+      it(`rejects ${reason} and allocates nothing`, () => {
         given(["10.0.0.9"], "");
         writeFileSync(join(scratch.path, "fd01::9"), "z\r\neth0");
         const before = scratch.leases();
         const error = netErrorOf(() => allocate(scratch.store(), sets, eth0(owner), requested.map(parseIp)));
         expect(error.code).to.equal(code);
-        expect(error.said).to.contain(said);
+        expect(error.said).to.contain(message);
         expect(scratch.leases()).to.deep.equal(before);
       });
     }
@@ -225,8 +225,8 @@ describe("ipam/allocate", () => {
         allocate(scratch.store(), sets, eth0(id));
         Bun.sleepSync(6);
       }
-      const { said } = netErrorOf(() => allocate(scratch.store(), sets, eth0("late")));
-      expect(said).to.contain("(network net, 5 addresses; one address per container, oldest holders: e, d, c)");
+      const { said: message } = netErrorOf(() => allocate(scratch.store(), sets, eth0("late")));
+      expect(message).to.contain("(network net, 5 addresses; one address per container, oldest holders: e, d, c)");
     });
 
     it("allocates again as soon as an address is released", () => {

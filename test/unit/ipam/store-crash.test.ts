@@ -13,7 +13,7 @@ const eth0 = (id: string) => ({ id, ifname: "eth0" });
  * Simulates a crash at file operation number `last`, either after the operation or between creating and writing a file.
  * The crashed process releases its lock and makes no further changes.
  */
-function dyingFiles(last: number, halfWritten: boolean): { files: Files; died: () => boolean } {
+function crashingFiles(last: number, halfWritten: boolean): { files: Files; crashed: () => boolean } {
   let calls = 0;
   let dead = false;
   const until = <A extends readonly unknown[], R>(operation: (...args: A) => R, half: (...args: A) => void) => {
@@ -41,7 +41,7 @@ function dyingFiles(last: number, halfWritten: boolean): { files: Files; died: (
     write: writing(linuxFiles.write),
     create: until(linuxFiles.create, (path, _content, mode) => void linuxFiles.create(path, "", mode)),
   };
-  return { files, died: () => dead };
+  return { files, crashed: () => dead };
 }
 
 describe("ipam crash recovery", () => {
@@ -51,49 +51,49 @@ describe("ipam crash recovery", () => {
   });
   afterEach(() => scratch.remove());
 
-  const steps: Readonly<Record<string, { before: (store: LeaseStore) => void; dying: (store: LeaseStore) => void }>> = {
+  const steps: Readonly<Record<string, { before: (store: LeaseStore) => void; crashing: (store: LeaseStore) => void }>> = {
     "the first allocation of a network": {
       before: () => {},
-      dying: (store) => allocate(store, sets, eth0("victim")),
+      crashing: (store) => allocate(store, sets, eth0("victim")),
     },
     "an allocation": {
       before: (store) => allocate(store, sets, eth0("present")),
-      dying: (store) => allocate(store, sets, eth0("victim")),
+      crashing: (store) => allocate(store, sets, eth0("victim")),
     },
     "an allocation of two addresses": {
       before: (store) => allocate(store, sets, eth0("present")),
-      dying: (store) => allocate(store, rangeSets(["10.0.0.0/29"], ["10.0.1.0/29"]), eth0("victim")),
+      crashing: (store) => allocate(store, rangeSets(["10.0.0.0/29"], ["10.0.1.0/29"]), eth0("victim")),
     },
     "a release": {
       before: (store) => {
         allocate(store, sets, eth0("present"));
         allocate(store, sets, eth0("victim"));
       },
-      dying: (store) => release(store, eth0("victim")),
+      crashing: (store) => release(store, eth0("victim")),
     },
     "a garbage collection": {
       before: (store) => {
         for (const id of ["victim", "present", "gone"]) allocate(store, sets, eth0(id));
       },
-      dying: (store) => collectGarbage(store, [eth0("present")]),
+      crashing: (store) => collectGarbage(store, [eth0("present")]),
     },
   };
 
-  for (const [what, { before, dying }] of Object.entries(steps)) {
+  for (const [what, { before, crashing }] of Object.entries(steps)) {
     for (const halfWritten of [false, true]) {
       it(`loses and duplicates no address after a crash ${halfWritten ? "during" : "after"} any file operation in ${what}`, () => {
         let last = 0;
-        for (let died = true; died; ) {
+        for (let crashed = true; crashed; ) {
           scratch.remove();
           scratch = makeScratch();
           before(scratch.store());
-          const process = dyingFiles(++last, halfWritten);
+          const process = crashingFiles(++last, halfWritten);
           try {
-            dying(scratch.store({ files: process.files }));
+            crashing(scratch.store({ files: process.files }));
           } catch (error) {
-            if (!process.died()) throw error;
+            if (!process.crashed()) throw error;
           }
-          died = process.died();
+          crashed = process.crashed();
           expectWhole(scratch, last);
         }
         expect(last).to.be.greaterThan(5);
@@ -102,17 +102,17 @@ describe("ipam crash recovery", () => {
   }
 
   it("keeps new leases and releases old ones after a crash in the first allocation of a boot", () => {
-    for (let last = 1, died = true; died; last++) {
+    for (let last = 1, crashed = true; crashed; last++) {
       scratch.remove();
       scratch = makeScratch();
       for (const id of ["a", "b"]) allocate(scratch.store(), sets, eth0(id));
-      const process = dyingFiles(last, false);
+      const process = crashingFiles(last, false);
       try {
         allocate(scratch.store({ files: process.files, bootId: "boot-2" }), sets, eth0("a"));
       } catch (error) {
-        if (!process.died()) throw error;
+        if (!process.crashed()) throw error;
       }
-      died = process.died();
+      crashed = process.crashed();
       const after = scratch.store({ bootId: "boot-2" });
       release(after, eth0("a"));
       const leases = ["c", "d", "e", "f", "g"].flatMap((id) => addresses(allocate(after, sets, eth0(id))));

@@ -60,7 +60,7 @@ class Model {
 }
 
 /** Runs the store and the model in lockstep. */
-class Twins {
+class StorePair {
   readonly scratch: Scratch;
   readonly model = new Model();
   #boot = 1;
@@ -94,7 +94,7 @@ class Twins {
         break;
       case "lose index":
       case "damage index":
-        this.#harmIndex(step.do);
+        this.#damageIndex(step.do);
         return;
       default:
         this.#foreign(step);
@@ -111,7 +111,7 @@ class Twins {
     for (const [address, id] of this.model.holders) if (matches(id)) this.model.holders.delete(address);
   }
 
-  #harmIndex(how: "lose index" | "damage index"): void {
+  #damageIndex(how: "lose index" | "damage index"): void {
     if (how === "lose index") rmSync(this.scratch.indexPath, { recursive: true, force: true });
     else if (existsSync(this.scratch.indexPath)) writeFileSync(join(this.scratch.indexPath, "header"), "nonsense");
     this.model.seen.clear();
@@ -144,8 +144,8 @@ class Twins {
   /** Returns the address or the error code. */
   #allocate(id: string, requested: string | undefined): string {
     try {
-      const wishes = requested === undefined ? [] : [parseIp(requested)];
-      const [lease] = allocate(this.#store(), sets, this.#eth0(id), wishes);
+      const requests = requested === undefined ? [] : [parseIp(requested)];
+      const [lease] = allocate(this.#store(), sets, this.#eth0(id), requests);
       return lease === undefined ? "nothing" : formatIp(lease.address.ip);
     } catch (error) {
       if (error instanceof NetError) return error.code;
@@ -188,10 +188,10 @@ describe("ipam against a model", () => {
       fc.property(fc.array(operation, { maxLength: 40 }), (operations) => {
         const scratch = makeScratch();
         try {
-          const twins = new Twins(scratch);
+          const pair = new StorePair(scratch);
           for (const step of operations) {
-            twins.run(step);
-            twins.expectSameFiles();
+            pair.run(step);
+            pair.expectSameFiles();
           }
         } finally {
           scratch.remove();
@@ -207,17 +207,17 @@ describe("ipam against a model", () => {
       fc.property(requestsAndLosses, (operations) => {
         const scratch = makeScratch();
         try {
-          const twins = new Twins(scratch);
+          const pair = new StorePair(scratch);
           for (const step of operations) {
-            twins.run(step);
-            twins.expectSameFiles();
+            pair.run(step);
+            pair.expectSameFiles();
           }
           const given = new Set<string>();
-          for (let index = twins.model.holders.size; index < POOL.length; index++) {
+          for (let index = pair.model.holders.size; index < POOL.length; index++) {
             const [lease] = allocate(scratch.store(), sets, { id: `new-${index}`, ifname: "eth0" });
             if (lease !== undefined) given.add(formatIp(lease.address.ip));
           }
-          expect(given.size + twins.model.holders.size).to.equal(POOL.length);
+          expect(given.size + pair.model.holders.size).to.equal(POOL.length);
         } finally {
           scratch.remove();
         }

@@ -187,16 +187,16 @@ describe("ipam/store", () => {
       for (const name of readdirSync(path)) if (name.startsWith(prefix)) action(join(path, name));
     }
 
-    for (const [what, harm] of Object.entries(damage)) {
+    for (const [what, corrupt] of Object.entries(damage)) {
       it(`${what}: allocates no address twice and can release all leases`, () => {
         const small = rangeSets(["10.0.0.0/29"]);
         for (const id of ["a", "b", "c", "d"]) allocate(scratch.store(), small, eth0(id));
-        harm(scratch.indexPath);
+        corrupt(scratch.indexPath);
         expect(netErrorOf(() => allocate(scratch.store(), small, eth0("a"))).code).to.equal("conflict");
         expect(addresses(allocate(scratch.store(), small, eth0("e")))).to.deep.equal(["10.0.0.6/29"]);
-        harm(scratch.indexPath);
+        corrupt(scratch.indexPath);
         expect(netErrorOf(() => allocate(scratch.store(), small, eth0("f"))).code).to.equal("exhausted");
-        harm(scratch.indexPath);
+        corrupt(scratch.indexPath);
         for (const id of ["a", "b", "c", "d", "e"]) expect(give(id)).to.have.length(1);
         expect(scratch.leases()).to.deep.equal({});
       });

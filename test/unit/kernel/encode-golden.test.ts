@@ -29,8 +29,8 @@ function linesOf(message: Uint8Array): string[] {
   const flags = view.getUint16(6, true) & ~NLM_F_REQUEST_ACK;
   const fixed = HEADER + (FIXED[noun] ?? 0);
   const head = `type ${type} flags 0x${flags.toString(16)} ${toHex(message.subarray(HEADER, fixed))}`;
-  const say = (path: string, payload: Uint8Array) => payloadLines(noun, path, payload);
-  return [head, ...attributeLines("", message.subarray(fixed), say).sort()];
+  const describeAttribute = (path: string, payload: Uint8Array) => payloadLines(noun, path, payload);
+  return [head, ...attributeLines("", message.subarray(fixed), describeAttribute).sort()];
 }
 
 function payloadLines(noun: number, path: string, payload: Uint8Array): string[] {
@@ -39,71 +39,71 @@ function payloadLines(noun: number, path: string, payload: Uint8Array): string[]
   if (path === VETH_PEER && payload.length === 4) return [`${path} = ${toHex(payload)}`];
   const start = path === VETH_PEER ? (FIXED[LINK] ?? 0) : 0;
   const head = start === 0 ? [] : [`${path} = ${toHex(payload.subarray(0, start))} …`];
-  const say = (inner: string, content: Uint8Array) => payloadLines(noun, inner, content);
-  return [...head, ...attributeLines(`${path}/`, payload.subarray(start), say)];
+  const describeAttribute = (inner: string, content: Uint8Array) => payloadLines(noun, inner, content);
+  return [...head, ...attributeLines(`${path}/`, payload.subarray(start), describeAttribute)];
 }
 
 /** Intended differences between the two encodings. */
 interface Difference {
   readonly reason: string;
   readonly command: RegExp;
-  readonly ours?: RegExp;
-  readonly theirs?: RegExp;
+  readonly encoded?: RegExp;
+  readonly reference?: RegExp;
 }
 
 const INTENDED: readonly Difference[] = [
   {
     reason: "the name of the kind ends in a zero, as the kernel's own messages have it",
     command: /^ip link add/,
-    ours: /^18\/1 = (\w\w)+00$/,
-    theirs: /^18\/1 = \w+$/,
+    encoded: /^18\/1 = (\w\w)+00$/,
+    reference: /^18\/1 = \w+$/,
   },
   {
     reason: "descriptors of a namespace have other numbers in other processes",
     command: /NETNS/,
-    ours: /^(18\/2\/1\/)?28 = 63000000$/,
-    theirs: /^(18\/2\/1\/)?28 = \w{8}$/,
+    encoded: /^(18\/2\/1\/)?28 = 63000000$/,
+    reference: /^(18\/2\/1\/)?28 = \w{8}$/,
   },
   {
     reason: "a link is deleted by its name, which saves asking for its number",
     command: /^ip link delete/,
-    ours: /^3 = 763000$|^type 17 flags 0x0 0{32}$/,
-    theirs: /^type 17 flags 0x0 00000000040000000{16}/,
+    encoded: /^3 = 763000$|^type 17 flags 0x0 0{32}$/,
+    reference: /^type 17 flags 0x0 00000000040000000{16}/,
   },
   {
     reason: "the kernel wants the kind of port in IFLA_INFO_SLAVE_KIND; it ignores the tool's made-up link kind",
     command: /bridge_slave/,
-    ours: /^18\/4 = 62726964676500$/,
-    theirs: /^18\/1 = 6272696467655f736c617665$/,
+    encoded: /^18\/4 = 62726964676500$/,
+    reference: /^18\/1 = 6272696467655f736c617665$/,
   },
   {
     reason: "flags go in IFA_FLAGS, which has room for all of them, instead of the header's one byte",
     command: /nodad/,
-    ours: /^type 20 flags 0x600 0a40000003000000$|^8 = 02000000$/,
-    theirs: /^type 20 flags 0x600 0a40020003000000$/,
+    encoded: /^type 20 flags 0x600 0a40000003000000$|^8 = 02000000$/,
+    reference: /^type 20 flags 0x600 0a40020003000000$/,
   },
   {
     reason: "only unicast routes are ours to delete, so the type is given",
     command: /^ip (-6 )?route delete/,
-    ours: /^type 25 flags 0x0 \w{8}fe00ff0100000000$/,
-    theirs: /^type 25 flags 0x0 \w{8}fe00(ff|00)0000000000$/,
+    encoded: /^type 25 flags 0x0 \w{8}fe00ff0100000000$/,
+    reference: /^type 25 flags 0x0 \w{8}fe00(ff|00)0000000000$/,
   },
   {
     reason: "a default route needs no destination: its length of zero says it",
     command: /replace default via fe80::1/,
-    theirs: /^1 = 0{32}$/,
+    reference: /^1 = 0{32}$/,
   },
   {
     reason: "only rules that lead to a table are ours to delete, so the action is given",
     command: /^ip rule delete/,
-    ours: /^type 33 flags 0x0 020008002a00000100000000$/,
-    theirs: /^type 33 flags 0x0 020008002a00000000000000$/,
+    encoded: /^type 33 flags 0x0 020008002a00000100000000$/,
+    reference: /^type 33 flags 0x0 020008002a00000000000000$/,
   },
   {
     reason: "the kernel doesn't look at the state of a neighbour that it is to forget",
     command: /^ip neighbor delete/,
-    ours: /^type 29 flags 0x0 0200000005000000000000/,
-    theirs: /^type 29 flags 0x0 0200000005000000800000/,
+    encoded: /^type 29 flags 0x0 0200000005000000000000/,
+    reference: /^type 29 flags 0x0 0200000005000000800000/,
   },
 ];
 
@@ -112,7 +112,7 @@ function unexplained(
   command: string,
   lines: readonly string[],
   others: readonly string[],
-  side: "ours" | "theirs",
+  side: "encoded" | "reference",
 ): string[] {
   const explained = INTENDED.filter((difference) => difference.command.test(command));
   return lines.filter((line) => !others.includes(line) && !explained.some((each) => each[side]?.test(line) === true));
@@ -129,27 +129,27 @@ describe("netlink encoding compared with iproute2", () => {
   const bothSides = ({ command, operation }: GoldenCase) => {
     const recorded = recordings.find((recording) => recording.command === command);
     if (recorded === undefined) throw new Error(`${command} isn't recorded: run test/golden/record.ts`);
-    return { ours: linesOf(encodeOperation(operation, resolve)), theirs: linesOf(fromHex(recorded.hex)) };
+    return { encoded: linesOf(encodeOperation(operation, resolve)), reference: linesOf(fromHex(recorded.hex)) };
   };
 
   for (const each of CASES) {
     it(each.command, () => {
-      const { ours, theirs } = bothSides(each);
+      const { encoded, reference } = bothSides(each);
       expect({
-        ours: unexplained(each.command, ours, theirs, "ours"),
-        theirs: unexplained(each.command, theirs, ours, "theirs"),
-      }).to.deep.equal({ ours: [], theirs: [] });
+        encoded: unexplained(each.command, encoded, reference, "encoded"),
+        reference: unexplained(each.command, reference, encoded, "reference"),
+      }).to.deep.equal({ encoded: [], reference: [] });
     });
   }
 
   it("produces every intended difference", () => {
-    for (const { reason, command, ours, theirs } of INTENDED) {
+    for (const { reason, command, encoded, reference } of INTENDED) {
       const found = CASES.filter((each) => command.test(each.command)).some((each) => {
         const lines = bothSides(each);
         const only = (side: readonly string[], other: readonly string[]) =>
           side.filter((line) => !other.includes(line));
-        const ourLine = ours === undefined || only(lines.ours, lines.theirs).some((line) => ours.test(line));
-        return ourLine && (theirs === undefined || only(lines.theirs, lines.ours).some((line) => theirs.test(line)));
+        const ourLine = encoded === undefined || only(lines.encoded, lines.reference).some((line) => encoded.test(line));
+        return ourLine && (reference === undefined || only(lines.reference, lines.encoded).some((line) => reference.test(line)));
       });
       expect(found, reason).to.equal(true);
     }

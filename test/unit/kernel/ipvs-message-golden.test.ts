@@ -28,21 +28,21 @@ function payloadLines(path: string, payload: Uint8Array): string[] {
 }
 
 /** Attributes that only ipvsadm sends, with the reason for omitting each. */
-const LEFT_OUT: readonly { readonly reason: string; readonly command: RegExp; readonly theirs: RegExp }[] = [
+const LEFT_OUT: readonly { readonly reason: string; readonly command: RegExp; readonly reference: RegExp }[] = [
   {
     reason: "a service that is only named needs no settings",
     command: /^-[Dade]/,
-    theirs: /^1\/[6789] = /,
+    reference: /^1\/[6789] = /,
   },
   {
     reason: "the kind of a tunnel is IP in IP, the kernel's default",
     command: /^-[ade]/,
-    theirs: /^2\/1[345] = 0+$/,
+    reference: /^2\/1[345] = 0+$/,
   },
   {
     reason: "a destination is deleted by its address and port",
     command: /^-d/,
-    theirs: /^2\/[3456] = /,
+    reference: /^2\/[3456] = /,
   },
 ];
 
@@ -53,15 +53,15 @@ describe("IPVS encoding compared with ipvsadm", () => {
     it(`ipvsadm ${command}`, () => {
       const recorded = recordings.find((each) => each.command === command);
       if (recorded === undefined) throw new Error("it isn't recorded: run test/golden/record-ipvs.ts");
-      const theirs = linesOf(fromHex(recorded.hex));
+      const reference = linesOf(fromHex(recorded.hex));
       const leftOut = LEFT_OUT.filter((each) => each.command.test(command));
       for (const each of leftOut)
         expect(
-          theirs.some((line) => each.theirs.test(line)),
+          reference.some((line) => each.reference.test(line)),
           each.reason,
         ).to.equal(true);
-      const meant = theirs.filter((line) => !leftOut.some((each) => each.theirs.test(line)));
-      expect(linesOf(encodeIpvsMessage(28, operation))).to.deep.equal(meant);
+      const expected = reference.filter((line) => !leftOut.some((each) => each.reference.test(line)));
+      expect(linesOf(encodeIpvsMessage(28, operation))).to.deep.equal(expected);
     });
   }
 

@@ -12,16 +12,16 @@ const LENGTHS = [20, 20, 33, 20, 512, 512, 33, 33, 700, 700, 20, 1];
 
 interface Client {
   readonly socket: Bun.udp.Socket<"buffer">;
-  readonly got: string[];
+  readonly received: string[];
 }
 
 async function clientOf(hostname: string): Promise<Client> {
-  const got: string[] = [];
+  const received: string[] = [];
   const socket = await Bun.udpSocket({
     hostname,
-    socket: { data: (_, bytes) => void got.push(bytes.toString("hex")) },
+    socket: { data: (_, bytes) => void received.push(bytes.toString("hex")) },
   });
-  return { socket, got };
+  return { socket, received };
 }
 
 /** Returns a payload that is unique to the client and datagram. */
@@ -50,8 +50,8 @@ async function echoed(hostname: string, prepare: (fd: number) => void = () => {}
       batch.send(fd);
       left -= received;
     }
-    await until(() => clients.every(({ got }) => got.length >= LENGTHS.length), "all replies");
-    return clients.map(({ got }) => got.sort());
+    await until(() => clients.every(({ received }) => received.length >= LENGTHS.length), "all replies");
+    return clients.map(({ received }) => received.sort());
   } finally {
     closeDatagram(fd);
     for (const { socket } of clients) socket.close();

@@ -1,7 +1,7 @@
 import { expect } from "chai";
 import fc from "fast-check";
 import { computePreferredAddress, type VipPool } from "../../../l4lb/address.ts";
-import { AddressBook } from "../../../l4lb/address-book.ts";
+import { VipAddressTable } from "../../../l4lb/address-book.ts";
 import { formatIp, offsetIp, parseIp } from "../../../lib/address.ts";
 
 const POOL: VipPool = { min: parseIp("11.0.0.0"), max: parseIp("11.0.0.15") };
@@ -16,10 +16,10 @@ const claim = (owner: string, name: string, address: string, since: number, reac
   reachable,
 });
 
-function addressOf(book: AddressBook, name: string): string | undefined {
-  book.settle();
-  const standing = book.assignment(name);
-  return standing && formatIp(standing.address);
+function addressOf(table: VipAddressTable, name: string): string | undefined {
+  table.settle();
+  const assignment = table.assignment(name);
+  return assignment && formatIp(assignment.address);
 }
 
 const name = fc.constantFrom(...NAMES);
@@ -41,102 +41,102 @@ const step = fc.oneof(
 );
 type Step = typeof step extends fc.Arbitrary<infer T> ? T : never;
 
-function take(book: AddressBook, step: Step): void {
-  if (step.do === "claim") book.claim(step);
-  else if (step.do === "withdraw") book.withdraw(step.owner, step.name);
-  else book[step.do](step.name);
+function take(table: VipAddressTable, step: Step): void {
+  if (step.do === "claim") table.claim(step);
+  else if (step.do === "withdraw") table.withdraw(step.owner, step.name);
+  else table[step.do](step.name);
 }
 
-describe("AddressBook", () => {
+describe("VipAddressTable", () => {
   it("uses a name's hashed address until a node claims a different one", () => {
-    const book = new AddressBook(POOL);
-    book.addName("a");
-    expect(addressOf(book, "a")).to.equal(formatIp(computePreferredAddress("a", POOL)));
-    book.claim(claim("n1", "a", "11.0.0.3", 10));
-    expect(addressOf(book, "a")).to.equal("11.0.0.3");
-    book.withdraw("n1", "a");
-    expect(addressOf(book, "a")).to.equal(formatIp(computePreferredAddress("a", POOL)));
+    const table = new VipAddressTable(POOL);
+    table.addName("a");
+    expect(addressOf(table, "a")).to.equal(formatIp(computePreferredAddress("a", POOL)));
+    table.claim(claim("n1", "a", "11.0.0.3", 10));
+    expect(addressOf(table, "a")).to.equal("11.0.0.3");
+    table.withdraw("n1", "a");
+    expect(addressOf(table, "a")).to.equal(formatIp(computePreferredAddress("a", POOL)));
   });
 
   it("never assigns a node's address to a name, even if the name had it first", () => {
-    const book = new AddressBook(POOL);
-    book.addName("a");
+    const table = new VipAddressTable(POOL);
+    table.addName("a");
     const hashed = computePreferredAddress("a", POOL);
-    book.reserve("n1", hashed);
-    const other = addressOf(book, "a");
+    table.reserve("n1", hashed);
+    const other = addressOf(table, "a");
     expect(other).not.to.equal(formatIp(hashed));
-    book.claim(claim("n1", "a", "11.0.0.3", 10));
-    expect(addressOf(book, "a")).to.equal("11.0.0.3");
-    book.reserve("n2", parseIp("11.0.0.3"));
-    expect(addressOf(book, "a")).to.equal(other);
-    book.unreserve("n2", parseIp("11.0.0.3"));
-    expect(addressOf(book, "a")).to.equal("11.0.0.3");
+    table.claim(claim("n1", "a", "11.0.0.3", 10));
+    expect(addressOf(table, "a")).to.equal("11.0.0.3");
+    table.reserve("n2", parseIp("11.0.0.3"));
+    expect(addressOf(table, "a")).to.equal(other);
+    table.unreserve("n2", parseIp("11.0.0.3"));
+    expect(addressOf(table, "a")).to.equal("11.0.0.3");
   });
 
   it("gives a contested address to the earlier claim and moves the other name", () => {
-    const book = new AddressBook(POOL);
-    for (const name of ["a", "b"]) book.addName(name);
-    book.claim(claim("n1", "a", "11.0.0.3", 20));
-    book.claim(claim("n2", "b", "11.0.0.3", 10));
-    expect(addressOf(book, "b")).to.equal("11.0.0.3");
-    expect(addressOf(book, "a")).not.to.be.oneOf(["11.0.0.3", undefined]);
+    const table = new VipAddressTable(POOL);
+    for (const name of ["a", "b"]) table.addName(name);
+    table.claim(claim("n1", "a", "11.0.0.3", 20));
+    table.claim(claim("n2", "b", "11.0.0.3", 10));
+    expect(addressOf(table, "b")).to.equal("11.0.0.3");
+    expect(addressOf(table, "a")).not.to.be.oneOf(["11.0.0.3", undefined]);
   });
 
   it("falls back to a name's next available claim if its earliest claim loses", () => {
-    const book = new AddressBook(POOL);
-    for (const name of ["a", "b"]) book.addName(name);
-    book.claim(claim("n1", "b", "11.0.0.3", 5));
-    book.claim(claim("n1", "a", "11.0.0.3", 10));
-    book.claim(claim("n2", "a", "11.0.0.4", 30));
-    expect([addressOf(book, "a"), addressOf(book, "b")]).to.deep.equal(["11.0.0.4", "11.0.0.3"]);
+    const table = new VipAddressTable(POOL);
+    for (const name of ["a", "b"]) table.addName(name);
+    table.claim(claim("n1", "b", "11.0.0.3", 5));
+    table.claim(claim("n1", "a", "11.0.0.3", 10));
+    table.claim(claim("n2", "a", "11.0.0.4", 30));
+    expect([addressOf(table, "a"), addressOf(table, "b")]).to.deep.equal(["11.0.0.4", "11.0.0.3"]);
   });
 
   it("uses claims from unreachable nodes only if no reachable node has one", () => {
-    const book = new AddressBook(POOL);
-    book.addName("a");
-    book.claim(claim("n1", "a", "11.0.0.3", 5, false));
-    expect(addressOf(book, "a")).to.equal("11.0.0.3");
-    book.claim(claim("n2", "a", "11.0.0.4", 30));
-    expect(addressOf(book, "a")).to.equal("11.0.0.4");
+    const table = new VipAddressTable(POOL);
+    table.addName("a");
+    table.claim(claim("n1", "a", "11.0.0.3", 5, false));
+    expect(addressOf(table, "a")).to.equal("11.0.0.3");
+    table.claim(claim("n2", "a", "11.0.0.4", 30));
+    expect(addressOf(table, "a")).to.equal("11.0.0.4");
   });
 
   it("keeps unclaimed names off literal virtual IP addresses but honors existing claims", () => {
-    const book = new AddressBook(POOL);
+    const table = new VipAddressTable(POOL);
     const first = computePreferredAddress("a", POOL);
-    book.take(first);
-    book.addName("a");
-    expect(addressOf(book, "a")).to.equal(formatIp(offsetIp(first, 1) ?? first));
-    book.claim(claim("n1", "a", formatIp(first), 5));
-    expect(addressOf(book, "a")).to.equal(formatIp(first));
+    table.take(first);
+    table.addName("a");
+    expect(addressOf(table, "a")).to.equal(formatIp(offsetIp(first, 1) ?? first));
+    table.claim(claim("n1", "a", formatIp(first), 5));
+    expect(addressOf(table, "a")).to.equal(formatIp(first));
   });
 
   it("ignores claims outside the pool", () => {
-    const book = new AddressBook(POOL);
-    book.addName("a");
-    book.claim(claim("n1", "a", "10.0.0.1", 5));
-    expect(addressOf(book, "a")).to.equal(formatIp(computePreferredAddress("a", POOL)));
+    const table = new VipAddressTable(POOL);
+    table.addName("a");
+    table.claim(claim("n1", "a", "10.0.0.1", 5));
+    expect(addressOf(table, "a")).to.equal(formatIp(computePreferredAddress("a", POOL)));
   });
 
   it("is independent of update order and reports every changed name", () => {
     fc.assert(
       fc.property(fc.array(step, { maxLength: 50 }), fc.integer(), (steps, seed) => {
-        const book = new AddressBook(POOL);
+        const table = new VipAddressTable(POOL);
         const reported = new Map<string, string | undefined>();
         const last = new Map<string, Step>();
         for (const each of steps) {
-          take(book, each);
+          take(table, each);
           last.set("owner" in each ? `${each.owner} ${each.name}` : each.name, each);
-          for (const name of book.settle()) reported.set(name, text(book, name));
+          for (const name of table.settle()) reported.set(name, text(table, name));
         }
-        const anew = new AddressBook(POOL);
+        const rebuilt = new VipAddressTable(POOL);
         const shuffled = fc.shuffledSubarray([...last.values()], { minLength: last.size });
-        for (const each of fc.sample(shuffled, { numRuns: 1, seed })[0] ?? []) take(anew, each);
-        anew.settle();
+        for (const each of fc.sample(shuffled, { numRuns: 1, seed })[0] ?? []) take(rebuilt, each);
+        rebuilt.settle();
         for (const name of NAMES) {
-          expect(text(book, name)).to.equal(text(anew, name));
-          expect(reported.get(name)).to.equal(text(book, name));
+          expect(text(table, name)).to.equal(text(rebuilt, name));
+          expect(reported.get(name)).to.equal(text(table, name));
         }
-        const addresses = NAMES.flatMap((name) => book.assignment(name)?.address.value ?? []);
+        const addresses = NAMES.flatMap((name) => table.assignment(name)?.address.value ?? []);
         expect(new Set(addresses).size).to.equal(addresses.length);
       }),
       { numRuns: 1000 },
@@ -144,7 +144,7 @@ describe("AddressBook", () => {
   });
 });
 
-function text(book: AddressBook, name: string): string | undefined {
-  const standing = book.assignment(name);
-  return standing && `${formatIp(standing.address)} ${standing.since}`;
+function text(table: VipAddressTable, name: string): string | undefined {
+  const assignment = table.assignment(name);
+  return assignment && `${formatIp(assignment.address)} ${assignment.since}`;
 }

@@ -10,13 +10,13 @@ describe("VipReconciler with kernel failures", () => {
       kernel.apply([{ do: "link.set", dev: "lo", set: { up: true } }]);
       return { kernel, close: () => kernel.close() };
     };
-    const went = expectConvergence(
+    const stats = expectConvergence(
       open,
       (kernel) => openIpvsDataplane(kernel, { release: "6.1.0-30-amd64", random: () => 0 }),
       200,
     );
-    expect(went.failures).to.be.greaterThan(200);
-    expect(went.refusals).to.be.greaterThan(20);
-    expect(went.failedPasses).to.be.greaterThan(20);
+    expect(stats.failures).to.be.greaterThan(200);
+    expect(stats.refusals).to.be.greaterThan(20);
+    expect(stats.failedPasses).to.be.greaterThan(20);
   });
 });

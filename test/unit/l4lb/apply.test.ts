@@ -26,7 +26,7 @@ const change = (before: Service | undefined, after: Service | undefined) => {
 function bench() {
   const dataplane = new MemoryDataplane();
   const metrics = newVipMetrics();
-  return { dataplane, metrics, keeper: new VipReconciler({ dataplane, metrics, monotonic: () => 0 }) };
+  return { dataplane, metrics, reconciler: new VipReconciler({ dataplane, metrics, monotonic: () => 0 }) };
 }
 
 const ONE = service(80, [1, 1]);
@@ -35,19 +35,19 @@ const OTHER = service(81, [3, 1]);
 
 describe("VipReconciler", () => {
   it("syncs the kernel with the table and is idempotent", () => {
-    const { dataplane, keeper: reconciler, metrics } = bench();
+    const { dataplane, reconciler, metrics } = bench();
     reconciler.reconcile(wanted(TWO, OTHER), true);
     expect(dataplane.content()).to.deep.equal([
       "tcp 11.0.0.1:80 → 9.0.0.1:80*1 9.0.0.2:80*1",
       "tcp 11.0.0.1:81 → 9.0.0.3:80*1",
     ]);
-    const asked = dataplane.log.length;
+    const callCount = dataplane.log.length;
     expect(reconciler.reconcile(wanted(TWO, OTHER), true)).to.deep.equal({ repaired: [], refused: [] });
-    expect([dataplane.log.length, metrics.changes, metrics.repairs]).to.deep.equal([asked, 2, 0]);
+    expect([dataplane.log.length, metrics.changes, metrics.repairs]).to.deep.equal([callCount, 2, 0]);
   });
 
   it("applies updates without reading the kernel", () => {
-    const { dataplane, keeper: reconciler } = bench();
+    const { dataplane, reconciler } = bench();
     reconciler.reconcile(wanted(ONE), true);
     reconciler.change(change(ONE, TWO), true);
     reconciler.change(change(undefined, OTHER), true);
@@ -61,7 +61,7 @@ describe("VipReconciler", () => {
   });
 
   it("defers removals until the table is complete", () => {
-    const { dataplane, keeper: reconciler } = bench();
+    const { dataplane, reconciler } = bench();
     for (const each of [TWO, OTHER]) dataplane.services.set(serviceName(each), each);
     const drained = service(80, [1, 0]);
     reconciler.reconcile(wanted(drained), false);
@@ -75,7 +75,7 @@ describe("VipReconciler", () => {
   });
 
   it("repairs and reports drift", () => {
-    const { dataplane, keeper: reconciler, metrics } = bench();
+    const { dataplane, reconciler, metrics } = bench();
     reconciler.reconcile(wanted(TWO, OTHER), true);
     dataplane.services.delete(serviceName(OTHER));
     dataplane.services.set(serviceName(TWO), ONE);
@@ -87,14 +87,14 @@ describe("VipReconciler", () => {
   });
 
   it("does not count the first pass or new services as repairs", () => {
-    const { dataplane, keeper: reconciler } = bench();
+    const { dataplane, reconciler } = bench();
     dataplane.services.set(serviceName(OTHER), OTHER);
     expect(reconciler.reconcile(wanted(ONE), true).repaired).to.deep.equal([]);
     expect(reconciler.reconcile(wanted(TWO), true).repaired).to.deep.equal([]);
   });
 
   it("reports rejected changes and retries them on the next pass", () => {
-    const { dataplane, keeper: reconciler, metrics } = bench();
+    const { dataplane, reconciler, metrics } = bench();
     reconciler.reconcile(wanted(ONE), true);
     dataplane.refuses.add("tcp 11.0.0.1:81");
     const refused = reconciler.change([...change(undefined, OTHER), ...change(ONE, TWO)], true);
@@ -111,7 +111,7 @@ describe("VipReconciler", () => {
   });
 
   it("deletes before adding so that freed resources can be reused", () => {
-    const { dataplane, keeper: reconciler } = bench();
+    const { dataplane, reconciler } = bench();
     reconciler.reconcile(wanted(ONE), true);
     reconciler.change([...change(undefined, OTHER), ...change(ONE, undefined)], true);
     expect(dataplane.log.slice(-2)).to.deep.equal(["delete tcp 11.0.0.1:80", "put tcp 11.0.0.1:81"]);

@@ -2,9 +2,9 @@ import { expect } from "chai";
 import type { PortBalance } from "../../../facts/task.ts";
 import { type BalanceOptions, readBalance } from "../../../l4lb/balance.ts";
 
-function read(said: PortBalance | undefined): { balance: BalanceOptions; problems: string[] } {
+function read(overrides: PortBalance | undefined): { balance: BalanceOptions; problems: string[] } {
   const problems: string[] = [];
-  const balance = readBalance(said, (label, problem) => problems.push(`${label} ${problem}`));
+  const balance = readBalance(overrides, (label, problem) => problems.push(`${label} ${problem}`));
   return { balance, problems };
 }
 

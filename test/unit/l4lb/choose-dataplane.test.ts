@@ -23,9 +23,9 @@ describe("chooseDataplane", () => {
   });
 
   it("reports missing features of the selected data plane", () => {
-    const lame = new MemoryDataplane();
-    const prepare = () => ({ made: [], lacking: ["masquerading: no tables"] });
-    const openers: DataplaneFactories = new Map([["ipvs", () => Object.assign(lame, { prepare })]] as const);
+    const limited = new MemoryDataplane();
+    const prepare = () => ({ created: [], missingFeatures: ["masquerading: no tables"] });
+    const openers: DataplaneFactories = new Map([["ipvs", () => Object.assign(limited, { prepare })]] as const);
     expect(chooseDataplane(openers, kernel, "ipvs").reason).to.equal(
       "selected by the l4lb setting; running without masquerading: no tables",
     );

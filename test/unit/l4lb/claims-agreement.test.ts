@@ -1,7 +1,7 @@
 import { expect } from "chai";
 import fc from "fast-check";
 import type { VipPool } from "../../../l4lb/address.ts";
-import { AddressBook, type PublishedClaim } from "../../../l4lb/address-book.ts";
+import { VipAddressTable, type PublishedClaim } from "../../../l4lb/address-book.ts";
 import { formatIp, parseIp } from "../../../lib/address.ts";
 import { byLevel } from "../../support/level.ts";
 
@@ -12,7 +12,7 @@ const NAMES = ["a", "b", "c", "d", "e", "f", "g"] as const;
 type NodeId = (typeof NODES)[number];
 
 /** A node's published state: the names that it hosts and its claims. */
-interface Word {
+interface Announcement {
   readonly version: number;
   readonly hosts: ReadonlySet<string>;
   readonly claims: ReadonlyMap<string, Pick<PublishedClaim, "address" | "since">>;
@@ -20,51 +20,51 @@ interface Word {
 
 /** A node and its view of all nodes, including itself. */
 class Member {
-  readonly heard = new Map<string, Word>();
+  readonly received = new Map<string, Announcement>();
   readonly id: NodeId;
 
   constructor(id: NodeId) {
     this.id = id;
-    this.heard.set(id, { version: 0, hosts: new Set(), claims: new Map() });
+    this.received.set(id, { version: 0, hosts: new Set(), claims: new Map() });
   }
 
-  get word(): Word {
-    return this.heard.get(this.id) ?? { version: 0, hosts: new Set(), claims: new Map() };
+  get announcement(): Announcement {
+    return this.received.get(this.id) ?? { version: 0, hosts: new Set(), claims: new Map() };
   }
 
   /** Recomputes the addresses from scratch, as after a restart. */
-  book(reaches: (owner: string) => boolean): AddressBook {
-    const book = new AddressBook(POOL);
-    for (const [owner, { hosts, claims }] of this.heard) {
-      for (const name of hosts) book.addName(name);
-      for (const [name, claim] of claims) book.claim({ owner, name, ...claim, reachable: reaches(owner) });
+  addressTable(reaches: (owner: string) => boolean): VipAddressTable {
+    const addressTable = new VipAddressTable(POOL);
+    for (const [owner, { hosts, claims }] of this.received) {
+      for (const name of hosts) addressTable.addName(name);
+      for (const [name, claim] of claims) addressTable.claim({ owner, name, ...claim, reachable: reaches(owner) });
     }
-    book.settle();
-    return book;
+    addressTable.settle();
+    return addressTable;
   }
 
   /** Updates the claims for hosted names. Returns false if nothing changed. */
-  speak(reaches: (owner: string) => boolean, now: number, hosts = this.word.hosts): boolean {
-    this.heard.set(this.id, { ...this.word, hosts });
-    const book = this.book(reaches);
+  publishClaims(reaches: (owner: string) => boolean, now: number, hosts = this.announcement.hosts): boolean {
+    this.received.set(this.id, { ...this.announcement, hosts });
+    const addressTable = this.addressTable(reaches);
     const claims = new Map<string, Pick<PublishedClaim, "address" | "since">>();
     for (const name of hosts) {
-      const standing = book.assignment(name);
-      if (standing !== undefined) claims.set(name, { address: standing.address, since: standing.since ?? now });
+      const assignment = addressTable.assignment(name);
+      if (assignment !== undefined) claims.set(name, { address: assignment.address, since: assignment.since ?? now });
     }
-    const { version, claims: before } = this.word;
-    this.heard.set(this.id, { version: version + 1, hosts, claims });
+    const { version, claims: before } = this.announcement;
+    this.received.set(this.id, { version: version + 1, hosts, claims });
     return !Bun.deepEquals(before, claims);
   }
 
-  hear(other: Member): boolean {
-    let news = false;
-    for (const [owner, word] of other.heard) {
-      if (word.version <= (this.heard.get(owner)?.version ?? -1)) continue;
-      this.heard.set(owner, word);
-      news = true;
+  receiveFrom(other: Member): boolean {
+    let changed = false;
+    for (const [owner, announcement] of other.received) {
+      if (announcement.version <= (this.received.get(owner)?.version ?? -1)) continue;
+      this.received.set(owner, announcement);
+      changed = true;
     }
-    return news;
+    return changed;
   }
 }
 
@@ -86,17 +86,17 @@ class World {
 
   host(id: NodeId, name: string, hosts: boolean): void {
     const member = this.member(id);
-    const next = new Set(member.word.hosts);
+    const next = new Set(member.announcement.hosts);
     if (hosts) next.add(name);
     else next.delete(name);
     this.now += 1;
-    member.speak(this.reaches(id), this.now, next);
+    member.publishClaims(this.reaches(id), this.now, next);
   }
 
-  tell(from: NodeId, to: NodeId): void {
+  deliver(from: NodeId, to: NodeId): void {
     if (this.part.get(from) !== this.part.get(to)) return;
     this.now += 1;
-    if (this.member(to).hear(this.member(from))) this.member(to).speak(this.reaches(to), this.now);
+    if (this.member(to).receiveFrom(this.member(from))) this.member(to).publishClaims(this.reaches(to), this.now);
   }
 
   /**
@@ -104,16 +104,16 @@ class World {
    * any claim is abandoned, which models the delay in l4lb/own-claims.ts.
    */
   settle(): void {
-    for (const _ of NODES) this.#pairs((from, to) => this.member(to).hear(this.member(from)));
+    for (const _ of NODES) this.#pairs((from, to) => this.member(to).receiveFrom(this.member(from)));
     for (let round = 0; round < 50; round++) {
-      const before = NODES.map((id) => this.member(id).word.claims);
-      this.#pairs((from, to) => this.tell(from, to));
-      for (const id of NODES) this.member(id).speak(this.reaches(id), this.now);
-      this.#pairs((from, to) => this.tell(from, to));
+      const before = NODES.map((id) => this.member(id).announcement.claims);
+      this.#pairs((from, to) => this.deliver(from, to));
+      for (const id of NODES) this.member(id).publishClaims(this.reaches(id), this.now);
+      this.#pairs((from, to) => this.deliver(from, to));
       if (
         Bun.deepEquals(
           before,
-          NODES.map((id) => this.member(id).word.claims),
+          NODES.map((id) => this.member(id).announcement.claims),
         )
       )
         return;
@@ -127,13 +127,13 @@ class World {
 
   /** Returns node `id`'s address for each name hosted in its partition. */
   addresses(id: NodeId): Map<string, string> {
-    const book = this.member(id).book(this.reaches(id));
-    const hosted = NODES.filter(this.reaches(id)).flatMap((node) => [...this.member(node).word.hosts]);
+    const addressTable = this.member(id).addressTable(this.reaches(id));
+    const hosted = NODES.filter(this.reaches(id)).flatMap((node) => [...this.member(node).announcement.hosts]);
     return new Map(
       [...new Set(hosted)].sort().map((name) => {
-        const standing = book.assignment(name);
-        if (standing === undefined) throw new Error(`${name} has no address on ${id}`);
-        return [name, formatIp(standing.address)];
+        const assignment = addressTable.assignment(name);
+        if (assignment === undefined) throw new Error(`${name} has no address on ${id}`);
+        return [name, formatIp(assignment.address)];
       }),
     );
   }
@@ -163,16 +163,16 @@ const event = fc.oneof(
       hosts: fc.boolean(),
     }),
   },
-  { weight: 3, arbitrary: fc.record({ type: fc.constant("tell" as const), from: node, to: node }) },
+  { weight: 3, arbitrary: fc.record({ type: fc.constant("deliver" as const), from: node, to: node }) },
 );
 const parts = fc.tuple(...NODES.map(() => fc.integer({ min: 0, max: 1 })));
 const history = fc.array(fc.record({ events: fc.array(event, { maxLength: 12 }), parts }), { maxLength: 8 });
 
 /** Returns the names that a node in this partition hosted continuously. */
-function living(world: World, before: Map<string, Set<NodeId>>, part: number): Set<string> {
+function liveNames(world: World, before: Map<string, Set<NodeId>>, part: number): Set<string> {
   return new Set(
     NAMES.filter((name) =>
-      [...(before.get(name) ?? [])].some((id) => world.part.get(id) === part && world.member(id).word.hosts.has(name)),
+      [...(before.get(name) ?? [])].some((id) => world.part.get(id) === part && world.member(id).announcement.hosts.has(name)),
     ),
   );
 }
@@ -184,16 +184,16 @@ function play(world: World, events: readonly Event[], before: Map<number, Map<st
   // A name that was stopped and restarted may move.
   const stopped = new Set(events.flatMap((each) => (each.type === "host" && !each.hosts ? each.name : [])));
   const hosts = new Map(
-    NAMES.map((name) => [name, new Set(NODES.filter((id) => world.member(id).word.hosts.has(name)))]),
+    NAMES.map((name) => [name, new Set(NODES.filter((id) => world.member(id).announcement.hosts.has(name)))]),
   );
   for (const each of events) {
-    if (each.type === "tell") world.tell(each.from, each.to);
+    if (each.type === "deliver") world.deliver(each.from, each.to);
     else world.host(each.node, each.name, each.hosts);
   }
   world.settle();
   const after = world.agreed();
   for (const [part, addresses] of after) {
-    for (const name of living(world, hosts, part).difference(stopped))
+    for (const name of liveNames(world, hosts, part).difference(stopped))
       expect(addresses.get(name)).to.equal(before.get(part)?.get(name));
   }
   return after;

@@ -4,11 +4,11 @@ import { parseTaskVips } from "../../../l4lb/declare.ts";
 import { backendName } from "../../../l4lb/service.ts";
 import { sampleTask } from "../../support/facts.ts";
 
-const port = (said: Partial<TaskPort>): TaskPort => ({ protocol: "tcp", container: 80, vips: [], ...said });
+const port = (overrides: Partial<TaskPort>): TaskPort => ({ protocol: "tcp", container: 80, vips: [], ...overrides });
 
 function declared(task: Partial<Task>, families: readonly (4 | 6)[] = [4, 6]) {
   const { memberships, problems } = parseTaskVips(sampleTask(task), false, new Set(families));
-  const vips = memberships.map(({ id, places }) => `${id} → ${places.map(backendName).join(" ")}`);
+  const vips = memberships.map(({ id, endpoints }) => `${id} → ${endpoints.map(backendName).join(" ")}`);
   return { vips, problems };
 }
 

@@ -23,9 +23,9 @@ describe("readVipLabel", () => {
     ["010.1.2.3:80", "tcp 010.1.2.3.marathon:80"],
     ["a:b:80", "tcp ab.marathon:80"],
   ];
-  for (const [value, meant] of EXAMPLES) {
-    it(`parses ${value} as ${meant}`, () => {
-      expect(read(value)).to.equal(meant);
+  for (const [value, expected] of EXAMPLES) {
+    it(`parses ${value} as ${expected}`, () => {
+      expect(read(value)).to.equal(expected);
     });
   }
 
@@ -65,7 +65,7 @@ describe("readVipLabel", () => {
         const found = readVipLabel(value, framework);
         if ("problem" in found) return;
         expect(found.port).to.be.within(1, 65_535);
-        if (found.place.kind === "name") expect(found.place.name).to.match(/^[a-z0-9-]+(\.[a-z0-9-]+)*$/);
+        if (found.host.kind === "name") expect(found.host.name).to.match(/^[a-z0-9-]+(\.[a-z0-9-]+)*$/);
       }),
     );
   });

@@ -3,7 +3,7 @@ import { type ClaimUpdate, OwnClaims } from "../../../l4lb/own-claims.ts";
 import { formatIp, parseIp } from "../../../lib/address.ts";
 
 const KEY = { name: "app.marathon", family: 4 } as const;
-const standing = (last: number, since?: number) => ({ address: parseIp(`11.0.0.${last}`), since });
+const currentAssignment = (last: number, since?: number) => ({ address: parseIp(`11.0.0.${last}`), since });
 const text = (words: readonly ClaimUpdate[]): string[] =>
   words.map(({ key, claim }) =>
     claim === undefined ? `take ${key.name}` : `${formatIp(claim.address)} since ${claim.since}`,
@@ -12,30 +12,30 @@ const text = (words: readonly ClaimUpdate[]): string[] =>
 describe("OwnClaims", () => {
   it("claims a hosted name's unclaimed address immediately and only once", () => {
     const claims = new OwnClaims();
-    expect(text(claims.evaluate(KEY, { hosts: false, standing: standing(1) }, 100, 0))).to.deep.equal([]);
-    expect(text(claims.evaluate(KEY, { hosts: true, standing: standing(1) }, 100, 0))).to.deep.equal([
+    expect(text(claims.evaluate(KEY, { hosts: false, currentAssignment: currentAssignment(1) }, 100, 0))).to.deep.equal([]);
+    expect(text(claims.evaluate(KEY, { hosts: true, currentAssignment: currentAssignment(1) }, 100, 0))).to.deep.equal([
       "11.0.0.1 since 100",
     ]);
-    expect(text(claims.evaluate(KEY, { hosts: true, standing: standing(1) }, 200, 0))).to.deep.equal([]);
-    expect(text(claims.evaluate(KEY, { hosts: true, standing: standing(1, 100) }, 200, 0))).to.deep.equal([]);
+    expect(text(claims.evaluate(KEY, { hosts: true, currentAssignment: currentAssignment(1) }, 200, 0))).to.deep.equal([]);
+    expect(text(claims.evaluate(KEY, { hosts: true, currentAssignment: currentAssignment(1, 100) }, 200, 0))).to.deep.equal([]);
   });
 
   it("adopts an earlier claim and its timestamp immediately", () => {
     const claims = new OwnClaims();
-    claims.evaluate(KEY, { hosts: true, standing: standing(1) }, 100, 0);
-    expect(text(claims.evaluate(KEY, { hosts: true, standing: standing(1, 50) }, 200, 0))).to.deep.equal([
+    claims.evaluate(KEY, { hosts: true, currentAssignment: currentAssignment(1) }, 100, 0);
+    expect(text(claims.evaluate(KEY, { hosts: true, currentAssignment: currentAssignment(1, 50) }, 200, 0))).to.deep.equal([
       "11.0.0.1 since 50",
     ]);
   });
 
   it("abandons a lost address only after a delay", () => {
     const claims = new OwnClaims();
-    claims.evaluate(KEY, { hosts: true, standing: standing(1) }, 100, 0);
-    const lost = { hosts: true, standing: standing(2) };
+    claims.evaluate(KEY, { hosts: true, currentAssignment: currentAssignment(1) }, 100, 0);
+    const lost = { hosts: true, currentAssignment: currentAssignment(2) };
     expect(text(claims.evaluate(KEY, lost, 200, 1000))).to.deep.equal([]);
-    expect(claims.unfit()).to.have.length(1);
-    claims.evaluate(KEY, { hosts: true, standing: standing(1, 100) }, 300, 2000);
-    expect(claims.unfit()).to.deep.equal([]);
+    expect(claims.stale()).to.have.length(1);
+    claims.evaluate(KEY, { hosts: true, currentAssignment: currentAssignment(1, 100) }, 300, 2000);
+    expect(claims.stale()).to.deep.equal([]);
     expect(text(claims.evaluate(KEY, lost, 300, 3000))).to.deep.equal([]);
     expect(text(claims.evaluate(KEY, lost, 400, 7999))).to.deep.equal([]);
     expect(text(claims.evaluate(KEY, lost, 500, 8000))).to.deep.equal(["11.0.0.2 since 500"]);
@@ -43,20 +43,20 @@ describe("OwnClaims", () => {
 
   it("withdraws a claim one minute after the last task stops", () => {
     const claims = new OwnClaims();
-    claims.evaluate(KEY, { hosts: true, standing: standing(1) }, 100, 0);
-    const gone = { hosts: false, standing: undefined };
+    claims.evaluate(KEY, { hosts: true, currentAssignment: currentAssignment(1) }, 100, 0);
+    const gone = { hosts: false, currentAssignment: undefined };
     expect(text(claims.evaluate(KEY, gone, 200, 1000))).to.deep.equal([]);
     expect(text(claims.evaluate(KEY, gone, 200, 60_999))).to.deep.equal([]);
     expect(text(claims.evaluate(KEY, gone, 200, 61_000))).to.deep.equal(["take app.marathon"]);
-    expect(claims.unfit()).to.deep.equal([]);
+    expect(claims.stale()).to.deep.equal([]);
   });
 
   it("resumes the claims from the previous run", () => {
     const claims = new OwnClaims();
     claims.resume([{ ...KEY, address: parseIp("11.0.0.7"), since: 5 }]);
-    expect(text(claims.evaluate(KEY, { hosts: true, standing: standing(7, 5) }, 200, 0))).to.deep.equal([]);
-    claims.evaluate(KEY, { hosts: false, standing: undefined }, 200, 0);
-    expect(text(claims.evaluate(KEY, { hosts: false, standing: undefined }, 200, 60_000))).to.deep.equal([
+    expect(text(claims.evaluate(KEY, { hosts: true, currentAssignment: currentAssignment(7, 5) }, 200, 0))).to.deep.equal([]);
+    claims.evaluate(KEY, { hosts: false, currentAssignment: undefined }, 200, 0);
+    expect(text(claims.evaluate(KEY, { hosts: false, currentAssignment: undefined }, 200, 60_000))).to.deep.equal([
       "take app.marathon",
     ]);
   });

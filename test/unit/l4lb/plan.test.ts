@@ -20,7 +20,7 @@ const service = fc
       { selector: ({ ip, port }) => `${ip.value} ${port}` },
     ),
   })
-  .map((made): Service => ({ ...made, backends: made.backends.toSorted(compareBackends) }));
+  .map((created): Service => ({ ...created, backends: created.backends.toSorted(compareBackends) }));
 const services = fc.uniqueArray(service, { selector: serviceName, maxLength: 8 });
 
 /** Simulates applying the changes to a kernel. */

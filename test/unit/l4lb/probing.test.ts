@@ -21,27 +21,27 @@ const step: fc.Arbitrary<Step> = fc.oneof(
 
 /** The reference model: in sorted order, each name takes the first free address. */
 function expected(names: Iterable<string>, taken: ReadonlyMap<bigint, number>): Map<string, bigint> {
-  const places = new Map<bigint, string>();
+  const slots = new Map<bigint, string>();
   for (const each of [...names].sort()) {
-    let place = computePreferredAddress(each, POOL);
-    for (let looked = 0n; looked < poolSize(POOL); looked++) {
-      if (!places.has(place.value) && !taken.has(place.value)) {
-        places.set(place.value, each);
+    let slot = computePreferredAddress(each, POOL);
+    for (let probed = 0n; probed < poolSize(POOL); probed++) {
+      if (!slots.has(slot.value) && !taken.has(slot.value)) {
+        slots.set(slot.value, each);
         break;
       }
-      place = nextAddress(place, POOL);
+      slot = nextAddress(slot, POOL);
     }
   }
-  return new Map([...places].map(([value, each]) => [each, value]));
+  return new Map([...slots].map(([value, each]) => [each, value]));
 }
 
 /** Records and applies operations. */
-class Trial {
+class AllocatorModel {
   readonly probing = new ProbingAllocator(POOL);
   readonly names = new Set<string>();
   readonly taken = new Map<bigint, number>();
   /** The addresses according to the reported changes. */
-  readonly told = new Map<string, bigint>();
+  readonly assigned = new Map<string, bigint>();
 
   run(step: Step): void {
     if ("name" in step) {
@@ -53,8 +53,8 @@ class Trial {
     }
     for (const changed of this.probing.settle()) {
       const address = this.probing.addressOf(changed);
-      if (address === undefined) this.told.delete(changed);
-      else this.told.set(changed, address);
+      if (address === undefined) this.assigned.delete(changed);
+      else this.assigned.set(changed, address);
     }
   }
 
@@ -69,9 +69,9 @@ describe("ordered linear probing", () => {
   it("assigns sorted names the first free address from their hash, regardless of history", () => {
     fc.assert(
       fc.property(fc.array(step, { maxLength: 60 }), (steps) => {
-        const trial = new Trial();
-        for (const each of steps) trial.run(each);
-        const { probing, names, taken, told: reported } = trial;
+        const model = new AllocatorModel();
+        for (const each of steps) model.run(each);
+        const { probing, names, taken, assigned: reported } = model;
         const wanted = [...expected(names, taken)].sort();
         expect([...reported].sort()).to.deep.equal(wanted);
         expect([...names].flatMap((each) => probing.addressOf(each) ?? [])).to.have.length(wanted.length);

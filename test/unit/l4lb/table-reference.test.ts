@@ -66,12 +66,12 @@ describeWithFixtures("VipTable with captured Mesos streams", () => {
     ...fixtureNames("operator-api", ".json").map((name) => `operator-api/${name}`),
     ...fixtureNames("mesos-live/streams", ".jsonl").map((name) => `mesos-live/streams/${name}`),
   ];
-  const isNews = ({ type }: RawEvent) => type !== "HEARTBEAT";
+  const isUpdate = ({ type }: RawEvent) => type !== "HEARTBEAT";
   let backends = 0;
 
   for (const file of files) {
     it(`${file}: matches the DC/OS rules after each event`, async () => {
-      const events = eventsOf(fixtureText(file)).filter(isNews);
+      const events = eventsOf(fixtureText(file)).filter(isUpdate);
       let state = emptyState();
       for (const [index, event] of events.entries()) {
         state = applyEvent(state, event);

@@ -41,7 +41,7 @@ class Bench {
     });
   }
 
-  say(...changes: readonly FactChange[]): this {
+  applyFacts(...changes: readonly FactChange[]): this {
     this.last = undefined;
     this.view.apply(changes);
     return this;
@@ -66,12 +66,12 @@ function textOf(service: Service): string {
   return `${serviceName(service)}${options} → ${backends.map((each) => `${backendName(each)}*${each.weight}`).join(" ")}`;
 }
 
-const port = (said: Partial<TaskPort>): TaskPort => ({ protocol: "tcp", container: 80, vips: ["/app:80"], ...said });
+const port = (overrides: Partial<TaskPort>): TaskPort => ({ protocol: "tcp", container: 80, vips: ["/app:80"], ...overrides });
 /** Task `id` of node `owner` at 9.0.0.<number>. */
-function task(owner: string, number: number, said: Partial<Task> = {}): Fact {
+function task(owner: string, number: number, overrides: Partial<Task> = {}): Fact {
   const addresses = [{ address: `9.0.0.${number}` }];
   const agent = { id: owner, addresses: [`10.0.0.${owner.slice(1)}`] };
-  return taskFact(owner, sampleTask({ id: `app.${number}`, addresses, agent, ports: [port({})], ...said }));
+  return taskFact(owner, sampleTask({ id: `app.${number}`, addresses, agent, ports: [port({})], ...overrides }));
 }
 
 /** Node `n<number>` with the address 10.0.0.<number>. */
@@ -82,10 +82,10 @@ function node(id: string): Fact {
 
 describe("VipTable", () => {
   it("has a service for each virtual IP, with the backends of all its tasks", () => {
-    const bench = new Bench([put(task("n1", 1))]).say(put(task("n2", 2)));
+    const bench = new Bench([put(task("n1", 1))]).applyFacts(put(task("n2", 2)));
     expect(bench.services()).to.deep.equal([`tcp ${APP}:80 → 9.0.0.1:80*1 9.0.0.2:80*1`]);
     expect([...(bench.last?.services.keys() ?? [])]).to.deep.equal([`tcp ${APP}:80`]);
-    bench.say(drop(task("n1", 1)), drop(task("n2", 2)));
+    bench.applyFacts(drop(task("n1", 1)), drop(task("n2", 2)));
     expect(bench.services()).to.deep.equal([]);
   });
 
@@ -114,7 +114,7 @@ describe("VipTable", () => {
   });
 
   it("times out a drain from when it was first observed", () => {
-    const bench = new Bench([put(task("n1", 1)), put(task("n1", 2))]).say(put(task("n1", 2, { state: "killing" })));
+    const bench = new Bench([put(task("n1", 1)), put(task("n1", 2))]).applyFacts(put(task("n1", 2, { state: "killing" })));
     bench.now += 4999;
     expect([bench.table.tick().services.size, bench.table.draining]).to.deep.equal([0, 1]);
     bench.now += 1;
@@ -135,25 +135,25 @@ describe("VipTable", () => {
     const bench = new Bench([put(task("n1", 1)), put(task("n2", 2)), put(node("n2"))]);
     const whole = drainFact("n3", "node", "n2");
     const one = drainFact("n3", "task", "F-0000/app.1");
-    bench.say(put(whole));
+    bench.applyFacts(put(whole));
     expect(bench.services()).to.deep.equal([`tcp ${APP}:80 → 9.0.0.1:80*1 9.0.0.2:80*0`]);
-    bench.say(put(one), drop(whole));
+    bench.applyFacts(put(one), drop(whole));
     expect(bench.services()).to.deep.equal([`tcp ${APP}:80 → 9.0.0.1:80*0 9.0.0.2:80*1`]);
-    bench.say(drop(one));
+    bench.applyFacts(drop(one));
     expect(bench.services()).to.deep.equal([`tcp ${APP}:80 → 9.0.0.1:80*1 9.0.0.2:80*1`]);
   });
 
   it("removes backends on unreachable nodes unless no others remain", () => {
     const bench = new Bench([put(task("n2", 2)), put(task("n3", 3)), judge("n2", "unreachable")]);
     expect(bench.services()).to.deep.equal([`tcp ${APP}:80 → 9.0.0.3:80*1`]);
-    bench.say(judge("n3", "unreachable"));
+    bench.applyFacts(judge("n3", "unreachable"));
     expect(bench.services()).to.deep.equal([`tcp ${APP}:80 → 9.0.0.2:80*1 9.0.0.3:80*1`]);
     expect([...bench.table.rows].map(({ lost }) => lost)).to.deep.equal([true]);
-    bench.say(judge("n2", "alive"));
+    bench.applyFacts(judge("n2", "alive"));
     expect(bench.services()).to.deep.equal([`tcp ${APP}:80 → 9.0.0.2:80*1`]);
-    bench.say(judge("n2", "forgotten"));
+    bench.applyFacts(judge("n2", "forgotten"));
     expect(bench.services()).to.deep.equal([`tcp ${APP}:80 → 9.0.0.3:80*1`]);
-    bench.say(judge("n3", "forgotten"));
+    bench.applyFacts(judge("n3", "forgotten"));
     expect(bench.services()).to.deep.equal([]);
   });
 
@@ -167,7 +167,7 @@ describe("VipTable", () => {
   it("moves all services of a name when its address changes", () => {
     const ports = [port({}), port({ container: 81, vips: ["/app:81"] }), port({ protocol: "udp" })];
     const bench = new Bench([put(task("n1", 1, { ports }))]);
-    bench.say(put(vipFact("n2", "app.marathon", "11.0.0.7")));
+    bench.applyFacts(put(vipFact("n2", "app.marathon", "11.0.0.7")));
     const changed = [
       "tcp 11.0.0.189:80",
       "tcp 11.0.0.189:81",
@@ -193,13 +193,13 @@ describe("VipTable", () => {
 
   it("reports address conflicts and serves the named virtual IP", () => {
     const bench = new Bench([put(task("n1", 1)), put(vipFact("n1", "app.marathon", "11.0.0.7"))]);
-    const rival = task("n2", 2, { ports: [port({ vips: ["11.0.0.7:80", "11.0.0.7:81"] })] });
-    bench.say(put(rival));
+    const conflicting = task("n2", 2, { ports: [port({ vips: ["11.0.0.7:80", "11.0.0.7:81"] })] });
+    bench.applyFacts(put(conflicting));
     expect(bench.services()).to.deep.equal(["tcp 11.0.0.7:80 → 9.0.0.1:80*1", "tcp 11.0.0.7:81 → 9.0.0.2:80*1"]);
     expect(bench.problems()).to.deep.equal([
       "tcp ip 11.0.0.7:80 is not served: tcp app.marathon:80 has the same address, protocol and port (tcp 11.0.0.7:80); choose another address or port",
     ]);
-    bench.say(drop(task("n1", 1)));
+    bench.applyFacts(drop(task("n1", 1)));
     expect(bench.services()).to.deep.equal(["tcp 11.0.0.7:80 → 9.0.0.2:80*1", "tcp 11.0.0.7:81 → 9.0.0.2:80*1"]);
     expect(bench.problems()).to.deep.equal([]);
   });
@@ -217,7 +217,7 @@ describe("VipTable", () => {
   });
 
   it("reports no change for an unchanged service", () => {
-    const bench = new Bench([put(task("n1", 1))]).say(put(task("n1", 1, { health: "healthy" })));
+    const bench = new Bench([put(task("n1", 1))]).applyFacts(put(task("n1", 1, { health: "healthy" })));
     expect([...(bench.last?.services ?? [])]).to.deep.equal([]);
   });
 });
@@ -267,15 +267,15 @@ describe("VipTable at scale", () => {
   it("reads no other task when one of 10,000 changes", () => {
     const reads = new Set<string>();
     const watched = trackReads(reads);
-    const one = (number: number, said: Partial<Task> = {}): Fact =>
+    const one = (number: number, overrides: Partial<Task> = {}): Fact =>
       watched(
-        task("n2", number % 250, { id: `t${number}`, ports: [port({ vips: [`11.0.0.1:${number + 1}`] })], ...said }),
+        task("n2", number % 250, { id: `t${number}`, ports: [port({ vips: [`11.0.0.1:${number + 1}`] })], ...overrides }),
       );
     const bench = new Bench(Array.from({ length: 10_000 }, (_, number) => put(one(number))));
     expect([reads.size, bench.table.rows.size]).to.deep.equal([10_000, 10_000]);
     const changed = one(77, { state: "killing" });
     reads.clear();
-    bench.say(put(changed));
+    bench.applyFacts(put(changed));
     expect([...reads]).to.deep.equal([changed.key]);
     expect([...(bench.last?.services.keys() ?? [])]).to.deep.equal(["tcp 11.0.0.1:78"]);
   });
@@ -284,8 +284,8 @@ describe("VipTable at scale", () => {
 describe("VipTable consistency", () => {
   it("treats a forgotten node's claims normally when it returns", () => {
     const bench = new Bench([put(nodeFact("n3")), judge("n3", "unreachable")]);
-    bench.say(judge("n3", "forgotten"), put(vipFact("n3", "app.marathon", "11.0.0.1", 1)));
-    bench.say(put(task("n1", 1)), put(vipFact("n1", "app.marathon", "11.0.0.2", 2)));
+    bench.applyFacts(judge("n3", "forgotten"), put(vipFact("n3", "app.marathon", "11.0.0.1", 1)));
+    bench.applyFacts(put(task("n1", 1)), put(vipFact("n1", "app.marathon", "11.0.0.2", 2)));
     expect(bench.services()).to.deep.equal(["tcp 11.0.0.1:80 → 9.0.0.1:80*1"]);
   });
 
@@ -295,7 +295,7 @@ describe("VipTable consistency", () => {
         const bench = new Bench();
         const reported = new Map<string, Service>();
         for (const batch of batches) {
-          bench.say(...batch);
+          bench.applyFacts(...batch);
           for (const [name, { before, after }] of bench.last?.services ?? []) {
             expect(reported.get(name)).to.deep.equal(before);
             if (after === undefined) reported.delete(name);

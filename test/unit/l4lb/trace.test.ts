@@ -13,7 +13,7 @@ import { drainFact, nodeFact, sampleTask, taskFact, vipFact } from "../../suppor
 const NOW = 61_000;
 
 /** The scenario to trace. */
-interface Scene {
+interface Scenario {
   readonly facts?: readonly Fact[];
   readonly changes?: readonly FactChange[];
   readonly pool?: readonly [string, string];
@@ -23,47 +23,47 @@ interface Scene {
   readonly inDns?: boolean | "off";
 }
 
-const port = (said: Partial<TaskPort> = {}): TaskPort => ({
+const port = (overrides: Partial<TaskPort> = {}): TaskPort => ({
   protocol: "tcp",
   container: 80,
   vips: ["/app:80"],
-  ...said,
+  ...overrides,
 });
 
-function task(number: number, said: Partial<Task> = {}, owner = "n2"): Fact {
+function task(number: number, overrides: Partial<Task> = {}, owner = "n2"): Fact {
   const agent = { id: owner, addresses: ["10.0.0.2"] };
   const addresses = [{ address: `9.0.0.${number}` }];
-  return taskFact(owner, sampleTask({ id: `app.${number}`, addresses, agent, ports: [port()], ...said }));
+  return taskFact(owner, sampleTask({ id: `app.${number}`, addresses, agent, ports: [port()], ...overrides }));
 }
 
-function trace(scene: Scene, question: Partial<VipTraceQuery> = {}): readonly TraceHop[] {
+function trace(scenario: Scenario, query: Partial<VipTraceQuery> = {}): readonly TraceHop[] {
   const view = new FactView();
-  const facts = [nodeFact("n2", { agents: ["n2"] }), ...(scene.facts ?? [task(1)])];
-  view.apply([...facts.map((fact) => ({ type: "put", fact }) as const), ...(scene.changes ?? [])]);
-  const [min = "11.0.0.0", max = "11.0.0.254"] = scene.pool ?? [];
+  const facts = [nodeFact("n2", { agents: ["n2"] }), ...(scenario.facts ?? [task(1)])];
+  view.apply([...facts.map((fact) => ({ type: "put", fact }) as const), ...(scenario.changes ?? [])]);
+  const [min = "11.0.0.0", max = "11.0.0.254"] = scenario.pool ?? [];
   const pools = { 4: { min: parseIp(min), max: parseIp(max) }, 6: undefined };
   const table = new VipTable({ node: "n1", addresses: ["10.0.0.1"], pools, drainMs: 300_000, now: () => NOW });
   table.begin(view.snapshot());
   const services = new Map([...table.rows].map(({ service }) => [serviceName(service), service]));
-  scene.damage?.(services);
+  scenario.damage?.(services);
   const { tasks, lostTasks, nodes } = view.snapshot();
   return traceVip(
-    { name: "app.marathon", port: undefined, protocol: undefined, ...question },
+    { name: "app.marathon", port: undefined, protocol: undefined, ...query },
     {
       table,
       tasks: [...tasks.values(), ...lostTasks.values()],
       nodeOf: (id) => nodes.get(id),
-      kernel: { problem: undefined, missing: [], services, ...scene.kernel },
-      hasDns: scene.inDns !== "off",
-      isNamed: () => scene.inDns !== false,
+      kernel: { problem: undefined, missing: [], services, ...scenario.kernel },
+      hasDns: scenario.inDns !== "off",
+      isNamed: () => scenario.inDns !== false,
       suggest: (word, among) => [...among].find((each) => each.startsWith(word.slice(0, 2))),
       now: NOW,
     },
   ).hops;
 }
 
-function broken(scene: Scene, question: Partial<VipTraceQuery> = {}): string {
-  const hop = trace(scene, question).find(({ ok }) => !ok);
+function broken(scenario: Scenario, query: Partial<VipTraceQuery> = {}): string {
+  const hop = trace(scenario, query).find(({ ok }) => !ok);
   return hop === undefined ? "nothing" : `${hop.hop}: ${hop.text}`;
 }
 
@@ -81,7 +81,7 @@ describe("traceVip", () => {
   });
 
   const unreachable: FactChange = { type: "owner", owner: "n2", liveness: "unreachable" };
-  const FAULTS: readonly [fault: string, Scene, named: string, Partial<VipTraceQuery>?][] = [
+  const FAULTS: readonly [fault: string, Scenario, named: string, Partial<VipTraceQuery>?][] = [
     [
       "an unknown name",
       {},
@@ -199,9 +199,9 @@ describe("traceVip", () => {
       "kernel: restored missing kernel objects: table inet dcos_l4lb",
     ],
   ];
-  for (const [fault, scene, named, question] of FAULTS) {
+  for (const [fault, scenario, named, query] of FAULTS) {
     it(`reports ${fault}`, () => {
-      expect(broken(scene, question)).to.equal(named);
+      expect(broken(scenario, query)).to.equal(named);
     });
   }
 

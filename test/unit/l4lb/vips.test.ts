@@ -10,11 +10,11 @@ import { VipNode } from "../../support/vip-node.ts";
 const put = (fact: Fact): FactChange => ({ type: "put", fact });
 const drop = (fact: Fact): FactChange => ({ type: "remove", owner: fact.owner, name: factName(fact) });
 
-function task(owner: string, number: number, said: Partial<Task> = {}): Fact {
+function task(owner: string, number: number, overrides: Partial<Task> = {}): Fact {
   const agent = { id: owner, addresses: [`10.0.0.${owner.slice(1)}`] };
   return taskFact(
     owner,
-    sampleTask({ id: `app.${number}`, addresses: [{ address: `9.0.0.${number}` }], agent, ...said }),
+    sampleTask({ id: `app.${number}`, addresses: [{ address: `9.0.0.${number}` }], agent, ...overrides }),
   );
 }
 
@@ -32,25 +32,25 @@ describe("Vips", () => {
   it("updates claims, the kernel and DNS, in that order, within milliseconds", async () => {
     const node = new VipNode();
     await node.clock.advance(1000);
-    node.say(put(task("n1", 1)));
+    node.applyFacts(put(task("n1", 1)));
     await node.clock.advance(20);
     expect(node.claims()).to.deep.equal([`app.marathon 11.0.0.189 ${node.clock.now() - 15}`]);
-    expect(node.story).to.deep.equal([`put ${APP}`, "name app.marathon 11.0.0.189"]);
-    node.say(drop(task("n1", 1)));
+    expect(node.events).to.deep.equal([`put ${APP}`, "name app.marathon 11.0.0.189"]);
+    node.applyFacts(drop(task("n1", 1)));
     await node.clock.advance(20);
-    expect(node.story.slice(2)).to.deep.equal(["name app.marathon gone", `delete ${APP}`]);
+    expect(node.events.slice(2)).to.deep.equal(["name app.marathon gone", `delete ${APP}`]);
   });
 
   it("reports the delay between an update and its kernel change", async () => {
     const node = new VipNode();
     await node.clock.advance(1000);
     node.dataplane.onChange = () => node.clock.spend(1500);
-    node.say(put(task("n2", 1)));
+    node.applyFacts(put(task("n2", 1)));
     await node.clock.advance(20);
     expect(node.vips.metrics).to.include({ lastDelayMs: 1505, longestDelayMs: 1505 });
     node.dataplane.onChange = () => {};
     await node.clock.advance(100);
-    node.say(put(task("n2", 2)));
+    node.applyFacts(put(task("n2", 2)));
     await node.clock.advance(20);
     expect(node.vips.metrics).to.include({ lastDelayMs: 5, longestDelayMs: 1505 });
   });
@@ -60,7 +60,7 @@ describe("Vips", () => {
     await node.clock.advance(1000);
     const { reads } = node.dataplane;
     for (let number = 1; number <= 5; number++) {
-      node.say(put(task("n2", number)));
+      node.applyFacts(put(task("n2", number)));
       await node.clock.advance(20);
     }
     expect([node.dataplane.reads - reads, node.dataplane.content()[0]?.split(" ").length]).to.deep.equal([0, 8]);
@@ -70,7 +70,7 @@ describe("Vips", () => {
     const node = new VipNode([put(task("n2", 2))], [STALE]);
     node.isComplete = false;
     await node.clock.advance(1000);
-    node.say(put(task("n1", 1)));
+    node.applyFacts(put(task("n1", 1)));
     await node.clock.advance(1000);
     expect(node.dataplane.content()).to.have.length(2);
     expect([node.claims(), node.settled]).to.deep.equal([[], 0]);
@@ -84,7 +84,7 @@ describe("Vips", () => {
     const node = new VipNode([put(task("n1", 1)), put(vipFact("n1", "app.marathon", "11.0.0.7", 5))]);
     await node.clock.advance(1000);
     expect(node.claims()).to.deep.equal(["app.marathon 11.0.0.7 5"]);
-    node.say(drop(task("n1", 1)));
+    node.applyFacts(drop(task("n1", 1)));
     await node.clock.advance(30_000);
     expect(node.claims()).to.have.length(1);
     await node.clock.advance(31_000);
@@ -127,7 +127,7 @@ describe("Vips", () => {
     node.dataplane.quiet = true;
     await node.clock.advance(5000);
     const { reads } = node.dataplane;
-    node.say(put(task("n3", 3)));
+    node.applyFacts(put(task("n3", 3)));
     await node.clock.advance(60_000);
     expect([node.dataplane.reads - reads, node.dataplane.content()[0]?.split(" ").length]).to.deep.equal([0, 5]);
     node.vips.request();
@@ -144,14 +144,14 @@ describe("Vips", () => {
     node.dataplane.quiet = true;
     await node.clock.advance(5000);
     node.dataplane.refuses.add(APP);
-    node.say(put(task("n4", 4)));
+    node.applyFacts(put(task("n4", 4)));
     await node.clock.advance(1000);
     expect(node.vips.failure).to.match(/cannot set up/);
     node.dataplane.refuses.clear();
     await node.clock.advance(5000);
     expect([node.vips.failure, node.dataplane.content()[0]?.split(" ").length]).to.deep.equal([undefined, 6]);
     node.isComplete = false;
-    node.say(drop(task("n2", 2)));
+    node.applyFacts(drop(task("n2", 2)));
     await node.clock.advance(5000);
     expect(node.dataplane.content()[0]?.split(" ").length).to.equal(6);
     node.isComplete = true;
@@ -163,20 +163,20 @@ describe("Vips", () => {
     const node = new VipNode();
     await node.clock.advance(1000);
     node.dataplane.refuses.add(APP);
-    node.say(put(task("n2", 2)));
+    node.applyFacts(put(task("n2", 2)));
     await node.clock.advance(3000);
     expect(node.vips.failure).to.match(/cannot set up tcp 11.0.0.189:80: .*no$/);
-    expect(node.story.some((line) => line.startsWith("name"))).to.equal(false);
+    expect(node.events.some((line) => line.startsWith("name"))).to.equal(false);
     node.dataplane.refuses.clear();
     await node.clock.advance(5000);
     expect([node.vips.failure, node.dataplane.content().length]).to.deep.equal([undefined, 1]);
-    expect(node.story.at(-1)).to.equal("name app.marathon 11.0.0.189");
+    expect(node.events.at(-1)).to.equal("name app.marathon 11.0.0.189");
   });
 
   it("removes a draining backend after the timeout", async () => {
     const node = new VipNode([put(task("n2", 2)), put(task("n3", 3))]);
     await node.clock.advance(1000);
-    node.say(put(task("n3", 3, { state: "killing" })));
+    node.applyFacts(put(task("n3", 3, { state: "killing" })));
     await node.clock.advance(100);
     expect(node.dataplane.content()).to.deep.equal([`${APP} → 9.0.0.2:80*1 9.0.0.3:80*0`]);
     await node.clock.advance(5500);
@@ -187,7 +187,7 @@ describe("Vips", () => {
     const node = new VipNode([put(task("n2", 2))]);
     await node.clock.advance(1000);
     await node.vips.stop();
-    node.say(drop(task("n2", 2)));
+    node.applyFacts(drop(task("n2", 2)));
     await node.clock.advance(10_000);
     expect(node.dataplane.content()).to.have.length(1);
     expect(node.clock.pending()).to.equal(0);

@@ -42,7 +42,7 @@ describe("planSlots", () => {
 
   it("converges from any state and is idempotent", () => {
     for (let seed = 1; seed <= 200; seed++) {
-      const random = (most: number): number => (seed * 7919 * (most + 13)) % most;
+      const random = (max: number): number => (seed * 7919 * (max + 13)) % max;
       const slots = Array.from({ length: 8 }, (_, index) =>
         (seed >> index) & 1 ? slot(index + random(3) * 8) : undefined,
       );

@@ -36,21 +36,21 @@ describe("the lab HTTP server and client", () => {
     const closed = serve({ port: 0, text: "gone", out: { line: () => {}, note: () => {} } });
     await closed.stop();
     expect(closed.port).to.not.equal(port);
-    let said = "";
+    let output = "";
     await fetchOnce(new URL(`http://127.0.0.1:${closed.port}/`), REPLY_MS, 0).catch((error: Error) => {
-      said = error.message;
+      output = error.message;
     });
-    expect(said).to.include(`cannot fetch http://127.0.0.1:${closed.port}/`);
+    expect(output).to.include(`cannot fetch http://127.0.0.1:${closed.port}/`);
   });
 
   it("wait for a server that is just starting", async () => {
     const later = serve({ port: 0, text: "later", out: { line: () => {}, note: () => {} } });
     const { port } = later;
     await later.stop();
-    const asked = fetchOnce(new URL(`http://127.0.0.1:${port}/`), REPLY_MS, HANG_MS);
+    const response = fetchOnce(new URL(`http://127.0.0.1:${port}/`), REPLY_MS, HANG_MS);
     await Bun.sleep(120);
     const again = serve({ port, text: "later", out: { line: () => {}, note: () => {} } });
-    expect((await asked).text).to.include("later");
+    expect((await response).text).to.include("later");
     await again.stop();
   });
 

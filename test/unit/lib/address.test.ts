@@ -1,12 +1,12 @@
 import { expect } from "chai";
 import fc from "fast-check";
 import {
-  broadcastOf,
+  broadcastAddress,
   compareIp,
   contains,
   equalPrefix,
   type Family,
-  firstOf,
+  firstAddress,
   formatIp,
   formatPrefix,
   halves,
@@ -15,39 +15,39 @@ import {
   ipBytes,
   ipFromBytes,
   isNetwork,
-  lastOf,
-  networkOf,
+  lastAddress,
+  networkPrefix,
   offsetIp,
   overlaps,
   type Prefix,
   parseIp,
   parsePrefix,
   prefixesBetween,
-  sizeOf,
+  prefixSize,
   tryParseIp,
   tryParsePrefix,
-  widthOf,
+  addressBits,
 } from "../../../lib/address.ts";
 import { NetError } from "../../../lib/error.ts";
 
 const families = fc.constantFrom<Family>(4, 6);
 const ips: fc.Arbitrary<Ip> = families.chain((family) =>
-  fc.bigInt(0n, (1n << BigInt(widthOf(family))) - 1n).map((value) => ({ family, value })),
+  fc.bigInt(0n, (1n << BigInt(addressBits(family))) - 1n).map((value) => ({ family, value })),
 );
 const prefixes: fc.Arbitrary<Prefix> = ips.chain((ip) =>
-  fc.integer({ min: 0, max: widthOf(ip.family) }).map((length) => ({ ip, length })),
+  fc.integer({ min: 0, max: addressBits(ip.family) }).map((length) => ({ ip, length })),
 );
 /** Generates a prefix and an address that is biased to be near it. */
 const pairs = prefixes.chain((prefix) =>
   fc.oneof(
-    fc.bigInt(-2n, sizeOf(prefix) + 1n).map((steps) => ({ prefix, ip: offsetIp(firstOf(prefix), steps) ?? prefix.ip })),
+    fc.bigInt(-2n, prefixSize(prefix) + 1n).map((steps) => ({ prefix, ip: offsetIp(firstAddress(prefix), steps) ?? prefix.ip })),
     ips.map((ip) => ({ prefix, ip })),
   ),
 );
 
 /** Computes a prefix's numeric range without bit shifts. */
 function span(prefix: Prefix): { family: Family; first: bigint; last: bigint } {
-  const size = 2n ** BigInt(widthOf(prefix.ip.family) - prefix.length);
+  const size = 2n ** BigInt(addressBits(prefix.ip.family) - prefix.length);
   const first = (prefix.ip.value / size) * size;
   return { family: prefix.ip.family, first, last: first + size - 1n };
 }
@@ -195,18 +195,18 @@ describe("prefixes", () => {
       fc.property(pairs, ({ prefix, ip }) => {
         const { family, first, last } = span(prefix);
         expect(contains(prefix, ip)).to.equal(family === ip.family && first <= ip.value && ip.value <= last);
-        expect(firstOf(prefix).value).to.equal(first);
-        expect(lastOf(prefix).value).to.equal(last);
-        expect(sizeOf(prefix)).to.equal(last - first + 1n);
+        expect(firstAddress(prefix).value).to.equal(first);
+        expect(lastAddress(prefix).value).to.equal(last);
+        expect(prefixSize(prefix)).to.equal(last - first + 1n);
         expect(isNetwork(prefix)).to.equal(prefix.ip.value === first);
-        expect(networkOf(prefix)).to.deep.equal({ ip: { family, value: first }, length: prefix.length });
+        expect(networkPrefix(prefix)).to.deep.equal({ ip: { family, value: first }, length: prefix.length });
       }),
     );
   });
 
   it("overlap if and only if their numeric ranges overlap", () => {
     const near = pairs.chain(({ prefix, ip }) =>
-      fc.integer({ min: 0, max: widthOf(ip.family) }).map((length) => [prefix, { ip, length }] as const),
+      fc.integer({ min: 0, max: addressBits(ip.family) }).map((length) => [prefix, { ip, length }] as const),
     );
     fc.assert(
       fc.property(near, ([a, b]) => {
@@ -220,7 +220,7 @@ describe("prefixes", () => {
 
   it("have a broadcast address when they are IPv4 networks of four addresses or more", () => {
     const broadcast = (text: string) => {
-      const ip = broadcastOf(parsePrefix(text));
+      const ip = broadcastAddress(parsePrefix(text));
       return ip && formatIp(ip);
     };
     expect(["10.1.0.5/16", "10.0.0.1/30", "0.0.0.0/0"].map(broadcast)).to.deep.equal([
@@ -247,8 +247,8 @@ describe("prefixes", () => {
         const last = offsetIp(ip, steps) ?? ip;
         let next: Ip | undefined = ip;
         for (const prefix of prefixesBetween(ip, last)) {
-          expect([isNetwork(prefix), firstOf(prefix)]).to.deep.equal([true, next]);
-          next = offsetIp(lastOf(prefix), 1);
+          expect([isNetwork(prefix), firstAddress(prefix)]).to.deep.equal([true, next]);
+          next = offsetIp(lastAddress(prefix), 1);
         }
         expect(next).to.deep.equal(offsetIp(last, 1));
       }),
@@ -258,12 +258,12 @@ describe("prefixes", () => {
   it("split into two halves that cover the same range", () => {
     fc.assert(
       fc.property(prefixes, (prefix) => {
-        fc.pre(prefix.length < widthOf(prefix.ip.family));
+        fc.pre(prefix.length < addressBits(prefix.ip.family));
         const [lower, upper] = halves(prefix);
-        expect(firstOf(lower)).to.deep.equal(firstOf(prefix));
-        expect(offsetIp(lastOf(lower), 1)).to.deep.equal(firstOf(upper));
-        expect(lastOf(upper)).to.deep.equal(lastOf(prefix));
-        expect(equalPrefix(networkOf(upper), upper)).to.equal(true);
+        expect(firstAddress(lower)).to.deep.equal(firstAddress(prefix));
+        expect(offsetIp(lastAddress(lower), 1)).to.deep.equal(firstAddress(upper));
+        expect(lastAddress(upper)).to.deep.equal(lastAddress(prefix));
+        expect(equalPrefix(networkPrefix(upper), upper)).to.equal(true);
       }),
     );
     expect(halves(parsePrefix("fd01:b:0:0:1::/80")).map(formatPrefix)).to.deep.equal([

@@ -1,6 +1,6 @@
 import { expect } from "chai";
 import fc from "fast-check";
-import { findDuplicateKeys, readDocument, syntaxOf } from "../../../lib/document.ts";
+import { findDuplicateKeys, readDocument, syntaxForPath } from "../../../lib/document.ts";
 import { DocumentError } from "../../../lib/encoding.ts";
 
 const FILE = '{\n  "name": "café",\n  "ports": [80, 443]\n}\n';
@@ -53,11 +53,11 @@ describe("document parser", () => {
       '/x.json, line 5, column 3: "d" is already defined on line 4; the last value is used',
     ]);
     expect(findDuplicateKeys(FILE, "/x.json")).to.deep.equal([]);
-    expect(errorIn("a: 1\na: 2\n", "yaml").place).to.deep.equal({ line: 2, column: 1 });
+    expect(errorIn("a: 1\na: 2\n", "yaml").position).to.deep.equal({ line: 2, column: 1 });
   });
 
   it("detects YAML by file extension, ignoring case", () => {
-    expect(["a.yaml", "a.YML", "A.Yaml", "a.json", "yaml", "a.yaml.bak"].map(syntaxOf)).to.deep.equal([
+    expect(["a.yaml", "a.YML", "A.Yaml", "a.json", "yaml", "a.yaml.bak"].map(syntaxForPath)).to.deep.equal([
       "yaml",
       "yaml",
       "yaml",
@@ -67,7 +67,7 @@ describe("document parser", () => {
     ]);
   });
 
-  const MISTAKES: readonly (readonly [string, string | Uint8Array, number, number, RegExp])[] = [
+  const INVALID_DOCUMENTS: readonly (readonly [string, string | Uint8Array, number, number, RegExp])[] = [
     ["a comma after the last entry", '{\n "a": 1,\n "b": 2,\n}', 3, 8, /trailing comma/],
     ["a comma after the last element", '{"a": [1,\n 2 , ]}', 2, 4, /trailing comma/],
     ["a missing comma", '{\n "a": 1\n "b": 2\n}', 2, 7, /missing comma/],
@@ -95,11 +95,11 @@ describe("document parser", () => {
     ["an archive", Uint8Array.of(0x1f, 0x8b, 8, 0), 1, 1, /gzip/],
     ["UTF-32", Uint8Array.of(0xff, 0xfe, 0, 0, 0x7b, 0, 0, 0), 1, 1, /UTF-32/],
   ];
-  for (const [title, content, line, column, said] of MISTAKES) {
+  for (const [title, content, line, column, message] of INVALID_DOCUMENTS) {
     it(`rejects ${title} with the position and cause`, () => {
       const error = errorIn(content);
-      expect(error.said).to.match(said);
-      expect(error.place).to.deep.equal({ line, column });
+      expect(error.said).to.match(message);
+      expect(error.position).to.deep.equal({ line, column });
     });
   }
 
@@ -145,7 +145,7 @@ describe("document parser", () => {
           try {
             wanted = JSON.parse(text);
           } catch {
-            const { line, column } = errorIn(text).place;
+            const { line, column } = errorIn(text).position;
             expect(line).to.be.within(1, text.split("\n").length);
             expect(column).to.be.greaterThan(0);
             continue;

@@ -28,8 +28,8 @@ describe("parseLargeJson", () => {
   it("rejects the same input as JSON.parse", async () => {
     const broken = fc.tuple(fc.json(), fc.nat(), fc.constantFrom("", ",", "]", "}", '"', ":", "x", "\\", " "));
     await fc.assert(
-      fc.asyncProperty(broken, async ([text, place, other]) => {
-        const at = place % (text.length + 1);
+      fc.asyncProperty(broken, async ([text, position, other]) => {
+        const at = position % (text.length + 1);
         const written = text.slice(0, at) + other + text.slice(at + 1);
         const expected = await outcomeOf(() => JSON.parse(written));
         for (const size of [1, 8]) {

@@ -84,18 +84,18 @@ describe("the reconcile loop", () => {
   });
 
   it("does not overlap passes if a pass synchronously requests another", async () => {
-    let [running, most] = [0, 0];
+    let [running, max] = [0, 0];
     const { clock, loop } = loopUnderTest({
       run() {
         loop.request();
-        most = Math.max(most, ++running);
+        max = Math.max(max, ++running);
         const { promise, resolve } = Promise.withResolvers<void>();
         clock.schedule(250, resolve);
         return promise.then(() => void running--);
       },
     });
     await clock.advance(1_000);
-    expect(most).to.equal(1);
+    expect(max).to.equal(1);
   });
 
   it("backs off up to the limit and resets the backoff after a success", async () => {
@@ -204,10 +204,10 @@ describe("the reconcile loop", () => {
           }
           for (const wait of waits) expect(wait).to.be.within(100 - 1e-6, 5_000);
           fails = false;
-          const asked = clock.monotonic();
+          const requestedAt = clock.monotonic();
           loop.request();
           await clock.advance(5_000);
-          expect(starts.some((start) => start >= asked)).to.equal(true);
+          expect(starts.some((start) => start >= requestedAt)).to.equal(true);
         },
       ),
       { numRuns: 60 },

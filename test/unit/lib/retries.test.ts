@@ -1,11 +1,11 @@
 import { expect } from "chai";
 import { Retries } from "../../../lib/retries.ts";
 import { fakeClock } from "../../support/fake-clock.ts";
-import { quiet } from "../overlay/leader/fixture.ts";
+import { silentLog } from "../overlay/leader/fixture.ts";
 
 describe("Retries", () => {
   const clock = fakeClock(1_000_000);
-  const retries = new Retries(clock, quiet);
+  const retries = new Retries(clock, silentLog);
 
   it("lists a failure and retries with exponential backoff until it succeeds", async () => {
     const attempts: number[] = [];

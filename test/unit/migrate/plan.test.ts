@@ -17,7 +17,7 @@ const FOUND: Survey = {
     address: "10.0.0.5",
     masters: ["10.0.0.1"],
     overlay: { cniDir: "/cni", leases: "/leases", mtu: 1420 },
-    dns: { upstreams: [], forwardZones: {}, everywhere: false },
+    dns: { upstreams: [], forwardZones: {}, listensOnAllAddresses: false },
     vipPool: undefined,
     token: undefined,
     tls: false,
@@ -25,7 +25,7 @@ const FOUND: Survey = {
   },
   allocations: parseDcosState(STATE, "state"),
   state: STATE,
-  living: {
+  liveState: {
     links: [{ name: "m-dcos", mac: "02:00:00:00:00:01", addresses: ["9.0.7.1/25"] }],
     leases: { dcos: 2, dcos6: 0 },
     hostPorts: 1,
@@ -40,18 +40,18 @@ const FOUND: Survey = {
   journal: undefined,
 };
 
-const LACKING = { what: "no nftables here", remedy: "install them" };
+const UNMET_REQUIREMENT = { what: "no nftables here", remedy: "install them" };
 
 function plan(
   changes: Partial<Survey> = {},
   hasSecret = true,
   hasUnit = true,
-  lacking: readonly (typeof LACKING)[] = [],
+  unmet: readonly (typeof UNMET_REQUIREMENT)[] = [],
 ) {
   const files = { ...appendOnlyFiles().files, stat: () => (hasSecret ? ({} as never) : undefined) };
   const units = { exists: () => hasUnit } as never;
-  const place = { files, units, configFile: "/config.json", plugins: "/plugins", lacks: () => lacking };
-  return planMigration({ ...FOUND, ...changes }, place);
+  const host = { files, units, configFile: "/config.json", plugins: "/plugins", findUnmetRequirements: () => unmet };
+  return planMigration({ ...FOUND, ...changes }, host);
 }
 
 function tokenUntil(exp: number): string {
@@ -85,18 +85,18 @@ describe("the migration plan", () => {
     ["an agent before the masters", plan({ awaited: false }), "obstacles", "no migrated master is running"],
     ["a missing secret", plan({}, false), "obstacles", "/secret does not exist"],
     ["a missing unit", plan({}, true, false), "obstacles", "dcos-net-agent.service"],
-    ["a machine without what we need", plan({}, true, true, [LACKING]), "obstacles", "no nftables here"],
+    ["a machine without what we need", plan({}, true, true, [UNMET_REQUIREMENT]), "obstacles", "no nftables here"],
     ["unreachable masters", plan({ awaited: "no answer" }), "limits", "no answer"],
     ["Docker's own networks", plan({ dockerNetworks: ["dcos"] }), "limits", "Docker continues to manage"],
     ["an expiring token", plan({ node: { ...FOUND.node, token: tokenUntil(1_800_000_000) } }), "limits", "2027-01-15"],
     ["TLS", plan({ node: { ...FOUND.node, tls: true } }), "limits", "TLS"],
-    ["legacy rules", plan({ living: { ...FOUND.living, legacyTables: ["nat"] } }), "limits", "iptables-legacy"],
+    ["legacy rules", plan({ liveState: { ...FOUND.liveState, legacyTables: ["nat"] } }), "limits", "iptables-legacy"],
   ];
-  for (const [what, made, where, words] of cases) {
+  for (const [what, migrationPlan, where, words] of cases) {
     it(`reports ${what}, with a remedy`, () => {
-      const remark = made[where].find((each) => each.what.includes(words));
-      expect(remark?.remedy).to.be.a("string").with.length.above(10);
-      expect(formatPlan(made).at(-1)).to.equal(where === "limits" ? "ready: dcos-net migrate apply" : "not ready");
+      const issue = migrationPlan[where].find((each) => each.what.includes(words));
+      expect(issue?.remedy).to.be.a("string").with.length.above(10);
+      expect(formatPlan(migrationPlan).at(-1)).to.equal(where === "limits" ? "ready: dcos-net migrate apply" : "not ready");
     });
   }
 });

@@ -33,7 +33,7 @@ describe("overlay reconciler with kernel errors", () => {
       metrics,
       cni: { dir, dataDir: undefined },
     });
-    return { kernel, metrics, keeper: reconciler, dir };
+    return { kernel, metrics, reconciler, dir };
   }
 
   const points = [
@@ -49,7 +49,7 @@ describe("overlay reconciler with kernel errors", () => {
   ] as const;
   for (const point of points) {
     it(`applies the other steps, throws, and retries a failed ${point} in the next pass`, () => {
-      const { kernel, metrics, keeper: reconciler } = setUp();
+      const { kernel, metrics, reconciler } = setUp();
       const cluster = testCluster(3);
       if (point === "address.replace") reconciler.reconcile(cluster, "n1");
       if (point === "address.replace") kernel.apply([{ do: "link.set", dev: "vtep1024", set: { up: false } }]);
@@ -70,7 +70,7 @@ describe("overlay reconciler with kernel errors", () => {
   }
 
   it("writes no CNI configuration until the local overlay is ready", () => {
-    const { kernel, keeper: reconciler, dir } = setUp();
+    const { kernel, reconciler, dir } = setUp();
     kernel.failNext("ENOBUFS", "address.add");
     expect(() => reconciler.reconcile(testCluster(3), "n1")).to.throw(NetError, "ENOBUFS");
     expect(existsSync(dir)).to.equal(false);
@@ -79,14 +79,14 @@ describe("overlay reconciler with kernel errors", () => {
   });
 
   it("writes the CNI configuration if only a peer step fails", () => {
-    const { kernel, keeper: reconciler, dir } = setUp();
+    const { kernel, reconciler, dir } = setUp();
     kernel.failNext("ENOBUFS", "route.add");
     expect(() => reconciler.reconcile(testCluster(3), "n1")).to.throw(NetError, "ENOBUFS");
     expect(existsSync(join(dir, "dcos.conf"))).to.equal(true);
   });
 
   it("defers removals while the cluster view is incomplete", () => {
-    const { keeper: reconciler, dir } = setUp();
+    const { reconciler, dir } = setUp();
     reconciler.reconcile(testCluster(3), "n1");
     const part = { ...testCluster(2), overlays: [] };
     const kept = reconciler.reconcile(part, "n1", false);
@@ -99,7 +99,7 @@ describe("overlay reconciler with kernel errors", () => {
   });
 
   it("treats removal of a missing object as success", () => {
-    const { kernel, metrics, keeper: reconciler } = setUp();
+    const { kernel, metrics, reconciler } = setUp();
     reconciler.reconcile(testCluster(3), "n1");
     kernel.failNext("ESRCH", "route.delete");
     reconciler.reconcile(testCluster(2), "n1");

@@ -10,7 +10,7 @@ const NETWORK: LocalNetwork = {
     { subnet: parsePrefix("9.0.1.0/25"), gateway: parseIp("9.0.1.1") },
     { subnet: parsePrefix("fd01:b:0:0:1::/81"), gateway: parseIp("fd01:b:0:0:1::1") },
   ],
-  inside: [parsePrefix("9.0.0.0/8"), parsePrefix("fd01:b::/64")],
+  overlayRanges: [parsePrefix("9.0.0.0/8"), parsePrefix("fd01:b::/64")],
 };
 
 const PLUGIN = {

@@ -5,7 +5,7 @@ import { expect } from "chai";
 import { linuxFiles } from "../../../kernel/file.ts";
 import { planCniFileChanges, removeCniFiles, writeCniFiles } from "../../../overlay/cni-files.ts";
 
-const OURS = '{"name":"a","dcosNet":{"managed":true}}\n';
+const MANAGED_FILE = '{"name":"a","dcosNet":{"managed":true}}\n';
 
 describe("CNI file reconciliation", () => {
   let base = "";
@@ -26,9 +26,9 @@ describe("CNI file reconciliation", () => {
   }
 
   it("creates the directory and the desired files", () => {
-    sync({ "a.conf": OURS, "a.conflist": OURS });
+    sync({ "a.conf": MANAGED_FILE, "a.conflist": MANAGED_FILE });
     expect(readdirSync(dir).sort()).to.deep.equal(["a.conf", "a.conflist"]);
-    expect(readFileSync(join(dir, "a.conf"), "utf8")).to.equal(OURS);
+    expect(readFileSync(join(dir, "a.conf"), "utf8")).to.equal(MANAGED_FILE);
   });
 
   it("creates no directory if no files are needed", () => {
@@ -37,40 +37,40 @@ describe("CNI file reconciliation", () => {
   });
 
   it("leaves correct files unchanged", () => {
-    sync({ "a.conf": OURS });
-    expect(sync({ "a.conf": OURS })).to.deep.equal({ write: [], remove: [], superseded: [], conflicts: [] });
+    sync({ "a.conf": MANAGED_FILE });
+    expect(sync({ "a.conf": MANAGED_FILE })).to.deep.equal({ write: [], remove: [], superseded: [], conflicts: [] });
   });
 
   it("restores a modified or deleted managed file", () => {
-    sync({ "a.conf": OURS });
+    sync({ "a.conf": MANAGED_FILE });
     writeFileSync(join(dir, "a.conf"), '{"dcosNet":{"managed":true},"mtu":9}');
-    sync({ "a.conf": OURS });
-    expect(readFileSync(join(dir, "a.conf"), "utf8")).to.equal(OURS);
+    sync({ "a.conf": MANAGED_FILE });
+    expect(readFileSync(join(dir, "a.conf"), "utf8")).to.equal(MANAGED_FILE);
     rmSync(join(dir, "a.conf"));
-    sync({ "a.conf": OURS });
-    expect(readFileSync(join(dir, "a.conf"), "utf8")).to.equal(OURS);
+    sync({ "a.conf": MANAGED_FILE });
+    expect(readFileSync(join(dir, "a.conf"), "utf8")).to.equal(MANAGED_FILE);
   });
 
   it("replaces the DC/OS module's file but not similar files", () => {
     const module = (chain: string) =>
       `{"name":"a","type":"mesos-cni-port-mapper","chain":"${chain}","delegate":{"type":"bridge","bridge":"m-a"}}`;
-    sync({ "a.conf": OURS });
+    sync({ "a.conf": MANAGED_FILE });
     writeFileSync(join(dir, "a.conf"), module("M-A"));
-    expect(sync({ "a.conf": OURS }).write).to.have.length(1);
-    expect(readFileSync(join(dir, "a.conf"), "utf8")).to.equal(OURS);
+    expect(sync({ "a.conf": MANAGED_FILE }).write).to.have.length(1);
+    expect(readFileSync(join(dir, "a.conf"), "utf8")).to.equal(MANAGED_FILE);
     writeFileSync(join(dir, "a.conf"), module("MINE"));
-    expect(sync({ "a.conf": OURS }).conflicts).to.have.length(1);
+    expect(sync({ "a.conf": MANAGED_FILE }).conflicts).to.have.length(1);
     expect(readFileSync(join(dir, "a.conf"), "utf8")).to.equal(module("MINE"));
   });
 
   it("removes only the files of deleted overlays", () => {
-    const other = OURS.replace('"a"', '"b"');
-    sync({ "a.conf": OURS, "b.conf": other, "b.conflist": other });
+    const other = MANAGED_FILE.replace('"a"', '"b"');
+    sync({ "a.conf": MANAGED_FILE, "b.conf": other, "b.conflist": other });
     writeFileSync(join(dir, "87-podman.conflist"), '{"name":"podman"}');
     writeFileSync(join(dir, "broken.conf"), '{"dcosNet":{"managed":true}');
     writeFileSync(join(dir, "logged.conf"), '{"name":"mine","dcosNet":{"logFile":"/var/log/mine.log"}}');
-    writeFileSync(join(dir, "notes.txt"), OURS);
-    expect([...sync({ "a.conf": OURS }).remove].sort()).to.deep.equal([join(dir, "b.conf"), join(dir, "b.conflist")]);
+    writeFileSync(join(dir, "notes.txt"), MANAGED_FILE);
+    expect([...sync({ "a.conf": MANAGED_FILE }).remove].sort()).to.deep.equal([join(dir, "b.conf"), join(dir, "b.conflist")]);
     expect(readdirSync(dir).sort()).to.deep.equal([
       "87-podman.conflist",
       "a.conf",
@@ -91,9 +91,9 @@ describe("CNI file reconciliation", () => {
   });
 
   it("preserves and reports a conflicting unmanaged file", () => {
-    sync({ "a.conf": OURS });
+    sync({ "a.conf": MANAGED_FILE });
     writeFileSync(join(dir, "b.conf"), '{"name":"b"}');
-    const changes = sync({ "a.conf": OURS, "b.conf": OURS });
+    const changes = sync({ "a.conf": MANAGED_FILE, "b.conf": MANAGED_FILE });
     expect(changes.conflicts.join()).to.include("b.conf");
     expect(readFileSync(join(dir, "b.conf"), "utf8")).to.equal('{"name":"b"}');
   });

@@ -77,14 +77,14 @@ describe("the overlay plan", () => {
     expect(isEmpty(planFor(withLink("vtep1024", { vxlan })))).to.equal(true);
   });
 
-  const misfits: readonly (readonly [string, Partial<Link>])[] = [
+  const mismatches: readonly (readonly [string, Partial<Link>])[] = [
     ["VNI", { vxlan: { ...vxlan, vni: 7 } }],
     ["port", { vxlan: { ...vxlan, port: 4789 } }],
     ["MAC address", { mac: "70:b3:d5:80:00:63" }],
   ];
-  for (const [what, misfit] of misfits) {
+  for (const [what, mismatch] of mismatches) {
     it(`recreates the tunnel device and its entries if its ${what} differs`, () => {
-      const plan = planFor(withLink("vtep1024", misfit));
+      const plan = planFor(withLink("vtep1024", mismatch));
       expect(names(plan.links)).to.deep.equal(["link.delete", "link.add"]);
       expect(names(plan.local)).to.deep.equal(["address.add", "address.add"]);
       const all = DESIRED.neighbors.size + DESIRED.fdb.size + DESIRED.routes.size;
@@ -166,12 +166,12 @@ describe("the overlay plan", () => {
     const fdb = [...DESIRED.fdb.values()];
     const [first, ...others] = fdb;
     if (first === undefined) throw new Error("the table has forwarding entries");
-    const wrong = { ...first, remote: parseIp("10.0.0.77") };
+    const invalid = { ...first, remote: parseIp("10.0.0.77") };
     const worse = { ...first, remote: parseIp("10.0.0.78") };
-    expect(planFor({ fdb: [wrong, ...others] }).peers).to.deep.equal([{ do: "fdb.replace", entry: first }]);
-    expect(planFor({ fdb: [wrong, ...fdb] }).peers).to.deep.equal([{ do: "fdb.delete", entry: wrong }]);
-    expect(planFor({ fdb: [wrong, worse, ...others] }).peers).to.deep.equal([
-      { do: "fdb.delete", entry: wrong },
+    expect(planFor({ fdb: [invalid, ...others] }).peers).to.deep.equal([{ do: "fdb.replace", entry: first }]);
+    expect(planFor({ fdb: [invalid, ...fdb] }).peers).to.deep.equal([{ do: "fdb.delete", entry: invalid }]);
+    expect(planFor({ fdb: [invalid, worse, ...others] }).peers).to.deep.equal([
+      { do: "fdb.delete", entry: invalid },
       { do: "fdb.delete", entry: worse },
       { do: "fdb.add", entry: first },
     ]);

@@ -19,7 +19,7 @@ const LINK: Link = {
   bridge: undefined,
   bridgePort: undefined,
 };
-const DCOS = { name: "dcos", bridge: "m-dcos", mtu: 1450, ranges: [], inside: [] };
+const DCOS = { name: "dcos", bridge: "m-dcos", mtu: 1450, ranges: [], overlayRanges: [] };
 
 describe("the ports of an overlay's bridge", () => {
   it("include detached container veths, with hairpin enabled", () => {

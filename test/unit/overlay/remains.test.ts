@@ -27,7 +27,7 @@ function makeForeign(kernel: FakeKernel): void {
   kernel.nftables.run(["add table inet theirs"]);
 }
 
-describe("overlayRemains", () => {
+describe("findOverlayLeftovers", () => {
   let dir: string;
   let kernel: FakeKernel;
 
@@ -40,7 +40,7 @@ describe("overlayRemains", () => {
 
   afterEach(() => rmSync(dir, { recursive: true }));
 
-  const remains = () => findOverlayLeftovers(kernel, linuxFiles, dir);
+  const leftovers = () => findOverlayLeftovers(kernel, linuxFiles, dir);
   const bringUp = () =>
     createOverlayReconciler({
       kernel,
@@ -50,13 +50,13 @@ describe("overlayRemains", () => {
     }).reconcile(testCluster(4), "n1");
 
   it("finds nothing on a clean node", () => {
-    expect(remains()).to.deep.equal({ files: [], inUse: [], operations: [], isolation: false });
+    expect(leftovers()).to.deep.equal({ files: [], inUse: [], operations: [], isolation: false });
   });
 
   it("finds exactly the managed resources without cluster data", () => {
     const before = snapshot(kernel);
     bringUp();
-    const { files, inUse, operations, isolation } = remains();
+    const { files, inUse, operations, isolation } = leftovers();
     expect(inUse).to.deep.equal([]);
     expect(isolation).to.equal(true);
     kernel.apply(operations);
@@ -66,7 +66,7 @@ describe("overlayRemains", () => {
     expect(kernel.nftables.outline("inet", ISOLATION_TABLE)).to.equal(undefined);
     expect(kernel.nftables.outline("inet", "theirs")).to.not.equal(undefined);
     expect(readdirSync(dir)).to.deep.equal(["theirs.conf"]);
-    expect(remains()).to.deep.equal({ files: [], inUse: [], operations: [], isolation: false });
+    expect(leftovers()).to.deep.equal({ files: [], inUse: [], operations: [], isolation: false });
   });
 
   it("reports bridges in use and does not plan their removal", () => {
@@ -75,7 +75,7 @@ describe("overlayRemains", () => {
       { do: "link.add", link: { kind: "veth", name: "veth1", peer: { name: "eth1" } } },
       { do: "link.set", dev: "veth1", set: { master: "m-dcos" } },
     ]);
-    const { inUse, operations } = remains();
+    const { inUse, operations } = leftovers();
     expect(inUse).to.deep.equal(["m-dcos"]);
     expect(operations).to.not.deep.include({ do: "link.delete", dev: "m-dcos" });
     expect(operations).to.deep.include({ do: "link.delete", dev: "vtep1024" });
@@ -84,7 +84,7 @@ describe("overlayRemains", () => {
   it("changes nothing", () => {
     bringUp();
     const before = snapshot(kernel);
-    remains();
+    leftovers();
     expect(snapshot(kernel)).to.deep.equal(before);
   });
 });

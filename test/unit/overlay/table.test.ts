@@ -1,7 +1,7 @@
 import { expect } from "chai";
 import { formatIp, formatPrefix, parseIp, parsePrefix } from "../../../lib/address.ts";
 import { parseNodesFile } from "../../../overlay/nodes-file.ts";
-import { computeDesiredState, type DesiredState, type DesiredStateInput, gatewayOf } from "../../../overlay/table.ts";
+import { computeDesiredState, type DesiredState, type DesiredStateInput, subnetGateway } from "../../../overlay/table.ts";
 
 const NODES = [
   { name: "n1", address: "10.0.0.1" },
@@ -185,11 +185,11 @@ describe("the overlay's desired state", () => {
     expect(network?.ranges.map(({ subnet, gateway }) => [formatPrefix(subnet), formatIp(gateway)])).to.deep.equal([
       ["9.0.0.0/25", "9.0.0.1"],
     ]);
-    expect(network?.inside.map(formatPrefix)).to.deep.equal(["9.0.0.0/8", "fd01:b::/64"]);
+    expect(network?.overlayRanges.map(formatPrefix)).to.deep.equal(["9.0.0.0/8", "fd01:b::/64"]);
   });
 
   it("puts the gateway on the first address of the lower half", () => {
-    expect(gatewayOf(parsePrefix("9.0.1.0/24"))).to.deep.equal({ ip: parseIp("9.0.1.1"), length: 25 });
-    expect(gatewayOf(parsePrefix("fd01:b:0:0:1::/80"))).to.deep.equal({ ip: parseIp("fd01:b:0:0:1::1"), length: 81 });
+    expect(subnetGateway(parsePrefix("9.0.1.0/24"))).to.deep.equal({ ip: parseIp("9.0.1.1"), length: 25 });
+    expect(subnetGateway(parsePrefix("fd01:b:0:0:1::/80"))).to.deep.equal({ ip: parseIp("fd01:b:0:0:1::1"), length: 81 });
   });
 });

@@ -41,20 +41,20 @@ describe("socket owner lookup without inet_diag", () => {
   const row = (local: string, peer: string, user: number, inode: number) =>
     `   0: ${local} ${peer} 01 00000000:00000000 00:00000000 00000000  ${user}        0 ${inode} 2 00000000f0df5600 20 0 0 10 -1`;
   /** A connection from 127.0.0.1:42102 to port 62080. */
-  const [ASKER, API] = ["0100007F:A476", "0100007F:F280"];
+  const [CLIENT, API] = ["0100007F:A476", "0100007F:F280"];
   const owners = (...rows: readonly string[]) =>
     findOwnersInTable([HEAD, ...rows, ""], { ip: parseIp("127.0.0.1"), port: 42_102 }, 62_080);
 
   it("finds the owners of IPv4 and IPv6 sockets in /proc", () => {
-    expect(owners(row(ASKER, API, 1000, 77))).to.deep.equal([1000]);
+    expect(owners(row(CLIENT, API, 1000, 77))).to.deep.equal([1000]);
     const mapped = (end: string) => `0000000000000000FFFF0000${end}`;
-    expect(owners(row(mapped(ASKER), mapped(API), 1001, 78))).to.deep.equal([1001]);
+    expect(owners(row(mapped(CLIENT), mapped(API), 1001, 78))).to.deep.equal([1001]);
   });
 
   it("ignores other connections and orphaned sockets listed as root", () => {
-    expect(owners(row(ASKER, API, 0, 0))).to.deep.equal([]);
+    expect(owners(row(CLIENT, API, 0, 0))).to.deep.equal([]);
     expect(
-      owners(row(API, ASKER, 0, 79), row("0100007F:A477", API, 0, 80), row(ASKER, "0100007F:F281", 0, 81)),
+      owners(row(API, CLIENT, 0, 79), row("0100007F:A477", API, 0, 80), row(CLIENT, "0100007F:F281", 0, 81)),
     ).to.deep.equal([]);
     expect(owners(row("0200007F:A476", API, 0, 82))).to.deep.equal([]);
   });

@@ -3,7 +3,7 @@ import { CniServerSupervisor, type SupervisorOptions } from "../../../../agent/c
 import { ListenerStats } from "../../../../lib/listeners/stats.ts";
 import { Retries } from "../../../../lib/retries.ts";
 import { fakeClock } from "../../../support/fake-clock.ts";
-import { quiet } from "../../overlay/leader/fixture.ts";
+import { silentLog } from "../../overlay/leader/fixture.ts";
 
 const NEVER = new Promise<never>(() => {});
 const STATUS = {
@@ -14,7 +14,7 @@ const STATUS = {
 /** Only the first server has the fault. No server ever exits, like a process that is blocked in the kernel. */
 function supervise(fault?: "hung" | "never ready") {
   const clock = fakeClock();
-  const retries = new Retries(clock, quiet);
+  const retries = new Retries(clock, silentLog);
   const events: string[] = [];
   const spawn: SupervisorOptions["spawn"] = (onStatus) => {
     const ownFault = events.length === 0 ? fault : undefined;
@@ -28,7 +28,7 @@ function supervise(fault?: "hung" | "never ready") {
       kill: () => events.push("kill"),
     };
   };
-  return { clock, retries, events, supervisor: new CniServerSupervisor({ spawn, retries, clock, log: quiet }) };
+  return { clock, retries, events, supervisor: new CniServerSupervisor({ spawn, retries, clock, log: silentLog }) };
 }
 
 describe("the CNI server supervisor", () => {

@@ -18,7 +18,7 @@ describe("Mesos-DNS change notification", () => {
     });
     const settings = { masters: [`127.0.0.1:${master.port}`], refreshSeconds: 86_400, httpOn: false };
     const names = new Set<string>();
-    const made: string[][] = [];
+    const created: string[][] = [];
     let come = Promise.withResolvers<void>();
     const mesosDns = new MesosDns({
       config: readMesosDnsConfig(JSON.stringify(settings), "config.json", 1),
@@ -32,20 +32,20 @@ describe("Mesos-DNS change notification", () => {
       ),
       onName: (name, records) => void (records.length === 0 ? names.delete(name) : names.add(name)),
       onRead() {
-        made.push([...names]);
+        created.push([...names]);
         come.resolve();
       },
     });
     mesosDns.start();
     await come.promise;
-    expect(made.at(-1)).to.include("before.marathon.mesos");
+    expect(created.at(-1)).to.include("before.marathon.mesos");
     come = Promise.withResolvers();
     task = "after";
     for (let times = 0; times < 3; times++) mesosDns.refreshSoon();
     await come.promise;
     await mesosDns.stop();
     await master.stop(true);
-    expect(made.at(-1)).to.include("after.marathon.mesos");
-    expect(made).to.have.length(2);
+    expect(created.at(-1)).to.include("after.marathon.mesos");
+    expect(created).to.have.length(2);
   });
 });

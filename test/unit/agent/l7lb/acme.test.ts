@@ -24,7 +24,7 @@ describe("certificate transfer between nodes", () => {
     const files = new FakeDisk().files();
     facts = localFacts("self", SILENT);
     const legacyRpc = {
-      ask: () => expect.fail("unexpected request to a peer"),
+      call: () => expect.fail("unexpected request to a peer"),
       listen(handler: RequestHandler): void {
         respond = handler;
       },
@@ -40,7 +40,7 @@ describe("certificate transfer between nodes", () => {
       isCovered: () => false,
     });
     for (const name of ["a.example", "b.example", "account"])
-      files.replace(`${acme.folder}/${name}.pem`, `key of ${name}`);
+      files.replace(`${acme.directory}/${name}.pem`, `key of ${name}`);
     serve("a", "a.example");
     serve("b", "b.example");
   });

@@ -25,7 +25,7 @@ describe("a pool definition with a reserved name", () => {
       log: SILENT,
       source,
       certificateStore: {} as CertificateStore,
-      taken: ["external"],
+      reservedNames: ["external"],
       onChange() {},
       config: { ...defaults, run_dir: `${directory}/run`, state_dir: `${directory}/state` },
     });

@@ -10,15 +10,15 @@ import { VipNode } from "../../../support/vip-node.ts";
 const VIP = "app.marathon.l4lb.thisdcos.directory:80";
 
 /** Creates instance `number` of an application on node `n2`. */
-function put(number: number, said: Partial<Task> = {}, version = 1): FactChange {
+function put(number: number, overrides: Partial<Task> = {}, version = 1): FactChange {
   const agent = { id: "n2", addresses: ["10.0.0.2"] };
   const addresses = [{ address: `9.0.2.${number}` }];
-  const task = sampleTask({ id: `app.${number}`, agent, addresses, ...said });
+  const task = sampleTask({ id: `app.${number}`, agent, addresses, ...overrides });
   return { type: "put", fact: taskFact("n2", task, version) };
 }
 
-const balance = (said: object) =>
-  ({ ports: [{ protocol: "tcp", container: 80, vips: ["/app:80"], balance: said }] }) as const;
+const balance = (overrides: object) =>
+  ({ ports: [{ protocol: "tcp", container: 80, vips: ["/app:80"], balance: overrides }] }) as const;
 
 /** Each case has a fault, the expected list state and the expected failing hop. */
 const FAULTS: readonly [fault: string, readonly FactChange[], state: string, hop: string | undefined][] = [
@@ -66,10 +66,10 @@ describe("virtual IP views", () => {
   async function seen(changes: readonly FactChange[], damage: (node: VipNode) => void = () => {}) {
     const node = new VipNode();
     const nodes = ["n1", "n2"].map((id): FactChange => ({ type: "put", fact: nodeFact(id, { agents: [id] }) }));
-    node.say(...nodes, put(1), put(2));
+    node.applyFacts(...nodes, put(1), put(2));
     await node.clock.advance(3000);
     damage(node);
-    node.say(...changes);
+    node.applyFacts(...changes);
     await node.clock.advance(1000);
     const state = { ...sampleState().state, facts: () => node.view.snapshot(), vips: () => node.running() };
     const list = vipsView(state, new URLSearchParams());

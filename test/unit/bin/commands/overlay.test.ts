@@ -18,8 +18,8 @@ describe("dcos-net overlay backup and restore", () => {
   it("report missing input without changing anything", async () => {
     const backup = join(directory, "backup.json");
     expect((await run("backup", backup)).notes).to.match(/cannot read the cluster state .*the agent has not saved/);
-    const nobody = encodeSnapshot({ savedAt: 1, generation: 1, members: [], logs: [] });
-    writeFileSync(join(directory, "state/facts.snapshot"), nobody);
+    const emptySnapshot = encodeSnapshot({ savedAt: 1, generation: 1, members: [], logs: [] });
+    writeFileSync(join(directory, "state/facts.snapshot"), emptySnapshot);
     expect((await run("backup", backup)).notes).to.match(/the snapshot has no assignments/);
     expect((await run("restore", backup)).notes).to.match(
       /the file does not exist; create a backup on any node with: dcos-net/,

@@ -7,8 +7,8 @@ import { sampleApi } from "../../../support/sample-api.ts";
 
 describe("dcos-net task", () => {
   let api: Api;
-  const ask = (...args: string[]) => runCommand(["task", ...args, "--api", `127.0.0.1:${api.port}`]);
-  const run = (...args: string[]) => ask("ls", ...args);
+  const request = (...args: string[]) => runCommand(["task", ...args, "--api", `127.0.0.1:${api.port}`]);
+  const run = (...args: string[]) => request("ls", ...args);
 
   before(async () => {
     const { state, learn } = sampleState();
@@ -32,7 +32,7 @@ describe("dcos-net task", () => {
   });
 
   it("shows a task by ID or name, and suggests a correction for an unknown task", async () => {
-    const { status, output } = await ask("show", "dns");
+    const { status, output } = await request("show", "dns");
     expect(status).to.equal(0);
     expect(output.split("\n").slice(0, 7)).to.deep.equal([
       "dns (dns.1)",
@@ -43,9 +43,9 @@ describe("dcos-net task", () => {
       "  network    host",
       "  runtime    mesos",
     ]);
-    expect((await ask("show", "app.1")).output).to.include("80/tcp(http) /app:80");
-    expect(await ask("show")).to.deep.equal(await run());
-    const unknown = await ask("show", "app.2");
+    expect((await request("show", "app.1")).output).to.include("80/tcp(http) /app:80");
+    expect(await request("show")).to.deep.equal(await run());
+    const unknown = await request("show", "app.2");
     expect([unknown.status, unknown.notes]).to.deep.equal([
       1,
       'dcos-net: cannot find task "app.2": no task has this ID or name, did you mean "app.1"?; run `dcos-net task ls` to list the tasks',

@@ -38,7 +38,7 @@ describe("virtual IP commands", () => {
 
   it("report missing kernel state and exit 1", async () => {
     node.dataplane.refuses.add("tcp 11.0.0.189:80");
-    node.say({ type: "put", fact: taskFact("n2", { ...TASK, state: "killing" }, 2) });
+    node.applyFacts({ type: "put", fact: taskFact("n2", { ...TASK, state: "killing" }, 2) });
     await node.clock.advance(100);
     const { status, output } = await run("vip", "show", "app.marathon:80");
     expect(status).to.equal(1);

@@ -28,8 +28,8 @@ describe("range selection for a new cluster", () => {
   });
 
   it("falls back to smaller ranges, and fails if none is free", () => {
-    const most = ["9.0.0.0/8", "10.0.0.0/8", "100.64.0.0/10", "172.16.0.0/13", "172.24.0.0/14", "172.28.0.0/15"];
-    expect(formatPrefix(chooseRanges(used(...most)).overlay)).to.equal("172.31.0.0/16");
-    expect(() => chooseRanges(used(...most, "172.30.0.0/15"))).to.throw("cover all private ranges");
+    const usedRanges = ["9.0.0.0/8", "10.0.0.0/8", "100.64.0.0/10", "172.16.0.0/13", "172.24.0.0/14", "172.28.0.0/15"];
+    expect(formatPrefix(chooseRanges(used(...usedRanges)).overlay)).to.equal("172.31.0.0/16");
+    expect(() => chooseRanges(used(...usedRanges, "172.30.0.0/15"))).to.throw("cover all private ranges");
   });
 });

@@ -24,7 +24,7 @@ describe("settings written by join", () => {
   it("are merged with existing settings, omit defaults and can be removed", async () => {
     writeFileSync(path, '{"log_level":"debug","task_dir":"/tasks"}', { mode: 0o600 });
     const plan = planSettings(linuxFiles, path, { join: "10.0.0.1", role: "agent" }, { task_dir: "/x", docker: "on" });
-    const secret = { path: join(dir, "secret"), content: "s", mode: 0o600, isThere: false };
+    const secret = { path: join(dir, "secret"), content: "s", mode: 0o600, isUnchanged: false };
     await writeAll(linuxFiles, config(), plan, [secret]);
     expect(content()).to.deep.equal({ log_level: "debug", task_dir: "/tasks", docker: "on", join: "10.0.0.1" });
     expect(statSync(path).mode & 0o777).to.equal(0o600);

@@ -4,8 +4,8 @@ import { interpretFetchError } from "../../../../bin/trace/answer.ts";
 import type { Hop } from "../../../../bin/trace/hop.ts";
 import { NetError } from "../../../../lib/error.ts";
 
-function hopFor(url: string, said: string): Hop {
-  const error = new NetError("unavailable", { tried: `fetch ${url}`, said });
+function hopFor(url: string, output: string): Hop {
+  const error = new NetError("unavailable", { tried: `fetch ${url}`, said: output });
   return interpretFetchError(url, JSON.stringify(toErrorJson(error, [])));
 }
 

@@ -2,7 +2,7 @@ import { expect } from "chai";
 import { parseJoinEnvelope, parseJoinRequest, parseJoinResponse } from "../../../../cluster/join/protocol.ts";
 
 const QUESTION = { release: "1", key: "k", name: "n", trial: false };
-const WELCOME = {
+const JOIN_RESPONSE = {
   node: "n",
   release: "1",
   time: 1,
@@ -18,7 +18,7 @@ describe("join message validation", () => {
   it("ignores fields from newer releases", () => {
     expect(parseJoinRequest(encode({ ...QUESTION, future: 1 }))).to.deep.equal(QUESTION);
     expect(parseJoinEnvelope(encode({ key: "k", sealed: "s", future: 1 }))).to.deep.equal({ key: "k", sealed: "s" });
-    expect(parseJoinResponse(JSON.stringify({ ...WELCOME, future: 1 }))).to.deep.equal(WELCOME);
+    expect(parseJoinResponse(JSON.stringify({ ...JOIN_RESPONSE, future: 1 }))).to.deep.equal(JOIN_RESPONSE);
   });
 
   it("replaces control characters in displayed text", () => {
@@ -28,7 +28,7 @@ describe("join message validation", () => {
   it("names the malformed field", () => {
     expect(() => parseJoinRequest(encode({ ...QUESTION, key: "k".repeat(4097) }))).to.throw("key: has more than 4096");
     expect(() => parseJoinEnvelope(encode({ refusal: { said: "no" } }))).to.throw("refusal.remedy: is missing");
-    expect(() => parseJoinResponse(JSON.stringify({ ...WELCOME, settings: [] }))).to.throw(
+    expect(() => parseJoinResponse(JSON.stringify({ ...JOIN_RESPONSE, settings: [] }))).to.throw(
       "settings: expected an object",
     );
   });

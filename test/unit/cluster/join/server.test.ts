@@ -23,7 +23,7 @@ import { REPLY_MS } from "../../../support/wait.ts";
 const random = seededRandom(SEED);
 
 const randomBytes = (count: number): Uint8Array => crypto.getRandomValues(new Uint8Array(count));
-const WELCOME: JoinResponse = {
+const JOIN_RESPONSE: JoinResponse = {
   node: "node-a",
   release: "1",
   time: 0,
@@ -41,7 +41,7 @@ describe("the join server", () => {
   let endpoint: string;
   let transport: Transport;
   let logged: string[];
-  let welcome: (question: JoinRequest) => JoinResponse;
+  let buildResponse: (request: JoinRequest) => JoinResponse;
 
   /** Starts a member, optionally without a join server to simulate an older release. */
   const start = async (hasJoinServer: boolean): Promise<void> => {
@@ -65,7 +65,7 @@ describe("the join server", () => {
       clock: systemClock,
       randomBytes,
       log,
-      buildResponse: (question) => welcome(question),
+      buildResponse: (request) => buildResponse(request),
     });
     const keys = { primary: deriveClusterKey(randomBytes(32), undefined), others: [] };
     transport = await startTransport({
@@ -84,7 +84,7 @@ describe("the join server", () => {
     tokens = new JoinTokens(linuxFiles, dir, Date.now);
     ({ token } = tokens.create(3_600_000, undefined, randomBytes));
     logged = [];
-    welcome = () => WELCOME;
+    buildResponse = () => JOIN_RESPONSE;
     await start(true);
   });
   afterEach(() => {
@@ -92,17 +92,17 @@ describe("the join server", () => {
     rmSync(dir, { recursive: true });
   });
 
-  const ask = (given = token, trial = false, attempt?: string) =>
+  const sendJoin = (given = token, trial = false, attempt?: string) =>
     requestJoin({
       endpoint,
       key: deriveTokenKey(given),
       randomBytes,
       limitMs: REPLY_MS,
-      question: { release: "1", name: "node-b", trial, ...(attempt && { attempt }) },
+      request: { release: "1", name: "node-b", trial, ...(attempt && { attempt }) },
     });
-  const refusal = async (asked: Promise<unknown>): Promise<string> => {
+  const refusal = async (response: Promise<unknown>): Promise<string> => {
     try {
-      await asked;
+      await response;
     } catch (error) {
       if (error instanceof NetError) return error.message;
       throw error;
@@ -111,7 +111,7 @@ describe("the join server", () => {
   };
 
   /** Sends bytes and returns everything received until the server closes the connection. */
-  const talk = async (...chunks: readonly Uint8Array[]): Promise<Uint8Array> => {
+  const exchange = async (...chunks: readonly Uint8Array[]): Promise<Uint8Array> => {
     const parts: Uint8Array[] = [];
     const { promise, resolve } = Promise.withResolvers<void>();
     const [hostname = "", port] = endpoint.split(":");
@@ -128,57 +128,57 @@ describe("the join server", () => {
 
   it("repeats an interrupted join with a single-use token, unless the secret has changed", async () => {
     const once = tokens.create(3_600_000, 1, randomBytes).token;
-    for (const trial of [false, true, false]) expect(await ask(once, trial, "first")).to.deep.equal(WELCOME);
-    expect(await refusal(ask(once, true, "second"))).to.contain("no uses left");
-    welcome = () => ({ ...WELCOME, fingerprint: "11111111" });
-    expect(await refusal(ask(once, false, "first"))).to.contain("no uses left");
+    for (const trial of [false, true, false]) expect(await sendJoin(once, trial, "first")).to.deep.equal(JOIN_RESPONSE);
+    expect(await refusal(sendJoin(once, true, "second"))).to.contain("no uses left");
+    buildResponse = () => ({ ...JOIN_RESPONSE, fingerprint: "11111111" });
+    expect(await refusal(sendJoin(once, false, "first"))).to.contain("no uses left");
   });
 
   it("admits a host with a valid token and records the join", async () => {
-    expect(await ask()).to.deep.equal(WELCOME);
+    expect(await sendJoin()).to.deep.equal(JOIN_RESPONSE);
     expect(tokens.list()[0]?.joined).to.deep.equal(["node-b"]);
   });
 
   it("does not count a dry run as a token use", async () => {
-    expect(await ask(token, true)).to.deep.equal(WELCOME);
+    expect(await sendJoin(token, true)).to.deep.equal(JOIN_RESPONSE);
     expect(tokens.list()[0]?.joined).to.deep.equal([]);
   });
 
   it("returns the rejection reason to the host", async () => {
-    welcome = () => {
+    buildResponse = () => {
       throw new NetError("conflict", { tried: "let it in", said: "it is a copy\n", remedy: "clean it" });
     };
-    expect(await refusal(ask())).to.equal(`cannot join through ${endpoint}: it is a copy?; clean it`);
+    expect(await refusal(sendJoin())).to.equal(`cannot join through ${endpoint}: it is a copy?; clean it`);
     expect(tokens.list()[0]?.joined).to.deep.equal([]);
   });
 
   it("never logs the token or the secret", async () => {
-    await ask();
-    expect(logged.join("")).to.contain("node-b").and.not.contain(token.slice(8)).and.not.contain(WELCOME.secret);
+    await sendJoin();
+    expect(logged.join("")).to.contain("node-b").and.not.contain(token.slice(8)).and.not.contain(JOIN_RESPONSE.secret);
   });
 
   it("accepts a fragmented handshake", async () => {
     const bytes = Buffer.concat([RPC_MAGIC, new Uint8Array(4)]);
-    const answer = await talk(...[...bytes].map((byte) => Uint8Array.of(byte)));
+    const answer = await exchange(...[...bytes].map((byte) => Uint8Array.of(byte)));
     expect([...answer]).to.deep.equal([...RPC_MAGIC, 1]);
   });
 
   it("closes the connection if garbage follows a valid token fingerprint", async () => {
     const { fingerprint } = deriveTokenKey(token);
-    expect(await talk(Buffer.concat([RPC_MAGIC, fingerprint, new Uint8Array(100).fill(7)]))).to.have.length(0);
+    expect(await exchange(Buffer.concat([RPC_MAGIC, fingerprint, new Uint8Array(100).fill(7)]))).to.have.length(0);
     expect(tokens.list()[0]?.joined).to.deep.equal([]);
   });
 
   it("blocks an address after too many rejections", async () => {
-    const wrong = `dcosnet-${"0".repeat(32)}`;
-    for (let tries = 0; tries < 20; tries++) expect(await refusal(ask(wrong))).to.contain("unknown token");
-    expect(await refusal(ask())).to.contain("try again in a minute");
+    const invalid = `dcosnet-${"0".repeat(32)}`;
+    for (let tries = 0; tries < 20; tries++) expect(await refusal(sendJoin(invalid))).to.contain("unknown token");
+    expect(await refusal(sendJoin())).to.contain("try again in a minute");
     expect(logged.filter((line) => line.includes("host not let in"))).to.have.length(20);
   });
 
   it("is reported as unavailable if the connection fails", async () => {
     transport.stop(false);
-    expect(await refusal(ask())).to.contain("the connection failed (ECONNREFUSED)");
+    expect(await refusal(sendJoin())).to.contain("the connection failed (ECONNREFUSED)");
   });
 
   it("responds to the UDP connectivity test", async () => {
@@ -188,7 +188,7 @@ describe("the join server", () => {
   it("is reported as unsupported if an older release rejects the connection", async () => {
     transport.stop(false);
     await start(false);
-    expect(await refusal(ask())).to.contain("its release does not support join tokens");
+    expect(await refusal(sendJoin())).to.contain("its release does not support join tokens");
     expect(logged.join("")).to.contain("gossip from a stranger was refused").and.contain("unsupported format 74");
     expect(await checkUdpConnectivity(endpoint, await freePort())).to.equal(false);
   });

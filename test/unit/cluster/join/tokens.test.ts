@@ -93,7 +93,7 @@ describe("JoinTokens", () => {
   });
 
   it("limits the number of valid tokens only", () => {
-    for (let made = 0; made < 100; made++) tokens.create(HOUR_MS, undefined, random);
+    for (let created = 0; created < 100; created++) tokens.create(HOUR_MS, undefined, random);
     expect(() => tokens.create(HOUR_MS, undefined, random)).to.throw("dcos-net token revoke --all");
     tokens.revoke(undefined);
     tokens.create(HOUR_MS, undefined, random);

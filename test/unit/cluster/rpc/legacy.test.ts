@@ -15,7 +15,7 @@ describe("peer RPC", () => {
       () => new Date(0),
       () => {},
     );
-    const whispers = new LegacyRpc(
+    const rpc = new LegacyRpc(
       { keys: () => ({ primary, others: [] }), members: () => [], clock: systemClock, log },
       () => {
         throw new Error("a member is no stranger");
@@ -23,7 +23,7 @@ describe("peer RPC", () => {
     );
     let ended = 0;
     const begin = () => {
-      const visitor = whispers.accept("10.0.0.2:50000", { write: ({ length }) => length, end: () => void ended++ });
+      const visitor = rpc.accept("10.0.0.2:50000", { write: ({ length }) => length, end: () => void ended++ });
       visitor.receive(primary.fingerprint);
       return visitor;
     };

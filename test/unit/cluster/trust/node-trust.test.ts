@@ -60,7 +60,7 @@ describe("secret rotation and node removal", () => {
     await d.stop();
     for (const host of [a, b, c]) await complete(host.trust.commands.rotate());
     cluster.clock.spend(30 * 86_400_000);
-    for (const host of cluster.hosts) host.heardAt.clear();
+    for (const host of cluster.hosts) host.lastContactAt.clear();
     d.start();
     await cluster.run(SETTLE_MS);
     expectAgreement(a, b, c, d);
@@ -92,7 +92,7 @@ describe("secret rotation and node removal", () => {
   });
 
   it("refuses to rotate while a node runs an older release, and never treats a pinned node as legacy", async () => {
-    a.heardAt.set("old", 0);
+    a.lastContactAt.set("old", 0);
     for (const id of ["old", "b"]) a.learn(id, undefined);
     expect(await a.trust.commands.rotate().catch(messageOf)).to.include("older release: b, old");
     expect(["old", "b", "c", "other"].filter((id) => a.trust.isLegacy(id))).to.deep.equal(["old"]);

@@ -58,8 +58,8 @@ describe("firewall ruleset evaluation", () => {
     const drops = { ...FORWARD, drops: true };
     const established = rule("ct state established,related accept", ESTABLISHED, ACCEPT);
     expect(droppedBy([chain("FORWARD", [established], drops)], OUT)).to.equal("policy drop");
-    const ours = rule('iifname "m-*" accept', match(meta("iifname"), "m-*"), ACCEPT);
-    expect(droppedBy([chain("FORWARD", [established, ours], drops)], OUT)).to.equal(undefined);
+    const own = rule('iifname "m-*" accept', match(meta("iifname"), "m-*"), ACCEPT);
+    expect(droppedBy([chain("FORWARD", [established, own], drops)], OUT)).to.equal(undefined);
   });
 
   it("continues with the next base chain after accept", () => {

@@ -10,7 +10,7 @@ const FULL = 1450;
 /** A simulated network with configurable ping responses. */
 class FakeNetwork implements EchoPort {
   readonly #clock: FakeClock;
-  #came: Echo[] = [];
+  #received: Echo[] = [];
   readonly sizes: number[] = [];
   passes: (bytes: number, to: string) => boolean = () => true;
   delayMs = 3;
@@ -22,18 +22,18 @@ class FakeNetwork implements EchoPort {
   send(to: Ip, identifier: number, content: Uint8Array, bytes: number): undefined {
     this.sizes.push(bytes);
     if (this.passes(bytes, formatIp(to)))
-      this.#came.push({ type: "reply", from: to, identifier, content, at: this.#clock.now() + this.delayMs });
+      this.#received.push({ type: "reply", from: to, identifier, content, at: this.#clock.now() + this.delayMs });
   }
 
   request(from: string, clockMs: number): void {
     const content = encodeProbePayload({ session: 9, sequence: 1, bytes: 64, at: this.#clock.now() + clockMs });
-    this.#came.push({ type: "request", from: parseIp(from), identifier: 9, content, at: this.#clock.now() });
+    this.#received.push({ type: "request", from: parseIp(from), identifier: 9, content, at: this.#clock.now() });
   }
 
   receive(): Echo[] {
-    const came = this.#came;
-    this.#came = [];
-    return came;
+    const received = this.#received;
+    this.#received = [];
+    return received;
   }
 }
 
@@ -121,7 +121,7 @@ describe("tunnel probes", () => {
     const { clock, network, prober } = started();
     network.passes = (bytes) => bytes <= 1350;
     await clock.advance(8000);
-    expect(prober.report()[0]?.full).to.deep.equal({ bytes: FULL, passes: false, most: 1350 });
+    expect(prober.report()[0]?.full).to.deep.equal({ bytes: FULL, passes: false, pathMtu: 1350 });
     network.passes = () => true;
     await clock.advance(30_000);
     expect(prober.report()[0]?.full).to.deep.equal({ bytes: FULL, passes: true });
@@ -132,10 +132,10 @@ describe("tunnel probes", () => {
     network.request("44.128.0.3", 86_400_000);
     network.request("9.9.9.9", 1);
     await clock.advance(1500);
-    const [quiet, heard] = prober.report();
-    expect(quiet).to.not.have.property("heardMs");
-    expect(heard?.heardMs).to.be.within(0, 1500);
-    expect(heard?.clockMs).to.equal(86_400_000);
+    const [quiet, recordPeerProbe] = prober.report();
+    expect(quiet).to.not.have.property("lastProbeAgeMs");
+    expect(recordPeerProbe?.lastProbeAgeMs).to.be.within(0, 1500);
+    expect(recordPeerProbe?.clockMs).to.equal(86_400_000);
   });
 });
 

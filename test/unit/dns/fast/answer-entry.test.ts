@@ -14,7 +14,7 @@ import { SEED } from "../../../support/seed.ts";
 
 const random = seededRandom(SEED);
 
-const BORN = 1000;
+const CACHED_AT = 1000;
 
 function answerFor(question: Question, options: Parameters<typeof answerTo>[1]): Answer {
   const sent = writeQuestion(question, { edns: true, mixedCase: true }, random);
@@ -30,8 +30,8 @@ interface Flags {
   readonly dnssecOk: boolean;
 }
 
-function messageWith(asked: string, edns: number | undefined, { cd, ad, upper, dnssecOk }: Flags): Uint8Array {
-  const message = queryBytes(upper ? asked.toUpperCase() : asked, "A", 0xbeef, edns);
+function messageWith(queriedName: string, edns: number | undefined, { cd, ad, upper, dnssecOk }: Flags): Uint8Array {
+  const message = queryBytes(upper ? queriedName.toUpperCase() : queriedName, "A", 0xbeef, edns);
   message[3] = (message[3] ?? 0) | (cd ? 0x10 : 0) | (ad ? 0x20 : 0);
   if (edns !== undefined && dnssecOk) message[message.length - 4] = 0x80;
   return message;
@@ -54,15 +54,15 @@ describe("a cached response in the shared table", () => {
       fc.option(fc.integer({ min: 512, max: 2000 }), { nil: undefined }),
       fc.record({ cd: fc.boolean(), ad: fc.boolean(), upper: fc.boolean(), dnssecOk: fc.boolean() }),
       fc.integer({ min: -1, max: 700 }),
-      (asked, options, edns, flags, age) => {
-        const message = messageWith(asked, edns, flags);
+      (queriedName, options, edns, flags, age) => {
+        const message = messageWith(queriedName, edns, flags);
         const read = decodeQuery(message);
         if (read.outcome !== "query") throw new Error(read.outcome);
         const question = toQuestion(read.query);
         const answer = answerFor(question, options);
         const table = new SharedTable(1 << 16);
-        table.putAnswer(question, answer, BORN);
-        table.setSeconds(BORN + age);
+        table.putAnswer(question, answer, CACHED_AT);
+        table.setSeconds(CACHED_AT + age);
         const output = new Uint8Array(2048);
         const length = new Responder(table.memory, true).respond(message, 0, message.length, output, 0);
         const expired = Math.max(0, age) >= answer.lifetime;

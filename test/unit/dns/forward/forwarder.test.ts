@@ -46,27 +46,27 @@ describe("the forwarder", () => {
   }
 
   /** Sends a query and returns the decoded response. */
-  async function ask(asked = query(), transport: "udp" | "tcp" = "udp") {
-    const reply = await forwarder.forward(asked, transport);
+  async function resolve(sent = query(), transport: "udp" | "tcp" = "udp") {
+    const reply = await forwarder.forward(sent, transport);
     const authority = { zones: undefined as unknown as Zones, aliases: [], recursion: true };
-    return decoded(reply instanceof Uint8Array ? reply : encode(asked, reply, transport, authority));
+    return decoded(reply instanceof Uint8Array ? reply : encode(sent, reply, transport, authority));
   }
 
   /** Completes a mixed-case query on every upstream to prevent lowercase retries. */
   async function whereCaseIsKnown(): Promise<void> {
     network.onMessage = good;
-    for (let index = 0; forwarder.status().zones[0]?.upstreams.some(({ asked }) => asked === 0); index++) {
-      await within(2000, ask(query(`${index}.example.net`)));
+    for (let index = 0; forwarder.status().zones[0]?.upstreams.some(({ asked: sent }) => sent === 0); index++) {
+      await within(2000, resolve(query(`${index}.example.net`)));
     }
     network.received.length = 0;
   }
 
   /** Advances the clock until the response arrives. */
   async function within<T>(ms: number, promise: Promise<T>): Promise<{ value: T; afterMs: number }> {
-    const began = clock.monotonic();
+    const startedAt = clock.monotonic();
     let done: { value: T; afterMs: number } | undefined;
     void promise.then((value) => {
-      done = { value, afterMs: clock.monotonic() - began };
+      done = { value, afterMs: clock.monotonic() - startedAt };
     });
     for (let passed = 0; done === undefined && passed < ms; passed++) await clock.advance(1);
     if (done === undefined) throw new Error(`nothing in ${ms} ms`);
@@ -89,27 +89,27 @@ describe("the forwarder", () => {
           ? answerTo(message, { answers: [a(name, `192.0.2.${network.received.length}`)] })
           : answerTo(message, { rcode: "NXDOMAIN", authorities: [soa("mesos", 60, 60)] }),
       );
-    forwarder.setZones([{ zone: "mesos", upstreams: [endpoint("192.0.2.1")], keptMost: 5 }]);
-    const first = await ask(query("leader.mesos"));
+    forwarder.setZones([{ zone: "mesos", upstreams: [endpoint("192.0.2.1")], maxTtlSeconds: 5 }]);
+    const first = await resolve(query("leader.mesos"));
     expect(first.answers?.[0]).to.include({ type: "A", ttl: 5 });
-    const nothing = await ask(query("web.mesos"));
+    const nothing = await resolve(query("web.mesos"));
     expect(nothing.authorities?.[0]).to.include({ type: "SOA", ttl: 5 });
-    const asked = network.received.length;
+    const sent = network.received.length;
     await clock.advance(4000);
-    for (const name of ["leader.mesos", "web.mesos"]) await ask(query(name));
-    expect(network.received.length).to.equal(asked);
+    for (const name of ["leader.mesos", "web.mesos"]) await resolve(query(name));
+    expect(network.received.length).to.equal(sent);
     await clock.advance(2000);
-    for (const name of ["leader.mesos", "web.mesos"]) await ask(query(name));
-    expect(network.received.length).to.equal(asked + 2);
+    for (const name of ["leader.mesos", "web.mesos"]) await resolve(query(name));
+    expect(network.received.length).to.equal(sent + 2);
   });
 
   it("relays a response in the client's letter case and caches it", async () => {
     network.onMessage = good;
-    const first = await ask(query("wWw.eXample.org"));
+    const first = await resolve(query("wWw.eXample.org"));
     expect(first).to.deep.include({ id: 7, flag_ra: true, flag_aa: false, rcode: "NOERROR" });
     expect(first.questions?.[0]?.name).to.equal("wWw.eXample.org");
     await clock.advance(100_000);
-    const second = await ask();
+    const second = await resolve();
     expect(second.answers?.[0]).to.deep.include({ name: NAME, data: "192.0.2.80", ttl: 200 });
     expect(network.received.length).to.equal(1);
     expect(forwarder.status().counters).to.deep.include({ queries: 2, hits: 1, asked: 1 });
@@ -117,7 +117,7 @@ describe("the forwarder", () => {
   });
 
   it("merges identical concurrent queries", async () => {
-    const all = [ask(), ask(), ask(query(NAME.toUpperCase()))];
+    const all = [resolve(), resolve(), resolve(query(NAME.toUpperCase()))];
     await clock.advance(1);
     network.received.forEach(good);
     expect((await Promise.all(all)).map(({ answers }) => answers?.length)).to.deep.equal([1, 1, 1]);
@@ -129,7 +129,7 @@ describe("the forwarder", () => {
     network.onMessage = (received) => {
       if (received.to === network.received[1]?.to) good(received);
     };
-    const { value, afterMs } = await within(1800, ask());
+    const { value, afterMs } = await within(1800, resolve());
     expect(value.rcode).to.equal("NOERROR");
     expect(afterMs).to.be.within(15, 150);
     expect(new Set(network.received.map(({ to }) => to)).size).to.equal(2);
@@ -140,20 +140,20 @@ describe("the forwarder", () => {
       if (network.received.length < 3) received.answer(answerTo(received.message, { rcode: "SERVFAIL" }));
       else good(received);
     };
-    expect((await within(1800, ask())).value.rcode).to.equal("NOERROR");
+    expect((await within(1800, resolve())).value.rcode).to.equal("NOERROR");
     expect(network.received.map(({ to }) => to).sort()).to.deep.equal([FIRST, SECOND, THIRD]);
   });
 
   it("relays the error if all upstreams return one", async () => {
     network.onMessage = (received) => received.answer(answerTo(received.message, { rcode: "REFUSED" }));
-    expect((await within(100, ask())).value.rcode).to.equal("REFUSED");
+    expect((await within(100, resolve())).value.rcode).to.equal("REFUSED");
   });
 
   it("fails by the deadline and reports each upstream's error", async () => {
     network.onMessage = (received) => {
       if (received.to === FIRST) received.fail("ECONNREFUSED");
     };
-    const { value, afterMs } = await within(2000, ask(query(NAME, "A", 1232)));
+    const { value, afterMs } = await within(2000, resolve(query(NAME, "A", 1232)));
     expect(value.rcode).to.equal("SERVFAIL");
     expect(afterMs).to.be.at.most(1801);
     expect(extendedError(value)?.code).to.equal(22);
@@ -167,7 +167,7 @@ describe("the forwarder", () => {
       received.answer(new Uint8Array(40));
       good(received);
     };
-    expect((await ask()).answers?.[0]).to.deep.include({ data: "192.0.2.80" });
+    expect((await resolve()).answers?.[0]).to.deep.include({ data: "192.0.2.80" });
   });
 
   it("abandons an upstream that floods it with mismatched responses", async () => {
@@ -176,7 +176,7 @@ describe("the forwarder", () => {
         for (let index = 0; index < 100; index++) received.answer(new Uint8Array(40));
       else good(received);
     };
-    expect((await within(5, ask())).value.rcode).to.equal("NOERROR");
+    expect((await within(5, resolve())).value.rcode).to.equal("NOERROR");
   });
 
   it("retries over TCP after a truncated response", async () => {
@@ -184,7 +184,7 @@ describe("the forwarder", () => {
       if (received.over === "tcp") good(received);
       else received.answer(answerTo(received.message, { flags: packet.TRUNCATED_RESPONSE }));
     };
-    expect((await ask()).answers?.length).to.equal(1);
+    expect((await resolve()).answers?.length).to.equal(1);
     expect(network.received.map(({ over }) => over)).to.deep.equal(["udp", "tcp"]);
   });
 
@@ -194,7 +194,7 @@ describe("the forwarder", () => {
       if (edns) received.answer(answerTo(received.message, { rcode: "FORMERR" }));
       else good(received);
     };
-    expect((await ask()).answers?.length).to.equal(1);
+    expect((await resolve()).answers?.length).to.equal(1);
     expect(network.received.length).to.equal(2);
   });
 
@@ -202,12 +202,12 @@ describe("the forwarder", () => {
     await whereCaseIsKnown();
     network.onMessage = (received) =>
       received.answer(answerTo(received.message, { rcode: "NXDOMAIN", authorities: [soa("example.org", 600, 60)] }));
-    expect((await ask()).rcode).to.equal("NXDOMAIN");
+    expect((await resolve()).rcode).to.equal("NXDOMAIN");
     await clock.advance(59_000);
-    await ask();
+    await resolve();
     expect(network.received.length).to.equal(1);
     await clock.advance(2000);
-    await ask();
+    await resolve();
     expect(network.received.length).to.equal(2);
   });
 
@@ -217,13 +217,13 @@ describe("the forwarder", () => {
       if (question?.name === question?.name.toLowerCase()) good(received);
       else received.answer(answerTo(received.message, { rcode: "NXDOMAIN" }));
     };
-    expect((await ask()).answers?.length).to.equal(1);
+    expect((await resolve()).answers?.length).to.equal(1);
     const known = network.received.length;
     const { to } = network.received[known - 1] as Received;
     network.onMessage = (received) => {
       if (received.to === to) good(received);
     };
-    expect((await within(1000, ask(query(`other.${NAME}`)))).value.answers?.length).to.equal(1);
+    expect((await within(1000, resolve(query(`other.${NAME}`)))).value.answers?.length).to.equal(1);
     const again = network.received.filter((received) => received.to === to).at(-1);
     expect(again?.name).to.equal(`other.${NAME}`);
   });
@@ -233,94 +233,94 @@ describe("the forwarder", () => {
       if (received.over === "tcp") received.fail("ECONNREFUSED");
       else received.answer(answerTo(received.message, { question: NAME, answers: [a(NAME, "192.0.2.80")] }));
     };
-    expect((await ask()).answers?.length).to.equal(1);
+    expect((await resolve()).answers?.length).to.equal(1);
     expect(network.received.map(({ over }) => over)).to.deep.equal(["udp", "tcp", "udp"]);
   });
 
   it("caches failures briefly and detects recovery", async () => {
     network.onMessage = (received) => received.answer(answerTo(received.message, { rcode: "SERVFAIL" }));
-    expect((await ask()).rcode).to.equal("SERVFAIL");
-    const asked = network.received.length;
+    expect((await resolve()).rcode).to.equal("SERVFAIL");
+    const sent = network.received.length;
     await clock.advance(500);
-    expect((await ask()).rcode).to.equal("SERVFAIL");
-    expect(network.received.length).to.equal(asked);
+    expect((await resolve()).rcode).to.equal("SERVFAIL");
+    expect(network.received.length).to.equal(sent);
     network.onMessage = good;
     await clock.advance(600);
-    expect((await ask()).answers?.length).to.equal(1);
+    expect((await resolve()).answers?.length).to.equal(1);
   });
 
   it("retries within seconds after a single failure causes a stale response", async () => {
     network.onMessage = good;
-    await ask();
+    await resolve();
     await clock.advance(400_000);
     network.onMessage = (received) => received.answer(answerTo(received.message, { rcode: "SERVFAIL" }));
-    expect((await ask()).answers?.[0]).to.deep.include({ data: "192.0.2.80" });
+    expect((await resolve()).answers?.[0]).to.deep.include({ data: "192.0.2.80" });
     network.onMessage = (received) =>
       received.answer(answerTo(received.message, { answers: [a(received.name, "192.0.2.99")] }));
     await clock.advance(1100);
-    await ask();
+    await resolve();
     await clock.advance(1);
-    expect((await ask()).answers?.[0]).to.deep.include({ data: "192.0.2.99" });
+    expect((await resolve()).answers?.[0]).to.deep.include({ data: "192.0.2.99" });
   });
 
   it("serves a stale response with its age if no upstream responds", async () => {
     network.onMessage = good;
-    await ask();
+    await resolve();
     network.onMessage = () => {};
     network.probes = false;
     await clock.advance(400_000);
-    const stale = await within(1000, ask(query(NAME, "A", 1232)));
+    const stale = await within(1000, resolve(query(NAME, "A", 1232)));
     expect(stale.value.answers?.[0]).to.deep.include({ data: "192.0.2.80", ttl: 30 });
     expect(extendedError(stale.value)).to.deep.include({ code: 3 });
     expect(extendedError(stale.value)?.text).to.match(/cached from \S+ 400 s ago with TTL 300 s/);
     await clock.advance(2000);
-    const asked = network.received.length;
-    expect((await within(2, ask())).value.answers?.length, "immediate response after a recent failure").to.equal(1);
-    expect(network.received.length).to.equal(asked);
+    const sent = network.received.length;
+    expect((await within(2, resolve())).value.answers?.length, "immediate response after a recent failure").to.equal(1);
+    expect(network.received.length).to.equal(sent);
     expect(forwarder.status().counters.stale).to.equal(2);
   });
 
   it("retries as soon as an upstream recovers", async () => {
     network.onMessage = good;
-    await ask();
+    await resolve();
     network.onMessage = () => {};
     network.probes = false;
     await clock.advance(400_000);
-    for (let index = 0; index < 4; index++) await within(2000, ask(query(`${index}.${NAME}`)));
-    await within(2000, ask());
+    for (let index = 0; index < 4; index++) await within(2000, resolve(query(`${index}.${NAME}`)));
+    await within(2000, resolve());
     expect(events).to.include("upstream is down");
     network.probes = true;
     network.onMessage = good;
     await clock.advance(31_000);
     expect(events).to.include("upstream answers again");
     // A stale response would have a TTL of 30.
-    const [answer] = (await within(10, ask())).value.answers ?? [];
+    const [answer] = (await within(10, resolve())).value.answers ?? [];
     expect(answer?.type === "A" ? answer.ttl : 0).to.be.within(260, 300);
   });
 
   it("prefetches popular names before they expire", async () => {
     network.onMessage = good;
-    for (let index = 0; index < 5; index++) await ask();
-    await ask(query(`seldom.${NAME}`));
+    for (let index = 0; index < 5; index++) await resolve();
+    await resolve(query(`seldom.${NAME}`));
     await clock.advance(290_000);
     expect(network.received.map(({ name }) => name.toLowerCase())).to.deep.equal([NAME, `seldom.${NAME}`, NAME]);
     expect(forwarder.status().counters.prefetched).to.equal(1);
   });
 
   it("does not forward unsupported queries", async () => {
-    expect((await ask(query(NAME, "AXFR"), "tcp")).rcode).to.equal("REFUSED");
-    expect(await ask(query(NAME, "ANY"))).to.deep.include({ flag_tc: true, rcode: "NOERROR" });
-    expect((await ask({ ...query(), flags: 0 })).rcode).to.equal("REFUSED");
+    expect((await resolve(query(NAME, "AXFR"), "tcp")).rcode).to.equal("REFUSED");
+    expect(await resolve(query(NAME, "ANY"))).to.deep.include({ flag_tc: true, rcode: "NOERROR" });
+    expect((await resolve({ ...query(), flags: 0 })).rcode).to.equal("REFUSED");
     expect(network.received).to.deep.equal([]);
   });
 
   it("truncates oversized responses at a record boundary", async () => {
     const many = Array.from({ length: 60 }, (_, index) => a(NAME, `192.0.2.${index}`));
     network.onMessage = (received) => received.answer(answerTo(received.message, { answers: many }));
-    const cut = await ask();
+    const cut = await resolve();
     expect(cut.flag_tc).to.equal(true);
     expect(cut.answers?.length).to.be.within(10, 30);
-    expect((await ask(query(), "tcp")).answers?.length).to.equal(60);
+    expect((await resolve(query(), "tcp")).answers?.length).to.equal(60);
   });
 
   it("detects a forwarding loop and stops using the upstream", async () => {
@@ -339,11 +339,11 @@ describe("the forwarder", () => {
     const zones = [{ zone: "", upstreams: [endpoint("192.0.2.1"), endpoint("192.0.2.2", 54)] }];
     forwarder = new Forwarder({ zones, own: [], cacheBytes: 0, network: watching, clock, random: seeded(), log });
     const [name = ""] = (probes.find((each) => each.endsWith(" 53")) ?? "").split(" ");
-    expect((await ask(query(name.toLowerCase()))).rcode).to.equal("REFUSED");
+    expect((await resolve(query(name.toLowerCase()))).rcode).to.equal("REFUSED");
     expect(events).to.deep.equal(["upstream is down"]);
     expect(forwarder.status().zones[0]?.upstreams.map(({ health }) => health)).to.deep.equal(["loop", "unknown"]);
     network.onMessage = good;
-    await within(100, ask());
+    await within(100, resolve());
     expect(network.received.map(({ to }) => to)).to.deep.equal(["192.0.2.2:54"]);
   });
 
@@ -355,11 +355,11 @@ describe("the forwarder", () => {
 
   it("switches upstreams and clears the cache when the zones change", async () => {
     network.onMessage = good;
-    await ask();
+    await resolve();
     forwarder.setZones([{ zone: "org", upstreams: [endpoint("192.0.2.9")] }]);
-    await ask();
+    await resolve();
     expect(network.received.map(({ to }) => to)[1]).to.equal("192.0.2.9:53");
-    expect((await ask(query("example.com"))).rcode).to.equal("REFUSED");
+    expect((await resolve(query("example.com"))).rcode).to.equal("REFUSED");
   });
 
   it("reports response times and failures by longest matching zone", async () => {
@@ -376,16 +376,16 @@ describe("the forwarder", () => {
       const rcode = received.name.startsWith("bad") ? "SERVFAIL" : "NXDOMAIN";
       clock.schedule(20, () => received.answer(answerTo(received.message, { rcode })));
     };
-    await within(100, ask());
-    await within(100, ask(query("a.corp.example")));
-    await within(5000, ask(query("bad.corp.example")));
+    await within(100, resolve());
+    await within(100, resolve(query("a.corp.example")));
+    await within(5000, resolve(query("bad.corp.example")));
     expect([seen(""), seen("corp.example")]).to.deep.equal([
       [1, 0],
       [2, 1],
     ]);
     expect(forwarder.times().get("")?.durations.sum).to.be.within(0.02, 0.1);
     forwarder.setZones([{ zone: "", upstreams }]);
-    await within(100, ask(query("b.corp.example")));
+    await within(100, resolve(query("b.corp.example")));
     expect([seen(""), seen("corp.example")]).to.deep.equal([
       [2, 0],
       [2, 1],
@@ -396,7 +396,7 @@ describe("the forwarder", () => {
     forwarder.stop();
     await start(50_000);
     network.onMessage = good;
-    for (let index = 0; index < 200; index++) await ask(query(`${index}.example.org`));
+    for (let index = 0; index < 200; index++) await resolve(query(`${index}.example.org`));
     const { bytes, entries, evicted } = forwarder.status().cache;
     expect(bytes).to.be.at.most(50_000);
     expect(entries + evicted).to.equal(200);

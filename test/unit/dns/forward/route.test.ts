@@ -8,14 +8,14 @@ const name = fc.array(fc.constantFrom("a", "b", "corp"), { maxLength: 4 }).map((
 
 describe("forward zone routing", () => {
   it("selects the longest matching zone regardless of order", () => {
-    const property = fc.property(fc.uniqueArray(name, { maxLength: 40 }), name, (zones, asked) => {
+    const property = fc.property(fc.uniqueArray(name, { maxLength: 40 }), name, (zones, queriedName) => {
       const routes = new Routes(zones.map((zone) => ({ zone, upstreams: [endpoint("192.0.2.1")] })));
-      const over = zones.filter((zone) => isUnder(asked, zone));
+      const over = zones.filter((zone) => isUnder(queriedName, zone));
       const longest = over.reduce<string | undefined>(
         (a, b) => (a === undefined || b.length > a.length ? b : a),
         undefined,
       );
-      expect(routes.routeOf(asked)?.zone).to.equal(longest);
+      expect(routes.routeOf(queriedName)?.zone).to.equal(longest);
     });
     fc.assert(property);
   });

@@ -45,11 +45,11 @@ describe("an upstream", () => {
   it("has a bounded hedge delay slightly above its usual latency", () => {
     const upstream = fresh();
     for (let index = 0; index < 50; index++) upstream.answered(100);
-    expect(upstream.patienceMs()).to.be.within(100, 110);
+    expect(upstream.hedgeDelayMs()).to.be.within(100, 110);
     for (let index = 0; index < 50; index++) upstream.answered(5000);
-    expect(upstream.patienceMs()).to.equal(400);
+    expect(upstream.hedgeDelayMs()).to.equal(400);
     for (let index = 0; index < 200; index++) upstream.answered(0.1);
-    expect(upstream.patienceMs()).to.equal(15);
+    expect(upstream.hedgeDelayMs()).to.equal(15);
   });
 
   it("with a forwarding loop is skipped even if the others are down", () => {

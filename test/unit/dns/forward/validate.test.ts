@@ -22,10 +22,10 @@ describe("a message from an upstream", () => {
   });
 
   it("is ignored if its ID or question is different or missing", () => {
-    expect(verdict(answerTo(sent.message, { id: (sent.id + 1) & 0xffff }))).to.equal("not-ours");
-    expect(verdict(answerTo(sent.message, { question: "www.example.com" }))).to.equal("not-ours");
-    expect(verdict(sent.message)).to.equal("not-ours");
-    expect(verdict(new Uint8Array(11))).to.equal("not-ours");
+    expect(verdict(answerTo(sent.message, { id: (sent.id + 1) & 0xffff }))).to.equal("unrelated");
+    expect(verdict(answerTo(sent.message, { question: "www.example.com" }))).to.equal("unrelated");
+    expect(verdict(sent.message)).to.equal("unrelated");
+    expect(verdict(new Uint8Array(11))).to.equal("unrelated");
   });
 
   it("requires a TCP retry if it is truncated or its letter case differs", () => {
@@ -42,7 +42,7 @@ describe("a message from an upstream", () => {
     expect(verdict(no)).to.equal("answer");
     const yes = Uint8Array.from(no);
     yes[3] = 0x80;
-    expect(verdict(yes)).to.equal("not-ours");
+    expect(verdict(yes)).to.equal("unrelated");
   });
 
   it("is rejected if its records are malformed", () => {
@@ -85,7 +85,7 @@ describe("a message from an upstream", () => {
     const property = fc.property(changes, fc.nat(good.length), (changed, length) => {
       const bytes = Uint8Array.from(good);
       for (const [at, value] of changed) bytes[at] = value;
-      expect(["answer", "truncated", "case", "not-ours", "garbage"]).to.include(verdict(bytes.subarray(0, length)));
+      expect(["answer", "truncated", "case", "unrelated", "garbage"]).to.include(verdict(bytes.subarray(0, length)));
     });
     fc.assert(property, { numRuns: 2000 });
   });

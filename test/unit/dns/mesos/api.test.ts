@@ -9,11 +9,11 @@ const RECORDS: readonly MesosRecord[] = [
   { name: "_nginx._tcp.marathon.mesos.", rtype: "SRV", host: "nginx.marathon.mesos.:31364" },
 ];
 
-function ask(path: string, { method = "GET", accept = "", config = "" } = {}) {
+function request(path: string, { method = "GET", accept = "", config = "" } = {}) {
   const text = `{"masters":["10.0.0.1:5050"],"mesosCredentials":{"principal":"p","secret":"hidden"}${config}}`;
   const tasks = [{ framework: "marathon", name: "nginx", id: "nginx.1", records: RECORDS.slice(0, 1) }];
-  const made = { records: RECORDS, tasks };
-  const state = { config: readMesosDnsConfig(text, "config.json", 7), made, serial: 7, version: "1" };
+  const generated = { records: RECORDS, tasks };
+  const state = { config: readMesosDnsConfig(text, "config.json", 7), generated, serial: 7, version: "1" };
   const { status, body } = new MesosDnsApi(() => state).answer({ method, path, accept });
   return { status, value: status === 200 ? (JSON.parse(body) as unknown) : body };
 }
@@ -22,39 +22,39 @@ describe("the Mesos-DNS HTTP API", () => {
   it("returns host addresses, ignoring case, trailing dots and wildcards", () => {
     const expected = ["10.3.0.3", "fd01::3"].map((ip) => ({ host: "nginx.marathon.mesos.", ip }));
     for (const name of ["nginx.marathon.mesos", "NGINX.marathon.mesos.", "nginx.*.marathon.mesos"])
-      expect(ask(`/v1/hosts/${name}`).value).to.deep.equal(expected);
+      expect(request(`/v1/hosts/${name}`).value).to.deep.equal(expected);
   });
 
   it("returns service endpoints with string ports and the name as requested", () => {
     const service = "_Nginx._tcp.marathon.mesos.";
-    expect(ask(`/v1/services/${service}`).value).to.deep.equal(
+    expect(request(`/v1/services/${service}`).value).to.deep.equal(
       ["10.3.0.3", "fd01::3"].map((ip) => ({ service, host: "nginx.marathon.mesos.", ip, port: "31364" })),
     );
   });
 
   it("returns one blank element for an unknown name", () => {
-    expect(ask("/v1/hosts/no.mesos")).to.deep.equal({ status: 200, value: [{ host: "", ip: "" }] });
-    expect(ask("/v1/services/no.mesos").value).to.deep.equal([{ service: "", host: "", ip: "", port: "" }]);
+    expect(request("/v1/hosts/no.mesos")).to.deep.equal({ status: 200, value: [{ host: "", ip: "" }] });
+    expect(request("/v1/services/no.mesos").value).to.deep.equal([{ service: "", host: "", ip: "", port: "" }]);
   });
 
   it("shows its configuration without the secret", () => {
-    const { value } = ask("/v1/config");
+    const { value } = request("/v1/config");
     expect(value).to.deep.include({ Domain: "mesos", MesosCredentials: { Principal: "p", Secret: "" } });
     expect(Object.keys(value as object).length).to.equal(38);
   });
 
   it("enumerates by framework", () => {
-    expect(ask("/v1/enumerate").value).to.deep.equal({
+    expect(request("/v1/enumerate").value).to.deep.equal({
       frameworks: [{ tasks: [{ name: "nginx", id: "nginx.1", records: RECORDS.slice(0, 1) }], name: "marathon" }],
     });
-    expect(ask("/v1/enumerate", { config: ',"EnumerationOn":false' }).status).to.equal(404);
+    expect(request("/v1/enumerate", { config: ',"EnumerationOn":false' }).status).to.equal(404);
   });
 
   it("rejects the same requests as the original implementation", () => {
-    expect(ask("/v1/nothing").status).to.equal(404);
-    expect(ask("/v1/version", { method: "POST" }).status).to.equal(405);
-    expect(ask("/v1/version", { accept: "text/html" }).status).to.equal(406);
-    expect(ask("/v1/hosts/a.mesos/ports").status).to.equal(501);
+    expect(request("/v1/nothing").status).to.equal(404);
+    expect(request("/v1/version", { method: "POST" }).status).to.equal(405);
+    expect(request("/v1/version", { accept: "text/html" }).status).to.equal(406);
+    expect(request("/v1/hosts/a.mesos/ports").status).to.equal(501);
   });
 });
 

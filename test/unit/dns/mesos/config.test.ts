@@ -37,8 +37,8 @@ describe("a Mesos-DNS configuration file", () => {
   }
 
   it("is rejected with the location of each error, regardless of key case", () => {
-    const said = refused('{\n "MASTERS": ["10.0.0.5:5050"],\n "Port": "53",\n "ttl": -1\n}');
-    expect(said)
+    const output = refused('{\n "MASTERS": ["10.0.0.5:5050"],\n "Port": "53",\n "ttl": -1\n}');
+    expect(output)
       .to.include('line 3, column 2: Port has the invalid value "53"')
       .and.include("line 4, column 2: TTL has the invalid value -1");
     expect(refused('{\n "masters": ["10.0.0.5:5050"], // ours\n}')).to.include(

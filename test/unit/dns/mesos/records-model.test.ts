@@ -1,6 +1,6 @@
 import { expect } from "chai";
 import fc from "fast-check";
-import { labelModeOf, parseHostPort, readMesosDnsConfig } from "../../../../dns/mesos/config.ts";
+import { configuredLabelMode, parseHostPort, readMesosDnsConfig } from "../../../../dns/mesos/config.ts";
 import { generateMesosRecords } from "../../../../dns/mesos/records.ts";
 import { readState } from "../../../../dns/mesos/state.ts";
 import { toServedRecord } from "../../../../dns/mesos/zone.ts";
@@ -59,7 +59,7 @@ describe("Mesos-DNS records for generated states", () => {
         const read = await readState(stateJson(value), (what) => expect.fail(what));
         const { records } = await generateMesosRecords(read, {
           domain: "mesos",
-          labels: labelModeOf(config),
+          labels: configuredLabelMode(config),
           sources: config.IPSources,
           sourceRule: "first",
           masters: (config.Masters ?? []).flatMap((master) => parseHostPort(master) ?? []),
@@ -67,9 +67,9 @@ describe("Mesos-DNS records for generated states", () => {
           serverAddresses: [],
           resolve: (host) => [host],
         });
-        const made = records.map(({ name: owner, rtype, host }) => `${rtype} ${owner} ${host}`);
-        expect(new Set(made).size, "each once").to.equal(made.length);
-        expect(made.sort()).to.deep.equal([...modelRecords(value)].sort());
+        const generated = records.map(({ name: owner, rtype, host }) => `${rtype} ${owner} ${host}`);
+        expect(new Set(generated).size, "each once").to.equal(generated.length);
+        expect(generated.sort()).to.deep.equal([...modelRecords(value)].sort());
         const served = records.flatMap((record) => toServedRecord(record, config) ?? []);
         for (const record of served) expect(record.name).to.equal(record.name.toLowerCase());
         const sendable = served.filter(isSendable);

@@ -3,7 +3,7 @@ import { join } from "node:path";
 import { expect } from "chai";
 import fc from "fast-check";
 import { MesosDnsApi } from "../../../../dns/mesos/api.ts";
-import { labelModeOf, parseHostPort, readMesosDnsConfig } from "../../../../dns/mesos/config.ts";
+import { configuredLabelMode, parseHostPort, readMesosDnsConfig } from "../../../../dns/mesos/config.ts";
 import { generateMesosRecords, type SourceRule } from "../../../../dns/mesos/records.ts";
 import { readState } from "../../../../dns/mesos/state.ts";
 import { buildMesosZone, toServedRecord } from "../../../../dns/mesos/zone.ts";
@@ -21,9 +21,9 @@ function resolve(host: string): readonly string[] {
 
 async function recordsFor(state: unknown, text = CONFIG, sourceRule: SourceRule = "first") {
   const config = readMesosDnsConfig(text, "config.json", 1);
-  const made = await generateMesosRecords(await readState(state, () => {}), {
+  const generated = await generateMesosRecords(await readState(state, () => {}), {
     domain: config.Domain,
-    labels: labelModeOf(config),
+    labels: configuredLabelMode(config),
     sources: config.IPSources,
     sourceRule,
     masters: (config.Masters ?? []).flatMap((master) => parseHostPort(master) ?? []),
@@ -31,7 +31,7 @@ async function recordsFor(state: unknown, text = CONFIG, sourceRule: SourceRule 
     serverAddresses: ["127.0.0.1"],
     resolve,
   });
-  return { config, made };
+  return { config, generated };
 }
 
 interface Transfer {
@@ -53,8 +53,8 @@ describe("Mesos-DNS records", () => {
     const read = (name: string): string => readFileSync(join(FIXTURES, "mesos-dns", name), "utf8");
     // The answer was recorded with this leader in the state.
     const state = { ...(JSON.parse(read("fake.json")) as object), leader: "master@127.0.0.1:5050" };
-    const { config, made } = await recordsFor(state, read("config.json"));
-    const api = new MesosDnsApi(() => ({ config, made, serial: 1, version: "1" }));
+    const { config, generated } = await recordsFor(state, read("config.json"));
+    const api = new MesosDnsApi(() => ({ config, generated, serial: 1, version: "1" }));
     const { body } = api.answer({ method: "GET", path: "/v1/axfr", accept: "" });
     const expected = lines(JSON.parse(read("axfr-of-fake.json")) as Transfer);
     expect(expected.length).to.equal(146);
@@ -103,8 +103,8 @@ describe("Mesos-DNS records", () => {
   it("can be generated for any state, and all served records are encodable", async () => {
     await fc.assert(
       fc.asyncProperty(state, async (value) => {
-        const { config, made } = await recordsFor(value);
-        const served = made.records.flatMap((record) => toServedRecord(record, config) ?? []);
+        const { config, generated } = await recordsFor(value);
+        const served = generated.records.flatMap((record) => toServedRecord(record, config) ?? []);
         const zones = new Zones([buildMesosZone(config, 1)]);
         zones.put("mesos", served);
         for (const { name } of zones) expect(name).to.equal(name.toLowerCase());
@@ -130,7 +130,7 @@ describe("Mesos-DNS records", () => {
     };
     const config = '{"masters":["10.0.0.9:5050"],"IPSources":["host","netinfo"]}';
     const of = async (rule: SourceRule) =>
-      (await recordsFor(value, config, rule)).made.records.flatMap(({ name, host }) =>
+      (await recordsFor(value, config, rule)).generated.records.flatMap(({ name, host }) =>
         name === "t.f.mesos." ? host : [],
       );
     expect(await of("first")).to.deep.equal(["10.0.0.1"]);
@@ -138,11 +138,11 @@ describe("Mesos-DNS records", () => {
   });
 
   it("number the masters in order, with an unlisted leader last", async () => {
-    const { made } = await recordsFor(
+    const { generated } = await recordsFor(
       { leader: "master@10.0.0.9:5050" },
       '{"masters":["10.0.0.1:5050","10.0.0.2:5050"]}',
     );
-    const masters = made.records
+    const masters = generated.records
       .filter(({ name }) => /^master\d/.test(name))
       .map(({ name, host }) => `${name} ${host}`);
     expect(masters).to.deep.equal(["master0.mesos. 10.0.0.1", "master1.mesos. 10.0.0.2", "master2.mesos. 10.0.0.9"]);

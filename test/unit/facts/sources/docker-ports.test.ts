@@ -94,10 +94,10 @@ describe("labelledPorts", () => {
     ["a port that isn't one", { VIP_0: "/shop:80", "VIP_0.port": "http" }, "VIP_0.port", /is not a port such as/],
     ["a name of a port that isn't one", { "dcos.port.0": "http" }, "dcos.port.0", /is not a port such as/],
   ];
-  for (const [title, labels, label, said] of REFUSED) {
+  for (const [title, labels, label, message] of REFUSED) {
     it(`refuses ${title}`, () => {
       expect(() => applyPortLabels([HTTP, DNS], labels))
-        .to.throw(ShapeError, said)
+        .to.throw(ShapeError, message)
         .with.property("at", label);
     });
   }

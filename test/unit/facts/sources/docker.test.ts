@@ -18,7 +18,7 @@ const container = (id: string): ContainerInspection => ({
 /** A scripted engine for event orderings that are hard to reproduce with Docker. */
 class ScriptedEngine implements DockerEngine {
   readonly running = new Set<string>();
-  readonly asked: string[] = [];
+  readonly requested: string[] = [];
   listener: EngineListener | undefined;
   closed = 0;
   broken = false;
@@ -26,7 +26,7 @@ class ScriptedEngine implements DockerEngine {
   whileListing = (): void => {};
 
   async list(): Promise<readonly string[]> {
-    this.asked.push("list");
+    this.requested.push("list");
     this.#check("list");
     const ids = [...this.running];
     this.whileListing();
@@ -34,13 +34,13 @@ class ScriptedEngine implements DockerEngine {
   }
 
   async inspect(id: string): Promise<ContainerInspection | undefined> {
-    this.asked.push(`inspect ${id}`);
+    this.requested.push(`inspect ${id}`);
     this.#check("inspect");
     return this.running.has(id) ? container(id) : undefined;
   }
 
   async listen(listener: EngineListener): Promise<() => void> {
-    this.asked.push("listen");
+    this.requested.push("listen");
     this.#check("listen");
     this.listener = listener;
     return () => {
@@ -74,7 +74,7 @@ describe("Docker source race conditions", () => {
   it("follows the installation and removal of Docker, and reports only a stopped Docker as a problem", async () => {
     let isInstalled = false;
     await start(async () => isInstalled);
-    expect([sink.calls, sink.problems, engine.asked]).to.deep.equal([["replace"], [], []]);
+    expect([sink.calls, sink.problems, engine.requested]).to.deep.equal([["replace"], [], []]);
     isInstalled = true;
     engine.running.add("web");
     await clock.advance(6000);
@@ -89,7 +89,7 @@ describe("Docker source race conditions", () => {
 
   it("listens before it lists", async () => {
     await start();
-    expect(engine.asked).to.deep.equal(["listen", "list"]);
+    expect(engine.requested).to.deep.equal(["listen", "list"]);
   });
 
   it("detects containers that start or stop during a listing", async () => {
@@ -109,11 +109,11 @@ describe("Docker source race conditions", () => {
   it("inspects only the container named in an event", async () => {
     for (const id of ["a", "b", "c"]) engine.running.add(id);
     await start();
-    engine.asked.length = 0;
+    engine.requested.length = 0;
     engine.listener?.event({ id: "b", action: "rename" });
     engine.listener?.event({ id: "a", action: "exec_start: true" });
     await clock.advance(20);
-    expect(engine.asked).to.deep.equal(["inspect b"]);
+    expect(engine.requested).to.deep.equal(["inspect b"]);
     expect(sink.calls).to.deep.equal(["replace"]);
   });
 
@@ -136,7 +136,7 @@ describe("Docker source race conditions", () => {
     engine.running.delete("a");
     await clock.advance(6000);
     expect(sink.names()).to.deep.equal(["b"]);
-    expect(engine.asked.slice(-3)).to.deep.equal(["listen", "list", "inspect b"]);
+    expect(engine.requested.slice(-3)).to.deep.equal(["listen", "list", "inspect b"]);
   });
 
   it("always relists after the event stream fails", async () => {

@@ -40,9 +40,9 @@ describe("DefinedTasks", () => {
           expect(Object.fromEntries(reported)).to.deep.equal(Object.fromEntries(expected(files)));
         };
         for (const { file, tasks, settles } of changes) {
-          const made = tasks.map(([id, name]) => task(id, name));
-          files.set(file, made);
-          defined.set(file, made);
+          const created = tasks.map(([id, name]) => task(id, name));
+          files.set(file, created);
+          defined.set(file, created);
           if (settles) settle();
         }
         settle();

@@ -131,10 +131,10 @@ tasks:
     ],
     ["an id twice", "tasks:\n- {id: a, name: a}\n- {id: a, name: b}\n", 3, "tasks[1].id", /is the id of two tasks/],
   ];
-  for (const [title, text, line, key, said] of REFUSED) {
+  for (const [title, text, line, key, message] of REFUSED) {
     it(`rejects ${title}, with line and key`, () => {
       const problem = problemOf(text);
-      expect(problem.said).to.match(said);
+      expect(problem.said).to.match(message);
       expect({ line: problem.line, key: problem.key }).to.deep.equal({ line, key });
     });
   }
@@ -155,8 +155,8 @@ tasks:
 
   it("rejects invalid UTF-8 and unbounded alias expansion", () => {
     const bytes = readDefinitions(new Uint8Array([0xff]), "x", AGENT);
-    const said = "invalid UTF-8 character: save the file as UTF-8";
-    expect(bytes).to.deep.equal({ problem: { line: 1, column: 1, key: "", said } });
+    const message = "invalid UTF-8 character: save the file as UTF-8";
+    expect(bytes).to.deep.equal({ problem: { line: 1, column: 1, key: "", said: message } });
     const levels = Array.from(
       { length: 12 },
       (_, index) => `l${index + 1}: &l${index + 1} [${`*l${index}, `.repeat(9)}]`,
@@ -190,8 +190,8 @@ tasks:
       fc.property(fc.array(task, { maxLength: 3 }), (tasks) => {
         const content = read(JSON.stringify({ tasks }));
         if ("problem" in content) return;
-        for (const made of content.tasks) {
-          const fact = taskFact("node-a", made);
+        for (const task of content.tasks) {
+          const fact = taskFact("node-a", task);
           expect(decodeFact(encodeFact(fact))).to.deep.equal(fact);
           taken += 1;
         }

@@ -8,11 +8,11 @@ describe("Hostnames", () => {
     const clock = fakeClock();
     const changes: string[] = [];
     const problems: (string | undefined)[] = [];
-    const asked: string[] = [];
+    const requested: string[] = [];
     const hostnames = new Hostnames({
       clock,
       resolve: (name) => {
-        asked.push(name);
+        requested.push(name);
         const answer = answers[name] ?? "fails";
         if (answer === "hangs") return new Promise(() => {});
         return answer === "fails" ? Promise.reject(new Error("ENOTFOUND")) : Promise.resolve(answer);
@@ -20,24 +20,24 @@ describe("Hostnames", () => {
       onChange: (name) => changes.push(name),
       onProblem: (_, error) => problems.push(error?.message),
     });
-    return { hostnames, clock, changes, problems, asked, answers };
+    return { hostnames, clock, changes, problems, requested, answers };
   };
 
   it("resolves an IP literal to itself and an empty name to nothing", () => {
-    const { hostnames, asked } = make({});
+    const { hostnames, requested } = make({});
     expect(hostnames.lookup("10.0.0.9")).to.deep.equal(["10.0.0.9"]);
     expect(hostnames.lookup("FD00::0:1")).to.deep.equal(["fd00::1"]);
     expect(hostnames.lookup("")).to.deep.equal([]);
-    expect(asked).to.deep.equal([]);
+    expect(requested).to.deep.equal([]);
   });
 
   it("resolves once, notifies the caller and sorts the addresses", async () => {
-    const { hostnames, changes, asked } = make({ host: ["fd00::1", "10.0.0.2", "10.0.0.1", "rubbish"] });
+    const { hostnames, changes, requested } = make({ host: ["fd00::1", "10.0.0.2", "10.0.0.1", "rubbish"] });
     expect(hostnames.lookup("host")).to.equal(undefined);
     expect(hostnames.lookup("host")).to.equal(undefined);
     await settled();
     expect(hostnames.lookup("host")).to.deep.equal(["10.0.0.1", "10.0.0.2", "fd00::1"]);
-    expect([changes, asked]).to.deep.equal([["host"], ["host"]]);
+    expect([changes, requested]).to.deep.equal([["host"], ["host"]]);
   });
 
   it("reports and retries a failed or hung lookup", async () => {

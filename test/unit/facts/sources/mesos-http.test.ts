@@ -18,8 +18,8 @@ describe("networkHttp with TLS", () => {
     directory = mkdtempSync(join(tmpdir(), "dcos-net-tls-"));
     const subject = ["-subj", "/CN=127.0.0.1", "-addext", "subjectAltName=IP:127.0.0.1"];
     const files = ["-keyout", join(directory, "key.pem"), "-out", join(directory, "cert.pem")];
-    const made = Bun.spawnSync(["openssl", "req", "-x509", "-newkey", "rsa:2048", "-nodes", ...files, ...subject]);
-    if (!made.success) throw new Error(made.stderr.toString());
+    const openssl = Bun.spawnSync(["openssl", "req", "-x509", "-newkey", "rsa:2048", "-nodes", ...files, ...subject]);
+    if (!openssl.success) throw new Error(openssl.stderr.toString());
     const read = (name: string): string => readFileSync(join(directory, name), "utf8");
     master = new FakeMaster({ tls: { cert: read("cert.pem"), key: read("key.pem") }, authorization: "Bearer t" });
   });
@@ -50,14 +50,14 @@ describe("networkHttp with TLS", () => {
     Bun.spawnSync(["openssl", "req", "-x509", "-newkey", "rsa:2048", "-nodes", ...files, ...subject]);
     const tls = { cert: readFileSync(cert ?? "", "utf8"), key: readFileSync(key ?? "", "utf8") };
     const named = new FakeMaster({ tls });
-    const asked = (names: readonly string[]): Promise<number | string> => {
+    const attempt = (names: readonly string[]): Promise<number | string> => {
       const http = createHttpClient({ caFile: cert ?? "", namesOf: async () => names });
       const call = { url: `${named.url}/api/v1`, type: "GET_HEALTH", timeoutMs: REPLY_MS, signal: forever };
       return callMesos({ http, clock: systemClock }, call).then(({ status }) => status, String);
     };
     try {
-      expect(await asked(["other.example", "master.example"])).to.equal(200);
-      expect(await asked(["other.example"])).to.include("set mesos_master to URLs");
+      expect(await attempt(["other.example", "master.example"])).to.equal(200);
+      expect(await attempt(["other.example"])).to.include("set mesos_master to URLs");
     } finally {
       await named.stop();
     }
@@ -68,14 +68,14 @@ describe("networkHttp with TLS", () => {
     const [cert, key] = ["cert.pem", "key.pem"].map((name) => readFileSync(file(name), "utf8"));
     const tls = { cert, key, ca: cert, requestCert: true, rejectUnauthorized: true };
     const server = Bun.serve({ hostname: "127.0.0.1", port: 0, tls, fetch: () => new Response("{}") });
-    const asked = (own: TlsOptions): Promise<number | string> => {
+    const attempt = (own: TlsOptions): Promise<number | string> => {
       const http = createHttpClient({ caFile: file("cert.pem"), ...own });
       const call = { url: server.url.origin, type: "GET_HEALTH", timeoutMs: REPLY_MS, signal: forever };
       return callMesos({ http, clock: systemClock }, call).then(({ status }) => status, String);
     };
     try {
-      expect(await asked({ certFile: file("cert.pem"), keyFile: file("key.pem") })).to.equal(200);
-      expect(await asked({})).to.be.a("string");
+      expect(await attempt({ certFile: file("cert.pem"), keyFile: file("key.pem") })).to.equal(200);
+      expect(await attempt({})).to.be.a("string");
     } finally {
       await server.stop(true);
     }
@@ -102,9 +102,9 @@ describe("callMesos", () => {
     const http = ({ signal }: { signal: AbortSignal }) =>
       new Promise<never>((_, reject) => signal.addEventListener("abort", () => reject(signal.reason)));
     const call = { url: "http://m/api/v1", type: "GET_STATE", timeoutMs, signal: forever };
-    const said = callMesos({ http, clock }, call).catch((error) => String(error));
+    const output = callMesos({ http, clock }, call).catch((error) => String(error));
     await clock.advance(timeoutMs);
-    expect(await said).to.include("POST http://m/api/v1: no answer within 5000 ms");
+    expect(await output).to.include("POST http://m/api/v1: no answer within 5000 ms");
   });
 });
 
@@ -118,8 +118,8 @@ describe("readBody", () => {
       }
     }
     const answer = { status: 200, header: () => undefined, body: endless() };
-    const said = await readBody(answer, "http://m", 250).catch((error) => String(error));
-    expect(said).to.include("more than 250 bytes");
+    const output = await readBody(answer, "http://m", 250).catch((error) => String(error));
+    expect(output).to.include("more than 250 bytes");
     expect(given).to.equal(3);
   });
 });

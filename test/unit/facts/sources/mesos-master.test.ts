@@ -132,8 +132,8 @@ describe("MesosMasterSource", () => {
     const direct = follow(listedMasters([follower.url]));
     await until(() => direct.sink.ids().length === 2, "the tasks by redirect of the call");
     const caller = { http: createHttpClient(), clock };
-    const asked = follow(createRedirectLeaderFinder([follower.url], caller));
-    await until(() => asked.sink.ids().length === 2, "the tasks by /redirect");
+    const tracked = follow(createRedirectLeaderFinder([follower.url], caller));
+    await until(() => tracked.sink.ids().length === 2, "the tasks by /redirect");
     expect(leader.subscriptions).to.equal(2);
   });
 
@@ -147,9 +147,9 @@ describe("MesosMasterSource", () => {
     const { sink, source } = follow(listedMasters([gone, electing, recovering, leader].map(({ url }) => url)));
     await passUntil(() => sink.ids().length === 2, "the tasks");
     expect(source.status().failures).to.equal(3);
-    const said = sink.problems.map(({ message }) => message);
-    expect(said[1]).to.include("No leader elected");
-    expect(said[2]).to.include("Master has not finished recovery");
+    const output = sink.problems.map(({ message }) => message);
+    expect(output[1]).to.include("No leader elected");
+    expect(output[2]).to.include("Master has not finished recovery");
   });
 
   it("neither loses nor flaps a task when another master takes over", async () => {
@@ -257,7 +257,7 @@ describe("MesosMasterSource", () => {
     expect(sink.ids()).to.deep.equal(["a", "b"]);
   });
 
-  for (const [name, bytes, said] of [
+  for (const [name, bytes, output] of [
     ["a length that is none", new TextEncoder().encode("nonsense\n"), "where a length was expected"],
     ["a record beyond the limit", new TextEncoder().encode("99999999999\n"), "more than 1000000 bytes"],
     ["a record that isn't JSON", encodeRecord(new TextEncoder().encode("{")), "JSON"],
@@ -269,7 +269,7 @@ describe("MesosMasterSource", () => {
       await until(() => sink.ids().length === 2, "the snapshot");
       leader.emitRaw(bytes);
       await passUntil(() => leader.subscriptions === 2, "another subscription");
-      expect(sink.problems[0]?.message).to.include(said);
+      expect(sink.problems[0]?.message).to.include(output);
       expect(sink.ids()).to.deep.equal(["a", "b"]);
       expect(sink.removals()).to.deep.equal([]);
     });

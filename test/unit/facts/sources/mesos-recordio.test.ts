@@ -54,13 +54,13 @@ describe("RecordDecoder", () => {
   }
 
   it("yields the records before an invalid length", () => {
-    const got: string[] = [];
+    const received: string[] = [];
     expect(
       failure(() => {
-        for (const record of new RecordDecoder(9).push(encode("1\na1\nb?"))) got.push(decode(record));
+        for (const record of new RecordDecoder(9).push(encode("1\na1\nb?"))) received.push(decode(record));
       }),
     ).to.be.instanceOf(NetError);
-    expect(got).to.deep.equal(["a", "b"]);
+    expect(received).to.deep.equal(["a", "b"]);
   });
 
   it("rejects an oversized record at its header and accepts one at the limit", () => {

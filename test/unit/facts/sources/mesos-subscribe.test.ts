@@ -43,18 +43,18 @@ describe("subscribe", () => {
   });
 
   it("follows scheme-relative redirects but rejects loops and TLS downgrades", async () => {
-    const asked: string[] = [];
+    const requested: string[] = [];
     const moving =
       (location: string): HttpSend =>
       async ({ url }) => {
-        asked.push(url);
+        requested.push(url);
         return answerWith(307, body(), { location });
       };
     expect((await outcome(moving("//n:5050/master/api/v1"))).error).to.include("more than 3 redirects");
-    expect(asked).to.deep.equal(["http://m:5050/api/v1", ...Array(3).fill("http://n:5050/master/api/v1")]);
-    asked.length = 0;
+    expect(requested).to.deep.equal(["http://m:5050/api/v1", ...Array(3).fill("http://n:5050/master/api/v1")]);
+    requested.length = 0;
     expect((await outcome(moving("http://n:5050/api/v1"), "https://m:5050")).error).to.include("without TLS");
-    expect(asked).to.deep.equal(["https://m:5050/api/v1"]);
+    expect(requested).to.deep.equal(["https://m:5050/api/v1"]);
     expect((await outcome(moving("file:///etc/passwd"))).error).to.include("HTTP 307");
   });
 

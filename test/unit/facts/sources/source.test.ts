@@ -28,9 +28,9 @@ describe("diffTasks", () => {
   });
 
   it("ignores field order", () => {
-    const made = sampleTask();
-    const again = Object.fromEntries(Object.entries(made).reverse()) as unknown as Task;
-    expect(isEmptyDelta(diffTasks(taskMap([made]), taskMap([again])))).to.equal(true);
+    const task = sampleTask();
+    const again = Object.fromEntries(Object.entries(task).reverse()) as unknown as Task;
+    expect(isEmptyDelta(diffTasks(taskMap([task]), taskMap([again])))).to.equal(true);
   });
 
   it("distinguishes frameworks for arbitrary IDs", () => {

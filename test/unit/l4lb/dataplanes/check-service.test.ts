@@ -25,7 +25,7 @@ describe("checkService", () => {
     if (backend === undefined) throw new Error("no backend");
     const many = Array.from({ length: MAX_BACKENDS + 1 }, () => backend);
     const other = { ...backend, port: backend.port - 1 };
-    const wrong: readonly (readonly [Partial<Service>, RegExp])[] = [
+    const invalid: readonly (readonly [Partial<Service>, RegExp])[] = [
       [{ port: 0 }, /0 is not a valid port/],
       [{ port: 65_536 }, /65536 is not a valid port/],
       [{ affinity: -1 }, /affinity -1 s/],
@@ -39,6 +39,6 @@ describe("checkService", () => {
       [{ backends: [{ ...backend, weight: 65_536 }] }, /weight 65536/],
       [{ backends: [{ ...backend, weight: 0.5 }] }, /weight 0.5/],
     ];
-    for (const [change, said] of wrong) expect(() => checkService({ ...good, ...change })).to.throw(said);
+    for (const [change, message] of invalid) expect(() => checkService({ ...good, ...change })).to.throw(message);
   });
 });

@@ -58,13 +58,13 @@ describe("IPVS in container namespaces", () => {
     plane.prepare();
     want(WEB);
     const inner = container("a");
-    expect(plane.prepare().made).to.include.members(["link minuteman in /run/netns/a"]);
+    expect(plane.prepare().created).to.include.members(["link minuteman in /run/netns/a"]);
     expect(portsOf(inner)).to.deep.equal([80]);
     want(WEB, DNS);
     expect(portsOf(inner)).to.deep.equal([80, 53]);
     want(DNS);
     expect(portsOf(inner)).to.deep.equal([53]);
-    expect(plane.prepare()).to.deep.equal({ made: [] });
+    expect(plane.prepare()).to.deep.equal({ created: [] });
   });
 
   it("uses the container's address as the source and needs no firewall", () => {
@@ -85,9 +85,9 @@ describe("IPVS in container namespaces", () => {
     want(WEB);
     inner.ipvs.attempt([{ do: "service.delete", service: { protocol: 6, ip: WEB.ip, port: 80 } }]);
     inner.apply([{ do: "link.delete", dev: "minuteman" }]);
-    expect(plane.prepare().made).to.deep.equal(["link minuteman in /run/netns/a"]);
+    expect(plane.prepare().created).to.deep.equal(["link minuteman in /run/netns/a"]);
     expect(portsOf(inner)).to.deep.equal([80]);
-    expect(plane.prepare().made).to.deep.equal([]);
+    expect(plane.prepare().created).to.deep.equal([]);
   });
 
   it("releases removed namespaces and isolates failures", () => {
@@ -100,7 +100,7 @@ describe("IPVS in container namespaces", () => {
     registered.set("c", "/run/netns/none");
     registered.set("d", "relative");
     registered.set("a.17.tmp", "/run/netns/b");
-    expect(plane.prepare()).to.deep.equal({ made: [] });
+    expect(plane.prepare()).to.deep.equal({ created: [] });
     kernel.failNext("EPERM", "ipvs", 2);
     expect(want(WEB, DNS)).to.deep.equal([undefined]);
     plane.prepare();

@@ -45,7 +45,7 @@ function elements(kernel: FakeKernel, set: string): string[] | undefined {
 describe("IPVS data plane on the fake kernel", () => {
   it("sets up sysctls, the device and the table only on the first prepare", () => {
     const { kernel, plane } = open();
-    expect(plane.prepare().made).to.deep.equal([
+    expect(plane.prepare().created).to.deep.equal([
       "setting net.ipv4.vs.conntrack = 1",
       "setting net.ipv4.vs.expire_nodest_conn = 1",
       "setting net.ipv4.vs.expire_quiescent_template = 1",
@@ -53,7 +53,7 @@ describe("IPVS data plane on the fake kernel", () => {
       "table inet dcos_l4lb_ipvs",
     ]);
     expect(kernel.link("minuteman")).to.include({ kind: "dummy", up: true });
-    expect(plane.prepare()).to.deep.equal({ made: [] });
+    expect(plane.prepare()).to.deep.equal({ created: [] });
   });
 
   it("falls back to a bridge without the dummy driver", () => {
@@ -72,14 +72,14 @@ describe("IPVS data plane on the fake kernel", () => {
     const { kernel, plane } = open();
     plane.prepare();
     const addresses = Array.from({ length: 257 }, (_, index) => `9.0.${index >> 8}.${index & 255}`);
-    const crowded = service("tcp 11.0.0.1:80", addresses, { scheduler: "sh" });
-    const [error] = want(plane, crowded);
+    const overLimit = service("tcp 11.0.0.1:80", addresses, { scheduler: "sh" });
+    const [error] = want(plane, overLimit);
     expect(error?.message).to.include("257 backends exceed").and.include("limit of 256, so wlc is used");
     expect(kernel.ipvs.services().map(({ scheduler }) => scheduler)).to.deep.equal(["wlc"]);
-    expect(plane.read()).to.deep.equal([{ ...crowded, scheduler: "wlc" }]);
-    const fitting = service("tcp 11.0.0.1:80", addresses.slice(1), { scheduler: "sh" });
-    expect(want(plane, fitting)).to.deep.equal([undefined]);
-    expect(plane.read()).to.deep.equal([fitting]);
+    expect(plane.read()).to.deep.equal([{ ...overLimit, scheduler: "wlc" }]);
+    const withinLimit = service("tcp 11.0.0.1:80", addresses.slice(1), { scheduler: "sh" });
+    expect(want(plane, withinLimit)).to.deep.equal([undefined]);
+    expect(plane.read()).to.deep.equal([withinLimit]);
   });
 
   it("keeps an address local from its first service until shortly after its last", () => {
@@ -91,7 +91,7 @@ describe("IPVS data plane on the fake kernel", () => {
     want(plane, DNS);
     plane.prepare();
     expect(routed(kernel)).to.deep.equal(["11.0.0.1", "fd01:c::1"]);
-    expect(plane.prepare()).to.deep.equal({ made: [] });
+    expect(plane.prepare()).to.deep.equal({ created: [] });
     expect(routed(kernel)).to.deep.equal(["11.0.0.1"]);
     expect(elements(kernel, "vips6")).to.deep.equal([]);
   });
@@ -108,12 +108,12 @@ describe("IPVS data plane on the fake kernel", () => {
     want(plane, WEB, WEB6);
     expect(sources()).to.deep.equal([parseIp("192.0.2.10"), undefined]);
     give("address.add", "eth0", "2001:db8:2::10/64");
-    expect(plane.prepare().made, "with an address that is still being checked").to.deep.equal([]);
+    expect(plane.prepare().created, "with an address that is still being checked").to.deep.equal([]);
     give("address.add", "br0", "2001:db8:1::10/64", true);
     give("address.delete", "eth0", "192.0.2.10/24");
-    expect(plane.prepare().made).to.deep.equal(["route to 11.0.0.1", "route to fd01:c::1"]);
+    expect(plane.prepare().created).to.deep.equal(["route to 11.0.0.1", "route to fd01:c::1"]);
     expect(sources()).to.deep.equal([parseIp("10.77.0.1"), parseIp("2001:db8:1::10")]);
-    expect(plane.prepare()).to.deep.equal({ made: [] });
+    expect(plane.prepare()).to.deep.equal({ created: [] });
   });
 
   it("uses the same masquerade rules as the nftables data plane", () => {
@@ -160,8 +160,8 @@ describe("IPVS data plane on the fake kernel", () => {
     plane.prepare();
     want(plane, WEB);
     const wanted = service("tcp 11.0.0.1:80", ["9.0.1.6", "9.0.1.7"], { scheduler: "rr" });
-    const beliefs = [undefined, WEB6, service("tcp 11.0.0.1:80", ["9.0.1.99"]), WEB];
-    for (const before of beliefs) {
+    const assumedStates = [undefined, WEB6, service("tcp 11.0.0.1:80", ["9.0.1.99"]), WEB];
+    for (const before of assumedStates) {
       want(plane, WEB);
       expect(plane.apply([put(wanted, before)])).to.deep.equal([undefined]);
       expect(plane.read()).to.deep.equal([wanted]);
@@ -174,7 +174,7 @@ describe("IPVS data plane on the fake kernel", () => {
   it("leaves another program's service unchanged and reports the conflict", () => {
     const { kernel, plane } = open();
     plane.prepare();
-    const theirs = {
+    const foreign = {
       protocol: 6,
       ip: parseIp("11.0.0.1"),
       port: 80,
@@ -183,7 +183,7 @@ describe("IPVS data plane on the fake kernel", () => {
       onePacket: false,
       schedulerFlags: 0,
     };
-    kernel.ipvs.attempt([{ do: "service.add", service: theirs }]);
+    kernel.ipvs.attempt([{ do: "service.add", service: foreign }]);
     const [error, other] = plane.apply([put(WEB), put(DNS)]);
     expect(error?.message).to.include("another program owns an IPVS service with this address and port");
     expect(other).to.equal(undefined);
@@ -210,11 +210,11 @@ describe("IPVS data plane on the fake kernel", () => {
       },
       { do: "service.add", service: { ...key, ip: parseIp("192.0.2.1"), ...plain } },
     ]);
-    expect(plane.prepare().made).to.include.members(["mark of virtual service tcp 11.0.0.1:80", "route to 11.0.0.1"]);
+    expect(plane.prepare().created).to.include.members(["mark of virtual service tcp 11.0.0.1:80", "route to 11.0.0.1"]);
     const found = service("tcp 11.0.0.1:80", ["9.0.1.5"]);
     expect(plane.read()).to.deep.equal([found]);
     expect(planServices(plane.read(), [found])).to.deep.equal([]);
-    expect(plane.prepare()).to.deep.equal({ made: [] });
+    expect(plane.prepare()).to.deep.equal({ created: [] });
   });
 
   it("fails only the change whose reply was lost, and recovers on the next pass", () => {
@@ -234,7 +234,7 @@ describe("IPVS data plane on the fake kernel", () => {
       plane.prepare();
       kernel.failNext("EBUSY", point);
       expect(hasErrno(plane.apply([put(WEB)])[0], "EBUSY"), point).to.equal(true);
-      expect(plane.prepare().made, point).to.have.lengthOf(1);
+      expect(plane.prepare().created, point).to.have.lengthOf(1);
       expect(routed(kernel), point).to.deep.equal(["11.0.0.1"]);
       expect(elements(kernel, "vips4"), point).to.deep.equal(["11.0.0.1"]);
     }
@@ -247,12 +247,12 @@ describe("IPVS data plane on the fake kernel", () => {
     const damages = [`flush chain ${TABLE.join(" ")} postrouting`, `delete table ${TABLE.join(" ")}`];
     for (const damage of damages) {
       kernel.nftables.run([damage]);
-      expect(plane.prepare().made, damage).to.deep.equal(["table inet dcos_l4lb_ipvs"]);
+      expect(plane.prepare().created, damage).to.deep.equal(["table inet dcos_l4lb_ipvs"]);
       expect(elements(kernel, "vips4"), damage).to.deep.equal(["11.0.0.1"]);
     }
     kernel.nftables.run([`delete element ${TABLE.join(" ")} vips4 { 11.0.0.1 }`]);
-    expect(plane.prepare().made).to.deep.equal(["11.0.0.1 in table inet dcos_l4lb_ipvs"]);
-    expect(plane.prepare().made).to.deep.equal([]);
+    expect(plane.prepare().created).to.deep.equal(["11.0.0.1 in table inet dcos_l4lb_ipvs"]);
+    expect(plane.prepare().created).to.deep.equal([]);
   });
 
   it("keeps the device until no data plane has routes on it", () => {
@@ -266,7 +266,7 @@ describe("IPVS data plane on the fake kernel", () => {
       }
       const [former, present] = planes;
       former?.remove();
-      expect(present?.prepare().made, first).to.deep.equal([]);
+      expect(present?.prepare().created, first).to.deep.equal([]);
       expect(present?.read(), first).to.deep.equal([WEB]);
       present?.remove();
       expect(kernel.link("minuteman"), first).to.equal(undefined);

@@ -256,10 +256,10 @@ describe("nftables virtual IP addresses", () => {
     expect(settle(plane, [kept])).to.deep.equal([]);
     plane.prepare();
     time.now += 59_999;
-    expect(plane.prepare().made).to.deep.equal([]);
+    expect(plane.prepare().created).to.deep.equal([]);
     expect(routes(kernel)).to.have.members(["11.0.0.1", "11.0.0.2"]);
     time.now += 1;
-    expect(plane.prepare().made).to.deep.equal([]);
+    expect(plane.prepare().created).to.deep.equal([]);
     expect(routes(kernel)).to.deep.equal(["11.0.0.2"]);
     expect(kernel.nftables.rawElements(...TABLE, "vips4")).to.deep.equal([{ key: "0b000002" }]);
   });

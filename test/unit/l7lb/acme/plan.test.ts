@@ -11,9 +11,9 @@ const aged = (days: number) => ({
   from: NOW - days * DAY,
   until: NOW + (90 - days) * DAY,
 });
-const word = (said: Partial<CertificateBody> = {}): CertificateBody => ({ name: "a.example", server: "ca", ...said });
-const other = (node: string, said: Partial<CertificateBody>, isAlive = true): PeerState => {
-  return { node, isAlive, body: word(said) };
+const certificateBody = (overrides: Partial<CertificateBody> = {}): CertificateBody => ({ name: "a.example", server: "ca", ...overrides });
+const other = (node: string, overrides: Partial<CertificateBody>, isAlive = true): PeerState => {
+  return { node, isAlive, body: certificateBody(overrides) };
 };
 const stepOf = (own: CertificateBody, ...others: PeerState[]): string => {
   const step = planNextStep("m", own, others, NOW);
@@ -22,37 +22,37 @@ const stepOf = (own: CertificateBody, ...others: PeerState[]): string => {
 
 describe("ACME order coordination", () => {
   it("lets one node order the certificate and the others fetch it", () => {
-    expect(stepOf(word())).to.equal("ask");
-    expect(stepOf(word(), other("a", { asking: NOW - 1000 }))).to.equal("wait");
-    expect(stepOf(word(), other("a", { has: aged(0) }), other("z", { has: aged(5) }))).to.equal("fetch a");
-    expect(stepOf(word({ has: aged(5) }), other("a", { has: aged(0) }))).to.equal("fetch a");
-    expect(stepOf(word({ has: aged(0) }), other("a", { has: aged(0) }))).to.equal("rest");
+    expect(stepOf(certificateBody())).to.equal("order");
+    expect(stepOf(certificateBody(), other("a", { asking: NOW - 1000 }))).to.equal("wait");
+    expect(stepOf(certificateBody(), other("a", { has: aged(0) }), other("z", { has: aged(5) }))).to.equal("fetch a");
+    expect(stepOf(certificateBody({ has: aged(5) }), other("a", { has: aged(0) }))).to.equal("fetch a");
+    expect(stepOf(certificateBody({ has: aged(0) }), other("a", { has: aged(0) }))).to.equal("rest");
   });
 
   it("selects the lowest node ID among concurrent orders", () => {
-    const own = word({ asking: NOW });
-    expect(stepOf(own, other("z", { asking: NOW - 5 }))).to.equal("ask");
+    const own = certificateBody({ asking: NOW });
+    expect(stepOf(own, other("z", { asking: NOW - 5 }))).to.equal("order");
     expect(stepOf(own, other("a", { asking: NOW + 5 }))).to.equal("wait");
   });
 
   it("takes over if the ordering node is unreachable, has timed out or uses another server", () => {
-    expect(stepOf(word(), other("a", { asking: NOW - 1000 }, false))).to.equal("ask");
-    expect(stepOf(word(), other("a", { has: aged(0) }, false))).to.equal("ask");
-    expect(stepOf(word(), other("a", { asking: NOW - 3_600_000 }))).to.equal("ask");
-    expect(stepOf(word(), other("a", { has: aged(0), server: "staging" }))).to.equal("ask");
+    expect(stepOf(certificateBody(), other("a", { asking: NOW - 1000 }, false))).to.equal("order");
+    expect(stepOf(certificateBody(), other("a", { has: aged(0) }, false))).to.equal("order");
+    expect(stepOf(certificateBody(), other("a", { asking: NOW - 3_600_000 }))).to.equal("order");
+    expect(stepOf(certificateBody(), other("a", { has: aged(0), server: "staging" }))).to.equal("order");
   });
 
   it("renews after two thirds of the certificate's lifetime", () => {
-    expect(stepOf(word({ has: aged(59) }))).to.equal("rest");
-    expect(stepOf(word({ has: aged(61) }))).to.equal("ask");
-    expect(stepOf(word({ has: aged(61) }), other("a", { has: aged(61) }))).to.equal("ask");
+    expect(stepOf(certificateBody({ has: aged(59) }))).to.equal("rest");
+    expect(stepOf(certificateBody({ has: aged(61) }))).to.equal("order");
+    expect(stepOf(certificateBody({ has: aged(61) }), other("a", { has: aged(61) }))).to.equal("order");
   });
 
   it("backs off exponentially after a failure on any node", () => {
     const refusal = { said: "no", times: 1, until: NOW + 1000 };
-    expect(stepOf(word({ refusal }))).to.equal("wait");
-    expect(stepOf(word(), other("z", { refusal }))).to.equal("wait");
-    expect(stepOf(word({ refusal: { ...refusal, until: NOW - 1 } }))).to.equal("ask");
+    expect(stepOf(certificateBody({ refusal }))).to.equal("wait");
+    expect(stepOf(certificateBody(), other("z", { refusal }))).to.equal("wait");
+    expect(stepOf(certificateBody({ refusal: { ...refusal, until: NOW - 1 } }))).to.equal("order");
     expect([1, 2, 3, 20].map((times) => backoffMs(times) / 60_000)).to.deep.equal([5, 15, 45, 1440]);
     expect(backoffMs(1, 7 * DAY)).to.equal(7 * DAY);
   });

@@ -9,14 +9,14 @@ const app = (port: number) => ({ id: "/shop", portDefinitions: [{ port }], label
 
 /** A fake Marathon. The test controls each URL's response, including failures. */
 class Fake {
-  readonly asked: string[] = [];
+  readonly requested: string[] = [];
   readonly streams: ((text: string | undefined) => void)[] = [];
   port = 10_001;
   answer: (url: string) => Partial<MarathonResponse> | undefined = () => undefined;
 
   get = async (url: string, _: string, signal: AbortSignal): Promise<MarathonResponse> => {
     const { pathname, host } = new URL(url);
-    this.asked.push(`${host}${pathname}`);
+    this.requested.push(`${host}${pathname}`);
     const special = this.answer(url);
     const header = () => undefined;
     if (special !== undefined) return { status: 200, header, body: bodyOf(""), ...special };
@@ -27,9 +27,9 @@ class Fake {
 
   async *#events(signal: AbortSignal): AsyncGenerator<Uint8Array> {
     for (;;) {
-      const text = await new Promise<string | undefined>((tell) => {
-        this.streams.push(tell);
-        signal.addEventListener("abort", () => tell(undefined));
+      const text = await new Promise<string | undefined>((notify) => {
+        this.streams.push(notify);
+        signal.addEventListener("abort", () => notify(undefined));
       });
       if (text === undefined) return;
       yield new TextEncoder().encode(text);
@@ -42,7 +42,7 @@ class Fake {
   }
 
   count(path: string): number {
-    return this.asked.filter((each) => each.endsWith(path)).length;
+    return this.requested.filter((each) => each.endsWith(path)).length;
   }
 }
 
@@ -114,7 +114,7 @@ describe("the Marathon client", () => {
     expect(marathon.problem).to.match(/status 503/);
     await clock.advance(5000);
     expect(marathon.problem).to.equal(undefined);
-    expect(fake.asked).to.include("leader:8080/v2/apps");
+    expect(fake.requested).to.include("leader:8080/v2/apps");
     expect(marathon.definitionOf(SHOP)?.servicePorts).to.deep.equal([10_001]);
     await marathon.stop();
   });

@@ -4,13 +4,13 @@ import { findIgnoredTemplates } from "../../../../l7lb/marathon-lb/templates.ts"
 
 function read(labels: Record<string, string>) {
   const problems: LabelProblem[] = [];
-  const said = readPort(labels, 0, (problem) => problems.push(problem));
-  return { said, problems };
+  const output = readPort(labels, 0, (problem) => problems.push(problem));
+  return { said: output, problems };
 }
 
 describe("readPort", () => {
   it("parses values as marathon-lb does", () => {
-    const { said, problems } = read({
+    const { said: output, problems } = read({
       HAPROXY_GROUP: "external, internal",
       HAPROXY_0_VHOST: "Shop.Example.com, www.example.com  *.example.org",
       HAPROXY_0_PATH: "-i /Cart /checkout",
@@ -21,7 +21,7 @@ describe("readPort", () => {
       HAPROXY_0_BACKEND_NETWORK_ALLOWED_ACL: "10.0.0.0/8 192.168.1.7",
     });
     expect(problems).to.deep.equal([]);
-    expect(said).to.deep.include({
+    expect(output).to.deep.include({
       groups: ["external", "internal"],
       hosts: ["shop.example.com", "www.example.com", "*.example.org"],
       paths: ["/cart", "/checkout"],
@@ -63,14 +63,14 @@ describe("readPort", () => {
   ];
   for (const [name, value, closes] of BAD) {
     it(`reports ${name}=${value} and still parses the other labels`, () => {
-      const { said, problems } = read({
+      const { said: output, problems } = read({
         HAPROXY_GROUP: "external",
         HAPROXY_0_STICKY: "true",
         [`HAPROXY_0_${name}`]: value,
       });
       expect(problems.map((problem) => [problem.label, problem.closes])).to.deep.equal([[`HAPROXY_0_${name}`, closes]]);
       expect(problems[0]?.remedy).not.to.equal("");
-      expect(said.sticky).to.equal(true);
+      expect(output.sticky).to.equal(true);
     });
   }
 

@@ -5,7 +5,7 @@ import type { Publication } from "../../../../overlay/leader/leader.ts";
 import type { OverlayNetwork } from "../../../../overlay/leader/network.ts";
 import type { NodeRequest } from "../../../../overlay/leader/types.ts";
 import { type FakeClock, fakeClock } from "../../../support/fake-clock.ts";
-import { failure, MemoryStore, type MemoryTerm, network, node, quiet } from "./fixture.ts";
+import { failure, MemoryStore, type MemoryTerm, network, node, silentLog } from "./fixture.ts";
 
 interface Stage {
   network: OverlayNetwork;
@@ -53,7 +53,7 @@ async function stage(
     live: (id) => live.get(id),
     containers: () => all.containers,
     publish: (publication) => publications.push(publication),
-    log: options.log ?? quiet,
+    log: options.log ?? silentLog,
     nodes: () => live.values(),
     clock,
     random: () => 0.5,
@@ -87,7 +87,7 @@ describe("a campaign", () => {
 
   it("is reelected after a failed write and serves the affected nodes", async () => {
     const { campaign, clock, store, live } = await stage();
-    store.fates = ["fail-after"];
+    store.outcomes = ["fail-after"];
     const fact = node("a", "10.0.0.1");
     live.set("a", fact);
     campaign.observe(fact);
@@ -180,7 +180,7 @@ describe("a campaign", () => {
       live: (id) => nodes.find((each) => each.id === id),
       containers: () => counted.value,
       publish: () => undefined,
-      log: quiet,
+      log: silentLog,
       nodes: () => nodes,
       clock,
       random: () => 0.5,

@@ -37,8 +37,8 @@ describe("DC/OS master state", () => {
     expect(network.overlays.map(({ name }) => name)).to.deep.equal(["dcos", "dcos6"]);
     const [master, other] = records;
     expect(records.map(({ id }) => id)).to.deep.equal(["dcos-10.0.0.3", "dcos-10.0.0.7"]);
-    expect(master?.wish).to.deep.equal({ allocateSubnet: false, mesosBridge: false, dockerBridge: false });
-    expect(other?.wish).to.deep.equal({ allocateSubnet: true, mesosBridge: true, dockerBridge: true });
+    expect(master?.allocationRequest).to.deep.equal({ allocateSubnet: false, mesosBridge: false, dockerBridge: false });
+    expect(other?.allocationRequest).to.deep.equal({ allocateSubnet: true, mesosBridge: true, dockerBridge: true });
     expect(other && [formatIp(other.vtep.ip), other.vtep.mac]).to.deep.equal(["44.128.0.7", "70:b3:d5:80:00:07"]);
     const subnets = [...(other?.subnets ?? [])].flatMap(([name, { v4, v6 }]) =>
       [v4, v6].flatMap((subnet) => (subnet === undefined ? [] : `${name} ${formatPrefix(subnet)}`)),

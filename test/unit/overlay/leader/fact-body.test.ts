@@ -25,8 +25,8 @@ describe("an assignment fact body", () => {
       { name: "off", subnet: "10.64.0.0/16", prefix: 24, enabled: false },
     ];
     const draft = registered({ overlays, vtep_mtu: 1400 });
-    const meant = assignments(draft);
-    const bodies = meant.flatMap((each) => {
+    const expected = assignments(draft);
+    const bodies = expected.flatMap((each) => {
       const body = toAssignmentBody(each, draft.network, TUNNEL);
       return body === undefined ? [] : [JSON.parse(JSON.stringify(body))];
     });
@@ -38,7 +38,7 @@ describe("an assignment fact body", () => {
       assignments: bodies.map(assignmentFromBody),
       ...rest,
     });
-    expect(read).to.deep.equal(buildCluster({ networks, assignments: meant, ...rest }));
+    expect(read).to.deep.equal(buildCluster({ networks, assignments: expected, ...rest }));
     expect(read?.nodes).to.have.length(3);
     for (const body of bodies) expect(networkFromBody(body)).to.deep.equal(networks[0]);
   });

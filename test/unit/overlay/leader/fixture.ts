@@ -7,7 +7,7 @@ import type { LeaderStore, Term } from "../../../../overlay/leader/store.ts";
 import { type StoredState, withChanges } from "../../../../overlay/leader/stored.ts";
 import { defaultAllocationRequest, type NodeRequest } from "../../../../overlay/leader/types.ts";
 
-export const quiet: Log = { debug() {}, info() {}, warn() {}, error() {} };
+export const silentLog: Log = { debug() {}, info() {}, warn() {}, error() {} };
 
 /** The default network of DC/OS with some keys changed. */
 export function network(changes: object = {}): OverlayNetwork {
@@ -16,7 +16,7 @@ export function network(changes: object = {}): OverlayNetwork {
 
 /** A node that requests subnets and both bridges. */
 export function node(id: string, address: string, changes: Partial<NodeRequest> = {}): NodeRequest {
-  return { id, address: parseIp(address), address6: undefined, wish: defaultAllocationRequest("agent"), ...changes };
+  return { id, address: parseIp(address), address6: undefined, allocationRequest: defaultAllocationRequest("agent"), ...changes };
 }
 
 /** The NetError that `action` throws. */
@@ -41,7 +41,7 @@ export async function rejectionOf(promise: Promise<unknown>): Promise<NetError> 
 }
 
 /** The simulated outcome of a write. */
-export type Fate = "ok" | "fail-before" | "fail-after" | "fail-half" | "hang-before" | "hang-after";
+export type WriteOutcome = "ok" | "fail-before" | "fail-after" | "fail-half" | "hang-before" | "hang-after";
 
 /** An in-memory LeaderStore with fault injection. Candidates share it, and each term fences earlier ones. */
 export class MemoryStore implements LeaderStore {
@@ -50,7 +50,7 @@ export class MemoryStore implements LeaderStore {
   /** Every state that was ever stored. */
   readonly history: StoredState[] = [];
   /** Outcomes of upcoming writes, excluding the start of a term. */
-  fates: Fate[] = [];
+  outcomes: WriteOutcome[] = [];
 
   async lead(): Promise<MemoryTerm> {
     this.epoch += 1;
@@ -84,11 +84,11 @@ export class MemoryTerm implements Term {
   async commit(changes: readonly Change[]): Promise<void> {
     await Promise.resolve();
     if (this.epoch !== this.store.epoch) throw failure("conflict", "another leader has begun");
-    const fate = this.store.fates.shift() ?? "ok";
-    if (fate === "fail-half") this.store.write(changes.slice(0, Math.ceil(changes.length / 2)));
-    else if (!fate.endsWith("before")) this.store.write(changes);
-    if (fate.startsWith("hang")) await new Promise<void>(() => {});
-    if (fate.startsWith("fail")) throw failure("unavailable", "the store broke");
+    const outcome = this.store.outcomes.shift() ?? "ok";
+    if (outcome === "fail-half") this.store.write(changes.slice(0, Math.ceil(changes.length / 2)));
+    else if (!outcome.endsWith("before")) this.store.write(changes);
+    if (outcome.startsWith("hang")) await new Promise<void>(() => {});
+    if (outcome.startsWith("fail")) throw failure("unavailable", "the store broke");
   }
 
   async resign(): Promise<void> {
@@ -97,8 +97,8 @@ export class MemoryTerm implements Term {
   }
 }
 
-export function failure(code: "conflict" | "unavailable", said: string): NetError {
-  return new NetError(code, { tried: "store", said });
+export function failure(code: "conflict" | "unavailable", message: string): NetError {
+  return new NetError(code, { tried: "store", said: message });
 }
 
 /** Returns a record's exclusive resources. */

@@ -10,9 +10,9 @@ function cluster(): Draft {
   return draft;
 }
 
-const nobody = () => false;
+const noLiveNodes = () => false;
 
-function decide(agents: readonly string[], isAlive: (id: string) => boolean = nobody): DeleteDecision {
+function decide(agents: readonly string[], isAlive: (id: string) => boolean = noLiveNodes): DeleteDecision {
   return decideDelete(cluster(), agents, isAlive);
 }
 
@@ -48,7 +48,7 @@ describe("decideDelete", () => {
   });
 
   it("returns 503 until the store is loaded", () => {
-    expect(decideDelete(undefined, [], nobody)).to.include({ status: 503 });
+    expect(decideDelete(undefined, [], noLiveNodes)).to.include({ status: 503 });
   });
 
   it("refuses the whole request when one of the nodes is alive, and names it", () => {

@@ -7,7 +7,7 @@ import { buildRegistry } from "../../../../overlay/leader/registry.ts";
 import type { StoredState } from "../../../../overlay/leader/stored.ts";
 import type { Assignment, NodeRequest } from "../../../../overlay/leader/types.ts";
 import { byLevel } from "../../../support/level.ts";
-import { type Fate, failure, MemoryStore, type MemoryTerm, network, node, piecesOf, quiet } from "./fixture.ts";
+import { type WriteOutcome, failure, MemoryStore, type MemoryTerm, network, node, piecesOf, silentLog } from "./fixture.ts";
 
 /** Ranges small enough to exhaust, in configurations that resize, add, disable and remove overlays. */
 const A = { name: "a", subnet: "9.0.0.0/16", prefix: 19 };
@@ -29,7 +29,7 @@ type Step =
   | { readonly do: "vanish"; readonly id: number }
   | { readonly do: "forget"; readonly id: number }
   | { readonly do: "configure"; readonly network: number }
-  | { readonly do: "fate"; readonly fate: Fate }
+  | { readonly do: "outcome"; readonly outcome: WriteOutcome }
   | { readonly do: "newLeader" }
   | { readonly do: "oldLeader"; readonly id: number; readonly address: number };
 
@@ -47,8 +47,8 @@ const step: fc.Arbitrary<Step> = fc.oneof(
   {
     weight: 2,
     arbitrary: fc.record({
-      do: fc.constant("fate" as const),
-      fate: fc.constantFrom<Fate>("fail-before", "fail-after", "fail-half", "hang-before", "hang-after"),
+      do: fc.constant("outcome" as const),
+      outcome: fc.constantFrom<WriteOutcome>("fail-before", "fail-after", "fail-half", "hang-before", "hang-after"),
     }),
   },
   { weight: 1, arbitrary: fc.record({ do: fc.constant("newLeader" as const) }) },
@@ -78,7 +78,7 @@ class World {
       // Every second node always has containers, so that some changes are refused and some are not.
       containers: (each) => Number(each.slice(1)) % 2,
       publish: (publication) => this.#publish(publication, term),
-      log: quiet,
+      log: silentLog,
     });
     this.leader = leader;
     await this.finish(leader.start());
@@ -100,8 +100,8 @@ class World {
       case "configure":
         this.wanted = NETWORKS[step.network] ?? this.wanted;
         return await this.finish(this.leader?.reconfigure(this.wanted));
-      case "fate":
-        this.store.fates.push(step.fate);
+      case "outcome":
+        this.store.outcomes.push(step.outcome);
         return;
       case "newLeader":
         return await this.lead();
@@ -113,8 +113,8 @@ class World {
     }
   }
 
-  #appear(number: number, place: number): Promise<void> | undefined {
-    const fact = node(`n${number}`, `172.16.0.${place + 1}`);
+  #appear(number: number, position: number): Promise<void> | undefined {
+    const fact = node(`n${number}`, `172.16.0.${position + 1}`);
     this.live.set(fact.id, fact);
     return this.leader?.register(fact);
   }

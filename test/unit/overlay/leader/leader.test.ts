@@ -3,7 +3,7 @@ import { formatPrefix } from "../../../../lib/address.ts";
 import { OverlayLeader, type Publication } from "../../../../overlay/leader/leader.ts";
 import type { OverlayNetwork } from "../../../../overlay/leader/network.ts";
 import type { NodeRequest } from "../../../../overlay/leader/types.ts";
-import { failure, MemoryStore, type MemoryTerm, network, node, quiet, rejectionOf } from "./fixture.ts";
+import { failure, MemoryStore, type MemoryTerm, network, node, silentLog, rejectionOf } from "./fixture.ts";
 
 interface Running {
   readonly leader: OverlayLeader;
@@ -22,7 +22,7 @@ async function running(store: MemoryStore, wanted: OverlayNetwork = network(), c
     live: (id) => live.get(id),
     containers: () => count,
     publish: (publication) => publications.push(publication),
-    log: quiet,
+    log: silentLog,
   });
   return { leader, term, publications, live };
 }
@@ -48,7 +48,7 @@ describe("a leader", () => {
       order.push("stored");
     };
     const publish = () => order.push("published");
-    const options = { live: () => undefined, containers: () => 0, log: quiet };
+    const options = { live: () => undefined, containers: () => 0, log: silentLog };
     const leader = new OverlayLeader({ ...options, term, network: network(), publish });
     await leader.start();
     order.length = 0;
@@ -57,12 +57,12 @@ describe("a leader", () => {
     expect(order).to.deep.equal(["store begins", "stored", "published", "answered"]);
   });
 
-  for (const fate of ["fail-before", "fail-half", "fail-after"] as const) {
-    it(`publishes nothing after a write that ends with ${fate}, and ends its term`, async () => {
+  for (const outcome of ["fail-before", "fail-half", "fail-after"] as const) {
+    it(`publishes nothing after a write that ends with ${outcome}, and ends its term`, async () => {
       const store = new MemoryStore();
       const { leader, term, publications } = await started(store);
       publications.length = 0;
-      store.fates = [fate];
+      store.outcomes = [outcome];
       expect((await rejectionOf(leader.register(A))).code).to.equal("unavailable");
       expect(publications).to.deep.equal([]);
       expect(leader.registry.records.size).to.equal(0);
@@ -76,12 +76,12 @@ describe("a leader", () => {
     });
   }
 
-  for (const fate of ["hang-before", "hang-after"] as const) {
-    it(`publishes nothing after a write that ends with ${fate}, when its term is lost`, async () => {
+  for (const outcome of ["hang-before", "hang-after"] as const) {
+    it(`publishes nothing after a write that ends with ${outcome}, when its term is lost`, async () => {
       const store = new MemoryStore();
       const { leader, term, publications } = await started(store);
       publications.length = 0;
-      store.fates = [fate];
+      store.outcomes = [outcome];
       const answers = [rejectionOf(leader.register(A)), rejectionOf(leader.register(B))];
       await Promise.resolve();
       const late = rejectionOf(leader.forget(["a"]));

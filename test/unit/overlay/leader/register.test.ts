@@ -6,7 +6,7 @@ import { buildRegistry, createDraft, type Draft, type NodeRecord } from "../../.
 import { defaultAllocationRequest } from "../../../../overlay/leader/types.ts";
 import { network, node } from "./fixture.ts";
 
-const nobody: LiveNodes = () => undefined;
+const noLiveNodes: LiveNodes = () => undefined;
 
 function draft(changes: object = {}): Draft {
   return createDraft(buildRegistry(network(changes), []));
@@ -32,8 +32,8 @@ function reasons(state: Draft, id: string): string[] {
 describe("registering a node", () => {
   it("allocates like DC/OS: lowest address first, MAC derived from the endpoint", () => {
     const state = draft();
-    register(state, node("a", "172.17.0.2"), nobody);
-    register(state, node("b", "172.17.0.4"), nobody);
+    register(state, node("a", "172.17.0.2"), noLiveNodes);
+    register(state, node("b", "172.17.0.4"), noLiveNodes);
     expect(shown(state.records.get("a"))).to.deep.equal({
       vtep: "44.128.0.1",
       vtep6: "fd01:a::1",
@@ -52,9 +52,9 @@ describe("registering a node", () => {
 
   it("changes nothing when the node registers again", () => {
     const state = draft();
-    register(state, node("a", "10.0.0.1"), nobody);
+    register(state, node("a", "10.0.0.1"), noLiveNodes);
     const changes = state.changes.length;
-    register(state, node("a", "10.0.0.1"), nobody);
+    register(state, node("a", "10.0.0.1"), noLiveNodes);
     expect(state.changes).to.have.length(changes);
   });
 
@@ -62,7 +62,7 @@ describe("registering a node", () => {
     const state = draft({ vtep_subnet: "44.0.0.0/8", overlays: [{ name: "v6", subnet6: "fd01:b::/64", prefix6: 80 }] });
     for (let index = 0; index < 70_000; index++) {
       const address = `10.${(index >> 16) & 255}.${(index >> 8) & 255}.${index & 255}`;
-      register(state, node(`n${index}`, address), nobody);
+      register(state, node(`n${index}`, address), noLiveNodes);
     }
     const at = (index: number) => Reflect.get(shown(state.records.get(`n${index}`)), "v6");
     expect(at(255)).to.deep.equal(["fd01:b:0:0:ff::/80"]);
@@ -77,13 +77,13 @@ describe("registering a node", () => {
   it("supports prefixes that are not byte-aligned", () => {
     const overlays = [{ name: "odd", subnet: "9.0.0.0/15", prefix: 23, subnet6: "fd01:b::/45", prefix6: 51 }];
     const state = draft({ overlays });
-    for (let index = 0; index < 64; index++) register(state, node(`n${index}`, `10.0.0.${index}`), nobody);
+    for (let index = 0; index < 64; index++) register(state, node(`n${index}`, `10.0.0.${index}`), noLiveNodes);
     expect(shown(state.records.get("n63"))).to.deep.include({ odd: ["9.0.126.0/23", "fd01:b:7:e000::/51"] });
   });
 
   it("allocates only an endpoint to a master by default", () => {
     const state = draft();
-    register(state, node("m", "10.0.0.1", { wish: defaultAllocationRequest("master") }), nobody);
+    register(state, node("m", "10.0.0.1", { allocationRequest: defaultAllocationRequest("master") }), noLiveNodes);
     expect(shown(state.records.get("m"))).to.deep.equal({
       vtep: "44.128.0.1",
       vtep6: "fd01:a::1",
@@ -91,17 +91,17 @@ describe("registering a node", () => {
     });
     register(
       state,
-      node("m", "10.0.0.1", { wish: { ...defaultAllocationRequest("master"), allocateSubnet: true } }),
-      nobody,
+      node("m", "10.0.0.1", { allocationRequest: { ...defaultAllocationRequest("master"), allocateSubnet: true } }),
+      noLiveNodes,
     );
     expect(shown(state.records.get("m"))).to.deep.include({ dcos: ["9.0.0.0/24"] });
   });
 
   it("recognizes a node whose address has changed, and keeps its allocation", () => {
     const state = draft();
-    register(state, node("a", "10.0.0.1"), nobody);
+    register(state, node("a", "10.0.0.1"), noLiveNodes);
     const before = shown(state.records.get("a"));
-    register(state, node("a", "10.0.0.99"), nobody);
+    register(state, node("a", "10.0.0.99"), noLiveNodes);
     expect(state.records.size).to.equal(1);
     expect(shown(state.records.get("a"))).to.deep.equal(before);
     expect([...state.byAddress]).to.deep.equal([["10.0.0.99", "a"]]);
@@ -109,11 +109,11 @@ describe("registering a node", () => {
 
   it("keeps a dead node's allocations when another node takes its address", () => {
     const state = draft();
-    register(state, node("old", "10.0.0.1"), nobody);
-    register(state, node("new", "10.0.0.1"), nobody);
+    register(state, node("old", "10.0.0.1"), noLiveNodes);
+    register(state, node("new", "10.0.0.1"), noLiveNodes);
     expect(shown(state.records.get("new"))).to.deep.include({ vtep: "44.128.0.2", dcos: ["9.0.1.0/24"] });
     expect(state.records.get("old")).to.include({ superseded: true });
-    register(state, node("old", "10.0.0.7"), nobody);
+    register(state, node("old", "10.0.0.7"), noLiveNodes);
     expect(state.records.get("old")).to.include({ superseded: false });
     expect([...state.byAddress]).to.have.deep.members([
       ["10.0.0.1", "new"],
@@ -124,7 +124,7 @@ describe("registering a node", () => {
   it("rejects a node that uses a live node's address", () => {
     const state = draft();
     const first = node("first", "10.0.0.1");
-    register(state, first, nobody);
+    register(state, first, noLiveNodes);
     register(state, node("second", "10.0.0.1"), (id) => (id === "first" ? first : undefined));
     expect(state.records.has("second")).to.equal(false);
     expect(reasons(state, "second")[0]).to.match(/10.0.0.1 is the address of node first, which is alive/);
@@ -132,8 +132,8 @@ describe("registering a node", () => {
 
   it("lets two living nodes swap their addresses", () => {
     const state = draft();
-    register(state, node("a", "10.0.0.1"), nobody);
-    register(state, node("b", "10.0.0.2"), nobody);
+    register(state, node("a", "10.0.0.1"), noLiveNodes);
+    register(state, node("b", "10.0.0.2"), noLiveNodes);
     const now = new Map([node("a", "10.0.0.2"), node("b", "10.0.0.1")].map((each) => [each.id, each]));
     for (const each of now.values()) register(state, each, (id) => now.get(id));
     expect([...state.byAddress]).to.have.deep.members([
@@ -145,8 +145,8 @@ describe("registering a node", () => {
 
   it("refuses a node whose own address lies in an overlay or among the endpoints", () => {
     const state = draft();
-    register(state, node("a", "9.1.2.3"), nobody);
-    register(state, node("b", "44.128.3.3"), nobody);
+    register(state, node("a", "9.1.2.3"), noLiveNodes);
+    register(state, node("b", "44.128.3.3"), noLiveNodes);
     expect(state.records.size).to.equal(0);
     expect(reasons(state, "a")[0]).to.match(/9.1.2.3 lies inside overlay dcos/);
     expect(reasons(state, "b")[0]).to.match(/44.128.3.3 lies inside the tunnel endpoint range 44.128.0.0\/20/);
@@ -154,12 +154,12 @@ describe("registering a node", () => {
 
   it("rejects a node if endpoints are exhausted, without leaking the other family", () => {
     const state = draft({ vtep_subnet6: "fd01:a::/126" });
-    for (const id of ["a", "b", "c"]) register(state, node(id, `10.0.0.${id.charCodeAt(0)}`), nobody);
+    for (const id of ["a", "b", "c"]) register(state, node(id, `10.0.0.${id.charCodeAt(0)}`), noLiveNodes);
     expect(state.records.has("c")).to.equal(false);
     expect(reasons(state, "c")[0]).to.match(/^vtep_subnet6: all 2 .*; forget decommissioned nodes, or widen the range/);
-    for (let again = 0; again < 5; again++) register(state, node("c", "10.0.0.99"), nobody);
+    for (let again = 0; again < 5; again++) register(state, node("c", "10.0.0.99"), noLiveNodes);
     forget(state, "a");
-    register(state, node("c", "10.0.0.99"), nobody);
+    register(state, node("c", "10.0.0.99"), noLiveNodes);
     expect(shown(state.records.get("c"))).to.deep.include({ vtep: "44.128.0.1", vtep6: "fd01:a::1" });
     expect(state.refusals.size).to.equal(0);
   });
@@ -167,32 +167,32 @@ describe("registering a node", () => {
   it("skips an overlay exhausted in one family and allocates the others without leaks", () => {
     const both = { name: "both", subnet: "9.0.0.0/16", prefix: 24, subnet6: "fd01:b::/79", prefix6: 80 };
     const state = draft({ overlays: [both, { name: "other", subnet: "10.64.0.0/16", prefix: 24 }] });
-    for (const id of ["a", "b", "c"]) register(state, node(id, `10.0.0.${id.charCodeAt(0)}`), nobody);
+    for (const id of ["a", "b", "c"]) register(state, node(id, `10.0.0.${id.charCodeAt(0)}`), noLiveNodes);
     expect(shown(state.records.get("c")))
       .to.deep.include({ other: ["10.64.2.0/24"] })
       .and.not.to.have.property("both");
     expect(state.refusals.get("c")?.[0]).to.include({ code: "exhausted", overlay: "both" });
     forget(state, "b");
-    register(state, node("c", "10.0.0.99"), nobody);
+    register(state, node("c", "10.0.0.99"), noLiveNodes);
     expect(shown(state.records.get("c"))).to.deep.include({ both: ["9.0.1.0/24", "fd01:b:0:0:1::/80"] });
   });
 
   it("allocates from a disabled overlay only after it is enabled", () => {
     const overlay = { name: "x", subnet: "9.0.0.0/8", prefix: 24 };
     const state = draft({ overlays: [{ ...overlay, enabled: false }] });
-    register(state, node("a", "10.0.0.1"), nobody);
+    register(state, node("a", "10.0.0.1"), noLiveNodes);
     expect(shown(state.records.get("a"))).not.to.have.property("x");
     state.network = network({ overlays: [overlay] });
-    register(state, node("a", "10.0.0.1"), nobody);
+    register(state, node("a", "10.0.0.1"), noLiveNodes);
     expect(shown(state.records.get("a"))).to.deep.include({ x: ["9.0.0.0/24"] });
   });
 
   it("gives a known node the IPv6 endpoint that was configured later", () => {
     const overlays = [{ name: "dcos", subnet: "9.0.0.0/8", prefix: 24 }];
     const early = draft({ overlays, vtep_subnet6: undefined });
-    register(early, node("a", "10.0.0.1"), nobody);
+    register(early, node("a", "10.0.0.1"), noLiveNodes);
     const state = createDraft(buildRegistry(network({ overlays }), early.records.values()));
-    register(state, node("a", "10.0.0.1"), nobody);
+    register(state, node("a", "10.0.0.1"), noLiveNodes);
     expect(shown(state.records.get("a"))).to.deep.include({ vtep: "44.128.0.1", vtep6: "fd01:a::1" });
   });
 });

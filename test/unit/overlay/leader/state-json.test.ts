@@ -33,7 +33,7 @@ function vxlan(number: number): object {
 function example(): Draft {
   const draft = createDraft(buildRegistry(network(), []));
   const master = { allocateSubnet: true, mesosBridge: false, dockerBridge: false };
-  register(draft, node("m", "172.17.0.2", { wish: master }), () => undefined);
+  register(draft, node("m", "172.17.0.2", { allocationRequest: master }), () => undefined);
   register(draft, node("a", "172.17.0.4"), () => undefined);
   return draft;
 }
@@ -85,7 +85,7 @@ describe("the JSON of the overlay endpoints", () => {
   it("leaves out empty lists and absent values", () => {
     expect(buildMasterState(buildRegistry(network(), []), 1, ok)).to.have.all.keys("network");
     const draft = createDraft(buildRegistry(network(), []));
-    register(draft, node("m", "10.0.0.1", { wish: defaultAllocationRequest("master") }), () => undefined);
+    register(draft, node("m", "10.0.0.1", { allocationRequest: defaultAllocationRequest("master") }), () => undefined);
     const text = JSON.stringify(buildMasterState(draft, 1, silent));
     expect(text).not.to.match(/"(?:state|subnet|mesos_bridge|docker_bridge|exhausted)":\{?[^"]*(?:null|\[\])/);
     expect(text).not.to.include('"state"').and.not.to.include("mesos_bridge");

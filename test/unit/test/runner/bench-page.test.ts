@@ -18,9 +18,9 @@ const PAGE_TEXT = [
 describe("the performance page", () => {
   const results: Record<string, Results> = {
     one: {
-      results: [{ name: "a call", ours: sample(5.5555), theirs: sample(4), reference: "x", budget: { ratio: 1 } }],
+      results: [{ name: "a call", dcosNet: sample(5.5555), baseline: sample(4), reference: "x", budget: { ratio: 1 } }],
     },
-    two: { results: [{ name: "memory", unit: "MB", ours: sample(1234.5) }] },
+    two: { results: [{ name: "memory", unit: "MB", dcosNet: sample(1234.5) }] },
   };
 
   it("updates measured tables with ratios and results, and preserves the others", () => {
