@@ -3,7 +3,7 @@ import type { VipFact } from "../facts/fact.ts";
 import type { NodeView } from "../facts/view.ts";
 import { type Family, type Ip, parseIp } from "../lib/address.ts";
 import type { VipPools } from "./address.ts";
-import { VipAddressTable, type NameAssignment } from "./address-book.ts";
+import { VipAddressTable, type NameAssignment } from "./address-table.ts";
 
 export interface NameKey {
   readonly name: string;

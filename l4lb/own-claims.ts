@@ -1,5 +1,5 @@
 import { equalIp, type Ip } from "../lib/address.ts";
-import type { NameAssignment } from "./address-book.ts";
+import type { NameAssignment } from "./address-table.ts";
 import type { NameKey } from "./names.ts";
 
 /** A claim published by this node. */

@@ -6,7 +6,7 @@ import type { Snapshot, ViewDelta } from "../facts/view.ts";
 import { equalIp, type Family, type Ip } from "../lib/address.ts";
 import { IndexedKeys } from "../lib/indexed-keys.ts";
 import type { VipPools } from "./address.ts";
-import type { NameAssignment } from "./address-book.ts";
+import type { NameAssignment } from "./address-table.ts";
 import { parseTaskVips } from "./declare.ts";
 import { type Drain, type DrainCause, Drains } from "./drain.ts";
 import type { Vip } from "./label.ts";

@@ -11,7 +11,7 @@ import { isReplaceableCniFile } from "../overlay/cni-files.ts";
 import { dcosNodeId } from "../overlay/leader/dcos-id.ts";
 import { serializeNetwork } from "../overlay/leader/stored.ts";
 import { isOwnLink } from "../overlay/plan.ts";
-import { findOverlayLeftovers } from "../overlay/remains.ts";
+import { findOverlayLeftovers } from "../overlay/leftovers.ts";
 import { importAllocations } from "./allocations.ts";
 import { dnsAddresses, pauseDns, waitForDns } from "./dns-handover.ts";
 import type { ChangedFile, Journal } from "./journal.ts";

@@ -25,7 +25,7 @@ import { memoLast } from "../../lib/memo.ts";
 import type { Cluster } from "../../overlay/cluster.ts";
 import type { Feature, HostObservations } from "../feature.ts";
 import { findContainerProblems } from "./container-problems.ts";
-import { findMisroutedSubnets } from "./detours.ts";
+import { findMisroutedSubnets } from "./misrouted-subnets.ts";
 import { ForeignRules } from "./foreign-rules.ts";
 import { findUnwritableDirectories, readDescriptorUsage, readUplinkState } from "./host.ts";
 import { collectDiagnosisRules, isCurrentMember, type Observed, observe } from "./observe.ts";

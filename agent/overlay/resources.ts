@@ -2,7 +2,7 @@ import type { Host } from "../../host/cleanup/host.ts";
 import type { ManagedResource } from "../../host/cleanup/resource.ts";
 import { describeOperation } from "../../kernel/encode.ts";
 import { buildIsolationRemoval, ISOLATION_TABLE } from "../../overlay/isolation.ts";
-import { findOverlayLeftovers } from "../../overlay/remains.ts";
+import { findOverlayLeftovers } from "../../overlay/leftovers.ts";
 import { listPreviousCniFiles } from "./cni-dir.ts";
 
 /** Lists the CNI configuration files first, so that no container attaches during removal. */

@@ -7,7 +7,7 @@ import { SimulatedCluster, TASKS_PER_APP, TASKS_PER_NODE, VTEP_SUBNET } from "./
 import { startReferenceStack } from "./agent-reference.ts";
 import { cpuTimeMs } from "./dns-tools.ts";
 import { hostSpec, runTool, serve } from "./host.ts";
-import { ADDRESS, agentStatus, DIRECTORY, memoryOf, SECRET, startSingleAgent, timeToKernel } from "./lone-agent.ts";
+import { ADDRESS, agentStatus, DIRECTORY, memoryOf, SECRET, startSingleAgent, timeToKernel } from "./single-agent.ts";
 
 // The host process for agent.ts. Runs a real agent and a simulated cluster in private namespaces.
 

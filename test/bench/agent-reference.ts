@@ -7,7 +7,7 @@ import { HANG_MS } from "../support/wait.ts";
 import { machineOf, tasksOf } from "./agent-cluster.ts";
 import { startCoreDns } from "./dns-programs.ts";
 import { FLANNELD } from "./go-programs.ts";
-import { addUplink, DIRECTORY } from "./lone-agent.ts";
+import { addUplink, DIRECTORY } from "./single-agent.ts";
 
 const ETCD = "http://127.0.0.1:2379";
 

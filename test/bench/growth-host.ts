@@ -2,7 +2,7 @@ import type { AgentStatus } from "../../host/status-file.ts";
 import { FakeMesos } from "../fake-mesos/mesos.ts";
 import { EXECUTABLE, eventually } from "../support/lab.ts";
 import { hostSpec, serve } from "./host.ts";
-import { ADDRESS, addressOf, agentStatus, DIRECTORY, discovery, memoryOf, startSingleAgent } from "./lone-agent.ts";
+import { ADDRESS, addressOf, agentStatus, DIRECTORY, discovery, memoryOf, startSingleAgent } from "./single-agent.ts";
 
 // The host process for growth.ts. Starts an agent with an input of the requested size.
 

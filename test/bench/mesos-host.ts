@@ -4,7 +4,7 @@ import { openLinux } from "../../kernel/linux.ts";
 import { FakeMesos } from "../fake-mesos/mesos.ts";
 import { queryBytes } from "../support/dns.ts";
 import { hostSpec, serve } from "./host.ts";
-import { ADDRESS, addressOf, discovery, startSingleAgent } from "./lone-agent.ts";
+import { ADDRESS, addressOf, discovery, startSingleAgent } from "./single-agent.ts";
 
 export interface Spec {
   readonly executable: string;

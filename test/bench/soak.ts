@@ -1,7 +1,7 @@
 import { readdirSync, readlinkSync } from "node:fs";
 import { parseArgs } from "node:util";
 import { VIP_SUFFIX, type VipContainer, VipLab } from "../support/vip-lab.ts";
-import { memoryOf } from "./lone-agent.ts";
+import { memoryOf } from "./single-agent.ts";
 
 // A soak test. Containers start and stop while clients use a virtual IP, DNS and the API. With --kill, one agent is
 // killed every minute. Prints the resource usage of the agents on hosts 1 and 2, which are never killed. Exits with

@@ -1,7 +1,7 @@
 import { mkdirSync, renameSync, writeFileSync } from "node:fs";
 import { openLinux } from "../../kernel/linux.ts";
 import { hostSpec, serve } from "./host.ts";
-import { addressOf, agentStatus, DIRECTORY, memoryOf, startSingleAgent, timeToKernel } from "./lone-agent.ts";
+import { addressOf, agentStatus, DIRECTORY, memoryOf, startSingleAgent, timeToKernel } from "./single-agent.ts";
 
 export interface Spec {
   readonly executable: string;

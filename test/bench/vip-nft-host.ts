@@ -40,7 +40,7 @@ const COUNT = { connects: 500, requests: 2000 } as const;
 const VIP = "11.255.0.1";
 const SERVER = { address: "10.88.0.2", port: 8080 } as const;
 const STREAM_PORT = 5201;
-const ECHO_PROGRAM = join(import.meta.dir, "vip-talk.ts");
+const ECHO_PROGRAM = join(import.meta.dir, "vip-echo.ts");
 const FILL = join(import.meta.dir, "vip-nft-fill.ts");
 
 const ALL = servicesOf(MANY);

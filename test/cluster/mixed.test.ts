@@ -8,7 +8,7 @@ import { describeLab, EXECUTABLE, eventually, sweepLabs } from "../support/lab.t
 import { byLevel } from "../support/level.ts";
 import { LATEST_RELEASE, RELEASES, releasedExecutable, requireRelease } from "../support/released.ts";
 import { VIP_SUFFIX, VipLab } from "../support/vip-lab.ts";
-import { expectServed } from "../support/vip-load-judge.ts";
+import { expectServed } from "../support/vip-load-assertions.ts";
 import { HANG_MS, PROBE_SECONDS, REPLY_MS, retry, TEST_LIMIT_MS } from "../support/wait.ts";
 
 const VIPS = { tcp: ["11.9.0.1:80", "/web:80"], udp: ["11.9.0.1:53"] };

@@ -6,7 +6,7 @@ import { printsLogsOfFailures } from "../support/failure-logs.ts";
 import { describeLab, sweepLabs } from "../support/lab.ts";
 import { IS_FULL } from "../support/level.ts";
 import { VipLab } from "../support/vip-lab.ts";
-import { expectServed } from "../support/vip-load-judge.ts";
+import { expectServed } from "../support/vip-load-assertions.ts";
 import { REPLY_MS, retry, TEST_LIMIT_MS } from "../support/wait.ts";
 
 const VIPS = { tcp: ["11.9.0.1:80"], udp: ["11.9.0.1:53"] };

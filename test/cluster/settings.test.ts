@@ -7,7 +7,7 @@ import { printsLogsOfFailures } from "../support/failure-logs.ts";
 import { eventuallyEquals, describeLab, eventually, sweepLabs } from "../support/lab.ts";
 import { IS_FULL } from "../support/level.ts";
 import { VIP_SUFFIX, VipLab } from "../support/vip-lab.ts";
-import { expectServed } from "../support/vip-load-judge.ts";
+import { expectServed } from "../support/vip-load-assertions.ts";
 import { HANG_MS, REPLY_MS, TEST_LIMIT_MS, until } from "../support/wait.ts";
 
 describeLab("settings and networks in a running cluster", function () {

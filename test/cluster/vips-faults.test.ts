@@ -5,7 +5,7 @@ import { parseIp } from "../../lib/address.ts";
 import { printsLogsOfFailures } from "../support/failure-logs.ts";
 import { eventuallyEquals, describeLab, eventually, sweepLabs } from "../support/lab.ts";
 import { VIP_SUFFIX, type VipContainer, VipLab } from "../support/vip-lab.ts";
-import { expectServed } from "../support/vip-load-judge.ts";
+import { expectServed } from "../support/vip-load-assertions.ts";
 import { HANG_MS, REPLY_MS, TEST_LIMIT_MS } from "../support/wait.ts";
 
 /** A small address pool, so that names collide. */

@@ -6,7 +6,7 @@ import { printsLogsOfFailures } from "../support/failure-logs.ts";
 import { describeLab, eventually, sweepLabs } from "../support/lab.ts";
 import { skipBecause } from "../support/needs-root.ts";
 import { type VipContainer, VipLab } from "../support/vip-lab.ts";
-import { type Death, expectServed } from "../support/vip-load-judge.ts";
+import { type Death, expectServed } from "../support/vip-load-assertions.ts";
 import type { PeerConnection } from "../support/vip-peers.ts";
 import { HANG_MS, REPLY_MS, TEST_LIMIT_MS } from "../support/wait.ts";
 

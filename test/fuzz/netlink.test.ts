@@ -13,7 +13,7 @@ import { decodeVlans } from "../../kernel/vlan.ts";
 import { fromHex } from "../../lib/bytes.ts";
 import { NetError } from "../../lib/error.ts";
 import type { IpvsRecordings } from "../golden/ipvs-cases.ts";
-import type { Replies } from "../golden/questions.ts";
+import type { Replies } from "../golden/dump-requests.ts";
 import { TEST_LIMIT_MS } from "../support/wait.ts";
 
 const SECONDS = Number(process.env["FUZZ_SECONDS"] ?? "0");

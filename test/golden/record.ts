@@ -1,7 +1,7 @@
 import { fileURLToPath } from "node:url";
 import { HANG_MS } from "../support/wait.ts";
 import { CASES, type Recording, type Recordings, SETUP } from "./cases.ts";
-import { DUMP_REQUESTS, type DumpRequest, REPLY_SETUP, type Replies } from "./questions.ts";
+import { DUMP_REQUESTS, type DumpRequest, REPLY_SETUP, type Replies } from "./dump-requests.ts";
 import { datagramsIn } from "./strace.ts";
 
 /**

@@ -10,7 +10,7 @@ import { parseIp, parsePrefix } from "../../lib/address.ts";
 import { createOverlayReconciler } from "../../overlay/apply.ts";
 import { newOverlayMetrics } from "../../overlay/metric.ts";
 import { isEmpty } from "../../overlay/plan.ts";
-import { findOverlayLeftovers } from "../../overlay/remains.ts";
+import { findOverlayLeftovers } from "../../overlay/leftovers.ts";
 import { FakeDisk } from "../fake-kernel/files.ts";
 import { needsRoot } from "../support/needs-root.ts";
 import { testCluster } from "../support/overlay-suite.ts";

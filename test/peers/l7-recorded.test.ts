@@ -4,7 +4,7 @@ import { expect } from "chai";
 import type { L7Case, L7Result } from "../support/l7-case.ts";
 import { kindsOf, recordedKinds } from "../support/l7-compare.ts";
 import { INTENDED } from "../support/l7-intended.ts";
-import { HAPROXY, runL7Cases } from "../support/l7-play.ts";
+import { HAPROXY, runL7Cases } from "../support/l7-run-cases.ts";
 import { describePeer, recordingsAt } from "../support/peer-needs.ts";
 
 const RECORDINGS = recordingsAt("marathon-lb");

@@ -8,7 +8,7 @@ import type { ValueChange } from "../../gossip/replica.ts";
 import { DEFAULT_SETTINGS, type GossipSettings, WIRE } from "../../gossip/settings.ts";
 import type { NodeState } from "../../gossip/state.ts";
 import { seededRandom } from "../support/random.ts";
-import { EventLog } from "./story.ts";
+import { EventLog } from "./event-log.ts";
 import { Wheel } from "./wheel.ts";
 
 /** Per-packet overhead of encryption and the IP and UDP headers, in bytes. */

@@ -10,7 +10,7 @@ import { identifyProcess } from "../../host/process.ts";
 import { linuxFiles } from "../../kernel/file.ts";
 import { createJsonLog } from "../../lib/log.ts";
 import { nodeFact, taskFact } from "./facts.ts";
-import { sendRequest } from "./l7-ask.ts";
+import { sendRequest } from "./l7-request.ts";
 import type { L7Answer, L7Case, L7Result } from "./l7-case.ts";
 import { localFacts, sourceOf } from "./l7-source.ts";
 import { until } from "./wait.ts";

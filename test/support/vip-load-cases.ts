@@ -1,7 +1,7 @@
 import { expect } from "chai";
 import { planServices } from "../../l4lb/plan.ts";
 import type { Service } from "../../l4lb/service.ts";
-import { connectContinuously, type Load, sendContinuously } from "./vip-always.ts";
+import { connectContinuously, type Load, sendContinuously } from "./vip-continuous-traffic.ts";
 import type { VipFixture } from "./vip-behaviour.ts";
 import { ADDRESS, BACKEND_PORT } from "./vip-network.ts";
 import { service } from "./vip-services.ts";

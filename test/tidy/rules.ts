@@ -58,7 +58,7 @@ const APPLICATION_DIRECTORIES = new Set(["agent", "bin", "host", "lab", "migrate
 /** Feature files that may call into kernel/. Other feature files may import only its types. */
 const KERNEL_USERS = new Set([
   "overlay/apply.ts",
-  "overlay/remains.ts",
+  "overlay/leftovers.ts",
   "dns/apply.ts",
   "dns/server.ts",
   "dns/fast/worker.ts",

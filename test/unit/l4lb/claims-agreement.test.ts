@@ -1,7 +1,7 @@
 import { expect } from "chai";
 import fc from "fast-check";
 import type { VipPool } from "../../../l4lb/address.ts";
-import { VipAddressTable, type PublishedClaim } from "../../../l4lb/address-book.ts";
+import { VipAddressTable, type PublishedClaim } from "../../../l4lb/address-table.ts";
 import { formatIp, parseIp } from "../../../lib/address.ts";
 import { byLevel } from "../../support/level.ts";
 

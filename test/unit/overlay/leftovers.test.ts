@@ -7,7 +7,7 @@ import { parseIp, parsePrefix } from "../../../lib/address.ts";
 import { createOverlayReconciler } from "../../../overlay/apply.ts";
 import { buildIsolationRemoval, ISOLATION_TABLE } from "../../../overlay/isolation.ts";
 import { newOverlayMetrics } from "../../../overlay/metric.ts";
-import { findOverlayLeftovers } from "../../../overlay/remains.ts";
+import { findOverlayLeftovers } from "../../../overlay/leftovers.ts";
 import { type FakeKernel, openFake } from "../../fake-kernel/kernel.ts";
 import { snapshot } from "../../kernel/fixture.ts";
 import { testCluster } from "../../support/overlay-suite.ts";

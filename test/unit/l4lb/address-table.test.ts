@@ -1,7 +1,7 @@
 import { expect } from "chai";
 import fc from "fast-check";
 import { computePreferredAddress, type VipPool } from "../../../l4lb/address.ts";
-import { VipAddressTable } from "../../../l4lb/address-book.ts";
+import { VipAddressTable } from "../../../l4lb/address-table.ts";
 import { formatIp, offsetIp, parseIp } from "../../../lib/address.ts";
 
 const POOL: VipPool = { min: parseIp("11.0.0.0"), max: parseIp("11.0.0.15") };
