@@ -104,6 +104,7 @@ export interface OriginEntry {
 
 /** The response of `GET /v1/dns/query`. */
 export interface QueryBody {
+  /** The queried name, before alias resolution. The name is part of the released format. */
   readonly asked: string;
   readonly type: string;
   /** The queried name after alias resolution. */

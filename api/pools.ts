@@ -26,6 +26,7 @@ export function listDocumentEntries({ pools }: Pick<ApiState, "pools">): Documen
 
 export interface WrittenPool extends DocumentDifference {
   readonly name: string;
+  /** The action that was taken. The name is part of the released format. */
   readonly did: "created" | "updated" | "deleted" | "nothing";
 }
 

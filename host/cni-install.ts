@@ -40,6 +40,7 @@ interface Manifest {
 /** The result for one plugin name. */
 export interface InstallStep {
   readonly name: string;
+  /** The action that was taken. The name is part of the released format. */
   readonly did: "installed" | "installed, original saved" | "removed" | "original put back" | "left alone";
 }
 

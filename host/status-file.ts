@@ -95,7 +95,7 @@ export interface AgentHealth {
   readonly healthy: boolean;
   /** True if the node has completed its setup and participates in the cluster, even if it has other problems. */
   readonly isReady: boolean;
-  /** A one-line summary of each finding. */
+  /** A one-line summary of each finding. The name is part of the released format. */
   readonly news: readonly string[];
   readonly findings: readonly Finding[];
 }

@@ -19,7 +19,7 @@ const REPAIRS_SHOWN = 5;
 
 interface StatusOutput extends Omit<AgentHealth, "isReady"> {
   readonly agent: AgentStatus | undefined;
-  /** Other container networks on this host. */
+  /** Other container networks on this host. The name is part of the released format. */
   readonly beside?: readonly string[];
 }
 

@@ -24,7 +24,7 @@ export interface JoinRequest {
   readonly id?: string;
   /** A random value that stays the same if the host repeats an interrupted join. */
   readonly attempt?: string;
-  /** Requests a dry run, whose response omits the secret. */
+  /** Requests a dry run, whose response omits the secret. The name is part of the released format. */
   readonly trial: boolean;
 }
 

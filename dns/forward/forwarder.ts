@@ -67,7 +67,7 @@ export interface ZoneTimes {
 export interface ForwarderStatus {
   readonly zones: readonly { readonly zone: Name; readonly upstreams: readonly UpstreamStatus[] }[];
   readonly cache: CacheStatus;
-  /** Number of queries in flight. */
+  /** Number of queries in flight. The name is part of the released format. */
   readonly flights: number;
   readonly counters: Readonly<Record<ForwardCounter, number>>;
 }
@@ -82,7 +82,7 @@ export type ForwardCounter = "queries" | "hits" | "asked" | "joined" | "prefetch
 export interface ForwardExplanation {
   readonly zone: Name;
   readonly upstreams: readonly UpstreamStatus[];
-  /** The cached response, if any. */
+  /** The cached response, if any. The name is part of the released format. */
   readonly kept:
     | {
         readonly from: string;

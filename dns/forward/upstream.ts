@@ -24,13 +24,14 @@ export interface UpstreamStatus {
   readonly health: "good" | "down" | "loop" | "unknown";
   /** Smoothed latency, or undefined before the first response. */
   readonly latencyMs: number | undefined;
+  /** Number of queries sent. The name is part of the released format. */
   readonly asked: number;
   readonly answered: number;
   /** Failure counts by {@link UpstreamFailure}. */
   readonly failures: Readonly<Record<string, number>>;
   /** The most recent error message. */
   readonly lastFailure: string | undefined;
-  /** True if the upstream returns addresses for nonexistent names (NXDOMAIN hijacking). */
+  /** True if the upstream hijacks NXDOMAIN responses. The name is part of the released format. */
   readonly invents: boolean;
 }
 

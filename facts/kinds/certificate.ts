@@ -18,7 +18,7 @@ export interface CertificateBody {
   readonly name: string;
   /** Hostname of the ACME server. Distinguishes staging certificates from production certificates. */
   readonly server: string;
-  /** Start of this node's pending order, as Unix time in milliseconds. */
+  /** Start of the pending order, as Unix time in milliseconds. The name is part of the released format. */
   readonly asking?: number;
   /** Public challenge responses (`<token>.<thumbprint>`) that every load balancer serves. */
   readonly answers?: readonly string[];
@@ -38,7 +38,7 @@ export interface IssuedCertificate {
 }
 
 export interface CertificateFailure {
-  /** The reason the order failed. */
+  /** The reason the order failed. The name is part of the released format. */
   readonly said: string;
   /** Number of consecutive failures. */
   readonly times: number;

@@ -16,7 +16,7 @@ export interface NodeBody {
   readonly role: "master" | "agent";
   /** One or more canonical underlay addresses, in order of preference. */
   readonly addresses: readonly string[];
-  /** The node's allocation request to the overlay leader. */
+  /** The node's allocation request to the overlay leader. The name is part of the released format. */
   readonly wish: OverlayRequest;
   /** Set if the cluster definition has an allocation record for the node. A leader then waits for that record. */
   readonly allocated?: boolean;
@@ -26,8 +26,9 @@ export interface NodeBody {
   readonly features?: readonly string[];
   /** Absent in older releases and in static clusters. */
   readonly keys?: NodeKeys;
+  /** The data for which this node is authoritative. The name is part of the released format. */
   readonly speaks: NodeAuthority;
-  /** Problems that affect other nodes, most severe first. Absent if there are none. */
+  /** Problems that affect other nodes, most severe first. Absent if none. The name is part of the released format. */
   readonly troubles?: readonly NodeProblem[];
 }
 

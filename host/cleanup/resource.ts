@@ -14,6 +14,7 @@ export interface ManagedResource {
 /** The cleanup result for one resource. */
 export interface CleanupStep {
   readonly what: string;
+  /** The outcome of the step. The name is part of the released format. */
   readonly did: "found" | "removed" | "left" | "failed";
   /** The reason the resource is kept or could not be removed. */
   readonly reason?: string;
