@@ -44,7 +44,7 @@ function parseCommand(text: string): NftCommand {
   const words = text.split(/\s+/, 6);
   const [verb = "", object = "", third = ""] = words;
   if (VERBS[verb] !== undefined && UNKNOWN.has(object))
-    throw new Error(`the kernel in memory knows no ${verb} ${object}`);
+    throw new Error(`the fake kernel does not support ${verb} ${object}`);
   if (VERBS[verb]?.includes(object) !== true) throw syntaxError(text);
   const named = FAMILIES.has(third);
   const family = named ? third : "ip";

@@ -23,7 +23,7 @@ export function sendSctpInit(
 ): void {
   const frame = new Uint8Array(ETHERNET_HEADER + IP_HEADER + 32);
   const link = from.link("eth0");
-  if (link === undefined) throw new Error("there is no eth0");
+  if (link === undefined) throw new Error("link eth0 does not exist");
   frame.set(gateway.split(":").map((digits) => Number.parseInt(digits, 16)));
   frame.set(
     link.mac.split(":").map((digits) => Number.parseInt(digits, 16)),

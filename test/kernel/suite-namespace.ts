@@ -120,7 +120,7 @@ export function namespaceCases(current: () => Fixture): void {
     const extra = `${path}-extra`;
     machine.createNetns(extra);
     const netns = machine.openNetns(extra);
-    if (netns === undefined) throw new Error("it was just made");
+    if (netns === undefined) throw new Error("the new namespace does not exist");
     kernel.apply([veth("v0", "eth0", { peer: { name: "eth0", netns } })]);
     machine.deleteNetns(extra);
     expect(kernel.link("v0")?.name).to.equal("v0");

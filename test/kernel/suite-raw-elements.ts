@@ -34,7 +34,7 @@ export function rawElementCases(current: () => Fixture): void {
       expect(elements(kernel)).to.deep.equal(before);
       return;
     }
-    throw new Error("it was not refused");
+    throw new Error("expected the kernel to reject the change");
   };
 
   it("creates and deletes elements in one transaction, and reads them back unchanged", () => {

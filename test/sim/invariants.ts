@@ -71,7 +71,7 @@ export class Invariants {
     if (this.violations.length === 0) return;
     const what = this.violations.slice(0, 10).join("\n  ");
     const more = this.violations.length > 10 ? `\n  and ${this.violations.length - 10} more` : "";
-    throw new Error(`broken:\n  ${what}${more}\n\nwhat happened:\n${this.#world.eventLog.text()}`);
+    throw new Error(`invariant violated:\n  ${what}${more}\n\nevent log:\n${this.#world.eventLog.text()}`);
   }
 
   /** A stopped owner's facts remain until it is forgotten, so they count as published. */

@@ -30,7 +30,7 @@ export class BareHost {
   /** Runs a command that must succeed and returns its stdout. */
   async must(line: string, options: Parameters<BareHost["type"]>[1] = {}): Promise<string> {
     const { code, stdout, stderr } = await this.type(line, options);
-    if (code !== 0) throw new Error(`${this.name}# ${line} ended with ${code}: ${stderr}${stdout}`);
+    if (code !== 0) throw new Error(`${this.name}# ${line} exited with status ${code}: ${stderr}${stdout}`);
     return stdout;
   }
 

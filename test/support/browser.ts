@@ -35,7 +35,7 @@ export interface TestBrowser {
 /** Starts a headless browser with a temporary profile. */
 export async function openBrowser({ netns, host, baseURL }: BrowserOptions = {}): Promise<TestBrowser> {
   const path = browserPath();
-  if (path === undefined) throw new Error("there is no chromium on PATH, and CHROMIUM isn't set");
+  if (path === undefined) throw new Error("chromium is not on PATH, and CHROMIUM is not set");
   const directory = mkdtempSync(join(tmpdir(), "dcos-net-browser-"));
   const program = join(directory, "chromium");
   writeFileSync(program, `#!/bin/sh\nexec ${netns === undefined ? "" : `nsenter --net=${netns} `}${path} "$@"\n`);

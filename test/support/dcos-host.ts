@@ -134,7 +134,7 @@ export class DcosCluster {
 
   machine(host: Host): Machine {
     const machine = this.#machines[HOSTS.indexOf(host)];
-    if (machine === undefined) throw new Error(`${host.address} isn't there`);
+    if (machine === undefined) throw new Error(`unknown host ${host.address}`);
     return machine;
   }
 

@@ -40,7 +40,7 @@ export class DnsProcess {
     })();
     const listening = /"event":"listening".*"port":(\d+)/;
     await this.until(() => listening.test(this.log) || child.exitCode !== null);
-    if (child.exitCode !== null) throw new Error(`ended: ${this.log}`);
+    if (child.exitCode !== null) throw new Error(`the DNS server exited: ${this.log}`);
     this.port = Number(listening.exec(this.log)?.[1]);
   }
 

@@ -89,7 +89,7 @@ export class Deploys {
       const reportedAt = performance.now();
       const { id } = this.#begin(app);
       while (!this.#answered.has(id)) {
-        if (performance.now() - reportedAt > HANG_MS) throw new Error(`${id} never answers: ${this.failures}`);
+        if (performance.now() - reportedAt > HANG_MS) throw new Error(`${id} did not respond: ${this.failures}`);
         await Bun.sleep(1);
       }
       this.delays.push((this.#answered.get(id) ?? 0) - reportedAt);

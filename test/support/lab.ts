@@ -54,7 +54,7 @@ export class Labs {
   async ok(...args: string[]): Promise<string> {
     const { status, stdout, stderr } = await this.run(...args);
     if (status !== 0)
-      throw new Error(`dcos-net ${args.join(" ").slice(0, 100)} ended with ${status}: ${stderr}${stdout}`);
+      throw new Error(`dcos-net ${args.join(" ").slice(0, 100)} exited with status ${status}: ${stderr}${stdout}`);
     return stdout;
   }
 
@@ -105,7 +105,7 @@ export async function eventually<T>(limitMs: number, poll: () => Promise<T>, isE
     const answer = await poll();
     if (isExpected(answer)) return answer;
     if (performance.now() - start > limitMs) {
-      throw new Error(`after ${limitMs} ms still: ${JSON.stringify(answer, null, 1)}`);
+      throw new Error(`timed out after ${limitMs} ms; last value: ${JSON.stringify(answer, null, 1)}`);
     }
     await pause(requestedAt);
   }

@@ -55,7 +55,7 @@ export class Pebble {
   async addHost(host: string): Promise<void> {
     await this.#addHost(host);
   }
-  #addHost: (host: string) => Promise<void> = () => Promise.reject(new Error("it hasn't started"));
+  #addHost: (host: string) => Promise<void> = () => Promise.reject(new Error("Pebble has not started"));
 
   /** Number of certificates issued. */
   get issued(): number {

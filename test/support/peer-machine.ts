@@ -105,7 +105,7 @@ export class Machine {
   /** Runs a program that must succeed and returns its stdout. On failure, throws with all its output. */
   async must(argv: readonly string[], options: RunOptions = {}): Promise<string> {
     const { code, stdout, stderr } = await this.run(argv, options);
-    if (code !== 0) throw new Error(`${argv.join(" ")} ended with ${code}: ${stderr}${stdout}`);
+    if (code !== 0) throw new Error(`${argv.join(" ")} exited with status ${code}: ${stderr}${stdout}`);
     return stdout;
   }
 

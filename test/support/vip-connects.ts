@@ -48,7 +48,7 @@ async function listening(endpoint: ListenAddress): Promise<void> {
     if (result === 0) return;
     await Bun.sleep(WAIT_MS);
   }
-  throw new Error(`nobody listens at ${endpoint.address} port ${endpoint.port}`);
+  throw new Error(`no process is listening on ${endpoint.address} port ${endpoint.port}`);
 }
 
 /** Opens `count` connections, waits for the server to close each, and adds the results to `tally`. */

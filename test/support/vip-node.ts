@@ -34,7 +34,7 @@ export class VipNode {
     for (const service of initialServices) this.dataplane.hold(service);
     this.dataplane.onChange = (what) => this.events.push(what);
     this.vips = new Vips({
-      chosen: { dataplane: this.dataplane, reason: "a test says so" },
+      chosen: { dataplane: this.dataplane, reason: "selected by the test" },
       settings: this.settings,
       node: "n1",
       addresses: ["10.0.0.1"],

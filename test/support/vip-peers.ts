@@ -54,7 +54,7 @@ export async function startPeer(kernel: Kernel, cgroup?: string): Promise<Peer> 
       if (error === undefined) resolve?.(value);
       else reject?.(new Error(error));
     }
-    for (const { reject } of waiting.values()) reject(new Error("the peer has ended"));
+    for (const { reject } of waiting.values()) reject(new Error("the peer process has exited"));
   })();
   const ready = new Promise((resolve, reject) => waiting.set(0, { resolve, reject }));
   const put = (question: Unnumbered<PeerCommand>): { id: number; answer: Promise<PeerResult["value"]> } => {

@@ -27,13 +27,13 @@ export function refusalOf(action: () => unknown): NetError {
     if (error instanceof NetError) return error;
     throw error;
   }
-  throw new Error("it was accepted");
+  throw new Error("expected a rejection");
 }
 
 /** The NetError with which `promise` rejects. */
 export async function rejectionOf(promise: Promise<unknown>): Promise<NetError> {
   const error = await promise.then(
-    () => new Error("it was accepted"),
+    () => new Error("expected a rejection"),
     (reason: unknown) => reason,
   );
   if (error instanceof NetError) return error;
