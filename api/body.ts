@@ -30,7 +30,11 @@ export async function readJson(request: HttpRequest, tried: string): Promise<unk
 /** Returns the validated body, or throws an HttpError 400 that names the field and shows a valid `example`. Build the
  *  schema with `strictObject`: ignoring a misspelled field could turn a dry run into a real change. */
 export function validateBody<T>(schema: GenericSchema<unknown, T>, body: unknown, tried: string, example: string): T {
-  return validate(schema, body, (reason) => new HttpError(400, "invalid", { tried, said: reason, remedy: `send ${example}` }));
+  return validate(
+    schema,
+    body,
+    (reason) => new HttpError(400, "invalid", { tried, said: reason, remedy: `send ${example}` }),
+  );
 }
 
 function checkHeaders(headers: Headers, tried: string): void {

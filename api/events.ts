@@ -222,7 +222,10 @@ export class Events {
     for (const watchedPath of this.#watchedPaths.values()) {
       if (watchedPath.content === undefined) return watchedPath;
       const gap = watchedPath.generation === generation ? MAX_GAP_MS : MIN_GAP_MS;
-      if (now - watchedPath.requestedAt >= gap && watchedPath.requestedAt < (oldest?.requestedAt ?? Number.POSITIVE_INFINITY))
+      if (
+        now - watchedPath.requestedAt >= gap &&
+        watchedPath.requestedAt < (oldest?.requestedAt ?? Number.POSITIVE_INFINITY)
+      )
         oldest = watchedPath;
     }
     return oldest;

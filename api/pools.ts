@@ -80,7 +80,11 @@ function serializePool(pool: unknown): string {
   const text = JSON.stringify(pool, (key, value) => (key === "environmentVariables" ? undefined : value));
   if (text.length <= MAX_DOCUMENT) return text;
   const reason = `the definition has ${text.length} characters, but the limit is ${MAX_DOCUMENT}`;
-  throw new NetError("invalid", { tried: "store the pool definition", said: reason, remedy: "split it into two pools" });
+  throw new NetError("invalid", {
+    tried: "store the pool definition",
+    said: reason,
+    remedy: "split it into two pools",
+  });
 }
 
 function wrapShapeErrors<T>(tried: string, action: () => T): T {

@@ -199,7 +199,14 @@ export class ClusterMode implements ClusterSource {
     const underlay = formatAddresses(addresses);
     this.#self = { id, name, role: config.role, addresses: underlay, startedAt: this.#clock.now() };
     const versions = { "dcos-net": VERSION, linux: options.linux };
-    const info = { name, role: config.role, addresses: [...underlay], wish: allocationRequest, versions, features: [DEFINITION_FEATURE] };
+    const info = {
+      name,
+      role: config.role,
+      addresses: [...underlay],
+      wish: allocationRequest,
+      versions,
+      features: [DEFINITION_FEATURE],
+    };
     this.#ownFacts = new OwnFacts(
       member,
       { ...info, keys: this.trust.advertisement() },
@@ -500,6 +507,8 @@ function formatAddresses({ address, address6 }: OwnAddresses): string[] {
 }
 
 function listRejections({ body }: AssignmentFact): string[] {
-  const dependencies = body.overlays.flatMap(({ name, refusal }) => (refusal === undefined ? [] : `${name}: ${refusal}`));
+  const dependencies = body.overlays.flatMap(({ name, refusal }) =>
+    refusal === undefined ? [] : `${name}: ${refusal}`,
+  );
   return body.refusal === undefined ? dependencies : [body.refusal, ...dependencies];
 }

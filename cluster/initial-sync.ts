@@ -39,7 +39,11 @@ export class InitialSync {
 
   /** Returns true if the initial sync is complete. The result never reverts to false. */
   update({ hasCaughtUp, isCatchingUp, hasHadContact, expectsOthers }: SyncProgress): boolean {
-    const timeoutMs = hasHadContact ? NO_MATCH_TIMEOUT_MS : expectsOthers ? NO_RESPONSE_TIMEOUT_MS : NO_PEERS_TIMEOUT_MS;
+    const timeoutMs = hasHadContact
+      ? NO_MATCH_TIMEOUT_MS
+      : expectsOthers
+        ? NO_RESPONSE_TIMEOUT_MS
+        : NO_PEERS_TIMEOUT_MS;
     this.#isSettled ||= hasCaughtUp || (!isCatchingUp && this.#clock.monotonic() - this.#startedAt >= timeoutMs);
     return this.#isSettled;
   }

@@ -45,7 +45,10 @@ export async function selectOwnAddresses(
   lookup: SourceLookup = lookUpSourceAddress,
 ): Promise<OwnAddresses> {
   const present = usableAddresses(kernel);
-  const own = findAddress(present, advertise === "" ? await detectAddress(kernel, present, peerAddresses, lookup) : advertise);
+  const own = findAddress(
+    present,
+    advertise === "" ? await detectAddress(kernel, present, peerAddresses, lookup) : advertise,
+  );
   if (own === undefined) throw unusableAddressError(advertise, present);
   const { dev, address } = own;
   if (address.ip.family === 6) return { address: address.ip, address6: undefined };
@@ -75,9 +78,11 @@ export async function selectStartupAddresses(
       : configured !== undefined && equalIp(configured, previous));
   if (!keepsPrevious) return selectOwnAddresses(kernel, criteria, lookup);
   const text = formatIp(previous);
-  if (findAddress(present, text) !== undefined) return selectOwnAddresses(kernel, { advertise: text, peerAddresses }, lookup);
+  if (findAddress(present, text) !== undefined)
+    return selectOwnAddresses(kernel, { advertise: text, peerAddresses }, lookup);
   // A node without peers needs no route. It may be a clone, which must not start with the original's address.
-  const detected = advertise === "" && peerAddresses.length === 0 ? await detectAddress(kernel, present, peerAddresses, lookup) : "";
+  const detected =
+    advertise === "" && peerAddresses.length === 0 ? await detectAddress(kernel, present, peerAddresses, lookup) : "";
   if (detected === "") return { address: previous, address6: undefined };
   return selectOwnAddresses(kernel, { advertise: detected, peerAddresses }, lookup);
 }
@@ -98,7 +103,9 @@ async function detectAddress(
   const v4 = present.filter(({ address }) => address.ip.family === 4);
   const v6 = present.filter(({ address }) => address.ip.family === 6);
   const isOverIpv6 =
-    peerAddresses.length > 0 && peerAddresses.every((other) => tryParseIp(other)?.family === 6) && !v4.some(isNonBridge);
+    peerAddresses.length > 0 &&
+    peerAddresses.every((other) => tryParseIp(other)?.family === 6) &&
+    !v4.some(isNonBridge);
   const [family, candidates] = isOverIpv6 ? ([6, v6] as const) : ([4, v4] as const);
   const source = await findSourceAddress([...peerAddresses, DEFAULT_ROUTE_TARGET[family]], candidates, lookup);
   if (source !== undefined) return source;

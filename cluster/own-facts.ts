@@ -111,7 +111,11 @@ export class OwnFacts {
       ...(this.#overlayEpoch === undefined ? {} : { overlayEpoch: this.#overlayEpoch }),
     };
     const problems = this.#problems.length === 0 ? {} : { troubles: this.#problems };
-    this.#facts.publisher.put({ kind: "node", key: this.#facts.id, body: { ...this.#info, speaks: authority, ...problems } });
+    this.#facts.publisher.put({
+      kind: "node",
+      key: this.#facts.id,
+      body: { ...this.#info, speaks: authority, ...problems },
+    });
     this.#facts.publisher.flush();
   }
 }

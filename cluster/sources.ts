@@ -35,5 +35,8 @@ export function createTaskSources(
   options: Omit<SourceOptions, "hasMasterStream"> & Omit<TaskSourcesOptions, "sources">,
 ): TaskSources {
   const hasMasterStream = (): boolean => options.member.view.hasLiveMaster();
-  return new TaskSources({ ...options, sources: SOURCES.flatMap((make) => make({ ...options, hasMasterStream }) ?? []) });
+  return new TaskSources({
+    ...options,
+    sources: SOURCES.flatMap((make) => make({ ...options, hasMasterStream }) ?? []),
+  });
 }

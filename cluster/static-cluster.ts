@@ -21,7 +21,7 @@ import type { StaticSettings } from "./settings.ts";
 import { loadPreviousState, SnapshotWriter } from "./snapshot-writer.ts";
 import type { ClusterSource, KnownCluster, OwnNode, PassOutcome } from "./source.ts";
 import { createTaskSources } from "./sources.ts";
-import { nodeAddresses, buildStaticFacts, diffStaticFacts, STATIC_REQUEST } from "./static-facts.ts";
+import { buildStaticFacts, diffStaticFacts, nodeAddresses, STATIC_REQUEST } from "./static-facts.ts";
 import type { SourceReport, TaskSources } from "./task-sources.ts";
 
 const CONTAINERS_POLL_MS = 10_000;
@@ -165,7 +165,11 @@ export class StaticCluster implements ClusterSource {
 
   async forget(): Promise<void> {
     const reason = `the cluster's membership is defined in ${this.origin}`;
-    throw new NetError("unsupported", { tried: "forget nodes", said: reason, remedy: "remove the nodes from that file" });
+    throw new NetError("unsupported", {
+      tried: "forget nodes",
+      said: reason,
+      remedy: "remove the nodes from that file",
+    });
   }
 
   /** A static cluster has no peers to notify. */

@@ -56,6 +56,15 @@ function buildStaticAssignment(node: ClusterNode, cluster: Cluster) {
     vtepMtu: cluster.vtepMtu,
     overlays: cluster.overlays,
   };
-  const assignment = { node: name, epoch: EPOCH, address, address6, vtep, subnets, allocationRequest: STATIC_REQUEST, refused: [] };
+  const assignment = {
+    node: name,
+    epoch: EPOCH,
+    address,
+    address6,
+    vtep,
+    subnets,
+    allocationRequest: STATIC_REQUEST,
+    refused: [],
+  };
   return toAssignmentBody(assignment, network, cluster);
 }

@@ -11,8 +11,8 @@ import {
   asText,
   type ConfigObject,
   field,
-  readList,
   optional,
+  readList,
   required,
 } from "./config.ts";
 import { checkInterfaceName } from "./environment.ts";

@@ -208,7 +208,11 @@ function awaitDad(container: Kernel, dev: string): void {
     if (!addresses.some(({ tentative }) => tentative)) return;
     if (waited >= DAD_WAIT_MS) {
       const reason = `an address is still tentative after ${DAD_WAIT_MS} ms`;
-      throw new NetError("timeout", { tried, said: reason, remedy: "check that the bridge is up and inspect `ip -6 address`" });
+      throw new NetError("timeout", {
+        tried,
+        said: reason,
+        remedy: "check that the bridge is up and inspect `ip -6 address`",
+      });
     }
     Bun.sleepSync(DAD_POLL_MS);
   }

@@ -11,8 +11,8 @@ import {
   asPrefix,
   asText,
   type ConfigObject,
-  readList,
   optional,
+  readList,
   required,
   unexpectedValueError,
 } from "./config.ts";

@@ -53,7 +53,8 @@ export function createPortMapperPlugin(inProcess: (type: string) => Plugin | und
 
     del(call, host) {
       runAllSteps([
-        () => withErrorCode(MAPPER_ERROR.firewall, () => closeHostPorts(host.kernel(), host.files, firewallOwner(call))),
+        () =>
+          withErrorCode(MAPPER_ERROR.firewall, () => closeHostPorts(host.kernel(), host.files, firewallOwner(call))),
         () => withErrorCode(MAPPER_ERROR.firewall, () => removeLegacyRules(call, host)),
         () => {
           const inner = readInner(call);

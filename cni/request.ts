@@ -15,8 +15,8 @@ import {
   type ConfigObject,
   child,
   field,
-  readList,
   optional,
+  readList,
   required,
 } from "./config.ts";
 

@@ -6,8 +6,8 @@ import {
   asPrefix,
   asText,
   type ConfigObject,
-  readList,
   optional,
+  readList,
   required,
 } from "./config.ts";
 import { CNI_ERROR, CniError } from "./error.ts";

@@ -22,7 +22,8 @@ export function ensureBridge(kernel: Kernel, spec: BridgeSpec): boolean {
   const link = kernel.link(name);
   if (link !== undefined && !isManaged(link, spec)) throw unmanagedLinkError(spec, link.kind);
   const operations: Operation[] = link === undefined ? [buildBridgeOperation(spec)] : [];
-  if (link?.alias === undefined) operations.push({ do: "link.set", dev: name, set: { alias: bridgeAlias(spec.overlay) } });
+  if (link?.alias === undefined)
+    operations.push({ do: "link.set", dev: name, set: { alias: bridgeAlias(spec.overlay) } });
   const set = { ...(link?.mtu === mtu ? {} : { mtu }), ...(link?.up === false ? { up: true } : {}) };
   // A bridge tracks the lowest MTU of its ports unless an MTU is set after creation.
   if (Object.keys(set).length > 0) operations.push({ do: "link.set", dev: name, set });

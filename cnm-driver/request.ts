@@ -8,8 +8,8 @@ import {
   asText,
   type ConfigObject,
   child,
-  readList,
   optional,
+  readList,
   required,
   unexpectedValueError,
 } from "../cni/config.ts";

@@ -102,7 +102,12 @@ export interface HostResources {
   /** Directories to which the agent or its plugins cannot write. */
   readonly unwritableDirectories: readonly UnwritableDirectory[];
   /** File descriptor usage. `limit` is the soft limit and `hardLimit` is the hard limit. */
-  readonly descriptors?: { readonly pid: number; readonly open: number; readonly limit: number; readonly hardLimit: number };
+  readonly descriptors?: {
+    readonly pid: number;
+    readonly open: number;
+    readonly limit: number;
+    readonly hardLimit: number;
+  };
 }
 
 export interface UnwritableDirectory {

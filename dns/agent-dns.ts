@@ -307,7 +307,9 @@ export class AgentDns {
     const { masters: all, node } = this.#clusterOf(this.#view.snapshot().nodes);
     const masters = this.#mesosZone === undefined ? all : all.filter((address) => !node.includes(address));
     const defaultUpstreams = upstreams ?? readOriginalServers(this.#settings);
-    const mesos = masters.slice(0, MESOS_DNS.maxMasters).map((address) => ({ ip: parseIp(address), port: MESOS_DNS.port }));
+    const mesos = masters
+      .slice(0, MESOS_DNS.maxMasters)
+      .map((address) => ({ ip: parseIp(address), port: MESOS_DNS.port }));
     const { zone } = MESOS_DNS;
     const mesosForwardZone = { zone, upstreams: mesos, assumed: true, maxTtlSeconds: MAX_MESOS_TTL };
     return [

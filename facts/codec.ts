@@ -1,5 +1,5 @@
 import { NetError } from "../lib/error.ts";
-import { readField, interned, object, oneOf, type Parser, ShapeError, text } from "../lib/shape.ts";
+import { interned, object, oneOf, type Parser, readField, ShapeError, text } from "../lib/shape.ts";
 import { FACT_KINDS, type Fact, KIND_BY_NAME, mapKinds } from "./fact.ts";
 import { natural, nodeId, positive } from "./fields.ts";
 import { LIMIT } from "./limit.ts";

@@ -1,6 +1,6 @@
 import { LIMIT } from "./limit.ts";
 import { type Protocol, readBalanceLabels, type TaskPort } from "./task.ts";
-import { integerInRange, readLabels, asList, readMember, stringOrUndefined } from "./task-mesos-json.ts";
+import { asList, integerInRange, readLabels, readMember, stringOrUndefined } from "./task-mesos-json.ts";
 
 /** A port from a mapping, a task label or discovery information. */
 export interface MesosPort extends TaskPort {

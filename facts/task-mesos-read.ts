@@ -2,7 +2,7 @@ import { formatIp, tryParseIp } from "../lib/address.ts";
 import { asRecord } from "../lib/object.ts";
 import { extractL7Labels, type L7Labels } from "./l7-labels.ts";
 import type { Discovery, Health, Protocol, TaskAddress, TaskState, Visibility } from "./task.ts";
-import { readId, type JsonObject, readLabels, asList, readMember, stringOrUndefined } from "./task-mesos-json.ts";
+import { asList, type JsonObject, readId, readLabels, readMember, stringOrUndefined } from "./task-mesos-json.ts";
 import { type MesosPort, parseDiscoveryPorts, parsePortMappings, resourcePorts } from "./task-mesos-ports.ts";
 
 /** The network mode declared in the task definition. */
@@ -192,7 +192,9 @@ const UCR_BRIDGE = "mesos-bridge";
 function readAttachment(container: unknown): Attachment | undefined {
   const type = stringOrUndefined(readMember(container, "type"));
   if (type === "DOCKER") return dockerAttachment(stringOrUndefined(readMember(container, "docker", "network")));
-  const names = asList(readMember(container, "network_infos")).map((info) => stringOrUndefined(readMember(info, "name")));
+  const names = asList(readMember(container, "network_infos")).map((info) =>
+    stringOrUndefined(readMember(info, "name")),
+  );
   if (names.includes(UCR_BRIDGE)) return "bridge";
   if (names.some((name) => name !== undefined)) return "container";
   return type === "MESOS" ? "host" : undefined;

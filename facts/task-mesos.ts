@@ -1,6 +1,6 @@
 import { buildTaskPort, type NetworkMode, type Observer, type Runtime, type Task, type TaskAgent } from "./task.ts";
 import { hostModePorts, mergePorts } from "./task-mesos-ports.ts";
-import { mesosTaskHealth, type MesosTask } from "./task-mesos-read.ts";
+import { type MesosTask, mesosTaskHealth } from "./task-mesos-read.ts";
 
 /** The context needed to derive a task. */
 export interface TaskContext {

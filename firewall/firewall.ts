@@ -6,11 +6,11 @@ import {
   belongsTo,
   buildAddCommands,
   chainMarker,
+  elementIdentity,
   type FirewallElement,
   type FirewallEntry,
   type FirewallTable,
   type HeldElement,
-  elementIdentity,
   isStale,
   type OwnerFilter,
   planRemoval,
@@ -165,7 +165,8 @@ function planReplacement(kernel: Kernel, entry: FirewallEntry): Addition {
  * and the ports must remain forwarded to the first network.
  */
 function omitElements(entry: FirewallEntry, retained: readonly HeldElement[]): FirewallEntry {
-  const isKept = ({ key }: FirewallElement) => retained.some((held) => endsWith(held.key, key) || endsWith(key, held.key));
+  const isKept = ({ key }: FirewallElement) =>
+    retained.some((held) => endsWith(held.key, key) || endsWith(key, held.key));
   const elements = entry.elements.filter((element) => !isKept(element));
   return { ...entry, elements, chains: elements.length === 0 ? [] : entry.chains };
 }

@@ -1,13 +1,13 @@
 import type { NftOutline } from "../kernel/nft/nftables.ts";
 import {
   chainMarker,
+  elementIdentity,
+  elementTarget,
   type FirewallChain,
   type FirewallElement,
   type FirewallTable,
   type HeldElement,
-  elementIdentity,
   tableRef,
-  elementTarget,
 } from "./commands.ts";
 import type { Holders } from "./holder.ts";
 import { describeHolder, isOwnerComment } from "./owner.ts";

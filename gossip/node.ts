@@ -399,9 +399,9 @@ export class GossipNode {
     if (outcome === "gap") this.#reconciler.onAnnouncement(via, from, { owner, generation, version, base: 0 }, false);
     if (outcome === "staged") this.#reconciler.onAnnouncement(via, from, { owner, generation, version, base: 0 }, true);
     if (outcome !== "applied") return;
-    const { asked: selected, announcement } = this.#reconciler.onApplied(owner);
+    const { wasRequested, announcement } = this.#reconciler.onApplied(owner);
     if (announcement !== undefined) this.#announce(announcement);
-    else if (!selected) this.#spreadDelta(delta);
+    else if (!wasRequested) this.#spreadDelta(delta);
   }
 
   #onStatus(record: MemberRecord, status: MemberStatus): void {

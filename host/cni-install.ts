@@ -132,7 +132,8 @@ function removeUnfinished(dir: string): void {
   const managedNames: readonly string[] = [".dcos-net", MANIFEST, ...OWN_PLUGINS, ...REFERENCE_PLUGINS];
   for (const file of readdirSync(dir)) {
     const [, name = "", pid] = /^(.+)\.(\d+)\.tmp$/.exec(file) ?? [];
-    if (managedNames.includes(name) && identifyProcess(Number(pid)) === undefined) rmSync(join(dir, file), { force: true });
+    if (managedNames.includes(name) && identifyProcess(Number(pid)) === undefined)
+      rmSync(join(dir, file), { force: true });
   }
 }
 

@@ -1,4 +1,5 @@
 import {
+  addressBits,
   contains,
   equalIp,
   firstAddress,
@@ -9,7 +10,6 @@ import {
   lastAddress,
   offsetIp,
   type Prefix,
-  addressBits,
 } from "../lib/address.ts";
 import { NetError } from "../lib/error.ts";
 

@@ -1,4 +1,4 @@
-import { ipBytes, ipFromBytes, addressBits } from "../lib/address.ts";
+import { addressBits, ipBytes, ipFromBytes } from "../lib/address.ts";
 import { MessageWriter, readAttributes, readU8, readU32 } from "./attribute.ts";
 import type { AddressSpec, LinkAddress, Scope } from "./kernel.ts";
 import { type Message, NLM_F_CREATE, NLM_F_EXCL, NLM_F_REPLACE, NLM_F_REQUEST } from "./netlink.ts";

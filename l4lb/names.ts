@@ -3,7 +3,7 @@ import type { VipFact } from "../facts/fact.ts";
 import type { NodeView } from "../facts/view.ts";
 import { type Family, type Ip, parseIp } from "../lib/address.ts";
 import type { VipPools } from "./address.ts";
-import { VipAddressTable, type NameAssignment } from "./address-table.ts";
+import { type NameAssignment, VipAddressTable } from "./address-table.ts";
 
 export interface NameKey {
   readonly name: string;
@@ -98,7 +98,9 @@ export class VipNames {
 
   #registerClaim({ owner, body: { name, address, since } }: VipFact): void {
     const ip = parseIp(address);
-    this.#addressTables.get(ip.family)?.claim({ owner, name, address: ip, since, reachable: !this.#unreachable.has(owner) });
+    this.#addressTables
+      .get(ip.family)
+      ?.claim({ owner, name, address: ip, since, reachable: !this.#unreachable.has(owner) });
   }
 
   /** Assigning a node's address to a name would make that node unreachable. */

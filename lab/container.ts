@@ -1,5 +1,11 @@
 import { closeSync, existsSync, openSync, readdirSync, rmSync } from "node:fs";
-import { listProcessesIn, netnsIdentity, type ProcessId, identifyProcess, terminateProcesses } from "../host/process.ts";
+import {
+  identifyProcess,
+  listProcessesIn,
+  netnsIdentity,
+  type ProcessId,
+  terminateProcesses,
+} from "../host/process.ts";
 import { formatIp, parsePrefix } from "../lib/address.ts";
 import { NetError } from "../lib/error.ts";
 import type { Files } from "../lib/files.ts";

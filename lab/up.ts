@@ -1,6 +1,6 @@
 import { closeSync, mkdirSync, openSync, symlinkSync } from "node:fs";
 import { formatCount } from "../host/output.ts";
-import { isAlive, type ProcessId, identifyProcess } from "../host/process.ts";
+import { identifyProcess, isAlive, type ProcessId } from "../host/process.ts";
 import { assessHealth, readStatus } from "../host/status-file.ts";
 import { messageOf, NetError } from "../lib/error.ts";
 import { readLastLines } from "../lib/text-file.ts";

@@ -1,5 +1,5 @@
 import { closeSync, existsSync, openSync, readFileSync } from "node:fs";
-import { isAlive, type ProcessId, identifyProcess } from "../host/process.ts";
+import { identifyProcess, isAlive, type ProcessId } from "../host/process.ts";
 import { parseSocketTable } from "../host/socket-table.ts";
 import { parsePrefix } from "../lib/address.ts";
 import { NetError } from "../lib/error.ts";

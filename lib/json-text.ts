@@ -8,7 +8,8 @@ export function jsonSyntaxError(text: string): DocumentError {
   const errors: ParseError[] = [];
   parseTree(text, errors, { disallowComments: true, allowTrailingComma: false });
   const first = errors.toSorted((a, b) => a.offset - b.offset)[0];
-  const { said: reason, offset } = first === undefined ? { said: "invalid JSON", offset: 0 } : explainError(text, first);
+  const { said: reason, offset } =
+    first === undefined ? { said: "invalid JSON", offset: 0 } : explainError(text, first);
   return new DocumentError(reason, positionAt(text, offset));
 }
 

@@ -37,7 +37,8 @@ export function redactPasswords(text: string): string {
  * include the password.
  */
 export function parseZooKeeperUrl(text: string, rules: ZooKeeperUrlRules): ZooKeeperUrl {
-  const urlError = (reason: string) => new NetError("invalid", { tried: rules.tried, said: reason, remedy: rules.remedy });
+  const urlError = (reason: string) =>
+    new NetError("invalid", { tried: rules.tried, said: reason, remedy: rules.remedy });
   const parts = /^zk:\/\/(?:([^/]*)@)?([^/@]+)(\/[^?#]*)?$/.exec(text.trim());
   if (parts === null) throw urlError("the URL must have the form zk://host:port,host:port/path");
   const [, credentials, hosts = "", path = ""] = parts;

@@ -75,7 +75,8 @@ export class Journal {
     const bytes = files.read(path);
     if (bytes === undefined) return undefined;
     const remedy = "repair the file or restore it from a backup; it is needed to undo the migration";
-    const damaged = (reason: string): NetError => new NetError("invalid", { tried: `read ${path}`, said: reason, remedy });
+    const damaged = (reason: string): NetError =>
+      new NetError("invalid", { tried: `read ${path}`, said: reason, remedy });
     const content = validateJson(versioned, bytes, damaged);
     if (content.version === VERSION) return new Journal(files, path, validate(journalFile, content, damaged));
     throw new NetError("unsupported", {

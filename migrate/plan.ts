@@ -64,7 +64,9 @@ function listKeptResources(found: Survey): string[] {
       ? []
       : [`${formatCount(liveState.virtualIps, "virtual IP")} in IPVS, with their connections`]),
     `tunnels to ${formatCount(Math.max(0, allocations.records.length - 1), "other node")}, migrated or not`,
-    ...(liveState.hostPorts === 0 ? [] : [`${formatCount(liveState.hostPorts, "host port")}, until their containers exit`]),
+    ...(liveState.hostPorts === 0
+      ? []
+      : [`${formatCount(liveState.hostPorts, "host port")}, until their containers exit`]),
     ...(liveState.resolvers.length === 0
       ? []
       : [`resolv.conf with ${liveState.resolvers.join(", ")}, served by the dcos-net agent`]),

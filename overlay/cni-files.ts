@@ -1,5 +1,5 @@
 import type { Files } from "../lib/files.ts";
-import { isObject, asRecord } from "../lib/object.ts";
+import { asRecord, isObject } from "../lib/object.ts";
 
 /** Far larger than any generated CNI configuration. */
 const MAX_FILE = 1024 * 1024;

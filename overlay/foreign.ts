@@ -35,7 +35,9 @@ export function findLinkConflicts(
   // The plan would treat the addresses, routes and neighbors of a link with the tunnel's name as its own.
   const conflictingLink = found.find(({ name, kind }) => name === desired.vtep?.name && kind !== "vxlan");
   return [
-    ...(conflictingLink === undefined ? [] : [`${conflictingLink.name} is a ${conflictingLink.kind ?? "hardware"} link, not a vxlan`]),
+    ...(conflictingLink === undefined
+      ? []
+      : [`${conflictingLink.name} is a ${conflictingLink.kind ?? "hardware"} link, not a vxlan`]),
     ...(tunnel === undefined ? [] : findTunnelConflicts(tunnel, desired, observed)),
     ...cluster.overlays.flatMap((overlay) => {
       const cni = link(bridgeName("m", overlay.name), "bridge");

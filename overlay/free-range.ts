@@ -38,7 +38,10 @@ export function listUsedRanges(
   const routes = kernel.routes({ family }).filter(({ dst, dev }) => dst.length >= MIN_PREFIX_LENGTH && isForeign(dev));
   const addresses = kernel.addresses().filter(({ address, dev }) => address.ip.family === family && isForeign(dev));
   return [
-    ...addresses.map(({ address, dev }) => ({ prefix: networkPrefix(address), by: `${formatPrefix(address)} on ${dev}` })),
+    ...addresses.map(({ address, dev }) => ({
+      prefix: networkPrefix(address),
+      by: `${formatPrefix(address)} on ${dev}`,
+    })),
     ...routes.map(({ dst, dev }) => ({ prefix: dst, by: `the route ${formatPrefix(dst)} dev ${dev ?? "?"}` })),
   ];
 }

@@ -160,7 +160,9 @@ export function invalidConfigError(source: string, problems: readonly Problem[],
 function formatPosition({ key }: Problem, file: ObjectFile | undefined): string {
   if (key === undefined) return "";
   const [top = ""] = key.split(/[.[]/);
-  return file !== undefined && Object.hasOwn(file.values, top) ? `${formatTextPosition(file.document.positionOf(key))}, ` : "";
+  return file !== undefined && Object.hasOwn(file.values, top)
+    ? `${formatTextPosition(file.document.positionOf(key))}, `
+    : "";
 }
 
 function shown(value: unknown): string {

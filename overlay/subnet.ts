@@ -1,4 +1,5 @@
 import {
+  addressBits,
   contains,
   type Family,
   formatPrefix,
@@ -7,7 +8,6 @@ import {
   overlaps,
   type Prefix,
   parsePrefix,
-  addressBits,
 } from "../lib/address.ts";
 import type { Overlay, OverlayRange } from "./cluster.ts";
 import type { Problem } from "./section.ts";

@@ -1,5 +1,14 @@
 import type { AddressSpec, BridgeSpec, FdbEntry, Neighbor, Route, Rule, VxlanSpec } from "../kernel/kernel.ts";
-import { type Family, firstAddress, halves, hostPrefix, type Ip, offsetIp, type Prefix, parseIp } from "../lib/address.ts";
+import {
+  type Family,
+  firstAddress,
+  halves,
+  hostPrefix,
+  type Ip,
+  offsetIp,
+  type Prefix,
+  parseIp,
+} from "../lib/address.ts";
 import { bridgeMac } from "../lib/bridge-mac.ts";
 import type { Cluster, ClusterNode, NodeSubnets, Overlay } from "./cluster.ts";
 import type { LocalNetwork } from "./cni-config.ts";

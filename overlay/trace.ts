@@ -4,7 +4,7 @@ import type { Cluster, ClusterNode, Overlay } from "./cluster.ts";
 import { AGENT_TABLE, addressKey, fdbKey, neighborKey, routeKey, ruleKey } from "./key.ts";
 import type { Plan } from "./plan.ts";
 import { bridgeName, findOverlayContaining, overlayRange } from "./subnet.ts";
-import { type DesiredState, subnetGateway, routeMetric } from "./table.ts";
+import { type DesiredState, routeMetric, subnetGateway } from "./table.ts";
 
 /** A kernel object on a packet's path. */
 export interface TraceStep {
@@ -168,7 +168,9 @@ function plannedObjects(plan: Plan): Set<string> {
   const blocked = plan.routeConflicts.flatMap(({ blockedRoute: key }): ObjectId[] =>
     key === undefined ? [] : [{ kind: "route", key }],
   );
-  return new Set([...[...plan.links, ...plan.local, ...plan.peers].flatMap(affectedObjects), ...blocked].map(formatObjectId));
+  return new Set(
+    [...[...plan.links, ...plan.local, ...plan.peers].flatMap(affectedObjects), ...blocked].map(formatObjectId),
+  );
 }
 
 function formatObjectId({ kind, key }: ObjectId): string {

@@ -17,7 +17,11 @@ export async function showL7(tools: DemoTools, certificates: string): Promise<vo
   const target = ["--cacert", certificate, `https://${POOL}/`];
   const requestCommand = inside("client", ...fetch("--resolver", "198.51.100.1", "--count", "30", ...target));
   const end = performance.now() + tools.limitMs;
-  for (let response = await run(requestCommand, false); response.status !== 0; response = await run(requestCommand, false)) {
+  for (
+    let response = await run(requestCommand, false);
+    response.status !== 0;
+    response = await run(requestCommand, false)
+  ) {
     if (performance.now() > end) tools.fail(`no load balancer responded: ${response.output}`);
     await Bun.sleep(200);
   }

@@ -316,7 +316,10 @@ async function demo(): Promise<number> {
     return 1;
   }
   printHeading("Clean up");
-  for (const pid of [...labStatus.nodes.map(({ agent }) => agent.pid), ...labStatus.containers.map((each) => each.pid)]) {
+  for (const pid of [
+    ...labStatus.nodes.map(({ agent }) => agent.pid),
+    ...labStatus.containers.map((each) => each.pid),
+  ]) {
     namespaces.set(pid, namespaceOf(pid));
   }
   if (!(await down())) return 1;

@@ -128,7 +128,13 @@ function Badge({ count }: { readonly count: number }) {
 }
 
 /** Shows the API errors for the current view. */
-function ApiErrors({ subscriptions, answers }: { readonly subscriptions: ReturnType<View["subscriptions"]>; readonly answers: Responses }) {
+function ApiErrors({
+  subscriptions,
+  answers,
+}: {
+  readonly subscriptions: ReturnType<View["subscriptions"]>;
+  readonly answers: Responses;
+}) {
   const errors = subscriptions.flatMap((each) => (each.name === "name" ? [] : (answers.errorOf(each) ?? [])));
   return (
     <>

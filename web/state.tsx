@@ -46,7 +46,13 @@ export function UserText({ text }: { readonly text: string }) {
 }
 
 /** Renders the first few items of a list, followed by a count of the rest. */
-export function TruncatedList({ texts, maxItems = 3 }: { readonly texts: readonly string[]; readonly maxItems?: number }) {
+export function TruncatedList({
+  texts,
+  maxItems = 3,
+}: {
+  readonly texts: readonly string[];
+  readonly maxItems?: number;
+}) {
   if (texts.length === 0) return <span class="none">–</span>;
   return (
     <>

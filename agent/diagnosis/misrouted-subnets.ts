@@ -39,7 +39,8 @@ export function findMisroutedSubnets(
   if (tunnel === undefined) return [];
   const batchCount = Math.ceil(cluster.nodes.length / NODES_PER_POLL);
   const nodes = cluster.nodes.filter(
-    ({ name }, index) => index % batchCount === pollCount % batchCount || name === self || previouslyMisrouted.has(name),
+    ({ name }, index) =>
+      index % batchCount === pollCount % batchCount || name === self || previouslyMisrouted.has(name),
   );
   const paths = buildOverlayPaths(kernel, { ...cluster, nodes }, self);
   const lookup = kernel.enter(() => lookUpRoutes(paths.map(({ packet }) => packet)));

@@ -25,9 +25,9 @@ import { memoLast } from "../../lib/memo.ts";
 import type { Cluster } from "../../overlay/cluster.ts";
 import type { Feature, HostObservations } from "../feature.ts";
 import { findContainerProblems } from "./container-problems.ts";
-import { findMisroutedSubnets } from "./misrouted-subnets.ts";
 import { ForeignRules } from "./foreign-rules.ts";
 import { findUnwritableDirectories, readDescriptorUsage, readUplinkState } from "./host.ts";
+import { findMisroutedSubnets } from "./misrouted-subnets.ts";
 import { collectDiagnosisRules, isCurrentMember, type Observed, observe } from "./observe.ts";
 import { PathMtuTracker } from "./path-mtu.ts";
 import { findPortHolder } from "./port-holder.ts";
@@ -168,7 +168,13 @@ export class RunningDiagnosis {
       this.#runCheck("tunnel", () => this.#updateTunnelProbes(cluster, state));
       this.#runCheck("routes", () => {
         const pollState = { pollCount: this.#pollCount, previouslyMisrouted: new Set(this.#misroutedPolls.keys()) };
-        const misrouted = findMisroutedSubnets(kernel, cluster, source.self.id, createNameLookup(state.facts()), pollState);
+        const misrouted = findMisroutedSubnets(
+          kernel,
+          cluster,
+          source.self.id,
+          createNameLookup(state.facts()),
+          pollState,
+        );
         this.#record({ misroutedSubnets: this.#filterPersistentMisroutes(misrouted) });
       });
       this.#runCheck("firewall", () => {
@@ -194,7 +200,10 @@ export class RunningDiagnosis {
     const { state_dir, run_dir, data_dir } = this.#dependencies.config;
     const open = readDescriptorUsage(process.pid);
     this.#record({
-      host: { unwritableDirectories: findUnwritableDirectories([state_dir, run_dir, data_dir]), ...(open && { descriptors: open }) },
+      host: {
+        unwritableDirectories: findUnwritableDirectories([state_dir, run_dir, data_dir]),
+        ...(open && { descriptors: open }),
+      },
     });
     this.#holders = new Map(
       [...this.#contested].map((address) => {
@@ -209,7 +218,9 @@ export class RunningDiagnosis {
     if (this.#isInspectingContainers) return;
     this.#isInspectingContainers = true;
     try {
-      this.#record(await findContainerProblems(this.#dependencies.kernel, cluster, state, this.#dependencies.config.data_dir));
+      this.#record(
+        await findContainerProblems(this.#dependencies.kernel, cluster, state, this.#dependencies.config.data_dir),
+      );
     } catch (error) {
       this.#logFailure("containers", error);
     } finally {
@@ -274,7 +285,8 @@ export class RunningDiagnosis {
   }
 
   #logFailure(what: string, error: unknown): void {
-    if (!this.#failedChecks.has(what)) this.#dependencies.log.debug("not diagnosed", { what, problem: messageOf(error) });
+    if (!this.#failedChecks.has(what))
+      this.#dependencies.log.debug("not diagnosed", { what, problem: messageOf(error) });
     this.#failedChecks.add(what);
   }
 }

@@ -135,7 +135,9 @@ export class RunningCertificates {
       this.#loop.request();
     else this.#logProblems();
     const elapsedMs = systemClock.monotonic() - startedAt;
-    this.#cancel = systemClock.schedule(Math.max(POLL_INTERVAL_MS, SCAN_INTERVAL_FACTOR * elapsedMs), () => this.#poll());
+    this.#cancel = systemClock.schedule(Math.max(POLL_INTERVAL_MS, SCAN_INTERVAL_FACTOR * elapsedMs), () =>
+      this.#poll(),
+    );
   }
 
   #scan() {

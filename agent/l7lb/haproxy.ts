@@ -33,7 +33,11 @@ export function createHaproxyHost(
         await run(["systemctl", "enable", unit]);
         const { status, said: output } = await run(["systemctl", "restart", unit]);
         if (status === 0) return;
-        throw new NetError("unavailable", { tried: `start ${unit}`, said: output, remedy: `run \`systemctl status ${unit}\`` });
+        throw new NetError("unavailable", {
+          tried: `start ${unit}`,
+          said: output,
+          remedy: `run \`systemctl status ${unit}\``,
+        });
       }
       const { config, masterSocket } = environment;
       const master = `${masterSocket},mode,600`;
@@ -59,7 +63,11 @@ export async function disableUnit(unit: string): Promise<void> {
   if (!(await hasUnit(unit))) return;
   const { status, said: output } = await run(["systemctl", "disable", "--now", unit]);
   if (status === 0) return;
-  throw new NetError("unavailable", { tried: `disable ${unit}`, said: output, remedy: `run \`systemctl status ${unit}\`` });
+  throw new NetError("unavailable", {
+    tried: `disable ${unit}`,
+    said: output,
+    remedy: `run \`systemctl status ${unit}\``,
+  });
 }
 
 async function hasUnit(unit: string): Promise<boolean> {

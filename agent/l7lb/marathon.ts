@@ -20,7 +20,13 @@ export interface MarathonDependencies {
  * Starts watching Marathon's applications. Requests use the Mesos credentials. Returns undefined if `l7_marathon` is
  * empty. Throws a NetError `invalid` if a URL is invalid.
  */
-export function startMarathonClient({ config, files, log, onChange, onApps }: MarathonDependencies): Marathon | undefined {
+export function startMarathonClient({
+  config,
+  files,
+  log,
+  onChange,
+  onApps,
+}: MarathonDependencies): Marathon | undefined {
   const urls = parseMarathonUrls(config.l7_marathon);
   if (urls.length === 0) return undefined;
   const caller = createMesosCaller(config, files, systemClock);

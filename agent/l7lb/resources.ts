@@ -2,7 +2,7 @@ import { existsSync, readdirSync, rmdirSync, rmSync } from "node:fs";
 import type { Host } from "../../host/cleanup/host.ts";
 import { type ManagedResource, removeUnused } from "../../host/cleanup/resource.ts";
 import { type Config, SCHEMA } from "../../host/config.ts";
-import { type ProcessId, identifyProcess, terminateProcesses } from "../../host/process.ts";
+import { identifyProcess, type ProcessId, terminateProcesses } from "../../host/process.ts";
 import { NetError } from "../../lib/error.ts";
 import type { Log } from "../../lib/log.ts";
 import { readText } from "../../lib/text-file.ts";

@@ -112,7 +112,12 @@ export class RunningL7 implements L7State {
         this.#startLabelPool(statistics);
         const { certificateStore } = this.#certificates;
         const reservedNames = [labelPoolName(config), ADMIN_ROUTER];
-        this.#documents = new RunningDocuments({ ...dependencies, certificateStore, reservedNames, onChange: () => this.#publish() });
+        this.#documents = new RunningDocuments({
+          ...dependencies,
+          certificateStore,
+          reservedNames,
+          onChange: () => this.#publish(),
+        });
       }
       this.#updateAcmeHostnames();
     });
@@ -244,7 +249,7 @@ function buildSharedPorts(
     http: config.l7_http_port,
     https: config.l7_https_port,
     application: config.l7_application_port,
-    reservedNames: statistics === undefined ? [] : [statistics.port],
+    reservedPorts: statistics === undefined ? [] : [statistics.port],
     tls: { list, revision, ...(clientAuthorities !== undefined && { clientAuthorities }) },
   };
 }

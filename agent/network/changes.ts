@@ -103,7 +103,9 @@ export class NetworkChanges {
       const remedy = `see \`dcos-net network inspect ${name}\``;
       throw new NetError("already-exists", { tried, said: "the network already exists", remedy });
     }
-    const nodes = [...registry.records.values()].filter(({ allocationRequest }) => allocationRequest.allocateSubnet).length;
+    const nodes = [...registry.records.values()].filter(
+      ({ allocationRequest }) => allocationRequest.allocateSubnet,
+    ).length;
     // An update of a network whose removal is pending cancels the removal.
     const base = network.overlays.some((overlay) => overlay.name === name) || !exists ? network : registry.network;
     const spec = planOverlay({

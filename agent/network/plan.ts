@@ -1,6 +1,7 @@
 import type { NetworkRequest } from "../../api/networks.ts";
 import type { OverlaySpec } from "../../cluster/definition/kinds/overlay.ts";
 import {
+  addressBits,
   type Family,
   formatPrefix,
   isNetwork,
@@ -8,7 +9,6 @@ import {
   overlaps,
   type Prefix,
   tryParsePrefix,
-  addressBits,
 } from "../../lib/address.ts";
 import { NetError } from "../../lib/error.ts";
 import type { OverlayRange } from "../../overlay/cluster.ts";
@@ -86,7 +86,10 @@ function planRange(input: PlanInput, family: Family, before: OverlayRange | unde
     (text === undefined ? before?.subnet : parseSubnet(text, family, tried)) ??
     chooseSubnet(input, family, length ?? DEFAULT_NODE_PREFIX[family], nodeBits);
   // A small range is divided more finely, down to the smallest usable node subnet.
-  const prefixLength = Math.min(addressBits(family) - 3, Math.max(DEFAULT_NODE_PREFIX[family], subnet.length + nodeBits));
+  const prefixLength = Math.min(
+    addressBits(family) - 3,
+    Math.max(DEFAULT_NODE_PREFIX[family], subnet.length + nodeBits),
+  );
   const range = { subnet, nodeLength: length ?? before?.nodeLength ?? prefixLength };
   checkRange(input, range);
   return range;

@@ -198,7 +198,10 @@ export class RunningOverlay implements RunningFeature {
   #handleFailure(error: unknown, retryMs: number): void {
     this.#failure = messageOf(error);
     this.#problem = summarizeError(error);
-    this.#dependencies.log.error("overlay not as it should be", { problem: this.#failure, retryMs: Math.round(retryMs) });
+    this.#dependencies.log.error("overlay not as it should be", {
+      problem: this.#failure,
+      retryMs: Math.round(retryMs),
+    });
     this.#dependencies.notifyStateChanged();
     const cluster = this.#dependencies.source.current()?.cluster;
     if (cluster !== undefined) this.#dependencies.source.recordPass({ cluster, failure: this.#failure });

@@ -1,5 +1,5 @@
 import type { ClusterSource } from "../../cluster/source.ts";
-import { type ProcessId, identifyProcess } from "../../host/process.ts";
+import { identifyProcess, type ProcessId } from "../../host/process.ts";
 import { buildSettingsStatus } from "../../host/settings-status.ts";
 import { type AgentStatus, writeStatus } from "../../host/status-file.ts";
 import type { Cancel } from "../../lib/clock.ts";

@@ -91,10 +91,7 @@ const NODE_CONDITION: Readonly<Record<NodeState, Condition>> = {
   unknown: "unknown",
 };
 
-function nodeAttentionItem(
-  { id, name, state, problem }: ListedNode,
-  tasks: number,
-): AttentionItem | undefined {
+function nodeAttentionItem({ id, name, state, problem }: ListedNode, tasks: number): AttentionItem | undefined {
   if (state === "alive" && problem === undefined) return undefined;
   const text = problem ?? (tasks === 0 ? state : `${state}, with ${formatCount(tasks, "task")}`);
   return {

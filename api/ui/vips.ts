@@ -155,9 +155,7 @@ function assessVip(rows: readonly VipRow[], vips: VipReport): readonly [Conditio
   if (rows.some(({ service }) => service.backends.every(({ weight }) => weight === 0)))
     return ["failing", members.every(isUnhealthy) ? "all backends unhealthy" : "no available backends"];
   if (found === "differs") return ["degraded", "kernel out of sync"];
-  const unnamed = rows.some(
-    ({ vip, service }) => vip.host.kind === "name" && !vips.isNamed(vip.host.name, service.ip),
-  );
+  const unnamed = rows.some(({ vip, service }) => vip.host.kind === "name" && !vips.isNamed(vip.host.name, service.ip));
   if (unnamed) return ["degraded", "not in DNS"];
   if (rows.some(({ problems }) => problems.length > 0)) return ["degraded", "conflicting labels"];
   const unhealthy = new Set(members.filter(isUnhealthy).map(({ task }) => task)).size;

@@ -45,7 +45,8 @@ export function queryAgentPages<P extends { readonly next?: string }, T>(
 function toCliError(error: unknown): unknown {
   if (!(error instanceof NetError)) return error;
   const { code, tried, said: reason, remedy } = error;
-  if (code === "invalid") return new UsageError(code, { tried, ...(reason && { said: reason }), ...(remedy && { remedy }) });
+  if (code === "invalid")
+    return new UsageError(code, { tried, ...(reason && { said: reason }), ...(remedy && { remedy }) });
   if (classifyApiError(error) !== "unknown-path") return error;
   return new NetError("unsupported", {
     tried: "query this node's agent",

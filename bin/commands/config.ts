@@ -1,5 +1,5 @@
 import type { Command } from "commander";
-import { isKey, KEYS, type Key, SCHEMA, suggestKey, environmentVariable } from "../../host/config.ts";
+import { environmentVariable, isKey, KEYS, type Key, SCHEMA, suggestKey } from "../../host/config.ts";
 import { readEffectiveSettings } from "../../host/effective-settings.ts";
 import { show, table } from "../../host/output.ts";
 import { RELOAD_CLASSES } from "../../host/settings/reload.ts";

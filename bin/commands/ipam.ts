@@ -232,7 +232,11 @@ function isValid(lease: HeldLease, valid: readonly Owner[]): boolean {
 
 function readValidAttachments(path: string): Owner[] {
   const invalidFileError = (reason: string) =>
-    new NetError("invalid", { tried: `read valid attachments from ${path}`, said: reason, remedy: "see `ipam gc --help`" });
+    new NetError("invalid", {
+      tried: `read valid attachments from ${path}`,
+      said: reason,
+      remedy: "see `ipam gc --help`",
+    });
   const text = readTextFile(path);
   if (text === undefined) throw invalidFileError("the file does not exist");
   try {

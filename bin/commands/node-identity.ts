@@ -74,5 +74,9 @@ function resolveNode(selector: string, { nodes }: SecretReport): string {
 
 function parsePublicKey(text: string): string {
   const remedy = "copy the command from the output of `dcos-net status` on that node";
-  return validate(publicKeySchema, text, (reason) => new NetError("invalid", { tried: "read the key", said: reason, remedy }));
+  return validate(
+    publicKeySchema,
+    text,
+    (reason) => new NetError("invalid", { tried: "read the key", said: reason, remedy }),
+  );
 }

@@ -35,7 +35,10 @@ export function addStatus(program: Command, app: App): void {
       // Check disk space and file descriptors here, because an agent that has run out of either cannot write its status
       // file.
       const open = agent && readDescriptorUsage(agent.process.pid);
-      const host = { unwritableDirectories: findUnwritableDirectories([directory]), ...(open && { descriptors: open }) };
+      const host = {
+        unwritableDirectories: findUnwritableDirectories([directory]),
+        ...(open && { descriptors: open }),
+      };
       const { isReady: _, ...health } = assessHealth(agent, directory, Date.now(), { host });
       const beside = [...new Set(app.kernel.links().flatMap(({ name }) => foreignNetworkOf(name) ?? []))];
       show(app.out, json, { ...health, agent, beside }, (output) => formatStatus(output, Date.now()));

@@ -1,7 +1,7 @@
 import { closeSync, existsSync, mkdirSync, openSync } from "node:fs";
 import { dirname } from "node:path";
 import { DEFAULT_CONFIG_FILE } from "../../host/config.ts";
-import { isAlive, type ProcessId, identifyProcess } from "../../host/process.ts";
+import { identifyProcess, isAlive, type ProcessId } from "../../host/process.ts";
 import { runProgram } from "../../host/run-program.ts";
 import { executable } from "../../host/self.ts";
 import { NetError } from "../../lib/error.ts";
@@ -103,7 +103,11 @@ async function hasUnit(): Promise<boolean> {
 async function systemctl(verb: string, unit: string): Promise<void> {
   const { status, said: reason } = await run(verb, unit);
   if (status === 0) return;
-  throw new NetError("unavailable", { tried: `${verb} ${unit}`, said: reason, remedy: `see: systemctl status ${unit}` });
+  throw new NetError("unavailable", {
+    tried: `${verb} ${unit}`,
+    said: reason,
+    remedy: `see: systemctl status ${unit}`,
+  });
 }
 
 async function run(verb: string, unit: string) {

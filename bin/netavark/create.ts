@@ -26,7 +26,8 @@ const PODMAN_NETWORK_DIR = "/etc/containers/networks";
  */
 export async function createNetwork(app: App, config: Config, request: PodmanNetwork): Promise<PodmanNetwork> {
   checkOptions(request);
-  const overlay = overlayNameOption(request) ?? (readOverlayConfig(app.files, config.cni_dir, request.name) && request.name);
+  const overlay =
+    overlayNameOption(request) ?? (readOverlayConfig(app.files, config.cni_dir, request.name) && request.name);
   const network =
     overlay === undefined
       ? buildLocalNetwork(app, config, request)
@@ -65,7 +66,11 @@ function buildOverlayNetwork({ files }: App, config: Config, request: PodmanNetw
   const cni = readOverlayConfig(files, config.cni_dir, overlay);
   if (cni === undefined) {
     const reason = "this host has no such overlay";
-    throw new NetError("not-found", { tried, said: reason, remedy: "run `dcos-net overlay show` to list the overlays" });
+    throw new NetError("not-found", {
+      tried,
+      said: reason,
+      remedy: "run `dcos-net overlay show` to list the overlays",
+    });
   }
   const subnets = toPodmanSubnets(cni);
   const isOutsideOverlay = ({ subnet }: PodmanSubnet): boolean => subnets.every((own) => own.subnet !== subnet);

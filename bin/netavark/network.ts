@@ -1,4 +1,4 @@
-import { asText, type ConfigObject, readList, optional, parseObject } from "../../cni/config.ts";
+import { asText, type ConfigObject, optional, parseObject, readList } from "../../cni/config.ts";
 import { asRangeSet } from "../../cni/request.ts";
 import { formatIp, formatPrefix, networkPrefix, offsetIp, type Prefix, parsePrefix } from "../../lib/address.ts";
 import { NetError } from "../../lib/error.ts";

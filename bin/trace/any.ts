@@ -37,7 +37,12 @@ export async function fetchTraceContext(app: App, options: ApiOptions): Promise<
 }
 
 /** Traces the path to a node, a task or an external destination. */
-export async function traceAny(app: App, options: ApiOptions, origin: TraceOrigin, wanted: Destination): Promise<Hop[]> {
+export async function traceAny(
+  app: App,
+  options: ApiOptions,
+  origin: TraceOrigin,
+  wanted: Destination,
+): Promise<Hop[]> {
   const known = await fetchTraceContext(app, options);
   const tasks = await queryAgentPages<TaskPage, TaskEntry>(app, options, "/v1/tasks", {}, (page) => page.tasks);
   const found = await resolveDestination(app, options, { wanted, known, tasks, origin });

@@ -199,7 +199,11 @@ export class ClusterDefinition implements DefinitionReader {
   }
 
   #writeValue<T>(kind: RecordKind<T>, key: string, value: T, version: number): void {
-    validate(kind.schema, value, (reason) => new NetError("invalid", { tried: describeWrite(kind.name, key), said: reason }));
+    validate(
+      kind.schema,
+      value,
+      (reason) => new NetError("invalid", { tried: describeWrite(kind.name, key), said: reason }),
+    );
     this.#write({ kind: kind.name, key, rank: kind.rank?.(value, version) ?? [], version, value });
   }
 
@@ -207,7 +211,9 @@ export class ClusterDefinition implements DefinitionReader {
     const tried = describeWrite(fields.kind, fields.key);
     // The round trip through JSON gives this node exactly the value that its peers receive.
     const json = JSON.stringify({ ...fields, author: this.self });
-    const entry = encodeRecord(validateJson(recordSchema, json, (reason) => new NetError("invalid", { tried, said: reason })));
+    const entry = encodeRecord(
+      validateJson(recordSchema, json, (reason) => new NetError("invalid", { tried, said: reason })),
+    );
     const stored = this.#records.find(fields.kind, fields.key)?.record;
     if (stored !== undefined && compareRanks(fields.rank, stored.rank) < 0) {
       throw new NetError("conflict", { tried, said: `a record from node ${stored.author} takes precedence` });

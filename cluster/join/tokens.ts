@@ -121,7 +121,8 @@ export class JoinTokens {
     const bytes = this.#files.read(this.#path, MAX_FILE);
     if (bytes === undefined) return [];
     const remedy = `remove the file, then create new tokens: rm ${this.#path}`;
-    const invalid = (reason: string): NetError => new NetError("invalid", { tried: `read ${this.#path}`, said: reason, remedy });
+    const invalid = (reason: string): NetError =>
+      new NetError("invalid", { tried: `read ${this.#path}`, said: reason, remedy });
     return validateJson(tokenFile, bytes, invalid).tokens;
   }
 

@@ -163,7 +163,9 @@ export class Appointments {
     const path = storeUrlPath(this.#context.config.state_dir);
     const bytes = this.#context.files.read(path, MAX_URL_FILE_BYTES);
     try {
-      return bytes === undefined ? [] : validateJson(urlFileSchema, bytes, (reason) => unreadableDataError(path, reason));
+      return bytes === undefined
+        ? []
+        : validateJson(urlFileSchema, bytes, (reason) => unreadableDataError(path, reason));
     } catch {
       // The URL is fetched again, which replaces the damaged file.
       return [];

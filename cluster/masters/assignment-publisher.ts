@@ -3,7 +3,7 @@ import { type Tunnel, toAssignmentBody } from "../../overlay/leader/fact-body.ts
 import type { Publication } from "../../overlay/leader/leader.ts";
 import type { OverlayNetwork } from "../../overlay/leader/network.ts";
 import type { Assignment } from "../../overlay/leader/types.ts";
-import { nodeEpoch, type MastersContext, nodeFact } from "./context.ts";
+import { type MastersContext, nodeEpoch, nodeFact } from "./context.ts";
 
 /** Publishes a leader's assignments as facts. They stay published after the term, until a successor replaces them. */
 export class AssignmentPublisher {

@@ -7,7 +7,7 @@ import { withChanges } from "../../overlay/leader/stored.ts";
 import { allocationKind } from "../definition/kinds/allocation.ts";
 import { openUncheckedStore, storePath } from "../store.ts";
 import type { Appointments } from "./appointments.ts";
-import { nodeEpoch, findNodes, type MastersContext, nodeFact, publishers, type StoreContext } from "./context.ts";
+import { findNodes, type MastersContext, nodeEpoch, nodeFact, publishers, type StoreContext } from "./context.ts";
 import { recordAssignments } from "./recorder.ts";
 import { activeNetwork, allocationsFromDefinition, type StoredAllocations } from "./records.ts";
 

@@ -8,7 +8,7 @@ import { roleKind } from "../definition/kinds/leadership.ts";
 import { supportsDefinition } from "../definition/support.ts";
 import { validateStore } from "../store.ts";
 import { type Appointments, GET_STORE } from "./appointments.ts";
-import { nodeEpoch, findNodes, liveMasters, type MastersContext, nodeFact, nodeName, publishers } from "./context.ts";
+import { findNodes, liveMasters, type MastersContext, nodeEpoch, nodeFact, nodeName, publishers } from "./context.ts";
 import { FORGET, MOVE_STORE, PAUSE, PROMOTE, RENUMBER, STATUS } from "./methods.ts";
 import { recordAssignments } from "./recorder.ts";
 import { activeNetwork, findConflicts, heldAllocations, isReleased, storeRelease } from "./records.ts";
@@ -321,7 +321,11 @@ export class MasterCommands implements MasterOperations {
       if (this.#isStopped || clock.monotonic() >= deadline) {
         const problem = this.#candidacy.problem();
         const reason = problem === undefined ? pending : `${pending}: ${problem}`;
-        throw new NetError("timeout", { tried, said: reason, remedy: "check `dcos-net status`, and then repeat the command" });
+        throw new NetError("timeout", {
+          tried,
+          said: reason,
+          remedy: "check `dcos-net status`, and then repeat the command",
+        });
       }
       await this.#sleep();
     }

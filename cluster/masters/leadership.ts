@@ -12,7 +12,7 @@ import { ACTIVE_NETWORK_KEY, activeNetworkKind, allocationKind } from "../defini
 import { desiredNetwork, desiredTunnel } from "../desired-network.ts";
 import { underlayAddresses } from "../facts-cluster.ts";
 import type { AssignmentPublisher } from "./assignment-publisher.ts";
-import { nodeEpoch, type MastersContext, publishers } from "./context.ts";
+import { type MastersContext, nodeEpoch, publishers } from "./context.ts";
 import { recordAssignments } from "./recorder.ts";
 import {
   activeNetwork,

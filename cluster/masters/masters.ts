@@ -18,7 +18,7 @@ import { allocationRequestFor } from "../prepare.ts";
 import type { MasterReport } from "../source.ts";
 import { Appointments, storeUrlPath } from "./appointments.ts";
 import { AssignmentPublisher } from "./assignment-publisher.ts";
-import { openCheckedStore, archiveFileStore } from "./checked-store.ts";
+import { archiveFileStore, openCheckedStore } from "./checked-store.ts";
 import { MasterCommands } from "./commands.ts";
 import { liveMasters, type MastersContext, nodeName } from "./context.ts";
 import { Leadership } from "./leadership.ts";
@@ -221,7 +221,9 @@ export class Masters implements MasterControl {
     const competingLeader = this.#leadership?.competingLeader();
     const appointment = this.#appointments.current();
     if (competingLeader === undefined || appointment === undefined) return false;
-    const isContested = liveMasters(member).some(({ key, body }) => key === competingLeader && supportsDefinition(body));
+    const isContested = liveMasters(member).some(
+      ({ key, body }) => key === competingLeader && supportsDefinition(body),
+    );
     if (isContested && appointment.store === "file") return false;
     await definition.replicate();
     return true;

@@ -6,7 +6,7 @@ import { serializeNetwork } from "../../overlay/leader/stored.ts";
 import { ACTIVE_NETWORK_KEY, activeNetworkKind, allocationKind } from "../definition/kinds/allocation.ts";
 import { supportsDefinition } from "../definition/support.ts";
 import { recordsFromAssignments } from "../remembered.ts";
-import { nodeEpoch, type MastersContext, nodeFact, publishers } from "./context.ts";
+import { type MastersContext, nodeEpoch, nodeFact, publishers } from "./context.ts";
 import { activeNetwork, findConflicts, heldAllocations, storeAllocation, storeRelease } from "./records.ts";
 
 type Context = Pick<MastersContext, "member" | "definition">;

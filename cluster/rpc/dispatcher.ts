@@ -26,7 +26,8 @@ export class RpcDispatcher implements Rpc {
   }
 
   handle<Request, Response>(method: RpcMethod<Request, Response>, handler: MethodHandler<Request, Response>) {
-    const invalid = (reason: string) => new NetError("invalid", { tried: `read the ${method.name} request`, said: reason });
+    const invalid = (reason: string) =>
+      new NetError("invalid", { tried: `read the ${method.name} request`, said: reason });
     const validating = (request: unknown, caller: string) =>
       handler(validate(method.request, request, invalid), caller);
     this.#handlers.set(method.name, validating);

@@ -149,7 +149,9 @@ export class LegacyRpc {
           const answer = this.#requestHandler(question);
           if (answer === undefined) return wire.end();
           const agreement = new KeyAgreement();
-          connection.send(Buffer.from(JSON.stringify({ key: agreement.publicKey, sealed: agreement.seal(answer, key) })));
+          connection.send(
+            Buffer.from(JSON.stringify({ key: agreement.publicKey, sealed: agreement.seal(answer, key) })),
+          );
         } catch (error) {
           log.warn("member not answered", { address: host, problem: messageOf(error) });
           wire.end();

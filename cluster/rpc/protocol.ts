@@ -71,7 +71,11 @@ export function encodeMessage(message: object, tried: string): string {
 }
 
 export function encodeFailure(error: unknown, operation: string): string {
-  const { code, tried, said: reason, remedy } =
-    error instanceof NetError ? error : new NetError("internal", { tried: operation, said: messageOf(error) });
+  const {
+    code,
+    tried,
+    said: reason,
+    remedy,
+  } = error instanceof NetError ? error : new NetError("internal", { tried: operation, said: messageOf(error) });
   return JSON.stringify({ error: { code, tried, said: reason, remedy } });
 }

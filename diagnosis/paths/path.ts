@@ -134,7 +134,10 @@ export class Path {
       lost: this.#smallOutcomes.filter((replied) => !replied).length,
       ...(this.#delay !== undefined && { delayMs: this.#delay }),
       ...(this.#lostInRow >= OUTAGE_THRESHOLD && { silentMs: now - (this.#silentSince ?? now) }),
-      ...(this.#lastPeerProbe && { lastProbeAgeMs: now - this.#lastPeerProbe.at, clockMs: this.#lastPeerProbe.clockMs }),
+      ...(this.#lastPeerProbe && {
+        lastProbeAgeMs: now - this.#lastPeerProbe.at,
+        clockMs: this.#lastPeerProbe.clockMs,
+      }),
       ...(full && { full }),
     };
   }

@@ -1,4 +1,4 @@
-import { keyOfTask, taskRef, type Task } from "../task.ts";
+import { keyOfTask, type Task, taskRef } from "../task.ts";
 import { sameTask, type TaskDelta } from "./source.ts";
 
 /** A task definition that another file overrides. */

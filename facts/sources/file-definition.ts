@@ -1,5 +1,4 @@
 import {
-  readField,
   integer,
   ipText,
   list,
@@ -7,6 +6,7 @@ import {
   object,
   oneOf,
   type Parser,
+  readField,
   ShapeError,
   text,
   textRecord,

@@ -214,7 +214,11 @@ class FileSource implements Source {
   }
 
   #invalidFileError(location: string, reason: string, remedy: string): NetError {
-    return new NetError("invalid", { tried: `read task definitions in ${this.#pathOf(location)}`, said: reason, remedy });
+    return new NetError("invalid", {
+      tried: `read task definitions in ${this.#pathOf(location)}`,
+      said: reason,
+      remedy,
+    });
   }
 
   #report(): void {

@@ -143,7 +143,8 @@ export class MesosAgentSource implements Source {
     const { random, hasMasterStream } = this.#options;
     // The fastest response best reflects the cost; slower ones include scheduling delays.
     const quick = pollFactor * Math.min(pollMs, ...this.#responseTimes);
-    const gap = hasMasterStream === undefined || hasMasterStream() ? pollMs : Math.min(pollMs, Math.max(minPollMs, quick));
+    const gap =
+      hasMasterStream === undefined || hasMasterStream() ? pollMs : Math.min(pollMs, Math.max(minPollMs, quick));
     return gap * (0.9 + random() / 5);
   }
 

@@ -1,9 +1,9 @@
 import { formatIp, tryParseIp } from "../../lib/address.ts";
 import { messageOf, NetError } from "../../lib/error.ts";
 import { asRecord } from "../../lib/object.ts";
-import { type Observer, taskRef, type Task, taskKey } from "../task.ts";
+import { type Observer, type Task, taskKey, taskRef } from "../task.ts";
 import { deriveTask, statusTimestamp } from "../task-mesos.ts";
-import { readId, asList, readMember, stringOrUndefined } from "../task-mesos-json.ts";
+import { asList, readId, readMember, stringOrUndefined } from "../task-mesos-json.ts";
 import { type MesosTask, readTask } from "../task-mesos-read.ts";
 import { taskShape } from "../task-shape.ts";
 import type { TaskDelta, TaskEnd } from "./source.ts";

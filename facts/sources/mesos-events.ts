@@ -1,7 +1,7 @@
 import type { Cancel, Clock } from "../../lib/clock.ts";
 import { asRecord } from "../../lib/object.ts";
 import { taskKey } from "../task.ts";
-import { readId, type JsonObject, asList, readMember, stringOrUndefined } from "../task-mesos-json.ts";
+import { asList, type JsonObject, readId, readMember, stringOrUndefined } from "../task-mesos-json.ts";
 import { readTask, updateTask } from "../task-mesos-read.ts";
 import { type MesosCluster, readAgent, readFramework, readTasks } from "./mesos-cluster.ts";
 

@@ -123,7 +123,12 @@ export async function sendRequest(
     if (error instanceof NetError) throw error;
     const reason = timeout.signal.aborted ? messageOf(timeout.signal.reason) : fetchErrorMessage(error);
     const remedy = REMEDIES[errorCode(error) ?? ""];
-    throw new NetError("unavailable", { tried: `${method} ${url}`, said: reason, cause: error, ...(remedy && { remedy }) });
+    throw new NetError("unavailable", {
+      tried: `${method} ${url}`,
+      said: reason,
+      cause: error,
+      ...(remedy && { remedy }),
+    });
   } finally {
     cancel();
   }

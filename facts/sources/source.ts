@@ -1,6 +1,6 @@
 import type { NetError } from "../../lib/error.ts";
 import type { LeadingMaster } from "../fact.ts";
-import { taskRef, type Task, type TaskRef } from "../task.ts";
+import { type Task, type TaskRef, taskRef } from "../task.ts";
 
 /** Changes to a set of tasks. */
 export interface TaskDelta {

@@ -29,7 +29,11 @@ export function requireClusterKey(key: string, tried: string): Key {
   const reason = isKey(key)
     ? `${key} is a per-node setting, so you must change it in each node's configuration file`
     : `unknown setting ${JSON.stringify(key)}${suggestKey(key)}`;
-  throw new NetError("invalid", { tried, said: reason, remedy: `the cluster-wide settings are ${CLUSTER_KEYS.join(", ")}` });
+  throw new NetError("invalid", {
+    tried,
+    said: reason,
+    remedy: `the cluster-wide settings are ${CLUSTER_KEYS.join(", ")}`,
+  });
 }
 
 /** Returns true if the node's file, environment or command line sets the key. */

@@ -1,4 +1,4 @@
-import { ipBytes, tryParsePrefix, addressBits } from "../../lib/address.ts";
+import { addressBits, ipBytes, tryParsePrefix } from "../../lib/address.ts";
 import { expression, NESTED, REG_1, REG32_FIRST, u32, type Write } from "./expression.ts";
 import { IFNAME_BYTES, parseIfname } from "./fields.ts";
 import { compileLoads, countRegisters, NETWORK_PROTOCOL, type Selector, takeSelectors, takeWords } from "./selector.ts";

@@ -77,8 +77,10 @@ class IpvsDataplane implements Dataplane {
     const created = [...this.#applySysctls(), ...inherited];
     created.push(...this.#addresses.prepare(unique(own.map(({ key }) => key.ip))));
     created.push(...this.#firewall.prepare(this.#addresses.all()));
-    const { missingFeatures } = this.#firewall;
-    return missingFeatures === undefined ? { created } : { created, missingFeatures: [`masquerading: ${missingFeatures}`] };
+    const { unavailableReason } = this.#firewall;
+    return unavailableReason === undefined
+      ? { created }
+      : { created, missingFeatures: [`masquerading: ${unavailableReason}`] };
   }
 
   read(): Service[] {

@@ -64,7 +64,9 @@ export class LargeServices {
     if (patch === undefined || totals === undefined || !writePatch(maps, patch, totals)) return undefined;
     this.#known.set(name, patch.after);
     return {
-      orphansConnections: subtractBackends(patch.removed, patch.added).some((backend) => totals.get(backendName(backend)) !== 0n),
+      orphansConnections: subtractBackends(patch.removed, patch.added).some(
+        (backend) => totals.get(backendName(backend)) !== 0n,
+      ),
     };
   }
 }

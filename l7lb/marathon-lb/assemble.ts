@@ -9,7 +9,7 @@ export interface SharedPorts {
   /** Routes by the `X-Marathon-App-Id` header. */
   readonly application: number;
   /** Other reserved ports, such as the statistics port. */
-  readonly taken: readonly number[];
+  readonly reservedPorts: readonly number[];
   /** If undefined, the HTTPS port is disabled. */
   readonly tls: FrontendTls | undefined;
 }
@@ -42,7 +42,9 @@ export function assemble(services: readonly Service[], shared: SharedPorts): Ass
   const frontends: Frontend[] = [];
   let fallback: Service | undefined;
   const holders = new Map<number, { readonly name: string; readonly address: string }[]>();
-  const reservedPorts = [shared.http, shared.https, shared.application, ...shared.taken].filter((port) => port !== 0);
+  const reservedPorts = [shared.http, shared.https, shared.application, ...shared.reservedPorts].filter(
+    (port) => port !== 0,
+  );
   for (const port of reservedPorts) holders.set(port, [{ name: "the load balancer itself", address: "" }]);
   const reportPortConflict = (service: Service, holder: string): void => {
     const problem = `service port ${service.frontend?.port} is already used by ${holder}`;

@@ -84,7 +84,10 @@ export function networkFromBody({ epoch, vtep, overlays }: AssignmentBody): Lead
   };
 }
 
-function buildOverlayAssignment(overlay: Overlay, { subnets, allocationRequest, refused }: Assignment): OverlayAssignment {
+function buildOverlayAssignment(
+  overlay: Overlay,
+  { subnets, allocationRequest, refused }: Assignment,
+): OverlayAssignment {
   const { name, v4, v6, isolated, enabled } = overlay;
   const held = subnets.get(name);
   const refusal = refused.find((each) => each.overlay === name);

@@ -1,4 +1,12 @@
-import { type Family, formatPrefix, type Ip, networkPrefix, type Prefix, prefixSize, addressBits } from "../../lib/address.ts";
+import {
+  addressBits,
+  type Family,
+  formatPrefix,
+  type Ip,
+  networkPrefix,
+  type Prefix,
+  prefixSize,
+} from "../../lib/address.ts";
 import type { Overlay } from "../cluster.ts";
 import { blockCount, overlayRange } from "../subnet.ts";
 import { countTaken, isTaken, lowestFree, release, type TakenNumbers, take } from "./interval.ts";

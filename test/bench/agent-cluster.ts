@@ -176,7 +176,12 @@ function assignmentsFor(nodes: readonly Machine[]): Statement[] {
   const network = parseOverlayNetwork({ ...DEFAULT_NETWORK, vtep_subnet: VTEP_SUBNET });
   const draft = createDraft(buildRegistry(network, []));
   for (const { id, address } of nodes) {
-    const node = { id, address: parseIp(address), address6: undefined, allocationRequest: defaultAllocationRequest("agent") };
+    const node = {
+      id,
+      address: parseIp(address),
+      address6: undefined,
+      allocationRequest: defaultAllocationRequest("agent"),
+    };
     register(draft, node, () => undefined);
   }
   return nodes.flatMap(({ id }): Statement[] => {

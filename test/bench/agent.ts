@@ -25,7 +25,8 @@ export const AGENT: Benchmark = {
   async run(runs) {
     const referenceError = checkPrograms("etcd") ?? (await buildGoProgram(FLANNELD)) ?? (await buildGoProgram(COREDNS));
     if (referenceError !== undefined) console.log(`skipping flanneld and CoreDNS: ${referenceError}`);
-    const sides: Spec["runs"][] = referenceError === undefined ? ["overlay", "names", "reference"] : ["overlay", "names"];
+    const sides: Spec["runs"][] =
+      referenceError === undefined ? ["overlay", "names", "reference"] : ["overlay", "names"];
     const [overlay = [], names = [], baselines] = await measure(1000, sides, new Array(runs).fill(RUN));
     const compare = (name: string, unit: string, figure: Figure): Measurement => {
       const line = { name, unit, dcosNet: sampleOf(names, figure) };

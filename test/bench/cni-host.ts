@@ -5,8 +5,8 @@ import { RELAY_SOCKET } from "../../cni/relay/wire.ts";
 import { eventually } from "../support/lab.ts";
 import { HANG_MS } from "../support/wait.ts";
 import { hostSpec, runTool, serve } from "./host.ts";
-import { memoryOf, startSingleAgent } from "./single-agent.ts";
 import type { Step } from "./plugins.ts";
+import { memoryOf, startSingleAgent } from "./single-agent.ts";
 
 // The host process for cni.ts (see host.ts). Runs plugins for the network namespaces c0, c1 and so on.
 

@@ -6,7 +6,7 @@ import type { Reply, Request, Spec } from "./cni-host.ts";
 import { Host } from "./host.ts";
 import { type Benchmark, type Measurement, summarize } from "./measurement.ts";
 import { measureAlternately } from "./paired.ts";
-import { chainOf, type NetworkOptions, DCOS_NET_PLUGINS, REFERENCE } from "./plugins.ts";
+import { chainOf, DCOS_NET_PLUGINS, type NetworkOptions, REFERENCE } from "./plugins.ts";
 
 /** The row label and budget ratio for each CNI command. The budget applies only with a running agent. */
 type Lines = Readonly<Record<"add" | "del", readonly [name: string, ratio: number]>>;
@@ -55,7 +55,11 @@ function whyNot(): string | undefined {
 }
 
 async function compare(options: NetworkOptions, request: Request, runs: number, lines: Lines): Promise<Measurement[]> {
-  const hosts = [hostOf(relayedPlugins(), options, EXECUTABLE), hostOf(DCOS_NET_PLUGINS, options), hostOf(REFERENCE, options)];
+  const hosts = [
+    hostOf(relayedPlugins(), options, EXECUTABLE),
+    hostOf(DCOS_NET_PLUGINS, options),
+    hostOf(REFERENCE, options),
+  ];
   const reference = `bridge + host-local${options.hostPort === undefined ? "" : ", then portmap"}`;
   try {
     const [served = [], direct = [], others = []] = await measureAlternately(

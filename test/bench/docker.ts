@@ -38,7 +38,11 @@ function benchmark(name: string, engine: DockerEngine, missing: () => string | u
         return [
           await compare(node, runs, `IPv4, ${engine.name}`, "closed", "plain"),
           await compare(node, runs, `IPv4+6, ${engine.name}`, "dcos", "plain6"),
-          { name: `Agent startup to first response, ${engine.name}`, dcosNet: summarize(started), budget: { max: 200 } },
+          {
+            name: `Agent startup to first response, ${engine.name}`,
+            dcosNet: summarize(started),
+            budget: { max: 200 },
+          },
         ];
       } finally {
         await node.stop();
@@ -47,7 +51,13 @@ function benchmark(name: string, engine: DockerEngine, missing: () => string | u
   };
 }
 
-async function compare(node: DockerNode, runs: number, what: string, dcosNet: string, baseline: string): Promise<Compared> {
+async function compare(
+  node: DockerNode,
+  runs: number,
+  what: string,
+  dcosNet: string,
+  baseline: string,
+): Promise<Compared> {
   const times = await paired(
     runs,
     () => containerTime(node, dcosNet),

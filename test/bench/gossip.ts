@@ -41,7 +41,12 @@ function cluster(seed: number, loss: number, nodes: number, tasks: number): Worl
     );
   }
   const elapsed = world.runUntil(() => hasConverged(world), 120_000, 50);
-  report(`${nodes} nodes: initial convergence (seed ${seed})`, seconds(elapsed ?? Number.NaN), "", elapsed !== undefined);
+  report(
+    `${nodes} nodes: initial convergence (seed ${seed})`,
+    seconds(elapsed ?? Number.NaN),
+    "",
+    elapsed !== undefined,
+  );
   world.run(10_000);
   return world;
 }
@@ -75,7 +80,12 @@ function spread(world: World, changes = CHANGES): void {
     all.push(world.now - start);
     world.run(2_000);
   }
-  report(`${changes} changes, 1 % loss: propagation to 99 %`, formatTimes(p99Times), "≤ 1 s", Math.max(...p99Times) <= 1_000);
+  report(
+    `${changes} changes, 1 % loss: propagation to 99 %`,
+    formatTimes(p99Times),
+    "≤ 1 s",
+    Math.max(...p99Times) <= 1_000,
+  );
   report(
     `${changes} changes, 1 % loss: propagation to all nodes`,
     formatTimes(all),

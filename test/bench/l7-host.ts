@@ -38,7 +38,8 @@ const NOTHING: Reply = { delays: [], requests: 0, failures: 0, workers: 0, megab
 const { marathonLb } = hostSpec<Spec>();
 
 await serve<Request, Reply>(async (request) => {
-  if (request.what === "deploys") return request.side === "dcosNet" ? dcosNet(request.replaced) : baseline(request.replaced);
+  if (request.what === "deploys")
+    return request.side === "dcosNet" ? dcosNet(request.replaced) : baseline(request.replaced);
   return request.what === "change" ? change(request) : throughput(request.seconds);
 });
 
@@ -95,7 +96,8 @@ async function change({ apps, tasks, changes }: Extract<Request, { what: "change
   const balancer = new L7Balancer();
   const target = byFacts(balancer);
   for (let app = 0; app < apps; app++) {
-    for (let task = 0; task < tasks; task++) target.reportTask(`app${app}`, `app${app}.${task}`, 10_000 + task, "running");
+    for (let task = 0; task < tasks; task++)
+      target.reportTask(`app${app}`, `app${app}.${task}`, 10_000 + task, "running");
   }
   await balancer.start();
   const [pool] = balancer.pools;

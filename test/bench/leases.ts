@@ -26,7 +26,11 @@ export const LEASES: Benchmark = {
   run: async (runs) => {
     const directory = mkdtempSync(join(tmpdir(), "dcos-net-bench-"));
     try {
-      const { dcosNet, baseline } = await paired(runs, dcosNetAllocator(fill(directory, "dcosNet")), baselineAllocator(fill(directory, "baseline")));
+      const { dcosNet, baseline } = await paired(
+        runs,
+        dcosNetAllocator(fill(directory, "dcosNet")),
+        baselineAllocator(fill(directory, "baseline")),
+      );
       return [
         {
           name: `Address allocation with ${HELD} leases`,

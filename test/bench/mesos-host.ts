@@ -115,7 +115,8 @@ async function until(task: string, state: "there" | "gone"): Promise<number> {
 async function balanced(before: number): Promise<number> {
   const startedAt = performance.now();
   while (nftables.generation() === before) {
-    if (performance.now() - startedAt > LIMIT_MS) throw new Error("timed out waiting for a virtual IP update in nftables");
+    if (performance.now() - startedAt > LIMIT_MS)
+      throw new Error("timed out waiting for a virtual IP update in nftables");
     await Bun.sleep(POLL_INTERVAL_MS);
   }
   return performance.now() - startedAt;

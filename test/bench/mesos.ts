@@ -20,7 +20,8 @@ export const MESOS: Benchmark = {
   },
   run: async (runs) => {
     const all: Measurement[] = [];
-    for (const taskSource of ["both", "agent", "master"] as const) all.push(...(await measure(taskSource, TASKS, runs)));
+    for (const taskSource of ["both", "agent", "master"] as const)
+      all.push(...(await measure(taskSource, TASKS, runs)));
     return [...all, ...(await measure("both", MANY_TASKS, runs))];
   },
 };

@@ -81,7 +81,9 @@ async function openNode(name: string) {
   ]);
   const serverCommand = [process.execPath, ECHO_PROGRAM, "serve", SERVER.address, String(SERVER.port)];
   const server = behind.enter(() => Bun.spawn(serverCommand, { stdio: ["pipe", "pipe", "inherit"] }));
-  const client = node.enter(() => Bun.spawn([process.execPath, ECHO_PROGRAM, "client"], { stdio: ["pipe", "pipe", "inherit"] }));
+  const client = node.enter(() =>
+    Bun.spawn([process.execPath, ECHO_PROGRAM, "client"], { stdio: ["pipe", "pipe", "inherit"] }),
+  );
   cleanups.push(() => {
     server.kill();
     client.kill();

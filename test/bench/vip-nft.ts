@@ -58,7 +58,11 @@ async function measureLatency(runs: number, both: Both): Promise<Measurement[]> 
   const measurements: Measurement[] = [];
   for (const what of ["connects", "requests"] as const) {
     for (const { nodeKind, reference, ratio } of references) {
-      const times = await both(runs, { do: "runClient", what, nodeKind: "dcosNet" }, { do: "runClient", what, nodeKind });
+      const times = await both(
+        runs,
+        { do: "runClient", what, nodeKind: "dcosNet" },
+        { do: "runClient", what, nodeKind },
+      );
       const name = `nftables: ${what.slice(0, -1)} latency vs. ${reference}`;
       measurements.push({ name, unit: "µs", reference, ...times, budget: { ratio } });
     }

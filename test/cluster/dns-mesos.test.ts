@@ -3,7 +3,7 @@ import { fileURLToPath } from "node:url";
 import { expect } from "chai";
 import { ClusterLab } from "../support/cluster-lab.ts";
 import { printsLogsOfFailures } from "../support/failure-logs.ts";
-import { eventuallyEquals, describeLab, eventually, sweepLabs } from "../support/lab.ts";
+import { describeLab, eventually, eventuallyEquals, sweepLabs } from "../support/lab.ts";
 import { HANG_MS, REPLY_SECONDS, TEST_LIMIT_MS } from "../support/wait.ts";
 
 const STATE_SERVER = fileURLToPath(new URL("../support/mesos-state-server.ts", import.meta.url));

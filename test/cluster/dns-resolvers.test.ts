@@ -6,7 +6,7 @@ import { stopStandby } from "../../host/standby.ts";
 import { linuxFiles } from "../../kernel/file.ts";
 import { ClusterLab } from "../support/cluster-lab.ts";
 import { printsLogsOfFailures } from "../support/failure-logs.ts";
-import { eventuallyEquals, describeLab, eventually, sweepLabs } from "../support/lab.ts";
+import { describeLab, eventually, eventuallyEquals, sweepLabs } from "../support/lab.ts";
 import { HANG_MS, REPLY_SECONDS, TEST_LIMIT_MS } from "../support/wait.ts";
 
 const ZONE = "lab.containerip.dcos.thisdcos.directory";

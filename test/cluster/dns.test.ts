@@ -3,7 +3,7 @@ import { expect } from "chai";
 import { NOTRACK_TABLE } from "../../dns/notrack.ts";
 import { ClusterLab } from "../support/cluster-lab.ts";
 import { printsLogsOfFailures } from "../support/failure-logs.ts";
-import { eventuallyEquals, describeLab, eventually, sweepLabs } from "../support/lab.ts";
+import { describeLab, eventually, eventuallyEquals, sweepLabs } from "../support/lab.ts";
 import { HANG_MS, PROBE_SECONDS, REPLY_SECONDS, TEST_LIMIT_MS } from "../support/wait.ts";
 
 const DIRECTORY = "thisdcos.directory";

@@ -2,7 +2,7 @@ import { existsSync, readdirSync, readFileSync } from "node:fs";
 import { expect } from "chai";
 import { ClusterLab } from "../support/cluster-lab.ts";
 import { printsLogsOfFailures } from "../support/failure-logs.ts";
-import { eventuallyEquals, describeLab, eventually, sweepLabs } from "../support/lab.ts";
+import { describeLab, eventually, eventuallyEquals, sweepLabs } from "../support/lab.ts";
 import { HANG_MS, TEST_LIMIT_MS } from "../support/wait.ts";
 
 const LABELS = ["--label", "HAPROXY_GROUP=external", "--label", "HAPROXY_0_VHOST=*"];
@@ -84,6 +84,7 @@ describeLab("layer 7 load balancers on three hosts", function () {
     await deploy("shop2", 3);
     await eventuallyEquals(HANG_MS, () => servers(POOL), "shop1,shop2");
     await lab.labs.ok("lab", "stop", "--name", "shop1");
-    for (const balancer of ["10.77.0.2", "10.77.0.3", POOL]) await eventuallyEquals(HANG_MS, () => servers(balancer), "shop2");
+    for (const balancer of ["10.77.0.2", "10.77.0.3", POOL])
+      await eventuallyEquals(HANG_MS, () => servers(balancer), "shop2");
   });
 });

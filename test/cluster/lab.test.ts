@@ -2,10 +2,10 @@ import { closeSync, existsSync, openSync, readdirSync, readFileSync, writeFileSy
 import { join } from "node:path";
 import { expect } from "chai";
 import type { PeerView } from "../../bin/overlay-view.ts";
-import { findMajorityNetns, isAlive, listProcessesIn, identifyProcess } from "../../host/process.ts";
+import { findMajorityNetns, identifyProcess, isAlive, listProcessesIn } from "../../host/process.ts";
 import type { LabStatus } from "../../lab/status.ts";
 import { printsLogsOfFailures } from "../support/failure-logs.ts";
-import { eventuallyEquals, describeLab, eventually, Labs, mountsWith, sweepLabs } from "../support/lab.ts";
+import { describeLab, eventually, eventuallyEquals, Labs, mountsWith, sweepLabs } from "../support/lab.ts";
 import { HANG_MS, PROBE_SECONDS, REPLY_SECONDS, TEST_LIMIT_MS } from "../support/wait.ts";
 
 /** Prints a host's overlay state with standard tools, omitting numbers that the kernel reassigns. */
@@ -366,7 +366,17 @@ describeLab("labs", function () {
         ["open2", "2", "open"],
       ] as const) {
         const placementArguments = ["--lab", lab, "--node", node, "--name", name, "--overlay", overlay];
-        await labs.ok("lab", "run", ...placementArguments, "--", "dcos-net", "lab", "serve", "--text", `${lab} ${name}`);
+        await labs.ok(
+          "lab",
+          "run",
+          ...placementArguments,
+          "--",
+          "dcos-net",
+          "lab",
+          "serve",
+          "--text",
+          `${lab} ${name}`,
+        );
       }
       const request = (from: string, url: string, ...timeoutOptions: string[]) =>
         labs.run("lab", "exec", "--lab", lab, "--name", from, "--", "dcos-net", "lab", "fetch", url, ...timeoutOptions);
@@ -380,7 +390,10 @@ describeLab("labs", function () {
       const open = ["http://9.1.1.2/", "http://[fd01:c::1:0:0:2]/", "http://9.1.0.2/"];
       for (const url of unreachableUrls) expect((await answered("dark1", url)).stdout).to.include(`${lab} dark2\n`);
       for (const url of open) expect((await answered("open2", url)).stdout).to.include(`${lab} open`);
-      await Promise.all([...unreachableUrls.map((url) => refused("open1", url)), ...open.map((url) => refused("dark1", url))]);
+      await Promise.all([
+        ...unreachableUrls.map((url) => refused("open1", url)),
+        ...open.map((url) => refused("dark1", url)),
+      ]);
     }
     await labs.ok("lab", "down", "--lab", "one");
     const left = [

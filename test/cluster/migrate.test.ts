@@ -181,7 +181,8 @@ describePeer("migrating a live DC/OS cluster", NEEDS, function () {
       machine.must([`${PLUGINS}/mesos-cni-port-mapper`], { env: { CNI_COMMAND: verb, ...env }, stdin });
     await call("ADD");
     await run(host, "ip netns exec ucr busybox httpd -p 80 -h /etc");
-    const request = () => cluster.machine(other).run(["busybox", "wget", "-qO-", `http://${host.address}:31080/hostname`]);
+    const request = () =>
+      cluster.machine(other).run(["busybox", "wget", "-qO-", `http://${host.address}:31080/hostname`]);
     await eventually(HANG_MS, request, ({ code }) => code === 0);
     await run(host, `ip netns exec ucr ping -c 1 -W ${REPLY_SECONDS} ${other.address}`);
     await expectTraffic();

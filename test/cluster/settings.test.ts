@@ -4,7 +4,7 @@ import type { NetworkEntry } from "../../api/networks.ts";
 import { readStatus } from "../../host/status-file.ts";
 import { linuxFiles } from "../../kernel/file.ts";
 import { printsLogsOfFailures } from "../support/failure-logs.ts";
-import { eventuallyEquals, describeLab, eventually, sweepLabs } from "../support/lab.ts";
+import { describeLab, eventually, eventuallyEquals, sweepLabs } from "../support/lab.ts";
 import { IS_FULL } from "../support/level.ts";
 import { VIP_SUFFIX, VipLab } from "../support/vip-lab.ts";
 import { expectServed } from "../support/vip-load-assertions.ts";
@@ -131,7 +131,11 @@ describeLab("settings and networks in a running cluster", function () {
     for (const host of lab.hosts) {
       const objects = `ip link; ip rule; ip -6 rule; ip route show table all; nft list ruleset; ls ${cluster.path(host, "cni")}`;
       const pattern = `\\bred\\b|${subnet.replace("0.0/16", "")}|fd01:e:`;
-      await eventuallyEquals(HANG_MS, () => cluster.onHost(host, "sh", "-c", `(${objects}) | grep -E '${pattern}' || true`), "");
+      await eventuallyEquals(
+        HANG_MS,
+        () => cluster.onHost(host, "sh", "-c", `(${objects}) | grep -E '${pattern}' || true`),
+        "",
+      );
     }
   });
 

@@ -3,7 +3,7 @@ import { NO_RESPONSE_TIMEOUT_MS } from "../../cluster/initial-sync.ts";
 import { computePreferredAddress } from "../../l4lb/address.ts";
 import { parseIp } from "../../lib/address.ts";
 import { printsLogsOfFailures } from "../support/failure-logs.ts";
-import { eventuallyEquals, describeLab, eventually, sweepLabs } from "../support/lab.ts";
+import { describeLab, eventually, eventuallyEquals, sweepLabs } from "../support/lab.ts";
 import { VIP_SUFFIX, type VipContainer, VipLab } from "../support/vip-lab.ts";
 import { expectServed } from "../support/vip-load-assertions.ts";
 import { HANG_MS, REPLY_MS, TEST_LIMIT_MS } from "../support/wait.ts";
@@ -211,7 +211,8 @@ describeLab("virtual IPs in a cluster of three hosts", function () {
 
   /** Waits until the hosts agree on the addresses of the names, and returns them. */
   async function agreedOn(labels: readonly string[], hosts: readonly number[]): Promise<(string | undefined)[]> {
-    const probe = () => Promise.all(hosts.map((host) => Promise.all(labels.map((label) => lab.addressOf(host, label)))));
+    const probe = () =>
+      Promise.all(hosts.map((host) => Promise.all(labels.map((label) => lab.addressOf(host, label)))));
     const answers = await eventually(HANG_MS, probe, (all) => {
       return all.every((answer) => !answer.includes(undefined) && Bun.deepEquals(answer, all[0]));
     });

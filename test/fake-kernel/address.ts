@@ -74,7 +74,8 @@ export function deleteAddress(link: FakeLink, wanted: Prefix): void {
   if (wanted.ip.family === 6 && !hasIpv6(link)) throw new KernelRefusal("ENXIO");
   const found = addressesOf(link).find(({ address }) => equalPrefix(address, wanted));
   if (found === undefined) throw new KernelRefusal("EADDRNOTAVAIL", "Address not found");
-  const secondaries = found.secondary || wanted.ip.family === 6 ? [] : addressesInSameSubnet(link, wanted).filter((x) => x !== found);
+  const secondaries =
+    found.secondary || wanted.ip.family === 6 ? [] : addressesInSameSubnet(link, wanted).filter((x) => x !== found);
   take(found);
   if (link.stack.sysctl.isOn("ipv4", link.name, "promote_secondaries")) promote(link, secondaries[0]);
   else for (const promoted of secondaries) take(promoted);

@@ -1,5 +1,6 @@
 import type { Route } from "../../kernel/kernel.ts";
 import {
+  addressBits,
   contains,
   equalIp,
   equalPrefix,
@@ -7,7 +8,6 @@ import {
   isNetwork,
   networkPrefix,
   type Prefix,
-  addressBits,
 } from "../../lib/address.ts";
 import { hasIpv6, isBroadcast, isLocal } from "./local.ts";
 import { KernelRefusal } from "./refusal.ts";

@@ -142,7 +142,8 @@ describe("gossip fuzzing", function () {
           const sent = corruption === undefined ? frames : corruption(frames);
           const received: Uint8Array[] = [];
           refuses(() => {
-            for (let at = 0; at < sent.length; at += size) received.push(...acceptor.receive(sent.slice(at, at + size)));
+            for (let at = 0; at < sent.length; at += size)
+              received.push(...acceptor.receive(sent.slice(at, at + size)));
           });
           const expected = contents.slice(0, received.length).map((content) => Buffer.from(content).toString("hex"));
           expect(received.map((content) => Buffer.from(content).toString("hex"))).to.deep.equal(expected);

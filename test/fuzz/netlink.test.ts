@@ -12,8 +12,8 @@ import { decodeRule } from "../../kernel/rule.ts";
 import { decodeVlans } from "../../kernel/vlan.ts";
 import { fromHex } from "../../lib/bytes.ts";
 import { NetError } from "../../lib/error.ts";
-import type { IpvsRecordings } from "../golden/ipvs-cases.ts";
 import type { Replies } from "../golden/dump-requests.ts";
+import type { IpvsRecordings } from "../golden/ipvs-cases.ts";
 import { TEST_LIMIT_MS } from "../support/wait.ts";
 
 const SECONDS = Number(process.env["FUZZ_SECONDS"] ?? "0");

@@ -38,7 +38,9 @@ const attributes = fc.letrec<{ node: Uint8Array }>((tie) => ({
       .array(
         fc.record({ type: fc.integer({ min: 0, max: 20 }), payload: tie("node"), lie: fc.constantFrom(0, 0, 0, 1, 9) }),
       )
-      .map((list) => Uint8Array.from(list.flatMap(({ type, payload, lie: lengthError }) => encoded(type, payload, lengthError)))),
+      .map((list) =>
+        Uint8Array.from(list.flatMap(({ type, payload, lie: lengthError }) => encoded(type, payload, lengthError))),
+      ),
   ),
 })).node;
 

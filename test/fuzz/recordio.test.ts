@@ -50,7 +50,9 @@ describe("RecordIO fuzzing", () => {
         const cut = read(new RecordDecoder(LIMIT), pieces(bytes, offsets));
         if (whole.error !== undefined) expect(whole.error).to.be.instanceOf(NetError);
         expect(String(cut.error)).to.equal(String(whole.error));
-        expect(cut.records.map((record) => record.toHex())).to.deep.equal(whole.records.map((record) => record.toHex()));
+        expect(cut.records.map((record) => record.toHex())).to.deep.equal(
+          whole.records.map((record) => record.toHex()),
+        );
         expect(whole.records.every((record) => record.length <= LIMIT)).to.equal(true);
       }),
       { numRuns: 5_000 },

@@ -72,7 +72,10 @@ export class QemuHost extends Host {
   }
 
   async #nextReply(): Promise<string> {
-    const timer = setTimeout(() => this.#socket.destroy(new Error("the virtual machine is not responding")), REPLY_LIMIT_MS);
+    const timer = setTimeout(
+      () => this.#socket.destroy(new Error("the virtual machine is not responding")),
+      REPLY_LIMIT_MS,
+    );
     try {
       const { done, value } = await this.#replies.next();
       if (done) throw new Error(`the virtual machine has stopped:\n${this.readConsole()}`);

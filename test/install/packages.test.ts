@@ -24,7 +24,8 @@ const START_AGENT = `
   done`;
 const LIMIT_MS = 600_000;
 /** Paths that dpkg, ldconfig and the test itself write to. */
-const UNRELATED_PATHS = "^/(var/lib/dpkg|var/cache/ldconfig|var/log/[a-z]+[.]log|etc/ld.so.cache|proc|sys|run|root|tmp)(/| )";
+const UNRELATED_PATHS =
+  "^/(var/lib/dpkg|var/cache/ldconfig|var/log/[a-z]+[.]log|etc/ld.so.cache|proc|sys|run|root|tmp)(/| )";
 
 /** Lists the files, network objects and dcos-net processes of a host. */
 async function stateOf(root: BareRoot): Promise<ReadonlySet<string>> {

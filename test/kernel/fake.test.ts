@@ -114,7 +114,7 @@ describe("fake kernel", () => {
     });
 
     it("treats an unknown nft object as a test bug, not a kernel error", () => {
-      expect(() => openFake().nftables.run(["add counter ip t c"])).to.throw("knows no add counter");
+      expect(() => openFake().nftables.run(["add counter ip t c"])).to.throw("does not support add counter");
     });
   });
 });

@@ -17,7 +17,14 @@ import { addHostEnd } from "../support/cni-host.ts";
 import { fakeClock } from "../support/fake-clock.ts";
 import { needsRoot } from "../support/needs-root.ts";
 import { PROBE_MS } from "../support/wait.ts";
-import { requestTcp, type FirewallNetwork, openFirewallNetwork, ruleset, serve, udpClient } from "./firewall-network.ts";
+import {
+  type FirewallNetwork,
+  openFirewallNetwork,
+  requestTcp,
+  ruleset,
+  serve,
+  udpClient,
+} from "./firewall-network.ts";
 
 const DEADLINE_MS = 2000;
 const DAMAGE = [

@@ -14,10 +14,10 @@ import { eventuallyEquals } from "../support/lab.ts";
 import { needsRoot } from "../support/needs-root.ts";
 import { HANG_MS, PROBE_MS, REPLY_MS, retrySync } from "../support/wait.ts";
 import {
-  requestTcp,
-  requestUdp,
   type FirewallNetwork,
   openFirewallNetwork,
+  requestTcp,
+  requestUdp,
   ruleset,
   serve,
   udpClient,

@@ -5,7 +5,14 @@ import type { Kernel } from "../../kernel/kernel.ts";
 import { type CallInput, callPlugin, errorOf } from "../support/cni-host.ts";
 import { needsRoot } from "../support/needs-root.ts";
 import { PROBE_MS } from "../support/wait.ts";
-import { requestTcp, requestUdp, type FirewallNetwork, openFirewallNetwork, ruleset, serve } from "./firewall-network.ts";
+import {
+  type FirewallNetwork,
+  openFirewallNetwork,
+  requestTcp,
+  requestUdp,
+  ruleset,
+  serve,
+} from "./firewall-network.ts";
 
 /** Runs the plugins in-process in a host namespace with bridge `br0` (see firewall-network.ts). */
 describe("port mapping plugins on the real kernel", () => {

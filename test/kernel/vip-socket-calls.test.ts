@@ -45,7 +45,10 @@ function ownCgroup(): string {
 }
 
 /** Starts a loopback server that sends its name to each client. */
-async function startGreetingServer(name: string, host = "127.0.0.1"): Promise<{ readonly port: number; readonly server: Server }> {
+async function startGreetingServer(
+  name: string,
+  host = "127.0.0.1",
+): Promise<{ readonly port: number; readonly server: Server }> {
   const server = createServer((socket) => {
     socket.on("error", () => undefined);
     socket.write(name);

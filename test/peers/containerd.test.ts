@@ -55,8 +55,20 @@ async function openNerdctl(plugins: string, conflist: string): Promise<Runtime> 
       const ports = PORT_MAPPINGS.flatMap(({ hostPort, containerPort, protocol }) =>
         ["", "[::]:"].map((at) => `--publish=${at}${hostPort}:${containerPort}/${protocol}`),
       );
-      const placementArguments = ["--network=peer", `--cgroup-parent=/${machine.cgroup}`, ...(isPublished ? ports : [])];
-      await nerdctl("run", "--detach", `--name=${name}`, ...placementArguments, "--rootfs", rootfs, ...nameServer(name));
+      const placementArguments = [
+        "--network=peer",
+        `--cgroup-parent=/${machine.cgroup}`,
+        ...(isPublished ? ports : []),
+      ];
+      await nerdctl(
+        "run",
+        "--detach",
+        `--name=${name}`,
+        ...placementArguments,
+        "--rootfs",
+        rootfs,
+        ...nameServer(name),
+      );
       return inspect(name);
     },
     exec: ({ name }, argv) => nerdctl("exec", name, ...argv),

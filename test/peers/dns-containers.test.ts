@@ -5,7 +5,7 @@ import { EXECUTABLE, eventually } from "../support/lab.ts";
 import { ROOTFS_TAR, writeImage } from "../support/peer-image.ts";
 import { Machine, NODE } from "../support/peer-machine.ts";
 import { describePeer, PLUGINS } from "../support/peer-needs.ts";
-import { configurePodman, cniUnavailableReason } from "../support/peer-podman.ts";
+import { cniUnavailableReason, configurePodman } from "../support/peer-podman.ts";
 import { HANG_MS, PROBE_SECONDS } from "../support/wait.ts";
 
 /** The test machine's uplink already uses the first default DNS address. */

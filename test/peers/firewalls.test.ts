@@ -2,7 +2,7 @@ import { existsSync, readFileSync } from "node:fs";
 import { fileURLToPath } from "node:url";
 import { expect } from "chai";
 import type { LabStatus } from "../../lab/status.ts";
-import { eventuallyEquals, EXECUTABLE, eventually } from "../support/lab.ts";
+import { EXECUTABLE, eventually, eventuallyEquals } from "../support/lab.ts";
 import { Machine } from "../support/peer-machine.ts";
 import { describePeer, PLUGINS } from "../support/peer-needs.ts";
 import { HANG_MS, PROBE_SECONDS, REPLY_SECONDS, TEST_LIMIT_MS } from "../support/wait.ts";

@@ -70,7 +70,9 @@ describePeer("flannel on the same hosts", { programs: ["etcd", "curl", "iptables
     expect(await lab.onHost(1, "dcos-net", "status"))
       .to.match(/^other networks +flannel$/m)
       .and.include("0 of them repairs");
-    expect(await lab.onHost(1, "dcos-net", "trace", flannelAddresses.get(2) ?? "")).to.include("in a network managed by flannel");
+    expect(await lab.onHost(1, "dcos-net", "trace", flannelAddresses.get(2) ?? "")).to.include(
+      "in a network managed by flannel",
+    );
   });
 
   it("keeps its routes and rules when dcos-net is removed from a host", async () => {

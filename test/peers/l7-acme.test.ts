@@ -127,7 +127,8 @@ describe("ACME certificates", () => {
     await until(() => refusals().length > 0, logs);
     const certificateFacts = () => [...(nodes[0]?.member?.view.snapshot().certificates.values() ?? [])];
     await until(
-      () => certificateFacts().some(({ body }) => body.name === "no.example" && (body.refusal?.until ?? 0) > Date.now()),
+      () =>
+        certificateFacts().some(({ body }) => body.name === "no.example" && (body.refusal?.until ?? 0) > Date.now()),
       logs,
     );
     expect(refusals()).to.have.length(1);

@@ -158,7 +158,7 @@ function write(
     strict: false,
     addresses: [],
     definitionOf: () => undefined,
-    shared: () => ({ http: 80, https: 0, application: 9091, taken: [], tls: undefined }),
+    shared: () => ({ http: 80, https: 0, application: 9091, reservedPorts: [], tls: undefined }),
     certificate: (name) => (name === "cert.pem" ? `${environment.maps}/${name}` : undefined),
   });
   table.begin(view.snapshot());

@@ -1,6 +1,6 @@
 import { expect } from "chai";
 import type { L7Result } from "../support/l7-case.ts";
-import { OWN_CASE, findMismatch } from "../support/l7-handwritten-cases.ts";
+import { findMismatch, OWN_CASE } from "../support/l7-handwritten-cases.ts";
 import { HAPROXY, runL7Cases } from "../support/l7-run-cases.ts";
 import { describePeer } from "../support/peer-needs.ts";
 

@@ -44,7 +44,10 @@ for (const program of HAPROXIES) {
       expect(problems()).to.include("l7_templates");
       await balancer.leave();
       await balancer.start({ l7_haproxy: program, l7_templates: "on" });
-      await until(async () => (await markOf("good")) === "good.0" && (await request("refused")).status === 503, problems);
+      await until(
+        async () => (await markOf("good")) === "good.0" && (await request("refused")).status === 503,
+        problems,
+      );
       for (const app of ["section", "unknown"]) {
         expect([await (await request(app)).text(), await markOf(app)]).to.deep.equal([app, null]);
       }

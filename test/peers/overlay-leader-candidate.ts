@@ -37,7 +37,12 @@ const campaign = startCampaign({
 
 createInterface({ input: process.stdin }).on("line", (line) => {
   const [id = "", address = ""] = line.split(" ");
-  const fact = { id, address: parseIp(address), address6: undefined, allocationRequest: defaultAllocationRequest("agent") };
+  const fact = {
+    id,
+    address: parseIp(address),
+    address6: undefined,
+    allocationRequest: defaultAllocationRequest("agent"),
+  };
   nodes.set(id, fact);
   campaign.observe(fact);
 });

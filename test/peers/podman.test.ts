@@ -3,7 +3,7 @@ import { nameServer, ROOTFS_TAR, writeImage } from "../support/peer-image.ts";
 import { Machine } from "../support/peer-machine.ts";
 import { describePeer } from "../support/peer-needs.ts";
 import { networkCases } from "../support/peer-networks.ts";
-import { configurePodman, cniUnavailableReason } from "../support/peer-podman.ts";
+import { cniUnavailableReason, configurePodman } from "../support/peer-podman.ts";
 import { type Container, PORTS, type Runtime, runtimeCases } from "../support/peer-runtime.ts";
 
 const IMAGE = "localhost/peer:1";

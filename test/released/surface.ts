@@ -1,6 +1,6 @@
 import { readFileSync } from "node:fs";
 import { join } from "node:path";
-import { type PublicInterface, currentPublicInterface } from "../golden/public-interface.ts";
+import { currentPublicInterface, type PublicInterface } from "../golden/public-interface.ts";
 import { METRICS, RULES } from "../support/features.ts";
 
 const TREE = join(import.meta.dir, "../..");

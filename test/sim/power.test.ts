@@ -110,7 +110,10 @@ class Host {
 
   async #serveDocker(files: Files): Promise<never> {
     const problems: string[] = [];
-    const store = new DockerStore(files, `${STATE}/docker`, { ...silentLog, error: (text) => void problems.push(text) });
+    const store = new DockerStore(files, `${STATE}/docker`, {
+      ...silentLog,
+      error: (text) => void problems.push(text),
+    });
     expect(problems).to.deep.equal([]);
     const known = store.networks().map(({ id }) => id);
     expect(known).to.include.members([...this.#dockerNetworks]);

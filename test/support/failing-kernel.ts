@@ -40,7 +40,8 @@ function withFailurePerItem<T>(
 
 /** Wraps a kernel to inject failures into changes and dumps. Namespace and link state calls never fail. */
 export function failingKernel(kernel: Kernel, decide: Decide): Kernel {
-  const attempt: Kernel["attempt"] = (operations) => withFailurePerItem(decide, operations, (some) => kernel.attempt(some));
+  const attempt: Kernel["attempt"] = (operations) =>
+    withFailurePerItem(decide, operations, (some) => kernel.attempt(some));
   const overrides: Partial<Kernel> = {
     attempt,
     apply(operations) {

@@ -10,8 +10,8 @@ import { identifyProcess } from "../../host/process.ts";
 import { linuxFiles } from "../../kernel/file.ts";
 import { createJsonLog } from "../../lib/log.ts";
 import { nodeFact, taskFact } from "./facts.ts";
-import { sendRequest } from "./l7-request.ts";
 import type { L7Answer, L7Case, L7Result } from "./l7-case.ts";
+import { sendRequest } from "./l7-request.ts";
 import { localFacts, sourceOf } from "./l7-source.ts";
 import { until } from "./wait.ts";
 
@@ -87,7 +87,9 @@ async function runCase(each: L7Case, directory: string): Promise<L7Result> {
     const answers: (readonly L7Answer[])[] = [];
     for (const request of each.requests) {
       const found = await Promise.all(
-        Array.from({ length: 2 * maxCount }, () => sendRequest(request, (print) => certificates.get(print) ?? "unknown")),
+        Array.from({ length: 2 * maxCount }, () =>
+          sendRequest(request, (print) => certificates.get(print) ?? "unknown"),
+        ),
       );
       answers.push(found);
     }

@@ -22,7 +22,10 @@ const COMMON = new Set([
 ]);
 
 /** Sends one request on a new connection. `certificateOf` maps a certificate fingerprint to its file name. */
-export async function sendRequest(request: L7Request, certificateOf: (fingerprint: string) => string): Promise<L7Answer> {
+export async function sendRequest(
+  request: L7Request,
+  certificateOf: (fingerprint: string) => string,
+): Promise<L7Answer> {
   // A connection to a local address uses that address as its source.
   const host = request.from ?? "127.0.0.1";
   const { promise, resolve } = Promise.withResolvers<L7Answer>();

@@ -20,7 +20,10 @@ export async function insideNetwork(program: string, ...args: readonly string[])
   child.stdout.on("data", (chunk: Buffer) => stdoutChunks.push(chunk));
   child.stderr.on("data", (chunk: Buffer) => stderrChunks.push(chunk));
   const status = await new Promise((end) => child.once("close", end));
-  if (status !== 0) throw new Error(`${program} exited with status ${status}: ${Buffer.concat(stderrChunks)}${Buffer.concat(stdoutChunks)}`);
+  if (status !== 0)
+    throw new Error(
+      `${program} exited with status ${status}: ${Buffer.concat(stderrChunks)}${Buffer.concat(stdoutChunks)}`,
+    );
   return Buffer.concat(stdoutChunks).toString();
 }
 

@@ -98,7 +98,11 @@ async function takeDownAll(root: string): Promise<void> {
 }
 
 /** Polls until the result satisfies the predicate. After `limitMs`, throws with the last result. */
-export async function eventually<T>(limitMs: number, poll: () => Promise<T>, isExpected: (answer: T) => boolean): Promise<T> {
+export async function eventually<T>(
+  limitMs: number,
+  poll: () => Promise<T>,
+  isExpected: (answer: T) => boolean,
+): Promise<T> {
   const start = performance.now();
   for (;;) {
     const requestedAt = performance.now();

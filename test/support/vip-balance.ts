@@ -42,7 +42,10 @@ export function balanceCases(current: () => VipFixture): void {
     const responses = await peers.node.probe({ ...VIP, port: 8190 }, 300);
     const few = responses[THIRD] ?? 0;
     expect(few).to.be.lessThan(10);
-    expectShares({ [FIRST]: responses[FIRST] ?? 0, [SECOND]: responses[SECOND] ?? 0 }, { [FIRST]: 5 / 6, [SECOND]: 1 / 6 });
+    expectShares(
+      { [FIRST]: responses[FIRST] ?? 0, [SECOND]: responses[SECOND] ?? 0 },
+      { [FIRST]: 5 / 6, [SECOND]: 1 / 6 },
+    );
   });
 
   it("applies a weight change to new connections", async () => {

@@ -83,7 +83,11 @@ function reportOf({ served, synRetransmitCount, elapsedMs, connectMs }: Tally): 
 
 async function connect(targets: Readonly<Record<string, ListenAddress>>, count: number): Promise<void> {
   const all = Object.entries(targets).map(([name, endpoint]) => {
-    return { name, place: endpoint, tally: { served: 0, synRetransmitCount: 0, elapsedMs: 0, connectMs: [] } satisfies Tally };
+    return {
+      name,
+      place: endpoint,
+      tally: { served: 0, synRetransmitCount: 0, elapsedMs: 0, connectMs: [] } satisfies Tally,
+    };
   });
   for (const { place: endpoint } of all) await listening(endpoint);
   for (let round = 0; round < ROUNDS; round++) {

@@ -1,8 +1,8 @@
 import { expect } from "chai";
 import { planServices } from "../../l4lb/plan.ts";
 import type { Service } from "../../l4lb/service.ts";
-import { connectContinuously, type Load, sendContinuously } from "./vip-continuous-traffic.ts";
 import type { VipFixture } from "./vip-behaviour.ts";
+import { connectContinuously, type Load, sendContinuously } from "./vip-continuous-traffic.ts";
 import { ADDRESS, BACKEND_PORT } from "./vip-network.ts";
 import { service } from "./vip-services.ts";
 import { until } from "./wait.ts";
@@ -50,7 +50,9 @@ export function loadCases(current: () => VipFixture): void {
 
 /** Counts the requests that got no reply from a backend. */
 function unanswered(responses: Load["responses"]): number {
-  const others = Object.entries(responses).filter(([answer]) => ![FIRST, SECOND, THIRD].some((each) => each === answer));
+  const others = Object.entries(responses).filter(
+    ([answer]) => ![FIRST, SECOND, THIRD].some((each) => each === answer),
+  );
   return others.reduce((sum, [, count]) => sum + count, 0);
 }
 

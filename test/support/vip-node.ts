@@ -29,7 +29,10 @@ export class VipNode {
   settled = 0;
   #version = 1;
 
-  constructor(before: readonly FactChange[] = [], initialServices: readonly Parameters<MemoryDataplane["hold"]>[0][] = []) {
+  constructor(
+    before: readonly FactChange[] = [],
+    initialServices: readonly Parameters<MemoryDataplane["hold"]>[0][] = [],
+  ) {
     this.view.apply(before);
     for (const service of initialServices) this.dataplane.hold(service);
     this.dataplane.onChange = (what) => this.events.push(what);

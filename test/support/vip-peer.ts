@@ -70,7 +70,15 @@ function outcomeOf({ code = "" }: NodeJS.ErrnoException): string {
   return code === "ECONNRESET" || code === "EPIPE" || code === "ECONNABORTED" ? "closed" : code;
 }
 
-function dial({ address, port, localPort }: { address: string; port: number; localPort?: number | undefined }): Conversation {
+function dial({
+  address,
+  port,
+  localPort,
+}: {
+  address: string;
+  port: number;
+  localPort?: number | undefined;
+}): Conversation {
   const socket = connect({
     host: address,
     port,

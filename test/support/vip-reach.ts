@@ -94,7 +94,9 @@ export function reachCases(current: () => VipFixture): void {
     const ports = Array.from({ length: 60 }, (_, index) => 1000 + index);
     want(...ports.map((port) => service(`tcp 11.0.0.1:${port}`, [targets[port % 4] ?? ""])));
     for (const port of ports) {
-      expect(await peers.client.probe({ address: "11.0.0.1", port }, 1)).to.deep.equal({ [targets[port % 4] ?? ""]: 1 });
+      expect(await peers.client.probe({ address: "11.0.0.1", port }, 1)).to.deep.equal({
+        [targets[port % 4] ?? ""]: 1,
+      });
     }
   });
 

@@ -126,7 +126,9 @@ export function stateCases(current: () => VipFixture): void {
       ] as const) {
         for (const peer of [peers.node, peers.client, peers.job]) {
           const responses = await peer.probe({ address, port: 80 }, 4);
-          expect(ADDRESS[family].far, `${what}: ${JSON.stringify(responses)}`).to.include.members(Object.keys(responses));
+          expect(ADDRESS[family].far, `${what}: ${JSON.stringify(responses)}`).to.include.members(
+            Object.keys(responses),
+          );
         }
       }
     }

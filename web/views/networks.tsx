@@ -79,7 +79,11 @@ function ListBody({ answers }: ViewProps) {
   );
 }
 
-export const NETWORKS: View = { title: "Networks", subscriptions: () => [createSubscription("networks")], Body: ListBody };
+export const NETWORKS: View = {
+  title: "Networks",
+  subscriptions: () => [createSubscription("networks")],
+  Body: ListBody,
+};
 
 const networkNameParameter = ({ parts: [name = ""] }: Address): string => name;
 const watchNetwork = (address: Address) =>

@@ -163,4 +163,8 @@ function NodeSummary({ node, addresses, versions }: NodeView) {
   );
 }
 
-export const NODE: View = { title: "Node", subscriptions: (address) => [watchNode(address), watchTasks(address)], Body };
+export const NODE: View = {
+  title: "Node",
+  subscriptions: (address) => [watchNode(address), watchTasks(address)],
+  Body,
+};

@@ -58,7 +58,8 @@ function HealthSummary({ problems, attentionItems, leader, updatedAt }: Overview
   const countProblems = (severity: Problem["severity"]): number =>
     problems.filter((problem) => problem.severity === severity).length;
   const [failing, degraded] = [countProblems("failing"), countProblems("degraded")];
-  const attentionText = attentionItems.length === 1 ? "1 item needs attention" : `${attentionItems.length} items need attention`;
+  const attentionText =
+    attentionItems.length === 1 ? "1 item needs attention" : `${attentionItems.length} items need attention`;
   const condition = failing > 0 ? "failing" : degraded + attentionItems.length > 0 ? "degraded" : "ok";
   const counts = [failing > 0 ? `${failing} failing` : "", degraded > 0 ? `${degraded} degraded` : ""].filter(Boolean);
   return (

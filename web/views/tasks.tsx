@@ -31,7 +31,11 @@ const COLUMNS: readonly Column<TaskRow>[] = [
   {
     head: "Addresses",
     cell: ({ addresses }) =>
-      addresses.length === 0 ? <span class="none">host network</span> : <TruncatedList texts={addresses} maxItems={2} />,
+      addresses.length === 0 ? (
+        <span class="none">host network</span>
+      ) : (
+        <TruncatedList texts={addresses} maxItems={2} />
+      ),
     kind: "code",
     meaning: "The container addresses reported by the runtime. A task without addresses uses the host network.",
     command: ({ addresses: [address], name }) =>

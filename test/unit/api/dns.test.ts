@@ -12,9 +12,11 @@ describe("DNS routes", () => {
       { host, ip: "9.0.1.1" },
       { host, ip: "fd01:b::6" },
     ];
-    for (const queriedName of [host, `${host.toUpperCase()}.`]) expect(listHostEntries(dns, queriedName)).to.deep.equal(both);
+    for (const queriedName of [host, `${host.toUpperCase()}.`])
+      expect(listHostEntries(dns, queriedName)).to.deep.equal(both);
     expect(listHostEntries(dns, `app.marathon.containerip.dcos.thisdcos.global`).map(({ ip }) => ip)).to.have.length(2);
-    for (const queriedName of ["nothing.spartan", "www.example.org"]) expect(listHostEntries(dns, queriedName)).to.deep.equal([]);
+    for (const queriedName of ["nothing.spartan", "www.example.org"])
+      expect(listHostEntries(dns, queriedName)).to.deep.equal([]);
     expect(() => listHostEntries(dns, "a..b"))
       .to.throw("is not a valid DNS name")
       .with.property("code", "invalid");

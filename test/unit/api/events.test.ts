@@ -107,7 +107,9 @@ describe("event streams", () => {
     const { facts } = sample.state;
     const counting = { ...sample.state, facts: () => facts() };
     events = new Events({ state: counting, clock, onIdle: () => {} });
-    all = [{ method: "GET", path: "/x", isWatchable: true, answer: () => ({ status: 200, body: { asked: ++callCount } }) }];
+    all = [
+      { method: "GET", path: "/x", isWatchable: true, answer: () => ({ status: 200, body: { asked: ++callCount } }) },
+    ];
     const readers = Array.from({ length: 10 }, () => open("/x"));
     const reads = readers.map((reader) => reader.read());
     await clock.advance(1);

@@ -142,7 +142,9 @@ describe("the HTTP API on a loopback port", () => {
 
   it("matches one path segment as the name and counts all names under one route", async () => {
     sample.dns = dnsState().dns;
-    expect((await sendRequest("/v1/hosts/ready%2Espartan")).text).to.equal('[{"host":"ready.spartan","ip":"127.0.0.1"}]');
+    expect((await sendRequest("/v1/hosts/ready%2Espartan")).text).to.equal(
+      '[{"host":"ready.spartan","ip":"127.0.0.1"}]',
+    );
     expect((await sendRequest("/v1/hosts/a/b")).status).to.equal(404);
     expect((await sendRequest("/v1/hosts/")).status).to.equal(404);
     expect((await sendRequest("/v1/hosts/a..b")).status).to.equal(400);
@@ -320,7 +322,8 @@ describe("the HTTP API on a loopback port", () => {
       requestCount += 1;
       return stored;
     };
-    const forget = () => sendRequest("/v1/nodes/forget", { method: "POST", headers: JSON_TYPE, body: '{"nodes": ["n9"]}' });
+    const forget = () =>
+      sendRequest("/v1/nodes/forget", { method: "POST", headers: JSON_TYPE, body: '{"nodes": ["n9"]}' });
     const answers = Array.from({ length: 64 }, forget);
     while (requestCount < 64) await Bun.sleep(5);
     expect(await sendRequest("/v1/version")).to.have.property("status", 429);

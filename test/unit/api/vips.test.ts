@@ -22,7 +22,11 @@ async function request(vipNode: VipNode, query = "") {
 
 describe("GET /v1/vips", () => {
   it("returns the DC/OS format plus weights, tasks and kernel state", async () => {
-    const vipNode = await node(task(1, "/app:80"), task(2, "/app:80", { health: "unhealthy" }), task(3, "10.1.2.3:443"));
+    const vipNode = await node(
+      task(1, "/app:80"),
+      task(2, "/app:80", { health: "unhealthy" }),
+      task(3, "10.1.2.3:443"),
+    );
     expect(await request(vipNode)).to.deep.equal([
       {
         vip: "10.1.2.3:443",

@@ -23,7 +23,8 @@ describe("subnet selection for sample networks", () => {
     cniDir,
     kernel: { routes: () => routes.map(([dst, dev]) => ({ dst: parsePrefix(dst), dev })) },
   });
-  const free = (name: string, ...routes: readonly RouteText[]) => formatPrefix(findFreeSubnet(name, hostWithRoutes(...routes)));
+  const free = (name: string, ...routes: readonly RouteText[]) =>
+    formatPrefix(findFreeSubnet(name, hostWithRoutes(...routes)));
 
   it("gives similar long names distinct bridges, and keeps an existing network's truncated bridge", () => {
     const [front, back, truncated] = ["shop-production-front", "shop-production-back", "cni-shop-produc"];

@@ -54,7 +54,9 @@ describe("the node ID", () => {
   async function member(name: string, seeds: readonly string[] = []): Promise<string> {
     const address = `127.0.0.1:${await freePort()}`;
     const node = new GossipNode({ name, address, seeds, clock: systemClock, random, emit: () => {} });
-    running.push(await startTransport({ node, listen: address, keys, clock: systemClock, log: silentLog, randomBytes }));
+    running.push(
+      await startTransport({ node, listen: address, keys, clock: systemClock, log: silentLog, randomBytes }),
+    );
     if (seeds.length > 0) await eventually(HANG_MS, async () => node.hasCaughtUp, Boolean);
     return address;
   }

@@ -77,7 +77,11 @@ describe("node address selection", () => {
       { do: "address.add", address: { dev: "br0", address: parsePrefix("10.0.0.1/24") } },
     ]);
     expect(await refusal("", kernel)).to.not.equal("none");
-    const routed = await selectOwnAddresses(kernel, { advertise: "", peerAddresses: ["10.0.0.2"] }, async () => "10.0.0.1");
+    const routed = await selectOwnAddresses(
+      kernel,
+      { advertise: "", peerAddresses: ["10.0.0.2"] },
+      async () => "10.0.0.1",
+    );
     expect(routed.address).to.deep.equal(parseIp("10.0.0.1"));
   });
 

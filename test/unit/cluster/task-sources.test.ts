@@ -5,7 +5,7 @@ import { type TaskAuthority, TaskSources } from "../../../cluster/task-sources.t
 import { changesFromGossip, type GossipedValue } from "../../../facts/gossiped.ts";
 import { Publisher } from "../../../facts/publisher.ts";
 import type { Source, SourceAuthority, SourceSink, TaskEnd } from "../../../facts/sources/source.ts";
-import { keyOfTask, taskRef, type Task, taskKey } from "../../../facts/task.ts";
+import { keyOfTask, type Task, taskKey, taskRef } from "../../../facts/task.ts";
 import { FactView } from "../../../facts/view.ts";
 import type { Log } from "../../../lib/log.ts";
 import { nodeFact, sampleTask } from "../../support/facts.ts";
@@ -132,7 +132,10 @@ const one = fc.nat(1000);
 const step = fc.oneof(
   { weight: 4, arbitrary: fc.record({ do: fc.constant("change" as const), task: fc.nat(5), ends: fc.boolean() }) },
   { weight: 6, arbitrary: fc.record({ do: fc.constant("observe" as const), observer: one, age: fc.nat(3) }) },
-  { weight: 12, arbitrary: fc.record({ do: fc.constant("deliver" as const), from: one, to: one, maxCount: fc.nat(4) }) },
+  {
+    weight: 12,
+    arbitrary: fc.record({ do: fc.constant("deliver" as const), from: one, to: one, maxCount: fc.nat(4) }),
+  },
   { weight: 2, arbitrary: fc.record({ do: fc.constant("wait" as const), ms: fc.nat(70_000) }) },
   { weight: 1, arbitrary: fc.record({ do: fc.constant("reach" as const), node: one, isBack: fc.boolean() }) },
   { weight: 1, arbitrary: fc.record({ do: fc.constant("break" as const), observer: one, isMended: fc.boolean() }) },

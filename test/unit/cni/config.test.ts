@@ -14,10 +14,10 @@ import {
   type ConfigObject,
   child,
   field,
-  readList,
   optional,
   parseConfig,
   parseObject,
+  readList,
   required,
 } from "../../../cni/config.ts";
 import { formatIp, formatPrefix } from "../../../lib/address.ts";

@@ -291,7 +291,12 @@ describe("a result round trip through another version", () => {
   it("loses only mtu, socketPath and pciID of interfaces from 0.3.0 to 1.0.0", () => {
     const plain = result.map((created) => ({
       ...created,
-      interfaces: created.interfaces.map((one) => ({ ...one, mtu: undefined, socketPath: undefined, pciID: undefined })),
+      interfaces: created.interfaces.map((one) => ({
+        ...one,
+        mtu: undefined,
+        socketPath: undefined,
+        pciID: undefined,
+      })),
     }));
     fc.assert(
       fc.property(plain, fc.constantFrom<CniVersion>("0.3.0", "0.3.1", "0.4.0", "1.0.0"), (created, version) => {

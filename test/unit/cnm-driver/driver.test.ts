@@ -34,7 +34,8 @@ describe("the Docker drivers on their socket", () => {
   afterEach(() => plugin.close());
 
   async function live(upTo: number = LIFECYCLE.length): Promise<void> {
-    for (const [method, body] of LIFECYCLE.slice(0, upTo)) expect((await plugin.call(method, body)).status).to.equal(200);
+    for (const [method, body] of LIFECYCLE.slice(0, upTo))
+      expect((await plugin.call(method, body)).status).to.equal(200);
   }
   const tableNames = () =>
     ["dcos_host_ports", "dcos_masquerade"].filter((name) => plugin.kernel.nftables.chains("ip", name) !== undefined);

@@ -11,7 +11,8 @@ describe("the Docker plugin socket", () => {
   });
   afterEach(() => plugin.close());
 
-  const request = (path: string, init: RequestInit = {}) => fetch(`http://plugin/${path}`, { unix: plugin.path, ...init });
+  const request = (path: string, init: RequestInit = {}) =>
+    fetch(`http://plugin/${path}`, { unix: plugin.path, ...init });
 
   it("is accessible only to its owner", () => {
     expect(statSync(plugin.path).mode & 0o777).to.equal(0o600);

@@ -6,7 +6,12 @@ import { decoded, localZones, queryBytes, taskWith } from "../../support/dns.ts"
 
 const DCOS = "dcos.thisdcos.directory";
 
-function resolve(zones: Zones, name: string, type: string, options: { id?: number; edns?: number; tcp?: boolean } = {}) {
+function resolve(
+  zones: Zones,
+  name: string,
+  type: string,
+  options: { id?: number; edns?: number; tcp?: boolean } = {},
+) {
   const message = queryBytes(name, type, options.id, options.edns);
   const authority = { zones, aliases: buildDomainAliases(), recursion: false };
   const outcome = respond(message, options.tcp === true ? "tcp" : "udp", authority);
@@ -84,7 +89,10 @@ describe("a local DNS response", () => {
     custom("a.x.thisdcos.directory", "b.x.thisdcos.directory");
     custom("b.x.thisdcos.directory", "a.x.thisdcos.directory");
     custom("out.x.thisdcos.directory", "example.org");
-    expect(resolve(zones, "shop.x.thisdcos.directory", "A").answers?.map(({ type }) => type)).to.deep.equal(["CNAME", "A"]);
+    expect(resolve(zones, "shop.x.thisdcos.directory", "A").answers?.map(({ type }) => type)).to.deep.equal([
+      "CNAME",
+      "A",
+    ]);
     expect(resolve(zones, "a.x.thisdcos.directory", "A").rcode).to.equal("SERVFAIL");
     expect(resolve(zones, "out.x.thisdcos.directory", "A").answers?.length).to.equal(1);
   });

@@ -5,7 +5,7 @@ import { changesFromGossip, type GossipedValue } from "../../../facts/gossiped.t
 import { createPublishingSink } from "../../../facts/publish-source.ts";
 import { Publisher } from "../../../facts/publisher.ts";
 import type { SourceSink, TaskMap } from "../../../facts/sources/source.ts";
-import { keyOfTask, taskRef, type Task } from "../../../facts/task.ts";
+import { keyOfTask, type Task, taskRef } from "../../../facts/task.ts";
 import { FactView } from "../../../facts/view.ts";
 import { NetError } from "../../../lib/error.ts";
 import { nodeFact, sampleTask, statusFact, taskMap } from "../../support/facts.ts";

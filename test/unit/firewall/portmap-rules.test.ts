@@ -132,7 +132,9 @@ describe("the host port commands", () => {
   it("skip packets from all excluded devices unless the container sent them", () => {
     const generated = commands([HTTP], { excludeDevices: ["m-dcos", "m-other"] });
     expect(generated).to.include(`create element own { 9.0.1.5 . tcp . 8080 ${COMMENT} }`);
-    expect(generated.filter((line) => line.includes("iifname")).map((line) => line.replace(/-\w+/, "-x"))).to.deep.equal([
+    expect(
+      generated.filter((line) => line.includes("iifname")).map((line) => line.replace(/-\w+/, "-x")),
+    ).to.deep.equal([
       'add rule only-x iifname "m-dcos" ip saddr . meta l4proto . th dport != @own return',
       'add rule only-x iifname "m-other" ip saddr . meta l4proto . th dport != @own return',
     ]);

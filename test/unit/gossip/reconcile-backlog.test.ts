@@ -27,7 +27,12 @@ describe("a node that is catching up", () => {
 
   it("fetches a large backlog from one peer and switches peers after a timeout", () => {
     const requests = joiner(300);
-    expect([requests(1, 0), requests(2, 500), requests(1, 1000, MORE), requests(2, 2500)]).to.deep.equal([true, false, true, false]);
+    expect([requests(1, 0), requests(2, 500), requests(1, 1000, MORE), requests(2, 2500)]).to.deep.equal([
+      true,
+      false,
+      true,
+      false,
+    ]);
     expect([requests(2, 3500), requests(1, 3600, MORE), requests(2, 3700, MORE)]).to.deep.equal([true, false, true]);
   });
 

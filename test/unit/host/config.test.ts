@@ -1,7 +1,7 @@
 import { readFileSync } from "node:fs";
 import { expect } from "chai";
 import fc from "fast-check";
-import { type Config, inspectConfig, KEYS, readConfig, SCHEMA, environmentVariable } from "../../../host/config.ts";
+import { type Config, environmentVariable, inspectConfig, KEYS, readConfig, SCHEMA } from "../../../host/config.ts";
 import { NetError } from "../../../lib/error.ts";
 
 const FILE = "/etc/example.json";
@@ -70,7 +70,9 @@ describe("the configuration", () => {
     const output = refusal({ run_dri: "/x", resync_ms: 1, log_level: "loud" }, { DCOS_NET_CNI_DIR: "relative" });
     expect(output).to.include('unknown setting "run_dri", did you mean "run_dir"?');
     expect(output).to.include(`${FILE}, line 1, column 2: unknown setting "run_dri"`);
-    expect(output).to.include(`${FILE}, line 1, column 17: resync_ms must be a whole number from 1000 to 3600000, not 1`);
+    expect(output).to.include(
+      `${FILE}, line 1, column 17: resync_ms must be a whole number from 1000 to 3600000, not 1`,
+    );
     expect(output).to.include(
       `${FILE}, line 1, column 31: log_level must be one of debug, info, warn, error, not "loud"`,
     );

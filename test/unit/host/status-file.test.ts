@@ -3,7 +3,7 @@ import { tmpdir, uptime } from "node:os";
 import { join } from "node:path";
 import { expect } from "chai";
 import { formatStatus } from "../../../bin/commands/status.ts";
-import { type ProcessId, identifyProcess } from "../../../host/process.ts";
+import { identifyProcess, type ProcessId } from "../../../host/process.ts";
 import { type AgentStatus, assessHealth, readStatus, statusPath, writeStatus } from "../../../host/status-file.ts";
 import { linuxFiles } from "../../../kernel/file.ts";
 

@@ -51,7 +51,9 @@ describe("ipam crash recovery", () => {
   });
   afterEach(() => scratch.remove());
 
-  const steps: Readonly<Record<string, { before: (store: LeaseStore) => void; crashing: (store: LeaseStore) => void }>> = {
+  const steps: Readonly<
+    Record<string, { before: (store: LeaseStore) => void; crashing: (store: LeaseStore) => void }>
+  > = {
     "the first allocation of a network": {
       before: () => {},
       crashing: (store) => allocate(store, sets, eth0("victim")),

@@ -148,8 +148,12 @@ describe("netlink encoding compared with iproute2", () => {
         const lines = bothSides(each);
         const only = (side: readonly string[], other: readonly string[]) =>
           side.filter((line) => !other.includes(line));
-        const ourLine = encoded === undefined || only(lines.encoded, lines.reference).some((line) => encoded.test(line));
-        return ourLine && (reference === undefined || only(lines.reference, lines.encoded).some((line) => reference.test(line)));
+        const ourLine =
+          encoded === undefined || only(lines.encoded, lines.reference).some((line) => encoded.test(line));
+        return (
+          ourLine &&
+          (reference === undefined || only(lines.reference, lines.encoded).some((line) => reference.test(line)))
+        );
       });
       expect(found, reason).to.equal(true);
     }

@@ -1,7 +1,7 @@
 import { expect } from "chai";
 import fc from "fast-check";
 import type { VipPool } from "../../../l4lb/address.ts";
-import { VipAddressTable, type PublishedClaim } from "../../../l4lb/address-table.ts";
+import { type PublishedClaim, VipAddressTable } from "../../../l4lb/address-table.ts";
 import { formatIp, parseIp } from "../../../lib/address.ts";
 import { byLevel } from "../../support/level.ts";
 
@@ -172,7 +172,9 @@ const history = fc.array(fc.record({ events: fc.array(event, { maxLength: 12 }),
 function liveNames(world: World, before: Map<string, Set<NodeId>>, part: number): Set<string> {
   return new Set(
     NAMES.filter((name) =>
-      [...(before.get(name) ?? [])].some((id) => world.part.get(id) === part && world.member(id).announcement.hosts.has(name)),
+      [...(before.get(name) ?? [])].some(
+        (id) => world.part.get(id) === part && world.member(id).announcement.hosts.has(name),
+      ),
     ),
   );
 }

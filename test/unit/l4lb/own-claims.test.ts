@@ -12,20 +12,26 @@ const text = (words: readonly ClaimUpdate[]): string[] =>
 describe("OwnClaims", () => {
   it("claims a hosted name's unclaimed address immediately and only once", () => {
     const claims = new OwnClaims();
-    expect(text(claims.evaluate(KEY, { hosts: false, currentAssignment: currentAssignment(1) }, 100, 0))).to.deep.equal([]);
+    expect(text(claims.evaluate(KEY, { hosts: false, currentAssignment: currentAssignment(1) }, 100, 0))).to.deep.equal(
+      [],
+    );
     expect(text(claims.evaluate(KEY, { hosts: true, currentAssignment: currentAssignment(1) }, 100, 0))).to.deep.equal([
       "11.0.0.1 since 100",
     ]);
-    expect(text(claims.evaluate(KEY, { hosts: true, currentAssignment: currentAssignment(1) }, 200, 0))).to.deep.equal([]);
-    expect(text(claims.evaluate(KEY, { hosts: true, currentAssignment: currentAssignment(1, 100) }, 200, 0))).to.deep.equal([]);
+    expect(text(claims.evaluate(KEY, { hosts: true, currentAssignment: currentAssignment(1) }, 200, 0))).to.deep.equal(
+      [],
+    );
+    expect(
+      text(claims.evaluate(KEY, { hosts: true, currentAssignment: currentAssignment(1, 100) }, 200, 0)),
+    ).to.deep.equal([]);
   });
 
   it("adopts an earlier claim and its timestamp immediately", () => {
     const claims = new OwnClaims();
     claims.evaluate(KEY, { hosts: true, currentAssignment: currentAssignment(1) }, 100, 0);
-    expect(text(claims.evaluate(KEY, { hosts: true, currentAssignment: currentAssignment(1, 50) }, 200, 0))).to.deep.equal([
-      "11.0.0.1 since 50",
-    ]);
+    expect(
+      text(claims.evaluate(KEY, { hosts: true, currentAssignment: currentAssignment(1, 50) }, 200, 0)),
+    ).to.deep.equal(["11.0.0.1 since 50"]);
   });
 
   it("abandons a lost address only after a delay", () => {
@@ -54,7 +60,9 @@ describe("OwnClaims", () => {
   it("resumes the claims from the previous run", () => {
     const claims = new OwnClaims();
     claims.resume([{ ...KEY, address: parseIp("11.0.0.7"), since: 5 }]);
-    expect(text(claims.evaluate(KEY, { hosts: true, currentAssignment: currentAssignment(7, 5) }, 200, 0))).to.deep.equal([]);
+    expect(
+      text(claims.evaluate(KEY, { hosts: true, currentAssignment: currentAssignment(7, 5) }, 200, 0)),
+    ).to.deep.equal([]);
     claims.evaluate(KEY, { hosts: false, currentAssignment: undefined }, 200, 0);
     expect(text(claims.evaluate(KEY, { hosts: false, currentAssignment: undefined }, 200, 60_000))).to.deep.equal([
       "take app.marathon",

@@ -66,7 +66,12 @@ function textOf(service: Service): string {
   return `${serviceName(service)}${options} → ${backends.map((each) => `${backendName(each)}*${each.weight}`).join(" ")}`;
 }
 
-const port = (overrides: Partial<TaskPort>): TaskPort => ({ protocol: "tcp", container: 80, vips: ["/app:80"], ...overrides });
+const port = (overrides: Partial<TaskPort>): TaskPort => ({
+  protocol: "tcp",
+  container: 80,
+  vips: ["/app:80"],
+  ...overrides,
+});
 /** Task `id` of node `owner` at 9.0.0.<number>. */
 function task(owner: string, number: number, overrides: Partial<Task> = {}): Fact {
   const addresses = [{ address: `9.0.0.${number}` }];
@@ -114,7 +119,9 @@ describe("VipTable", () => {
   });
 
   it("times out a drain from when it was first observed", () => {
-    const bench = new Bench([put(task("n1", 1)), put(task("n1", 2))]).applyFacts(put(task("n1", 2, { state: "killing" })));
+    const bench = new Bench([put(task("n1", 1)), put(task("n1", 2))]).applyFacts(
+      put(task("n1", 2, { state: "killing" })),
+    );
     bench.now += 4999;
     expect([bench.table.tick().services.size, bench.table.draining]).to.deep.equal([0, 1]);
     bench.now += 1;
@@ -269,7 +276,11 @@ describe("VipTable at scale", () => {
     const watched = trackReads(reads);
     const one = (number: number, overrides: Partial<Task> = {}): Fact =>
       watched(
-        task("n2", number % 250, { id: `t${number}`, ports: [port({ vips: [`11.0.0.1:${number + 1}`] })], ...overrides }),
+        task("n2", number % 250, {
+          id: `t${number}`,
+          ports: [port({ vips: [`11.0.0.1:${number + 1}`] })],
+          ...overrides,
+        }),
       );
     const bench = new Bench(Array.from({ length: 10_000 }, (_, number) => put(one(number))));
     expect([reads.size, bench.table.rows.size]).to.deep.equal([10_000, 10_000]);

@@ -1,6 +1,7 @@
 import { expect } from "chai";
 import fc from "fast-check";
 import {
+  addressBits,
   broadcastAddress,
   compareIp,
   contains,
@@ -26,7 +27,6 @@ import {
   prefixSize,
   tryParseIp,
   tryParsePrefix,
-  addressBits,
 } from "../../../lib/address.ts";
 import { NetError } from "../../../lib/error.ts";
 
@@ -40,7 +40,9 @@ const prefixes: fc.Arbitrary<Prefix> = ips.chain((ip) =>
 /** Generates a prefix and an address that is biased to be near it. */
 const pairs = prefixes.chain((prefix) =>
   fc.oneof(
-    fc.bigInt(-2n, prefixSize(prefix) + 1n).map((steps) => ({ prefix, ip: offsetIp(firstAddress(prefix), steps) ?? prefix.ip })),
+    fc
+      .bigInt(-2n, prefixSize(prefix) + 1n)
+      .map((steps) => ({ prefix, ip: offsetIp(firstAddress(prefix), steps) ?? prefix.ip })),
     ips.map((ip) => ({ prefix, ip })),
   ),
 );

@@ -96,7 +96,9 @@ describe("the migration plan", () => {
     it(`reports ${what}, with a remedy`, () => {
       const issue = migrationPlan[where].find((each) => each.what.includes(words));
       expect(issue?.remedy).to.be.a("string").with.length.above(10);
-      expect(formatPlan(migrationPlan).at(-1)).to.equal(where === "limits" ? "ready: dcos-net migrate apply" : "not ready");
+      expect(formatPlan(migrationPlan).at(-1)).to.equal(
+        where === "limits" ? "ready: dcos-net migrate apply" : "not ready",
+      );
     });
   }
 });

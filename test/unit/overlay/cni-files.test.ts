@@ -70,7 +70,10 @@ describe("CNI file reconciliation", () => {
     writeFileSync(join(dir, "broken.conf"), '{"dcosNet":{"managed":true}');
     writeFileSync(join(dir, "logged.conf"), '{"name":"mine","dcosNet":{"logFile":"/var/log/mine.log"}}');
     writeFileSync(join(dir, "notes.txt"), MANAGED_FILE);
-    expect([...sync({ "a.conf": MANAGED_FILE }).remove].sort()).to.deep.equal([join(dir, "b.conf"), join(dir, "b.conflist")]);
+    expect([...sync({ "a.conf": MANAGED_FILE }).remove].sort()).to.deep.equal([
+      join(dir, "b.conf"),
+      join(dir, "b.conflist"),
+    ]);
     expect(readdirSync(dir).sort()).to.deep.equal([
       "87-podman.conflist",
       "a.conf",

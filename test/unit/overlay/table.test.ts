@@ -1,7 +1,12 @@
 import { expect } from "chai";
 import { formatIp, formatPrefix, parseIp, parsePrefix } from "../../../lib/address.ts";
 import { parseNodesFile } from "../../../overlay/nodes-file.ts";
-import { computeDesiredState, type DesiredState, type DesiredStateInput, subnetGateway } from "../../../overlay/table.ts";
+import {
+  computeDesiredState,
+  type DesiredState,
+  type DesiredStateInput,
+  subnetGateway,
+} from "../../../overlay/table.ts";
 
 const NODES = [
   { name: "n1", address: "10.0.0.1" },
@@ -190,6 +195,9 @@ describe("the overlay's desired state", () => {
 
   it("puts the gateway on the first address of the lower half", () => {
     expect(subnetGateway(parsePrefix("9.0.1.0/24"))).to.deep.equal({ ip: parseIp("9.0.1.1"), length: 25 });
-    expect(subnetGateway(parsePrefix("fd01:b:0:0:1::/80"))).to.deep.equal({ ip: parseIp("fd01:b:0:0:1::1"), length: 81 });
+    expect(subnetGateway(parsePrefix("fd01:b:0:0:1::/80"))).to.deep.equal({
+      ip: parseIp("fd01:b:0:0:1::1"),
+      length: 81,
+    });
   });
 });

@@ -20,7 +20,10 @@ function changeOf(each: Step, version: number): FactChange {
   if ("subnet" in each) return { type: "put", fact: assignmentFact("n1", "n1", version, each.subnet) };
   const { task, owner, health } = each;
   const overrides = { addresses: [{ address: `9.0.${task}.2` }], agent: { id: owner, addresses: ["10.0.0.1"] } };
-  return { type: "put", fact: taskFact(owner, sampleTask({ id: String(task), health, ...overrides }), version, version) };
+  return {
+    type: "put",
+    fact: taskFact(owner, sampleTask({ id: String(task), health, ...overrides }), version, version),
+  };
 }
 
 describe("the task index", () => {
@@ -37,7 +40,8 @@ describe("the task index", () => {
         const [followed, fresh] = [getTaskIndex(state), getTaskIndex({ facts: () => view.snapshot() })];
         expect(followed.sorted).to.deep.equal(fresh.sorted);
         expect(followed.networks).to.deep.equal(fresh.networks);
-        for (const nodeKey of ["n1", "n2"]) expect(followed.countOnNodes([nodeKey])).to.equal(fresh.countOnNodes([nodeKey]));
+        for (const nodeKey of ["n1", "n2"])
+          expect(followed.countOnNodes([nodeKey])).to.equal(fresh.countOnNodes([nodeKey]));
         const { tasks, lostTasks } = view.snapshot();
         expect(followed.sorted).to.have.lengthOf(tasks.size + lostTasks.size);
       }),

@@ -5,7 +5,9 @@ import { Hedge } from "../../../../dns/forward/hedge.ts";
 const DEADLINE = 1800;
 
 /** Returns the request schedule when each upstream fails after a given delay or never responds. */
-function schedule(candidates: readonly { hedgeDelayMs: number; failsAfter?: number }[]): { at: number; upstream: number }[] {
+function schedule(
+  candidates: readonly { hedgeDelayMs: number; failsAfter?: number }[],
+): { at: number; upstream: number }[] {
   const hedge = new Hedge(
     candidates.map(({ hedgeDelayMs }, upstream) => ({ upstream, hedgeDelayMs })),
     0,
@@ -17,7 +19,8 @@ function schedule(candidates: readonly { hedgeDelayMs: number; failsAfter?: numb
       const first = attempts.find((each) => each.upstream === upstream);
       if (first !== undefined && failsAfter !== undefined && first.at + failsAfter === now) hedge.lost(upstream, now);
     }
-    for (let upstream = hedge.due(now); upstream !== undefined; upstream = hedge.due(now)) attempts.push({ at: now, upstream });
+    for (let upstream = hedge.due(now); upstream !== undefined; upstream = hedge.due(now))
+      attempts.push({ at: now, upstream });
     if (now > DEADLINE) throw new Error("it goes on beyond the deadline");
   }
   return attempts;

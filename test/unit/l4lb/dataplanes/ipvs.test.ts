@@ -210,7 +210,10 @@ describe("IPVS data plane on the fake kernel", () => {
       },
       { do: "service.add", service: { ...key, ip: parseIp("192.0.2.1"), ...plain } },
     ]);
-    expect(plane.prepare().created).to.include.members(["mark of virtual service tcp 11.0.0.1:80", "route to 11.0.0.1"]);
+    expect(plane.prepare().created).to.include.members([
+      "mark of virtual service tcp 11.0.0.1:80",
+      "route to 11.0.0.1",
+    ]);
     const found = service("tcp 11.0.0.1:80", ["9.0.1.5"]);
     expect(plane.read()).to.deep.equal([found]);
     expect(planServices(plane.read(), [found])).to.deep.equal([]);

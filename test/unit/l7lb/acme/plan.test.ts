@@ -11,7 +11,11 @@ const aged = (days: number) => ({
   from: NOW - days * DAY,
   until: NOW + (90 - days) * DAY,
 });
-const certificateBody = (overrides: Partial<CertificateBody> = {}): CertificateBody => ({ name: "a.example", server: "ca", ...overrides });
+const certificateBody = (overrides: Partial<CertificateBody> = {}): CertificateBody => ({
+  name: "a.example",
+  server: "ca",
+  ...overrides,
+});
 const other = (node: string, overrides: Partial<CertificateBody>, isAlive = true): PeerState => {
   return { node, isAlive, body: certificateBody(overrides) };
 };

@@ -20,7 +20,7 @@ class Node {
       addresses: [],
       definitionOf: () => undefined,
 
-      shared: () => ({ http: 80, https: 0, application: 9091, taken: [9090], tls: undefined }),
+      shared: () => ({ http: 80, https: 0, application: 9091, reservedPorts: [9090], tls: undefined }),
       certificate: () => undefined,
     });
     this.table.begin(this.view.snapshot());

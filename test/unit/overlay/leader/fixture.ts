@@ -16,7 +16,13 @@ export function network(changes: object = {}): OverlayNetwork {
 
 /** A node that requests subnets and both bridges. */
 export function node(id: string, address: string, changes: Partial<NodeRequest> = {}): NodeRequest {
-  return { id, address: parseIp(address), address6: undefined, allocationRequest: defaultAllocationRequest("agent"), ...changes };
+  return {
+    id,
+    address: parseIp(address),
+    address6: undefined,
+    allocationRequest: defaultAllocationRequest("agent"),
+    ...changes,
+  };
 }
 
 /** The NetError that `action` throws. */

@@ -7,7 +7,16 @@ import { buildRegistry } from "../../../../overlay/leader/registry.ts";
 import type { StoredState } from "../../../../overlay/leader/stored.ts";
 import type { Assignment, NodeRequest } from "../../../../overlay/leader/types.ts";
 import { byLevel } from "../../../support/level.ts";
-import { type WriteOutcome, failure, MemoryStore, type MemoryTerm, network, node, piecesOf, silentLog } from "./fixture.ts";
+import {
+  failure,
+  MemoryStore,
+  type MemoryTerm,
+  network,
+  node,
+  piecesOf,
+  silentLog,
+  type WriteOutcome,
+} from "./fixture.ts";
 
 /** Ranges small enough to exhaust, in configurations that resize, add, disable and remove overlays. */
 const A = { name: "a", subnet: "9.0.0.0/16", prefix: 19 };

@@ -3,7 +3,7 @@ import { formatPrefix } from "../../../../lib/address.ts";
 import { OverlayLeader, type Publication } from "../../../../overlay/leader/leader.ts";
 import type { OverlayNetwork } from "../../../../overlay/leader/network.ts";
 import type { NodeRequest } from "../../../../overlay/leader/types.ts";
-import { failure, MemoryStore, type MemoryTerm, network, node, silentLog, rejectionOf } from "./fixture.ts";
+import { failure, MemoryStore, type MemoryTerm, network, node, rejectionOf, silentLog } from "./fixture.ts";
 
 interface Running {
   readonly leader: OverlayLeader;
