@@ -10,8 +10,8 @@ import { formatResult } from "./result.ts";
 import { negotiateVersion, requireVerb, type Verb } from "./version.ts";
 
 /**
- * Maximum size of stdin in bytes. A configuration takes a few hundred bytes, and GC adds about 120 per attachment, so
- * the limit allows 8,000 containers per node.
+ * Maximum size of stdin in bytes. A configuration takes a few hundred bytes, and GC adds about 120 bytes per
+ * attachment, so the limit allows 8,000 containers per node.
  */
 export const STDIN_LIMIT = 1 << 20;
 
@@ -48,7 +48,10 @@ function readCall(environment: Environment, host: Host, record: CallRecord): Omi
   return { ...environment, network, version, config, stdin: text, attachments, note };
 }
 
-/** A plugin would find none of its keys in a list, so the call would succeed with default settings. */
+/**
+ * Rejects a configuration list. A plugin would find none of its keys at the top level of a list, so the call would
+ * wrongly succeed with default settings.
+ */
 function rejectConfigList(config: ConfigObject): void {
   if (!Array.isArray(field(config, "plugins")) || field(config, "type") !== undefined) return;
   throw new CniError(
@@ -66,7 +69,7 @@ function readStdin(host: Host): Uint8Array {
   }
 }
 
-/** Maps parse failures to code 6, which the Go skeleton returns if `name` or `cniVersion` has the wrong type. */
+/** Maps parse failures to code 6, which the Go CNI library returns if `name` or `cniVersion` has the wrong type. */
 function withDecodingError<T>(decode: Parser<T>): Parser<T> {
   return (value, at) => {
     try {

@@ -3,8 +3,10 @@ import { CNI_ERROR, CniError } from "./error.ts";
 /**
  * Parses CNI_ARGS (`KEY=VALUE;KEY=VALUE`) as strictly as the Go library's LoadArgs. Keys are case-sensitive, each pair
  * has exactly one `=`, and the last duplicate wins. A key outside `known` is an error unless `IgnoreUnknown` is 1 or
- * true, which Kubernetes always sends. Throws code 4.
- * CNI_ARGS is deprecated, and `args` in the configuration overrides it. Plugins without arguments never parse it.
+ * true, which Kubernetes always sends. Throws CNI error code 4 for invalid input.
+ *
+ * CNI_ARGS is deprecated, and `args` in the configuration overrides it. Plugins that take no arguments never parse
+ * CNI_ARGS.
  */
 export function parseArguments(text: string, known: readonly string[]): ReadonlyMap<string, string> {
   const values = new Map<string, string>();

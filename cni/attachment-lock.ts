@@ -8,8 +8,9 @@ const LOCK = `${LOCK_DIRECTORY}/attachments.lock`;
 const LOCK_WAIT_MS = 30_000;
 
 /**
- * Serializes calls for one attachment. A runtime that abandons an ADD may send DEL while the ADD is still running,
- * which would leak any resources created afterwards. Throws `busy` on timeout.
+ * Serializes the calls for one attachment (one interface of one container on one network). A runtime that abandons an
+ * ADD may send DEL while the ADD is still running. Without the lock, the resources that the ADD creates after that DEL
+ * would leak. Throws `busy` on timeout.
  */
 export function lockAttachment(files: Files, attachment: NetworkAttachment): FileLock {
   return lockNumber(files, attachmentNumber(attachment), LOCK_WAIT_MS);
@@ -25,7 +26,10 @@ export function isAttachmentIdle(files: Files, number: number): boolean {
   }
 }
 
-/** Creates the lock directory on demand, because it is missing only on the first call after a boot. */
+/**
+ * Locks the byte at offset `number` of the lock file. Creates the lock directory only if locking fails, because the
+ * directory is missing only on the first call after a boot.
+ */
 function lockNumber(files: Files, number: number, waitMs: number): FileLock {
   try {
     return files.lockByte(LOCK, number, waitMs);

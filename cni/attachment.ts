@@ -7,12 +7,12 @@ export interface Attachment {
   readonly ifname: string;
 }
 
-/** libcni writes the list under both keys. The second comes from an early draft (cni issue 1101). */
+/** libcni writes the list under both keys. The second key comes from an early draft (cni issue 1101). */
 const KEYS = ["cni.dev/valid-attachments", "cni.dev/attachments"];
 
 /**
  * Returns the attachments that GC must keep, or undefined if the runtime sent no list. Any list is authoritative,
- * including `null`, which is how Go encodes an empty one. Other values throw `invalid`. Keys are case-sensitive here
+ * including `null`, which is how Go encodes an empty list. Other values throw `invalid`. Keys are case-sensitive here
  * because a wrong match would delete resources.
  */
 export function readAttachments({ fields }: ConfigObject): readonly Attachment[] | undefined {

@@ -63,7 +63,7 @@ export function readBridgeConfig(config: ConfigObject, request: RuntimeRequest, 
   const flag = (key: string) => optional(config, key, asFlag) ?? false;
   const bridge = optional(config, "bridge", asText) ?? "cni0";
   checkBridgeName(bridge);
-  // Accept both of the reference plugin's backends, although masquerading always uses nftables.
+  // Accept both backend names that the reference plugin accepts, although masquerading always uses nftables.
   optional(config, "ipMasqBackend", asKeyword(["iptables", "nftables"]));
   const isDefaultGateway = flag("isDefaultGateway");
   const mac = request.mac ?? parseMac(parseArguments(args, ["MAC", "IP", "GATEWAY"]).get("MAC"));

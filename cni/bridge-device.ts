@@ -38,8 +38,8 @@ export function ensureBridge(host: Kernel, config: BridgeConfig): Link {
 }
 
 /**
- * Sets an explicit MAC address. Otherwise the bridge adopts the lowest MAC address of its ports, and every change
- * invalidates the containers' neighbor caches.
+ * Creates the bridge with an explicit MAC address. Otherwise the bridge adopts the lowest MAC address of its ports, and
+ * every change invalidates the containers' neighbor caches.
  */
 function createBridge(host: Kernel, config: BridgeConfig, vlanFiltering: boolean): Link {
   const { bridge: name, mtu } = config;
@@ -83,9 +83,9 @@ function randomMac(): string {
 }
 
 /**
- * Assigns the gateway addresses to `dev` and enables forwarding. Any other IPv4 address or overlapping IPv6 prefix is a
- * conflict. `force` removes conflicting addresses instead of failing. `note` receives each change to an existing host
- * setting.
+ * Assigns the gateway addresses to `dev` and enables forwarding. Any other IPv4 address or overlapping IPv6 prefix on
+ * `dev` is a conflict. If `force` is set, the function removes conflicting addresses instead of failing. `note` is
+ * called with a description of each change to an existing host setting.
  */
 export function ensureGateways(
   host: Kernel,
@@ -146,7 +146,7 @@ function planGatewayOperations(
     throw new NetError("conflict", {
       tried: `assign gateway address ${wanted} to ${dev}`,
       said: `${JSON.stringify(dev)} already has an IP address different from ${wanted}: ${formatPrefix(firstConflict.address)}`,
-      remedy: "set forceAddress to replace it, or use another bridge for this network",
+      remedy: "set forceAddress to replace the existing address, or use another bridge for this network",
     });
   }
   const removals = conflicts.map(({ address }) => ({ do: "address.delete", address: { dev, address } }) as const);

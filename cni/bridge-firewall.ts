@@ -34,7 +34,10 @@ export function addAttachmentFirewall(host: Host, request: FirewallRequest): voi
   if (entries.some(({ table }) => table === HOST_PORTS[4])) allowLoopback(kernel, request.config.bridge);
 }
 
-/** Removes the attachment's entries. They record their owner, so no configuration or namespace is needed. */
+/**
+ * Removes the attachment's firewall entries. Each entry records its owner, so removal needs neither the configuration
+ * nor the container's namespace.
+ */
 export function removeAttachmentFirewall(host: Host, { network, containerId, ifname }: NetworkAttachment): void {
   const kernel = host.kernel();
   flushUdpFlows(kernel, removeFirewall(kernel, host.files, CONTAINER_TABLES, { network, containerId, ifname }));

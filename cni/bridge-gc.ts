@@ -24,8 +24,8 @@ export function gcBridge(call: Call, host: Host): void {
 }
 
 /**
- * Deletes the network's stale host-side veths, and veths whose ADD was killed before it set an alias. The kernel
- * deletes each peer, in any namespace.
+ * Deletes the network's stale host-side veths, and veths whose ADD was killed before it set an alias. The kernel also
+ * deletes the peer of each veth, regardless of the peer's namespace.
  */
 function deleteStaleLinks(call: Call, host: Host): void {
   const { network, attachments } = call;
@@ -36,7 +36,7 @@ function deleteStaleLinks(call: Call, host: Host): void {
     .links()
     .filter((link) => isAbandoned(link, host.files) || isStale(link, network, valid));
   const outcome = host.kernel().attempt(stale.map(({ name }) => ({ do: "link.delete", dev: name })));
-  // The kernel removes a deleted namespace's links asynchronously, so some may already be gone.
+  // The kernel removes a deleted namespace's links asynchronously, so some links may already be gone.
   const failure = outcome.find((error) => error !== undefined && !hasErrno(error, "ENODEV"));
   if (failure !== undefined) throw failure;
 }

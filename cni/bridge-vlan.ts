@@ -13,7 +13,7 @@ export function gatewayLinkName({ bridge, vlan }: BridgeConfig): string {
 
 /**
  * Connects the host to the VLAN through a veth pair and returns the host interface's name. Every call repeats all
- * steps, which completes the work of an interrupted call.
+ * steps, so it completes the work of an interrupted call.
  */
 export function ensureVlanGateway(host: Kernel, config: BridgeConfig): string {
   const name = gatewayLinkName(config);
@@ -29,7 +29,8 @@ export function ensureVlanGateway(host: Kernel, config: BridgeConfig): string {
   const mtu = config.mtu ?? host.link(config.bridge)?.mtu ?? 1500;
   const [error] = host.attempt([{ do: "link.add", link: { kind: "veth", name, mtu, peer: { name: port, mtu } } }]);
   if (error !== undefined && !hasErrno(error, "EEXIST")) throw error;
-  // The reference plugin or the operator created this interface.
+  // If the peer with the expected name is missing, the reference plugin or the operator created the gateway interface.
+  // Leave that interface unchanged.
   if (host.link(port) === undefined) return name;
   prepareGatewayLink(host, name);
   host.apply([{ do: "link.set", dev: port, set: { master: config.bridge, up: true, alias: "dcos-net-gateway" } }]);

@@ -27,8 +27,8 @@ import { requireNetns } from "./sandbox.ts";
 const loadRare = () => require("./rare.ts") as typeof import("./rare.ts");
 
 /**
- * Creates a bridge plugin. With `isAllInOne`, it also handles port mappings and the `bandwidth` capability. Otherwise
- * it leaves both to chained plugins, like the reference plugin, so that no port is mapped twice.
+ * Creates a bridge plugin. With `isAllInOne`, the plugin also handles port mappings and the `bandwidth` capability.
+ * Otherwise it leaves both features to chained plugins, as the reference plugin does, so that no port is mapped twice.
  */
 export function createBridgePlugin(name: string, about: string, isAllInOne: boolean): Plugin {
   return {
@@ -186,7 +186,7 @@ function del(call: Call, host: Host): void {
       ...(releasesBeforeLink ? [release] : []),
       () => deleteVethPair(host, container, call),
       () => (wasFirewallUsed(host.files) ? loadRare().removeAttachmentFirewall(host, call) : undefined),
-      // The reference plugin may have connected this container.
+      // If the reference plugin connected this container, remove the iptables rules that it created.
       () => (config.ipMasq ? loadRare().removeLegacyMasquerade(host.kernel(), call) : undefined),
       ...(releasesBeforeLink ? [] : [release]),
     ]);

@@ -25,7 +25,7 @@ const TEXT_LIMIT = 2000;
 
 /**
  * Appends the call's log line with a single write, creating the directory on demand. The log identifies containers, so
- * only root and its group can read it. File errors propagate.
+ * only root and the root group can read it. Throws if the file cannot be written.
  */
 export function logCall(
   files: Files,

@@ -5,10 +5,10 @@ import type { Parser } from "../lib/shape.ts";
 import { CNI_ERROR, CniError } from "./error.ts";
 
 /**
- * A JSON object in the configuration, with its path for error messages.
- * Key lookup ignores case, like Go's JSON decoder. An exact match wins, followed by the last case-insensitive match.
- * (Go always takes the last match, but runtimes reorder keys.) `null` and the empty string count as absent because Go
- * plugins cannot distinguish them. Unknown keys are preserved and ignored.
+ * A JSON object in the configuration, with its path for error messages. Key lookup ignores case, like Go's JSON
+ * decoder. An exact match takes precedence. Without an exact match, the last case-insensitive match is used. (Go always
+ * takes the last match, but runtimes reorder keys.) `null` and the empty string count as absent because Go plugins
+ * cannot distinguish them from a missing key. Unknown keys are preserved and ignored.
  */
 export interface ConfigObject {
   /** Path such as `ipam.ranges[0][1]`. Empty for the root object. */
@@ -81,7 +81,7 @@ export function required<T>(section: ConfigObject, key: string, decode: Parser<T
   });
 }
 
-/** Returns a nested object, or an empty one if the key is absent. */
+/** Returns a nested object, or an empty object if the key is absent. */
 export function child(section: ConfigObject, key: string): ConfigObject {
   return optional(section, key, asObject) ?? { at: keyPath(section, key), fields: {} };
 }
@@ -156,7 +156,10 @@ export const asIpOrPrefix: Parser<Ip> = (value, at) => {
   return ip;
 };
 
-/** Decodes a MAC address into lowercase, colon-separated form. Like the kernel, rejects multicast and zero. */
+/**
+ * Decodes a MAC address into lowercase, colon-separated form. Like the kernel, rejects multicast addresses and the
+ * all-zero address.
+ */
 export const asMac: Parser<string> = (value, at) => {
   const mac = typeof value === "string" ? value.toLowerCase().replaceAll("-", ":") : "";
   const valid = /^[0-9a-f][02468ace](:[0-9a-f]{2}){5}$/.test(mac) && mac !== "00:00:00:00:00:00";

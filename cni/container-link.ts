@@ -14,12 +14,12 @@ export interface NetworkAttachment extends Attachment {
 
 /** Maximum attempts to find a free host-side veth name. Names are 32-bit hashes, so collisions are rare. */
 const NAME_TRIES = 10;
-/** IFALIASZ is 256 with the terminating zero. */
+/** IFALIASZ is 256 bytes, including the terminating NUL. */
 const ALIAS_BYTES = 255;
 
 /**
  * Returns the alias that identifies a host-side veth's container in `ip link` output. GC uses the alias to find the
- * veth, and so does DEL if the container's namespace is gone.
+ * veth. DEL also uses the alias if the container's namespace is gone.
  */
 export function attachmentAlias({ network, containerId, ifname }: NetworkAttachment): string {
   return `${networkAlias(network)}${containerId} ${ifname}`.slice(0, ALIAS_BYTES);
@@ -90,7 +90,10 @@ export function createVethPair(
   }
 }
 
-/** EEXIST does not indicate which end's name is taken. */
+/**
+ * Throws if the container already has the interface. This query is needed because EEXIST does not indicate which end of
+ * the veth pair has the conflicting name.
+ */
 function rejectDuplicateInterface(container: Kernel, netns: Netns, ifname: string): void {
   if (container.link(ifname) === undefined) return;
   throw new NetError("already-exists", {
@@ -101,8 +104,9 @@ function rejectDuplicateInterface(container: Kernel, netns: Netns, ifname: strin
 }
 
 /**
- * Sets the host-side veth's alias, attaches the veth to the bridge, applies the port settings and brings the veth up. A
- * bridge without active ports has its MAC address pinned first, so that it does not adopt the new port's address.
+ * Sets the host-side veth's alias, attaches the veth to the bridge, applies the port settings and brings the veth up.
+ * If the bridge has no active ports, first sets the bridge's current MAC address explicitly, so that the bridge does
+ * not adopt the new port's address.
  */
 export function joinBridge(
   host: Kernel,
@@ -124,7 +128,10 @@ export function joinBridge(
   if (config.vlan !== 0 || config.vlanTrunk.length > 0) host.apply(buildVlanOperations(host, dev, config));
 }
 
-/** `dev` must already be a bridge port. Only then does it have the default VLAN, which may need to be removed. */
+/**
+ * Returns the operations that set the VLANs of `dev`. The link must already be a bridge port, because it gets the
+ * default VLAN when it joins the bridge, and that VLAN may need to be removed.
+ */
 export function buildVlanOperations(host: Kernel, dev: string, config: BridgeConfig): Operation[] {
   const { vlan, vlanTrunk, preserveDefaultVlan } = config;
   const removals = preserveDefaultVlan
@@ -177,8 +184,8 @@ export function notifyNeighbors(container: Kernel, dev: string, mac: string): vo
 }
 
 /**
- * Some runtimes disable IPv6 in new namespaces. ndisc_notify enables unsolicited neighbor advertisements (RFC 4861
- * section 7.2.6), the equivalent of gratuitous ARP.
+ * Enables IPv6 on the interface, because some runtimes disable IPv6 in new namespaces. The ndisc_notify sysctl enables
+ * unsolicited neighbor advertisements (RFC 4861 section 7.2.6), the equivalent of gratuitous ARP.
  */
 function enableIpv6(container: Kernel, dev: string, config: BridgeConfig): void {
   for (const link of ["lo", dev]) container.setSysctl(`net/ipv6/conf/${link}/disable_ipv6`, "0");
@@ -221,8 +228,8 @@ function awaitDad(container: Kernel, dev: string): void {
 const SCOPES: Readonly<Record<number, NonNullable<Route["scope"]>>> = { 0: "global", 253: "link", 254: "host" };
 
 /**
- * The gateway defaults to the first one of the route's family. A gateway outside the container's subnets, as with a /32
- * address, requires the onlink flag.
+ * Converts a result route to a kernel route. A route without a gateway uses the result's first gateway of the same
+ * address family. A gateway outside the container's subnets, as with a /32 address, requires the onlink flag.
  */
 function toKernelRoute(route: ResultRoute, dev: string, { ips }: Result): Route {
   const gateway = route.gw ?? (route.scope === 253 ? undefined : gatewayFor(route.dst.ip.family, ips));
@@ -241,7 +248,7 @@ function toKernelRoute(route: ResultRoute, dev: string, { ips }: Result): Route 
   };
 }
 
-/** The first gateway of a family among the addresses. */
+/** Returns the gateway of the first address in `ips` that belongs to `family` and has a gateway. */
 export function gatewayFor(family: Family, ips: Result["ips"]): Ip | undefined {
   return ips.find(({ address, gateway }) => address.ip.family === family && gateway !== undefined)?.gateway;
 }

@@ -19,7 +19,7 @@ export interface DelegateOptions {
 /** Leaves time to roll back a failed ADD and report the error. The kubelet waits two minutes; Mesos waits forever. */
 const TIME_LIMIT_MS = 55_000;
 
-/** Maximum bytes per output stream. A typical result takes a few hundred. */
+/** Maximum bytes per output stream. A typical result takes a few hundred bytes. */
 const OUTPUT_LIMIT = 1 << 20;
 
 /** Maximum characters of a plugin's stderr to quote in an error. */

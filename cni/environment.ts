@@ -17,9 +17,9 @@ export interface Environment {
 }
 
 /**
- * Maximum length of a container ID or network name. CNI sets no limit, but both become file names here and in libcni's
- * cache, so exceeding NAME_MAX would fail partway through ADD. The ID of a Mesos container nested five levels deep has
- * 221 characters.
+ * Maximum length of a container ID or network name. CNI sets no limit, but both values become file names in dcos-net
+ * and in libcni's cache, so a value longer than NAME_MAX would fail partway through ADD. The ID of a Mesos container
+ * nested five levels deep has 221 characters.
  */
 export const NAME_LIMIT = 255;
 
@@ -36,8 +36,8 @@ interface Variable {
 }
 
 /**
- * Missing variables are reported in this order. The specification makes CNI_PATH optional, but we require it for
- * compatibility with the Go skeleton. All runtimes set it.
+ * Missing variables are reported in this order. The specification makes CNI_PATH optional, but dcos-net requires it for
+ * compatibility with the Go CNI library. All runtimes set it.
  */
 const VARIABLES = [
   { name: "CNI_COMMAND", requiredFor: [] },

@@ -19,8 +19,8 @@ export const CNI_ERROR = {
 } as const;
 
 /**
- * The complete list of dcos-net error codes. The specification reserves 100 and above for plugins. Ours start at 110
- * because mesos-cni-port-mapper already defines 100 to 104.
+ * The complete list of dcos-net error codes. The specification reserves 100 and above for plugins. The dcos-net codes
+ * start at 110 because mesos-cni-port-mapper already defines 100 to 104.
  */
 export const OWN_ERROR = {
   /** A bug in dcos-net. */
@@ -75,7 +75,7 @@ const BLOCKS_ADD: readonly ErrorCode[] = ["busy", "exhausted", "timeout", "unava
 
 /**
  * Converts any thrown value to a CNI error. A NetError's remedy becomes `details`, which the Go library prints after a
- * semicolon. An AggregateError gets the code of its first error and the messages of all.
+ * semicolon. An AggregateError gets the code of its first error and the messages of all its errors.
  */
 export function toCniError(error: unknown, verb: string): CniError {
   if (error instanceof CniError) return error;

@@ -72,7 +72,7 @@ function readInlineRange(ipam: ConfigObject): RangeConfig | undefined {
   return optional(ipam, "subnet", asText) === undefined ? undefined : asRange(ipam.fields, ipam.at);
 }
 
-/** Results before 0.3.0 have room for one address of each family. */
+/** Results before CNI 0.3.0 can hold only one address of each family. */
 function checkOneAddressPerFamily(sets: readonly RangeSet[], version: CniVersion): void {
   if (isAtLeast(version, "0.3.0")) return;
   for (const family of [4, 6]) {

@@ -12,7 +12,7 @@ import type { Result } from "./result.ts";
 const loadRare = () => require("./rare.ts") as typeof import("./rare.ts");
 
 const BOOT_ID = "/proc/sys/kernel/random/boot_id";
-/** Each call holds the network lock for under a millisecond, so this easily allows for 1,000 queued callers. */
+/** Each call holds the network lock for under a millisecond, so this timeout easily allows for 1,000 queued callers. */
 const LOCK_WAIT_MS = 20_000;
 
 /** Implements host-local IPAM (cni.dev). Runs standalone as `dcos-ipam` and in-process for the bridge plugins. */

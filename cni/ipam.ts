@@ -9,7 +9,7 @@ import { readHostLocalConfig } from "./host-local-config.ts";
 import type { Call, Host } from "./protocol.ts";
 import type { Result } from "./result.ts";
 
-/** IPAM plugins that run in-process. Spawning one would take longer than the rest of ADD. */
+/** IPAM plugins that run in-process. Starting a separate IPAM process would take longer than the rest of ADD. */
 const IN_PROCESS = ["host-local", "dcos-ipam"];
 
 /** Returns true for external IPAM plugins. Some of them, such as DHCP, need the container interface to exist. */
@@ -19,7 +19,7 @@ export function isExternalIpam(type: string): boolean {
 
 const loadRare = () => require("./rare.ts") as typeof import("./rare.ts");
 
-/** Allocates addresses through the IPAM plugin `type`. Throws if the plugin returns none. */
+/** Allocates addresses through the IPAM plugin `type`. Throws if the plugin returns no address. */
 export function ipamAdd(call: Call, host: Host, type: string): Result {
   if (IN_PROCESS.includes(type)) {
     return leaseAddresses(call, host, readHostLocalConfig(call.config, call.version, call.args));

@@ -23,10 +23,14 @@ interface Settings {
 
 /**
  * Provides virtual IPs inside a container that has no route to its node. The plugin registers the namespace with the
- * agent, which then programs IPVS in it. It accepts the DC/OS plugin's configuration and works either with a `delegate`
- * or in a chain. `inProcess` looks up built-in delegates by type.
- * Unlike the DC/OS plugin, it creates the device before registering, brings up loopback (IPVS rejects backends
- * otherwise), rolls back a failed ADD and supports GC. It rejects `spartan`, the dedicated DNS interface.
+ * agent, which then programs IPVS in that namespace. The plugin accepts the DC/OS plugin's configuration and works
+ * either with a `delegate` or in a chain. `inProcess` looks up built-in delegates by type.
+ *
+ * This plugin differs from the DC/OS plugin as follows:
+ * - It creates the device for virtual IPs before it registers the namespace.
+ * - It brings up the loopback interface, because IPVS rejects backends otherwise.
+ * - It rolls back a failed ADD and supports GC.
+ * - It rejects the `spartan` option, which requests a dedicated DNS interface.
  */
 export function createL4lbPlugin(inProcess: (type: string) => Plugin | undefined): Plugin {
   const readInner = (call: Call): MapperDelegate | undefined =>
@@ -85,7 +89,7 @@ function requirePrevResult(call: Call): Result {
   );
 }
 
-/** DEL skips this check because it must also succeed after a rejected ADD. */
+/** Rejects the `spartan` option. DEL skips this check, because DEL must also succeed after a rejected ADD. */
 function rejectSpartan(config: ConfigObject): void {
   if (optional(config, "spartan", asFlag) === true) {
     throw new CniError(
@@ -122,7 +126,9 @@ function register(call: Call, host: Host, settings: Settings): void {
   host.files.replace(registrationPath(call, settings), call.netnsPath, 0o644);
 }
 
-/** Falls back to an empty bridge if the kernel lacks the dummy driver. */
+/**
+ * Adds the dummy device that holds the virtual IPs. Uses an empty bridge instead if the kernel lacks the dummy driver.
+ */
 function addDevice(kernel: Kernel): void {
   kernel.apply([{ do: "link.set", dev: "lo", set: { up: true } }]);
   if (kernel.link(VIP_DEVICE) !== undefined) return;
@@ -164,7 +170,7 @@ function checkRegistration(call: Call, host: Host, settings: Settings): void {
   if (up !== true) throw new CniError(OWN_ERROR.notFound, `interface ${VIP_DEVICE} is missing or down`);
 }
 
-/** Registrations do not record their network, so GC removes only those whose namespace no longer exists. */
+/** Registrations do not record their network, so GC removes only the registrations whose namespace no longer exists. */
 function removeStaleRegistrations(host: Host, { directory }: Settings): void {
   for (const name of host.files.list(directory)) {
     if (name.startsWith(".") || TEMPORARY.test(name)) continue;

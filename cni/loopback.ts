@@ -6,7 +6,9 @@ import { checkConvertible, type Result } from "./result.ts";
 import { readPrevResult } from "./result-reader.ts";
 import { inSandbox, requireNetns } from "./sandbox.ts";
 
-/** The name is the same in every namespace, so CNI_IFNAME is ignored, as in the reference plugin. */
+/**
+ * The loopback interface has the same name in every namespace, so CNI_IFNAME is ignored, as in the reference plugin.
+ */
 const LOOPBACK = "lo";
 
 const LOOPBACK_NETWORKS = [parsePrefix("127.0.0.0/8"), parsePrefix("::1/128")];

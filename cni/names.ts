@@ -1,4 +1,4 @@
-/** The names under which the executable acts as a CNI plugin, including those of the plugins it can replace. */
+/** The names under which the executable acts as a CNI plugin, including the names of the plugins it can replace. */
 const PLUGIN_NAMES = [
   "dcos",
   "dcos-ipam",

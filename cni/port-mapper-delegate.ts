@@ -11,8 +11,9 @@ export interface MapperDelegate {
 }
 
 /**
- * Keys that a delegate inherits from the outer configuration unless it overrides them. The original Mesos port mapper
- * passes only `args`. The other keys are needed for CNI features that the original does not implement.
+ * Keys that a delegate inherits from the outer configuration unless the delegate overrides them. The original Mesos
+ * port mapper passes only `args`. The other keys are needed for CNI features that the Mesos port mapper does not
+ * implement.
  */
 const INHERITED_KEYS = [
   "args",
@@ -23,7 +24,10 @@ const INHERITED_KEYS = [
   "cni.dev/attachments",
 ];
 
-/** Parses `delegate`. Uses a built-in plugin if `inProcess` returns one, or else CNI_PATH. Throws `invalid`. */
+/**
+ * Parses `delegate`. If `inProcess` returns a built-in plugin for the delegate's type, uses that plugin. Otherwise the
+ * plugin is looked up in CNI_PATH. Throws `invalid` for an invalid configuration.
+ */
 export function readDelegate(call: Call, inProcess: (type: string) => Plugin | undefined): MapperDelegate {
   const section = required(call.config, "delegate", asObject);
   const type = required(section, "type", asText);

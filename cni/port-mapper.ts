@@ -26,9 +26,11 @@ type MapperOptions = Pick<HostPortsRequest, "mappings" | "excludeDevices">;
 
 /**
  * Replaces the Mesos port mapper: connects the container through a delegate, then forwards host ports to the container.
- * `chain` names the original plugin's iptables chain. Only DEL uses it, to remove that plugin's rules.
- * Host ports are unreachable from every interface in `excludeDevices`, whereas the original honors only the last entry.
- * A container can always reach its own ports.
+ * `chain` names the original plugin's iptables chain. Only DEL uses that name, to remove the original plugin's rules.
+ *
+ * Host ports are unreachable from every interface in `excludeDevices`, whereas the original plugin honors only the last
+ * entry. A container can always reach its own ports.
+ *
  * `inProcess` looks up built-in delegates, which must not map host ports themselves.
  */
 export function createPortMapperPlugin(inProcess: (type: string) => Plugin | undefined): Plugin {

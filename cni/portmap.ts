@@ -27,9 +27,9 @@ import { runAllSteps } from "./run-all-steps.ts";
 type Settings = Pick<HostPortsRequest, "snat" | "masqAll" | "conditions">;
 
 /**
- * A chained plugin that publishes host ports with nftables. It accepts the reference plugin's configuration. Unlike
- * that plugin, it rejects ports held by another container, needs no portMappings for DEL, supports GC and applies
- * conditions per container.
+ * A chained plugin that publishes host ports with nftables. It accepts the reference plugin's configuration. Unlike the
+ * reference plugin, this plugin rejects ports held by another container, needs no portMappings for DEL, supports GC and
+ * applies conditions per container.
  */
 export function createPortmapPlugin(name: string): Plugin {
   return {

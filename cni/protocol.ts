@@ -38,7 +38,10 @@ export interface Call extends Environment {
   note(sentence: string): void;
 }
 
-/** A CNI plugin. Methods report failure by throwing. Omitted verbs succeed as no-ops. */
+/**
+ * A CNI plugin. Methods report failure by throwing. If a plugin omits the method for a verb, that verb succeeds without
+ * doing anything.
+ */
 export interface Plugin {
   /** The executable name that selects this plugin. */
   readonly name: string;
@@ -46,7 +49,7 @@ export interface Plugin {
   readonly about: string;
   /** Must roll back its changes before throwing. */
   add(call: Call, host: Host): Result;
-  /** Must succeed when there is nothing to delete, and with `call.netns` undefined. */
+  /** Must succeed even if there is nothing to delete or `call.netns` is undefined. */
   del(call: Call, host: Host): void;
   check?(call: Call, host: Host): void;
   gc?(call: Call, host: Host): void;

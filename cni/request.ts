@@ -25,7 +25,7 @@ export interface RuntimeRequest {
   readonly portMappings: readonly PortMapping[];
   /** Addresses requested in `args.cni.ips`, followed by `runtimeConfig.ips`, without prefix lengths. */
   readonly ips: readonly Ip[];
-  /** Range sets to prepend to the configured ones. */
+  /** Range sets to prepend to the configured range sets. */
   readonly ipRanges: readonly (readonly RangeConfig[])[];
   /** `runtimeConfig.mac`, else `args.cni.mac`. */
   readonly mac: string | undefined;
@@ -91,7 +91,7 @@ export const asRangeSet: Parser<readonly RangeConfig[]> = arrayOf(asRange);
 
 /**
  * Decodes a port mapping using the runtime's key names. The protocol is case-insensitive and defaults to TCP. The
- * reference plugin does not validate it and fails later in iptables.
+ * reference plugin does not validate the protocol and fails later in iptables.
  */
 function asPortMapping(hostKey: string, containerKey: string): Parser<PortMapping> {
   return (value, at) => {

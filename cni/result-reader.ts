@@ -18,8 +18,8 @@ import { CNI_VERSIONS, type CniVersion, isAtLeast } from "./version.ts";
 const UINT32_MAX = 0xffffffff;
 
 /**
- * Returns `prevResult`, if present. Accepts any released version, whereas the reference plugins require the same format
- * generation as the configuration. Throws code 7.
+ * Returns `prevResult`, if present. Accepts any released version, whereas the reference plugins require a result format
+ * that matches the configuration's version. Throws code 7 if the result is invalid.
  */
 export function readPrevResult(config: ConfigObject, version: CniVersion): Result | undefined {
   try {
@@ -31,8 +31,8 @@ export function readPrevResult(config: ConfigObject, version: CniVersion): Resul
 }
 
 /**
- * Parses a result of any version, defaulting to `assumed`. Lists may be missing or null. Unknown keys and out-of-range
- * interface indexes (some runtimes send −1) are ignored. Throws `invalid`.
+ * Parses a result of any version. A result without `cniVersion` is read as version `assumed`. Lists may be missing or
+ * null. Unknown keys and out-of-range interface indexes (some runtimes send −1) are ignored. Throws `invalid`.
  */
 export function readResult(document: ConfigObject, assumed: CniVersion): Result {
   const version = optional(document, "cniVersion", asVersion) ?? assumed;

@@ -16,7 +16,7 @@ export interface ResultInterface {
   readonly mac?: string | undefined;
   /** Bytes. */
   readonly mtu?: number | undefined;
-  /** CNI_NETNS for an interface inside the container; absent for one on the host. */
+  /** CNI_NETNS for an interface inside the container; absent for an interface on the host. */
   readonly sandbox?: string | undefined;
   readonly socketPath?: string | undefined;
   readonly pciID?: string | undefined;
@@ -79,7 +79,7 @@ export function formatResult(result: Result, version: CniVersion): string {
   return JSON.stringify(document, null, 4);
 }
 
-/** Specification 0.3.0 and later. Members that are undefined are not printed. */
+/** Builds the result format of specification 0.3.0 and later. Members that are undefined are not printed. */
 function toListFormat(result: Result, version: CniVersion): object {
   const extended = isAtLeast(version, "1.1.0");
   const legacy = !isAtLeast(version, "1.0.0");
@@ -106,7 +106,7 @@ function formatRoute({ dst, gw, mtu, advmss, priority, table, scope }: ResultRou
   return { dst: formatPrefix(dst), gw: gw && formatIp(gw), mtu, advmss, priority, table, scope };
 }
 
-/** Specification 0.1.0 and 0.2.0, which differ only in the version that is printed. */
+/** Builds the result format of specifications 0.1.0 and 0.2.0, which differ only in the version that is printed. */
 function toPerFamilyFormat(result: Result, version: CniVersion): object {
   return {
     cniVersion: version,

@@ -15,8 +15,10 @@ export interface Program {
   load(): { readonly plugin: Plugin; readonly answer: typeof executeCall };
 }
 
-/** Serves one call of `program` and returns the exit code: 0, or 1 with one error document on standard output. Never
- *  throws. */
+/**
+ * Serves one call of `program` and returns the exit code: 0 on success, or 1 after printing an error document to
+ * standard output. Never throws.
+ */
 export function serve(program: Program, host: Host): number {
   const record: CallRecord = { startedAt: host.clock.monotonic(), notes: [] };
   let failure: CniError | undefined;
@@ -40,7 +42,10 @@ function runPlugin(program: Program, environment: Environment, host: Host, recor
   return answer(plugin, environment, host, record);
 }
 
-/** A missing CNI_COMMAND means that the plugin was run manually. Like the Go skeleton, describe it and succeed. */
+/**
+ * A missing CNI_COMMAND means that the plugin was run manually. Like the Go CNI library, this function prints a
+ * description of the plugin and succeeds.
+ */
 function printAbout(program: Program, host: Host): number {
   printStderr(host, `${program.load().plugin.about}\nCNI protocol versions supported: ${CNI_VERSIONS.join(", ")}`);
   return 0;

@@ -1,6 +1,6 @@
 import { CNI_ERROR, CniError } from "./error.ts";
 
-/** All released CNI versions, oldest first. Every one is supported. */
+/** All released CNI versions, oldest first. dcos-net supports all of them. */
 export const CNI_VERSIONS = ["0.1.0", "0.2.0", "0.3.0", "0.3.1", "0.4.0", "1.0.0", "1.1.0"] as const;
 
 /** One of {@link CNI_VERSIONS}. */
@@ -28,8 +28,8 @@ export function isVerb(text: string): text is Verb {
 }
 
 /**
- * Returns the configured version, which must exactly match a released one, or throws code 1. Like the Go skeleton,
- * defaults to 0.1.0, because Mesos omits the version.
+ * Returns the configured version. Throws code 1 unless it exactly matches a released version. Mesos omits the version,
+ * so the default is 0.1.0, as in the Go CNI library.
  */
 export function negotiateVersion(configured: string | undefined): CniVersion {
   if (configured === undefined) return "0.1.0";

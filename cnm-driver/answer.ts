@@ -14,7 +14,8 @@ export interface PluginResponse {
 
 /**
  * Dispatches a plugin call. Never throws. Returns 200 on success, 400 for an invalid request, 404 for an unknown method
- * and 500 otherwise. Errors set both `Err` (read for network drivers) and `Error` (read for IPAM drivers).
+ * and 500 otherwise. An error response sets both `Err` and `Error`, because Docker reads `Err` from network drivers and
+ * `Error` from IPAM drivers.
  */
 export async function dispatchCall(
   methods: ReadonlyMap<string, Method>,

@@ -42,12 +42,18 @@ export function removeBridge(kernel: Kernel, spec: BridgeSpec): void {
   if (error !== undefined && !hasErrno(error, "ENODEV")) throw error;
 }
 
-/** The ownership alias. It must not use the overlay reconciler's prefix, or that reconciler would delete the bridge. */
+/**
+ * Returns the link alias that marks a bridge as created by this driver. The alias must not start with the overlay
+ * reconciler's prefix, or that reconciler would delete the bridge.
+ */
 function bridgeAlias(overlay: string): string {
   return `dcos-net docker bridge ${overlay}`;
 }
 
-/** Falls back to the derived MAC address, because the agent may have been killed before it set the alias. */
+/**
+ * Returns true if this driver created the link. A link without an alias is identified by its derived MAC address,
+ * because the agent may have been killed before it set the alias.
+ */
 function isManaged({ kind, alias, mac }: Link, { overlay, gateways: [first] }: BridgeSpec): boolean {
   if (alias !== undefined) return alias === bridgeAlias(overlay);
   return kind === "bridge" && first !== undefined && mac === bridgeMac(first.ip);

@@ -11,7 +11,7 @@ import type { DockerOverlay } from "./overlay.ts";
 import { createPendingValue, type PendingValue } from "./ready.ts";
 import { DockerStore } from "./store.ts";
 
-/** How long a call waits for the node's overlays. */
+/** How long a call from Docker waits until this node's overlays are known. */
 const OVERLAY_WAIT_MS = 5000;
 
 export interface DriverDependencies extends HostPortContext {

@@ -28,8 +28,8 @@ export function containerVethName(endpoint: string): string {
 }
 
 /**
- * Creates the veth pair and attaches it to the bridge. Replaces a partially created pair, but keeps a complete one even
- * if its peer is already in a container. Returns true if anything changed.
+ * Creates the veth pair and attaches it to the bridge. Replaces a partially created pair, but keeps a complete pair
+ * even if its container end is already in a container. Returns true if anything changed.
  */
 export function ensurePair(kernel: Kernel, spec: VethSpec): boolean {
   const name = hostVethName(spec.endpoint);
@@ -46,12 +46,12 @@ export function ensurePair(kernel: Kernel, spec: VethSpec): boolean {
   return true;
 }
 
-/** Returns true if the pair exists, regardless of the peer's namespace. */
+/** Returns true if the veth pair exists, even if its container end has moved to another namespace. */
 export function hasPair(kernel: Kernel, endpoint: string): boolean {
   return kernel.link(hostVethName(endpoint))?.alias === endpointAlias(endpoint);
 }
 
-/** Removes the pair if it exists, regardless of the peer's namespace. */
+/** Removes the veth pair if it exists, even if its container end has moved to another namespace. */
 export function removePair(kernel: Kernel, endpoint: string): void {
   const name = hostVethName(endpoint);
   const link = kernel.link(name);
@@ -70,7 +70,9 @@ export function deriveMac(addresses: readonly Prefix[]): Mac {
   return `02:42:${[24, 16, 8, 0].map((shift) => ((low >>> shift) & 0xff).toString(16).padStart(2, "0")).join(":")}`;
 }
 
-/** Avoids the prefix `dcos-net docker`, which would collide with a CNI network named docker. */
+/**
+ * The alias avoids the prefix `dcos-net docker`, which would collide with the aliases of a CNI network named docker.
+ */
 function endpointAlias(endpoint: string): string {
   return `dcos-net-docker ${endpoint}`;
 }
@@ -98,7 +100,7 @@ function removePartialPair(kernel: Kernel, name: string, mac: Mac, alias: string
     throw new NetError("conflict", {
       tried: `create link ${name}`,
       said: `a link with this name already exists (${alias ?? "without alias"})`,
-      remedy: "remove that link if it isn't needed",
+      remedy: "remove that link if it is not needed",
     });
   }
   kernel.apply([{ do: "link.delete", dev: name }]);

@@ -48,13 +48,13 @@ export interface Engine {
   create(spec: NetworkSpec): Promise<void>;
   remove(id: string): Promise<void>;
   /**
-   * Removes an orphaned endpoint. Returns false without changes if its name matches a container's name or ID prefix,
-   * because Docker would disconnect that container instead.
+   * Removes an orphaned endpoint. Returns false and changes nothing if the endpoint's name matches a container's name
+   * or ID prefix, because Docker would disconnect that container instead.
    */
   removeEndpoint(network: string, endpoint: IdleEndpoint): Promise<boolean>;
   /**
-   * Reconnects stopped containers to a recreated network and returns their names. They cannot start while they refer to
-   * the old network ID.
+   * Reconnects stopped containers to a recreated network and returns their names. The containers cannot start while
+   * they refer to the old network ID.
    */
   reconnect(network: Pick<EngineNetwork, "id" | "name">): Promise<readonly string[]>;
 }
@@ -85,7 +85,7 @@ export function createDockerEngine(socketPath: string, timeoutMs = REQUEST_TIMEO
     networks: () =>
       callApi("list Docker networks", async (docker, abortSignal) => {
         const listed = await docker.listNetworks({ abortSignal });
-        // The list omits containers, so inspect each network. It may have been deleted since.
+        // The list omits containers, so inspect each network. A network may have been deleted since it was listed.
         const inspected = listed.map((network) =>
           network.Driver === DRIVER ? ignoreNotFound(docker.getNetwork(network.Id).inspect()) : network,
         );
@@ -121,7 +121,7 @@ export function createDockerEngine(socketPath: string, timeoutMs = REQUEST_TIMEO
   };
 }
 
-/** Preserves the container's configured address, aliases and options. */
+/** Reconnects one container to the network, preserving the container's configured address, aliases and options. */
 async function reconnect(docker: Docker, container: string, { id, name }: Pick<EngineNetwork, "id" | "name">) {
   const { NetworkSettings } = await docker.getContainer(container).inspect();
   const previous: Docker.EndpointSettings = NetworkSettings.Networks[name] ?? {};
@@ -184,8 +184,8 @@ function encode({ name, overlay, pools, ipv4, ipv6 }: NetworkSpec): Docker.Netwo
     ...(ipv4 ? {} : { EnableIPv4: false }),
     EnableIPv6: ipv6,
     Attachable: true,
-    // At startup, Docker waits 15 s per network for an unavailable IPAM plugin, but not for a network driver. Use
-    // built-in IPAM and let the network driver record the leases.
+    // At startup, Docker waits 15 s per network for an unavailable IPAM plugin, but not for a network driver.
+    // Therefore, use Docker's built-in IPAM driver and let the network driver record the leases.
     IPAM: {
       Driver: "default",
       Config: pools.map(({ subnet, gateway }) => ({ Subnet: subnet, Gateway: gateway })),

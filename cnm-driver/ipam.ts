@@ -15,11 +15,17 @@ import {
   readRequestPool,
 } from "./request.ts";
 
-/** Placeholder pools that bypass Docker's route overlap check. The gateway address identifies the real pool. */
+/**
+ * Placeholder pools, which the driver returns to bypass Docker's check for pools that overlap a host route. The network
+ * driver recovers the real pool from the gateway address.
+ */
 const PLACEHOLDER_POOL = { 4: "0.0.0.0/0", 6: "::/0" } as const;
 /** A repeated request within this window means that Docker rejected the pool and would retry forever. */
 const RETRY_WINDOW_MS = 5000;
-/** Age at which a lease without an endpoint is abandoned. Docker normally creates the endpoint within a second. */
+/**
+ * A lease that still has no endpoint at this age counts as abandoned. Docker normally creates the endpoint within a
+ * second.
+ */
 const ABANDONED_MS = 15_000;
 
 export interface IpamDependencies {
@@ -33,7 +39,7 @@ export interface IpamDependencies {
 
 /**
  * Implements Docker's IPAM driver protocol on the lease store. Each pool is the upper half of this node's overlay
- * subnet. No other pool is allowed, because other nodes would not route it here.
+ * subnet. No other pool is allowed, because other nodes would not route it to this node.
  */
 export class IpamDriver {
   readonly #dependencies: IpamDependencies;
@@ -58,7 +64,9 @@ export class IpamDriver {
     return { PoolID: formatPoolId(name), Pool: pool, Data: {} };
   }
 
-  /** The only per-pool state is the timestamp that detects rejection by Docker. */
+  /**
+   * Deletes the only state that the driver keeps for a pool: the timestamp that detects Docker's rejection of the pool.
+   */
   releasePool(body: ConfigObject): object {
     this.#offeredAt.delete(formatPoolId(parsePoolId(readPoolId(body))));
     return {};
@@ -194,7 +202,10 @@ function selectPool(overlay: DockerOverlay, { pool, v6 }: RequestPoolRequest): D
   throw new NetError("invalid", {
     tried: `allocate ${pool === undefined ? `IPv${family} addresses` : formatPrefix(pool)} from overlay ${overlay.name}`,
     said: `this node's Docker containers must use ${describePools(overlay)}`,
-    remedy: own === undefined ? "create the network without this family" : `specify --subnet ${formatPrefix(own.pool)}`,
+    remedy:
+      own === undefined
+        ? "create the network without this address family"
+        : `specify --subnet ${formatPrefix(own.pool)}`,
   });
 }
 

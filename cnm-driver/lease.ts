@@ -18,9 +18,9 @@ export interface LeaseLocation {
 }
 
 /**
- * Returns the directory name for an overlay's Docker leases. They are stored separately because CNI GC releases every
- * lease that its runtime does not own. Each family has its own directory and round-robin marker. The suffix cannot
- * collide because overlay names contain no dots.
+ * Returns the directory name for an overlay's Docker leases. These leases are stored separately from CNI leases,
+ * because CNI GC releases every lease that its runtime does not own. Each family has its own directory and round-robin
+ * marker. The name cannot collide with another overlay's name, because overlay names contain no dots.
  */
 export function leaseNetwork(overlay: string, family: 4 | 6): string {
   return family === 4 ? `${overlay}.docker` : `${overlay}.docker6`;

@@ -43,7 +43,7 @@ export function buildMethodTable(network: NetworkDriver, ipam: IpamDriver): Read
     ["NetworkDriver.DeleteEndpoint", body((request) => network.deleteEndpoint(request))],
     [
       "NetworkDriver.EndpointOperInfo",
-      // Docker ignores the content, but fails the container start on an error.
+      // Docker ignores the content of the response, but an error response prevents the container from starting.
       { needs: "body", run: (request) => network.endpointInfo(request), withoutBody: { Value: {} } },
     ],
     ["NetworkDriver.Join", overlays((request, nodeOverlays) => network.join(request, nodeOverlays))],

@@ -27,14 +27,17 @@ const MASQUERADE = "com.docker.network.bridge.enable_ip_masquerade";
 const IFACE_PREFIX = "com.docker.network.container_iface_prefix";
 const HOST_BINDING = "com.docker.network.bridge.host_binding_ipv4";
 const SUPPORTED_OPTIONS = [OVERLAY, ISOLATED, MTU, BRIDGE, ICC, MASQUERADE, IFACE_PREFIX, HOST_BINDING];
-/** Options set by Docker's tools that are ignored because the subnets already imply them. */
+/**
+ * Options that Docker's tools set. The driver ignores them, because the network's subnets already determine the address
+ * families.
+ */
 const IGNORED_OPTIONS = ["com.docker.network.enable_ipv4", "com.docker.network.enable_ipv6"];
 
 const INTERNAL = "com.docker.network.internal";
 
 /**
- * Parses the driver options of CreateNetwork. Names match Docker's bridge driver where it has an equivalent. Throws
- * `invalid` for an unknown option or invalid value.
+ * Parses the driver options of CreateNetwork. If Docker's bridge driver has an equivalent option, this driver uses the
+ * same option name. Throws `invalid` for an unknown option or invalid value.
  */
 export function readNetworkOptions(options: ConfigObject): NetworkOptions {
   const generic = options.fields[GENERIC];
@@ -55,7 +58,7 @@ export function readNetworkOptions(options: ConfigObject): NetworkOptions {
   };
 }
 
-/** `--internal`. */
+/** Returns true if the network was created with `--internal`. */
 export function isInternal(options: ConfigObject): boolean {
   const value = options.fields[INTERNAL];
   return value === true || value === "true";

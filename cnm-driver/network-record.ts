@@ -108,7 +108,10 @@ function toRecordedPool(overlay: DockerOverlay, { pool, gateway, aux }: PoolData
   return { pool: formatPrefix(own.pool), gateway: formatIp(own.gateway), aux: aux.map(formatIp) };
 }
 
-/** Two bridges with the same subnet would create conflicting routes. */
+/**
+ * Rejects a second bridge for one overlay, because two bridges with the same subnet would create conflicting routes.
+ * Also rejects a bridge that belongs to another overlay.
+ */
 function rejectBridgeConflict(networks: readonly NetworkRecord[], { overlay, bridge }: NetworkRecord): void {
   const other = networks.find((known) => known.overlay === overlay && known.bridge !== bridge);
   const foreign = networks.find((known) => known.overlay !== overlay && known.bridge === bridge);

@@ -85,7 +85,8 @@ export class NetworkDriver {
     checkEndpointConflict(record, request);
     const mtu = network.mtu ?? resolveOverlay(overlays, network).mtu;
     try {
-      // Take the lease first. The record would make an abandoned lease for this address appear to be in use.
+      // Record the lease before the endpoint. Otherwise the endpoint record would make an abandoned lease for the same
+      // address appear to be in use.
       this.#recordLeases(network, record);
       store.putEndpoint(record);
       this.#connect(record, network, mtu);
@@ -93,7 +94,8 @@ export class NetworkDriver {
       if (existing === undefined) this.destroyEndpoint(record);
       throw error;
     }
-    // Return only fields that Docker left unset. Docker rejects a response that repeats a field, even unchanged.
+    // Return only fields that Docker left unset. Docker rejects a response that repeats a field of the request, even
+    // with the same value.
     return request.mac === undefined ? { Interface: { MacAddress: record.mac } } : {};
   }
 
@@ -184,7 +186,7 @@ export class NetworkDriver {
     const { store, kernel, files } = this.#dependencies;
     removePair(kernel, endpoint.id);
     const overlay = store.network(endpoint.network)?.overlay;
-    // Leave has already removed the firewall entries of an endpoint that is not joined.
+    // Docker's Leave call has already removed the firewall entries of an endpoint that is not joined.
     if (overlay !== undefined && endpoint.joined) removeEndpointFirewall(kernel, files, overlay, endpoint.id);
     this.#releaseLeases(store.network(endpoint.network), endpoint);
     store.removeEndpoint(endpoint.id);
@@ -205,7 +207,10 @@ export class NetworkDriver {
     for (const address of addresses) this.#dependencies.leases.hold(network.overlay, parsePrefix(address).ip, id);
   }
 
-  /** Skips leases from the dcos IPAM driver. Docker releases them itself, and they may already be reallocated. */
+  /**
+   * Releases the leases that were recorded for another IPAM driver. Leases from the dcos IPAM driver are skipped,
+   * because Docker releases them itself and their addresses may already be reallocated.
+   */
   #releaseLeases(network: NetworkRecord | undefined, { id, addresses }: EndpointRecord): void {
     if (network?.foreignIpam !== true || network.isLocal === true) return;
     for (const address of addresses) this.#dependencies.leases.drop(network.overlay, parsePrefix(address).ip, id);
@@ -214,7 +219,8 @@ export class NetworkDriver {
   #connect(endpoint: EndpointRecord, network: NetworkRecord, mtu: number): void {
     const { kernel } = this.#dependencies;
     const { bridge, isolated } = network;
-    // Leave addresses and sysctls to the repair loop, because every query here waits for the kernel's RTNL lock.
+    // If the bridge is up, leave its addresses and sysctls to the repair loop, because every query here waits for the
+    // kernel's global network configuration (RTNL) lock.
     if (kernel.link(bridge)?.up !== true) ensureBridge(kernel, buildBridgeSpec(network, mtu));
     ensurePair(kernel, { endpoint: endpoint.id, bridge, mac: endpoint.mac, mtu, isolated });
   }

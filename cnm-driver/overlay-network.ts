@@ -4,12 +4,15 @@ import { type DockerOverlay, describePools } from "./overlay.ts";
 
 /** The changes needed to give every overlay a Docker network. */
 export interface NetworkPlan {
-  /** Network IDs. Remove these first, because a new network may reuse a name. */
+  /** IDs of the networks to remove. Remove these networks first, because a new network may reuse a name. */
   readonly remove: readonly string[];
   readonly create: readonly NetworkSpec[];
   /** Descriptions of conflicts that the operator must resolve. */
   readonly conflicts: readonly string[];
-  /** Reasons why this Docker version cannot use an overlay. The default `dcos6` overlay must not cause a warning. */
+  /**
+   * Reasons why this Docker version cannot use an overlay. These reasons are separate from `conflicts`, so that the
+   * default `dcos6` overlay does not cause a warning.
+   */
   readonly skipped: readonly string[];
 }
 
@@ -77,7 +80,7 @@ function checkIpv6OnlySupport({ name, pools }: DockerOverlay, apiVersion: string
   const [major = 0, minor = 0] = apiVersion.split(".").map(Number);
   const [minMajor, minMinor] = MIN_IPV6_ONLY_API;
   if (major > minMajor || (major === minMajor && minor >= minMinor)) return undefined;
-  return `overlay ${name} is IPv6-only, which this Docker (API ${apiVersion}) does not support: use 28 or later`;
+  return `overlay ${name} is IPv6-only, which this Docker version (API ${apiVersion}) does not support: use Docker 28 or later`;
 }
 
 function buildNetworkSpec({ name, pools }: DockerOverlay): NetworkSpec {

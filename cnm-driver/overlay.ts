@@ -36,7 +36,7 @@ export function requireOverlay(overlays: readonly DockerOverlay[], name: string)
   const names = overlays.map((overlay) => overlay.name).join(", ");
   throw new NetError("not-found", {
     tried: `find overlay ${JSON.stringify(name)} on this node`,
-    said: names === "" ? "this node has no overlay" : `this node has ${names}`,
+    said: names === "" ? "this node has no overlay" : `this node has only these overlays: ${names}`,
     remedy: "set the overlay option to an existing overlay, or add the overlay to the cluster",
   });
 }

@@ -5,11 +5,13 @@ import { NetError } from "../lib/error.ts";
 export interface PoolName {
   readonly overlay: string;
   readonly pool: Prefix;
-  /** `--ip-range`. */
+  /** The part of the pool selected with `--ip-range`, if any. */
   readonly sub: Prefix | undefined;
 }
 
-/** `dcos,9.0.1.128/25` or `dcos,9.0.1.128/25,9.0.1.192/26`. An overlay's name has no comma. */
+/**
+ * Formats a pool ID, such as `dcos,9.0.1.128/25` or `dcos,9.0.1.128/25,9.0.1.192/26`. An overlay's name has no comma.
+ */
 export function formatPoolId({ overlay, pool, sub }: PoolName): string {
   return [overlay, formatPrefix(pool), ...(sub === undefined ? [] : [formatPrefix(sub)])].join(",");
 }

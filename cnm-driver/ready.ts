@@ -12,7 +12,7 @@ export interface PendingValue<T> {
 
 /**
  * `what` describes the value in errors. Docker holds locks during driver calls and never times out, so keep `limitMs`
- * well below the 15 s that it waits for an unavailable driver.
+ * well below the 15 s that Docker waits for an unavailable driver.
  */
 export function createPendingValue<T>(clock: Clock, what: string, limitMs: number): PendingValue<T> {
   let value: T | undefined;

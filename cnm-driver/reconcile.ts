@@ -34,7 +34,8 @@ export class Reconciler {
   }
 
   /**
-   * Runs one pass. `now` is Unix time in ms. If Docker is unavailable, logs that once and returns. Other errors throw.
+   * Runs one pass. `now` is Unix time in ms. If Docker is unavailable, logs the outage once and returns. Other errors
+   * throw.
    */
   async pass(overlays: readonly DockerOverlay[], now: number): Promise<void> {
     const networks = await this.#listNetworks();
@@ -96,7 +97,10 @@ export class Reconciler {
     }
   }
 
-  /** Removes resources that Docker no longer lists. Its delete calls may have been missed or never sent. */
+  /**
+   * Removes resources that Docker no longer lists. The driver may have missed Docker's delete calls, or Docker may
+   * never have sent them.
+   */
   #removeStaleResources(networks: readonly EngineNetwork[], overlays: readonly DockerOverlay[], now: number): void {
     const { store, network: driver, ipam } = this.#driver;
     const known = new Map(networks.map(({ id, endpoints }) => [id, new Set(endpoints)]));
@@ -120,9 +124,10 @@ export class Reconciler {
   }
 
   /**
-   * Removes endpoints that Docker leaked and returns a message for each one that remains. Docker leaks an endpoint if
-   * its container exits before Docker has loaded this driver, and the endpoint then blocks the container's name. An
-   * endpoint must be idle for two passes, which excludes containers that are starting or stopping.
+   * Removes endpoints that Docker leaked and returns a message for each leaked endpoint that remains. Docker leaks an
+   * endpoint if the endpoint's container exits before Docker has loaded this driver, and the endpoint then blocks the
+   * container's name. An endpoint counts as leaked only if it has no running container in two consecutive passes, which
+   * excludes containers that are starting or stopping.
    */
   async #removeLeakedEndpoints(networks: readonly EngineNetwork[]): Promise<string[]> {
     const problems: string[] = [];

@@ -1,6 +1,6 @@
 /** A network's pool for one address family. */
 export interface RecordedPool {
-  /** `9.0.1.128/25`. */
+  /** The pool's subnet, such as `9.0.1.128/25`. */
   readonly pool: string;
   readonly gateway: string;
   /** Addresses reserved with `--aux-address`. */
@@ -38,7 +38,7 @@ export interface RecordedPort {
   readonly protocol: "tcp" | "udp" | "sctp";
   readonly hostPort: number;
   readonly containerPort: number;
-  /** All addresses of the host when undefined. */
+  /** The host address to bind. If undefined, the port is published on all addresses of the host. */
   readonly hostIp?: string;
 }
 
@@ -47,10 +47,10 @@ export interface EndpointRecord {
   /** Docker's ID (64 hex digits), which changes each time the container starts. */
   readonly id: string;
   readonly network: string;
-  /** `9.0.1.130/25`, at most one of each family. */
+  /** Addresses such as `9.0.1.130/25`, at most one of each family. */
   readonly addresses: readonly string[];
   readonly mac: string;
-  /** Between Join and Leave. */
+  /** True between Docker's Join and Leave calls. */
   readonly joined: boolean;
   readonly ports: readonly RecordedPort[];
   /** Unix time in milliseconds. */

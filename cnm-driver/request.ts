@@ -38,7 +38,7 @@ export interface EndpointRequest {
 
 export interface CreateEndpointRequest extends EndpointRequest {
   readonly addresses: readonly Prefix[];
-  /** If undefined, the driver chooses the address. */
+  /** If undefined, the driver chooses the MAC address. */
   readonly mac: string | undefined;
 }
 

@@ -13,8 +13,9 @@ const decoder = new TextDecoder();
 
 /**
  * Stores networks and endpoints by Docker ID, in memory and on disk. Each record is an atomically replaced file with a
- * version and checksum. Only network records must survive power loss, since containers do not. Corrupt files are logged
- * and moved to `<file>.damaged`. Only one process may use the directory at a time.
+ * version and checksum. Only network records must survive power loss, because a power loss ends all containers and
+ * their endpoints. Corrupt files are logged and moved to `<file>.damaged`. Only one process may use the directory at a
+ * time.
  */
 export class DockerStore {
   readonly #files: Files;
@@ -123,9 +124,10 @@ function decode<T extends { readonly id: string }>(json: string, path: string, i
   const readError = (reason: string) => new NetError("io", { tried: `read ${path}`, said: reason });
   const envelope = JSON.parse(json) as { version?: unknown; sha256?: unknown; content?: T } | null;
   const content = envelope?.content;
-  if (envelope?.version !== VERSION) throw readError(`version ${JSON.stringify(envelope?.version)} is not ${VERSION}`);
+  if (envelope?.version !== VERSION)
+    throw readError(`the record has format version ${JSON.stringify(envelope?.version)}, expected ${VERSION}`);
   if (content === undefined || envelope.sha256 !== checksum(content)) throw readError("the checksum does not match");
-  if (content.id !== id) throw readError(`the record belongs to ${content.id}`);
+  if (content.id !== id) throw readError(`the record's ID (${content.id}) does not match the file name`);
   return content;
 }
 

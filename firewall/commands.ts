@@ -2,8 +2,9 @@ import type { Nftables, NftElement } from "../kernel/nft/nftables.ts";
 import { networkComment, type Owner, ownerComment } from "./owner.ts";
 
 /**
- * A managed nftables table. A fixed set of rules looks up sets and maps, so packet processing and updates do not slow
- * down as containers are added. The table is created with its first element and deleted with its last.
+ * A managed nftables table. The table has a fixed number of rules, which look up packets in sets and maps, so packet
+ * processing and updates do not slow down as containers are added. The table is created with its first element and
+ * deleted when its last element is removed.
  */
 export interface FirewallTable {
   readonly family: "ip" | "ip6" | "bridge";
@@ -31,12 +32,15 @@ export interface FirewallSet {
 }
 
 /**
- * A verdict target shared by containers with identical rules. It exists while any element refers to it. The last
- * dot-separated part of its name must contain `-`.
+ * A chain that verdict map elements jump to. Containers with identical rules share the chain, which exists while any
+ * element refers to it. The last dot-separated part of its name must contain `-`.
  */
 export interface FirewallChain {
   readonly name: string;
-  /** Identifies the current rules if they can change. Stored as an empty marker chain named `name.revision`. */
+  /**
+   * Identifies the current version of the rules, for a chain whose rules can change. The revision is stored in the
+   * kernel as an empty marker chain named `name.revision`.
+   */
   readonly revision?: string;
   readonly rules: readonly string[];
 }
@@ -57,7 +61,10 @@ export interface FirewallEntry {
   readonly owner: Owner;
   readonly chains: readonly FirewallChain[];
   readonly elements: readonly FirewallElement[];
-  /** The container's addresses. Addresses are unique, so any other owner's elements that contain them are stale. */
+  /**
+   * The container's addresses. Addresses are unique, so any other owner's elements that contain these addresses are
+   * stale.
+   */
   readonly addresses: readonly string[];
   /** Additional conflicts beyond equal keys: elements of `set` whose key ends in `suffix`. */
   readonly conflicts: readonly { readonly set: string; readonly suffix: readonly string[] }[];
@@ -77,7 +84,10 @@ export function buildAddCommands(entry: FirewallEntry, present: readonly string[
   ];
 }
 
-/** Returns the commands that replace a table, which need not exist. Without elements, they only delete the table. */
+/**
+ * Returns the commands that replace a table, which need not exist. If there are no elements, the commands only delete
+ * the table.
+ */
 export function buildRebuildCommands(
   table: FirewallTable,
   chains: readonly FirewallChain[],
@@ -181,7 +191,10 @@ export function chainMarker({ name, revision }: FirewallChain): string {
   return revision === undefined ? name : `${name}.${revision}`;
 }
 
-/** The last part of a chain name always contains `-`, and a revision never does. */
+/**
+ * Returns true if `chain` is a revision marker of the chain `name`. The last part of a chain name always contains `-`,
+ * and a revision never does.
+ */
 export function isRevisionOf(chain: string, name: string): boolean {
   return chain.startsWith(`${name}.`) && !chain.includes("-", name.length);
 }

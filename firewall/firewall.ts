@@ -25,9 +25,10 @@ import { FirewallRecords } from "./records.ts";
 import { restoreTable } from "./restore.ts";
 
 /**
- * Adds the entries, at most one per table, in a single transaction. Throws `conflict` without changes if another
- * container holds a key. Replaces stale elements left by the same owner, by a previous holder of its addresses, or by a
- * container that disappeared without DEL. Records the entries, so that they can be restored after a ruleset flush.
+ * Adds the entries, at most one per table, in a single transaction. If another container holds one of the keys, throws
+ * `conflict` and changes nothing. Replaces stale elements left by the same owner, by a previous holder of its
+ * addresses, or by a container that disappeared without DEL. Records the entries, so that they can be restored after a
+ * ruleset flush.
  */
 export function addFirewall(kernel: Kernel, files: Files, entries: readonly FirewallEntry[]): void {
   if (entries.length === 0) return;
@@ -63,7 +64,10 @@ interface Addition {
   readonly replacedOwners: readonly string[];
 }
 
-/** Changes the kernel first. If the process is killed before it writes the records, the agent adopts the rules. */
+/**
+ * Changes the kernel before writing the records. If the process is killed between these steps, the agent later creates
+ * the missing records from the kernel's rules.
+ */
 function commit(nft: Nftables, records: FirewallRecords, additions: readonly Addition[]): void {
   nft.run(additions.flatMap(({ commands }) => commands));
   for (const { entry, present, replacedOwners } of additions) {
@@ -196,7 +200,9 @@ function endsWith(key: readonly string[], suffix: readonly string[]): boolean {
   return start >= 0 && suffix.every((field, index) => key[start + index] === field);
 }
 
-/** Removes the records first, so that an interrupted call cannot cause the rules to be restored. */
+/**
+ * Removes the records before the kernel's elements, so that an interrupted call cannot cause the rules to be restored.
+ */
 function removeWhere(
   kernel: Kernel,
   files: Files,

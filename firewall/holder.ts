@@ -58,8 +58,8 @@ function parseAlias(alias: string | undefined): string[] {
 }
 
 /**
- * Returns a predicate for addresses that an unidentified container may hold. This is the case if the address is routed
- * to a non-bridge device, or to a bridge that has a port with a missing or truncated alias.
+ * Returns a predicate that tests whether an unidentified container may hold an address. The predicate is true if the
+ * address is routed to a non-bridge device, or to a bridge that has a port with a missing or truncated alias.
  */
 function createUnknownHolderCheck(kernel: Kernel, links: readonly Link[]): (ip: Ip) => boolean {
   const routes = kernel.routes({}).filter(({ dst }) => dst.length > 0);

@@ -44,7 +44,7 @@ export function gcHostPorts(
 
 /**
  * Allows packets from 127.0.0.1 to leave through the container-facing `device`, which makes host ports reachable on
- * loopback. The guard chain in HOST_PORTS blocks the opposite direction.
+ * loopback. The guard chain in HOST_PORTS drops packets that containers send to the host's loopback addresses.
  */
 export function allowLoopback(kernel: Kernel, device: string): void {
   kernel.setSysctl(`net/ipv4/conf/${device}/route_localnet`, "1");

@@ -10,12 +10,14 @@ type Container = Pick<Owner, "network" | "containerId">;
 
 const FAMILIES = ["ip", "ip6"] as const;
 const TABLE = "nat";
-/** The iptables limit on chain names, to which the reference plugins truncate. */
+/**
+ * The iptables limit on chain names, in characters. The reference plugins truncate their chain names to this length.
+ */
 const CHAIN_LENGTH = 28;
 /** Maps each calling chain to the prefix that follows `CNI-` in the names of its per-container chains. */
 const MASQUERADE_CALLERS = { POSTROUTING: "" } as const;
 const HOST_PORT_CALLERS = { "CNI-HOSTPORT-DNAT": "DN-", "CNI-HOSTPORT-SNAT": "SN-" } as const;
-/** Another program may delete a rule between listing and removal. */
+/** Maximum removal attempts. Another program may delete a rule between listing and removal. */
 const TRIES = 5;
 
 /** Removes a container's masquerade rules created by the reference bridge plugin. */

@@ -2,7 +2,7 @@ import type { Files } from "../lib/files.ts";
 
 const LOCK_DIRECTORY = "/run/dcos-net";
 const LOCK = `${LOCK_DIRECTORY}/firewall.lock`;
-/** Each call holds the lock for 1 to 2 ms, so this allows for thousands of queued calls. */
+/** Each call holds the lock for 1 to 2 ms, so this timeout allows for thousands of queued calls. */
 const LOCK_WAIT_MS = 30_000;
 
 /** Runs `action` while no other call changes the container tables or their records. */

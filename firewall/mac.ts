@@ -2,7 +2,7 @@ import type { Mac } from "../kernel/kernel.ts";
 
 /**
  * Builds a locally administered unicast address (IEEE 802) from 40 hash bits. Addresses only need to be distinct, and
- * random numbers would add 0.1 ms to a cold start.
+ * generating random numbers would add 0.1 ms to the start of each plugin process.
  */
 function deriveMac(first: number, seed: string): Mac {
   const digits = Bun.hash.wyhash(seed).toString(16).padStart(16, "0");
@@ -12,8 +12,9 @@ function deriveMac(first: number, seed: string): Mac {
 }
 
 /**
- * Derives a host-side veth's MAC address from its name. This identifies the link even if the process was killed before
- * setting the alias. By default, a bridge adopts the lowest MAC address of its ports, so the first byte is high (`fe`).
+ * Derives a host-side veth's MAC address from its name. The address identifies the link even if the process was killed
+ * before setting the alias. By default, a bridge adopts the lowest MAC address of its ports, so the address starts with
+ * a high byte (`fe`) to avoid being adopted.
  */
 export function hostMac(linkName: string): Mac {
   return deriveMac(0xfe, linkName);

@@ -41,8 +41,9 @@ const NETWORK_LIMIT = 36;
 const SUBNETS_LIMIT = 120;
 
 /**
- * Returns one masquerade entry per address family. Containers with the same network and subnets share a chain. The most
- * recent exclusions apply to all of them, so configuration changes also reach running containers.
+ * Returns one masquerade entry per address family. Containers with the same network and subnets share a chain. The
+ * exclusions of the most recently added container apply to all containers that share the chain, so configuration
+ * changes also reach running containers.
  */
 export function buildMasqueradeEntries({ owner, addresses, excludes }: MasqueradeRequest): FirewallEntry[] {
   return ([4, 6] as const).flatMap((family) => {

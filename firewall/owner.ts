@@ -6,8 +6,9 @@ export interface Owner {
 }
 
 /**
- * nftables comments are limited to 128 bytes (NFTNL_UDATA_COMMENT_MAXLEN): these two fields, two spaces and a 15-byte
- * interface name. Common IDs fit in full: 64 hex digits, or 73 characters for a nested Mesos container.
+ * nftables comments are limited to 128 bytes (NFTNL_UDATA_COMMENT_MAXLEN). A comment must hold the network name, the
+ * container ID, two spaces and a 15-byte interface name. Common IDs fit in full: 64 hex digits, or 73 characters for a
+ * nested Mesos container.
  */
 const NETWORK_LIMIT = 36;
 const CONTAINER_LIMIT = 75;
@@ -47,8 +48,8 @@ export function describeHolder(comment: string | undefined): string {
 }
 
 /**
- * Returns `text` if it is shorter than `limit`. Otherwise returns exactly `limit` characters that end in a hash. The
- * lengths differ, so an unchanged value cannot collide with a truncated one.
+ * Returns `text` if it is shorter than `limit`. Otherwise returns exactly `limit` characters that end in a hash. An
+ * unchanged value is always shorter than a truncated value, so the two cannot collide.
  */
 export function shorten(text: string, limit: number): string {
   return text.length < limit ? text : `${text.slice(0, limit - HASH_DIGITS - 1)}.${digest(text)}`;

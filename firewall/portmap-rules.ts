@@ -17,7 +17,9 @@ export interface PortMapping {
   readonly hostIp?: Ip;
 }
 
-/** Name prefixes of the two types of verdict target chains. */
+/**
+ * Name prefixes of the two types of chains that map elements jump to: hairpin (source NAT) chains and condition chains.
+ */
 const HAIRPIN_PREFIX = "hairpin";
 const CONDITION_PREFIX = "only";
 const LOOPBACK = "127.0.0.0/8";
@@ -83,13 +85,16 @@ export interface HostPortsRequest {
   /** The container's addresses with prefix lengths. Ports are forwarded to the first address of each family. */
   readonly addresses: readonly Prefix[];
   readonly mappings: readonly PortMapping[];
-  /** Applies SNAT to connections from the container, its subnet and the host's loopback, which fail without it. */
+  /**
+   * Applies SNAT to connections from the container, its subnet and the host's loopback address. These connections fail
+   * without SNAT.
+   */
   readonly snat: boolean;
-  /** Translate the source of all connections through host ports. */
+  /** Applies SNAT to all connections that arrive through host ports. */
   readonly masqAll: boolean;
   /** Additional nft matches that a packet must satisfy, by family. */
   readonly conditions: { readonly 4: string | undefined; readonly 6: string | undefined };
-  /** Interfaces that a packet must not come from, unless the container itself has sent it. */
+  /** Interfaces that a packet must not come from, unless the container itself sent the packet. */
   readonly excludeDevices: readonly string[];
 }
 
@@ -176,8 +181,9 @@ function boundAddress({ hostIp }: PortMapping): string | undefined {
 }
 
 /**
- * Masquerades traffic from the container's entire subnet, since replies to neighbors would bypass NAT, and from the
- * host's IPv4 loopback. IPv6 loopback is unsupported because the kernel never routes packets from ::1.
+ * Builds the chain that masquerades traffic from the container's subnet and from the host's IPv4 loopback addresses.
+ * The entire subnet is included, because replies to neighboring containers would otherwise bypass NAT. IPv6 loopback is
+ * unsupported because the kernel never routes packets from ::1.
  */
 function buildHairpinChain(
   { snat, masqAll }: HostPortsRequest,

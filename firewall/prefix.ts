@@ -12,7 +12,7 @@ export function removeCoveredPrefixes(prefixes: readonly Prefix[]): Prefix[] {
   );
 }
 
-/** If two prefixes are equal, the earlier one covers the later one. */
+/** If two prefixes are equal, the prefix that comes first in the list covers the other. */
 function covers(other: Prefix, prefix: Prefix, earlier: boolean): boolean {
   if (!contains(other, prefix.ip)) return false;
   return other.length < prefix.length || (other.length === prefix.length && earlier);

@@ -13,8 +13,8 @@ export interface FirewallRecord {
   readonly chains: readonly FirewallChain[];
   readonly elements: readonly FirewallElement[];
   /**
-   * The index of the attachment's host-side veth, added by the agent. The record is valid only for this link: an
-   * older release may attach the same container again, with another address, without updating the record.
+   * The index of the attachment's host-side veth, added by the agent. The record is valid only for this link: an older
+   * dcos-net release may attach the same container again, with another address, without updating the record.
    */
   readonly linkIndex?: number;
 }
@@ -22,7 +22,10 @@ export interface FirewallRecord {
 /** Stores one file for each table and owner comment. Writers must hold the firewall lock. */
 export class FirewallRecords {
   readonly #files: Files;
-  /** Separates hosts that are network namespaces with a shared /run, as in a lab. */
+  /**
+   * The ID of the host's network namespace. In a lab, several hosts are namespaces that share /run, and the ID keeps
+   * their records separate.
+   */
   readonly #netnsId: string;
 
   constructor(kernel: Kernel, files: Files) {

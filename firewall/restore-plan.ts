@@ -52,7 +52,7 @@ export function planRestore(state: TableState): RestorePlan {
   const current = selectCurrentRecords(state, isPresent);
   const recorded = [...current].flatMap(([owner, record]) => ownedElements(owner, record));
   const adopted = adoptUnrecorded(state, current, recorded);
-  // A port that a new container took while its rule was missing stays with the new container.
+  // If a new container took a port while the previous owner's rule was missing, the new container keeps the port.
   const { elements, problems } = resolveConflicts(table, [
     ...recorded.filter(isPresent),
     ...recorded.filter((element) => !isPresent(element)),
@@ -82,7 +82,10 @@ export function planRestore(state: TableState): RestorePlan {
   };
 }
 
-/** If a container disappeared without DEL, its intact rules are left for DEL or GC, but are never restored. */
+/**
+ * Selects the records that still apply. If a container disappeared without DEL, its rules stay in place until DEL or GC
+ * as long as they are intact, but they are never restored.
+ */
 function selectCurrentRecords(
   { records, holders }: TableState,
   isPresent: (element: HeldElement) => boolean,
@@ -99,7 +102,10 @@ function isAttached(holders: Holders, owner: string, { elements, linkIndex }: Fi
   return (linkIndex === undefined || holders.hasLink(linkIndex)) && !holders.isGone(owner, elements);
 }
 
-/** Unrecorded rules that conflict with recorded rules are stale: they come from a saved ruleset. */
+/**
+ * Creates records for running containers that have rules but no record. Skips unrecorded rules that conflict with
+ * recorded rules, because such rules are stale: they come from a saved ruleset.
+ */
 function adoptUnrecorded(
   { held, holders, readChain }: TableState,
   current: ReadonlyMap<string, FirewallRecord>,
@@ -145,7 +151,10 @@ function selectChains(records: readonly FirewallRecord[], elements: readonly Fir
   return [...byName.values()];
 }
 
-/** Sets need no check, because a set cannot be deleted while a rule refers to it. */
+/**
+ * Returns true if the table is active and all its chains are intact. Sets need no check, because a set cannot be
+ * deleted while a rule refers to it.
+ */
 function hasStructure({ table, outline }: TableState, shared: readonly FirewallChain[]): boolean {
   if (outline === undefined || outline.dormant) return false;
   const present = new Map(outline.chains.map((chain) => [chain.name, chain]));

@@ -5,7 +5,10 @@ import { Holders } from "./holder.ts";
 import type { FirewallRecords } from "./records.ts";
 import { planRestore, type RestorePlan, type TableState } from "./restore-plan.ts";
 
-/** Without the firewall lock, the result may show a plugin call that is still in progress. */
+/**
+ * Reads a table and its records. If the caller does not hold the firewall lock, the result may show the partial changes
+ * of a plugin call that is still in progress.
+ */
 export function readTableState(
   kernel: Kernel,
   records: FirewallRecords,

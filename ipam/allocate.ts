@@ -29,10 +29,10 @@ interface SetRequest {
 type ErrorFactory = (code: ErrorCode, reason: string, remedy?: string) => NetError;
 
 /**
- * Allocates one address from each range set to `owner`, or none if any set fails. Each set uses the first `requested`
- * address within its ranges, or else the next free address in round-robin order. Unlike the reference plugin, this
- * limits an attachment to one address per set, even if it requests specific addresses.
- * Throws a NetError with the reference plugin's wording in `said`:
+ * Allocates one address from each range set to `owner`, or no address at all if any set fails. Each set uses the first
+ * `requested` address within its ranges, or else the next free address in round-robin order. Unlike the reference
+ * plugin, this function limits an attachment to one address per set, even if the attachment requests specific
+ * addresses. Throws a NetError with the reference plugin's wording in `said`:
  * - `conflict` if the owner already has an address in a set, or a requested address is in use.
  * - `invalid` if a requested address is a gateway or outside all sets.
  * - `exhausted` if a set has no free address.
@@ -95,8 +95,8 @@ export function release(
 }
 
 /**
- * Returns the owner's addresses, for CNI CHECK. A legacy lease has no interface name and applies to every interface of
- * its container that has no other lease.
+ * Returns the owner's addresses, for CNI CHECK. A legacy lease has no interface name and applies to each of the
+ * container's interfaces that has no lease under its own name.
  */
 export function heldAddresses(store: LeaseStore, owner: Owner): readonly Ip[] {
   const leases = store.lockedIfPresent((all) => leasesForInterface(all.of(owner.id), owner.ifname));
@@ -167,7 +167,10 @@ function reserveAll(
   }
 }
 
-/** Ignores failures in order to preserve the original error. The runtime's DEL releases any remaining leases. */
+/**
+ * Releases the reserved leases. Ignores failures in order to preserve the original error. The runtime's DEL releases
+ * any remaining leases.
+ */
 function undo(leases: Leases, reserved: readonly HeldLease[]): void {
   for (const lease of reserved) {
     try {

@@ -10,7 +10,10 @@ export interface HolderCount {
 /** Number of holders to report, chosen to fit on one line. */
 const MAX_HOLDERS = 3;
 
-/** Returns the three containers with the most addresses. Ties go to the oldest lease (`writtenAt`, in nanoseconds). */
+/**
+ * Returns the three containers with the most addresses. If counts are equal, the container with the oldest lease comes
+ * first. `writtenAt` returns a lease's Unix time in nanoseconds.
+ */
 export function findLargestHolders(
   leases: readonly HeldLease[],
   writtenAt: (ip: Ip) => bigint | undefined,

@@ -9,7 +9,7 @@ export interface IndexHeader {
   readonly inode: bigint;
   /** Modification time of the network's directory in Unix nanoseconds, or 0 while the index is being rebuilt. */
   readonly modifiedNs: bigint;
-  /** The shards that have a file, used to detect a lost file. */
+  /** The numbers of the index shards that have a file. The list reveals a shard file that was lost. */
   readonly shards: readonly number[];
 }
 

@@ -4,14 +4,17 @@ import type { HeldLease, NetworkDirectory, Scan } from "./directory.ts";
 import { decodeHeader, decodeLeases, encodeHeader, encodeLeases, type IndexHeader } from "./index-file.ts";
 import { sameHolder } from "./lease.ts";
 
-/** Leases are sharded by container ID. With 20,000 leases, each shard holds about 80. */
+/** Leases are sharded by container ID. With 20,000 leases, each shard holds about 80 leases. */
 const SHARDS = 256;
-/** A page has one byte per address, so one read covers an IPv4 /19. */
+/** A page is an index file with one byte for each of 2^13 addresses, so one read covers an IPv4 /19. */
 const PAGE_BITS = 13n;
 const PAGE = 1 << Number(PAGE_BITS);
 const PAGE_MASK = BigInt(PAGE - 1);
 const EMPTY = new Uint8Array();
-/** How far the directory's modification time is backdated, so that no later change can produce the same time. */
+/**
+ * How far the directory's modification time is backdated, so that any later change to the directory produces a
+ * different time.
+ */
 const STAMP_AGE_NS = 2_000_000_000n;
 const HEADER = "header";
 const SHARD_PREFIX = "owners-";
@@ -19,9 +22,13 @@ const SHARD_PREFIX = "owners-";
 /**
  * An on-disk cache that finds a container's leases or the next free address in a few small reads, regardless of the
  * number of leases. Callers verify each result against the lease file and rebuild the index on a mismatch.
+ *
  * The index is stale if the network directory's inode or modification time differs from the header. File system
- * timestamps can be as coarse as 4 ms, so {@link save} backdates the directory to make every later change visible.
- * The index has a separate directory because the reference plugin reads every file under a network's directory:
+ * timestamps can be as coarse as 4 ms, so {@link save} backdates the directory's modification time to make every later
+ * change visible.
+ *
+ * The index has a separate directory because the reference plugin reads every file under a network's directory. The
+ * index directory contains these files:
  * - `header`: the boot and directory state for which the index is valid.
  * - `owners-<n>`: the leases of containers whose ID hashes to n.
  * - `used-<address>`: one byte for each of 8192 consecutive addresses, set to 1 if the lease file exists.

@@ -26,7 +26,10 @@ export interface Range {
   readonly subnet: Prefix;
   readonly start: Ip;
   readonly end: Ip;
-  /** Never allocated. Subnets of one or two addresses have no gateway by default. */
+  /**
+   * The gateway address, which is never allocated to a container. Subnets of one or two addresses have no gateway by
+   * default.
+   */
   readonly gateway: Ip | undefined;
 }
 

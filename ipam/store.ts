@@ -23,7 +23,7 @@ export interface Survey extends Scan {
   readonly earlierBoot: readonly HeldLease[];
 }
 
-/** Cannot collide with a network directory, because network names never start with a dot. */
+/** This name cannot collide with a network directory, because network names never start with a dot. */
 const INDEX_DIRECTORY = ".dcos-net";
 
 /** Returns the directory that contains the lease indexes of all networks in `dataDir`. */
@@ -185,7 +185,10 @@ export class Leases {
     }
   }
 
-  /** Builds a new index from the files. Removes empty files: we hold the lock, so their writer must have crashed. */
+  /**
+   * Builds a new index from the lease files. Removes empty lease files: this process holds the lock, so the process
+   * that created them must have crashed before writing them.
+   */
   #scan(): { index: LeaseIndex; held: readonly HeldLease[] } {
     const scan = this.#directory.scan();
     for (const ip of scan.empty) this.#directory.remove(ip);
@@ -194,8 +197,9 @@ export class Leases {
   }
 
   /**
-   * Releases the previous boot's leases and saves the index immediately. A failure to save aborts the operation.
-   * Otherwise a container could get its old address again, and the old index would mark that new lease as stale.
+   * Releases the previous boot's leases and saves the index immediately. If the index cannot be saved, the operation
+   * fails. If the operation continued, a container could get its old address again, and the old index would make that
+   * new lease look like a lease from the previous boot.
    */
   #releasePreviousBootLeases(scan: Scan): { index: LeaseIndex; held: readonly HeldLease[] } {
     const files = this.#files;

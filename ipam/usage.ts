@@ -59,7 +59,10 @@ export function computeUsage(store: LeaseStore, sets: readonly RangeSet[] = []):
   };
 }
 
-/** Excludes gateways, as the set's size does. Only another program can have leased a gateway address. */
+/**
+ * Counts the addresses that lie in the set. Excludes gateways, which the set's size also excludes. Only another program
+ * can have leased a gateway address.
+ */
 function countInSet(set: RangeSet, ips: readonly Ip[]): number {
   return ips.filter((ip) => rangeFor(set, ip) !== undefined && !isGateway(set, ip)).length;
 }

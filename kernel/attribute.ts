@@ -121,7 +121,7 @@ export type Attributes = ReadonlyMap<number, Uint8Array>;
 
 /**
  * Parses the attributes from `start` to the end of `bytes`. Pass `wanted` to skip other types: a link has about 100
- * attributes, and we use 10. Throws a `kernel` NetError if an attribute is truncated.
+ * attributes, and dcos-net uses 10 of them. Throws a `kernel` NetError if an attribute is truncated.
  */
 export function readAttributes(bytes: Uint8Array, start = 0, wanted?: readonly number[]): Attributes {
   const attributes = new Map<number, Uint8Array>();

@@ -97,7 +97,7 @@ function createDeleteMapper(family: 4 | 6, match: (flow: Flow) => boolean): (ans
   };
 }
 
-/** Older kernels ignore the filter and return all flows. */
+/** Adds a destination filter to a dump request. Kernels before 5.8 ignore the filter and return all flows. */
 function writeFilter(writer: MessageWriter, family: 4 | 6, only: FlowDestination): void {
   writer.nest(CTA_TUPLE_ORIG | NLA_F_NESTED, (tuple) => {
     tuple.nest(CTA_TUPLE_IP | NLA_F_NESTED, (ip) => {
@@ -109,8 +109,8 @@ function writeFilter(writer: MessageWriter, family: 4 | 6, only: FlowDestination
     });
   });
   writer.nest(CTA_FILTER | NLA_F_NESTED, (filter) => {
-    // The kernel inverts the IPv6 address comparison (ctnetlink_filter_match_tuple, seen in 6.18) and would return only
-    // the flows that do not match, so filter by address for IPv4 only.
+    // The kernel inverts the IPv6 address comparison (ctnetlink_filter_match_tuple, seen in Linux 6.18) and would
+    // return only the flows that do not match, so filter by address for IPv4 only.
     const address = family === 4 ? FILTER_IP_DST : 0;
     filter.attributeU32(CTA_FILTER_ORIG_FLAGS, address | FILTER_PROTO_NUM | FILTER_PROTO_DST_PORT);
     filter.attributeU32(CTA_FILTER_REPLY_FLAGS, 0);

@@ -72,9 +72,9 @@ export function openDatagram({ ip, port, receiveBytes, waitMs }: DatagramOptions
 }
 
 /**
- * Stops new datagrams from reaching a socket by connecting it to a peer that never sends. Other sockets on the address
- * take over, while this one can still drain its queue and reply, so closing it later loses nothing. `ip` is the
- * socket's local address.
+ * Stops new datagrams from reaching a socket by connecting it to a peer that never sends. The other sockets on the
+ * address then receive all new datagrams. This socket can still read its queue and reply, so closing it later loses no
+ * datagram. `ip` is the socket's local address.
  */
 export function retireDatagram(fd: number, ip: Ip): void {
   const isWildcard = ip.value === 0n;
@@ -85,7 +85,7 @@ export function retireDatagram(fd: number, ip: Ip): void {
 
 /** 127.0.0.1 and ::1. */
 const LOOPBACK = { 4: 0x7f000001n, 6: 1n } as const;
-/** TCPMUX (RFC 1078), which is not used over UDP. */
+/** The port of a peer that never sends. Port 1 belongs to TCPMUX (RFC 1078), which is not used over UDP. */
 const SILENT_PORT = 1;
 
 export function closeDatagram(fd: number): void {
@@ -114,8 +114,9 @@ export function trySendDatagram(fd: number, message: Uint8Array, to: Uint8Array)
 let sender: DatagramSender | undefined;
 
 /**
- * Uses sendmmsg because our system call binding takes at most five arguments. Copies the message and address to
- * permanent buffers, because the garbage collector cannot see pointers in C structs and could free the originals.
+ * Sends single datagrams. Uses sendmmsg, because sendto needs six arguments and the system call binding takes at most
+ * five. Copies the message and address to permanent buffers, because the garbage collector cannot see pointers in C
+ * structs and could free the originals.
  */
 class DatagramSender {
   readonly #message = new Uint8Array(65_535);

@@ -48,8 +48,8 @@ export interface Echo {
 }
 
 /**
- * A raw ICMP socket bound to one IPv4 address in the namespace where it was opened. Sends echo requests, and receives
- * both replies and copies of incoming requests, which the kernel answers.
+ * A raw ICMP socket bound to one IPv4 address in the namespace where it was opened. The socket sends echo requests and
+ * receives the replies. It also receives a copy of each incoming echo request, which the kernel answers.
  */
 export class EchoSocket {
   readonly #fd: number;

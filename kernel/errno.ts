@@ -80,7 +80,7 @@ export function errnoName(errno: number): string {
   return ERRNO[errno] ?? `errno ${errno}`;
 }
 
-/** Creates a NetError for a positive errno. `said`, the kernel's message, is appended to the errno name. */
+/** Creates a NetError for a positive errno. The kernel's message in `details.said` is appended to the errno name. */
 export function errnoError(errno: number, details: Omit<NetErrorDetails, "errno">): NetError {
   return namedErrnoError(errnoName(errno), details);
 }

@@ -122,7 +122,7 @@ export function exitNow(status: number): never {
 /** An opaque pointer to a libnftables context. */
 export type NftContext = Pointer | bigint;
 
-/** The few functions of libnftables that we call (libnftables(3)). */
+/** The libnftables functions that dcos-net calls (libnftables(3)). */
 export interface LibNftables {
   /** Creates a context in the current network namespace. Returns undefined if the library cannot open a socket. */
   newContext(): NftContext | undefined;
@@ -139,8 +139,8 @@ export interface LibNftables {
 let nftablesLibrary: LibNftables | undefined;
 
 /**
- * Loads libnftables on first use, because most CNI calls do not need it. If it is missing, throws a NetError that names
- * the package to install.
+ * Loads libnftables on first use, because most CNI calls do not need the library. If the library is missing, throws a
+ * NetError that names the package to install.
  */
 export function libNftables(): LibNftables {
   nftablesLibrary ??= loadNftables();
@@ -162,8 +162,9 @@ function loadNftables(): LibNftables {
       cause,
     });
   }
-  // In libnftables 0.9.8, all contexts share a global table. Creating a context reallocates it, and freeing any context
-  // frees it. To keep the table valid, replace each freed context with a spare until the next one is needed.
+  // In libnftables 0.9.8, all contexts share a global table. Creating a context reallocates the table, and freeing any
+  // context frees the table. To keep the table valid, create a spare context whenever a context is freed, and keep the
+  // spare until the next context is needed.
   const isShared = inRootDirectory(isOldNftables);
   const spares: Pointer[] = [];
   return {
@@ -190,8 +191,8 @@ function loadNftables(): LibNftables {
 }
 
 /**
- * Runs `load` with / as the working directory. If a system library is missing, Bun falls back to the working directory,
- * where an untrusted user could have planted one.
+ * Runs `load` with / as the working directory. If a system library is missing, Bun searches the working directory,
+ * where an untrusted user could have placed a malicious library.
  */
 function inRootDirectory<T>(load: () => T): T {
   const previousDirectory = process.cwd();
@@ -203,7 +204,7 @@ function inRootDirectory<T>(load: () => T): T {
   }
 }
 
-/** The library has no version API, so probe for a function that was added in 1.0.2. */
+/** The library has no version API, so probe for a function that was added in libnftables 1.0.2. */
 function isOldNftables(): boolean {
   try {
     dlopen("libnftables.so.1", { nft_ctx_get_optimize: { args: ["ptr"], returns: "u32" } });

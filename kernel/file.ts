@@ -88,8 +88,8 @@ function writeNew(path: string, flags: number, content: string | Uint8Array, mod
 }
 
 /**
- * Overwrites and then truncates. With O_TRUNC, ext4 frees the old blocks and flushes the new ones on close, which takes
- * 0.6 ms, ten times as long.
+ * Overwrites the file and then truncates it to the new length. Opening with O_TRUNC takes 0.6 ms, ten times as long,
+ * because ext4 then frees the old blocks and flushes the new blocks on close.
  */
 function write(path: string, content: string | Uint8Array, mode = 0o600): void {
   const descriptor = openOrThrow("write", path, O_WRONLY | O_CREAT, mode);
@@ -132,7 +132,10 @@ function rename(from: string, to: string): void {
   systemCall(`replace ${to}`, "renameat", AT_FDCWD, cString(from), AT_FDCWD, cString(to));
 }
 
-/** Uses the fsync of node:fs, loaded on first use, because it runs on another thread. A busy disk can take seconds. */
+/**
+ * Uses the fsync of node:fs, loaded on first use, because that function runs on another thread. Flushing to a busy disk
+ * can take seconds.
+ */
 async function flush(path: string): Promise<void> {
   const descriptor = openOrThrow("flush", path, 0);
   try {
@@ -231,8 +234,8 @@ function touch(path: string, modifiedNs: bigint): void {
 }
 
 /**
- * Delay between lock attempts. A lock is held for 1 to 2 ms. With a shorter delay, 30 waiters starve the holder of CPU
- * time.
+ * Delay between lock attempts. A lock is held for 1 to 2 ms. With a shorter delay, 30 waiters use so much CPU time that
+ * they slow down the lock holder.
  */
 const LOCK_RETRY_MS = 3;
 
@@ -248,8 +251,8 @@ function lockByte(path: string, offset: number, waitMs: number): FileLock {
 }
 
 /**
- * Polls because blocking lock calls have no timeout and could hang the container runtime. `attempt` returns a negative
- * errno on failure.
+ * Polls for the lock, because blocking lock calls have no timeout and could hang the container runtime. `attempt`
+ * returns a negative errno on failure.
  */
 function pollForLock(path: string, waitMs: number, attempt: (descriptor: number) => number): FileLock {
   const descriptor = openOrThrow("lock", path, O_RDWR | O_CREAT, 0o600);

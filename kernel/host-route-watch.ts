@@ -11,8 +11,8 @@ const IPV4_BITS = 32;
 const IPV6_BITS = 128;
 
 /**
- * Implements `Kernel.watchHostRoutes` in the current namespace. Reports host routes on every link, because the
- * notification for a replaced route names only the new link.
+ * Implements `Kernel.watchHostRoutes` in the current namespace. Reports changes to host routes (/32 and /128) on every
+ * link, not only on `dev`, because the notification for a replaced route names only the new link.
  */
 export function openHostRouteWatch(dev: string): Watch {
   const socket = Netlink.open(NETLINK_ROUTE, GROUPS);

@@ -72,7 +72,8 @@ export type IpvsOperation =
 /** IP Virtual Server in one namespace (linux/ip_vs.h). All methods throw `unsupported` if the kernel lacks IPVS. */
 export interface Ipvs {
   /**
-   * Applies operations in order, in batches, and continues after failures. Returns an error or undefined for each.
+   * Applies operations in order, in batches, and continues after failures. Returns one entry per operation: undefined
+   * on success, or an error such as the following.
    * - EEXIST: the object already exists.
    * - ESRCH: the service does not exist.
    * - ENOENT: the destination or scheduler does not exist.

@@ -40,7 +40,7 @@ export interface VxlanSpec extends LinkCommon {
   readonly vni: number;
   /** UDP destination port. */
   readonly port: number;
-  /** Learns remote addresses from traffic. Disable this if the forwarding database is fully managed. */
+  /** Learns remote addresses from traffic. Disable learning if the forwarding database is fully managed. */
   readonly learning: boolean;
   readonly local?: Ip;
   /** Enables UDP checksums over IPv4. If omitted, the kernel's default applies. */
@@ -69,7 +69,7 @@ export interface Link {
   readonly alias: string | undefined;
   /** Index of the bridge that this link is a port of. */
   readonly master: number | undefined;
-  /** Index of the veth peer or lower device, in the namespace that owns it. */
+  /** Index of the veth peer or lower device, in the namespace that contains that link. */
   readonly peer: number | undefined;
   readonly vxlan:
     | { readonly vni: number; readonly port: number; readonly learning: boolean; readonly local: Ip | undefined }
@@ -156,7 +156,9 @@ export interface Route {
   readonly onlink?: boolean;
   /** Route MTU in bytes. */
   readonly mtu?: number;
-  /** Applies `mtu` to forwarded packets too and disables path MTU discovery (RTAX_LOCK). Write-only. */
+  /**
+   * Applies `mtu` to forwarded packets too and disables path MTU discovery (RTAX_LOCK). Listed routes omit this field.
+   */
   readonly lockedMtu?: boolean;
   /** Advertised maximum segment size in bytes. */
   readonly advmss?: number;
@@ -172,7 +174,7 @@ export interface Rule {
   readonly table: number;
   /** If omitted, the kernel inserts the rule ahead of the existing rules. */
   readonly priority?: number;
-  /** The rule's origin as an RTPROT_* value. Write-only. */
+  /** The rule's origin as an RTPROT_* value. Listed rules omit this field. */
   readonly protocol?: number;
 }
 
@@ -243,13 +245,13 @@ export interface Watch {
 
 /**
  * Access to one network namespace, implemented by `kernel/linux.ts` and, in memory, by `test/fake-kernel/kernel.ts`.
- * Methods are synchronous because requests take microseconds and a thread must leave a namespace before it yields.
- * Failures are NetErrors with the errno name and the kernel's message.
+ * Methods are synchronous because requests take microseconds and because a thread must return to its own namespace
+ * before it yields to the event loop. Failures are NetErrors with the errno name and the kernel's message.
  */
 export interface Kernel {
   /**
-   * Applies operations in order, in batches where possible, and continues after failures. Returns an error or undefined
-   * for each. An operation may refer to a link created earlier in the same call.
+   * Applies operations in order, in batches where possible, and continues after failures. Returns one entry per
+   * operation: an error, or undefined on success. An operation may refer to a link created earlier in the same call.
    */
   attempt(operations: readonly Operation[]): (Error | undefined)[];
   /** Like {@link attempt}, but throws the first error after trying all operations. */
@@ -263,7 +265,7 @@ export interface Kernel {
   addresses(dev?: string): LinkAddress[];
   /**
    * Lists the unicast routes in a table (default 254, main). With `local`, lists local routes instead, excluding the
-   * ones that the kernel creates for interface addresses.
+   * routes that the kernel creates for interface addresses.
    */
   routes(filter?: {
     readonly table?: number;
@@ -301,7 +303,7 @@ export interface Kernel {
   /** Runs the synchronous `action` inside this Kernel's namespace, to create sockets or child processes there. */
   enter<T>(action: () => T): T;
 
-  /** Watches the link `dev` and all host routes in the main table. May report false positives. */
+  /** Watches the link `dev` and all host routes (/32 and /128) in the main table. May report false positives. */
   watchHostRoutes(dev: string): Watch;
   /**
    * Returns true if links, addresses, routes, rules or tunnel neighbors changed since the last call. The first call

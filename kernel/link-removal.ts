@@ -9,8 +9,9 @@ const AF_UNSPEC = 0;
 
 /**
  * Deletes a link and returns as soon as the RTM_DELLINK notification arrives, at which point the link's name and
- * addresses are free. The system call runs on another thread, because it then waits in `rcu_barrier` and takes ten
- * times longer. This helps only long-running processes, because a process cannot exit before that thread returns.
+ * addresses are free. The system call runs on another thread, because after the notification it waits in `rcu_barrier`
+ * and takes ten times as long to return. This function speeds up only long-running processes, because a process cannot
+ * exit before that thread returns.
  */
 export function deleteLinkPromptly(kernel: Kernel, dev: string): void {
   const index = kernel.link(dev)?.index;

@@ -125,7 +125,7 @@ function encodeAlias(alias: string): Uint8Array {
   if (bytes.length <= ALIAS_BYTES_MAX) return bytes;
   throw new NetError("invalid", {
     tried: `set a link alias of ${bytes.length} bytes`,
-    said: `ERANGE (at most ${ALIAS_BYTES_MAX} are allowed)`,
+    said: `ERANGE (at most ${ALIAS_BYTES_MAX} bytes are allowed)`,
     errno: "ERANGE",
   });
 }

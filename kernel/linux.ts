@@ -306,7 +306,10 @@ class LinuxKernel implements Kernel {
     return new Map(this.links().map((link) => [link.index, link.name]));
   }
 
-  /** With strict checking, dumping an empty table or a deleted link fails. Treat that as an empty result. */
+  /**
+   * With netlink strict checking enabled, dumping an empty table or a deleted link fails. Treat that as an empty
+   * result.
+   */
   private listOrEmpty<T>(list: () => T[]): T[] {
     try {
       return list();
@@ -323,7 +326,7 @@ function invalidatesLinkCache(operation: Operation): boolean {
   return operation.do === "link.set" && (operation.set.name !== undefined || operation.set.netns !== undefined);
 }
 
-/** The kernel ignores an alias in the message that creates a link, so it is set afterwards. */
+/** The kernel ignores an alias in the message that creates a link, so a separate operation sets the alias. */
 function buildAliasOperation({ name, alias = "" }: LinkSpec): Operation {
   return { do: "link.set", dev: name, set: { alias } };
 }

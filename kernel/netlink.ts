@@ -43,9 +43,15 @@ const ENOBUFS = 105;
 
 /** Reply timeout. The kernel normally replies before send returns, unless a kernel lock is contended. */
 const REPLY_TIMEOUT_S = 30;
-/** Must hold the errors of an entire batch, which are all queued before we read the first. */
+/**
+ * The receive buffer must hold the errors of an entire batch, because the kernel queues all of them before the first
+ * error is read.
+ */
 const RECEIVE_BUFFER_BYTES = 4 << 20;
-/** Larger datagrams need more than the default send buffer of about 200 KiB. */
+/**
+ * The largest datagram to send with the default send buffer of about 200 KiB. The buffer is enlarged for larger
+ * datagrams.
+ */
 const SEND_BYTES = 128 << 10;
 /** Maximum messages per send, chosen so that the replies fit in the receive buffer even if every request fails. */
 const BATCH_MESSAGES = 512;
@@ -133,9 +139,9 @@ export class Netlink {
   }
 
   /**
-   * Sends requests in batches and returns an error or undefined for each. Only the last request in a batch needs an
-   * acknowledgment, because the kernel always reports failures, in order. If replies are lost, every request in that
-   * batch fails with ENOBUFS, although the kernel may have applied it.
+   * Sends requests in batches and returns one entry per request: an error, or undefined on success. Only the last
+   * request in a batch needs an acknowledgment, because the kernel always reports failures, in order. If replies are
+   * lost, every request in that batch fails with ENOBUFS, although the kernel may have applied the request.
    */
   transact(requests: readonly Request[]): (Error | undefined)[] {
     const outcome = new Array<Error | undefined>(requests.length).fill(undefined);
@@ -201,7 +207,7 @@ export class Netlink {
     throw dumpInterruptedError(request);
   }
 
-  /** Like {@link dump}, but runs the system calls on another thread. Do not use the socket until it completes. */
+  /** Like {@link dump}, but runs the system calls on another thread. Do not use the socket until the dump completes. */
   async dumpAsync<T>(request: Request, decode: (message: Message) => T | undefined): Promise<T[]> {
     const { read, write } = await import("node:fs");
     const inThread = (tried: string, call: (done: (error: Error | null, bytes: number) => void) => void) =>
@@ -239,7 +245,10 @@ export class Netlink {
     });
   }
 
-  /** Consumes queued notifications. Returns true if any satisfies `isRelevant` or the receive buffer overflowed. */
+  /**
+   * Consumes queued notifications. Returns true if any notification satisfies `isRelevant` or the receive buffer
+   * overflowed.
+   */
   drain(isRelevant: (message: Message) => boolean = () => true): boolean {
     for (let hasChanges = false; ; ) {
       const length = trySystemCall("recvfrom", this.descriptor, this.buffer, this.buffer.length, MSG_DONTWAIT, null);
@@ -257,7 +266,7 @@ export class Netlink {
     trySystemCall("setsockopt", this.descriptor, SOL_NETLINK, name, new Uint8Array([value, 0, 0, 0]), 4);
   }
 
-  /** Numbers and sends the messages, adding `flags` to the last. Returns the first sequence number. */
+  /** Numbers and sends the messages, adding `flags` to the last message. Returns the first sequence number. */
   private send(messages: readonly Uint8Array[], flags: number): number {
     const { datagram, first } = this.numbered(messages, flags);
     if (datagram.length > this.sendable) this.growSendBuffer(datagram.length);

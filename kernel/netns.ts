@@ -19,7 +19,7 @@ const ENOENT = 2;
 const ENOTDIR = 20;
 const EINVAL = 22;
 
-/** Namespaces are per thread, and /proc/self refers to the main thread. */
+/** Each thread has its own namespace. /proc/self would refer to the main thread, so this path uses thread-self. */
 const OWN_NETNS = "/proc/thread-self/ns/net";
 
 /**
@@ -94,7 +94,10 @@ export function inNetns<T>(netns: OpenNetns, action: () => T): T {
   }
 }
 
-/** Aborts the process on failure, because continuing would configure the wrong namespace. */
+/**
+ * Returns the thread to `original`. Aborts the process on failure, because continuing would configure the wrong
+ * namespace.
+ */
 function restoreNetns(original: OpenNetns): void {
   const result = trySystemCall("setns", original.descriptor, CLONE_NEWNET);
   current = original;

@@ -16,7 +16,7 @@ const TC_LINKLAYER_ETHERNET = 1;
 const TICKS_PER_MS = 15_625;
 const U32_MAX = 0xffffffff;
 
-/** Maximum queueing delay in seconds. Packets beyond it are dropped. */
+/** Maximum queueing delay in seconds. Packets that would wait longer are dropped. */
 const QUEUE_S = 0.025;
 const DELAYED_PACKETS = 100_000;
 

@@ -21,8 +21,8 @@ const CONTROL_WORDS = 6;
 /** Word offset of the segment size in the control message. */
 const SEGMENT = 4;
 /**
- * Larger replies are sent individually. Combined, they could exceed the maximum datagram size, and the kernel rejects
- * segments that exceed the path MTU.
+ * Maximum size of a reply that can be combined with other replies. Larger replies are sent individually, because
+ * together they could exceed the maximum datagram size, and the kernel rejects segments that exceed the path MTU.
  */
 const MAX_SEGMENT = 512;
 const SOURCE_WORDS = SOURCE_BYTES / 4;
@@ -36,8 +36,8 @@ const PEER_WORDS = { 4: 2, 6: 7 } as const;
 
 /**
  * Sends replies with one sendmmsg(2) call. Replies with the same peer and length are combined into one message that the
- * kernel segments as late as possible (UDP_SEGMENT, udp(7), Linux 4.18). They then traverse the network stack only
- * once, which saves most of their cost.
+ * kernel segments as late as possible (UDP_SEGMENT, udp(7), Linux 4.18). The combined replies traverse the network
+ * stack only once, which saves most of their cost.
  */
 export class ReplyBatch {
   /** Reply buffer, with one reply per slot. */
@@ -52,15 +52,18 @@ export class ReplyBatch {
   readonly #vectorsAt: number;
   readonly #controls: Uint32Array;
   readonly #controlsAt: number;
-  /** Per reply: the index in `sources`, the length and the message index. */
+  /**
+   * The next three arrays hold, for each reply, the peer's index in `sources`, the reply length and the index of its
+   * message.
+   */
   readonly #peer: Int32Array;
   readonly #length: Int32Array;
   readonly #message: Int32Array;
-  /** Per message: the first reply, the reply count and the next iovec to fill. */
+  /** The next three arrays hold, for each message, the first reply, the reply count and the next iovec to fill. */
   readonly #first: Int32Array;
   readonly #size: Int32Array;
   readonly #next: Int32Array;
-  /** Per hash bucket: the most recently started message. */
+  /** The index of the most recently started message in each hash bucket. */
   readonly #recent = new Int32Array(2 ** BUCKETS_LOG2);
   #replies = 0;
 

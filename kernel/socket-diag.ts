@@ -71,8 +71,8 @@ export class SocketDiag {
   }
 
   /**
-   * Lists sockets that are connected or connecting to any of `destinations`. If the list is too long to filter, returns
-   * all connected sockets, so callers must always compare cookies.
+   * Lists sockets that are connected or connecting to any of `destinations`. If `destinations` is too long to filter,
+   * returns all connected sockets, so callers must always compare cookies.
    */
   connected(protocol: "tcp" | "udp", destinations: readonly Destination[]): ConnectedSocket[] {
     if (destinations.length === 0) return [];
@@ -183,8 +183,9 @@ function decodeListeningSocket({ payload }: Message, protocol: "tcp" | "udp"): L
 
 /**
  * Builds inet_diag bytecode that matches any of `destinations`. Each instruction advances by `yes` or `no` bytes.
- * Landing exactly at the end accepts the socket, and landing four bytes past it rejects the socket. Because `yes` is
- * only 8 bits, a match falls through to a jump whose offset is in `no`. Exported for tests.
+ * Landing exactly at the end accepts the socket, and landing four bytes past the end rejects the socket. The `yes`
+ * field has only 8 bits and cannot reach the end of a long filter. A match therefore advances to a jump instruction,
+ * which holds the distance to the end in its 16-bit `no` field. Exported for tests.
  */
 export function buildDestinationFilter(destinations: readonly Destination[]): Uint8Array {
   const conditions = destinations.map(encodeCondition);

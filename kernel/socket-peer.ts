@@ -4,7 +4,7 @@ import { systemCall } from "./ffi.ts";
 const SOL_SOCKET = 1;
 const SO_PEERCRED = 17;
 
-/** Returns the peer credentials of a Unix socket. The PID is 0 if the peer is outside our PID namespace. */
+/** Returns the peer credentials of a Unix socket. The PID is 0 if the peer is outside this process's PID namespace. */
 export function peerCredentials(descriptor: number): { readonly pid: number; readonly uid: number } {
   const ucred = Buffer.alloc(12);
   const length = new Uint8Array(Uint32Array.of(ucred.length).buffer);

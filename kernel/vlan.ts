@@ -1,8 +1,10 @@
 import { forEachAttribute, MessageWriter, malformedReplyError, readAttributes, readU16, readU32 } from "./attribute.ts";
 import { type Message, NLM_F_REQUEST } from "./netlink.ts";
 
-/** Constants from linux/rtnetlink.h and linux/if_bridge.h. VLAN membership is set and read through link messages of
- *  family AF_BRIDGE. */
+/**
+ * Constants from linux/rtnetlink.h and linux/if_bridge.h. VLAN membership is set and read through link messages of
+ * family AF_BRIDGE.
+ */
 const RTM_DELLINK = 17;
 const RTM_GETLINK = 18;
 const IFLA_EXT_MASK = 29;

@@ -4,9 +4,10 @@ const LABEL_BYTES = 63;
 const VALID_LABEL = /^(?!-)[-a-z0-9]*(?<!-)$/;
 
 /**
- * Converts a task or framework name to a DNS label, as DC/OS does (mesos_state:label/1). Applies {@link
- * labelCharacters}, trims hyphens from both ends and truncates to 63 characters. If truncation leaves trailing hyphens,
- * the following letters and digits replace them. The result may be empty.
+ * Converts a task or framework name to a DNS label, as DC/OS does (mesos_state:label/1). Applies
+ * {@link labelCharacters}, trims hyphens from both ends and truncates to 63 characters. If truncation leaves trailing
+ * hyphens, those hyphens are replaced with the next letters and digits from the truncated part. The result may be
+ * empty.
  */
 export function dcosLabel(text: string): string {
   if (text.length <= LABEL_BYTES && VALID_LABEL.test(text)) return text;

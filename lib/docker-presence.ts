@@ -4,7 +4,8 @@ const DAEMON_PATH = "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bi
 
 /**
  * Returns a function that distinguishes a host without Docker, which is normal, from a host whose Docker is stopped.
- * The socket file proves nothing, because it can outlive the package. A custom socket always counts as an installation.
+ * The function returns true if Docker is installed. The existence of the socket file is no evidence, because the file
+ * can remain after Docker is uninstalled. If the socket path is not the default, Docker always counts as installed.
  */
 export function createDockerDetector(socketPath: string): () => Promise<boolean> {
   let hasSeenDaemon = false;

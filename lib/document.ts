@@ -37,10 +37,11 @@ export function syntaxForPath(path: string): Syntax {
 }
 
 /**
- * Parses a user-supplied file. A `yaml` document may contain JSON, which is a subset of YAML 1.2. Throws a {@link
- * DocumentError} with the position and cause.
+ * Parses a user-supplied file. A `yaml` document may contain JSON, which is a subset of YAML 1.2. Throws a
+ * {@link DocumentError} with the position and cause.
+ *
  * JSON.parse runs first because it needs a tenth of the time and a quarter of the memory of the position-aware parsers.
- * They are loaded only for YAML and for error reporting.
+ * Those parsers are loaded only for YAML and for error reporting.
  */
 export function readDocument(content: Uint8Array | string, syntax: Syntax): Document {
   const text = typeof content === "string" ? content : decodeText(content);

@@ -2,7 +2,7 @@ import type { Files } from "./files.ts";
 
 /**
  * Replaces a file atomically and durably, creating parent directories as needed. A power failure leaves either the old
- * or the new content, and always the new content once the promise resolves. Only one process may replace a given file
+ * or the new content. Once the promise resolves, the new content is on disk. Only one process may replace a given file
  * at a time.
  */
 export async function replaceDurably(

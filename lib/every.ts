@@ -1,8 +1,9 @@
 import type { Cancel, Clock } from "./clock.ts";
 
 /**
- * Runs `action` every `gapMs` until canceled, passing how late each run is. Runs are aligned to multiples of the
- * interval, so that an idle process wakes once for all its timers. The first run occurs within one interval.
+ * Runs `action` every `gapMs` until canceled, passing the delay of each run in milliseconds. Runs are aligned to
+ * multiples of the interval, so that an idle process wakes once for all its timers. The first run occurs within one
+ * interval.
  */
 export function every(clock: Clock, gapMs: number, action: (lateMs: number) => void): Cancel {
   let due = 0;

@@ -15,9 +15,9 @@ export interface FileLock {
 }
 
 /**
- * File operations for modules that have no direct kernel access. They are synchronous because the main callers are
- * short-lived processes that hold a lock, and each is meant to cost only one or two system calls. Unless noted
- * otherwise, a failure throws a NetError with the errno name and path.
+ * File operations for modules that have no direct kernel access. The operations are synchronous because the main
+ * callers are short-lived processes that hold a lock. Each operation should cost only one or two system calls. Unless
+ * noted otherwise, a failure throws a NetError with the errno name and path.
  */
 export interface Files {
   /** Reads a file, or returns undefined if it is missing. Throws if it exceeds `limit` bytes (default 16 MiB). */

@@ -41,15 +41,13 @@ export interface Loop {
 }
 
 /**
- * Starts a reconciliation loop with these guarantees:
- * 1. The first pass starts in the next event loop iteration. Passes never overlap.
- * 2. Every request is followed by a complete pass, even if the request arrives during a pass. Requests are coalesced.
- * 3. Passes, including retries, start at least `minGapMs` apart, except after `requestUrgently`.
- * 4. Without requests, a pass starts at most `maxGapMs` after the previous pass ends.
- * 5. Failed passes are retried with exponential backoff from `firstRetryMs` to `maxRetryMs`. Random jitter shortens
- * each delay by up to 50%, so that nodes do not retry in lockstep.
- * 6. A request does not shorten the retry delay, to avoid hammering a failing kernel.
- * 7. No pass starts after `stop`.
+ * Starts a reconciliation loop with these guarantees: 1. The first pass starts in the next event loop iteration. Passes
+ * never overlap. 2. Every request is followed by a complete pass, even if the request arrives during a pass. Requests
+ * are coalesced. 3. Passes, including retries, start at least `minGapMs` apart, except after `requestUrgently`. 4.
+ * Without requests, a pass starts at most `maxGapMs` after the previous pass ends. 5. Failed passes are retried with
+ * exponential backoff from `firstRetryMs` to `maxRetryMs`. Random jitter shortens each delay by up to 50%, so that
+ * nodes do not retry in lockstep. 6. A request does not shorten the retry delay, so that requests cannot cause rapid
+ * retries of a failing kernel operation. 7. No pass starts after `stop`.
  */
 export function startLoop(options: LoopOptions): Loop {
   return new Runner(options);

@@ -25,7 +25,10 @@ export class PathHistory {
     if (!paths.includes(path)) this.#write([...paths, path]);
   }
 
-  /** Calls `cleanUp` for each path other than `current`. If it throws, the path stays recorded for the next attempt. */
+  /**
+   * Calls `cleanUp` for each path other than `current`. If `cleanUp` throws, the path stays recorded for the next
+   * attempt.
+   */
   release(current: string | undefined, cleanUp: (path: string) => void): void {
     for (const path of this.previous(current)) {
       cleanUp(path);

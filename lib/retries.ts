@@ -53,7 +53,10 @@ export class Retries {
     this.#pending.delete(what);
   }
 
-  /** Records the status of an operation that handles its own retries. Pass undefined once it succeeds. */
+  /**
+   * Records the status of an operation that handles its own retries. Pass undefined as `problem` once the operation
+   * succeeds.
+   */
   note(what: string, problem: string | undefined, impact?: string): void {
     const before = this.#pending.get(what);
     if (problem === undefined) {

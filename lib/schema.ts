@@ -35,7 +35,7 @@ export function validateJson<T>(
   try {
     value = JSON.parse(typeof json === "string" ? json : new TextDecoder().decode(json));
   } catch {
-    // The parser's message quotes the input.
+    // Discard the parser's message, because it quotes the input, which may contain a secret.
     throw toError("invalid JSON");
   }
   return validate(schema, value, toError);

@@ -79,7 +79,7 @@ export function oneOf<const T extends string>(...words: readonly T[]): Parser<T>
   };
 }
 
-/** Shared by all empty lists to save memory, because most tasks have several. */
+/** Shared by all empty lists to save memory, because most tasks have several empty lists. */
 const EMPTY: readonly never[] = [];
 
 export function list<T>(item: Parser<T>, max: number, min = 0): Parser<readonly T[]> {
@@ -92,8 +92,8 @@ export function list<T>(item: Parser<T>, max: number, min = 0): Parser<readonly 
 }
 
 /**
- * Reuses the previous result if the new one is equal. Consecutive facts then share common values in memory, such as the
- * agent of a node's tasks.
+ * Reuses the previous result if the new result is equal to it. Consecutive facts then share common values in memory,
+ * such as the agent of a node's tasks.
  */
 export function interned<T>(parser: Parser<T>): Parser<T> {
   let last: T | undefined;
@@ -146,7 +146,8 @@ export function object<T>(shape: Shape<T>, strict: "strict" | "lenient" = "lenie
 export function ipText(value: unknown, at: string): string {
   const ip = typeof value === "string" ? tryParseIp(value) : undefined;
   if (ip === undefined) throw new ShapeError(at, `expected an IP address, got ${quote(value)}`);
-  // Valid IPv4 input is already canonical. Reuse the flat string, because formatting builds a seven-part rope.
+  // Valid IPv4 input is already canonical. Reuse the input string, because formatting would build a rope (a string
+  // stored as seven linked parts), which uses more memory.
   return ip.family === 4 ? String(value) : formatIp(ip);
 }
 

@@ -11,7 +11,8 @@ interface ConnectionManager {
  * Patches a client so that connection errors cannot crash the process. Returns a function that closes the connection
  * permanently. The unpatched library:
  * - Throws from its socket handler if it cannot parse a response.
- * - Causes such responses by reconnecting after close and by keeping partial data from a broken connection.
+ * - Produces unparsable responses itself, by reconnecting after close and by keeping partial data from a broken
+ *   connection.
  * - Leaks its socket if the server does not acknowledge the close request.
  */
 export function guardConnection(client: object): () => void {

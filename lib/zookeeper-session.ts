@@ -99,7 +99,7 @@ export class ZooKeeperSession {
 
   /**
    * Calls `listener` once when the session expires, fails to authenticate, is closed or stays disconnected for the
-   * session timeout. If the session has already ended, calls it immediately. Returns an unsubscribe function.
+   * session timeout. If the session has already ended, calls `listener` immediately. Returns an unsubscribe function.
    */
   whenEnded(listener: (reason: NetError) => void): Cancel {
     if (this.#endReason !== undefined) listener(this.#endReason);

@@ -24,8 +24,8 @@ const DEFAULT_PORT = 2181;
 const MAX_SERVERS = 32;
 
 /**
- * Redacts the passwords of all URLs in `text`. A password may contain unescaped delimiters, so it extends to the last
- * `@` before the next URL or the end of the line. Ambiguous text is redacted rather than exposed.
+ * Redacts the passwords of all URLs in `text`. A password may contain unescaped delimiters, so the password is assumed
+ * to extend to the last `@` before the next URL or the end of the line. Ambiguous text is redacted rather than exposed.
  */
 export function redactPasswords(text: string): string {
   return text.replace(/(:\/\/[^:/\n]*:)(?:(?![\s,"]\w+:\/\/).){0,4096}@/g, "$1***@");
@@ -45,7 +45,7 @@ export function parseZooKeeperUrl(text: string, rules: ZooKeeperUrlRules): ZooKe
   if (credentials !== undefined && !/^[^:]+:./.test(credentials)) {
     throw urlError("the credentials before the @ must have the form user:password");
   }
-  // Part of such a password would be parsed, and then quoted, as a server name.
+  // If a password contains a slash, part of the password would be parsed as a server name and then quoted in an error.
   if (path.includes("@") && hosts.split(",").some((name) => parseServer(name.trim(), rules.host) === undefined)) {
     throw urlError("the credentials must not contain a slash");
   }

@@ -13,7 +13,10 @@ export type SharedHost = Omit<Host, "env" | "readStdin" | "writeStdout" | "write
 /** Matches paths that resolve differently in each process. */
 const PROCESS_RELATIVE_PATH = /^[^/]|\/(?:self|thread-self)\/|^\/+dev\/+(?:fd|std)/;
 
-/** Executes a relayed call as a standalone plugin would, or declines it without side effects. */
+/**
+ * Executes a call from the relay in the same way as a standalone plugin. If the call cannot run in the server, declines
+ * it without side effects.
+ */
 export function serveRelayed(call: RelayedCall, shared: SharedHost): Outcome {
   const { name, env, stdin } = call;
   if (!isPluginName(name) || !canRunInServer(call)) return DECLINED;
@@ -46,8 +49,8 @@ function canRunInServer({ env, stdin }: RelayedCall): boolean {
 }
 
 /**
- * The server handles calls sequentially, so it declines slow ones: duplicate address detection and external plugins.
- * External plugins must also inherit the runtime's process state.
+ * The server handles calls sequentially, so it declines slow calls: calls that use duplicate address detection or an
+ * external plugin. External plugins must also inherit the runtime's process state.
  */
 function needsOwnProcess(config: ConfigObject): boolean {
   const ipam = child(config, "ipam");

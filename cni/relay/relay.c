@@ -1,7 +1,7 @@
 /*
  * The executable that runtimes start as a plugin. It forwards the call to the agent's CNI server and prints the
- * response. If the server is unavailable or declines, it executes dcos-net instead. It uses no C library, so one binary
- * runs on any distribution. See wire.ts and docs/decisions/015-cni-relay.md.
+ * response. If the server is unavailable or declines the call, the relay executes dcos-net instead. The relay uses no C
+ * library, so one binary runs on any distribution. See wire.ts and docs/decisions/015-cni-relay.md.
  */
 #if defined(__x86_64__)
 enum { READ = 0, WRITE = 1, LSEEK = 8, SOCKET = 41, CONNECT = 42, SENDTO = 44, EXECVE = 59, EXIT = 231 };
@@ -29,7 +29,10 @@ static struct { unsigned status, out, err; char bytes[PART]; } reply;
 /* The errno that ended the last `move`, or 0. */
 static long move_error;
 
-/* Reads or writes `size` bytes; fewer at the end of the file, or after an error. */
+/*
+ * Reads or writes up to `size` bytes and returns the number transferred. Stops early at the end of the file or after an
+ * error.
+ */
 static long move(long number, long fd, void *bytes, long size) {
   long done = 0, part = 0;
   while (done < size) {
@@ -52,7 +55,7 @@ static char *append(char *to, const char *end, const char *text) {
   return to;
 }
 
-/* Executes the dcos-net binary that `cni install` placed next to the relay, or else the packaged one. */
+/* Executes the dcos-net binary that `cni install` placed next to the relay, or else the packaged binary in /usr/bin. */
 static void run_program(char **argv, char **env) {
   static char path[PATH_MAX + 32];
   static char missing[] = "{\"cniVersion\":\"1.1.0\",\"code\":5,\"msg\":\"cannot run dcos-net\","
@@ -70,7 +73,7 @@ static int set_timeout(long fd, long option, long seconds) {
   return sys5(SETSOCKOPT, fd, SOL_SOCKET, option, timeout, sizeof timeout) == 0;
 }
 
-/* Connects to the server. Returns -1 unless it responds in time with the expected protocol version. */
+/* Connects to the server. Returns -1 unless the server responds in time with the expected protocol version. */
 static long open_server(void) {
   static struct { short family; char path[108]; } address = {AF_UNIX, "/run/dcos-net/cni.sock"};
   struct { int fd; short events, happened; } server = {sys(SOCKET, AF_UNIX, STREAM_NONBLOCK_CLOEXEC, 0, 0), POLLIN, 0};
@@ -85,7 +88,7 @@ static long open_server(void) {
 
 /*
  * Reads the reply and returns its length, or -1 if the server never starts the call. A server that misses the deadline
- * is killed, because it could otherwise resume the call during the retry. Its exit closes the connection.
+ * is killed, because it could otherwise resume the call during the retry. The server's exit closes the connection.
  */
 static long read_reply(long server) {
   static char stuck[] = "{\"cniVersion\":\"1.1.0\",\"code\":11,\"msg\":\"the CNI server does not respond\","

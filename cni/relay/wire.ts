@@ -5,10 +5,10 @@
 //            stdin
 //   server   exit status, stdout length, stderr length; stdout; stderr; then closes the connection
 
-/** Plugins do not read the agent's settings, so this path is fixed, like their lock paths. */
+/** Plugins do not read the agent's settings, so this path is fixed, as are the paths of the plugins' lock files. */
 export const RELAY_SOCKET = "/run/dcos-net/cni.sock";
 export const GREETING = Uint8Array.of(1);
-/** The server made no changes, and the relay must run the standalone plugin. */
+/** The reply to a declined call. The server made no changes, and the relay must run the standalone plugin. */
 export const DECLINED: Outcome = { status: 255, stdout: "", stderr: "" };
 
 const HEADER_BYTES = 8;

@@ -10,8 +10,8 @@ const MANAGED_CHAINS: readonly { readonly table: string; readonly chain: RegExp 
 const TUNNEL = "vtep";
 
 /**
- * Returns the chains that drop container traffic until the operator changes them. With `isAgentOpening`, excludes the
- * chains to which the agent adds accept rules automatically.
+ * Returns the chains that drop container traffic until the operator changes them. If `isAgentOpening` is true, excludes
+ * the chains to which the agent adds accept rules automatically.
  */
 export function findBlockingChains(kernel: Kernel, isAgentOpening: boolean): DefaultDenyChain[] {
   return readDefaultDenyChains((action) => kernel.enter(action)).filter(({ family, table, chain }) => {

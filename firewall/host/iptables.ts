@@ -20,10 +20,11 @@ export interface CallingChain {
 }
 
 /**
- * Allows `opening` through built-in chains whose policy is DROP. Returns true if anything changed.
- * Docker sets that policy on FORWARD when it enables forwarding, and ufw sets it on FORWARD and INPUT. This blocks
- * overlay and container-to-host traffic. The dcos-net chain runs after all other rules, so it overrides only the
- * policy. Traffic to Docker's bridges remains subject to the policy, which preserves Docker's network isolation.
+ * Allows the traffic described by `opening` through built-in chains whose policy is DROP. Returns true if anything
+ * changed. Docker sets that policy on FORWARD when it enables forwarding, and ufw sets it on FORWARD and INPUT. The
+ * policy blocks overlay and container-to-host traffic. The dcos-net chain runs after all other rules, so it overrides
+ * only the policy. Traffic to Docker's bridges remains subject to the policy, which preserves Docker's network
+ * isolation.
  */
 export function openIptables(kernel: Kernel, opening: AllowedTraffic): boolean {
   const commands = (["ip", "ip6"] as const).flatMap((family) => {

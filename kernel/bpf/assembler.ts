@@ -146,8 +146,8 @@ export class BpfAssembler {
   }
 
   /**
-   * Atomically replaces the 64-bit value at base + offset with src if it equals r0. Returns the previous value in r0.
-   * Requires Linux 5.12.
+   * Atomically replaces the 64-bit value at base + offset with src if that value equals r0. Returns the previous value
+   * in r0. Requires Linux 5.12.
    */
   compareAndSwap(base: Register, offset: number, src: Register): this {
     return this.#emit(STX | ATOMIC | WIDTH[8], registerNumber(base), registerNumber(src), offset, COMPARE_AND_SWAP);
@@ -164,7 +164,10 @@ export class BpfAssembler {
     return this.#emit(code | FROM_REGISTER, registerNumber(dst), registerNumber(src), label, 0);
   }
 
-  /** Calls a helper with the arguments in r1 to r5, which it clobbers. The result is in r0. */
+  /**
+   * Calls a kernel helper function with the arguments in r1 to r5. The call overwrites those registers. The result is
+   * in r0.
+   */
   call(helper: Helper): this {
     return this.#emit(JMP | CALL, 0, 0, 0, HELPER[helper]);
   }

@@ -9,7 +9,7 @@ const EPERM = 1;
 
 /**
  * Attaches a program to a cgroup (BPF_LINK_CREATE, Linux 5.7) for as long as the link is open or pinned. The program
- * shares its hook with other programs, unless one of them was attached exclusively.
+ * shares its hook with other programs, unless another program was attached exclusively, in which case attaching fails.
  */
 export class CgroupLink {
   private constructor(readonly descriptor: number) {}

@@ -14,7 +14,7 @@ const E2BIG = 7;
 const ENOSPC = 28;
 const RLIMIT_MEMLOCK = 8;
 
-/** Initial batch size of a dump. It grows if a hash bucket does not fit. */
+/** Initial batch size of a dump. The batch size grows if a hash bucket does not fit. */
 const DUMP_ELEMENTS = 4096;
 
 export interface MapSpec {
@@ -56,7 +56,8 @@ export class BpfMap {
   }
 
   /**
-   * Creates an empty map. Before Linux 5.11, maps count against RLIMIT_MEMLOCK, so this raises that limit if needed.
+   * Creates an empty map. Before Linux 5.11, maps count against RLIMIT_MEMLOCK, so this method raises that limit if
+   * needed.
    */
   static create(spec: MapSpec): BpfMap {
     const attribute = encodeBpfAttribute({
@@ -75,7 +76,7 @@ export class BpfMap {
     return new BpfMap(result, spec);
   }
 
-  /** Opens the map pinned at `path`. Returns undefined if it is missing or does not match `spec`. */
+  /** Opens the map pinned at `path`. Returns undefined if the map is missing or does not match `spec`. */
   static pinned(path: string, spec: MapSpec): BpfMap | undefined {
     const descriptor = openPinnedBpf(path);
     if (descriptor === undefined) return undefined;

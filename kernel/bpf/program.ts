@@ -50,7 +50,8 @@ export function attachTypeOf(hook: CgroupHook): number {
 }
 
 /**
- * Loads a program and returns its file descriptor. If the verifier rejects it, throws a NetError with the log's tail.
+ * Loads a program and returns its file descriptor. If the verifier rejects the program, throws a NetError with the last
+ * lines of the verifier log.
  */
 export function loadProgram(spec: ProgramSpec): number {
   const result = load(spec, undefined);

@@ -3,7 +3,7 @@ import type { NetErrorDetails } from "../../lib/error.ts";
 import { errnoError } from "../errno.ts";
 import { bufferAddress, trySystemCall } from "../ffi.ts";
 
-/** The bpf(2) commands that we use (linux/bpf.h, enum bpf_cmd). */
+/** The bpf(2) commands that dcos-net uses (linux/bpf.h, enum bpf_cmd). */
 const COMMAND = {
   mapCreate: 0,
   mapLookup: 1,
@@ -29,7 +29,7 @@ export const BPF_NAME_MAX = 15;
 
 const ENOENT = 2;
 
-/** Size of the part of union bpf_attr that we use. The kernel treats the rest as zero. */
+/** Size of the part of union bpf_attr that dcos-net uses. The kernel treats the rest as zero. */
 const ATTRIBUTE_BYTES = 80;
 
 /** Fields of union bpf_attr, keyed by offset. Pointers are plain numbers, so the caller must keep the buffers alive. */

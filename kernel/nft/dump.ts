@@ -103,9 +103,9 @@ function buildElementsRequest(family: string, table: string, set: string): Reque
 const ELEMENT_DUMPS = 4;
 
 /**
- * Repeats a dump until it has no duplicates. The kernel resumes dumps by position and can resize a hash table without
- * flagging the dump as interrupted, which repeats some elements and skips others. A set updated by traffic may never
- * stabilize; in that case, returns the union of all attempts.
+ * Repeats a dump until it has no duplicates. The kernel resumes a dump by position, and it can resize the set's hash
+ * table without flagging the dump as interrupted. Such a dump contains some elements twice and omits other elements. A
+ * set updated by traffic may never stabilize. In that case, the function returns the elements from all attempts.
  */
 export function dumpUntilStable<T>(dump: () => T[], keyOf: (element: T) => string): T[] {
   const seen = new Map<string, T>();

@@ -12,7 +12,7 @@ export const LIST_ELEMENT = 1 | NESTED;
 
 /** The first 16-byte register. */
 export const REG_1 = 1;
-/** The range of the sixteen 4-byte registers. The first overlaps the start of REG_1. */
+/** The range of the sixteen 4-byte registers. The first register overlaps the start of REG_1. */
 export const REG32_FIRST = 8;
 export const REG32_LAST = 23;
 

@@ -13,7 +13,7 @@ import { openTableWatch } from "./watch.ts";
 
 /**
  * Maps libnftables error text to errno names. The library prints glibc's strerror(3) text, which is always in the C
- * locale because we never call setlocale.
+ * locale because dcos-net never calls setlocale.
  */
 const ERRNO_OF_TEXT: readonly (readonly [text: string, errno: string, code: ErrorCode])[] = [
   ["with different declaration", "EOPNOTSUPP", "unsupported"],
@@ -40,13 +40,15 @@ interface LibrarySession {
 const MAX_DIRECT_COMMANDS = 100;
 
 /**
- * Returns an nftables client for the namespace that `enter` switches to. Everything is opened on first use, because
- * most CNI calls need no firewall.
- * Per-container commands go directly over netlink: initializing libnftables takes 3 ms, as long as the rest of an ADD.
- * Commands that `batch.ts` does not support fall back to the library. Reads also use netlink, because the library reads
- * the whole table at 9 µs per element.
- * A failed transaction costs about 15 ms on either path, because the kernel waits for all readers before it rolls back.
- * Callers should therefore check the current state before they write.
+ * Returns an nftables client for the namespace that `enter` switches to. The socket and the library are opened on first
+ * use, because most CNI calls need no firewall.
+ *
+ * Per-container commands are sent directly over netlink, because initializing libnftables takes 3 ms, as long as the
+ * rest of an ADD. Commands that `batch.ts` does not support fall back to the library. Reads also use netlink, because
+ * the library reads the whole table at 9 µs per element.
+ *
+ * A failed transaction costs about 15 ms with or without the library, because the kernel waits for all readers before
+ * it rolls back. Callers should therefore check the current state before they write.
  */
 export function openNftables(enter: <T>(action: () => T) => T): Nftables & { close(): void } {
   let session: LibrarySession | undefined;
@@ -144,7 +146,7 @@ function ignoreMissing<T>(action: () => T): T | undefined {
 function listElements(nft: LibrarySession, family: string, table: string, set: string): NftElement[] {
   nft.library.setJsonOutput(nft.context, true);
   try {
-    // libnftables distinguishes sets from maps but our interface does not, so try both.
+    // libnftables distinguishes sets from maps but the `Nftables` interface does not, so try both commands.
     const listing = ignoreMissing(() => runText(nft, `list set ${family} ${table} ${set}\n`));
     return readListing(JSON.parse(listing ?? runText(nft, `list map ${family} ${table} ${set}\n`)));
   } finally {

@@ -4,7 +4,7 @@ import { type LibNftables, libNftables, type NftContext } from "../ffi.ts";
 
 /**
  * Runs `nft list` commands through libnftables in the current namespace, to inspect arbitrary rules from other
- * programs. For our own tables, `Nftables` is much faster.
+ * programs. For the tables of dcos-net, `Nftables` is much faster.
  */
 export class NftListing {
   readonly #library: LibNftables;

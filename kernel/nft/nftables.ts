@@ -2,12 +2,14 @@
 export interface Nftables {
   /**
    * Runs commands as one atomic transaction. Throws a NetError with nft's message and the errno name, if known: EEXIST
-   * for creating an existing object, ENOENT for deleting a missing one, or EBUSY for an object in use.
+   * for creating an existing object, ENOENT for deleting a missing object, or EBUSY for an object in use.
    */
   run(commands: readonly string[]): void;
   /** Lists the elements of a set or map. Returns undefined if the table or set is missing. */
   elements(family: string, table: string, set: string): NftElement[] | undefined;
-  /** Lists a table's chain names, or returns undefined if it is missing. The cost is independent of set sizes. */
+  /**
+   * Lists a table's chain names, or returns undefined if the table is missing. The cost is independent of set sizes.
+   */
   chains(family: string, table: string): string[] | undefined;
   /** Returns the output of `nft list table`, or undefined if the table is missing. */
   table(family: string, table: string): string | undefined;
@@ -22,10 +24,10 @@ export interface Nftables {
   watch(family: string, table: string): NftWatch;
   /**
    * Returns the ruleset generation, which every transaction in the namespace increments. Set elements added by traffic
-   * do not affect it.
+   * do not change the generation.
    */
   generation(): number;
-  /** Returns a table's structure, or undefined if it is missing. The cost is independent of set sizes. */
+  /** Returns a table's structure, or undefined if the table is missing. The cost is independent of set sizes. */
   outline(family: string, table: string): NftOutline | undefined;
   /** Lists a chain's rules in order. Returns an empty array if the table or chain is missing. */
   rules(family: string, table: string, chain: string): NftRule[];

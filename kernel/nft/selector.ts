@@ -146,7 +146,10 @@ function randomNumber(size: number): Selector["load"] {
   return (register) => integerExpression("numgen", [register, size, NUMGEN_RANDOM, 0]);
 }
 
-/** Loads the source address into the last registers, where it cannot overlap the key that ends with this hash. */
+/**
+ * Hashes the packet's source address. The hash is the last field of a lookup key, so the address is loaded into the
+ * last registers, where it cannot overwrite the earlier fields of that key.
+ */
 function addressHash(isIpv6: boolean, size: number, seed: number): Selector["load"] {
   const bytes = isIpv6 ? 16 : 4;
   const source = REG32_LAST + 1 - bytes / 4;

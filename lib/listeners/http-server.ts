@@ -4,7 +4,7 @@ import { type Clock, systemClock } from "../clock.ts";
 import { ConnectionLimiter, type ConnectionSlot } from "./limiter.ts";
 import type { ListenerName } from "./limits.ts";
 
-/** A client must read this much of a response within each idle timeout. */
+/** A client must read this many bytes of a response within each idle timeout. */
 const WRITE_BYTES = 64 * 1024;
 /** Each pipelined request holds its response in memory until the client has read the earlier responses. */
 const MAX_PIPELINED = 8;

@@ -39,7 +39,7 @@ export class ConnectionLimiter {
   }
 
   /**
-   * Admits a connection, evicting an idle one if a limit is reached. If no connection is idle, calls `close` and
+   * Admits a connection, evicting an idle connection if a limit is reached. If no connection is idle, calls `close` and
    * returns undefined. `close` must not wait for the client.
    */
   admit(client: string, close: () => void): ConnectionSlot | undefined {
@@ -83,7 +83,8 @@ export class ConnectionLimiter {
     if (!isAtQuota && this.#total < this.#limits.total) return true;
     const evicted = selectEntryToEvict(isAtQuota ? [own] : this.#clients.values());
     this.#stats.dropped[isAtQuota ? "client_quota" : "total_limit"] += 1;
-    // Closing an idle connection that has been served is routine on a busy listener.
+    // Closing an idle connection that has already been served is routine on a busy listener, so it does not count as a
+    // rejection.
     if (!evicted?.isEstablished) this.#stats.recordRejection(evicted?.client ?? client, this.#clock.monotonic());
     if (evicted !== undefined) this.#close(evicted);
     return evicted !== undefined;

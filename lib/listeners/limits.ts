@@ -13,14 +13,17 @@ export const LISTENER_LIMITS = {
   gossip: { total: 512, perClient: 64, handshakeMs: 10_000, idleMs: 15_000 },
   /** Separate from `gossip`, so that inbound connections cannot prevent a node from contacting its peers. */
   "gossip-outbound": { total: 256, perClient: 1, handshakeMs: 10_000, idleMs: 15_000 },
-  /** The quota leaves room for the API's own request limits, which return an explanation to the client. */
+  /**
+   * The per-client quota is high enough that a client first reaches the API's own request limits, which return an
+   * explanation.
+   */
   api: { total: 1024, perClient: 256, handshakeMs: 10_000, idleMs: 60_000 },
   /** RFC 7766 section 6.2.2 recommends a loose quota, because one address may represent many resolvers. */
   dns: { total: 1024, perClient: 256, handshakeMs: 10_000, idleMs: 10_000 },
   "mesos-dns": { total: 1024, perClient: 256, handshakeMs: 10_000, idleMs: 10_000 },
   /** The Docker engine is the only client. */
   "docker-plugin": { total: 512, perClient: 512, handshakeMs: 10_000, idleMs: 60_000 },
-  /** Each client is a process, and a relay opens one connection. */
+  /** Each process counts as a separate client, and the CNI relay opens only one connection. */
   cni: { total: 512, perClient: 8, handshakeMs: 10_000, idleMs: 10_000 },
 } as const satisfies Record<string, ConnectionLimits>;
 

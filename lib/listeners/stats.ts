@@ -5,7 +5,7 @@ export type DropReason = "client_quota" | "total_limit" | "handshake_timeout";
 /** Rejections are sustained if they reach this count and span this time. */
 const SUSTAINED_COUNT = 10;
 const SUSTAINED_MS = 10_000;
-/** A series of rejections ends after this time without one. */
+/** A series of rejections ends after this time without a rejection. */
 const QUIET_MS = 30_000;
 
 export interface ListenerReport {
@@ -46,7 +46,9 @@ export class ListenerStats {
   }
 }
 
-/** Counters belong to the process, so that they cover all addresses of a listener and survive its restart. */
+/**
+ * Counters belong to the process, so that they cover all addresses of a listener and survive a restart of the listener.
+ */
 const processStats = new Map<ListenerName, ListenerStats>();
 
 export function getListenerStats(listener: ListenerName): ListenerStats {

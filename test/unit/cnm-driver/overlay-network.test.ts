@@ -74,7 +74,7 @@ describe("the Docker networks of overlays", () => {
 
   it("require Docker 28 if they are IPv6-only", () => {
     const six = { ...DCOS, pools: DCOS.pools.filter(({ pool }) => pool.ip.family === 6) };
-    expect(planNetworks([six], [], "1.41").skipped.join()).to.include("28 or later");
+    expect(planNetworks([six], [], "1.41").skipped.join()).to.include("use Docker 28 or later");
     expect(planNetworks([six], [], "1.41")).to.deep.include({ create: [], conflicts: [] });
     expect(planNetworks([six], [], "1.48").create[0]).to.include({ ipv4: false, ipv6: true });
   });

@@ -68,7 +68,7 @@ describe("the records of Docker networks and endpoints", () => {
   it("are quarantined with a reason if their version is unsupported", () => {
     writeFileSync(file(), JSON.stringify({ version: 2, sha256: "", content: RECORD }));
     expect(open().endpoints()).to.deep.equal([]);
-    expect(problems.join()).to.include("version 2 is not 1");
+    expect(problems.join()).to.include("the record has format version 2, expected 1");
     expect(readdirSync(directory)).to.deep.equal([`endpoint-${RECORD.id}.json.damaged`]);
   });
 });
