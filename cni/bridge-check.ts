@@ -59,8 +59,10 @@ function checkContainerInterface(container: Kernel, call: Call, result: Result):
   if (recorded?.mac !== undefined && recorded.mac.toLowerCase() !== link.mac) {
     throw mismatchError(`interface ${call.ifname}`, `the MAC address is ${link.mac}, expected ${recorded.mac}`);
   }
-  const own = result.ips.filter(({ interface: at }) => at === undefined || result.interfaces[at]?.name === call.ifname);
-  checkAddressing(container, call, { ...result, ips: own });
+  const interfaceIps = result.ips.filter(
+    ({ interface: at }) => at === undefined || result.interfaces[at]?.name === call.ifname,
+  );
+  checkAddressing(container, call, { ...result, ips: interfaceIps });
   return link;
 }
 
@@ -99,9 +101,11 @@ function checkHostVeth(kernel: Kernel, containerLink: Link, bridge: Link, config
 }
 
 function checkGateways(kernel: Kernel, config: BridgeConfig, result: Result): void {
-  const own = gatewayPrefixes(result.ips).filter(({ ip }) => result.ips.some(({ address }) => contains(address, ip)));
+  const onLinkGateways = gatewayPrefixes(result.ips).filter(({ ip }) =>
+    result.ips.some(({ address }) => contains(address, ip)),
+  );
   const dev = gatewayLinkName(config);
-  const [gateway] = findMissingGateways(kernel, dev, own);
+  const [gateway] = findMissingGateways(kernel, dev, onLinkGateways);
   if (gateway !== undefined) throw missingError(`gateway address ${formatPrefix(gateway)} on ${dev}`);
 }
 

@@ -78,19 +78,19 @@ function add(call: Call, host: Host, isAllInOne: boolean): Result {
  */
 function attach(call: Call, host: Host, container: Kernel, config: BridgeConfig, undo: RollbackSteps): Result {
   const kernel = host.kernel();
-  const address = () => withGateways(allocateAddresses(call, host, config, undo), config);
+  const allocate = () => withGateways(allocateAddresses(call, host, config, undo), config);
   const allocatesAfterLink = config.ipam !== undefined && isExternalIpam(config.ipam.type);
-  const earlyAllocation = allocatesAfterLink ? undefined : address();
+  const earlyAllocation = allocatesAfterLink ? undefined : allocate();
   const bridge = ensureBridge(kernel, config);
   if (earlyAllocation !== undefined) configureGateway(call, kernel, config, earlyAllocation);
   const mtu = config.mtu ?? bridge.mtu;
   const pair = createVethPair(kernel, container, requireNetns(call), call, mtu, config.mac, host.clock.now());
   undo.push(() => deleteVethPair(host, container, call));
   joinBridge(kernel, pair.name, call, bridge, config);
-  const plan = earlyAllocation ?? address();
-  if (allocatesAfterLink) configureGateway(call, kernel, config, plan);
+  const allocation = earlyAllocation ?? allocate();
+  if (allocatesAfterLink) configureGateway(call, kernel, config, allocation);
   if (!config.disableContainerInterface) {
-    configureInterface(container, call.ifname, plan, config);
+    configureInterface(container, call.ifname, allocation, config);
     awaitForwarding(kernel, pair.name);
     notifyNeighbors(container, call.ifname, pair.containerMac);
   }
@@ -100,9 +100,9 @@ function attach(call: Call, host: Host, container: Kernel, config: BridgeConfig,
       { name: pair.name, mac: pair.mac, mtu },
       { name: call.ifname, mac: pair.containerMac, mtu, sandbox: call.netnsPath },
     ],
-    ips: plan.ips,
-    routes: plan.routes,
-    dns: config.dns ?? plan.dns,
+    ips: allocation.ips,
+    routes: allocation.routes,
+    dns: config.dns ?? allocation.dns,
   };
 }
 

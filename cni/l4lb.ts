@@ -33,7 +33,7 @@ interface Settings {
  * - It rejects the `spartan` option, which requests a dedicated DNS interface.
  */
 export function createL4lbPlugin(inProcess: (type: string) => Plugin | undefined): Plugin {
-  const readInner = (call: Call): MapperDelegate | undefined =>
+  const readOptionalDelegate = (call: Call): MapperDelegate | undefined =>
     field(call.config, "delegate") === undefined ? undefined : readDelegate(call, inProcess);
   return {
     name: "dcos-l4lb",
@@ -42,24 +42,27 @@ export function createL4lbPlugin(inProcess: (type: string) => Plugin | undefined
     add(call, host) {
       rejectSpartan(call.config);
       const settings = readSettings(call.config);
-      const inner = readInner(call);
-      const result = inner === undefined ? requirePrevResult(call) : inner.add(host);
+      const delegate = readOptionalDelegate(call);
+      const result = delegate === undefined ? requirePrevResult(call) : delegate.add(host);
       if (!settings.enabled) return result;
       try {
         register(call, host, settings);
       } catch (error) {
-        rollBack(call, host, settings, inner);
+        rollBack(call, host, settings, delegate);
         throw error;
       }
       return result;
     },
 
     del(call, host) {
-      runAllSteps([() => unregister(call, host, readSettings(call.config)), () => readInner(call)?.run("DEL", host)]);
+      runAllSteps([
+        () => unregister(call, host, readSettings(call.config)),
+        () => readOptionalDelegate(call)?.run("DEL", host),
+      ]);
     },
 
     check(call, host) {
-      readInner(call)?.run("CHECK", host);
+      readOptionalDelegate(call)?.run("CHECK", host);
       const settings = readSettings(call.config);
       if (settings.enabled) checkRegistration(call, host, settings);
     },
@@ -67,14 +70,14 @@ export function createL4lbPlugin(inProcess: (type: string) => Plugin | undefined
     gc(call, host) {
       runAllSteps([
         () => removeStaleRegistrations(host, readSettings(call.config)),
-        () => readInner(call)?.run("GC", host),
+        () => readOptionalDelegate(call)?.run("GC", host),
       ]);
     },
 
     status(call, host) {
       rejectSpartan(call.config);
       readSettings(call.config);
-      readInner(call)?.run("STATUS", host);
+      readOptionalDelegate(call)?.run("STATUS", host);
     },
   };
 }
@@ -153,9 +156,9 @@ function unregister(call: Call, host: Host, settings: Settings): void {
   });
 }
 
-function rollBack(call: Call, host: Host, settings: Settings, inner: MapperDelegate | undefined): void {
+function rollBack(call: Call, host: Host, settings: Settings, delegate: MapperDelegate | undefined): void {
   try {
-    runAllSteps([() => unregister(call, host, settings), () => inner?.run("DEL", host)]);
+    runAllSteps([() => unregister(call, host, settings), () => delegate?.run("DEL", host)]);
   } catch (error) {
     call.note(`rollback failed: ${messageOf(error)}`);
   }

@@ -34,20 +34,20 @@ type MapperOptions = Pick<HostPortsRequest, "mappings" | "excludeDevices">;
  * `inProcess` looks up built-in delegates, which must not map host ports themselves.
  */
 export function createPortMapperPlugin(inProcess: (type: string) => Plugin | undefined): Plugin {
-  const readInner = (call: Call) => withErrorCode(MAPPER_ERROR.config, () => readDelegate(call, inProcess));
+  const readMapperDelegate = (call: Call) => withErrorCode(MAPPER_ERROR.config, () => readDelegate(call, inProcess));
   return {
     name: "mesos-cni-port-mapper",
     about: "dcos-net port mapper for Mesos: connects the container through a delegate and maps host ports to it",
 
     add(call, host) {
-      const inner = readInner(call);
+      const delegate = readMapperDelegate(call);
       const options = readOptions(call);
-      const result = withErrorCode(MAPPER_ERROR.delegate, () => inner.add(host));
+      const result = withErrorCode(MAPPER_ERROR.delegate, () => delegate.add(host));
       try {
         const entries = withErrorCode(MAPPER_ERROR.config, () => buildFirewallEntries(call, options, result));
         withErrorCode(MAPPER_ERROR.firewall, () => openHostPorts(host.kernel(), host.files, entries));
       } catch (error) {
-        rollBack(call, host, inner);
+        rollBack(call, host, delegate);
         throw error;
       }
       return result;
@@ -59,23 +59,23 @@ export function createPortMapperPlugin(inProcess: (type: string) => Plugin | und
           withErrorCode(MAPPER_ERROR.firewall, () => closeHostPorts(host.kernel(), host.files, firewallOwner(call))),
         () => withErrorCode(MAPPER_ERROR.firewall, () => removeLegacyRules(call, host)),
         () => {
-          const inner = readInner(call);
-          withErrorCode(MAPPER_ERROR.delegate, () => inner.run("DEL", host));
+          const delegate = readMapperDelegate(call);
+          withErrorCode(MAPPER_ERROR.delegate, () => delegate.run("DEL", host));
         },
       ]);
     },
 
     check(call, host) {
-      readInner(call).run("CHECK", host);
+      readMapperDelegate(call).run("CHECK", host);
       const previous = readPrevResult(call.config, call.version);
       if (previous !== undefined) checkFirewall(host.kernel(), buildFirewallEntries(call, readOptions(call), previous));
     },
 
     gc(call, host) {
-      runAllSteps([() => removeStaleHostPorts(call, host), () => readInner(call).run("GC", host)]);
+      runAllSteps([() => removeStaleHostPorts(call, host), () => readMapperDelegate(call).run("GC", host)]);
     },
 
-    status: (call, host) => readInner(call).run("STATUS", host),
+    status: (call, host) => readMapperDelegate(call).run("STATUS", host),
   };
 }
 
@@ -129,9 +129,12 @@ function removeStaleHostPorts({ network, attachments }: Call, host: Host): void 
   if (attachments !== undefined) gcHostPorts(host.kernel(), host.files, network, attachments);
 }
 
-function rollBack(call: Call, host: Host, inner: MapperDelegate): void {
+function rollBack(call: Call, host: Host, delegate: MapperDelegate): void {
   try {
-    runAllSteps([() => closeHostPorts(host.kernel(), host.files, firewallOwner(call)), () => inner.run("DEL", host)]);
+    runAllSteps([
+      () => closeHostPorts(host.kernel(), host.files, firewallOwner(call)),
+      () => delegate.run("DEL", host),
+    ]);
   } catch (error) {
     call.note(`rollback failed: ${messageOf(error)}`);
   }

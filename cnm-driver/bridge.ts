@@ -28,10 +28,10 @@ export function ensureBridge(kernel: Kernel, spec: BridgeSpec): boolean {
   // A bridge tracks the lowest MTU of its ports unless an MTU is set after creation.
   if (Object.keys(set).length > 0) operations.push({ do: "link.set", dev: name, set });
   if (operations.length > 0) kernel.apply(operations);
-  const settings = setSysctls(kernel, spec);
+  const sysctlsChanged = setSysctls(kernel, spec);
   const missing = findMissingAddresses(kernel, spec);
   if (missing.length > 0) addAddresses(kernel, missing);
-  return operations.length + missing.length > 0 || settings;
+  return operations.length + missing.length > 0 || sysctlsChanged;
 }
 
 /** Removes the bridge if it exists and this driver created it. */

@@ -113,15 +113,15 @@ function toRecordedPool(overlay: DockerOverlay, { pool, gateway, aux }: PoolData
  * Also rejects a bridge that belongs to another overlay.
  */
 function rejectBridgeConflict(networks: readonly NetworkRecord[], { overlay, bridge }: NetworkRecord): void {
-  const other = networks.find((known) => known.overlay === overlay && known.bridge !== bridge);
-  const foreign = networks.find((known) => known.overlay !== overlay && known.bridge === bridge);
-  if (other === undefined && foreign === undefined) return;
+  const onOtherBridge = networks.find((known) => known.overlay === overlay && known.bridge !== bridge);
+  const onOtherOverlay = networks.find((known) => known.overlay !== overlay && known.bridge === bridge);
+  if (onOtherBridge === undefined && onOtherOverlay === undefined) return;
   throw new NetError("conflict", {
     tried: `use bridge ${bridge} for overlay ${overlay}`,
     said:
-      other === undefined
-        ? `the bridge belongs to overlay ${foreign?.overlay}`
-        : `network ${other.id.slice(0, 12)} has the overlay's addresses on bridge ${other.bridge}`,
+      onOtherBridge === undefined
+        ? `the bridge belongs to overlay ${onOtherOverlay?.overlay}`
+        : `network ${onOtherBridge.id.slice(0, 12)} has the overlay's addresses on bridge ${onOtherBridge.bridge}`,
     remedy: "omit com.docker.network.bridge.name",
   });
 }

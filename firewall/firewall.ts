@@ -115,9 +115,9 @@ export function checkFirewall(kernel: Kernel, entries: readonly FirewallEntry[])
     const missingChain = [...table.chains, ...chains].find(({ name }) => !present.includes(name));
     if (missingChain !== undefined) throw missingEntryError(entry, `chain ${missingChain.name}`);
     const held = readTable(kernel.nftables, table, present);
-    const [ownElements, others] = partition(held, belongsTo(owner));
+    const [ownElements, otherOwnersElements] = partition(held, belongsTo(owner));
     const own = new Set(ownElements.map(elementIdentity));
-    const onOtherNetworks = others.filter(({ comment }) => isSameContainer(comment, ownerComment(owner)));
+    const onOtherNetworks = otherOwnersElements.filter(({ comment }) => isSameContainer(comment, ownerComment(owner)));
     const absent = omitElements(entry, onOtherNetworks).elements.find((element) => !own.has(elementIdentity(element)));
     if (absent !== undefined) throw missingEntryError(entry, table.describe(absent));
   }
@@ -148,8 +148,8 @@ function planReplacement(kernel: Kernel, entry: FirewallEntry): Addition {
   const reused = held.filter(({ key, data }) => [...key, ...data].some((field) => addresses.includes(field)));
   const staleOwners = new Set([ownerComment(owner), ...reused.map(({ comment }) => comment)]);
   const holders = new Holders(kernel);
-  const others = findConflictingElements(entry, held).filter(({ comment }) => !staleOwners.has(comment));
-  const [retained, conflicts] = partition(others, ({ comment }) => isSameContainer(comment, ownerComment(owner)));
+  const conflicting = findConflictingElements(entry, held).filter(({ comment }) => !staleOwners.has(comment));
+  const [retained, conflicts] = partition(conflicting, ({ comment }) => isSameContainer(comment, ownerComment(owner)));
   for (const holder of conflicts) {
     const owned = held.filter(({ comment }) => comment === holder.comment);
     if (!holders.isGone(holder.comment, owned)) throw conflictError(entry, holder);
@@ -175,8 +175,8 @@ function omitElements(entry: FirewallEntry, retained: readonly HeldElement[]): F
   return { ...entry, elements, chains: elements.length === 0 ? [] : entry.chains };
 }
 
-function partition<T>(all: readonly T[], isFirst: (one: T) => boolean): [T[], T[]] {
-  return [all.filter(isFirst), all.filter((one) => !isFirst(one))];
+function partition<T>(all: readonly T[], isFirst: (item: T) => boolean): [T[], T[]] {
+  return [all.filter(isFirst), all.filter((item) => !isFirst(item))];
 }
 
 /** Returns the elements that conflict with the entry. */

@@ -47,14 +47,14 @@ export function allocate(
   const toError: ErrorFactory = (code, reason, remedy) =>
     new NetError(code, { tried, said: reason, ...(remedy === undefined ? {} : { remedy }) });
   const requests = planRequests(sets, requested, toError);
-  const setRequest = (prepare?: (leases: Leases) => unknown) =>
+  const reserveUnderLock = (prepare?: (leases: Leases) => unknown) =>
     store.locked((leases) => {
       prepare?.(leases);
       rejectDuplicate(leases, requests, owner, toError);
       return reserveAll(leases, requests, owner, toError);
     });
   try {
-    return setRequest();
+    return reserveUnderLock();
   } catch (error) {
     if (!(error instanceof ExhaustedError)) throw error;
     // Confirm exhaustion without the lock, because listing a large pool is slow and would block releases. If another
@@ -62,7 +62,7 @@ export function allocate(
     if (store.isFull(error.setRequest.set)) throw exhaustedError(store, error.setRequest, toError);
   }
   try {
-    return setRequest((leases) => leases.all());
+    return reserveUnderLock((leases) => leases.all());
   } catch (error) {
     throw error instanceof ExhaustedError ? exhaustedError(store, error.setRequest, toError) : error;
   }

@@ -45,9 +45,9 @@ export function openLinux(): Kernel {
 class LinuxKernel implements Kernel {
   private socket: Netlink | undefined;
   private watcher: Netlink | undefined;
-  private firewall: (Nftables & { close(): void }) | undefined;
-  private tracking: (Conntrack & { close(): void }) | undefined;
-  private balancer: (Ipvs & { close(): void }) | undefined;
+  private nftablesClient: (Nftables & { close(): void }) | undefined;
+  private conntrackClient: (Conntrack & { close(): void }) | undefined;
+  private ipvsClient: (Ipvs & { close(): void }) | undefined;
 
   /** Operates in the namespace `home`, which defaults to the calling thread's namespace. */
   constructor(private readonly home: OpenNetns | undefined) {}
@@ -58,7 +58,8 @@ class LinuxKernel implements Kernel {
     let pending: Request[] = [];
     let pendingIndexes: number[] = [];
     const flush = () => {
-      for (const [index, error] of this.route.transact(pending).entries()) outcome[pendingIndexes[index] ?? 0] = error;
+      for (const [index, error] of this.routeSocket.transact(pending).entries())
+        outcome[pendingIndexes[index] ?? 0] = error;
       pending = [];
       pendingIndexes = [];
     };
@@ -99,7 +100,7 @@ class LinuxKernel implements Kernel {
   }
 
   links(): Link[] {
-    return this.route.dump({ message: encodeLinkDump(), tried: () => "list links" }, decodeLink);
+    return this.routeSocket.dump({ message: encodeLinkDump(), tried: () => "list links" }, decodeLink);
   }
 
   link(name: string): Link | undefined {
@@ -113,12 +114,13 @@ class LinuxKernel implements Kernel {
   addresses(dev?: string): LinkAddress[] {
     const selectedLink = dev === undefined ? undefined : this.link(dev);
     if (dev !== undefined && selectedLink === undefined) return [];
-    const names = selectedLink === undefined ? this.names() : new Map([[selectedLink.index, selectedLink.name]]);
+    const names =
+      selectedLink === undefined ? this.linkNamesByIndex() : new Map([[selectedLink.index, selectedLink.name]]);
     const request = {
       message: encodeAddressDump(selectedLink?.index ?? 0),
       tried: () => `list addresses of ${dev ?? "all links"}`,
     };
-    const found = this.listOrEmpty(() => this.route.dump(request, decodeAddress));
+    const found = this.listOrEmpty(() => this.routeSocket.dump(request, decodeAddress));
     return found.flatMap(({ index, ...address }) => {
       const name = names.get(index);
       return name === undefined ? [] : [{ dev: name, ...address }];
@@ -129,14 +131,15 @@ class LinuxKernel implements Kernel {
     const { table = RT_TABLE_MAIN, family, dev, local = false } = filter;
     const selectedLink = dev === undefined ? undefined : this.link(dev);
     if (dev !== undefined && selectedLink === undefined) return [];
-    const names = selectedLink === undefined ? this.names() : new Map([[selectedLink.index, selectedLink.name]]);
+    const names =
+      selectedLink === undefined ? this.linkNamesByIndex() : new Map([[selectedLink.index, selectedLink.name]]);
     const families: readonly (4 | 6)[] = family === undefined ? [4, 6] : [family];
     return families.flatMap((each) => {
       const request = {
         message: encodeRouteDump(each, table, selectedLink?.index, local),
         tried: () => `list IPv${each} ${local ? "local " : ""}routes of table ${table}`,
       };
-      const found = this.listOrEmpty(() => this.route.dump(request, decodeRoutes).flat());
+      const found = this.listOrEmpty(() => this.routeSocket.dump(request, decodeRoutes).flat());
       return found.flatMap(({ index, ...route }) => {
         if (
           route.table !== table ||
@@ -151,7 +154,7 @@ class LinuxKernel implements Kernel {
   }
 
   rules(family: 4 | 6): Rule[] {
-    const rules = this.route.dump(
+    const rules = this.routeSocket.dump(
       { message: encodeRuleDump(family), tried: () => `list IPv${family} rules` },
       decodeRule,
     );
@@ -162,7 +165,7 @@ class LinuxKernel implements Kernel {
     const link = this.link(dev);
     if (link === undefined) return [];
     const request = { message: encodeNeighborDump(link.index), tried: () => `list neighbors of ${dev}` };
-    return this.route.dump(request, (message) => {
+    return this.routeSocket.dump(request, (message) => {
       const entry = decodeNeighbor(message, link.index);
       return entry && { dev, ...entry };
     });
@@ -171,7 +174,7 @@ class LinuxKernel implements Kernel {
   fdb(dev: string): FdbEntry[] {
     const link = this.link(dev);
     if (link === undefined) return [];
-    return this.route.dump(
+    return this.routeSocket.dump(
       { message: encodeFdbDump(link.index), tried: () => `list forwarding entries of ${dev}` },
       (message) => {
         const entry = decodeFdb(message, link.index);
@@ -183,7 +186,7 @@ class LinuxKernel implements Kernel {
   vlans(dev: string): VlanEntry[] {
     const link = this.link(dev);
     if (link === undefined) return [];
-    const ports = this.route.dump({ message: encodeVlanDump(), tried: () => "list bridge VLANs" }, decodeVlans);
+    const ports = this.routeSocket.dump({ message: encodeVlanDump(), tried: () => "list bridge VLANs" }, decodeVlans);
     return ports.find((port) => port.index === link.index)?.vlans ?? [];
   }
 
@@ -208,18 +211,18 @@ class LinuxKernel implements Kernel {
   }
 
   get nftables(): Nftables {
-    this.firewall ??= loadNetfilter().openNftables((action) => this.enter(action));
-    return this.firewall;
+    this.nftablesClient ??= loadNetfilter().openNftables((action) => this.enter(action));
+    return this.nftablesClient;
   }
 
   get conntrack(): Conntrack {
-    this.tracking ??= loadNetfilter().openConntrack((action) => this.enter(action));
-    return this.tracking;
+    this.conntrackClient ??= loadNetfilter().openConntrack((action) => this.enter(action));
+    return this.conntrackClient;
   }
 
   get ipvs(): Ipvs {
-    this.balancer ??= loadIpvs().openIpvs((action) => this.enter(action));
-    return this.balancer;
+    this.ipvsClient ??= loadIpvs().openIpvs((action) => this.enter(action));
+    return this.ipvsClient;
   }
 
   within(netns: Netns): Kernel {
@@ -268,29 +271,29 @@ class LinuxKernel implements Kernel {
     this.watcher?.close();
     this.socket = undefined;
     this.watcher = undefined;
-    this.firewall?.close();
-    this.tracking?.close();
-    this.balancer?.close();
-    this.firewall = undefined;
-    this.tracking = undefined;
-    this.balancer = undefined;
+    this.nftablesClient?.close();
+    this.conntrackClient?.close();
+    this.ipvsClient?.close();
+    this.nftablesClient = undefined;
+    this.conntrackClient = undefined;
+    this.ipvsClient = undefined;
   }
 
-  private get route(): Netlink {
+  private get routeSocket(): Netlink {
     this.socket ??= this.enter(() => Netlink.open(NETLINK_ROUTE));
     return this.socket;
   }
 
   private getLink(link: string | number): Link | undefined {
     try {
-      return this.route.get({ message: encodeLinkGet(link), tried: () => `show link ${link}` }, decodeLink);
+      return this.routeSocket.get({ message: encodeLinkGet(link), tried: () => `show link ${link}` }, decodeLink);
     } catch (error) {
       if (hasErrno(error, "ENODEV")) return undefined;
       throw error;
     }
   }
 
-  private existing(dev: string): Link {
+  private requireLink(dev: string): Link {
     const link = this.link(dev);
     if (link === undefined)
       throw new NetError("not-found", { tried: `find link ${dev}`, said: "ENODEV", errno: "ENODEV" });
@@ -298,11 +301,11 @@ class LinuxKernel implements Kernel {
   }
 
   private resolve(dev: string): ResolvedLink {
-    const { index, kind } = this.existing(dev);
+    const { index, kind } = this.requireLink(dev);
     return { index, bridge: kind === "bridge" };
   }
 
-  private names(): Map<number, string> {
+  private linkNamesByIndex(): Map<number, string> {
     return new Map(this.links().map((link) => [link.index, link.name]));
   }
 

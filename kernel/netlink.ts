@@ -108,7 +108,7 @@ export class Netlink {
   private readonly buffer = new Uint8Array(32 << 10);
   private sequence = 1;
   /** Size of the largest datagram that fits in the send buffer. */
-  private sendable = SEND_BYTES;
+  private maxDatagramBytes = SEND_BYTES;
 
   private constructor(private readonly descriptor: number) {}
 
@@ -116,9 +116,9 @@ export class Netlink {
   static open(family: number, groups = 0): Netlink {
     const descriptor = systemCall("open a netlink socket", "socket", AF_NETLINK, SOCK_RAW | SOCK_CLOEXEC, family);
     const socket = new Netlink(descriptor);
-    socket.option(NETLINK_EXT_ACK, 1);
-    socket.option(NETLINK_CAP_ACK, 1);
-    if (family === NETLINK_ROUTE) socket.option(NETLINK_GET_STRICT_CHK, 1);
+    socket.setOption(NETLINK_EXT_ACK, 1);
+    socket.setOption(NETLINK_CAP_ACK, 1);
+    if (family === NETLINK_ROUTE) socket.setOption(NETLINK_GET_STRICT_CHK, 1);
     trySystemCall(
       "setsockopt",
       descriptor,
@@ -216,7 +216,7 @@ export class Netlink {
       });
     const { descriptor, buffer } = this;
     for (let attempt = 0; attempt < DUMP_TRIES; attempt++) {
-      const { datagram, first } = this.numbered([request.message.slice()], NLM_F_REQUEST | NLM_F_DUMP);
+      const { datagram, first } = this.buildDatagram([request.message.slice()], NLM_F_REQUEST | NLM_F_DUMP);
       const dump = new Dump(request, first, decode);
       await inThread("send a netlink request", (done) => write(descriptor, datagram, 0, datagram.length, null, done));
       for (let isDone = false; !isDone; ) {
@@ -236,7 +236,7 @@ export class Netlink {
    */
   finishWith(request: Request, confirms: (message: Message) => boolean): void {
     const { write } = require("node:fs") as typeof import("node:fs");
-    const { datagram } = this.numbered([request.message], NLM_F_ACK);
+    const { datagram } = this.buildDatagram([request.message], NLM_F_ACK);
     write(this.descriptor, datagram, 0, datagram.length, null, () => this.close());
     this.receiveUntil(0, (message) => {
       if (message.type !== NLMSG_ERROR) return confirms(message);
@@ -262,19 +262,22 @@ export class Netlink {
     trySystemCall("close", this.descriptor);
   }
 
-  private option(name: number, value: number): void {
+  private setOption(name: number, value: number): void {
     trySystemCall("setsockopt", this.descriptor, SOL_NETLINK, name, new Uint8Array([value, 0, 0, 0]), 4);
   }
 
   /** Numbers and sends the messages, adding `flags` to the last message. Returns the first sequence number. */
   private send(messages: readonly Uint8Array[], flags: number): number {
-    const { datagram, first } = this.numbered(messages, flags);
-    if (datagram.length > this.sendable) this.growSendBuffer(datagram.length);
+    const { datagram, first } = this.buildDatagram(messages, flags);
+    if (datagram.length > this.maxDatagramBytes) this.growSendBuffer(datagram.length);
     systemCall("send a netlink request", "sendto", this.descriptor, datagram, datagram.length, 0, null);
     return first;
   }
 
-  private numbered(messages: readonly Uint8Array[], flags: number): { readonly datagram: Uint8Array; first: number } {
+  private buildDatagram(
+    messages: readonly Uint8Array[],
+    flags: number,
+  ): { readonly datagram: Uint8Array; first: number } {
     const first = this.sequence;
     const single = messages[0];
     const datagram = messages.length === 1 && single !== undefined ? single : concatMessages(messages);
@@ -292,7 +295,7 @@ export class Netlink {
   private growSendBuffer(bytes: number): void {
     const size = new Uint8Array(new Uint32Array([bytes]).buffer);
     systemCall("enlarge a netlink send buffer", "setsockopt", this.descriptor, SOL_SOCKET, SO_SNDBUFFORCE, size, 4);
-    this.sendable = bytes;
+    this.maxDatagramBytes = bytes;
   }
 
   private transactOnce(requests: readonly Request[], start: number, end: number, outcome: (Error | undefined)[]): void {

@@ -30,16 +30,16 @@ export class IndexedKeys<K = string> {
       keys.delete(key);
       return;
     }
-    const others = [...keys].filter((each) => each !== key);
-    if (others.length === 0) this.#keys.delete(bucket);
-    else this.#keys.set(bucket, others);
+    const remaining = [...keys].filter((each) => each !== key);
+    if (remaining.length === 0) this.#keys.delete(bucket);
+    else this.#keys.set(bucket, remaining);
   }
 
   /** Moves a key from the buckets in `before` to the buckets in `after`. Returns the buckets that changed. */
   move(key: K, before: readonly string[] = [], after: readonly string[] = []): string[] {
-    const [old, now] = [new Set(before), new Set(after)];
-    for (const bucket of old.difference(now)) this.delete(bucket, key);
-    for (const bucket of now.difference(old)) this.add(bucket, key);
-    return [...old.symmetricDifference(now)];
+    const [oldBuckets, newBuckets] = [new Set(before), new Set(after)];
+    for (const bucket of oldBuckets.difference(newBuckets)) this.delete(bucket, key);
+    for (const bucket of newBuckets.difference(oldBuckets)) this.add(bucket, key);
+    return [...oldBuckets.symmetricDifference(newBuckets)];
   }
 }

@@ -15,7 +15,8 @@ const TUNNEL = "vtep";
  */
 export function findBlockingChains(kernel: Kernel, isAgentOpening: boolean): DefaultDenyChain[] {
   return readDefaultDenyChains((action) => kernel.enter(action)).filter(({ family, table, chain }) => {
-    if (isAgentOpening && MANAGED_CHAINS.some((one) => one.table === table && one.chain.test(chain))) return false;
+    if (isAgentOpening && MANAGED_CHAINS.some((managed) => managed.table === table && managed.chain.test(chain)))
+      return false;
     return kernel.nftables.table(family, table)?.includes(TUNNEL) !== true;
   });
 }
