@@ -14,7 +14,7 @@ export async function startAgent(
   features: readonly Feature[] = FEATURES,
 ): Promise<Agent> {
   const { config, files, log } = environment;
-  // Lock first: a second agent must not touch the sockets and resources of the first.
+  // Take the lock first, so that a second agent cannot touch the sockets and resources of a running agent.
   const lock = holdRunDir(files, config.run_dir, process.pid, {
     tried: `start an agent in ${config.run_dir}`,
     remedy: "stop the running agent first, or choose a different run directory with --run-dir",

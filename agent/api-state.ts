@@ -7,7 +7,10 @@ import type { OverlayStatus } from "../overlay/leader/types.ts";
 
 const STATUS = { configuring: "STATUS_CONFIGURING", ok: "STATUS_OK", failed: "STATUS_FAILED" } as const;
 
-/** Creates the state that features extend as they start. `source` is a function because the cluster starts later. */
+/**
+ * Creates the API state, to which each feature adds its fields when it starts. `source` is a function because the
+ * cluster source does not exist until the cluster feature has started.
+ */
 export function createApiState(source: () => ClusterSource, retries: Retries): ApiState {
   const facts = () => source().facts.view.snapshot();
   return {

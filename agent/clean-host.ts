@@ -30,8 +30,9 @@ export async function cleanHost(host: Host, { state, plugins, log, ...options }:
   for (const feature of FEATURES.toReversed()) resources.push(...((await feature.resources?.(host, log)) ?? []));
   const listLostRoutes = trackUnmanagedRoutes(host.kernel);
   const steps = await cleanUp(resources, options);
-  // The CNI plugins work without an agent, so their resources belong to no feature. List them only now, because
-  // removing a Docker network also removes its stale entries from the shared tables.
+  // The CNI plugins work without an agent, so their resources belong to no feature. List these resources after the
+  // features' resources are removed, because removing a Docker network also deletes that network's stale entries from
+  // the shared nftables tables.
   const shared = [...containerResources(host), ...tableResources(host), ...pluginResources(host, plugins)];
   steps.push(...(await cleanUp(shared, options)), ...listLostRoutes());
   if (!state || !(options.dryRun || isClean(steps))) return steps;

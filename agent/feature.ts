@@ -13,22 +13,25 @@ import type { Cluster } from "../overlay/cluster.ts";
 import type { LocalNetwork } from "../overlay/cni-config.ts";
 
 /**
- * One part of the agent, such as DNS or the overlay. Definitions are always loaded, so they import their implementation
- * dynamically: a disabled feature then uses almost no memory. Routes, metrics and findings stay registered while a
- * feature is disabled, so that every node has the same API.
+ * One part of the agent, such as DNS or the overlay. The agent loads every feature definition, so a definition imports
+ * its implementation dynamically. A disabled feature then uses almost no memory. Routes, metrics and findings stay
+ * registered while a feature is disabled, so that every node has the same API.
  */
 export interface Feature<Running extends RunningFeature = RunningFeature> extends ApiExtension {
   /** The name in logs and findings. */
   readonly name: string;
   /** If omitted, the feature is always enabled. */
   isEnabled?(config: Config): boolean;
-  /** Returns one function for each condition that `start` requires. Each throws on failure and changes nothing. */
+  /** Returns one check for each precondition of `start`. A check throws if it fails, and has no side effects. */
   checks?(context: CheckContext): Promise<readonly (() => unknown)[]>;
-  /** Throws only if the agent must not run, for example on an invalid setting. Transient failures are retried. */
+  /**
+   * Starts the feature. Throws only if the agent must not run, for example because a setting is invalid. The feature
+   * itself must retry transient failures.
+   */
   start(context: FeatureContext): Promise<Running>;
   /**
-   * Runs instead of `start` if the feature is disabled, and must be idempotent. The default removes `resources`.
-   * If it throws, `status` reports the error and the agent calls it again.
+   * Runs instead of `start` if the feature is disabled, and must be idempotent. If this hook is omitted, the agent
+   * removes the feature's unused `resources`. If the hook throws, `status` reports the error and the agent retries.
    */
   disable?(context: FeatureContext): Promise<void>;
   /** Lists the feature's objects that outlive the agent, in removal order. Must not change the host. */
@@ -42,7 +45,10 @@ export interface RunningFeature {
   readonly state?: Partial<FeatureState>;
   /** Called once, after all features have started. */
   ready?(): void;
-  /** Called on SIGHUP and after a cluster-wide setting changes. Applies the live settings, and must be idempotent. */
+  /**
+   * Called on SIGHUP and after a cluster-wide setting changes. Applies the live settings, which take effect without a
+   * restart. Must be idempotent.
+   */
   reload?(config: Config): void;
   /** Called after each successful overlay reconciliation. */
   overlayApplied?(overlay: AppliedOverlay): void;
@@ -52,7 +58,10 @@ export interface RunningFeature {
   stop(reason: StopReason): void | Promise<void>;
 }
 
-/** `restart`: the agent is expected back. `leave`: the node leaves the cluster. `failed`: start-up did not complete. */
+/**
+ * The reason for a stop. `restart`: the agent is expected to start again. `leave`: the node is leaving the cluster.
+ * `failed`: start-up did not complete.
+ */
 export type StopReason = "restart" | "leave" | "failed";
 
 export interface AppliedOverlay {
@@ -64,7 +73,7 @@ export interface AppliedOverlay {
 
 /** The dependencies that the agent receives from its caller. */
 export interface AgentEnvironment extends Host {
-  /** Owns `config`, and updates its live settings in place. */
+  /** Owns the `config` object, and updates it in place when a setting changes that needs no restart. */
   readonly settings: RunningSettings;
   readonly log: Log;
   readonly clock: Clock;
@@ -81,9 +90,9 @@ export interface FeatureContext extends AgentEnvironment {
   readonly features: readonly Feature[];
   /** The combined state of the features that have started. */
   readonly state: ApiState;
-  /** Returns undefined if the feature is disabled or has not started yet. */
+  /** Returns a running feature, or undefined if the feature is disabled or has not started yet. */
   find<Running extends RunningFeature>(feature: Feature<Running>): Running | undefined;
-  /** Returns a feature that is always enabled and starts before the caller. */
+  /** Returns a running feature, or throws. Use it only for a feature that is always enabled and starts earlier. */
   get<Running extends RunningFeature>(feature: Feature<Running>): Running;
   notifyOverlayApplied(overlay: AppliedOverlay): void;
   notifyStateChanged(): void;
@@ -94,7 +103,7 @@ export interface FeatureContext extends AgentEnvironment {
 /** A feature's diagnosis rules and their input. The keys of `Seen` must be unique across features. */
 export interface FeatureFindings<Seen extends object = object> {
   readonly rules: readonly DiagnosisRule<Seen>[];
-  /** Runs up to twice per second, so it must read from memory only. */
+  /** Collects the input for `rules`. It runs up to twice per second, so it must read from memory only. */
   observe(state: ApiState, host: HostObservations): Seen;
 }
 

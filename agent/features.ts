@@ -19,7 +19,7 @@ import { systemdFeature } from "./systemd/feature.ts";
 
 /** All features in start order. Shutdown and `cleanup` use the reverse order. */
 export const FEATURES: readonly Feature[] = [
-  // First, because a starting Docker engine blocks until its network plugins respond.
+  // The Docker driver starts first, because a starting Docker engine blocks until its network plugins respond.
   dockerFeature,
   clusterFeature,
   settingsFeature,

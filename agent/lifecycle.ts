@@ -13,7 +13,10 @@ import type {
   StopReason,
 } from "./feature.ts";
 
-/** A feature that hangs must not prevent the others from stopping, or DNS from starting its standby responder. */
+/**
+ * Time limit for stopping one feature. A hung feature must not prevent the other features from stopping. In particular,
+ * the DNS feature must get the chance to start its standby responder.
+ */
 const STOP_TIMEOUT_MS = 30_000;
 
 /** Starts, disables, reloads and stops an ordered list of features. */
@@ -43,7 +46,7 @@ export class Lifecycle {
     };
   }
 
-  /** If a feature fails to start, stops the features before it and rethrows the error. */
+  /** Starts the enabled features. If a feature fails to start, stops the running features and rethrows the error. */
   async start(): Promise<void> {
     const { features, config } = this.#context;
     const enabled = features.filter((feature) => feature.isEnabled?.(config) ?? true);
@@ -81,7 +84,8 @@ export class Lifecycle {
         log.error("feature failed to stop", { feature: feature.name, problem: messageOf(error) });
       }
     }
-    // An unfinished removal could delete objects that the next agent creates.
+    // Wait for disabled features to remove their resources. A late removal could delete objects that the next agent
+    // creates.
     await this.#withStopTimeout("finish disabling features", Promise.allSettled(this.#disabling.values()));
   }
 
@@ -107,7 +111,7 @@ export class Lifecycle {
     if (settings.pendingRestart.length > 0) log.warn("settings need a restart", { settings: settings.pendingRestart });
   }
 
-  /** A failed reload is reported and retried. It does not affect the other features. */
+  /** Reloads each running feature. A failed reload is reported and retried, and does not affect the other features. */
   #reloadFeatures(): void {
     const { retries, config, notifyStateChanged } = this.#context;
     for (const [{ name }, running] of this.#running) {
@@ -123,7 +127,9 @@ export class Lifecycle {
     if (this.#overlay !== undefined) running.overlayApplied?.(this.#overlay);
   }
 
-  /** Runs in the background, because removal can wait for another program, such as Docker. */
+  /**
+   * Disables a feature in the background, because removing its resources can wait for another program, such as Docker.
+   */
   #disable(feature: Feature): void {
     const context = this.#context;
     void context.retries.attempt(`disable ${feature.name}`, () => {

@@ -50,7 +50,7 @@ export interface Settings {
   readonly origins: Origins;
   /** Error messages, each starting with its location. */
   readonly problems: readonly string[];
-  /** Warnings in the same format, for input that is accepted for backward compatibility. */
+  /** Warnings, each starting with its location, about input that is accepted only for backward compatibility. */
   readonly warnings: readonly string[];
 }
 
@@ -61,7 +61,10 @@ export function environmentVariable(key: Key): string {
   return `${ENVIRONMENT_PREFIX}${key.toUpperCase()}`;
 }
 
-/** The variable with which a systemd unit can change a default. The configuration file overrides it. */
+/**
+ * Returns the environment variable with which a systemd unit can change a setting's default. A value in the
+ * configuration file overrides that variable.
+ */
 function defaultEnvironmentVariable(key: Key): string {
   return `${DEFAULT_PREFIX}${key.toUpperCase()}`;
 }

@@ -11,7 +11,8 @@ export function readClusterValues(files: Files, config: Config): ClusterValues {
   try {
     return listClusterValues(readDefinition(files, config.state_dir));
   } catch {
-    // Only root can read the state directory. The status file has the values that the agent last applied.
+    // Only root can read the state directory. Fall back to the status file, which has the values that the agent last
+    // applied.
     const values = Object.entries(readStatus(files, config.run_dir)?.settings?.values ?? {});
     return new Map(values.flatMap(([key, { value, origin }]) => (origin === CLUSTER_ORIGIN ? [[key, value]] : [])));
   }

@@ -14,12 +14,16 @@ import type { Config } from "./config.ts";
 const LOOKUP_TIMEOUT_MS = 15_000;
 const QUERY_TIMEOUT_MS = 1000;
 const MAX_ADDRESSES = 16;
-/** Debian maps a host's own name to 127.0.1.1, and a link-local address is unusable without its interface. */
+/**
+ * Addresses to discard from lookup results. Debian maps a host's own name to 127.0.1.1, and a link-local address is
+ * unusable without its interface.
+ */
 const LOCAL_RANGES = ["127.0.0.0/8", "::1/128", "fe80::/10"].map(parsePrefix);
 
 /**
- * Resolves the name of another node, even while this node's DNS server is down. The result has one address family, and
- * is empty if the name has only local addresses. Throws a NetError `unavailable` if the lookup fails.
+ * Resolves the hostname of another node, even while this node's DNS server is down. All returned addresses belong to
+ * one address family. The result is empty if the name has only loopback or link-local addresses. Throws a NetError
+ * `unavailable` if the lookup fails.
  */
 export async function lookUpHost(config: Config, hostname: string): Promise<string[]> {
   try {

@@ -89,7 +89,9 @@ export function netnsIdentity(path: string): string | undefined {
   }
 }
 
-/** A killed process needs CPU time to exit, which can take seconds on a busy machine. */
+/**
+ * How long to wait after SIGKILL. A killed process needs CPU time to exit, which can take seconds on a busy machine.
+ */
 const MAX_KILL_MS = 30_000;
 
 /**

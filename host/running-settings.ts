@@ -5,7 +5,9 @@ import { type ClusterValues, withClusterValues } from "./settings/scope.ts";
 
 /** The settings of a running agent: the values in effect, and the changes that are waiting for a restart. */
 export class RunningSettings {
-  /** The values in effect. All features share this object, and live settings are updated in place. */
+  /**
+   * The values in effect. All features share this object. A change that needs no restart updates the object in place.
+   */
   readonly config: Config;
   readonly origins: Record<Key, string>;
   readonly #load: () => Settings;

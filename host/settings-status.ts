@@ -22,7 +22,10 @@ export interface PendingChange {
   readonly key: Key;
   readonly running: SettingValue;
   readonly next: SettingValue;
-  /** `leader`: a reload of this node changes the value on all nodes. `config set`: this node's value is ignored. */
+  /**
+   * The action that applies the change. `leader` means that this node is the leader, so reloading it changes the value
+   * on all nodes. `config set` means that this node's value is ignored, and only that command changes the setting.
+   */
   readonly appliedBy: "reload" | "restart" | "leader" | "config set";
 }
 
@@ -44,7 +47,10 @@ export function buildSettingsStatus(settings: RunningSettings): SettingsStatus {
   return { values: Object.fromEntries(entries), pendingRestart, ...(problem !== undefined && { problem }) };
 }
 
-/** Adds the values from the agent's command line and environment, which a command's own process does not have. */
+/**
+ * Adds the values that the running agent received from its command line and environment. A CLI command runs in a
+ * separate process, so it can learn these values only from the status file.
+ */
 export function withAgentOverrides(settings: Settings, { values }: SettingsStatus): Settings {
   const config = { ...settings.config };
   const origins = { ...settings.origins };
@@ -58,7 +64,10 @@ export function withAgentOverrides(settings: Settings, { values }: SettingsStatu
   return { ...settings, config, origins };
 }
 
-/** Compares a running agent with the settings on disk. `effective` is `local` merged with the cluster's values. */
+/**
+ * Lists the differences between a running agent's settings and the settings on disk. `effective` is `local` merged with
+ * the cluster-wide values.
+ */
 export function findChanges(
   { values }: SettingsStatus,
   local: Settings,

@@ -34,7 +34,7 @@ export interface AgentStatus {
   readonly cluster?: ClusterSummary;
   /** Absent if virtual IPs are disabled. */
   readonly vips?: VipStatus;
-  /** Older releases omit the settings. */
+  /** The settings in effect. Older releases omit this field. */
   readonly settings?: SettingsStatus;
   /** Sorted by severity, most severe first. */
   readonly findings?: readonly Finding[];
@@ -95,7 +95,7 @@ export interface AgentHealth {
   readonly healthy: boolean;
   /** True if the node has completed its setup and participates in the cluster, even if it has other problems. */
   readonly isReady: boolean;
-  /** A one-line summary of each finding. The name is part of the released format. */
+  /** A one-line summary of each finding. The field name appears in released JSON output, so it must not change. */
   readonly news: readonly string[];
   readonly findings: readonly Finding[];
 }

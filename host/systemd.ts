@@ -13,7 +13,10 @@ export const JOURNAL_PREFIXES: Readonly<Record<Level, string>> = {
   debug: "<7>",
 };
 
-/** Returns true if the descriptor leads to the journal. The variable alone is no proof, because children inherit it. */
+/**
+ * Returns true if the file descriptor is connected to the journal. The presence of JOURNAL_STREAM does not prove this,
+ * because a child process with redirected output also inherits the variable.
+ */
 export function isJournal(descriptor: number, stream: string | undefined = process.env["JOURNAL_STREAM"]): boolean {
   if (stream === undefined) return false;
   const { dev, ino } = fstatSync(descriptor, { bigint: true });
@@ -25,15 +28,19 @@ export function findNotifySocket(): string | undefined {
   return process.env["NOTIFY_SOCKET"] || undefined;
 }
 
-/** Returns the environment for a child process. systemd logs a warning if a child sends a notification. */
+/**
+ * Returns the environment for a child process. NOTIFY_SOCKET is removed, because systemd logs a warning if a child
+ * process sends a notification.
+ */
 export function childEnvironment(): Record<string, string | undefined> {
   const { NOTIFY_SOCKET: _, ...rest } = process.env;
   return rest;
 }
 
 /**
- * Returns true if systemd is the init process and shares this process's network namespace. An agent in a lab can reach
- * the machine's system bus, but its link indexes identify other links there.
+ * Returns true if systemd is the init process and shares this process's network namespace. The namespace matters
+ * because an agent in a lab can reach the machine's system bus, where the lab's interface indexes would refer to the
+ * wrong interfaces.
  */
 export function isSystemdHost(): boolean {
   return (

@@ -13,8 +13,8 @@ import { parseZooKeeperUrl } from "../overlay/leader/zookeeper-url.ts";
 /** ZooKeeper removes an election candidate after this session timeout. */
 const SESSION_MS = 6000;
 /**
- * How long to wait for another leader to disappear. The stale session of a killed migration expires sooner, so a leader
- * that remains is a live master.
+ * How long to wait for another leader to disappear. The ZooKeeper session of a killed migration expires within this
+ * time, so any leader that remains is a running master.
  */
 const LEADER_WAIT_MS = 2 * SESSION_MS;
 const LIMIT_MS = 30_000;
@@ -22,9 +22,9 @@ const LIMIT_MS = 30_000;
 type StoreConfig = Pick<Config, "overlay_store" | "state_dir">;
 
 /**
- * Imports DC/OS allocations into the overlay store before a leader is elected. Keeps existing nodes and returns the
- * number added. Throws `conflict` if the stored data is incompatible, or `busy` if nodes are missing but a leader
- * already controls the store.
+ * Imports DC/OS allocations into the overlay store before a leader is elected. Nodes that are already in the store keep
+ * their records. Returns the number of nodes added. Throws `conflict` if the stored data is incompatible, or `busy` if
+ * nodes are missing but a leader already controls the store.
  */
 export async function importAllocations(
   config: StoreConfig,
@@ -56,7 +56,7 @@ export async function isMasterReadyFor({ overlay_store: store }: StoreConfig, id
   });
 }
 
-/** Checks whether another master has already imported all records, without joining the election. */
+/** Returns true if another master has already imported all records. This check does not join the leader election. */
 async function isStored({ overlay_store: store }: StoreConfig, records: readonly NodeRecord[]): Promise<boolean> {
   if (store === "file") return false;
   return await withSession(store, async (session, path) => {

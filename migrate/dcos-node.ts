@@ -29,14 +29,17 @@ export interface DcosNode {
   readonly dns: {
     readonly upstreams: readonly string[];
     readonly forwardZones: Readonly<Record<string, readonly string[]>>;
-    /** The DNS server listens on all host addresses, as on masters, instead of only its dedicated addresses. */
+    /**
+     * True if the DNS server listens on all host addresses, as it does on masters, and not only on its dedicated
+     * addresses.
+     */
     readonly listensOnAllAddresses: boolean;
   };
   /** The address range for named virtual IPs. Undefined for the DC/OS default. */
   readonly vipPool: string | undefined;
   /** The `Authorization` header for Mesos, if required. */
   readonly token: string | undefined;
-  /** Mesos uses TLS. */
+  /** True if Mesos uses TLS. */
   readonly tls: boolean;
   /** Path of the CA bundle for verifying Mesos, if one exists. */
   readonly caFile: string | undefined;

@@ -7,15 +7,19 @@ import type { Kernel } from "../kernel/kernel.ts";
 import { equalIp, formatIp, type Ip, parseIp } from "../lib/address.ts";
 import { isObject } from "../lib/object.ts";
 
-// While no DNS server is running, the kernel rejects queries, and clients fail as soon as all servers have rejected
-// them. Dropping queries instead makes clients retry: nine times in nine seconds with the DC/OS resolv.conf.
+// The migration pauses DNS while it replaces the DNS server. Without a listening server, the kernel rejects queries,
+// and a lookup fails as soon as all name servers have rejected it. The pause drops queries instead, which makes clients
+// retry. With the DC/OS resolv.conf, a client tries nine times in nine seconds.
 
 const TABLE = "inet dcos_net_migration";
 const RESOLV_CONF = "/etc/resolv.conf";
 /** Maximum pause as a fraction of the resolver timeout, so that a final retry still succeeds. */
 const MAX_PAUSE_FRACTION = 0.8;
 const POLL_INTERVAL_MS = 50;
-/** The maximum number of virtual IPs to wait for. Once these are in DNS, the rest are assumed to be ready. */
+/**
+ * The maximum number of virtual IPs to wait for. Once that many are in DNS, the remaining virtual IPs are assumed to be
+ * ready too.
+ */
 const MAX_VIPS = 1000;
 
 type ApiConfig = Pick<Config, "api_address" | "api_port">;
@@ -33,13 +37,19 @@ export async function fetchNamedVips({ api_address: address, api_port: port }: A
   }
 }
 
-/** The agent reports whether each address is in DNS. The DC/OS daemon lists only entries that have a name. */
+/**
+ * Returns true if a `/v1/vips` entry is a named virtual IP that resolves in DNS. The agent reports `inDns` for each
+ * address. The DC/OS daemon does not, so all of its named entries count as resolving.
+ */
 function isInDns({ vip, addresses }: Readonly<Record<string, unknown>>): boolean {
   if (typeof vip !== "string" || !/^[^:]*[a-z][^:]*:\d+$/i.test(vip)) return false;
   return !Array.isArray(addresses) || addresses.some((each) => isObject(each) && each["inDns"] === true);
 }
 
-/** Unblocks DNS queries once a server is listening and has these virtual IPs, or just before clients time out. */
+/**
+ * Waits until a DNS server is listening and serves the given virtual IPs, and then unblocks DNS queries. If the server
+ * is not ready in time, unblocks the queries just before clients would time out.
+ */
 export async function waitForDns(
   kernel: Kernel,
   config: ApiConfig & DnsConfig,

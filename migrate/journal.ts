@@ -38,7 +38,7 @@ interface Content extends OriginalState {
   readonly done: readonly string[];
   /** Original file contents by path. Null if the file did not exist. */
   readonly saved: Readonly<Record<string, string | null>>;
-  /** Original permissions by path. Journals of older releases lack this field and `written`. */
+  /** Original permissions by path. Journals from older releases have neither this field nor `written`. */
   readonly permissions?: Readonly<Record<string, Permissions>> | undefined;
   /** SHA-256 hashes of the contents that the migration wrote, by path. */
   readonly written?: Readonly<Record<string, string>> | undefined;
@@ -81,7 +81,7 @@ export class Journal {
     if (content.version === VERSION) return new Journal(files, path, validate(journalFile, content, damaged));
     throw new NetError("unsupported", {
       tried: `read ${path}`,
-      said: "another release wrote the journal",
+      said: "another release wrote the migration journal",
       remedy: "continue with the release that started the migration",
     });
   }
@@ -106,7 +106,7 @@ export class Journal {
     await this.#write({ ...this.#content, done: isDone ? [...others, step] : others });
   }
 
-  /** Replaces a file, first saving its original content unless already saved. */
+  /** Replaces a file. First saves the file's original content in the journal, unless the journal already has it. */
   async replace(path: string, text: string, mode: number): Promise<void> {
     await this.save(path);
     await this.#write({ ...this.#content, written: { ...this.#content.written, [path]: hashText(text) } });
@@ -125,8 +125,8 @@ export class Journal {
   }
 
   /**
-   * Restores the saved files that have changed, except those that `shouldKeep` selects. Content that the migration did
-   * not write is moved to a backup file. Reports each kept file and each backup.
+   * Restores the saved files that have changed, except the files that `shouldKeep` selects. If a file has content that
+   * the migration did not write, the file is first renamed to a backup. Reports each kept file and each backup.
    */
   async restore(shouldKeep: (file: ChangedFile) => boolean, report: (text: string) => void): Promise<void> {
     for (const [path, original] of Object.entries(this.#content.saved)) {
@@ -147,7 +147,10 @@ export class Journal {
     }
   }
 
-  /** Sets the permissions before the rename, because a resumed undo skips files that have their original content. */
+  /**
+   * Restores one file. The permissions are set before the rename, because a resumed undo skips any file that already
+   * has its original content.
+   */
   async #restoreFile(path: string, text: string, permissions: Permissions | undefined): Promise<void> {
     const temporaryPath = `${path}.restoring`;
     await replaceDurably(this.#files, temporaryPath, text);
@@ -165,7 +168,7 @@ export class Journal {
     this.#files.remove(this.path);
   }
 
-  /** The journal has mode 0600 because saved settings may contain passwords. */
+  /** Writes the journal with mode 0600, because saved settings may contain passwords. */
   async #write(content: Content): Promise<void> {
     await replaceDurably(this.#files, this.path, `${JSON.stringify(content, null, 2)}\n`, 0o600);
     this.#content = content;

@@ -50,7 +50,7 @@ export function readLiveState(kernel: Kernel, files: Files, node: DcosNode, { ov
   };
 }
 
-/** Returns the links with sorted addresses, excluding kernel-generated link-local ones. */
+/** Returns the named links with their sorted addresses. Omits link-local addresses, which the kernel generates. */
 function readLinks(kernel: Kernel, names: readonly string[]): LinkState[] {
   const links = kernel.links().filter(({ name }) => names.includes(name));
   const addresses = kernel.addresses().filter(({ scope }) => scope !== "link");

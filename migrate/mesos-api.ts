@@ -9,8 +9,8 @@ const LIMIT_MS = 10_000;
 const MAX_BODY = 128 * 1024 * 1024;
 
 /**
- * Fetches `/overlay-master/state` from the leading Mesos master, the only one that lists nodes. Throws `unavailable`
- * with each master's error if none succeeds.
+ * Fetches `/overlay-master/state` from the leading Mesos master, because the other masters do not list nodes. If all
+ * masters fail, throws a NetError `unavailable` that lists their errors.
  */
 export async function readMasterState(node: DcosNode, ca: string | undefined): Promise<unknown> {
   const errors: string[] = [];
@@ -29,7 +29,7 @@ export async function readMasterState(node: DcosNode, ca: string | undefined): P
     said: errors.join("; "),
     remedy:
       "check that Mesos has a leader and its overlay module is running; a new leader lists nodes " +
-      "only after one has re-registered, which can take ten minutes",
+      "only after a node has re-registered, which can take ten minutes",
   });
 }
 
@@ -50,7 +50,7 @@ async function fetchJson(url: string, { token, tls }: DcosNode, ca: string | und
       if (body.length > MAX_BODY) request.destroy(new Error("the response is too large"));
     });
     response.on("end", () =>
-      response.statusCode === 200 ? resolve(body) : reject(new Error(`status ${response.statusCode}`)),
+      response.statusCode === 200 ? resolve(body) : reject(new Error(`HTTP status ${response.statusCode}`)),
     );
     response.on("error", reject);
   });

@@ -124,7 +124,7 @@ function listLimitations({ liveState, dockerNetworks, node, awaited, settings }:
   if (expiry !== undefined) {
     found.push({
       what: `this host's Mesos token expires at ${expiry} and is not renewed without the DC/OS daemon`,
-      remedy: `write SERVICE_AUTH_TOKEN= followed by a new token to ${AGENT_PATHS.token} before then`,
+      remedy: `write SERVICE_AUTH_TOKEN= followed by a new token to ${AGENT_PATHS.token} before the token expires`,
     });
   }
   if (node.tls && !settings.mesos_ca_file) {
@@ -163,7 +163,7 @@ function obstacles(
   if (found.awaited === false) {
     obstacles.push({
       what: "no migrated master is running",
-      remedy: "migrate the masters first, and check `systemctl status dcos-net-agent` on them",
+      remedy: "migrate the masters first, and check `systemctl status dcos-net-agent` on each master",
     });
   }
   if (files.stat(config.cluster_secret_file) === undefined) {

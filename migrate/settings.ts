@@ -27,9 +27,9 @@ export function buildMigratedSettings(node: DcosNode, ipvs: boolean, given: Give
     cni_dir: overlay.cniDir,
     data_dir: overlay.leases,
     overlay_mtu: overlay.mtu,
-    // Docker already has its own network for each overlay, with containers attached.
+    // Disable the Docker driver, because Docker already has its own network for each overlay, with containers attached.
     docker: "off",
-    // Agent nodes read the store only before they migrate.
+    // Nodes that are not masters use the store only before they migrate, to check that a master has been migrated.
     overlay_store: `zk://${masters.map((master) => `${master}:2181`).join(",")}/dcos-net`,
     ...(role === "master"
       ? {

@@ -43,7 +43,7 @@ export interface Step {
   readonly message: string;
   /** Restricts the step to hosts with this role. */
   readonly role?: Role;
-  /** Runs even if already completed, because new work may have appeared. */
+  /** If true, the step runs again even if it has completed, because new work may have appeared since then. */
   readonly repeats?: boolean;
   readonly apply: (context: StepContext) => unknown;
   /** Omitted if the step needs no rollback. */
@@ -105,12 +105,19 @@ async function writeSettings({ host, found, journal }: StepContext): Promise<voi
   await write(host.configFile, settings, hasPassword(settings) ? 0o600 : 0o644);
 }
 
-/** The agent's CNI files have already been removed, so any file that remains in the directory is a third party's. */
+/**
+ * Returns true if undo must keep a change in the CNI directory. Undo has already removed the agent's CNI files at this
+ * point, so a changed file that remains there belongs to a third party. A deleted file is restored only if it is a file
+ * that the agent would have replaced.
+ */
 function isThirdPartyChange({ path, original, current }: ChangedFile, cniDir: string): boolean {
   return path.startsWith(`${cniDir}/`) && (current !== null || !isReplaceableCniFile(original ?? ""));
 }
 
-/** Settings without a password stay world-readable, so that any user can run `dcos-net status`. */
+/**
+ * Returns true if a setting contains a URL with credentials. Without credentials, the settings file stays
+ * world-readable, so that any user can run `dcos-net status`.
+ */
 function hasPassword(settings: GivenSettings): boolean {
   return Object.values(settings).some((value) => /^\w+:\/\/.*@/.test(String(value)));
 }
@@ -145,12 +152,13 @@ function startUnits({ host: { units } }: StepContext, names: readonly string[]):
 
 async function startAgent({ host: { units, kernel }, found: { config }, journal }: StepContext): Promise<void> {
   units.enable(AGENT_UNIT, true);
-  // DNS queries are paused, and must resume as soon as the agent answers. The unit becomes ready later.
+  // Do not wait for the unit to become ready. DNS queries are paused, and they must resume as soon as the agent can
+  // answer them, which happens earlier.
   units.startInBackground(AGENT_UNIT);
   await waitForDns(kernel, config, journal.before.vips);
 }
 
-/** Leaves the agent's virtual IPs active until the DC/OS daemon has programmed its own. */
+/** Stops the agent. Its virtual IPs stay in the kernel until the DC/OS daemon has programmed its own virtual IPs. */
 async function stopAgent({ host: { units, kernel, files }, found: { config }, journal }: StepContext): Promise<void> {
   pauseDns(kernel, dnsAddresses(config));
   units.stop(AGENT_UNIT);
@@ -222,7 +230,7 @@ export async function applySteps(context: StepContext, report: (text: string) =>
   }
 }
 
-/** Undoes all completed steps and any interrupted one. */
+/** Undoes all completed steps, and the following step, which may have been interrupted. */
 export async function undoSteps(context: StepContext, report: (text: string) => void, steps = STEPS): Promise<void> {
   const nextStepIndex = steps.findLastIndex(({ name }) => context.journal.isDone(name)) + 1;
   for (const { name, undo } of steps.slice(0, nextStepIndex + 1).toReversed()) {

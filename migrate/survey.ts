@@ -113,7 +113,7 @@ function readJsonFile(files: Files, path: string): unknown {
       remedy: "save the unmodified /overlay-master/state response",
     });
   }
-  throw new NetError("not-found", { tried: `read ${path}`, said: "no such file", remedy: "check the path" });
+  throw new NetError("not-found", { tried: `read ${path}`, said: "the file does not exist", remedy: "check the path" });
 }
 
 /** Returns this host's DC/OS allocation record, if any. */

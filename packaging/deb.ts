@@ -41,8 +41,8 @@ Description: ${manifest.description}
 ${DESCRIPTION.replace(/^/gm, " ")}
 `;
   writeFileSync(join(tree, "DEBIAN/control"), control);
-  // Avoid changing packaging/dcos-net.logrotate, even its comments. If the packaged file changes, dpkg prompts during
-  // the upgrade on every host whose copy differs from the previously packaged one.
+  // Avoid changing packaging/dcos-net.logrotate, even its comments. If that file changes, dpkg prompts during the
+  // upgrade on every host where the installed file differs from the version in the previous package.
   writeFileSync(join(tree, "DEBIAN/conffiles"), "/etc/logrotate.d/dcos-net\n");
   for (const [name, text] of Object.entries(DEB_SCRIPTS)) {
     writeFileSync(join(tree, "DEBIAN", name), text);

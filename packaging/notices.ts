@@ -17,8 +17,10 @@ interface Manifest {
   readonly author?: string | { readonly name: string };
 }
 
-/** Generates the license notices for Bun and for each npm package that contributed one of `bundledFiles`, which are
- *  absolute paths. Throws if a package has no license. */
+/**
+ * Generates the license notices for Bun and for each npm package that contributed a bundled file. `bundledFiles`
+ * contains absolute paths. Throws if a package has no license.
+ */
 export function generateNotices(bundledFiles: readonly string[]): string {
   const directories = new Set(bundledFiles.flatMap((path) => PACKAGE_DIRECTORY.exec(path)?.[0] ?? []));
   const statement = readFileSync(BUN_STATEMENT, "utf8").replace(/^---\n.*?\n---\n/s, "");

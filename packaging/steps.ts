@@ -20,7 +20,10 @@ export const RPM_SCRIPTS = buildScripts("rpm-steps.sh", {
   postun: '[ "$1" -gt 0 ] || after_removal',
 });
 
-/** Each script embeds all functions, because some scripts run while the package's files are absent. */
+/**
+ * Builds the scripts. Each script embeds all shell functions, because some scripts run while the package's files are
+ * not installed.
+ */
 function buildScripts(formatSteps: string, calls: Readonly<Record<string, string>>): Readonly<Record<string, string>> {
   const steps = ["steps.sh", formatSteps].map((file) => readFileSync(join(import.meta.dir, file), "utf8")).join("\n");
   return Object.fromEntries(

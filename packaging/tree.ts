@@ -136,7 +136,7 @@ export function stage(
   put("usr/lib/systemd/system/dcos-net-agent.service", { from: "packaging/dcos-net-agent.service" });
   put("usr/lib/systemd/system/dcos-net-l7@.service", { from: "packaging/dcos-net-l7@.service" });
   put(`usr/lib/systemd/system/${FAILOVER_UNIT}`, { from: `packaging/${FAILOVER_UNIT}` });
-  // The failover must run even if the agent's unit is disabled.
+  // Enable the DNS failover unit statically, because it must run even if the agent's unit is disabled.
   const wants = "usr/lib/systemd/system/sysinit.target.wants";
   mkdirSync(join(directory, wants));
   symlinkSync(`../${FAILOVER_UNIT}`, join(directory, wants, FAILOVER_UNIT));

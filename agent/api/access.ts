@@ -53,8 +53,8 @@ function readUids(files: Pick<Files, "read">): ReadonlyMap<string, number> {
 
 /**
  * Identifies the user who owns the client socket. If the socket is not found, the client counts as remote only if its
- * address does not belong to this host. Otherwise a local client could pose as a remote one by closing its connection
- * early.
+ * address does not belong to this host. Without this check, a local client could pose as a remote client by closing its
+ * connection early.
  */
 function identifyClient({ address, port }: Peer, apiPort: number, kernel: Pick<Kernel, "addresses">): Owner {
   const ip = unmapIpv4(parseIp(address));

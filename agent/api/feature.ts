@@ -25,7 +25,7 @@ export const apiFeature: Feature = {
       });
     });
     return {
-      // The server reads the policy for each request.
+      // Update the policy object in place, because the server reads it again for each request.
       reload: () => void Object.assign(access, buildAccessPolicy(context)),
       stop: () => api?.stop(),
     };

@@ -56,7 +56,8 @@ function checkGossipEndpoint({ config, kernel, files, log }: CheckContext): void
   }
   const status = readStatus(files, config.run_dir);
   if (status !== undefined && isAlive(status.process)) {
-    // The running agent releases its own port when it restarts. An older release does not report its port.
+    // The port may be bound by the running agent, which releases the port when it restarts. Skip the check if that
+    // agent uses this port, or if it runs an older release, which does not report its port.
     const values = status.settings?.values;
     if (values === undefined || (values.gossip_port?.value ?? SCHEMA.gossip_port.fallback) === port) return;
   }
@@ -65,7 +66,8 @@ function checkGossipEndpoint({ config, kernel, files, log }: CheckContext): void
   );
   if (!isBound) return;
   if (status !== undefined) throw settingError("gossip_port", `port ${port} is in use`);
-  // If run_dir has changed, the port may belong to the running agent.
+  // Without a status file, only warn. If run_dir has changed, an agent that still uses the previous run directory may
+  // hold the port.
   log.warn("odd settings", { problem: `gossip_port: port ${port} is in use` });
 }
 

@@ -7,7 +7,7 @@ import type { Clock } from "../../lib/clock.ts";
 const MAX_PROBES = 16;
 const PROBE_TIMEOUT_MS = 1000;
 
-/** Returns true if another host accepts a TCP connection at one of the first endpoints. */
+/** Probes up to {@link MAX_PROBES} endpoints, and returns true if another host accepts a TCP connection. */
 export async function probePeers(kernel: Kernel, clock: Clock, endpoints: readonly string[]): Promise<boolean> {
   const local = kernel.addresses();
   const probes = [...new Set(endpoints)].slice(0, MAX_PROBES).flatMap((endpoint) => {

@@ -13,7 +13,8 @@ import { buildTaskPage } from "../../api/tasks.ts";
 export function clusterRoutes(state: ApiState): Route[] {
   return [
     watchable("/v1/nodes", ({ query }) => {
-      // In DC/OS, `force` polls the nodes again. It has no effect here, because nodes push their changes.
+      // In DC/OS, the `force` parameter polls the nodes again. dcos-net accepts the parameter but does not need to
+      // poll, because nodes push their changes.
       readQuery(query, ["force"]);
       return ok(listNodeEntries(state));
     }),

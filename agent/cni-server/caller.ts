@@ -3,7 +3,10 @@ import { readFileSync, readlinkSync } from "node:fs";
 /** The /proc/PID entries that determine how a process resolves interface names, paths and PIDs. */
 const NAMESPACE_LINKS = ["ns/net", "ns/mnt", "ns/pid", "root"];
 
-/** Returns undefined if the process has exited or is outside this PID namespace. */
+/**
+ * Returns the namespaces and root directory of a process, or undefined if the process has exited or is outside this PID
+ * namespace.
+ */
 export function readNamespaces(pid: number): readonly string[] | undefined {
   try {
     return NAMESPACE_LINKS.map((name) => readlinkSync(`/proc/${pid}/${name}`));
@@ -12,7 +15,10 @@ export function readNamespaces(pid: number): readonly string[] | undefined {
   }
 }
 
-/** Compares the namespaces of a process with the server's. A process that has exited counts as `different`. */
+/**
+ * Compares the namespaces of a process with `own`, the CNI server's namespaces. Returns `mount` if only the mount
+ * namespace differs. A process that has exited counts as `different`.
+ */
 export function compareNamespaces(pid: number, own: readonly string[] | undefined): "same" | "mount" | "different" {
   const namespaces = readNamespaces(pid);
   if (namespaces === undefined) return "different";

@@ -28,7 +28,10 @@ const FINDINGS: FeatureFindings<CniServerObservations> = {
   observe: (state) => ({ cniServer: state.cniServer() }),
 };
 
-/** The child process that executes CNI calls for the relay. It exits with the agent, so it has no managed resources. */
+/**
+ * The CNI server: a child process that executes the CNI calls that the relay (cni/relay/relay.c) forwards to it. The
+ * server exits with the agent, so this feature has no managed resources.
+ */
 export const cniServerFeature: Feature = {
   name: "cni_server",
   isEnabled: isCniServerEnabled,

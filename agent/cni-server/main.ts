@@ -39,9 +39,9 @@ interface CallStats {
 }
 
 /**
- * Runs the child process that serves CNI relay calls. The process prints one line: `ready` or an error. It then
- * responds to any input with its status as a line of JSON. It runs until its standard input closes,
- * which happens when the agent exits.
+ * Runs the CNI server, which executes the calls that relays (cni/relay/relay.c) forward from container runtimes. At
+ * startup, the server prints one line: `ready` or an error. Whenever it receives data on standard input, it prints its
+ * status as a line of JSON. It runs until its standard input closes, which happens when the agent exits.
  */
 export async function main(): Promise<void> {
   Bun.unsafe.setJITPolicy(1);
@@ -76,8 +76,8 @@ function createHandler(host: SharedHost, stats: CallStats): Bun.SocketHandler<Ex
   const serverNamespaces = readNamespaces(process.pid);
   const limiter = new ConnectionLimiter("cni", systemClock);
   /**
-   * Serves a relay only if it runs as root and shares the server's namespaces. A relay that was killed while waiting
-   * is declined, because the runtime may already have completed DEL for the container.
+   * Executes a call only if the relay runs as root and shares the server's namespaces. If the relay was killed while it
+   * waited, the call is declined, because the runtime may already have completed DEL for the container.
    */
   const execute = (call: RelayedCall, { pid, uid }: Exchange["peer"]): Outcome => {
     const namespaces = uid === 0 ? compareNamespaces(pid, serverNamespaces) : "different";
@@ -96,7 +96,8 @@ function createHandler(host: SharedHost, stats: CallStats): Bun.SocketHandler<Ex
       socket.data = { received: Buffer.alloc(0), peer };
       socket.write(GREETING);
       socket.data.slot = limiter.admit(`process ${peer.pid}`, () => {
-        // Without a reply, the relay would have to assume that the call has started.
+        // Decline the call before closing the connection. Without a reply, the relay would have to assume that the
+        // server had started to execute the call.
         if (socket.data.reply === undefined) socket.write(encodeOutcome(DECLINED));
         socket.close();
       });

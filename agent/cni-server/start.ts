@@ -11,7 +11,10 @@ import type { ServerProcess } from "./supervisor.ts";
 /** Limits concurrent link deletions, each of which blocks a thread. Threads are created on demand. */
 const THREADS = "32";
 
-/** Requires the default run directory, because relays cannot find a server elsewhere, for example in a lab. */
+/**
+ * The CNI server runs only with the default run directory, because relays connect to a fixed socket path. For example,
+ * an agent in a lab has a different run directory and starts no CNI server.
+ */
 export function isCniServerEnabled({ cni_server, run_dir }: Pick<Config, "cni_server" | "run_dir">): boolean {
   return cni_server === "on" && run_dir === dirname(RELAY_SOCKET) && builtInRelay() !== undefined;
 }
@@ -41,7 +44,7 @@ export function spawnCniServer(onStatus: (status: CniServerStatus) => void): Ser
     throw new Error(`the CNI server exited with status ${await child.exited}`);
   };
   readOutput().catch(ready.reject);
-  // The pipe breaks only if the process has exited, which `exited` reports.
+  // Ignore write errors. The pipe breaks only if the server has exited, and the `exited` promise reports that.
   const usePipe = (action: () => unknown): void => void Promise.try(action).catch(() => {});
   return {
     pid: child.pid,

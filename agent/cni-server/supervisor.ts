@@ -10,11 +10,14 @@ const START_OPERATION = "start the CNI server";
 const START_TIMEOUT_MS = 30_000;
 const RESTART_MS = 1000;
 const CHECK_INTERVAL_MS = 2000;
-/** Counting checks instead of time ensures that a pause of the agent or the host is not blamed on the server. */
+/**
+ * The number of unanswered status requests after which the server is replaced. The supervisor counts requests instead
+ * of elapsed time, so that a pause of the agent or the host does not look like a hung server.
+ */
 const MAX_MISSED_CHECKS = 5;
 /** Time that the server has to exit before it is killed. The relays complete any interrupted calls. */
 const STOP_TIMEOUT_MS = 3000;
-/** How long `status` reports a restart or a bypass. */
+/** How long `status` reports a server restart, or a caller that was declined because of its mount namespace. */
 const REPORT_MS = 10 * 60_000;
 
 /** A CNI server process (main.ts). */
@@ -113,7 +116,9 @@ export class CniServerSupervisor {
     this.#missedChecks = 0;
   }
 
-  /** Does not wait for the process to exit, because it may be blocked in the kernel. */
+  /**
+   * Kills the server and schedules a restart. Does not wait for the old process, which may be blocked in the kernel.
+   */
   #replace(server: ServerProcess, problem: string, status?: number): void {
     if (this.#server !== server) return;
     const { clock, log } = this.#options;

@@ -13,7 +13,10 @@ import { every } from "../../lib/every.ts";
 import type { FeatureContext, RunningFeature } from "../feature.ts";
 
 const POLL_INTERVAL_MS = 500;
-/** Records can change without a ruleset change, for example if a program cleans /run. */
+/**
+ * Maximum time between passes. The saved rule records can change without an nftables change, for example if a program
+ * cleans /run.
+ */
 const RESYNC_INTERVAL_MS = 60_000;
 const RETRY_INTERVAL_MS = 1000;
 /** Waiting for the lock blocks the event loop, so the reconciler gives up early and retries at the next poll. */
@@ -23,7 +26,10 @@ const MAX_LISTED = 5;
 
 type Dependencies = Pick<FeatureContext, "kernel" | "files" | "log" | "clock" | "retries">;
 
-/** Compares the container tables with their records whenever the nftables ruleset has changed. */
+/**
+ * Compares the containers' nftables rules with the records that were saved when the rules were added, and restores any
+ * missing rules. A pass runs whenever the nftables ruleset has changed.
+ */
 export class ContainerFirewallReconciler implements RunningFeature {
   readonly stop: Cancel;
   readonly #dependencies: Dependencies;
@@ -58,7 +64,10 @@ export class ContainerFirewallReconciler implements RunningFeature {
     this.#report(problems);
   }
 
-  /** Returns the table's remaining problems. The first comparison takes no lock, so that it does not delay plugins. */
+  /**
+   * Repairs one table and returns its remaining problems. The first comparison does not take the firewall lock, so that
+   * it does not delay CNI plugin calls.
+   */
   #reconcile(table: FirewallTable, holders: Holders): readonly string[] {
     let hasMissingRules = false;
     try {
@@ -87,7 +96,7 @@ export class ContainerFirewallReconciler implements RunningFeature {
     });
     if (plan.restored.length > 0) log.warn("container firewall rules restored", summarize(plan.restored));
     if (plan.removed.length > 0) log.warn("stale container firewall rules removed", summarize(plan.removed));
-    // The next pass adds the link indexes to the new records.
+    // Adopted rules have new records, to which the next pass must add the containers' interface indexes.
     this.#isPassPending ||= plan.adopted.size > 0;
     flushFlowsAfterRestore(kernel, table, plan);
     return plan.problems;

@@ -6,7 +6,10 @@ import type { ClusterSource } from "../../cluster/source.ts";
 import { NetError } from "../../lib/error.ts";
 import type { AgentEnvironment } from "../feature.ts";
 
-/** Returns the content of a backup file. Throws a NetError `busy` if this node's copy may be incomplete. */
+/**
+ * Returns the content of a backup file. Throws a NetError `busy` if this node's copy of the cluster definition may be
+ * incomplete.
+ */
 export function exportBackup({ definition, facts }: ClusterSource, { isStatic }: AgentEnvironment): object {
   const tried = "back up the cluster";
   if (isStatic) throw staticClusterError(tried);

@@ -9,7 +9,10 @@ const FINDINGS: FeatureFindings<DefinitionObservations> = {
   observe: (state) => ({ definition: state.definition() ?? {} }),
 };
 
-/** Reports on, backs up and restores the cluster definition, which the cluster feature stores and replicates. */
+/**
+ * Provides findings, metrics, backup and restore for the cluster definition. The cluster feature stores and replicates
+ * the definition.
+ */
 export const definitionFeature: Feature = {
   name: "definition",
   async start(context) {

@@ -36,7 +36,9 @@ export async function findContainerProblems(
   };
 }
 
-/** Finds containers whose overlay addresses all lie outside this node's subnets, as after the node was renumbered. */
+/**
+ * Finds containers that have no overlay address within this node's subnets. This happens after the node is renumbered.
+ */
 function findOutdatedAddresses(
   inspections: readonly ContainerInspection[],
   { overlays, nodes }: Cluster,
@@ -82,8 +84,8 @@ function findMissingListeners(
 }
 
 /**
- * Yields a task's IPv4 backends. Ports without a VIP label may be unused on purpose. IPv6 is skipped because clients
- * fall back to IPv4.
+ * Yields the IPv4 endpoints on which a task should listen as a virtual IP backend. Ports without a VIP label are
+ * skipped, because a task may leave them unused on purpose. IPv6 is skipped because clients fall back to IPv4.
  */
 function* listExpectedEndpoints({ addresses, ports }: Task): Generator<ExpectedEndpoint> {
   for (const { address } of addresses) {

@@ -84,14 +84,16 @@ function toFlowAddresses(from: ClusterNode, to: ClusterNode): Pick<Flow, "from" 
   return { from: formatIp(from.address), to: formatIp(to.address) };
 }
 
-/** Lists an overlay's CNI bridge and, if it exists, its Docker bridge. Each uses one half of the node's subnet. */
+/**
+ * Lists an overlay's CNI bridge and, if it exists, its Docker bridge. Each bridge uses one half of the node's subnet.
+ */
 function overlayBridges(kernel: Kernel, overlay: string): { readonly bridge: string; readonly half: 0 | 1 }[] {
   const cni = { bridge: bridgeName("m", overlay), half: 0 } as const;
   const docker = { bridge: bridgeName("d", overlay), half: 1 } as const;
   return kernel.link(docker.bridge) === undefined ? [cni] : [cni, docker];
 }
 
-/** Connections between containers of the two nodes, in both directions. */
+/** Lists sample connections, in both directions, between a container on this node and a container on the peer. */
 function listContainerFlows(
   kernel: Kernel,
   { overlays, vni }: Cluster,

@@ -8,8 +8,8 @@ const STATES = ["good", "lossy", "narrow", "silent"] as const;
 const LOSSY_THRESHOLD = 0.05;
 
 /**
- * Metrics for findings and tunnel paths. They have no per-peer label, because the number of series would then grow
- * quadratically with the cluster size.
+ * Metrics for findings and tunnel paths. The metrics have no per-peer label, because the number of series would then
+ * grow quadratically with the cluster size.
  */
 export const DIAGNOSIS_METRICS: readonly Metric[] = [
   labelled(

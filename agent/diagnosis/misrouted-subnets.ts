@@ -49,7 +49,7 @@ export function findMisroutedSubnets(
     return route?.link === tunnel.index ? [] : [{ way: path, route }];
   });
   if (misrouted.length === 0) return [];
-  // The kernel may reject the source address if no container has run yet, so retry without a source.
+  // If no container has run yet, the kernel may reject the source address. Repeat the lookups without a source.
   const own = kernel.enter(() => lookUpRoutes(misrouted.map(({ way: path }) => ({ to: path.packet.to }))));
   return misrouted.flatMap(({ way: path, route }, index) => {
     if (route === undefined && own[index]?.link === tunnel.index) return [];

@@ -1,8 +1,8 @@
 import type { PathObservation } from "../../diagnosis/observations.ts";
 
 /**
- * Tracks each peer's probed path MTU, in bytes, if that MTU is below the link MTU. The previous value is kept while a
- * measurement is unavailable.
+ * Tracks each peer's probed path MTU, in bytes, if that MTU is below the link MTU. While no new measurement is
+ * available, the peer keeps its last measured MTU.
  */
 export class PathMtuTracker {
   readonly #mtus = new Map<string, number>();

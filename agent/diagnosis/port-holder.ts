@@ -5,7 +5,7 @@ import { formatIp, tryParseIp } from "../../lib/address.ts";
 
 /**
  * Finds another process in this network namespace that has bound the UDP or TCP port on this address or the wildcard
- * address (proc_net(5)). Scans all processes, so call it sparingly.
+ * address (proc_net(5)). This function scans all processes, so call it sparingly.
  */
 export function findPortHolder(address: string, port: number): BoundProcess | undefined {
   const inodes = new Set(["udp", "udp6", "tcp", "tcp6"].flatMap((table) => findSocketInodes(table, address, port)));
@@ -52,8 +52,8 @@ function describeProcess(pid: number): BoundProcess {
 }
 
 /**
- * Extracts the systemd service from a process's cgroups (cgroups(7)). Groups nested in a service or container are
- * ignored: their names are untrusted and would appear in a suggested command.
+ * Extracts the systemd service from a process's cgroups (cgroups(7)). Ignores cgroups that are nested inside a service
+ * or container, because their names are untrusted and would appear in a suggested command.
  */
 export function parseSystemdUnit(cgroups: string): string | undefined {
   return /:\/(?:[^/\n]+\.slice\/)*(\w[\w@.:-]*\.service)(?:\/|$)/m.exec(cgroups)?.[1];

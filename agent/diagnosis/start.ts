@@ -39,7 +39,7 @@ const POLL_INTERVAL_MS = 2000;
 const POLLS_PER_SLOW_CHECK = 3;
 /** A reserved address (RFC 2544) that only a default route matches. */
 const EXTERNAL_TEST_ADDRESS = parseIp("198.18.0.1");
-/** Number of consecutive polls in which a detour must appear before it is reported. */
+/** Number of consecutive polls in which a subnet must be misrouted before the agent reports it. */
 const MIN_MISROUTED_POLLS = 3;
 /** Maximum number of unreachable nodes to probe. */
 const MAX_PROBED_HOSTS = 8;
@@ -131,7 +131,7 @@ export class RunningDiagnosis {
 
   #collectObservations(state: ApiState): Observations {
     const { source, features } = this.#dependencies;
-    // Skip the per-node report if all paths are healthy; it is expensive in a large cluster.
+    // If all paths are healthy, skip the per-node ping report, which is expensive to build in a large cluster.
     const allPathsHealthy = this.#tunnelPings.areAllHealthy && this.#pathMtus.mtus.size === 0;
     const paths = classifyPaths(allPathsHealthy ? [] : this.#tunnelPings.report(), this.#tunnelTcpProbes);
     this.#pathMtus.update(paths);
@@ -186,7 +186,10 @@ export class RunningDiagnosis {
     source.publishProblems(problemsToPublish(this.findings()));
   }
 
-  /** Ignores a detour until it has lasted several polls, so that reconciliation can first restore a deleted route. */
+  /**
+   * Returns only the subnets that have been misrouted for several polls. The delay gives overlay reconciliation time to
+   * restore a deleted route.
+   */
   #filterPersistentMisroutes(misrouted: readonly MisroutedSubnet[]): MisroutedSubnet[] {
     this.#misroutedPolls = new Map(misrouted.map(({ node }) => [node, (this.#misroutedPolls.get(node) ?? 0) + 1]));
     return misrouted.filter(({ node }) => (this.#misroutedPolls.get(node) ?? 0) >= MIN_MISROUTED_POLLS);
@@ -213,7 +216,7 @@ export class RunningDiagnosis {
     );
   }
 
-  /** Runs asynchronously because a node can have many containers. */
+  /** Checks the local containers in the background, because a node can have many containers. */
   async #inspectContainers(cluster: Cluster, state: Observed): Promise<void> {
     if (this.#isInspectingContainers) return;
     this.#isInspectingContainers = true;
@@ -274,7 +277,7 @@ export class RunningDiagnosis {
     });
   }
 
-  /** Runs a check. If it fails, keeps the previous observation and logs the error once. */
+  /** Runs a check. If the check fails, its previous result stays in effect and the error is logged once. */
   #runCheck(what: string, action: () => void): void {
     try {
       action();

@@ -22,7 +22,10 @@ export class Probes {
     this.#kernel = kernel;
   }
 
-  /** Sets the peers. `full` is the expected MTU in bytes. Throws a NetError if `from` is not a local address. */
+  /**
+   * Sets the peers to ping. `full` is the expected path MTU in bytes. Throws a NetError if `from` is not a local
+   * address.
+   */
   follow(from: Ip, full: number, peers: readonly Peer[]): void {
     const socketKey = `${formatIp(from)} ${full}`;
     if (socketKey !== this.#socketKey) {

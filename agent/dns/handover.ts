@@ -20,7 +20,10 @@ const POLL_INTERVAL_MS = 5;
 /** Number of records per write. */
 const RECORDS_PER_WRITE = 2000;
 
-/** The first JSON line of a handover, with endpoints as strings. */
+/**
+ * A handover passes the DNS configuration and records from a stopping agent to the standby responder. This is its first
+ * JSON line, which holds the configuration with endpoints as strings.
+ */
 interface HandoverLine extends Omit<Handover, "listen" | "forwardZones"> {
   readonly listen: readonly string[];
   readonly forwardZones: readonly { readonly zone: string; readonly upstreams: readonly string[] }[];
@@ -35,8 +38,9 @@ export interface StandbyOptions {
 }
 
 /**
- * Starts the standby responder with the same records and addresses, and waits until it is serving. The caller can then
- * exit without losing queries. A failure is only logged; DNS is then down until the next agent starts.
+ * Starts the standby responder with the agent's DNS records and listen addresses, and waits until it is serving. The
+ * agent can then exit without losing queries. If the standby fails to start, the error is only logged, and DNS is down
+ * until the next agent starts.
  */
 export async function startStandby({ handover, zones, config, files, log }: StandbyOptions): Promise<void> {
   const { run_dir: runDir } = config;
@@ -69,7 +73,10 @@ export async function startStandby({ handover, zones, config, files, log }: Stan
   }
 }
 
-/** Keeps systemd from reporting a left-over process. This fails during shutdown, and the standby works regardless. */
+/**
+ * Moves the standby responder out of the agent's unit, so that systemd does not report a left-over process. The move
+ * fails while the host is shutting down, but the standby responder still works.
+ */
 async function detachFromUnit(pid: number, log: Log): Promise<void> {
   try {
     await moveToScope(pid, "dcos-net-dns-standby", "dcos-net standby DNS responder");

@@ -26,8 +26,8 @@ import { fetchState } from "./mesos-state.ts";
 import { listHostAddresses } from "./own-addresses.ts";
 
 /**
- * Delay between a change notification and the refresh. It batches changes and gives the masters time to receive updates
- * from the Mesos agents.
+ * Delay between a change notification and the refresh. The delay batches changes and gives the masters time to receive
+ * updates from the Mesos agents.
  */
 const REFRESH_DELAY_MS = 5000;
 
@@ -108,7 +108,7 @@ export class MesosDns {
     this.#cancelRefresh?.();
     await this.#masters.stop();
     await this.#loop?.stop();
-    // A refresh that was still running may have started the server.
+    // Stop the HTTP server last, because a refresh that was still running may have started it.
     this.#http?.stop();
   }
 

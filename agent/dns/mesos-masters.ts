@@ -20,9 +20,9 @@ export interface MesosMasters {
 }
 
 /**
- * Discovers masters as Mesos-DNS does. `Zk` is a `zk://` URL or a master's `<host>:<port>`. It can also be the
- * `file://` URL of a file that contains such a value. `Masters` applies if `Zk` is empty or has not yielded a leader
- * yet. Throws a NetError if `Zk` is invalid or its file does not exist.
+ * Discovers masters as Mesos-DNS does. The `Zk` setting is a `zk://` URL, a master's `<host>:<port>`, or the `file://`
+ * URL of a file that contains one of these values. The `Masters` setting is used if `Zk` is empty, and until ZooKeeper
+ * has reported a leader. Throws a NetError if `Zk` is invalid or its file does not exist.
  */
 export function createMasterDiscovery(config: MesosDnsConfig, files: Files): MesosMasters {
   const listed = (config.Masters ?? []).flatMap((master) => parseHostPort(master) ?? []);

@@ -25,8 +25,8 @@ export interface FetchOptions {
 }
 
 /**
- * Tries each master in order. If the response names a different leader, fetches the state from that leader. Throws a
- * NetError `unavailable` that lists each master's error.
+ * Fetches the Mesos state, trying each master in order. If a master's response names another master as the leader,
+ * fetches the state from that leader. If all masters fail, throws a NetError `unavailable` that lists their errors.
  */
 export async function fetchState(options: FetchOptions): Promise<MesosState> {
   const errors: string[] = [];
@@ -87,8 +87,8 @@ function createCaller({
 }
 
 /**
- * Returns the HTTP client for embedded Mesos-DNS. Credentials or a CA file in the Mesos-DNS configuration override the
- * task sources' settings in `own`.
+ * Returns the HTTP client for embedded Mesos-DNS. `own` is the client that the agent's Mesos task sources use. If the
+ * Mesos-DNS configuration has credentials or a CA file, they override the corresponding settings of that client.
  */
 export function createEmbeddedCaller(config: MesosDnsConfig, own: Caller): Caller {
   const configured = createCaller(config);

@@ -8,15 +8,20 @@ import { PathHistory } from "../../lib/path-history.ts";
 import { removeDropIn } from "./resolved-drop-in.ts";
 import { resetResolved } from "./systemd-resolved.ts";
 
-/** Restores the original file and removes our servers from systemd-resolved. Returns false if it is not managed. */
+/**
+ * Restores the original resolv.conf and removes the dcos-net name servers from systemd-resolved. Returns false if
+ * dcos-net does not manage the file.
+ */
 export async function restoreResolvConf(paths: ResolvConfPaths): Promise<boolean> {
   const isRestored = new ResolvConfFile(paths).restore();
   if (isRestored) await resetResolved(paths.path);
   return isRestored;
 }
 
-/** Restores a resolv.conf that the agent managed under previous settings. A file that the operator wrote with
- *  `dns resolvconf --apply` is not recorded, so it is left alone. */
+/**
+ * Restores each resolv.conf that the agent managed under previous settings. The history does not record a file that the
+ * operator wrote with `dns resolvconf --apply`, so such a file is left unchanged.
+ */
 export async function releasePreviousResolvConf(config: Config, files: Files): Promise<void> {
   const { resolvConf, port } = parseDnsSettings(config);
   const current = resolvConf.isEnabled && port === RESOLVER_PORT ? resolvConf.path : undefined;
@@ -31,7 +36,7 @@ export async function releasePreviousResolvConf(config: Config, files: Files): P
   if (current === undefined) await removeDropIn(files);
 }
 
-/** Lists the managed resolv.conf files, at the configured path and at previous ones. */
+/** Lists the managed resolv.conf files at the currently configured path and at previously configured paths. */
 export function resolvConfResources(config: Config, files: Files): ManagedResource[] {
   const { resolvConf } = parseDnsSettings(config);
   return [resolvConf.path, ...openResolvConfHistory(config, files).previous(resolvConf.path)].flatMap((path) => {

@@ -11,7 +11,9 @@ import { dropInResources } from "./resolved-drop-in.ts";
 /** Grace period for the standby responder to exit. */
 const GRACE_MS = 5000;
 
-/** Lists resolv.conf first so that cleanup restores it before removing the DNS addresses. */
+/**
+ * Lists the managed DNS resources. resolv.conf comes first, so that it is restored before the DNS addresses disappear.
+ */
 export function dnsResources(host: Host): ManagedResource[] {
   const { config, kernel } = host;
   const { device, port, addresses, untracked } = parseDnsSettings(config);
@@ -31,7 +33,8 @@ export function dnsResources(host: Host): ManagedResource[] {
 function standbyResources({ config: { run_dir: runDir }, files }: Host): ManagedResource[] {
   const process = findStandby(files, runDir);
   if (process === undefined) return [];
-  // Track the process itself: it deletes its PID file before it finishes pending queries.
+  // Check the process instead of its PID file, because the standby deletes that file before it finishes pending
+  // queries.
   const running = () => (isAlive(process) ? [process] : []);
   const what = `DNS standby process ${process.pid}`;
   const remove = async () => {

@@ -103,7 +103,10 @@ export class RunningDns implements RunningFeature {
     this.dns.setOverlayRanges(ranges);
   }
 
-  /** Delays the takeover from the standby until another feature has published its names. Call before `ready`. */
+  /**
+   * Delays the takeover from the standby responder until another feature has published its DNS names. Call this method
+   * before `ready`.
+   */
   expectNames(published: Promise<unknown>): void {
     this.#expectedNames.push(published);
   }
@@ -118,7 +121,10 @@ export class RunningDns implements RunningFeature {
     void this.#takeOver();
   }
 
-  /** Starts listening. A standby keeps serving until this server has all names, so that no query fails in between. */
+  /**
+   * Starts listening. If a standby responder is running, it keeps serving until this server has loaded all names, so
+   * that no query fails during the takeover.
+   */
   async #takeOver(): Promise<void> {
     const { files, config } = this.#dependencies;
     const hasStandby = findStandby(files, config.run_dir) !== undefined;
@@ -129,7 +135,8 @@ export class RunningDns implements RunningFeature {
     const deadline = systemClock.monotonic() + TAKEOVER_TIMEOUT_MS;
     while (!this.#isStopped && !this.dns.isListening() && systemClock.monotonic() < deadline)
       await Bun.sleep(POLL_INTERVAL_MS);
-    // Claim the host's resolver first, or the exiting standby would fail over.
+    // Configure the host's resolver before stopping the standby responder. Otherwise, the exiting standby would switch
+    // the host back to its original name servers.
     await this.#hostResolver.start();
     if (hasStandby && !this.#isStopped) stopStandby(files, config.run_dir);
     await all;

@@ -17,7 +17,7 @@ export const dockerFeature: Feature<DockerService> = {
     const { log } = context;
     if (!isOwner(context)) return;
     const { dockerResources } = await import("./resources.ts");
-    // Keep user-created networks. If the driver is enabled again, the agent can recreate only its own networks.
+    // Keep user-created networks, because the agent could not recreate them if the driver is enabled again.
     await removeUnused(await dockerResources(context, log, { keepUserNetworks: true }), log);
     releaseOwnership(context);
   },

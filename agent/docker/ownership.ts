@@ -1,7 +1,8 @@
 import type { Host } from "../../host/cleanup/host.ts";
 
-// Agents on one machine, such as the nodes of a lab, share the default Docker settings, and most have the driver
-// disabled. Only the agent that served the engine may remove its networks. The run directory identifies that agent.
+// Several agents can run on one machine, as in a lab. They share the default Docker settings, and most of them have the
+// Docker driver disabled. Only the agent that ran the driver may remove the driver's Docker networks. That agent
+// records its ownership by writing the path of its run directory to a marker file.
 
 export function recordOwnership(host: Host): void {
   if (isOwner(host)) return;

@@ -43,7 +43,7 @@ export async function dockerResources(
   ];
 }
 
-/** Returns an error message if the engine cannot list its networks. */
+/** Returns Docker's networks, or an error message if Docker cannot list them. */
 async function listNetworks(engine: Engine): Promise<readonly EngineNetwork[] | string> {
   try {
     return await engine.networks();
@@ -52,7 +52,9 @@ async function listNetworks(engine: Engine): Promise<readonly EngineNetwork[] | 
   }
 }
 
-/** Docker calls the driver to remove a network, so removal temporarily serves the plugin socket. */
+/**
+ * Docker calls the driver when it removes a network, so `remove` opens the plugin socket for the duration of the call.
+ */
 function networkResource(
   { id, name, endpoints }: EngineNetwork,
   engine: Engine,

@@ -72,7 +72,10 @@ function describePortHolder(address: string, port: number): string | undefined {
 class Service implements DockerService {
   readonly #driver: DockerDriver;
   readonly #socket: PluginSocket;
-  /** Two separate loops, so that an unresponsive engine cannot delay kernel repairs. */
+  /**
+   * One loop repairs the kernel state, and the other reconciles networks with Docker. The loops are separate so that an
+   * unresponsive Docker engine cannot delay kernel repairs.
+   */
   readonly #loops: readonly Loop[];
   #overlaysKey = "";
 

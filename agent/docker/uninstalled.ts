@@ -9,8 +9,8 @@ export function hasContainers(kernel: Kernel, { store }: DockerDriver, network: 
 }
 
 /**
- * Releases the addresses and host ports of containers that ended with an uninstalled Docker. The network records stay,
- * because a reinstalled Docker restarts its containers without creating their networks again.
+ * Releases the addresses and host ports of containers that have exited while Docker is uninstalled. The network records
+ * are kept, because a reinstalled Docker restarts its containers without creating their networks again.
  */
 export function removeAbandonedEndpoints(kernel: Kernel, driver: DockerDriver, log: Log): void {
   for (const endpoint of driver.store.endpoints()) {

@@ -7,8 +7,8 @@ const MAX_FILE_BYTES = 64 * 1024;
 const SAFE_LINK_NAME = /^[\w.-]{1,15}$/;
 
 /**
- * Lists the bridges of CNI networks that use the Mesos port mapper. DC/OS has one such bridge, `ucr-br0`, which relied
- * on the DC/OS daemon allowing all forwarded traffic through the host firewall.
+ * Lists the bridges of CNI networks that use the Mesos port mapper, such as `ucr-br0` in DC/OS. These bridges need
+ * their own firewall rules, because dcos-net, unlike the DC/OS daemon, does not allow all forwarded traffic.
  */
 export function listPortMapperBridges(files: Files, directory: string): string[] {
   return files.list(directory).flatMap((name) => {

@@ -9,7 +9,10 @@ import type { Host } from "../../host/cleanup/host.ts";
 import type { ManagedResource } from "../../host/cleanup/resource.ts";
 import { openDBus } from "../../lib/dbus.ts";
 
-/** Lists the managed host firewall rules. Running containers need them, so remove container links first. */
+/**
+ * Lists the host firewall rules that dcos-net added. Running containers need these rules, so remove the containers'
+ * links before the rules.
+ */
 export function firewallResources({ config, kernel, files }: Host): ManagedResource[] {
   const markerDirs = [firewalldMarkerDir(config.state_dir), podmanMarkerDir(config.state_dir)];
   const entries = markerDirs.flatMap((directory) => listFirewalldEntries(files, directory));

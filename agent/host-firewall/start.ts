@@ -36,7 +36,7 @@ export interface HostFirewallOptions {
 export interface HostFirewall {
   /** Sets the currently applied overlays. `addresses` are this node's underlay addresses. */
   readonly update: (cluster: Cluster, networks: readonly LocalNetwork[], addresses: readonly string[]) => void;
-  /** Leaves the rules in place, so that container traffic continues. */
+  /** Stops reconciling. The firewall rules stay in place, so that container traffic continues. */
   stop(): Promise<void>;
 }
 
@@ -113,7 +113,7 @@ function buildOpening(
 
 /**
  * Tracks the bridges to which the CNI plugins have attached containers, on any network. A bridge stays listed until it
- * is deleted, so that container churn does not change the firewall rules.
+ * is deleted, so that starting and stopping containers does not change the firewall rules.
  */
 class BridgesInUse {
   readonly #kernel: Kernel;

@@ -23,8 +23,8 @@ export function openContainerKernel(kernel: Kernel, container: string): Kernel {
 }
 
 /**
- * Finds the container's host veth by its alias, `dcos-net <overlay> <container> <interface>`, and returns the path of
- * the namespace that holds the peer.
+ * Finds the host end of the container's veth pair by its alias, `dcos-net <overlay> <container> <interface>`. Returns
+ * the path of the network namespace that holds the other end.
  */
 function findAttachedNetns(kernel: Kernel, container: string): string | undefined {
   const link = kernel.links().find(({ alias }) => alias?.split(" ")[2] === container);

@@ -18,8 +18,8 @@ export const l4lbFeature: Feature = {
     dns?.expectNames(vips.named);
     return { state: { vips: () => vips }, reload: (config) => vips.reload(config), stop: () => vips.stop() };
   },
-  // Unlike `resources`, this removes only the data planes that this node recorded. Pinned eBPF objects are not
-  // confined to a network namespace, so unrecorded ones can belong to another agent on the machine.
+  // Unlike `resources`, `disable` covers only the data planes that this node has recorded as used. Pinned eBPF objects
+  // are not confined to a network namespace, so an unrecorded data plane can belong to another agent on the machine.
   async disable(context) {
     if (new UsedDataplanes(context.files, context.config.state_dir).others(undefined).length === 0) return;
     (await import("./start.ts")).removeVips(context);

@@ -22,8 +22,8 @@ export function removeDataplane(environment: Environment, kind: DataplaneKind): 
 }
 
 /**
- * Detaches the eBPF programs that are pinned in any recorded directory except `current`. Old programs run before newer
- * ones, so they would keep sending connections to outdated backends.
+ * Detaches the eBPF programs that are pinned in any recorded directory except `current`. The kernel runs older programs
+ * first, so they would keep sending connections to outdated backends.
  */
 export function releaseBpfDirs(environment: Environment, current: string | undefined): void {
   const { config, kernel } = environment;

@@ -8,7 +8,7 @@ import { createDataplaneFactories } from "../../l4lb/dataplanes/openers.ts";
 import { UsedDataplanes } from "../../l4lb/used-dataplanes.ts";
 import { removeDataplane } from "./remove-dataplane.ts";
 
-/** Lists the data planes that this node has recorded as used, and any others that have objects in the kernel. */
+/** Lists each data plane that this node has recorded as used or that has objects in the kernel. */
 export function vipResources({
   config,
   kernel,

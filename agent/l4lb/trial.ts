@@ -3,9 +3,9 @@ import type { Kernel } from "../../kernel/kernel.ts";
 import type { DataplaneFactories } from "../../l4lb/choose-dataplane.ts";
 
 /**
- * Makes the nftables opener test a connection in scratch namespaces first, so that `auto` falls back to the next data
- * plane if the test fails. The other data planes cannot be tested in isolation because they affect the cgroup and
- * containers.
+ * Adds a self-test to the nftables data plane factory. The factory first makes a test connection in temporary network
+ * namespaces and throws if the connection fails, so that the `auto` setting falls back to the next data plane. The
+ * other data planes cannot be tested in isolation, because they affect the host's cgroup and containers.
  */
 export function withSelfTest(openers: DataplaneFactories): DataplaneFactories {
   const open = openers.get("nftables");
@@ -17,7 +17,10 @@ export function withSelfTest(openers: DataplaneFactories): DataplaneFactories {
   });
 }
 
-/** Returns undefined if the agent cannot create namespaces. The data plane may still work. */
+/**
+ * Returns undefined if the agent cannot create namespaces. The self-test is then skipped, because the data plane may
+ * still work.
+ */
 function tryCreateNetwork(scratch: ScratchNamespaces): TrialNetwork | undefined {
   try {
     return new TrialNetwork(scratch);

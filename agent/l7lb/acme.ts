@@ -31,7 +31,7 @@ export interface AcmeDependencies {
 
 /** Obtains ACME certificates and shares them with the other load balancers. */
 export class RunningAcme {
-  /** The directory of issued certificates, stored in the same format as operator-supplied ones. */
+  /** The directory of issued certificates. They have the same file format as operator-supplied certificates. */
   readonly directory: string;
   readonly #dependencies: AcmeDependencies;
   readonly #manager: AcmeManager;
@@ -82,7 +82,10 @@ export class RunningAcme {
     });
   }
 
-  /** Maintains certificates for the exact names in `l7_acme_names` and for the `hosts` that match its wildcards. */
+  /**
+   * Selects the hostnames that need ACME certificates: each exact name in `l7_acme_names`, and each entry of `hosts`
+   * that matches a wildcard in that setting.
+   */
   setHostnames(hosts: Iterable<string>): void {
     const { config, source, isCovered } = this.#dependencies;
     const allowed = config.l7_acme_names.split(/[\s,]+/).map((name) => name.toLowerCase());

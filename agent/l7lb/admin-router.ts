@@ -59,12 +59,12 @@ export class RunningAdminRouter {
     return this.#problem ?? this.#balancer?.failure ?? this.#balancer?.refusals[0]?.problem;
   }
 
-  /** Call this after the certificates change. */
+  /** Updates the pool's HAProxy. Call this method after the certificates change. */
   change(): void {
     this.#balancer?.change([], true);
   }
 
-  /** Leaves HAProxy running. */
+  /** Stops managing the pool, but leaves HAProxy running. */
   async stop(): Promise<void> {
     this.#stopWaiting();
     this.#unsubscribe();
@@ -121,7 +121,10 @@ export class RunningAdminRouter {
   }
 }
 
-/** Ignores gossip liveness, because a master can serve requests while its agent is down. HAProxy checks health. */
+/**
+ * Lists all masters, including those that gossip reports as unreachable. A master can serve requests while its dcos-net
+ * agent is down, and HAProxy runs its own health checks.
+ */
 function listMasters({ nodes }: Snapshot): Master[] {
   const masters = [...nodes.values()].flatMap(({ fact: { body, key } }) => {
     const [address] = body.addresses;

@@ -2,7 +2,7 @@ import { readdirSync, readFileSync, type Stats, statSync } from "node:fs";
 import type { FileContent } from "../../l7lb/tls/identities.ts";
 import { messageOf } from "../../lib/error.ts";
 
-/** Common certificate and key extensions, including the ones used by certbot, lego, dehydrated and acme.sh. */
+/** Common file extensions of certificates and keys, including those that certbot, lego, dehydrated and acme.sh use. */
 const EXTENSION = /\.(?:pem|crt|cer|cert|key|chain|bundle)$/i;
 const MAX_FILE_BYTES = 1 << 20;
 const MAX_FILES = 5000;

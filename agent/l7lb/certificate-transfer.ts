@@ -19,13 +19,14 @@ export async function fetchCertificate(source: ClusterSource, node: string, name
   return (await source.rpc.call(node, FETCH_CERTIFICATE, { name })).pem;
 }
 
-/** Serves certificates until canceled. `readFor` returns undefined to decline a request. */
+/** Serves certificates to other nodes until canceled. `readFor` returns undefined to decline a request. */
 export function serveCertificates(
   source: ClusterSource,
   readFor: (node: string, name: string) => string | undefined,
 ): Cancel {
   source.legacyRpc.listen((request) => {
-    // The caller supplies this node ID, so the ID of a node that has an identity key is not accepted.
+    // The legacy protocol does not authenticate the node ID in a request. A node that has an identity key must use peer
+    // RPC instead, so requests with the ID of such a node are declined.
     const { node, certificate } = parsePeerRequest(request);
     return source.trust?.isLegacy(node) ? readFor(node, certificate) : undefined;
   });

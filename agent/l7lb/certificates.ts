@@ -57,7 +57,10 @@ export class RunningCertificates {
   #checkedAt = 0;
   #isReady = false;
   #failure: FileProblem | undefined;
-  /** The problems already logged. Logging waits for a stable scan, because a partly written file looks invalid. */
+  /**
+   * The problems that have been logged. A problem is logged only once a scan finds the files unchanged, because a
+   * partly written file looks invalid.
+   */
   #logged: readonly string[] = [];
   /** The hostnames of operator-supplied certificates, cached for one version of the store's reports. */
   #operatorHostnames: { readonly of: unknown; readonly names: ReadonlySet<string> } = {

@@ -25,7 +25,10 @@ export interface DocumentDependencies {
   readonly log: Log;
   readonly source: ClusterSource;
   readonly certificateStore: CertificateStore;
-  /** The names of this node's built-in pools. They are reserved because they identify processes and files. */
+  /**
+   * The names of this node's built-in pools. A pool definition cannot use these names, because a pool's name identifies
+   * its HAProxy process and files.
+   */
   readonly reservedNames: readonly string[];
   /** Called after the pools change. */
   readonly onChange: () => void;
@@ -73,7 +76,7 @@ export class RunningDocuments {
     }
   }
 
-  /** Call this after the certificates change. */
+  /** Updates all pools. Call this method after the certificates change. */
   refresh(): void {
     // Retry failed pools, which may have been missing a certificate.
     if ([...this.#pools.values()].some(({ problem }) => problem !== undefined)) this.#sync();
@@ -87,7 +90,7 @@ export class RunningDocuments {
     }
   }
 
-  /** Leaves the HAProxy processes running. */
+  /** Stops managing the pools, but leaves their HAProxy processes running. */
   async stop(): Promise<void> {
     for (const cancel of this.#cancels) cancel();
     await this.#syncing;
@@ -163,7 +166,7 @@ export class RunningDocuments {
       const found = await lookup(name).catch(() => undefined);
       if (found === undefined || found.address === this.#addresses.get(name)) continue;
       this.#addresses.set(name, found.address);
-      // Several pools can use the same hostname.
+      // Update every pool, because several pools can use the same hostname.
       for (const { table, balancer } of this.#pools.values()) {
         balancer?.change(table?.pool().backends.keys() ?? [], false);
       }

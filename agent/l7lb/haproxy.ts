@@ -16,8 +16,8 @@ export function findWorkerUser(): string | undefined {
 }
 
 /**
- * Launches a pool's HAProxy through systemd if `unit` is installed, or else as a daemon. In both cases HAProxy outlives
- * the agent.
+ * Returns the operations that validate and launch a pool's HAProxy. HAProxy starts through systemd if `unit` is
+ * installed, and as a daemon otherwise. In both cases HAProxy outlives the agent.
  */
 export function createHaproxyHost(
   program: string,

@@ -56,7 +56,7 @@ export function startMarathonLb({ config: settings, files, log, options }: Marat
     // ACME and the Admin Router pool both need a cluster.
     l7_acme: "",
     l7_admin_router: "off",
-    // Marathon's health check must be able to reach this port.
+    // Listen on all addresses, so that Marathon's health check can reach the statistics port.
     ...(settings.l7_statistics === "127.0.0.1:9090" && { l7_statistics: "0.0.0.0:9090" }),
   };
   // The lock is released when the process exits.
@@ -105,7 +105,7 @@ async function resolveHost(host: string, addresses: Map<string, string>): Promis
   if (found !== undefined) addresses.set(host, found.address);
 }
 
-/** Skips a malformed application, so that it cannot affect the others. */
+/** Returns an application's tasks. A malformed application is logged and skipped, so other applications still work. */
 function readAppTasks(app: MarathonApp, addresses: ReadonlyMap<string, string>, log: Log): Task[] {
   try {
     return tasksOfApp(app, (host) => addresses.get(host));

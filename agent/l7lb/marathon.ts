@@ -63,7 +63,7 @@ export function parseMarathonUrls(text: string): string[] {
     });
   }
   if (urls.some((url) => URL.parse(url)?.password !== "")) {
-    // Error messages include the request URL.
+    // Reject passwords, because logged error messages include the request URL.
     throw new NetError("invalid", {
       tried: "use the setting l7_marathon",
       said: "a URL contains a password, which would appear in logs",

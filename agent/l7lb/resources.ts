@@ -11,7 +11,10 @@ import { isStandalone } from "./standalone.ts";
 
 /** Time that HAProxy has to exit before it is killed. */
 const GRACE_MS = 2000;
-/** Listed individually because a pool named `acme` or `certificates` shares its directory with private keys. */
+/**
+ * The files to delete with a pool. The pool's directory cannot be deleted as a whole, because a pool named `acme` or
+ * `certificates` shares its directory with private keys.
+ */
 const GENERATED_FILES = ["haproxy.cfg", "maps", "error-pages"];
 
 export interface BalancerResource extends ManagedResource {
@@ -32,7 +35,7 @@ export function balancerResources({ config }: Pick<Host, "config">): BalancerRes
   }));
 }
 
-/** Stops every HAProxy that the agent no longer manages, except those of a running `dcos-net l7 marathon-lb`. */
+/** Stops every HAProxy that the agent no longer manages, unless a running `dcos-net l7 marathon-lb` command owns it. */
 export function removeObsoleteBalancers(host: Host, log: Log, isDesired: (pool: string) => boolean): Promise<void> {
   const obsolete = balancerResources(host).filter(({ pool }) => !isDesired(pool) && !isStandalone(host, pool));
   return removeUnused(obsolete, log);
@@ -51,7 +54,7 @@ async function removeBalancer(config: Config, pool: string): Promise<void> {
   if (listSubdirectories(run).length === 0) rmSync(run, { recursive: true, force: true });
 }
 
-/** Checks the process name, because the PID in a stale file can belong to another program. */
+/** Finds the HAProxy master process. Verifies the process name, because a stale PID can belong to another program. */
 function findMaster(pidFile: string): ProcessId[] {
   const pid = Number(readText(pidFile, 64));
   const master = readText(`/proc/${pid}/comm`, 64)?.trim() === "haproxy" ? identifyProcess(pid) : undefined;

@@ -2,12 +2,12 @@ import type { Host } from "../../host/cleanup/host.ts";
 import { NetError } from "../../lib/error.ts";
 import type { FileLock } from "../../lib/files.ts";
 
-// `dcos-net l7 marathon-lb` can share its directories with an agent. It locks its pool so that the agent does not stop
-// the pool's HAProxy as obsolete.
+// The standalone command `dcos-net l7 marathon-lb` can use the same directories as an agent. The command locks its
+// pool, so that the agent does not stop the pool's HAProxy as obsolete.
 
 type Directories = Pick<Host, "config" | "files">;
 
-/** An agent holds the lock briefly while testing it, so wait this long before giving up. */
+/** How long to wait for the lock. An agent takes the lock briefly to test whether the pool is standalone. */
 const LOCK_WAIT_MS = 2000;
 
 /** Throws a NetError `busy` if another standalone load balancer serves the pool. */

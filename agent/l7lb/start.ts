@@ -38,13 +38,16 @@ export interface L7Dependencies {
   readonly files: Files;
   readonly log: Log;
   readonly source: ClusterSource;
-  /** Set only if Marathon is the sole task source. */
+  /** Receives Marathon's applications. Set only if Marathon is the sole task source. */
   readonly onApps?: (apps: readonly unknown[]) => Promise<void>;
-  /** Stops the HAProxy processes that earlier settings left behind. Must not reject. */
+  /** Stops the HAProxy processes that the current settings no longer need. The returned promise must not reject. */
   readonly removeObsolete?: (isDesired: (pool: string) => boolean) => Promise<void>;
 }
 
-/** Runs the agent's layer 7 load balancers: the label pool, Edge-LB pools and the Admin Router pool. */
+/**
+ * Runs the agent's layer 7 load balancers: the label pool (configured by task labels), the Edge-LB pools and the Admin
+ * Router pool.
+ */
 export class RunningL7 implements L7State {
   readonly #dependencies: L7Dependencies;
   readonly #table: LabelTable;
@@ -154,7 +157,7 @@ export class RunningL7 implements L7State {
     return { certificates, problems, refusals, ...(adminRouter !== undefined && { adminRouter }) };
   }
 
-  /** Leaves the HAProxy processes running. */
+  /** Stops managing the pools, but leaves their HAProxy processes running. */
   async stop(): Promise<void> {
     this.#stopWaiting();
     this.#unsubscribe();
@@ -167,7 +170,7 @@ export class RunningL7 implements L7State {
     await this.#balancer?.stop();
   }
 
-  /** Runs before any HAProxy starts, because an obsolete one can hold the same ports. */
+  /** Stops obsolete HAProxy processes. They can hold ports that the current pools need, so this step must run first. */
   async #removeObsolete(): Promise<void> {
     const { config, source, removeObsolete } = this.#dependencies;
     await removeObsolete?.((pool) => {
@@ -186,7 +189,10 @@ export class RunningL7 implements L7State {
     this.#taskSink.replace([...this.pools()].map(({ name, pool }) => buildPoolTask(name, pool(), agent)));
   }
 
-  /** Reevaluates labels too, because they may refer to a certificate that was missing before. */
+  /**
+   * Passes changed certificates to all pools. Also reevaluates the task labels, because a label may refer to a
+   * certificate that was missing before.
+   */
   #applyCertificates(): void {
     const { backends } = this.#table.refresh();
     this.#balancer?.change(backends, true);
@@ -195,7 +201,10 @@ export class RunningL7 implements L7State {
     this.#updateAcmeHostnames();
   }
 
-  /** Does nothing until the initial sync completes. With partial views, two nodes could order the same certificate. */
+  /**
+   * Passes the routed hostnames to the ACME client. Does nothing until the initial sync completes, because two nodes
+   * with partial views could order the same certificate.
+   */
   #updateAcmeHostnames(): void {
     if (!this.#hasStarted) return;
     if (this.#balancer === undefined) this.#acme?.setHostnames([]);
@@ -228,12 +237,15 @@ export class RunningL7 implements L7State {
   #applyChange({ backends, pool }: TableChange): void {
     if (pool || backends.size > 0) this.#balancer?.change(backends, pool);
     if (pool) this.#updateAcmeHostnames();
-    // Deferred, because view subscribers must not publish facts.
+    // Publish in a microtask, because a view subscriber must not publish facts from its callback.
     if (pool) queueMicrotask(() => this.#publish());
   }
 }
 
-/** The label pool is named after its first group. */
+/**
+ * Returns the name of the pool that serves task labels: the first entry of `l7_groups`, or `all` if that entry is not a
+ * valid pool name.
+ */
 export function labelPoolName({ l7_groups: groups }: Config): string {
   const [first = ""] = parseGroups(groups);
   return /^[a-z0-9][a-z0-9-]{0,62}$/.test(first) ? first : "all";

@@ -143,7 +143,8 @@ export class NetworkChanges {
       // The leader removes only a disabled overlay. Disabling it also makes each node publish its container count.
       await this.#apply(name, { ...applied, enabled: false }, tried);
       const holders = this.#listHolders(name, tried);
-      // Older nodes cannot be queried, so they get the full time to publish a current count.
+      // A node with an older release does not answer container count requests, and its published count may be stale. If
+      // such a node is alive, wait for the full timeout so that it can publish a current count.
       const isCurrent = (id: string) =>
         counted.has(id) || source.facts.view.snapshot().nodes.get(id)?.liveness !== "alive";
       await this.#waitFor(() => holders.every((id) => isCurrent(id) && publishedCount(source, id, name) === 0));
@@ -156,7 +157,10 @@ export class NetworkChanges {
     return spec;
   }
 
-  /** Returns the nodes that reported a current count. For any other node, the last published count decides. */
+  /**
+   * Throws if the network may still have containers. Queries each live node for its container count, and uses the last
+   * published count of any node that does not respond. Returns the IDs of the nodes that responded.
+   */
   async #requireUnused(name: string, tried: string): Promise<ReadonlySet<string>> {
     const { source } = this.#options;
     const counts = await queryLiveNodes(source, COUNT_CONTAINERS, { name });
@@ -172,7 +176,7 @@ export class NetworkChanges {
     throw new NetError("busy", { tried, said: truncateList(users.sort(), MAX_NODES_SHOWN).join(", "), remedy });
   }
 
-  /** Stores the record and waits until the leader has committed it. */
+  /** Stores the overlay in the cluster definition, and waits until the leader has committed the change. */
   async #apply(name: string, spec: OverlaySpec | undefined, tried: string): Promise<void> {
     const { source } = this.#options;
     this.#registry(tried);
@@ -240,7 +244,7 @@ export class NetworkChanges {
     ];
   }
 
-  /** Returns false on timeout or shutdown. */
+  /** Waits until the condition is true. Returns false on timeout or shutdown. */
   async #waitFor(condition: () => boolean): Promise<boolean> {
     const { clock } = this.#options;
     const deadline = clock.monotonic() + STEP_TIMEOUT_MS;

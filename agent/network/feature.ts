@@ -13,7 +13,7 @@ const findings: FeatureFindings<NetworkObservations> = {
   observe: (state) => ({ networks: state.networks().observe() }),
 };
 
-/** The definitions of the overlays: the `network` commands and overlay_network_file. */
+/** Manages the overlay definitions, which operators change with the `network` commands or in overlay_network_file. */
 export const networkFeature: Feature = {
   name: "network",
   async start(context) {

@@ -15,21 +15,24 @@ import { publishedCount } from "./changes.ts";
 import { networkInEffect } from "./report.ts";
 
 const POLL_MS = 500;
-/** The entry for the top-level keys. No overlay can have this name. */
+/**
+ * Edits of the file are tracked by entry. Each overlay is one entry, and this entry holds the file's top-level tunnel
+ * endpoint (VTEP) keys. No overlay can have this name.
+ */
 const VTEP_ENTRY = "the vtep keys";
 
 export type NetworkFileOptions = Pick<FeatureContext, "config" | "files" | "clock" | "log" | "retries"> & {
   readonly source: ChangeSource;
 };
 
-/** Imports the edits of a master's overlay_network_file into the cluster definition while the master is the leader. */
+/** Imports edits of overlay_network_file into the cluster definition. Only the leader imports its file. */
 export class NetworkFile {
   readonly #options: NetworkFileOptions;
   readonly #isBusy: () => boolean;
   readonly #edits: LocalEdits;
   readonly #stopPolling: Cancel;
   #isMaster = false;
-  /** The file's content, until all of its entries have taken effect. */
+  /** The file's content. Reset to undefined once all entries of the file have taken effect. */
   #pending: OverlayNetwork | undefined;
   #unapplied: NetworkObservation["file"];
 
@@ -62,7 +65,7 @@ export class NetworkFile {
       const isUsed = this.#isMaster && config.overlay_network_file !== "";
       this.#pending = isUsed ? loadOverlayNetwork(config, log) : undefined;
       this.#unapplied = undefined;
-      // Removing the setting is not a request to remove the overlays.
+      // Discard the edit history, so that removing the overlay_network_file setting does not remove the overlays.
       if (!isUsed) this.#edits.forget();
       this.#edits.observe(this.#pending === undefined ? new Map() : toEntries(this.#pending), this.#isMaster);
       this.#reconcile();
@@ -92,13 +95,13 @@ export class NetworkFile {
     this.#unapplied = this.#pending && { path: config.overlay_network_file, entries, ...(problem && { problem }) };
   }
 
-  /** Imports all edits or none. */
+  /** Imports the file's edits together. If any edit is rejected, none is imported. */
   #import(content: OverlayNetwork, registry: Registry): void {
     const { source, log } = this.#options;
     const { definition } = source;
     const desired = desiredNetwork(definition, registry.network);
     const current = toEntries(desired);
-    // Even without a history, it is safe to add an overlay that the cluster has never had.
+    // It is safe to add an overlay that the cluster has never had, even if the edit history does not list it as edited.
     const isNew = (name: string) => !current.has(name) && definition.get(overlayKind, name) === undefined;
     const entries = [...this.#edits.compare(current)].flatMap(([name, { state }]) =>
       state === "edited" || isNew(name) ? name : [],

@@ -7,7 +7,7 @@ export const MAX_USED_RANGES = 10_000;
 const QUERY_TIMEOUT_MS = 4000;
 const text = v.pipe(v.string(), v.maxLength(300));
 
-/** Sent to the leader. The deadline is shorter than the HTTP API's response timeout. */
+/** Asks the leader to change a network. The timeout is shorter than the HTTP API's response timeout. */
 export const CHANGE_NETWORK = defineMethod({
   name: "network.change",
   request: networkRequest,
@@ -27,7 +27,10 @@ export const LIST_USED_RANGES = defineMethod({
   timeoutMs: QUERY_TIMEOUT_MS,
 });
 
-/** Returns a node's current number of containers on a network. The published count can be 10 seconds old. */
+/**
+ * Returns a node's current number of containers on a network. In contrast, the count that the node publishes by gossip
+ * can be 10 seconds old.
+ */
 export const COUNT_CONTAINERS = defineMethod({
   name: "network.count-containers",
   request: v.object({ name: v.pipe(text, v.regex(/^[A-Za-z0-9][\w.-]*$/)) }),

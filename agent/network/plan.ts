@@ -17,7 +17,7 @@ import type { OverlayNetwork } from "../../overlay/leader/network.ts";
 import { blockCount, overlayNameProblem, overlayRange, validateRange } from "../../overlay/subnet.ts";
 
 const DEFAULT_NODE_PREFIX = { 4: 24, 6: 80 } as const;
-/** An automatic range has subnets for at least 256 nodes (IPv4) or 65,536 nodes (IPv6). */
+/** An automatically chosen range preferably has subnets for at least 256 nodes (IPv4) or 65,536 nodes (IPv6). */
 const MIN_NODE_BITS = { 4: 8, 6: 16 } as const;
 /** Defaults leave room for the cluster to grow by this factor. */
 const GROWTH_FACTOR = 4;
@@ -48,7 +48,10 @@ export function listNetworkRanges({ vtepSubnet, vtepSubnet6, overlays }: Overlay
   ];
 }
 
-/** Completes a request with free ranges and defaults, or with the overlay's current values. Throws a NetError. */
+/**
+ * Builds an overlay's specification from a request. For each omitted option, uses the overlay's current value, a free
+ * range or the default. Throws a NetError if the request cannot be satisfied.
+ */
 export function planOverlay(input: PlanInput): OverlaySpec {
   const { request, network, tried } = input;
   const nameProblem = overlayNameProblem(request.name);
@@ -78,14 +81,17 @@ function planRange(input: PlanInput, family: Family, before: OverlayRange | unde
   const hasOptions = text !== undefined || length !== undefined;
   if (isWanted === false) {
     if (!hasOptions) return undefined;
-    throw new NetError("invalid", { tried, said: `IPv${family} is disabled, but a subnet or prefix is given for it` });
+    throw new NetError("invalid", {
+      tried,
+      said: `IPv${family} is disabled, but the request has an IPv${family} subnet or prefix`,
+    });
   }
   if (!hasOptions && (before !== undefined || isWanted === undefined)) return before;
   const nodeBits = Math.ceil(Math.log2(Math.max(4, nodes) * GROWTH_FACTOR));
   const subnet =
     (text === undefined ? before?.subnet : parseSubnet(text, family, tried)) ??
     chooseSubnet(input, family, length ?? DEFAULT_NODE_PREFIX[family], nodeBits);
-  // A small range is divided more finely, down to the smallest usable node subnet.
+  // If the range is small, give each node a smaller subnet than the default, but at least eight addresses.
   const prefixLength = Math.min(
     addressBits(family) - 3,
     Math.max(DEFAULT_NODE_PREFIX[family], subnet.length + nodeBits),

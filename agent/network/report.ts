@@ -22,7 +22,9 @@ export function networkNotFoundError(tried: string): NetError {
 /** Describes the networks from this node's view, without contacting the leader. */
 export class NetworkReport {
   readonly #source: ChangeSource;
-  /** The record lists are arguments only so that a change invalidates the result. */
+  /**
+   * Memoized. The function does not read `_records`; that argument only invalidates the cache when a record changes.
+   */
   readonly #resolve = memoLast((network: OverlayNetwork, ..._records: readonly object[]) =>
     resolveNetwork(this.#source.definition, network),
   );

@@ -4,8 +4,8 @@ import { PathHistory } from "../../lib/path-history.ts";
 import { planCniFileChanges } from "../../overlay/cni-files.ts";
 
 /**
- * Removes the agent's CNI configuration files from directories that `cni_dir` previously named. Those files are no
- * longer updated, so a runtime that still reads them could allocate addresses from an outdated subnet.
+ * Removes the agent's CNI configuration files from directories that were previously configured as `cni_dir`. The agent
+ * no longer updates those files, so a runtime that still reads them could allocate addresses from an outdated subnet.
  */
 export function releasePreviousCniDirs(config: Config, files: Files): void {
   const history = openHistory(config, files);

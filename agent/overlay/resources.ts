@@ -5,7 +5,10 @@ import { buildIsolationRemoval, ISOLATION_TABLE } from "../../overlay/isolation.
 import { findOverlayLeftovers } from "../../overlay/leftovers.ts";
 import { listPreviousCniFiles } from "./cni-dir.ts";
 
-/** Lists the CNI configuration files first, so that no container attaches during removal. */
+/**
+ * Lists the overlay's managed resources. The CNI configuration files come first, so that no container attaches while
+ * the other resources are being removed.
+ */
 export function overlayResources({ config, kernel, files }: Host): ManagedResource[] {
   const { files: current, inUse, operations, isolation } = findOverlayLeftovers(kernel, files, config.cni_dir);
   const paths = [...current, ...listPreviousCniFiles(config, files)];

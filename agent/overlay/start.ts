@@ -13,9 +13,9 @@ import { newOverlayMetrics, type OverlayMetrics } from "../../overlay/metric.ts"
 import type { FeatureContext, RunningFeature } from "../feature.ts";
 
 /**
- * Minimum time between passes. Links and routes change constantly on a busy host, and a pass with 4,000 peers reads
- * 24,000 objects. The first change after a quiet period is handled immediately. This gap plus the poll interval must
- * stay within the 5 s deadline for repairing drift.
+ * Minimum time between reconciliation passes. Passes need a rate limit, because links and routes change constantly on a
+ * busy host and a pass with 4,000 peers reads 24,000 objects. The first change after a quiet period is handled
+ * immediately. The agent must repair drift within 5 s, so this gap plus the poll interval must not exceed 5 s.
  */
 const MIN_GAP_MS = 2000;
 /** Poll interval for sysctls and files, which produce no netlink notifications. */
@@ -62,7 +62,10 @@ export class RunningOverlay implements RunningFeature {
   readonly #dependencies: OverlayOptions;
   readonly #metrics: OverlayMetrics = newOverlayMetrics();
   readonly #reconciler: OverlayReconciler;
-  /** Starts only once the cluster is known, so that an empty pass cannot delay the first real one. */
+  /**
+   * The reconciliation loop. It starts only once the cluster is known, because an earlier, empty pass would delay the
+   * first real pass by {@link MIN_GAP_MS}.
+   */
   #loop: Loop | undefined;
   readonly #stopPolling: Cancel;
   #pathMtus = (): ReadonlyMap<string, number> => NO_PATH_MTUS;
@@ -93,7 +96,9 @@ export class RunningOverlay implements RunningFeature {
     this.stateChanged();
   }
 
-  /** `read` returns the measured path MTU of each peer whose path carries less than the link MTU. */
+  /**
+   * Sets the source of path MTUs. `read` returns the measured path MTU of each peer for which it is below the link MTU.
+   */
   usePathMtus(read: () => ReadonlyMap<string, number>): void {
     this.#pathMtus = read;
   }
@@ -137,7 +142,8 @@ export class RunningOverlay implements RunningFeature {
 
   #buildState(): OwnOverlayState {
     const loopStatus = this.#loop?.status() ?? NO_PASS_YET;
-    // The status is written during a successful pass, before the loop has recorded the success.
+    // The status file is written during a successful pass, before the loop has recorded the success. Include that
+    // success here.
     const lastPassSucceeded = this.#report !== undefined && this.#failure === undefined;
     const loop = lastPassSucceeded
       ? { ...loopStatus, failuresInARow: 0, lastSuccess: loopStatus.lastSuccess ?? this.#dependencies.clock.now() }
@@ -214,7 +220,7 @@ export class RunningOverlay implements RunningFeature {
       if (isDriftCheckDue) this.#polls = 0;
       if (kernel.changed() || (isDriftCheckDue && this.#reconciler.hasDrift())) this.#loop?.request();
     } catch (error) {
-      // A pass rereads all kernel state, so it covers any lost notifications.
+      // Request a pass, which rereads all kernel state and therefore detects any change whose notification was lost.
       log.warn("can't ask the kernel for changes", { problem: messageOf(error) });
       this.#loop?.request();
     }

@@ -17,7 +17,8 @@ const findings: FeatureFindings<SettingsObservations> = {
 /** Cluster-wide settings, and the findings about this node's settings. */
 export const settingsFeature: Feature = {
   name: "settings",
-  // The leader shares the pools with the cluster, even if its own load balancer is disabled.
+  // Validate the virtual IP pools even if this node's load balancer is disabled, because the leader shares its pools
+  // with the cluster.
   checks: async ({ config }) => [() => parseVipSettings(config)],
   start: async (context) => new SharedSettings({ ...context, source: context.get(clusterFeature).source }),
   routes: (state) => [

@@ -42,7 +42,7 @@ export function checkOnHost(
   return { effect: needsRestart(key, config, next) ? "restart" : "live", problem: findProblem(context, key, next) };
 }
 
-/** Returns the ranges of the pool that `key` configures, or nothing for any other key. */
+/** Returns the ranges of the virtual IP pool that `key` configures, or an empty list if `key` is not a pool setting. */
 export function listPoolRanges(key: Key, config: Config): Prefix[] {
   if (key !== "l4lb_pool" && key !== "l4lb_pool6") return [];
   return vipRanges(parseVipSettings(config)).filter(({ ip }) => ip.family === (key === "l4lb_pool" ? 4 : 6));
@@ -54,14 +54,14 @@ function findProblem(context: HostContext, key: Key, next: Config): string | und
   const ranges = listPoolRanges(key, next);
   if (ranges[0] === undefined) return undefined;
   const dns = parseDnsSettings(next).addresses.find((ip) => ranges.some((range) => contains(range, ip)));
-  if (dns !== undefined) return `the pool contains the DNS address ${formatIp(dns)}`;
+  if (dns !== undefined) return `the virtual IP pool contains the DNS address ${formatIp(dns)}`;
   const current = listPoolRanges(key, context.settings.config);
   const conflict = listUsedRanges(context.kernel, ranges[0].ip.family).find(({ prefix }) => {
-    // The current virtual IPs can have their own routes.
+    // Ignore routes within the current pool, because they can be the routes of the virtual IPs themselves.
     const isVip = current.some((range) => overlaps(range, prefix) && prefix.length >= range.length);
     return !isVip && ranges.some((range) => overlaps(range, prefix));
   });
-  return conflict && `the pool overlaps ${conflict.by}`;
+  return conflict && `the virtual IP pool overlaps ${conflict.by}`;
 }
 
 function findPortProblem({ files }: HostContext, port: number): string | undefined {

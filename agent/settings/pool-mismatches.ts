@@ -8,13 +8,19 @@ import { parseIp } from "../../lib/address.ts";
 import type { Clock } from "../../lib/clock.ts";
 import { memoLast } from "../../lib/memo.ts";
 
-/** After a change of the pool, a node that follows the change keeps its unused claims for up to a minute. */
+/**
+ * How long a mismatch must last before it is reported. After the virtual IP pool changes, even a node that uses the new
+ * pool keeps its unused address claims for up to a minute.
+ */
 const GRACE_MS = 90_000;
 const MAX_REPORTED = 10;
 
 type Mismatch = NonNullable<SettingsObservation["mismatches"]>[number];
 
-/** Detects nodes with a different virtual IP pool from their claims, which nodes of every release publish. */
+/**
+ * Detects nodes whose virtual IP pool differs from this node's pool. The check looks for address claims outside the
+ * pool, because every release publishes claims.
+ */
 export class PoolMismatches {
   readonly #clock: Clock;
   readonly #findClaims = memoLast(findClaimsOutsidePools);

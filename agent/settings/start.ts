@@ -34,7 +34,8 @@ export class SharedSettings implements RunningFeature {
       settings: () => ({ observe: () => this.#observe(), change: (request) => changeSetting(options, request) }),
     };
     if (isStatic) return;
-    // No other feature validates a local pool that the cluster overrides, but the leader could import it.
+    // Validate the local virtual IP pools, because this node could import them as the leader. If cluster-wide values
+    // override the local pools, no other feature validates them.
     parseVipSettings(settings.local.config);
     this.#edits = new LocalEdits({ ...options, definition, path: `${settings.config.state_dir}/local-settings.json` });
     this.#cancels.push(
@@ -90,7 +91,10 @@ export class SharedSettings implements RunningFeature {
     });
   }
 
-  /** Records the values in effect, for each setting that no operator has set cluster-wide. */
+  /**
+   * For each uniform setting that no operator has set cluster-wide, stores the value in effect in the cluster
+   * definition.
+   */
   #seed(): void {
     const { source, settings, clock } = this.#options;
     const tunnel = source.facts.view.snapshot().assignments.get(source.self.id)?.body.vtep;
@@ -116,7 +120,8 @@ export class SharedSettings implements RunningFeature {
       const entry = differing.get(key);
       if (entry?.state !== "edited") continue;
       const value = settings.local.config[key];
-      // Removing a value restores the default, unless the removed value was already out of date.
+      // If the operator removed a local value, the cluster returns to the default. The exception is a removed value
+      // that already differed from the cluster's value; that removal changes nothing.
       if (entry.value !== null || entry.previous === entry.replaces) {
         source.definition.put(settingKind, key, { value });
         log.info("cluster-wide setting changed", { key, value, by: "the leader's configuration" });

@@ -9,7 +9,7 @@ import type { FeatureContext, RunningFeature } from "../feature.ts";
 import { buildVipStatus } from "../l4lb/status.ts";
 import type { RunningOverlay } from "../overlay/start.ts";
 
-/** Readers detect a hung agent by the age of the file. */
+/** Interval between periodic writes of the status file. Readers detect a hung agent by the age of the file. */
 const HEARTBEAT_MS = 2000;
 /** Changes within this interval share one write. */
 const DEBOUNCE_MS = 250;

@@ -23,7 +23,10 @@ export const systemdFeature: Feature = {
   },
 };
 
-/** Reads the status file, so that `dcos-net status` agrees with systemd from the moment that the unit is active. */
+/**
+ * Returns true once the node is ready. Readiness is read from the status file, so that `dcos-net status` also reports a
+ * ready node as soon as the unit is active.
+ */
 function isServing({ config, files, find, notifyStateChanged }: FeatureContext): boolean {
   notifyStateChanged();
   if (find(dnsFeature)?.isServing === false) return false;

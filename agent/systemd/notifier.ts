@@ -5,9 +5,15 @@ import type { Log } from "../../lib/log.ts";
 import type { RunningFeature } from "../feature.ts";
 
 const POLL_INTERVAL_MS = 100;
-/** Limits the wait for the initial sync. Docker and the rest of the boot wait for the agent's unit. */
+/**
+ * Maximum wait for the initial sync. The wait is limited because the agent's unit delays Docker and the rest of the
+ * boot.
+ */
 const SYNC_TIMEOUT_MS = 30_000;
-/** Limits the wait after the initial sync. A restart would not fix the remaining problems, so the start succeeds. */
+/**
+ * Maximum wait, after the initial sync, for the node to start serving. The agent then reports readiness anyway, because
+ * a restart would not fix the remaining problems.
+ */
 const SERVING_TIMEOUT_MS = 10_000;
 const PINGS_PER_WATCHDOG_TIMEOUT = 6;
 
@@ -24,7 +30,7 @@ export interface NotifierOptions {
   readonly isServing: () => boolean;
 }
 
-/** Notifies systemd when the agent is ready, and then periodically while the event loop runs. */
+/** Notifies systemd when the agent is ready, and sends watchdog notifications for as long as the event loop runs. */
 export class SystemdNotifier implements RunningFeature {
   readonly #options: NotifierOptions;
   #stopPolling: Cancel | undefined;

@@ -9,7 +9,10 @@ export function listContainerLinks({ kernel }: Pick<Host, "kernel">): readonly L
   return kernel.links().filter(({ kind, alias }) => kind === "veth" && alias?.startsWith("dcos-net ") === true);
 }
 
-/** Container links normally disappear with their containers, so only a forced cleanup removes them. */
+/**
+ * Lists the containers' links as one resource. A link normally disappears with its container, so only a forced cleanup
+ * removes the links.
+ */
 export function containerResources(host: Host): ManagedResource[] {
   const links = listContainerLinks(host);
   if (links.length === 0) return [];
@@ -22,15 +25,15 @@ export function containerResources(host: Host): ManagedResource[] {
         // Ignore failures: a container that exits in the meantime removes its own link.
         host.kernel.attempt(operations);
         const left = listContainerLinks(host).length;
-        if (left > 0) throw new Error(`${left} could not be deleted`);
+        if (left > 0) throw new Error(`${formatCount(left, "container link")} could not be deleted`);
       },
     },
   ];
 }
 
 /**
- * Returns the plugins that `cni install` installed. The runtime needs the plugins to stop a container and to release
- * its link, address and host ports.
+ * Returns the plugins that `cni install` installed. They count as in use while containers are attached, because the
+ * runtime needs them to release a stopped container's link, address and host ports.
  */
 export function pluginResources(host: Host, dir: string): ManagedResource[] {
   if (!isInstalled(dir)) return [];

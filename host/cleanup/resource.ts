@@ -14,7 +14,7 @@ export interface ManagedResource {
 /** The cleanup result for one resource. */
 export interface CleanupStep {
   readonly what: string;
-  /** The outcome of the step. The name is part of the released format. */
+  /** The outcome of the step. The field name appears in released JSON output, so it must not change. */
   readonly did: "found" | "removed" | "left" | "failed";
   /** The reason the resource is kept or could not be removed. */
   readonly reason?: string;
@@ -34,7 +34,7 @@ export async function cleanUp(resources: readonly ManagedResource[], options: Cl
   return steps;
 }
 
-/** Removes and logs the resources that are not in use. Throws an error that lists the remaining ones. */
+/** Removes and logs the resources that are not in use. If any resources remain, throws an error that lists them. */
 export async function removeUnused(resources: readonly ManagedResource[], log: Log): Promise<void> {
   const remaining: string[] = [];
   for (const { what, did, reason } of await cleanUp(resources, { dryRun: false, force: false })) {

@@ -11,8 +11,9 @@ const MANAGED_PROTOCOLS: ReadonlySet<number | undefined> = new Set([
 ]);
 
 /**
- * The kernel deletes a link's routes with the link, including the administrator's routes. Returns a function that
- * reports the unmanaged routes that were lost in this way since the call.
+ * Records the routes that dcos-net does not manage, such as routes that the administrator added. When cleanup deletes a
+ * link, the kernel also deletes that link's routes. The returned function reports the recorded routes that were lost in
+ * this way.
  */
 export function trackUnmanagedRoutes(kernel: Kernel): () => CleanupStep[] {
   const routes = kernel.routes().filter(({ protocol }) => !MANAGED_PROTOCOLS.has(protocol));

@@ -2,7 +2,7 @@
 export interface Setting<T extends string | number = string | number> {
   /** A human-readable description of the valid values. */
   readonly type: string;
-  /** Precedes `type` in a sentence. */
+  /** The article that precedes `type` in a sentence. */
   readonly article?: "a" | "an";
   /** A unit such as `ms`, or undefined for text. */
   readonly unit: string | undefined;
@@ -45,7 +45,7 @@ const NO = ["no", "off", "false"];
 
 /**
  * A case-insensitive enumeration. If a choice appears in {@link YES} or {@link NO}, its synonyms and the matching JSON
- * Boolean are accepted too. For a setting such as `l4lb`, which has "off" but no "on", "yes" selects the default.
+ * Boolean are accepted too. If a setting has "off" but no "on", as `l4lb` does, "yes" selects the default value.
  */
 export const choice = <const T extends string>(words: readonly T[], fallback: T, doc: string): Setting<T> => {
   const findChoice = (all: readonly string[]): T | undefined => words.find((word) => all.includes(word));

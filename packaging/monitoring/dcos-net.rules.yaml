@@ -35,7 +35,7 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: "Another process on {{ $labels.instance }} is modifying dcos-net links, routes or services"
-          description: "The agent restored them. Run `dcos-net status` to list the repairs, then check network managers and firewall scripts."
+          description: "The agent restored the modified objects. Run `dcos-net status` to list the repairs, then check network managers and firewall scripts."
       - alert: DcosNetNodeUnreachable
         expr: max without (instance) (dcos_net_gossip_members{status="unreachable"}) > 0
         for: 1m
@@ -101,7 +101,7 @@ groups:
         labels: { severity: critical }
         annotations:
           summary: "Virtual IPs are missing from the kernel on {{ $labels.instance }}"
-          description: "Run `dcos-net vip ls` to list them and `dcos-net status` to see the cause."
+          description: "Run `dcos-net vip ls` to list the virtual IPs and `dcos-net status` to see the cause."
       - alert: DcosNetVipWithoutBackend
         expr: max without (instance) (dcos_net_l4lb_idle_vips) > 0
         for: 1m
