@@ -102,8 +102,8 @@ export class Journal {
   }
 
   async recordStep(step: string, isDone: boolean): Promise<void> {
-    const others = this.#content.done.filter((each) => each !== step);
-    await this.#write({ ...this.#content, done: isDone ? [...others, step] : others });
+    const otherSteps = this.#content.done.filter((each) => each !== step);
+    await this.#write({ ...this.#content, done: isDone ? [...otherSteps, step] : otherSteps });
   }
 
   /** Replaces a file. First saves the file's original content in the journal, unless the journal already has it. */

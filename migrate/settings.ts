@@ -17,12 +17,12 @@ export type GivenSettings = Partial<Readonly<Record<Key, string | number>>>;
 export function buildMigratedSettings(node: DcosNode, ipvs: boolean, given: GivenSettings): GivenSettings {
   const { role, address, masters, overlay, dns, token, caFile } = node;
   const scheme = node.tls ? "https" : "http";
-  const others = masters.filter((master) => master !== address);
+  const otherMasters = masters.filter((master) => master !== address);
   const zones = Object.entries(dns.forwardZones).map(([zone, servers]) => `${zone}=${servers.join(",")}`);
   return {
     role,
     cluster_secret_file: AGENT_PATHS.secret,
-    join: others.join(","),
+    join: otherMasters.join(","),
     advertise_address: address,
     cni_dir: overlay.cniDir,
     data_dir: overlay.leases,

@@ -196,8 +196,8 @@ async function checkHost({ host, found, journal }: StepContext): Promise<void> {
     if (performance.now() > deadline) throw notReadyError(health.news, node.role === "agent");
     await Bun.sleep(POLL_INTERVAL_MS);
   }
-  const now = readLiveState(host.kernel, host.files, node, allocations.network);
-  const lost = describeLinkChanges(journal.before.links, now.links);
+  const liveState = readLiveState(host.kernel, host.files, node, allocations.network);
+  const lost = describeLinkChanges(journal.before.links, liveState.links);
   if (lost.length === 0) return;
   throw new NetError("conflict", {
     tried: "migrate this host",
@@ -207,11 +207,11 @@ async function checkHost({ host, found, journal }: StepContext): Promise<void> {
 }
 
 function notReadyError(problems: readonly string[], isAgent: boolean): NetError {
-  const first = isAgent ? "migrate the masters first; " : "";
+  const mastersHint = isAgent ? "migrate the masters first; " : "";
   return new NetError("timeout", {
     tried: "wait for the dcos-net agent to become ready",
     said: problems.join("; ").slice(0, 1000),
-    remedy: `${first}fix the problem and rerun this command, or roll back with \`dcos-net migrate undo\``,
+    remedy: `${mastersHint}fix the problem and rerun this command, or roll back with \`dcos-net migrate undo\``,
   });
 }
 

@@ -54,7 +54,7 @@ export class CniServerSupervisor {
   #missedChecks = 0;
   #restarts = 0;
   #failure: Incident | undefined;
-  #bypass: Incident | undefined;
+  #isolatedCaller: Incident | undefined;
 
   constructor(options: SupervisorOptions) {
     this.#options = options;
@@ -66,7 +66,7 @@ export class CniServerSupervisor {
       status: this.#status,
       restarts: this.#restarts,
       recentFailure: this.#describeIfRecent(this.#failure),
-      recentIsolatedCaller: this.#describeIfRecent(this.#bypass),
+      recentIsolatedCaller: this.#describeIfRecent(this.#isolatedCaller),
     };
   }
 
@@ -108,9 +108,9 @@ export class CniServerSupervisor {
     const { clock, log } = this.#options;
     const { calls, isolatedCaller: cgroup } = status;
     if (cgroup !== undefined && calls.other_mount_namespace !== this.#status?.calls.other_mount_namespace) {
-      const isReported = this.#describeIfRecent(this.#bypass) !== undefined;
+      const isReported = this.#describeIfRecent(this.#isolatedCaller) !== undefined;
       if (!isReported) log.info("CNI server declined a caller in another mount namespace", { cgroup });
-      this.#bypass = { detail: cgroup, at: clock.monotonic() };
+      this.#isolatedCaller = { detail: cgroup, at: clock.monotonic() };
     }
     this.#status = status;
     this.#missedChecks = 0;

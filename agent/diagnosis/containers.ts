@@ -32,11 +32,11 @@ export function* inspectContainers(
     links.filter(({ master }) => master !== undefined && masters.has(master)).map((port) => [port.index, port]),
   );
   if (ports.size === 0) return;
-  const own = netnsIdentity("/proc/self/ns/net");
+  const hostIdentity = netnsIdentity("/proc/self/ns/net");
   const hostNetns = kernel.netns();
   try {
     for (const { identity, path, pid } of listActiveNetns()) {
-      if (identity !== own) yield inspectNamespace(kernel, hostNetns, { path, pid, ports });
+      if (identity !== hostIdentity) yield inspectNamespace(kernel, hostNetns, { path, pid, ports });
     }
   } finally {
     hostNetns.close();
@@ -60,9 +60,13 @@ function inspectNamespace(
   const containerKernel = kernel.within(netns);
   try {
     const links = containerKernel.links();
-    const own = links.find(({ index, peer }) => peer !== undefined && ports.get(peer)?.peer === index);
-    const port = own?.peer === undefined ? undefined : ports.get(own.peer);
-    if (own === undefined || port === undefined || !containerKernel.enter(() => isPeerInNetns(own.index, hostNetns)))
+    const containerLink = links.find(({ index, peer }) => peer !== undefined && ports.get(peer)?.peer === index);
+    const port = containerLink?.peer === undefined ? undefined : ports.get(containerLink.peer);
+    if (
+      containerLink === undefined ||
+      port === undefined ||
+      !containerKernel.enter(() => isPeerInNetns(containerLink.index, hostNetns))
+    )
       return [];
     const addresses = containerKernel.addresses().filter(({ scope }) => scope === "global");
     const safeNames = new Map(links.map((link) => [link.name, shellSafeLinkName(link)]));
@@ -70,7 +74,7 @@ function inspectNamespace(
       {
         id: port.alias?.split(" ")[2] ?? port.name,
         pid,
-        link: shellSafeLinkName(own),
+        link: shellSafeLinkName(containerLink),
         addresses: addresses.map(({ address, dev }) => {
           return { ip: formatIp(address.ip), prefix: formatPrefix(address), dev: safeNames.get(dev) ?? "" };
         }),

@@ -39,12 +39,12 @@ export class ForeignRules {
     for (const { traffic, port, flow } of listRequiredFlows(this.#kernel, cluster, self, gossip)) {
       const { dropper, suspects } = evaluateRuleset(this.#ruleset, flow);
       const isOutgoing = flow.hook === "output";
-      const recordRule = (each: DropRule, isCertain: boolean): void => {
-        const key = `${traffic} ${each.family} ${each.table} ${each.chain} ${each.handle}`;
+      const recordRule = (rule: DropRule, isCertain: boolean): void => {
+        const key = `${traffic} ${rule.family} ${rule.table} ${rule.chain} ${rule.handle}`;
         if (found.has(key)) return;
-        const program = identifyFirewall(this.#ruleset, each);
+        const program = identifyFirewall(this.#ruleset, rule);
         found.set(key, {
-          ...each,
+          ...rule,
           traffic,
           ...(port !== undefined && { port }),
           program,

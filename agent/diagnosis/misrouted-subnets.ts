@@ -46,14 +46,14 @@ export function findMisroutedSubnets(
   const lookup = kernel.enter(() => lookUpRoutes(paths.map(({ packet }) => packet)));
   const misrouted = paths.flatMap((path, index) => {
     const route = lookup[index];
-    return route?.link === tunnel.index ? [] : [{ way: path, route }];
+    return route?.link === tunnel.index ? [] : [{ path, route }];
   });
   if (misrouted.length === 0) return [];
   // If no container has run yet, the kernel may reject the source address. Repeat the lookups without a source.
-  const own = kernel.enter(() => lookUpRoutes(misrouted.map(({ way: path }) => ({ to: path.packet.to }))));
-  return misrouted.flatMap(({ way: path, route }, index) => {
-    if (route === undefined && own[index]?.link === tunnel.index) return [];
-    return describeMisroute(kernel, path, route ?? own[index], nameOf);
+  const routesWithoutSource = kernel.enter(() => lookUpRoutes(misrouted.map(({ path }) => ({ to: path.packet.to }))));
+  return misrouted.flatMap(({ path, route }, index) => {
+    if (route === undefined && routesWithoutSource[index]?.link === tunnel.index) return [];
+    return describeMisroute(kernel, path, route ?? routesWithoutSource[index], nameOf);
   });
 }
 
@@ -62,10 +62,10 @@ export function findMisroutedSubnets(
  * subnet to the first container address in the peer's subnet.
  */
 function buildOverlayPaths(kernel: Kernel, { overlays, nodes }: Cluster, self: string): OverlayPath[] {
-  const own = nodes.find(({ name }) => name === self);
+  const localNode = nodes.find(({ name }) => name === self);
   return overlays.flatMap((overlay): OverlayPath[] => {
     const range = overlayRange(overlay, 4)?.subnet;
-    const from = own?.subnets.get(overlay.name)?.v4;
+    const from = localNode?.subnets.get(overlay.name)?.v4;
     const bridge = kernel.link(bridgeName("m", overlay.name));
     if (range === undefined) return [];
     return nodes.flatMap(({ name, subnets }): OverlayPath[] => {

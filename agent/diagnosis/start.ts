@@ -71,14 +71,14 @@ export class RunningDiagnosis {
   readonly #underlayPings: Probes;
   readonly #tunnelTcpProbes: ConnectionProbes;
   readonly #underlayTcpProbes: ConnectionProbes;
-  readonly #rules: ForeignRules;
+  readonly #foreignRules: ForeignRules;
   readonly #pathMtus = new PathMtuTracker();
   readonly #listTunnelEndpoints = memoLast(listTunnelEndpoints);
   readonly #failedChecks = new Set<string>();
-  #holders = new Map<string, BoundProcess | undefined>();
+  #portHolders = new Map<string, BoundProcess | undefined>();
   #checkResults: Observations = {};
   /** Endpoints that the agent could not bind. The next host check looks up the process that holds each endpoint. */
-  readonly #contested = new Set<string>();
+  readonly #unboundEndpoints = new Set<string>();
   readonly #findingTracker: FindingTracker;
   readonly #stopPolling: () => void;
   #pollCount = 0;
@@ -94,7 +94,7 @@ export class RunningDiagnosis {
     this.#underlayPings = new Probes(kernel);
     this.#tunnelTcpProbes = new ConnectionProbes(kernel, config.gossip_port);
     this.#underlayTcpProbes = new ConnectionProbes(kernel, config.gossip_port);
-    this.#rules = new ForeignRules(kernel);
+    this.#foreignRules = new ForeignRules(kernel);
     this.#findingTracker = new FindingTracker(
       () => this.#collectObservations(state),
       systemClock,
@@ -138,11 +138,11 @@ export class RunningDiagnosis {
     const host: HostObservations = {
       hasDefaultRoute: this.#hasDefaultRoute,
       portHolder: (endpoint) => {
-        this.#contested.add(endpoint);
-        return this.#holders.get(endpoint);
+        this.#unboundEndpoints.add(endpoint);
+        return this.#portHolders.get(endpoint);
       },
     };
-    this.#contested.clear();
+    this.#unboundEndpoints.clear();
     return {
       ...observe(features, state, host, source.problem()),
       ...this.#checkResults,
@@ -179,7 +179,7 @@ export class RunningDiagnosis {
       });
       this.#runCheck("firewall", () => {
         const gossip = isGossiping ? config.gossip_port : undefined;
-        this.#record({ droppers: this.#rules.droppers(cluster, source.self.id, gossip) });
+        this.#record({ droppers: this.#foreignRules.droppers(cluster, source.self.id, gossip) });
       });
     }
     this.#runCheck("missing nodes", () => this.#probeMissing(state));
@@ -201,15 +201,15 @@ export class RunningDiagnosis {
 
   #inspectHost(): void {
     const { state_dir, run_dir, data_dir } = this.#dependencies.config;
-    const open = readDescriptorUsage(process.pid);
+    const descriptors = readDescriptorUsage(process.pid);
     this.#record({
       host: {
         unwritableDirectories: findUnwritableDirectories([state_dir, run_dir, data_dir]),
-        ...(open && { descriptors: open }),
+        ...(descriptors && { descriptors }),
       },
     });
-    this.#holders = new Map(
-      [...this.#contested].map((address) => {
+    this.#portHolders = new Map(
+      [...this.#unboundEndpoints].map((address) => {
         const { host, port } = parseEndpoint(address);
         return [address, findPortHolder(host, port)];
       }),

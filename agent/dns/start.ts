@@ -50,7 +50,7 @@ export class RunningDns implements RunningFeature {
   #isServing = false;
   #isStopped = false;
   /** The overlay ranges last passed to the server. */
-  #overlays: string | undefined;
+  #overlayRanges: string | undefined;
 
   /** Throws a NetError `invalid` if the settings are invalid. */
   constructor(dependencies: DnsDependencies) {
@@ -98,8 +98,8 @@ export class RunningDns implements RunningFeature {
   overlayApplied({ cluster: { overlays } }: Pick<AppliedOverlay, "cluster">): void {
     const ranges = overlays.flatMap(({ v4, v6 }) => [v4, v6].flatMap((range) => range?.subnet ?? []));
     const text = ranges.map(formatPrefix).join();
-    if (text === this.#overlays) return;
-    this.#overlays = text;
+    if (text === this.#overlayRanges) return;
+    this.#overlayRanges = text;
     this.dns.setOverlayRanges(ranges);
   }
 
@@ -128,8 +128,8 @@ export class RunningDns implements RunningFeature {
   async #takeOver(): Promise<void> {
     const { files, config } = this.#dependencies;
     const hasStandby = findStandby(files, config.run_dir) !== undefined;
-    const all = Promise.all(this.#expectedNames);
-    if (hasStandby) await waitAtMost(TAKEOVER_TIMEOUT_MS, Promise.race([all, this.#stopRequested.promise]));
+    const allNamesLoaded = Promise.all(this.#expectedNames);
+    if (hasStandby) await waitAtMost(TAKEOVER_TIMEOUT_MS, Promise.race([allNamesLoaded, this.#stopRequested.promise]));
     if (this.#isStopped) return;
     this.dns.listen();
     const deadline = systemClock.monotonic() + TAKEOVER_TIMEOUT_MS;
@@ -139,7 +139,7 @@ export class RunningDns implements RunningFeature {
     // the host back to its original name servers.
     await this.#hostResolver.start();
     if (hasStandby && !this.#isStopped) stopStandby(files, config.run_dir);
-    await all;
+    await allNamesLoaded;
     this.#isServing = true;
   }
 

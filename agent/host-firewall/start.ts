@@ -95,10 +95,10 @@ function buildOpening(
   config: Config,
   kernel: Kernel,
   [cluster, networks, addresses]: Parameters<HostFirewall["update"]>,
-  others: readonly string[],
+  otherBridges: readonly string[],
 ): AllowedTraffic {
   const docker = config.docker === "on" ? networks.map(({ name }) => bridgeName("d", name)) : [];
-  const bridges = [...new Set([...networks.map(({ bridge }) => bridge), ...docker, ...others])].sort();
+  const bridges = [...new Set([...networks.map(({ bridge }) => bridge), ...docker, ...otherBridges])].sort();
   const underlayAddresses = kernel.addresses().filter(({ address }) => addresses.includes(formatIp(address.ip)));
   const isStaticCluster = config.cluster_secret_file === "";
   return {
@@ -117,7 +117,7 @@ function buildOpening(
  */
 class BridgesInUse {
   readonly #kernel: Kernel;
-  #seen: readonly string[] = [];
+  #bridgeNames: readonly string[] = [];
 
   constructor(kernel: Kernel) {
     this.#kernel = kernel;
@@ -128,9 +128,9 @@ class BridgesInUse {
     const masters = new Set(
       links.flatMap(({ alias, master }) => (alias?.startsWith("dcos-net ") ? master : undefined)),
     );
-    this.#seen = links.flatMap(({ name, kind, index }) =>
-      kind === "bridge" && (masters.has(index) || this.#seen.includes(name)) ? name : [],
+    this.#bridgeNames = links.flatMap(({ name, kind, index }) =>
+      kind === "bridge" && (masters.has(index) || this.#bridgeNames.includes(name)) ? name : [],
     );
-    return this.#seen;
+    return this.#bridgeNames;
   }
 }

@@ -48,7 +48,7 @@ export function removeVips(dependencies: RemovalDependencies): void {
 export class RunningVips implements VipState {
   #settings: VipSettings;
   readonly #dependencies: VipDependencies;
-  readonly #used: UsedDataplanes;
+  readonly #usedDataplanes: UsedDataplanes;
   #vips: Vips | undefined;
   #problem: string | undefined;
   #cancelRetry: Cancel | undefined;
@@ -59,7 +59,7 @@ export class RunningVips implements VipState {
   constructor(dependencies: VipDependencies) {
     this.#dependencies = dependencies;
     this.#settings = parseVipSettings(dependencies.config);
-    this.#used = new UsedDataplanes(dependencies.files, dependencies.config.state_dir);
+    this.#usedDataplanes = new UsedDataplanes(dependencies.files, dependencies.config.state_dir);
     this.#tryStart();
   }
 
@@ -110,13 +110,13 @@ export class RunningVips implements VipState {
   #start(): Vips {
     const { config, kernel, log, source, dns, retries } = this.#dependencies;
     // Skip the self-test if nftables has worked on this node before. The test would delay every restart.
-    const needsSelfTest = config.l4lb === "auto" && !this.#used.others(undefined).includes("nftables");
-    const openers = needsSelfTest ? withSelfTest(createDataplaneFactories(config)) : createDataplaneFactories(config);
-    const chosen = chooseDataplane(openers, kernel, config.l4lb === "off" ? "auto" : config.l4lb, (dataplane) => {
+    const needsSelfTest = config.l4lb === "auto" && !this.#usedDataplanes.others(undefined).includes("nftables");
+    const factories = needsSelfTest ? withSelfTest(createDataplaneFactories(config)) : createDataplaneFactories(config);
+    const chosen = chooseDataplane(factories, kernel, config.l4lb === "off" ? "auto" : config.l4lb, (dataplane) => {
       if (dataplane.kind === "socket") {
         void retries.attempt("record l4lb_bpf_dir", () => bpfDirHistory(this.#dependencies).add(config.l4lb_bpf_dir));
       }
-      const result = this.#used.prepare(dataplane);
+      const result = this.#usedDataplanes.prepare(dataplane);
       if (result.created.length > 0)
         log.info("data plane prepared", {
           dataplane: dataplane.kind,
@@ -141,7 +141,7 @@ export class RunningVips implements VipState {
         void retries.attempt("clean up the previous l4lb_bpf_dir", () =>
           releaseBpfDirs(this.#dependencies, config.l4lb_bpf_dir),
         );
-        return removeOtherDataplanes(this.#dependencies, this.#used, kind);
+        return removeOtherDataplanes(this.#dependencies, this.#usedDataplanes, kind);
       },
       onChange: () => this.#onChange(),
       clock: systemClock,
@@ -157,15 +157,15 @@ function removeOtherDataplanes(
   activeKind: DataplaneKind | undefined,
 ): boolean {
   const { log, retries } = dependencies;
-  const others = used.others(activeKind);
-  for (const kind of others) {
+  const obsoleteKinds = used.others(activeKind);
+  for (const kind of obsoleteKinds) {
     void retries.attempt(`remove the previous virtual IP data plane (${kind})`, () => {
       removeDataplane(dependencies, kind);
       used.delete(kind);
       log.info("former data plane of virtual IPs removed", { dataplane: kind });
     });
   }
-  return others.length > 0;
+  return obsoleteKinds.length > 0;
 }
 
 function publishClaims({ publisher }: NodeFacts, updates: readonly ClaimUpdate[], log: Log): void {

@@ -7,10 +7,10 @@ import type { DataplaneFactories } from "../../l4lb/choose-dataplane.ts";
  * namespaces and throws if the connection fails, so that the `auto` setting falls back to the next data plane. The
  * other data planes cannot be tested in isolation, because they affect the host's cgroup and containers.
  */
-export function withSelfTest(openers: DataplaneFactories): DataplaneFactories {
-  const open = openers.get("nftables");
-  if (open === undefined) return openers;
-  return new Map(openers).set("nftables", (kernel: Kernel) => {
+export function withSelfTest(factories: DataplaneFactories): DataplaneFactories {
+  const open = factories.get("nftables");
+  if (open === undefined) return factories;
+  return new Map(factories).set("nftables", (kernel: Kernel) => {
     using scratch = new ScratchNamespaces(kernel);
     tryCreateNetwork(scratch)?.balance(open);
     return open(kernel);

@@ -38,22 +38,22 @@ export function scanDirectory(directory: string): CertificateFiles {
 /** Reads certificate files and caches them until they change. */
 export class CertificateReader {
   readonly #directory: string;
-  #cache: ReadonlyMap<string, { readonly sign: string; readonly content: FileContent }> = new Map();
+  #cache: ReadonlyMap<string, { readonly signature: string; readonly content: FileContent }> = new Map();
 
   constructor(directory: string) {
     this.#directory = directory;
   }
 
   read({ signatures }: CertificateFiles): Map<string, FileContent> {
-    const known = [...signatures].map(([path, sign]) => {
-      const before = this.#cache.get(path);
+    const entries = [...signatures].map(([path, signature]) => {
+      const cached = this.#cache.get(path);
       return [
         path,
-        before?.sign === sign ? before : { sign, content: readContent(`${this.#directory}/${path}`) },
+        cached?.signature === signature ? cached : { signature, content: readContent(`${this.#directory}/${path}`) },
       ] as const;
     });
-    this.#cache = new Map(known);
-    return new Map(known.map(([path, { content }]) => [path, content]));
+    this.#cache = new Map(entries);
+    return new Map(entries.map(([path, { content }]) => [path, content]));
   }
 }
 

@@ -52,7 +52,7 @@ export class RunningCertificates {
   readonly #loop: Loop;
   /** Functions that cancel the watches, keyed by directory. */
   readonly #watched = new Map<string, () => void>();
-  #cancel: Cancel;
+  #cancelPoll: Cancel;
   #signature: string | undefined;
   #checkedAt = 0;
   #isReady = false;
@@ -61,10 +61,10 @@ export class RunningCertificates {
    * The problems that have been logged. A problem is logged only once a scan finds the files unchanged, because a
    * partly written file looks invalid.
    */
-  #logged: readonly string[] = [];
+  #loggedProblems: readonly string[] = [];
   /** The hostnames of operator-supplied certificates, cached for one version of the store's reports. */
-  #operatorHostnames: { readonly of: unknown; readonly names: ReadonlySet<string> } = {
-    of: undefined,
+  #operatorHostnames: { readonly reports: unknown; readonly names: ReadonlySet<string> } = {
+    reports: undefined,
     names: new Set(),
   };
 
@@ -101,7 +101,7 @@ export class RunningCertificates {
         this.#failure = { file: directory, problem: messageOf(error), remedy };
       },
     });
-    this.#cancel = systemClock.schedule(POLL_INTERVAL_MS, () => this.#poll());
+    this.#cancelPoll = systemClock.schedule(POLL_INTERVAL_MS, () => this.#poll());
   }
 
   /** True once the store has a certificate to serve. */
@@ -116,16 +116,16 @@ export class RunningCertificates {
   /** Returns true if an operator-supplied certificate covers the hostname for at least another day. */
   hasOwn(name: string): boolean {
     const { reports } = this.certificateStore;
-    if (this.#operatorHostnames.of !== reports) {
-      const soon = systemClock.now() + DAY_MS;
-      const usable = reports.filter(({ file, until }) => !file.startsWith(ACME_PREFIX) && until > soon);
-      this.#operatorHostnames = { of: reports, names: new Set(usable.flatMap(({ names }) => names)) };
+    if (this.#operatorHostnames.reports !== reports) {
+      const tomorrow = systemClock.now() + DAY_MS;
+      const usable = reports.filter(({ file, until }) => !file.startsWith(ACME_PREFIX) && until > tomorrow);
+      this.#operatorHostnames = { reports, names: new Set(usable.flatMap(({ names }) => names)) };
     }
     return this.#operatorHostnames.names.has(name) || this.#operatorHostnames.names.has(name.replace(/^[^.]*/, "*"));
   }
 
   async stop(): Promise<void> {
-    this.#cancel();
+    this.#cancelPoll();
     for (const unwatch of this.#watched.values()) unwatch();
     await this.#loop.stop();
   }
@@ -138,7 +138,7 @@ export class RunningCertificates {
       this.#loop.request();
     else this.#logProblems();
     const elapsedMs = systemClock.monotonic() - startedAt;
-    this.#cancel = systemClock.schedule(Math.max(POLL_INTERVAL_MS, SCAN_INTERVAL_FACTOR * elapsedMs), () =>
+    this.#cancelPoll = systemClock.schedule(Math.max(POLL_INTERVAL_MS, SCAN_INTERVAL_FACTOR * elapsedMs), () =>
       this.#poll(),
     );
   }
@@ -148,14 +148,14 @@ export class RunningCertificates {
     const scans = this.#sources.map((source) => ({ ...source, found: scanDirectory(source.directory) }));
     const signatures = scans.map(({ found }) => [...found.signatures].join("\n"));
     return {
-      looks: scans,
+      scans,
       signature: [...signatures, clientCaFile === "" ? "" : fileSignature(clientCaFile)].join("\n\n"),
     };
   }
 
   async #load(): Promise<void> {
     const { clientAuthorities: clientCaFile, onChange } = this.#options;
-    const { looks: scans, signature } = this.#scan();
+    const { scans, signature } = this.#scan();
     this.#watch(scans.flatMap(({ found }) => found.directories));
     const contents = scans.flatMap(({ prefix, reader, found }) =>
       [...reader.read(found)].map(([path, content]) => [`${prefix}${path}`, content] as const),
@@ -191,10 +191,10 @@ export class RunningCertificates {
     const { problems } = this.certificateStore;
     const texts = problems.map(({ file, problem }) => `${file} ${problem}`);
     for (const [index, { file, problem, remedy }] of problems.entries()) {
-      if (this.#logged.includes(texts[index] ?? "")) continue;
+      if (this.#loggedProblems.includes(texts[index] ?? "")) continue;
       this.#options.log.warn("certificate with a problem", { file, problem, remedy });
     }
-    this.#logged = texts;
+    this.#loggedProblems = texts;
   }
 }
 

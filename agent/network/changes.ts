@@ -133,7 +133,7 @@ export class NetworkChanges {
       const remedy = "create another network first";
       throw new NetError("conflict", { tried, said: "a cluster needs at least one network", remedy });
     }
-    const counted = await this.#requireUnused(name, tried);
+    const respondingNodes = await this.#requireUnused(name, tried);
     if (dryRun) return spec;
     if (applied === undefined) {
       await this.#apply(name, undefined, tried);
@@ -146,7 +146,7 @@ export class NetworkChanges {
       // A node with an older release does not answer container count requests, and its published count may be stale. If
       // such a node is alive, wait for the full timeout so that it can publish a current count.
       const isCurrent = (id: string) =>
-        counted.has(id) || source.facts.view.snapshot().nodes.get(id)?.liveness !== "alive";
+        respondingNodes.has(id) || source.facts.view.snapshot().nodes.get(id)?.liveness !== "alive";
       await this.#waitFor(() => holders.every((id) => isCurrent(id) && publishedCount(source, id, name) === 0));
       await this.#requireUnused(name, tried);
     } catch (error) {
@@ -164,16 +164,16 @@ export class NetworkChanges {
   async #requireUnused(name: string, tried: string): Promise<ReadonlySet<string>> {
     const { source } = this.#options;
     const counts = await queryLiveNodes(source, COUNT_CONTAINERS, { name });
-    const users = this.#listHolders(name, tried).flatMap((id) => {
+    const obstacles = this.#listHolders(name, tried).flatMap((id) => {
       const count = counts.get(id)?.containers ?? publishedCount(source, id, name);
       if (count === 0) return [];
       const node = nodeName(source, id);
       if (count === undefined) return `${node} has not reported its containers`;
       return `${node} ${counts.has(id) ? "has" : "last reported"} ${formatCount(count, "container")} on the network`;
     });
-    if (users.length === 0) return new Set(counts.keys());
+    if (obstacles.length === 0) return new Set(counts.keys());
     const remedy = "remove the containers first; if a node is permanently gone, run `dcos-net node forget NODE`";
-    throw new NetError("busy", { tried, said: truncateList(users.sort(), MAX_NODES_SHOWN).join(", "), remedy });
+    throw new NetError("busy", { tried, said: truncateList(obstacles.sort(), MAX_NODES_SHOWN).join(", "), remedy });
   }
 
   /** Stores the overlay in the cluster definition, and waits until the leader has committed the change. */

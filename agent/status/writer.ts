@@ -25,8 +25,8 @@ export class StatusWriter implements RunningFeature {
   readonly #options: StatusOptions;
   readonly #process: ProcessId;
   readonly #startedAt: string;
-  #heartbeat: Cancel | undefined;
-  #pending: Cancel | undefined;
+  #cancelHeartbeat: Cancel | undefined;
+  #cancelPendingWrite: Cancel | undefined;
 
   constructor(options: StatusOptions) {
     const agentProcess = identifyProcess(process.pid);
@@ -37,7 +37,7 @@ export class StatusWriter implements RunningFeature {
   }
 
   ready(): void {
-    this.#heartbeat = every(this.#options.clock, HEARTBEAT_MS, () => this.#write());
+    this.#cancelHeartbeat = every(this.#options.clock, HEARTBEAT_MS, () => this.#write());
     this.#write();
   }
 
@@ -46,19 +46,19 @@ export class StatusWriter implements RunningFeature {
   }
 
   stateChanged(): void {
-    this.#pending ??= this.#options.clock.schedule(DEBOUNCE_MS, () => {
-      this.#pending = undefined;
+    this.#cancelPendingWrite ??= this.#options.clock.schedule(DEBOUNCE_MS, () => {
+      this.#cancelPendingWrite = undefined;
       this.#write();
     });
   }
 
   stop(): void {
-    this.#heartbeat?.();
-    this.#pending?.();
+    this.#cancelHeartbeat?.();
+    this.#cancelPendingWrite?.();
   }
 
   #write(): void {
-    if (this.#heartbeat === undefined) return;
+    if (this.#cancelHeartbeat === undefined) return;
     const { config, files, log } = this.#options;
     try {
       writeStatus(files, config.run_dir, this.#buildStatus());

@@ -24,8 +24,8 @@ export function containerResources(host: Host): ManagedResource[] {
         const operations = links.map(({ name }) => ({ do: "link.delete", dev: name }) as const);
         // Ignore failures: a container that exits in the meantime removes its own link.
         host.kernel.attempt(operations);
-        const left = listContainerLinks(host).length;
-        if (left > 0) throw new Error(`${formatCount(left, "container link")} could not be deleted`);
+        const remaining = listContainerLinks(host).length;
+        if (remaining > 0) throw new Error(`${formatCount(remaining, "container link")} could not be deleted`);
       },
     },
   ];
