@@ -28,7 +28,8 @@ import type { Zone } from "./zone.ts";
 
 /**
  * Size of the workers' shared table, enough for 500,000 names. The main thread answers for names that do not fit. Only
- * used pages consume memory. However, the garbage collector counts the full size, so a larger table delays collection.
+ * used pages consume memory. However, the garbage collector counts the full size as part of the heap, so it runs less
+ * often if the table is larger.
  */
 export const TABLE_BYTES = 1 << 26;
 
@@ -60,7 +61,7 @@ export interface AgentDnsOptions {
   readonly vipRanges: readonly Prefix[];
   readonly kernel: Kernel;
   readonly log: Log;
-  /** Key of this node's fact. */
+  /** The key of the fact that describes this node. */
   readonly node: string;
   readonly view: FactView;
   /** Set if this node runs Mesos-DNS: the zone to serve locally and its additional listen endpoints. */

@@ -18,9 +18,12 @@ export interface Alias {
 }
 
 export interface AnswerOptions {
-  /** The longest matching alias applies. */
+  /** If several aliases match a name, the alias with the longest `from` domain applies. */
   readonly aliases: readonly Alias[];
-  /** Over UDP, an ANY query gets only one record set to prevent amplification (RFC 8482 section 4.1). */
+  /**
+   * True if the query arrived over UDP. In that case, an ANY query gets only one record set to prevent amplification
+   * (RFC 8482 section 4.1).
+   */
   readonly overUdp: boolean;
 }
 

@@ -33,7 +33,7 @@ export class DnsReconciler {
     this.#list = createTableReader(options.kernel, NOTRACK_TABLE);
   }
 
-  /** Kind of the link, if this instance created it. */
+  /** The kind of the DNS interface, or undefined if this reconciler did not create the interface. */
   get kind(): DeviceKind | undefined {
     return this.#kind;
   }
@@ -76,7 +76,10 @@ export class DnsReconciler {
     return operations.map(describeOperation);
   }
 
-  /** Listing all links is expensive on a busy host, so this runs only at startup and after the device was missing. */
+  /**
+   * Listing all links is expensive on a busy host, so this method runs only at startup and after the DNS interface has
+   * been recreated.
+   */
   #removeStaleDevices(changes: string[]): void {
     if (!this.#mayHaveStaleDevices) return;
     changes.push(...this.#removeDevices(this.#options.device));

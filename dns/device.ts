@@ -1,7 +1,7 @@
 import type { Link, LinkAddress, Operation } from "../kernel/kernel.ts";
 import { compareIp, equalIp, equalPrefix, hostPrefix, type Ip, type Prefix } from "../lib/address.ts";
 
-/** Ownership marker. Only links with this alias are ever removed. */
+/** The link alias that marks an interface as created by the agent. The agent removes only links with this alias. */
 export const DEVICE_ALIAS = "dcos-net: addresses of the DNS server";
 
 /** Link kinds in order of preference. An empty bridge is the fallback on kernels without dummy devices. */

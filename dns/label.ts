@@ -12,8 +12,9 @@ const MODE = {
 } as const;
 
 /**
- * Converts text to a label exactly as Mesos-DNS does (labels.go). If truncation leaves trailing dashes, they are
- * replaced once with the following characters, so the result can still end in a dash.
+ * Converts text to a label exactly as Mesos-DNS does (labels.go). If the truncated label ends in dashes, they are
+ * removed and the label is filled up with the characters that were cut off. This step is not repeated, so the result
+ * can still end in a dash.
  */
 export function toMesosLabel(text: string, mode: LabelMode): string {
   const { maxLength, leading } = MODE[mode];

@@ -23,7 +23,7 @@ export const DCOS_RANGES: readonly Prefix[] = ["9.0.0.0/8", "11.0.0.0/8", "fd01:
 );
 
 export interface NamesOptions {
-  /** Key of this node's fact. */
+  /** The key of the fact that describes this node. */
   readonly node: string;
   /** This node's public addresses, in canonical form. */
   readonly publicAddresses: readonly string[];
@@ -36,7 +36,7 @@ export interface NamesOptions {
   readonly zones: readonly Zone[];
 }
 
-/** Origin prefix for task records, followed by the task key. */
+/** The origin of a task's records in {@link Zones} is this prefix followed by the task key. */
 const TASK_ORIGIN = "task/";
 
 /** Updates the local zones incrementally from facts. A task change touches only that task's records. */
@@ -111,7 +111,7 @@ export class Names {
     this.zones.put(`mesos-copy/${name}`, subjects.flatMap(generateRecords));
   }
 
-  /** Yields all record sources for tracing. `snapshot` must be the last one applied. */
+  /** Yields all record sources for tracing. `snapshot` must be the most recently applied snapshot. */
   *sources(snapshot: Snapshot): Generator<RecordSource> {
     yield { subject: { kind: "fixed" }, fact: undefined };
     yield* this.#clusterSources(snapshot);
@@ -176,8 +176,8 @@ export class Names {
 }
 
 /**
- * Returns the Mesos leader's address from the latest report by a live node. Older versions report only a timestamp, so
- * the fallback is the master that saw the leader most recently.
+ * Returns the Mesos leader's address from the latest report by a live node. Older releases report only a timestamp. If
+ * no node reports an address, returns the address of the master that saw the leader most recently.
  */
 function findLeaderAddresses({ nodes }: Pick<Snapshot, "nodes">): readonly string[] {
   const facts = [...nodes.values()].flatMap(({ fact, liveness }) => (liveness === "alive" ? fact : []));

@@ -171,7 +171,10 @@ function buildNodeRecords({ name, addresses: list }: NamedNode): DnsRecord[] {
   return label === "" ? [] : buildAddressRecords(`${label}.node.${DCOS}`, list);
 }
 
-/** A running task gets a shared name and a per-instance name, which is the target of its SRV records. */
+/**
+ * A running task gets two names: a name that all its instances share, and a name for this instance. The task's SRV
+ * records point to the instance name.
+ */
 function buildTaskAddressRecords(task: Task, kind: Kind, zone: Name): DnsRecord[] {
   if (task.state !== "running") return [];
   const reachableAddresses = KINDS[kind](task).addresses.map(addressData);
@@ -211,7 +214,7 @@ function newInstanceLabel(task: Task): string {
   return `${dcosLabel(discoveryName(task)).slice(0, LABEL_BYTES - end.length)}${end}`.replace(/^-+|-+$/g, "");
 }
 
-/** Leaves room for the leading underscore. */
+/** Builds a label for an SRV name, leaving room for the leading underscore. */
 function serviceLabel(text: string): string {
   return dcosLabel(text).slice(0, LABEL_BYTES - 1);
 }
@@ -227,7 +230,7 @@ function vipName({ label, framework }: NamedVip): Name {
   return [dcosFragment(label), dcosFragment(framework), VIP_ZONE].filter((part) => part !== "").join(".");
 }
 
-/** Generates five names, cycling through the masters if there are fewer. */
+/** Generates the names `zk-1.zk` to `zk-5.zk`. If there are fewer than five masters, their addresses repeat. */
 function buildZooKeeperRecords(masters: readonly string[]): DnsRecord[] {
   const first = masters.slice(0, 5);
   return [1, 2, 3, 4, 5].flatMap((number) => {

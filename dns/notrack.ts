@@ -9,10 +9,10 @@ const DIRECTIONS = [
 ] as const;
 
 /**
- * Returns an nft transaction that replaces the table and exempts the server's traffic from connection tracking.
- * glibc and musl send A and AAAA queries concurrently from one socket. With tracking, the packets race for one
- * conntrack entry, and dropping the loser causes a five-second resolver timeout. The rules also keep queries from
- * filling the conntrack table.
+ * Returns an nft transaction that replaces the table and exempts the server's traffic from connection tracking. glibc
+ * and musl send A and AAAA queries concurrently from one socket. With tracking, the packets race for one conntrack
+ * entry, and the kernel drops the packet that loses the race. The resolver then waits five seconds before it retries.
+ * The rules also keep queries from filling the conntrack table.
  */
 export function buildNotrackCommands(addresses: readonly Ip[], port: number): string[] {
   const families = ([4, 6] as const).flatMap((family) => {

@@ -15,7 +15,7 @@ export interface Reply {
   readonly authoritative: boolean;
   readonly answers: readonly DnsRecord[];
   readonly authority: readonly DnsRecord[];
-  /** Omitted if they do not fit. */
+  /** Additional records, which are omitted if they do not fit. */
   readonly additional: readonly DnsRecord[];
   readonly extendedError?: ExtendedError;
   /** Forces the TC flag so that the client retries over TCP. */

@@ -79,7 +79,10 @@ export class ResolvConfFile {
     return parseResolvConf(this.#readOriginal()).servers.join() === RESOLVED_STUB;
   }
 
-  /** Backs up the original and writes `text` atomically. Returns false if unchanged. Throws a NetError `io`. */
+  /**
+   * Backs up the original and writes `text` atomically. Returns false if the file already contains `text`. Throws a
+   * NetError `io`.
+   */
   apply(text: string): boolean {
     if (this.text() === text) return false;
     this.#attempt("write", () => {

@@ -2,7 +2,7 @@ import { formatIp, type Ip, tryParseIp } from "../lib/address.ts";
 
 /** resolv.conf cannot specify a port. */
 export const RESOLVER_PORT = 53;
-// Identifies files written by any version, so it must never change.
+// This marker identifies the files that any release of dcos-net has written, so it must never change.
 const OWNERSHIP_MARKER = "# Written by dcos-net;";
 /** Resolvers ignore further name servers (MAXNS in glibc and musl). */
 const MAX_SERVERS = 3;

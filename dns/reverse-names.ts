@@ -15,7 +15,7 @@ export class ReverseNames {
   readonly #forwarded: ReadonlySet<Name>;
   #claimed = new Map<Name, Zone>();
   #ranges: readonly Prefix[] = [];
-  /** Reference counts of individual addresses. */
+  /** Reference counts of the addresses that are served individually, such as node addresses. */
   readonly #addresses = new Map<string, number>();
   /** Zones that are being removed and no longer accept records. */
   #closing: ReadonlyMap<Name, Zone> = new Map();
@@ -26,8 +26,8 @@ export class ReverseNames {
   }
 
   /**
-   * Sets the served ranges. The `republish` callback must store the affected records again. It runs before zones are
-   * removed and again after zones are added.
+   * Sets the served ranges. The `republish` callback must store the affected records again. The callback runs before
+   * zones are removed and again after zones are added.
    */
   claim(ranges: readonly Prefix[], republish: (change: AddressFilter) => void): void {
     if (Bun.deepEquals(ranges, this.#ranges)) return;
@@ -97,7 +97,10 @@ function isInZones(name: Name, zones: ReadonlyMap<Name, Zone>): boolean {
   return zones.has(name) || isBelow(name, zones);
 }
 
-/** Returns the set difference. A range zone and a single-address zone differ even if their names match. */
+/**
+ * Returns the zones that are in `zones` but not in `others`. A range zone and a single-address zone differ even if
+ * their names match.
+ */
 function subtractZones(zones: ReadonlyMap<Name, Zone>, others: ReadonlyMap<Name, Zone>): Map<Name, Zone> {
   return new Map(
     [...zones].filter(([name, { countedAs }]) => others.get(name)?.countedAs !== countedAs || !others.has(name)),

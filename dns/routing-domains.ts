@@ -3,7 +3,9 @@ import type { Name } from "./name.ts";
 import { isBelow } from "./reverse-zones.ts";
 import type { Zone } from "./zone.ts";
 
-/** systemd-resolved accepts 256 domains per link. The rest is left for search domains and forward zones. */
+/**
+ * systemd-resolved accepts 256 domains per link. The remaining 64 are reserved for search domains and forward zones.
+ */
 const MAX_DOMAINS = 192;
 
 /**

@@ -234,7 +234,10 @@ export class DnsServer {
     this.#cancels.add(cancel);
   }
 
-  /** Replies synchronously if possible. A promise per query would be a large part of the cost of NXDOMAIN. */
+  /**
+   * Answers a query that a worker passed to the main thread, synchronously if possible. Creating a promise for each
+   * query would make NXDOMAIN responses much more expensive.
+   */
   #answerDeferred(deferred: DeferredQuery): void {
     const reply = this.#answer(deferred.message, "udp", deferred.source);
     if (reply instanceof Promise)

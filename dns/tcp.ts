@@ -21,7 +21,7 @@ interface Connection {
 
 export interface TcpServer {
   readonly port: number;
-  /** Stops accepting connections and closes each existing one when it has no pending queries. */
+  /** Stops accepting connections and closes each existing connection as soon as it has no pending queries. */
   end(): void;
   /** Closes the listener and all connections immediately. */
   stop(): void;

@@ -11,7 +11,7 @@ export interface Zone {
   readonly servers: readonly Name[];
   /** TTL of the NS records, seconds. */
   readonly serverTtl: number;
-  /** The name under which statistics aggregate this zone with other small zones. */
+  /** If set, statistics count this zone under this name, together with other small zones. */
   readonly countedAs?: Name;
 }
 

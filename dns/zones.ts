@@ -10,7 +10,7 @@ import { buildApexRecords, type Zone } from "./zone.ts";
 
 /**
  * Word offsets in a name node: the sorted record list, the number of names with records in its subtree, and the last
- * round in which it changed.
+ * round in which the node changed. A round is the period between two calls to `settle`.
  */
 const NODE = { records: 0, inhabited: 1, touched: 2, words: 3 } as const;
 /** If a name has at least this many records, they are cached in decoded form, because each query reads them all. */
@@ -61,7 +61,7 @@ export class Zones implements ZoneLookup {
   readonly #decoded = new Map<number, DnsRecord>();
   /** Counts by apex node. Each entry holds a reference to its node. */
   readonly #counts = new Map<number, { names: number; records: number }>();
-  /** Nodes changed in this round. Each stays referenced until `settle` yields its name. */
+  /** Nodes changed in this round. Each node stays referenced until `settle` yields its name. */
   #touched: number[] = [];
   #round = 1;
 
@@ -71,8 +71,8 @@ export class Zones implements ZoneLookup {
   }
 
   /**
-   * Adds a zone that accepts records but is not authoritative until `open` is called. Missing names are forwarded until
-   * then. The zone must not be above or below a name that has records.
+   * Adds a zone that accepts records but is not authoritative until `open` is called. Until then, queries for names in
+   * the zone are forwarded. The zone must not be above or below a name that has records.
    */
   prepare(zone: Zone): void {
     if (!this.#zones.has(zone.name)) this.#counts.set(this.#tree.intern(zone.name), { names: 0, records: 0 });
@@ -80,14 +80,16 @@ export class Zones implements ZoneLookup {
     this.#unopened.add(zone.name);
   }
 
-  /** Starts serving a zone. Unless already prepared, it must not be above or below a name that has records. */
+  /**
+   * Starts serving a zone. Unless the zone is already prepared, it must not be above or below a name that has records.
+   */
   open(zone: Zone): void {
     this.prepare(zone);
     this.#unopened.delete(zone.name);
     this.put(`zone/${zone.name}`, buildApexRecords(zone));
   }
 
-  /** Stops serving a zone. Only its SOA and NS records may remain. */
+  /** Stops serving a zone. The caller must first remove all of its records except the SOA and NS records. */
   close(name: Name): void {
     this.put(`zone/${name}`, []);
     if (this.exists(name)) throw new Error(`zone ${name} still has records`);
@@ -214,8 +216,8 @@ export class Zones implements ZoneLookup {
   }
 
   /**
-   * Adds a record, or increments the reference count of an identical record, which keeps its TTL. Returns {@link NULL}
-   * if the record is outside all zones.
+   * Adds a record. If an identical record exists, increments that record's reference count instead and keeps its TTL.
+   * Returns {@link NULL} if the record is outside all zones.
    */
   #add(newRecord: DnsRecord): number {
     const records = this.#records;

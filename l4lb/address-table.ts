@@ -17,9 +17,10 @@ export type PublishedClaim = Omit<Claim, "address"> & { readonly address: Ip };
 const NODE_PREFIX = "\0";
 
 /**
- * Assigns addresses of one family to named virtual IPs: by claim, or by hash if a name has no winning claim. The result
- * depends on the claims, names and reserved addresses, but not on their arrival order. Claims outside the pool are
- * ignored so that the pool can be changed.
+ * Assigns addresses of one family to named virtual IPs. A name gets the address of its winning claim (see
+ * {@link Claims}). A name without a winning claim gets an address derived from its hash. The result depends on the
+ * claims, names and reserved addresses, but not on their arrival order. Claims outside the pool are ignored so that the
+ * pool can be changed.
  */
 export class VipAddressTable {
   readonly #pool: VipPool;
@@ -87,7 +88,8 @@ export class VipAddressTable {
   /** Applies pending updates and returns the names whose assignment may have changed. */
   settle(): ReadonlySet<string> {
     const changes = this.#claims.settle();
-    // Release first, so that no name is displaced from an address that is about to become free.
+    // Release addresses before occupying any, so that no name is displaced from an address that is about to become
+    // free.
     for (const [name, { before, after }] of changes) this.#release(name, before, after);
     for (const [, { before, after }] of changes) this.#occupy(before, after);
     for (const name of changes.keys()) {

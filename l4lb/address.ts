@@ -9,8 +9,8 @@ export interface VipPool {
 
 /**
  * Returns a name's preferred address, matching DC/OS (dcos_l4lb_lashup_vip_listener:init_ip/3). The offset is the
- * name's hash modulo (pool size - 1), so only probing reaches the last address. IPv4 uses lookup2; IPv6 uses SHA-1 as a
- * 160-bit integer.
+ * name's hash modulo (pool size - 1), so the last address of the pool is assigned only after a collision. The hash is
+ * lookup2 for IPv4, and SHA-1 (read as a 160-bit integer) for IPv6.
  */
 export function computePreferredAddress(name: string, { min, max }: VipPool): Ip {
   const spread = max.value - min.value;

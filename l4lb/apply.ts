@@ -174,7 +174,9 @@ function tryApply(dataplane: Dataplane, changes: readonly Change[]): (Error | un
   }
 }
 
-/** Combines rejections into one NetError, with the first as its cause. Returns undefined if there are none. */
+/**
+ * Combines rejections into one NetError, with the first rejection as its cause. Returns undefined if the list is empty.
+ */
 export function combineRejections(refused: readonly RejectedService[]): NetError | undefined {
   const [first] = refused;
   if (first === undefined) return undefined;
@@ -186,7 +188,7 @@ export function combineRejections(refused: readonly RejectedService[]): NetError
   });
 }
 
-/** Deletions free resources that additions may need. */
+/** Moves deletions to the front, because they free resources that additions may need. */
 function sortDeletesFirst(changes: readonly Change[]): Change[] {
   return [...changes.filter((change) => change.do === "delete"), ...changes.filter((change) => change.do === "put")];
 }

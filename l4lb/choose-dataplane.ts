@@ -13,8 +13,8 @@ export interface ChosenDataplane {
 }
 
 /**
- * Opens the data plane selected by the `l4lb` setting, or the first supported one for `auto`. If none is available,
- * throws a NetError that lists each failure.
+ * Opens the data plane selected by the `l4lb` setting, or the first supported data plane if the setting is `auto`. If
+ * no data plane is available, throws a NetError that lists each failure.
  */
 export function chooseDataplane(
   factories: DataplaneFactories,

@@ -18,12 +18,12 @@ export interface ClaimedAddress {
 
 /**
  * Resolves the claims of all nodes into one address per name. The result depends only on the set of claims:
- * 1. If a name has claims from reachable nodes, its other claims are ignored.
+ * 1. If a name has claims from reachable nodes, its claims from unreachable nodes are ignored.
  * 2. Claims are sorted with reachable nodes first, then oldest first.
- * 3. Each claim wins unless its name or address is already assigned.
- * The first name to claim an address therefore keeps it. Nodes adopt the earliest claim they know, so they converge
- * regardless of message order. If two partitions assigned one address to different names, the later name moves when
- * they merge. An update recomputes only the names linked to it by competing claims.
+ * 3. Each claim wins unless its name or address is already assigned. The first name to claim an address therefore keeps
+ * it. Nodes adopt the earliest claim they know, so they converge regardless of message order. If two partitions
+ * assigned one address to different names, the later name moves when they merge. After an update, only the updated
+ * names and the names that compete with them are recomputed.
  */
 export class Claims {
   /** Claims by name, at most one per node. */

@@ -47,13 +47,15 @@ export interface Dataplane {
   /** Creates missing shared objects without interrupting connections. Throws a NetError on failure. */
   prepare(): PrepareResult;
   /**
-   * Reads the current services from the kernel, including any drift. A service that lacks a backend, rule or address is
-   * returned as found or omitted, so that the next plan rewrites it.
+   * Reads the current services from the kernel, including any drift. If a service lacks a backend, rule or address, it
+   * is either returned in that incomplete state or omitted. In both cases, the next reconciliation pass rewrites the
+   * service.
    */
   read(): Service[];
   /**
    * Returns true if the kernel state is unchanged and no work is pending, so reconciliation can be skipped. Must be
-   * cheap for any number of services. Omitted if only a full read can detect drift.
+   * cheap for any number of services. A data plane omits this method if it can detect drift only by reading all
+   * services.
    */
   isQuiet?(): boolean;
   /**

@@ -17,7 +17,7 @@ export interface Membership {
 
 /** The result of parsing a task's labels. */
 export interface TaskVips {
-  /** One for each virtual IP. */
+  /** One membership for each virtual IP. */
   readonly memberships: readonly Membership[];
   /** Error messages for unusable labels. */
   readonly problems: readonly string[];

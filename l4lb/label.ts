@@ -47,12 +47,13 @@ function parseHost(text: string, framework: string): VipHost | LabelError {
   const [label, suffix] = [dcosFragment(text), dcosFragment(framework)];
   if (label === "") return { problem: "has no letter or digit in its name" };
   const name = suffix === "" ? label : `${label}.${suffix}`;
-  if (name.length > MAX_NAME) return { problem: `would have a name of more than ${MAX_NAME} characters in DNS` };
+  if (name.length > MAX_NAME) return { problem: `would have a DNS name of more than ${MAX_NAME} characters` };
   return { kind: "name", name, label, framework: suffix };
 }
 
 /**
- * Rejects unspecified, loopback, link-local, multicast and broadcast addresses. Capturing them would break the node.
+ * Rejects unspecified, loopback, link-local, multicast and broadcast addresses. Using such an address as a virtual IP
+ * would break the node.
  */
 function isUsable({ family, value }: Ip): boolean {
   if (family === 6) return value > 1n && value >> 118n !== 0x3fan && value >> 120n !== 0xffn;

@@ -17,9 +17,9 @@ export class VipNames {
   /** The address families that have a pool. */
   readonly families: ReadonlySet<Family>;
   readonly #addressTables: ReadonlyMap<Family, VipAddressTable>;
-  /** The number of virtual IPs that use each name, per address book. */
+  /** The number of virtual IPs that use each name, for each address table. */
   readonly #referenceCounts = new Map<VipAddressTable, Map<string, number>>();
-  /** By owner, then key. */
+  /** Claim facts, indexed by owner and then by fact key. */
   readonly #claims = new Map<string, Map<string, VipFact>>();
   readonly #unreachable = new Set<string>();
   /** Node addresses by node ID. */
@@ -103,7 +103,7 @@ export class VipNames {
       ?.claim({ owner, name, address: ip, since, reachable: !this.#unreachable.has(owner) });
   }
 
-  /** Assigning a node's address to a name would make that node unreachable. */
+  /** Reserves a node's addresses. Assigning a node's address to a name would make that node unreachable. */
   #reserve(node: string, addresses: readonly string[]): void {
     const before = this.#reserved.get(node) ?? [];
     for (const address of before) {
@@ -118,7 +118,7 @@ export class VipNames {
     else this.#reserved.set(node, addresses);
   }
 
-  /** Updates the reachability of a node's claims. Removed nodes count as reachable, like unknown ones. */
+  /** Updates the reachability of a node's claims. Removed and unknown nodes count as reachable. */
   #updateReachability(node: string, liveness: NodeView["liveness"]): void {
     const isUnreachable = liveness === "unreachable";
     if (isUnreachable === this.#unreachable.has(node)) return;

@@ -27,7 +27,10 @@ export interface ClaimView {
  * claims must not change a name's address in the meantime.
  */
 const REPLACE_DELAY_MS = 5000;
-/** Delay before an unused claim is withdrawn. A deployment may stop a name's last task before it starts the next. */
+/**
+ * Delay before an unused claim is withdrawn. A deployment may stop a name's last task before it starts the replacement
+ * task.
+ */
 const WITHDRAW_DELAY_MS = 60_000;
 
 interface HeldClaim {
@@ -37,8 +40,8 @@ interface HeldClaim {
 }
 
 /**
- * Claims the current address of every name that has a backend on this node. All hosting nodes publish the same claim,
- * so the address survives the loss of any one of them.
+ * Claims the current address of every name that has a backend on this node. All nodes with a backend of the name
+ * publish the same claim, so the name keeps its address if one of these nodes fails.
  */
 export class OwnClaims {
   readonly #claims = new Map<string, HeldClaim>();

@@ -15,7 +15,9 @@ interface Prober {
   readonly clock: Pick<Clock, "monotonic">;
 }
 
-/** The minimum poll interval. It grows to a tenth of the elapsed time, because slow attempts rarely succeed. */
+/**
+ * The minimum poll interval. The interval grows to a tenth of the elapsed time, because slow attempts rarely succeed.
+ */
 const POLL_INTERVAL_MS = 2;
 
 /**

@@ -2,8 +2,8 @@ import { computePreferredAddress, nextAddress, poolHas, poolSize, type VipPool }
 
 /**
  * Allocates addresses to unclaimed names by ordered linear probing. In sorted order, each name gets the first free
- * address at or after its hash. The result depends on the names and reserved addresses, but not on insertion order. An
- * update costs time proportional to the adjacent run of used addresses.
+ * address at or after its hash. The result depends on the names and reserved addresses, but not on insertion order. The
+ * cost of an update is proportional to the number of consecutive used addresses around the changed address.
  */
 export class ProbingAllocator {
   readonly #pool: VipPool;
@@ -86,7 +86,9 @@ export class ProbingAllocator {
     return true;
   }
 
-  /** Handles a freed address: reinserts the names that probed past it, then admits one waiting name. */
+  /**
+   * Handles a freed address: reinserts the names that probed past it, and then assigns an address to one waiting name.
+   */
   #handleFreedAddress(gap: bigint): void {
     this.#repack(gap);
     const [first] = [...this.#waiting].sort();

@@ -13,7 +13,10 @@ export interface VipState {
   problem(): string | undefined;
 }
 
-/** A report on a node's virtual IPs. `counters` and `trace` always read the kernel; the rest is cached. */
+/**
+ * A report on a node's virtual IPs. `counters` and `trace` always read the kernel; the other members return cached
+ * data.
+ */
 export interface VipReport {
   /** The active data plane and the reason it was selected. */
   readonly dataplane: { readonly kind: DataplaneKind; readonly reason: string };
@@ -49,7 +52,10 @@ export interface VipRepair {
   readonly objects: readonly string[];
 }
 
-/** A service's sync state, `unknown` before the first pass. `refusal` is the kernel's error, if any. */
+/**
+ * Whether a service in the kernel matches its desired state. `kernel` is `unknown` before the first pass. `refusal` is
+ * the kernel's error, if any.
+ */
 export interface ServiceState {
   readonly kernel: "ok" | "missing" | "differs" | "refused" | "unknown";
   readonly refusal?: string;

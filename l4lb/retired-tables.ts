@@ -3,11 +3,17 @@ import type { Cancel, Clock } from "../lib/clock.ts";
 import type { Service } from "./service.ts";
 import type { VipTable } from "./table.ts";
 
-/** Well above the TTL of the DNS records that point to the previous addresses. */
+/**
+ * The minimum time for which a previous pool is still served. It is well above the TTL of the DNS records that point to
+ * the pool's addresses.
+ */
 const MIN_GRACE_MS = 30_000;
 const MAX_TABLES = 8;
 
-/** Keeps the services of previous address pools up to date, for open connections and cached DNS answers. */
+/**
+ * Keeps the services of previous address pools up to date after the pools change. Open connections and cached DNS
+ * answers still use their addresses.
+ */
 export class RetiredTables {
   readonly #view: FactView;
   readonly #clock: Clock;
@@ -29,7 +35,8 @@ export class RetiredTables {
     if (oldest !== undefined && this.#tables.size >= MAX_TABLES) this.#remove(oldest);
     this.#tables.set(table, [
       this.#view.subscribe((delta) => {
-        // The claims move to the new pool. Ignoring them keeps each name at its previous address in this table.
+        // The claims move to the new pool. Ignoring these claim changes keeps each name at its previous address in this
+        // table.
         const { services } = table.change({ ...delta, vips: { added: [], changed: [], removed: [] } });
         if (services.size > 0) this.#onChange();
       }),

@@ -38,7 +38,7 @@ const NO_PROBLEMS: readonly string[] = [];
 
 /**
  * Builds the row for a virtual IP at `ip`, or returns undefined if no task has an endpoint in that family. Tasks on
- * unreachable nodes are used only if there are no others.
+ * unreachable nodes are used only if no task is on a reachable node.
  */
 export function buildRow(vip: Vip, ip: Ip, all: Iterable<Member>): VipRow | undefined {
   const members = [...all]

@@ -9,8 +9,8 @@ export interface ServiceChange {
 }
 
 /**
- * Indexes rows by service. If several rows have the same address, protocol and port, a named virtual IP wins over one
- * with a literal address, because literal addresses bypass allocation. Other ties are broken alphabetically.
+ * Indexes rows by service. If several rows have the same address, protocol and port, a named virtual IP wins over a
+ * virtual IP with a literal address, because literal addresses bypass allocation. Other ties are broken alphabetically.
  */
 export class Rows {
   /** Rows by service name, with the winner first. */
@@ -62,7 +62,7 @@ export class Rows {
     }
   }
 
-  /** Virtual IPs that are not served because another one has the same address, protocol and port. */
+  /** Virtual IPs that are not served because another virtual IP has the same address, protocol and port. */
   *conflicts(): Generator<{ readonly vip: string; readonly service: string; readonly message: string }> {
     for (const service of this.#contested) {
       const [winner = "", ...others] = (this.#rows.get(service) ?? []).map(({ vip }) => formatVip(vip));

@@ -27,7 +27,7 @@ export interface Backend {
   readonly weight: number;
 }
 
-/** The limit shared by all data planes. IPVS alone would allow more (IP_VS_MAX_WEIGHT). */
+/** The maximum backend weight in all data planes. IPVS alone would allow more (IP_VS_MAX_WEIGHT). */
 export const MAX_WEIGHT = 65_535;
 
 /** The desired or actual state of one virtual IP port, independent of the data plane. */

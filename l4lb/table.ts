@@ -77,7 +77,10 @@ export class VipTable {
     this.#drains = new Drains(options.drainMs);
   }
 
-  /** Loads the initial snapshot. Call once, before any delta. Drains start at each task's observation time. */
+  /**
+   * Loads the initial snapshot. Call once, before any delta. A task's drain starts at the time at which its state was
+   * observed.
+   */
   begin(snapshot: Snapshot): VipChanges {
     const none = { changed: [], removed: [] };
     const nodes = { ...none, added: entries(snapshot.nodes) };
@@ -172,7 +175,7 @@ export class VipTable {
     else this.#labelProblems.delete(key);
     const drain = this.#updateDrain(key, fact, now);
     const members = memberships.map(({ endpoints, balance, ...declared }) => {
-      // Share one object among all members to save memory.
+      // All members of a virtual IP share one `vip` object to save memory.
       const { id, vip } = this.#vips.get(declared.id) ?? this.#createVip(declared.id, declared.vip);
       return { id, vip, endpoints, balance, task: key, fact, lost, drain };
     });

@@ -113,7 +113,7 @@ function traceService(row: VipRow, input: VipTraceInput): TraceHop[] {
 
 function traceAddress({ vip: { host }, service }: VipRow, { table, now }: VipTraceInput): TraceHop {
   const name = serviceName(service);
-  if (host.kind === "ip") return pass("address", `${name}: the address is in the label`);
+  if (host.kind === "ip") return pass("address", `${name}: the VIP label specifies this address`);
   const since = table.assignment({ name: host.name, family: service.ip.family })?.since;
   const claimed = since === undefined ? "no node has claimed it yet" : `claimed ${formatAge(now - since)} ago`;
   return pass("address", `${name} for ${host.name}, ${claimed}`);

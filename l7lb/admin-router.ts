@@ -11,7 +11,10 @@ export interface AdminRouterOptions {
   /** The port that redirects to HTTPS, or 0 to disable the redirect. */
   readonly httpPort: number;
   readonly tls: FrontendTls;
-  /** The CA file that verifies the masters. Their certificates must also match `masterName`, unless it is empty. */
+  /**
+   * The CA file that verifies the masters' certificates. If `masterName` is not empty, the certificates must also match
+   * that name.
+   */
   readonly authorities: string;
   readonly masterName: string;
   /** The Admin Router port on each master. */
@@ -24,8 +27,8 @@ export interface Master {
 }
 
 /**
- * Retries read-only requests if a master fails while handling them. Event streams can be idle for a long time, so they
- * get a long timeout and are closed when their master goes down.
+ * Retries read-only requests if a master fails while handling them. Event streams can be idle for a long time, so the
+ * server timeout is long. Connections to a master are closed when that master is marked down.
  */
 const RETRIES: readonly Directive[] = [
   // The retry limit is high because HAProxy can select a failed master again until that master is marked down. A

@@ -18,7 +18,10 @@ const DEBOUNCE_MS = 3;
 /** A reload fails if the new worker has not taken over within this time. */
 const RELOAD_TIMEOUT_MS = 30_000;
 const WORKER_POLL_MS = 20;
-/** Minimum time between drift checks. Slow checks lengthen the interval. */
+/**
+ * Minimum time between drift checks. If a check is slow, the interval grows to `DRIFT_INTERVAL_FACTOR` times the
+ * duration of the check.
+ */
 const DRIFT_INTERVAL_MS = 5000;
 const DRIFT_INTERVAL_FACTOR = 100;
 const FIRST_RETRY_MS = 250;
@@ -144,7 +147,7 @@ export class Balancer {
     this.#loop.request();
   }
 
-  /** Leaves HAProxy running. */
+  /** Stops reconciling and leaves HAProxy running. */
   async stop(): Promise<void> {
     this.#reloadTimer?.();
     await this.#loop.stop();
@@ -179,7 +182,7 @@ export class Balancer {
     this.#options.onChange();
   }
 
-  /** Reads the state of the running HAProxy, or starts one. */
+  /** Reads the state of the running HAProxy, or starts HAProxy if it does not respond. */
   async #attachOrStart(): Promise<void> {
     const { control, files, environment, log, name } = this.#options;
     this.#isPoolNew = true;
@@ -287,7 +290,7 @@ export class Balancer {
   async #syncServers(): Promise<void> {
     const { source, control } = this.#options;
     for (const name of this.#changed) {
-      // Clear the flag first, so that a change during the update is not lost.
+      // Remove the backend from the set first, so that a change during the update is not lost.
       this.#changed.delete(name);
       const slots = this.#slots.get(name);
       const { steps, left } = planSlots(slots ?? [], source.backend(name)?.servers ?? []);
@@ -443,7 +446,7 @@ export class Balancer {
   }
 }
 
-/** Normalizes slots for comparison. A disabled slot is equivalent to a free one. */
+/** Normalizes slots for comparison. A disabled slot is equivalent to a free slot. */
 function normalizeSlots(slots: readonly (Slot | undefined)[]): string[] {
   return Array.from(slots, (slot) =>
     slot === undefined || slot.weight === 0 ? "" : `${endpointOf(slot)} ${slot.weight}`,

@@ -80,7 +80,7 @@ function renderHttpOptions(http: HttpOptions, name: string): Directive[] {
   if (forwarded.for) lines.push(directive`  option forwardfor`);
   if (forwarded.port) lines.push(directive`  http-request set-header X-Forwarded-Port %[dst_port]`);
   if (forwarded.proto) {
-    // Never trust the client's value.
+    // Never trust an X-Forwarded-Proto header that the client sent.
     lines.push(directive`  http-request del-header X-Forwarded-Proto`);
     lines.push(directive`  http-request set-header X-Forwarded-Proto https if { ssl_fc }`);
   }
@@ -111,7 +111,10 @@ function renderPathRewrite({ from, to }: { readonly from: string; readonly to: s
   return directive`  http-request replace-path ${word(pattern)} ${literal(result)}`;
 }
 
-/** The cookie derives from the server address, so it is identical across load balancers and slots. */
+/**
+ * HAProxy derives the cookie value from the server address, so all load balancers use the same value for a server,
+ * regardless of its slot.
+ */
 function renderStickyCookie(cookie: string): Directive[] {
   return [
     directive`  dynamic-cookie-key dcos-net`,

@@ -77,7 +77,10 @@ function renderApplicationLookup(environment: HaproxyEnvironment): Directive[] {
   ];
 }
 
-/** Must be the first rule, so that ACME validation requests are never redirected. */
+/**
+ * Renders the rule that answers ACME challenges. It must be the first rule, so that ACME validation requests are never
+ * redirected.
+ */
 function renderChallengeRule(environment: HaproxyEnvironment): Directive {
   const answer = directive`path,map(${word(mapFile(environment, "challenges"))})`;
   const isChallenge = directive`{ path_beg /.well-known/acme-challenge/ } { ${answer} -m found }`;
@@ -94,7 +97,7 @@ function renderHttpsRedirect(except: readonly Condition[], port: number): Direct
   ];
 }
 
-/** Renders an `if` clause that requires every part of the condition. An empty condition renders nothing. */
+/** Renders an `if` clause that requires every part of the condition. Returns empty text for an empty condition. */
 function renderCondition(condition: Condition, mode: Frontend["mode"]): Directive {
   const { host, hostPattern, path, pathBegin, pathEnd, pathPattern } = condition;
   const name = mode === "http" ? directive`req.hdr(host),host_only,lower` : directive`ssl_fc_sni,lower`;

@@ -105,7 +105,7 @@ function renderDefaults({ errorPages = [] }: HaproxyEnvironment): Directive[] {
     directive`  timeout http-keep-alive 10s`,
     directive`  timeout http-request 15s`,
     directive`  timeout queue 30s`,
-    // If a server has just stopped, retry on another one immediately.
+    // If a server has just stopped, retry on another server immediately.
     directive`  retries 3`,
     directive`  option redispatch 1`,
     // A draining worker closes a connection only after sending `Connection: close`, so no request in flight is lost.

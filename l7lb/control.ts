@@ -55,7 +55,7 @@ export class Control {
   async setMap(name: MapName, lines: Maps[MapName]): Promise<void> {
     const file = mapFile(this.#environment, name);
     const prepared = await this.#runCommand(`prepare map ${file}`);
-    // No frontend uses this map.
+    // HAProxy loads a map only if a frontend uses it, so there is nothing to update.
     if (/^Unknown map/m.test(prepared)) return;
     const version = /(\d+)/.exec(prepared)?.[1];
     if (version === undefined) throw this.#commandError(`prepare map ${file}`, prepared.trim());
@@ -107,7 +107,8 @@ function buildSlotCommands(backend: string, { index, to, weight, mustProve }: Sl
   const setWeight = `set server ${server} weight ${weight}`;
   if (weight === 0) return [...move, ...check, stop];
   if (mustProve !== true) return [...move, ...check, setWeight, ready];
-  // HAProxy 2.6 assumes that a re-enabled server is healthy. Keep its weight at 0 until it is marked down.
+  // HAProxy 2.6 assumes that a re-enabled server is healthy. To make the server wait for a health check, enable it with
+  // weight 0, mark it down, and only then set its weight.
   const markDown = [`set server ${server} weight 0`, ready, `set server ${server} health down`];
   return [...move, ...check, ...markDown, setWeight];
 }

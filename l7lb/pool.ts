@@ -46,7 +46,7 @@ export interface Frontend {
   readonly bindOptions?: Directive;
 }
 
-/** Requires `certificates`, `list` or both. */
+/** A frontend's TLS configuration. At least one of `certificates` and `list` must be set. */
 export interface FrontendTls {
   /** Absolute paths of PEM files: certificate, chain and key. */
   readonly certificates?: readonly string[];
@@ -54,7 +54,7 @@ export interface FrontendTls {
   readonly list?: string;
   /** Absolute path of the client CA file. Client certificates remain optional during the handshake. */
   readonly clientAuthorities?: string;
-  /** Changes whenever a certificate update requires a reload. */
+  /** A value that changes whenever a certificate update requires a reload. */
   readonly revision?: string;
 }
 
@@ -65,12 +65,15 @@ export interface Route {
   /** A path prefix, such as `/` or `/cart`. The longest match wins. */
   readonly path: string;
   readonly ignoreCase: boolean;
-  /** If this route's path is a prefix of a lower-weight route's path, this route wins despite the shorter match. */
+  /**
+   * The route's priority. If this route's path is a prefix of the path of a route with a lower weight, this route is
+   * selected even though its path is shorter.
+   */
   readonly weight: number;
   readonly backend: string;
 }
 
-/** All specified fields must match. Patterns are PCRE regular expressions. */
+/** A condition on a request. All specified fields must match. Patterns are PCRE regular expressions. */
 export interface Condition {
   readonly host?: string;
   readonly hostPattern?: string;

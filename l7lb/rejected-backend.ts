@@ -16,7 +16,7 @@ export function findRejectedBackend(output: string, text: string, pool: Pool): s
   return undefined;
 }
 
-/** Returns the pool without a backend and all references to it. */
+/** Returns a copy of the pool from which a backend and all references to that backend are removed. */
 export function withoutBackend(pool: Pool, backend: string): Pool {
   const usesBackend = (each: { readonly backend: string }): boolean => each.backend === backend;
   const frontends = pool.frontends.flatMap((frontend) => {

@@ -2,9 +2,12 @@ import type { Clock } from "../lib/clock.ts";
 
 /** The number of reloads allowed in a burst. */
 const BURST = 4;
-/** Time to earn one more reload. Reloads are limited because each can leave a draining worker behind. */
+/**
+ * The time to add one token to the bucket. Reloads are limited because each reload can leave an old worker running
+ * until its connections drain.
+ */
 const REFILL_MS = 5000;
-/** Minimum time between reloads, so that applications deployed together share one. */
+/** Minimum time between reloads, so that applications deployed together share one reload. */
 const GAP_MS = 300;
 
 /** A token bucket that limits the HAProxy reload rate. */

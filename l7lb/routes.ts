@@ -8,9 +8,9 @@ export type Maps = Readonly<Record<MapName, readonly (readonly [key: string, val
 export type RoutingState = Pick<Pool, "routes" | "applications" | "challenges">;
 
 /**
- * Builds the maps. HAProxy always selects the longest matching prefix, so routes covered by a higher-weight route are
- * omitted. If two routes are identical, the first wins. Application IDs with whitespace are omitted, because HAProxy
- * would parse them as a different ID.
+ * Builds the maps. HAProxy always selects the longest matching prefix, so a route is omitted if a route with a higher
+ * weight matches the same requests. If two routes are identical, the first route is used. Application IDs with
+ * whitespace are omitted, because HAProxy would parse them as a different ID.
  */
 export function buildMaps({ routes, applications, challenges = new Map() }: RoutingState): Maps {
   const byHost = Map.groupBy(routes, ({ host }) => host);
@@ -35,7 +35,7 @@ export function buildMaps({ routes, applications, challenges = new Map() }: Rout
 
 /**
  * HAProxy searches the case-insensitive map first. If a hostname has a path in that map, all its paths must go there.
- * Otherwise a short path could win over a longer one in the case-sensitive map.
+ * Otherwise a short path could win over a longer path in the case-sensitive map.
  */
 function normalizePathCase(routes: readonly Route[]): readonly Route[] {
   if (!routes.some(({ ignoreCase }) => ignoreCase)) return routes;

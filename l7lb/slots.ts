@@ -18,7 +18,7 @@ export function slotName(index: number): string {
 
 /**
  * Returns a backend's slot count. Allocates two slots per server, because a deployment starts new tasks before it stops
- * old ones. Keeps the current count if it is sufficient, because resizing requires a reload.
+ * the old tasks. Keeps the current count if it is sufficient, because resizing requires a reload.
  */
 export function computeSlotCount(servers: number, currentCount: number): number {
   return servers <= currentCount ? currentCount : Math.max(MIN_SLOTS, 2 * servers);
@@ -36,7 +36,7 @@ export interface SlotStep {
 }
 
 export interface SlotPlan {
-  /** Ordered so that new servers are enabled before old ones are disabled. */
+  /** Ordered so that new servers are enabled before old servers are disabled. */
   readonly steps: readonly SlotStep[];
   readonly after: readonly (Slot | undefined)[];
   /** The number of servers that did not get a slot. */

@@ -18,7 +18,7 @@ export interface L7Trace {
 /** The parsed URL to trace. */
 export interface L7TraceRequest {
   readonly isTls: boolean;
-  /** Lowercase. */
+  /** The hostname in lowercase. */
   readonly host: string;
   readonly port: number;
   readonly path: string;

@@ -22,7 +22,10 @@ const GRACE_MS = 2000;
 const FINISH_MS = 1500;
 const PATH = "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin";
 
-/** A container's JSON record. Written before the container is created, so an interrupted start can be cleaned up. */
+/**
+ * A container's JSON record. It is written before the container is created, so that an interrupted start can be cleaned
+ * up.
+ */
 export interface ContainerRecord {
   readonly version: 1;
   readonly name: string;
@@ -162,8 +165,8 @@ export function findProgram(command: readonly string[], layout: LabLayout): stri
 }
 
 /**
- * Stops a container, even a partially created one, and releases its resources. A container that has virtual IPs is
- * drained first, as it would be under Mesos.
+ * Stops a container, even if it is only partially created, and releases its resources. A container that has virtual IPs
+ * is drained first, as it would be under Mesos.
  */
 export async function stopContainer(context: LabContext, lab: Lab, name: string): Promise<void> {
   await withLabLock(context, lab.layout, async () => {

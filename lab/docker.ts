@@ -53,7 +53,7 @@ export function requireDocker(): void {
   const packages = [...new Set(missing.map(([, name]) => name))];
   throw new NetError("unavailable", {
     tried: "start a Docker engine on every host",
-    said: `missing: ${missing.map(([program]) => program).join(", ")}`,
+    said: `these programs are not installed: ${missing.map(([program]) => program).join(", ")}`,
     remedy: `apt-get install --no-install-recommends ${packages.join(" ")}`,
   });
 }

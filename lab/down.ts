@@ -39,7 +39,7 @@ export async function labDown(context: LabContext, name: string): Promise<LabCle
 
 async function terminateLabProcesses(namespaces: readonly string[], name: string): Promise<number> {
   const identities = new Set(namespaces.flatMap((path) => netnsIdentity(path) ?? []));
-  // An unmounted namespace file is a regular file and matches no process. Always exclude our own namespace.
+  // An unmounted namespace file is a regular file and matches no process. Always exclude this process's namespace.
   identities.delete(netnsIdentity("/proc/self/ns/net") ?? "");
   const found = listProcessesIn(identities).length;
   if (await terminateProcesses(() => listProcessesIn(identities), GRACE_MS)) return found;
@@ -61,8 +61,8 @@ function removeIfEmpty({ files }: LabContext, directory: string): void {
 }
 
 /**
- * Lists the mount points below a directory. They are field 5 of /proc/self/mountinfo, which escapes whitespace in octal
- * (proc(5)).
+ * Lists the mount points below a directory. The mount point is field 5 of /proc/self/mountinfo, a file that escapes
+ * whitespace in octal (proc(5)).
  */
 function listMountsBelow(dir: string): string[] {
   const lines = readFileSync("/proc/self/mountinfo", "utf8").split("\n");

@@ -1,7 +1,7 @@
 import { inNamespace, type Lab, type LabContext } from "./lab.ts";
 import type { NodeLayout } from "./layout.ts";
 
-/** Bounds the wait for a host that is stopped or partitioned. */
+/** The maximum wait for a drain. A host that is stopped or partitioned may never report that the drain has started. */
 const MAX_WAIT_MS = 30_000;
 const POLL_MS = 200;
 const MAX_OUTPUT_BYTES = 16 * 1024 * 1024;

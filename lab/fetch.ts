@@ -93,7 +93,7 @@ function isRefused(error: unknown): boolean {
   return error instanceof Error && "code" in error && error.code === "ECONNREFUSED";
 }
 
-/** `200  10485760 bytes  0.123 s  81.3 MB/s` */
+/** Formats a result as `200  10485760 bytes  0.123 s  81.3 MB/s`. */
 export function formatFetchResult({ status, bytes, milliseconds }: FetchResult): string {
   const seconds = milliseconds / 1000;
   return `${status}  ${bytes} bytes  ${seconds.toFixed(3)} s  ${(bytes / 1e6 / seconds).toFixed(1)} MB/s`;

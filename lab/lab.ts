@@ -32,7 +32,7 @@ export interface Lab {
   readonly nodes: readonly NodeLayout[];
 }
 
-/** Returns the sorted names of all labs, including partially created ones. */
+/** Returns the sorted names of all labs, including partially created labs. */
 export function listLabNames(root: string): string[] {
   try {
     return readdirSync(root).sort();
@@ -95,7 +95,7 @@ export async function inNamespace<T>(
     throw new NetError("not-found", {
       tried: `enter the network namespace ${path}`,
       said: "the namespace does not exist",
-      remedy: "take the lab down with `dcos-net lab down` and bring it up again",
+      remedy: "remove the lab with `dcos-net lab down`, then start it again",
     });
   }
   const inside = kernel.within(netns);

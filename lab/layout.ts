@@ -6,7 +6,7 @@ export interface LabLayout {
   readonly dir: string;
   /** The {@link LabRecord} as JSON. */
   readonly record: string;
-  /** Locked by any command that modifies the lab. */
+  /** The file that a command locks while it modifies the lab. */
   readonly lock: string;
   /** The nodes file that all agents of a static lab read. */
   readonly nodesFile: string;
@@ -39,7 +39,7 @@ export interface NodeLayout {
   readonly cniDir: string;
   readonly leases: string;
   readonly agentLog: string;
-  /** One line for each call of a CNI plugin. */
+  /** The CNI log, with one line for each plugin call. */
   readonly cniLog: string;
   /** Docker's working directory, if Docker is enabled. */
   readonly docker: string;

@@ -11,8 +11,10 @@ export interface PageServer {
 /**
  * Proxies a lab host's web UI to a loopback port on this machine. Allows only GET, because the agent cannot identify
  * the client. `enter` runs a function in the host's network namespace. Rejects if the agent does not respond.
- * Bun's single HTTP client thread stays in the namespace where it starts. The first request therefore runs in the
- * host's namespace, and this process must make no unrelated requests.
+ *
+ * Bun has a single HTTP client thread, which stays in the network namespace in which it starts. This function therefore
+ * makes the first request from the host's namespace. All later requests of this process also use that namespace, so the
+ * process must not make unrelated requests.
  */
 export async function serveLabPage(
   enter: <T>(action: () => T) => T,

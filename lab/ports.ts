@@ -15,7 +15,7 @@ export function parsePublish(text: string): PortMapping {
   const hostIP = address6 ?? address4;
   if (hostIP === undefined) return { hostPort, containerPort, protocol };
   if (tryParseIp(hostIP) === undefined)
-    throw invalidMappingError(text, `${JSON.stringify(hostIP)} isn't an IP address`);
+    throw invalidMappingError(text, `${JSON.stringify(hostIP)} is not an IP address`);
   return { hostPort, containerPort, protocol, hostIP };
 }
 

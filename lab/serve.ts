@@ -56,7 +56,7 @@ function streamBytes(count: number): Response {
   return new Response(body, { headers: { "content-type": "application/octet-stream" } });
 }
 
-/** Returns all local addresses except loopback and link-local ones. */
+/** Returns all local addresses except loopback and link-local addresses. */
 function ownAddresses(): string[] {
   return Object.values(networkInterfaces())
     .flatMap((addresses) => addresses ?? [])

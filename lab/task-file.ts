@@ -6,13 +6,15 @@ const FRAMEWORK = "lab";
 
 /** A container's task registration. */
 export interface LabTask {
-  /** Unique in the lab. */
+  /** The container name, which is unique in the lab. */
   readonly container: string;
   /** The task name. Containers with the same name are instances of one service. */
   readonly name: string;
   readonly addresses: readonly string[];
   readonly publish: readonly PortMapping[];
-  /** Labels in the form `<name or address>:<port>`. Each targets the same port number in the container. */
+  /**
+   * Virtual IP labels in the form `<name or address>:<port>`. Each label targets the same port number in the container.
+   */
   readonly vips: readonly string[];
   /** Task labels for the layer 7 load balancer. */
   readonly labels: Readonly<Record<string, string>>;

@@ -2,7 +2,7 @@ import { tryParsePrefix } from "../lib/address.ts";
 import { NetError } from "../lib/error.ts";
 import { DEFAULT_NETWORK } from "../overlay/leader/network.ts";
 
-/** Limits memory use. Each agent needs about 60 MB. */
+/** The maximum number of hosts. The limit bounds memory use, because each agent needs about 60 MB. */
 export const MAX_NODES = 64;
 
 /** An overlay definition in the nodes file format. */
@@ -86,7 +86,7 @@ export function parseOverlay(spec: string): LabOverlay {
       );
   }
   if (name === "" || (overlay.subnet ?? overlay.subnet6) === undefined) {
-    throw invalidOverlayError(spec, "a name and a subnet are needed");
+    throw invalidOverlayError(spec, "an overlay needs a name and at least one subnet");
   }
   return overlay;
 }
@@ -99,7 +99,7 @@ function invalidOverlayError(spec: string, reason: string): NetError {
   });
 }
 
-/** Returns the requested overlays or the default one. Omits IPv6 in an IPv4-only lab. */
+/** Returns the requested overlays, or the default overlay if the list is empty. Omits IPv6 in an IPv4-only lab. */
 export function selectOverlays(overlays: readonly LabOverlay[], ipv4Only: boolean): readonly LabOverlay[] {
   const wanted = overlays.length > 0 ? overlays : [DEFAULT_OVERLAY];
   return ipv4Only ? wanted.map(({ subnet6: _, prefix6: __, ...overlay }) => overlay) : wanted;

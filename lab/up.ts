@@ -88,7 +88,7 @@ export async function labUp(context: LabContext, options: LabUpOptions): Promise
       files.replace(layout.record, `${JSON.stringify(record, null, 2)}\n`);
     });
   } catch (error) {
-    out.note(`failed, taking lab ${options.name} down: ${messageOf(error)}`);
+    out.note(`removing lab ${options.name} because it failed to start: ${messageOf(error)}`);
     await labDown(context, options.name);
     throw error;
   }
@@ -246,7 +246,7 @@ async function waitForConvergence(
     signal.throwIfAborted();
     if (agent === undefined || !isAlive(agent)) throw agentFailure(paths, "the agent exited");
     if (performance.now() - start > MAX_STEP_MS) {
-      const limit = `not healthy within ${MAX_STEP_MS / 1000} s`;
+      const limit = `the agent did not become healthy within ${MAX_STEP_MS / 1000} s`;
       const [problem] = status === undefined ? [] : assessHealth(status, paths.runDir).news;
       if (problem === undefined) throw agentFailure(paths, limit);
       throw new NetError("unavailable", { tried: `start host ${paths.name}`, said: `${limit}: ${problem}` });

@@ -8,10 +8,10 @@ import { inNamespace, type LabContext } from "./lab.ts";
 import type { LabLayout } from "./layout.ts";
 import { MAX_STEP_MS } from "./limit.ts";
 
-/** Assigned to the underlay bridge, which all hosts can reach. */
+/** ZooKeeper's address. It is assigned to the underlay bridge, which all hosts can reach. */
 const ADDRESS = "10.77.0.254";
 const PORT = 2181;
-/** Installed by Debian's `zookeeper` package. */
+/** The JAR file that Debian's `zookeeper` package installs. */
 const JAR = "/usr/share/java/zookeeper.jar";
 const POLL_MS = 50;
 /** State of a listening socket in /proc/net/tcp (include/net/tcp_states.h). */
@@ -28,7 +28,11 @@ export function requireZooKeeper(): void {
   ];
   if (missing.length === 0) return;
   const remedy = `apt-get install --no-install-recommends ${missing.join(" ")}`;
-  throw new NetError("unavailable", { tried: "start ZooKeeper", said: `missing: ${missing.join(", ")}`, remedy });
+  throw new NetError("unavailable", {
+    tried: "start ZooKeeper",
+    said: `these packages are not installed: ${missing.join(", ")}`,
+    remedy,
+  });
 }
 
 /** Adds ZooKeeper's address to `bridge`, starts a detached server on the underlay and waits until it listens. */

@@ -5,12 +5,12 @@ import { u16 } from "../message.ts";
 import { encodeName } from "../name.ts";
 import { ANSWER, ANSWER_ENTRY, ENTRY_WORDS, KEY_TAIL_BYTES, LIFETIME_BITS } from "./layout.ts";
 
-/** Workers serve only UDP, so they cannot use larger responses. */
+/** Maximum size of a cached response body, in bytes. Workers serve only UDP, so they cannot send a larger body. */
 const MAX_BODY = 1232;
 
 /**
- * Builds the table key of a cached response from the name, type and flags. It cannot collide with a local name's key,
- * which ends at the root label.
+ * Builds the table key of a cached response from the name, type and flags. The type and flags follow the name, so this
+ * key never equals the key of a local name, which consists of the name alone.
  */
 export function encodeAnswerKey({ name, type, dnssecOk, checkingDisabled }: Question): Uint8Array | undefined {
   const bytes = encodeName(name);

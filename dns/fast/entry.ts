@@ -88,8 +88,9 @@ export class EntryBuilder {
   }
 
   /**
-   * Returns the offset of the encoded SOA record. Names of equal length in a zone share one record, unless its
-   * compression pointers refer to labels below the zone apex.
+   * Returns the offset of the encoded SOA record. The record's compression pointers refer to the query name, so they
+   * usually depend only on the length of that name. Names of equal length in a zone therefore share one record. The
+   * exception is a record that points to labels below the zone apex.
    */
   #internSoa(name: Name, keyBytes: number, zone: Zone): number | undefined {
     const child = truncateToZoneChild(name, zone.name);

@@ -9,7 +9,7 @@ export const CONTROL = {
   stop: 0,
   /** Slot array descriptor: `region << 5 | log2(slot count)`, with `region` in units of {@link REGION_WORDS}. */
   slots: 1,
-  /** Incremented whenever a block is retired. */
+  /** A counter that increases whenever a block is retired (unlinked from the table, but not yet safe to reuse). */
   epoch: 2,
   /** Number of queries waiting for the main thread to answer. */
   waiting: 3,
@@ -32,26 +32,36 @@ export const REGION_WORDS = 1024;
 /** First word of the arena. */
 export const ARENA = 4096;
 
-/** A slot has two words: the key hash, and either the entry offset or one of these markers. */
+/** A hash slot has two words. The first word is the key hash. The second is the entry offset, `EMPTY` or `REMOVED`. */
 export const EMPTY = 0;
 export const REMOVED = 1;
 
 /**
- * An entry starts with three words: the name length and flags, the A and AAAA record counts, and the offset of the SOA
- * record (a length word followed by its bytes). The name, A records and AAAA records follow. Records are in wire
- * format, with compression pointers to the question.
+ * The entry for a local name starts with three words:
+ * 1. The name length and the entry flags.
+ * 2. The numbers of A and AAAA records.
+ * 3. The offset of the SOA record, which is stored as a length word followed by the record's bytes.
+ *
+ * The name, the A records and the AAAA records follow. Records are in wire format, with compression pointers to the
+ * question.
  */
 export const ENTRY_WORDS = 3;
 /** Entry flag: the name also has other record types, which the main thread serves. */
 export const OTHER_TYPES = 0x10000;
 
 /**
- * Entry flag for a cached upstream response. The header words are the key length with this flag, the arrival time in
- * seconds, and the lifetime with the hit count. They are followed by the key (name, type, query flags), the {@link
- * ANSWER} fields, the TTL offsets and the body.
+ * Entry flag for a cached upstream response. Such an entry starts with three words:
+ * 1. The key length and this flag.
+ * 2. The time at which the response arrived, in seconds.
+ * 3. The lifetime and the hit count.
+ *
+ * The key (name, type and query flags), the {@link ANSWER} fields, the TTL offsets and the body follow.
  */
 export const ANSWER_ENTRY = 0x20000;
-/** Number of low bits that hold the lifetime in seconds. The high bits count hits. */
+/**
+ * Number of low bits that hold the lifetime, in seconds, in the third word of a cached response. The high bits count
+ * hits.
+ */
 export const LIFETIME_BITS = 17;
 export const MAX_HITS = 0x7fff;
 /** Size of the type and flags that follow the name in a cache key. */

@@ -29,7 +29,7 @@ export class QueryRing {
   readonly #words: Int32Array;
   readonly #bytes: Uint8Array;
 
-  /** Attaches to another thread's ring, or allocates a new one. */
+  /** Attaches to the ring in `memory`, which another thread created. By default, allocates a new ring. */
   constructor(memory = new SharedArrayBuffer((RING + RING_WORDS) * 4)) {
     this.memory = memory;
     this.#words = new Int32Array(memory);

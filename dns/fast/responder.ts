@@ -26,7 +26,8 @@ const LOWER = Uint8Array.from({ length: 256 }, (_, byte) => (byte >= 0x41 && byt
 
 /**
  * Serves A, AAAA, NODATA and cached responses from the shared table without allocating. The output is byte-identical to
- * the main thread's. Queries with extra records, EDNS options, unknown names or errors are left to the main thread.
+ * the main thread's response. The main thread handles malformed queries, unknown names, and queries with extra records
+ * or EDNS options.
  */
 export class Responder {
   readonly #words: Int32Array;
@@ -48,7 +49,8 @@ export class Responder {
   }
 
   /**
-   * Answers the query at offset `at`, writing at offset `out`. Returns the length, or 0 to defer to the main thread.
+   * Reads the query from `input` at offset `at` and writes the reply to `output` at offset `out`. Returns the length of
+   * the reply, or 0 if the main thread must answer.
    */
   respond(input: Uint8Array, at: number, length: number, output: Uint8Array, out: number): number {
     const hash = this.#readQuery(input, at, length);
@@ -86,8 +88,8 @@ export class Responder {
   }
 
   /**
-   * Selects `#count` records of `#size` bytes at `#from`. If `#count` is 0, the selection is the SOA record. Returns
-   * false to defer to the main thread.
+   * Selects the records for the reply by setting their offset (`#from`), number (`#count`) and size in bytes (`#size`).
+   * If `#count` is 0, the other two fields describe the SOA record. Returns false if the main thread must answer.
    */
   #chooseRecords(entry: number, type: number): boolean {
     const words = this.#words;
@@ -237,7 +239,7 @@ export class Responder {
     return true;
   }
 
-  /** Copies `answers` of the selected records, rotated by query ID. */
+  /** Rotates the selected records by the query ID and copies them to the reply. `answers` is the number to copy. */
   #copyRotated(answers: number, id: number, output: Uint8Array, to: number): void {
     const size = this.#size;
     const rotation = id % this.#count;

@@ -67,7 +67,7 @@ export class SharedTable implements AnswerTable {
     return this.#live;
   }
 
-  /** High-water mark of the arena. */
+  /** The number of bytes from the start of the table to the end of the last block ever allocated. */
   get bytesUsed(): number {
     return this.#end * 4;
   }
@@ -173,7 +173,10 @@ export class SharedTable implements AnswerTable {
     return true;
   }
 
-  /** Rehashes at 75% load to discard tombstones. Doubles the size if at least half of the slots are live. */
+  /**
+   * Rebuilds the slot array when 75% of the slots are in use, which discards the `REMOVED` markers. Doubles the size if
+   * at least half of the slots hold live entries.
+   */
   #growIfFull(): void {
     const { first, log2, mask } = this.#slots();
     if (this.#used * 4 < (mask + 1) * 3) return;

@@ -23,8 +23,8 @@ const BATCH = 64;
 /** Maximum query size. Legitimate queries are much shorter, and longer ones are dropped. */
 const SLOT_BYTES = 2048;
 /**
- * After a batch larger than this, the worker pauses briefly so that it can coalesce more replies. Clients with this
- * many queries in flight gain more from throughput than they lose in latency.
+ * After a batch larger than this, the worker pauses briefly so that more queries accumulate and their replies can be
+ * sent together. Clients with this many queries in flight gain more from throughput than they lose in latency.
  */
 const PAUSE_THRESHOLD = 16;
 const PAUSE_MICROSECONDS = 20;
@@ -38,7 +38,7 @@ self.onmessage = ({ data }: MessageEvent<WorkerStart>) => {
 
 /**
  * Serves queries on a dedicated thread with blocking reads. The loop must not allocate: the garbage collector counts
- * the shared table toward this thread's heap, so garbage would exceed the table size before a collection.
+ * the shared table toward this thread's heap, so it would not run until the garbage had grown larger than the table.
  */
 class QueryWorker {
   readonly #control: Int32Array;

@@ -32,7 +32,10 @@ export interface WorkersOptions {
   readonly onFailure: (message: string) => void;
 }
 
-/** The UDP worker threads. Each has its own socket per address, and the kernel distributes clients among them. */
+/**
+ * The UDP worker threads. Each thread has its own socket for each address, and the kernel distributes clients among the
+ * sockets.
+ */
 export class Workers {
   readonly #options: WorkersOptions;
   readonly #control: Int32Array;

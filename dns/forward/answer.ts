@@ -2,7 +2,7 @@ import { FLAG, RCODE, TYPE } from "../codes.ts";
 import { HEADER_BYTES, type Query, type WireRecord } from "../message.ts";
 import { type ExtendedError, encodeOpt } from "../reply.ts";
 
-/** Offsets of a record within a body. */
+/** The position of one record in `Answer.body`. */
 export interface AnswerRecord {
   /** Offset of the 4-byte TTL. */
   readonly ttlAt: number;
@@ -40,9 +40,9 @@ export interface LifetimeInput {
 }
 
 /**
- * Returns the cache lifetime in seconds: the lowest answer TTL, further limited by the SOA record for a negative
- * response (RFC 2308 section 5). Errors and negative responses without an SOA are not cacheable. TTLs of 2^31 or more
- * count as 0 (RFC 2181 section 8).
+ * Returns the cache lifetime in seconds: the lowest TTL in the answer section. For a negative response, the SOA record
+ * also limits the lifetime (RFC 2308 section 5). Errors and negative responses without an SOA are not cacheable. TTLs
+ * of 2^31 or more count as 0 (RFC 2181 section 8).
  */
 export function computeLifetime({ rcode, message, answers, authority }: LifetimeInput): number {
   if (rcode !== RCODE.NOERROR && rcode !== RCODE.NXDOMAIN) return 0;

@@ -6,10 +6,13 @@ const MAX_STALE_SECONDS = 86_400;
 /** Estimated overhead per entry for objects, keys and the shared table slot. */
 const ENTRY_BYTES = 700;
 const RECORD_BYTES = 64;
-/** An entry is prefetched if it has at least `uses` hits when the fraction `share` of its lifetime has passed. */
+/**
+ * An entry is prefetched (refreshed before it expires) when the fraction `share` of its lifetime has passed, provided
+ * that it has at least `uses` hits and a lifetime of at least `leastSeconds`.
+ */
 const PREFETCH = { share: 0.9, uses: 3, leastSeconds: 5 } as const;
 
-/** A mirror of fresh responses from which the workers answer. */
+/** The table from which the worker threads answer. It holds a copy of each unexpired response. */
 export interface AnswerTable {
   /** `cachedAtSeconds` is the monotonic time at which the response arrived. */
   putAnswer(question: Question, answer: Answer, cachedAtSeconds: number): void;

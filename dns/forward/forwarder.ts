@@ -41,7 +41,10 @@ const MAX_IN_FLIGHT = 1000;
 export interface ForwarderOptions {
   /** Upstreams by zone. The root zone (an empty name) is the default. */
   readonly zones: readonly ForwardZone[];
-  /** This server's endpoints, with wildcard addresses expanded. They are rejected as upstreams. */
+  /**
+   * This server's endpoints, with wildcard addresses expanded. An upstream that equals one of these endpoints is
+   * rejected.
+   */
   readonly own: readonly Endpoint[];
   /** Cache capacity. 0 disables the cache. */
   readonly cacheBytes: number;
@@ -67,14 +70,20 @@ export interface ZoneTimes {
 export interface ForwarderStatus {
   readonly zones: readonly { readonly zone: Name; readonly upstreams: readonly UpstreamStatus[] }[];
   readonly cache: CacheStatus;
-  /** Number of queries in flight. The name is part of the released format. */
+  /** Number of queries in flight. The field name is part of the released format. */
   readonly flights: number;
   readonly counters: Readonly<Record<ForwardCounter, number>>;
 }
 
 /**
- * `hits` counts cache hits on the main thread, `joined` counts queries merged with one in flight, `stale` counts stale
- * responses, and `failed` counts unresolved queries.
+ * The forwarder's counters:
+ * - `queries`: client queries that matched a forward zone.
+ * - `hits`: cache hits on the main thread.
+ * - `asked`: queries that were sent upstream.
+ * - `joined`: queries that were merged with an identical query in flight.
+ * - `prefetched`: attempts to refresh a cached response before it expired.
+ * - `stale`: expired responses that were served from the cache.
+ * - `failed`: queries that could not be resolved.
  */
 export type ForwardCounter = "queries" | "hits" | "asked" | "joined" | "prefetched" | "stale" | "failed";
 
@@ -82,7 +91,7 @@ export type ForwardCounter = "queries" | "hits" | "asked" | "joined" | "prefetch
 export interface ForwardExplanation {
   readonly zone: Name;
   readonly upstreams: readonly UpstreamStatus[];
-  /** The cached response, if any. The name is part of the released format. */
+  /** The cached response, if any. The field name is part of the released format. */
   readonly kept:
     | {
         readonly from: string;
@@ -95,7 +104,7 @@ export interface ForwardExplanation {
 
 /** Resolves external names through upstream resolvers. */
 export class Forwarder implements Forwarding {
-  /** Bounded by the number of configured zones. */
+  /** Response times by forward zone. The map has one entry for each zone that has been configured. */
   readonly #times = new Map<Name, ZoneTimes>();
   readonly #options: ForwarderOptions;
   readonly #deadlineMs: number;
@@ -219,21 +228,23 @@ export class Forwarder implements Forwarding {
   }
 
   /**
-   * Rejects looped probes, zone transfers, other meta types and queries without RD. ANY over UDP gets a truncated reply
-   * because the response would be large (RFC 8482).
+   * Returns the reply for a query that must not be forwarded, or undefined for any other query. Refuses this server's
+   * own probes (which indicate a forwarding loop), zone transfers, other meta types and queries without the RD flag. An
+   * ANY query over UDP gets a truncated reply, because the full response would be large (RFC 8482).
    */
   #checkForwardable({ name, type, flags }: Query, transport: Transport): Reply | undefined {
     if (this.#probes.detectLoop(name)) return buildRefusedReply(EXTENDED_ERROR.PROHIBITED, "forwarding loop detected");
     if (type === TYPE.OPT || (type >= 128 && type <= 254))
       return buildRefusedReply(EXTENDED_ERROR.NOT_SUPPORTED, "this query type is not forwarded");
-    if ((flags & FLAG.RD) === 0) return buildRefusedReply(EXTENDED_ERROR.NOT_AUTHORITATIVE, "recursion is not desired");
+    if ((flags & FLAG.RD) === 0)
+      return buildRefusedReply(EXTENDED_ERROR.NOT_AUTHORITATIVE, "the query does not request recursion");
     if (type === TYPE.ANY && transport === "udp") return { ...emptyReply(RCODE.NOERROR), truncated: true };
     return undefined;
   }
 
   /**
-   * Queries the upstreams unless a recent failure is cached. If a stale response is available, waits only briefly, or
-   * not at all if the previous attempt failed.
+   * Queries the upstreams unless a recent failure is cached. If an expired response is cached, returns undefined after
+   * a short wait so that the caller can serve that response. If the previous attempt also failed, the wait is skipped.
    */
   async #queryWithStaleFallback(
     question: Question,
@@ -317,8 +328,8 @@ export class Forwarder implements Forwarding {
   }
 
   /**
-   * Detects idle upstreams that have failed or started to hijack NXDOMAIN. Upstreams that are already down are probed
-   * separately, with backoff.
+   * Detects idle upstreams that have failed or have started to return addresses for names that do not exist. Upstreams
+   * that are already down are probed separately, with backoff.
    */
   #probeHealthy(): void {
     for (const upstream of this.#upstreams.values()) if (!upstream.isDown) this.#probes.probeNow(upstream);

@@ -6,7 +6,7 @@ const MIN_RETRY_MS = 250;
 
 export interface Candidate<T> {
   readonly upstream: T;
-  /** How long to wait for this upstream before also querying the next. */
+  /** How long to wait for this upstream before also querying the next upstream. */
   readonly hedgeDelayMs: number;
 }
 
@@ -52,7 +52,7 @@ export class Hedge<T> {
     return canRetry;
   }
 
-  /** Excludes a failed upstream from this query and makes the next one due immediately. */
+  /** Excludes a failed upstream from this query and lets the next upstream be queried immediately. */
   lost(upstream: T, now: number): void {
     this.#failed.add(upstream);
     this.#waitingFor.delete(upstream);

@@ -33,7 +33,7 @@ export interface SentQuestion {
   readonly message: Uint8Array;
 }
 
-/** Optional query features. Each is disabled if the upstream does not support it. */
+/** Optional query features. A feature is disabled if the upstream does not support it. */
 export interface QueryFeatures {
   readonly edns: boolean;
   readonly mixedCase: boolean;

@@ -11,7 +11,10 @@ export interface ForwardZone {
   readonly zone: Name;
   /** Upstreams in initial order of preference. If empty, queries for the zone are refused. */
   readonly upstreams: readonly Endpoint[];
-  /** The upstreams were inferred rather than configured, so it is not a problem if they never respond. */
+  /**
+   * True if the upstreams were inferred rather than configured. An inferred upstream that has never responded is not
+   * reported as a problem.
+   */
   readonly assumed?: boolean;
   /** Optional cap on the cache lifetime and on TTLs sent to clients, in seconds. */
   readonly maxTtlSeconds?: number;

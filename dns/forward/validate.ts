@@ -72,8 +72,9 @@ function compareQuestion(message: Uint8Array, question: Uint8Array): "same" | "c
 }
 
 /**
- * Requires complete class IN records with valid names. Drops the OPT record and all records after it, whose offsets
- * would otherwise shift.
+ * Parses the records of a response. Returns undefined unless every record is complete, has class IN and contains valid
+ * names. The result omits the OPT record. It also omits all later records, because removing the OPT record would shift
+ * their offsets.
  */
 function readAnswer(source: Uint8Array, start: number): Answer | undefined {
   const message = source.slice();
@@ -152,7 +153,10 @@ function hasValidData(message: Uint8Array, { type, dataAt, end }: WireRecord, re
   return offset + form.after === end;
 }
 
-/** Checks that a parsed name does not use any rewritten byte. A compression pointer can target any offset. */
+/**
+ * Checks that a parsed name includes no byte that is rewritten when the response is relayed. A compression pointer can
+ * target any offset, including such a byte.
+ */
 function survivesRewrite(message: Uint8Array, start: number, rewrittenBytes: Uint8Array): boolean {
   for (let offset = start; ; ) {
     const size = message[offset] ?? 0;

@@ -28,7 +28,10 @@ export interface ApiReply {
 /** Clients may use this URL to identify the service. */
 const MESOS_DNS_URL = "https://github.com/mesosphere/mesos-dns";
 
-/** Implements the Mesos-DNS HTTP API (its docs/http.md) without I/O. An unknown name returns one blank element. */
+/**
+ * Implements the Mesos-DNS HTTP API (its docs/http.md) without I/O. For an unknown name, the response is an array with
+ * one object whose fields are empty.
+ */
 export class MesosDnsApi {
   readonly #state: () => ApiState;
   /** Records by type and lowercase name. Rebuilt when the records change. */

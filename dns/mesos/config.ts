@@ -221,7 +221,8 @@ function validateConfig(config: MesosDnsConfig): string[] {
     if (!isValid) problems.push(problem);
   };
   check(Zk !== "" || (Masters ?? []).length > 0, "neither Zk nor Masters is given");
-  for (const master of Masters ?? []) check(parseHostPort(master) !== undefined, `${master} is not <host>:<port>`);
+  for (const master of Masters ?? [])
+    check(parseHostPort(master) !== undefined, `the entry ${master} in Masters is not <host>:<port>`);
   check(isUnique((Masters ?? []).map(normalizeMaster)), "Masters contains a duplicate");
   check(
     /^[A-Za-z0-9-]+(\.[A-Za-z0-9-]+)*$/.test(Domain) && parseName(Domain) !== undefined,

@@ -15,12 +15,12 @@ export interface RecordOptions {
   readonly labels: LabelMode;
   readonly sources: readonly IpSource[];
   readonly sourceRule: SourceRule;
-  /** Masters in order. The first is presumed to be the leader until the leader is known. */
+  /** Masters in order. The first master is treated as the leader until the actual leader is known. */
   readonly masters: readonly HostPort[];
   /** The name server's fully qualified name, with a trailing dot. */
   readonly server: string;
   readonly serverAddresses: readonly string[];
-  /** Returns a host's canonical addresses, or none if resolution failed. An IP address resolves to itself. */
+  /** Returns a host's canonical addresses, or an empty list if resolution failed. An IP address resolves to itself. */
   readonly resolve: (host: string) => readonly string[];
 }
 
@@ -91,7 +91,7 @@ class RecordCollector implements MesosRecords {
     this.#add({ name, rtype: "SRV", host: `${target}:${port}` });
   }
 
-  /** A record shared by several tasks is listed under the first. */
+  /** Calls `add` and lists the new records under the task. A shared record is listed only under the first task. */
   task(framework: string, { name, id }: StateTask, add: () => void): void {
     const before = this.records.length;
     add();
@@ -106,7 +106,10 @@ class RecordCollector implements MesosRecords {
   }
 }
 
-/** Numbers `masterN` in list order. An unlisted leader comes last. */
+/**
+ * Adds the records of the leader and the masters. The `masterN` names are numbered in the order of `masters`. If the
+ * leader is not in that list, it gets the last number.
+ */
 function addMasters(collector: RecordCollector, leader: HostPort, { domain, masters, resolve }: RecordOptions): void {
   const leaders = resolve(leader.host);
   collector.addresses(`leader.${domain}.`, leaders);
@@ -123,7 +126,10 @@ function addMasters(collector: RecordCollector, leader: HostPort, { domain, mast
   }
 }
 
-/** Publishes a discovery name both verbatim, for older clients, and as a sanitized label. */
+/**
+ * Adds a task's records. A name from the task's Mesos discovery info is published twice: unchanged, for older clients,
+ * and as a sanitized label.
+ */
 function addTask(
   collector: RecordCollector,
   framework: string,

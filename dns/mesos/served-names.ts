@@ -14,7 +14,10 @@ export class ServedNames {
     this.#config = config;
   }
 
-  /** Calls `onName` for each changed name, with no records if it was removed. Yields to the event loop periodically. */
+  /**
+   * Calls `onName` for each changed name. For a removed name, the record list is empty. Yields to the event loop
+   * periodically.
+   */
   async take(
     records: readonly MesosRecord[],
     onName: (name: Name, records: readonly DnsRecord[]) => void,

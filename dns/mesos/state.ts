@@ -20,7 +20,7 @@ export interface StateTask {
   /** Host ports allocated to the task. */
   readonly ports: readonly number[];
   readonly discovery: { readonly name: string; readonly ports: readonly StatePort[] } | undefined;
-  /** Addresses from the latest running status, by source. */
+  /** Addresses from the task's latest TASK_RUNNING status update, by IP source. */
   readonly addresses: Readonly<Record<Exclude<IpSource, "host">, readonly string[]>>;
 }
 

@@ -31,7 +31,7 @@ export class Words {
   }
 }
 
-/** Manually allocated blocks of words. They add no garbage collection work and are much smaller than objects. */
+/** Manually allocated blocks of words. The blocks add no garbage collection work and are much smaller than objects. */
 export class Arena extends Words {
   /** Head of the free list for each size class. */
   readonly #free = new Int32Array(SIZE_CLASSES);

@@ -1,8 +1,11 @@
 import { type Arena, NULL } from "./arena.ts";
 
 /**
- * Lists of arena addresses. A list is identified by the address of one word. That word holds {@link NULL} for an empty
- * list, the item for a single-item list, or the negated address of a block with the length and items.
+ * Lists of arena addresses. A list is identified by the address of one word. The content of that word depends on the
+ * length of the list:
+ * - No items: {@link NULL}.
+ * - One item: the item itself.
+ * - More items: the negated address of a block that holds the length and the items.
  */
 export class Lists {
   readonly #arena: Arena;
@@ -48,7 +51,7 @@ export class Lists {
     this.#resize(list, length - 1);
   }
 
-  /** Preserves the items that fit and returns the address of the first. */
+  /** Changes the length of a list, preserving the items that fit. Returns the address of the first item. */
   #resize(list: number, length: number): number {
     const arena = this.#arena;
     const head = length === 0 ? NULL : this.at(list, 0);

@@ -7,8 +7,8 @@ const DOT = 0x2e;
 const TEXT = Buffer.alloc(1024);
 
 /**
- * A reference-counted tree of labels that stores common suffixes once. A node is identified by the address of its
- * caller-defined fields, and exists while it or a descendant is referenced.
+ * A reference-counted tree of labels that stores common suffixes once. A node is identified by the arena address of its
+ * first caller-defined field. The node exists as long as it or a descendant is referenced.
  */
 export class NameTree {
   readonly #arena: Arena;

@@ -2,7 +2,7 @@ import { type Arena, NULL } from "./arena.ts";
 import { Lists } from "./lists.ts";
 import { TextIndex } from "./text-index.ts";
 
-/** Maps each origin to its records. */
+/** Maps each origin to its records. An origin is a string that identifies the source of the records, such as a task. */
 export class Origins {
   /** Each entry has one field, the record list. */
   readonly #index: TextIndex;
@@ -15,7 +15,7 @@ export class Origins {
     this.#lists = new Lists(arena);
   }
 
-  /** Replaces an origin's records and returns the previous ones. An empty list removes the origin. */
+  /** Replaces an origin's records and returns its previous records. An empty list removes the origin. */
   swap(origin: string, records: readonly number[]): readonly number[] {
     const bytes = Buffer.byteLength(origin);
     if (bytes > this.#text.length) this.#text = Buffer.alloc(bytes);

@@ -5,11 +5,14 @@ import { type DnsRecord, type RecordData, recordType, writeAddress } from "../re
 import type { Arena } from "./arena.ts";
 import type { NameTree } from "./name-tree.ts";
 
-/** Word offsets in a record. `counted` holds the type in its low byte and the reference count in the rest. */
+/** Word offsets in a record. `counted` holds the type in its low byte and the reference count in the remaining bits. */
 const FIELD = { owner: 0, ttl: 1, counted: 2, data: 3 } as const;
 const ONE_REFERENCE = 0x100;
 
-/** Data layout of a record type: `numbers` integers followed by `names` name tree nodes. */
+/**
+ * The data layout of a record type. The data consists of integers followed by name tree nodes. `numbers` and `names`
+ * are their counts.
+ */
 interface Layout {
   readonly type: RecordData["type"];
   readonly numbers: number;

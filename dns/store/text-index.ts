@@ -62,7 +62,7 @@ export class TextIndex {
     return this.#arena.get(entry + this.#fields + ENTRY_HEADER.scope);
   }
 
-  /** Length of an entry's text. */
+  /** Returns the length of an entry's text, in bytes. */
   bytesOf(entry: number): number {
     return this.#arena.get(entry + this.#fields + ENTRY_HEADER.bytes);
   }
@@ -86,7 +86,7 @@ export class TextIndex {
     const stride = this.#round;
     for (let first = 0; first < stride; first++) {
       const found: T[] = [];
-      // Include the buckets split from this one since iteration began.
+      // Include the buckets that have been split from bucket `first` since iteration began.
       for (let bucket = first; bucket < this.#round + this.#split; bucket += stride) {
         for (let entry = this.#buckets.get(bucket); entry !== NULL; entry = this.#next(entry)) found.push(read(entry));
       }

@@ -14,8 +14,8 @@ export class IpvsAddresses {
   /** Routes by formatted address. */
   readonly #routes = new Map<string, Route>();
   /**
-   * Addresses that had no service at the last `prepare`. They stay local until the next call, so that clients with open
-   * connections receive a reset.
+   * Addresses that had no service at the last `prepare`. These addresses stay local until the next `prepare`, so that
+   * clients with open connections receive a reset.
    */
   readonly #idle = new Set<string>();
   /**
@@ -29,8 +29,8 @@ export class IpvsAddresses {
   constructor(private readonly kernel: Kernel) {}
 
   /**
-   * Creates the device and missing routes, and removes routes that have been unused for two calls. Returns descriptions
-   * of the created objects.
+   * Creates the device and missing routes, and removes routes that were unused in both this call and the previous call.
+   * Returns descriptions of the created objects.
    */
   prepare(wanted: readonly Ip[]): string[] {
     const created = prepareVipDevice(this.kernel);

@@ -32,8 +32,8 @@ const FAMILY_KEYWORD = { 4: "ip", 6: "ip6" } as const;
 
 /** Priorities are relative to host port DNAT (-100), IPVS (-98 on output, 99 on input) and SNAT (100). */
 const CHAINS: readonly Chain[] = [
-  // An identity DNAT stops further NAT lookups. Virtual IPs are local addresses, so a host port with the same number
-  // would otherwise capture their traffic.
+  // Translating a virtual IP to itself (an identity DNAT) prevents later DNAT rules from matching. Virtual IPs are
+  // local addresses, so a host port with the same number would otherwise capture their traffic.
   { name: "prerouting", hook: "type nat hook prerouting priority -110 ;", rules: buildIdentityDnatRules() },
   { name: "output", hook: "type nat hook output priority -110 ;", rules: buildIdentityDnatRules() },
   // Replies must pass through this node, which restores the virtual IP as their source.
@@ -98,8 +98,8 @@ export function createIpvsFirewall(kernel: Kernel): IpvsFirewall {
 }
 
 /**
- * A no-op firewall for container namespaces. They forward no traffic, and their routes already select a source address
- * that backends can reach.
+ * A no-op firewall for container namespaces. These namespaces forward no traffic, and their routes already select a
+ * source address that backends can reach.
  */
 export const NO_FIREWALL: IpvsFirewall = {
   unavailableReason: undefined,
@@ -114,7 +114,7 @@ class Firewall implements IpvsFirewall {
   constructor(private readonly kernel: Kernel) {}
 
   prepare(addresses: readonly Ip[]): string[] {
-    // Every retry would make the kernel search for modules.
+    // Do not retry after nftables was found unavailable. Every retry would make the kernel search for modules.
     if (this.unavailableReason !== undefined) return [];
     try {
       return this.#prepare(addresses);

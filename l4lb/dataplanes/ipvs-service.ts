@@ -39,7 +39,7 @@ const DRIFTED = -1;
 
 /**
  * Maximum backends per hashing scheduler, set by its bucket count (CONFIG_IP_VS_SH_TAB_BITS,
- * CONFIG_IP_VS_MH_TAB_INDEX). Above the limit, `sh` ignores the extra backends and `mh` keeps its previous ones.
+ * CONFIG_IP_VS_MH_TAB_INDEX). Above the limit, `sh` ignores the extra backends and `mh` keeps its previous backends.
  */
 export const MAX_BACKENDS_BY_SCHEDULER: Partial<Record<Scheduler, number>> = { sh: 256, mh: 4093 };
 

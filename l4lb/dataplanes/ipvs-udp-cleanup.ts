@@ -15,7 +15,10 @@ export class IpvsUdpCleanup {
   readonly #removed = new Set<string>();
   readonly #families = new Set<Family>();
 
-  /** Call before applying `steps`. Records only backends with flows, to avoid needless conntrack scans. */
+  /**
+   * Create the instance before applying `steps`. It records only backends with flows, to avoid needless conntrack
+   * scans.
+   */
   constructor(
     private readonly kernel: Kernel,
     steps: readonly IpvsOperation[],

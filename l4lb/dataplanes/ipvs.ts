@@ -27,15 +27,15 @@ export interface IpvsOptions {
   /** The kernel release, as printed by `uname -r`. Some sysctls depend on it. */
   readonly release: string;
   /**
-   * Returns a number in [0, 1) to vary the backend order. IPVS breaks ties in favor of the last backend added, which
-   * would otherwise be the same on every node and for every service.
+   * Returns a number in [0, 1) to vary the backend order. IPVS breaks ties in favor of the last backend added, so a
+   * fixed order would favor the same backend on every node and for every service.
    */
   readonly random: () => number;
   /** The directory in which the `dcos-l4lb` CNI plugin registers containers that need a copy of the virtual IPs. */
   readonly namespaces?: { readonly files: Pick<Files, "list" | "read">; readonly directory: string };
 }
 
-/** Opens the IPVS data plane in the namespace of `kernel`, which the caller still owns. See README.md. */
+/** Opens the IPVS data plane in the namespace of `kernel`, which the caller must close. See README.md. */
 export function openIpvsDataplane(kernel: Kernel, options: IpvsOptions): Dataplane {
   const { namespaces } = options;
   const own = new IpvsDataplane(kernel, options, false);
@@ -73,7 +73,7 @@ class IpvsDataplane implements Dataplane {
     this.#addresses.load();
     const inherited = this.#adoptDcosServices();
     const own = this.#readManagedServices();
-    // The sysctls exist only once the module is loaded, which listing the services has just triggered.
+    // The sysctls exist only after the IPVS module is loaded. Listing the services above has loaded the module.
     const created = [...this.#applySysctls(), ...inherited];
     created.push(...this.#addresses.prepare(unique(own.map(({ key }) => key.ip))));
     created.push(...this.#firewall.prepare(this.#addresses.all()));
@@ -158,7 +158,10 @@ class IpvsDataplane implements Dataplane {
     return readService(key, state, this.kernel.ipvs.destinations(toIpvsKey(key)));
   }
 
-  /** Adopts services left by DC/OS, recognized by their routes, by adding the ownership mark. */
+  /**
+   * Adopts the services that DC/OS left in the kernel by adding the ownership mark. Their routes identify these
+   * services.
+   */
   #adoptDcosServices(): string[] {
     if (!this.#addresses.all().some((ip) => this.#addresses.isInherited(ip))) return [];
     const inherited = this.kernel.ipvs.services().flatMap((state) => {
@@ -182,7 +185,7 @@ class IpvsDataplane implements Dataplane {
     });
   }
 
-  /** Never deletes an unmanaged service. */
+  /** Returns the IPVS operations for one change. Never deletes an unmanaged service. */
   #planSteps(change: Change, own: ReadonlySet<string>): IpvsOperation[] {
     if (change.do === "put") {
       const { service } = change;
@@ -232,7 +235,10 @@ class IpvsDataplane implements Dataplane {
     }
   }
 
-  /** Makes new service addresses local. The services must exist first, or a host process could answer instead. */
+  /**
+   * Makes new service addresses local. Call this after creating the services. Otherwise, a host process could accept
+   * connections to the new address.
+   */
   #addLocalAddresses(pendingChanges: readonly PendingChange[]): void {
     const put = pendingChanges.filter(({ change, error }) => change.do === "put" && !isConflict(error));
     const added = unique(put.map(({ key }) => key.ip)).filter((ip) => !this.#addresses.has(ip));
@@ -295,7 +301,7 @@ function missingSchedulerError({ change, key }: PendingChange, cause: Error): Ne
   return new NetError("unsupported", {
     tried: `use scheduler ${wanted} for ${serviceName(key)}`,
     said: `the kernel has no such scheduler, so ${FALLBACK_SCHEDULER} is used`,
-    remedy: `load its module (modprobe ip_vs_${wanted === "rr" ? "wrr" : wanted})`,
+    remedy: `load the scheduler's kernel module (modprobe ip_vs_${wanted === "rr" ? "wrr" : wanted})`,
     errno: "ENOENT",
     cause,
   });

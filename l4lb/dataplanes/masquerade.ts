@@ -10,10 +10,11 @@ export interface MasqueradeRule {
 }
 
 /**
- * Postrouting NAT rules for load-balanced connections. They masquerade if the reply could bypass this node:
+ * Postrouting NAT rules for load-balanced connections. The rules masquerade a connection if its replies could bypass
+ * this node. By rule name, the cases are:
  * - `host`: a local process selected its source address before the backend was known.
  * - `link`, `turned`: the packet leaves through its input interface (hairpin), toward the client itself or a neighbor
- * on its bridge. nft cannot compare interfaces, so the rules add `iif . iif` to a set and look up `iif . oif`.
+ *   on its bridge. nft cannot compare interfaces, so the rules add `iif . iif` to a set and look up `iif . oif`.
  * - `bridged`: with net.bridge.bridge-nf-call-iptables, which Docker enables, a hairpin packet has no input interface.
  */
 export const MASQUERADE_RULES: readonly MasqueradeRule[] = [

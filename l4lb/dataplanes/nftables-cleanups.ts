@@ -44,7 +44,10 @@ export class PendingCleanups {
   }
 }
 
-/** Returns true if backends may have been removed, or if untranslated flows may predate the service. */
+/**
+ * Returns true if backends may have been removed, or if the service is new, in which case conntrack may hold
+ * untranslated flows to its address.
+ */
 function needsFlowCleanup({ before, after }: ServiceTransition): boolean {
   if (before === undefined || after === undefined) return true;
   let hasRemovedBackend = false;

@@ -6,8 +6,8 @@ import { L4LB_TABLE } from "./nftables-table.ts";
 import { keyOfFlow, keyOfService } from "./vip-flows.ts";
 
 /**
- * Reads backend counters. Totals come from set element counters, so a weight change resets them. Active connections
- * come from conntrack.
+ * Reads backend counters. Totals come from set element counters, so changing a backend's weight resets its total.
+ * Active connections come from conntrack.
  */
 export function readCounters(kernel: Kernel, services: readonly Service[]): ServiceCounters[] {
   const totals = new Map<string, number>();

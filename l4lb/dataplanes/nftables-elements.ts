@@ -19,16 +19,22 @@ const PROTOCOL_NAMES = { "06": "tcp", "11": "udp" } as const;
 const SCHEDULERS: ReadonlySet<string> = new Set<Scheduler>(["wlc", "rr", "sh", "mh"]);
 /** Hex digits per register. */
 const REGISTER_DIGITS = 8;
-/** Produces flat strings. Padding and concatenation produce ropes, which are slower to read than to build. */
+/**
+ * A scratch buffer for hex encoding. Strings built by padding and concatenation are stored in pieces (ropes), which are
+ * slow to read. Encoding from a buffer produces a contiguous string.
+ */
 const REGISTER = Buffer.alloc(REGISTER_DIGITS / 2);
 
-/** A service's backend selection: the map name and the backend (`encodeTarget`) in each slot. */
+/**
+ * The map from which a service selects backends. `set` is the name of the map. `targets` holds the backend in each
+ * slot, encoded by `encodeTarget`.
+ */
 export interface SlotMap {
   readonly set: string;
   readonly targets: readonly string[];
 }
 
-/** Builds the slot map of a small service. Returns undefined if no backend is active. */
+/** Builds the slot map of a service that is not large (see `isLarge`). Returns undefined if no backend is active. */
 export function buildSlotMap(service: Service): SlotMap | undefined {
   const slots = buildSlots(service);
   if (slots === undefined) return undefined;

@@ -10,8 +10,8 @@ import {
 } from "./nftables-elements.ts";
 import { isLarge, rearrangeSlots, slotCounts } from "./nftables-slots.ts";
 
-// Large services select backends from partly filled, power-of-two maps (see `buildLargeRules` in nftables-table.ts).
-// Their slot order depends on the history of changes.
+// A large service (see `isLarge`) selects backends from a partly filled map whose size is a power of two. See
+// `buildLargeRules` in nftables-table.ts. The order of the slots depends on the service's previous changes.
 
 /**
  * Assigns slots. A large service keeps as many previous slots as possible; a small service's slots are deterministic.
@@ -32,7 +32,10 @@ export function recoverSlots(service: Service, elements: readonly SetElement[]):
   return [...unmatchedCounts.values()].every((count) => count === 0) ? { service, lead } : undefined;
 }
 
-/** Closes gaps in the slot numbers, so that a map with gaps fails the caller's comparison. */
+/**
+ * Reads the slots of a large service and numbers them consecutively. If the kernel's map has gaps, the result therefore
+ * differs from that map, and the caller treats the service as damaged.
+ */
 function readLargeSlotMap(family: Family, elements: readonly SetElement[]): SlotMap {
   const found = elements.filter(({ set }) => set.startsWith("large")).map(({ element }) => element);
   const numbered = found.map(({ key, data = "" }) => ({ number: decodeSlotNumber(key), data }));
@@ -45,7 +48,7 @@ function formatLargeMapName(family: Family, slots: number): string {
   return `large${family}_${2 ** Math.ceil(Math.log2(slots))}`;
 }
 
-/** Returns the change in slot count for each backend, omitting unchanged ones. */
+/** Returns the change in slot count for each backend, omitting backends whose count is unchanged. */
 function slotCountDeltas(before: Service | undefined, after: Service): Map<string, number> {
   const counts = (service: Service | undefined) => slotCounts(service?.backends.map(({ weight }) => weight) ?? []);
   const [oldCounts, newCounts] = [counts(before), counts(after)];

@@ -8,10 +8,16 @@ export interface Slots {
   readonly backends: readonly number[];
 }
 
-/** Weights are exact up to this many slots, or `EXACT_FACTOR` slots per backend if that is more. */
+/**
+ * Weights are represented exactly if they need at most `EXACT_LIMIT` slots, or at most `EXACT_FACTOR` slots per active
+ * backend. Otherwise, they are approximated.
+ */
 const EXACT_LIMIT = 128;
 const EXACT_FACTOR = 4;
-/** Map sizes for approximated weights. The first size within the relative error `SHARE_ERROR` is used. */
+/**
+ * Map sizes for approximated weights. The smallest size that keeps each backend's relative error within `SHARE_ERROR`
+ * is used.
+ */
 const SIZES = [64, 128, 256, 512, 1024, 2048, 4096, 8192, 16_384, 32_768, 65_536, 131_072];
 const SHARE_ERROR = 0.02;
 /** Maglev table sizes, which must be prime, each with its minimum slots per backend. */
@@ -91,7 +97,7 @@ function sum(numbers: readonly number[]): number {
   return numbers.reduce((total, number) => total + number, 0);
 }
 
-/** Distributes `size` slots by the largest remainder method, with at least one per positive weight. */
+/** Distributes `size` slots by the largest remainder method, with at least one slot for each positive weight. */
 function apportion(weights: readonly number[], size: number): number[] {
   const total = sum(weights);
   const counts = weights.map((weight) => (weight === 0 ? 0 : Math.max(1, Math.floor((weight * size) / total))));

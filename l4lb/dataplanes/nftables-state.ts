@@ -39,8 +39,8 @@ export class NftablesState {
   readonly sets = new Set<string>();
 
   /**
-   * Returns all services. A damaged service, or one without its address or route, is returned with itself as the only
-   * backend. That state is never valid, so the next plan rewrites or removes the service.
+   * Returns all services. If a service is damaged or lacks its address or route, it is returned with itself as the only
+   * backend. That state is never valid, so the next reconciliation pass rewrites or removes the service.
    */
   services(): Service[] {
     const intactServices = [...this.intactServices].map(([serviceKey, service]) =>
@@ -152,10 +152,13 @@ function equalElements(expected: readonly SetElement[], setElements: readonly Se
   return expected.every((each) => found.has(toComparisonKey(each)));
 }
 
-/** Hex digits in an IPv6 service key. The longest IPv4 element key has 40. */
+/**
+ * Hex digits in an IPv6 service key. The longest IPv4 element key has 40 digits, so the length of a key reveals its
+ * address family.
+ */
 const IPV6_KEY_DIGITS = 48;
 
-/** Every element key starts with the service key. */
+/** Returns the service to which the elements belong. Every element key starts with the service key. */
 function identifyService([first]: readonly SetElement[]): ServiceKey | undefined {
   if (first === undefined) return undefined;
   const { key } = first.element;

@@ -11,7 +11,7 @@ export interface ServiceTransition {
   readonly key: ServiceKey;
   readonly before: Service | undefined;
   readonly after: Service | undefined;
-  /** The previous state was damaged, so its affinity is unknown. */
+  /** True if the service was incomplete or inconsistent in the kernel, so its previous affinity timeout is unknown. */
   readonly damaged: boolean;
 }
 
@@ -59,7 +59,10 @@ function activeTargets({ backends }: Service): ActiveTargets {
   return new Set(backends.filter(({ weight }) => weight > 0).map((backend) => encodeTarget(backend)));
 }
 
-/** Entries are keyed by client address and service key. They can expire at any time, so ENOENT is not an error. */
+/**
+ * Deletes the stale entries of one affinity map. Entries are keyed by client address and service key. An entry can
+ * expire at any time, so ENOENT is not an error.
+ */
 function pruneAffinityMap(kernel: Kernel, set: string, services: ReadonlyMap<string, ActiveTargets>): void {
   const stale = (kernel.nftables.rawElements("inet", L4LB_TABLE, set) ?? []).filter(({ key, data }) => {
     const remainingTargets = services.get(key.slice(addressDigits(set.startsWith("sticky6") ? 6 : 4)));

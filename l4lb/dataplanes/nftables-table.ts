@@ -127,9 +127,10 @@ function buildFamilyChains(family: Family, specs: readonly MapSpec[]): Chain[] {
 }
 
 /**
- * A large service fills more than half of its map, starting at slot 0. If a rule draws an empty slot, the next rule
- * draws again. The last rule draws from the lower half, which is always full. Each backend's share is accurate to one
- * part in 2^LARGE_DRAWS, and the rules do not depend on the backend count.
+ * A large service fills more than half of its map, starting at slot 0. Each rule selects a slot at random. If that slot
+ * is empty, the next rule selects again. The last rule selects from the lower half of the map, which is always full.
+ * Each backend's share of connections is accurate to one part in 2^LARGE_DRAWS, and the rules do not depend on the
+ * number of backends.
  */
 function buildLargeRules(family: Family, size: number): Rule[] {
   const draw = (name: string, below: number): Rule => ({
@@ -179,8 +180,9 @@ function buildAffinityUpdateRules(family: Family, seconds: number): Rule[] {
 }
 
 /**
- * The declared type of a slot number; both are 32 bits in the kernel. nft can reload its own listing only with
- * `integer`, but libnftables before 1.0.6 rejects that type in concatenated keys.
+ * The nft type with which slot numbers are declared. Both types are 32 bits wide in the kernel. `integer` is preferred,
+ * because nft can load the output of `nft list` only with that type. `mark` is the fallback for libnftables before
+ * 1.0.6, which rejects `integer` in concatenated keys.
  */
 export type SlotType = "integer" | "mark";
 
@@ -220,8 +222,9 @@ export function planTableRepair(
     ...missing.map(([object, name]) => `${object} ${name}`),
     ...outdated.map(({ name }) => `chain ${name}`),
   ];
-  // Some chains get separate transactions so that the kernel layer can encode them without libnftables. Version 1.0.6
-  // rejects rules that use an existing map with an integer key field, and aborts the process on IPv6 affinity rules.
+  // Some chains get separate transactions so that the kernel layer can encode them without libnftables. libnftables
+  // 1.0.6 rejects rules that use an existing map with an integer key field, and aborts the process on IPv6 affinity
+  // rules.
   const direct = outdated.filter(({ name }) => DIRECTLY_ENCODED.test(name));
   const others = outdated.filter(({ name }) => !DIRECTLY_ENCODED.test(name));
   const transactions = [[...base, ...others.flatMap(buildChainCommands)], ...direct.map(buildChainCommands)];

@@ -1,7 +1,10 @@
 import type { Nftables, NftWatch } from "../../kernel/nft/nftables.ts";
 import { L4LB_TABLE } from "./nftables-table.ts";
 
-/** Suspend the watch for transactions of this size or larger: the kernel sends a notification per element. */
+/**
+ * The watch is suspended during a transaction with at least this many elements, because the kernel sends one
+ * notification per element.
+ */
 const MIN_UNWATCHED_ELEMENTS = 1000;
 
 /** Detects changes that other programs make to the virtual IP table. Ignores other tables. */
@@ -13,7 +16,10 @@ export class TableWatcher {
 
   constructor(private readonly nftables: Nftables) {}
 
-  /** Returns a number that increases after every foreign change. It can also increase spuriously. */
+  /**
+   * Returns the epoch, a number that increases whenever another program changes the table. The epoch can also increase
+   * without such a change.
+   */
   epoch(): number {
     const isNew = this.#watch === undefined;
     this.#watch ??= this.nftables.watch("inet", L4LB_TABLE);
@@ -25,7 +31,8 @@ export class TableWatcher {
   }
 
   /**
-   * Runs one of the agent's own transactions. If it throws but was committed (the reply was lost), the epoch advances.
+   * Runs one of the agent's own transactions. If the kernel commits the transaction but its reply is lost, `action`
+   * throws and the epoch advances.
    */
   change(elements: number, action: () => void): void {
     this.epoch();

@@ -41,8 +41,8 @@ const TRANSACTION_ELEMENTS = 30_000;
  */
 const LINGER_MS = 60_000;
 /**
- * Stop bisecting after this many rejections. Each costs about 15 ms, because the kernel waits for all readers before it
- * rolls back.
+ * The search for rejected changes in a batch stops after this many rejections. Each rejection costs about 15 ms,
+ * because the kernel waits for all readers before it rolls back.
  */
 const MAX_REJECTIONS = 64;
 
@@ -54,7 +54,7 @@ const PROBE_MAP: MapSpec = { kind: "random", family: 4, number: 1 };
 
 /**
  * Opens the DNAT data plane. nftables selects a backend for a connection's first packet, and conntrack translates the
- * rest. Serves both local processes and forwarded traffic.
+ * later packets. Serves both local processes and forwarded traffic.
  */
 export function openNftablesDataplane(kernel: Kernel, clock: Pick<Clock, "monotonic">): Dataplane {
   return new NftablesDataplane(kernel, clock);
@@ -85,7 +85,7 @@ class NftablesDataplane implements Dataplane {
   #stateEpoch: number | undefined;
   /** The last epoch in which the table was intact. */
   #intactEpoch: number | undefined;
-  /** Unused addresses, oldest first, with the monotonic time at which each lost its last service. */
+  /** Unused addresses, oldest first, each with the monotonic time at which its last service was removed. */
   readonly #unused = new Map<string, { readonly ip: Ip; readonly since: number }>();
   /** Reports changes to the device and its routes. */
   #watch: Watch | undefined;
@@ -206,7 +206,7 @@ class NftablesDataplane implements Dataplane {
     return true;
   }
 
-  /** Returns the rejected changes and appends the successful ones to `done`. */
+  /** Returns the rejected changes and appends the successful steps to `done`. */
   #applyChanges(changes: readonly Change[], indexes: readonly number[], done: Step[]): RejectedChange[] {
     const state = this.#state ?? this.#readAll();
     const retryIndexes: number[] = [];
@@ -300,7 +300,10 @@ class NftablesDataplane implements Dataplane {
     return [...created];
   }
 
-  /** A foreign chain can drop or redirect traffic. Returns a description of each removed chain. */
+  /**
+   * Removes chains that another program added to the table, because they can drop or redirect traffic. Returns a
+   * description of each removed chain.
+   */
   #removeForeignChains(): string[] {
     const { nftables } = this.kernel;
     const names = findForeignChains(nftables.outline("inet", L4LB_TABLE));

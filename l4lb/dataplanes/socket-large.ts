@@ -37,8 +37,9 @@ interface Patch {
 }
 
 /**
- * Updates large services in place by moving the last slots into gaps. Requires random scheduling and equal weights, so
- * that no slot aliases another. Clients always get a backend from either the old or the new state.
+ * Updates large services in place by moving the last slots into the gaps that removed backends leave. This requires
+ * random selection and equal weights, so that no slot refers to another slot through its `alias`. During an update,
+ * clients always get a backend from either the old or the new state.
  */
 export class LargeServices {
   readonly #known = new Map<string, SlotLayout>();
@@ -51,13 +52,14 @@ export class LargeServices {
   }
 
   /**
-   * Returns undefined if the service needs a full write. Otherwise, reports whether a removed backend had connections.
+   * Applies a change in place. Returns undefined if the service must be rewritten completely instead. Otherwise,
+   * reports whether a removed backend had connections.
    */
   patch(maps: SocketMaps, change: Change): { readonly orphansConnections: boolean } | undefined {
     const name = serviceName(change.do === "put" ? change.service : change.key);
     const known = this.#known.get(name);
     this.#known.delete(name);
-    // A service that was found damaged has no `before`.
+    // If the service was found damaged in the kernel, the change has no `before`.
     if (known === undefined || change.do !== "put" || change.before === undefined) return undefined;
     const patch = planPatch(known, change.service);
     const totals = patch && readTotals(maps, patch);

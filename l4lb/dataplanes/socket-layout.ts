@@ -5,8 +5,8 @@ import type { Backend, Scheduler, ServiceKey, VipProtocol } from "../service.ts"
 
 /**
  * The version of the binary layout shared with the eBPF programs. Addresses and ports use network byte order; other
- * numbers are little-endian. Increment this on any layout change. Map names include it, so maps with another layout are
- * not adopted.
+ * numbers are little-endian. Increment the version whenever the layout changes. Map names include the version, so maps
+ * with another layout are not adopted.
  */
 const LAYOUT_VERSION = 2;
 
@@ -25,11 +25,11 @@ export const PAIR_BYTES = 2 * ENDPOINT_BYTES;
 export const PROTOCOL = { tcp: 6, udp: 17 } as const;
 
 /**
- * A `services` entry. Its backends are stored in `slots` under its version. An update writes the new version's slots
- * before this entry, so readers always see a consistent state.
+ * A `services` entry. The service's backends are stored in `slots`, keyed by the version in this entry. An update
+ * writes the new version's slots before this entry, so readers always see a consistent state.
  */
 export interface ServiceValue {
-  /** Unique across all services. */
+  /** Identifies the service's current set of slots. Versions are unique across all services. */
   readonly version: bigint;
   /** The number of active backends (weight above 0). They occupy the first slots. */
   readonly choices: number;
@@ -44,8 +44,8 @@ export const SERVICE_VALUE = { version: 0, choices: 8, backends: 12, scheduler: 
 export const VERSION_BYTES = 8;
 
 /**
- * Schedulers by ID. `wlc` and `rr` select at random; the rest hash the client. The last ID is `mh` without a table,
- * which behaves like `sh`.
+ * Schedulers by ID. `wlc` and `rr` select at random; the other schedulers hash the client's network namespace cookie.
+ * The last ID is `mh` without a Maglev table, which behaves like `sh`.
  */
 const SCHEDULERS: readonly Scheduler[] = ["wlc", "rr", "sh", "mh", "mh"];
 export const SCHEDULER_SH = 2;
@@ -86,10 +86,11 @@ export const CONNECTION_VALUE = { pair: 0, netns: PAIR_BYTES, bytes: PAIR_BYTES 
 export const CELL_VALUE = { cookie: 0, connection: 8, bytes: 8 + CONNECTION_VALUE.bytes } as const;
 
 /**
- * Cells are indexed by the low bits of the socket cookie. They are grouped into parts, and each part is one BPF array
- * element that can be read in one step. Cookies are sequential, so consecutive sockets use adjacent, cached memory.
- * For each cell, `held` has a 64-bit count of the sockets that map to the cell, including sockets stored in the
- * overflow map `crowded`. The socket that raises the count from zero owns the cell.
+ * The `connections` map stores each connected socket in a cell. Cells are indexed by the low bits of the socket cookie,
+ * a unique ID that the kernel assigns. The cells are grouped into parts, and each part is one BPF array element that
+ * can be read in one step. Cookies are sequential, so consecutive sockets use adjacent, cached memory. For each cell,
+ * `held` has a 64-bit count of the sockets that map to the cell, including sockets stored in the overflow map
+ * `crowded`. The socket that raises the count from zero owns the cell.
  */
 export const PART_BITS = 10;
 const PART_CELLS = 2 ** PART_BITS;
@@ -115,6 +116,7 @@ const MAX_LRU_ENTRIES = 32_768;
 export type MapName = keyof typeof MAPS;
 
 /**
+ * The BPF maps, listed as key → value:
  * - `state`: the next version (one element)
  * - `addresses`: address → number of services
  * - `services`: endpoint → service

@@ -12,8 +12,8 @@ export interface RecordStack {
 const SCRATCH = { held: 0, part: 8 } as const;
 
 /**
- * Records or replaces a socket's connection, using `crowded` if another socket occupies its cell. The cell's cookie is
- * cleared first and written last. Jumps to "allow" if the array lookup fails.
+ * Records or replaces a socket's connection, using the overflow map `crowded` if another socket occupies its cell (see
+ * `PART`). The cell's cookie is cleared first and written last. Jumps to "allow" if the array lookup fails.
  */
 export function recordConnection(writer: ProgramWriter, stack: RecordStack): void {
   const countPointer = stack.scratch + SCRATCH.held;

@@ -22,8 +22,9 @@ import { type MapDescriptors, ProgramWriter } from "./socket-program-writer.ts";
 export interface ProgramOptions {
   readonly maps: MapDescriptors;
   /**
-   * Targets Linux 5.18 or later. Otherwise, rejected calls fail with EPERM, and all connections are stored in `crowded`
-   * to avoid compare-and-swap (added in 5.12).
+   * If true, the program requires Linux 5.18 or later. If false, the program runs on older kernels, with two
+   * differences. Rejected calls fail with EPERM instead of ECONNREFUSED. All connections are stored in the overflow map
+   * `crowded`, which avoids the compare-and-swap instruction that Linux 5.12 added.
    */
   readonly isRecent: boolean;
 }
@@ -35,10 +36,10 @@ const CTX_PROTOCOL = 36;
 const PAIR = -48;
 const BACKEND = PAIR + ENDPOINT_BYTES;
 const NETNS = PAIR + CONNECTION_VALUE.netns;
-/** Key: the service with a cookie. */
+/** The key for `flows` and `affinities`: the service and a socket or namespace cookie. */
 const CLIENT_KEY = -80;
 const SAVED_ENDPOINT = -112;
-/** Key: the backend with the socket's cookie. */
+/** The key for `replies`: the backend and the socket cookie. */
 const REPLY = -144;
 const SLOT = -160;
 const COOKIE = -168;
@@ -64,12 +65,16 @@ export function assembleSocketProgram(hook: CgroupHook, options: ProgramOptions)
 }
 
 /**
- * connect and sendmsg: rewrites a virtual IP destination to a backend.
- * r7 points to the service, r8 holds the random number and later the counter's address, and r9 counts remaining
- * attempts.
- * The program records the connection, then rechecks the service version and retries if it changed. A scan after an
- * update therefore finds every client that used the old version. Other state is written after the loop, because the
- * verifier checks each iteration separately.
+ * Assembles the program for connect and sendmsg, which rewrites a virtual IP destination to a backend.
+ *
+ * The program uses these registers:
+ * - r7 points to the service.
+ * - r8 holds the random number, and later the address of the backend's counter.
+ * - r9 counts the remaining attempts.
+ *
+ * The program records the connection and then reads the service version again. If the version has changed, the program
+ * selects a backend again. A scan of the connections after an update therefore finds every client that used the old
+ * version. All other state is written after this loop, because the verifier checks each iteration separately.
  */
 function assembleSelectionProgram(writer: ProgramWriter, family: Family, call: "connect" | "sendmsg"): Uint8Array {
   loadDestination(writer, family);
@@ -223,7 +228,7 @@ function buildReplyKey(writer: ProgramWriter): void {
   writer.load(8, "r1", "r10", COOKIE).store(8, "r10", REPLY + COOKIE_KEY.cookie, "r1");
 }
 
-/** recvmsg: rewrites a reply's source from the backend to the virtual IP. */
+/** Assembles the program for recvmsg, which rewrites a reply's source from the backend to the virtual IP. */
 function assembleReplyProgram(writer: ProgramWriter, family: Family): Uint8Array {
   writer
     .move("r6", "r1")
@@ -235,7 +240,10 @@ function assembleReplyProgram(writer: ProgramWriter, family: Family): Uint8Array
   return writer.label("allow").finishWith(ALLOW).finish();
 }
 
-/** getpeername: reports the virtual IP, unless the socket has since connected to another peer. */
+/**
+ * Assembles the program for getpeername, which reports the virtual IP, unless the socket has since connected to another
+ * peer.
+ */
 function assemblePeerProgram(writer: ProgramWriter, family: Family): Uint8Array {
   writer.move("r6", "r1").endpoint(family, PAIR).socketCookie(COOKIE);
   findConnection(writer, RECORD);
@@ -248,7 +256,7 @@ function assemblePeerProgram(writer: ProgramWriter, family: Family): Uint8Array 
   return writer.label("allow").finishWith(ALLOW).finish();
 }
 
-/** release: deletes the connection record of a closed socket. */
+/** Assembles the program for socket release, which deletes the connection record of a closed socket. */
 function assembleReleaseProgram(writer: ProgramWriter): Uint8Array {
   writer.move("r6", "r1").socketCookie(COOKIE);
   deleteConnection(writer, RECORD);

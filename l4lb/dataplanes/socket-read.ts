@@ -28,7 +28,7 @@ interface BackendDumps {
   readonly members: MapDump;
 }
 
-/** Reads the services from the maps, omitting inconsistent ones. */
+/** Reads the services from the maps, omitting services whose entries are inconsistent. */
 export function readServices(maps: SocketMaps): Service[] {
   const serviceDump = new MapDump(maps.services);
   const slots = new MapDump(maps.slots);

@@ -29,7 +29,10 @@ const FALLBACK_CGROUP_MOUNT = "/run/dcos-net/cgroup2";
 export type SocketMaps = Readonly<Record<MapName, BpfMap>>;
 
 const MAP_NAMES = Object.keys(MAPS) as MapName[];
-/** In attachment order. Cleanup and reply translation must be active before any connection is redirected. */
+/**
+ * The hooks, in the order in which their programs are attached. Cleanup and reply translation must be active before any
+ * connection is redirected.
+ */
 const HOOKS: readonly CgroupHook[] = [
   "release",
   "recvmsg4",

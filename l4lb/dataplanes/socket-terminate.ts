@@ -16,8 +16,8 @@ interface OrphanedSocket extends Connection {
 export class ConnectionTerminator {
   /**
    * The service and backend pair of each handled socket, by cookie. A socket counts as handled if it was terminated or
-   * if two searches missed it (it is disconnected or inaccessible). Its BPF map entry stays until the socket closes,
-   * because a deletion from user space could race with reuse of the entry.
+   * if two searches did not find it, which means that it is disconnected or inaccessible. Its BPF map entry stays until
+   * the socket closes, because a deletion from user space could race with reuse of the entry.
    */
   #handled = new Map<bigint, string>();
   #missed: ReadonlySet<bigint> = new Set();
@@ -28,8 +28,8 @@ export class ConnectionTerminator {
   }
 
   /**
-   * Terminates orphaned connections of the services whose hex key passes `isAffected`. Throws kernel errors. Without
-   * CONFIG_INET_DIAG_DESTROY, connections stay open.
+   * Terminates the connections to removed backends, for each service whose hex key passes `isAffected`. Throws kernel
+   * errors. Without CONFIG_INET_DIAG_DESTROY, connections stay open.
    */
   end(maps: SocketMaps, isAffected: (service: string) => boolean): void {
     const orphaned = this.#findOrphaned(maps, isAffected);
@@ -42,7 +42,7 @@ export class ConnectionTerminator {
     this.#missed = missed;
   }
 
-  /** Returns the orphaned sockets that still need handling, and prunes outdated records of handled ones. */
+  /** Returns the orphaned sockets that still need handling, and removes outdated entries from `#handled`. */
   #findOrphaned(maps: SocketMaps, isAffected: (service: string) => boolean): OrphanedSocket[] {
     const membershipCache = new Map<string, boolean>();
     const isMember = (pair: string): boolean => {
@@ -64,7 +64,7 @@ export class ConnectionTerminator {
   }
 }
 
-/** Terminates the sockets in all namespaces and returns the cookies of those found. */
+/** Terminates the sockets in all namespaces and returns the cookies of the sockets that were found. */
 function terminateInAllNamespaces(sockets: readonly OrphanedSocket[]): bigint[] {
   const found: bigint[] = [];
   for (const netns of openAllNetns()) {

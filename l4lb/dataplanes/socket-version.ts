@@ -13,7 +13,10 @@ export function setNextVersion(state: BpfMap, version: bigint): void {
   state.set(KEY, new Uint8Array(BigUint64Array.of(version).buffer));
 }
 
-/** Reserves `count` versions and returns the first. Reserving them before use keeps versions unique after a crash. */
+/**
+ * Reserves `count` versions and returns the first version. Reserving versions before use keeps versions unique after a
+ * crash.
+ */
 export function reserveVersions(state: BpfMap, count: number): bigint {
   const first = nextVersion(state);
   setNextVersion(state, first + BigInt(count));

@@ -44,15 +44,15 @@ interface Step {
   readonly wanted: Service | undefined;
 }
 
-/** One result per change, and the indexes of the changes that may have orphaned connections. */
+/** One result per change, and the indexes of the changes that may have left connections to a removed backend. */
 export interface WriteResult {
   readonly outcome: (Error | undefined)[];
   readonly orphaning: readonly number[];
 }
 
 /**
- * Applies changes to the maps. Each service switches atomically: write the new backends, point the service at them,
- * then delete the old ones. Small changes to large services are made in place.
+ * Applies changes to the maps. Each service switches atomically. Its new backends are written first, then its entry is
+ * pointed at them, and finally its old backends are deleted. Small changes to large services are made in place.
  */
 export function writeChanges(maps: SocketMaps, changes: readonly Change[], large: LargeServices): WriteResult {
   const outcome = new Array<Error | undefined>(changes.length).fill(undefined);
@@ -120,7 +120,7 @@ function prepareStep(maps: SocketMaps, change: Change, index: number): Step {
   return { index, key, exists: value !== undefined, present, before, wanted };
 }
 
-/** Returns the indexes of the changes that may have orphaned connections. */
+/** Writes the steps. Returns the indexes of the changes that may have left connections to a removed backend. */
 function writeBatch(
   maps: SocketMaps,
   steps: readonly Step[],
@@ -157,8 +157,8 @@ function writeBatch(
 }
 
 /**
- * Writes a service's backends under a new version and carries their counters over. Existing members stay visible,
- * because the kernel inserts the new entry before it removes the old one.
+ * Writes a service's backends under a new version and carries their counters over. Existing entries in `members` stay
+ * visible while they are overwritten, because the kernel inserts the new entry before it removes the old one.
  */
 function writeBackends(
   writes: MapWrites,

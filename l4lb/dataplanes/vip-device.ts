@@ -9,8 +9,8 @@ const MAIN_TABLE = 254;
 const LOCAL_TABLE = 255;
 
 /**
- * Ensures that the device exists and is up, and returns the repairs. Without the dummy driver, uses an empty bridge,
- * which also discards packets. Reuses an existing link with the same name.
+ * Ensures that the device exists and is up, and returns descriptions of the repairs. If the kernel lacks the dummy
+ * driver, uses an empty bridge, which also discards packets. Reuses an existing link with the same name.
  */
 export function prepareVipDevice(kernel: Kernel): string[] {
   const repairs = ensureLink(kernel);
@@ -106,7 +106,10 @@ export function changeVipRoutes(
   });
 }
 
-/** Appends, so that an administrator's route to the same address is kept. Translation works with either route. */
+/**
+ * Appends the routes instead of replacing them, so that an administrator's route to the same address is kept.
+ * Translation works with either route.
+ */
 function appendRoutes(kernel: Kernel, addresses: readonly Ip[]): (Error | undefined)[] {
   const routes = addresses.map(buildRoute);
   const outcome = kernel.attempt(routes.map((route) => ({ do: "route.append", route })));

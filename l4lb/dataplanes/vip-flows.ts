@@ -20,8 +20,9 @@ export function deleteFlows(conntrack: Conntrack, services: readonly ServiceKey[
 }
 
 /**
- * Deletes, in the background, conntrack entries that point to a removed backend or predate their service. The flow's
- * next packet is then load balanced again: UDP moves to a current backend, and TCP gets a reset from the new backend.
+ * Deletes stale conntrack entries in the background. An entry is stale if it points to a removed backend or was created
+ * before its service. The flow's next packet is then load balanced again: UDP moves to a current backend, and TCP gets
+ * a reset from the new backend.
  */
 export class FlowCleanup {
   readonly #allowed: AllowedBackends = new Map();

@@ -2,7 +2,10 @@ import type { CertificateBody, IssuedCertificate } from "../../facts/fact.ts";
 
 /** An order older than this is considered abandoned. */
 const MAX_ORDER_MS = 600_000;
-/** Renew after this fraction of the lifetime, as Let's Encrypt recommends. The remainder leaves time for retries. */
+/**
+ * Renew after this fraction of the lifetime, as Let's Encrypt recommends. The rest of the lifetime leaves time for
+ * retries.
+ */
 const RENEWAL_FRACTION = 2 / 3;
 const FIRST_WAIT_MS = 300_000;
 const MAX_WAIT_MS = 86_400_000;
@@ -25,8 +28,9 @@ export type Step =
   | { readonly kind: "order" };
 
 /**
- * Decides without a coordinator: one load balancer orders the certificate, and the others fetch it from that node. If
- * several start an order concurrently, the node with the lowest ID proceeds.
+ * Returns this load balancer's next action for one certificate. There is no coordinator: one load balancer orders the
+ * certificate, and the other load balancers fetch it from that node. If several nodes start an order concurrently, the
+ * node with the lowest ID proceeds.
  */
 export function planNextStep(self: string, own: CertificateBody, others: readonly PeerState[], now: number): Step {
   const alive = others.filter(({ isAlive, body }) => isAlive && body.server === own.server);

@@ -8,7 +8,10 @@ const MAX_AUTHORIZATIONS = 10;
 const text = v.pipe(v.string(), v.nonEmpty(), v.maxLength(MAX_TEXT));
 const explanation = v.fallback(v.string(), "");
 
-/** A problem document (RFC 7807). A malformed one must not hide the failure that it accompanies. */
+/**
+ * A problem document (RFC 7807). A malformed document is ignored, so that a parse error does not hide the server's
+ * failure.
+ */
 const problem = v.fallback(v.optional(v.object({ detail: explanation, type: explanation })), undefined);
 export type Problem = v.InferOutput<typeof problem>;
 

@@ -11,7 +11,7 @@ const DEFAULT_PORTS = { HTTP: 80, HTTPS: 443 } as const;
 const CHECK = { intervalSeconds: 2, timeoutSeconds: 2, fall: 3 } as const;
 
 export interface CompileOptions {
-  /** The default for frontends that specify no certificate. */
+  /** The TLS configuration for frontends that specify no certificate. */
   readonly tls: FrontendTls;
   /** Resolves a certificate's file name to an absolute path. Returns undefined if it does not exist. */
   readonly certificate: (name: string) => string | undefined;

@@ -12,7 +12,10 @@ export interface DocumentDifference {
 /** Accepts any certificate name, so that the comparison is the same on every node. */
 const NODE_INDEPENDENT_OPTIONS: CompileOptions = { tls: { list: "certificates" }, certificate: (name) => name };
 
-/** Compares two versions of a pool definition, either of which may be absent. Throws a ShapeError if one is invalid. */
+/**
+ * Compares two versions of a pool definition, either of which may be absent. Throws a ShapeError if either version is
+ * invalid.
+ */
 export function diffDocuments(before: PoolDocument | undefined, after: PoolDocument | undefined): DocumentDifference {
   const [old, next] = [splitIntoParts(before), splitIntoParts(after)];
   return { live: listChanges(old.live, next.live), reload: listChanges(old.reload, next.reload) };

@@ -30,7 +30,7 @@ export interface FrontendDocument {
   readonly linkBackend?: { readonly defaultBackend?: string; readonly map?: readonly LinkDocument[] };
 }
 
-/** All specified conditions must match. */
+/** A rule that routes requests to a backend. All specified conditions must match. */
 export interface LinkDocument {
   readonly backend: string;
   readonly hostEq?: string;
@@ -96,7 +96,7 @@ export const poolName: Parser<string> = (value, at) => {
   throw new ShapeError(at, `${JSON.stringify(found)} is not a valid pool name: use lowercase letters, digits and '-'`);
 };
 
-/** Edge-LB also represents unset fields as null. */
+/** Makes a field optional. Treats null as absent, because Edge-LB also uses null for unset fields. */
 function optional<T>(parser: Parser<T>) {
   return maybe<T>((value, at) => (value === null ? (undefined as T) : parser(value, at)));
 }

@@ -10,7 +10,7 @@ import type { EndpointDocument, ServiceDocument } from "./document.ts";
 export interface Matcher {
   /** Set if the service is a static address or hostname instead of tasks. */
   readonly fixed?: { readonly address: string; readonly port: number; readonly weight: number };
-  /** Returns one server per selected port, or none if the task does not match. */
+  /** Returns one server per selected port, or an empty list if the task does not match. */
   readonly serversOf: (fact: TaskFact, isLocal: boolean) => Omit<Server, "weight">[];
   /** The weight of each server that is not draining. */
   readonly weight: number;

@@ -94,7 +94,7 @@ export class DocumentTable {
       ...[...tasks].sort(([a], [b]) => (a < b ? -1 : 1)).flatMap(([, servers]) => servers),
       ...this.#listStaticServers(services),
     ];
-    // If an active and a draining server share an endpoint, the active one wins.
+    // If an active and a draining server share an endpoint, the active server is used.
     const ordered = all.sort((a, b) => (a.weight > 0 ? 1 : 0) - (b.weight > 0 ? 1 : 0));
     return { ...backend, servers: [...new Map(ordered.map((server) => [endpointOf(server), server])).values()] };
   }

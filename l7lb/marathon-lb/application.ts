@@ -13,12 +13,15 @@ export interface Application {
 
 /** A Marathon application definition, without its tasks. */
 export interface Definition {
-  /** Indexed by port index. 0 means no service port. */
+  /**
+   * The service port for each of the application's ports, or 0 if a port has no service port. A service port is the
+   * port on which the load balancer accepts connections for the application.
+   */
   readonly servicePorts: readonly number[];
   readonly checks: readonly DefinedCheck[];
   readonly labels: Readonly<Record<string, string>>;
   readonly instances: number;
-  /** Unix time in milliseconds, or 0 if unknown. */
+  /** When the application was last scaled, as Unix time in milliseconds. 0 if unknown. */
   readonly scaledAt: number;
 }
 

@@ -6,7 +6,7 @@ export interface SharedPorts {
   /** The HTTP and HTTPS ports route by hostname. */
   readonly http: number;
   readonly https: number;
-  /** Routes by the `X-Marathon-App-Id` header. */
+  /** The port that routes by the `X-Marathon-App-Id` header. */
   readonly application: number;
   /** Other reserved ports, such as the statistics port. */
   readonly reservedPorts: readonly number[];
@@ -32,7 +32,7 @@ export interface Assembled {
 
 /**
  * Combines services into one pool. If two applications request the same service port, the first application gets the
- * port. Both remain reachable by hostname.
+ * port. Both applications remain reachable by hostname.
  */
 export function assemble(services: readonly Service[], shared: SharedPorts): Assembled {
   const conflicts: Conflict[] = [];

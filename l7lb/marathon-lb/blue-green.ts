@@ -8,7 +8,7 @@ export interface DeploymentColor<T> {
   readonly tasks: readonly T[];
 }
 
-/** The effective labels of a deployment, and the old tasks to drain because new tasks have replaced them. */
+/** The effective labels of a deployment, and the old tasks that must drain because new tasks have replaced them. */
 export interface Merged<T> {
   readonly labels: DeploymentColor<T>["labels"];
   readonly definition: Definition | undefined;

@@ -56,7 +56,7 @@ export class Marathon {
   readonly #stopController = new AbortController();
   #cache: DefinitionCache;
   #cacheJson = "";
-  /** Selects the URL to use. Advances after each failure. */
+  /** The index of the Marathon URL to use. It advances after each failure. */
   #urlIndex = 0;
   #problem: string | undefined;
   #readAt: number | undefined;
@@ -169,7 +169,10 @@ export class Marathon {
     }
   }
 
-  /** Each event only triggers a read. Its payload is ignored, because events can be late, duplicated or lost. */
+  /**
+   * Listens to Marathon's event stream. An event only triggers a new read of the applications. Its payload is ignored,
+   * because events can be late, duplicated or lost.
+   */
   async #listen(): Promise<void> {
     const { clock, random, onApps } = this.#options;
     const events = onApps ? [...EVENTS, ...TASK_EVENTS] : EVENTS;

@@ -51,7 +51,7 @@ export type Labels = Readonly<Record<string, string>>;
 /** Placeholder for a label value that does not fit in a task fact. */
 export const UNREADABLE = "\0";
 
-/** These labels reject empty values. Otherwise an unset template variable would disable access control. */
+/** An empty value is an error for these labels. Otherwise an unset template variable would disable access control. */
 const NEVER_EMPTY: ReadonlySet<string> = new Set(["ENABLED", "AUTH", "CLIENT_CERTIFICATE"]);
 
 /** Parses the labels for port `index`. Invalid labels are reported to `refuse` and treated as absent. */

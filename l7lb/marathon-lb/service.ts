@@ -10,9 +10,9 @@ import { findIgnoredTemplates, withTemplates } from "./templates.ts";
 const COOKIE = "mesosphere_server_id";
 const HSTS_SECONDS = 15_768_000;
 /**
- * New servers wait for their first health check only if the check interval is at most this long. With a longer
- * interval, waiting could keep a healthy server idle for a minute, so the server gets traffic immediately. If it is not
- * listening yet, HAProxy retries the request on another server.
+ * New servers wait for their first health check only if the check interval is at most this many seconds. If the
+ * interval is longer, a new server gets traffic immediately, because waiting could keep it idle for a minute. If that
+ * server is not listening yet, HAProxy retries the request on another server.
  */
 const MAX_INITIAL_CHECK_WAIT_S = 5;
 /** The default server weight. */
@@ -51,7 +51,7 @@ export interface Service {
   readonly application: Application;
   readonly index: number;
   readonly backend: Backend;
-  /** Absent if there is no service port. */
+  /** The frontend that listens on the service port. Absent if there is no service port. */
   readonly frontend?: Frontend;
   readonly routes: readonly Route[];
 }
@@ -274,8 +274,9 @@ function buildRoutes({ hosts, paths, ignoreCase, weight }: PortLabels, backend: 
 }
 
 /**
- * Uses marathon-lb's backend names, such as `shop_web_10101`, so that statistics stay familiar. Other frameworks and
- * ports without a service port use formats that cannot collide with these names.
+ * Uses marathon-lb's backend names, such as `shop_web_10101`, so that statistics stay familiar. Applications of other
+ * frameworks, and ports that have no service port, get names in other formats that cannot collide with marathon-lb's
+ * names.
  */
 function formatBackendName({ framework, id }: Application, index: number, port: number | undefined): string {
   const isMarathon = framework === "marathon" && /^[\w./-]*$/.test(id);

@@ -144,7 +144,7 @@ export class LabelTable {
       const after = this.#buildUnitServices(unit);
       if (!Bun.deepEquals(stripServers(unit), stripServers(after))) pool = true;
       for (const { backend } of unit.services) this.#backends.delete(backend.name);
-      // If two backends share a name, the first wins, as in `assemble`.
+      // If two backends share a name, the first backend is used, as in `assemble`.
       for (const { backend } of after.services.toReversed()) {
         backends.add(backend.name);
         this.#backends.set(backend.name, backend);
@@ -204,8 +204,9 @@ function resolveBalancedApplication({ body }: TaskFact): Application {
 }
 
 /**
- * Returns the most recently deployed label set. During a deployment, old and new tasks have different labels. Each set
- * is dated by its oldest task, because a task's timestamp may only reflect its last health change.
+ * Returns the most recently deployed label set. During a deployment, old and new tasks have different labels. The
+ * deployment time of a label set is the start time of its oldest task. The oldest task is used because a task's
+ * estimated start time may be only the time of its last health change.
  */
 function selectNewestLabels(facts: readonly TaskFact[]): Readonly<Record<string, string>> {
   const labelSets = new Map<string, { readonly labels: Readonly<Record<string, string>>; since: number }>();

@@ -14,7 +14,10 @@ const TEMPLATE = new RegExp(
   ].join("|")})$`,
 );
 
-/** The backend templates, keyed by the suffix after `HAPROXY_0_BACKEND_`, with the condition for using each. */
+/**
+ * The backend templates, keyed by the suffix after `HAPROXY_0_BACKEND_`, each with a function that returns true if the
+ * template applies to a backend.
+ */
 const BACKEND_TEMPLATES: Readonly<Record<string, (backend: Backend) => boolean>> = {
   HEAD: () => true,
   HTTP_OPTIONS: ({ mode }) => mode === "http",
@@ -81,7 +84,7 @@ function compileTemplate(name: string, text: string, backend: Backend): Directiv
       const [keyword = ""] = line.split(" ");
       if (!KEYWORDS.has(keyword))
         throw new BadValue(`uses the unsupported keyword ${quoteValue(keyword)}`, "remove that line");
-      // Slots have no static cookie values, so cookies must be dynamic.
+      // The generated server lines have no `cookie` values, so HAProxy must generate the values (`dynamic`).
       return trustRawLine(keyword === "cookie" ? `${line} dynamic` : line);
     });
 }

@@ -2,7 +2,7 @@ import { formatPrefix, tryParseIp, tryParsePrefix } from "../../lib/address.ts";
 import { type Directive, directive, joinDirectives, word } from "../directive.ts";
 import type { HttpOptions } from "../pool.ts";
 
-// Parsers for marathon-lb label values. Each returns the parsed value or throws a BadValue.
+// Parsers for marathon-lb label values. Each parser returns the parsed value or throws a BadValue.
 
 /** An invalid value, with a suggested fix. */
 export class BadValue extends Error {

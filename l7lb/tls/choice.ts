@@ -3,7 +3,10 @@ import type { FileProblem, Identity } from "./identities.ts";
 const DAY_MS = 86_400_000;
 /** Larger than any expiry time, so that priority outweighs expiry in `rank`. */
 const PRIORITY_STEP_MS = 1e15;
-/** Warn this long before expiry. Renewal starts earlier, so a certificate this close to expiry has failed to renew. */
+/**
+ * Warn this long before expiry, or for the last `WARN_SHARE` of the lifetime if that period is shorter. Renewal starts
+ * earlier, so a certificate this close to expiry has failed to renew.
+ */
 const WARN_MS = 14 * DAY_MS;
 const WARN_SHARE = 1 / 6;
 
@@ -19,8 +22,13 @@ export interface CertificateSelection {
 }
 
 /**
- * Selects one certificate per hostname and key algorithm, so that clients can negotiate the algorithm. Prefers
- * currently valid certificates, then operator-supplied over ACME certificates, then the latest expiry.
+ * Selects one certificate per hostname and key algorithm, so that clients can negotiate the algorithm. If several
+ * certificates match, prefers them in this order:
+ * 1. Operator-supplied certificates that are valid now and for more than another day.
+ * 2. Other certificates that are valid now, including ACME certificates.
+ * 3. Certificates that have expired or are not yet valid.
+ *
+ * Within each group, the certificate with the latest expiry is selected.
  */
 export function selectCertificates(identities: readonly Identity[], now: number): CertificateSelection {
   const best = new Map<string, Identity>();

@@ -64,7 +64,7 @@ export class ProcessCertificates {
     this.#applied = stored;
   }
 
-  /** Adds entries before removing old ones, so that every hostname always has a certificate. */
+  /** Adds new entries before removing old entries, so that every hostname always has a certificate. */
   async #syncCrtList(desired: readonly string[], loaded: ReadonlyMap<string, string>): Promise<void> {
     const { list } = this.#options.certificateStore;
     for (const line of desired) if (!loaded.has(line)) await this.#runCommand(`add ssl crt-list ${list} <<\n${line}\n`);
@@ -74,7 +74,7 @@ export class ProcessCertificates {
     }
   }
 
-  /** Logs a rejected certificate instead of throwing, so that the others are still updated. */
+  /** Logs a rejected certificate instead of throwing, so that the other certificates are still updated. */
   async #replace(path: string, text: string, known: Map<string, string>): Promise<void> {
     const { log } = this.#options;
     const file = path.slice(path.lastIndexOf("/") + 1);

@@ -70,17 +70,17 @@ export class CertificateStore {
     return `${this.#options.directory}/:fallback.pem`;
   }
 
-  /** The crt-list entries. The first is the default certificate. */
+  /** The crt-list entries. The first entry is the default certificate. */
   get lines(): readonly string[] {
     return this.#lines;
   }
 
-  /** Keyed by path. */
+  /** The stored certificates, keyed by path. */
   get stored(): ReadonlyMap<string, StoredCertificate> {
     return this.#stored;
   }
 
-  /** Changes whenever a certificate update requires a reload. */
+  /** A value that changes whenever a certificate update requires a reload. */
   get revision(): string {
     const oversized = [...this.#stored].filter(([path, { text }]) => isTooLong(path, text));
     const clients = this.#clientCas === "" ? [] : [Bun.hash(this.#clientCas).toString(16)];
@@ -141,7 +141,10 @@ export class CertificateStore {
     });
   }
 
-  /** Keeps the previous client CAs if the new ones are invalid. `pem` is any server certificate, for validation. */
+  /**
+   * Keeps the previous client CAs if the new CAs are invalid. `pem` is any server certificate with its key, which
+   * HAProxy needs in order to validate the CAs.
+   */
   async #updateClientCas(clients: FileContent, pem: string): Promise<FileProblem[]> {
     const path = `${this.#options.directory}/${CLIENT_CA_FILE}`;
     const before = this.#read(path) ?? "";

@@ -86,7 +86,7 @@ function isSignedBy(certificate: X509Certificate, issuer: X509Certificate | unde
   return issuer !== undefined && certificate.checkIssued(issuer) && certificate.verify(issuer.publicKey);
 }
 
-/** Returns the subject alternative names, or the common name for legacy certificates without them. */
+/** Returns the subject alternative names, or the common name if the certificate has no alternative names. */
 function readHostnames({ subjectAltName, subject }: X509Certificate): string[] {
   const alternative = [...(subjectAltName ?? "").matchAll(/(?:^|, )DNS:([^,]*)/g)].map(([, name = ""]) => name);
   const common = subjectAltName === undefined ? (/(?:^|\n)CN=(.*)/.exec(subject ?? "")?.[1] ?? "") : "";

@@ -75,7 +75,7 @@ describe("Mesos-DNS configuration parsing", () => {
 
   for (const [text, problem] of [
     ["{}", "neither Zk nor Masters"],
-    ['{"masters":["a:0"]}', "a:0 is not"],
+    ['{"masters":["a:0"]}', "the entry a:0 in Masters is not <host>:<port>"],
     ['{"masters":["10.0.0.1:1","10.0.0.1:1"]}', "Masters contains a duplicate"],
     ['{"masters":["a:1"],"refreshSeconds":0}', "RefreshSeconds has the invalid value 0"],
     ['{"masters":["a:1"],"IPSources":["x"]}', "IPSources contains the unknown source x"],

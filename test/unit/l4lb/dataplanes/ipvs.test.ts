@@ -148,7 +148,7 @@ describe("IPVS data plane on the fake kernel", () => {
     plane.prepare();
     const [error, other] = want(plane, { ...WEB, scheduler: "mh" }, { ...DNS, scheduler: "rr" });
     expect(error?.message).to.equal(
-      "cannot use scheduler mh for tcp 11.0.0.1:80: the kernel has no such scheduler, so wlc is used; load its module (modprobe ip_vs_mh)",
+      "cannot use scheduler mh for tcp 11.0.0.1:80: the kernel has no such scheduler, so wlc is used; load the scheduler's kernel module (modprobe ip_vs_mh)",
     );
     expect(other).to.equal(undefined);
     expect(sorted(plane.read())).to.deep.equal(sorted([WEB, { ...DNS, scheduler: "rr" }]));
