@@ -89,7 +89,9 @@ export class AgentDns {
   readonly #unsubscribe: () => void;
   /** Current errors by operation. */
   readonly #problems = new Map<string, string>();
-  readonly #clusterOf = memoLast((nodes: Snapshot["nodes"]) => deriveClusterAddresses({ nodes }, this.#namesOptions));
+  readonly #clusterAddresses = memoLast((nodes: Snapshot["nodes"]) =>
+    deriveClusterAddresses({ nodes }, this.#namesOptions),
+  );
   #hasReconciled = false;
   #hasMesosNames = false;
   #isAnswering = false;
@@ -305,7 +307,7 @@ export class AgentDns {
    */
   #buildForwardZones(): ForwardZone[] {
     const { upstreams, forwardZones } = this.#settings;
-    const { masters: all, node } = this.#clusterOf(this.#view.snapshot().nodes);
+    const { masters: all, node } = this.#clusterAddresses(this.#view.snapshot().nodes);
     const masters = this.#mesosZone === undefined ? all : all.filter((address) => !node.includes(address));
     const defaultUpstreams = upstreams ?? readOriginalServers(this.#settings);
     const mesos = masters

@@ -24,13 +24,13 @@ export class DnsReconciler {
    * listing instead of the commands that were sent.
    */
   #listing: string | undefined;
-  readonly #list: () => string | undefined;
+  readonly #readTableListing: () => string | undefined;
   #kind: DeviceKind | undefined;
   #mayHaveStaleDevices = true;
 
   constructor(options: DnsReconcilerOptions) {
     this.#options = options;
-    this.#list = createTableReader(options.kernel, NOTRACK_TABLE);
+    this.#readTableListing = createTableReader(options.kernel, NOTRACK_TABLE);
   }
 
   /** The kind of the DNS interface, or undefined if this reconciler did not create the interface. */
@@ -165,7 +165,7 @@ export class DnsReconciler {
 
   #readTable(): string | undefined {
     try {
-      return this.#list();
+      return this.#readTableListing();
     } catch {
       // Without nftables, the table cannot exist. If the table is needed, `#syncRules` reports the error.
       return undefined;

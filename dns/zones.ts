@@ -12,7 +12,7 @@ import { buildApexRecords, type Zone } from "./zone.ts";
  * Word offsets in a name node: the sorted record list, the number of names with records in its subtree, and the last
  * round in which the node changed. A round is the period between two calls to `settle`.
  */
-const NODE = { records: 0, inhabited: 1, touched: 2, words: 3 } as const;
+const NODE = { records: 0, namesWithRecords: 1, touched: 2, words: 3 } as const;
 /** If a name has at least this many records, they are cached in decoded form, because each query reads them all. */
 const MANY_RECORDS = 32;
 const MAX_DECODED = 20_000;
@@ -180,7 +180,7 @@ export class Zones implements ZoneLookup {
 
   exists(name: Name): boolean {
     const node = this.#tree.find(name);
-    return node !== NULL && this.#arena.get(node + NODE.inhabited) > 0;
+    return node !== NULL && this.#arena.get(node + NODE.namesWithRecords) > 0;
   }
 
   /** Memory used by names, records and origins. */
@@ -256,7 +256,8 @@ export class Zones implements ZoneLookup {
     if (this.#lists.length(node + NODE.records) > 0) return;
     count.names += change;
     const outside = this.#tree.parentOf(apex);
-    for (let at = node; at !== outside; at = this.#tree.parentOf(at)) this.#arena.add(at + NODE.inhabited, change);
+    for (let at = node; at !== outside; at = this.#tree.parentOf(at))
+      this.#arena.add(at + NODE.namesWithRecords, change);
   }
 
   #findApex(node: number): number {

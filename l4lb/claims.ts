@@ -29,7 +29,7 @@ export class Claims {
   /** Claims by name, at most one per node. */
   readonly #claims = new Map<string, readonly Claim[]>();
   /** The names with an eligible claim to each address. */
-  readonly #names = new Map<bigint, readonly string[]>();
+  readonly #namesByAddress = new Map<bigint, readonly string[]>();
   readonly #winners = new Map<string, ClaimedAddress>();
   readonly #dirty = new Set<string>();
 
@@ -72,16 +72,16 @@ export class Claims {
   }
 
   #removeClaimant(address: bigint, name: string): void {
-    const others = (this.#names.get(address) ?? []).filter((other) => other !== name);
-    if (others.length === 0) this.#names.delete(address);
-    else this.#names.set(address, others);
+    const others = (this.#namesByAddress.get(address) ?? []).filter((other) => other !== name);
+    if (others.length === 0) this.#namesByAddress.delete(address);
+    else this.#namesByAddress.set(address, others);
     // A competing claim may now win this address.
     for (const other of others) this.#dirty.add(other);
   }
 
   #addClaimant(address: bigint, name: string): void {
-    const names = this.#names.get(address) ?? [];
-    if (!names.includes(name)) this.#names.set(address, [...names, name]);
+    const names = this.#namesByAddress.get(address) ?? [];
+    if (!names.includes(name)) this.#namesByAddress.set(address, [...names, name]);
   }
 
   #eligibleClaims(name: string): readonly Claim[] {
@@ -95,7 +95,7 @@ export class Claims {
     const names = new Set(this.#dirty);
     for (const name of names) {
       for (const { address } of this.#eligibleClaims(name)) {
-        for (const other of this.#names.get(address) ?? []) names.add(other);
+        for (const other of this.#namesByAddress.get(address) ?? []) names.add(other);
       }
     }
     return names;

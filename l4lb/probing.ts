@@ -9,8 +9,8 @@ export class ProbingAllocator {
   readonly #pool: VipPool;
   /** Reference counts of reserved addresses. */
   readonly #reserved = new Map<bigint, number>();
-  readonly #names = new Map<bigint, string>();
-  readonly #addresses = new Map<string, bigint>();
+  readonly #nameByAddress = new Map<bigint, string>();
+  readonly #addressByName = new Map<string, bigint>();
   /** Names without an address because the pool is full. */
   readonly #waiting = new Set<string>();
   #changed = new Set<string>();
@@ -20,7 +20,7 @@ export class ProbingAllocator {
   }
 
   addressOf(name: string): bigint | undefined {
-    return this.#addresses.get(name);
+    return this.#addressByName.get(name);
   }
 
   /** Returns the names whose address has changed or been removed since the last call. */
@@ -31,12 +31,12 @@ export class ProbingAllocator {
   }
 
   add(name: string): void {
-    if (!this.#addresses.has(name) && !this.#waiting.has(name)) this.#insert(name);
+    if (!this.#addressByName.has(name) && !this.#waiting.has(name)) this.#insert(name);
   }
 
   remove(name: string): void {
     this.#waiting.delete(name);
-    const address = this.#addresses.get(name);
+    const address = this.#addressByName.get(name);
     if (address === undefined) return;
     this.#unassign(name, address);
     this.#handleFreedAddress(address);
@@ -46,7 +46,7 @@ export class ProbingAllocator {
     if (!this.#isInPool(address)) return;
     const referenceCount = this.#reserved.get(address) ?? 0;
     this.#reserved.set(address, referenceCount + 1);
-    const name = this.#names.get(address);
+    const name = this.#nameByAddress.get(address);
     if (referenceCount > 0 || name === undefined) return;
     this.#unassign(name, address);
     this.#insert(name);
@@ -66,7 +66,7 @@ export class ProbingAllocator {
     let pendingName = name;
     for (let address = this.#preferredAddress(pendingName); ; address = this.#next(address)) {
       if (this.#reserved.has(address)) continue;
-      const occupant = this.#names.get(address);
+      const occupant = this.#nameByAddress.get(address);
       if (occupant !== undefined && occupant < pendingName) continue;
       if (occupant !== undefined) this.#unassign(occupant, address);
       this.#assign(pendingName, address);
@@ -77,8 +77,8 @@ export class ProbingAllocator {
 
   /** If the pool is full, evicts the name that sorts last. Returns false if `name` itself would sort last. */
   #makeRoom(name: string): boolean {
-    if (this.#reserved.size + this.#names.size < Number(poolSize(this.#pool))) return true;
-    const last = [...this.#addresses].reduce((a, b) => (b[0] > a[0] ? b : a), ["", 0n]);
+    if (this.#reserved.size + this.#nameByAddress.size < Number(poolSize(this.#pool))) return true;
+    const last = [...this.#addressByName].reduce((a, b) => (b[0] > a[0] ? b : a), ["", 0n]);
     if (name > last[0]) return false;
     this.#unassign(...last);
     this.#waiting.add(last[0]);
@@ -101,7 +101,7 @@ export class ProbingAllocator {
   #repack(gap: bigint): void {
     const displaced: string[] = [];
     for (let address = this.#next(gap); address !== gap; address = this.#next(address)) {
-      const name = this.#names.get(address);
+      const name = this.#nameByAddress.get(address);
       if (name === undefined && !this.#reserved.has(address)) break;
       if (name === undefined) continue;
       this.#unassign(name, address);
@@ -111,14 +111,14 @@ export class ProbingAllocator {
   }
 
   #assign(name: string, address: bigint): void {
-    this.#names.set(address, name);
-    this.#addresses.set(name, address);
+    this.#nameByAddress.set(address, name);
+    this.#addressByName.set(name, address);
     this.#changed.add(name);
   }
 
   #unassign(name: string, address: bigint): void {
-    this.#names.delete(address);
-    this.#addresses.delete(name);
+    this.#nameByAddress.delete(address);
+    this.#addressByName.delete(name);
     this.#changed.add(name);
   }
 

@@ -56,7 +56,7 @@ export class VipTable {
   readonly #options: VipTableOptions;
   readonly #names: VipNames;
   readonly #drains: Drains;
-  readonly #drained = new DrainIndex();
+  readonly #drainRequests = new DrainIndex();
   readonly #localAddresses: readonly string[];
   /** Members, indexed by task and by virtual IP. */
   readonly #tasks = new Map<string, readonly Member[]>();
@@ -65,7 +65,7 @@ export class VipTable {
   readonly #labelProblems = new Map<string, { readonly fact: TaskFact; readonly problems: readonly string[] }>();
   readonly #vips = new Map<string, KnownVip>();
   /** Virtual IPs by name, in both families. */
-  readonly #byName = new Map<string, readonly string[]>();
+  readonly #vipIdsByName = new Map<string, readonly string[]>();
   readonly rows = new Rows();
   /** Virtual IPs whose rows need rebuilding. */
   readonly #dirty = new Set<string>();
@@ -85,7 +85,7 @@ export class VipTable {
     const none = { changed: [], removed: [] };
     const nodes = { ...none, added: entries(snapshot.nodes) };
     this.#names.change({ ...none, added: entries(snapshot.vips) }, nodes);
-    this.#drained.change({ ...none, added: entries(snapshot.drains) }, nodes);
+    this.#drainRequests.change({ ...none, added: entries(snapshot.drains) }, nodes);
     for (const [key, fact] of snapshot.lostTasks) this.#putTask(key, fact, true, fact.observedAt);
     for (const [key, fact] of snapshot.tasks) this.#putTask(key, fact, false, fact.observedAt);
     return this.#settle();
@@ -95,7 +95,7 @@ export class VipTable {
   change({ tasks, lostTasks, vips, drains, nodes }: ViewDelta): VipChanges {
     const now = this.#options.now();
     this.#names.change(vips, nodes);
-    const haveDrainsChanged = this.#drained.change(drains, nodes);
+    const haveDrainsChanged = this.#drainRequests.change(drains, nodes);
     const addedKeys = new Set([...tasks.added, ...lostTasks.added].map(({ key }) => key));
     for (const { key } of [...tasks.removed, ...lostTasks.removed]) if (!addedKeys.has(key)) this.#removeTask(key);
     for (const { key, value } of lostTasks.added) this.#putTask(key, value, true, now);
@@ -119,7 +119,7 @@ export class VipTable {
 
   /** Returns the IDs (`formatVip`) of the virtual IPs with this name. */
   vipsOf(name: string): readonly string[] {
-    return this.#byName.get(name) ?? [];
+    return this.#vipIdsByName.get(name) ?? [];
   }
 
   /** Returns the rows for a virtual IP ID, including rows that lost a conflict. */
@@ -206,7 +206,7 @@ export class VipTable {
     this.#vips.set(id, known);
     const { host } = vip;
     if (host.kind === "ip") this.#names.take(host.ip);
-    else this.#byName.set(host.name, [...this.vipsOf(host.name), id]);
+    else this.#vipIdsByName.set(host.name, [...this.vipsOf(host.name), id]);
     return known;
   }
 
@@ -214,8 +214,8 @@ export class VipTable {
     this.#vips.delete(id);
     if (host.kind === "ip") return;
     const others = this.vipsOf(host.name).filter((each) => each !== id);
-    if (others.length === 0) this.#byName.delete(host.name);
-    else this.#byName.set(host.name, others);
+    if (others.length === 0) this.#vipIdsByName.delete(host.name);
+    else this.#vipIdsByName.set(host.name, others);
   }
 
   #updateAllDrains(now: number): void {
@@ -235,7 +235,7 @@ export class VipTable {
 
   /** Updates a task's drain, which starts at `since` or at the operator's request, whichever is earlier. */
   #updateDrain(key: string, fact: TaskFact, since: number): Drain | undefined {
-    const requestedAt = this.#drained.since(key, fact);
+    const requestedAt = this.#drainRequests.since(key, fact);
     this.#drains.update(
       key,
       findDrainCause(fact, requestedAt),

@@ -81,18 +81,18 @@ export class Balancer {
   readonly #options: BalancerOptions;
   readonly #loop: Loop;
   /** The running configuration. Undefined until the reconciler has attached to HAProxy. */
-  #running: Config | undefined;
+  #runningConfig: Config | undefined;
   readonly #sections = new Set<string>();
   #slots = new Map<string, readonly (Slot | undefined)[]>();
   #maps: Partial<Record<MapName, string>> = {};
-  readonly #changed = new Set<string>();
+  readonly #changedBackends = new Set<string>();
   #isPoolNew = true;
   #pendingSince: number | undefined;
   #newestAt: number | undefined;
   #reloadTimer: Cancel | undefined;
   #nextDriftCheckAt = 0;
   readonly #reloadLimiter: ReloadLimiter;
-  #isSaved = true;
+  #areServersSaved = true;
   #onUpdate = (): void => {};
   #failure: string | undefined;
   #refusals: readonly Refusal[] = [];
@@ -139,7 +139,7 @@ export class Balancer {
 
   /** Schedules a reconciliation of the servers in `backends`, and of the whole pool if `isPoolNew` is true. */
   change(backends: Iterable<string>, isPoolNew: boolean): void {
-    for (const backend of backends) this.#changed.add(backend);
+    for (const backend of backends) this.#changedBackends.add(backend);
     this.#isPoolNew ||= isPoolNew;
     this.#pendingSince ??= this.#options.clock.monotonic();
     this.#newestAt = this.#options.clock.now();
@@ -151,14 +151,14 @@ export class Balancer {
   async stop(): Promise<void> {
     this.#reloadTimer?.();
     await this.#loop.stop();
-    if (!this.#isSaved) this.#saveServers();
+    if (!this.#areServersSaved) this.#saveServers();
   }
 
   async #reconcile(): Promise<void> {
     const { clock } = this.#options;
     const pendingSince = this.#pendingSince;
     this.#pendingSince = undefined;
-    if (this.#running === undefined) await this.#attachOrStart();
+    if (this.#runningConfig === undefined) await this.#attachOrStart();
     else if (clock.monotonic() >= this.#nextDriftCheckAt) await this.#detectDrift();
     if (this.#isPoolNew) await this.#syncPool();
     await this.#syncServers();
@@ -167,7 +167,7 @@ export class Balancer {
     if (pendingSince !== undefined) {
       this.metrics.lastDelayMs = clock.monotonic() - pendingSince;
       this.metrics.longestDelayMs = Math.max(this.metrics.longestDelayMs, this.metrics.lastDelayMs);
-    } else if (!this.#isSaved) this.#saveServers();
+    } else if (!this.#areServersSaved) this.#saveServers();
     this.#options.onChange();
   }
 
@@ -178,7 +178,7 @@ export class Balancer {
       this.#options.log.error("balancer not as it should be", { pool: this.#options.name, problem: failure });
     }
     this.#failure = failure;
-    this.#running = undefined;
+    this.#runningConfig = undefined;
     this.#options.onChange();
   }
 
@@ -193,7 +193,7 @@ export class Balancer {
     // If the running configuration no longer matches the file, force a reload.
     this.#setRunning(found?.structure === structure ? found : { structure, sections: [] });
     this.#slots = await control.slots();
-    for (const backend of this.#slots.keys()) this.#changed.add(backend);
+    for (const backend of this.#slots.keys()) this.#changedBackends.add(backend);
     this.#maps = {};
     this.#scheduleDriftCheck(0);
     log.info("balancer met", { pool: name, backends: this.#slots.size });
@@ -211,7 +211,7 @@ export class Balancer {
 
   #setRunning(config: Config): void {
     this.#options.runtimeSync?.reset();
-    this.#running = config;
+    this.#runningConfig = config;
     this.#sections.clear();
     for (const section of config.sections) this.#sections.add(section);
   }
@@ -220,14 +220,14 @@ export class Balancer {
   async #detectDrift(): Promise<void> {
     const { control, clock, log, name } = this.#options;
     const startedAt = clock.monotonic();
-    if ((await control.structure()) !== this.#running?.structure) return this.#attachOrStart();
+    if ((await control.structure()) !== this.#runningConfig?.structure) return this.#attachOrStart();
     const found = await control.slots();
     const differing = [...found].filter(([backend, slots]) => {
       return JSON.stringify(normalizeSlots(slots)) !== JSON.stringify(normalizeSlots(this.#slots.get(backend) ?? []));
     });
     for (const [backend, slots] of differing) {
       this.#slots.set(backend, slots);
-      this.#changed.add(backend);
+      this.#changedBackends.add(backend);
     }
     this.metrics.repairs += differing.length;
     if (differing.length > 0) log.warn("foreign change of a balancer", { pool: name, backends: differing.length });
@@ -289,16 +289,16 @@ export class Balancer {
 
   async #syncServers(): Promise<void> {
     const { source, control } = this.#options;
-    for (const name of this.#changed) {
+    for (const name of this.#changedBackends) {
       // Remove the backend from the set first, so that a change during the update is not lost.
-      this.#changed.delete(name);
+      this.#changedBackends.delete(name);
       const slots = this.#slots.get(name);
       const { steps, left } = planSlots(slots ?? [], source.backend(name)?.servers ?? []);
       if (left > 0) this.#isPoolNew = true;
       if (slots !== undefined && steps.length > 0) {
         this.#slots.set(name, await control.change(name, steps));
         this.metrics.changes += steps.length;
-        this.#isSaved = false;
+        this.#areServersSaved = false;
       }
     }
     if (this.#isPoolNew && this.#reloadTimer === undefined) this.#loop.request();
@@ -310,7 +310,7 @@ export class Balancer {
     const startedAt = clock.monotonic();
     const before = files.read(environment.config);
     const config = await this.#writeConfig();
-    if (config.structure === this.#running?.structure) return;
+    if (config.structure === this.#runningConfig?.structure) return;
     this.#reloadLimiter.take();
     this.metrics.reloads += 1;
     try {
@@ -407,7 +407,7 @@ export class Balancer {
     while (!isDone) {
       const update = Promise.withResolvers<void>();
       this.#onUpdate = update.resolve;
-      if (this.#running !== undefined && this.#running.sections.length > 0) await this.#syncServers();
+      if (this.#runningConfig !== undefined && this.#runningConfig.sections.length > 0) await this.#syncServers();
       await Promise.race([done, update.promise]);
     }
     this.#onUpdate = () => {};
@@ -432,17 +432,17 @@ export class Balancer {
     }
     this.#slots = await control.slots();
     this.#setRunning(config);
-    for (const backend of this.#slots.keys()) this.#changed.add(backend);
+    for (const backend of this.#slots.keys()) this.#changedBackends.add(backend);
     this.#scheduleDriftCheck(0);
-    this.#isSaved = true;
+    this.#areServersSaved = true;
   }
 
   /** Writes the current servers to haproxy.cfg, so that HAProxy can restart correctly without the agent. */
   #saveServers(): void {
-    if (this.#running === undefined || this.#running.sections.length === 0) return;
+    if (this.#runningConfig === undefined || this.#runningConfig.sections.length === 0) return;
     const { files, environment } = this.#options;
-    files.replace(environment.config, renderConfigFile(this.#running, this.#slots), 0o600);
-    this.#isSaved = true;
+    files.replace(environment.config, renderConfigFile(this.#runningConfig, this.#slots), 0o600);
+    this.#areServersSaved = true;
   }
 }
 

@@ -15,7 +15,7 @@ export class ReloadLimiter {
   readonly #clock: Clock;
   #tokens = BURST;
   #refilledAt: number;
-  #lastAt = Number.NEGATIVE_INFINITY;
+  #lastReloadAt = Number.NEGATIVE_INFINITY;
 
   constructor(clock: Clock) {
     this.#clock = clock;
@@ -29,12 +29,12 @@ export class ReloadLimiter {
     this.#tokens = Math.min(BURST, this.#tokens + gained);
     this.#refilledAt = this.#tokens === BURST ? now : this.#refilledAt + gained * REFILL_MS;
     const refill = this.#tokens > 0 ? 0 : this.#refilledAt + REFILL_MS - now;
-    return Math.max(0, refill, this.#lastAt + GAP_MS - now);
+    return Math.max(0, refill, this.#lastReloadAt + GAP_MS - now);
   }
 
   /** Records a reload. */
   take(): void {
     this.#tokens -= 1;
-    this.#lastAt = this.#clock.monotonic();
+    this.#lastReloadAt = this.#clock.monotonic();
   }
 }

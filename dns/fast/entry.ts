@@ -63,11 +63,11 @@ export class EntryBuilder {
   readonly #key = new Uint8Array(256);
   /** Offsets of encoded SOA records, by zone and query name length. */
   readonly #soas = new WeakMap<Zone, Map<number, number>>();
-  readonly #share: (soa: Uint8Array) => number | undefined;
+  readonly #storeSoa: (soa: Uint8Array) => number | undefined;
 
   /** `share` stores an SOA record in the table and returns its offset, or undefined if the table is full. */
   constructor(share: (soa: Uint8Array) => number | undefined) {
-    this.#share = share;
+    this.#storeSoa = share;
   }
 
   /** Encodes a name into a reused buffer. `keyBytes` is 0 if the name is invalid. */
@@ -96,7 +96,7 @@ export class EntryBuilder {
     const child = truncateToZoneChild(name, zone.name);
     const { mname, rname } = zone.soa;
     if (child === undefined || isUnder(mname, child) || isUnder(rname, child))
-      return this.#share(encodeSoa(name, zone));
+      return this.#storeSoa(encodeSoa(name, zone));
     let byLength = this.#soas.get(zone);
     if (byLength === undefined) {
       byLength = new Map();
@@ -104,7 +104,7 @@ export class EntryBuilder {
     }
     const cachedOffset = byLength.get(keyBytes);
     if (cachedOffset !== undefined) return cachedOffset;
-    const soaOffset = this.#share(encodeSoa(name, zone));
+    const soaOffset = this.#storeSoa(encodeSoa(name, zone));
     if (soaOffset !== undefined) byLength.set(keyBytes, soaOffset);
     return soaOffset;
   }

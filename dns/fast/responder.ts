@@ -33,19 +33,19 @@ export class Responder {
   readonly #words: Int32Array;
   readonly #bytes: Uint8Array;
   readonly #name = new Uint8Array(256 + KEY_TAIL_BYTES);
-  readonly #recursion: number;
+  readonly #recursionFlag: number;
   #nameEnd = 0;
   #nameLength = 0;
-  #optSize = 0;
+  #ednsUdpSize = 0;
   #dnssecOk = 0;
-  #from = 0;
-  #count = 0;
-  #size = 0;
+  #recordsOffset = 0;
+  #recordCount = 0;
+  #recordBytes = 0;
 
   constructor(memory: SharedArrayBuffer, recursion: boolean) {
     this.#words = new Int32Array(memory);
     this.#bytes = new Uint8Array(memory);
-    this.#recursion = recursion ? FLAG.RA : 0;
+    this.#recursionFlag = recursion ? FLAG.RA : 0;
   }
 
   /**
@@ -57,25 +57,29 @@ export class Responder {
     const end = this.#nameEnd;
     if (end === 0) return 0;
     const entry = this.#find(hash, this.#nameLength);
-    if (entry === 0) return this.#recursion === 0 ? 0 : this.#respondFromCache(hash, input, at, output, out);
+    if (entry === 0) return this.#recursionFlag === 0 ? 0 : this.#respondFromCache(hash, input, at, output, out);
     if (!this.#chooseRecords(entry, u16(input, end))) return 0;
     const question = end + 4 - at;
     const base = out + question;
     const limit = this.#maxReplyBytes();
-    const answers = Math.min(this.#count, Math.floor((limit - question) / this.#size));
-    if (this.#count === 0 && this.#size > limit - question) return 0;
+    const answers = Math.min(this.#recordCount, Math.floor((limit - question) / this.#recordBytes));
+    if (this.#recordCount === 0 && this.#recordBytes > limit - question) return 0;
     // Copy the header and question. The flags and counts are overwritten below.
     for (let index = 0; index < question; index++) output[out + index] = input[at + index] ?? 0;
-    const truncated = answers < this.#count ? FLAG.TC : 0;
+    const truncated = answers < this.#recordCount ? FLAG.TC : 0;
     const echoedFlags = u16(input, at + 2) & (FLAG.RD | FLAG.CD);
-    put16(output, out + 2, FLAG.QR | FLAG.AA | this.#recursion | truncated | echoedFlags);
+    put16(output, out + 2, FLAG.QR | FLAG.AA | this.#recursionFlag | truncated | echoedFlags);
     put16(output, out + 4, 1);
     put16(output, out + 6, answers);
-    put16(output, out + 8, this.#count === 0 ? 1 : 0);
-    put16(output, out + 10, this.#optSize === 0 ? 0 : 1);
-    if (this.#count === 0) this.#copy(this.#from, this.#size, output, base);
+    put16(output, out + 8, this.#recordCount === 0 ? 1 : 0);
+    put16(output, out + 10, this.#ednsUdpSize === 0 ? 0 : 1);
+    if (this.#recordCount === 0) this.#copy(this.#recordsOffset, this.#recordBytes, output, base);
     else this.#copyRotated(answers, u16(input, at), output, base);
-    return this.#appendOpt(output, out, question + (this.#count === 0 ? this.#size : answers * this.#size));
+    return this.#appendOpt(
+      output,
+      out,
+      question + (this.#recordCount === 0 ? this.#recordBytes : answers * this.#recordBytes),
+    );
   }
 
   /** Strips the records from the last reply and sets TC so that the client retries over TCP. Returns the new length. */
@@ -83,13 +87,14 @@ export class Responder {
     const end = HEADER + this.#nameLength + 4;
     output[out + 2] = (output[out + 2] ?? 0) | (FLAG.TC >> 8);
     for (let index = 6; index < HEADER; index++) output[out + index] = 0;
-    output[out + 11] = this.#optSize === 0 ? 0 : 1;
+    output[out + 11] = this.#ednsUdpSize === 0 ? 0 : 1;
     return this.#appendOpt(output, out, end);
   }
 
   /**
-   * Selects the records for the reply by setting their offset (`#from`), number (`#count`) and size in bytes (`#size`).
-   * If `#count` is 0, the other two fields describe the SOA record. Returns false if the main thread must answer.
+   * Selects the records for the reply by setting their offset (`#recordsOffset`), number (`#recordCount`) and size in
+   * bytes (`#recordBytes`). If `#recordCount` is 0, the other two fields describe the SOA record. Returns false if the
+   * main thread must answer.
    */
   #chooseRecords(entry: number, type: number): boolean {
     const words = this.#words;
@@ -106,9 +111,9 @@ export class Responder {
   }
 
   #choose(from: number, count: number, size: number): true {
-    this.#from = from;
-    this.#count = count;
-    this.#size = size;
+    this.#recordsOffset = from;
+    this.#recordCount = count;
+    this.#recordBytes = size;
     return true;
   }
 
@@ -147,13 +152,13 @@ export class Responder {
     if (lifetimeAndHits >>> LIFETIME_BITS < MAX_HITS) words[entry + 2] = lifetimeAndHits + (1 << LIFETIME_BITS);
     const ttls = u16(bytes, fields + ANSWER.ttls);
     for (let index = 0; index < question; index++) output[out + index] = input[at + index] ?? 0;
-    const adFlag = (flags & FLAG.AD) !== 0 || (this.#optSize !== 0 && this.#dnssecOk !== 0) ? FLAG.AD : 0;
+    const adFlag = (flags & FLAG.AD) !== 0 || (this.#ednsUdpSize !== 0 && this.#dnssecOk !== 0) ? FLAG.AD : 0;
     const cachedFlags = u16(bytes, fields + ANSWER.flags) & (0xffff - FLAG.AD + adFlag);
     put16(output, out + 2, cachedFlags | (flags & (FLAG.RD | FLAG.CD)));
     put16(output, out + 4, 1);
     put16(output, out + 6, u16(bytes, fields + ANSWER.answers));
     put16(output, out + 8, u16(bytes, fields + ANSWER.authority));
-    put16(output, out + 10, u16(bytes, fields + ANSWER.additional) + (this.#optSize === 0 ? 0 : 1));
+    put16(output, out + 10, u16(bytes, fields + ANSWER.additional) + (this.#ednsUdpSize === 0 ? 0 : 1));
     const body = out + question;
     this.#copy(fields + ANSWER.bytes + 2 * ttls, size, output, body);
     if (age > 0) this.#ageTtls(fields + ANSWER.bytes, ttls, age, output, body);
@@ -162,7 +167,7 @@ export class Responder {
 
   /** Appends the type and flags to the key and extends the hash. */
   #hashQuestion(nameHash: number, input: Uint8Array, end: number, flags: number): number {
-    const dnssecOk = this.#optSize !== 0 && this.#dnssecOk !== 0;
+    const dnssecOk = this.#ednsUdpSize !== 0 && this.#dnssecOk !== 0;
     const name = this.#name;
     const at = this.#nameLength;
     name[at] = input[end] ?? 0;
@@ -208,12 +213,12 @@ export class Responder {
 
   /** Parses the OPT record, if any (RFC 6891 section 6.1.2). Accepts only version 0 without options. */
   #readOpt(input: Uint8Array, offset: number, end: number, additional: number): boolean {
-    this.#optSize = 0;
+    this.#ednsUdpSize = 0;
     if (additional === 0) return offset === end;
     if (additional !== 1 || end - offset !== OPT_BYTES) return false;
     if (input[offset] !== 0 || u16(input, offset + 1) !== TYPE.OPT || u16(input, offset + 9) !== 0) return false;
     if (input[offset + 6] !== 0) return false;
-    this.#optSize = Math.max(u16(input, offset + 3), PLAIN_UDP_BYTES);
+    this.#ednsUdpSize = Math.max(u16(input, offset + 3), PLAIN_UDP_BYTES);
     this.#dnssecOk = (input[offset + 7] ?? 0) & 0x80;
     return true;
   }
@@ -241,11 +246,11 @@ export class Responder {
 
   /** Rotates the selected records by the query ID and copies them to the reply. `answers` is the number to copy. */
   #copyRotated(answers: number, id: number, output: Uint8Array, to: number): void {
-    const size = this.#size;
-    const rotation = id % this.#count;
-    const first = Math.min(answers, this.#count - rotation);
-    this.#copy(this.#from + rotation * size, first * size, output, to);
-    this.#copy(this.#from, (answers - first) * size, output, to + first * size);
+    const size = this.#recordBytes;
+    const rotation = id % this.#recordCount;
+    const first = Math.min(answers, this.#recordCount - rotation);
+    this.#copy(this.#recordsOffset + rotation * size, first * size, output, to);
+    this.#copy(this.#recordsOffset, (answers - first) * size, output, to + first * size);
   }
 
   #copy(from: number, length: number, output: Uint8Array, to: number): void {
@@ -255,12 +260,12 @@ export class Responder {
 
   /** Returns the maximum reply size, excluding the OPT record. */
   #maxReplyBytes(): number {
-    return this.#optSize === 0 ? PLAIN_UDP_BYTES : Math.min(this.#optSize, EDNS_UDP_BYTES) - OPT_BYTES;
+    return this.#ednsUdpSize === 0 ? PLAIN_UDP_BYTES : Math.min(this.#ednsUdpSize, EDNS_UDP_BYTES) - OPT_BYTES;
   }
 
   /** Appends an OPT record if the query had one. Returns the total length. */
   #appendOpt(output: Uint8Array, out: number, length: number): number {
-    if (this.#optSize === 0) return length;
+    if (this.#ednsUdpSize === 0) return length;
     const at = out + length;
     output[at] = 0;
     put16(output, at + 1, TYPE.OPT);

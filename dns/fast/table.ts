@@ -45,11 +45,11 @@ export class SharedTable implements AnswerTable {
   /** SOA record offsets by content. Each zone has only a few distinct encodings, so the records are never freed. */
   readonly #soas = new Map<string, number>();
   /** Free blocks by size class. */
-  readonly #free: number[][] = Array.from({ length: SIZE_CLASSES }, () => []);
+  readonly #freeBlocks: number[][] = Array.from({ length: SIZE_CLASSES }, () => []);
   #retired: RetiredBlock[] = [];
-  #end = ARENA;
-  #live = 0;
-  #used = 0;
+  #arenaEnd = ARENA;
+  #liveEntries = 0;
+  #usedSlots = 0;
 
   /** `bytes` is the amount of memory to reserve. */
   constructor(bytes: number) {
@@ -64,12 +64,12 @@ export class SharedTable implements AnswerTable {
 
   /** Number of live entries. */
   get size(): number {
-    return this.#live;
+    return this.#liveEntries;
   }
 
   /** The number of bytes from the start of the table to the end of the last block ever allocated. */
   get bytesUsed(): number {
-    return this.#end * 4;
+    return this.#arenaEnd * 4;
   }
 
   /** Publishes a name. Removes its entry instead if `data` is undefined, is a CNAME, or does not fit. */
@@ -135,19 +135,19 @@ export class SharedTable implements AnswerTable {
     const slot = this.#findSlot(key, keyBytes, hash);
     const before = Atomics.load(this.#words, slot + 1);
     if (before === EMPTY && offset !== undefined && !this.#hasFreeSlots()) {
-      this.#free[sizeClass(this.#countEntryWords(offset))]?.push(offset);
+      this.#freeBlocks[sizeClass(this.#countEntryWords(offset))]?.push(offset);
       return;
     }
     if (offset === undefined) {
       if (before !== EMPTY && before !== REMOVED) {
         Atomics.store(this.#words, slot + 1, REMOVED);
-        this.#live--;
+        this.#liveEntries--;
       }
     } else {
       this.#words[slot] = hash;
       Atomics.store(this.#words, slot + 1, offset);
-      if (before === EMPTY) this.#used++;
-      if (before === EMPTY || before === REMOVED) this.#live++;
+      if (before === EMPTY) this.#usedSlots++;
+      if (before === EMPTY || before === REMOVED) this.#liveEntries++;
     }
     if (before !== EMPTY && before !== REMOVED) this.#retire(before, this.#countEntryWords(before));
     this.#growIfFull();
@@ -179,8 +179,8 @@ export class SharedTable implements AnswerTable {
    */
   #growIfFull(): void {
     const { first, log2, mask } = this.#slots();
-    if (this.#used * 4 < (mask + 1) * 3) return;
-    const newLog2 = this.#live * 2 > mask ? log2 + 1 : log2;
+    if (this.#usedSlots * 4 < (mask + 1) * 3) return;
+    const newLog2 = this.#liveEntries * 2 > mask ? log2 + 1 : log2;
     const region = this.#allocateSlots(newLog2);
     if (region === undefined) return;
     const newMask = 2 ** newLog2 - 1;
@@ -193,7 +193,7 @@ export class SharedTable implements AnswerTable {
       this.#words[region + to * 2] = hash;
       this.#words[region + to * 2 + 1] = entry;
     }
-    this.#used = this.#live;
+    this.#usedSlots = this.#liveEntries;
     this.#setSlots(newLog2, region);
     this.#retire(first, (mask + 1) * 2);
   }
@@ -201,7 +201,7 @@ export class SharedTable implements AnswerTable {
   /** If the table cannot grow, one slot in eight must stay empty so that lookups terminate. */
   #hasFreeSlots(): boolean {
     const { mask } = this.#slots();
-    return this.#used * 8 < (mask + 1) * 7;
+    return this.#usedSlots * 8 < (mask + 1) * 7;
   }
 
   #countEntryWords(entry: number): number {
@@ -231,13 +231,13 @@ export class SharedTable implements AnswerTable {
 
   #allocate(words: number): number | undefined {
     const size = sizeClass(words);
-    const free = this.#free[size]?.pop();
+    const free = this.#freeBlocks[size]?.pop();
     if (free !== undefined) return free;
     const block = wordsOfClass(size);
     const unit = block >= REGION_WORDS ? REGION_WORDS : 1;
-    const offset = Math.ceil(this.#end / unit) * unit;
+    const offset = Math.ceil(this.#arenaEnd / unit) * unit;
     if (offset + block > this.#words.length) return undefined;
-    this.#end = offset + block;
+    this.#arenaEnd = offset + block;
     return offset;
   }
 
@@ -254,7 +254,7 @@ export class SharedTable implements AnswerTable {
       if (epoch !== IDLE) oldest = Math.min(oldest, epoch);
     }
     const reclaimable = this.#retired.filter(({ epoch }) => epoch < oldest);
-    for (const { offset, words } of reclaimable) this.#free[sizeClass(words)]?.push(offset);
+    for (const { offset, words } of reclaimable) this.#freeBlocks[sizeClass(words)]?.push(offset);
     if (reclaimable.length > 0) this.#retired = this.#retired.filter(({ epoch }) => epoch >= oldest);
   }
 }

@@ -46,18 +46,18 @@ export interface CacheStatus {
 
 /** A size-limited response cache with second-chance eviction. Callers pass the monotonic time in whole seconds. */
 export class AnswerCache {
-  readonly #limit: number;
+  readonly #maxBytes: number;
   readonly #table: AnswerTable;
   readonly #entries = new Map<string, CachedAnswer>();
   /** Keys by prefetch time, in seconds. */
-  readonly #dueAt = new Map<number, Set<string>>();
-  #dueUntil: number | undefined;
+  readonly #prefetchKeysBySecond = new Map<number, Set<string>>();
+  #nextPrefetchSecond: number | undefined;
   #bytes = 0;
   #evicted = 0;
 
   /** `limit` is the capacity in bytes. */
   constructor(limit: number, table: AnswerTable) {
-    this.#limit = limit;
+    this.#maxBytes = limit;
     this.#table = table;
   }
 
@@ -81,7 +81,7 @@ export class AnswerCache {
     const before = this.#entries.get(key);
     if (before !== undefined) this.#removeEntry(key, before);
     const bytes = ENTRY_BYTES + 2 * (answer.body.length + question.name.length) + RECORD_BYTES * answer.records.length;
-    if (answer.lifetime === 0 || bytes > this.#limit) return;
+    if (answer.lifetime === 0 || bytes > this.#maxBytes) return;
     this.#entries.set(key, { question, answer, from, cachedAtSeconds: now, bytes, uses: 0 });
     this.#bytes += bytes;
     this.#table.putAnswer(question, answer, now);
@@ -93,21 +93,21 @@ export class AnswerCache {
   /** Returns the popular questions that are due for prefetching. */
   takeDue(now: number): readonly Question[] {
     const due: Question[] = [];
-    for (let second = this.#dueUntil ?? now; second <= now; second++) {
-      for (const key of this.#dueAt.get(second) ?? []) {
+    for (let second = this.#nextPrefetchSecond ?? now; second <= now; second++) {
+      for (const key of this.#prefetchKeysBySecond.get(second) ?? []) {
         const cached = this.#entries.get(key);
         if (cached === undefined || computePrefetchTime(cached) > now) continue;
         if (this.#collectHits(cached) >= PREFETCH.uses) due.push(cached.question);
       }
-      this.#dueAt.delete(second);
+      this.#prefetchKeysBySecond.delete(second);
     }
-    this.#dueUntil = now + 1;
+    this.#nextPrefetchSecond = now + 1;
     return due;
   }
 
   clear(): void {
     for (const [key, cached] of this.#entries) this.#removeEntry(key, cached);
-    this.#dueAt.clear();
+    this.#prefetchKeysBySecond.clear();
   }
 
   status(): CacheStatus {
@@ -115,8 +115,8 @@ export class AnswerCache {
   }
 
   #schedulePrefetch(key: string, second: number): void {
-    const keys = this.#dueAt.get(second);
-    if (keys === undefined) this.#dueAt.set(second, new Set([key]));
+    const keys = this.#prefetchKeysBySecond.get(second);
+    if (keys === undefined) this.#prefetchKeysBySecond.set(second, new Set([key]));
     else keys.add(key);
   }
 
@@ -127,7 +127,7 @@ export class AnswerCache {
 
   #evict(): void {
     for (const [key, cached] of this.#entries) {
-      if (this.#bytes <= this.#limit) return;
+      if (this.#bytes <= this.#maxBytes) return;
       if (this.#collectHits(cached) > 0) {
         cached.uses = 0;
         this.#entries.delete(key);

@@ -18,7 +18,7 @@ export class Hedge<T> {
   readonly #candidates: readonly Candidate<T>[];
   readonly #failed = new Set<T>();
   readonly #waitingFor = new Set<T>();
-  readonly #sent = new Map<T, number>();
+  readonly #attemptsByUpstream = new Map<T, number>();
   readonly #deadline: number;
   #attemptCount = 0;
   #dueAt: number;
@@ -39,9 +39,9 @@ export class Hedge<T> {
     this.#attemptCount++;
     this.#countAttempt(next.upstream);
     this.#waitingFor.add(next.upstream);
-    const countRetry = this.#attemptCount >= this.#usableCandidates().length;
+    const hasTriedAll = this.#attemptCount >= this.#usableCandidates().length;
     const wait = next.hedgeDelayMs * 2 ** round;
-    this.#dueAt = now + (countRetry ? Math.max(MIN_RETRY_MS, wait) : wait);
+    this.#dueAt = now + (hasTriedAll ? Math.max(MIN_RETRY_MS, wait) : wait);
     return next.upstream;
   }
 
@@ -83,11 +83,11 @@ export class Hedge<T> {
   }
 
   #hasAttemptsLeft(upstream: T): boolean {
-    return (this.#sent.get(upstream) ?? 0) < MAX_ATTEMPTS_PER_UPSTREAM;
+    return (this.#attemptsByUpstream.get(upstream) ?? 0) < MAX_ATTEMPTS_PER_UPSTREAM;
   }
 
   #countAttempt(upstream: T): void {
-    this.#sent.set(upstream, (this.#sent.get(upstream) ?? 0) + 1);
+    this.#attemptsByUpstream.set(upstream, (this.#attemptsByUpstream.get(upstream) ?? 0) + 1);
   }
 
   #usableCandidates(): readonly Candidate<T>[] {

@@ -117,15 +117,15 @@ function decodePathSegment(text: string): string {
 
 function buildEnumeration(tasks: readonly TaskRecords[]): unknown {
   const byFramework = Map.groupBy(tasks, ({ framework }) => framework);
-  const frameworks = [...byFramework].map(([name, of]) => ({
-    tasks: of.map(({ name, id, records }) => ({ name, id, records })),
+  const frameworks = [...byFramework].map(([name, frameworkTasks]) => ({
+    tasks: frameworkTasks.map(({ name, id, records }) => ({ name, id, records })),
     name,
   }));
   return { frameworks };
 }
 
 function buildZoneTransfer(config: MesosDnsConfig, records: readonly MesosRecord[], serial: number): unknown {
-  const of = (rtype: MesosRecord["rtype"]): Record<string, string[]> => {
+  const groupByName = (rtype: MesosRecord["rtype"]): Record<string, string[]> => {
     const names = Map.groupBy(
       records.filter((record) => record.rtype === rtype),
       ({ name }) => name,
@@ -139,7 +139,7 @@ function buildZoneTransfer(config: MesosDnsConfig, records: readonly MesosRecord
     Mname: config.SOAMname,
     Rname: config.SOARname,
     Domain: config.Domain,
-    Records: { As: of("A"), AAAAs: of("AAAA"), SRVs: of("SRV") },
+    Records: { As: groupByName("A"), AAAAs: groupByName("AAAA"), SRVs: groupByName("SRV") },
   };
 }
 

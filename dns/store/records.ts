@@ -5,8 +5,11 @@ import { type DnsRecord, type RecordData, recordType, writeAddress } from "../re
 import type { Arena } from "./arena.ts";
 import type { NameTree } from "./name-tree.ts";
 
-/** Word offsets in a record. `counted` holds the type in its low byte and the reference count in the remaining bits. */
-const FIELD = { owner: 0, ttl: 1, counted: 2, data: 3 } as const;
+/**
+ * Word offsets in a record. `typeAndRefCount` holds the type in its low byte and the reference count in the remaining
+ * bits.
+ */
+const FIELD = { owner: 0, ttl: 1, typeAndRefCount: 2, data: 3 } as const;
 const ONE_REFERENCE = 0x100;
 
 /**
@@ -52,14 +55,14 @@ export class Records {
     const record = arena.allocate(FIELD.data + words.length);
     arena.set(record + FIELD.owner, this.#tree.intern(name));
     arena.set(record + FIELD.ttl, ttl);
-    arena.set(record + FIELD.counted, ONE_REFERENCE | recordType(data));
+    arena.set(record + FIELD.typeAndRefCount, ONE_REFERENCE | recordType(data));
     for (const [index, word] of words.entries()) arena.set(record + FIELD.data + index, word);
     return record;
   }
 
   /** Adjusts the reference count and returns the new value. */
   addHolders(record: number, count: number): number {
-    return Math.floor(this.#arena.add(record + FIELD.counted, count * ONE_REFERENCE) / ONE_REFERENCE);
+    return Math.floor(this.#arena.add(record + FIELD.typeAndRefCount, count * ONE_REFERENCE) / ONE_REFERENCE);
   }
 
   free(record: number): void {
@@ -152,7 +155,7 @@ export class Records {
   }
 
   typeOf(record: number): number {
-    return this.#arena.get(record + FIELD.counted) % ONE_REFERENCE;
+    return this.#arena.get(record + FIELD.typeAndRefCount) % ONE_REFERENCE;
   }
 
   #layoutOf(record: number): Layout {

@@ -29,7 +29,7 @@ export interface IpvsNamespacesOptions {
 /** Mirrors virtual IPs into containers whose traffic does not pass through the node's namespace. */
 export class IpvsNamespaces {
   /** Keyed by namespace ID, because several files can refer to the same namespace. */
-  readonly #members = new Map<string, MirroredNamespace>();
+  readonly #namespaces = new Map<string, MirroredNamespace>();
 
   constructor(private readonly options: IpvsNamespacesOptions) {}
 
@@ -39,9 +39,9 @@ export class IpvsNamespaces {
    */
   reconcile(read: () => readonly Service[]): string[] {
     this.#scan();
-    if (this.#members.size === 0) return [];
+    if (this.#namespaces.size === 0) return [];
     const services = read();
-    return [...this.#members.values()].flatMap(({ netns, plane }) => {
+    return [...this.#namespaces.values()].flatMap(({ netns, plane }) => {
       try {
         return repair(plane, services).map((description) => `${description} in ${netns.path}`);
       } catch (error) {
@@ -65,12 +65,12 @@ export class IpvsNamespaces {
   }
 
   planes(): Dataplane[] {
-    return [...this.#members.values()].map(({ plane }) => plane);
+    return [...this.#namespaces.values()].map(({ plane }) => plane);
   }
 
   /** Closes all namespaces. If `removing` is set, removes their virtual IPs first. */
   close(removing = false): void {
-    for (const id of [...this.#members.keys()]) this.#closeNamespace(id, removing);
+    for (const id of [...this.#namespaces.keys()]) this.#closeNamespace(id, removing);
   }
 
   #scan(): void {
@@ -79,10 +79,10 @@ export class IpvsNamespaces {
       const netns = this.options.kernel.openNetns(path);
       if (netns === undefined) continue;
       found.add(netns.id);
-      if (this.#members.has(netns.id)) netns.close();
+      if (this.#namespaces.has(netns.id)) netns.close();
       else this.#addNamespace(netns);
     }
-    for (const id of [...this.#members.keys()]) if (!found.has(id)) this.#closeNamespace(id, true);
+    for (const id of [...this.#namespaces.keys()]) if (!found.has(id)) this.#closeNamespace(id, true);
   }
 
   /** Returns namespace paths sorted by file name, skipping the plugin's temporary files. */
@@ -98,13 +98,13 @@ export class IpvsNamespaces {
 
   #addNamespace(netns: Netns): void {
     const kernel = this.options.kernel.within(netns);
-    this.#members.set(netns.id, { netns, kernel, plane: this.options.open(kernel) });
+    this.#namespaces.set(netns.id, { netns, kernel, plane: this.options.open(kernel) });
   }
 
   #closeNamespace(id: string, removing: boolean): void {
-    const member = this.#members.get(id);
+    const member = this.#namespaces.get(id);
     if (member === undefined) return;
-    this.#members.delete(id);
+    this.#namespaces.delete(id);
     try {
       if (removing) member.plane.remove();
     } catch (error) {

@@ -30,10 +30,11 @@ export function deleteStaleAffinities(kernel: Kernel, changes: readonly ServiceT
     services.set(encodeServiceKey(key), usesSameMap ? activeTargets(after) : new Set());
     maps.set(map, services);
   };
-  const all = changes.some(({ damaged }) => damaged) ? listStickyMaps(kernel) : [];
+  const allAffinityMaps = changes.some(({ damaged }) => damaged) ? listStickyMaps(kernel) : [];
   for (const change of changes) {
     const { key, before, after, damaged } = change;
-    if (damaged) for (const map of all) if (map.startsWith(`sticky${key.ip.family}_`)) queueCleanup(map, change);
+    if (damaged)
+      for (const map of allAffinityMaps) if (map.startsWith(`sticky${key.ip.family}_`)) queueCleanup(map, change);
     if (before !== undefined && before.affinity > 0 && invalidatesAffinity(before, after)) {
       queueCleanup(formatStickyMapName(before.ip.family, before.affinity), change);
     }

@@ -86,9 +86,9 @@ class NftablesDataplane implements Dataplane {
   /** The last epoch in which the table was intact. */
   #intactEpoch: number | undefined;
   /** Unused addresses, oldest first, each with the monotonic time at which its last service was removed. */
-  readonly #unused = new Map<string, { readonly ip: Ip; readonly since: number }>();
+  readonly #unusedAddresses = new Map<string, { readonly ip: Ip; readonly since: number }>();
   /** Reports changes to the device and its routes. */
-  #watch: Watch | undefined;
+  #routeWatch: Watch | undefined;
   /** The routes in `#state` may be stale. */
   #mayRoutesBeStale = true;
   readonly #cleanups = new PendingCleanups();
@@ -171,8 +171,8 @@ class NftablesDataplane implements Dataplane {
   /** Leaves `kernel` open, because the caller owns it. */
   close(): void {
     this.#tableWatcher.close();
-    this.#watch?.close();
-    this.#watch = undefined;
+    this.#routeWatch?.close();
+    this.#routeWatch = undefined;
     this.#mayRoutesBeStale = true;
     this.#state = undefined;
   }
@@ -186,17 +186,17 @@ class NftablesDataplane implements Dataplane {
     this.#mayRoutesBeStale = false;
     const since = this.clock.monotonic();
     const idle = new Map(findUnusedAddresses(state).map((ip) => [addressKey(ip), ip]));
-    for (const key of this.#unused.keys()) if (!idle.has(key)) this.#unused.delete(key);
-    for (const [key, ip] of idle) if (!this.#unused.has(key)) this.#unused.set(key, { ip, since });
+    for (const key of this.#unusedAddresses.keys()) if (!idle.has(key)) this.#unusedAddresses.delete(key);
+    for (const [key, ip] of idle) if (!this.#unusedAddresses.has(key)) this.#unusedAddresses.set(key, { ip, since });
     return state;
   }
 
   /** Call before reading the routes, so that no change is missed. */
   #pollRouteWatch(): void {
-    if (this.#watch === undefined) {
-      this.#watch = this.kernel.watchHostRoutes(VIP_DEVICE);
+    if (this.#routeWatch === undefined) {
+      this.#routeWatch = this.kernel.watchHostRoutes(VIP_DEVICE);
       this.#mayRoutesBeStale = true;
-    } else if (this.#watch.changed()) this.#mayRoutesBeStale = true;
+    } else if (this.#routeWatch.changed()) this.#mayRoutesBeStale = true;
   }
 
   #verifyRoutes(): boolean {
@@ -378,8 +378,8 @@ class NftablesDataplane implements Dataplane {
 
   #trackUnused(state: NftablesState, ip: Ip): void {
     const key = addressKey(ip);
-    if (state.isOwned(ip)) this.#unused.delete(key);
-    else if (!this.#unused.has(key)) this.#unused.set(key, { ip, since: this.clock.monotonic() });
+    if (state.isOwned(ip)) this.#unusedAddresses.delete(key);
+    else if (!this.#unusedAddresses.has(key)) this.#unusedAddresses.set(key, { ip, since: this.clock.monotonic() });
   }
 
   /** Removes addresses that have been unused for `LINGER_MS`. */
@@ -388,12 +388,12 @@ class NftablesDataplane implements Dataplane {
     const overdue = this.#findExpiredAddresses();
     if (state === undefined || overdue.length === 0) return;
     this.#dropAddresses(state, overdue);
-    for (const ip of overdue) this.#unused.delete(addressKey(ip));
+    for (const ip of overdue) this.#unusedAddresses.delete(addressKey(ip));
   }
 
   #findExpiredAddresses(): Ip[] {
     const last = this.clock.monotonic() - LINGER_MS;
-    return [...this.#unused.values()].filter(({ since }) => since <= last).map(({ ip }) => ip);
+    return [...this.#unusedAddresses.values()].filter(({ since }) => since <= last).map(({ ip }) => ip);
   }
 }
 

@@ -42,13 +42,13 @@ interface Patch {
  * clients always get a backend from either the old or the new state.
  */
 export class LargeServices {
-  readonly #known = new Map<string, SlotLayout>();
+  readonly #slotLayouts = new Map<string, SlotLayout>();
 
   /** Records a service after a full write. */
   written(service: Service, value: ServiceValue): void {
     if (!isPatchable(service)) return;
     const slots = service.backends.toSorted((a, b) => b.weight - a.weight);
-    this.#known.set(serviceName(service), { service, value, slots });
+    this.#slotLayouts.set(serviceName(service), { service, value, slots });
   }
 
   /**
@@ -57,14 +57,14 @@ export class LargeServices {
    */
   patch(maps: SocketMaps, change: Change): { readonly orphansConnections: boolean } | undefined {
     const name = serviceName(change.do === "put" ? change.service : change.key);
-    const known = this.#known.get(name);
-    this.#known.delete(name);
+    const known = this.#slotLayouts.get(name);
+    this.#slotLayouts.delete(name);
     // If the service was found damaged in the kernel, the change has no `before`.
     if (known === undefined || change.do !== "put" || change.before === undefined) return undefined;
     const patch = planPatch(known, change.service);
     const totals = patch && readTotals(maps, patch);
     if (patch === undefined || totals === undefined || !writePatch(maps, patch, totals)) return undefined;
-    this.#known.set(name, patch.after);
+    this.#slotLayouts.set(name, patch.after);
     return {
       orphansConnections: subtractBackends(patch.removed, patch.added).some(
         (backend) => totals.get(backendName(backend)) !== 0n,

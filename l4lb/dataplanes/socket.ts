@@ -21,8 +21,8 @@ export function openSocketDataplane(paths: SocketPaths): Dataplane {
 class SocketDataplane implements Dataplane {
   readonly kind = "socket";
   readonly #terminator = new ConnectionTerminator();
-  readonly #large = new LargeServices();
-  #broken: ReadonlySet<string> = new Set();
+  readonly #largeServices = new LargeServices();
+  #incompleteServices: ReadonlySet<string> = new Set();
   /** The map fingerprint at the last read. Cleared on every write. */
   #lastFingerprint: bigint | undefined;
 
@@ -32,8 +32,8 @@ class SocketDataplane implements Dataplane {
     const created = this.resources.prepare();
     const maps = this.resources.maps();
     if (maps === undefined) return { created };
-    const { repaired, broken } = sweep(maps, this.#broken);
-    this.#broken = broken;
+    const { repaired, broken } = sweep(maps, this.#incompleteServices);
+    this.#incompleteServices = broken;
     this.#terminator.end(maps, (service) => !broken.has(service));
     return { created: [...created, ...repaired] };
   }
@@ -48,7 +48,8 @@ class SocketDataplane implements Dataplane {
   isQuiet(): boolean {
     const maps = this.resources.maps();
     if (maps === undefined || this.#lastFingerprint === undefined) return false;
-    if (this.#broken.size > 0 || this.#terminator.needsSecondSearch || !this.resources.isIntact()) return false;
+    if (this.#incompleteServices.size > 0 || this.#terminator.needsSecondSearch || !this.resources.isIntact())
+      return false;
     return computeFingerprint(maps) === this.#lastFingerprint;
   }
 
@@ -56,7 +57,7 @@ class SocketDataplane implements Dataplane {
     const maps = this.resources.maps();
     if (maps === undefined) return changes.map(() => unpreparedError());
     this.#lastFingerprint = undefined;
-    const { outcome, orphaning } = writeChanges(maps, changes, this.#large);
+    const { outcome, orphaning } = writeChanges(maps, changes, this.#largeServices);
     if (orphaning.length === 0) return outcome;
     const affected = new Set(orphaning.map((index) => changedServiceName(changes[index])));
     try {

@@ -26,7 +26,7 @@ interface Members {
 export class DocumentTable {
   readonly #options: DocumentTableOptions;
   readonly #document: PoolDocument;
-  readonly #drained = new DrainIndex();
+  readonly #drainRequests = new DrainIndex();
   readonly #facts = new Map<string, TaskFact>();
   #compiled: CompiledPool;
   #members = new Map<string, Members>();
@@ -41,7 +41,7 @@ export class DocumentTable {
   begin({ tasks, drains, nodes }: Snapshot): void {
     const none = { changed: [], removed: [] };
     const added = <T>(map: Iterable<readonly [string, T]>) => Array.from(map, ([key, value]) => ({ key, value }));
-    this.#drained.change({ ...none, added: added(drains) }, { ...none, added: added(nodes) });
+    this.#drainRequests.change({ ...none, added: added(drains) }, { ...none, added: added(nodes) });
     for (const [key, fact] of tasks) this.#facts.set(key, fact);
     this.refresh();
   }
@@ -52,7 +52,7 @@ export class DocumentTable {
     for (const { key } of tasks.removed) this.#updateTask(key, undefined, touched);
     for (const { key, after } of tasks.changed) this.#updateTask(key, after, touched);
     for (const { key, value } of tasks.added) this.#updateTask(key, value, touched);
-    if (this.#drained.change(drains, nodes))
+    if (this.#drainRequests.change(drains, nodes))
       for (const [key, fact] of this.#facts) this.#updateTask(key, fact, touched);
     return touched;
   }
@@ -124,7 +124,8 @@ export class DocumentTable {
   #buildServers(key: string, fact: TaskFact, services: readonly Matcher[]): Server[] {
     const { state, health, agent } = fact.body;
     if (state !== "running" && state !== "killing") return [];
-    const isDrained = state === "killing" || health === "unhealthy" || this.#drained.since(key, fact) !== undefined;
+    const isDrained =
+      state === "killing" || health === "unhealthy" || this.#drainRequests.since(key, fact) !== undefined;
     const isLocal = agent.addresses.some((address) => this.#options.addresses.includes(address));
     return services.flatMap(({ serversOf, weight }) =>
       serversOf(fact, isLocal).map((server) => ({

@@ -79,11 +79,11 @@ export function buildServices(appState: ApplicationState, options: ServiceOption
   );
   const services: Service[] = [];
   for (let index = 0; index < count; index++) {
-    const own: LabelProblem[] = [];
-    const portLabels = readPort(labels, index, (problem) => own.push(problem));
+    const portProblems: LabelProblem[] = [];
+    const portLabels = readPort(labels, index, (problem) => portProblems.push(problem));
     if (!isServed(portLabels, options)) continue;
-    problems.push(...own);
-    if (own.some(({ closes }) => closes)) continue;
+    problems.push(...portProblems);
+    if (portProblems.some(({ closes }) => closes)) continue;
     const service = buildService(appState, index, portLabels, options, refuse);
     if (service === undefined) continue;
     services.push(templates ? { ...service, backend: withTemplates(service.backend, labels, index, refuse) } : service);
@@ -212,10 +212,10 @@ function findHttpAccessLabel({ auth, clientCertificate, rateLimit }: PortLabels)
 }
 
 function findModeConflict(mode: Mode, portLabels: PortLabels, index: number): LabelProblem | undefined {
-  const guard = findHttpAccessLabel(portLabels);
-  if (mode === "http" || guard === undefined) return undefined;
+  const accessLabel = findHttpAccessLabel(portLabels);
+  if (mode === "http" || accessLabel === undefined) return undefined;
   const problem = `requires HTTP, but HAPROXY_${index}_MODE is tcp`;
-  return { label: `HAPROXY_${index}_${guard}`, problem, remedy: "remove one of the two labels", closes: true };
+  return { label: `HAPROXY_${index}_${accessLabel}`, problem, remedy: "remove one of the two labels", closes: true };
 }
 
 function inferMode(portLabels: PortLabels, check: DefinedCheck | undefined, checksOtherPort: boolean): Mode {

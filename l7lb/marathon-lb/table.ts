@@ -39,7 +39,7 @@ interface Unit extends Services {
 /** Maintains the services defined by task labels. A task update takes time proportional to its application's size. */
 export class LabelTable {
   readonly #options: LabelTableOptions;
-  readonly #drained = new DrainIndex();
+  readonly #drainRequests = new DrainIndex();
   readonly #units = new Map<string, Unit>();
   /** Maps task keys to unit names. */
   readonly #unitByTask = new Map<string, string>();
@@ -53,7 +53,7 @@ export class LabelTable {
   begin({ tasks, lostTasks, drains, nodes }: Snapshot): void {
     const none = { changed: [], removed: [] };
     const added = <T>(map: Iterable<readonly [string, T]>) => [...map].map(([key, value]) => ({ key, value }));
-    this.#drained.change({ ...none, added: added(drains) }, { ...none, added: added(nodes) });
+    this.#drainRequests.change({ ...none, added: added(drains) }, { ...none, added: added(nodes) });
     for (const [key, fact] of lostTasks) this.#addTask(key, fact, true);
     for (const [key, fact] of tasks) this.#addTask(key, fact, false);
     this.#rebuild(this.#units.keys());
@@ -70,7 +70,7 @@ export class LabelTable {
       }
       for (const { key, value } of changes.added) touch(this.#addTask(key, value, lost));
     }
-    if (this.#drained.change(drains, nodes)) for (const unit of this.#units.keys()) touched.add(unit);
+    if (this.#drainRequests.change(drains, nodes)) for (const unit of this.#units.keys()) touched.add(unit);
     return this.#rebuild(touched);
   }
 
@@ -179,7 +179,8 @@ export class LabelTable {
     );
     const instances = facts.map(([key, fact]): Instance => {
       const { state, health, agent } = fact.body;
-      const isDrained = state === "killing" || health === "unhealthy" || this.#drained.since(key, fact) !== undefined;
+      const isDrained =
+        state === "killing" || health === "unhealthy" || this.#drainRequests.since(key, fact) !== undefined;
       const isOwn = agent.addresses.some((address) => addresses.includes(address));
       return { fact, isOwn, isDrained: isDrained || merged.drained.has(fact) };
     });

@@ -24,7 +24,7 @@ export class ProcessCertificates {
    * The certificates loaded in HAProxy, keyed by path. Each value is the PEM text if known, or else the fingerprint.
    * Undefined until HAProxy has been queried.
    */
-  #known: Map<string, string> | undefined;
+  #loadedCertificates: Map<string, string> | undefined;
   /** The store contents that were last applied. */
   #applied: ReadonlyMap<string, StoredCertificate> | undefined;
 
@@ -34,16 +34,16 @@ export class ProcessCertificates {
 
   /** Discards the cached state after a new worker starts. */
   reset(): void {
-    this.#known = undefined;
+    this.#loadedCertificates = undefined;
   }
 
   /** Applies the store's contents to HAProxy. */
   async sync(): Promise<void> {
     const { certificateStore } = this.#options;
-    if (this.#known !== undefined && this.#applied === certificateStore.stored) return;
+    if (this.#loadedCertificates !== undefined && this.#applied === certificateStore.stored) return;
     const { stored, lines } = certificateStore;
-    this.#known ??= await this.#readLoaded();
-    const known = this.#known;
+    this.#loadedCertificates ??= await this.#readLoaded();
+    const known = this.#loadedCertificates;
     const loaded = await this.#readCrtList();
     // If HAProxy has not loaded the crt-list, no frontend uses it.
     const desired = loaded === undefined ? [] : lines;
