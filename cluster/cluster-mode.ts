@@ -49,7 +49,7 @@ import type { NodeTrust } from "./trust/node-trust.ts";
 
 /** Minimum time to batch changes before recomputing the cluster. */
 const BATCH_DELAY_MS = 20;
-/** In a large cluster, the delay grows to this multiple of the last computation's duration. */
+/** In a large cluster, the batch delay grows to this multiple of the last computation's duration. */
 const BATCH_DELAY_FACTOR = 4;
 const MAX_BATCH_DELAY_MS = 1000;
 const SETTLE_POLL_MS = 50;
@@ -358,8 +358,8 @@ export class ClusterMode implements ClusterSource {
   }
 
   /**
-   * Reloads the secrets. If a file is invalid, the current value stays in effect and the
-   * load is retried until the file is fixed.
+   * Reloads the `join` setting and the cluster secrets. If a secret file is invalid, the current secrets stay in
+   * effect, and the reload is retried until the file is fixed.
    */
   reload(): void {
     const { config, retries } = this.#options;

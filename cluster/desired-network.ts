@@ -20,12 +20,15 @@ export interface ResolvedNetwork {
   readonly conflicts: readonly { readonly overlay: string | undefined; readonly problem: string }[];
 }
 
-/** Returns the configuration that the leader should apply: `inForce` with the changes in the cluster definition. */
+/**
+ * Returns the configuration that the leader should apply. The result is the current configuration, `inForce`, with the
+ * changes from the cluster definition applied.
+ */
 export function desiredNetwork(definition: DefinitionReader, inForce: OverlayNetwork): OverlayNetwork {
   return resolveNetwork(definition, inForce).network;
 }
 
-/** Returns `inForce` with the values that an operator has set. */
+/** Returns the current tunnel settings, `inForce`, overridden by the VNI and port that an operator has set. */
 export function desiredTunnel(definition: DefinitionReader, inForce: Tunnel): Tunnel {
   const read = (key: string, max: number): number | undefined => {
     const { value, seededAt } = definition.get(settingKind, key) ?? {};

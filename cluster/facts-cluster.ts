@@ -7,7 +7,10 @@ import { buildCluster, type NodeAddresses } from "../overlay/leader/cluster-view
 import { dcosNodeAddress } from "../overlay/leader/dcos-id.ts";
 import { assignmentFromBody, networkFromBody } from "../overlay/leader/fact-body.ts";
 
-/** The owner of the assignments that a node derives from its stored allocations while no leader publishes them. */
+/**
+ * A placeholder fact owner. While no leader publishes assignments, each node derives them from its stored allocations
+ * and adds them to its view under this owner.
+ */
 export const STORED_OWNER = "cluster-definition";
 
 /**

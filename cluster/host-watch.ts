@@ -24,7 +24,10 @@ export interface HostWatchOptions {
   readonly files: Files;
   /** The name and addresses at startup. */
   readonly facts: HostFacts;
-  /** The address of the previous run. If the host lacks it at startup, the startup address is only a fallback. */
+  /**
+   * The address of the previous run. If the host lacks this address at startup, the node uses the address in `facts` as
+   * a fallback and still prefers this address.
+   */
   readonly previousAddress?: Ip | undefined;
   readonly hasLivePeer: () => boolean;
   /** Tests whether any peer accepts a connection over the current routes. */
@@ -126,13 +129,17 @@ export class HostWatch {
     return selected;
   }
 
-  /** A new lease on the same link is trusted. Another link may have a default route that leads to no peer. */
+  /**
+   * Returns true if the node may switch to `candidate`. The preferred address and a new address on the current link,
+   * such as a new DHCP lease, are always accepted. An address on another link must reach a peer first, because that
+   * link's default route may not lead to the cluster.
+   */
   async #mayAdopt(candidate: Ip, present: readonly LinkAddress[]): Promise<boolean> {
     if (equalIp(candidate, this.#preferred.address) || findLink(present, candidate) === this.#link) return true;
     return this.#options.reachesPeer();
   }
 
-  /** Addresses that take precedence over a newly detected one, best first. */
+  /** Returns the addresses that take precedence over a newly detected address, in order of preference. */
   #listPreferredAddresses(isRouted: boolean): Ip[] {
     if (!isRouted) return [this.#preferred.address, this.#facts.addresses.address];
     return this.#isConfirmed ? [this.#preferred.address] : [];

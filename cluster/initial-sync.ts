@@ -2,7 +2,7 @@ import type { Clock } from "../lib/clock.ts";
 
 /** Current progress of the initial sync. */
 export interface SyncProgress {
-  /** A peer has matched this node's content. See GossipNode.hasCaughtUp. */
+  /** This node's replicated state has matched the state of a peer. See GossipNode.hasCaughtUp. */
   readonly hasCaughtUp: boolean;
   /** A large backlog is being received. See GossipNode.isCatchingUp. */
   readonly isCatchingUp: boolean;
@@ -16,7 +16,7 @@ export interface SyncProgress {
 const NO_PEERS_TIMEOUT_MS = 3000;
 /** Timeout if known peers do not respond. This node is partitioned or is the first to restart. */
 export const NO_RESPONSE_TIMEOUT_MS = 15_000;
-/** Timeout if peers respond but constant updates keep the content from ever matching. */
+/** Timeout if peers respond, but continuous updates prevent this node's state from matching the state of any peer. */
 const NO_MATCH_TIMEOUT_MS = 30_000;
 
 /**

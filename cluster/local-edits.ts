@@ -57,7 +57,10 @@ export class LocalEdits {
     }
   }
 
-  /** Records the current content of the files. A change is an edit only on a node that was already a master. */
+  /**
+   * Records the current content of the files. A change counts as an operator's edit only if this node is a master and
+   * was also a master at the previous call.
+   */
   observe(values: ReadonlyMap<string, unknown>, isMaster: boolean): void {
     const state = isMaster && this.#wasMaster ? "edited" : "ignored";
     for (const key of new Set([...this.#entries.keys(), ...values.keys()])) {

@@ -17,7 +17,10 @@ import { PacedView } from "./paced-view.ts";
 
 /** An ID conflict is cleared if it has not recurred for this long. */
 const CONFLICT_MS = 30_000;
-/** Fits the minimum IPv6 MTU. A node needs peer RPC before it can probe for paths that silently drop large packets. */
+/**
+ * A TCP segment of this size fits the minimum IPv6 MTU. Peer RPC must work on paths that silently drop large packets,
+ * because a node needs peer RPC to detect such paths.
+ */
 const MAX_SEGMENT_BYTES = 1220;
 const DISPLACED_REMEDY = "that node had the ID first: restart the agent on this node to generate a new ID";
 
@@ -46,7 +49,10 @@ export interface KnownMember {
   readonly id: string;
   readonly address: string;
   readonly status: MemberStatus;
-  /** Unix time of the last status change, in milliseconds. For a remembered member, the time of the snapshot. */
+  /**
+   * Unix time of the last status change, in milliseconds. For a member that is known only from the saved snapshot
+   * (status `remembered`), this is the time of the snapshot.
+   */
   readonly since: number;
 }
 
@@ -272,7 +278,8 @@ export class ClusterMember {
 }
 
 /**
- * Converts a member status to a liveness change. A remembered member produces none, so its saved facts stay visible.
+ * Converts a member status to a liveness change. The status `remembered` (known only from the saved snapshot) produces
+ * no change, so the member's saved facts stay visible.
  */
 function livenessChanges(owner: string, status: MemberStatus): FactChange[] {
   switch (status) {

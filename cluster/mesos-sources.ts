@@ -16,7 +16,7 @@ import { splitWords } from "../lib/words.ts";
 import type { TaskSettings } from "./settings.ts";
 import type { SourceOptions } from "./task-sources.ts";
 
-/** Maximum token file size in bytes. A DC/OS service token takes about 1,000. */
+/** Maximum token file size in bytes. A DC/OS service token takes about 1,000 bytes. */
 const TOKEN_LIMIT = 16 << 10;
 
 /** Returns a source for the local Mesos agent's tasks, if `mesos_agent` is set. */

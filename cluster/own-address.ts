@@ -80,7 +80,8 @@ export async function selectStartupAddresses(
   const text = formatIp(previous);
   if (findAddress(present, text) !== undefined)
     return selectOwnAddresses(kernel, { advertise: text, peerAddresses }, lookup);
-  // A node without peers needs no route. It may be a clone, which must not start with the original's address.
+  // A node without peers needs no route, so detect its address again. The node may be a clone, which must not start
+  // with the original's address.
   const detected =
     advertise === "" && peerAddresses.length === 0 ? await detectAddress(kernel, present, peerAddresses, lookup) : "";
   if (detected === "") return { address: previous, address6: undefined };

@@ -34,7 +34,7 @@ export class OwnFacts {
     this.#facts = facts;
     this.#info = info;
     this.#containers = containers;
-    // The previous run's assignments are still published, so its claim remains valid.
+    // The previous run's assignments are still published, so the previous run's claim to the epoch remains valid.
     this.#overlayEpoch = facts.view.snapshot().nodes.get(facts.id)?.fact.body.speaks.overlayEpoch;
     this.#publishNode();
   }

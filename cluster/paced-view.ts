@@ -5,7 +5,7 @@ import type { Cancel, Clock } from "../lib/clock.ts";
 const SLOW_MS = 2;
 const PAUSE_PER_WORK = 4;
 const MAX_PAUSE_MS = 250;
-/** A larger batch would block the event loop and delay gossip replies. */
+/** Maximum number of changes in one batch. A larger batch would block the event loop and delay gossip replies. */
 const MAX_STAGED = 500;
 
 /**

@@ -58,7 +58,7 @@ export class PoolDocuments {
     const { definition, facts, now } = this.#options;
     const at = Math.max(now(), (this.latest().get(name)?.at ?? 0) + 1);
     const pool = { at, ...(document !== undefined && { document }) };
-    // The fact comes first because it has the stricter size limit.
+    // Publish the fact before storing the record, because facts have the stricter size limit.
     facts.publisher.publish("pool", { name, ...pool });
     definition.put(poolKind, name, pool);
     await definition.flush().catch(() => definition.replicate());
@@ -87,7 +87,10 @@ export class PoolDocuments {
     }
   }
 
-  /** A node keeps its own copy current. If no live node has a current copy, the node with the lowest ID adds one. */
+  /**
+   * Returns true if this node must publish the pool as a fact. A node that already publishes the pool keeps its fact up
+   * to date. If no live node publishes the current version, the node with the lowest ID publishes it.
+   */
   #shouldPublish({ at, document }: StoredPool, copies: readonly PoolFact[]): boolean {
     const { id, view } = this.#options.facts;
     const { nodes } = view.snapshot();
@@ -101,8 +104,8 @@ export class PoolDocuments {
 }
 
 /**
- * Converts the pool facts that are newer than the stored pools. The records have no version or author, so that all
- * nodes derive identical records. As in older releases, the lower node ID breaks a tie.
+ * Converts pool facts to records, skipping facts that are not newer than the stored pools. The records have no version
+ * or author, so that all nodes derive identical records. As in older releases, the lower node ID breaks a tie.
  */
 export function recordsFromPoolFacts(facts: Iterable<PoolFact>, stored: DefinitionReader): DefinitionRecord[] {
   const newer = [...facts].filter(({ key, body }) => body.at > (stored.get(poolKind, key)?.at ?? -1));

@@ -23,7 +23,10 @@ import type { MemberSettings } from "./settings.ts";
 import { type IdentityKey, loadIdentityKey } from "./trust/identity-key.ts";
 import type { Keyring } from "./trust/keyring.ts";
 
-/** Number of saved members used for address detection. At least one should still be on this node's network. */
+/**
+ * Number of saved members used for address detection. At least one of these members is likely to be on this node's
+ * network still.
+ */
 const MAX_SAVED_PEERS = 8;
 
 /** Validated startup parameters for a cluster member. */

@@ -113,7 +113,10 @@ export class SeedWatch {
     }
   }
 
-  /** Omits this node and members that failed or left while this agent was running; other findings cover those. */
+  /**
+   * Describes the seeds that cannot be resolved or do not respond. Omits this node and members that failed or left
+   * while this agent was running, because other findings report those members.
+   */
   #listProblems(member: Member): string[] {
     const contacted = [...member.members()].filter(({ status }) => status !== "remembered");
     const known = new Set(contacted.map(({ address }) => address));

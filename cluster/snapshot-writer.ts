@@ -10,7 +10,9 @@ import type { Retries } from "../lib/retries.ts";
 /** Minimum interval between saves. The delay grows with the last save's duration, to limit saving to 1% of CPU time. */
 const MIN_GAP_MS = 250;
 const SAVE_DELAY_FACTOR = 100;
-/** Caps that delay, so that readers of the snapshot are only a few seconds behind even if the disk is slow. */
+/**
+ * Caps the delay between saves, so that readers of the snapshot are only a few seconds behind even if the disk is slow.
+ */
 const MAX_PAUSE_MS = 5000;
 /** Save even without changes, so that the snapshot's age shows how long the node was down. */
 const MAX_GAP_MS = 300_000;

@@ -38,7 +38,7 @@ export interface ClusterSummary {
   readonly isSettled: boolean;
   /** Hexadecimal hash of all replicated state. Nodes that are in sync have the same hash. */
   readonly content: string;
-  /** Epoch of this node's assignment, or undefined if no leader has made one. */
+  /** Epoch of this node's assignment, or undefined if this node has no assignment yet. */
   readonly epoch: number | undefined;
   /** Set on masters. */
   readonly leader: { readonly leads: boolean; readonly problem: string | undefined } | undefined;

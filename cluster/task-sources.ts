@@ -32,7 +32,10 @@ export interface TaskSourcesOptions {
   readonly member: NodeFacts;
   readonly clock: Clock;
   readonly log: Log;
-  /** Publishes this node's authority. Called after the corresponding tasks are published. */
+  /**
+   * Publishes this node's authority claim, which lists the task lists that are complete. Called after the corresponding
+   * tasks are published.
+   */
   readonly claim: (authority: TaskAuthority) => void;
   /** Called when a source fails or recovers. */
   readonly onProblem?: (() => void) | undefined;
@@ -127,7 +130,7 @@ export class TaskSources {
     member.withdrawStale(["task"]);
   }
 
-  /** Polls the local Mesos agent immediately if a master reports a newer state for one of its tasks. */
+  /** Polls the local Mesos agent immediately if a Mesos master reports a newer state for one of that agent's tasks. */
   #pollIfMasterIsAhead({ tasks }: ViewDelta): void {
     const updatedTasks = [...tasks.added.map(({ value }) => value), ...tasks.changed.map(({ after }) => after)];
     const agents = new Set(updatedTasks.flatMap(({ body }) => (body.observer === "master" ? body.agent.id : [])));

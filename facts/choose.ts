@@ -11,7 +11,8 @@ export interface TaskFact extends FactHead {
  * Selects the latest valid report of a task, from any owner. Returns undefined if that report marks the task as ended.
  * - A report from the task's own node is valid while that node is alive.
  * - A Mesos master's report is valid unless the task's node is unreachable, so it survives the loss of the masters.
- * A master's report that predates the latest complete master snapshot is valid only if its owner holds that snapshot.
+ * - If a master's report predates the latest complete master snapshot, the report is valid only if it comes from the
+ *   node that published that snapshot.
  */
 export function chooseTask(candidates: Iterable<TaskFact>, context: ChoiceContext): TaskFact | undefined {
   let best: TaskFact | undefined;
@@ -43,14 +44,17 @@ export function stateTimestamp({ body, observedAt }: TaskFact): number {
   return body.at ?? observedAt * 1000;
 }
 
-/** Checks for an end marker, which is published while another node still reports the task as alive. */
+/**
+ * Returns true for an end marker: a report that a task has ended. A node publishes the marker while another node still
+ * reports the task as alive.
+ */
 export function isEndMarker({ body }: Pick<TaskFact, "body">): boolean {
   return body.state === "terminal" && body.at !== undefined;
 }
 
 /**
- * Returns the later report. Tie-breakers, in order: the task's own node, an end marker, the later observation, the
- * lower owner ID.
+ * Returns the later report. Ties are broken by preferring, in order: a report from the task's own node, an end marker,
+ * the later observation and the lower owner ID.
  */
 function pickNewer(a: TaskFact | undefined, b: TaskFact): TaskFact {
   if (a === undefined) return b;

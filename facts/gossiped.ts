@@ -11,7 +11,8 @@ export interface GossipedValue {
 
 /**
  * Converts one owner's gossip writes to view changes, in order. A fact that is invalid or names another owner is
- * reported to `onRefused`, and its previous value is removed. `known` supplies facts that need no decoding.
+ * reported to `onRefused`, and its previous value is removed. If `known` returns a fact for the bytes, that fact is
+ * used without decoding.
  */
 export function changesFromGossip(
   owner: string,

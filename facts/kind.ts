@@ -7,7 +7,7 @@ export interface FactHead {
   readonly owner: string;
   /** Unique per owner and kind. Each kind defines its key format. */
   readonly key: string;
-  /** Increases with each write by the owner, from 1 to 2^53−1. A higher version supersedes a lower one. */
+  /** Increases with each write by the owner, from 1 to 2^53−1. A higher version supersedes a lower version. */
   readonly version: number;
   /**
    * Observation time on the owner's clock, as Unix time in milliseconds. Used for display and to choose between owners,
@@ -26,9 +26,11 @@ export interface KindDefinition<F extends FactHead & { readonly kind: string; re
   readonly body: Parser<F["body"]>;
   /** Returns the only key that is valid for this body. */
   keyOf(body: F["body"], owner: string): string;
-  /** The merge rule: selects one of the facts that different owners published under a key, regardless of their order.
-   *  It runs again when a candidate or the liveness of its owner changes. Without a rule, the snapshot holds every
-   *  owner's fact under `<owner>/<key>`. */
+  /**
+   * The merge rule, which selects one of the facts that different owners published under the same key. The result must
+   * not depend on the order of the candidates. The rule runs again when a candidate changes or when the liveness of a
+   * candidate's owner changes. If a kind has no rule, the snapshot holds every owner's fact under `<owner>/<key>`.
+   */
   choose?(candidates: Iterable<F>, context: ChoiceContext): F | undefined;
   /** Removes secrets from a body before the API returns it. */
   redact?(body: F["body"]): F["body"];

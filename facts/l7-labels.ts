@@ -1,9 +1,9 @@
 import { interned, maybe, object, type Parser, text, textRecord, textSet } from "../lib/shape.ts";
 import { LIMIT } from "./limit.ts";
 
-/** A task's marathon-lb and Edge-LB labels. Values stay unparsed so that the load balancer can report invalid ones. */
+/** A task's marathon-lb and Edge-LB labels. Values stay unparsed so that the load balancer can report errors. */
 export interface L7Labels {
-  /** By label: `HAPROXY_GROUP`, `HAPROXY_0_VHOST`, `edgelb.expose`. */
+  /** Values by label name, such as `HAPROXY_GROUP`, `HAPROXY_0_VHOST`, `edgelb.expose`. */
   readonly values: Readonly<Record<string, string>>;
   /** Names of labels that exceeded a size or count limit, or were not plain text. */
   readonly omitted?: readonly string[];

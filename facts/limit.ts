@@ -22,8 +22,8 @@ export const LIMIT = {
   /** VIP labels of one port. */
   vips: 64,
   /**
-   * Layer 7 labels per task, then characters per name, per value and in total. The total leaves room for the rest of
-   * the fact.
+   * Limits on a task's layer 7 labels: the number of labels, the characters per name, the characters per value, and the
+   * total characters. The total leaves room for the rest of the fact.
    */
   l7Labels: 64,
   l7Name: 128,

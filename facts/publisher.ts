@@ -36,8 +36,8 @@ export class Publisher {
   }
 
   /**
-   * Queues a statement for the next `flush`, replacing any with the same kind and key. If it is invalid, withdraws the
-   * previous statement and throws a NetError `invalid`.
+   * Queues a statement for the next `flush`, replacing any statement with the same kind and key. If the new statement
+   * is invalid, withdraws the previous statement and throws a NetError `invalid`.
    */
   put(statement: Statement): void {
     const name = factName(statement);
@@ -129,7 +129,8 @@ export class Publisher {
         size = Math.min(MAX_BATCH_SIZE, size * 2);
       } else {
         this.#problem = refusal;
-        // Halve the batch to publish as much as fits. Skip a single rejected write unless gossip is full.
+        // Halve the batch to publish as much as fits. If a single write is rejected, skip that write. If this node has
+        // reached its gossip size limit, stop instead.
         if (batch.length === 1 && refusal.code === "exhausted") return;
         if (batch.length === 1) at += 1;
         size = Math.max(1, Math.floor(batch.length / 2));

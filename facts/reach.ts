@@ -42,7 +42,9 @@ export function reachFromRemote(task: Task): Reach {
  * - A Docker mapping always uses the node address, so that a container can reach itself through the mapping.
  * - A host-mode port uses the node address.
  * - Any other port uses all container addresses.
- * One node address per family is used. Unlike DC/OS, mapped ports also use IPv6 if both node and container have it.
+ *
+ * The result has at most one node address per family. Unlike DC/OS, mapped ports also use IPv6 if both the node and the
+ * container have an IPv6 address.
  */
 export function taskEndpoints(task: Task, port: TaskPort, isOwn: boolean): TaskEndpoint[] {
   const { host, container } = port;

@@ -15,7 +15,7 @@ export interface TableRules<F, V> {
  */
 export class Table<F extends { readonly owner: string }, V> {
   readonly #rules: TableRules<F, V>;
-  /** Each owner's fact, by key. Omits the common case of a key whose only fact is visible. */
+  /** Each owner's fact, by key. To save memory, a key has no entry if it has only one fact and that fact is visible. */
   readonly #candidates = new Map<string, readonly F[]>();
   readonly #dirty = new Set<string>();
   #shown = TrieMap.empty<V>();

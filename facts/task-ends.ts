@@ -25,7 +25,10 @@ interface End {
   readonly until: number;
 }
 
-/** How long an end is retained to override late reports. Exceeds the Mesos agent request timeout. */
+/**
+ * How long an ended task is remembered, so that late reports of the task can be overridden. This time exceeds the
+ * timeout for Mesos agent requests.
+ */
 const RETENTION_MS = 60_000;
 const SWEEP_MS = 2_000;
 
@@ -37,7 +40,7 @@ export class TaskEnds {
   readonly #options: TaskEndsOptions;
   readonly #markers: SourceTasks;
   readonly #ended = new Map<string, End>();
-  /** Tasks that another node reported since their end. */
+  /** Keys of ended tasks that have been reported again and whose end markers need an update. */
   readonly #reported = new Set<string>();
   readonly #cancels: Cancel[];
   #cancelUpdate: Cancel | undefined;

@@ -65,10 +65,10 @@ export function resourcePorts(resources: unknown): number[] {
 }
 
 /**
- * Merges each addition into every entry with the same protocol and the same container or host port. The addition's
- * fields win, and VIPs are combined. Unmatched additions are prepended.
- * DC/OS merges only the first match. If one mapping matches two discovery ports, that leaves the second without a host
- * port, and its VIP points to an address that other nodes cannot reach.
+ * Merges each port in `additions` into every port in `base` that has the same protocol and the same container or host
+ * port. The addition's fields win, and VIPs are combined. Unmatched additions are prepended.
+ * DC/OS merges only the first match. If one mapping matches two discovery ports, DC/OS leaves the second port without a
+ * host port, so that port's VIP points to an address that other nodes cannot reach.
  */
 export function mergePorts(additions: readonly MesosPort[], base: readonly MesosPort[]): MesosPort[] {
   let merged: MesosPort[] = [...base];

@@ -45,8 +45,9 @@ export function statusTimestamp({ status }: MesosTask): number {
 const RUNTIMES: Readonly<Record<string, Runtime>> = { MESOS: "mesos", DOCKER: "docker" };
 
 /**
- * A task that has only node addresses is in host mode, regardless of its definition. Otherwise the container definition
- * decides. Pod tasks share the executor's container, so the network in the status decides for them.
+ * Returns the task's network mode. A task that has only node addresses is in host mode, regardless of its definition.
+ * Otherwise, the container definition determines the mode. Pod tasks share the executor's container, so their mode
+ * comes from the network in the task status.
  */
 function taskNetworkMode({ attachment, status }: MesosTask, agent: TaskAgent): NetworkMode {
   const { addresses } = status;

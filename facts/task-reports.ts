@@ -17,7 +17,7 @@ interface TaskPublisher {
 export class TaskReports {
   readonly #publisher: TaskPublisher;
   readonly #sources: SourceTasks[] = [];
-  /** Number of leading entries that belong to stopped sources. */
+  /** Number of entries at the start of `#sources` that belong to stopped sources. */
   #retiredCount = 0;
 
   constructor(publisher: TaskPublisher) {

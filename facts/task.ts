@@ -36,7 +36,7 @@ export interface TaskAddress {
   readonly network?: string;
 }
 
-/** A port's load balancing labels. Values stay unparsed so that the load balancer can report invalid ones. */
+/** A port's load balancing labels. Values stay unparsed so that the load balancer can report errors. */
 export interface PortBalance {
   /** Label `L4LB_SCHEDULER`: `wlc`, `rr`, `sh`, `mh`. */
   readonly scheduler?: string;
@@ -47,8 +47,8 @@ export interface PortBalance {
 }
 
 /**
- * Reads the load balancing labels through `labelOf`, or returns undefined if none is set. Truncates long values so that
- * the load balancer can still reject them by label name.
+ * Reads the load balancing labels through `labelOf`, or returns undefined if none is set. A value that is too long is
+ * truncated instead of dropped, so that the load balancer can still report which label is invalid.
  */
 export function readBalanceLabels(labelOf: (name: string) => string | undefined): PortBalance | undefined {
   const entries = BALANCE_LABELS.flatMap(([field, name]) => {

@@ -30,8 +30,10 @@ interface Entries extends Omit<FactsByTable, "nodes"> {
   readonly lostTasks: TaskFact;
 }
 
-/** The merged facts of the cluster; immutable. Kinds with a merge rule are indexed by the fact's key, all others by
- *  `<owner>/<key>`. The generation grows by one with each delta. */
+/**
+ * An immutable snapshot of the cluster's merged facts. Kinds with a merge rule are indexed by the fact's key, and all
+ * other kinds by `<owner>/<key>`. The generation increases by one with each delta.
+ */
 export type Snapshot = { readonly generation: number } & { readonly [T in keyof Entries]: TrieMap<Entries[T]> };
 
 /** The changes from the previous snapshot to the snapshot with this generation. */
@@ -125,7 +127,10 @@ export class FactView {
     return slash < 0 ? undefined : this.#find({ owner, kind: name.slice(0, slash), key: name.slice(slash + 1) });
   }
 
-  /** Returns one owner's facts of a kind, including any that lost a merge. Scans all facts of that owner. */
+  /**
+   * Returns one owner's facts of a kind, including facts that the merge rule hides. This method scans all facts of that
+   * owner.
+   */
   ownedBy<K extends FactKind>(owner: string, kind: K): FactOf<K>[] {
     return [...this.#owned.at(owner)].filter((fact): fact is FactOf<K> => fact.kind === kind);
   }
@@ -142,7 +147,7 @@ export class FactView {
 
   /** Stages changes that become visible with the next `apply`. */
   stage(batch: Iterable<FactChange>): void {
-    if (this.#isNotifying) throw new Error("a reader of the view must not change it");
+    if (this.#isNotifying) throw new Error("a view subscriber must not modify the view");
     for (const change of batch) this.#applyChange(change);
   }
 

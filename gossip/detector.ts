@@ -38,7 +38,7 @@ interface Relay {
 
 /** Upper bound of the local health score (Lifeguard section IV.A). */
 const MAX_HEALTH_SCORE = 8;
-/** Limits concurrent relayed pings, so that a peer cannot use this node to flood another. */
+/** Limits concurrent relayed pings, so that a peer cannot use this node to flood another node. */
 const MAX_RELAYS = 512;
 
 /**

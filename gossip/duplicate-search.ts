@@ -21,13 +21,19 @@ export interface DuplicateSearchOptions {
 
 /** Timeout for the first response from any peer. */
 const FIRST_RESPONSE_TIMEOUT_MS = 1000;
-/** Additional wait after the first response. It is short because a peer sends its record together with its ack. */
+/**
+ * Additional wait after the first response. The wait is short, because a peer sends the member record together with its
+ * ack.
+ */
 const EXTRA_WAIT_MS = 150;
 /** Timeout for a response from a possible duplicate. */
 const DUPLICATE_TIMEOUT_MS = 1500;
 const RETRY_MS = 250;
 const MAX_PEERS = 16;
-/** Splits the bucket finely, so that a response rarely includes other names. */
+/**
+ * Number of parts into which a query splits the name's hash bucket. The number is large, so that a response rarely
+ * includes other names.
+ */
 const PARTS = 65_536;
 
 /**

@@ -30,8 +30,8 @@ class DecodedEntry implements LogEntry {
 const UTF8 = new TextEncoder();
 
 /**
- * Returns an entry backed by `decoded` if that object encodes to exactly the same bytes. Otherwise returns the
- * original, so that unknown fields from a newer release are still forwarded.
+ * Returns an entry backed by `decoded` if that object encodes to exactly the same bytes. Otherwise returns the original
+ * entry, so that unknown fields from a newer release are still forwarded.
  */
 export function backedBy(entry: LogEntry, decoded: object): LogEntry {
   const { value } = entry;

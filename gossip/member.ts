@@ -10,7 +10,10 @@ export interface MemberRecord {
   readonly name: string;
   /** Advertised address, such as `10.0.0.1:62501` or `[fd00::1]:62501`. */
   readonly address: string;
-  /** Increases on each restart, so that a new run supersedes the last. At least the Unix start time in milliseconds. */
+  /**
+   * Increases on each restart, so that a new run supersedes the previous run. The value is at least the Unix start time
+   * in milliseconds.
+   */
   readonly generation: number;
   /** Incremented only by the node itself, to refute a suspicion (SWIM section 4.2). */
   readonly incarnation: number;

@@ -18,7 +18,7 @@ export interface MembershipOptions {
   readonly random: () => number;
   /** Gossips a record to the cluster. */
   readonly spread: (record: MemberRecord, by: string) => void;
-  /** Sends a member the record about itself, so that it can refute the record. */
+  /** Sends a member the record about itself, so that the member can refute the record. */
   readonly notify: (address: string, record: MemberRecord) => void;
   /** Probes a suspected member now. */
   readonly probe: (record: MemberRecord) => void;
@@ -30,9 +30,12 @@ export interface MembershipOptions {
   readonly onFull: (name: string) => void;
 }
 
-/** Maximum probes triggered by the death reports in one packet. Further members are only notified. */
+/**
+ * Maximum number of probes that the death reports in one packet can trigger. Beyond this limit, a member is notified of
+ * the report but is not probed.
+ */
 const MAX_PROBES_PER_PACKET = 8;
-/** An unknown absent member is ignored if it would be forgotten within this time. */
+/** A record about an unknown, absent member is ignored if the member would be forgotten within this time. */
 const FORGET_MARGIN_MS = 60_000;
 
 /** The membership state machine, which decides whether to accept, verify or refute each member record. */
@@ -82,7 +85,7 @@ export class Membership {
     this.#verificationCount = 0;
   }
 
-  /** Suspects a member after a local probe of it fails. */
+  /** Marks a member as suspect after this node's probe of the member fails. */
   suspect(record: MemberRecord): void {
     const by = this.#self.name;
     const suspectRecord = record.state === "suspect" ? record : withState(record, "suspect");
@@ -164,7 +167,7 @@ export class Membership {
   #learnNew(record: MemberRecord, source: RecordSource, by: string, absentSeconds: number): void {
     const { members, settings, onFull } = this.#options;
     const absentMs = absentSeconds * 1000;
-    // Treat the death of an unknown member as stale, unless a digest shows that it is recent enough.
+    // Ignore a report that an unknown member is absent, unless a digest shows that the absence is recent.
     const isOld = source !== "digest" || absentMs >= settings.forgetAfterMs - FORGET_MARGIN_MS;
     if (!isPresent(record) && isOld && !members.remembered().has(record.name)) return;
     if (members.count >= settings.maxMembers) {
@@ -205,7 +208,8 @@ export class Membership {
 
   /**
    * Verifies a death report for a member that this node considers alive. After a partition, each side reports the other
-   * as dead, so the report is forwarded to the member for refutation instead of being accepted.
+   * as dead, so this node does not accept the report. Instead, this node forwards the report to the member, which can
+   * refute it.
    */
   #verifyDeathReport(record: MemberRecord, known: MemberRecord): void {
     this.#options.notify(known.address, record);
@@ -214,7 +218,7 @@ export class Membership {
 
   /**
    * Returns true if a death report needs verification. A report is trusted only if this node has suspected the member
-   * long enough for it to respond.
+   * long enough for the member to respond.
    */
   #needsVerification(record: MemberRecord, known: MemberRecord): boolean {
     if (record.state === "forgotten") return isPresent(known);

@@ -2,12 +2,15 @@ import type { MemberRecord } from "./member.ts";
 import type { Delta } from "./owner-log.ts";
 import type { Root } from "./summary.ts";
 
-/** A position in an owner's log: the node has all writes of `generation` up to `version`. */
+/** A position in an owner's log. A node at this position has all writes of `generation` up to `version`. */
 export interface Position {
   readonly owner: string;
   readonly generation: number;
   readonly version: number;
-  /** Tombstones up to this version are unnecessary, because the node's copy never contained the deleted facts. */
+  /**
+   * The node does not need tombstones up to this version, because its copy of the log never contained the deleted
+   * facts.
+   */
   readonly base: number;
 }
 

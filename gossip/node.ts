@@ -51,15 +51,15 @@ export interface NodeOptions {
 const STALL_MS = 400;
 const HOUSEKEEPING_MS = 10_000;
 /**
- * Minimum reconnection attempts per round across all present members. Without it, a small group would be slow to find
- * one live node among many dead ones.
+ * Minimum reconnection attempts per round across all present members. Without this minimum, a small group would be slow
+ * to find one live node among many dead nodes.
  */
 const MIN_RECONNECTS = 16;
 /** Maximum datagrams pushed for one write. A larger write is announced, and peers fetch it. */
 const MAX_PUSHED_DATAGRAMS = 6;
 /** Rumors are dropped after this many consecutive peers have matching content. */
 const MATCHES_TO_DROP_RUMORS = 3;
-/** Multiplies the per-round datagram limit while unsent rumors remain. */
+/** While unsent rumors remain, the datagram limit per round is multiplied by this factor. */
 const ROUND_DATAGRAMS = 4;
 
 /**
@@ -349,7 +349,8 @@ export class GossipNode {
 
   #onConflict(address: string): void {
     this.#options.emit({ type: "conflict", address });
-    // Only a node with the same name acknowledges this ping. Both nodes then exchange claims.
+    // Only a node with the same name acknowledges this ping. The two nodes then exchange `claim` messages to decide
+    // which node keeps the name.
     this.#detector.ping(address, this.self.name);
   }
 

@@ -95,7 +95,7 @@ export class OwnerLog {
     return this.#index === undefined ? this.#entries.find((entry) => entry.key === key) : this.#index.get(key);
   }
 
-  /** Appends an entry, whose version must exceed the log's. Returns the entry that it replaces. */
+  /** Appends an entry, whose version must exceed the log's version. Returns the replaced entry, if any. */
   put(entry: LogEntry, now: number): LogEntry | undefined {
     const before = this.get(entry.key);
     if (before !== undefined) this.#remove(before);
@@ -133,7 +133,9 @@ export class OwnerLog {
     this.#floor = Math.max(this.#floor, version);
   }
 
-  /** Discards tombstones received before `cutoff`, then the oldest ones until at most `maxCount` remain. */
+  /**
+   * Discards tombstones received before `cutoff`, then discards the oldest tombstones until at most `maxCount` remain.
+   */
   dropRemovals(cutoff: number, maxCount: number): void {
     if (this.#tombstones === undefined) return;
     let surplus = this.#tombstones.size - maxCount;
@@ -150,7 +152,8 @@ export class OwnerLog {
 
   /**
    * Returns the entries after `version`, or undefined if the peer is up to date. The delta is limited to `limit` bytes,
-   * except for its first entry. It starts from 0 if the peer missed a discarded tombstone that `base` does not cover.
+   * but always includes at least one entry. The delta starts from version 0 if the peer missed a discarded tombstone
+   * that `base` does not cover.
    */
   delta(version: number, base: number, limit: number): Delta | undefined {
     if (version >= this.#version) return undefined;

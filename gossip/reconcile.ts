@@ -18,7 +18,10 @@ export interface ReconcilerOptions {
   readonly now: () => number;
   readonly send: (via: Via, to: string, message: Message) => void;
   readonly learn: (record: MemberRecord, absentSeconds: number) => void;
-  /** Called if a peer holds newer facts under this node's name, which a previous run must have written. */
+  /**
+   * Called if a peer holds newer facts under this node's name. A previous run of this node must have written those
+   * facts.
+   */
   readonly onPreviousRun: (generation: number) => void;
 }
 
@@ -54,8 +57,8 @@ const HEADER_BYTES = 350;
 
 /**
  * Anti-entropy between two nodes, at a cost proportional to their difference. Each ping carries a root hash. On a
- * mismatch, the nodes compare bucket hashes, then the log positions in differing buckets, and each requests its missing
- * entries. The requester controls the rate, so buffers cannot overflow.
+ * mismatch, the nodes compare bucket hashes, and then the log positions in the differing buckets. Each node then
+ * requests its missing entries. The requester controls the rate, so buffers cannot overflow.
  */
 export class Reconciler {
   readonly #options: ReconcilerOptions;
@@ -183,7 +186,7 @@ export class Reconciler {
   #missingRange(remote: Position): MissingRange | undefined {
     const { replica, self, onPreviousRun } = this.#options;
     const local = replica.position(remote.owner);
-    // An empty new generation matters only if it removes facts from the previous one.
+    // An empty new generation matters only if it removes facts from the previous generation.
     if (remote.version === 0 && local.version === 0) return undefined;
     const isSame = remote.generation === local.generation;
     const isLater = isSame ? remote.version > local.version : remote.generation > local.generation;

@@ -15,7 +15,11 @@ export interface ValueChange {
   readonly value: Uint8Array | undefined;
 }
 
-/** The result of applying a delta. `gap` means that earlier entries are missing; `refused` that it exceeds a limit. */
+/**
+ * The result of applying a delta. `staged` means that the delta was added to an incomplete replacement log. `old` means
+ * that the delta is outdated. `gap` means that earlier entries are missing. `refused` means that the owner exceeds a
+ * limit.
+ */
 export type ApplyResult = "applied" | "staged" | "old" | "gap" | "refused";
 
 export interface ReplicaOptions {
@@ -36,7 +40,7 @@ export interface ReplicaOptions {
 
 /**
  * A partially received replacement log, for a new generation or a resync after missed tombstones. Readers see the old
- * log until the new one is complete, so facts never disappear temporarily.
+ * log until the new log is complete, so facts never disappear temporarily.
  */
 interface Stage {
   readonly log: OwnerLog;
@@ -91,7 +95,7 @@ export class Replica {
     return before;
   }
 
-  /** Applies a delta from a peer. Its owner must not be this node. */
+  /** Applies a delta from a peer. The delta's owner must not be this node. */
   apply(delta: Delta): ApplyResult {
     const { owner, generation, from, to } = delta;
     if (this.#refused.get(owner) === generation) return "refused";
@@ -296,7 +300,9 @@ export class Replica {
     this.#notify(owner, changes, log?.entries());
   }
 
-  /** Notifies the consumer, then shares memory with its decoded copies of the newly `stored` entries. */
+  /**
+   * Notifies the consumer, then saves memory by backing the newly `stored` entries with the consumer's decoded objects.
+   */
   #notify(owner: string, changes: readonly ValueChange[], stored: readonly ValueChange[] = changes): void {
     const { onChange, decoded } = this.#options;
     if (changes.length > 0) onChange(owner, changes);

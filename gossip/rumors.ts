@@ -27,7 +27,7 @@ export class Rumors {
     return this.#byKey.size;
   }
 
-  /** Adds a rumor, replacing any with the same key. `size` is the encoded size in bytes. */
+  /** Adds a rumor, replacing any rumor with the same key. `size` is the encoded size in bytes. */
   add(key: string, message: Message, size: number): void {
     const [oldest] = this.#byKey.values();
     if (this.#byKey.size >= MAX_RUMORS && oldest !== undefined) this.#drop(oldest);

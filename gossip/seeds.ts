@@ -18,7 +18,10 @@ export class Seeds {
     if (this.addresses.includes(address)) this.#names.set(address, name);
   }
 
-  /** Lists the addresses of dead and remembered members, missing seeds, and contacts that gossip has forgotten. */
+  /**
+   * Lists the addresses to reconnect to: dead members, members known only from the snapshot, seeds without a live
+   * member, and stored contacts that gossip has forgotten.
+   */
   listReconnectTargets(ownAddress: string, contacts: ReadonlyMap<string, string> = new Map()): string[] {
     const dead = [...this.#members.absent()].flatMap(([record]) => (record.state === "dead" ? record : []));
     const known = [...dead, ...this.#members.remembered().values()].map(({ address }) => address);

@@ -28,7 +28,7 @@ export interface GossipSettings {
   readonly reconnectIntervalMs: number;
   /** Interval between join attempts while no other member is known. */
   readonly joinIntervalMs: number;
-  /** Time after the first peer contact at which remembered members become unreachable. */
+  /** Time after the first peer contact at which members known only from the snapshot are marked unreachable. */
   readonly rememberMs: number;
   /** Retention period for a dead node and its facts. */
   readonly forgetAfterMs: number;
@@ -40,9 +40,12 @@ export interface GossipSettings {
   readonly frameBytes: number;
   /** Size limit of the member table. Additional members are rejected. */
   readonly maxMembers: number;
-  /** Excludes tombstones. Must be large, because a Mesos master publishes every task in its cluster. */
+  /**
+   * Maximum number of facts per owner, excluding tombstones. The limit must be large, because a Mesos master publishes
+   * every task in its cluster.
+   */
   readonly maxFactsPerOwner: number;
-  /** Tombstone limit. The oldest are discarded first. */
+  /** Maximum number of tombstones per owner. The oldest tombstones are discarded first. */
   readonly maxRemovalsPerOwner: number;
   /** Limit on the total size of an owner's keys and values. */
   readonly maxBytesPerOwner: number;

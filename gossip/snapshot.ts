@@ -59,8 +59,8 @@ export function saveSnapshot(files: Files, path: string, state: NodeState): Prom
 
 /**
  * Writes the snapshot atomically in steps of 1 to 2 ms, so that other work can run in between. The content is encoded
- * twice, because its hash comes first and it may be too large to buffer. Await each yielded promise before continuing.
- * To abort, call `return`, which removes the temporary file.
+ * twice, because the hash precedes the content in the file and the content may be too large to buffer. Await each
+ * yielded promise before continuing. To abort, call `return`, which removes the temporary file.
  */
 export function* saveSnapshotInSteps(
   files: Files,

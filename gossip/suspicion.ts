@@ -1,8 +1,8 @@
 import type { GossipSettings } from "./settings.ts";
 
 /**
- * The timer for a suspected member. Each independent confirmation shortens the timeout (Lifeguard section IV.B), so
- * real failures are detected quickly while a single report leaves time for refutation.
+ * The timer for a suspected member. Each independent confirmation shortens the timeout (Lifeguard section IV.B). Real
+ * failures are therefore detected quickly, but a member that only one node suspects has time to refute the suspicion.
  */
 export class Suspicion {
   /** Monotonic time at which this node learned of the suspicion. */
@@ -36,7 +36,7 @@ export class Suspicion {
   deadline(): number {
     const { suspicionMinMs: minMs, suspicionMaxMs: maxMs } = this.#settings;
     const confirmed = this.#reporters.size - 1;
-    // If no other member can confirm, use the midpoint instead of the full timeout.
+    // If no other member can confirm, use the midpoint between the minimum and maximum timeouts.
     const share =
       this.#requiredConfirmations === 0 ? 0.5 : Math.log(confirmed + 1) / Math.log(this.#requiredConfirmations + 1);
     return this.startedAt + this.#postponedMs + Math.max(minMs, maxMs - share * (maxMs - minMs));

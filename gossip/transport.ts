@@ -21,8 +21,8 @@ export interface TransportOptions {
   /** Must be cryptographically secure. */
   readonly randomBytes: (count: number) => Uint8Array;
   /**
-   * Handles connections that start with {@link RPC_MAGIC}. If unset, they are rejected. The transport
-   * closes the connection at the handshake deadline unless the handler uses `slot` to report progress.
+   * Handles connections that start with {@link RPC_MAGIC}. If this option is unset, such connections are rejected. The
+   * transport closes the connection at the handshake deadline unless the handler uses `slot` to report progress.
    */
   readonly visit?: ((from: string, wire: Wire, slot: ConnectionSlot) => RpcHandler) | undefined;
   /** Sets socket options on the TCP listener. */
@@ -30,8 +30,8 @@ export interface TransportOptions {
 }
 
 /**
- * Prefix of join and peer RPC connections. It looks like an unknown encryption format, so older releases reject it
- * cleanly.
+ * Prefix of join and peer RPC connections. Older releases read the prefix as an unknown encryption format and reject
+ * the connection cleanly.
  */
 export const RPC_MAGIC = Uint8Array.of(0x44, 0x4e, 0x4a);
 
@@ -73,7 +73,7 @@ export interface Transport {
   /** Switches to new keys. If a key is dropped, all gossip streams close, because they may use that key. */
   useKeys(keys: KeyRing): void;
   counts(): Readonly<TransportCounts>;
-  /** Closes all streams. Call after an address change, which breaks them. */
+  /** Closes all streams. Call this method after an address change, which breaks the existing streams. */
   closeStreams(): void;
   /** Closes all sockets. If `announceLeave` is set, announces a graceful leave first. */
   stop(announceLeave: boolean): void;
@@ -240,7 +240,7 @@ class SocketTransport implements Transport {
     this.#scheduleTick();
   }
 
-  /** Logs a rejection once per address, which reveals a wrong secret without letting a sender flood the log. */
+  /** Logs a rejection once per host. An operator can then notice a wrong secret, but a sender cannot flood the log. */
   #logRejection(from: string, reason: string): void {
     const { host } = parseEndpoint(from);
     if (this.#loggedHosts.has(host) || this.#loggedHosts.size >= MAX_LOGGED_HOSTS) return;

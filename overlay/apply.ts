@@ -42,10 +42,10 @@ export interface OverlayReport {
 export interface OverlayReconciler {
   /**
    * Reads the kernel once, plans, and applies the plan for the node named `self`. CNI files are written after the local
-   * overlay is ready and removed before it is torn down. If `removing` is false, nothing is deleted; use this while the
-   * cluster view may be incomplete.
-   * Attempts every step, then throws one NetError with the first failure as its cause. Throws `not-found` for an
-   * unknown node, and `conflict`, before any change, if another program manages a conflicting network.
+   * overlay is ready and removed before it is torn down. If `removing` is false, nothing is deleted; pass false while
+   * the cluster view may be incomplete.
+   * Attempts every step. If any step fails, throws one NetError with the first failure as its cause. Throws `not-found`
+   * for an unknown node. If another program manages a conflicting network, changes nothing and throws `conflict`.
    */
   reconcile(cluster: Cluster, self: string, removing?: boolean): OverlayReport;
   /**
@@ -61,16 +61,22 @@ export function createOverlayReconciler(options: OverlayOptions): OverlayReconci
 
 class Reconciler implements OverlayReconciler {
   readonly #options: OverlayOptions;
-  /** The cached desired state and its inputs. With thousands of peers, recomputing it would dominate an idle pass. */
+  /**
+   * The cached desired state and its inputs. With thousands of peers, recomputing the state would dominate an idle
+   * pass.
+   */
   #desiredCache:
     | { readonly key: string; readonly narrow: string; readonly cluster: Cluster; readonly desired: DesiredState }
     | undefined;
   /**
-   * The table listing taken after these commands ran. nft formats rules differently in each version, so drift detection
-   * compares listings instead of commands.
+   * The last commands applied to the isolation table, and the table's listing immediately afterward. nft formats rules
+   * differently in each version, so drift detection compares listings instead of commands.
    */
   #isolation: { readonly commands: string; readonly listing: string | undefined } | undefined;
-  /** The desired state of the last successful pass. While it is unchanged, any difference is drift. */
+  /**
+   * The desired state of the last successful pass. If the desired state has not changed since, any kernel change that a
+   * pass makes is counted as a drift repair.
+   */
   #lastApplied: DesiredState | undefined;
   readonly #listIsolationTable: () => string | undefined;
   readonly #cniFiles = memoLast(generateCniFiles);
@@ -157,7 +163,7 @@ class Reconciler implements OverlayReconciler {
 
   /**
    * Compares the isolation table with the desired state. Loads libnftables only if an overlay is isolated. Otherwise
-   * checks only whether the table exists, because restoring a saved ruleset can recreate it.
+   * checks only whether the table exists, because restoring a saved ruleset can recreate the table.
    */
   #isolationState(desired: DesiredState): KernelState["isolation"] {
     const wanted = desired.isolation.join("\n");
@@ -188,7 +194,8 @@ class Reconciler implements OverlayReconciler {
   ): void {
     const { kernel, files: disk, cni } = this.#options;
     if (files !== undefined) attempt(failures, "remove CNI configuration", () => removeCniFiles(disk, files));
-    // Do not record a table that was kept because the view is incomplete: it does not match the commands.
+    // If the view is incomplete and no overlay is isolated, an existing table is kept. Skip this step in that case,
+    // because it would record the kept table as matching the desired state.
     if (removing || desired.isolation.length > 0) {
       attempt(failures, "set up isolation", () => this.#isolate(plan, desired));
     }

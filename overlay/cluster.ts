@@ -8,7 +8,7 @@ export interface Overlay {
   readonly v6: OverlayRange | undefined;
   /** Restricts container traffic to this overlay, the DNS addresses and DNAT flows. */
   readonly isolated: boolean;
-  /** If false, existing subnets and containers keep working, but no new ones are added. */
+  /** If false, existing subnets and containers keep working, but no new subnets or containers are added. */
   readonly enabled: boolean;
 }
 

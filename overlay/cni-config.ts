@@ -4,11 +4,11 @@ import { formatIp, formatPrefix, type Ip, type Prefix } from "../lib/address.ts"
 export interface LocalNetwork {
   readonly name: string;
   readonly bridge: string;
-  /** Bytes. */
+  /** MTU in bytes. */
   readonly mtu: number;
   /** The lower half of the node's subnet and its gateway, per address family. */
   readonly ranges: readonly { readonly subnet: Prefix; readonly gateway: Ip }[];
-  /** All overlay ranges. Traffic to them is not masqueraded. */
+  /** All overlay ranges. Traffic to these ranges is not masqueraded. */
   readonly overlayRanges: readonly Prefix[];
 }
 
@@ -21,8 +21,8 @@ export function conflistFileName(overlay: string): string {
 }
 
 /**
- * Returns the conflist header. Old runtimes read `cniVersion` and support up to 0.4.0; newer ones select the highest of
- * `cniVersions`.
+ * Returns the conflist header. Old runtimes read `cniVersion` and support up to 0.4.0; newer runtimes select the
+ * highest supported version in `cniVersions`.
  */
 export function buildConflistHeader(name: string) {
   return { cniVersion: "0.4.0", cniVersions: ["0.4.0", "1.0.0", "1.1.0"], name };
@@ -37,8 +37,8 @@ export const CAPABILITIES = { portMappings: true, ips: true, mac: true, bandwidt
 /**
  * Generates two CNI files per network and returns their contents by file name.
  * `<name>.conf` is for Mesos. It has one plugin and omits `cniVersion`, because Mesos parses only 0.2.0 results. The
- * conflist ({@link conflistFileName}) is for Podman, containerd and others, and lets them pass port mappings,
- * IP addresses and a MAC address. Mesos ignores conflists, so both can share a directory.
+ * conflist ({@link conflistFileName}) is for Podman, containerd and others, and lets them pass port mappings, IP
+ * addresses and a MAC address. Mesos ignores conflists, so both files can share a directory.
  * `dataDir` overrides the plugin's default lease directory.
  */
 export function generateCniFiles(networks: readonly LocalNetwork[], dataDir: string | undefined): Map<string, string> {

@@ -18,9 +18,9 @@ interface HostLinks {
 }
 
 /**
- * Describes overlay links that another program configured with conflicting values. While any exist, the overlay must
- * not be modified: correcting a gateway would disconnect running containers. Links that already match the desired state
- * are reused and are not reported.
+ * Describes overlay links that another program configured with conflicting values. While any such link exists, the
+ * overlay must not be modified: correcting a gateway would disconnect running containers. Links that already match the
+ * desired state are reused and are not reported.
  */
 export function findLinkConflicts(
   cluster: Cluster,
@@ -32,7 +32,8 @@ export function findLinkConflicts(
   const found = observed.links.filter(({ alias }) => alias?.startsWith(OUR_ALIAS) !== true);
   const link = (name: string, kind: Link["kind"]) => found.find((each) => each.name === name && each.kind === kind);
   const tunnel = desired.vtep && link(desired.vtep.name, "vxlan");
-  // The plan would treat the addresses, routes and neighbors of a link with the tunnel's name as its own.
+  // If another kind of link has the tunnel's name, the plan would treat that link's addresses, routes and neighbor
+  // entries as managed resources.
   const conflictingLink = found.find(({ name, kind }) => name === desired.vtep?.name && kind !== "vxlan");
   return [
     ...(conflictingLink === undefined
@@ -52,7 +53,10 @@ export function findLinkConflicts(
   ];
 }
 
-/** Reports DC/OS leases outside `dataDir`. The allocator cannot see them and could allocate their addresses again. */
+/**
+ * Reports DC/OS leases outside `dataDir`. The IPAM allocator cannot see those leases and could allocate the same
+ * addresses again.
+ */
 export function findForeignLeases(files: Files, dataDir: string | undefined, { networks }: DesiredState): string[] {
   if (dataDir !== undefined && normalizeRunPath(dataDir) === normalizeRunPath(DCOS_LEASES)) return [];
   return networks.flatMap(({ name }) => {

@@ -12,7 +12,7 @@ import {
   parsePrefix,
 } from "../lib/address.ts";
 
-/** An address range in use, with a description of its user. */
+/** An address range in use, with a description of the interface address or route that uses the range. */
 export interface UsedRange {
   readonly prefix: Prefix;
   readonly by: string;
@@ -68,7 +68,8 @@ function findHighestFree(space: Prefix, length: number, usedRanges: readonly Use
     const candidate = networkPrefix({ ip: last, length });
     const conflict = usedRanges.find(({ prefix }) => overlaps(prefix, candidate))?.prefix;
     if (conflict === undefined) return candidate;
-    // Skip a wider range in one step, because it can contain billions of IPv6 candidates.
+    // If the conflicting range is wider than the candidate, skip the whole range in one step, because it can contain
+    // billions of IPv6 candidates.
     last = offsetIp(networkPrefix(conflict.length < length ? conflict : candidate).ip, -1);
   }
   return undefined;

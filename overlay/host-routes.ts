@@ -6,7 +6,7 @@ import { type DesiredState, KERNEL_PROTOCOL, ROUTE_PROTOCOL } from "./table.ts";
 /** Limits the output on a host that imports many routes. */
 const MAX_CONFLICTS = 20;
 
-/** A route of the administrator or of another program that competes with an overlay route. */
+/** A route that an administrator or another program added and that competes with an overlay route. */
 export interface RouteConflict {
   readonly message: string;
   /** The key of the overlay route whose traffic is diverted, if any. */
@@ -19,7 +19,10 @@ export function isOwnRoute(route: Route, desired: DesiredState): boolean {
   return route.dev !== undefined && route.dev === desired.vtep?.name && route.protocol !== KERNEL_PROTOCOL;
 }
 
-/** Finds unmanaged routes that overlap a node's subnet from within an overlay's range, or that are in table 42. */
+/**
+ * Finds unmanaged routes that conflict with the overlay. A route conflicts if it lies within an overlay's range and
+ * overlaps a node's subnet, or if it is in the overlay's policy routing table (`AGENT_TABLE`).
+ */
 export function findRouteConflicts(desired: DesiredState, routes: readonly Route[]): RouteConflict[] {
   const ranges = [...desired.rules.values()].flatMap(({ from }) => from ?? []);
   const bridges = new Set<string | undefined>(desired.bridges.map(({ name }) => name));

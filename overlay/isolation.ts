@@ -57,12 +57,15 @@ export function buildIsolationCommands(overlays: readonly Overlay[]): string[] {
   ];
 }
 
-/** Returns commands that remove the table. Adding it first prevents an error if it does not exist. */
+/**
+ * Returns commands that remove the table. The commands add the table first, because deleting a missing table is an
+ * error.
+ */
 export function buildIsolationRemoval(): string[] {
   return [`add table inet ${ISOLATION_TABLE}`, `delete table inet ${ISOLATION_TABLE}`];
 }
 
-/** Both bridges of an overlay: Mesos' and Docker's. */
+/** Returns the names of an overlay's two bridges: the Mesos and CNI bridge, and the Docker bridge. */
 function bridgesOf(overlay: Overlay): string[] {
   return [bridgeName("m", overlay.name), bridgeName("d", overlay.name)];
 }

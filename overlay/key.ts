@@ -6,8 +6,8 @@ export const AGENT_TABLE = 42;
 export const MAIN_TABLE = 254;
 
 /**
- * The keys in this file match desired kernel objects to observed ones. A pass with 4,000 peers builds 20,000 keys, so
- * they use the numeric address to avoid formatting costs.
+ * The keys in this file match desired kernel objects to observed objects. A pass with 4,000 peers builds 20,000 keys,
+ * so the keys use numeric addresses to avoid formatting costs.
  */
 export function ipKey(ip: Ip): string {
   return `${ip.family}:${ip.value.toString(16)}`;

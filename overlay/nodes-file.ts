@@ -73,8 +73,8 @@ interface TunnelPool {
 /**
  * Parses a nodes file (see docs/overlays.md) as JSON or YAML, depending on its extension.
  * As in DC/OS, the node with index n gets tunnel endpoint n + 1 and subnet n of each overlay. Nodes without `index` get
- * the lowest free one in file order. `subnets` and `subnets6` override individual subnets. Every node derives the same
- * result from the same file.
+ * the lowest free index, in file order. `subnets` and `subnets6` override individual subnets. Every node derives the
+ * same result from the same file.
  * Any error rejects the whole file with a NetError `invalid` that lists all invalid keys.
  */
 export function parseNodesFile(content: Uint8Array | string, source = "nodes file"): Cluster {
@@ -114,7 +114,7 @@ function defaultOverlays(): Definition[] {
   return DEFAULTS.overlays.map((overlay) => ({ key: `default overlay ${overlay.name}`, overlay }));
 }
 
-/** Returns all address ranges. Includes disabled overlays, so that enabling one cannot cause an overlap. */
+/** Returns all address ranges. Includes disabled overlays, so that enabling an overlay cannot cause an overlap. */
 function listAddressRanges(pool: TunnelPool, definitions: readonly Definition[]): NamedPrefix[] {
   return [
     { key: "vtep_subnet", prefix: pool.v4 },
@@ -274,7 +274,7 @@ function readExplicitSubnet(section: Section, key: string, overlay: string, rang
 
 /**
  * Checks that `subnets` and `subnets6` name only overlays of that family. Accepts disabled overlays, so that disabling
- * one needs no other edit.
+ * an overlay needs no other edit.
  */
 function checkOverlayKeys(sections: readonly Section[], definitions: readonly Definition[]): void {
   for (const family of [4, 6] as const) {

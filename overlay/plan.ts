@@ -37,7 +37,10 @@ export interface KernelState {
   readonly fdb: readonly FdbEntry[];
   /** Returns a sysctl value, or undefined if the path does not exist. */
   readonly sysctl: (path: string) => string | undefined;
-  /** State of the isolation table. `fits` means unchanged since the same commands were last applied. */
+  /**
+   * State of the isolation table. `fits` means that the desired commands were applied and the table has not changed
+   * since.
+   */
   readonly isolation: "absent" | "fits" | "differs";
 }
 
@@ -58,11 +61,11 @@ export interface Plan {
 }
 
 /**
- * Computes the steps from the observed to the desired state. Pure, and linear in the number of objects.
- * Only these resources are ever removed:
+ * Computes the steps from the observed to the desired state. Pure, and linear in the number of objects. Only these
+ * resources are ever removed:
  * - routes in the main table and table 42 that have ROUTE_PROTOCOL or use the tunnel device, except kernel routes;
  * - permanent neighbors and all FDB entries on the tunnel device;
- * - addresses on the tunnel device and managed bridges, except link-local ones;
+ * - addresses on the tunnel device and managed bridges, except link-local addresses;
  * - rules for table 42 at RULE_PRIORITY;
  * - VXLAN devices and empty bridges that have OWNER_ALIAS;
  * - the isolation table.
@@ -114,7 +117,7 @@ function planLinks(desired: DesiredState, observed: KernelState): LinkPlan {
     const link = byName.get(spec.name);
     if (link === undefined) operations.push(...planLinkCreation(spec));
     else if (link.kind !== spec.kind)
-      conflicts.push(`${spec.name} is a ${link.kind ?? "hardware"} link, not a ${spec.kind}: rename it`);
+      conflicts.push(`${spec.name} is a ${link.kind ?? "hardware"} link, not a ${spec.kind}: rename the link`);
     else if (spec.kind === "vxlan" && !vxlanMatches(spec, link)) {
       operations.push({ do: "link.delete", dev: spec.name }, ...planLinkCreation(spec));
     } else operations.push(...adjustLink(spec, link));
@@ -123,7 +126,10 @@ function planLinks(desired: DesiredState, observed: KernelState): LinkPlan {
   return { operations, replaced: findReplacedLinks(operations), conflicts };
 }
 
-/** Also checks the kind, because a container's veth has the same alias prefix if its network is named `overlay`. */
+/**
+ * Returns true if the overlay manages the link. Checks the link kind as well as the alias, because a container's veth
+ * has the same alias prefix if its network is named `overlay`.
+ */
 export function isOwnLink({ kind, alias }: Link): boolean {
   return (kind === "bridge" || kind === "vxlan") && alias?.startsWith(OWNER_ALIAS) === true;
 }
@@ -193,7 +199,8 @@ function planSysctls(desired: DesiredState, observed: KernelState, replaced: Rea
 
 /**
  * When IPv6 forwarding is enabled, the kernel drops learned default routes and ignores router advertisements unless
- * accept_ra is 2. Links that currently accept advertisements therefore get that value first.
+ * accept_ra is 2. This function therefore sets accept_ra to 2 on each link that accepts advertisements, before
+ * forwarding is enabled.
  */
 function keepRouterAdvertisements(observed: KernelState): Sysctl[] {
   return observed.links
@@ -252,7 +259,10 @@ function planAddressReset(address: AddressSpec): Operation[] {
   return [{ do: "address.delete", address }, addOperation(address)];
 }
 
-/** Returns the tunnel device and managed bridges. An adopted bridge is included one pass after it gets the alias. */
+/**
+ * Returns the tunnel device and managed bridges. An adopted bridge is included only after an earlier pass has set its
+ * ownership alias.
+ */
 function ownLinks(desired: DesiredState, observed: KernelState): Set<string> {
   const bridges = new Map<string, BridgeSpec>(desired.bridges.map((bridge) => [bridge.name, bridge]));
   const names = observed.links
@@ -277,7 +287,10 @@ function planRules(desired: DesiredState, observed: KernelState): Operation[] {
   return operations;
 }
 
-/** Leaves non-permanent entries alone. The kernel creates them for multicast groups. */
+/**
+ * Plans the neighbor entries. Non-permanent entries are not deleted, because the kernel creates them for multicast
+ * groups.
+ */
 function planNeighbors(desired: DesiredState, observed: KernelState): Operation[] {
   const present = new Map<string, Neighbor>();
   const operations: Operation[] = [];
@@ -311,8 +324,9 @@ function planFdb(desired: DesiredState, observed: KernelState): Operation[] {
 }
 
 /**
- * A MAC address can have several remotes, and frames use the first. A single stale remote is replaced atomically to
- * avoid packet loss. Multiple remotes need explicit deletion, because a replace affects only the first.
+ * Plans the FDB changes for one MAC address. A MAC address can have several remote endpoints, and the kernel sends
+ * frames to the first endpoint. If the only endpoint is stale, it is replaced atomically to avoid packet loss. If there
+ * are several endpoints, the stale entries are deleted explicitly, because a replacement affects only the first entry.
  */
 function planFdbChanges(entry: FdbEntry, present: readonly FdbEntry[]): Operation[] {
   const mismatched = present.filter(({ remote }) => !equalIp(remote, entry.remote));
@@ -321,7 +335,10 @@ function planFdbChanges(entry: FdbEntry, present: readonly FdbEntry[]): Operatio
   return mismatched.length < present.length ? removals : [...removals, { do: "fdb.add", entry }];
 }
 
-/** Deletes last, so that a subnet stays routable when it moves to a node with a different metric. */
+/**
+ * Plans the route changes. Deletions come last, so that a subnet stays routable when it moves to a node with a
+ * different metric.
+ */
 function planRoutes(desired: DesiredState, observed: KernelState): Operation[] {
   const present = new Map<string, Route[]>();
   const removals: Operation[] = [];
@@ -344,7 +361,8 @@ function planRoutes(desired: DesiredState, observed: KernelState): Operation[] {
  * moved subnet stays routable. Never replaces an unmanaged route.
  */
 function planRouteChanges(route: Route, present: readonly Route[], desired: DesiredState): Operation[] {
-  // Unlike a replacement, an addition fails if an unobserved route, such as a blackhole route, has the same key.
+  // Add the route instead of replacing it. If a route that was not observed, such as a blackhole route, has the same
+  // key, the addition fails and leaves that route intact.
   if (present.length === 0) return [{ do: "route.add", route }];
   const mismatched = present.filter((other) => !sameRoute(route, other));
   const ownWrong = mismatched.filter((other) => isOwnRoute(other, desired));

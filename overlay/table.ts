@@ -48,7 +48,7 @@ export interface DesiredState {
   readonly neighbors: ReadonlyMap<string, Neighbor>;
   readonly fdb: ReadonlyMap<string, FdbEntry>;
   readonly sysctls: readonly Sysctl[];
-  /** nft commands that replace our table; empty when no overlay is isolated. */
+  /** The nft commands that replace the isolation table. Empty if no overlay is isolated. */
   readonly isolation: readonly string[];
   /** The local networks that get CNI configuration files. */
   readonly networks: readonly LocalNetwork[];
@@ -76,7 +76,10 @@ interface StateMaps {
   readonly fdb: Map<string, FdbEntry>;
 }
 
-/** Alias suffix for an IPv6 underlay. The kernel does not report the family of a device without a local address. */
+/**
+ * Alias suffix for an IPv6 underlay. The suffix is needed because the kernel does not report the address family of a
+ * VXLAN device that has no local address.
+ */
 export const OVER_IPV6 = " over IPv6";
 const ANY_IPV6 = parseIp("::");
 
@@ -175,7 +178,8 @@ function buildVtepLink(cluster: Cluster, self: ClusterNode, mtu: number): VxlanS
     port: cluster.port,
     // All endpoints are configured statically, so addresses in received packets need not be trusted.
     learning: false,
-    // A device sends over one family. The kernel chooses the source address with the route.
+    // A VXLAN device uses one address family, which the local address selects. With the unspecified address, the kernel
+    // takes the source address from the route.
     ...(self.address.family === 6 ? { local: ANY_IPV6 } : {}),
     mac: self.vtep.mac,
     mtu: cluster.vtepMtu ?? mtu,
@@ -319,16 +323,16 @@ function buildLocalNetwork(overlay: Overlay, all: readonly Overlay[], self: Clus
 function buildSysctls(vtep: string, own: readonly Overlay[], v6: boolean): Sysctl[] {
   const list: Sysctl[] = [
     { path: "net/ipv4/ip_forward", value: "1" },
-    // Use loose mode. Peers send through the tunnel from their underlay addresses. Strict mode (RFC 3704) would drop
-    // those packets, because the main table's reverse path is the underlay link.
+    // Use loose reverse path filtering. Peers send through the tunnel from their underlay addresses. Strict mode (RFC
+    // 3704) would drop those packets, because the main table's reverse path is the underlay link.
     { path: `net/ipv4/conf/${vtep}/rp_filter`, value: "2", dev: vtep },
   ];
   if (!v6) return list;
   list.push({ path: "net/ipv6/conf/all/forwarding", value: "1" });
   const bridges = withFamily(own, 6).map((overlay) => bridgeName("m", overlay.name));
   for (const dev of [vtep, ...bridges]) list.push({ path: `net/ipv6/conf/${dev}/disable_ipv6`, value: "0", dev });
-  // A bridge gets its link-local address with its first port and needs it for neighbor discovery. Duplicate address
-  // detection would delay the first container by a second.
+  // A bridge gets its link-local address when its first port is attached, and needs that address for neighbor
+  // discovery. Duplicate address detection would delay the first container by a second.
   for (const dev of bridges) list.push({ path: `net/ipv6/conf/${dev}/accept_dad`, value: "0", dev });
   return list;
 }

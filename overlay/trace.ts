@@ -8,7 +8,7 @@ import { type DesiredState, routeMetric, subnetGateway } from "./table.ts";
 
 /** A kernel object on a packet's path. */
 export interface TraceStep {
-  /** As the `ip` or `bridge` command would print it. */
+  /** A description of the object, in the style of the `ip` or `bridge` command. */
   readonly object: string;
   /** False if the object is missing or incorrect. */
   readonly present: boolean;

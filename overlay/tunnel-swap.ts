@@ -4,14 +4,18 @@ import type { Cluster } from "./cluster.ts";
 import type { Plan } from "./plan.ts";
 import { OWNER_ALIAS, ROUTE_PROTOCOL } from "./table.ts";
 
-/** A bridge without ports. If the agent crashes, the next pass removes it like any other obsolete bridge. */
+/**
+ * The name of a temporary bridge without ports, which discards overlay packets while the tunnel device is replaced. If
+ * the agent crashes, the next pass removes it like any other obsolete bridge.
+ */
 const SINK = "vtep-swap";
 /** Higher than the metric of any peer route. */
 const SINK_METRIC = 0x7f_ff_ff_ff;
 
 /**
  * Runs `apply`. If the plan replaces the tunnel device, overlay packets are silently dropped in the meantime, so that
- * TCP retransmits them. Otherwise they would follow the default route, or fail connections with an ICMP error.
+ * TCP retransmits them. Without this guard, the packets would follow the default route or cause ICMP errors that abort
+ * connections.
  */
 export function guardTunnelSwap(
   kernel: Kernel,

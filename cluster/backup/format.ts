@@ -8,7 +8,10 @@ import { unreadableDataError } from "../../overlay/leader/stored.ts";
 import { type DefinitionRecord, recordSchema } from "../definition/record.ts";
 
 const MAX_BACKUP_BYTES = 128 * 1024 * 1024;
-/** Far above any real version, and far enough below 2^53 that an edited file cannot use up the versions. */
+/**
+ * The highest record version that a backup may contain. The limit is far above any real version. It is also far below
+ * 2^53, so an edited backup cannot exhaust the version numbers.
+ */
 const MAX_VERSION = 2 ** 48;
 
 export interface ClusterBackup {

@@ -4,11 +4,12 @@ import { contactKind } from "./kinds/contact.ts";
 import type { Peers } from "./peers.ts";
 
 /**
- * Stores this node's gossip endpoint and deletes the endpoints of nodes that have left. Gossip forgets a member after
- * 72 hours, and then uses these endpoints to find the member again.
+ * Stores this node's gossip endpoint and deletes the endpoints of nodes that have left. Gossip forgets an unreachable
+ * member after 72 hours. The stored endpoints let gossip contact that member again.
  */
 export function updateContacts(definition: ClusterDefinition, members: Iterable<KnownMember>, { live }: Peers): void {
-  // One writer is enough, and it spares a large cluster from merging a tombstone from every node.
+  // Only the live node with the lowest ID deletes endpoints. Otherwise, every node would write its own tombstone, and a
+  // large cluster would have to merge all of them.
   const isLowestId = [...live.keys()].every((peer) => peer > definition.self);
   for (const { id, address, status } of members) {
     if (id === definition.self) definition.put(contactKind, id, address);

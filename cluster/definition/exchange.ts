@@ -6,8 +6,9 @@ import type { ClusterDefinition } from "./definition.ts";
 import { type DefinitionRecord, MAX_RECORD_BYTES, recordSchema } from "./record.ts";
 import { BUCKET_COUNT, type RecordSet } from "./record-set.ts";
 
-// An exchange makes two copies equal. It usually takes one call, which pushes the newest records and compares digests.
-// If the digests differ, the caller lists the differing buckets, fetches the records that it lacks and pushes the rest.
+// An exchange synchronizes two nodes' copies of the cluster definition. An exchange usually takes one call, which
+// pushes the newest records and compares digests. If the digests differ, the caller lists the differing buckets,
+// fetches the records that it lacks and pushes the records that the peer lacks.
 
 /** Small pages keep each step short, because gossip and DNS share the event loop. */
 const PAGE_RECORDS = 500;
@@ -32,7 +33,10 @@ const PUSH = defineMethod({
 const LIST = defineMethod({
   name: "definition.list",
   request: v.object({ buckets: v.pipe(v.array(v.number()), v.maxLength(BUCKET_COUNT)) }),
-  /** Returns pairs of record ID and hash. `consumed` counts the leading items of the request that are covered. */
+  /**
+   * Returns pairs of record ID and hash. `consumed` is the number of requested buckets that this response covers,
+   * counted from the start of the list.
+   */
   response: v.object({ hashes: v.array(v.tuple([hashSchema, hashSchema])), consumed: progressSchema }),
 });
 

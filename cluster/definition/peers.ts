@@ -6,7 +6,7 @@ import { supportsDefinition } from "./support.ts";
 export interface Peers {
   /** Maps each ID to the time at which the peer last started or became reachable. */
   readonly live: ReadonlyMap<string, number>;
-  /** Live members whose node fact has not arrived, so that their release is unknown. */
+  /** Live members whose node fact has not arrived, so their dcos-net release is still unknown. */
   readonly unidentified: readonly string[];
   readonly unreachable: readonly string[];
   readonly unsupported: readonly string[];

@@ -10,18 +10,21 @@ import { type ExchangeRequest, exchange, serveExchanges } from "./exchange.ts";
 import { classifyPeers, type Peers } from "./peers.ts";
 import type { EncodedRecord } from "./record.ts";
 
-/** Mean interval between exchanges with a random peer, which repair anything that the pushes missed. */
+/** Mean interval between exchanges with a random peer. These exchanges deliver any records that a push missed. */
 const ANTI_ENTROPY_MS = 60_000;
 /** Changes are batched for longer in a large cluster, where each batch causes many calls. */
 const BATCH_MS_PER_PEER = 5;
 const MAX_BATCH_MS = 500;
 const FIRST_RETRY_MS = 250;
 const MAX_RETRY_MS = 10_000;
-/** If this many peers have never synced either, the whole cluster is new. */
+/** A node that has never synced assumes that the cluster is new if this many peers have never synced either. */
 const NEW_CLUSTER_PEERS = 8;
 /** A node that has synced before uses its stored copy if no exchange succeeds within this time. */
 const STORED_COPY_WAIT_MS = 15_000;
-/** Shorter failures are normal: a peer restarts, or has died and gossip has not noticed yet. */
+/**
+ * A failing peer is reported after this time. Shorter failures are normal: the peer may be restarting, or gossip may
+ * not have detected its failure yet.
+ */
 const REPORT_AFTER_MS = 30_000;
 const MAX_PARALLEL_EXCHANGES = 16;
 const SYNC_ALL_LIMIT_MS = 20_000;
@@ -45,7 +48,7 @@ export class Replicator implements Replication {
   readonly #startedAt: number;
   #peers: Peers = { live: new Map(), unidentified: [], unreachable: [], unsupported: [] };
   #peerInputs: readonly unknown[] = [];
-  /** IDs of the records that changed since the last round, and the peers that supplied them. */
+  /** Maps the ID of each record that changed since the last round to the peer that supplied the record, if any. */
   readonly #recent = new Map<string, string | undefined>();
   readonly #due = new Set<string>();
   readonly #inFlight = new Set<string>();
@@ -120,7 +123,7 @@ export class Replicator implements Replication {
     this.#peers = classifyPeers(definition.self, ...inputs);
     const { live } = this.#peers;
     for (const peer of this.#failures.keys()) if (!live.has(peer)) this.#failures.delete(peer);
-    // Every node sees a peer return, but only a few of them need to contact it.
+    // Every node notices when a peer becomes reachable, but only a few nodes need to contact that peer.
     for (const [peer, since] of live) {
       if (previous.get(peer) !== since && random() * live.size < this.#fanout()) this.#due.add(peer);
     }
@@ -158,7 +161,8 @@ export class Replicator implements Replication {
   #runRound(): void {
     const { definition, random } = this.#options;
     this.update();
-    // Only idle rounds repair this node's endpoint, so that two clones with one ID do not overwrite it in a loop.
+    // Correct this node's stored endpoint only in rounds without changes. Otherwise, two clones with the same ID would
+    // overwrite each other's endpoint in a tight loop.
     if (this.#recent.size === 0) this.#updateContacts();
     this.#nextRound = undefined;
     for (const peer of this.#selectPeers()) this.#due.add(peer);
@@ -208,7 +212,7 @@ export class Replicator implements Replication {
       this.exchanges.failed += 1;
       log.debug("cluster definition exchange failed", { node: peer, problem });
       if (this.#peers.live.has(peer)) this.#failures.set(peer, { since, problem });
-      // Waiting for as long as the failure has lasted doubles the delay each time.
+      // The retry delay equals the duration of the failure so far, so the delay doubles with each attempt.
       this.#scheduleRound(Math.min(MAX_RETRY_MS, Math.max(FIRST_RETRY_MS, clock.monotonic() - since)));
       return problem;
     }

@@ -12,7 +12,7 @@ const EMPTY = new Uint8Array(0);
 export class KeyAgreement {
   readonly #privateKey: KeyObject;
 
-  /** Pass a key only to check test vectors: reusing one repeats the GCM nonce. */
+  /** Pass a private key only to check test vectors. Reusing a private key would repeat the GCM nonce. */
   constructor(privateKey: KeyObject = generateKeyPairSync("x25519").privateKey) {
     this.#privateKey = privateKey;
   }
@@ -35,7 +35,10 @@ export class KeyAgreement {
     return new TextDecoder().decode(plain);
   }
 
-  /** `sender` is the public key of the encrypting side, which gives each direction a separate key. */
+  /**
+   * `sender` is the public key of the encrypting side. Including it in the derivation gives each direction a separate
+   * key.
+   */
   #deriveKey(peerKey: string, sender: string): Uint8Array {
     try {
       const publicKey = createPublicKey({ key: { kty: "OKP", crv: "X25519", x: peerKey }, format: "jwk" });

@@ -99,7 +99,10 @@ function rejectClone({ id }: JoinRequest, from: string, members: Iterable<KnownM
   });
 }
 
-/** Returns this node followed by the live masters, so that the new host can find the cluster if this node fails. */
+/**
+ * Returns the endpoints of this node and of the live masters, so that the new host can find the cluster if this node
+ * fails.
+ */
 function selectSeeds(member: ReturnType<ClusterJoinOptions["member"]>): string[] {
   const { nodes } = member.view.snapshot();
   const masters = [...member.members()].filter(({ id, status }) => {

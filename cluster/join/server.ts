@@ -158,7 +158,10 @@ class JoinSession {
   }
 }
 
-/** A receipt covers one secret, so that a host cannot repeat its join to obtain a rotated secret. */
+/**
+ * Computes the receipt that lets a host repeat an interrupted join with the same token. The receipt depends on the
+ * current cluster secret, so a host cannot repeat its join after a rotation to obtain the new secret.
+ */
 function computeReceipt({ attempt }: JoinRequest, { fingerprint }: JoinResponse): string | undefined {
   return attempt === undefined ? undefined : Bun.SHA256.hash(`${fingerprint} ${attempt}`, "hex").slice(0, 32);
 }

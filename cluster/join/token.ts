@@ -4,7 +4,10 @@ import { NetError } from "../../lib/error.ts";
 const PREFIX = "dcosnet-";
 const SECRET_BYTES = 16;
 
-/** About one random token in five million has fewer distinct digits or steps than this, or a repeated block. */
+/**
+ * A token is weak if it has fewer than this many distinct digits, fewer than this many distinct differences between
+ * adjacent digits, or a repeated block. About one random token in five million is classified as weak.
+ */
 const MIN_DISTINCT_VALUES = 8;
 const REPEATED_BLOCK = /(.{8}).*\1/;
 /** The example token in the manual, which is public. */

@@ -5,7 +5,10 @@ import type { OverlayNetwork } from "../../overlay/leader/network.ts";
 import type { Assignment } from "../../overlay/leader/types.ts";
 import { type MastersContext, nodeEpoch, nodeFact } from "./context.ts";
 
-/** Publishes a leader's assignments as facts. They stay published after the term, until a successor replaces them. */
+/**
+ * Publishes a leader's assignments as facts. The facts stay published after the leader's term ends, until the next
+ * leader replaces them.
+ */
 export class AssignmentPublisher {
   readonly #context: MastersContext;
   /** Assignments of the current term, kept for republishing after a configuration change. */
@@ -13,7 +16,10 @@ export class AssignmentPublisher {
   /** Publication errors by node ID. */
   readonly #errors = new Map<string, string>();
   #network: OverlayNetwork | undefined;
-  /** The last epoch whose assignments this node publishes, possibly from a previous run. 0 if there is none. */
+  /**
+   * The epoch of the assignments that this node publishes, or 0 if it publishes none. The assignments may date from a
+   * previous run.
+   */
   #epoch: number;
 
   constructor(context: MastersContext) {
@@ -26,8 +32,8 @@ export class AssignmentPublisher {
   }
 
   /**
-   * Publishes assignments that are already stored. The completeness claim is written last, so a node that receives the
-   * claim already has all assignments.
+   * Publishes assignments that are already stored. The node fact's claim that the epoch is fully published is written
+   * last, so a node that receives the claim already has all assignments.
    */
   publish({ assignments, withdrawn, network }: Publication, tunnel: Tunnel): void {
     const { member, ownFacts } = this.#context;
@@ -44,7 +50,9 @@ export class AssignmentPublisher {
     ownFacts.claimOverlay(epoch);
   }
 
-  /** Withdraws this node's assignments if `epoch`, which another leader has published completely, is later. */
+  /**
+   * Withdraws this node's assignments if they are older than `epoch`, an epoch that another leader has fully published.
+   */
   yieldTo(epoch: number): void {
     if (this.#epoch === 0 || epoch <= this.#epoch) return;
     const { member, ownFacts } = this.#context;

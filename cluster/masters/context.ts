@@ -10,7 +10,10 @@ import type { Rpc } from "../rpc/rpc.ts";
 import type { MemberSettings } from "../settings.ts";
 
 export interface MastersMember extends NodeFacts {
-  /** Unlike the view's liveness, this is false for a node that is known only from the saved snapshot. */
+  /**
+   * Returns true if gossip reports the node as alive. Unlike the fact view, this method does not count a node that is
+   * known only from the saved snapshot.
+   */
   isAlive(id: string): boolean;
   forget(id: string): void;
 }

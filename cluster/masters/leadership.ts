@@ -32,7 +32,7 @@ export interface LeadershipOptions extends MastersContext {
 
 /**
  * Runs for overlay leader on a master, and keeps the allocator in sync with the nodes and the cluster definition.
- * Starts after the initial sync, so that no live node is mistaken for a departed one.
+ * Starts after the initial sync, so that no live node is mistaken for a departed node.
  */
 export class Leadership {
   readonly #options: LeadershipOptions;
@@ -119,7 +119,8 @@ export class Leadership {
 
   #record({ epoch, registry: { network, records } }: OverlayLeader): void {
     const { member, definition } = this.#options;
-    // A lone master may be a reinstalled host that has yet to find its cluster, whose records it must not overwrite.
+    // A master that knows no other node may be a reinstalled host that has not found its cluster yet. Such a master
+    // must not overwrite that cluster's records.
     if (activeNetwork(definition) === undefined && records.keys().every((id) => id === member.id)) return;
     for (const record of records.values())
       if (!this.#isForgotten(record.id)) storeAllocation(definition, record, epoch);
@@ -127,7 +128,10 @@ export class Leadership {
     definition.put(activeNetworkKind, ACTIVE_NETWORK_KEY, active);
   }
 
-  /** A release from the other side of a partition does not apply to a node that is running. */
+  /**
+   * Returns true if the node's allocation was released and the node is not alive. A running node keeps its allocation,
+   * even if an operator released the allocation on the other side of a partition.
+   */
   #isForgotten(id: string): boolean {
     return isReleased(this.#options.definition, id) && !this.#options.member.isAlive(id);
   }
@@ -146,7 +150,8 @@ export class Leadership {
   #liveNode(node: NodeView | undefined): NodeRequest | undefined {
     if (node?.liveness !== "alive") return undefined;
     const { key: id, body } = node.fact;
-    // After a partition, gossip can deliver a node before its allocation. Registering the node would renumber it.
+    // After a partition, a node fact can arrive before the node's allocation record. Registering the node at that point
+    // would give it new subnets.
     const isInTransit = body.allocated === true && this.#options.definition.record(allocationKind, id) === undefined;
     if (this.#isForgotten(id) || (isInTransit && !this.leader()?.registry.records.has(id))) return undefined;
     const addresses = underlayAddresses(body.addresses.map(parseIp));

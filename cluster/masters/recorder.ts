@@ -13,7 +13,8 @@ type Context = Pick<MastersContext, "member" | "definition">;
 
 /**
  * Returns true if this node must store the published assignments on the leader's behalf, because the leader runs an
- * older release or is unreachable. The live node with the lowest ID does so, to avoid one write per node.
+ * older release or is unreachable. Only the eligible live node with the lowest ID stores them, so that the nodes do not
+ * all write the same records.
  */
 export function isRecorder({ member }: Context): boolean {
   const canRecord = ({ key, body }: NodeFact): boolean => member.isAlive(key) && supportsDefinition(body);
@@ -25,14 +26,15 @@ export function isRecorder({ member }: Context): boolean {
     .some(({ fact }) => fact.key < member.id && canRecord(fact));
 }
 
-/** Copies the assignments that their leaders have not stored into the cluster definition. */
+/** Copies published assignments into the cluster definition if their leader has not stored them there. */
 export function recordAssignments(context: Context, ignoredLeader?: string): void {
   const { member, definition } = context;
   const leaders = publishers(member);
   for (const leader of leaders) {
     if (leader.key === ignoredLeader) continue;
     const facts = member.view.ownedBy(leader.key, "assignment");
-    // A reinstalled master that led only itself before it found the cluster starts over.
+    // Ignore a leader that has assigned addresses only to itself. It is a reinstalled master that became the leader
+    // before it found the cluster, and its assignment must be discarded.
     const hasOtherLeader = leaders.length > 1 || (activeNetwork(definition)?.leader ?? leader.key) !== leader.key;
     if (hasOtherLeader && facts.every(({ key }) => key === leader.key)) continue;
     recordLeader(context, leader, facts);
@@ -69,7 +71,10 @@ function recordNetwork({ definition }: Context, leader: NodeFact, facts: readonl
   });
 }
 
-/** An older leader withdraws an assignment if the node was forgotten, or if another node has taken over its address. */
+/**
+ * Updates the stored allocations to match the assignments of a leader that runs an older release. Such a leader
+ * withdraws an assignment if the node was forgotten, or if another node has taken over its address.
+ */
 function mirrorOlderLeader({ member, definition }: Context, records: readonly NodeRecord[], epoch: number): void {
   const withdrawn = new Map(heldAllocations(definition).map((record) => [record.id, record]));
   for (const record of records) {

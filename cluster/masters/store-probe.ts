@@ -10,7 +10,7 @@ const PROBE_TIMEOUT_MS = 10_000;
 
 /**
  * Checks that this master can use a ZooKeeper store, and copies the allocations into it. Rejects if the store belongs
- * to another cluster. The cluster continues to use `current` meanwhile.
+ * to another cluster. During the check, the cluster continues to use the store at `current`.
  */
 export async function prepareZooKeeper(context: StoreContext, url: string, current: string): Promise<void> {
   const { definition, clock } = context;

@@ -41,7 +41,7 @@ function* buildFacts(definition: DefinitionReader): Generator<AssignmentFact> {
     const body = toAssignmentBody(assignment, network, tunnel);
     if (body === undefined) continue;
     const overlays = body.overlays.toSorted((a, b) => (a.name < b.name ? -1 : 1));
-    // With the earliest observation time, the fact loses to a published assignment of the same epoch.
+    // `observedAt` is 0, so that a published assignment of the same epoch takes precedence over this fact.
     yield {
       kind: "assignment",
       owner: STORED_OWNER,

@@ -12,7 +12,7 @@ import type { Side } from "./tls-channel.ts";
 /** "TLS1". Joins and legacy peer RPC send a key fingerprint in this position. */
 export const TLS_MARKER = Uint8Array.of(0x54, 0x4c, 0x53, 0x31);
 export const MAX_HELLO_BYTES = 4096;
-/** Leaves room for the envelope. */
+/** The RPC payload limit, plus room for the JSON fields that wrap the payload. */
 export const MAX_MESSAGE_BYTES = MAX_RPC_BYTES + 1024;
 const MAX_PROOFS = 16;
 

@@ -14,7 +14,7 @@ const INPUT_ALLOWANCE_BYTES = 32 * 1024;
 export type Side = "client" | "server";
 
 export interface TlsSession {
-  /** The peer has proved that it has the private key. */
+  /** The peer's public key. The handshake proves that the peer has the matching private key. */
   readonly peerKey: string;
   /** A secret that is unique to this connection (RFC 8446, section 7.5). */
   readonly binding: Uint8Array;
@@ -25,7 +25,9 @@ export function createTlsContext({ pem }: IdentityKey): SecureContext {
   return createSecureContext({ key: pem, cert: pem, ca: pem, minVersion: "TLSv1.3" });
 }
 
-/** Length-prefixed messages over mutual TLS 1.3. The user must check {@link TlsSession.peerKey} and set a deadline. */
+/**
+ * Length-prefixed messages over mutual TLS 1.3. The caller must check {@link TlsSession.peerKey} and set a deadline.
+ */
 export class TlsChannel implements RpcHandler {
   readonly #wire: Wire;
   readonly #ciphertext: Duplex;
@@ -47,7 +49,7 @@ export class TlsChannel implements RpcHandler {
         this.drain();
       },
     });
-    // Certificates are self-signed, so the pin replaces chain validation.
+    // Certificates are self-signed, so the caller checks the peer's pinned key instead of a certificate chain.
     const options = { secureContext, ALPNProtocols: [PROTOCOL], rejectUnauthorized: false };
     this.#socket =
       side === "client"
@@ -85,7 +87,7 @@ export class TlsChannel implements RpcHandler {
 
   /** Reads the next message. Only one read may be pending. */
   async read(maxBytes: number): Promise<Uint8Array> {
-    // The factor covers the overhead of TLS records.
+    // Doubling the size allows for the overhead of TLS records.
     this.#inputBudget += 2 * maxBytes;
     const length = (await this.#take(LENGTH_BYTES)).readUInt32BE();
     if (length > maxBytes) throw new Error(`the message exceeds ${maxBytes} bytes`);

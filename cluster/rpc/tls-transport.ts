@@ -86,7 +86,8 @@ export class TlsTransport {
     const session = await channel.handshake();
     const hello = await readMessage(channel, clientHelloSchema, MAX_HELLO_BYTES);
     const { verdict, sharedKeys } = this.#authenticate("client", session, hello);
-    // Proofs for other keys would let any client test guesses of the secret offline.
+    // Send proofs only for the keys that the client has proved to know. Proofs for other keys would let any client test
+    // guesses of the secret offline.
     const proofs = createProofs(sharedKeys, "server", session.binding);
     channel.send(JSON.stringify({ node: self, proofs, verdict, generation: keyring.rotation.generation }));
     if (verdict !== "trusted") return;

@@ -17,8 +17,8 @@ export interface CatchUpOptions {
 }
 
 /**
- * Schedules peer RPC probes of pinned nodes that gossip cannot reach. To gossip, a node that has moved on to a newer
- * secret looks the same as a node that is down.
+ * Schedules peer RPC probes of trusted nodes that gossip cannot reach. The probes are needed because gossip cannot
+ * distinguish a node that has switched to a newer secret from a node that is down.
  */
 export class CatchUp {
   readonly #options: CatchUpOptions;

@@ -37,8 +37,9 @@ export interface KeyringOptions {
 /**
  * This node's cluster secrets. Each change is durable before it takes effect. Callers must not overlap changes.
  *
- * An unknown secret in the secret file is a manual change and takes precedence. A retired secret in the file is
- * ignored, so that configuration management cannot undo a rotation on one node.
+ * If the secret file contains an unknown secret, an operator has changed the file, and that secret replaces the stored
+ * secrets. A retired secret in the file is ignored, so that configuration management cannot undo a rotation on one
+ * node.
  */
 export class Keyring {
   readonly #options: KeyringOptions;
@@ -92,7 +93,7 @@ export class Keyring {
 
   /** Starts to accept a new secret. */
   install(rotation: Rotation, secret: string): Promise<void> {
-    // A node that has just joined already has the secret, and only learns the rotation.
+    // A node that has just joined already has the secret and lacks only the rotation's metadata.
     const previous = secret === this.newest ? this.#state.previous : this.#accepted().filter((old) => old !== secret);
     const replaced = previous.map((old) => this.fingerprint(old));
     const current = this.fingerprint(secret);
@@ -111,7 +112,10 @@ export class Keyring {
     this.#derived.clear();
   }
 
-  /** Replaces a retired secret in the secret file, which backups, provisioning and older releases read. */
+  /**
+   * If the secret file contains a retired secret, writes the current secret to the file. Backups, provisioning tools
+   * and older releases read that file.
+   */
   async updateSecretFile(): Promise<void> {
     if (this.rotation.retired.length === 0) return;
     const { secretFiles, log } = this.#options;

@@ -20,7 +20,10 @@ import { type LivePeer, type RotatorOptions, SecretRotator } from "./rotator.ts"
 const POLL_INTERVAL_MS = 1000;
 /** Work that makes no progress for this long is reported in `status`. */
 const STALL_MS = 15_000;
-/** A revocation can arrive before its rotation. After this long, the rotation is presumed lost with its author. */
+/**
+ * A node's revocation can arrive before the secret rotation that excludes the node. If the rotation has not arrived
+ * after this time, this node assumes that the initiating node has failed and starts a new rotation.
+ */
 const LOST_ROTATION_MS = 10_000;
 const OPERATION = "complete the secret rotation or node removal";
 
@@ -41,7 +44,10 @@ export interface NodeTrustOptions extends Omit<RotatorOptions, "identities" | "l
   readonly onProblem: () => void;
 }
 
-/** Keeps this node's pin and secrets current, and completes rotations and removals that any node has started. */
+/**
+ * Keeps this node's pinned identity key and cluster secrets current, and completes rotations and removals that any node
+ * has started.
+ */
 export class NodeTrust {
   readonly identities: Identities;
   readonly commands: TrustCommands;
@@ -133,7 +139,10 @@ export class NodeTrust {
     return endpoint;
   }
 
-  /** Returns true if a node may use the protocol that has no identities. A node that was ever pinned may not. */
+  /**
+   * Returns true if a node may use legacy peer RPC, which does not identify the caller. A node whose identity key was
+   * ever pinned must not use that protocol.
+   */
   isLegacy(node: string): boolean {
     const { member, definition } = this.#options;
     const isUnrecorded = definition.get(identityKind, node) === undefined && this.identities.check(node) === "unknown";
@@ -186,11 +195,11 @@ export class NodeTrust {
     else this.#reportPending(`waiting for ${awaited.slice(0, 10).join(", ")}; run \`dcos-net secret ls\` for details`);
   }
 
-  /** Describes the remaining work, if there is any. */
+  /** Advances the pending node removals. Returns a description of the remaining work, or undefined if there is none. */
   async #completeRemovals(): Promise<string | undefined> {
     const { member, definition, keyring, isSettled, forget } = this.#options;
     const removed = [...new Set([...keyring.rotation.removed, ...this.identities.list("removed")])];
-    // Any node could do this work. Leaving it to the lowest ID only avoids duplicates.
+    // Any node could do this work. The trusted live node with the lowest ID does it, only to avoid duplicate work.
     const precedesSelf = ({ id, keys }: LivePeer) =>
       id < member.id && keys !== undefined && this.identities.check(id, keys.identity) === "trusted";
     if (removed.length === 0 || this.#livePeers().some(precedesSelf)) return undefined;

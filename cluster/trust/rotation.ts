@@ -18,8 +18,8 @@ export const versionSchema = v.object({
 });
 
 /**
- * Describes a secret and the nodes that must not receive it. This travels with the secret instead of in the cluster
- * definition, so that a node can never have the secret without knowing the restrictions.
+ * Describes a secret and the nodes that must not receive it. This metadata is sent with the secret and is not part of
+ * the cluster definition, so that a node can never have the secret without knowing the restrictions.
  */
 export const rotationSchema = v.object({
   ...versionSchema.entries,
@@ -29,7 +29,10 @@ export const rotationSchema = v.object({
   removed: names,
   /** Fingerprints of the secrets that a removed node may have. These secrets no longer admit a node. */
   exposed: names,
-  /** IDs of the nodes that were trusted at the last removal. Other pins based on an exposed secret are void. */
+  /**
+   * IDs of the nodes that were trusted at the last removal. If any other node was admitted with an exposed secret, its
+   * pinned key is invalid.
+   */
   retained: names,
 });
 

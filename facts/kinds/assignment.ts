@@ -13,7 +13,7 @@ export interface AssignmentFact extends FactHead {
 export interface AssignmentBody {
   /** ID of the node that receives the allocation. */
   readonly node: string;
-  /** Leadership epoch, from 1 to 2^53−1. Higher epochs override lower ones. */
+  /** Leadership epoch, from 1 to 2^53−1. An assignment with a higher epoch takes precedence. */
   readonly epoch: number;
   /** Absent if the leader rejected the node. */
   readonly vtep?: VtepAssignment;
@@ -33,11 +33,11 @@ export interface VtepAssignment {
   readonly ip6?: string;
   /** Lowercase, colon-separated MAC address. */
   readonly mac: string;
-  /** MTU of the tunnel device, bytes. */
+  /** MTU of the tunnel device in bytes. */
   readonly mtu?: number;
 }
 
-/** An overlay and the node's subnets in it. Each address family is either complete or absent. */
+/** An overlay and the node's subnets in it. For each address family, `subnet` is set only if `range` is set. */
 export interface OverlayAssignment {
   readonly name: string;
   /** The overlay's range, such as `9.0.0.0/8`, and the per-node prefix length. */
@@ -111,8 +111,8 @@ function overlaysByName(value: unknown, at: string): readonly OverlayAssignment[
 }
 
 /**
- * Selects the assignment with the highest epoch. An assignment outlives its leader until a later leader has published a
- * complete set. Ties go to the later observation, then to the lower owner ID.
+ * Selects the assignment with the highest epoch. An assignment stays valid after its leader stops, until a later leader
+ * has published a complete set of assignments. Ties go to the later observation, then to the lower owner ID.
  */
 function chooseAssignment(candidates: Iterable<AssignmentFact>, epoch: number): AssignmentFact | undefined {
   let best: AssignmentFact | undefined;

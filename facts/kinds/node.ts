@@ -32,7 +32,10 @@ export interface NodeBody {
   readonly troubles?: readonly NodeProblem[];
 }
 
-/** Public information about a node's keys. Trust depends on the pin in the cluster definition, not on this fact. */
+/**
+ * Public information about a node's keys. Trust depends on the key that is pinned in the cluster definition, not on
+ * this fact.
+ */
 export interface NodeKeys {
   /** The public identity key. */
   readonly identity: string;
@@ -62,15 +65,15 @@ export interface OverlayRequest {
 }
 
 /**
- * The sets that this node has published completely, so that a missing entry implies removal. Each claim is published
- * after the facts that it covers.
+ * A node's claims about which sets of facts it has published completely. If an entry is missing from a complete set,
+ * readers treat the entry as removed. Each claim is published after the facts that it covers.
  */
 export interface NodeAuthority {
   /** IDs of the agents whose complete task lists this node publishes. */
   readonly agents: readonly string[];
   /**
-   * Set while this node publishes a complete snapshot from the leading Mesos master: the snapshot's arrival, as Unix
-   * time in milliseconds. The latest snapshot in the cluster is authoritative.
+   * Set while this node publishes a complete snapshot from the leading Mesos master. The value is the snapshot's
+   * arrival time, as Unix time in milliseconds. The latest snapshot in the cluster is authoritative.
    */
   readonly masterSince?: number;
   /** The leading Mesos master, as discovered by this node. */

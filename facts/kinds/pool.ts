@@ -21,7 +21,7 @@ export interface PoolBody {
 }
 
 const poolBody = object<PoolBody>({
-  name: matching(/^[a-z0-9](?:[a-z0-9-]*[a-z0-9])?$/, "a pool's name", 63),
+  name: matching(/^[a-z0-9](?:[a-z0-9-]*[a-z0-9])?$/, "a pool name of lowercase letters, digits and hyphens", 63),
   at: natural,
   document: maybe(text(LIMIT.document)),
 });

@@ -18,7 +18,10 @@ export interface VipBody {
   readonly name: string;
   /** IPv4 or IPv6 address in canonical text. */
   readonly address: string;
-  /** Time of the first claim, as Unix time in milliseconds. Nodes that join the claim copy this value. */
+  /**
+   * Time of the first claim, as Unix time in milliseconds. Nodes that later claim the same address for this name copy
+   * this value.
+   */
   readonly since: number;
 }
 

@@ -28,7 +28,10 @@ export interface DockerEngine {
    * addresses and ports.
    */
   inspect(id: string): Promise<ContainerInspection | undefined>;
-  /** Subscribes to events and resolves to a close function. From then on, no event is missed until `end`. */
+  /**
+   * Subscribes to events and resolves to a close function. Once the promise resolves, the listener receives every event
+   * until its `end` method is called.
+   */
   listen(listener: EngineListener): Promise<() => void>;
 }
 

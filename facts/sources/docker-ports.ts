@@ -20,7 +20,7 @@ export type PortMap = Readonly<Record<string, readonly PortBinding[] | null | un
 
 /**
  * Returns a container's exposed and published ports, sorted. A port is treated as unpublished if `reachable` rejects
- * all of its bind addresses, as it does for loopback.
+ * all of its bind addresses, for example because they are loopback addresses.
  */
 export function containerPorts(map: PortMap, reachable: (hostIp: string) => boolean): ContainerPort[] {
   const ports = new Map<string, ContainerPort>();
@@ -37,7 +37,8 @@ export function containerPorts(map: PortMap, reachable: (hostIp: string) => bool
 /**
  * Applies container labels to ports. A labeled port need not be exposed. Throws a ShapeError for an invalid label.
  * - `VIP_<x>=<name or address>:<port>` declares a virtual IP.
- * - `VIP_<x>.port=8080/tcp` selects its target. The default is the only port, or else the virtual IP's port number.
+ * - `VIP_<x>.port=8080/tcp` selects the container port for that virtual IP. The default is the container's only port.
+ *   If the container has no port or several ports, the default is the virtual IP's port number.
  * - `L4LB_SCHEDULER`, `L4LB_AFFINITY` and `L4LB_WEIGHT` configure load balancing for all ports.
  * - `dcos.port.8080/tcp=<name>` names a port. `/tcp` is optional.
  */

@@ -30,8 +30,9 @@ interface NetworkInspection {
 }
 
 /**
- * Converts a container to a task. Returns undefined if it has no dcos-net labels, is not running, or belongs to Mesos,
- * which has its own source. `stopping` means that it received a stop signal. Throws a ShapeError for an invalid label.
+ * Converts a container to a task. Returns undefined if the container has no dcos-net labels, is not running, or is a
+ * Mesos task, which the Mesos sources report. `stopping` is true if the container has received a stop signal. Throws a
+ * ShapeError for an invalid label.
  */
 export function containerToTask(
   container: ContainerInspection,

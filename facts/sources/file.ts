@@ -16,7 +16,7 @@ const MAX_FILE_BYTES = 4 * 1024 * 1024;
 const MAX_FILES = 4096;
 /** How long a file must be unchanged before it is read, to avoid reading a partial write. */
 const DEBOUNCE_MS = 30;
-/** Maximum invalid tasks reported individually per file. The rest are only counted. */
+/** Maximum number of invalid tasks that are reported individually per file. Further errors are only counted. */
 const MAX_REPORTED_TASKS = 8;
 /** Matches task files, but not editor backup and swap files. */
 const DEFINITION = /^[^.#].*\.(?:ya?ml|json)$/i;

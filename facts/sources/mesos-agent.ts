@@ -66,7 +66,7 @@ export class MesosAgentSource implements Source {
   readonly #stopping = new AbortController();
   #loop: Loop | undefined;
   #agentId: string | undefined;
-  /** Hashes of the last responses, used to skip parsing unchanged ones. */
+  /** Hashes of the last responses, used to skip parsing when a response is unchanged. */
   #stateHash: number | bigint | undefined;
   #agentHash: number | bigint | undefined;
   /** Monotonic time of the last GET_AGENT. */
@@ -116,7 +116,7 @@ export class MesosAgentSource implements Source {
       clock: caller.clock,
       random,
       minGapMs: minPollMs,
-      // Read at the end of each pass.
+      // The loop calls this getter at the end of each pass, so the interval can change.
       get maxGapMs() {
         return gap();
       },
@@ -137,11 +137,11 @@ export class MesosAgentSource implements Source {
     await this.#loop?.stop();
   }
 
-  /** Adds jitter so that nodes do not poll in lockstep. */
+  /** Returns the delay before the next poll, with jitter so that nodes do not poll in lockstep. */
   #computePollIntervalMs(): number {
     const { pollMs, minPollMs, pollFactor } = this.#limits;
     const { random, hasMasterStream } = this.#options;
-    // The fastest response best reflects the cost; slower ones include scheduling delays.
+    // The fastest response best reflects the cost, because slower responses include scheduling delays.
     const quick = pollFactor * Math.min(pollMs, ...this.#responseTimes);
     const gap =
       hasMasterStream === undefined || hasMasterStream() ? pollMs : Math.min(pollMs, Math.max(minPollMs, quick));
@@ -197,7 +197,10 @@ export class MesosAgentSource implements Source {
     this.#publish();
   }
 
-  /** Delays the first report until the agent's address is known. An incomplete set would mark tasks as ended. */
+  /**
+   * Delays the first report until the agent's address is known. Otherwise, tasks that are missing from the incomplete
+   * list would be marked as ended.
+   */
   #publish(): void {
     if (this.#sink === undefined) return;
     const { put, removed } = this.#cluster.publish();

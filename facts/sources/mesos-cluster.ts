@@ -53,7 +53,10 @@ export class MesosCluster {
   readonly #byFramework = new Map<string, Set<string>>();
   readonly #touched = new Set<string>();
   readonly #published = new Map<string, Task>();
-  /** Tasks that ended since the last `publish`. Includes unpublished ones, which other nodes may still report. */
+  /**
+   * Tasks that ended since the last `publish`. Includes tasks that this node never published, because other nodes may
+   * still report those tasks.
+   */
   readonly #ends = new Map<string, TaskEnd>();
   /** Keys of tasks that can't be published. */
   readonly #refused = new Set<string>();

@@ -24,7 +24,7 @@ const DEFAULT_GRACE_PERIODS: GracePeriods = { expectedMs: 600_000, unmentionedMs
  * Applies a master's SUBSCRIBE events to a MesosCluster.
  * A new leader knows no tasks until their agents reregister, so a task missing from a snapshot remains as unconfirmed.
  * The task is removed when:
- * - its agent registers without it (TASK_ADDED arrives just before or after AGENT_ADDED);
+ * - its agent registers without the task (TASK_ADDED arrives just before or after AGENT_ADDED);
  * - it is listed as unreachable or completed;
  * - its agent or framework is removed; or
  * - its grace period expires.
@@ -155,7 +155,7 @@ export class MesosEvents {
     this.#unconfirmed.delete(key);
     this.#cluster.putTask(updateTask(task, body));
     if (body["state"] === "TASK_UNREACHABLE") {
-      // There is no event for the agent itself.
+      // Mesos sends no event for an unreachable agent, so infer the agent's state from its task.
       this.#registered.delete(task.agentId);
       this.#markUnconfirmed(key, this.#gracePeriods.expectedMs);
     }

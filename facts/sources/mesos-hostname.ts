@@ -75,13 +75,14 @@ export class Hostnames {
       entry.cancel = clock.schedule(reason === undefined ? REFRESH_MS : RETRY_MS, () => this.#refresh(hostname, entry));
       this.#recordResult(hostname, entry, found, reason);
     };
-    entry.cancel = clock.schedule(MAX_RESOLVE_MS, () => settle([], "no answer"));
+    entry.cancel = clock.schedule(MAX_RESOLVE_MS, () => settle([], "the lookup timed out"));
     resolve(hostname).then(
       (texts) => {
         const ips = texts.flatMap((text) => tryParseIp(text) ?? []).map(formatIp);
         const others = [...new Set(ips)].filter((address) => !isLoopback(address));
         const sorted = others.sort((a, b) => rank(a) - rank(b) || (a < b ? -1 : 1));
-        const reason = ips.length > 0 ? `the name resolves only to loopback (${ips.join(" and ")})` : "no address";
+        const reason =
+          ips.length > 0 ? `the name resolves only to loopback (${ips.join(" and ")})` : "the name has no address";
         settle(sorted, sorted.length > 0 ? undefined : reason);
       },
       (error) => settle([], messageOf(error)),

@@ -111,7 +111,10 @@ export class MesosMasterSource implements Source {
     await this.#running;
   }
 
-  /** The claim survives a disconnect: this snapshot is authoritative until another node has a newer one. */
+  /**
+   * The claim remains after a disconnect. This node's snapshot is authoritative until another node has a newer
+   * snapshot.
+   */
   authority(): SourceAuthority {
     const address = this.#leader === undefined ? undefined : this.#hostnames.lookup(this.#leader)?.[0];
     const isNonLoopback = address !== undefined && !/^(127\.|::1$)/.test(address);
@@ -185,8 +188,9 @@ export class MesosMasterSource implements Source {
   }
 
   /**
-   * Reports changes in batches, yielding to the event loop. Declares the set complete only after the last batch and all
-   * agent lookups, because an incomplete set would mark tasks as ended.
+   * Reports changes in batches, yielding to the event loop. Declares the task list complete only after the last batch
+   * has been reported and all agent hostnames have been resolved. Otherwise, tasks that are missing from the incomplete
+   * list would be marked as ended.
    */
   #publish(): void {
     if (!this.#hasSnapshot) return;

@@ -25,8 +25,8 @@ export class RecordDecoder {
   }
 
   /**
-   * Yields the records that `chunk` completes. They may alias `chunk`. Throws a NetError `invalid` for a malformed
-   * or excessive length. Framing is then lost, so all later calls throw too.
+   * Yields the records that `chunk` completes. The records may share memory with `chunk`. Throws a NetError `invalid`
+   * for a malformed or excessive length. Framing is then lost, so all later calls throw too.
    */
   *push(chunk: Uint8Array): Generator<Uint8Array, void> {
     let at = 0;
@@ -52,11 +52,11 @@ export class RecordDecoder {
         this.#headerDigits = 0;
         return at + 1;
       }
-      if (byte < ZERO || byte > NINE) this.#fail(`byte 0x${byte.toString(16)} where a length was expected`);
+      if (byte < ZERO || byte > NINE) this.#fail(`found byte 0x${byte.toString(16)} where a length was expected`);
       this.#header = this.#header * 10 + (byte - ZERO);
       this.#headerDigits += 1;
-      if (this.#headerDigits > MAX_HEADER) this.#fail(`a length of more than ${MAX_HEADER} digits`);
-      if (this.#header > this.#maxRecordBytes) this.#fail(`a record of more than ${this.#maxRecordBytes} bytes`);
+      if (this.#headerDigits > MAX_HEADER) this.#fail(`a record length has more than ${MAX_HEADER} digits`);
+      if (this.#header > this.#maxRecordBytes) this.#fail(`a record has more than ${this.#maxRecordBytes} bytes`);
     }
     return chunk.length;
   }

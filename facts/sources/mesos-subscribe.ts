@@ -11,7 +11,7 @@ export interface SubscribeLimits {
   readonly recordBytes: number;
   /** Timeout for the response headers. */
   readonly answerMs: number;
-  /** Time from the headers to the end of the first record, milliseconds. */
+  /** Timeout for the first record, measured from the arrival of the headers. */
   readonly snapshotMs: number;
   /** Number of missed heartbeats after which the stream is considered dead. */
   readonly heartbeats: number;

@@ -18,10 +18,13 @@ export interface ZooKeeperLeaderOptions {
 const SESSION_MS = 10_000;
 /** Polling intervals with and without a known leader. */
 const POLL_INTERVAL_MS = { known: 20_000, unknown: 1_000 };
-/** How long {@link LeaderFinder.find} waits for a first leader, milliseconds. */
+/** How long {@link LeaderFinder.find} waits for the first leader to be found. */
 const FIND_MS = 5_000;
 
-/** Finds the leading master in ZooKeeper. Keeps the last leader during an outage, since it may still be running. */
+/**
+ * Finds the leading master in ZooKeeper. Keeps the last known leader during a ZooKeeper outage, because that master may
+ * still be running.
+ */
 export function createZooKeeperLeaderFinder(options: ZooKeeperLeaderOptions): LeaderFinder {
   return new ZooKeeperLeader(options);
 }
@@ -66,7 +69,7 @@ class ZooKeeperLeader implements LeaderFinder {
     this.#stopping.abort();
   }
 
-  /** Opens a new session whenever one ends, because sessions cannot be reused. */
+  /** Opens a new session whenever the current session ends, because sessions cannot be reused. */
   async #run(): Promise<void> {
     if (this.#isRunning) return;
     this.#isRunning = true;

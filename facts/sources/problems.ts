@@ -1,6 +1,6 @@
 import type { NetError } from "../../lib/error.ts";
 
-/** Maximum tracked problems. The oldest is evicted first and may then be reported again. */
+/** Maximum number of tracked problems. The oldest problem is evicted first and may then be reported again. */
 const LIMIT = 1024;
 
 /** Reports each problem once, unless its message changes or it recurs after being resolved. */
@@ -9,13 +9,13 @@ export class Problems {
   readonly #onProblem: (error: NetError) => void;
   readonly #onResolved: (rest: NetError | undefined) => void;
 
-  /** The second callback runs when a problem is resolved and receives a remaining problem, if any. */
+  /** `onResolved` runs when a problem is resolved and receives a remaining problem, if any. */
   constructor(onProblem: (error: NetError) => void, onResolved: (rest: NetError | undefined) => void = () => {}) {
     this.#onProblem = onProblem;
     this.#onResolved = onResolved;
   }
 
-  /** Records a problem. Each subject has at most one. */
+  /** Records a problem. The problem replaces any earlier problem with the same subject. */
   note(subject: string, error: NetError): void {
     if (this.#reported.get(subject)?.message === error.message) return;
     const [first] = this.#reported.keys();

@@ -23,7 +23,10 @@ export interface SourceSink {
   replace(tasks: readonly Task[]): void;
   /** Applies changes. A large initial set may arrive in batches through this method before `replace`. */
   change(delta: TaskDelta): void;
-  /** Reports a problem, once until it changes or is resolved. The source keeps its tasks and retries automatically. */
+  /**
+   * Reports a problem. The same problem is not reported again unless it changes or recurs. The source keeps its tasks
+   * and retries automatically.
+   */
   problem(error: NetError): void;
   /** Called by polling sources to confirm that the set was complete at `moment`, in the same unit as `Task.at`. */
   confirmComplete?(moment: number): void;

@@ -15,8 +15,8 @@ import type { StoredState } from "./stored.ts";
 import type { Refusal } from "./types.ts";
 
 /**
- * Adds an allocation that another leader made. A node that is already registered gains only the overlays that it lacks.
- * If an unregistered node's addresses are taken, changes nothing and returns the reason.
+ * Adds an allocation that another leader made. If the node is already registered, only its subnets in additional
+ * overlays are adopted. If an unregistered node's addresses are taken, changes nothing and returns the reason.
  */
 export function adopt(draft: Draft, existing: NodeRecord): Refusal | undefined {
   const known = draft.records.get(existing.id);

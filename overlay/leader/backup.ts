@@ -32,7 +32,7 @@ export function serializeBackup({ epoch, network, records }: Allocations, additi
 export function parseBackup(bytes: Uint8Array, source: string): Allocations {
   const { epoch, network, nodes } = parseStored(bytes, source);
   if (typeof epoch !== "number" || !Number.isSafeInteger(epoch) || epoch < 0 || !Array.isArray(nodes)) {
-    throw unreadableDataError(source, "epoch or nodes missing");
+    throw unreadableDataError(source, "the epoch or the node list is missing or invalid");
   }
   const allocations = { epoch, network: readNetwork(network), records: nodes.map(readRecord) };
   buildRegistry(allocations.network, allocations.records);

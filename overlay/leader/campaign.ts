@@ -6,7 +6,10 @@ import type { LeaderStore } from "./store.ts";
 import type { NodeRequest } from "./types.ts";
 
 export interface CampaignOptions extends Omit<LeaderOptions, "term" | "network"> {
-  /** Returns the desired configuration, given the one in effect. The argument is undefined for a new store. */
+  /**
+   * Returns the desired configuration, given the configuration that is in effect. The argument is undefined for a new
+   * store.
+   */
   readonly network: (inForce: OverlayNetwork | undefined) => OverlayNetwork;
   /** Called when a term starts, ends or fails to start. */
   readonly onChange?: () => void;
@@ -24,7 +27,10 @@ export interface Campaign {
   leader(): OverlayLeader | undefined;
   /** Returns the error from the last attempt to lead, if any. */
   problem(): string | undefined;
-  /** Registers a new or changed node. Followers can ignore this, because each term starts by registering all nodes. */
+  /**
+   * Registers a new or changed node. Does nothing unless this process is the leader. No registration is lost, because
+   * each term starts by registering all nodes.
+   */
   observe(node: NodeRequest): void;
   /** Applies the desired configuration on the leader. A rejection is reported in `networkProblem` and retried. */
   reconfigure(): Promise<void>;
@@ -101,7 +107,7 @@ class Runner implements Campaign {
     }
   }
 
-  /** One term from candidacy to its end. */
+  /** Runs for election, and then serves one term until the term ends. */
   async #runTerm(signal: AbortSignal): Promise<void> {
     const { store, log, nodes } = this.#options;
     const term = await store.lead(signal, () => {

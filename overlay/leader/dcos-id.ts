@@ -9,8 +9,8 @@ export function dcosNodeId(address: string): string {
 }
 
 /**
- * Extracts the address from an imported node's ID, or returns undefined for other IDs. This keeps a node reachable
- * while it still runs the DC/OS daemon and publishes no facts.
+ * Extracts the address from an imported node's ID, or returns undefined for other IDs. This address keeps an imported
+ * node reachable while the node still runs the DC/OS daemon and publishes no facts.
  */
 export function dcosNodeAddress(id: string): NodeAddresses | undefined {
   const address = id.startsWith(PREFIX) ? tryParseIp(id.slice(PREFIX.length)) : undefined;

@@ -43,7 +43,7 @@ function readAgentRecord(agent: Section): NodeRecord | undefined {
   const ip = readEndpoint(vxlan, "vtep_ip");
   const mac = vxlan.text("vtep_mac")?.toLowerCase();
   if (ip === undefined || mac === undefined || !/^([0-9a-f]{2}:){5}[0-9a-f]{2}$/.test(mac)) {
-    return vxlan.problem("vtep_mac", "and vtep_ip must be addresses");
+    return vxlan.problem("vtep_mac", "must be a MAC address, and vtep_ip must be an IP address");
   }
   const subnets = new Map<string, NodeSubnets>();
   for (const overlay of overlays) {

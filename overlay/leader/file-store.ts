@@ -146,7 +146,10 @@ function serializeContent({ epoch, state }: Content): string {
   return `${JSON.stringify({ format: STORED_FORMAT, checksum: checksum(body) })}\n${body}\n`;
 }
 
-/** A missing file is an empty store; an empty or damaged one is an error, because it may have held allocations. */
+/**
+ * Reads the store file. A missing file counts as an empty store. An empty or damaged file is an error, because the file
+ * may have held allocations.
+ */
 function readContent(files: Files, path: string): Content {
   const bytes = files.read(path, MAX_FILE);
   if (bytes === undefined) return { epoch: 0, state: EMPTY };
@@ -157,7 +160,7 @@ function readContent(files: Files, path: string): Content {
   if (header["checksum"] !== checksum(body)) throw unreadableDataError(path, "the checksum does not match the content");
   const { epoch, network, nodes } = JSON.parse(body);
   if (!Number.isSafeInteger(epoch) || epoch < 1 || !Array.isArray(nodes))
-    throw unreadableDataError(path, "epoch or nodes missing");
+    throw unreadableDataError(path, "the epoch or the node list is missing or invalid");
   const state = { network: network === undefined ? undefined : readNetwork(network), records: nodes.map(readRecord) };
   return { epoch, state };
 }

@@ -14,7 +14,7 @@ export function forget(draft: Draft, id: string): void {
   if (record === undefined) return;
   for (const { key, block } of listAllocatedBlocks(record)) {
     const pool = draft.pools.get(key);
-    if (pool === undefined) throw new Error(`node ${id} holds a piece of ${key}, which is not configured`);
+    if (pool === undefined) throw new Error(`node ${id} has an allocation in pool ${key}, which is not configured`);
     draft.pools.set(key, releaseBlock(pool, block));
   }
   freeAddress(draft.byAddress, record);
@@ -28,9 +28,9 @@ export type DeleteDecision =
   | { readonly status: 409 | 503; readonly message: string };
 
 /**
- * Selects the nodes to forget. As in DC/OS, `agents` lists IPv4 addresses, unknown ones are ignored, and the status is
- * 503 unless this master leads and has loaded the store. Unlike DC/OS, the whole request fails if any node may be
- * alive, because its containers would keep using reallocated addresses.
+ * Selects the nodes to forget. As in DC/OS, `agents` lists IPv4 addresses, unknown addresses are ignored, and the
+ * status is 503 unless this master leads and has loaded the store. Unlike DC/OS, the whole request fails if any node
+ * may be alive, because that node's containers would keep using reallocated addresses.
  */
 export function decideDelete(
   registry: Registry | undefined,

@@ -11,8 +11,8 @@ interface Range {
 }
 
 /**
- * Returns the lowest free number within the bounds, if any, in constant time. No number below the lower bound may be
- * allocated.
+ * Returns the lowest free number within the bounds, if any, in constant time. `taken` must not contain any number below
+ * `min`.
  */
 export function lowestFree(taken: TakenNumbers, min: bigint, max: bigint): bigint | undefined {
   const head = taken[0];
@@ -20,7 +20,7 @@ export function lowestFree(taken: TakenNumbers, min: bigint, max: bigint): bigin
   return free <= max ? free : undefined;
 }
 
-/** Uses binary search. */
+/** Returns true if `number` is allocated. Uses binary search. */
 export function isTaken(taken: TakenNumbers, number: bigint): boolean {
   const range = taken[lastStartingAtOrBelow(taken, number)];
   return range !== undefined && number < range.end;
@@ -31,7 +31,7 @@ export function take(taken: TakenNumbers, number: bigint): TakenNumbers {
   const position = lastStartingAtOrBelow(taken, number);
   const before = taken[position];
   const after = taken[position + 1];
-  if (before !== undefined && number < before.end) throw new Error(`number ${number} is taken already`);
+  if (before !== undefined && number < before.end) throw new Error(`number ${number} is already allocated`);
   const joinsBefore = before?.end === number;
   const joinsAfter = after?.first === number + 1n;
   const range = {
@@ -46,7 +46,7 @@ export function take(taken: TakenNumbers, number: bigint): TakenNumbers {
 export function release(taken: TakenNumbers, number: bigint): TakenNumbers {
   const position = lastStartingAtOrBelow(taken, number);
   const range = taken[position];
-  if (range === undefined || number >= range.end) throw new Error(`number ${number} is not taken`);
+  if (range === undefined || number >= range.end) throw new Error(`number ${number} is not allocated`);
   const rest = [
     { first: range.first, end: number },
     { first: number + 1n, end: range.end },

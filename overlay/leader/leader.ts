@@ -26,7 +26,10 @@ export interface LeaderOptions {
   readonly network: OverlayNetwork;
   readonly live: LiveNodes;
   readonly containers: ContainerCount;
-  /** The allocations that are in use in the cluster. Those that the store lacks are adopted instead of replaced. */
+  /**
+   * The allocations that are in use in the cluster. If the store lacks one of these allocations, the leader adopts the
+   * allocation instead of assigning new addresses to the node.
+   */
   readonly existing?: { get(id: string): NodeRecord | undefined; values(): Iterable<NodeRecord> };
   /** Must not throw. */
   readonly publish: (publication: Publication) => void;
@@ -121,7 +124,10 @@ export class OverlayLeader {
     });
   }
 
-  /** Gives a live node new allocations, and leaves its previous addresses to the node that also holds them. */
+  /**
+   * Resolves an allocation conflict by giving a live node new addresses. The other node in the conflict keeps the
+   * previous addresses.
+   */
   renumber(id: string): Promise<void> {
     return this.#enqueue((draft) => {
       const node = this.#options.live(id);
@@ -253,7 +259,10 @@ export class OverlayLeader {
     }
   }
 
-  /** A node whose existing addresses are taken is rejected, because new addresses would disconnect its containers. */
+  /**
+   * Registers a node. If the node's existing addresses are allocated to another node, the request is rejected, because
+   * new addresses would disconnect the node's containers.
+   */
   #register(draft: Draft, node: NodeRequest): void {
     const existing = this.#options.existing?.get(node.id);
     const refusal = existing && adopt(draft, existing);

@@ -5,8 +5,8 @@ import { isNodeId } from "./types.ts";
 
 /**
  * Loads the node ID from `path`, or creates an ID with `generateId` and stores it durably. The file must survive
- * reboots: the leader uses the ID to recognize the node after an address or hostname change. Fails like {@link
- * readNodeId}.
+ * reboots: the leader uses the ID to recognize the node after an address or hostname change. Throws the same errors as
+ * {@link readNodeId}.
  */
 export async function loadOrCreateNodeId(files: Files, path: string, generateId: () => string): Promise<string> {
   const stored = readNodeId(files, path);

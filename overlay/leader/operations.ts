@@ -18,7 +18,7 @@ export interface MastersReport {
 export interface MasterControl {
   readonly commands: MasterOperations;
   report(): MastersReport;
-  /** Returns the stored allocations by node ID, including those of nodes that gossip has expired. */
+  /** Returns the stored allocations by node ID, including the allocations of nodes that gossip has expired. */
   allocatedNodes(): ReadonlyMap<string, NodeRecord>;
 }
 
@@ -32,7 +32,7 @@ export interface StoreStatus {
   readonly leader?: string | undefined;
 }
 
-/** Operator commands. Each works on any node, takes node IDs, and rejects with a NetError. */
+/** Operator commands. Each command works on any node, takes node IDs, and rejects with a NetError. */
 export interface MasterOperations {
   status(): Promise<StoreStatus>;
   promote(node: string): Promise<StoreStatus>;

@@ -14,7 +14,7 @@ import type { OverlayNetwork } from "./network.ts";
 
 /**
  * An immutable pool of blocks: tunnel endpoint addresses or overlay subnets. Blocks are numbered from the start of the
- * range, and each node gets the lowest free one, as in DC/OS.
+ * range, and each node gets the lowest free block, as in DC/OS.
  */
 export interface Pool {
   /** Names the pool in the configuration: `vtep_subnet`, `overlay dcos subnet`. */

@@ -49,8 +49,8 @@ export function findObstacles(registry: Registry, next: OverlayNetwork, containe
 
 /**
  * Applies `next`, or leaves the draft unchanged and throws a NetError `conflict` that lists all obstacles. As in DC/OS,
- * nodes get subnets in new overlays when they reregister. Records change before the configuration, so a partial commit
- * is consistent.
+ * nodes get subnets in new overlays when they reregister. The node records are stored before the configuration, so the
+ * store stays consistent if the commit is interrupted.
  */
 export function reconfigure(draft: Draft, next: OverlayNetwork, containers: ContainerCount): void {
   requireNoObstacles(draft, next, containers);
@@ -150,7 +150,7 @@ function findResizeObstacles(
     return held !== undefined && (pool === undefined || blockProblem(pool, held) !== undefined);
   });
   const reason = `allocated subnets are not /${range.nodeLength} blocks of ${formatPrefix(range.subnet)}`;
-  const remedy = "keep the prefix and include the current range, or add another overlay and retire this one";
+  const remedy = "keep the prefix and include the current range, or add a new overlay and remove this overlay";
   return [{ key: poolKey(family, overlay.name), reason, remedy, nodes: nodes.map(({ id }) => id) }];
 }
 

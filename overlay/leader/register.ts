@@ -6,8 +6,8 @@ import { type Draft, freeAddress, type NodeRecord, putRecord } from "./registry.
 import type { NodeRequest, Refusal } from "./types.ts";
 
 /**
- * Returns the latest request of a node that may be alive, or undefined for a dead node. Call only after the initial
- * sync, or undiscovered nodes appear dead.
+ * Returns the latest request of a node that may be alive, or undefined for a dead node. Call this function only after
+ * the initial sync. Before then, nodes that gossip has not discovered yet appear dead.
  */
 export type LiveNodes = (id: string) => NodeRequest | undefined;
 
@@ -31,7 +31,10 @@ export function register(draft: Draft, node: NodeRequest, live: LiveNodes): void
   else draft.refusals.set(node.id, refusals);
 }
 
-/** A host that lost its state has a new node ID, so a restored record is matched by ID and then by address. */
+/**
+ * Assigns a record that was restored from a backup to the registering node. The record is matched by node ID and then
+ * by address, because a host that lost its state has a new node ID.
+ */
 function claimRestoredRecord(draft: Draft, { id, address }: NodeRequest, live: LiveNodes): void {
   const record = draft.records.get(id) ?? draft.records.get(draft.byAddress.get(formatIp(address)) ?? "");
   if (record === undefined) return;
@@ -79,8 +82,8 @@ function describeAddressOverlap(
 }
 
 /**
- * Returns the updated record with an endpoint in each configured family, or undefined if a new node cannot get one.
- * Collects modified pools in `pools`.
+ * Returns the updated record with an endpoint in each configured family, or undefined if no endpoint is available for a
+ * new node. Collects modified pools in `pools`.
  */
 function allocateEndpoint(
   draft: Draft,

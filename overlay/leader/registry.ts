@@ -13,7 +13,10 @@ export interface NodeRecord {
   readonly address6: Ip | undefined;
   /** True if another node has taken over this address. */
   readonly superseded: boolean;
-  /** Set from a restore until the node registers. A new node at the same address inherits such a record. */
+  /**
+   * Set on a record that was restored from a backup, until the node registers. A new node at the same address inherits
+   * such a record.
+   */
   readonly restored?: true;
   readonly allocationRequest: AllocationRequest;
   /** The tunnel endpoint. The prefix lengths of its addresses come from the endpoint pools. */
@@ -53,7 +56,7 @@ export interface Draft {
   readonly changes: Change[];
 }
 
-/** Copies the maps, so create one draft per batch of operations. */
+/** Creates a draft. This function copies all maps of the registry, so create only one draft per batch of operations. */
 export function createDraft(registry: Registry): Draft {
   return {
     network: registry.network,

@@ -16,7 +16,7 @@ export interface LeaderStore {
 export interface Term {
   /** Higher than all earlier epochs. Once this term starts, earlier terms cannot write. */
   readonly epoch: number;
-  /** The stored state, read after earlier terms were fenced. */
+  /** The stored state, read after earlier terms lost their write access. */
   readonly stored: StoredState;
   /**
    * Stores changes durably. Calls must not overlap. Rejects with a NetError `conflict` if another leader has started,

@@ -180,5 +180,5 @@ function readSubnet(value: unknown, field: string, family: 4 | 6): Prefix {
 }
 
 function invalidFieldError(field: string): NetError {
-  return unreadableDataError("a stored node", `${field} is missing or invalid`);
+  return unreadableDataError("a stored node record", `${field} is missing or invalid`);
 }

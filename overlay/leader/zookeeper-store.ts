@@ -75,7 +75,7 @@ async function waitForElection(
     const changed = new Promise<void>((resolve) => {
       wake = resolve;
     });
-    // The library retains each watch until it fires, so set only one per candidate.
+    // The library retains each watch until it fires, so set only one watch per candidate.
     const exists = watched === before || (await session.watch(`${election}/${before}`, () => wake()));
     watched = before;
     onWaiting();
@@ -214,7 +214,7 @@ class ZooKeeperTerm implements Term {
     return `${this.#options.url.path}/nodes/${id}`;
   }
 
-  /** Periodically checks the candidate znode. Otherwise a dead connection would look like an idle one. */
+  /** Periodically checks the candidate znode. Otherwise a dead connection would look like an idle connection. */
   #scheduleHeartbeat(): void {
     const { clock, sessionMs } = this.#options;
     this.#cancelHeartbeat = clock.schedule(sessionMs / 2, async () => {

@@ -1,7 +1,8 @@
 import { parseZooKeeperUrl as parse, type ZooKeeperUrl } from "../../lib/zookeeper-url.ts";
 
 /**
- * Parses the store URL, `zk://[user:password@]host[:port],…/path`. Throws a NetError `invalid` without the password.
+ * Parses the store URL, `zk://[user:password@]host[:port],…/path`. If the URL is malformed, throws a NetError `invalid`
+ * whose message omits the password.
  */
 export function parseZooKeeperUrl(text: string): ZooKeeperUrl {
   return parse(text, {

@@ -3,13 +3,16 @@ import type { RecordKind } from "../record.ts";
 
 const text = v.pipe(v.string(), v.maxLength(256));
 
-/** An Ed25519 public key. */
+/** An Ed25519 public key in hexadecimal. */
 export const publicKeySchema = v.pipe(v.string(), v.regex(/^[0-9a-f]{64}$/, "expected 64 hexadecimal digits"));
 
 const pinned = v.object({
   state: v.literal("pinned"),
   publicKey: publicKeySchema,
-  /** Unix time in milliseconds. Matters only if two keys were pinned for one node ID without contact. */
+  /**
+   * Unix time in milliseconds. The time decides the winner if two disconnected nodes pinned different keys for the same
+   * node ID.
+   */
   pinnedAt: v.number(),
   /** Number of times that an operator has replaced the key. */
   replacements: v.number(),
@@ -30,7 +33,10 @@ const revoked = v.object({
 export type Pin = v.InferOutput<typeof pinned>;
 export type IdentityRecord = Pin | v.InferOutput<typeof revoked>;
 
-/** Keyed by node ID. The first pin wins unless an operator replaces it, and a revocation is final. */
+/**
+ * Binds a node ID (the record key) to an identity key. This binding is called a pin. The earliest pin wins unless an
+ * operator replaces it. A revocation is permanent.
+ */
 export const identityKind: RecordKind<IdentityRecord> = {
   name: "identity",
   schema: v.variant("state", [pinned, revoked]),

@@ -6,13 +6,19 @@ import type { RecordKind } from "../record.ts";
  * each node follows its `role` and `overlay_store` settings. Key: {@link APPOINTMENT_KEY}.
  */
 export interface Appointment {
-  /** All terms under this appointment have higher epochs. The appointment with the highest epoch is in effect. */
+  /**
+   * Every leader term under this appointment has an epoch above this value. The appointment with the highest epoch is
+   * in effect.
+   */
   readonly epoch: number;
   /** `file`, or a ZooKeeper URL with its password redacted. */
   readonly store: string;
   /** The only master of a file store, or the master that selected ZooKeeper. */
   readonly master: string;
-  /** That master's redacted `overlay_store` setting at the time, which makes a later edit detectable. */
+  /**
+   * The redacted `overlay_store` setting of `master` when the appointment was made. The master compares this value with
+   * its current setting to detect a later edit.
+   */
   readonly configuredStore: string;
 }
 

@@ -3,7 +3,10 @@ import { LIMIT } from "../../../facts/limit.ts";
 import type { RecordKind } from "../record.ts";
 
 export interface StoredPool {
-  /** Unix time of the write in milliseconds, raised if necessary to exceed that of the previous write. */
+  /**
+   * Unix time of the write in milliseconds, increased if necessary so that it exceeds the timestamp of the previous
+   * write.
+   */
   readonly at: number;
   /** The pool definition as JSON. Absent if the pool was deleted. */
   readonly document?: string;

@@ -4,7 +4,10 @@ import type { DefinitionReader } from "../record-set.ts";
 
 export interface SettingRecord {
   readonly value: string | number;
-  /** Set if the leader recorded the value that was already in effect: the Unix time in milliseconds when it did so. */
+  /**
+   * Set if the leader seeded the record, which means that it stored the value that was already in effect. Holds the
+   * time of seeding, as Unix time in milliseconds.
+   */
   readonly seededAt?: number;
 }
 
@@ -15,7 +18,8 @@ export const settingKind: RecordKind<SettingRecord> = {
     value: v.union([v.pipe(v.string(), v.maxLength(4000)), v.pipe(v.number(), v.safeInteger())]),
     seededAt: v.exactOptional(v.pipe(v.number(), v.safeInteger(), v.minValue(0))),
   }),
-  // A master that lost its state can seed its defaults before it finds the cluster, so the oldest seed wins.
+  // The oldest seeded value wins, because a master that lost its state can seed its defaults before it finds the
+  // cluster.
   rank: ({ seededAt }) => (seededAt === undefined ? [1] : [0, 0 - seededAt]),
 };
 

@@ -225,7 +225,7 @@ describe("FactView", () => {
   it("rejects updates from a subscriber and remains usable", () => {
     const view = new FactView();
     const end = view.subscribe(() => view.apply([]));
-    expect(() => view.apply([put(OWN)])).to.throw("must not change it");
+    expect(() => view.apply([put(OWN)])).to.throw("must not modify the view");
     end();
     view.apply([remove(OWN)]);
     expect(view.snapshot().tasks.size).to.equal(0);

@@ -50,7 +50,7 @@ describe("Hostnames", () => {
     await clock.advance(5_000);
     expect(hostnames.lookup("slow")).to.deep.equal([]);
     expect(problems[0]).to.include("ENOTFOUND");
-    expect(problems[1]).to.include("no answer");
+    expect(problems[1]).to.include("the lookup timed out");
     answers["host"] = ["10.0.0.1"];
     await clock.advance(30_000);
     await settled();

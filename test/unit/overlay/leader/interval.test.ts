@@ -54,9 +54,9 @@ describe("allocated number ranges", () => {
   });
 
   it("reject double allocation and double release", () => {
-    expect(() => take(take([], 5n), 5n)).to.throw("taken already");
-    expect(() => release(take([], 5n), 6n)).to.throw("not taken");
-    expect(() => release([], 1n)).to.throw("not taken");
+    expect(() => take(take([], 5n), 5n)).to.throw("is already allocated");
+    expect(() => release(take([], 5n), 6n)).to.throw("is not allocated");
+    expect(() => release([], 1n)).to.throw("is not allocated");
   });
 
   it("have no free number when all are taken", () => {
