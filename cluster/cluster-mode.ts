@@ -507,8 +507,8 @@ function formatAddresses({ address, address6 }: OwnAddresses): string[] {
 }
 
 function listRejections({ body }: AssignmentFact): string[] {
-  const dependencies = body.overlays.flatMap(({ name, refusal }) =>
+  const overlayRejections = body.overlays.flatMap(({ name, refusal }) =>
     refusal === undefined ? [] : `${name}: ${refusal}`,
   );
-  return body.refusal === undefined ? dependencies : [body.refusal, ...dependencies];
+  return body.refusal === undefined ? overlayRejections : [body.refusal, ...overlayRejections];
 }

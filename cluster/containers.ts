@@ -9,7 +9,7 @@ import type { Files } from "../lib/files.ts";
 export class ContainerCounter {
   readonly #files: Files;
   readonly #dataDir: string;
-  readonly #cache = new Map<string, { readonly mark: bigint; readonly count: number }>();
+  readonly #cache = new Map<string, { readonly modifiedNs: bigint; readonly count: number }>();
 
   constructor(files: Files, dataDir: string) {
     this.#files = files;
@@ -25,13 +25,13 @@ export class ContainerCounter {
   /** Counts lease holders. Rescans the directory only if its modification time changed. */
   #countHolders(network: string): number {
     const path = `${this.#dataDir}/${network}`;
-    const mark = this.#files.stat(path)?.modifiedNs;
-    if (mark === undefined) return 0;
+    const modifiedNs = this.#files.stat(path)?.modifiedNs;
+    if (modifiedNs === undefined) return 0;
     const cached = this.#cache.get(network);
-    if (cached?.mark === mark) return cached.count;
+    if (cached?.modifiedNs === modifiedNs) return cached.count;
     const { held } = new NetworkDirectory(this.#files, path).scan();
     const count = new Set(held.map(({ holder }) => holder.id)).size;
-    this.#cache.set(network, { mark, count });
+    this.#cache.set(network, { modifiedNs, count });
     return count;
   }
 }

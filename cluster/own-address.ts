@@ -152,17 +152,17 @@ export async function findSourceAddress(
   present: readonly LinkAddress[],
   lookup: SourceLookup = lookUpSourceAddress,
 ): Promise<string | undefined> {
-  for (const other of peerAddresses) {
-    const source = await lookup(other);
+  for (const destination of peerAddresses) {
+    const source = await lookup(destination);
     if (source !== undefined && findAddress(present, source) !== undefined) return source;
   }
   return undefined;
 }
 
 /** Returns the source address of a route. Connecting a UDP socket sends nothing. */
-export async function lookUpSourceAddress(peerAddresses: string): Promise<string | undefined> {
+export async function lookUpSourceAddress(destination: string): Promise<string | undefined> {
   try {
-    const socket = await Bun.udpSocket({ connect: { hostname: peerAddresses, port: 9 } });
+    const socket = await Bun.udpSocket({ connect: { hostname: destination, port: 9 } });
     const { address } = socket.address;
     socket.close();
     return address;

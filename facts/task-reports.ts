@@ -26,9 +26,9 @@ export class TaskReports {
 
   /** Adds a source and returns its map. After changing an entry, call `publish` with its key. */
   newSource(): SourceTasks {
-    const newSource: SourceTasks = new Map();
-    this.#sources.push(newSource);
-    return newSource;
+    const sourceTasks: SourceTasks = new Map();
+    this.#sources.push(sourceTasks);
+    return sourceTasks;
   }
 
   /** Marks all sources as stopped. Their tasks stay published until `dropRetired` is called. */
@@ -40,7 +40,7 @@ export class TaskReports {
   dropRetired(): void {
     const retired = this.#sources.splice(0, this.#retiredCount);
     this.#retiredCount = 0;
-    for (const key of retired.flatMap((newSource) => [...newSource.keys()])) {
+    for (const key of retired.flatMap((sourceTasks) => [...sourceTasks.keys()])) {
       try {
         this.publish(key);
       } catch (error) {
@@ -52,8 +52,8 @@ export class TaskReports {
 
   /** Yields each source's current report of a task. */
   *of(key: string): Generator<Task> {
-    for (const newSource of this.#sources) {
-      const task = newSource.get(key);
+    for (const sourceTasks of this.#sources) {
+      const task = sourceTasks.get(key);
       if (task !== undefined) yield task;
     }
   }

@@ -7,7 +7,7 @@ export class ProbeOrder {
   #length = 0;
   #position = 0;
   #step = 1;
-  #left = 0;
+  #remainingSlots = 0;
 
   constructor(random: () => number) {
     this.#random = random;
@@ -16,15 +16,15 @@ export class ProbeOrder {
   /** Returns the next slot, or -1 if `length` is 0. */
   next(length: number): number {
     if (length === 0) return -1;
-    if (this.#left === 0 || length !== this.#length) this.#startRound(length);
-    this.#left--;
+    if (this.#remainingSlots === 0 || length !== this.#length) this.#startRound(length);
+    this.#remainingSlots--;
     this.#position = (this.#position + this.#step) % length;
     return this.#position;
   }
 
   #startRound(length: number): void {
     this.#length = length;
-    this.#left = length;
+    this.#remainingSlots = length;
     this.#position = Math.floor(this.#random() * length);
     this.#step = 1 + Math.floor(this.#random() * length);
     while (commonDivisor(this.#step, length) > 1) this.#step++;

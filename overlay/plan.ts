@@ -365,8 +365,9 @@ function planRouteChanges(route: Route, present: readonly Route[], desired: Desi
   // key, the addition fails and leaves that route intact.
   if (present.length === 0) return [{ do: "route.add", route }];
   const mismatched = present.filter((other) => !sameRoute(route, other));
-  const ownWrong = mismatched.filter((other) => isOwnRoute(other, desired));
-  if (ownWrong.length < mismatched.length) return ownWrong.map((other) => ({ do: "route.delete", route: other }));
+  const mismatchedOwnRoutes = mismatched.filter((other) => isOwnRoute(other, desired));
+  if (mismatchedOwnRoutes.length < mismatched.length)
+    return mismatchedOwnRoutes.map((other) => ({ do: "route.delete", route: other }));
   const removed = mismatched.length < present.length ? mismatched : mismatched.slice(1);
   const operations = removed.map((other): Operation => ({ do: "route.delete", route: other }));
   return mismatched.length < present.length ? operations : [...operations, { do: "route.replace", route }];

@@ -65,9 +65,9 @@ class SocketEngine implements DockerEngine {
 
   async inspect(id: string): Promise<ContainerInspection | undefined> {
     const container = await this.#inspectOne(id);
-    const [, other] = /^container:(.+)$/.exec(container?.HostConfig.NetworkMode ?? "") ?? [];
-    if (container === undefined || other === undefined) return container;
-    const networkOwner = await this.#inspectOne(other);
+    const [, networkOwnerId] = /^container:(.+)$/.exec(container?.HostConfig.NetworkMode ?? "") ?? [];
+    if (container === undefined || networkOwnerId === undefined) return container;
+    const networkOwner = await this.#inspectOne(networkOwnerId);
     if (networkOwner === undefined) return container;
     const { NetworkSettings, HostConfig } = networkOwner;
     return { ...container, NetworkSettings, HostConfig };

@@ -67,8 +67,8 @@ export function containerToTask(
 
 function shouldRegister(labels: Readonly<Record<string, string>>): boolean {
   if (labels["MESOS_TASK_ID"] !== undefined) return false;
-  const isBalanced = extractL7Labels(Object.entries(labels)) !== undefined;
-  return isBalanced || labels["dcos.task"] !== undefined || Object.keys(labels).some(isVipLabel);
+  const hasL7Labels = extractL7Labels(Object.entries(labels)) !== undefined;
+  return hasL7Labels || labels["dcos.task"] !== undefined || Object.keys(labels).some(isVipLabel);
 }
 
 function containerState({ State: { Status } }: ContainerInspection, stopping: boolean): TaskState | undefined {

@@ -222,20 +222,20 @@ class FileSource implements Source {
   }
 
   #report(): void {
-    const twice = this.#defined.duplicates();
-    for (const name of this.#fileStats.keys()) this.#reportDuplicate(name, twice.get(name));
+    const duplicates = this.#defined.duplicates();
+    for (const name of this.#fileStats.keys()) this.#reportDuplicate(name, duplicates.get(name));
     const delta = this.#defined.settle();
     if (!this.#hasReported) this.#sink?.replace(delta.put);
     else if (!isEmptyDelta(delta)) this.#sink?.change(delta);
     this.#hasReported = true;
   }
 
-  #reportDuplicate(name: string, twice: { readonly id: string; readonly other: string } | undefined): void {
-    if (twice === undefined) {
+  #reportDuplicate(name: string, duplicate: { readonly id: string; readonly other: string } | undefined): void {
+    if (duplicate === undefined) {
       this.#problems.clear(`${name} twice`);
       return;
     }
-    const reason = `the task ${JSON.stringify(twice.id)} is also defined in ${twice.other}, which takes precedence`;
+    const reason = `the task ${JSON.stringify(duplicate.id)} is also defined in ${duplicate.other}, which takes precedence`;
     this.#problems.note(
       `${name} twice`,
       this.#invalidFileError(name, reason, "change the task's id or remove one definition"),

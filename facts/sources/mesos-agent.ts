@@ -142,9 +142,9 @@ export class MesosAgentSource implements Source {
     const { pollMs, minPollMs, pollFactor } = this.#limits;
     const { random, hasMasterStream } = this.#options;
     // The fastest response best reflects the cost, because slower responses include scheduling delays.
-    const quick = pollFactor * Math.min(pollMs, ...this.#responseTimes);
+    const costBasedMs = pollFactor * Math.min(pollMs, ...this.#responseTimes);
     const gap =
-      hasMasterStream === undefined || hasMasterStream() ? pollMs : Math.min(pollMs, Math.max(minPollMs, quick));
+      hasMasterStream === undefined || hasMasterStream() ? pollMs : Math.min(pollMs, Math.max(minPollMs, costBasedMs));
     return gap * (0.9 + random() / 5);
   }
 

@@ -51,12 +51,12 @@ function buildNodes(
   assignments: readonly Assignment[],
   addressesOf: ClusterFacts["addressesOf"],
 ): ClusterNode[] {
-  const byAddress = new Map<string, { node: ClusterNode; agreed: boolean }>();
+  const byAddress = new Map<string, { node: ClusterNode; isRecordedAddress: boolean }>();
   for (const assignment of assignments) {
     const reported = addressesOf(assignment.node);
     const address = reported?.address ?? assignment.address;
     if (assignment.vtep === undefined || address === undefined) continue;
-    const agreed = assignment.address !== undefined && equalIp(assignment.address, address);
+    const isRecordedAddress = assignment.address !== undefined && equalIp(assignment.address, address);
     const node: ClusterNode = {
       name: assignment.node,
       address,
@@ -67,7 +67,8 @@ function buildNodes(
     };
     const key = formatIp(address);
     const existing = byAddress.get(key);
-    if (existing === undefined || (agreed && !existing.agreed)) byAddress.set(key, { node, agreed });
+    if (existing === undefined || (isRecordedAddress && !existing.isRecordedAddress))
+      byAddress.set(key, { node, isRecordedAddress });
   }
   return [...byAddress.values()].map(({ node }) => node).sort((a, b) => (a.name < b.name ? -1 : 1));
 }

@@ -47,11 +47,11 @@ export function release(taken: TakenNumbers, number: bigint): TakenNumbers {
   const position = lastStartingAtOrBelow(taken, number);
   const range = taken[position];
   if (range === undefined || number >= range.end) throw new Error(`number ${number} is not allocated`);
-  const rest = [
+  const remainingRanges = [
     { first: range.first, end: number },
     { first: number + 1n, end: range.end },
   ].filter(({ first, end }) => first < end);
-  return taken.toSpliced(position, 1, ...rest);
+  return taken.toSpliced(position, 1, ...remainingRanges);
 }
 
 export function countTaken(taken: TakenNumbers): bigint {

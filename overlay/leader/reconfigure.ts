@@ -99,8 +99,8 @@ function findAddressObstacles(records: readonly NodeRecord[], next: OverlayNetwo
       if (ip === undefined || (overlay === undefined && pool === undefined)) continue;
       const where = overlay === undefined ? "the tunnel endpoints' range" : `overlay ${overlay.name}`;
       const reason = `nodes' own addresses, such as ${formatIp(ip)}, lie inside ${where}`;
-      const same = [...byReason.keys()].find((known) => known.endsWith(where)) ?? reason;
-      byReason.set(same, [...(byReason.get(same) ?? []), id]);
+      const groupReason = [...byReason.keys()].find((known) => known.endsWith(where)) ?? reason;
+      byReason.set(groupReason, [...(byReason.get(groupReason) ?? []), id]);
     }
   }
   const remedy = "choose a range that excludes the nodes' addresses";
