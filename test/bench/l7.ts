@@ -3,6 +3,7 @@ import { join } from "node:path";
 import { Host } from "./host.ts";
 import type { Reply, Request, Spec } from "./l7-host.ts";
 import { type Benchmark, type Measurement, type Sample, summarize } from "./measurement.ts";
+import { formatNumber } from "./report.ts";
 
 const { MARATHON_LB } = process.env;
 const REPLACED = 100;
@@ -40,14 +41,14 @@ export const L7: Benchmark = {
       buildRow("Task start to first request, p50", of(dcosNet, 0.5), baseline && of(baseline, 0.5)),
       buildRow("Failures per 10,000 requests", failed(dcosNet), baseline && failed(baseline), undefined, "requests"),
       buildRow(
-        "HAProxy workers after the deployment",
+        "HAProxy worker processes after the deployment",
         one(dcosNet.workers),
         baseline && one(baseline.workers),
         { max: 1 },
-        "workers",
+        "running",
       ),
       {
-        name: `Update delay, ${MANY} apps × ${TASKS} tasks, p50`,
+        name: `Update delay, ${formatNumber(MANY)} apps × ${TASKS} tasks, p50`,
         reference: `${FEW} apps`,
         budget: { ratio: 1.5 },
         dcosNet: of(many, 0.5),

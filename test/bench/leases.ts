@@ -10,6 +10,7 @@ import { measureMs } from "./host.ts";
 import { type Benchmark, summarize } from "./measurement.ts";
 import { paired } from "./paired.ts";
 import { REFERENCE } from "./plugins.ts";
+import { formatNumber } from "./report.ts";
 
 const HELD = 20_000;
 const SUBNET = "10.88.0.0/16";
@@ -33,7 +34,7 @@ export const LEASES: Benchmark = {
       );
       return [
         {
-          name: `Address allocation with ${HELD} leases`,
+          name: `Address allocation with ${formatNumber(HELD)} leases`,
           reference: "host-local, a process",
           dcosNet: summarize(dcosNet),
           baseline: summarize(baseline),

@@ -3,6 +3,7 @@ import { Host } from "./host.ts";
 import { type Benchmark, summarize } from "./measurement.ts";
 import { paired } from "./paired.ts";
 import type { Reply, Request, Spec } from "./peers-host.ts";
+import { formatNumber } from "./report.ts";
 
 const PEERS = 4000;
 
@@ -25,7 +26,7 @@ export const PEERS_PROGRAMMED: Benchmark = {
       );
       return [
         {
-          name: `${PEERS} peers programmed`,
+          name: `${formatNumber(PEERS)} peers programmed`,
           reference: "ip -batch, then bridge -batch",
           dcosNet: summarize(times.dcosNet),
           baseline: summarize(times.baseline),

@@ -19,9 +19,14 @@ function sampleText({ median, mad }: Sample, unit: string): string {
   return `${median.toFixed(2)} ±${mad.toFixed(2)} ${unit}`;
 }
 
+/** Formats a number with thousands separators, such as `10,000`. */
+export function formatNumber(value: number): string {
+  return value.toLocaleString("en-US", { maximumFractionDigits: 20 });
+}
+
 export function formatBudget({ budget, unit = "ms" }: Measurement): string {
   if (budget === undefined) return "";
-  if ("max" in budget) return `≤ ${budget.max} ${unit}`;
+  if ("max" in budget) return `≤ ${formatNumber(budget.max)} ${unit}`;
   return "ratio" in budget ? `≤ ${budget.ratio} ×` : `≥ ${budget.minRatio} ×`;
 }
 

@@ -2,6 +2,7 @@ import { existsSync } from "node:fs";
 import { join, resolve } from "node:path";
 import { Host } from "./host.ts";
 import { type Benchmark, type Measurement, type Sample, summarize } from "./measurement.ts";
+import { formatNumber } from "./report.ts";
 import type { Reply, Request, Spec } from "./vip-event-host.ts";
 
 const EXECUTABLE = resolve(import.meta.dir, "../../dist/dcos-net");
@@ -23,7 +24,7 @@ export const VIP_EVENT: Benchmark = {
   },
   run: async (runs) => {
     const [few, many] = [await measure(FEW, runs), await measure(MANY, runs)];
-    const event = (vips: number) => `Task file to kernel, ${vips} VIPs`;
+    const event = (vips: number) => `Task file to kernel, ${formatNumber(vips)} VIPs`;
     const late = (vips: number, dcosNet: Sample): Measurement => {
       return { name: `${event(vips)}, p99`, dcosNet, budget: { max: 100 } };
     };
@@ -37,7 +38,7 @@ export const VIP_EVENT: Benchmark = {
         dcosNet: many.middle,
         baseline: few.middle,
       },
-      { name: `Agent RSS, ${MANY} VIPs × 3`, unit: "MB", dcosNet: many.resident, budget: { max: 160 } },
+      { name: `Agent RSS, ${formatNumber(MANY)} VIPs × 3`, unit: "MB", dcosNet: many.resident, budget: { max: 160 } },
       { name: "Agent peak RSS", unit: "MB", dcosNet: many.peak },
     ];
   },

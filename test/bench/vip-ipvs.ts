@@ -1,5 +1,6 @@
 import { runInUml, UML_PROGRAMS } from "../support/uml.ts";
 import { type Benchmark, summarize } from "./measurement.ts";
+import { formatNumber } from "./report.ts";
 import { FEW, type IpvsTimes, MANY } from "./vip-ipvs-inside.ts";
 
 /** Measures the IPVS data plane in user-mode Linux. A system call there costs about 9 µs, so only ratios matter. */
@@ -14,14 +15,14 @@ export const VIP_IPVS: Benchmark = {
     const { first, change } = await timesOf(runs);
     return [
       {
-        name: `ipvs: initial sync, ${MANY} VIPs`,
+        name: `ipvs: initial sync, ${formatNumber(MANY)} VIPs`,
         reference: "ipvsadm -R",
         dcosNet: summarize(first.dcosNet),
         baseline: summarize(first.baseline),
         budget: { ratio: 0.5 },
       },
       {
-        name: `ipvs: backend update, ${MANY} vs. ${FEW} VIPs`,
+        name: `ipvs: backend update, ${formatNumber(MANY)} vs. ${FEW} VIPs`,
         reference: `dcos-net with ${FEW} virtual IPs`,
         dcosNet: summarize(change.many),
         baseline: summarize(change.few),

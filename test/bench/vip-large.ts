@@ -3,6 +3,7 @@ import { bpfSandboxUnavailable } from "../support/bpf-sandbox.ts";
 import { Host } from "./host.ts";
 import { type Benchmark, type Measurement, summarize } from "./measurement.ts";
 import { paired } from "./paired.ts";
+import { formatNumber } from "./report.ts";
 import type { Change, Plane, Request } from "./vip-large-host.ts";
 
 /** Compares an update to a service with 6,000 backends with an update to a service with 3. */
@@ -32,7 +33,7 @@ async function measure(runs: number): Promise<Measurement[]> {
         const change = (backends: number) => () => host.send({ do: "change", plane, what, backends });
         const { dcosNet, baseline } = await paired(runs, change(MANY), change(FEW));
         measurements.push({
-          name: `${plane}: ${WHAT[what]} of ${MANY}`,
+          name: `${plane}: ${WHAT[what]} of ${formatNumber(MANY)}`,
           reference: `${FEW} backends`,
           dcosNet: summarize(dcosNet),
           baseline: summarize(baseline),

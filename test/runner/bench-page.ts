@@ -1,7 +1,7 @@
 import { readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { budgetUsage, type Measurement, ratioOf, type Sample } from "../bench/measurement.ts";
-import { formatBudget, formatVerdict } from "../bench/report.ts";
+import { formatBudget, formatNumber, formatVerdict } from "../bench/report.ts";
 
 const ROOT = join(import.meta.dir, "../..");
 /** The page that publishes the benchmark results. */
@@ -54,6 +54,5 @@ function sampleText({ median, mad }: Sample, unit: string): string {
 }
 
 function digits(value: number): string {
-  if (value === 0 || Math.abs(value) >= 100) return value.toFixed(0);
-  return Number(value.toPrecision(3)).toString();
+  return formatNumber(Number(Math.abs(value) >= 100 ? value.toFixed(0) : value.toPrecision(3)));
 }

@@ -20,7 +20,7 @@ describe("the performance page", () => {
     one: {
       results: [{ name: "a call", dcosNet: sample(5.5555), baseline: sample(4), reference: "x", budget: { ratio: 1 } }],
     },
-    two: { results: [{ name: "memory", unit: "MB", dcosNet: sample(1234.5) }] },
+    two: { results: [{ name: "memory", unit: "MB", dcosNet: sample(1234.5), budget: { max: 2000 } }] },
   };
 
   it("updates measured tables with ratios and results, and preserves the others", () => {
@@ -30,7 +30,7 @@ describe("the performance page", () => {
       "| Measurement | dcos-net | Baseline | Ratio | Budget | Result |",
       "|---|---|---|---|---|---|",
       "| a call | 5.56 ±0.0123 ms | 4 ±0.0123 ms | 1.39 | ≤ 1 × | missed by 39 % |",
-      "| memory | 1235 ±0.0123 MB |  |  |  |  |",
+      "| memory | 1,235 ±0.0123 MB |  |  | ≤ 2,000 MB | met |",
       "",
       "text",
       "<!-- measured by: other -->",
