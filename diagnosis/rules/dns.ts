@@ -22,8 +22,8 @@ export interface ObservedUpstream {
   /** True if the resolver returns addresses for nonexistent names. */
   readonly invents?: boolean;
   /**
-   * True if the resolver has never responded and the host has no route to it. External names are of no use on such a
-   * host, so this is not reported.
+   * True if the resolver has never responded and the host has no route to the resolver. Such a host has no use for
+   * external names, so the resolver produces no finding.
    */
   readonly isUnroutable?: boolean;
 }
@@ -31,7 +31,6 @@ export interface ObservedUpstream {
 /** Latency above which users notice the delay. */
 const SLOW_MS = 500;
 const EXTERNAL_NAMES = "external names";
-const UPSTREAM_REMEDY = "set `dns_upstreams` to a working resolver, then run `systemctl restart dcos-net-agent`";
 
 export const DNS_RULES: readonly DiagnosisRule<DnsObservations>[] = [
   {
@@ -73,7 +72,7 @@ export const DNS_RULES: readonly DiagnosisRule<DnsObservations>[] = [
       yield {
         object: "DNS upstreams",
         cause: `no resolver is configured for ${EXTERNAL_NAMES}: /etc/resolv.conf lists no name server other than this node`,
-        remedy: UPSTREAM_REMEDY,
+        remedy: suggestUpstreamFix(root.zone),
         impact: `${EXTERNAL_NAMES} do not resolve`,
       };
     },
@@ -89,7 +88,7 @@ export const DNS_RULES: readonly DiagnosisRule<DnsObservations>[] = [
         yield {
           object: `DNS upstreams${zone === "" ? "" : ` of ${zone}`}`,
           cause: `all resolvers for ${names} are failing: ${upstreams.map(describeFailure).join("; ")}`,
-          remedy: UPSTREAM_REMEDY,
+          remedy: suggestUpstreamFix(zone),
           impact: `${names} do not resolve`,
           scope: zone,
         };
@@ -103,11 +102,19 @@ export const DNS_RULES: readonly DiagnosisRule<DnsObservations>[] = [
       for (const { zone, upstream } of eachUpstream(dns)) {
         const cause = diagnoseUpstream(upstream);
         if (cause === undefined) continue;
-        yield { object: `upstream ${upstream.upstream}`, cause, remedy: UPSTREAM_REMEDY, scope: zone };
+        yield { object: `upstream ${upstream.upstream}`, cause, remedy: suggestUpstreamFix(zone), scope: zone };
       }
     },
   },
 ];
+
+/** The root zone, "", uses the dns_upstreams setting. That setting has no effect on other zones. */
+function suggestUpstreamFix(zone: string): string {
+  const reload = "run `systemctl reload dcos-net-agent`";
+  return zone === ""
+    ? `set dns_upstreams to a working resolver in this node's configuration file and ${reload}, or set the cluster-wide default: \`dcos-net config set dns_upstreams ADDRESS\``
+    : `repair the resolver for zone ${zone}; if the dns_forward_zones setting lists the wrong resolver, correct the setting and ${reload}`;
+}
 
 function formatProcess({ program, pid }: BoundProcess): string {
   return `${program} (process ${pid})`;

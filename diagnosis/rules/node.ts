@@ -154,7 +154,8 @@ export const NODE_RULES: readonly DiagnosisRule[] = [
       yield {
         object: "this node",
         cause: "another node uses this node's ID, probably because a disk was cloned",
-        remedy: "on the cloned host, delete the node ID file in `state_dir` and restart the agent",
+        remedy:
+          "on the clone, run `systemctl restart dcos-net-agent` to generate a new ID; the agent log on either node identifies the clone",
       };
     },
   },
