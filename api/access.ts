@@ -23,7 +23,7 @@ export interface Access {
   readonly ownerOf: (peer: Peer) => Owner;
 }
 
-/** Headers that indicate a proxy. Any client can forge them, so they can only restrict access. */
+/** Headers that indicate a proxy. Any client can forge these headers, so they are used only to deny access. */
 const FORWARDED = ["forwarded", "via", "x-forwarded-for", "x-forwarded-host", "x-real-ip"];
 
 /** Throws an HttpError 403 unless the client has write access. */

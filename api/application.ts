@@ -30,10 +30,13 @@ const PER_SECOND = 50;
 const MAX_CONCURRENT = 64;
 /** Timeout for receiving the request body. */
 const BODY_TIMEOUT_MS = 15_000;
-/** Timeout for producing a response. Allows for slow writes to the store. */
+/** Timeout for producing a response. It is long enough for slow writes to the allocation store. */
 const RESPONSE_TIMEOUT_MS = 30_000;
 
-/** Disables MIME sniffing, caching, framing and cross-origin reads. Closes each connection to avoid idle sockets. */
+/**
+ * Headers for every response. They disable MIME sniffing, caching, framing and cross-origin reads. They also close each
+ * connection, to avoid idle sockets.
+ */
 const HEADERS: Readonly<Record<string, string>> = {
   "Cache-Control": "no-store",
   Connection: "close",

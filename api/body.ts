@@ -27,8 +27,10 @@ export async function readJson(request: HttpRequest, tried: string): Promise<unk
   }
 }
 
-/** Returns the validated body, or throws an HttpError 400 that names the field and shows a valid `example`. Build the
- *  schema with `strictObject`: ignoring a misspelled field could turn a dry run into a real change. */
+/**
+ * Returns the validated body, or throws an HttpError 400 that names the invalid field and shows a valid `example`.
+ * Build the schema with `strictObject`, because ignoring a misspelled field could turn a dry run into a real change.
+ */
 export function validateBody<T>(schema: GenericSchema<unknown, T>, body: unknown, tried: string, example: string): T {
   return validate(
     schema,
@@ -45,15 +47,23 @@ function checkHeaders(headers: Headers, tried: string): void {
   }
   const charset = parameters.map((each) => each.trim()).find((each) => each.startsWith("charset="));
   if (charset !== undefined && !/^charset="?utf-8"?$/.test(charset)) {
-    throw new HttpError(415, "unsupported", { tried, said: "the body is not UTF-8", remedy: "encode it as UTF-8" });
+    throw new HttpError(415, "unsupported", {
+      tried,
+      said: "the body is not UTF-8",
+      remedy: "encode the body as UTF-8",
+    });
   }
   if ((headers.get("content-encoding") ?? "identity") !== "identity") {
-    throw new HttpError(415, "unsupported", { tried, said: "the body is compressed", remedy: "send it uncompressed" });
+    throw new HttpError(415, "unsupported", {
+      tried,
+      said: "the body is compressed",
+      remedy: "send the body uncompressed",
+    });
   }
   if (Number(headers.get("content-length") ?? 0) > MAX_BODY_BYTES) throw bodyTooLargeError(tried);
 }
 
 function bodyTooLargeError(tried: string): HttpError {
   const reason = `the body exceeds ${MAX_BODY_BYTES} bytes`;
-  return new HttpError(413, "invalid", { tried, said: reason, remedy: "split it into several requests" });
+  return new HttpError(413, "invalid", { tried, said: reason, remedy: "split the body into several requests" });
 }

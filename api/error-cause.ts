@@ -13,6 +13,7 @@ export const ERROR_CAUSES = {
 export function classifyApiError(error: unknown): keyof typeof ERROR_CAUSES | undefined {
   if (!(error instanceof NetError)) return undefined;
   if (error.said === ERROR_CAUSES["unknown-path"]) return "unknown-path";
-  // Matching the setting name also covers a load balancer that could not start with its settings.
+  // Match the setting name instead of the whole text. This also detects a load balancer that could not start because of
+  // its l4lb settings.
   return error.code === "unavailable" && error.said?.includes("l4lb") ? "l4lb-unavailable" : undefined;
 }

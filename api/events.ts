@@ -8,11 +8,12 @@ import type { ApiState } from "./state.ts";
 /** Limits on open streams and on watched paths per stream. */
 const MAX_STREAMS = 64;
 const MAX_WATCHED = 4;
-/** Includes the query string. */
+/** The maximum length of a watched path, including its query string. */
 const MAX_WATCHED_PATH_LENGTH = 2000;
 const POLL_INTERVAL_MS = 100;
 /**
- * Bounds on the refresh interval. The maximum is needed because some responses change while all facts stay the same.
+ * A watched path is refreshed after `MIN_GAP_MS` if the facts have changed. Otherwise it is refreshed after
+ * `MAX_GAP_MS`, because some responses change while all facts stay the same.
  */
 const MIN_GAP_MS = 400;
 const MAX_GAP_MS = 2000;
@@ -23,7 +24,7 @@ const KEEPALIVE_MS = 20_000;
 /** A client that reads nothing for this long is disconnected. */
 const READ_TIMEOUT_MS = 120_000;
 
-/** The placeholder path for streams without a `watch` parameter. */
+/** The placeholder path for streams without a `watch` parameter. Such streams report which kinds of facts changed. */
 const CHANGES = "";
 
 /** A watched path. Its response is computed once and shared by all subscribed streams. */
@@ -41,7 +42,7 @@ interface WatchedPath {
   streams: number;
 }
 
-/** An open stream. Events are not queued, so a slow client receives only the latest one. */
+/** An open stream. Events are not queued, so a slow client receives only the latest event for each watched path. */
 interface Stream {
   readonly subjects: readonly WatchedPath[];
   /** The last version sent for each watched path. */
@@ -180,7 +181,7 @@ export class Events {
     this.#onIdle();
   }
 
-  /** Waits for unsent events and returns them. Returns a keepalive comment if none arrive in time. */
+  /** Waits for unsent events and returns them. Returns a keepalive comment if no event arrives in time. */
   async #nextEvents(stream: Stream): Promise<Uint8Array> {
     stream.readAt = this.#clock.monotonic();
     const unsent = takeUnsent(stream);

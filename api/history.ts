@@ -17,7 +17,9 @@ interface Minute {
   readonly at: number;
   changes: number;
   bad: number;
-  /** Numbers of stored entries. Task lifecycle changes are routine; all others are notable. */
+  /**
+   * The number of stored entries in each category. Task lifecycle changes are routine. All other changes are notable.
+   */
   routine: number;
   notable: number;
   readonly entries: HistoryEntry[];

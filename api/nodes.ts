@@ -21,7 +21,10 @@ export interface NodeEntry {
   readonly role?: "master" | "agent";
   /** `unknown` if the node is not a current gossip member. */
   readonly status: MemberStatus | "unknown";
-  /** Time of the last status change (RFC 3339, UTC). For `remembered`, the time at which the snapshot was saved. */
+  /**
+   * Time of the last status change (RFC 3339, UTC). If the status is `remembered`, this is the time at which the
+   * previous run of the agent saved its state.
+   */
   readonly since?: string;
   /** Seconds elapsed since the status change. */
   readonly age?: number;
@@ -51,7 +54,8 @@ export function listNodeEntries(state: ApiState): NodeEntry[] {
   const leader = findLeader(state)?.id;
   const paths = new Map(state.paths().map((path) => [path.node, { path: toPathEntry(path) }]));
   const stored = state.masters?.()?.allocatedNodes();
-  // A dead leader's assignments still include the nodes that were forgotten later.
+  // Prefer the stored allocations to the assignment facts. The facts of a dead leader still list nodes that were
+  // forgotten after the leader died.
   const assigned = stored?.size ? [] : assignments.keys();
   const records = stored ?? state.master()?.leading?.registry.records;
   // A node keeps its assignment even after gossip has forgotten it.

@@ -130,7 +130,10 @@ function requireSettled(state: ApiState, tried: string): void {
   });
 }
 
-/** Names the leader instead of redirecting, because the leader's API listens on its own loopback address. */
+/**
+ * Returns an error that names the leader. A redirect would not work, because the leader's API listens on the leader's
+ * loopback address.
+ */
 function notLeaderError(state: ApiState, tried: string, problem: string | undefined): NetError {
   const leader = findLeader(state);
   const noLeader = problem === undefined ? "the overlay has no leader" : `this master cannot lead: ${problem}`;

@@ -18,7 +18,10 @@ export interface Page<T> {
 
 const LIMIT = { min: 1, max: 1000, fallback: 100 } as const;
 
-/** Maximum page size in JSON characters. A count limit is not enough, because entry sizes vary a thousandfold. */
+/**
+ * Maximum page size in JSON characters. Limiting the number of entries is not enough, because one entry can be a
+ * thousand times larger than another.
+ */
 const MAX_PAGE_CHARACTERS = 2_000_000;
 
 export function readPage(limit: string | undefined, after: string | undefined): PageRequest {

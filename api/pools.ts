@@ -26,7 +26,7 @@ export function listDocumentEntries({ pools }: Pick<ApiState, "pools">): Documen
 
 export interface WrittenPool extends DocumentDifference {
   readonly name: string;
-  /** The action that was taken. The name is part of the released format. */
+  /** The action that was taken. The field name is part of the released format. */
   readonly did: "created" | "updated" | "deleted" | "nothing";
 }
 
@@ -51,7 +51,7 @@ export async function writePool(state: Pick<ApiState, "pools" | "writePool">, bo
   const old = parseStoredDocument(state.pools().get(name)?.document);
   const tried = `${action} pool ${name}`;
   if (action === "create" && old !== undefined) {
-    const remedy = "use `dcos-net pool update` to change it";
+    const remedy = "use `dcos-net pool update` to change the pool";
     throw new NetError("already-exists", { tried, said: "the pool already exists", remedy });
   }
   if (action !== "create" && old === undefined) {
@@ -83,7 +83,7 @@ function serializePool(pool: unknown): string {
   throw new NetError("invalid", {
     tried: "store the pool definition",
     said: reason,
-    remedy: "split it into two pools",
+    remedy: "split the definition into two pools",
   });
 }
 

@@ -4,8 +4,8 @@ import { NetError } from "../lib/error.ts";
 const MAX_VALUE_LENGTH = 1100;
 
 /**
- * Parses query parameters. Throws a NetError `invalid` for duplicate or unknown ones, because ignoring a misspelled
- * filter would return unfiltered results.
+ * Parses query parameters. Throws a NetError `invalid` for a duplicate or unknown parameter, because ignoring a
+ * misspelled filter would return unfiltered results.
  */
 export function readQuery<Key extends string>(
   query: URLSearchParams,

@@ -30,7 +30,9 @@ export interface ApiState extends FeatureState {
   /** The merged facts of the cluster. */
   readonly facts: () => Snapshot;
   readonly self: SelfState;
-  /** True once the initial sync has completed; never reverts. Until then, no node is considered dead. */
+  /**
+   * True once the initial sync has completed, and from then on. Until the sync completes, no node is considered dead.
+   */
   readonly isSettled: () => boolean;
   /** All gossip members, including this node, in no particular order. A static cluster lists only this node. */
   readonly members: () => Iterable<MemberState>;
@@ -136,7 +138,8 @@ export interface MemberState {
   readonly address: string;
   readonly status: MemberStatus;
   /**
-   * Time of the last status change, in Unix milliseconds. For `remembered`, the time at which the snapshot was saved.
+   * Time of the last status change, in Unix milliseconds. If the status is `remembered`, this is the time at which the
+   * previous run of the agent saved its state.
    */
   readonly since: number;
 }
@@ -179,7 +182,7 @@ export interface GossipState {
   readonly counts: Readonly<TransportCounts>;
   /** Number of updates that are still being broadcast. */
   readonly pendingRumors: number;
-  /** The timeout multiplier, from 1 to 9. */
+  /** The factor by which gossip currently extends its timeouts, from 1 to 9. */
   readonly slowness: number;
   /** Total number of facts rejected because they were malformed or had the wrong owner. */
   readonly refusedFacts: number;

@@ -44,7 +44,10 @@ export function buildTaskPage(state: ApiState, query: URLSearchParams): TaskPage
   return { generation, total, tasks: entries.map(toTaskEntry), ...(next !== undefined && { next }) };
 }
 
-/** The fact's owner identifies the task's node only if the task was observed locally. */
+/**
+ * Returns true if the task runs on `node`, which is an ID, a name or an address. The fact's owner counts as the task's
+ * node only if the owner observed the task on its own host.
+ */
 function isOnNode(owner: string, { agent, observer }: Task, node: string, { nodes }: Snapshot): boolean {
   if (agent.id === node || agent.addresses.includes(node)) return true;
   return observer === "node" && (owner === node || nodes.get(owner)?.fact.body.name === node);

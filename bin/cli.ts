@@ -61,8 +61,8 @@ Examples:
   dcos-net cni install --dir /opt/cni/bin install the plugins for Podman, containerd or Mesos`;
 
 /**
- * Builds the command tree used for parsing and shell completion. `args` are the arguments about to be parsed; they
- * determine the format of usage errors and the suggestions in them.
+ * Builds the command tree for parsing and shell completion. `args` are the arguments that will be parsed. They
+ * determine whether usage errors are printed as JSON, and which commands those errors suggest.
  */
 export function buildCommandTree(app: App, args: readonly string[] = []): Command {
   const isJson = wantsJson(args);

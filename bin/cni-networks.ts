@@ -15,7 +15,7 @@ export interface ConfiguredNetwork {
 }
 
 export interface ConfiguredNetworks {
-  /** Keyed by network name. If several files define a network, the first in alphabetical order wins. */
+  /** Keyed by network name. If several files define a network, the file whose name sorts first takes precedence. */
   readonly networks: ReadonlyMap<string, ConfiguredNetwork>;
   /** One error message per invalid file. */
   readonly problems: readonly string[];

@@ -22,7 +22,10 @@ export interface SubnetContext {
   readonly others?: readonly Prefix[];
 }
 
-/** Lists the subnets in use on this host and their users. Excludes network `name`, which may be recreated. */
+/**
+ * Lists the subnets in use on this host, each with a description of the network or route that uses it. Excludes the
+ * network `name`, because the user may be recreating that network.
+ */
 function listUsedSubnets(
   name: string,
   subnets: readonly Prefix[],
@@ -49,8 +52,10 @@ export function sampleBridgeName(name: string): string {
 }
 
 /**
- * Like {@link sampleBridgeName}, but keeps the truncated name of releases before 0.3.0 if only this network uses it.
- * Redirecting the sample to the network's file empties that file first, so a route to one of `subnets` also counts.
+ * Like {@link sampleBridgeName}, but preserves the bridge of an existing network. Releases before 0.3.0 truncated long
+ * bridge names. If only this network uses the truncated name, this function returns that name. The network's file may
+ * be empty, because the shell truncates it when the user redirects the sample there. A route to one of `subnets`
+ * through the bridge therefore also shows that the network exists.
  */
 export function chooseBridgeName(
   name: string,
@@ -69,7 +74,7 @@ export function chooseBridgeName(
 
 /**
  * Returns a subnet that is unused on this host. If the network is already configured, returns its current subnet.
- * Throws a NetError `exhausted` if none is free.
+ * Throws a NetError `exhausted` if no subnet is free.
  */
 export function findFreeSubnet(name: string, context: SubnetContext): Prefix {
   const currentSubnet = readConfiguredNetworks(context.files, context.cniDir).networks.get(name)?.sets[0]?.[0].subnet;
@@ -87,7 +92,7 @@ export function findFreeSubnet(name: string, context: SubnetContext): Prefix {
   });
 }
 
-/** Returns a message for each subnet that overlaps one already in use. */
+/** Returns a message for each of `subnets` that overlaps a subnet that is already in use. */
 export function findSubnetConflicts(name: string, subnets: readonly Prefix[], context: SubnetContext): string[] {
   const usedSubnets = listUsedSubnets(name, subnets, context);
   return subnets.flatMap((subnet) => {

@@ -36,9 +36,9 @@ function servePlugin(name: PluginName): never {
 }
 
 /**
- * This is a multi-call executable. netavark runs it as `dcos` with a verb. If it is run under a CNI plugin name or with
- * CNI_COMMAND set, it loads only that plugin, to keep container startup fast. Otherwise it runs the agent's CNI server
- * or the CLI.
+ * This is a multi-call executable. netavark, the network backend of Podman 5, runs it as `dcos` with a verb. If the
+ * executable runs under a CNI plugin name or with CNI_COMMAND set, it loads only that plugin, to keep container startup
+ * fast. Otherwise it runs the agent's CNI server or the CLI.
  */
 const name = process.argv0.slice(process.argv0.lastIndexOf("/") + 1);
 const [, , verb, netns] = process.argv;

@@ -172,7 +172,10 @@ export function addExamples(program: Command): void {
   for (const command of program.commands) addCommandExamples(command, command.name());
 }
 
-/** Returns the command's examples, so that its parent can reuse the first one. */
+/**
+ * Adds examples to the command and its subcommands. Returns the command's examples, so that the parent command can
+ * reuse the first example.
+ */
 function addCommandExamples(command: Command, path: string): readonly string[] {
   const shown = new Set(command.createHelp().visibleCommands(command));
   const childExamples = command.commands.flatMap((child) =>

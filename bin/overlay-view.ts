@@ -50,7 +50,10 @@ export interface PeerView {
   readonly missing: readonly string[];
 }
 
-/** Lists the peers, sorted by most missing objects. Runs in time linear in the number of kernel objects. */
+/**
+ * Lists the peers, starting with the peer that has the most missing objects. The running time is linear in the number
+ * of kernel objects.
+ */
 export function buildPeerViews({ cluster, self, desired, plan }: OverlayView): PeerView[] {
   const objects = groupObjectsByPeer(desired, plan);
   const views = cluster.nodes

@@ -78,7 +78,7 @@ const CHECKS: readonly Check[] = [
     name: "IPv4 forwarding",
     needed: "container traffic beyond the bridge",
     required: true,
-    remedy: "allow writing net.ipv4.ip_forward; in a container, run it privileged",
+    remedy: "allow writing net.ipv4.ip_forward; if dcos-net runs in a container, make the container privileged",
     attempt: (kernel) => kernel.setSysctl("net/ipv4/ip_forward", "1"),
   },
   {
@@ -133,7 +133,7 @@ const CHECKS: readonly Check[] = [
   },
   {
     name: "virtual IPs by nftables",
-    needed: "l4lb nftables",
+    needed: "the nftables data plane of the layer 4 load balancer",
     required: false,
     remedy:
       "install libnftables 1.0.2 or newer and load nft_nat, nft_numgen and nft_hash; or set l4lb to socket or ipvs",
@@ -141,7 +141,7 @@ const CHECKS: readonly Check[] = [
   },
   {
     name: "virtual IPs by IPVS",
-    needed: "l4lb ipvs",
+    needed: "the IPVS data plane of the layer 4 load balancer",
     required: false,
     remedy: "load or build the kernel module ip_vs, or set l4lb to nftables or socket",
     attempt: withPackets((network) =>

@@ -3,10 +3,11 @@
  * docs/decisions/012-memory-of-the-agent.md.
  */
 export const RUNTIME_SETTINGS: Readonly<Record<string, string>> = {
-  // A hint for the collector, not a limit. On a large host, the heap would otherwise triple between collections.
+  // This size is a hint for the garbage collector, not a limit. On a large host, the heap would otherwise triple
+  // between collections.
   BUN_JSC_forceRAMSize: String(64 << 20),
   BUN_JSC_largeHeapGrowthFactor: "1.12",
-  // Must be below the growth rate above, or every collection would be a full one.
+  // This ratio must be below the heap growth set above (0.12), or every collection would be a full collection.
   BUN_JSC_minEdenToOldGenerationRatio: "0.04",
   // Idle intervals in milliseconds for garbage collection and for the allocator's scan for free pages.
   BUN_GC_TIMER_INTERVAL: "10000",

@@ -4,8 +4,9 @@ import { messageOf } from "../lib/error.ts";
 import type { App } from "./app.ts";
 
 /**
- * Returns the settings with defaults in place of invalid values, and prints a warning for each. Commands that diagnose
- * or repair a host use this function, because they are needed most when a typo keeps the agent from starting.
+ * Returns the settings with defaults in place of invalid values, and prints a warning for each invalid value. Commands
+ * that diagnose or repair a host use this function, because those commands are needed most when a typo keeps the agent
+ * from starting.
  */
 export function readTolerantConfig(app: App): Config {
   const settings = app.inspectSettings();

@@ -1,6 +1,6 @@
 /**
- * Maps other tools' commands and common guesses to dcos-net commands. The first match wins. After a generic verb such
- * as `get`, the next word is looked up instead.
+ * Maps other tools' commands and common guesses to dcos-net commands. The first match wins. If the user types a generic
+ * verb, as in `get pods`, the word after the verb is looked up instead.
  */
 const SUGGESTIONS: readonly (readonly [words: readonly string[], meant: string])[] = [
   [["node", "nodes", "no", "members", "hosts", "peers"], "`dcos-net node ls`"],

@@ -1,8 +1,8 @@
 import { type Command, Option } from "commander";
 
-/** Tools differ in their verb for listing, so every command group accepts all of these. */
+/** Other tools use different verbs for listing, so every command group accepts all of these verbs. */
 const VERBS = ["ls", "list", "show"];
-/** The subcommands that a missing verb can be an alias for, in order of preference. */
+/** If a group lacks one of `VERBS`, the verb becomes an alias for the first of these subcommands that the group has. */
 const ALIAS_TARGETS = [...VERBS, "zones"];
 
 /** Adds the listing aliases to every command group, and `-o json` to every command that has `--json`. */

@@ -10,8 +10,8 @@ interface Match {
 }
 
 /**
- * Returns the findings for the observations, most severe first, omitting those caused by another finding. `sinceOf`
- * returns the time of first detection in Unix milliseconds.
+ * Returns the findings for the observations, most severe first. Omits a finding if another finding reports its cause.
+ * `sinceOf` returns the time at which a finding was first detected, in Unix milliseconds.
  */
 export function diagnose(
   observations: object,

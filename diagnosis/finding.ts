@@ -1,6 +1,6 @@
 /**
- * In descending order. `failing`: clients are affected. `degraded`: performance or resilience is reduced. `notice`: no
- * impact yet.
+ * The severities, most severe first. `failing` means that clients are affected. `degraded` means that performance or
+ * resilience is reduced. `notice` means that the problem has no impact yet.
  */
 export const SEVERITIES = ["failing", "degraded", "notice"] as const;
 export type Severity = (typeof SEVERITIES)[number];

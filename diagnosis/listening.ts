@@ -8,7 +8,7 @@ export interface ExpectedEndpoint {
   readonly protocol: "tcp" | "udp";
 }
 
-/** Explains why none of a container's sockets serves the endpoint. Returns undefined if one does. */
+/** Explains why none of a container's sockets serves the endpoint. Returns undefined if a socket serves it. */
 export function diagnoseListener(
   expected: ExpectedEndpoint,
   listening: readonly ListenerObservation[],

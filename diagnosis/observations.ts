@@ -56,7 +56,7 @@ export interface OverlayObservation {
   readonly warnings: readonly string[];
   /** Allocation requests that the leader rejected. `overlay` is omitted if the whole request was rejected. */
   readonly refusals: readonly { readonly overlay?: string; readonly said: string }[];
-  /** Resources that drifted in the last few minutes, with the number of repairs. */
+  /** Resources that another program changed in the last few minutes. `times` is the number of repairs. */
   readonly repairs: readonly {
     readonly object: string;
     readonly times: number;
@@ -68,6 +68,7 @@ export interface OverlayObservation {
 export interface ClusterObservation {
   /** True once the initial sync has completed. */
   readonly isSettled: boolean;
+  /** True once the leader has allocated this node's tunnel address and subnets. */
   readonly hasAssignment: boolean;
   /** The error or pending condition reported by the cluster source. */
   readonly problem?: string;
@@ -138,7 +139,7 @@ export interface PathObservation {
   readonly name: string;
   /** The peer's tunnel endpoint address. */
   readonly endpoint: string;
-  /** `sent` and `lost` count recent small probes. */
+  /** `sent` is the number of recent small probes, and `lost` is the number of those probes that got no reply. */
   readonly sent: number;
   readonly lost: number;
   /** Round-trip time. */
@@ -235,7 +236,7 @@ export interface ListenerObservation {
 
 export interface DuplicateAddress {
   readonly address: string;
-  /** The lease holder, if any, comes first. */
+  /** If one of the containers holds the lease for the address, that container comes first. */
   readonly containers: readonly {
     readonly id: string;
     readonly pid: number;

@@ -16,8 +16,8 @@ export interface DiagnosisRule<Input = Observations> {
   readonly kind: string;
   readonly severity: Severity;
   /**
-   * The finding kinds that this problem causes, which are therefore suppressed. A match that has a scope suppresses
-   * only findings with the same scope.
+   * The kinds of findings to suppress, because they are consequences of this problem. If a match has a scope, it
+   * suppresses only findings with the same scope.
    */
   readonly suppresses?: readonly string[];
   find(observations: Input): Iterable<RuleMatch>;

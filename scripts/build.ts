@@ -4,8 +4,8 @@ import { generateNotices, NOTICES } from "../packaging/notices.ts";
 import { compile } from "./compile.ts";
 import { buildPage } from "./page.ts";
 
-// Builds the executable dist/dcos-net, its third-party license notices, and dist/cni, which links the executable under
-// the name of each CNI plugin that it implements.
+// Builds the executable dist/dcos-net and its third-party license notices. Also creates dist/cni, which contains a link
+// to the executable for each CNI plugin name.
 
 const ROOT = join(import.meta.dir, "..");
 const EXECUTABLE = join(ROOT, "dist/dcos-net");
@@ -14,8 +14,10 @@ const OWN_NAMES = ["dcos", "dcos-ipam", "dcos-l4lb", "dcos-portmap", "mesos-cni-
 const REFERENCE_NAMES = ["bridge", "host-local", "loopback", "portmap"];
 const PLUGINS = [...OWN_NAMES, ...REFERENCE_NAMES];
 
-/** Uses hard links, so `cp -a` and `tar` store the executable once. Each link is replaced atomically, so a concurrent
- *  plugin call always finds it. */
+/**
+ * Creates the plugin links. They are hard links, so `cp -a` and `tar` store the executable only once. Each link is
+ * replaced atomically, so a concurrent plugin call always finds the plugin.
+ */
 function link(): void {
   mkdirSync(LINKS, { recursive: true });
   for (const name of PLUGINS) {

@@ -7,8 +7,11 @@ import { compileRelay } from "./relay.ts";
 const ROOT = join(import.meta.dir, "..");
 const ENTRIES = ["bin/dcos-net.ts", "dns/fast/worker.ts"];
 
-/** Compiles the executable at `path` and returns the absolute paths of the bundled files. `options` are additional
- *  arguments for `bun build`. The file is replaced atomically, so a process running the old one is not disturbed. */
+/**
+ * Compiles the executable at `path` and returns the absolute paths of the bundled files. `options` are additional
+ * arguments for `bun build`. The file is replaced atomically, so a process that runs the old executable is not
+ * disturbed.
+ */
 export function compile(path: string, arch: string = process.arch, options: readonly string[] = []): string[] {
   const temporary = `${path}.${process.pid}.tmp`;
   const metafile = `${path}.${process.pid}.meta.tmp`;

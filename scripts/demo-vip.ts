@@ -54,7 +54,10 @@ export async function showVip(tools: DemoTools): Promise<void> {
   await step(lab("exec", "--name", "shop3", "--", "nft", "delete table inet t"), /^$/);
 }
 
-/** Sends `count` requests, calls `act` once the instance `leaving` has answered one, and returns their output. */
+/**
+ * Sends `count` requests and returns their output. Calls `act` as soon as the instance named `leaving` has answered a
+ * request.
+ */
 export async function runUnderLoad(
   tools: DemoTools,
   count: number,
@@ -64,7 +67,7 @@ export async function runUnderLoad(
 ): Promise<string> {
   const { executable, environment, inside, fetch } = tools;
   const args = inside("client", ...fetch("--resolver", "198.51.100.1", "--count", String(count), ...target));
-  // Each request has its own timeout. The total is unlimited, so that slow machines pass.
+  // Each request has its own timeout. The total time is unlimited, so that the demo also passes on slow machines.
   const child = Bun.spawn([executable, ...args], { env: environment, stdio: ["ignore", "pipe", "inherit"] });
   const decoder = new TextDecoder();
   let output = "";

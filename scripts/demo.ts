@@ -10,11 +10,11 @@ import { type DemoTools, showVip } from "./demo-vip.ts";
 // root and dist/dcos-net.
 
 const EXECUTABLE = join(import.meta.dir, "../dist/dcos-net");
-// A PID would not be unique, because several PID namespaces can share the lab directory.
+// The lab name is random. A PID would not be unique, because several PID namespaces can share the lab directory.
 const LAB = `demo-${randomInt(1e6)}`;
 const LAB_DIR = "/run/dcos-net/lab";
 const STEP_LIMIT_MS = 180_000;
-/** Retries while a server is starting. */
+/** The `lab fetch` option that retries refused connections while a server is starting. */
 const WAIT = ["--wait", "60"];
 const TRANSFER_BYTES = 10_000_000;
 const ENVIRONMENT = { PATH: process.env["PATH"] ?? "", DCOS_NET_LAB_DIR: LAB_DIR };

@@ -5,8 +5,8 @@ import { navigate } from "./navigate.ts";
 const FIELDS = "input, select, textarea";
 
 /**
- * Installs the keyboard shortcuts, which are inactive in form fields, and returns whether the help is open. `views` is
- * a comma-separated list of the views bound to the digit keys.
+ * Installs the keyboard shortcuts and returns true while the help panel is open. The shortcuts are inactive in form
+ * fields. `views` is a comma-separated list of the views that the digit keys open.
  */
 export function useKeys(views: string): boolean {
   const [isHelpOpen, setHelpOpen] = useState(false);

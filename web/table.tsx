@@ -14,7 +14,10 @@ export interface Column<Row> {
   readonly command?: (row: Row) => string;
   /** Makes the cell a link. The cell's explanation is then available only from the row's details button. */
   readonly link?: (row: Row) => string;
-  /** `number` aligns right, `code` is for addresses and similar values, and `extra` hides on narrow screens. */
+  /**
+   * The column's style: `number` aligns right, `code` suits addresses and similar values, and `extra` hides the column
+   * on narrow screens.
+   */
   readonly kind?: "number" | "code" | "extra" | "extra number" | "extra code";
 }
 

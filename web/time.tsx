@@ -1,6 +1,6 @@
 import { useEffect, useState } from "preact/hooks";
 
-/** The agent's clock minus the browser's, in milliseconds. Ages use the agent's clock. */
+/** The agent's clock minus the browser's clock, in milliseconds. Ages are calculated with the agent's clock. */
 let offset = 0;
 
 export function browserNow(): number {

@@ -86,7 +86,10 @@ export function networkView(state: ApiState, query: URLSearchParams): NetworkVie
   return { ...(network && { network }), ...paginateRows(found, window, (row) => row) };
 }
 
-/** Returns the number of IPv4 addresses for containers. Mesos and CNI use the lower half, Docker the upper. */
+/**
+ * Returns the number of IPv4 addresses for containers in a node's subnet. Mesos and CNI use the lower half of the
+ * subnet, and Docker uses the upper half.
+ */
 function countUsableAddresses({ subnet, mesosBridge, dockerBridge }: OverlayAssignment): number | undefined {
   if (subnet === undefined) return undefined;
   const half = 2 ** (31 - parsePrefix(subnet).length);

@@ -20,7 +20,9 @@ export interface ListedNode {
   readonly problem: string | undefined;
 }
 
-/** Lists all nodes: first those that are not alive, then those with errors. Ties are sorted by name. */
+/**
+ * Lists all nodes. Nodes that are not alive come first, followed by live nodes with errors. Ties are sorted by name.
+ */
 export function listNodes(state: ApiState): ListedNode[] {
   const { nodes, assignments, statuses } = state.facts();
   const failures = new Map<string, string>();

@@ -8,7 +8,9 @@ import { compareText } from "./window.ts";
 export interface Overlay {
   readonly name: string;
   readonly ranges: readonly Prefix[];
+  /** The assignment of an arbitrary node. Use it to read the properties that are the same on all nodes. */
   readonly any: OverlayAssignment;
+  /** Each node's assignment in this overlay, with the fact that contains it. */
   readonly parts: readonly { readonly fact: AssignmentFact; readonly overlay: OverlayAssignment }[];
 }
 
@@ -30,7 +32,9 @@ export const listOverlays = memoByObject((assignments: Snapshot["assignments"]):
     .sort((a, b) => compareText(a.name, b.name));
 });
 
-/** Returns a task's networks. If the runtime does not name one, infers the overlay from the address. */
+/**
+ * Returns a task's networks. If the runtime does not name an address's network, infers the overlay from the address.
+ */
 export function networkNames(fact: TaskFact, { assignments }: Pick<Snapshot, "assignments">): string[] {
   const names = new Set<string>();
   for (const { address, network } of fact.body.addresses) {

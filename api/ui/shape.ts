@@ -88,6 +88,7 @@ export interface NodeRow {
   readonly tunnel?: string;
   readonly tasks: number;
   readonly version: string;
+  /** Time at which the node was drained. */
   readonly drained?: number;
   readonly leader?: true;
   readonly self?: true;
@@ -146,6 +147,7 @@ export interface TaskRow {
   readonly networks: readonly string[];
   readonly ports: readonly string[];
   readonly vips: readonly string[];
+  /** Time at which the task or its node was drained. */
   readonly drained?: number;
   readonly lost?: true;
   readonly fact: FactSource;

@@ -69,7 +69,10 @@ export class TaskIndex {
     this.sorted.splice(0, this.sorted.length, ...[...this.#byKey.values()].sort(compare));
   }
 
-  /** Checks both tables, because a task can move between them and the two changes arrive in either order. */
+  /**
+   * Looks up the task in both `tasks` and `lostTasks`. A task can move from one table to the other, and the removal and
+   * the addition can be processed in either order.
+   */
   #updateTask(key: string, { tasks, lostTasks, ...others }: Snapshot): void {
     const before = this.#byKey.get(key);
     if (before !== undefined) {

@@ -14,10 +14,13 @@ import { formatFailure } from "../failure.ts";
 import { createDaemonLog } from "./daemon.ts";
 import { failOverHost, readUsableSettings } from "./dns-failover.ts";
 
-/** EX_CONFIG in sysexits.h. The unit lists this status in `RestartPreventExitStatus`. */
+/** EX_CONFIG in sysexits.h. systemd does not restart the agent after this status (`RestartPreventExitStatus`). */
 const EXIT_INVALID_SETTINGS = 78;
 
-/** A feature that failed to stop may hold sockets or timers that would keep the process alive. */
+/**
+ * Time after shutdown at which the process is forced to exit. A feature that failed to stop may hold sockets or timers
+ * that would keep the process alive.
+ */
 const EXIT_TIMEOUT_MS = 10_000;
 
 interface Options {
@@ -55,7 +58,7 @@ secrets and overlay configuration. The nodes file is also reloaded automatically
 
 async function handleFailure(app: App, error: unknown): Promise<void> {
   if (process.getuid?.() === 0) await failOverHost(app, readUsableSettings(app));
-  // An address that the host lacks can still appear, for example from DHCP.
+  // A missing local address is not a permanent error, because the address can still appear, for example from DHCP.
   const isPermanent = error instanceof NetError && error.code === "invalid" && error.errno !== "EADDRNOTAVAIL";
   if (!isPermanent || findNotifySocket() === undefined) throw error;
   app.out.note(formatFailure(error));
@@ -73,7 +76,8 @@ async function run(app: App, options: Options): Promise<void> {
   for (const problem of settings.local.warnings) log.warn("odd settings", { problem });
   const { kernel, files } = app;
   const isStatic = options.nodes !== undefined || config.cluster_secret_file === "";
-  // After a power cut, resolv.conf points to the DNS server, which starts only after `join` names are resolved.
+  // After a power cut, resolv.conf still points to the agent's DNS server. That server starts only after the hostnames
+  // in the `join` setting are resolved, so restore the host's own name servers first.
   await failOverHost(app, config);
   const { runAgent } = await import("../../agent/agent.ts");
   await runAgent({

@@ -55,7 +55,7 @@ function toCliError(error: unknown): unknown {
   });
 }
 
-/** Returns the `--api` address, or else the local agent's. Throws a NetError if the local API is disabled. */
+/** Returns the `--api` address, or else the local agent's address. Throws a NetError if the local API is disabled. */
 export function resolveApiAddress(app: App, { api }: ApiOptions): ApiAddress {
   if (api !== undefined) return api;
   const { api_address, api_port } = app.settings().config;

@@ -63,7 +63,7 @@ function addConfig(cni: Command, app: App): void {
   cni
     .command("config")
     .description("print a sample network configuration")
-    .addArgument(new Argument("<for>", "container runtime").choices(RUNTIMES))
+    .addArgument(new Argument("<runtime>", "container runtime").choices(RUNTIMES))
     .option("--name <name>", "network name", withUsageErrors(parseNetworkName), "mynet")
     .option(
       "--subnet <prefix>",

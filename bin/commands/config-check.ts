@@ -58,7 +58,7 @@ function listShadowedKeys(loaded: Settings, local: Settings): Key[] {
 }
 
 async function runChecks({ files, kernel }: App, { config, origins }: Settings, warnings: string[]): Promise<string[]> {
-  // Imported lazily because they load every feature.
+  // These modules are imported lazily, because they load every feature.
   const { checkFeatures } = await import("../../agent/check.ts");
   const { FEATURES } = await import("../../agent/features.ts");
   const warn = (event: string, fields: Fields = {}): void =>

@@ -2,7 +2,10 @@ import type { Config } from "../../host/config.ts";
 import { isJournal, JOURNAL_PREFIXES } from "../../host/systemd.ts";
 import { createJsonLog, type Log } from "../../lib/log.ts";
 
-/** A log on standard output at the configured level. Lines for the journal carry their priority. */
+/**
+ * Creates a log on standard output at the configured level. If the output goes to the systemd journal, each line starts
+ * with its priority.
+ */
 export function createDaemonLog(config: Config, component: string): Log {
   const hasPrefix = isJournal(1);
   return createJsonLog(

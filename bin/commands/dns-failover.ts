@@ -16,7 +16,7 @@ export function addDnsFailover(dns: Command, app: App): void {
     });
 }
 
-/** Returns false if the failover failed. */
+/** Restores the host's own name servers unless the DNS server is running. Returns false if that change fails. */
 export function failOverHost({ kernel, files }: App, config: Config): Promise<boolean> {
   return failOver({ config, kernel, files }, createDaemonLog(config, "dns"));
 }

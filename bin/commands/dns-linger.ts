@@ -36,7 +36,7 @@ export function addDnsLinger(dns: Command, app: App): void {
 }
 
 async function runStandby(app: App, runDir: string): Promise<void> {
-  // The configuration file may have become invalid since the agent read it.
+  // Do not read the configuration file, because it may have become invalid since the agent read it.
   const config = { ...readConfigFromEnv(app.env), run_dir: runDir };
   const log = createDaemonLog(config, "dns-linger");
   const { handover, records } = await readHandover(Bun.stdin.stream());
@@ -60,7 +60,7 @@ async function runStandby(app: App, runDir: string): Promise<void> {
   const shutdown = waitForShutdownSignal();
   app.files.replace(path, `${JSON.stringify(identifyProcess(process.pid))}\n`, 0o644);
   await waitAtMost(LINGER_MS, shutdown);
-  // A newer standby may have replaced the file.
+  // Remove the file only if it still names this process, because a newer standby responder may have replaced it.
   if (findStandby(app.files, runDir)?.pid === process.pid) app.files.remove(path);
   await failOverHost(app, config);
   await server.stop();

@@ -20,12 +20,18 @@ interface Options {
   readonly json?: boolean;
 }
 
+/** Display text for values of the JSON field `did`, which are part of the released format. */
+const ACTION_TEXTS: Readonly<Record<string, string>> = {
+  "was so already": "the file was already up to date",
+  "left alone, it isn't ours": "the file was not changed, because dcos-net does not manage it",
+};
+
 /** Registers `dns resolvconf` and `dns remove`, which manage the host's DNS configuration. */
 export function addDnsHost(dns: Command, app: App): void {
   dns
     .command("resolvconf")
     .description("preview, apply or undo the change that points resolv.conf at this node's DNS server")
-    .option("--apply", "back up the file and write the new one")
+    .option("--apply", "back up resolv.conf and write the new version")
     .option("--restore", "restore the original file")
     .option(
       "--file <file>",
@@ -74,7 +80,7 @@ async function runResolvConf(app: App, options: Options): Promise<void> {
   };
   show(app.out, options.json === true, output, ({ own, servers, upstreams, wanted: text }) => [
     `${path} ${own ? "points to this node's DNS server" : "is not managed by dcos-net"}: ${servers.join(" ") || "no name server"}`,
-    ...(did === "nothing" ? [] : [did]),
+    ...(did === "nothing" ? [] : [ACTION_TEXTS[did] ?? did]),
     `upstream resolvers: ${upstreams.join(" ") || "none listed in the original file"}`,
     ...(did === "nothing" && !own ? ["--apply would write:", ...text.trimEnd().split("\n")] : []),
   ]);

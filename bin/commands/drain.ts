@@ -22,7 +22,7 @@ export function addDrain(program: Command, app: App): void {
       `
 Established connections continue for up to l4lb_drain_ms. UDP traffic moves to other backends
 immediately. A drain survives agent restarts. To cancel it, repeat the command with --off on the
-node where you requested it.`,
+node where you requested the drain.`,
     );
   const command = (name: string, argument: string) =>
     withApi(drain.command(`${name} <${argument}>`)).option("--off", "cancel the drain");

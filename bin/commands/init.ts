@@ -34,7 +34,10 @@ interface Options extends TokenOptions, TokenLimits {
 export function addInit(program: Command, app: App): void {
   addTokenOptions(program.command("init"), "join token from `token generate`", "a new token")
     .description("create a cluster on this host and print the join command for other hosts")
-    .option("--advertise-addr <address>", "address that other hosts connect to; required if this host has several")
+    .option(
+      "--advertise-addr <address>",
+      "address that other hosts connect to; required if this host has several addresses",
+    )
     .option(
       "--avoid <subnets...>",
       "subnets that the cluster must not use, such as networks on other hosts",
@@ -96,7 +99,7 @@ async function init(app: App, options: Options): Promise<void> {
   await markComplete(files, config);
 }
 
-/** Keeps the use count of a token that an interrupted run registered. */
+/** Registers the token. If an interrupted run has already registered the token, its remaining uses are kept. */
 function registerToken(tokens: JoinTokens, token: string, { ttl, uses }: TokenLimits): TokenRecord {
   return tokens.register(token, ttl, tokens.get(token)?.left ?? uses).record;
 }
@@ -135,7 +138,8 @@ function planCluster(app: App, host: NewHost, options: Options) {
   checkNewHost(app, host, OPERATION);
   const named = options.advertiseAddr ?? (host.config.advertise_address || undefined);
   const address = selectAdvertiseAddress(kernel, named, "dcos-net init --advertise-addr");
-  // A detected address is not saved, so that the node follows a DHCP change. The agent detects IPv6 only from peers.
+  // A detected IPv4 address is not saved, so that the node follows a DHCP change. An IPv6 address is always saved,
+  // because the agent can detect its IPv6 address only if it has peers.
   const isFixed = named !== undefined || address.includes(":");
   const avoided = (options.avoid ?? []).map((prefix) => ({ prefix, by: "another host (--avoid)" }));
   const ranges = chooseRanges([...avoided, ...listUsedRanges(kernel)]);

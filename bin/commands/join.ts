@@ -47,7 +47,7 @@ export function addJoin(program: Command, app: App): void {
     .description("add this host to an existing cluster")
     .argument("<address>", "IP address or hostname of the node that has the token, with an optional :PORT")
     .addOption(
-      new Option("--wait [time]", "keep retrying for this long until that node is ready")
+      new Option("--wait [time]", "if the node at <address> is not ready, keep retrying for this long")
         .preset("10m")
         .argParser(parseDuration),
     )
@@ -60,8 +60,9 @@ export function addJoin(program: Command, app: App): void {
     .addHelpText(
       "after",
       `
-This command fetches the cluster secret and shared settings, encrypted with the token, and saves
-them. It then starts the agent and waits until it is healthy and connected to other nodes.
+This command fetches the cluster secret and the cluster-wide settings, encrypted with the token,
+and saves them. It then starts the agent and waits until the agent is healthy and connected to
+other nodes.
 Existing settings are kept, and conflicts are reported. Nothing changes until all checks pass.
 Repeating the command is safe, even after the token has expired: it completes an interrupted
 setup and starts a stopped agent. To undo, run \`dcos-net leave\`.`,

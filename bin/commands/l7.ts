@@ -37,7 +37,10 @@ function addRun(l7: Command, app: App): void {
   const run = l7
     .command("marathon-lb")
     .description("run a standalone load balancer that accepts marathon-lb's options and environment")
-    .argument("[how]", "marathon-lb's mode, sse or poll; ignored, because dcos-net always uses Marathon's event stream")
+    .argument(
+      "[mode]",
+      "marathon-lb's mode, sse or poll; ignored, because dcos-net always uses Marathon's event stream",
+    )
     .requiredOption("--group <names...>", "HAPROXY_GROUP values to serve, or * for all")
     .option("-m, --marathon <urls...>", "Marathon URLs", ["http://master.mesos:8080"])
     .option("--strict-mode", "serve only ports with a HAPROXY_<n>_ENABLED label")

@@ -46,7 +46,7 @@ async function leave(app: App, { force = false, json = false }: Options): Promis
   const agent = readStatus(files, config.run_dir);
   const nodes = await listNodes(config);
   const peers = nodes?.filter(({ self, status }) => self !== true && status !== "left");
-  // A promotion changes the role without changing the settings.
+  // Prefer the role that the agent reports, because `node promote` changes the role without changing the settings.
   const role = nodes?.find(({ self }) => self === true)?.role ?? config.role;
   if (!force) {
     if (role === "master") rejectIfLastMaster(peers, agent, tried);
@@ -66,7 +66,7 @@ async function leave(app: App, { force = false, json = false }: Options): Promis
     const reason = formatCleanupSteps(steps.filter(({ did }) => did !== "removed")).join("; ");
     throw new NetError("busy", { tried, said: reason, remedy: "fix the cause, then run `dcos-net leave` again" });
   }
-  // A stale status file would be reported as an agent failure.
+  // Remove the status file, or `dcos-net status` would report that the agent has failed.
   files.remove(statusPath(config.run_dir));
   const result = { node: agent?.node, steps };
   const wasOnlyNode = (peers?.length ?? countPeers(agent)) === 0;
@@ -82,7 +82,10 @@ function countPeers(agent: AgentStatus | undefined): number | undefined {
   return agent?.cluster && agent.cluster.alive + agent.cluster.unreachable - 1;
 }
 
-/** The last master must stay, because it stores the allocations. A node that is merely down still uses its subnets. */
+/**
+ * Throws a NetError if this node is the last master and other nodes remain, because the master stores their
+ * allocations. Nodes that are down count too, because they still use their subnets.
+ */
 function rejectIfLastMaster(
   peers: readonly NodeEntry[] | undefined,
   agent: AgentStatus | undefined,

@@ -14,7 +14,7 @@ export function addNode(program: Command, app: App): Command {
     .description("list all known nodes with their status and subnets")
     .action((options: ApiOptions) => list(app, options));
   withApi(node.command("show"))
-    .description("show a node's addresses, versions and subnets, or list all nodes if none is given")
+    .description("show a node's addresses, versions and subnets, or list all nodes if you omit the node")
     .argument("[node]", "node ID or name")
     .action((selector: string | undefined, options: ApiOptions) => showOne(app, selector, options));
   withApi(node.command("promote"))
@@ -28,7 +28,7 @@ With ZooKeeper, the node becomes an additional master. The node keeps its subnet
     )
     .action((selector: string | undefined, options: ApiOptions) => changeRole(app, "promote", selector, options));
   withApi(node.command("demote"))
-    .description("make one of several masters an ordinary node")
+    .description("make a master an ordinary node; the cluster must have another master")
     .argument("[node]", "node ID or name (default: this node)")
     .action((selector: string | undefined, options: ApiOptions) => changeRole(app, "demote", selector, options));
   withApi(node.command("renumber"))
@@ -151,15 +151,17 @@ async function forget(app: App, selector: string, options: ApiOptions): Promise<
   show(app.out, options.json === true, answer, ({ forgotten }) => forgotten.map((each) => `forgot ${each}`));
 }
 
-/** Prefers a reinstalled host to its old node. */
+/**
+ * Like {@link resolveNodeId}, but prefers a live node, because a reinstalled host has the same name as its old node.
+ */
 function resolveLiveNodeId(selector: string, nodes: readonly NodeEntry[]): string {
   const live = nodes.filter(({ hostname, status }) => hostname === selector && status === "alive");
   return resolveNodeId(selector, live.length > 0 ? live : nodes);
 }
 
 /**
- * Resolves a node ID or name to an ID. Throws a NetError if the name is unknown or ambiguous. A reinstalled host has
- * the same name as its old node.
+ * Resolves a node ID or name to an ID. Throws a NetError if the name is unknown or ambiguous. For example, a name is
+ * ambiguous after a host is reinstalled, because the old node and the new node share that name.
  */
 export function resolveNodeId(selector: string, nodes: readonly Pick<NodeEntry, "id" | "hostname">[]): string {
   if (nodes.some(({ id }) => id === selector)) return selector;

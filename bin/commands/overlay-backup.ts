@@ -25,13 +25,15 @@ interface Options {
 export function addBackupCommands(overlay: Command, app: App): void {
   overlay
     .command("backup")
-    .description("save the allocations, overlays, shared settings and pools to a file; works on any node")
+    .description("save the allocations, overlays, cluster-wide settings and pools to a file; works on any node")
     .argument("<file>", "file to create, or - for standard output")
     .option("--json", "print JSON")
     .action((file: string, options: Options) => backUp(app, file, options));
   overlay
     .command("restore")
-    .description("restore lost allocations, overlays, shared settings and pools; keeps changes made after the backup")
+    .description(
+      "restore lost allocations, overlays, cluster-wide settings and pools; keeps changes made after the backup",
+    )
     .argument("<file>", "file created by `overlay backup`")
     .option("--json", "print JSON")
     .action((file: string, options: Options) => restore(app, file, options));
@@ -54,7 +56,10 @@ async function backUp(app: App, file: string, { json = false }: Options): Promis
   show(app.out, json, result, () => [`saved ${describeContent(result)} to ${path}`]);
 }
 
-/** Prefers the agent's copy, because the files lag behind it. Returns undefined if the agent cannot be queried. */
+/**
+ * Fetches the backup from the agent, whose state is newer than the saved files. Returns undefined if the agent cannot
+ * be queried.
+ */
 async function fetchBackup(app: App): Promise<ClusterBackup | undefined> {
   try {
     const response = await queryAgent(app, {}, "/v1/backup");

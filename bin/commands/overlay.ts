@@ -39,10 +39,10 @@ export function addOverlay(program: Command, app: App): void {
     .description("show networks, addresses, tunnel and MTU; exits 1 if the kernel is out of sync")
     .action((given: Options) => showOverlay(app, given));
   options(overlay.command("peers"))
-    .description("list other nodes and check the kernel objects for each; exits 1 if any are missing")
+    .description("list other nodes and check the kernel objects needed to reach them; exits 1 if an object is missing")
     .action((given: Options) => showPeers(app, given));
   options(overlay.command("explain"))
-    .description("show an address's owner and the kernel objects on its path; exits 1 if any are missing")
+    .description("show an address's owner and the kernel objects on its path; exits 1 if an object is missing")
     .argument("<address>", "an IPv4 or IPv6 address", withUsageErrors(parseIp))
     .action((address: Ip, given: Options) => explain(app, address, given));
   addBackupCommands(overlay, app);
@@ -152,7 +152,7 @@ function formatOverlays(output: {
       ? ["tunnel  none, because no overlay is enabled"]
       : [`tunnel  ${tunnel.link}, UDP port ${tunnel.port}, ${tunnel.mac}, ${tunnel.addresses.join(" ")}`]),
     `MTU     ${mtu.reason}`,
-    ...table(["OVERLAY", "SUBNETS", "HERE", "BRIDGE", "GATEWAYS", "ISOLATED"], rows),
+    ...table(["OVERLAY", "SUBNETS", "THIS NODE", "BRIDGE", "GATEWAYS", "ISOLATED"], rows),
   ];
 }
 

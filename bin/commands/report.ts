@@ -74,7 +74,10 @@ async function report(app: App, file: string | undefined, { full = false, json =
 
 const ALL_ADDRESSES = ["0.0.0.0/0", "::/0"].flatMap((text) => tryParsePrefix(text) ?? []);
 
-/** The cluster's internal ranges need no redaction, even if they are public space like the DC/OS 9.0.0.0/8. */
+/**
+ * Lists the cluster's internal ranges. They need no redaction, even if they are public address space, as the DC/OS
+ * default 9.0.0.0/8 is.
+ */
 function listInternalRanges(nodes: readonly NodeEntry[], pools: readonly string[]): Prefix[] {
   const texts = nodes.flatMap(({ subnets = {}, vtep = [] }) => [...Object.values(subnets).flat(), ...vtep]);
   return [...texts, ...pools, "9.0.0.0/8", "11.0.0.0/8", "44.128.0.0/20"].flatMap((text) => tryParsePrefix(text) ?? []);

@@ -19,7 +19,7 @@ const REPAIRS_SHOWN = 5;
 
 interface StatusOutput extends Omit<AgentHealth, "isReady"> {
   readonly agent: AgentStatus | undefined;
-  /** Other container networks on this host. The name is part of the released format. */
+  /** Other container networks on this host. The field name is part of the released format. */
   readonly beside?: readonly string[];
 }
 
@@ -32,8 +32,8 @@ export function addStatus(program: Command, app: App): void {
     .action(({ runDir, json = false }: { runDir?: string; json?: boolean }) => {
       const directory = runDir === undefined ? readTolerantConfig(app).run_dir : resolve(runDir);
       const agent = readStatus(app.files, directory);
-      // Check disk space and file descriptors here, because an agent that has run out of either cannot write its status
-      // file.
+      // The command checks disk space and file descriptors itself. An agent that has run out of either resource cannot
+      // write its status file to report the problem.
       const open = agent && readDescriptorUsage(agent.process.pid);
       const host = {
         unwritableDirectories: findUnwritableDirectories([directory]),
@@ -62,12 +62,12 @@ export function formatStatus(
   return [
     ...lines,
     `node            ${node}, agent process ${agentProcess.pid}, started ${ago(startedAt)}`,
-    `last good pass  ${lastSuccess === undefined ? "never" : ago(lastSuccess)}`,
+    `reconciled      ${lastSuccess === undefined ? "never" : ago(lastSuccess)}`,
     `cluster         ${formatCount(counts.peers, "peer")}, overlays ${overlays.join(", ") || "none"}, from ${origin}`,
     ...(agent.cluster === undefined ? [] : [`members         ${formatMembers(agent.cluster)}`]),
     ...(beside.length === 0 ? [] : [`other networks  ${beside.join(", ")}`]),
     ...(mtu === undefined ? [] : [`MTU             ${mtu.reason}`]),
-    `since start     ${formatCount(counts.passes, "pass")}, ${formatCount(counts.changes, "change")}, ${formatRepairCount(counts.repairs)}`,
+    `since start     ${formatCount(counts.passes, "reconciliation pass")}, ${formatCount(counts.changes, "change")}, ${formatRepairCount(counts.repairs)}`,
     ...(agent.vips === undefined ? [] : formatVipStatus(agent.vips, ago)),
     ...repaired.slice(0, REPAIRS_SHOWN).map(({ at, objects }) => `repaired        ${ago(at)}: ${objects.join("; ")}`),
   ];

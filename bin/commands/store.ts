@@ -27,7 +27,8 @@ export function addStore(program: Command, app: App): void {
       "after",
       `
 Run this command on any node. If the command is interrupted, the cluster uses either the previous store
-or the new one, and you can repeat the command. After a move to a file, the leader is the only master.`,
+or the new store, and you can repeat the command. After a move to a file, the leader is the only
+master.`,
     )
     .action((target: string | undefined, options: MoveOptions) =>
       requestStore(app, options, { store: readTarget(target, options) }),

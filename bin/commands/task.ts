@@ -28,7 +28,7 @@ export function addTask(program: Command, app: App): void {
     .option("--node <node>", "filter by node ID, name or address")
     .action((options: Options) => list(app, options));
   withApi(task.command("show"))
-    .description("show a task's ports, virtual IPs and reporting node, or list all tasks if none is given")
+    .description("show a task's ports, virtual IPs and reporting node, or list all tasks if you omit the task")
     .argument("[task]", "task ID or name")
     .action((selector: string | undefined, options: ApiOptions) => showTasks(app, selector, options));
 }

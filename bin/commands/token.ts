@@ -40,7 +40,7 @@ export function addToken(program: Command, app: App): void {
     .action((options: CreateOptions) => create(app, options));
   token
     .command("ls")
-    .description("list this node's tokens, including recently expired, revoked and used ones")
+    .description("list this node's tokens, including recently expired, revoked and used-up tokens")
     .option("--json", "print JSON")
     .action(({ json = false }: { json?: boolean }) => list(app, json));
   token

@@ -20,7 +20,7 @@ const FROM_HELP = "trace from a container, specified by PID, network namespace p
 export function addTrace(program: Command, app: App): void {
   const trace = withApi(program.command("trace"))
     .description("trace the path to a task, virtual IP, node, address or URL; exits 1 if a hop fails")
-    .argument("[what]", "destination with an optional port, such as web.shop or 9.0.1.7:80")
+    .argument("[destination]", "destination with an optional port, such as web.shop or 9.0.1.7:80")
     .option("--from <container>", FROM_HELP)
     .action(async (selector: string | undefined, options: Options) => {
       if (selector === undefined) trace.help({ error: true });

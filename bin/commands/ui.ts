@@ -7,7 +7,7 @@ import { type ApiOptions, queryAgent, resolveApiAddress, withApi } from "./api-o
 
 /** The ways to reach the web UI. */
 interface PageAddresses {
-  /** The URL on this host. The name is part of the released format. */
+  /** The URL on this host. The field name is part of the released format. */
   readonly here: string;
   /** An SSH command that makes the same URL work on another host. */
   readonly ssh: string;

@@ -28,7 +28,10 @@ export function parseJoinTarget(text: string, port: number): string {
   throw new NetError("invalid", { tried: "join", said: "expected exactly one node address", remedy });
 }
 
-/** Returns each `address:port` of a seed. Throws a NetError if the seed does not resolve or is this host. */
+/**
+ * Resolves a seed, which is the `host:port` of the node to join through, and returns each `address:port`. Throws a
+ * NetError if the seed does not resolve or is this host.
+ */
 export async function resolveJoinTarget({ kernel }: App, config: Config, seed: string): Promise<string[]> {
   const { host, port } = parseEndpoint(seed);
   const addresses = isNamedSeed(seed) ? await lookUpHost(config, host) : [host];
@@ -42,7 +45,10 @@ export async function resolveJoinTarget({ kernel }: App, config: Config, seed: s
   });
 }
 
-/** Sends a trial request, which does not consume the token, to each address of a seed until a node accepts it. */
+/**
+ * Sends a trial request to each address of a seed until a node accepts the request. A trial request does not consume
+ * the token.
+ */
 export async function requestOffer(app: App, config: Config, seed: string, token: string) {
   const errors: NetError[] = [];
   for (const endpoint of await resolveJoinTarget(app, config, seed)) {
@@ -53,7 +59,8 @@ export async function requestOffer(app: App, config: Config, seed: string, token
       errors.push(asNetError(error));
     }
   }
-  // An address that is still down may belong to the node that has the token.
+  // Prefer a connection error to a rejected token, so that `--wait` retries. The address that is still down may belong
+  // to the node that has the token.
   throw errors.find(({ code }) => code !== "permission") ?? errors[0];
 }
 
@@ -64,7 +71,10 @@ export async function requestSecret({ files }: App, config: Config, endpoint: st
   return (await sendRequest(files, config, endpoint, token, false)).secret;
 }
 
-/** Gives up the right to repeat {@link requestSecret}. Call this function once the secret is saved. */
+/**
+ * Deletes the attempt ID that lets {@link requestSecret} be repeated without another use of the token. Call this
+ * function once the secret is saved.
+ */
 export function endAttempt(files: Files, config: Config): void {
   files.remove(attemptPath(config));
 }

@@ -42,7 +42,10 @@ export function findExistingSetup({ files }: App, host: NewHost): ExistingSetup 
   return { host: { ...host, config: planned }, record, remaining };
 }
 
-/** The agent would merge the previous cluster's allocations, settings and pools into the cluster that it joins. */
+/**
+ * Throws a NetError if the state directory contains the definition of a previous cluster. The agent would otherwise
+ * merge that cluster's allocations, settings and pools into the cluster that it joins.
+ */
 export function rejectLeftoverDefinition(files: Files, { state_dir: stateDir }: Config): void {
   if (files.stat(definitionPath(stateDir)) === undefined) return;
   throw new NetError("already-exists", {
@@ -52,7 +55,10 @@ export function rejectLeftoverDefinition(files: Files, { state_dir: stateDir }: 
   });
 }
 
-/** A removed host's containers use released addresses, so the host must leave before it can be set up again. */
+/**
+ * Throws a NetError if this host was removed from its cluster. The host's containers use addresses that the cluster has
+ * released, so the host must leave before it can be set up again.
+ */
 function rejectIfRemoved(files: Files, { state_dir: stateDir }: Config): void {
   const node = readSavedId(files, stateDir);
   if (node === undefined || readDefinition(files, stateDir).get(identityKind, node)?.state !== "revoked") return;

@@ -40,7 +40,7 @@ export function checkNewHost(app: App, { config }: NewHost, tried: string): void
     throw new NetError("busy", {
       tried,
       said: "an agent is already running",
-      remedy: `stop it first: kill ${agent.pid}`,
+      remedy: `stop the agent first: kill ${agent.pid}`,
     });
   }
   checkMachine(app, tried);

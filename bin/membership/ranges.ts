@@ -23,7 +23,10 @@ const DEFAULT_RANGES = {
 } as const;
 const PURPOSE = { overlay: "containers", pool: "virtual IPs", endpoints: "tunnel endpoints" } as const;
 
-/** Returns the default ranges, replacing any that are in use. Throws a NetError `exhausted` if no range is free. */
+/**
+ * Returns the default ranges, but replaces each default that is in use with a free range. Throws a NetError `exhausted`
+ * if no range is free.
+ */
 export function chooseRanges(used: readonly UsedRange[]): ChosenRanges {
   const unavailable = [...used];
   const reasons: string[] = [];

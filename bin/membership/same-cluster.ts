@@ -34,8 +34,9 @@ export async function verifyByToken(
 }
 
 /**
- * Checks without a token that `seed` belongs to this host's cluster, and returns the node's ID if it is known. A known
- * node may be down. However, a node that listens and never becomes a live member belongs to another cluster.
+ * Checks without a token that `seed` belongs to this host's cluster, and returns the node's ID if the ID is known. A
+ * known node passes the check even if it is down. If a node accepts connections but never becomes a live member, it
+ * belongs to another cluster, and this function throws a NetError.
  */
 export async function verifyByMembership(
   app: App,

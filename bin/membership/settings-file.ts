@@ -101,7 +101,8 @@ function membershipPath({ state_dir }: Pick<Config, "state_dir">): string {
 
 /**
  * Writes the membership record, then the planned files. The settings file comes last, because an agent can start as
- * soon as that file is written. The secret is second to last, so a host that has the secret can finish without a token.
+ * soon as that file is written. The secret file comes directly before the settings file. If the command is interrupted
+ * after it writes the secret, a repeated command can therefore finish without a token.
  */
 export async function writeAll(
   files: Files,

@@ -21,8 +21,9 @@ import {
 const PODMAN_NETWORK_DIR = "/etc/containers/networks";
 
 /**
- * Completes a `podman network create` request. The network uses the overlay given by the `overlay` option, or else the
- * overlay with the same name, or else a local bridge. Throws a NetError if the request cannot be met.
+ * Completes a `podman network create` request. The network uses the overlay that the `overlay` option names. Without
+ * that option, it uses the overlay that has the network's name. If no such overlay exists, it uses a local bridge.
+ * Throws a NetError if the request cannot be met.
  */
 export async function createNetwork(app: App, config: Config, request: PodmanNetwork): Promise<PodmanNetwork> {
   checkOptions(request);

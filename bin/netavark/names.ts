@@ -15,7 +15,10 @@ const SHORT_ID = /^[0-9a-f]{12}$/;
 export class ContainerNames {
   readonly #files: Files;
   readonly #directory: string;
-  /** File names include the boot ID, because a reboot removes containers without a teardown call. */
+  /**
+   * File names include the boot ID, so that files from an earlier boot can be found and removed. A reboot removes
+   * containers without a teardown call.
+   */
   readonly #filePrefix = `${FRAMEWORK}-${bootId().slice(0, 8)}-`;
 
   constructor(files: Files, { task_dir }: Config) {

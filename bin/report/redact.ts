@@ -44,7 +44,8 @@ export function createRedactor({ names, ranges }: RedactOptions): (text: string)
   };
   const hosts = [...new Set(names)].filter((name) => name !== "" && name !== "localhost");
   const aliases = new Map(hosts.map((name, index) => [name, `node-${index + 1}`]));
-  // Prefer the longest match: a name can start with another name or an address, and an address can start with a name.
+  // Order the patterns so that the longest match wins. A hostname can start with another hostname or with an address,
+  // and an address can start with a hostname.
   const sorted = hosts.toSorted((a, b) => b.length - a.length);
   const patterns = [
     ...sorted.filter((name) => IPV4.test(name)).map(namePattern),

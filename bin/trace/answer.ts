@@ -50,7 +50,7 @@ export async function probeHttp(origin: TraceOrigin, url: string, resolver: stri
 /** Interprets the error output of `lab fetch --json`. */
 export function interpretFetchError(url: string, stderr: string): Hop {
   const { code, said: reason = stderr.trim().split("\n")[0] || "no answer" } = parseFetchOutput(stderr).error ?? {};
-  // Match only the runtime's own message: the rest of the error contains the URL and display text.
+  // Search only the error message from Bun. The URL and the display text could contain the same keywords.
   const errorText = code === "unavailable" ? reason.replace(/https?:\/\/\S+/g, "") : "";
   // A certificate error still proves that the server is reachable.
   if (/certificate|ERR_TLS_CERT/i.test(errorText))

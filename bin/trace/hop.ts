@@ -1,7 +1,7 @@
 import { show } from "../../host/output.ts";
 import { type App, EXIT } from "../app.ts";
 
-/** Fits most hop names, so that columns line up across traces. */
+/** The minimum width of the hop name column. Most hop names fit, so that columns line up across traces. */
 const MIN_WIDTH = 7;
 
 /** One step of a trace. */

@@ -82,8 +82,8 @@ async function probeBackends(
 }
 
 /**
- * An IPv4-only task is not a failure, because dual-stack clients fall back to IPv4. An IPv6-only task is a failure,
- * because most clients have no IPv6.
+ * Marks a failed IPv6 probe as successful if the same task accepts IPv4 connections, because dual-stack clients fall
+ * back to IPv4. A failed IPv4 probe remains a failure, because most clients have no IPv6.
  */
 function tolerateIpv4Only(probes: readonly BackendProbe[]): BackendProbe[] {
   const serving = new Set(probes.flatMap(({ isConnected, backend }) => (isConnected ? backend.task : [])));

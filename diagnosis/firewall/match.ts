@@ -26,7 +26,8 @@ const EXCLUSIVE_HEADERS = new Set([
 export function evaluateMatch(match: unknown, flow: Flow): MatchResult {
   const { op, left, right } = (match ?? {}) as NftObject;
   if (needsOtherProtocol(left, flow)) return false;
-  // Except with `in`, a list of flags is a single bit mask rather than a list of alternatives.
+  // A list of flags is a list of alternatives only for the `in` operator. For other operators, the list is a single bit
+  // mask, which this module does not evaluate.
   if (Array.isArray(right) && op !== "in") return undefined;
   const value = readField(left, flow);
   if (value === undefined) return undefined;
@@ -60,7 +61,7 @@ function needsOtherProtocol(expression: unknown, flow: Flow): boolean {
 function readField(expression: unknown, flow: Flow): string | undefined {
   const { meta, payload, ct } = (expression ?? {}) as { readonly [kind in "meta" | "payload" | "ct"]?: NftObject };
   if (meta !== undefined) return readMeta(String(meta.key), flow);
-  // Model a new connection, because almost all firewalls accept established ones.
+  // Assume that the packet opens a new connection, because almost all firewalls accept established connections.
   if (ct !== undefined) return ct.key === "state" ? "new" : undefined;
   if (payload === undefined) return undefined;
   const { protocol, field } = payload;
@@ -105,7 +106,7 @@ function matchesValue(value: string, right: unknown): MatchResult {
   return undefined;
 }
 
-/** Named sets are not loaded, so matches against them are unknown. */
+/** Returns undefined for a named set (`@name`), because the elements of named sets are not loaded. */
 function matchesString(value: string, text: string): MatchResult {
   if (text.startsWith("@")) return undefined;
   return text.endsWith("*") ? value.startsWith(text.slice(0, -1)) : value === text;

@@ -5,7 +5,9 @@ import type { Chain, Flow, NftObject, Rule, Ruleset } from "./ruleset.ts";
 const OWN_TABLE = /^dcos/;
 const HOOKS: ReadonlySet<unknown> = new Set<Flow["hook"]>(["input", "forward", "output"]);
 const FAMILIES: ReadonlySet<unknown> = new Set(["ip", "inet"]);
-/** Prevents a large ruleset, such as one from Kubernetes, from stalling the agent. */
+/**
+ * The maximum number of chains to read, so that a large ruleset, such as Kubernetes creates, cannot stall the agent.
+ */
 const MAX_CHAINS = 200;
 
 /** Reads the IPv4 filter rules of other programs in the calling thread's network namespace. */

@@ -158,7 +158,10 @@ class RulesetEvaluator {
 const CONDITIONS = new Set(["limit", "quota", "ct count"]);
 const VERDICTS = new Set(["accept", "drop", "reject", "jump", "goto", "return", "continue", "queue"]);
 
-/** Classifies a statement as a condition, verdict or verdict map. Returns undefined for others, such as counters. */
+/**
+ * Classifies a statement as a condition, a verdict or a verdict map. Returns undefined for any other statement, such as
+ * a counter.
+ */
 function classifyStatement(
   statement: unknown,
   { text }: Rule,

@@ -10,8 +10,8 @@ const OUTAGE_THRESHOLD = 4;
 /** Number of consecutive full-size losses that indicates an MTU problem, provided that small probes succeed. */
 const MTU_LOSS_THRESHOLD = 3;
 /**
- * Common MTUs of tunnel, VPN and PPPoE paths, minus the VXLAN overhead. All are probed at once if full-size packets are
- * lost.
+ * Common MTUs of tunnel, VPN and PPPoE paths, minus the VXLAN overhead. If full-size packets are lost, the prober tries
+ * all of these sizes at once.
  */
 const COMMON_MTUS = [
   8950, 1442, 1430, 1412, 1400, 1390, 1370, 1350, 1320, 1300, 1280, 1250, 1200, 1100, 1000, 800, 576,
@@ -112,7 +112,7 @@ export class Path {
     }
   }
 
-  /** Records a probe from the peer. `clockMs` is the peer's wall clock minus the local one. */
+  /** Records a probe from the peer. `clockMs` is the peer's wall clock minus the local wall clock. */
   recordPeerProbe(now: number, clockMs: number): void {
     this.#lastPeerProbe = { at: now, clockMs };
   }
@@ -152,8 +152,9 @@ export class Path {
   }
 
   /**
-   * Discards losses from an outage or from before the first reply. Also discards skipped probes that are still pending,
-   * because their timeouts would report the outage again a second after recovery.
+   * Resets the loss statistics when the first reply arrives or an outage ends. `returned` is the sequence number of the
+   * probe that got the reply. Earlier probes that are still pending are discarded too, because their timeouts would
+   * report the outage again a second after recovery.
    */
   #forgetOutage(returned: number): void {
     const skipped = [...this.#pending].filter(([sequence]) => sequence > this.#lastReturned && sequence < returned);

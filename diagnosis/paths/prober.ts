@@ -10,7 +10,7 @@ import { decodeProbePayload, encodeProbePayload } from "./payload.ts";
 const TICK_MS = 500;
 /** Number of ticks between full-size probes. */
 const MTU_PROBE_TICKS = 12;
-/** Per-tick limits on extra probing of lossy paths: number of peers, and probes per peer. */
+/** Lossy paths get extra probes. Each tick sends them to at most `peers` peers, with `probes` probes for each peer. */
 const EXTRA_PROBES = { peers: 8, probes: 3 } as const;
 /** IP packet size of a small probe, in bytes. */
 const SMALL_PROBE_BYTES = 64;
@@ -46,8 +46,9 @@ interface ProbeTarget {
 }
 
 /**
- * A wall clock with sub-millisecond resolution, for comparison with kernel receive timestamps. The millisecond clock
- * rounds down, so its largest observed offset from the monotonic clock is the most accurate.
+ * A wall clock with sub-millisecond resolution, for comparison with kernel receive timestamps. It adds an offset to the
+ * monotonic clock. The system's wall clock rounds down to whole milliseconds, so the largest observed difference
+ * between the two clocks is the most accurate offset.
  */
 class HighResolutionClock {
   readonly #clock: Clock;
@@ -90,7 +91,7 @@ export class PathProber {
     this.#stop = every(options.clock, TICK_MS, () => this.#tick());
   }
 
-  /** Replaces the set of peers, keeping the statistics of those that remain. */
+  /** Replaces the set of peers. Peers that stay in the set keep their statistics. */
   setPeers(peers: readonly Peer[]): void {
     const { full } = this.#options;
     if (peers === this.#peers) return;

@@ -7,14 +7,14 @@ export interface DefinitionObservations {
   readonly definition?: ObservedDefinition;
 }
 
-/** Problems of this node's copy of the cluster definition. */
+/** Problems with this node's copy of the cluster definition, which holds the replicated cluster-wide configuration. */
 export interface ObservedDefinition {
   readonly saveProblem?: string | undefined;
-  /** Path of an unreadable file whose records no other node has replaced yet. */
+  /** Path of a stored copy that could not be read. Set until another node has sent a replacement. */
   readonly unrecoveredFile?: string | undefined;
   /** Records that this release cannot interpret, as `kind/key`. */
   readonly unreadableRecords?: readonly string[];
-  /** Live nodes with which exchanges keep failing. */
+  /** Live nodes with which this node repeatedly fails to exchange the cluster definition. */
   readonly failingPeers?: readonly { readonly node: string; readonly problem: string }[];
 }
 

@@ -1,6 +1,6 @@
 import type { DiagnosisRule } from "../rule.ts";
 
-/** Rules for missing masters and for the consequences of replacing a master. */
+/** Rules that detect missing masters, and problems that follow the replacement of a master. */
 export const MASTER_RULES: readonly DiagnosisRule[] = [
   {
     kind: "no-master",
@@ -9,7 +9,7 @@ export const MASTER_RULES: readonly DiagnosisRule[] = [
       if (cluster?.masters?.hasMaster !== false || !cluster.isSettled || !cluster.hasAssignment) return;
       yield {
         object: "overlay leadership",
-        cause: "no master is reachable; existing nodes keep their subnets, but new nodes and overlays get none",
+        cause: "no master is reachable; existing nodes keep their subnets, but new nodes and overlays get no subnets",
         remedy: "start or reconnect a master; if the masters are lost, run `dcos-net node promote` on one node",
       };
     },

@@ -205,7 +205,10 @@ function describeMisroute({ name, link, route, rule }: MisroutedSubnet): string 
   return `packets for containers on ${name} ${where} the tunnel${selectors === "" ? "" : `, because of ${selectors}`}`;
 }
 
-/** Suggests a higher-priority rule, so that the conflicting rule (often from a VPN) still applies to other traffic. */
+/**
+ * If a policy routing rule diverts the packets, suggests adding a rule with a higher priority. The conflicting rule,
+ * which often comes from a VPN, then still applies to other traffic.
+ */
 function suggestMisrouteFix({ range, rule, route, table }: MisroutedSubnet): string {
   if (rule !== undefined) {
     const priority = Math.max(1, rule.priority - 1);

@@ -4,7 +4,7 @@ export interface SettingsObservation {
   /** The reason that the last reload was rejected. */
   readonly problem?: string | undefined;
   readonly pendingRestart?: readonly string[];
-  /** Cluster-wide settings for which this node has a value that has never been in effect. */
+  /** Cluster-wide settings whose local value is ignored. The local value has never been in effect on this node. */
   readonly ignored?: readonly { key: string; origin: string; local: string | number; cluster: string | number }[];
   /** Nodes that allocate virtual IPs outside this node's pool. */
   readonly mismatches?: readonly { node: string; name: string; key: string; address: string; pool: string }[];
@@ -58,7 +58,7 @@ export const SETTINGS_RULES: readonly DiagnosisRule<SettingsObservations>[] = [
         yield {
           object: `setting ${key}`,
           cause: `${origin} sets ${JSON.stringify(local)}, but the cluster's value ${JSON.stringify(cluster)} is in effect`,
-          remedy: `remove the local value and reload the agent, or change all nodes: \`dcos-net config set ${key} ${JSON.stringify(local)}\``,
+          remedy: `remove the local value and reload the agent, or apply the local value to all nodes: \`dcos-net config set ${key} ${JSON.stringify(local)}\``,
         };
       }
     },
@@ -97,7 +97,8 @@ export const NETWORK_RULES: readonly DiagnosisRule<NetworkObservations>[] = [
             object: path,
             severity: "degraded",
             cause: `the leader rejected the changes to ${entries.join(", ")}: ${problem}`,
-            remedy: "remove the cause, or undo the edit and run `systemctl reload dcos-net-agent`",
+            remedy:
+              "fix the reported problem, or undo your changes to the file and run `systemctl reload dcos-net-agent`",
           };
     },
   },

@@ -2,7 +2,7 @@ import type { DiagnosisRule } from "../rule.ts";
 
 const SOURCE_REMEDIES: Readonly<Record<string, string>> = {
   docker: "check Docker with `timeout 5 docker version`; if it does not respond, run `systemctl restart docker`",
-  file: "correct the file; the last valid version stays in effect until then",
+  file: "correct the task file; until you do, its last valid version stays in effect",
 };
 
 export const SOURCE_RULES: readonly DiagnosisRule[] = [

@@ -100,7 +100,12 @@ function NodeSummary({ node, addresses, versions }: NodeView) {
       <dl class="facts">
         <dt>Role</dt>
         <dd>
-          <Value explanation={buildExplanation("Role", "The leading master allocates subnets. Agents run containers.")}>
+          <Value
+            explanation={buildExplanation(
+              "Role",
+              "The master that is the overlay leader allocates subnets. All nodes can run containers.",
+            )}
+          >
             {role}
             {leader && ", overlay leader"}
           </Value>
@@ -139,7 +144,7 @@ function NodeSummary({ node, addresses, versions }: NodeView) {
             <dd>
               <Value
                 explanation={{
-                  ...buildExplanation("Drain", "The node receives no new connections."),
+                  ...buildExplanation("Drain", "Virtual IPs send no new connections to the tasks on this node."),
                   command: COMMANDS.drains(),
                 }}
               >

@@ -228,10 +228,10 @@ describe("the HTTP API on a loopback port", () => {
 
   for (const [what, invalid, remedy, right] of [
     ["malformed JSON", { body: "{'nodes': [n2]}" }, "keys and strings in double quotes", { body: '{"nodes": ["n2"]}' }],
-    ["another encoding", { type: "application/json; charset=latin1" }, "encode it as UTF-8", {}],
+    ["another encoding", { type: "application/json; charset=latin1" }, "encode the body as UTF-8", {}],
     ["a missing field", { body: "{}" }, 'send {"nodes": ["ID"]} with IDs from GET /v1/nodes', {}],
     ["an invalid node ID", { body: '{"nodes": [""]}' }, "with IDs from GET /v1/nodes", {}],
-    ["too many bytes", { body: `{"nodes": ["n2"]}${" ".repeat(1 << 20)}` }, "split it into several requests", {}],
+    ["too many bytes", { body: `{"nodes": ["n2"]}${" ".repeat(1 << 20)}` }, "split the body into several requests", {}],
   ] as const) {
     it(`rejects a body with ${what} and accepts the suggested correction`, async () => {
       sample.learn(nodeFact("n2"));
