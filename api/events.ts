@@ -44,7 +44,7 @@ interface WatchedPath {
 
 /** An open stream. Events are not queued, so a slow client receives only the latest event for each watched path. */
 interface Stream {
-  readonly subjects: readonly WatchedPath[];
+  readonly watchedPaths: readonly WatchedPath[];
   /** The last version sent for each watched path. */
   readonly sent: number[];
   /** Monotonic time of the client's last read. */
@@ -116,10 +116,10 @@ export class Events {
   }
 
   #open(paths: readonly string[]): ReadableStream<Uint8Array> {
-    const subjects = paths.map((path) => this.#subscribe(path));
+    const watchedPaths = paths.map((path) => this.#subscribe(path));
     const stream: Stream = {
-      subjects,
-      sent: subjects.map(() => 0),
+      watchedPaths,
+      sent: watchedPaths.map(() => 0),
       readAt: this.#clock.monotonic(),
       wake: undefined,
       end: () => {},
@@ -167,7 +167,7 @@ export class Events {
   /** Returns false if the stream was already removed. */
   #removeStream(stream: Stream): boolean {
     if (!this.#streams.delete(stream)) return false;
-    for (const watchedPath of stream.subjects) {
+    for (const watchedPath of stream.watchedPaths) {
       watchedPath.streams -= 1;
       if (watchedPath.streams === 0) this.#watchedPaths.delete(watchedPath.path);
     }
@@ -242,7 +242,7 @@ export class Events {
     watchedPath.version += 1;
     const head = `{"watch":${JSON.stringify(watchedPath.path)},"at":${this.#state.now()}`;
     watchedPath.event = Buffer.from(`id: ${watchedPath.generation}\ndata: ${head},${content}}\n\n`);
-    for (const stream of this.#streams) if (stream.subjects.includes(watchedPath)) stream.wake?.();
+    for (const stream of this.#streams) if (stream.watchedPaths.includes(watchedPath)) stream.wake?.();
   }
 }
 
@@ -253,8 +253,8 @@ function isStalled({ wake, readAt }: Stream, now: number): boolean {
 }
 
 /** Returns the stream's unsent events and marks them as sent. */
-function takeUnsent({ subjects, sent }: Stream): Uint8Array[] {
-  return subjects.flatMap(({ version, event }, index) => {
+function takeUnsent({ watchedPaths, sent }: Stream): Uint8Array[] {
+  return watchedPaths.flatMap(({ version, event }, index) => {
     if (version === sent[index]) return [];
     sent[index] = version;
     return [event];
@@ -303,7 +303,7 @@ function readWatched(query: URLSearchParams, routes: readonly Route[]): readonly
 class ChangedKinds {
   readonly #state: EventsOptions["state"];
   readonly #tables = new Map<TableName, unknown>();
-  readonly #seen: Record<string, number> = {};
+  readonly #generationByKind: Record<string, number> = {};
 
   constructor(state: EventsOptions["state"]) {
     this.#state = state;
@@ -319,8 +319,8 @@ class ChangedKinds {
       // Tables are immutable, so comparing references detects changes.
       if (this.#tables.get(table) === snapshot[table]) continue;
       this.#tables.set(table, snapshot[table]);
-      this.#seen[kind] = snapshot.generation;
+      this.#generationByKind[kind] = snapshot.generation;
     }
-    return `"status":200,"body":${JSON.stringify({ generation: snapshot.generation, changed: this.#seen })}`;
+    return `"status":200,"body":${JSON.stringify({ generation: snapshot.generation, changed: this.#generationByKind })}`;
   }
 }

@@ -66,13 +66,13 @@ export class History {
 
   /** Records the findings that appeared or were resolved since the previous call. */
   recordFindings(findings: readonly Finding[]): void {
-    const now = new Map(findings.map((finding) => [`${finding.kind} ${finding.object}`, finding]));
-    for (const [key, { object, cause, severity }] of now)
+    const current = new Map(findings.map((finding) => [`${finding.kind} ${finding.object}`, finding]));
+    for (const [key, { object, cause, severity }] of current)
       if (!this.#findings.has(key))
         this.add({ kind: "problem", object, text: cause, condition: severity === "failing" ? "failing" : "degraded" });
     for (const [key, { object, cause }] of this.#findings)
-      if (!now.has(key)) this.add({ kind: "problem", object, text: `resolved: ${cause}`, condition: "ok" });
-    this.#findings = now;
+      if (!current.has(key)) this.add({ kind: "problem", object, text: `resolved: ${cause}`, condition: "ok" });
+    this.#findings = current;
   }
 
   /**
@@ -89,9 +89,11 @@ export class History {
 
   #recordTasks({ tasks, lostTasks }: ViewDelta, snapshot: Snapshot): void {
     const lost = new Set(lostTasks.added.map(({ key }) => key));
-    const found = new Set(lostTasks.removed.map(({ key }) => key));
+    const recovered = new Set(lostTasks.removed.map(({ key }) => key));
     for (const { key, value } of tasks.added)
-      this.#record("routine", "ok", () => taskChange(value, found.has(key) ? "reachable again" : "started", snapshot));
+      this.#record("routine", "ok", () =>
+        taskChange(value, recovered.has(key) ? "reachable again" : "started", snapshot),
+      );
     for (const { key, value } of tasks.removed) {
       if (lost.has(key)) this.#record("routine", "unknown", () => taskChange(value, "unreachable", snapshot));
       else this.#record("routine", "ok", () => taskChange(value, "ended", snapshot));
@@ -146,8 +148,8 @@ function* describeNodeChanges(before: NodeView, after: NodeView): Generator<read
   if (previous.name !== current.name) yield [`renamed from ${previous.name}`, "ok"];
   if (previous.addresses[0] !== current.addresses[0])
     yield [`moved from ${previous.addresses[0]} to ${current.addresses[0]}`, "ok"];
-  const [old, now] = [previous.versions["dcos-net"], current.versions["dcos-net"]];
-  if (old !== now) yield [`version changed from ${old} to ${now}`, "ok"];
+  const [oldVersion, newVersion] = [previous.versions["dcos-net"], current.versions["dcos-net"]];
+  if (oldVersion !== newVersion) yield [`version changed from ${oldVersion} to ${newVersion}`, "ok"];
   if ((current.speaks.overlayEpoch ?? 0) > (previous.speaks.overlayEpoch ?? 0))
     yield ["became the overlay leader", "ok"];
 }

@@ -53,14 +53,18 @@ const STATUS: Readonly<Record<ErrorCode, number>> = {
 export function toErrorResponse(error: unknown): ErrorResponse | undefined {
   if (!(error instanceof NetError)) return undefined;
   const { code, tried, said: reason, remedy } = error;
-  const shown = {
+  const details = {
     code,
     tried,
     ...(reason === undefined ? {} : { said: reason }),
     ...(remedy === undefined ? {} : { remedy }),
   };
-  const own = error instanceof HttpError;
-  return { status: own ? error.status : STATUS[code], headers: own ? error.headers : {}, body: { error: shown } };
+  const isHttpError = error instanceof HttpError;
+  return {
+    status: isHttpError ? error.status : STATUS[code],
+    headers: isHttpError ? error.headers : {},
+    body: { error: details },
+  };
 }
 
 /** Returns the generic response for an unexpected error. */

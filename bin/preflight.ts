@@ -222,19 +222,19 @@ export function preflight(kernel: Kernel): CheckResult[] {
 
 /** Checks whether the host firewall blocks container traffic. Does not modify the firewall. */
 export function checkFirewall(kernel: Kernel, isAgentOpening: boolean): CheckResult {
-  const closed = findBlockingChains(kernel, isAgentOpening);
+  const blockingChains = findBlockingChains(kernel, isAgentOpening);
   return {
     name: "this host's firewall",
     needed: "container traffic to this host, its other bridges and other hosts",
     required: true,
-    works: closed.length === 0,
+    works: blockingChains.length === 0,
     problem:
-      closed.length === 0
+      blockingChains.length === 0
         ? undefined
-        : `traffic is dropped by default in ${closed.map(({ family, table, chain }) => `chain ${chain} of table ${family} ${table}`).join(" and ")}`,
+        : `traffic is dropped by default in ${blockingChains.map(({ family, table, chain }) => `chain ${chain} of table ${family} ${table}`).join(" and ")}`,
     remedy: [
       "add rules like these to the running firewall and to its configuration file:",
-      ...closed.flatMap(buildAllowCommands),
+      ...blockingChains.flatMap(buildAllowCommands),
     ].join("\n           "),
   };
 }

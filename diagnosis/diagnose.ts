@@ -5,7 +5,7 @@ import type { DiagnosisRule, RuleMatch } from "./rule.ts";
 const MAX_FINDINGS_PER_KIND = 20;
 
 interface Match {
-  readonly row: DiagnosisRule<object>;
+  readonly rule: DiagnosisRule<object>;
   readonly found: RuleMatch;
 }
 
@@ -18,21 +18,21 @@ export function diagnose(
   sinceOf: (kind: string, object: string) => number,
   rules: readonly DiagnosisRule<object>[],
 ): Finding[] {
-  const matches = rules.flatMap((row) =>
-    Array.from(row.find(observations), (found): Match => ({ row, found })).slice(0, MAX_FINDINGS_PER_KIND),
+  const matches = rules.flatMap((rule) =>
+    Array.from(rule.find(observations), (found): Match => ({ rule, found })).slice(0, MAX_FINDINGS_PER_KIND),
   );
   return matches
     .filter((match) => !matches.some((other) => suppresses(other, match)))
-    .map(({ row, found: { since, scope, severity = row.severity, ...found } }) => ({
-      kind: row.kind,
+    .map(({ rule, found: { since, scope, severity = rule.severity, ...found } }) => ({
+      kind: rule.kind,
       severity,
       ...found,
-      since: new Date(since ?? sinceOf(row.kind, found.object)).toISOString(),
+      since: new Date(since ?? sinceOf(rule.kind, found.object)).toISOString(),
     }))
     .sort(compareFindings);
 }
 
-function suppresses({ row, found }: Match, consequence: Match): boolean {
-  if (row.suppresses?.includes(consequence.row.kind) !== true) return false;
+function suppresses({ rule, found }: Match, consequence: Match): boolean {
+  if (rule.suppresses?.includes(consequence.rule.kind) !== true) return false;
   return found.scope === undefined || found.scope === consequence.found.scope;
 }

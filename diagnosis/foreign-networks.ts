@@ -1,5 +1,5 @@
 /** Interface name patterns of other container networking products. */
-const BY_LINK: readonly (readonly [RegExp, string])[] = [
+const PRODUCTS_BY_LINK_PATTERN: readonly (readonly [RegExp, string])[] = [
   [/^flannel/, "flannel"],
   [/^cali[0-9a-f]{11}$|\.cali(?:co)?$/, "Calico"],
   [/^cilium_/, "Cilium"],
@@ -9,5 +9,5 @@ const BY_LINK: readonly (readonly [RegExp, string])[] = [
 
 /** Returns the product that owns the interface, or undefined if the name is not recognized. */
 export function foreignNetworkOf(link: string): string | undefined {
-  return BY_LINK.find(([pattern]) => pattern.test(link))?.[1];
+  return PRODUCTS_BY_LINK_PATTERN.find(([pattern]) => pattern.test(link))?.[1];
 }

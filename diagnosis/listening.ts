@@ -14,13 +14,13 @@ export function diagnoseListener(
   listening: readonly ListenerObservation[],
 ): { readonly cause: string; readonly remedy: string } | undefined {
   const { address, port, protocol } = expected;
-  const all = listening.filter((socket) => socket.protocol === protocol);
-  if (all.some((socket) => servesEndpoint(socket, expected))) return undefined;
+  const sockets = listening.filter((socket) => socket.protocol === protocol);
+  if (sockets.some((socket) => servesEndpoint(socket, expected))) return undefined;
   const wildcard = tryParseIp(address)?.family === 6 ? "[::]" : "0.0.0.0";
   const listenRemedy = `configure the application to listen on ${wildcard}:${port}`;
-  const samePort = all.find((socket) => socket.port === port);
+  const samePort = sockets.find((socket) => socket.port === port);
   if (samePort !== undefined) return { cause: describeWrongBind(samePort, port), remedy: listenRemedy };
-  const ports = [...new Set(all.map((socket) => socket.port))].sort((a, b) => a - b).slice(0, 5);
+  const ports = [...new Set(sockets.map((socket) => socket.port))].sort((a, b) => a - b).slice(0, 5);
   if (ports.length === 0) {
     return {
       cause: `the container is not listening on any ${protocol} port`,

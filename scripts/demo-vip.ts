@@ -89,8 +89,8 @@ export function checkResponses({ fail }: DemoTools, output: string, count: numbe
   );
   if (successCount !== count) fail(`${count - successCount} requests failed: ${output.slice(-500)}`);
   if (counts.some(([, times]) => times === 0)) fail("some instances received no requests");
-  const others = counts.reduce((sum, [, times]) => sum + times, 0);
-  if (others !== count) fail("an unexpected instance responded");
+  const answeredByServers = counts.reduce((sum, [, times]) => sum + times, 0);
+  if (answeredByServers !== count) fail("an unexpected instance responded");
 }
 
 /** Repeats a command until its output matches `wanted`. */

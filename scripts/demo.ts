@@ -53,7 +53,7 @@ let page: Bun.Subprocess | undefined;
 let running: Bun.Subprocess | undefined;
 let interrupted = false;
 /** True during cleanup, which a second Ctrl-C must not interrupt. */
-let leaving = false;
+let isCleaningUp = false;
 
 function printHeading(text: string): void {
   console.log(`\n== ${text}`);
@@ -265,7 +265,7 @@ async function down(): Promise<boolean> {
   await page?.exited;
   if (!existsSync(join(LAB_DIR, LAB))) return true;
   interrupted = false;
-  leaving = true;
+  isCleaningUp = true;
   return (await run(lab("down"), true)).status === 0;
 }
 
@@ -335,7 +335,7 @@ async function demo(): Promise<number> {
 
 for (const signal of ["SIGINT", "SIGTERM", "SIGHUP"] as const) {
   process.on(signal, () => {
-    if (leaving) return;
+    if (isCleaningUp) return;
     interrupted = true;
     running?.kill("SIGTERM");
   });

@@ -74,8 +74,8 @@ function resolveLeaseDirectory(app: App, options: Options): LeaseDirectory {
   const { config } = app.settings();
   const dataDir = options.dataDir ?? config.data_dir;
   const { networks: all, problems } = readConfiguredNetworks(app.files, options.cniDir ?? config.cni_dir);
-  const here = [...all.values()].filter((network) => network.dataDir === dataDir);
-  return { dataDir, ranges: new Map(here.map(({ name, sets }) => [name, sets])), problems };
+  const networksInDirectory = [...all.values()].filter((network) => network.dataDir === dataDir);
+  return { dataDir, ranges: new Map(networksInDirectory.map(({ name, sets }) => [name, sets])), problems };
 }
 
 function openLeaseStore({ files }: App, dataDir: string, network: string): LeaseStore {
@@ -156,10 +156,10 @@ function check(app: App, options: Options): void {
   const names = selectNetworks(app, directory, options.network);
   const inspected = inspectEach(app, names, (name) => checkLeases(app, directory, name));
   const findings = inspected.flat();
-  const every = inspected.length < names.length ? "every readable lease" : "every lease";
+  const subject = inspected.length < names.length ? "every readable lease" : "every lease";
   show(app.out, options.json === true, findings, (rows) => [
     ...rows.map(({ network, address, problem }) => `${network} ${address}: ${problem}`),
-    rows.length === 0 ? `${every} is valid` : `${formatCount(rows.length, "problem")} with leases`,
+    rows.length === 0 ? `${subject} is valid` : `${formatCount(rows.length, "problem")} with leases`,
   ]);
   if (findings.length > 0 || inspected.length < names.length) app.exitCode = EXIT.bad;
 }
@@ -204,9 +204,10 @@ function runGarbageCollection(app: App, options: GcOptions): void {
     });
   }
   const valid = options.valid === undefined ? undefined : readValidAttachments(options.valid);
-  const old = new Set(survey.earlierBoot);
-  const unwanted = valid === undefined ? [] : survey.held.filter((lease) => !old.has(lease) && !isValid(lease, valid));
-  const addresses = [...survey.empty, ...[...old, ...unwanted].map(({ ip }) => ip)].map(formatIp);
+  const fromEarlierBoot = new Set(survey.earlierBoot);
+  const unwanted =
+    valid === undefined ? [] : survey.held.filter((lease) => !fromEarlierBoot.has(lease) && !isValid(lease, valid));
+  const addresses = [...survey.empty, ...[...fromEarlierBoot, ...unwanted].map(({ ip }) => ip)].map(formatIp);
   const failures = options.dryRun === true ? [] : releaseLeases(store, valid);
   show(app.out, options.json === true, { network: options.network, addresses, failures }, () => [
     ...addresses.map((address) => `${options.dryRun === true ? "would release" : "released"} ${address}`),

@@ -101,12 +101,17 @@ function createForwarder(config: MesosDnsConfig, files: Files, log: Log): Forwar
   if (!config.DnsOn || !config.ExternalOn) return undefined;
   const listen = getListenEndpoints(config);
   const resolvers = config.Resolvers.flatMap((text) => tryParseUpstream(text) ?? []);
-  const rest = resolvers.length > 0 ? resolvers : readHostResolvers(files, listen);
+  const defaultUpstreams = resolvers.length > 0 ? resolvers : readHostResolvers(files, listen);
   const zones = Object.entries(config.ZoneResolvers).map(([zone, list]) => ({
     zone: parseName(zone) ?? "",
     upstreams: list.flatMap((text) => tryParseUpstream(text) ?? []),
   }));
-  return startForwarder({ zones: [...zones, { zone: "", upstreams: rest }], listen, cacheBytes: CACHE_BYTES, log });
+  return startForwarder({
+    zones: [...zones, { zone: "", upstreams: defaultUpstreams }],
+    listen,
+    cacheBytes: CACHE_BYTES,
+    log,
+  });
 }
 
 function startServer(config: MesosDnsConfig, zones: Zones, forward: Forwarder | undefined, log: Log): DnsServer {

@@ -30,21 +30,21 @@ export function addOverlay(program: Command, app: App): void {
   const overlay = program
     .command("overlay")
     .description("inspect overlay networks, and back up or restore their allocations");
-  const options = (command: Command) =>
+  const withNodeOptions = (command: Command) =>
     command
       .option("--nodes <file>", "nodes file of a static cluster (overrides the nodes_file setting)")
       .option("--node <name>", "name of this node in the cluster")
       .option("--json", "print JSON");
-  options(overlay.command("show"))
+  withNodeOptions(overlay.command("show"))
     .description("show networks, addresses, tunnel and MTU; exits 1 if the kernel is out of sync")
-    .action((given: Options) => showOverlay(app, given));
-  options(overlay.command("peers"))
+    .action((options: Options) => showOverlay(app, options));
+  withNodeOptions(overlay.command("peers"))
     .description("list other nodes and check the kernel objects needed to reach them; exits 1 if an object is missing")
-    .action((given: Options) => showPeers(app, given));
-  options(overlay.command("explain"))
+    .action((options: Options) => showPeers(app, options));
+  withNodeOptions(overlay.command("explain"))
     .description("show an address's owner and the kernel objects on its path; exits 1 if an object is missing")
     .argument("<address>", "an IPv4 or IPv6 address", withUsageErrors(parseIp))
-    .action((address: Ip, given: Options) => explain(app, address, given));
+    .action((address: Ip, options: Options) => explain(app, address, options));
   addBackupCommands(overlay, app);
 }
 

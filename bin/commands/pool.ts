@@ -16,7 +16,7 @@ interface WriteOptions extends ApiOptions {
 
 export function addPool(program: Command, app: App): void {
   const pool = program.command("pool").description("manage cluster-wide layer 7 pools in Edge-LB V2 format");
-  const written = (name: "create" | "update", description: string): void => {
+  const addWriteCommand = (name: "create" | "update", description: string): void => {
     withApi(pool.command(name))
       .description(description)
       .argument("<file>", "pool definition in JSON or YAML, or - for standard input")
@@ -25,8 +25,8 @@ export function addPool(program: Command, app: App): void {
         write(app, options, { action: name, pool: readDefinition(file) }),
       );
   };
-  written("create", "create a pool on all nodes that have l7 enabled");
-  written("update", "replace a pool's definition");
+  addWriteCommand("create", "create a pool on all nodes that have l7 enabled");
+  addWriteCommand("update", "replace a pool's definition");
   withApi(pool.command("diff"))
     .description("compare a definition with the current pool")
     .argument("<file>", "pool definition in JSON or YAML, or - for standard input")

@@ -34,10 +34,10 @@ export function addStatus(program: Command, app: App): void {
       const agent = readStatus(app.files, directory);
       // The command checks disk space and file descriptors itself. An agent that has run out of either resource cannot
       // write its status file to report the problem.
-      const open = agent && readDescriptorUsage(agent.process.pid);
+      const descriptors = agent && readDescriptorUsage(agent.process.pid);
       const host = {
         unwritableDirectories: findUnwritableDirectories([directory]),
-        ...(open && { descriptors: open }),
+        ...(descriptors && { descriptors }),
       };
       const { isReady: _, ...health } = assessHealth(agent, directory, Date.now(), { host });
       const beside = [...new Set(app.kernel.links().flatMap(({ name }) => foreignNetworkOf(name) ?? []))];

@@ -8,14 +8,14 @@ import { systemClock } from "../../lib/clock.ts";
 import { NetError } from "../../lib/error.ts";
 import { type ClusterPorts, firewallRemedy } from "./reach.ts";
 
-const TUNNEL_TRIES = 10;
+const MAX_ATTEMPTS = 10;
 const TUNNEL_LIMIT_MS = 1000;
 
 /** Connects to node ID `member` through the tunnel. Throws a NetError on timeout. */
 export async function checkTunnel(kernel: Kernel, config: Config, member: string, ports: ClusterPorts): Promise<void> {
   if (config.api_address === "") return;
   const api = { address: config.api_address, port: config.api_port };
-  for (let tries = 0; tries < TUNNEL_TRIES; tries++) {
+  for (let tries = 0; tries < MAX_ATTEMPTS; tries++) {
     const nodes = (await requestApi(api, "/v1/nodes")) as readonly NodeEntry[];
     const endpoint = nodes.find(({ id }) => id === member)?.vtep?.[0];
     if (endpoint === undefined) {

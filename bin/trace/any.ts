@@ -41,22 +41,22 @@ export async function traceAny(
   app: App,
   options: ApiOptions,
   origin: TraceOrigin,
-  wanted: Destination,
+  destination: Destination,
 ): Promise<Hop[]> {
-  const known = await fetchTraceContext(app, options);
+  const context = await fetchTraceContext(app, options);
   const tasks = await queryAgentPages<TaskPage, TaskEntry>(app, options, "/v1/tasks", {}, (page) => page.tasks);
-  const found = await resolveDestination(app, options, { wanted, known, tasks, origin });
+  const found = await resolveDestination(app, options, { destination, context, tasks, origin });
   const targetHops: Hop[] = [];
   for (const target of found.targets.slice(0, MAX_TARGETS))
-    targetHops.push(...(await traceTarget(known, origin, target)));
+    targetHops.push(...(await traceTarget(context, origin, target)));
   const all = [...found.hops, ...targetHops];
   if (all.some(({ ok }) => !ok)) return all;
-  return [...all, ...(await probeHttpTargets(origin, wanted, found))];
+  return [...all, ...(await probeHttpTargets(origin, destination, found))];
 }
 
 interface Search {
-  readonly wanted: Destination;
-  readonly known: TraceContext;
+  readonly destination: Destination;
+  readonly context: TraceContext;
   readonly tasks: readonly TaskEntry[];
   readonly origin: TraceOrigin;
 }
@@ -69,15 +69,15 @@ interface Resolution {
 }
 
 async function resolveDestination(app: App, options: ApiOptions, search: Search): Promise<Resolution> {
-  const { wanted, known, tasks } = search;
-  const { host } = wanted;
-  if (tryParseIp(host) !== undefined) return { hops: [], targets: [buildAddressTarget(host, wanted, tasks)] };
-  const node = known.nodes.find(({ hostname, id }) => hostname === host || id === host);
-  if (node !== undefined) return { hops: [], targets: [buildAddressTarget(node.private_ip, wanted, [])] };
+  const { destination, context, tasks } = search;
+  const { host } = destination;
+  if (tryParseIp(host) !== undefined) return { hops: [], targets: [buildAddressTarget(host, destination, tasks)] };
+  const node = context.nodes.find(({ hostname, id }) => hostname === host || id === host);
+  if (node !== undefined) return { hops: [], targets: [buildAddressTarget(node.private_ip, destination, [])] };
   const named = tasks.filter((task) => isNamed(task, host));
   if (named.length > 0) {
     const text = `${host} is ${named.length === 1 ? "a task" : `${named.length} tasks`} in this cluster`;
-    const targets = named.flatMap((task) => buildTaskTargets(task, wanted, tasks));
+    const targets = named.flatMap((task) => buildTaskTargets(task, destination, tasks));
     return { hops: [{ hop: "name", ok: targets.length > 0, text }], targets };
   }
   return resolveWithDns(app, options, search);
@@ -90,22 +90,22 @@ function isNamed({ id, name, framework, discovery }: TaskEntry, selector: string
 }
 
 /** Targets the task's own address if it is on an overlay, or else its node's address. */
-function buildTaskTargets(task: TaskEntry, wanted: Destination, tasks: readonly TaskEntry[]): Target[] {
+function buildTaskTargets(task: TaskEntry, destination: Destination, tasks: readonly TaskEntry[]): Target[] {
   const { mode, addresses, agent, ports } = task;
   const hasOwnAddress = mode === "container";
   const address = hasOwnAddress ? addresses.find((each) => !each.address.includes(":"))?.address : agent.addresses[0];
   if (address === undefined) return [];
-  if (hasOwnAddress || mode === "host") return [buildAddressTarget(address, wanted, tasks)];
+  if (hasOwnAddress || mode === "host") return [buildAddressTarget(address, destination, tasks)];
   const hostPorts = ports.flatMap(({ protocol, host }) => (protocol === "tcp" && host !== undefined ? host : []));
-  return [{ ip: parseIp(address), ports: selectPorts(wanted, hostPorts), tasks: [task] }];
+  return [{ ip: parseIp(address), ports: selectPorts(destination, hostPorts), tasks: [task] }];
 }
 
-function buildAddressTarget(address: string, wanted: Destination, tasks: readonly TaskEntry[]): Target {
+function buildAddressTarget(address: string, destination: Destination, tasks: readonly TaskEntry[]): Target {
   const tasksAtAddress = tasks.filter(({ addresses }) => addresses.some((each) => each.address === address));
   const ports = tasksAtAddress.flatMap((task) =>
     task.ports.flatMap(({ protocol, container }) => (protocol === "tcp" ? (container ?? []) : [])),
   );
-  return { ip: parseIp(address), ports: selectPorts(wanted, ports), tasks: tasksAtAddress };
+  return { ip: parseIp(address), ports: selectPorts(destination, ports), tasks: tasksAtAddress };
 }
 
 function selectPorts({ port }: Destination, others: readonly number[]): number[] {
@@ -116,9 +116,9 @@ function selectPorts({ port }: Destination, others: readonly number[]): number[]
 async function resolveWithDns(
   app: App,
   options: ApiOptions,
-  { wanted, known, origin, tasks }: Search,
+  { destination, context, origin, tasks }: Search,
 ): Promise<Resolution> {
-  const { host } = wanted;
+  const { host } = destination;
   for (const name of [host, `${host}.${CONTAINER_ZONE}`]) {
     const path = `/v1/dns/query?${new URLSearchParams({ name })}`;
     const body = (await queryAgent(app, options, path).catch(() => undefined)) as QueryBody | undefined;
@@ -127,7 +127,7 @@ async function resolveWithDns(
     const text = `${name} resolves to ${addresses.join(", ")} in a local zone`;
     return {
       hops: [{ hop: "name", ok: true, text }],
-      targets: addresses.map((each) => buildAddressTarget(each, wanted, tasks)),
+      targets: addresses.map((each) => buildAddressTarget(each, destination, tasks)),
     };
   }
   const server = origin.resolver ?? (await findLocalDnsServer(app, options));
@@ -136,11 +136,11 @@ async function resolveWithDns(
   const resolverName = server ?? "this host's resolver";
   try {
     const addresses = await resolver.resolve4(host);
-    const targets = addresses.slice(0, 1).map((each) => buildAddressTarget(each, wanted, tasks));
+    const targets = addresses.slice(0, 1).map((each) => buildAddressTarget(each, destination, tasks));
     const text = `${host} resolves to ${addresses.join(", ")} using ${resolverName}`;
     return { hops: [{ hop: "name", ok: true, text }], targets, ...(server !== undefined && { resolver: server }) };
   } catch (error) {
-    const cause = known.findings.find(({ kind }) => /^(?:upstream|dns)/.test(kind));
+    const cause = context.findings.find(({ kind }) => /^(?:upstream|dns)/.test(kind));
     const explanation = cause === undefined ? messageOf(error) : `${cause.object}: ${cause.cause}`;
     const remedy = cause?.remedy ?? `inspect the lookup: \`dcos-net dns query ${host}\``;
     return {

@@ -48,8 +48,8 @@ function diagnoseContainer(kernel: Kernel, address: string, port: number | undef
     : diagnoseListener({ address, port, protocol: "tcp" }, toListenerObservations(container));
 }
 
-function duplicateAddressReason(address: string, one: ContainerInspection, other: ContainerInspection): Reason {
-  const { id, pid, link, addresses } = one;
+function duplicateAddressReason(address: string, container: ContainerInspection, other: ContainerInspection): Reason {
+  const { id, pid, link, addresses } = container;
   const prefix = addresses.find(({ ip }) => ip === address)?.prefix ?? address;
   return {
     cause: `containers ${other.id} and ${id} both have this address`,

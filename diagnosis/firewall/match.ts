@@ -122,8 +122,8 @@ function isBetween(value: string, [min, max]: readonly unknown[]): MatchResult {
     const ip = typeof each === "string" ? tryParseIp(each) : undefined;
     return ip === undefined ? toNumber(each) : Number(ip.value);
   });
-  const [at = Number.NaN, from = 0, to = 0] = numbers;
-  return numbers.some(Number.isNaN) ? undefined : at >= from && at <= to;
+  const [actual = Number.NaN, lowest = 0, highest = 0] = numbers;
+  return numbers.some(Number.isNaN) ? undefined : actual >= lowest && actual <= highest;
 }
 
 /**

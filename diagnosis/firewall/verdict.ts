@@ -12,7 +12,8 @@ export interface Verdict {
   readonly suspects: readonly DropRule[];
 }
 
-type Outcome = "accept" | "drop" | "on";
+/** `next` means that no verdict was reached, so evaluation continues with the next rule. */
+type Outcome = "accept" | "drop" | "next";
 /** A verdict and its argument, such as `["jump", { target: "allowed" }]`. */
 type VerdictStatement = readonly [kind: string, value: unknown];
 
@@ -30,7 +31,7 @@ export function evaluateRuleset(ruleset: Ruleset, flow: Flow): Verdict {
   const baseChains = ruleset.chains
     .filter(({ family, hook }) => hook === flow.hook && families.includes(family))
     .sort((a, b) => (a.priority ?? 0) - (b.priority ?? 0));
-  for (const base of baseChains) if (evaluator.begin(base)) break;
+  for (const base of baseChains) if (evaluator.evaluateBaseChain(base)) break;
   return { ...(evaluator.dropper && { dropper: evaluator.dropper }), suspects: evaluator.suspects };
 }
 
@@ -48,20 +49,20 @@ class RulesetEvaluator {
   }
 
   /** Returns true if this base chain definitely drops the packet. */
-  begin(base: Chain): boolean {
+  evaluateBaseChain(base: Chain): boolean {
     this.#isCertain = true;
     const outcome = this.#evaluateChain(base, 0);
-    if (outcome === "on" && base.drops === true) this.#recordDrop(base, undefined);
+    if (outcome === "next" && base.drops === true) this.#recordDrop(base, undefined);
     return this.dropper !== undefined;
   }
 
   #evaluateChain(chain: Chain, depth: number): Outcome {
     for (const rule of chain.rules) {
       const outcome = this.#evaluateRule(chain, rule, depth);
-      if (outcome === "return") return "on";
-      if (outcome !== "on") return outcome;
+      if (outcome === "return") return "next";
+      if (outcome !== "next") return outcome;
     }
-    return "on";
+    return "next";
   }
 
   #evaluateRule(chain: Chain, rule: Rule, depth: number): Outcome | "return" {
@@ -71,10 +72,10 @@ class RulesetEvaluator {
       if (step === undefined) continue;
       if ("map" in step) return this.#evaluateMap(chain, rule, step.map, matches, depth);
       if ("verdict" in step) return this.#applyVerdict(chain, rule, step.verdict, matches, depth);
-      if (step.truth === false) return "on";
+      if (step.truth === false) return "next";
       matches = step.truth === undefined ? undefined : matches;
     }
-    return "on";
+    return "next";
   }
 
   /** Evaluates a verdict map, such as `iifname vmap { "eth0" : jump trusted }`. */
@@ -88,16 +89,16 @@ class RulesetEvaluator {
     const pairs = ((data ?? {}) as NftObject).set;
     if (!Array.isArray(pairs)) {
       this.#isCertain = false;
-      return "on";
+      return "next";
     }
     for (const [element, verdict] of pairs as [unknown, NftObject][]) {
       const truth = evaluateMatch({ op: "==", left: key, right: element }, this.#flow);
       if (truth === false) continue;
       const [[kind, value] = ["", undefined]] = Object.entries(verdict);
       const outcome = this.#applyVerdict(chain, rule, [kind, value], truth === true ? matches : undefined, depth);
-      if (outcome !== "on" || truth === true) return outcome;
+      if (outcome !== "next" || truth === true) return outcome;
     }
-    return "on";
+    return "next";
   }
 
   #applyVerdict(
@@ -112,12 +113,12 @@ class RulesetEvaluator {
       this.#isCertain &&= matches === true;
       this.#recordDrop(chain, rule);
       this.#isCertain = wasCertain;
-      return this.dropper === undefined ? "on" : "drop";
+      return this.dropper === undefined ? "next" : "drop";
     }
     if (kind === "jump" || kind === "goto") return this.#followJump(chain, kind, value, matches, depth);
     // If this rule may have accepted or diverted the packet, all later verdicts are uncertain.
     if (matches !== true) this.#isCertain = false;
-    if (matches !== true || kind === "continue") return "on";
+    if (matches !== true || kind === "continue") return "next";
     return kind === "return" ? "return" : "accept";
   }
 
@@ -134,17 +135,17 @@ class RulesetEvaluator {
     );
     if (next === undefined || depth === MAX_DEPTH) {
       this.#isCertain = false;
-      return "on";
+      return "next";
     }
     const wasCertain = this.#isCertain;
     this.#isCertain &&= matches === true;
     const outcome = this.#evaluateChain(next, depth + 1);
     if (matches !== true) {
       // The jump may not be taken, so the result stays certain only if the target chain reached no verdict.
-      this.#isCertain = wasCertain && outcome === "on" && this.#isCertain;
-      return "on";
+      this.#isCertain = wasCertain && outcome === "next" && this.#isCertain;
+      return "next";
     }
-    return outcome === "on" && kind === "goto" ? "return" : outcome;
+    return outcome === "next" && kind === "goto" ? "return" : outcome;
   }
 
   #recordDrop({ family, table, name: chain }: Chain, rule: Rule | undefined): void {

@@ -81,7 +81,7 @@ export class PathProber {
   #targets: readonly ProbeTarget[] = [];
   #byEndpoint = new Map<string, ProbeTarget>();
   /** Paths that need processing on the next tick. */
-  #busy = new Set<ProbeTarget>();
+  #activeTargets = new Set<ProbeTarget>();
   #ticks = 0;
 
   constructor(options: ProberOptions) {
@@ -102,7 +102,7 @@ export class PathProber {
       return { peer, endpoint, path: known?.peer.node === peer.node ? known.path : new Path(full) };
     });
     this.#byEndpoint = new Map(this.#targets.map((each) => [each.endpoint, each]));
-    this.#busy = new Set(this.#targets.filter(({ path }) => !path.isIdle));
+    this.#activeTargets = new Set(this.#targets.filter(({ path }) => !path.isIdle));
   }
 
   /** True if all paths are healthy. */
@@ -127,27 +127,27 @@ export class PathProber {
   #tick(): void {
     this.#receive();
     const now = this.#options.clock.monotonic();
-    const busy = [...this.#busy];
-    for (const { path } of busy) path.expire(now);
+    const activeTargets = [...this.#activeTargets];
+    for (const { path } of activeTargets) path.expire(now);
     const scheduled = this.#targets[this.#ticks % this.#targets.length];
     if (scheduled === undefined) return;
     this.#ticks += 1;
     this.#send(scheduled, SMALL_PROBE_BYTES);
-    const lossyTargets = busy.filter(({ path }) => path.needsExtraProbes).slice(0, EXTRA_PROBES.peers);
+    const lossyTargets = activeTargets.filter(({ path }) => path.needsExtraProbes).slice(0, EXTRA_PROBES.peers);
     for (const each of lossyTargets)
       for (let count = 0; count < EXTRA_PROBES.probes; count++) this.#send(each, SMALL_PROBE_BYTES);
-    this.#sendMtuProbes(busy);
-    for (const each of busy) if (each.path.isIdle) this.#busy.delete(each);
+    this.#sendMtuProbes(activeTargets);
+    for (const each of activeTargets) if (each.path.isIdle) this.#activeTargets.delete(each);
   }
 
-  #sendMtuProbes(busy: readonly ProbeTarget[]): void {
+  #sendMtuProbes(activeTargets: readonly ProbeTarget[]): void {
     const all = this.#targets;
     const regular = this.#ticks % MTU_PROBE_TICKS === 0 ? all[(this.#ticks / MTU_PROBE_TICKS) % all.length] : undefined;
-    const unknownMtuTargets = busy.filter(({ path }) => path.needsMtuProbe).slice(0, EXTRA_PROBES.peers);
+    const unknownMtuTargets = activeTargets.filter(({ path }) => path.needsMtuProbe).slice(0, EXTRA_PROBES.peers);
     for (const each of new Set(regular === undefined ? unknownMtuTargets : [regular, ...unknownMtuTargets])) {
       this.#send(each, each.path.full);
     }
-    for (const each of busy) {
+    for (const each of activeTargets) {
       // Send each size twice so that a random loss does not lower the MTU estimate.
       for (const bytes of each.path.takeSizes()) for (let count = 0; count < 2; count++) this.#send(each, bytes);
     }
@@ -155,7 +155,7 @@ export class PathProber {
 
   #send(probed: ProbeTarget, bytes: number): void {
     const { peer, path } = probed;
-    this.#busy.add(probed);
+    this.#activeTargets.add(probed);
     const { port, clock } = this.#options;
     const sequence = path.sent(clock.monotonic(), bytes);
     const payload = encodeProbePayload({ session: this.#session, sequence, bytes, at: this.#wallClock.now() });

@@ -1,20 +1,20 @@
 import type { BlockingRule } from "../observations.ts";
 import type { DiagnosisRule } from "../rule.ts";
 
-const TRAFFIC: Readonly<Record<BlockingRule["traffic"], { readonly what: string; readonly impact: string }>> = {
+const TRAFFIC: Readonly<Record<BlockingRule["traffic"], { readonly description: string; readonly impact: string }>> = {
   tunnel: {
-    what: "incoming tunnel traffic",
+    description: "incoming tunnel traffic",
     impact: "containers on other nodes cannot reach local containers",
   },
-  gossip: { what: "gossip", impact: "cluster updates reach this node late or not at all" },
+  gossip: { description: "gossip", impact: "cluster updates reach this node late or not at all" },
   containers: {
-    what: "container traffic between nodes",
+    description: "container traffic between nodes",
     impact: "local and remote containers cannot reach each other",
   },
 };
 
 const OUTGOING_TUNNEL = {
-  what: "outgoing tunnel traffic",
+  description: "outgoing tunnel traffic",
   impact: "local containers cannot reach containers on other nodes",
 };
 
@@ -28,11 +28,12 @@ export const FIREWALL_RULES: readonly DiagnosisRule[] = [
       for (const blockingRule of droppers) {
         if (!blockingRule.isCertain) continue;
         const { traffic, family, table, chain, handle, text, port } = blockingRule;
-        const { what, impact } = traffic === "tunnel" && blockingRule.isOutgoing ? OUTGOING_TUNNEL : TRAFFIC[traffic];
+        const { description, impact } =
+          traffic === "tunnel" && blockingRule.isOutgoing ? OUTGOING_TUNNEL : TRAFFIC[traffic];
         const rule = handle === undefined ? "the policy" : `rule \`${text}\``;
         yield {
           object: "firewall",
-          cause: `${rule} of chain ${chain} (table ${family} ${table}) drops ${what}${port === undefined ? "" : ` on port ${port}`}`,
+          cause: `${rule} of chain ${chain} (table ${family} ${table}) drops ${description}${port === undefined ? "" : ` on port ${port}`}`,
           remedy: `allow the traffic: ${buildAllowCommand(blockingRule)}`,
           impact,
         };
@@ -54,31 +55,34 @@ function buildAllowPortCommand(
   port: number,
 ): string {
   const protocols = traffic === "tunnel" ? ["udp"] : ["tcp", "udp"];
-  const each = (command: (protocol: string) => string) => `\`${protocols.map(command).join(" && ")}\``;
+  const joinCommands = (command: (protocol: string) => string) => `\`${protocols.map(command).join(" && ")}\``;
   // Ports in firewalld zones apply only to incoming traffic.
   switch (isOutgoing && program === "firewalld" ? "nftables" : program) {
     case "firewalld":
       return `\`firewall-cmd ${protocols.map((protocol) => `--add-port=${port}/${protocol}`).join(" ")} && firewall-cmd --runtime-to-permanent\``;
     case "ufw":
-      return each((protocol) => `ufw allow ${isOutgoing ? "out " : ""}${port}/${protocol}`);
+      return joinCommands((protocol) => `ufw allow ${isOutgoing ? "out " : ""}${port}/${protocol}`);
     case "iptables":
-      return each((protocol) => `iptables -I ${chain} -p ${protocol} --dport ${port} -j ACCEPT`);
+      return joinCommands((protocol) => `iptables -I ${chain} -p ${protocol} --dport ${port} -j ACCEPT`);
     default:
-      return each((protocol) => `nft insert rule ${family} ${table} ${chain} ${protocol} dport ${port} accept`);
+      return joinCommands((protocol) => `nft insert rule ${family} ${table} ${chain} ${protocol} dport ${port} accept`);
   }
 }
 
 function buildAllowBridgesCommand({ program, family, table, chain }: BlockingRule, bridges: readonly string[]): string {
-  const each = (command: (bridge: string) => readonly string[]) => `\`${bridges.flatMap(command).join(" && ")}\``;
+  const joinCommands = (command: (bridge: string) => readonly string[]) =>
+    `\`${bridges.flatMap(command).join(" && ")}\``;
   switch (program) {
     case "firewalld":
       return `\`firewall-cmd --zone=trusted ${bridges.map((bridge) => `--change-interface=${bridge}`).join(" ")} && firewall-cmd --runtime-to-permanent\``;
     case "ufw":
-      return each((bridge) => [`ufw route allow in on ${bridge}`, `ufw route allow out on ${bridge}`]);
+      return joinCommands((bridge) => [`ufw route allow in on ${bridge}`, `ufw route allow out on ${bridge}`]);
     case "iptables":
-      return each((bridge) => ["-i", "-o"].map((direction) => `iptables -I ${chain} ${direction} ${bridge} -j ACCEPT`));
+      return joinCommands((bridge) =>
+        ["-i", "-o"].map((direction) => `iptables -I ${chain} ${direction} ${bridge} -j ACCEPT`),
+      );
     default:
-      return each((bridge) =>
+      return joinCommands((bridge) =>
         ["iifname", "oifname"].map(
           (direction) => `nft insert rule ${family} ${table} ${chain} ${direction} ${bridge} accept`,
         ),
