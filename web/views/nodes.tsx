@@ -42,7 +42,7 @@ const COLUMNS: readonly Column<NodeRow>[] = [
       </State>
     ),
     meaning:
-      'The node\'s gossip state. The state "remembered" means that this agent has not contacted the node since the agent restarted. The state "left" means that the node announced its departure.',
+      "The node's gossip state. The state “remembered” means that this agent has not contacted the node since the agent restarted. The state “left” means that the node announced its departure.",
   },
   { head: "Address", cell: ({ address }) => address, kind: "code", meaning: "The primary underlay address." },
   {

@@ -1,6 +1,6 @@
 import { expect } from "chai";
-import { diagnose } from "../../../diagnosis/diagnose.ts";
-import { DNS_RULES, type ObservedDns, type ObservedUpstream } from "../../../diagnosis/rules/dns.ts";
+import { diagnose } from "../../../../diagnosis/diagnose.ts";
+import { DNS_RULES, type ObservedDns, type ObservedUpstream } from "../../../../diagnosis/rules/dns.ts";
 
 const DOWN: ObservedUpstream = { upstream: "192.0.2.1:53", health: "down" };
 const GOOD: ObservedUpstream = { upstream: "192.0.2.2:53", health: "good" };
