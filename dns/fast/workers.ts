@@ -57,6 +57,10 @@ export class Workers {
 
   /** Binds another address and returns the port. Port 0 lets the kernel choose. Throws a NetError if binding fails. */
   listen(ip: Ip, port: number): number {
+    // Check before binding. A bound socket that no worker reads would take queries from the wildcard socket.
+    if (this.#sockets.length >= MAX_SOCKETS * this.#options.count) {
+      throw new Error(`the DNS server cannot listen on more than ${MAX_SOCKETS} addresses`);
+    }
     const opened: number[] = [];
     try {
       for (let worker = 0; worker < this.#options.count; worker++) {
@@ -137,7 +141,6 @@ export class Workers {
   #assignSocket(worker: number, fd: number): void {
     const row = CONTROL.sockets + worker * SOCKET_ROW;
     const count = this.#control[row] ?? 0;
-    if (count >= MAX_SOCKETS) throw new Error(`the DNS server cannot listen on more than ${MAX_SOCKETS} addresses`);
     this.#control[row + 1 + count] = fd;
     Atomics.store(this.#control, row, count + 1);
   }

@@ -46,13 +46,17 @@ export interface LifetimeInput {
  */
 export function computeLifetime({ rcode, message, answers, authority }: LifetimeInput): number {
   if (rcode !== RCODE.NOERROR && rcode !== RCODE.NXDOMAIN) return 0;
-  const minAnswerTtl = Math.min(...answers.map(({ ttl }) => (ttl >= 2 ** 31 ? 0 : ttl)));
+  const minAnswerTtl = Math.min(...answers.map(({ ttl }) => normalizeTtl(ttl)));
   const isPositive = rcode === RCODE.NOERROR && answers.some(({ type }) => type !== TYPE.CNAME && type !== TYPE.RRSIG);
   if (isPositive) return Math.min(minAnswerTtl, MAX_CACHE_SECONDS.positive);
   const soa = authority.find(({ type }) => type === TYPE.SOA);
-  return soa === undefined
-    ? 0
-    : Math.min(minAnswerTtl, soa.ttl, readSoaMinimum(message, soa), MAX_CACHE_SECONDS.negative);
+  if (soa === undefined) return 0;
+  const soaTtls = [soa.ttl, readSoaMinimum(message, soa)].map(normalizeTtl);
+  return Math.min(minAnswerTtl, ...soaTtls, MAX_CACHE_SECONDS.negative);
+}
+
+function normalizeTtl(ttl: number): number {
+  return ttl >= 2 ** 31 ? 0 : ttl;
 }
 
 /** Reads MINIMUM, the last field of a validated SOA record. */

@@ -1,4 +1,6 @@
+import { readFileSync } from "node:fs";
 import { expect } from "chai";
+import { MAX_SOCKETS } from "../../../../dns/fast/layout.ts";
 import { generateRecords } from "../../../../dns/naming.ts";
 import { DnsServer } from "../../../../dns/server.ts";
 import { parseIp } from "../../../../lib/address.ts";
@@ -50,5 +52,12 @@ describe("UDP workers", () => {
     socket.send(queryBytes(NAME, "A"));
     await promise;
     socket.close();
+  });
+
+  it("leave no socket bound for an address beyond the limit", () => {
+    const port = server.bound()[0]?.udpPort ?? 0;
+    server.listen(Array.from({ length: MAX_SOCKETS }, (_, index) => ({ ip: parseIp(`127.0.1.${index}`), port })));
+    const boundAddress = new RegExp(`: [0-9A-F]{2}01007F:${port.toString(16).padStart(4, "0")} `, "gi");
+    expect(readFileSync("/proc/net/udp", "latin1").match(boundAddress)).to.have.length(MAX_SOCKETS - 1);
   });
 });

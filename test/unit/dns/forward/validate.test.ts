@@ -76,6 +76,8 @@ describe("a message from an upstream", () => {
     expect(lifetime({ authorities: [soa("example.org", 30, 60)] })).to.equal(30);
     expect(lifetime({ authorities: [soa("example.org", 86_400, 86_400)] })).to.equal(3600);
     expect(lifetime({ answers: [cname], authorities: [soa("example.org", 600, 60)] })).to.equal(20);
+    expect(lifetime({ authorities: [soa("example.org", 2 ** 31, 60)] })).to.equal(0);
+    expect(lifetime({ authorities: [soa("example.org", 60, 2 ** 31)] })).to.equal(0);
     expect(lifetime({ rcode: "NXDOMAIN" })).to.equal(0);
     expect(lifetime({ rcode: "SERVFAIL", answers: [a("a.b", "192.0.2.1")] })).to.equal(0);
   });
