@@ -10,8 +10,18 @@ export function standbyPath(runDir: string): string {
 export function findStandby(files: Files, runDir: string): ProcessId | undefined {
   const bytes = files.read(standbyPath(runDir));
   if (bytes === undefined) return undefined;
-  const found = JSON.parse(new TextDecoder().decode(bytes)) as ProcessId;
-  return isAlive(found) ? found : undefined;
+  const found = parseProcessId(bytes);
+  return found !== undefined && isAlive(found) ? found : undefined;
+}
+
+/** A damaged file identifies no process, and must not prevent the agent from starting or the host's cleanup. */
+function parseProcessId(bytes: Uint8Array): ProcessId | undefined {
+  try {
+    const { pid, start } = JSON.parse(new TextDecoder().decode(bytes));
+    return Number.isInteger(pid) && typeof start === "string" ? { pid, start } : undefined;
+  } catch {
+    return undefined;
+  }
 }
 
 /** Sends SIGTERM to the standby responder. Returns false if none is running. */

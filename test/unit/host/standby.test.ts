@@ -24,6 +24,13 @@ describe("the standby responder", () => {
     expect(stopStandby(linuxFiles, directory)).to.equal(false);
   });
 
+  it("is not found if its file is damaged", () => {
+    for (const text of ["", '{"pid": 1', "null", "{}"]) {
+      writeFileSync(standbyPath(directory), text);
+      expect(findStandby(linuxFiles, directory), text).to.equal(undefined);
+    }
+  });
+
   it("is not confused with a process that reuses its PID", () => {
     writeFileSync(standbyPath(directory), JSON.stringify({ pid: process.pid, start: "1" }));
     expect(findStandby(linuxFiles, directory)).to.equal(undefined);
