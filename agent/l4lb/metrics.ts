@@ -21,6 +21,9 @@ export const VIP_METRICS: readonly Metric[] = [
       return countBy(DATAPLANES, kind === undefined ? [] : [kind]);
     },
   ),
+  gauge("dcos_net_l4lb_enabled", "1 if the layer 4 load balancer is enabled, otherwise 0.", ({ state }) =>
+    state.vips() === undefined ? 0 : 1,
+  ),
   gauge("dcos_net_l4lb_up", "1 if all services are in sync with the kernel, otherwise 0.", ({ state }) => {
     const running = state.vips();
     return running?.current()?.isSettled === true && running.problem() === undefined ? 1 : 0;

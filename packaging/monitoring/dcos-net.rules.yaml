@@ -96,7 +96,7 @@ groups:
           summary: "Task source {{ $labels.source }} is unavailable on {{ $labels.instance }}"
           description: "The agent keeps the last known tasks. Run `dcos-net status` to see the cause."
       - alert: DcosNetVipsFailing
-        expr: dcos_net_l4lb_up == 0 or dcos_net_l4lb_pending > 0
+        expr: (dcos_net_l4lb_up == 0 unless dcos_net_l4lb_enabled == 0) or dcos_net_l4lb_pending > 0
         for: 1m
         labels: { severity: critical }
         annotations:

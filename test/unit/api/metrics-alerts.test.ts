@@ -66,5 +66,15 @@ if (Bun.which("promtool") === null) {
       expect(await firing(plays.map((play) => ({ ...play, fault: play.healthy })))).to.deep.equal([]);
       expect(await firing(plays)).to.deep.equal(Object.keys(CASES));
     });
+
+    it("report missing virtual IPs only if the layer 4 load balancer is enabled", async () => {
+      const alert = "DcosNetVipsFailing";
+      const play = (enabled: number) => {
+        const page = { n1: withScrapeTime(`dcos_net_l4lb_up 0\ndcos_net_l4lb_enabled ${enabled}\n`, NOW) };
+        return { alert, healthy: page, fault: page };
+      };
+      expect(await firing([play(0)])).to.deep.equal([]);
+      expect(await firing([play(1)])).to.deep.equal([alert]);
+    });
   });
 }
