@@ -86,6 +86,7 @@ describe("the command line", () => {
     ["networks", "overlay show"],
     ["list", "node ls"],
     ["start", "agent"],
+    ["restart", "systemctl restart"],
     ["uninstall", "cleanup"],
     ["logs", "journalctl"],
   ] as const) {
