@@ -190,6 +190,8 @@ export interface GossipState {
   readonly overLimit: number;
   /** Total number of packets from another node that uses this node's ID (`conflict` events). */
   readonly nameConflicts: number;
+  /** True while another node uses this node's ID. */
+  readonly hasNameConflict: boolean;
 }
 
 /** A task source, such as `file`, `docker` or `mesos-agent`. */

@@ -320,9 +320,9 @@ export class ClusterMode implements ClusterSource {
   }
 
   gossip(): GossipReport {
-    const { transport, gossip, counts } = this.facts;
+    const { transport, gossip, counts, conflict } = this.facts;
     const { pendingRumors, slowness } = gossip;
-    return { counts: transport.counts(), pendingRumors, slowness, ...counts };
+    return { counts: transport.counts(), pendingRumors, slowness, hasNameConflict: conflict !== undefined, ...counts };
   }
 
   master(): MasterReport | undefined {

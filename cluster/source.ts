@@ -69,6 +69,7 @@ export interface GossipReport extends MemberCounts {
   readonly counts: Readonly<TransportCounts>;
   readonly pendingRumors: number;
   readonly slowness: number;
+  readonly hasNameConflict: boolean;
 }
 
 /**

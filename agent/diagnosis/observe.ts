@@ -87,7 +87,7 @@ function observeCluster(
     ...(leadership !== undefined && { leadership }),
     ...(report !== undefined && { masters: report }),
     ...(rejection !== undefined && { rejection }),
-    hasDuplicateNodeId: (gossip()?.nameConflicts ?? 0) > 0,
+    hasDuplicateNodeId: gossip()?.hasNameConflict === true,
     others: [...members()].filter(({ id, status }) => id !== self.id && isCurrentMember(status)).length,
   };
 }

@@ -37,6 +37,7 @@ export interface SampleState {
   tls: TlsReport | undefined;
   conflicts: number;
   nameConflicts: number;
+  hasNameConflict: boolean;
   readonly history: History;
   /** The arguments of each `forget` call. */
   readonly forgotten: string[][];
@@ -62,6 +63,7 @@ export function sampleState(): SampleState {
     tls: undefined,
     conflicts: 0,
     nameConflicts: 0,
+    hasNameConflict: false,
     history: new History(() => NOW),
     forgotten: [],
     forget: async () => {},
@@ -121,6 +123,7 @@ export function sampleState(): SampleState {
         refusedFacts: 9,
         overLimit: 10,
         nameConflicts: sample.nameConflicts,
+        hasNameConflict: sample.hasNameConflict,
       }),
       dns: () => sample.dns,
       vips: () => sample.vips,

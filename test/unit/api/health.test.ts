@@ -40,7 +40,7 @@ describe("GET /health", () => {
       { name: "file", tasks: 1, problem: undefined },
     );
     sampled.conflicts = 2;
-    sampled.nameConflicts = 1;
+    sampled.hasNameConflict = true;
     const { healthy, warnings } = buildHealthBody(sampled.state);
     expect(healthy).to.equal(true);
     expect(warnings).to.have.lengthOf(5);
@@ -99,5 +99,11 @@ describe("GET /health", () => {
       ],
       warnings: ["DNS: no rules"],
     });
+  });
+
+  it("stops warning about a duplicate node ID after the conflict ends", () => {
+    const sampled = sampleState();
+    sampled.nameConflicts = 3;
+    expect(buildHealthBody(sampled.state).warnings).to.deep.equal([]);
   });
 });

@@ -80,7 +80,7 @@ describe("the cluster secret in a join response", () => {
     expect(tokens.list()[0]?.left).to.equal(1);
   });
 
-  it("is sent with only the shared settings in a real join, which uses up the token", () => {
+  it("is sent with only the cluster-wide settings in a real join, which uses up the token", () => {
     const { secret, settings } = request({ trial: false });
     expect(secret).to.equal(SECRET.toBase64());
     expect(settings).to.have.all.keys(...SHARED_SETTINGS);
