@@ -81,7 +81,7 @@ const model: Model = {
     l4lb: HAS_BPF ? ["nftables", "socket", "auto"] : ["nftables", "auto"],
     l4lb_cgroup: [CGROUP],
     l4lb_bpf_dir: ["/run/bpf/pins", "/run/bpf/pins2"],
-    // After a pool change, the previous addresses keep working for the drain period, which must end before the deadline.
+    // The previous addresses of a changed pool remain for the drain period, which must end before the deadline.
     l4lb_drain_ms: [30_000],
     // The pools are disjoint, because a name keeps its address for as long as the pool contains it.
     l4lb_pool: [undefined, "12.0.0.0-12.0.255.255"],
