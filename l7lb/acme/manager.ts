@@ -143,7 +143,7 @@ export class AcmeManager {
     if (before === undefined) return;
     this.#publishState({ ...before, asking: clock.now() });
     await this.#wait(CLAIM_PROPAGATION_MS);
-    if (this.#planNextStep(name).kind !== "order") return this.#publishState(before);
+    if (this.#planNextStep(name).kind !== "order") return this.#endOrder(name);
     log.info("certificate asked for", { name, server: before.server });
     try {
       this.#store(name, (await obtain(name, (token, answer) => this.#publishChallenge(name, token, answer))).pem);
@@ -153,8 +153,16 @@ export class AcmeManager {
       const waitMs = backoffMs(times, error instanceof AcmeError ? error.waitMs : undefined);
       const reason = error instanceof NetError && error.said !== undefined ? error.said : messageOf(error);
       log.warn("certificate refused", { name, problem: reason, again_in_s: Math.round(waitMs / 1000) });
-      this.#publishState({ ...before, refusal: { said: reason.slice(0, 1000), times, until: clock.now() + waitMs } });
+      this.#endOrder(name, { said: reason.slice(0, 1000), times, until: clock.now() + waitMs });
     }
+  }
+
+  /** Uses the current state, because the hostname may have been withdrawn or its certificate fetched meanwhile. */
+  #endOrder(name: string, refusal?: CertificateBody["refusal"]): void {
+    const current = this.#localStates.get(name);
+    if (current === undefined) return;
+    const { asking: _claim, answers: _challenges, ...state } = current;
+    this.#publishState({ ...state, ...(refusal && { refusal }) });
   }
 
   /** All load balancers share one failure count. */

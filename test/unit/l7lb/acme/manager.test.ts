@@ -1,0 +1,77 @@
+import { expect } from "chai";
+import { AcmeManager } from "../../../../l7lb/acme/manager.ts";
+import { createSelfSigned } from "../../../../l7lb/tls/make.ts";
+import type { Log } from "../../../../lib/log.ts";
+import { type FakeClock, fakeClock } from "../../../support/fake-clock.ts";
+import { localFacts } from "../../../support/l7-source.ts";
+
+const SILENT: Log = { debug() {}, info() {}, warn() {}, error() {} };
+const NAME = "shop.example";
+/** Long enough to claim an order, but not to place it. */
+const CLAIMING_MS = 500;
+const ORDERING_MS = 5000;
+
+describe("AcmeManager", () => {
+  let clock: FakeClock;
+  let manager: AcmeManager;
+  let facts: ReturnType<typeof localFacts>;
+  let orders: PromiseWithResolvers<string>[];
+  const published = () => [...facts.view.snapshot().certificates.values()].map(({ body }) => body);
+
+  beforeEach(() => {
+    clock = fakeClock();
+    facts = localFacts("self", SILENT);
+    orders = [];
+    const stored = new Map<string, string>();
+    manager = new AcmeManager({
+      self: "self",
+      server: "acme.example",
+      view: facts.view,
+      publisher: facts.publisher,
+      async obtain() {
+        const order = Promise.withResolvers<string>();
+        orders.push(order);
+        return { pem: await order.promise };
+      },
+      fetch: () => expect.fail("unexpected request to a peer"),
+      isServed: () => expect.fail("unexpected challenge"),
+      store: { read: (name) => stored.get(name), write: (name, pem) => void stored.set(name, pem) },
+      clock,
+      random: () => 0.5,
+      log: SILENT,
+    });
+    manager.setHostnames(new Set([NAME]));
+  });
+  afterEach(() => manager.stop());
+
+  it("reports a failed order and releases its claim", async () => {
+    await clock.advance(ORDERING_MS);
+    orders[0]?.reject(new Error("rate limited"));
+    await clock.advance(ORDERING_MS);
+    expect([...manager.problems()].map(({ name }) => name)).to.deep.equal([NAME]);
+    expect(published().map(({ asking }) => asking)).to.deep.equal([undefined]);
+    expect(orders).to.have.length(1);
+  });
+
+  it("forgets a hostname that is withdrawn while it claims the order", async () => {
+    await clock.advance(CLAIMING_MS);
+    expect(published()[0]?.asking).to.be.a("number");
+    manager.setHostnames(new Set());
+    await clock.advance(ORDERING_MS);
+    expect(published()).to.deep.equal([]);
+    expect(orders).to.deep.equal([]);
+  });
+
+  for (const outcome of ["fails", "succeeds"]) {
+    it(`forgets a hostname that is withdrawn during an order that ${outcome}`, async () => {
+      await clock.advance(ORDERING_MS);
+      manager.setHostnames(new Set());
+      if (outcome === "fails") orders[0]?.reject(new Error("rate limited"));
+      else orders[0]?.resolve(createSelfSigned(NAME, clock.now()));
+      await clock.advance(ORDERING_MS);
+      expect(orders).to.have.length(1);
+      expect(published()).to.deep.equal([]);
+      expect([...manager.problems()]).to.deep.equal([]);
+    });
+  }
+});
