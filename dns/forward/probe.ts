@@ -11,11 +11,6 @@ const PROBE_ZONE: Name = "loop.dcos-net.test";
 const DEFINITIVE_RCODES: ReadonlySet<number> = new Set([RCODE.NOERROR, RCODE.NXDOMAIN]);
 /** Probe timeout. */
 const PROBE_TIMEOUT_MS = 2000;
-/**
- * If an upstream's first probe is slower than this limit, the probe is repeated. The event loop is busy while the
- * agent starts, which can make a fast upstream appear slow.
- */
-const MAX_TRUSTED_FIRST_LATENCY_MS = 200;
 /** Number of slow first probes after which the fastest one counts, and the pause between them. */
 const FIRST_PROBES = { count: 3, pauseMs: 1000 } as const;
 
@@ -101,8 +96,7 @@ export class Probes {
   #recordLatency(upstream: Upstream, samplesMs: readonly number[]): void {
     const { clock, onChange } = this.#options;
     const latencyMs = Math.min(...samplesMs);
-    const isFirst = !upstream.isDown && upstream.status().latencyMs === undefined;
-    if (isFirst && latencyMs > MAX_TRUSTED_FIRST_LATENCY_MS && samplesMs.length < FIRST_PROBES.count) {
+    if (!upstream.isDown && upstream.isDoubtful(latencyMs) && samplesMs.length < FIRST_PROBES.count) {
       const cancel = clock.schedule(FIRST_PROBES.pauseMs, () => this.probeNow(upstream, samplesMs));
       this.#cancels.set(upstream, cancel);
     } else if (upstream.answered(latencyMs)) onChange(upstream, true);

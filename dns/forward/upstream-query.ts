@@ -211,7 +211,9 @@ class UpstreamQuery {
   }
 
   #recordSuccess(upstream: Upstream, latencyMs: number): void {
-    if (upstream.answered(latencyMs)) this.#options.onChange(upstream, true);
+    // Probes establish the first estimate of an upstream that appears slow.
+    const trustedMs = upstream.isDoubtful(latencyMs) ? undefined : latencyMs;
+    if (upstream.answered(trustedMs)) this.#options.onChange(upstream, true);
   }
 
   #recordFailure(upstream: Upstream, reason: UpstreamFailure, cause: string): void {

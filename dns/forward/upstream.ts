@@ -13,6 +13,8 @@ const FAILURE_PENALTY_MS = 200;
 const FEATURE_DISABLE_MS = 900_000;
 /** Assumed latency before the first response. */
 const INITIAL_LATENCY_MS = 50;
+/** The event loop is busy while the agent starts, so a slower first response may not be the upstream's fault. */
+const MAX_TRUSTED_FIRST_LATENCY_MS = 200;
 /** Bounds on the delay before a hedged request goes to the next upstream. */
 const HEDGE_DELAY_MS = { min: 15, max: 400 } as const;
 
@@ -68,9 +70,25 @@ export class Upstream {
     this.#queryCount++;
   }
 
-  /** Records a response, smoothing latency as in RFC 6298 section 2. Returns true if the upstream just recovered. */
-  answered(latencyMs: number): boolean {
+  /** Returns true if this latency must be confirmed before it becomes the first estimate. */
+  isDoubtful(latencyMs: number): boolean {
+    return this.#smoothedLatencyMs === undefined && latencyMs > MAX_TRUSTED_FIRST_LATENCY_MS;
+  }
+
+  /** Records a response and its latency, if known. Returns true if the upstream just recovered. */
+  answered(latencyMs: number | undefined): boolean {
     this.#responseCount++;
+    if (latencyMs !== undefined) this.#updateLatency(latencyMs);
+    const recovered = this.isDown;
+    this.#consecutiveFailures = 0;
+    this.#penalty = 0;
+    this.#looping = false;
+    this.#backoff = PROBE_BACKOFF_MS.first;
+    return recovered;
+  }
+
+  /** Smooths the latency as in RFC 6298 section 2. */
+  #updateLatency(latencyMs: number): void {
     if (this.#smoothedLatencyMs === undefined) {
       this.#smoothedLatencyMs = latencyMs;
       this.#deviation = latencyMs / 2;
@@ -78,12 +96,6 @@ export class Upstream {
       this.#deviation += (Math.abs(latencyMs - this.#smoothedLatencyMs) - this.#deviation) / 4;
       this.#smoothedLatencyMs += (latencyMs - this.#smoothedLatencyMs) / 8;
     }
-    const recovered = this.isDown;
-    this.#consecutiveFailures = 0;
-    this.#penalty = 0;
-    this.#looping = false;
-    this.#backoff = PROBE_BACKOFF_MS.first;
-    return recovered;
   }
 
   /**

@@ -135,6 +135,18 @@ describe("the forwarder", () => {
     expect(new Set(network.received.map(({ to }) => to)).size).to.equal(2);
   });
 
+  it("does not rate an upstream by a slow query that precedes its first probe response", async () => {
+    network.probes = false;
+    network.onMessage = (received) => void clock.schedule(900, () => good(received));
+    forwarder.setZones([{ zone: "", upstreams: [endpoint("192.0.2.9")] }]);
+    const readStatus = () => forwarder.status().zones[0]?.upstreams[0];
+    expect((await within(1800, resolve())).value.rcode).to.equal("NOERROR");
+    expect(readStatus()).to.include({ health: "good", latencyMs: undefined });
+    network.probes = true;
+    await clock.advance(10_000);
+    expect(readStatus()).to.include({ health: "good", latencyMs: 0 });
+  });
+
   it("prefers a valid response to an earlier error", async () => {
     network.onMessage = (received) => {
       if (network.received.length < 3) received.answer(answerTo(received.message, { rcode: "SERVFAIL" }));
