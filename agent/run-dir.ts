@@ -1,5 +1,6 @@
 import { NetError } from "../lib/error.ts";
 import type { FileLock, Files } from "../lib/files.ts";
+import { readText } from "../lib/text-file.ts";
 
 /** The NetError fields to report if an agent holds the lock. */
 export interface LockErrorContext {
@@ -22,6 +23,13 @@ export function holdRunDir(files: Files, runDir: string, pid: number, purpose: L
       lock.release();
     },
   };
+}
+
+/** Returns the process ID of the agent that uses a run directory, even if that agent has not written a status yet. */
+export function findAgent(files: Files, runDir: string): number | undefined {
+  const pid = Number(new TextDecoder().decode(files.read(pidPath(runDir))));
+  // The file outlives a killed agent, and another program may have reused the process ID.
+  return readText(`/proc/${pid}/cmdline`)?.split("\0").includes("agent") ? pid : undefined;
 }
 
 function lockRunDir(files: Files, runDir: string, purpose: LockErrorContext): FileLock {

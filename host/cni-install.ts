@@ -6,6 +6,7 @@ import {
   lstatSync,
   mkdirSync,
   readdirSync,
+  realpathSync,
   renameSync,
   rmSync,
   statSync,
@@ -47,6 +48,7 @@ export interface InstallStep {
 const MANIFEST = ".dcos-net.json";
 /** The executable name that cni/relay/relay.c expects. */
 const PROGRAM = ".dcos-net-program";
+const PACKAGED_PROGRAM = /\/dcos-net(?:\/cni-relay)?$/;
 
 /** The compiled relay in base64. The build defines it only if a C compiler is available. */
 declare const DCOS_NET_RELAY: string | undefined;
@@ -85,6 +87,15 @@ export function installPlugins(files: Files, executable: string, dir: string, na
   } finally {
     rmSync(stagedFile, { force: true });
   }
+}
+
+/** Returns the names at which another program's plugin is installed. */
+export function listForeignPlugins(dir: string, names: readonly string[]): string[] {
+  const ownInode = readManifest(dir)?.inode;
+  return names.filter((name) => {
+    const path = join(dir, name);
+    return existsSync(path) && statSync(path).ino !== ownInode && !PACKAGED_PROGRAM.test(realpathSync(path));
+  });
 }
 
 export function isInstalled(dir: string): boolean {

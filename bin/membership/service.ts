@@ -5,8 +5,6 @@ import { identifyProcess, isAlive, type ProcessId } from "../../host/process.ts"
 import { runProgram } from "../../host/run-program.ts";
 import { executable } from "../../host/self.ts";
 import { NetError } from "../../lib/error.ts";
-import type { Files } from "../../lib/files.ts";
-import { readText } from "../../lib/text-file.ts";
 
 const UNIT = "dcos-net-agent";
 /** Exists only if systemd is the init system; see sd_booted(3). */
@@ -26,13 +24,6 @@ export interface Service {
   readonly log: string;
   /** Returns false if the agent has exited and will not be restarted. */
   readonly isRunning: () => boolean;
-}
-
-/** Returns the process ID of the agent that uses a run directory, even if that agent has not written a status yet. */
-export function findAgent(files: Files, runDir: string): number | undefined {
-  const pid = Number(new TextDecoder().decode(files.read(`${runDir}/agent.pid`)));
-  // The file outlives a killed agent, and another program may have reused the process ID.
-  return readText(`/proc/${pid}/cmdline`)?.split("\0").includes("agent") ? pid : undefined;
 }
 
 /**

@@ -1,11 +1,12 @@
 import { existsSync } from "node:fs";
-import { DEFAULT_PLUGIN_DIR, installPlugins, OWN_PLUGINS } from "../../host/cni-install.ts";
+import { findAgent } from "../../agent/run-dir.ts";
+import { DEFAULT_PLUGIN_DIR, installPlugins, listForeignPlugins, OWN_PLUGINS } from "../../host/cni-install.ts";
 import { executable } from "../../host/self.ts";
 import { withoutPassword } from "../../host/settings-status.ts";
 import type { App } from "../app.ts";
 import { waitUntilHealthy } from "./healthy.ts";
 import type { NewHost } from "./new-host.ts";
-import { bootInstructions, findAgent, startService } from "./service.ts";
+import { bootInstructions, startService } from "./service.ts";
 import {
   type PlannedFile,
   readMembership,
@@ -58,8 +59,10 @@ export async function startMember(
 function installHostFiles({ files, out }: App, { task_dir }: Settings): void {
   if (typeof task_dir === "string") files.makeDirectory(task_dir);
   if (OWN_PLUGINS.every((name) => existsSync(`${DEFAULT_PLUGIN_DIR}/${name}`))) return;
+  const replaced = listForeignPlugins(DEFAULT_PLUGIN_DIR, OWN_PLUGINS).join(", ");
   installPlugins(files, executable(), DEFAULT_PLUGIN_DIR, OWN_PLUGINS);
   out.note(`installed the CNI plugins in ${DEFAULT_PLUGIN_DIR}`);
+  if (replaced !== "") out.note(`replaced the host's own ${replaced}; \`dcos-net leave\` restores the original`);
 }
 
 /** Describes the planned files for text and JSON output, with secrets redacted. */

@@ -52,12 +52,15 @@ describeLab("unattended installation", function () {
     for (const host of [a, b]) await host.must("test ! -e /var/lib/dcos-net");
   });
 
-  it("joins a bridged first host that starts later, without printing the token", async () => {
+  it("joins a bridged first host that starts later, reports a replaced plugin, and does not print the token", async () => {
     const joining = b.type(`${JOIN} &>/run/join.log`);
     await retry(() => b.must("grep 'waiting: cannot resolve' /run/join.log"));
     await b.must(`echo ${a.address} node-a >/etc/hosts`);
     await retry(() => b.must("grep 'waiting: cannot connect' /run/join.log"));
-    expect(await a.must(`${INIT} 2>&1`)).not.to.contain(token);
+    await a.must("rm -rf /opt/cni/bin; mkdir -p /opt/cni/bin; cp /bin/true /opt/cni/bin/loopback");
+    expect(await a.must(`${INIT} 2>&1`))
+      .to.contain("replaced the host's own loopback;")
+      .and.not.contain(token);
     expect((await joining).code, await b.must("cat /run/join.log")).to.equal(0);
     expect(JSON.parse(await b.must(`cat ${CONFIG}`)).join).to.equal(`node-a,${a.address}`);
   });

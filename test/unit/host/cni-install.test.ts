@@ -1,8 +1,17 @@
-import { existsSync, mkdtempSync, readdirSync, readFileSync, rmSync, statSync, writeFileSync } from "node:fs";
+import {
+  existsSync,
+  mkdtempSync,
+  readdirSync,
+  readFileSync,
+  rmSync,
+  statSync,
+  symlinkSync,
+  writeFileSync,
+} from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { expect } from "chai";
-import { installPlugins, uninstallPlugins } from "../../../host/cni-install.ts";
+import { installPlugins, listForeignPlugins, uninstallPlugins } from "../../../host/cni-install.ts";
 import { linuxFiles } from "../../../kernel/file.ts";
 import type { Files } from "../../../lib/files.ts";
 
@@ -47,6 +56,14 @@ describe("installing the CNI plugins", () => {
     expect(readdirSync(dir).sort()).to.deep.equal(["bridge", "other"]);
     expect(content("bridge")).to.equal("original");
     expect(statSync(join(dir, "bridge")).ino).to.equal(inode);
+  });
+
+  it("distinguishes another program's plugins from installed and packaged ones", () => {
+    install(["dcos"]);
+    writeFileSync(join(directory, "dcos-net"), "packaged");
+    symlinkSync(join(directory, "dcos-net"), join(dir, "dcos-ipam"));
+    writeFileSync(join(dir, "loopback"), "original");
+    expect(listForeignPlugins(dir, ["dcos", "dcos-ipam", "dcos-l4lb", "loopback"])).to.deep.equal(["loopback"]);
   });
 
   it("removes only the temporary files of killed installations", () => {
