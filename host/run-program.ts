@@ -5,7 +5,7 @@ import { withTimeLimit } from "../lib/time-limit.ts";
 /** Exceeds the time that systemd allows for stopping and starting a unit, so that its own error is reported first. */
 export const PROGRAM_TIMEOUT_MS = 240_000;
 /** The status that timeout(1) uses. */
-const TIMEOUT_STATUS = 124;
+export const TIMEOUT_STATUS = 124;
 
 export interface ProgramOptions {
   readonly env?: Record<string, string | undefined>;

@@ -21,6 +21,11 @@ export class DBusError extends Error {
     super(text === "" ? name : text);
     this.errorName = name;
   }
+
+  /** True if the called service is not running. */
+  get isServiceMissing(): boolean {
+    return /\.(?:ServiceUnknown|NameHasNoOwner)$/.test(this.errorName);
+  }
 }
 
 /** A connection to a message bus. */

@@ -10,6 +10,7 @@ import { formatIp, type Ip, tryParseIp } from "../../lib/address.ts";
 import { messageOf, NetError } from "../../lib/error.ts";
 import type { FileLock } from "../../lib/files.ts";
 import type { Log } from "../../lib/log.ts";
+import { findAgent } from "../run-dir.ts";
 import { openResolvConfHistory, restoreResolvConf } from "./resolv-conf.ts";
 import { removeDropIn } from "./resolved-drop-in.ts";
 import { unregisterLink } from "./resolved-link.ts";
@@ -81,6 +82,8 @@ export async function failOver(host: Host, log: Log): Promise<boolean> {
     for (const path of new Set(paths)) {
       if (await failOverFile(host, path)) log.warn("resolv.conf bypasses the stopped DNS server", { path });
     }
+    // A new agent without dns_resolv_conf holds no claim, but has already configured systemd-resolved.
+    if ((findAgent(files, config.run_dir) ?? process.pid) !== process.pid) return true;
     // The registration can include external names, from dns_search and dns_forward_zones.
     const link = hasResolved() ? host.kernel.links().find(({ alias }) => alias === DEVICE_ALIAS) : undefined;
     if (link !== undefined) await unregisterLink(link.index);

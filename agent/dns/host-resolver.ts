@@ -1,3 +1,4 @@
+import { lookUpSourceAddress } from "../../cluster/own-address.ts";
 import type { AgentDns } from "../../dns/agent-dns.ts";
 import { DEVICE_ALIAS } from "../../dns/device.ts";
 import { RESOLVER_PORT, renderResolvConf, selectUpstreams } from "../../dns/resolv-conf.ts";
@@ -5,7 +6,7 @@ import { ResolvConfFile } from "../../dns/resolv-conf-file.ts";
 import { listRoutingDomains } from "../../dns/routing-domains.ts";
 import type { DnsSettings } from "../../dns/settings.ts";
 import type { Host } from "../../host/cleanup/host.ts";
-import { equalIp, type Ip } from "../../lib/address.ts";
+import { equalIp, formatIp, type Ip } from "../../lib/address.ts";
 import { systemClock } from "../../lib/clock.ts";
 import { messageOf, NetError } from "../../lib/error.ts";
 import type { Log } from "../../lib/log.ts";
@@ -13,7 +14,7 @@ import { type Loop, startLoop } from "../../lib/loop.ts";
 import { claimResolver, failOver, type ResolverClaim, saveFallbackServers } from "./failover.ts";
 import { restoreResolvConf } from "./resolv-conf.ts";
 import { applyDropIn, removeDropIn } from "./resolved-drop-in.ts";
-import { ResolvedLink, unregisterLink } from "./resolved-link.ts";
+import { listNeededFallbackServers, ResolvedLink, unregisterLink } from "./resolved-link.ts";
 import { hasResolved, isHostResolvConf } from "./systemd-resolved.ts";
 
 const FILE_INTERVAL_MS = 2000;
@@ -104,6 +105,7 @@ export class HostResolver {
     const { settings, dns, log } = this.#options;
     const servers = this.#listServers();
     if (servers.length === 0) return;
+    await protectFallbackServers(index);
     // External names depend on the agent only if the operator has set dns_resolv_conf.
     const { search = [], forwardZones = [] } = isKeepingHostFile(settings) ? settings : {};
     const domains = [
@@ -161,6 +163,18 @@ export class HostResolver {
     const own = listen.map(({ ip }) => ip);
     if (selectUpstreams(this.#file.before(), own).length > 0) return [];
     return upstreams.filter(({ port }) => port === RESOLVER_PORT).map(({ ip }) => ip);
+  }
+}
+
+/** Unregisters the link and throws if the registration would cost the host its only servers for external names. */
+async function protectFallbackServers(index: number): Promise<void> {
+  for (const server of (await listNeededFallbackServers(index)).map(formatIp)) {
+    // A host without carrier has also lost the servers of its uplink, and needs cluster names regardless.
+    if ((await lookUpSourceAddress(server)) === undefined) continue;
+    await unregisterLink(index);
+    throw new Error(
+      "the host has only FallbackDNS servers, which the registration would disable; list them as DNS= in resolved.conf",
+    );
   }
 }
 

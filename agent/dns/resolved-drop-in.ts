@@ -25,7 +25,11 @@ export async function applyDropIn(files: Files, servers: readonly Ip[]): Promise
     // systemd-resolved does not run as root.
     chmodSync(DIRECTORY, 0o755);
     files.replace(DROP_IN, text, 0o644);
-    await resetResolved(DEFAULT_RESOLV_CONF);
+    await resetResolved(DEFAULT_RESOLV_CONF).catch((error: unknown) => {
+      // The next call would otherwise assume that systemd-resolved has read the file.
+      files.remove(DROP_IN);
+      throw error;
+    });
   }
   const [first] = parseResolvConf(read(RESOLVED_UPSTREAMS)).servers;
   if (first === undefined || addresses.includes(first)) return;

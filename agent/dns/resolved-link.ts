@@ -1,16 +1,16 @@
 import type { Name } from "../../dns/name.ts";
-import { type Ip, ipBytes } from "../../lib/address.ts";
+import { type Ip, ipBytes, ipFromBytes } from "../../lib/address.ts";
 import { type DBus, DBusError, openDBus } from "../../lib/dbus.ts";
 import type { DBusValue } from "../../lib/dbus-message.ts";
 
 // The interface is described in org.freedesktop.resolve1(5).
 const SERVICE = "org.freedesktop.resolve1";
+const MANAGER_PATH = "/org/freedesktop/resolve1";
 const TIMEOUT_MS = 5000;
 const ADDRESS_FAMILIES = { 4: 2, 6: 10 } as const;
 /** The bit of `ScopesMask` that is set while systemd-resolved sends DNS queries to the link. */
 const DNS_SCOPE = 1;
 const WRITTEN_PROPERTIES = ["DNS", "Domains", "DefaultRoute", "DNSSEC", "DNSOverTLS"];
-const NOT_RUNNING = /\.(?:ServiceUnknown|NameHasNoOwner)$/;
 
 /** The desired systemd-resolved configuration of the DNS interface. */
 export interface Registration {
@@ -28,11 +28,11 @@ export class ResolvedLink {
 
   /** Applies the registration unless it is already in effect. Returns true if the configuration was written. */
   register(registration: Registration): Promise<boolean> {
-    const withProperties = (properties: LinkProperties) => [
+    const withProperties = (properties: Properties) => [
       registration,
       WRITTEN_PROPERTIES.map((name) => properties.get(name)),
     ];
-    return withResolved(async (bus) => {
+    return withResolved(false, async (bus) => {
       let properties = await readLink(bus, registration.index);
       const hasChanged = !Bun.deepEquals(withProperties(properties), this.#applied);
       if (hasChanged) {
@@ -47,9 +47,22 @@ export class ResolvedLink {
   }
 }
 
+/**
+ * Returns the `FallbackDNS` servers if the host has no other servers, apart from those of the given link. In that case,
+ * adding servers to the link would stop systemd-resolved from using the fallback servers.
+ */
+export function listNeededFallbackServers(index: number): Promise<Ip[]> {
+  return withResolved([], async (bus) => {
+    const properties = await readProperties(bus, MANAGER_PATH, "Manager");
+    const listServers = (name: string) => (properties.get(name) ?? []) as readonly ServerEntry[];
+    if (listServers("DNS").some(([link]) => link !== index)) return [];
+    return listServers("FallbackDNS").map(([, , bytes]) => ipFromBytes(Uint8Array.from(bytes)));
+  });
+}
+
 /** Removes the configuration of a link. Returns false if the link has no DNS servers. */
 export function unregisterLink(index: number): Promise<boolean> {
-  return withResolved(async (bus) => {
+  return withResolved(false, async (bus) => {
     if (Bun.deepEquals((await readLink(bus, index)).get("DNS"), [])) return false;
     try {
       await callManager(bus, "RevertLink", "i", index);
@@ -62,29 +75,34 @@ export function unregisterLink(index: number): Promise<boolean> {
   });
 }
 
-/** Returns false if systemd-resolved is not running. */
-async function withResolved(action: (bus: DBus) => Promise<boolean>): Promise<boolean> {
+async function withResolved<T>(ifNotRunning: T, action: (bus: DBus) => Promise<T>): Promise<T> {
   const bus = await openDBus(TIMEOUT_MS);
   try {
-    return bus !== undefined && (await action(bus));
+    return bus === undefined ? ifNotRunning : await action(bus);
   } catch (error) {
-    if (error instanceof DBusError && NOT_RUNNING.test(error.errorName)) return false;
+    if (error instanceof DBusError && error.isServiceMissing) return ifNotRunning;
     throw error;
   } finally {
     bus?.close();
   }
 }
 
-type LinkProperties = ReadonlyMap<string, DBusValue>;
+type Properties = ReadonlyMap<string, DBusValue>;
+/** The link index of a global server is 0. */
+type ServerEntry = readonly [link: number, family: number, address: readonly number[]];
 
-async function readLink(bus: DBus, index: number): Promise<LinkProperties> {
+async function readLink(bus: DBus, index: number): Promise<Properties> {
   const [path] = await callManager(bus, "GetLink", "i", index);
+  return readProperties(bus, String(path), "Link");
+}
+
+async function readProperties(bus: DBus, path: string, type: "Link" | "Manager"): Promise<Properties> {
   const [properties] = await bus.call({
     destination: SERVICE,
-    path: String(path),
+    path,
     interface: "org.freedesktop.DBus.Properties",
     member: "GetAll",
-    arguments: [`${SERVICE}.Link`],
+    arguments: [`${SERVICE}.${type}`],
   });
   return new Map(properties as readonly (readonly [string, DBusValue])[]);
 }
@@ -112,10 +130,9 @@ function callManager(
   signature: string,
   ...values: DBusValue[]
 ): Promise<readonly DBusValue[]> {
-  const path = "/org/freedesktop/resolve1";
   return bus.call({
     destination: SERVICE,
-    path,
+    path: MANAGER_PATH,
     interface: `${SERVICE}.Manager`,
     member,
     signature,

@@ -1,10 +1,10 @@
 import { existsSync, lstatSync } from "node:fs";
 import { dirname, resolve } from "node:path";
 import { DEFAULT_RESOLV_CONF } from "../../dns/resolv-conf-file.ts";
+import { runProgram, TIMEOUT_STATUS } from "../../host/run-program.ts";
 import { childEnvironment, isSystemdHost } from "../../host/systemd.ts";
 import { SYSTEM_BUS } from "../../lib/dbus.ts";
 import { NetError } from "../../lib/error.ts";
-import { readStart } from "../../lib/stream.ts";
 
 const UNIT = "systemd-resolved.service";
 const RUNTIME_DIRECTORIES = ["/run/systemd/system", "/run/systemd/resolve"];
@@ -22,15 +22,17 @@ export function hasResolved(): boolean {
  */
 export async function resetResolved(path: string): Promise<void> {
   if (!RUNTIME_DIRECTORIES.every(existsSync) || !isHostResolvConf(path)) return;
-  if (!(await systemctl("is-active")).success) return;
+  const { status: activeStatus } = await systemctl("is-active");
+  // A timeout does not show that the unit is inactive.
+  if (activeStatus !== 0 && activeStatus !== TIMEOUT_STATUS) return;
   // Clear the start rate limit. Repeated agent crashes could otherwise leave systemd-resolved stopped.
   await systemctl("reset-failed");
   // The job mode prevents the restart from replacing a pending stop job.
-  const { success, stderr } = await systemctl("try-restart", "--job-mode=fail");
-  if (success) return;
+  const { status, stderr } = await systemctl("try-restart", "--job-mode=fail");
+  if (status === 0) return;
   throw new NetError("io", {
     tried: `restart ${UNIT}`,
-    said: stderr.trim() || `systemctl did not finish within ${TIMEOUT_MS / 1000} s`,
+    said: stderr.trim(),
     remedy: `run \`systemctl restart ${UNIT}\``,
   });
 }
@@ -49,13 +51,6 @@ function readInode(path: string): string | undefined {
   return `${dev}:${ino}`;
 }
 
-async function systemctl(...args: string[]): Promise<{ success: boolean; stderr: string }> {
-  const child = Bun.spawn(["systemctl", ...args, UNIT], {
-    env: childEnvironment(),
-    stdio: ["ignore", "ignore", "pipe"],
-    timeout: TIMEOUT_MS,
-    killSignal: "SIGKILL",
-  });
-  const [stderr, status] = await Promise.all([readStart(child.stderr), child.exited]);
-  return { success: status === 0, stderr };
+function systemctl(...args: string[]): ReturnType<typeof runProgram> {
+  return runProgram(["systemctl", ...args, UNIT], { env: childEnvironment(), timeoutMs: TIMEOUT_MS });
 }

@@ -188,7 +188,7 @@ class Firewalld {
       );
       return { of: new Map(zoneByLink), fallback: String(fallback) };
     } catch (error) {
-      if (error instanceof DBusError && /\.(?:ServiceUnknown|NameHasNoOwner)$/.test(error.errorName)) return undefined;
+      if (error instanceof DBusError && error.isServiceMissing) return undefined;
       throw error;
     }
   }

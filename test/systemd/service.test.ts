@@ -20,6 +20,7 @@ const NEEDS = {
   unavailable: IS_FULL ? undefined : "runs in make test-full",
 };
 const CONFIG = "/etc/dcos-net/config.json";
+const NETWORK_FILE = "/etc/systemd/network/10-lan.network";
 const RESOLVE_CLUSTER = "getent ahostsv4 news.shop.l4lb.thisdcos.directory";
 const RESOLVE_EXTERNAL = `getent ahostsv4 ${EXTERNAL_RECORD.name}`;
 const WITHOUT_AGENT = "servers=$(resolvectl dns); [[ $servers != *198.51.100.1* ]]";
@@ -62,6 +63,21 @@ describePeer("the agent's unit", NEEDS, function () {
     await worker.must(WITHOUT_AGENT);
   });
 
+  it("keeps external DNS on a host that has only fallback servers", async () => {
+    const { worker } = pair();
+    const file = "/etc/systemd/resolved.conf.d/fallback.conf";
+    await worker.must(`
+      mkdir -p $(dirname ${file}); printf '[Resolve]\\nFallbackDNS=${EXTERNAL_RECORD.address}' >${file}
+      sed -i s/^DNS=/#DNS=/ ${NETWORK_FILE}; systemctl restart systemd-networkd systemd-resolved`);
+    await worker.retry(`resolvectl dns host0 | grep -v ${EXTERNAL_RECORD.address}; ${RESOLVE_EXTERNAL}`);
+    await restartWith(worker, {});
+    await worker.must(`resolvectl flush-caches; ${RESOLVE_EXTERNAL}`);
+    await waitForStatus(worker, ({ findings }) => findings.some(({ kind }) => kind === "dns-problem"));
+    await worker.must(`sed -i s/^#DNS=/DNS=/ ${NETWORK_FILE}; systemctl restart systemd-networkd; rm ${file}`);
+    await worker.retry(`${RESOLVE_CLUSTER}; ${RESOLVE_EXTERNAL}`);
+    await waitForStatus(worker, ({ findings }) => findings.every(({ kind }) => kind !== "dns-problem"));
+  });
+
   it("keeps a VPN's routing domain with dns_resolv_conf, and serves containers by default", async () => {
     const { worker } = pair();
     await worker.must(`
@@ -75,6 +91,14 @@ describePeer("the agent's unit", NEEDS, function () {
     const invocation = "systemctl show --property=InvocationID systemd-resolved";
     const before = await worker.must(invocation);
     expect(await worker.must(`systemctl restart ${AGENT_UNIT}; ${invocation}`)).to.equal(before);
+  });
+
+  it("stays registered when dns_resolv_conf is removed", async () => {
+    const { worker } = pair();
+    await restartWith(worker, {});
+    await worker.retry("! pgrep --full '^[^ ]*dcos-net dns linger'");
+    expect(await worker.retry("resolvectl domain spartan")).to.include("thisdcos");
+    await restartWith(worker, { dns_resolv_conf: "/etc/resolv.conf" });
   });
 
   it("withdraws from systemd-resolved if a killed agent cannot start again", async () => {
