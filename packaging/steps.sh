@@ -84,7 +84,7 @@ before_removal() {
     dcos-net lab down --lab "$lab" || true
   done
   dcos-net cleanup && return 0
-  # Invalid settings also fail the cleanup, and the host must still resolve names without the agent.
+  # The cleanup may have failed early, and the host must still resolve names without the agent.
   dcos-net dns resolvconf --restore >/dev/null || true
   mkdir -p "${cleanup_program%/*}"
   ln -f /usr/bin/dcos-net "$cleanup_program" 2>/dev/null || cp /usr/bin/dcos-net "$cleanup_program"
@@ -119,6 +119,15 @@ remove_settings() {
   [ ! -d "$settings" ] || echo "kept $settings, because it contains files that dcos-net did not create"
 }
 
+# A local unit file would fail without the executable. Drop-ins are harmless, and only an administrator creates them.
+remove_local_unit() {
+  if [ -e "$local_units/$unit" ]; then
+    rm -f "$local_units/$unit"
+    echo "removed $local_units/$unit"
+  fi
+  [ ! -d "$local_units/$unit.d" ] || echo "kept the drop-ins in $local_units/$unit.d"
+}
+
 # Removes all state, settings and logs. If resources are still in use, keeps the cleanup program and the Docker records,
 # because Docker cannot remove a network without its driver.
 after_purge() {
@@ -130,7 +139,7 @@ after_purge() {
   fi
   remove_settings
   rm -rf /var/log/dcos-net /run/dcos-net
-  rm -rf "$local_units/$unit" "$local_units/$unit.d"
+  remove_local_unit
   # The cleanup has restored any links that `cni install` had replaced.
   unlink_plugins
   remove_empty_networks

@@ -140,7 +140,7 @@ describe("packages on a bare host that was set up with the archive of the first 
   }).timeout(LIMIT_MS);
 
   it("leave nothing behind after a purge", async () => {
-    await root.must("dpkg --purge dcos-net");
+    expect(await root.must("dpkg --purge dcos-net")).to.include("removed /etc/systemd/system/dcos-net-agent.service");
     await isUntouched();
   }).timeout(LIMIT_MS);
 

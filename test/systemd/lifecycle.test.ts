@@ -227,15 +227,19 @@ describePeer("two systemd hosts", { programs: ["dpkg-deb", "debootstrap", "zstd"
     expect(await readStatus(worker)).to.include({ code: 1, healthy: false });
   });
 
-  it("keep only the administrator's keys after a purge", async () => {
+  it("keep only the administrator's keys and drop-ins after a purge", async () => {
     const { lan, master, worker } = pair();
     await master.must("docker rm --force web");
     await worker.must("podman rm --force news");
     await worker.must("cd /etc/dcos-net; mkdir -p certificates; touch certificates/site.pem mesos.key");
+    const dropIns = `/etc/systemd/system/${AGENT_UNIT}.service.d`;
+    await worker.must(`mkdir ${dropIns}; touch ${dropIns}/site.conf`);
     for (const host of lan.hosts) {
       const output = await host.must("dpkg --purge dcos-net 2>&1");
-      if (host === worker)
+      if (host === worker) {
         await host.must("cd /etc/dcos-net; rm certificates/site.pem mesos.key; rmdir certificates /etc/dcos-net");
+        await host.must(`rm ${dropIns}/site.conf; rmdir ${dropIns}`);
+      }
       expect(await listFootprint(host), `${host.name}: ${output}`).to.deep.equal(footprints.get(host));
     }
   });
