@@ -34,6 +34,7 @@ const NO_PASS_YET: LoopStatus = {
 const NO_PATH_MTUS: ReadonlyMap<string, number> = new Map();
 const MAX_REPAIR_HISTORY = 20;
 const MAX_LISTED_OBJECTS = 20;
+const BLOCKED_ROUTE_IMPACT = "traffic to some containers follows another route and does not arrive";
 
 export interface OverlayOptions
   extends Pick<
@@ -191,7 +192,7 @@ export class RunningOverlay implements RunningFeature {
       log.warn("foreign change repaired", { count: objects.length, objects: repair.objects });
     }
     const blocking = truncateList(listRouteConflicts(report, true), MAX_LISTED_OBJECTS);
-    this.#dependencies.retries.note("route overlay traffic", blocking.length === 0 ? undefined : blocking.join("; "));
+    this.#dependencies.retries.note("route overlay traffic", blocking.join("; ") || undefined, BLOCKED_ROUTE_IMPACT);
     this.#appliedCluster = known;
     this.#report = report;
     this.#failure = undefined;

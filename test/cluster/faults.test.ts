@@ -67,6 +67,7 @@ describeLab("fault diagnosis in a cluster", () => {
         (each) => each.some(({ text }) => cause.test(text)),
       );
       console.log(`      named after ${((performance.now() - brokenAt) / 1000).toFixed(1)} s`);
+      if (fault.isFailing) expect(JSON.parse(await request(seenOn, "status", "--json"))).to.include({ healthy: false });
       const { remedy = "" } = all.find(({ text }) => cause.test(text)) ?? {};
       expect(remedy).to.match(/\w/);
       if (fix === undefined) await carryOut(remedy, seenOn);

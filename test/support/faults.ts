@@ -11,6 +11,8 @@ export interface Fault {
   /** Returns the trace target. If omitted, `status` must report the fault. */
   readonly traced?: (lab: ClusterLab) => Promise<string>;
   readonly cause: RegExp;
+  /** If set, `status` must report the node as not healthy. */
+  readonly isFailing?: true;
   /** Applies a suggested fix that is not a command, such as changing a listen address. */
   readonly fix?: (lab: ClusterLab, remedy: string) => Promise<unknown>;
   /** Shell commands that clean up after the fix. */
@@ -138,6 +140,15 @@ export const FAULTS: readonly Fault[] = [
     breaks: `${VPN} && ip route add $(ip route | sed -n 's|^\\(9[0-9.]*\\)/24 via.*|\\1/25|p' | head -n 1) dev tun0`,
     cause: /are routed through tun0 instead of the tunnel, because of route/,
     after: "ip link del tun0",
+  },
+  {
+    name: "a route captures the node's own subnet",
+    on: 1,
+    breaks: `${VPN} && ip -4 route prepend $(ip -4 route show dev m-dcos proto kernel | cut -d ' ' -f 1) dev tun0`,
+    cause: /the unmanaged route 9\.0\.\d\.0\/25 dev tun0 conflicts with an overlay route/,
+    isFailing: true,
+    fix: (lab) => lab.onHost(1, "ip", "link", "del", "tun0"),
+    isQuick: true,
   },
   {
     name: "the link is down",
