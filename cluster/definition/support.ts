@@ -1,6 +1,7 @@
 import type { NodeBody } from "../../facts/fact.ts";
 import type { NodeView } from "../../facts/view.ts";
 import { NetError } from "../../lib/error.ts";
+import { truncateList } from "../../lib/log.ts";
 
 /** A node lists this feature in its node fact if it stores and replicates the cluster definition. */
 export const DEFINITION_FEATURE = "definition";
@@ -14,18 +15,13 @@ export function supportsDefinition({ features }: NodeBody): boolean {
   return features?.includes(DEFINITION_FEATURE) === true;
 }
 
-/** Returns the known nodes, reachable or not, whose release does not support the cluster definition. */
-export function olderNodes(view: NodeList): { readonly id: string; readonly name: string }[] {
-  return [...view.nodes.values()].flatMap(({ fact: { key, body } }) =>
-    supportsDefinition(body) ? [] : { id: key, name: body.name },
-  );
+/** Throws a NetError `unsupported` if any of the nodes, reachable or not, runs an older release. */
+export function requireSupport(view: NodeList, tried: string): void {
+  const names = [...view.nodes.values()].flatMap(({ fact: { body } }) => (supportsDefinition(body) ? [] : body.name));
+  if (names.length > 0) throw olderReleaseError(names, tried, "upgrade or remove the nodes first");
 }
 
-/** Throws a NetError `unsupported` that names the nodes with an older release, if there are any. */
-export function requireSupport(view: NodeList, tried: string): void {
-  const names = olderNodes(view).map(({ name }) => name);
-  if (names.length === 0) return;
-  const rest = names.length > MAX_NAMES_SHOWN ? ` and ${names.length - MAX_NAMES_SHOWN} more` : "";
-  const reason = `these nodes run an older release: ${names.sort().slice(0, MAX_NAMES_SHOWN).join(", ")}${rest}`;
-  throw new NetError("unsupported", { tried, said: reason, remedy: "upgrade or remove the nodes first" });
+export function olderReleaseError(names: readonly string[], tried: string, remedy: string): NetError {
+  const said = `these nodes run an older release: ${truncateList(names.toSorted(), MAX_NAMES_SHOWN).join(", ")}`;
+  return new NetError("unsupported", { tried, said, remedy });
 }

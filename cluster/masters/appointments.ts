@@ -6,6 +6,7 @@ import { validateJson } from "../../lib/schema.ts";
 import { redactPasswords } from "../../lib/zookeeper-url.ts";
 import { readStoredEpoch } from "../../overlay/leader/file-store.ts";
 import { unreadableDataError } from "../../overlay/leader/stored.ts";
+import { identityKind } from "../definition/kinds/identity.ts";
 import {
   APPOINTMENT_KEY,
   type Appointment,
@@ -17,7 +18,7 @@ import {
 import { claimedEpoch } from "../facts-cluster.ts";
 import { defineMethod } from "../rpc/rpc.ts";
 import { storePath } from "../store.ts";
-import { liveMasters, type MastersContext, nodeFact } from "./context.ts";
+import { liveMasters, type MastersContext, nodeEpoch, nodeFact } from "./context.ts";
 import { activeNetwork, heldAllocation } from "./records.ts";
 
 /** Each restart raises a master's epoch by one. The gap keeps a replaced master behind if it restarts in isolation. */
@@ -59,8 +60,15 @@ export class Appointments {
     return this.current()?.store ?? this.#configuredStore();
   }
 
+  isRemoved(): boolean {
+    const { definition, member } = this.#context;
+    return definition.get(identityKind, member.id)?.state === "revoked";
+  }
+
   role(): Role {
     const { definition, member, config } = this.#context;
+    // A removed leader would otherwise keep its ZooKeeper session, and no remaining master could lead.
+    if (this.isRemoved()) return "agent";
     const appointment = this.current();
     if (appointment?.store === "file") return appointment.master === member.id ? "master" : "agent";
     return definition.get(roleKind, member.id)?.role ?? config.role;
@@ -81,6 +89,13 @@ export class Appointments {
       activeNetwork(definition)?.epoch ?? 0,
       this.current()?.epoch ?? 0,
     );
+  }
+
+  /** Returns the ID of another live master that has published the highest epoch, if there is one. */
+  otherLeader(): string | undefined {
+    const { member } = this.#context;
+    const [latest] = liveMasters(member);
+    return nodeEpoch(latest) >= Math.max(1, this.highestEpoch()) && latest?.key !== member.id ? latest?.key : undefined;
   }
 
   /** Makes this node a master of `store`. All other masters switch to that store, or step down if it is a file. */

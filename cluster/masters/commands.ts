@@ -5,10 +5,11 @@ import { redactPasswords } from "../../lib/zookeeper-url.ts";
 import { aliveError, type OverlayLeader } from "../../overlay/leader/leader.ts";
 import type { MasterOperations, StoreStatus } from "../../overlay/leader/operations.ts";
 import { roleKind } from "../definition/kinds/leadership.ts";
-import { supportsDefinition } from "../definition/support.ts";
+import { olderReleaseError, supportsDefinition } from "../definition/support.ts";
 import { validateStore } from "../store.ts";
+import { REMOVAL_NOTICE } from "../trust/commands.ts";
 import { type Appointments, GET_STORE } from "./appointments.ts";
-import { findNodes, liveMasters, type MastersContext, nodeEpoch, nodeFact, nodeName, publishers } from "./context.ts";
+import { findNodes, liveMasters, type MastersContext, nodeFact, nodeName, publishers } from "./context.ts";
 import { FORGET, MOVE_STORE, PAUSE, PROMOTE, RENUMBER, STATUS } from "./methods.ts";
 import { recordAssignments } from "./recorder.ts";
 import { activeNetwork, findConflicts, heldAllocations, isReleased, storeRelease } from "./records.ts";
@@ -260,11 +261,7 @@ export class MasterCommands implements MasterOperations {
   }
 
   #leaderId(): string | undefined {
-    const { member } = this.#context;
-    if (this.#candidacy.leader() !== undefined) return member.id;
-    const [latest] = liveMasters(member);
-    const isCurrent = nodeEpoch(latest) >= Math.max(1, this.#appointments.highestEpoch());
-    return isCurrent && latest?.key !== member.id ? latest?.key : undefined;
+    return this.#candidacy.leader() === undefined ? this.#appointments.otherLeader() : this.#context.member.id;
   }
 
   /** Returns the leader, or else another live master, or else this node. */
@@ -277,9 +274,8 @@ export class MasterCommands implements MasterOperations {
   #requireUpgraded(ids: readonly string[], tried: string, remedy = "upgrade these nodes first"): void {
     const selected = new Set(ids);
     const older = findNodes(this.#context.member, ({ key, body }) => selected.has(key) && !supportsDefinition(body));
-    if (older.length === 0) return;
-    const names = older.slice(0, 10).map(({ body }) => body.name);
-    throw new NetError("unsupported", { tried, said: `these nodes run an older release: ${names.join(", ")}`, remedy });
+    const names = older.map(({ body }) => body.name);
+    if (names.length > 0) throw olderReleaseError(names, tried, remedy);
   }
 
   #requireDeparted(nodes: readonly string[]): void {
@@ -302,8 +298,9 @@ export class MasterCommands implements MasterOperations {
     return undefined;
   }
 
-  #awaitReady(tried: string): Promise<void> {
-    return this.#waitFor(tried, "the agent is still discovering other nodes", () => this.#candidacy.isReady);
+  async #awaitReady(tried: string): Promise<void> {
+    if (this.#appointments.isRemoved()) throw new NetError("permission", { tried, ...REMOVAL_NOTICE });
+    await this.#waitFor(tried, "the agent is still discovering other nodes", () => this.#candidacy.isReady);
   }
 
   #awaitLeader(tried: string): Promise<void> {

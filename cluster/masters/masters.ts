@@ -10,6 +10,7 @@ import type { NodeRecord } from "../../overlay/leader/registry.ts";
 import { readNetwork } from "../../overlay/leader/stored.ts";
 import { defaultAllocationRequest } from "../../overlay/leader/types.ts";
 import { activeNetworkKind, allocationKind } from "../definition/kinds/allocation.ts";
+import { identityKind } from "../definition/kinds/identity.ts";
 import { type Appointment, appointmentKind, type Role, roleKind } from "../definition/kinds/leadership.ts";
 import { supportsDefinition } from "../definition/support.ts";
 import { subscribeToDesiredNetwork } from "../desired-network.ts";
@@ -31,6 +32,8 @@ import { showStoredAssignments } from "./stored-assignments.ts";
 const MIN_BATCH_MS = 10;
 const BATCH_MS_PER_NODE = 0.25;
 const RETRY_MS = 2000;
+/** Several times as long as a ZooKeeper failover. */
+const MAX_ELECTION_MS = 20_000;
 
 /**
  * Runs on every node. Keeps the stored allocations available, and starts or stops this node's candidacy whenever its
@@ -55,6 +58,8 @@ export class Masters implements MasterControl {
   #cancelPass: Cancel | undefined;
   #passProblem: string | undefined;
   #cancelPause: Cancel | undefined;
+  /** Monotonic time since which this master has waited for its turn although no live node is the leader. */
+  #leaderlessSince: number | undefined;
 
   /** `onChange` is called whenever the view, this node's role or its leadership may have changed. */
   constructor(context: MastersContext, onChange: () => void = () => {}) {
@@ -69,6 +74,9 @@ export class Masters implements MasterControl {
       ...[allocationKind, activeNetworkKind, appointmentKind, roleKind].map((kind) =>
         definition.subscribe(kind, schedule),
       ),
+      definition.subscribe(identityKind, (nodes) => {
+        if (nodes.includes(member.id)) schedule();
+      }),
       subscribeToDesiredNetwork(definition, schedule),
       definition.onSyncState(schedule),
       member.view.subscribe(({ nodes, assignments }) => {
@@ -100,7 +108,8 @@ export class Masters implements MasterControl {
 
   problem(): string | undefined {
     const competingLeader = this.#leadership?.competingLeader();
-    if (competingLeader === undefined) return this.#leadership?.problem() ?? this.#passProblem;
+    if (competingLeader === undefined)
+      return this.#leadership?.problem() ?? this.#passProblem ?? this.#electionProblem();
     return `${nodeName(this.#context.member, competingLeader)} has also acted as the leader; if this persists, select one master with \`dcos-net node promote NODE\``;
   }
 
@@ -181,12 +190,26 @@ export class Masters implements MasterControl {
     await this.#leadership?.reconcile();
     if (this.#cancelPause !== undefined) await this.#stopLeadership();
     if (!this.isReady) return;
+    this.#trackElection();
     const view = member.view.snapshot();
     if (this.#leadership?.leader() === undefined && hasCompleteAssignments(view)) {
       if (isRecorder(this.#context)) recordAssignments(this.#context);
       this.#publisher.yieldTo(claimedEpoch(view));
     }
     this.#publishState();
+  }
+
+  #trackElection(): void {
+    const leadership = this.#leadership;
+    const isWaiting = leadership !== undefined && (leadership.leader() ?? leadership.problem()) === undefined;
+    const isLeaderless = isWaiting && this.#appointments.otherLeader() === undefined;
+    this.#leaderlessSince = isLeaderless ? (this.#leaderlessSince ?? this.#context.clock.monotonic()) : undefined;
+  }
+
+  #electionProblem(): string | undefined {
+    const since = this.#leaderlessSince;
+    if (since === undefined || this.#context.clock.monotonic() - since < MAX_ELECTION_MS) return undefined;
+    return "an unreachable or removed host holds the leadership in ZooKeeper, so new nodes and overlays get no subnets; reconnect that host or stop its agent";
   }
 
   async #updateCandidacy(): Promise<void> {

@@ -1,4 +1,5 @@
 import { expect } from "chai";
+import { messageOf } from "../../lib/error.ts";
 import { byLevel } from "../support/level.ts";
 import { SEED } from "../support/seed.ts";
 import { FIRST_SECRET } from "./operations/replica.ts";
@@ -15,13 +16,15 @@ async function startCluster(seed: number): Promise<Scenario> {
 async function runRandomStep(scenario: Scenario): Promise<void> {
   const { random } = scenario.network;
   const running = scenario.running();
-  const id = running[Math.floor(random() * running.length)] ?? "";
+  const pickNode = (): string => running[Math.floor(random() * running.length)] ?? "";
+  const id = pickNode();
   const steps = [
     () => scenario.join(id),
     () => scenario.promote(id),
     () => scenario.rotate(id),
     () => scenario.changePools(id),
     () => scenario.reboot(id),
+    () => scenario.interrupt(id, pickNode(), pickNode()),
     () => (running.length > 2 ? scenario.powerOff(id) : scenario.changePools(id)),
     () => scenario.partition(running.filter(() => random() < 0.4)),
     () => scenario.wait30Days(),
@@ -42,6 +45,22 @@ describe("promotions, partitions, secret rotations and long absences", () => {
     expect(await scenario.recoverAndVerify()).to.equal(1);
     expect(scenario.agent("n1").masters.role).to.equal("agent");
     expect(scenario.agent("n1").keyring.primary).not.to.equal(FIRST_SECRET);
+  });
+
+  it("make a removed master step down, and keep it out after a reboot and 30 days", async () => {
+    const scenario = await startCluster(SEED);
+    const { time } = scenario.network;
+    await time.complete(scenario.agent("n2").trust.commands.remove("n1", true));
+    await time.run(60_000);
+    expect(scenario.agent("n1").masters.leader()).to.equal(undefined);
+    await scenario.promote("n3");
+    await scenario.reboot("n1");
+    await scenario.wait30Days();
+    const { masters, keyring } = scenario.agent("n1");
+    expect([masters.role, keyring.newest]).to.deep.equal(["agent", FIRST_SECRET]);
+    expect(await time.complete(masters.commands.promote("n1").catch(messageOf))).to.include("was removed");
+    expect(scenario.agent("n2").member.isAlive("n1")).to.equal(false);
+    expect([...scenario.agent("n2").masters.allocatedNodes().keys()]).to.have.members(["n2", "n3"]);
   });
 
   for (let seed = SEED; seed < SEED + byLevel(4, 60); seed += 1) {

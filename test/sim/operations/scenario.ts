@@ -51,6 +51,18 @@ export class Scenario {
     return this.#step(`rotate on ${id}`, () => this.agent(id).trust.commands.rotate());
   }
 
+  /** Starts a promotion and a rotation at once, and reboots `victim` while they are in progress. */
+  async interrupt(id: string, other: string, victim: string): Promise<void> {
+    const { time, random } = this.network;
+    const delayMs = Math.floor(1000 ** random());
+    this.history.push(`promote ${id} and rotate on ${other}, for ${delayMs} ms`);
+    // A command never returns if its node loses power.
+    void this.agent(id).masters.commands.promote(id).catch(asNetError);
+    void this.agent(other).trust.commands.rotate().catch(asNetError);
+    await time.run(delayMs);
+    await this.reboot(victim);
+  }
+
   /** Creates a pool, and sometimes deletes another. Names are not reused, so the final state is unambiguous. */
   changePools(id: string): Promise<void> {
     return this.#step(`change pools on ${id}`, async () => {
