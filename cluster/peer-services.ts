@@ -73,7 +73,7 @@ export class PeerServices {
       randomBytes: (count) => crypto.getRandomValues(new Uint8Array(count)),
       useKeys: (keys) => member.transport.useKeys(keys),
       foreignPackets: () => member.transport.counts().foreign,
-      revokeTokens: () => void tokens.revoke(undefined),
+      revokeTokens: () => tokens.revokeAllDurably(),
       isSettled: () => host()?.isSettled === true,
       advertise: (keys) => host()?.publishKeys(keys),
       forget: async (nodes) => host()?.forget(nodes),

@@ -1,6 +1,6 @@
 import * as v from "valibot";
 import type { ClusterKey } from "../../gossip/key.ts";
-import { NetError } from "../../lib/error.ts";
+import { asNetError, NetError } from "../../lib/error.ts";
 import type { Files } from "../../lib/files.ts";
 import { validateJson } from "../../lib/schema.ts";
 import { deriveTokenKey, newToken } from "./token.ts";
@@ -58,12 +58,14 @@ const tokenFile = v.object({ version: v.literal(VERSION), tokens: v.array(tokenR
 /** This node's join tokens. CLI commands write the token file, and the agent rereads it for each request. */
 export class JoinTokens {
   readonly #files: Files;
+  readonly #directory: string;
   readonly #path: string;
   readonly #now: () => number;
 
   /** `now` returns Unix time in milliseconds. */
   constructor(files: Files, stateDir: string, now: () => number) {
     this.#files = files;
+    this.#directory = stateDir;
     this.#path = `${stateDir}/join-tokens.json`;
     this.#now = now;
   }
@@ -138,6 +140,20 @@ export class JoinTokens {
     });
   }
 
+  /** Revokes all tokens, and resolves once a power failure can no longer bring them back. */
+  async revokeAllDurably(): Promise<void> {
+    if (this.#files.stat(this.#path) === undefined) return;
+    try {
+      this.revoke(undefined);
+      await this.#files.flush(this.#path);
+    } catch (error) {
+      if (asNetError(error).code !== "invalid") throw error;
+      // A damaged file must not delay the removal of a node.
+      this.#files.remove(this.#path);
+    }
+    await this.#files.flush(this.#directory);
+  }
+
   /** Returns the key for a token fingerprint, or the reason why the token is invalid. */
   find(fingerprint: Uint8Array): ClusterKey | TokenProblem {
     const record = this.list().find(({ id }) => id === fingerprint.toHex());
@@ -185,7 +201,7 @@ export class JoinTokens {
   }
 
   #updateRecords<T>(change: (records: readonly TokenRecord[]) => { records: readonly TokenRecord[]; result: T }): T {
-    this.#files.makeDirectory(this.#path.slice(0, this.#path.lastIndexOf("/")), 0o700);
+    this.#files.makeDirectory(this.#directory, 0o700);
     const lock = this.#files.lock(`${this.#path}.lock`, LOCK_WAIT_MS);
     try {
       const { records, result } = change(this.list());

@@ -66,6 +66,10 @@ export class Identities {
     return record?.state === "pinned" ? record : undefined;
   }
 
+  ownPin(): Pin | undefined {
+    return this.pin(this.#options.definition.self);
+  }
+
   /** Returns the IDs of the recorded nodes that have this verdict. */
   list(verdict: Verdict): string[] {
     return [...this.#options.definition.list(identityKind).keys()].filter((node) => this.check(node) === verdict);

@@ -44,7 +44,7 @@ export interface RotatorOptions {
   /** True once the list of live peers is complete. */
   readonly isSettled: () => boolean;
   /** Revokes this node's join tokens, which a removed host may still have. */
-  readonly revokeTokens: () => void;
+  readonly revokeTokens: () => Promise<void>;
   /** Called after the keyring changes. */
   readonly onChange: () => void;
 }
@@ -198,8 +198,11 @@ export class SecretRotator {
   }
 
   async #install(rotation: Rotation, secret: string): Promise<void> {
-    const { keyring, revokeTokens, log, onChange } = this.#options;
-    if (secret !== keyring.newest && !excludesAll(keyring.rotation, rotation.removed)) revokeTokens();
+    const { keyring, identities, revokeTokens, log, onChange } = this.#options;
+    // A node that joined after the removal keeps its tokens. An older node may have received the secret as a file.
+    const predatesRemoval =
+      secret !== keyring.newest || rotation.exposed.includes(identities.ownPin()?.admittedWith ?? "");
+    if (predatesRemoval && !excludesAll(keyring.rotation, rotation.removed)) await revokeTokens();
     await keyring.install(rotation, secret);
     this.#activateAt = Number.POSITIVE_INFINITY;
     log.info("cluster secret installed", { generation: rotation.generation, fingerprint: keyring.fingerprint(secret) });

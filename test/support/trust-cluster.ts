@@ -74,7 +74,7 @@ export class TrustHost {
       member: this,
       isSettled: () => clock.monotonic() >= settlesAt,
       foreignPackets: () => this.foreignPackets,
-      revokeTokens: () => void this.tokenRevocations++,
+      revokeTokens: async () => void this.tokenRevocations++,
       advertise: (keys) => this.learn(this.id, keys),
       forget: async (nodes) => {
         for (const host of this.#cluster.hosts)

@@ -63,7 +63,7 @@ export async function startAgent(
     advertise: (keys) => ownFacts.publishKeys(keys),
     useKeys: (keys) => member.transport.useKeys(keys),
     forget: (nodes) => masters.commands.forget(nodes),
-    revokeTokens() {},
+    async revokeTokens() {},
     onProblem() {},
   });
   ownFacts.publishKeys(trust.advertisement());

@@ -5,7 +5,10 @@ import { expect } from "chai";
 import { deriveTokenKey, isWeakToken } from "../../../../cluster/join/token.ts";
 import { JoinTokens } from "../../../../cluster/join/tokens.ts";
 import { linuxFiles } from "../../../../kernel/file.ts";
+import { FakeDisk } from "../../../fake-kernel/files.ts";
 import { readPage } from "../../../support/manual.ts";
+import { seededRandom } from "../../../support/random.ts";
+import { SEED } from "../../../support/seed.ts";
 
 const CHOSEN = "dcosnet-7e41c09ab35df2861b9c04e7d3a85f60";
 const HOUR_MS = 3_600_000;
@@ -31,6 +34,23 @@ describe("JoinTokens", () => {
     expect(found(token)).to.deep.equal(deriveTokenKey(token));
     now += 1;
     expect(found(token)).to.equal("expired");
+  });
+
+  it("keeps all tokens revoked after a power failure", async () => {
+    const disk = new FakeDisk();
+    const open = (from: FakeDisk) => new JoinTokens(from.files(), "/state", () => now);
+    const { token } = open(disk).create(HOUR_MS, undefined, random);
+    for (const path of ["/state/join-tokens.json", "/state", "/"]) await disk.files().flush(path);
+    await open(disk).revokeAllDurably();
+    const next = seededRandom(SEED);
+    for (let cut = 0; cut < 20; cut += 1)
+      expect(open(disk.powerCut(next)).find(deriveTokenKey(token).fingerprint)).to.equal("revoked");
+  });
+
+  it("revokes all tokens even if the file is damaged", async () => {
+    writeFileSync(join(dir, "join-tokens.json"), "");
+    await tokens.revokeAllDurably();
+    expect(tokens.list()).to.deep.equal([]);
   });
 
   it("never stores a token, and erases its key once the token is invalid", () => {

@@ -123,6 +123,17 @@ describe("secret rotation and node removal", () => {
     expect(d.trust.problem()).to.include("was removed");
   });
 
+  it("revokes the tokens of a node that missed the removal and got the secret as a file, but not of a new node", async () => {
+    await c.stop();
+    await complete(a.trust.commands.remove("d", true));
+    c.secretFiles.primary = a.keyring.primary;
+    c.start();
+    const joined = cluster.add("e", a.keyring.primary);
+    await cluster.run(SETTLE_MS);
+    expectAgreement(a, b, c, joined);
+    expect([c.tokenRevocations, joined.tokenRevocations]).to.deep.equal([1, 0]);
+  });
+
   it("keeps out a removed host that got a new ID pinned by a node that missed the removal", async () => {
     c.partition = 1;
     await d.stop();
