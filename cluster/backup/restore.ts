@@ -45,8 +45,10 @@ export function planRestore(backup: ClusterBackup, definition: DefinitionReader,
   const merged = RecordSet.from(definition.records());
   const records: DefinitionRecord[] = [];
   const skipped: RestoreSummary["skipped"][number][] = [];
+  // Later changes must also exceed the backup's versions, or a second restore would undo them.
+  const version = backup.definition.reduce((max, saved) => Math.max(max, saved.version), merged.maxVersion) + 1;
   for (const saved of savedRecords(backup)) {
-    const record = isRebuilt ? { ...saved, version: merged.maxVersion + 1 } : saved;
+    const record = isRebuilt ? { ...saved, version } : saved;
     const stored = merged.find(record.kind, record.key)?.record;
     if (stored !== undefined && Bun.deepEquals(stored.value, record.value)) continue;
     if (merged.add(encodeRecord(record))) records.push(record);

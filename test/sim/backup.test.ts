@@ -4,6 +4,7 @@ import { formatClusterBackup, parseClusterBackup } from "../../cluster/backup/fo
 import { planRestore } from "../../cluster/backup/restore.ts";
 import { contactKind } from "../../cluster/definition/kinds/contact.ts";
 import { overlayKind } from "../../cluster/definition/kinds/overlay.ts";
+import { settingKind } from "../../cluster/definition/kinds/setting.ts";
 import { heldAllocations } from "../../cluster/masters/records.ts";
 import { replaceDurably } from "../../lib/durable.ts";
 import { serializeBackup } from "../../overlay/leader/backup.ts";
@@ -61,6 +62,22 @@ describe("restoring a backup into a running cluster", () => {
       );
     });
   }
+
+  it("keeps a rebuilt cluster's later changes if the restore is repeated", async () => {
+    for (let value = 1300; value <= 1400; value += 1) original.definition.put(settingKind, "overlay_mtu", { value });
+    const backup = createBackup(original.definition, original.member.view.snapshot()) ?? expect.fail("no backup");
+    const network = new Network(SEED);
+    const host = Object.assign(network.addHost(), { id: "new" });
+    await replaceDurably(host.disk.files(), SECRET_FILE, FIRST_SECRET);
+    const rebuilt = await startAgent(network, host, []);
+    await network.time.run(10_000);
+    restore(rebuilt, formatClusterBackup(backup));
+    expect(rebuilt.definition.get(settingKind, "overlay_mtu")).to.deep.equal({ value: 1400 });
+    rebuilt.definition.put(settingKind, "overlay_mtu", { value: 1280 });
+    const { skipped } = restore(rebuilt, formatClusterBackup(backup));
+    expect(skipped.map(({ object }) => object)).to.deep.equal(["setting overlay_mtu"]);
+    expect(rebuilt.definition.get(settingKind, "overlay_mtu")).to.deep.equal({ value: 1280 });
+  });
 
   it("keeps and lists the changes made after the backup", async () => {
     await original.pools.write("web", "new");
