@@ -5,7 +5,10 @@ import type { RpcMethod } from "./rpc/rpc.ts";
 import type { ClusterSource } from "./source.ts";
 
 /** The parts of a cluster source that the commands for settings and networks use. */
-export type ChangeSource = Pick<ClusterSource, "self" | "definition" | "rpc" | "isSettled" | "master"> & {
+export type ChangeSource = Pick<
+  ClusterSource,
+  "self" | "definition" | "rpc" | "isSettled" | "master" | "members" | "trust"
+> & {
   readonly facts: { readonly view: { snapshot(): Snapshot } };
 };
 
@@ -14,7 +17,10 @@ export function isSynced({ isSettled, definition }: ChangeSource): boolean {
   return isSettled && definition.syncState !== "pending";
 }
 
+/** Throws a NetError unless this node has the current cluster definition and can share a change to it. */
 export function requireSynced(source: ChangeSource, tried: string): void {
+  const rejection = source.trust?.commands.rejection();
+  if (rejection !== undefined) throw new NetError("permission", { tried, ...rejection });
   if (isSynced(source)) return;
   const reason = "this node has not completed its initial sync with the cluster";
   throw new NetError("unavailable", { tried, said: reason, remedy: "try again in a few seconds" });

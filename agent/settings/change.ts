@@ -7,7 +7,7 @@ import {
   requireSynced,
 } from "../../cluster/change-support.ts";
 import { settingKind } from "../../cluster/definition/kinds/setting.ts";
-import { requireSupport } from "../../cluster/definition/support.ts";
+import { requireSupport, supportsDefinition } from "../../cluster/definition/support.ts";
 import { parseDnsSettings } from "../../dns/settings.ts";
 import { describeType, type Key, readConfigFromEnv, SCHEMA } from "../../host/config.ts";
 import { requireClusterKey, type SettingValue, settingScope } from "../../host/settings/scope.ts";
@@ -44,6 +44,7 @@ export async function changeSetting(context: ChangeContext, request: SettingRequ
     const reason = truncateList(problems, MAX_PROBLEMS_SHOWN).join("; ");
     throw new NetError("conflict", { tried, said: reason, remedy: "choose another value, or pass --force" });
   }
+  if (!force) requireAllChecked(source, new Set(checks.map(([id]) => id)), tried);
   const before = definition.get(settingKind, key)?.value ?? SCHEMA[key].fallback;
   let reached = new Set(checks.map(([id]) => id));
   if (!dryRun) {
@@ -115,6 +116,19 @@ function findSideEffects(source: ChangeSource, key: Key, value: SettingValue): s
   return key === "l4lb_pool" && value === ""
     ? ["an empty pool removes the IPv4 addresses of all named virtual IPs"]
     : [];
+}
+
+/** A live node that failed to check the value would still receive it. */
+function requireAllChecked(source: ChangeSource, checked: ReadonlySet<string>, tried: string): void {
+  const { nodes } = source.facts.view.snapshot();
+  const names = [...source.members()].flatMap(({ id, status }) => {
+    const body = nodes.get(id)?.fact.body;
+    return status === "alive" && body !== undefined && supportsDefinition(body) && !checked.has(id) ? body.name : [];
+  });
+  if (names.length === 0) return;
+  const said = `these live nodes did not check the value: ${truncateList(names.sort(), MAX_PROBLEMS_SHOWN).join(", ")}`;
+  const remedy = "run `dcos-net status` on these nodes and try again, or pass --force";
+  throw new NetError("unavailable", { tried, said, remedy });
 }
 
 /** Replication also fetches records, so a concurrent write on another node may have replaced the value. */

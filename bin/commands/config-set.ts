@@ -29,7 +29,7 @@ function withChangeOptions(command: Command): Command {
   return withApi(command)
     .argument("<key>", CLUSTER_KEYS.join(", "), parseKey)
     .option("--dry-run", "check the value on all nodes without applying it")
-    .option("--force", "apply the value even if a node reports a conflict");
+    .option("--force", "apply the value even if a node reports a conflict or fails to check the value");
 }
 
 async function change(app: App, request: object, options: Options): Promise<void> {
