@@ -1,11 +1,10 @@
-import type { NodeSecrets, SecretReport } from "../cluster/trust/commands.ts";
+import { nameNodes, type SecretReport } from "../cluster/trust/commands.ts";
 import { NetError } from "../lib/error.ts";
 import type { App } from "./app.ts";
 import { type ApiOptions, queryAgent } from "./commands/api-option.ts";
 
 const POLL_INTERVAL_MS = 250;
 const TIMEOUT_MS = 120_000;
-const MAX_NAMES = 10;
 
 export async function querySecrets(app: App, options: ApiOptions): Promise<SecretReport> {
   return (await queryAgent(app, options, "/v1/secrets")) as SecretReport;
@@ -47,15 +46,23 @@ export function describePendingRotation({ nodes, newest, rotating }: SecretRepor
 }
 
 export function describeAbsentNodes({ nodes }: SecretReport): string[] {
-  const absent = nodes.filter(({ status, identity }) => status !== "alive" && identity === "trusted");
-  if (absent.length === 0) return [];
-  return [
-    `These absent nodes will receive the secret if they return: ${nameNodes(absent)}.`,
-    "To prevent that, run `dcos-net node remove NODE`.",
-  ];
-}
-
-function nameNodes(nodes: readonly NodeSecrets[]): string {
-  const names = nodes.slice(0, MAX_NAMES).map(({ id, hostname }) => hostname || id);
-  return names.join(", ") + (nodes.length > MAX_NAMES ? ` and ${nodes.length - MAX_NAMES} more` : "");
+  const absent = nodes.filter(({ status }) => status !== "alive");
+  const pinned = absent.filter(({ identity }) => identity === "trusted");
+  const unpinned = absent.filter(({ identity, status, allocated }) => {
+    return (identity === "unknown" || identity === "unsupported") && status !== "left" && allocated;
+  });
+  const lines: string[] = [];
+  if (pinned.length > 0) {
+    lines.push(
+      `These absent nodes will receive the secret if they return: ${nameNodes(pinned)}.`,
+      "To prevent that, run `dcos-net node remove NODE`.",
+    );
+  }
+  if (unpinned.length > 0) {
+    lines.push(
+      `These absent nodes have no pinned key and cannot fetch the secret: ${nameNodes(unpinned)}.`,
+      "If you want such a node to return, copy the secret file to the node and reload its agent.",
+    );
+  }
+  return lines;
 }

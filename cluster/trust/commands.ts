@@ -1,13 +1,17 @@
 import type { MemberStatus } from "../../gossip/membership.ts";
 import { NetError } from "../../lib/error.ts";
+import { truncateList } from "../../lib/log.ts";
 import type { ClusterDefinition } from "../definition/definition.ts";
 import { identityKind } from "../definition/kinds/identity.ts";
+import { olderReleaseError } from "../definition/support.ts";
 import { heldAllocation, heldAllocations } from "../masters/records.ts";
 import type { Identities, Verdict } from "./identities.ts";
 import type { Keyring } from "./keyring.ts";
 import { findNodeBody, type Roster, runsOlderRelease } from "./roster.ts";
 import { union } from "./rotation.ts";
 import type { SecretRotator } from "./rotator.ts";
+
+const MAX_NAMES_SHOWN = 10;
 
 /** The body of `GET /v1/secrets`. Secrets appear only as fingerprints. */
 export interface SecretReport {
@@ -151,11 +155,7 @@ export class TrustCommands {
     const older = nodes.filter(({ identity }) => identity === "unsupported");
     if (older.length > 0) {
       const remedy = "upgrade these nodes, or run `dcos-net node forget` for any that will not return";
-      throw new NetError("unsupported", {
-        tried,
-        said: `these nodes run an older release: ${nameNodes(older)}`,
-        remedy,
-      });
+      throw olderReleaseError(older.map(displayName), tried, remedy);
     }
     const untrusted = nodes.filter(
       ({ identity, status }) => status === "alive" && (identity === "mismatch" || identity === "unknown"),
@@ -233,6 +233,10 @@ function describeRejection(verdict: Verdict, node: string, publicKey: string) {
   }
 }
 
-function nameNodes(nodes: readonly NodeSecrets[]): string {
-  return nodes.map(({ id, hostname }) => hostname || id).join(", ");
+export function nameNodes(nodes: readonly NodeSecrets[]): string {
+  return truncateList(nodes.map(displayName), MAX_NAMES_SHOWN).join(", ");
+}
+
+function displayName({ id, hostname }: NodeSecrets): string {
+  return hostname || id;
 }

@@ -1,0 +1,22 @@
+import { expect } from "chai";
+import { describeAbsentNodes } from "../../../bin/secret-progress.ts";
+import type { NodeSecrets } from "../../../cluster/trust/commands.ts";
+
+function node(id: string, identity: NodeSecrets["identity"], status: NodeSecrets["status"]): NodeSecrets {
+  return { id, hostname: "", identity, status, accepted: [], allocated: true };
+}
+
+describe("the report after a secret rotation", () => {
+  it("distinguishes absent nodes that can fetch the secret from those that the rotation cuts off", () => {
+    const nodes = [
+      node("live", "trusted", "alive"),
+      node("down", "trusted", "unreachable"),
+      node("expired", "unknown", "forgotten"),
+      node("departed", "unsupported", "left"),
+      node("revoked", "removed", "forgotten"),
+      { ...node("released", "unknown", "forgotten"), allocated: false },
+    ];
+    const text = describeAbsentNodes({ generation: 1, newest: "0a7357ec", rotating: false, nodes }).join(" ");
+    expect(text).to.include("if they return: down.").and.include("cannot fetch the secret: expired.");
+  });
+});
