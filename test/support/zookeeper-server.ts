@@ -15,24 +15,41 @@ export function zooKeeperProblem(): string | undefined {
   return Bun.which("java") === null ? "there is no java" : undefined;
 }
 
+export interface ZooKeeperSettings {
+  readonly address: string;
+  readonly port: number;
+  readonly tickMs: number;
+  readonly maxSessionMs: number;
+}
+
+/** Writes a server's configuration into its data directory, and returns the command that starts the server. */
+export function configureZooKeeper(directory: string, settings: ZooKeeperSettings): string[] {
+  const lines = [
+    `tickTime=${settings.tickMs}`,
+    `maxSessionTimeout=${settings.maxSessionMs}`,
+    `dataDir=${directory}`,
+    `clientPortAddress=${settings.address}`,
+    `clientPort=${settings.port}`,
+    "admin.enableServer=false",
+    "4lw.commands.whitelist=srvr",
+  ];
+  writeFileSync(join(directory, "zoo.cfg"), `${lines.join("\n")}\n`);
+  return [
+    ...["java", "-Xmx128m", "-XX:TieredStopAtLevel=1", "-cp", `${directory}:${JAR}`],
+    ...["org.apache.zookeeper.server.quorum.QuorumPeerMain", join(directory, "zoo.cfg")],
+  ];
+}
+
 /** A real ZooKeeper server on loopback with a temporary data directory. */
 export class ZooKeeperServer {
   readonly port: number;
   readonly #directory = mkdtempSync(join(tmpdir(), "dcos-net-zookeeper-"));
+  readonly #command: string[];
   #process: Bun.Subprocess | undefined;
 
   private constructor(port: number, tickMs: number, maxSessionMs: number) {
     this.port = port;
-    const lines = [
-      `tickTime=${tickMs}`,
-      `maxSessionTimeout=${maxSessionMs}`,
-      `dataDir=${this.#directory}`,
-      "clientPortAddress=127.0.0.1",
-      `clientPort=${port}`,
-      "admin.enableServer=false",
-      "4lw.commands.whitelist=srvr",
-    ];
-    writeFileSync(join(this.#directory, "zoo.cfg"), `${lines.join("\n")}\n`);
+    this.#command = configureZooKeeper(this.#directory, { address: "127.0.0.1", port, tickMs, maxSessionMs });
   }
 
   /** Starts a server that grants sessions from 2 ticks to `maxSessionMs`. */
@@ -50,10 +67,7 @@ export class ZooKeeperServer {
   /** Starts the server with the existing data and waits until it is ready. */
   async start(): Promise<void> {
     this.#process = Bun.spawn({
-      cmd: [
-        ...["java", "-Xmx128m", "-XX:TieredStopAtLevel=1", "-cp", `${this.#directory}:${JAR}`],
-        ...["org.apache.zookeeper.server.quorum.QuorumPeerMain", join(this.#directory, "zoo.cfg")],
-      ],
+      cmd: this.#command,
       stdout: "ignore",
       stderr: "ignore",
     });

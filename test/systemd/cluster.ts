@@ -24,32 +24,40 @@ export interface Pair {
   readonly worker: SystemdHost;
   /** Path, on both hosts, of the package built from this tree. */
   readonly deb: string;
+  /** Boots another host, which also gets the package. */
+  addHost(): Promise<SystemdHost>;
 }
 
 /** Boots two hosts for the current suite, prints their journals if a test fails, and removes them afterwards. */
 export function usePair(): () => Pair {
   let lan: SystemdLan | undefined;
   let pair: Pair;
+  let directory: string | undefined;
   let journals: Record<string, string> = {};
 
   before("boot two hosts", async () => {
     lan = await SystemdLan.start();
-    const [master, worker] = await Promise.all([lan.addHost(), lan.addHost()]);
+    const bootHost = lan.addHost.bind(lan);
+    const [master, worker] = await Promise.all([bootHost(), bootHost()]);
     for (const { name, bootMs } of lan.hosts) console.log(`      ${name} booted in ${(bootMs / 1000).toFixed(1)} s`);
-    const directory = mkdtempSync(join(tmpdir(), "deb-"));
-    try {
-      const file = await buildDeb(directory);
-      const [deb] = await Promise.all([master.upload(file), worker.upload(file)]);
-      pair = { lan, master, worker, deb };
-    } finally {
-      rmSync(directory, { recursive: true });
-    }
+    directory = mkdtempSync(join(tmpdir(), "deb-"));
+    const file = await buildDeb(directory);
+    const [deb] = await Promise.all([master.upload(file), worker.upload(file)]);
+    const addHost = async (): Promise<SystemdHost> => {
+      const host = await bootHost();
+      await host.upload(file);
+      return host;
+    };
+    pair = { lan, master, worker, deb, addHost };
   });
   afterEach("read the journals", async function () {
     if (this.currentTest?.state === "failed") journals = (await lan?.journals()) ?? {};
   });
   printsLogsOfFailures(() => journals);
-  after("remove the hosts", () => lan?.stop());
+  after("remove the hosts", async () => {
+    if (directory !== undefined) rmSync(directory, { recursive: true });
+    await lan?.stop();
+  });
   return () => pair;
 }
 
