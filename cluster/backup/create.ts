@@ -8,7 +8,12 @@ import { identityKind } from "../definition/kinds/identity.ts";
 import { appointmentKind, roleKind } from "../definition/kinds/leadership.ts";
 import type { DefinitionRecord } from "../definition/record.ts";
 import { type DefinitionReader, RecordSet } from "../definition/record-set.ts";
-import { allocationsFromDefinition, heldAllocations, type StoredAllocations } from "../masters/records.ts";
+import {
+  allocationsFromDefinition,
+  heldAllocations,
+  type StoredAllocations,
+  sortRoutedFirst,
+} from "../masters/records.ts";
 import { recordsFromPoolFacts } from "../pool-documents.ts";
 import { allocationsFromView } from "../remembered.ts";
 import type { ClusterBackup } from "./format.ts";
@@ -52,9 +57,8 @@ export function currentAllocations(definition: DefinitionReader, view: Snapshot)
   const published = publishedAllocations(view);
   const newest = (published?.epoch ?? 0) > (stored?.epoch ?? 0) ? published : stored;
   if (newest === undefined) return undefined;
-  const isRouted = (id: string): number => Number(view.assignments.get(id)?.body.vtep !== undefined);
   const unstored = published?.records.filter(({ id }) => definition.record(allocationKind, id) === undefined) ?? [];
-  const records = [...heldAllocations(definition), ...unstored].sort((a, b) => isRouted(b.id) - isRouted(a.id));
+  const records = sortRoutedFirst([...heldAllocations(definition), ...unstored], view);
   const draft = createDraft(buildRegistry(newest.network, []));
   for (const record of records) adopt(draft, record);
   return { ...newest, records: [...draft.records.values()] };

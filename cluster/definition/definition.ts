@@ -111,12 +111,8 @@ export class ClusterDefinition implements DefinitionReader {
     const stored = this.record(kind, key);
     // Confirming a default is a change, because the value must then win against other defaults.
     if (stored !== undefined && stored.version > 0 && Bun.deepEquals(stored.value, value)) return;
-    this.#writeValue(kind, key, value, this.#records.maxVersion + 1);
-  }
-
-  /** Writes a value if the key has never been written. The value loses to every other write of the same rank. */
-  putDefault<T>(kind: RecordKind<T>, key: string, value: T): void {
-    if (this.record(kind, key) === undefined) this.#writeValue(kind, key, value, 0);
+    validate(kind.schema, value, (said) => new NetError("invalid", { tried: describeWrite(kind.name, key), said }));
+    this.#write({ kind: kind.name, key, rank: kind.rank?.(value) ?? [], version: this.#records.maxVersion + 1, value });
   }
 
   /** Replaces a value with a tombstone, which by default keeps the value's rank. Throws like {@link put}. */
@@ -196,15 +192,6 @@ export class ClusterDefinition implements DefinitionReader {
     this.#subscribers.clear();
     this.#syncListeners.clear();
     return this.storage.stop();
-  }
-
-  #writeValue<T>(kind: RecordKind<T>, key: string, value: T, version: number): void {
-    validate(
-      kind.schema,
-      value,
-      (reason) => new NetError("invalid", { tried: describeWrite(kind.name, key), said: reason }),
-    );
-    this.#write({ kind: kind.name, key, rank: kind.rank?.(value, version) ?? [], version, value });
   }
 
   #write(fields: Omit<DefinitionRecord, "author">): void {

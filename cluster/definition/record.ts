@@ -8,7 +8,7 @@ export interface RecordKind<T> {
   /** Values are plain JSON. They reach every node and every backup, so they must not contain secrets. */
   readonly schema: v.GenericSchema<unknown, T>;
   /** Overrides "last writer wins": a record with a higher rank wins regardless of its version. */
-  readonly rank?: (value: T, version: number) => readonly number[];
+  readonly rank?: (value: T) => readonly number[];
 }
 
 export interface DefinitionRecord {
@@ -41,7 +41,7 @@ export const recordSchema: v.GenericSchema<unknown, DefinitionRecord> = v.pipe(
 
 /** Returns a record that every node derives identically, and that loses to any write of the same rank. */
 export function anonymousRecord<T>(kind: RecordKind<T>, key: string, value: T): DefinitionRecord {
-  return { kind: kind.name, key, rank: kind.rank?.(value, 0) ?? [], version: 0, author: "", value };
+  return { kind: kind.name, key, rank: kind.rank?.(value) ?? [], version: 0, author: "", value };
 }
 
 /** A record with its serialized form, which is computed only once. */

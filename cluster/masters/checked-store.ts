@@ -9,7 +9,7 @@ import { openUncheckedStore, storePath } from "../store.ts";
 import type { Appointments } from "./appointments.ts";
 import { findNodes, type MastersContext, nodeEpoch, nodeFact, publishers, type StoreContext } from "./context.ts";
 import { recordAssignments } from "./recorder.ts";
-import { activeNetwork, allocationsFromDefinition, type StoredAllocations } from "./records.ts";
+import { activeNetwork, allocationsFromDefinition, type StoredAllocations, sortRoutedFirst } from "./records.ts";
 
 /** Interval at which a master that started a new cluster checks for an existing cluster. */
 const EXISTING_CLUSTER_POLL_MS = 1000;
@@ -64,10 +64,7 @@ export async function importAllocations(
   term: Term,
   { network, records }: StoredAllocations,
 ): Promise<Term> {
-  const { assignments } = member.view.snapshot();
-  // In a conflict, the node that currently receives the traffic keeps the addresses.
-  const isRouted = (id: string): number => Number(assignments.get(id)?.body.vtep !== undefined);
-  const ordered = records.toSorted((a, b) => isRouted(b.id) - isRouted(a.id));
+  const ordered = sortRoutedFirst(records, member.view.snapshot());
   const unknown = term.stored.records.filter(({ id }) => definition.record(allocationKind, id) === undefined);
   const changes = planImport(term.stored, network, [...ordered, ...unknown]);
   await term.commit(changes);

@@ -1,3 +1,4 @@
+import type { Snapshot } from "../../facts/view.ts";
 import { formatIp, formatPrefix } from "../../lib/address.ts";
 import type { Allocations } from "../../overlay/leader/backup.ts";
 import type { Tunnel } from "../../overlay/leader/fact-body.ts";
@@ -52,6 +53,16 @@ export function heldAllocations(definition: DefinitionReader): NodeRecord[] {
     .filter(([, { released }]) => !released)
     .sort(([idA, a], [idB, b]) => b.epoch - a.epoch || (idA < idB ? -1 : 1))
     .map(([, value]) => toNodeRecord(value));
+}
+
+/** Returns true if the cluster sends the traffic for the node's addresses to that node. */
+export function isRouted({ assignments }: Snapshot, id: string): boolean {
+  return assignments.get(id)?.body.vtep !== undefined;
+}
+
+/** Orders records for adoption, so that in a conflict the node that receives the traffic keeps the addresses. */
+export function sortRoutedFirst(records: readonly NodeRecord[], view: Snapshot): NodeRecord[] {
+  return records.toSorted((a, b) => Number(isRouted(view, b.id)) - Number(isRouted(view, a.id)));
 }
 
 /** Returns undefined if no leader's state has been stored. After a partition, the records may conflict. */

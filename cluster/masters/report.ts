@@ -2,7 +2,7 @@ import type { MastersReport } from "../../overlay/leader/operations.ts";
 import type { Appointment } from "../definition/kinds/leadership.ts";
 import { supportsDefinition } from "../definition/support.ts";
 import { liveMasters, type MastersMember, nodeName } from "./context.ts";
-import type { AllocationConflict } from "./records.ts";
+import { type AllocationConflict, isRouted } from "./records.ts";
 
 export function buildReport(
   member: MastersMember,
@@ -12,13 +12,12 @@ export function buildReport(
   const masters = liveMasters(member);
   // An older release cannot read the appointment, so it never steps down.
   const replaced = appointment?.store === "file" ? masters.filter(({ body }) => !supportsDefinition(body)) : [];
-  const { assignments } = member.view.snapshot();
-  const isRouted = (id: string): boolean => assignments.get(id)?.body.vtep !== undefined;
+  const view = member.view.snapshot();
   return {
     hasMaster: masters.length > replaced.length,
     replacedMasters: replaced.map(({ body }) => body.name),
     conflicts: conflicts.map(({ nodes: [first, second], addresses }) => {
-      const [holder, node] = isRouted(second) && !isRouted(first) ? [second, first] : [first, second];
+      const [holder, node] = isRouted(view, second) && !isRouted(view, first) ? [second, first] : [first, second];
       return {
         node,
         name: nodeName(member, node),

@@ -2,7 +2,7 @@ import { rejects } from "node:assert/strict";
 import { expect } from "chai";
 import * as v from "valibot";
 import { readDefinition } from "../../../../cluster/definition/file.ts";
-import { MAX_RECORD_BYTES, type RecordKind } from "../../../../cluster/definition/record.ts";
+import { anonymousRecord, MAX_RECORD_BYTES, type RecordKind } from "../../../../cluster/definition/record.ts";
 import { FakeDisk } from "../../../fake-kernel/files.ts";
 import { memoryDefinition } from "../../../support/definition.ts";
 import { fakeClock } from "../../../support/fake-clock.ts";
@@ -45,11 +45,11 @@ describe("merging the cluster definition", () => {
     const [a, z] = [memoryDefinition("a"), memoryDefinition("z")];
     for (const key of ["kept", "deleted"]) {
       a.put(NOTE, key, "chosen");
-      z.putDefault(NOTE, key, "default");
+      z.merge([anonymousRecord(NOTE, key, "default")]);
     }
     a.delete(NOTE, "deleted");
     z.merge(a.records());
-    z.putDefault(NOTE, "deleted", "default");
+    z.merge([anonymousRecord(NOTE, "deleted", "default")]);
     expect([...z.list(NOTE)]).to.deep.equal([["kept", "chosen"]]);
   });
 
