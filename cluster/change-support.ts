@@ -12,7 +12,7 @@ export type ChangeSource = Pick<
   readonly facts: { readonly view: { snapshot(): Snapshot } };
 };
 
-/** Returns true once a missing record or node means that it does not exist. */
+/** Returns true once the initial sync is complete. Before then, a missing record or node may still be in transit. */
 export function isSynced({ isSettled, definition }: ChangeSource): boolean {
   return isSettled && definition.syncState !== "pending";
 }

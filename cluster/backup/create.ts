@@ -19,14 +19,17 @@ import { allocationsFromView } from "../remembered.ts";
 import type { ClusterBackup } from "./format.ts";
 
 /**
- * Allocations have their own section in a backup. The other kinds describe running hosts, and would make a rebuilt
- * cluster wait for masters and keys that no longer exist.
+ * Record kinds that are left out of a backup's `definition` section. Allocations have their own section. The other
+ * listed kinds describe running hosts, and would make a rebuilt cluster wait for masters and keys that no longer exist.
  */
 const OMITTED_KINDS: ReadonlySet<string> = new Set(
   [allocationKind, activeNetworkKind, appointmentKind, roleKind, contactKind].map(({ name }) => name),
 );
 
-/** Unknown kinds are included. Revocations are included, but pins are not, because a rebuilt host has a new key. */
+/**
+ * Returns true if a backup includes the record. Unknown kinds and node revocations are included. Pinned identity keys
+ * are not, because a rebuilt host has a new key.
+ */
 export function belongsInBackup({ kind, value }: DefinitionRecord): boolean {
   return kind === identityKind.name ? asRecord(value)["state"] === "revoked" : !OMITTED_KINDS.has(kind);
 }

@@ -40,7 +40,8 @@ export function planRestore(backup: ClusterBackup, definition: DefinitionReader,
   const current = currentAllocations(definition, view);
   const isKnown = (id: string): boolean =>
     view.assignments.has(id) || definition.record(allocationKind, id) !== undefined;
-  // The versions of a rebuilt cluster are unrelated to the backup's versions, and its defaults must not win.
+  // A rebuilt cluster knows none of the backup's nodes. Its record versions are unrelated to the versions in the
+  // backup, so the restored records get a new version that overrides the cluster's defaults.
   const isRebuilt = current !== undefined && !backup.allocations.records.some(({ id }) => isKnown(id));
   const merged = RecordSet.from(definition.records());
   const records: DefinitionRecord[] = [];

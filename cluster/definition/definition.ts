@@ -15,12 +15,16 @@ import { DefinitionStorage, type StorageOptions } from "./storage.ts";
 
 const MAX_RECORDS = 100_000;
 const MAX_BYTES = 32 * 1024 * 1024;
-/** Both sides of a partition can fill the definition, and they must still be able to merge. */
+/**
+ * A merge may exceed the size limits by this factor. Both sides of a partition can fill the definition, and the two
+ * copies must still be able to merge.
+ */
 const MERGE_HEADROOM = 2;
 
 /**
  * - `pending`: a missing record may still be in transit.
- * - `alone`: no peer could be consulted, because this node is the first, is partitioned or has only older peers.
+ * - `alone`: no peer could be consulted, because this node is the first node, is partitioned, or has only peers that
+ *   run an older release.
  * - `synced`: this node has merged with the cluster since the agent started.
  */
 export type SyncState = "pending" | "alone" | "synced";
@@ -109,7 +113,8 @@ export class ClusterDefinition implements DefinitionReader {
   /** Writes a value. Throws a NetError `invalid`, `exhausted`, or `conflict` if the stored record has a higher rank. */
   put<T>(kind: RecordKind<T>, key: string, value: T): void {
     const stored = this.record(kind, key);
-    // Confirming a default is a change, because the value must then win against other defaults.
+    // Skip an unchanged value, unless the stored record is a default (version 0). Writing the same value gives the
+    // record a real version, so that it takes precedence over other defaults.
     if (stored !== undefined && stored.version > 0 && Bun.deepEquals(stored.value, value)) return;
     validate(kind.schema, value, (said) => new NetError("invalid", { tried: describeWrite(kind.name, key), said }));
     this.#write({ kind: kind.name, key, rank: kind.rank?.(value) ?? [], version: this.#records.maxVersion + 1, value });

@@ -82,6 +82,7 @@ export function compareRanks(a: readonly number[], b: readonly number[]): number
 /** A total order on the records of one key, which makes the merge independent of the delivery order. */
 export function supersedes(a: EncodedRecord, b: EncodedRecord): boolean {
   const order = compareRanks(a.record.rank, b.record.rank) || a.record.version - b.record.version;
-  // The text breaks ties by author and then by value. An author can reuse a version after a power failure.
+  // Comparing the JSON text breaks ties by author and then by value. The value matters because an author can reuse a
+  // version after a power failure.
   return order === 0 ? a.json > b.json : order > 0;
 }

@@ -18,7 +18,10 @@ export interface TokenRecord {
   readonly revoked?: string;
   /** Set if the user supplied the token. The record is kept, so that a repeated `init` cannot revive the token. */
   readonly chosen?: boolean;
-  /** Identifies the joins that consumed a use. A host that was interrupted can repeat its join at no cost. */
+  /**
+   * Identifies the joins that consumed a use. A host that was interrupted can repeat its join without consuming another
+   * use.
+   */
   readonly receipts?: readonly string[];
   /** The derived key in hexadecimal. Erased once the token can admit no host. */
   readonly key?: string;

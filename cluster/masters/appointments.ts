@@ -21,11 +21,14 @@ import { storePath } from "../store.ts";
 import { liveMasters, type MastersContext, nodeEpoch, nodeFact } from "./context.ts";
 import { activeNetwork, heldAllocation } from "./records.ts";
 
-/** Each restart raises a master's epoch by one. The gap keeps a replaced master behind if it restarts in isolation. */
+/**
+ * A new appointment raises the epoch by this amount. Each restart raises a master's epoch by one, so the gap keeps a
+ * replaced master's epoch lower even if that master restarts while it is disconnected.
+ */
 const EPOCH_GAP = 100;
 const MAX_URL_FILE_BYTES = 65_536;
 
-/** The previous URL is kept because the file is written before the appointment that needs it. */
+/** The file also keeps the previous URL, because the file is written before the new appointment takes effect. */
 const urlFileSchema = v.array(v.object({ epoch: v.number(), url: storeSchema }));
 
 /** Returns the store that a master uses under the given appointment, including the password. */

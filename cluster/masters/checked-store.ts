@@ -58,7 +58,10 @@ async function prepareTerm(context: MastersContext, appointments: Appointments, 
   return imported;
 }
 
-/** Replaces a store's content, but keeps nodes that the cluster has never heard of, such as those from a backup. */
+/**
+ * Replaces a store's content. Keeps the records of nodes that are not in the cluster definition, such as records that
+ * were restored from a backup.
+ */
 export async function importAllocations(
   { definition, member }: StoreContext,
   term: Term,
@@ -84,8 +87,8 @@ export function archiveFileStore({ files, config }: MastersContext): void {
 }
 
 /**
- * A master that finds no peers assumes that the cluster is new. If another leader's allocations appear before it has
- * served any other node, it sets its store aside and starts over from those allocations.
+ * A master that finds no peers assumes that the cluster is new. If another leader's allocations appear before this
+ * master has served any other node, this master archives its store and starts again from those allocations.
  */
 function watchForExistingCluster(context: MastersContext, term: Term): void {
   const { member, definition, clock, log } = context;

@@ -163,7 +163,10 @@ export class MasterCommands implements MasterOperations {
     return this.#takeOver(store, tried);
   }
 
-  /** The appointment is the only commit point: without it the paused masters resume, and with it they all follow. */
+  /**
+   * Pauses the current masters and appoints this node. Storing the appointment commits the change. If the appointment
+   * is never stored, the paused masters resume. Once it is stored, all masters follow it.
+   */
   async #takeOver(store: string, tried: string): Promise<StoreStatus> {
     const { member, definition, rpc } = this.#context;
     // Older masters that a previous appointment replaced no longer matter.
@@ -187,7 +190,10 @@ export class MasterCommands implements MasterOperations {
     return this.#localStatus();
   }
 
-  /** The release is stored first, so any leader completes it if this node fails or is not the leader. */
+  /**
+   * The allocations are first marked as released in the cluster definition, so that any leader can complete the
+   * operation if this node fails or is not the leader.
+   */
   async #forgetHere(nodes: readonly string[]): Promise<void> {
     const { member, definition } = this.#context;
     await this.#awaitReady("forget nodes");

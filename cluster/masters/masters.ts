@@ -58,7 +58,7 @@ export class Masters implements MasterControl {
   #cancelPass: Cancel | undefined;
   #passProblem: string | undefined;
   #cancelPause: Cancel | undefined;
-  /** Monotonic time since which this master has waited for its turn although no live node is the leader. */
+  /** Monotonic time since which this master has been waiting for election while no live node is the leader. */
   #leaderlessSince: number | undefined;
 
   /** `onChange` is called whenever the view, this node's role or its leadership may have changed. */
@@ -237,7 +237,8 @@ export class Masters implements MasterControl {
 
   /**
    * Returns true if this appointed leader needs a new term, because a deposed leader reached an equal or higher epoch.
-   * While the rival still acts as a master, either node may be the one that has yet to learn of a later appointment.
+   * With a file store, this node waits while the competing leader still acts as a master, because either node may have
+   * missed a later appointment.
    */
   async #mustSupersedeCompetingLeader(): Promise<boolean> {
     const { member, definition } = this.#context;

@@ -48,7 +48,9 @@ export interface TrustCommandOptions {
   readonly isSettled: () => boolean;
 }
 
-/** Operator commands. Each one stores its decision and returns; the nodes then complete the work in the background. */
+/**
+ * Operator commands. Each command stores its decision and returns; the nodes then complete the work in the background.
+ */
 export class TrustCommands {
   readonly #options: TrustCommandOptions;
 

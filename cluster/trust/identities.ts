@@ -5,7 +5,7 @@ import { identityKind, type Pin } from "../definition/kinds/identity.ts";
 import type { Keyring } from "./keyring.ts";
 import type { Rotation } from "./rotation.ts";
 
-/** A rejection is reported for this long. Rejected nodes retry sooner. */
+/** How long this node reports that a peer has rejected it. A rejected node retries within this time. */
 const REJECTION_MS = 180_000;
 
 /** `mismatch`: another key is pinned. `unknown`: the node has neither a valid pin nor the current secret. */
@@ -111,7 +111,8 @@ export class Identities {
   recordVerdict(verdict: Verdict, generation: number): void {
     const { definition, keyring, clock } = this.#options;
     if (verdict === "removed") this.revoke(definition.self);
-    // A peer that has been absent does not know the nodes that joined in the meantime.
+    // Ignore `unknown` unless the peer has a later rotation. A peer that has been absent does not know the nodes that
+    // joined in the meantime.
     if (verdict === "unknown" && generation <= keyring.rotation.generation) return;
     this.#rejection = verdict === "trusted" ? undefined : { verdict, until: clock.monotonic() + REJECTION_MS };
   }

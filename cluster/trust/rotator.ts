@@ -53,12 +53,12 @@ export interface RotatorOptions {
  * Rotates the cluster secret without a coordinator. Each node advertises its secrets' fingerprints, and:
  * 1. fetches and accepts the secret of a newer rotation,
  * 2. encrypts with that secret once all live nodes accept it,
- * 3. drops the earlier secrets once all live nodes encrypt with the new one.
+ * 3. drops the earlier secrets once all live nodes encrypt with the new secret.
  */
 export class SecretRotator {
   readonly #options: RotatorOptions;
   #queue: Promise<unknown> = Promise.resolve();
-  /** Monotonic time after which step 2 stops waiting. */
+  /** Monotonic time after which this node encrypts with the new secret (step 2) without waiting for its peers. */
   #activateAt = Number.POSITIVE_INFINITY;
   #isStopped = false;
 
@@ -143,7 +143,7 @@ export class SecretRotator {
     await this.fetchFrom(holder);
   }
 
-  /** Fetches a node's secret if it is newer. */
+  /** Fetches a node's secret if that node has a newer rotation. */
   async fetchFrom(node: string): Promise<void> {
     const { rpc, keyring, identities, clock, livePeers } = this.#options;
     const { generation, id } = keyring.rotation;
@@ -153,7 +153,8 @@ export class SecretRotator {
       if (offer !== undefined && isNewer(offer.rotation, keyring.rotation))
         await this.#adopt(offer.rotation, offer.secret);
       if (primary !== keyring.fingerprint(keyring.newest)) return;
-      // The other nodes may have dropped this node's primary secret, in which case their progress never arrives.
+      // The other nodes may have dropped this node's primary secret, in which case this node cannot receive their
+      // progress through gossip. Limit the wait for them.
       const graceMs = livePeers().length === 0 ? 0 : CATCH_UP_GRACE_MS;
       this.#activateAt = Math.min(this.#activateAt, clock.monotonic() + graceMs);
     });
@@ -164,7 +165,10 @@ export class SecretRotator {
     await this.#queue;
   }
 
-  /** A removal waits only for trusted nodes, so that the removed host cannot delay it under a new ID. */
+  /**
+   * Returns true if the rotation must wait for this node. A rotation that removes a node waits only for trusted nodes,
+   * so that the removed host cannot delay it under a new ID.
+   */
   #participates(node: string): boolean {
     const { identities, keyring } = this.#options;
     const verdict = identities.check(node);
