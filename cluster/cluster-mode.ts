@@ -26,7 +26,7 @@ import { OwnFacts } from "./own-facts.ts";
 import { PeerServices } from "./peer-services.ts";
 import { PoolDocuments } from "./pool-documents.ts";
 import { addressCriteria, advertisedEndpoint, lockStateDir, prepare, type StartupParameters } from "./prepare.ts";
-
+import { discardPreviousBootTasks, type PreviousBoot } from "./previous-boot.ts";
 import type { LegacyRpc } from "./rpc/legacy.ts";
 import type { Rpc } from "./rpc/rpc.ts";
 import { type HostLookup, SeedWatch } from "./seed-watch.ts";
@@ -62,6 +62,7 @@ export interface ClusterModeOptions {
   readonly name: string;
   /** Kernel release, published to the other nodes. */
   readonly linux: string;
+  readonly bootId: string;
   readonly kernel: Kernel;
   readonly files: Files;
   readonly log: Log;
@@ -73,6 +74,7 @@ export interface ClusterModeOptions {
 
 interface ClusterModeDependencies extends ClusterModeOptions {
   readonly prepared: StartupParameters;
+  readonly previousBoot: PreviousBoot | undefined;
   readonly seedWatch: SeedWatch;
   readonly member: ClusterMember;
   readonly rpc: Rpc;
@@ -90,7 +92,7 @@ export async function startClusterMode(options: ClusterModeOptions): Promise<Clu
   const { name, config, kernel, files, log } = options;
   const lock = lockStateDir(config, files);
   try {
-    const state = loadPreviousState(files, snapshotPath(config.state_dir), log);
+    const saved = loadPreviousState(files, snapshotPath(config.state_dir), log);
     const seedWatch = new SeedWatch(parseSeeds(config.join, config.gossip_port), { ...options, clock: systemClock });
     await seedWatch.resolveAtStartup();
     const prepared = await prepare({
@@ -99,11 +101,12 @@ export async function startClusterMode(options: ClusterModeOptions): Promise<Clu
       kernel,
       files,
       seeds: seedWatch.endpoints,
-      state,
+      state: saved,
       clock: systemClock,
       log,
     });
     const { id, endpoint: address, listen, seeds, keyring, identityKey } = prepared;
+    const { state, previousBoot } = discardPreviousBootTasks(saved, { id, bootId: options.bootId }, log);
     const definition = new ClusterDefinition({ self: id, stateDir: config.state_dir, files, clock: systemClock, log });
     validateStore(config.overlay_store);
     let onChange = () => {};
@@ -142,7 +145,17 @@ export async function startClusterMode(options: ClusterModeOptions): Promise<Clu
     });
     const { rpc } = peers;
     try {
-      const created = new ClusterMode({ ...options, prepared, seedWatch, member, definition, rpc, peers, lock });
+      const created = new ClusterMode({
+        ...options,
+        prepared,
+        previousBoot,
+        seedWatch,
+        member,
+        definition,
+        rpc,
+        peers,
+        lock,
+      });
       mode = created;
       onChange = () => created.onChange();
       return created;
@@ -205,6 +218,7 @@ export class ClusterMode implements ClusterSource {
       addresses: [...underlay],
       wish: allocationRequest,
       versions,
+      bootId: options.bootId,
       features: [DEFINITION_FEATURE],
     };
     this.#ownFacts = new OwnFacts(
@@ -396,13 +410,15 @@ export class ClusterMode implements ClusterSource {
   }
 
   #createTaskSources(): TaskSources {
-    const { config, files, log, member } = this.#options;
+    const { config, files, log, member, bootId, previousBoot } = this.#options;
     const agent = { id: member.id, addresses: [...this.#self.addresses] };
     const claim = (authority: TaskAuthority) => this.#ownFacts.claimTasks(authority);
     const onProblem = (): void => this.onChange();
     return createTaskSources({
       config,
       agent,
+      bootId,
+      previousBoot,
       files,
       clock: this.#clock,
       random: Math.random,

@@ -76,6 +76,8 @@ export class ClusterMember {
   readonly #members = new Map<string, KnownMember>();
   /** Cached member list. Its identity changes only when a member changes. */
   #memberList: readonly KnownMember[] | undefined;
+  /** Members that restarted while they were absent and whose new facts have not arrived, with their new generation. */
+  readonly #returning = new Map<string, number>();
   readonly #paced: PacedView;
   #seeds: readonly string[];
   #transport: Transport | undefined;
@@ -224,6 +226,9 @@ export class ClusterMember {
       case "facts":
         this.#onFacts(event.owner, event.changes);
         break;
+      case "generation":
+        this.#onGeneration(event.owner, event.generation);
+        break;
       case "member":
         this.#onMember(event.record, event.status);
         break;
@@ -253,7 +258,14 @@ export class ClusterMember {
     if (owner === this.id) this.#paced.flush();
   }
 
-  #onMember({ name: id, address }: MemberRecord, status: MemberStatus): void {
+  #onGeneration(owner: string, generation: number): void {
+    const awaited = this.#returning.get(owner);
+    if (awaited === undefined || generation < awaited) return;
+    this.#returning.delete(owner);
+    this.#paced.enqueue([{ type: "owner", owner, liveness: "alive" }]);
+  }
+
+  #onMember({ name: id, address, generation }: MemberRecord, status: MemberStatus): void {
     const { clock, log } = this.#options;
     const since = status === "remembered" ? (this.#savedAt ?? clock.now()) : clock.now();
     const before = this.#members.get(id)?.status;
@@ -261,7 +273,12 @@ export class ClusterMember {
     else this.#members.set(id, { id, address, status, since });
     this.#memberList = undefined;
     if (status !== before) log.info("member", { node: id, address: parseEndpoint(address).host, status });
-    this.#paced.enqueue(livenessChanges(id, status));
+    // A member is alive again before its new facts arrive. If it has rebooted, the tasks in its old facts have ended.
+    const wasHidden = this.#returning.delete(id) || before === "unreachable" || before === "left";
+    if (wasHidden && status === "alive" && this.gossip.replica.shown(id).generation < generation) {
+      this.#returning.set(id, generation);
+      this.#paced.enqueue([{ type: "owner", owner: id, liveness: "returning" }]);
+    } else this.#paced.enqueue(livenessChanges(id, status));
   }
 
   #onConflict(address: string, remedy: string, durationMs = CONFLICT_MS): void {

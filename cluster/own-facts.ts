@@ -14,6 +14,7 @@ export interface NodeInfo {
   readonly wish: OverlayRequest;
   readonly allocated?: boolean;
   readonly versions: Readonly<Record<string, string>>;
+  readonly bootId?: string;
   readonly keys?: NodeKeys;
   readonly features?: readonly string[];
 }

@@ -12,10 +12,10 @@ const DOCKER_TIMEOUT_MS = 10_000;
 
 /** Task source factories. Each returns undefined if its source is disabled. */
 const SOURCES: readonly ((options: SourceOptions) => Source | undefined)[] = [
-  ({ config, agent, files, clock, random }) =>
+  ({ config, agent, bootId, files, clock, random }) =>
     config.task_dir === ""
       ? undefined
-      : createFileSource({ directory: config.task_dir, agent, files, watch: watchDirectory, clock, random }),
+      : createFileSource({ directory: config.task_dir, agent, bootId, files, watch: watchDirectory, clock, random }),
   ({ config, agent, clock, random }) =>
     config.docker_tasks === "on"
       ? createDockerSource({

@@ -15,6 +15,7 @@ import type { KnownMember } from "./member.ts";
 import { NodesFile } from "./nodes.ts";
 import { OwnFacts } from "./own-facts.ts";
 import { PoolDocuments } from "./pool-documents.ts";
+import { discardPreviousBootTasks } from "./previous-boot.ts";
 import { RpcDispatcher } from "./rpc/dispatcher.ts";
 import type { Rpc } from "./rpc/rpc.ts";
 import type { StaticSettings } from "./settings.ts";
@@ -32,6 +33,7 @@ export interface StaticClusterOptions {
   readonly name: string;
   /** Kernel release. */
   readonly linux: string;
+  readonly bootId: string;
   readonly files: Files;
   readonly log: Log;
   readonly clock: Clock;
@@ -73,7 +75,7 @@ export class StaticCluster implements ClusterSource {
   #attempts = 0;
 
   constructor(options: StaticClusterOptions) {
-    const { config, name, linux, files, log, clock, random, retries } = options;
+    const { config, name, linux, bootId, files, log, clock, random, retries } = options;
     const { nodes_file: path, nodes_poll_ms: pollMs, state_dir: stateDir } = config;
     this.#options = options;
     this.#file = new NodesFile({ path, node: name, pollMs, files, log, clock });
@@ -83,10 +85,10 @@ export class StaticCluster implements ClusterSource {
     files.makeDirectory(stateDir, 0o700);
     // A separate file preserves the gossip snapshot in case the node switches back to gossip.
     const saved = `${stateDir}/own-facts.snapshot`;
-    const previousState = loadPreviousState(files, saved, log);
+    const restored = discardPreviousBootTasks(loadPreviousState(files, saved, log), { id: name, bootId }, log);
     this.facts = new LocalFacts({
       id: name,
-      previousState,
+      previousState: restored.state,
       clock,
       log,
       onChange: () => this.#snapshots?.scheduleSave(),
@@ -98,6 +100,7 @@ export class StaticCluster implements ClusterSource {
       addresses,
       wish: STATIC_REQUEST,
       versions: { "dcos-net": VERSION, linux },
+      bootId,
     } as const;
     this.#ownFacts = new OwnFacts(this.facts, info, new ContainerCounter(files, config.data_dir));
     this.rpc = new RpcDispatcher(this.facts.id);
@@ -108,6 +111,8 @@ export class StaticCluster implements ClusterSource {
     this.#sources = createTaskSources({
       config,
       agent: { id: name, addresses },
+      bootId,
+      previousBoot: restored.previousBoot,
       files,
       clock,
       random,

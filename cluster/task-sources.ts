@@ -12,6 +12,7 @@ import { every } from "../lib/every.ts";
 import type { Files } from "../lib/files.ts";
 import type { Log } from "../lib/log.ts";
 import type { NodeFacts } from "./node-facts.ts";
+import type { PreviousBoot } from "./previous-boot.ts";
 import type { TaskSettings } from "./settings.ts";
 import { WorkQueue } from "./work-queue.ts";
 
@@ -20,6 +21,7 @@ export interface SourceOptions {
   readonly config: TaskSettings;
   /** The agent ID and addresses to record in local tasks. */
   readonly agent: LocalAgent;
+  readonly bootId: string;
   readonly files: Files;
   readonly clock: Clock;
   readonly random: () => number;
@@ -30,6 +32,7 @@ export interface SourceOptions {
 export interface TaskSourcesOptions {
   readonly sources: readonly Source[];
   readonly member: NodeFacts;
+  readonly previousBoot?: PreviousBoot | undefined;
   readonly clock: Clock;
   readonly log: Log;
   /**
@@ -90,6 +93,7 @@ export class TaskSources {
         for (const running of this.#running) running.audit();
       }),
     );
+    this.#endPreviousBootTasks();
     for (const running of this.#running) running.start();
     this.#onUpdate(true);
   }
@@ -128,6 +132,14 @@ export class TaskSources {
     member.publisher.tasks.dropRetired();
     member.publisher.flush();
     member.withdrawStale(["task"]);
+  }
+
+  /** Overrides the Mesos masters' reports of the tasks that ran on this host before it rebooted. */
+  #endPreviousBootTasks(): void {
+    if (this.#options.previousBoot === undefined) return;
+    const { lastSeenAt, addresses, mesosTasks } = this.#options.previousBoot;
+    for (const address of addresses) this.#ends.endMissing(address, lastSeenAt, () => false);
+    this.#ends.ended(mesosTasks, "node");
   }
 
   /** Polls the local Mesos agent immediately if a Mesos master reports a newer state for one of that agent's tasks. */

@@ -14,6 +14,7 @@ export interface TaskViewOptions {
   readonly node: string;
   /** This node's canonical addresses in order of preference. */
   readonly addresses: readonly string[];
+  readonly bootId: string;
   readonly files: Files;
   readonly log: Log;
   readonly clock: Clock;
@@ -25,7 +26,7 @@ export interface TaskView {
 }
 
 /** Creates a standalone view that contains only this node and the tasks from a directory of task files. */
-export function createTaskView({ directory, node, addresses, files, log, clock }: TaskViewOptions): TaskView {
+export function createTaskView({ directory, node, addresses, bootId, files, log, clock }: TaskViewOptions): TaskView {
   const { view, publisher } = new LocalFacts({ id: node, clock, log });
   const allocationRequest = defaultAllocationRequest("master");
   const authority = { agents: [node] };
@@ -36,7 +37,15 @@ export function createTaskView({ directory, node, addresses, files, log, clock }
   });
   publisher.flush();
   const agent = { id: node, addresses };
-  const source = createFileSource({ directory, agent, files, watch: watchDirectory, clock, random: Math.random });
+  const source = createFileSource({
+    directory,
+    agent,
+    bootId,
+    files,
+    watch: watchDirectory,
+    clock,
+    random: Math.random,
+  });
   source.start(createPublishingSink(publisher, (error) => log.warn("task refused", { error: error.message })));
   return { view, stop: () => source.stop() };
 }

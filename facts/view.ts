@@ -50,8 +50,13 @@ export type FactChange =
   /** Replaces the fact regardless of version, because an owner that lost its state may restart at version 1. */
   | { readonly type: "put"; readonly fact: Fact }
   | { readonly type: "remove"; readonly owner: string; readonly name: string }
-  /** A failure detector update. Owners are alive by default. `forgotten` removes all of the owner's facts. */
-  | { readonly type: "owner"; readonly owner: string; readonly liveness: Liveness | "forgotten" };
+  /**
+   * A failure detector update. Owners are alive by default. `forgotten` removes all of the owner's facts. A `returning`
+   * owner is alive, but its facts are from its previous run, so its tasks stay hidden.
+   */
+  | { readonly type: "owner"; readonly owner: string; readonly liveness: OwnerState | "forgotten" };
+
+type OwnerState = Liveness | "returning";
 
 /** Called with each delta after the snapshot is updated. Must return promptly, and must not throw or call `apply`. */
 export type ViewReader = (delta: ViewDelta, snapshot: Snapshot) => void;
@@ -63,7 +68,7 @@ export type ViewReader = (delta: ViewDelta, snapshot: Snapshot) => void;
  */
 export class FactView {
   readonly #owned = new IndexedKeys<Fact>();
-  readonly #liveness = new Map<string, Liveness>();
+  readonly #liveness = new Map<string, OwnerState>();
   readonly #authorities = new AuthorityIndex();
   /** Keys of the tasks that Mesos masters reported, indexed by Mesos agent ID and by agent address. */
   readonly #fromMasters = new IndexedKeys();
@@ -76,20 +81,20 @@ export class FactView {
   readonly #lostTasks = createTable<TaskFact>();
   readonly #byKind = new Map<string, AnyTable>();
   readonly #tables: { readonly name: keyof Entries; readonly table: AnyTable }[] = [];
-  readonly #context: ChoiceContext;
+  readonly #context = this.#createChoiceContext("alive");
+  readonly #taskContext = this.#createChoiceContext("unreachable");
   readonly #noChanges: object;
   #snapshot: Snapshot;
   #isNotifying = false;
 
   constructor() {
-    const context = this.#createChoiceContext();
-    this.#context = context;
+    const context = this.#context;
     this.#nodes = new Table({
       choose: ([fact]) => (fact === undefined ? undefined : { fact, liveness: context.livenessOf(fact.owner) }),
       same: (a, b) => a.fact === b.fact && a.liveness === b.liveness,
       factOf: ({ fact }) => fact,
     });
-    this.#tasks = createTable((facts) => chooseTask(facts, context));
+    this.#tasks = createTable((facts) => chooseTask(facts, this.#taskContext));
     for (const definition of KINDS) {
       const table = this.#tableFor(definition);
       this.#byKind.set(definition.kind, table);
@@ -187,9 +192,12 @@ export class FactView {
     }
   }
 
-  #createChoiceContext(): ChoiceContext {
+  #createChoiceContext(returningAs: Liveness): ChoiceContext {
     const authorities = this.#authorities;
-    const livenessOf = (owner: string): Liveness => this.#liveness.get(owner) ?? "alive";
+    const livenessOf = (owner: string): Liveness => {
+      const state = this.#liveness.get(owner) ?? "alive";
+      return state === "returning" ? returningAs : state;
+    };
     const isAlive = (owner: string): boolean => livenessOf(owner) === "alive";
     return {
       livenessOf,
@@ -224,7 +232,7 @@ export class FactView {
     }
   }
 
-  #setLiveness(owner: string, liveness: Liveness | "forgotten"): void {
+  #setLiveness(owner: string, liveness: OwnerState | "forgotten"): void {
     if (liveness === "forgotten") {
       for (const fact of [...this.#owned.at(owner)]) this.#replace(fact, undefined);
       this.#liveness.delete(owner);
@@ -251,7 +259,7 @@ export class FactView {
 
   /** Updates the lost task table for a reevaluated task. */
   #updateLostTask(key: string, shown: TaskFact | undefined): void {
-    const lost = shown === undefined ? chooseLostTask(this.#tasks.candidates(key), this.#context) : undefined;
+    const lost = shown === undefined ? chooseLostTask(this.#tasks.candidates(key), this.#taskContext) : undefined;
     const before = this.#agentOfLost.get(key);
     const agent = lost?.body.agent.id;
     if (before !== undefined && before !== agent) {
@@ -262,7 +270,10 @@ export class FactView {
       this.#lost.add(agent, key);
       this.#agentOfLost.set(key, agent);
     }
-    this.#lostTasks.replace(key, lost === undefined || this.#context.hasAuthority(lost.body.agent.id) ? [] : [lost]);
+    this.#lostTasks.replace(
+      key,
+      lost === undefined || this.#taskContext.hasAuthority(lost.body.agent.id) ? [] : [lost],
+    );
   }
 
   #replace(before: Fact | undefined, after: Fact | undefined): void {

@@ -19,6 +19,8 @@ import { type Root, Summary } from "./summary.ts";
 export type GossipEvent =
   | { readonly type: "member"; readonly record: MemberRecord; readonly status: MemberStatus }
   | { readonly type: "facts"; readonly owner: string; readonly changes: readonly ValueChange[] }
+  /** An owner's visible facts are now from this generation of its log. Follows the `facts` event, if there is one. */
+  | { readonly type: "generation"; readonly owner: string; readonly generation: number }
   /** A member or its facts were rejected because they exceed a limit. */
   | { readonly type: "refused"; readonly owner: string; readonly reason: string }
   /** Another node uses this node's name. */
@@ -395,11 +397,13 @@ export class GossipNode {
 
   #onDelta(via: Via, from: string, delta: Delta): void {
     if (delta.owner === this.self.name || this.#members.get(delta.owner) === undefined) return;
-    const outcome = this.#replica.apply(delta);
     const { owner, generation, latest: version } = delta;
+    const isNewGeneration = this.#replica.shown(owner).generation < generation;
+    const outcome = this.#replica.apply(delta);
     if (outcome === "gap") this.#reconciler.onAnnouncement(via, from, { owner, generation, version, base: 0 }, false);
     if (outcome === "staged") this.#reconciler.onAnnouncement(via, from, { owner, generation, version, base: 0 }, true);
     if (outcome !== "applied") return;
+    if (isNewGeneration) this.#options.emit({ type: "generation", owner, generation });
     const { wasRequested, announcement } = this.#reconciler.onApplied(owner);
     if (announcement !== undefined) this.#announce(announcement);
     else if (!wasRequested) this.#spreadDelta(delta);

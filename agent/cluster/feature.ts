@@ -1,5 +1,6 @@
 import { hostname, release } from "node:os";
 import type { ClusterSource } from "../../cluster/source.ts";
+import { bootId } from "../../host/process.ts";
 import type { Feature, FeatureContext, RunningFeature } from "../feature.ts";
 import { FACT_METRICS, GOSSIP_METRICS } from "./metrics.ts";
 import { probePeers } from "./peer-probe.ts";
@@ -31,7 +32,7 @@ export const clusterFeature: Feature<RunningCluster> = {
 async function openSource(context: FeatureContext): Promise<ClusterSource> {
   const { config, kernel, files, log, retries, clock, random, isStatic } = context;
   const name = config.node === "" ? hostname() : config.node;
-  const options = { config, name, linux: release(), files, log, retries };
+  const options = { config, name, linux: release(), bootId: bootId(), files, log, retries };
   if (isStatic) {
     const { StaticCluster } = await import("../../cluster/static-cluster.ts");
     return new StaticCluster({ ...options, clock, random });

@@ -12,6 +12,7 @@ import { DCOS_RANGES, Names } from "../../dns/names.ts";
 import { buildDomainAliases } from "../../dns/naming.ts";
 import { DnsServer, type Endpoint } from "../../dns/server.ts";
 import { defaultWorkers } from "../../dns/settings.ts";
+import { bootId } from "../../host/process.ts";
 import { formatIp, parseIp, tryParseIp } from "../../lib/address.ts";
 import { systemClock } from "../../lib/clock.ts";
 import type { Log } from "../../lib/log.ts";
@@ -78,6 +79,7 @@ async function serve(app: App, options: Options): Promise<void> {
     directory: resolve(options.tasks),
     node,
     addresses,
+    bootId: bootId(),
     files: app.files,
     log,
     clock: systemClock,

@@ -1,3 +1,4 @@
+import { isPreviousBootFile, PODMAN_FRAMEWORK, podmanFileName } from "../../facts/sources/podman-files.ts";
 import type { Config } from "../../host/config.ts";
 import { bootId } from "../../host/process.ts";
 import { contains, formatIp, type Prefix, parsePrefix, tryParseIp } from "../../lib/address.ts";
@@ -5,9 +6,7 @@ import type { Files } from "../../lib/files.ts";
 import { isObject } from "../../lib/object.ts";
 import type { Attached, Attachment } from "./attach.ts";
 
-/** The framework label in the DNS names of Podman containers. */
-const FRAMEWORK = "podman";
-export const SEARCH_DOMAIN = `${FRAMEWORK}.containerip.dcos.thisdcos.directory`;
+export const SEARCH_DOMAIN = `${PODMAN_FRAMEWORK}.containerip.dcos.thisdcos.directory`;
 /** Matches the short container ID that Podman adds as an alias. */
 const SHORT_ID = /^[0-9a-f]{12}$/;
 
@@ -15,11 +14,7 @@ const SHORT_ID = /^[0-9a-f]{12}$/;
 export class ContainerNames {
   readonly #files: Files;
   readonly #directory: string;
-  /**
-   * File names include the boot ID, so that files from an earlier boot can be found and removed. A reboot removes
-   * containers without a teardown call.
-   */
-  readonly #filePrefix = `${FRAMEWORK}-${bootId().slice(0, 8)}-`;
+  readonly #bootId = bootId();
 
   constructor(files: Files, { task_dir }: Config) {
     this.#files = files;
@@ -47,13 +42,13 @@ export class ContainerNames {
   }
 
   #path(id: string): string {
-    return `${this.#directory}/${this.#filePrefix}${id.slice(0, 12)}.json`;
+    return `${this.#directory}/${podmanFileName(this.#bootId, id)}`;
   }
 
   #write(id: string, names: readonly string[], addresses: readonly string[]): void {
     const tasks = names.map((name, index) => ({ id: `${id.slice(0, 12)}.${index}`, name, addresses }));
     this.#files.makeDirectory(this.#directory);
-    this.#files.replace(this.#path(id), `${JSON.stringify({ framework: FRAMEWORK, tasks }, null, 2)}\n`, 0o644);
+    this.#files.replace(this.#path(id), `${JSON.stringify({ framework: PODMAN_FRAMEWORK, tasks }, null, 2)}\n`, 0o644);
   }
 
   #readAddresses(id: string): string[] {
@@ -65,8 +60,7 @@ export class ContainerNames {
   }
 
   #removeStaleFiles(): void {
-    const isOld = (name: string) =>
-      /^podman-[0-9a-f]{8}-[0-9a-f]+\.json$/.test(name) && !name.startsWith(this.#filePrefix);
+    const isOld = (name: string) => isPreviousBootFile(name, this.#bootId);
     for (const name of this.#files.list(this.#directory).filter(isOld))
       this.#files.remove(`${this.#directory}/${name}`);
   }

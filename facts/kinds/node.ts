@@ -22,6 +22,8 @@ export interface NodeBody {
   readonly allocated?: boolean;
   /** Version by program: `dcos-net`, `linux`. */
   readonly versions: Readonly<Record<string, string>>;
+  /** The kernel's boot ID, with which the node's next run detects a reboot. Older releases omit this field. */
+  readonly bootId?: string;
   /** Optional protocols that the node supports. Older releases omit this field. */
   readonly features?: readonly string[];
   /** Absent in older releases and in static clusters. */
@@ -96,6 +98,7 @@ const nodeBody = object<NodeBody>({
   wish: object<OverlayRequest>({ allocateSubnet: flag, mesosBridge: flag, dockerBridge: flag }),
   allocated: maybe(flag),
   versions: textRecord(label, LIMIT.versions),
+  bootId: maybe(label),
   features: maybe(textSet(label, LIMIT.features)),
   keys: maybe(
     object<NodeKeys>({

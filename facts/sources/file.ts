@@ -7,6 +7,7 @@ import type { Task } from "../task.ts";
 import type { LocalAgent } from "./agent.ts";
 import { DefinedTasks } from "./file-defined.ts";
 import { type FileProblem, readDefinitions, type TaskProblem } from "./file-text.ts";
+import { isPreviousBootFile } from "./podman-files.ts";
 import { Problems } from "./problems.ts";
 import { isEmptyDelta, type Source, type SourceSink } from "./source.ts";
 
@@ -30,6 +31,8 @@ export type WatchDirectory = (path: string, onChange: () => void) => () => void;
 export interface FileSourceOptions {
   readonly directory: string;
   readonly agent: LocalAgent;
+  /** The kernel's boot ID. Podman task files from other boots are ignored. */
+  readonly bootId: string;
   readonly files: Files;
   readonly watch: WatchDirectory;
   readonly clock: Clock;
@@ -123,8 +126,8 @@ class FileSource implements Source {
   }
 
   #listFiles(): string[] {
-    const { directory, files } = this.#options;
-    const names = files.list(directory).filter((name) => DEFINITION.test(name));
+    const { directory, files, bootId } = this.#options;
+    const names = files.list(directory).filter((name) => DEFINITION.test(name) && !isPreviousBootFile(name, bootId));
     if (names.length > MAX_FILES)
       throw new NetError("exhausted", {
         tried: `read task definitions in ${directory}`,

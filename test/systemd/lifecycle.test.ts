@@ -121,11 +121,22 @@ describePeer("two systemd hosts", { programs: ["dpkg-deb", "debootstrap", "zstd"
 
   it("report a peer that lost power, and recover from a power cut with the master back last", async () => {
     const { master, worker } = pair();
+    const listTasks = (host: SystemdHost) => host.must("dcos-net task ls --json");
+    expect(await listTasks(worker)).to.include('"web"');
+    // Keep Docker from starting at boot, so that the container of the previous boot stays down.
+    await master.must("systemctl mask docker.service docker.socket");
     await master.cutPower();
     await waitForStatus(worker, ({ agent }) => agent?.cluster?.unreachable === 1);
     await worker.cutPower();
     await worker.boot();
     await master.boot();
+    for (const host of [master, worker]) {
+      await waitForStatus(host, ({ agent }) => agent?.cluster?.alive === 2 && agent.cluster.isSettled);
+      expect(await listTasks(host), host.name)
+        .to.include('"news"')
+        .and.not.include('"web"');
+    }
+    await master.must("systemctl unmask docker.service docker.socket; systemctl start docker.service");
     await expectTraffic(pair());
     await expectHealthy(pair());
   });

@@ -19,7 +19,14 @@ function configOf(settings: Readonly<Record<string, string>>): Config {
 function optionsOf(settings: Readonly<Record<string, string>>) {
   const agent = { id: "node-1", addresses: ["10.0.0.9"] };
   const times = { clock: systemClock, random: () => 0.5 };
-  return { config: configOf(settings), agent, files: linuxFiles, ...times, hasMasterStream: () => true };
+  return {
+    config: configOf(settings),
+    agent,
+    bootId: "boot",
+    files: linuxFiles,
+    ...times,
+    hasMasterStream: () => true,
+  };
 }
 
 describe("Mesos task sources", () => {

@@ -15,7 +15,7 @@ describe("a standalone task view", () => {
     () => new Date(),
     () => {},
   );
-  const options = { node: "n1", addresses: ["10.0.0.1"], files: linuxFiles, log, clock: systemClock };
+  const options = { node: "n1", addresses: ["10.0.0.1"], bootId: "boot", files: linuxFiles, log, clock: systemClock };
 
   it("loads task files and follows their changes", async () => {
     const directory = mkdtempSync(join(tmpdir(), "dcos-net-task-view-"));

@@ -36,7 +36,7 @@ describe("the file source", () => {
   function start(pollIntervalMs = NEVER): void {
     const clock = systemClock;
     const options = { directory, agent: AGENT, files: linuxFiles, watch: watchDirectory, clock, pollIntervalMs };
-    source = createFileSource({ ...options, random });
+    source = createFileSource({ ...options, bootId: "0123abcd-0000", random });
     source.start(sink);
   }
 
@@ -54,6 +54,14 @@ describe("the file source", () => {
     await names("one", "three", "two");
     expect(sink.calls[0]).to.equal("replace");
     expect(sink.problems).to.deep.equal([]);
+  });
+
+  it("ignores the files of Podman containers from a previous boot", async () => {
+    write("podman-0123abcd-aaaaaaaaaaaa.json", JSON.stringify({ tasks: [{ name: "current" }] }));
+    write("podman-4567ffff-bbbbbbbbbbbb.json", JSON.stringify({ tasks: [{ name: "previous" }] }));
+    define("podman-manual.yaml", "manual");
+    start();
+    await names("current", "manual");
   });
 
   it("reports an empty directory", async () => {
