@@ -1,6 +1,6 @@
 import { release } from "node:os";
 import { buildAddCommands } from "../firewall/commands.ts";
-import { buildAllowCommands, findBlockingChains } from "../firewall/host/closed.ts";
+import { buildAllowCommands, findBlockingChains, type RequiredPorts } from "../firewall/host/closed.ts";
 import { buildMasqueradeEntries } from "../firewall/masquerade.ts";
 import { buildHostPortEntries, DEFAULT_NAT_OPTIONS, type HostPortsRequest } from "../firewall/portmap-rules.ts";
 import { CLIENT, GATEWAY, ScratchNamespaces, SERVER, SERVER_PORT, TrialNetwork } from "../host/trial-network.ts";
@@ -221,7 +221,7 @@ export function preflight(kernel: Kernel): CheckResult[] {
 }
 
 /** Checks whether the host firewall blocks container traffic. Does not modify the firewall. */
-export function checkFirewall(kernel: Kernel, isAgentOpening: boolean): CheckResult {
+export function checkFirewall(kernel: Kernel, isAgentOpening: boolean, ports: RequiredPorts): CheckResult {
   const blockingChains = findBlockingChains(kernel, isAgentOpening);
   return {
     name: "this host's firewall",
@@ -234,7 +234,7 @@ export function checkFirewall(kernel: Kernel, isAgentOpening: boolean): CheckRes
         : `traffic is dropped by default in ${blockingChains.map(({ family, table, chain }) => `chain ${chain} of table ${family} ${table}`).join(" and ")}`,
     remedy: [
       "add rules like these to the running firewall and to its configuration file:",
-      ...blockingChains.flatMap(buildAllowCommands),
+      ...blockingChains.flatMap((chain) => buildAllowCommands(chain, ports)),
     ].join("\n           "),
   };
 }

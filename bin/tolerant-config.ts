@@ -9,6 +9,11 @@ import type { App } from "./app.ts";
  * from starting.
  */
 export function readTolerantConfig(app: App): Config {
+  return readTolerantSettings(app).config;
+}
+
+/** Like {@link readTolerantConfig}, but also returns the errors. */
+export function readTolerantSettings(app: App): { readonly config: Config; readonly problems: readonly string[] } {
   const settings = app.inspectSettings();
   const problems = [...settings.problems];
   let { config } = settings;
@@ -23,7 +28,7 @@ export function readTolerantConfig(app: App): Config {
   }
   for (const problem of problems) app.out.note(`! ${problem}`);
   if (problems.length > 0) app.out.note("! This command uses the default for each setting that it cannot read.");
-  return config;
+  return { config, problems };
 }
 
 function findDnsProblem(config: Config): string | undefined {

@@ -8,11 +8,15 @@ import type { DropRule } from "./firewall/ruleset.ts";
  */
 export interface Observations {
   readonly agent?: AgentObservation;
+  /** The errors in the node's settings. An agent cannot start until they are corrected. */
+  readonly invalidSettings?: readonly string[];
+  /** True if the agent is this node's only DNS server: DNS is enabled and no standby responder is running. */
+  readonly dnsNeedsAgent?: boolean;
   readonly overlay?: OverlayObservation;
   readonly cluster?: ClusterObservation;
   readonly host?: HostResources;
-  /** The interface that holds the node's address. `isRunning` is true if the interface has a carrier. */
-  readonly uplink?: { readonly name: string; readonly isUp: boolean; readonly isRunning: boolean };
+  /** The interface that holds or last held the node's address. `isRunning` is true if the interface has a carrier. */
+  readonly uplink?: { readonly name: string; readonly isUp: boolean; readonly isRunning: boolean } | undefined;
   /** Nodes that are unreachable by gossip and have not left the cluster. */
   readonly missing?: readonly UnreachableNode[];
   /** Tunnel paths to the nodes that are reachable by gossip or listed in the nodes file. */
@@ -21,6 +25,8 @@ export interface Observations {
   readonly misroutedSubnets?: readonly MisroutedSubnet[];
   /** Third-party firewall rules that drop cluster traffic. */
   readonly droppers?: readonly BlockingRule[];
+  /** Third-party firewall rules that drop the DNS traffic between local containers and this node. */
+  readonly dnsDroppers?: readonly DnsBlockingRule[];
   /** Local virtual IP backends that are not listening on their declared endpoint. */
   readonly missingListeners?: readonly ListenerMismatch[];
   /** IP addresses assigned to more than one local container. */
@@ -191,6 +197,13 @@ export interface BlockingRule extends DropRule {
   readonly isOutgoing?: boolean;
   /** The local overlay bridges. */
   readonly bridges: readonly string[];
+}
+
+export interface DnsBlockingRule extends DropRule, Pick<BlockingRule, "program"> {
+  /** True if the rule drops the responses instead of the queries. */
+  readonly isOutgoing: boolean;
+  /** The links through which containers reach this host: the overlay bridges and the tunnel, or their patterns. */
+  readonly links: readonly string[];
 }
 
 export interface SourceObservation {

@@ -1,11 +1,16 @@
 import { readForeignRules } from "../../diagnosis/firewall/read.ts";
 import type { DropRule, Flow, Ruleset } from "../../diagnosis/firewall/ruleset.ts";
 import { evaluateRuleset } from "../../diagnosis/firewall/verdict.ts";
-import type { BlockingRule } from "../../diagnosis/observations.ts";
+import type { BlockingRule, DnsBlockingRule } from "../../diagnosis/observations.ts";
+import type { DnsSettings } from "../../dns/settings.ts";
+import { CONTAINER_LINKS } from "../../firewall/host/closed.ts";
 import type { Kernel } from "../../kernel/kernel.ts";
-import { equalIp, formatIp, halves } from "../../lib/address.ts";
+import { equalIp, formatIp, halves, type Prefix } from "../../lib/address.ts";
 import type { Cluster, ClusterNode } from "../../overlay/cluster.ts";
 import { bridgeName } from "../../overlay/subnet.ts";
+
+/** A port in the kernel's default ephemeral range. */
+const SAMPLE_CLIENT_PORT = 40_000;
 
 /** A flow that the firewall must allow for the node to work. */
 interface RequiredFlow {
@@ -26,11 +31,7 @@ export class ForeignRules {
 
   /** Finds rules that drop cluster traffic. `gossip` is the gossip port, or undefined in a static cluster. */
   droppers(cluster: Cluster, self: string, gossip: number | undefined): BlockingRule[] {
-    const generation = this.#kernel.nftables.generation();
-    if (generation !== this.#generation) {
-      this.#ruleset = this.#kernel.enter(readForeignRules);
-      this.#generation = generation;
-    }
+    this.#refresh();
     if (this.#ruleset.chains.length === 0) return [];
     const bridges = cluster.overlays.flatMap(({ name }) =>
       overlayBridges(this.#kernel, name).map(({ bridge }) => bridge),
@@ -58,6 +59,61 @@ export class ForeignRules {
     }
     return [...found.values()];
   }
+
+  /** Finds rules that drop the UDP queries of local containers to this node's DNS server, or its responses. */
+  dnsDroppers(cluster: Cluster, self: string, dns: DnsServer): DnsBlockingRule[] {
+    this.#refresh();
+    if (this.#ruleset.chains.length === 0) return [];
+    const subnets = cluster.nodes.find(({ name }) => name === self)?.subnets;
+    const containers = cluster.overlays.flatMap(({ name }) => {
+      const subnet = subnets?.get(name)?.v4;
+      if (subnet === undefined) return [];
+      return overlayBridges(this.#kernel, name).map(({ bridge, half }) => ({
+        bridge,
+        ip: sampleAddress(subnet, half),
+      }));
+    });
+    const existingLinks = [...containers.map(({ bridge }) => bridge), `vtep${cluster.vni}`];
+    const found = new Map<string, DnsBlockingRule>();
+    for (const flow of containers.flatMap(({ bridge, ip }) => listDnsFlows(bridge, ip, dns))) {
+      const { dropper } = evaluateRuleset(this.#ruleset, flow);
+      if (dropper === undefined) continue;
+      const program = identifyFirewall(this.#ruleset, dropper);
+      // Patterns also cover the bridges that are created later.
+      const links = program === "nftables" ? CONTAINER_LINKS : existingLinks;
+      const key = `${dropper.family} ${dropper.table} ${dropper.chain} ${dropper.handle}`;
+      found.set(key, { ...dropper, program, isOutgoing: flow.hook === "output", links });
+    }
+    return [...found.values()];
+  }
+
+  #refresh(): void {
+    const generation = this.#kernel.nftables.generation();
+    if (generation === this.#generation) return;
+    this.#ruleset = this.#kernel.enter(readForeignRules);
+    this.#generation = generation;
+  }
+}
+
+type DnsServer = Pick<DnsSettings, "addresses" | "port" | "untracked">;
+
+/** Lists a container's query to the first IPv4 DNS address and, unless connection tracking admits it, the response. */
+function listDnsFlows(bridge: string, container: string, { addresses, port, untracked }: DnsServer): Flow[] {
+  const address = addresses.find(({ family }) => family === 4);
+  if (address === undefined) return [];
+  const server = formatIp(address);
+  const query = { hook: "input", incoming: bridge, from: container, to: server, protocol: "udp", port } as const;
+  if (!untracked.some((ip) => equalIp(ip, address))) return [query];
+  const response = { hook: "output", outgoing: bridge, from: server, to: container, protocol: "udp" } as const;
+  return [
+    { ...query, state: "untracked" },
+    { ...response, sourcePort: port, port: SAMPLE_CLIENT_PORT, state: "untracked" },
+  ];
+}
+
+/** Returns the first container address in one half of a node's subnet. */
+function sampleAddress(subnet: Prefix, half: 0 | 1): string {
+  return formatIp({ family: 4, value: halves(subnet)[half].ip.value + 2n });
 }
 
 function listRequiredFlows(kernel: Kernel, cluster: Cluster, self: string, gossip: number | undefined): RequiredFlow[] {
@@ -105,9 +161,7 @@ function listContainerFlows(
     const [localSubnet, peerSubnet] = [localNode, peer].map(({ subnets }) => subnets.get(name)?.v4);
     if (localSubnet === undefined || peerSubnet === undefined) return [];
     return overlayBridges(kernel, name).flatMap(({ bridge, half }): RequiredFlow[] => {
-      const [from = "", to = ""] = [localSubnet, peerSubnet].map((subnet) =>
-        formatIp({ family: 4, value: halves(subnet)[half].ip.value + 2n }),
-      );
+      const [from = "", to = ""] = [localSubnet, peerSubnet].map((subnet) => sampleAddress(subnet, half));
       return [
         { hook: "forward", incoming: bridge, outgoing: tunnel, from, to, protocol: "tcp" } as const,
         { hook: "forward", incoming: tunnel, outgoing: bridge, from: to, to: from, protocol: "tcp" } as const,

@@ -52,10 +52,13 @@ export function readDescriptorUsage(pid: number): HostResources["descriptors"] {
   }
 }
 
-/** Returns the state of the link that has this address, if any. */
-export function readUplinkState(kernel: Kernel, address: string): Observations["uplink"] {
+/**
+ * Returns the state of the link that has this address, or else of `lastLink`, which had it before. systemd-networkd and
+ * NetworkManager remove the addresses of a link that loses its carrier.
+ */
+export function readUplinkState(kernel: Kernel, address: string, lastLink: string | undefined): Observations["uplink"] {
   const ip = tryParseIp(address);
-  const dev = ip && kernel.addresses().find((each) => equalIp(each.address.ip, ip))?.dev;
+  const dev = (ip && kernel.addresses().find((each) => equalIp(each.address.ip, ip))?.dev) ?? lastLink;
   const link = dev === undefined ? undefined : kernel.link(dev);
   return link && { name: link.name, isUp: link.up, isRunning: link.running };
 }

@@ -10,6 +10,7 @@ import type {
   UnreachableNode,
 } from "../../diagnosis/observations.ts";
 import type { Peer } from "../../diagnosis/paths/prober.ts";
+import { parseDnsSettings } from "../../dns/settings.ts";
 import type { NodeProblem } from "../../facts/fact.ts";
 import type { Snapshot } from "../../facts/view.ts";
 import { parseEndpoint } from "../../gossip/endpoint.ts";
@@ -157,8 +158,7 @@ export class RunningDiagnosis {
     const isSlowCheckDue = this.#pollCount % POLLS_PER_SLOW_CHECK === 0;
     this.#pollCount += 1;
     this.#runCheck("own address", () => {
-      const link = readUplinkState(kernel, state.self.address);
-      if (link !== undefined) this.#record({ uplink: link });
+      this.#record({ uplink: readUplinkState(kernel, state.self.address, this.#checkResults.uplink?.name) });
       this.#hasDefaultRoute = kernel.enter(() => lookUpRoutes([{ to: EXTERNAL_TEST_ADDRESS }]))[0] !== undefined;
     });
     if (isSlowCheckDue) this.#runCheck("host", () => this.#inspectHost());
@@ -180,6 +180,10 @@ export class RunningDiagnosis {
       this.#runCheck("firewall", () => {
         const gossip = isGossiping ? config.gossip_port : undefined;
         this.#record({ droppers: this.#foreignRules.droppers(cluster, source.self.id, gossip) });
+        if (config.dns === "off") return;
+        this.#record({
+          dnsDroppers: this.#foreignRules.dnsDroppers(cluster, source.self.id, parseDnsSettings(config)),
+        });
       });
     }
     this.#runCheck("missing nodes", () => this.#probeMissing(state));

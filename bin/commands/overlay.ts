@@ -5,6 +5,7 @@ import type { FactPage } from "../../api/facts.ts";
 import { readCluster } from "../../cluster/nodes.ts";
 import { clusterFromAgentFacts, loadSavedCluster } from "../../cluster/saved-cluster.ts";
 import type { Fact } from "../../facts/fact.ts";
+import { readEffectiveSettings } from "../../host/effective-settings.ts";
 import { formatCount, show, table } from "../../host/output.ts";
 import { describeOperation } from "../../kernel/encode.ts";
 import { formatIp, formatPrefix, type Ip, parseIp } from "../../lib/address.ts";
@@ -49,7 +50,7 @@ export function addOverlay(program: Command, app: App): void {
 }
 
 async function loadView(app: App, options: Options): Promise<OverlayView> {
-  const { config } = app.settings();
+  const { config } = readEffectiveSettings(app.files, app.settings());
   if (options.nodes === undefined && config.cluster_secret_file !== "") {
     const facts = await fetchFacts(app);
     const live = facts && clusterFromAgentFacts(app.files, config, facts);

@@ -1,6 +1,12 @@
+import { hostname } from "node:os";
 import type { Command } from "commander";
+import { readCluster } from "../../cluster/nodes.ts";
+import type { RequiredPorts } from "../../firewall/host/closed.ts";
+import type { Config } from "../../host/config.ts";
+import { readEffectiveSettings } from "../../host/effective-settings.ts";
 import { show } from "../../host/output.ts";
 import { requireRoot } from "../../host/self.ts";
+import { messageOf } from "../../lib/error.ts";
 import { type App, EXIT } from "../app.ts";
 import { type CheckResult, checkFirewall, preflight } from "../preflight.ts";
 
@@ -11,11 +17,24 @@ export function addPreflight(program: Command, app: App): void {
     .option("--json", "print JSON")
     .action(({ json = false }: { json?: boolean }) => {
       requireRoot("test the kernel's features");
-      const { config } = app.inspectSettings();
-      const results = [...preflight(app.kernel), checkFirewall(app.kernel, config.host_firewall === "on")];
+      const { config } = readEffectiveSettings(app.files, app.inspectSettings());
+      const firewall = checkFirewall(app.kernel, config.host_firewall === "on", readRequiredPorts(app, config));
+      const results = [...preflight(app.kernel), firewall];
       show(app.out, json, results, formatResults);
       if (results.some(({ works, required }) => required && !works)) app.exitCode = EXIT.bad;
     });
+}
+
+/** In a static cluster, the nodes file sets the tunnel port. */
+function readRequiredPorts({ files, out }: App, config: Config): RequiredPorts {
+  const ports = { vxlan: config.vxlan_port, gossip: config.gossip_port };
+  if (config.cluster_secret_file !== "" || files.stat(config.nodes_file) === undefined) return ports;
+  try {
+    return { vxlan: readCluster(config.nodes_file, config.node || hostname()).port, gossip: undefined };
+  } catch (error) {
+    out.note(`! ${messageOf(error)}`);
+    return ports;
+  }
 }
 
 /** Lists missing required features first, then missing optional ones, then working ones. */

@@ -5,6 +5,7 @@ import type { ClusterSummary } from "../../cluster/source.ts";
 import { type Finding, formatFinding } from "../../diagnosis/finding.ts";
 import { foreignNetworkOf } from "../../diagnosis/foreign-networks.ts";
 import { formatAge, formatCount, show } from "../../host/output.ts";
+import { findStandby } from "../../host/standby.ts";
 import {
   type AgentHealth,
   type AgentStatus,
@@ -13,7 +14,7 @@ import {
   type VipStatus,
 } from "../../host/status-file.ts";
 import { type App, EXIT } from "../app.ts";
-import { readTolerantConfig } from "../tolerant-config.ts";
+import { readTolerantSettings } from "../tolerant-config.ts";
 
 const REPAIRS_SHOWN = 5;
 
@@ -30,7 +31,9 @@ export function addStatus(program: Command, app: App): void {
     .option("--run-dir <dir>", "directory of the agent's status file (overrides the run_dir setting)")
     .option("--json", "print JSON")
     .action(({ runDir, json = false }: { runDir?: string; json?: boolean }) => {
-      const directory = runDir === undefined ? readTolerantConfig(app).run_dir : resolve(runDir);
+      // The settings may belong to another agent than the one that `--run-dir` selects.
+      const settings = runDir === undefined ? readTolerantSettings(app) : undefined;
+      const directory = settings?.config.run_dir ?? resolve(runDir ?? "");
       const agent = readStatus(app.files, directory);
       // The command checks disk space and file descriptors itself. An agent that has run out of either resource cannot
       // write its status file to report the problem.
@@ -39,7 +42,10 @@ export function addStatus(program: Command, app: App): void {
         unwritableDirectories: findUnwritableDirectories([directory]),
         ...(descriptors && { descriptors }),
       };
-      const { isReady: _, ...health } = assessHealth(agent, directory, Date.now(), { host });
+      const dns = agent?.settings?.values["dns"]?.value ?? settings?.config.dns;
+      const dnsNeedsAgent = dns === "on" && findStandby(app.files, directory) === undefined;
+      const observed = { host, dnsNeedsAgent, invalidSettings: settings?.problems ?? [] };
+      const { isReady: _, ...health } = assessHealth(agent, directory, Date.now(), observed);
       const beside = [...new Set(app.kernel.links().flatMap(({ name }) => foreignNetworkOf(name) ?? []))];
       show(app.out, json, { ...health, agent, beside }, (output) => formatStatus(output, Date.now()));
       if (!health.healthy) app.exitCode = EXIT.bad;

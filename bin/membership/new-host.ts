@@ -1,6 +1,7 @@
 import { existsSync } from "node:fs";
 import { dirname, resolve } from "node:path";
 import { type Config, DEFAULT_CONFIG_FILE } from "../../host/config.ts";
+import { readEffectiveSettings } from "../../host/effective-settings.ts";
 import { isAlive } from "../../host/process.ts";
 import { requireRoot } from "../../host/self.ts";
 import { readStatus } from "../../host/status-file.ts";
@@ -20,7 +21,7 @@ export interface NewHost {
 export function openHost(app: App, tried: string): NewHost {
   requireRoot(tried);
   const configFile = resolve(app.configFile ?? app.env[CONFIG_VARIABLE] ?? DEFAULT_CONFIG_FILE);
-  return { config: app.settings().config, configFile, dir: dirname(configFile) };
+  return { config: readEffectiveSettings(app.files, app.settings()).config, configFile, dir: dirname(configFile) };
 }
 
 /**

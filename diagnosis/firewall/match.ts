@@ -62,12 +62,12 @@ function readField(expression: unknown, flow: Flow): string | undefined {
   const { meta, payload, ct } = (expression ?? {}) as { readonly [kind in "meta" | "payload" | "ct"]?: NftObject };
   if (meta !== undefined) return readMeta(String(meta.key), flow);
   // Assume that the packet opens a new connection, because almost all firewalls accept established connections.
-  if (ct !== undefined) return ct.key === "state" ? "new" : undefined;
+  if (ct !== undefined) return ct.key === "state" ? (flow.state ?? "new") : undefined;
   if (payload === undefined) return undefined;
   const { protocol, field } = payload;
   if (protocol === "ip") return { saddr: flow.from, daddr: flow.to, protocol: flow.protocol }[String(field)];
   const isTransport = protocol === flow.protocol || protocol === "th";
-  return isTransport && field === "dport" ? flow.port?.toString() : undefined;
+  return isTransport ? { dport: flow.port, sport: flow.sourcePort }[String(field)]?.toString() : undefined;
 }
 
 function readMeta(key: string, flow: Flow): string | undefined {

@@ -37,6 +37,9 @@ export interface Flow {
   readonly to?: string;
   readonly protocol: "tcp" | "udp";
   readonly port?: number;
+  readonly sourcePort?: number;
+  /** The connection tracking state. Defaults to `new`, because almost all firewalls accept established connections. */
+  readonly state?: "untracked";
 }
 
 /** A rule or chain policy that drops, or may drop, a packet. */

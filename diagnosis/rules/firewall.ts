@@ -1,4 +1,5 @@
-import type { BlockingRule } from "../observations.ts";
+import type { DropRule } from "../firewall/ruleset.ts";
+import type { BlockingRule, DnsBlockingRule } from "../observations.ts";
 import type { DiagnosisRule } from "../rule.ts";
 
 const TRAFFIC: Readonly<Record<BlockingRule["traffic"], { readonly description: string; readonly impact: string }>> = {
@@ -27,20 +28,70 @@ export const FIREWALL_RULES: readonly DiagnosisRule[] = [
     *find({ droppers = [] }) {
       for (const blockingRule of droppers) {
         if (!blockingRule.isCertain) continue;
-        const { traffic, family, table, chain, handle, text, port } = blockingRule;
+        const { traffic, port } = blockingRule;
         const { description, impact } =
           traffic === "tunnel" && blockingRule.isOutgoing ? OUTGOING_TUNNEL : TRAFFIC[traffic];
-        const rule = handle === undefined ? "the policy" : `rule \`${text}\``;
         yield {
           object: "firewall",
-          cause: `${rule} of chain ${chain} (table ${family} ${table}) drops ${description}${port === undefined ? "" : ` on port ${port}`}`,
-          remedy: `allow the traffic: ${buildAllowCommand(blockingRule)}`,
+          cause: `${describeRule(blockingRule)} drops ${description}${port === undefined ? "" : ` on port ${port}`}`,
+          remedy: `allow the traffic: ${buildAllowCommand(blockingRule)}${buildSaveHint(blockingRule)}`,
           impact,
         };
       }
     },
   },
+  {
+    kind: "dns-dropped",
+    severity: "failing",
+    *find({ dnsDroppers = [] }) {
+      for (const rule of dnsDroppers) {
+        const traffic = rule.isOutgoing ? "DNS responses to local containers" : "DNS queries from local containers";
+        yield {
+          object: "firewall",
+          cause: `${describeRule(rule)} drops ${traffic}`,
+          remedy: `allow traffic between containers and this host: ${buildAllowHostCommand(rule)}${buildSaveHint(rule)}`,
+          impact: "local containers cannot resolve names",
+        };
+      }
+    },
+  },
 ];
+
+function describeRule({ family, table, chain, handle, text }: DropRule): string {
+  const rule = handle === undefined ? "the policy" : `rule \`${text}\``;
+  return `${rule} of chain ${chain} (table ${family} ${table})`;
+}
+
+/** The firewalld and ufw commands persist their changes, but nft and iptables change only the running firewall. */
+function buildSaveHint({ program }: Pick<BlockingRule, "program">): string {
+  return program === "nftables" || program === "iptables" ? "; also update the firewall's configuration file" : "";
+}
+
+/**
+ * Allows the container links rather than only the DNS port, as the agent does in the firewalls that it manages. A chain
+ * that drops DNS also drops connections to backends in the host's network namespace, and tunnel probes.
+ */
+function buildAllowHostCommand({ program, family, table, chain, isOutgoing, links }: DnsBlockingRule): string {
+  const join = (commands: readonly string[]) => `\`${commands.join(" && ")}\``;
+  // Zones in firewalld apply only to incoming traffic.
+  switch (isOutgoing && program === "firewalld" ? "nftables" : program) {
+    case "firewalld":
+      return buildTrustCommand(links);
+    case "ufw":
+      return join(links.map((link) => `ufw allow ${isOutgoing ? "out" : "in"} on ${link}`));
+    case "iptables":
+      return join(links.map((link) => `iptables -I ${chain} ${isOutgoing ? "-o" : "-i"} ${link} -j ACCEPT`));
+    default: {
+      const match = isOutgoing ? "oifname" : "iifname";
+      return join(links.map((link) => `nft 'insert rule ${family} ${table} ${chain} ${match} "${link}" accept'`));
+    }
+  }
+}
+
+function buildTrustCommand(links: readonly string[]): string {
+  const changes = links.map((link) => `--change-interface=${link}`).join(" ");
+  return `\`firewall-cmd --zone=trusted ${changes} && firewall-cmd --runtime-to-permanent\``;
+}
 
 /** Returns a command that allows the traffic. Uses the host's firewall manager so that the change persists. */
 export function buildAllowCommand(blockingRule: BlockingRule): string {
@@ -74,7 +125,7 @@ function buildAllowBridgesCommand({ program, family, table, chain }: BlockingRul
     `\`${bridges.flatMap(command).join(" && ")}\``;
   switch (program) {
     case "firewalld":
-      return `\`firewall-cmd --zone=trusted ${bridges.map((bridge) => `--change-interface=${bridge}`).join(" ")} && firewall-cmd --runtime-to-permanent\``;
+      return buildTrustCommand(bridges);
     case "ufw":
       return joinCommands((bridge) => [`ufw route allow in on ${bridge}`, `ufw route allow out on ${bridge}`]);
     case "iptables":

@@ -64,7 +64,7 @@ export const HOST_RULES: readonly DiagnosisRule[] = [
   {
     kind: "link-dead",
     severity: "failing",
-    suppresses: ["cut-off", "node-missing", "tunnel-silent"],
+    suppresses: ["cut-off", "node-missing", "tunnel-silent", "no-master", "cluster-problem"],
     *find({ uplink }) {
       if (uplink === undefined || (uplink.isUp && uplink.isRunning)) return;
       const { name, isUp } = uplink;

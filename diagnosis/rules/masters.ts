@@ -10,7 +10,8 @@ export const MASTER_RULES: readonly DiagnosisRule[] = [
       yield {
         object: "overlay leadership",
         cause: "no master is reachable; existing nodes keep their subnets, but new nodes and overlays get no subnets",
-        remedy: "start or reconnect a master; if the masters are lost, run `dcos-net node promote` on one node",
+        remedy:
+          "start or reconnect a master; if the masters are lost, and not merely cut off from this node, run `dcos-net node promote` on one node",
       };
     },
   },

@@ -8,6 +8,14 @@ const MANAGED_CHAINS: readonly { readonly table: string; readonly chain: RegExp 
 ];
 /** If a table mentions the tunnel device, assume that the operator has configured it for dcos-net. */
 const TUNNEL = "vtep";
+/** Name patterns of the links through which container traffic enters the host: the tunnel and the overlay bridges. */
+export const CONTAINER_LINKS: readonly string[] = [`${TUNNEL}*`, "m-*", "d-*"];
+
+/** The ports on which the nodes communicate. A static cluster has no gossip. */
+export interface RequiredPorts {
+  readonly vxlan: number;
+  readonly gossip: number | undefined;
+}
 
 /**
  * Returns the chains that drop container traffic until the operator changes them. If `isAgentOpening` is true, excludes
@@ -22,9 +30,13 @@ export function findBlockingChains(kernel: Kernel, isAgentOpening: boolean): Def
 }
 
 /** Returns shell commands that allow container traffic through the chain. */
-export function buildAllowCommands({ family, table, chain, hook }: DefaultDenyChain): string[] {
-  const links = ['iifname "vtep*"', 'iifname "m-*"', 'iifname "d-*"'];
-  const hookMatches =
-    hook === "forward" ? ['oifname "m-*"', 'oifname "d-*"'] : ["udp dport { 62501, 64000 }", "tcp dport 62501"];
+export function buildAllowCommands(
+  { family, table, chain, hook }: DefaultDenyChain,
+  { vxlan, gossip }: RequiredPorts,
+): string[] {
+  const links = CONTAINER_LINKS.map((link) => `iifname "${link}"`);
+  const ports =
+    gossip === undefined ? [`udp dport ${vxlan}`] : [`udp dport { ${gossip}, ${vxlan} }`, `tcp dport ${gossip}`];
+  const hookMatches = hook === "forward" ? ['oifname "m-*"', 'oifname "d-*"'] : ports;
   return [...links, ...hookMatches].map((match) => `nft 'insert rule ${family} ${table} ${chain} ${match} accept'`);
 }

@@ -3,8 +3,11 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { expect } from "chai";
 import { ForeignRules } from "../../agent/diagnosis/foreign-rules.ts";
+import { readUplinkState } from "../../agent/diagnosis/host.ts";
+import { diagnose } from "../../diagnosis/diagnose.ts";
 import { readForeignRules } from "../../diagnosis/firewall/read.ts";
 import { evaluateRuleset } from "../../diagnosis/firewall/verdict.ts";
+import { FIREWALL_RULES } from "../../diagnosis/rules/firewall.ts";
 import { EchoSocket } from "../../kernel/echo.ts";
 import type { Kernel } from "../../kernel/kernel.ts";
 import { openLinux } from "../../kernel/linux.ts";
@@ -117,6 +120,63 @@ describe("kernel queries for diagnosis", () => {
     expect(blocked()).to.include("d-dcos");
     allow("d-dcos");
     expect(blocked()).to.deep.equal([]);
+  });
+
+  describe("with a default-deny firewall and containers that use DNS", () => {
+    const addresses = [parseIp("198.51.100.1")];
+    const cluster = testCluster(1);
+
+    function openHost(name: string, hook: string, rules: readonly string[]) {
+      const host = namespaces.open(name).kernel;
+      host.nftables.run([
+        "add table inet site",
+        `add chain inet site c { type filter hook ${hook} priority 0 ; policy drop ; }`,
+        ...["ct state established,related", ...rules].map((rule) => `add rule inet site c ${rule} accept`),
+      ]);
+      const findings = (untracked = addresses) => {
+        const dns = { addresses, untracked, port: 53 };
+        const dnsDroppers = new ForeignRules(host).dnsDroppers(cluster, cluster.nodes[0]?.name ?? "", dns);
+        return diagnose({ dnsDroppers }, () => 0, FIREWALL_RULES);
+      };
+      return { host, findings };
+    }
+
+    for (const hook of ["input", "output"]) {
+      it(`reports the ${hook} chain until the suggested fix is applied, which also covers later bridges`, () => {
+        const { host, findings } = openHost(`dns-${hook}`, hook, ["th dport { 62501, 64000 }"]);
+        const found = findings();
+        expect(found.map(({ kind, severity }) => [kind, severity])).to.deep.equal([["dns-dropped", "failing"]]);
+        expect(found[0]?.cause).to.include("chain c (table inet site)");
+        host.nftables.run(Array.from(found[0]?.remedy.matchAll(/nft '([^']+)'/g) ?? [], ([, rule = ""]) => rule));
+        host.apply([{ do: "link.add", link: { kind: "bridge", name: "d-dcos" } }]);
+        expect(findings()).to.deep.equal([]);
+      });
+    }
+
+    it("accepts rules that allow only the DNS port", () => {
+      expect(openHost("dns-dport", "input", ["udp dport 53"]).findings()).to.deep.equal([]);
+      expect(openHost("dns-sport", "output", ["udp sport 53"]).findings()).to.deep.equal([]);
+    });
+
+    it("accepts a rule for new connections only if DNS is tracked", () => {
+      const { findings } = openHost("dns-new", "input", ["ct state new udp dport 53"]);
+      expect(findings([])).to.deep.equal([]);
+      expect(findings()).to.have.length(1);
+    });
+  });
+
+  it("reads the state of an uplink that has lost its carrier and its address", () => {
+    const host = namespaces.open("uplink").kernel;
+    const address = { dev: "up0", address: parsePrefix("10.9.0.1/24") };
+    host.apply([
+      { do: "link.add", link: { kind: "veth", name: "up0", up: true, peer: { name: "up1" } } },
+      { do: "address.add", address },
+    ]);
+    const dead = { name: "up0", isUp: true, isRunning: false };
+    expect(readUplinkState(host, "10.9.0.1", "up1")).to.deep.equal(dead);
+    host.apply([{ do: "address.delete", address }]);
+    expect(readUplinkState(host, "10.9.0.1", "up0")).to.deep.equal(dead);
+    expect(readUplinkState(host, "10.9.0.1", undefined)).to.equal(undefined);
   });
 
   it("does not apply IPv4 tables to IPv6 traffic", () => {

@@ -91,7 +91,14 @@ export const HEALTHY_NODE: Example = {
 /** Observations that trigger each kind of finding, with one example per cause. */
 export const EXAMPLES: Readonly<Record<string, readonly Example[]>> = {
   "agent-absent": [{ agent: { isAlive: false, runDir: "/run/dcos-net" } }],
-  "agent-ended": [{ agent: { pid: 4711, isAlive: false, runDir: "/run/dcos-net" } }],
+  "agent-ended": [
+    { agent: { pid: 4711, isAlive: false, runDir: "/run/dcos-net" } },
+    {
+      agent: { pid: 4711, isAlive: false, runDir: "/run/dcos-net" },
+      invalidSettings: ['unknown setting "dns_upstream"'],
+      dnsNeedsAgent: true,
+    },
+  ],
   "agent-hung": [
     { agent: { pid: 4711, isAlive: true, state: "R", silentMs: 31_000, runDir: "/run/dcos-net" } },
     { agent: { pid: 4711, isAlive: true, state: "D", silentMs: 31_000, runDir: "/run/dcos-net" } },
@@ -110,7 +117,15 @@ export const EXAMPLES: Readonly<Record<string, readonly Example[]>> = {
     { unfinished: [{ what: "open the HTTP API", problem: "port 62080 is in use", since: SEEN_AT - 60_000 }] },
   ],
   "link-dead": [
-    { uplink: { name: "eth0", isUp: true, isRunning: false }, missing: [UNREACHABLE_NODE] },
+    {
+      uplink: { name: "eth0", isUp: true, isRunning: false },
+      missing: [UNREACHABLE_NODE],
+      cluster: {
+        ...CLUSTER,
+        problem: "cannot find the address of this node",
+        masters: { hasMaster: false, replacedMasters: [], conflicts: [] },
+      },
+    },
     { uplink: { name: "eth0", isUp: false, isRunning: false } },
   ],
   "node-untrusted": [{ cluster: { ...CLUSTER, isSettled: false, rejection: REMOVAL_NOTICE } }],
@@ -155,6 +170,9 @@ export const EXAMPLES: Readonly<Record<string, readonly Example[]>> = {
     return { cluster: { ...CLUSTER, masters: { hasMaster: true, replacedMasters: [], conflicts: [conflict] } } };
   }),
   "node-copied": [{ cluster: { ...CLUSTER, hasDuplicateNodeId: true } }],
+  "dns-dropped": [
+    { dnsDroppers: [{ ...DROP_POLICY, program: "nftables", isOutgoing: false, links: ["vtep*", "m-*", "d-*"] }] },
+  ],
   dropped: [
     { droppers: [BLOCKING_RULE], paths: [{ ...PATH, silentMs: 9000 }] },
     {

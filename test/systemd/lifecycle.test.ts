@@ -101,6 +101,9 @@ describePeer("two systemd hosts", { programs: ["dpkg-deb", "debootstrap", "zstd"
     }
     const errors = await worker.must(`journalctl --sync; journalctl --unit ${AGENT_UNIT} --priority err`);
     expect(errors).to.include("not-an-address").and.not.include('"level":"info"');
+    expect((await worker.run("dcos-net status")).stdout)
+      .to.include("not-an-address")
+      .and.include("config check");
     await worker.must(`cp /root/config.json /etc/dcos-net/config.json; systemctl start ${AGENT_UNIT}`);
   });
 
@@ -150,10 +153,30 @@ describePeer("two systemd hosts", { programs: ["dpkg-deb", "debootstrap", "zstd"
     await waitForStatus(worker, ({ agent }) => agent?.cluster?.unreachable === 1);
     expect((await listNodes(worker)).find(({ self }) => self)?.addresses).to.deep.equal([worker.address]);
     await waitForStatus(worker, ({ code, healthy }) => code === 1 && !healthy);
+    await worker.retry("report=$(dcos-net status --json || true); [[ $report == *link-dead* ]]");
+    expect((await worker.run("dcos-net status")).stdout).to.not.match(/node promote|advertise_address/);
     await worker.setCarrier(true);
     await expectTraffic(pair());
     await expectHealthy(pair());
     expect(await readAgentPid(worker)).to.equal(pid);
+  });
+
+  it("report a default-deny firewall until its suggested fixes are applied, and use cluster-wide values", async () => {
+    const { master, worker } = pair();
+    await master.must("dcos-net config set vxlan_port 4789; dcos-net config set overlay_mtu 1300");
+    await worker.retry("ip -details link show vtep1024 | grep 'dstport 4789'; ip link show m-dcos | grep 'mtu 1300'");
+    await worker.retry("dcos-net overlay show");
+    await worker.must(`nft 'table inet site { chain input {
+      type filter hook input priority 0; policy drop; ct state established,related accept; iif lo accept; }; }'`);
+    expect((await worker.run("dcos-net preflight")).stdout).to.include("udp dport { 62501, 4789 }");
+    await worker.retry("report=$(dcos-net status --json || true); [[ $report == *dns-dropped* ]]");
+    const { code, stdout } = await worker.run("dcos-net status");
+    expect(code).to.equal(1);
+    for (const [, fix = ""] of stdout.matchAll(/`(nft [^`]+)`/g)) await worker.must(fix);
+    await expectTraffic(pair());
+    await expectHealthy(pair());
+    await worker.must("nft delete table inet site");
+    await master.must("dcos-net config unset overlay_mtu");
   });
 
   it("stop HAProxy and disable its unit when l7 is set to off, also after a reboot", async () => {

@@ -38,6 +38,21 @@ describe("the agent status", () => {
   });
   after(() => rmSync(directory, { recursive: true }));
 
+  it("blames invalid settings for an agent that is not running, and reports whether DNS is down", () => {
+    const exited = status({ process: { ...running(), pid: 2 ** 30 } });
+    const invalidSettings = ['unknown setting "foo"'];
+    for (const agent of [exited, undefined]) {
+      const { findings } = assessHealth(agent, directory, Date.now(), { invalidSettings, dnsNeedsAgent: true });
+      expect(findings.map(({ kind }) => kind)).to.deep.equal([agent ? "agent-ended" : "agent-absent"]);
+      expect(findings[0]?.cause).to.include('"foo"');
+      expect(findings[0]?.remedy).to.include("correct the settings");
+    }
+    const impact = (dnsNeedsAgent: boolean) =>
+      assessHealth(exited, directory, 0, { dnsNeedsAgent }).findings[0]?.impact;
+    expect(impact(true)).to.include("cannot resolve names");
+    expect(impact(false)).to.not.include("cannot resolve names");
+  });
+
   it("round-trips, and is undefined for a missing, truncated or incompatible file", () => {
     expect(readStatus(linuxFiles, directory)).to.equal(undefined);
     const written = status({ uptime: 7 });
