@@ -1,4 +1,4 @@
-import { copyFileSync, readFileSync, rmSync } from "node:fs";
+import { copyFileSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { expect } from "chai";
 import type { SecretReport } from "../../cluster/trust/commands.ts";
 import { type BareHosts, bareHosts } from "../support/bare-hosts.ts";
@@ -53,6 +53,24 @@ describeLab("cluster secrets and node identities", function () {
   });
   printsLogsOfFailures(() => cluster.labs.logs());
   after(() => lab.clear());
+
+  it("accept a second secret file that is added and removed by a reload", async () => {
+    const original = cluster.config(1);
+    const path = cluster.path(1, "secret.old");
+    writeFileSync(path, "the second secret of this cluster\n", { mode: 0o600 });
+    for (const [config, count] of [
+      [{ ...original, old_cluster_secret_file: path }, 2],
+      [original, 1],
+    ] as const) {
+      cluster.configure(1, config);
+      await cluster.signal(1, "SIGHUP");
+      await retry(async () => {
+        const { nodes }: SecretReport = JSON.parse(await run(2, "secret ls --json"));
+        const { primary, accepted = [] } = nodes.find(({ hostname }) => hostname === "n1") ?? {};
+        expect(new Set([primary, ...accepted]).size).to.equal(count);
+      });
+    }
+  });
 
   it("lose no request during two concurrent rotations, and stay out of the logs", async () => {
     const [client, backend] = [await lab.container("client", 2), await lab.container("backend", 3)];
