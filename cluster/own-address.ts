@@ -172,13 +172,25 @@ export async function lookUpSourceAddress(destination: string): Promise<string |
   }
 }
 
+function explainUnusableAddress(text: string, ipv4Addresses: readonly string[]): string {
+  const choices = ipv4Addresses.join(", ");
+  if (text === "") {
+    return choices === ""
+      ? "this host has no IPv4 address that other nodes can use"
+      : `neither a route to another node nor a default route determines which address to use (this host has ${choices})`;
+  }
+  const cause =
+    tryParseIp(text) === undefined ? "the value is not an IP address" : "no usable interface has that address";
+  return `${cause} (this host has ${choices || "no IPv4 address"})`;
+}
+
 function unusableAddressError(text: string, present: readonly LinkAddress[]): NetError {
   const names = present.flatMap(({ address, dev }) =>
     address.ip.family === 4 ? `${formatIp(address.ip)} (${dev})` : [],
   );
   return new NetError("invalid", {
     tried: text === "" ? "find the address of this node" : `use ${text.slice(0, 60)} as the address of this node`,
-    said: `this host has: ${names.join(", ") || "no IPv4 address"}`,
+    said: explainUnusableAddress(text, names),
     ...((text === "" || tryParseIp(text) !== undefined) && { errno: "EADDRNOTAVAIL" }),
     remedy: "set advertise_address to the IPv4 or IPv6 address at which the other nodes can reach this node",
   });

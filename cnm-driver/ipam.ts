@@ -188,9 +188,11 @@ function selectOverlay(overlays: readonly DockerOverlay[], request: RequestPoolR
   const [only, ...others] = matching;
   if (only !== undefined && others.length === 0) return only;
   const description = pool === undefined ? `IPv${family} addresses` : formatPrefix(pool);
+  const cause = only === undefined ? "no overlay matches the request" : "several overlays match the request";
+  const known = overlays.map((each) => `${each.name} (${describePools(each)})`).join(", ");
   throw new NetError("invalid", {
     tried: `allocate ${description} to a network`,
-    said: `this node has ${overlays.map((each) => `${each.name} (${describePools(each)})`).join(", ") || "no overlay"}`,
+    said: known === "" ? "this node has no overlay" : `${cause}: this node has ${known}`,
     remedy: "specify the overlay with --ipam-opt overlay=NAME, or one of these subnets with --subnet",
   });
 }

@@ -88,7 +88,7 @@ function findOverlayByPools(overlays: readonly DockerOverlay[], pools: readonly 
   const known = overlays.map((overlay) => `${overlay.name} (${describePools(overlay)})`).join(", ");
   throw new NetError("invalid", {
     tried: `find the overlay of ${pools.map(({ pool }) => formatPrefix(pool)).join(" and ") || "a network"}`,
-    said: `this node has ${known === "" ? "no overlay" : known}`,
+    said: known === "" ? "this node has no overlay" : `no overlay has a matching subnet: this node has ${known}`,
     remedy: "create the network with --ipam-driver dcos, or specify the overlay with -o overlay=NAME",
   });
 }

@@ -70,7 +70,7 @@ export function parseDnsSettings(config: RawSettings): DnsSettings {
   const listen = distinct([...addresses, ...extraAddresses]).map((ip) => ({ ip, port: config.dns_port }));
   if (listen.length === 0 || listen.length > MAX_ADDRESSES) {
     const reason = `dns_addresses and dns_listen contain ${listen.length} addresses`;
-    const remedy = `specify 1 to ${MAX_ADDRESSES} addresses`;
+    const remedy = `specify 1 to ${MAX_ADDRESSES} addresses in total`;
     throw new NetError("invalid", { tried: "start the DNS server", said: reason, remedy });
   }
   const upstreams = splitWords(config.dns_upstreams).map((word) => parseUpstream("dns_upstreams", word));

@@ -187,7 +187,8 @@ function readManifest(dir: string): Manifest | undefined {
     throw new NetError("invalid", {
       tried: `read ${path}`,
       said: messageOf(error),
-      remedy: "remove the dcos-net plugins and this file manually; the originals are saved as .NAME.dcos-net-saved",
+      remedy:
+        "remove the dcos-net plugins and this file manually; each plugin that dcos-net replaced is saved in the same directory as .NAME.dcos-net-saved",
     });
   }
 }

@@ -22,7 +22,7 @@ export async function labDown(context: LabContext, name: string): Promise<LabCle
   const layout = labLayout(context.root, name);
   const present = listLabNames(context.root);
   if (!present.includes(name)) {
-    const reason = present.length === 0 ? "no lab is up" : `existing labs: ${present.join(", ")}`;
+    const reason = present.length === 0 ? "no lab is up" : `no such lab (existing labs: ${present.join(", ")})`;
     const remedy = present.length === 0 ? "no cleanup is needed" : "select a lab with --lab";
     throw new NetError("not-found", { tried: `remove lab ${name}`, said: reason, remedy });
   }

@@ -48,7 +48,7 @@ export function openLab(root: string, name: string): Lab {
   if (!present.includes(name)) {
     throw new NetError("not-found", {
       tried: `find lab ${name}`,
-      said: present.length === 0 ? "no lab is up" : `existing labs: ${present.join(", ")}`,
+      said: present.length === 0 ? "no lab is up" : `no such lab (existing labs: ${present.join(", ")})`,
       remedy: `start the lab with \`dcos-net lab up --lab ${name}\``,
     });
   }

@@ -4,7 +4,7 @@ import { listContainerLinks } from "../host/cleanup/containers.ts";
 import { installPlugins, isInstalled, OWN_PLUGINS, uninstallPlugins } from "../host/cni-install.ts";
 import { executable } from "../host/self.ts";
 import type { Role } from "../host/settings/node.ts";
-import { assessHealth, readStatus } from "../host/status-file.ts";
+import { type AgentHealth, assessHealth, readStatus } from "../host/status-file.ts";
 import type { Kernel, Operation } from "../kernel/kernel.ts";
 import { messageOf, NetError } from "../lib/error.ts";
 import { isReplaceableCniFile } from "../overlay/cni-files.ts";
@@ -193,7 +193,7 @@ async function checkHost({ host, found, journal }: StepContext): Promise<void> {
   for (;;) {
     const health = assessHealth(readStatus(host.files, config.run_dir), config.run_dir);
     if (health.isReady) break;
-    if (performance.now() > deadline) throw notReadyError(health.news, node.role === "agent");
+    if (performance.now() > deadline) throw notReadyError(health, node.role);
     await Bun.sleep(POLL_INTERVAL_MS);
   }
   const liveState = readLiveState(host.kernel, host.files, node, allocations.network);
@@ -206,12 +206,14 @@ async function checkHost({ host, found, journal }: StepContext): Promise<void> {
   });
 }
 
-function notReadyError(problems: readonly string[], isAgent: boolean): NetError {
-  const mastersHint = isAgent ? "migrate the masters first; " : "";
+/** Reports why the agent is not ready. Suggests migrating a master only if this host is waiting for one. */
+export function notReadyError({ news, findings }: Pick<AgentHealth, "news" | "findings">, role: Role): NetError {
+  const needsMaster = role === "agent" && findings.some(({ kind }) => kind === "unassigned" || kind === "no-master");
+  const fix = needsMaster ? "make sure that a migrated master is running and reachable" : "fix the reported problem";
   return new NetError("timeout", {
     tried: "wait for the dcos-net agent to become ready",
-    said: problems.join("; ").slice(0, 1000),
-    remedy: `${mastersHint}fix the problem and rerun this command, or roll back with \`dcos-net migrate undo\``,
+    said: news.join("; ").slice(0, 1000),
+    remedy: `${fix} and then rerun this command, or roll back with \`dcos-net migrate undo\``,
   });
 }
 

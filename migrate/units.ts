@@ -50,7 +50,7 @@ function runChecked(verb: string, ...units: readonly string[]): void {
   const { exitCode, stderr } = run(verb, units);
   if (exitCode === 0) return;
   throw new NetError("unavailable", {
-    tried: `systemctl ${[verb, ...units].join(" ")}`,
+    tried: `run systemctl ${[verb, ...units].join(" ")}`,
     said: stderr.toString().trim().slice(0, 500) || `exit status ${exitCode}`,
     remedy: `see journalctl -u ${units[0] ?? "systemd"}, then rerun this command to resume`,
   });

@@ -67,7 +67,10 @@ export function parseMarathonUrls(text: string): string[] {
     throw new NetError("invalid", {
       tried: "use the setting l7_marathon",
       said: "a URL contains a password, which would appear in logs",
-      remedy: "remove the credentials from the URL, and set mesos_token_file to a file that contains them",
+      remedy:
+        "remove the credentials from the URL, write them to a file as " +
+        '{"principal": "USER", "secret": "PASSWORD"}, and set mesos_token_file to that file, ' +
+        "which dcos-net uses to authenticate to both Mesos and Marathon",
     });
   }
   return urls;

@@ -59,7 +59,11 @@ export function planOverlay(input: PlanInput): OverlaySpec {
   const before = network.overlays.find(({ name }) => name === request.name);
   const [v4, v6] = ([4, 6] as const).map((family) => planRange(input, family, before && overlayRange(before, family)));
   if (v4 === undefined && v6 === undefined) {
-    throw new NetError("invalid", { tried, said: "the network has no address family", remedy: "add --ipv6" });
+    throw new NetError("invalid", {
+      tried,
+      said: "the network has no address family, because IPv4 is disabled and IPv6 is not enabled",
+      remedy: "add --ipv6",
+    });
   }
   return {
     ...(v4 && { subnet: formatPrefix(v4.subnet), prefix: v4.nodeLength }),

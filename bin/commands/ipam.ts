@@ -90,7 +90,8 @@ function selectNetworks(app: App, { dataDir, ranges }: LeaseDirectory, only: str
   const all = [...new Set([...listNetworks(app.files, dataDir), ...ranges.keys()])].sort();
   if (only === undefined) return all;
   if (all.includes(only)) return [only];
-  const reason = all.length === 0 ? `${dataDir} contains no networks` : `known networks: ${all.join(", ")}`;
+  const reason =
+    all.length === 0 ? `${dataDir} contains no networks` : `no such network (known networks: ${all.join(", ")})`;
   throw new NetError("not-found", {
     tried: `find network ${JSON.stringify(only)}`,
     said: reason,

@@ -106,7 +106,9 @@ function rejectIfLastMaster(
     tried,
     said: `this node is the only master, so no host could join the remaining nodes (${alive.length} alive${down})`,
     remedy:
-      "promote another node with `dcos-net node promote NODE`, run `dcos-net leave` on the other nodes first, run `dcos-net node forget NODE` here for any that will not return, or use --force",
+      "to keep the cluster, first promote another node with `dcos-net node promote NODE`. " +
+      "To dissolve the cluster, first run `dcos-net leave` on the other nodes, and run `dcos-net node forget NODE` here for any that will not return. " +
+      "To leave anyway, use --force",
   });
 }
 

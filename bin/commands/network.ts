@@ -58,15 +58,19 @@ export function addNetwork(program: Command, app: App): void {
 function withSpecOptions(command: Command): Command {
   return withApi(command)
     .argument("<name>", "network name")
-    .option("--subnet <range>", "IPv4 range of the whole network (default: a free private range)")
+    .option("--subnet <range>", "IPv4 range of the whole network (default for a new network: a free private range)")
     .option(
       "--prefix <length>",
-      "prefix length of each node's IPv4 subnet (default: 24, if it fits)",
+      "prefix length of each node's IPv4 subnet (default for a new range: 24, if it fits)",
       integerInRange(1, 29),
     )
     .option("--ipv6", "add a free IPv6 range")
     .option("--subnet6 <range>", "IPv6 range of the whole network")
-    .option("--prefix6 <length>", "prefix length of each node's IPv6 subnet (default: 80)", integerInRange(1, 125))
+    .option(
+      "--prefix6 <length>",
+      "prefix length of each node's IPv6 subnet (default for a new range: 80)",
+      integerInRange(1, 125),
+    )
     .option("--isolated", "block traffic to other networks and to external addresses")
     .option("--enabled", "allocate a subnet to each node (the default for a new network)")
     .option("--no-enabled", "reserve the range, but allocate no further subnets")

@@ -24,9 +24,9 @@ export function addNodeIdentity(node: Command, app: App): void {
     .addHelpText(
       "after",
       `
-Run this command on any other node. The agents complete the removal even if the command is
-interrupted. All join tokens are revoked. To readmit the host, run \`dcos-net leave --force\` on the
-host, then \`dcos-net join\` with a new token.`,
+Run this command on any node except the one that you are removing. The agents complete the removal
+even if the command is interrupted. All join tokens are revoked. To readmit the host, run
+\`dcos-net leave --force\` on the host, then \`dcos-net join\` with a new token.`,
     )
     .action((selector: string, options: RemoveOptions) => remove(app, selector, options));
   withApi(node.command("trust"))

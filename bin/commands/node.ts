@@ -41,9 +41,10 @@ With ZooKeeper, the node becomes an additional master. The node keeps its subnet
     .addHelpText(
       "after",
       `
-Run this command on any node, even if no master is running. You cannot remove a node that is alive,
+Run this command on any node, even if no master is running. You cannot forget a node that is alive,
 because its containers would keep using released addresses.
-A node is removed automatically three days after it was last seen, but its subnets stay reserved.`,
+An unreachable node is dropped from the membership automatically after three days, but its subnets
+stay reserved until you run this command.`,
     )
     .action((id: string, options: ApiOptions) => forget(app, id, options));
   return node;

@@ -22,8 +22,9 @@ export function selectAdvertiseAddress(kernel: Kernel, named: string | undefined
   const v4 = uplinks.filter(({ address }) => address.ip.family === 4);
   const candidates = v4.length > 0 ? v4 : uplinks;
   const [first, ...others] = candidates;
-  if (first === undefined) throw selectionError(all, command, "no uplink was found; ");
-  if (others.length > 0) throw selectionError(candidates, command, "");
+  if (first === undefined)
+    throw selectionError(all, command, "no address is on an interface that other hosts can reach; ");
+  if (others.length > 0) throw selectionError(candidates, command, "several addresses qualify; ");
   return formatIp(first.address.ip);
 }
 

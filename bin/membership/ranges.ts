@@ -38,7 +38,8 @@ export function chooseRanges(used: readonly UsedRange[]): ChosenRanges {
       throw new NetError("exhausted", {
         tried: `find addresses for ${PURPOSE[purpose]}`,
         said: "this host's routes and the --avoid subnets cover all private ranges",
-        remedy: "pass fewer subnets to --avoid, or write overlay_network_file yourself (docs/configuration.md)",
+        remedy:
+          "pass fewer subnets to --avoid, or define the ranges in a file and set overlay_network_file to its path (see docs/configuration.md)",
       });
     }
     if (conflict !== undefined) {

@@ -29,7 +29,7 @@ export async function verifyByToken(
   }
   if (hasClusterSecret(app.files, config.cluster_secret_file, result.offer)) return result.offer.node;
   const remedy =
-    "if this host missed a rotation, start its agent; if the host was removed or is changing clusters, run `dcos-net leave` first";
+    "if this host missed a secret rotation, start its agent to fetch the new secret; if the host was removed or is changing clusters, run `dcos-net leave` first";
   throw alreadyMemberError("join", `${seed} has a different cluster secret`, remedy);
 }
 

@@ -37,8 +37,8 @@ export function planSettings(files: Files, path: string, needed: Settings, offer
     );
     throw new NetError("conflict", {
       tried: `update the settings in ${path}`,
-      said: `in that file, ${reason.join("; ")}`,
-      remedy: `remove ${conflicting.join(", ")}, or rename the file: mv ${path} ${path}.old`,
+      said: `the file conflicts with the values that this command must set: ${reason.join("; ")}`,
+      remedy: `remove ${conflicting.join(", ")} from the file, or rename the file: mv ${path} ${path}.old`,
     });
   }
   const isMissing = ([key, value]: [string, unknown]): boolean => !(key in present) && value !== undefined;

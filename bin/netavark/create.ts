@@ -49,7 +49,7 @@ function checkOptions({ name, options, ipam_options: ipam }: PodmanNetwork): voi
   if (mtu !== undefined && !(/^\d{3,5}$/.test(mtu) && Number(mtu) <= 65_535)) {
     throw new NetError("invalid", {
       tried,
-      said: `mtu is ${JSON.stringify(mtu)}`,
+      said: `mtu is ${JSON.stringify(mtu)}, which is not a valid MTU`,
       remedy: "specify a size in bytes, such as 1450",
     });
   }

@@ -131,7 +131,7 @@ async function claimFileStore(context: MastersContext, appointments: Appointment
   if (others.length > 0) {
     throw new NetError("conflict", {
       tried: "become the overlay leader using a file store",
-      said: `the cluster has other masters: ${others.slice(0, MAX_NAMES_SHOWN).join(", ")}`,
+      said: `a file store supports only one master, but the cluster has other masters: ${others.slice(0, MAX_NAMES_SHOWN).join(", ")}`,
       remedy: others.some((id) => member.isAlive(id))
         ? "select one master with `dcos-net node promote NODE`, or share a ZooKeeper store with `dcos-net store move URL`"
         : "restart those masters; if they are lost, run `dcos-net node promote` on this node",

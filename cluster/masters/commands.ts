@@ -232,7 +232,7 @@ export class MasterCommands implements MasterOperations {
     if (!hasConflict && leader.registry.records.has(node)) {
       throw new NetError("conflict", {
         tried,
-        said: "no other node has this node's addresses",
+        said: "there is no conflict to resolve, because no other node holds the same addresses",
         remedy: "nothing was changed",
       });
     }

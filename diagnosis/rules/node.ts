@@ -124,7 +124,7 @@ export const NODE_RULES: readonly DiagnosisRule[] = [
         const key = sysctl?.replaceAll("/", ".");
         yield {
           object: key ?? object,
-          cause: `${key === undefined ? "another program undid this repair" : "another program changed this sysctl"} ${times} times in the last few minutes; the agent ${key === undefined ? "reapplied it" : "restored the value"} each time`,
+          cause: `${key === undefined ? "another program reverted this change" : "another program changed this sysctl"} ${times} times in the last few minutes; the agent ${key === undefined ? "reapplied the change" : "restored the value"} each time`,
           remedy:
             key === undefined
               ? "check for a firewall script, network manager or configuration management tool that makes the change"

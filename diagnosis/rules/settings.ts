@@ -70,7 +70,7 @@ export const SETTINGS_RULES: readonly DiagnosisRule<SettingsObservations>[] = [
       for (const { node, name, key, address, pool } of settings?.mismatches ?? []) {
         yield {
           object: `${key} on node ${name}`,
-          cause: `the node allocated the virtual IP ${address}, which is outside this node's pool, so one name has two addresses`,
+          cause: `${name} allocated the virtual IP ${address}, which is outside this node's pool, so the virtual IP's name resolves to different addresses on the two nodes`,
           remedy: `upgrade ${name}, or set ${key} to ${JSON.stringify(pool)} there and restart its agent`,
           owner: node,
         };

@@ -161,7 +161,10 @@ export class Marathon {
       const to = response.status >= 300 && response.status < 400 ? response.header("location") : undefined;
       if (response.status === 200) return response;
       if (to === undefined || count === MAX_REDIRECTS) {
-        const remedy = response.status === 401 ? "set mesos_token_file to a file with valid credentials" : undefined;
+        const remedy =
+          response.status === 401
+            ? "set mesos_token_file to a file with valid credentials, which dcos-net sends to both Mesos and Marathon"
+            : undefined;
         const reason = `status ${response.status}`;
         throw new NetError("unavailable", { tried: `GET ${url}`, said: reason, ...(remedy && { remedy }) });
       }

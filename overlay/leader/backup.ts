@@ -56,7 +56,7 @@ export async function restoreAllocations(
         tried: "restore allocations",
         said: `the store already has allocations for ${present} nodes`,
         remedy:
-          "start the agent and repeat the command to add missing data, or move the existing store aside first; nothing was changed",
+          "start the agent and repeat the command to add only the missing data, or move the existing store aside and repeat the command to replace the allocations; nothing was changed",
       });
     }
     const changes: Change[] = records.map((record) => ({ do: "put", record }));

@@ -83,7 +83,10 @@ export function buildRegistry(network: OverlayNetwork, records: Iterable<NodeRec
       const pool = pools.get(key);
       const updatedPool = pool === undefined ? undefined : reserve(pool, block);
       if (updatedPool === undefined)
-        throw corruptStoreError(record.id, `${formatIp(block.ip)}/${block.length} of ${key}`);
+        throw corruptStoreError(
+          record.id,
+          `${formatIp(block.ip)}/${block.length} of ${key}, which is outside the configured range or already allocated`,
+        );
       pools.set(key, updatedPool);
     }
   }
@@ -124,14 +127,14 @@ export function freeAddress(byAddress: Map<string, string>, { id, address }: Nod
 function claimAddress(byAddress: Map<string, string>, { id, address }: NodeRecord): void {
   const text = formatIp(address);
   const owner = byAddress.get(text);
-  if (owner !== undefined) throw corruptStoreError(id, `address ${text} (used by ${owner})`);
+  if (owner !== undefined) throw corruptStoreError(id, `address ${text}, which is already used by node ${owner}`);
   byAddress.set(text, id);
 }
 
 function corruptStoreError(id: string, what: string): NetError {
   return new NetError("conflict", {
     tried: `load the stored allocations of node ${id}`,
-    said: `the node holds ${what}, which is not available`,
+    said: `the node holds ${what}`,
     remedy: "restore the store from a backup, or remove the node's record manually; allocation is suspended until then",
   });
 }

@@ -43,7 +43,9 @@ describe("HostWatch", () => {
     expect([last(), watch.problem]).to.deep.equal([undefined, undefined]);
     address("delete", "10.0.0.1/24");
     await watch.poll();
-    expect(watch.problem).to.match(/cannot find the address of this node: this host has: no IPv4 address; set/);
+    expect(watch.problem).to.match(
+      /cannot find the address of this node: this host has no IPv4 address that other nodes can use; set/,
+    );
     address("add", "10.0.0.77/24");
     await watch.poll();
     expect([last(), watch.problem]).to.deep.equal(["web01 10.0.0.77", undefined]);
@@ -62,7 +64,9 @@ describe("HostWatch", () => {
     address("delete", "10.0.0.1/24");
     address("add", "10.0.0.2/24");
     await watch.poll();
-    expect(watch.problem).to.match(/cannot use 10\.0\.0\.1 as the address of this node: this host has: 10\.0\.0\.2/);
+    expect(watch.problem).to.contain(
+      "cannot use 10.0.0.1 as the address of this node: no usable interface has that address (this host has 10.0.0.2",
+    );
   });
 
   /** Starts a node with one peer. `poll` sets the source address of the route to that peer, and polls once. */

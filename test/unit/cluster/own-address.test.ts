@@ -46,13 +46,13 @@ describe("node address selection", () => {
     expect(await refusal("", kernel), "a host that waits for its IPv4 address").to.contain("no IPv4 address");
   });
 
-  for (const [advertise, what] of [
-    ["10.0.0.2", "of another host"],
-    ["9.0.0.1", "of the overlay's own bridge"],
-    ["eth0", "that is malformed"],
+  for (const [advertise, what, cause] of [
+    ["10.0.0.2", "of another host", "no usable interface has that address"],
+    ["9.0.0.1", "of the overlay's own bridge", "no usable interface has that address"],
+    ["eth0", "that is malformed", "the value is not an IP address"],
   ] as const) {
     it(`rejects an address ${what} and lists the valid addresses`, async () => {
-      expect(await refusal(advertise)).to.match(/this host has: 10\.0\.0\.1 \(eth0\); set advertise_address/);
+      expect(await refusal(advertise)).to.contain(`${cause} (this host has 10.0.0.1 (eth0)); set advertise_address`);
     });
   }
 

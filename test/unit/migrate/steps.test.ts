@@ -1,7 +1,16 @@
 import { expect } from "chai";
+import type { Finding } from "../../../diagnosis/finding.ts";
 import { messageOf } from "../../../lib/error.ts";
 import { Journal } from "../../../migrate/journal.ts";
-import { applySteps, isComplete, STEPS, type Step, type StepContext, undoSteps } from "../../../migrate/steps.ts";
+import {
+  applySteps,
+  isComplete,
+  notReadyError,
+  STEPS,
+  type Step,
+  type StepContext,
+  undoSteps,
+} from "../../../migrate/steps.ts";
 import { FakeDisk } from "../../fake-kernel/files.ts";
 
 /** Released versions store these names in the journal. Do not reword them. */
@@ -56,6 +65,28 @@ describe("migration steps", () => {
       expect(await run(applySteps)).to.deep.equal(NAMES.slice(index));
       await run(undoSteps, name);
       expect((await run(undoSteps)).toReversed()).to.include.ordered.members(NAMES.slice(0, index + 1));
+    });
+  }
+});
+
+describe("the error for an agent that is not ready", () => {
+  for (const [kind, role, fix] of [
+    ["unassigned", "agent", "make sure that a migrated master is running and reachable"],
+    ["unassigned", "master", "fix the reported problem"],
+    ["overlay-missing", "agent", "fix the reported problem"],
+  ] as const) {
+    it(`suggests "${fix}" for the finding ${kind} in the ${role} role`, () => {
+      const finding: Finding = {
+        kind,
+        severity: "failing",
+        object: "overlay",
+        cause: "cause",
+        remedy: "remedy",
+        since: "2024-01-01T00:00:00Z",
+      };
+      expect(notReadyError({ news: ["problem"], findings: [finding] }, role).remedy).to.equal(
+        `${fix} and then rerun this command, or roll back with \`dcos-net migrate undo\``,
+      );
     });
   }
 });

@@ -22,7 +22,7 @@ describe("the l7_marathon setting", () => {
 
   it("rejects a URL with a password without revealing the password", () => {
     expect(() => use("http://one:8080, http://me:hunter2@two:8080"))
-      .to.throw(/set mesos_token_file to a file that contains them/)
+      .to.throw(/"secret": "PASSWORD"\}, and set mesos_token_file to that file, .* both Mesos and Marathon/)
       .with.property("message")
       .that.does.not.include("hunter2");
   });
