@@ -28,7 +28,7 @@ export interface FirewallSet {
   /** nft's data types: `ipv4_addr : verdict`. */
   readonly type: string;
   /** The set is empty, and need not be read, unless a chain with this name prefix exists. */
-  readonly onlyWith?: string;
+  readonly requiredChainPrefix?: string;
 }
 
 /**
@@ -53,7 +53,7 @@ export interface FirewallElement {
 }
 
 /** An element read from the kernel. */
-export type HeldElement = FirewallElement & Pick<NftElement, "comment">;
+export type OwnedElement = FirewallElement & Pick<NftElement, "comment">;
 
 /** One container's chains and elements in one table. */
 export interface FirewallEntry {
@@ -71,15 +71,15 @@ export interface FirewallEntry {
 }
 
 /**
- * Returns the commands that add an entry. `present` lists the existing chains, or is undefined if the table is missing.
+ * Returns the commands that add an entry. `existingChains` lists the existing chains, or is undefined if the table is missing.
  * The transaction fails with EEXIST if another container holds one of the keys.
  */
-export function buildAddCommands(entry: FirewallEntry, present: readonly string[] | undefined): string[] {
+export function buildAddCommands(entry: FirewallEntry, existingChains: readonly string[] | undefined): string[] {
   const ref = tableRef(entry.table);
   const comment = ownerComment(entry.owner);
   return [
-    ...(present === undefined ? buildTableCommands(entry.table) : []),
-    ...entry.chains.flatMap((chain) => buildChainCommands(ref, chain, present ?? [])),
+    ...(existingChains === undefined ? buildTableCommands(entry.table) : []),
+    ...entry.chains.flatMap((chain) => buildChainCommands(ref, chain, existingChains ?? [])),
     ...entry.elements.map((element) => buildElementCommand(ref, element, comment)),
   ];
 }
@@ -91,7 +91,7 @@ export function buildAddCommands(entry: FirewallEntry, present: readonly string[
 export function buildRebuildCommands(
   table: FirewallTable,
   chains: readonly FirewallChain[],
-  elements: readonly HeldElement[],
+  elements: readonly OwnedElement[],
 ): string[] {
   const ref = tableRef(table);
   const removal = [`add table ${ref}`, `delete table ${ref}`];
@@ -110,36 +110,37 @@ function buildElementCommand(ref: string, { set, key, data }: FirewallElement, c
 }
 
 /** Selects elements or records by their owner comment. */
-export type OwnerFilter = (owned: HeldElement | Pick<HeldElement, "comment">) => boolean;
+export type OwnerFilter = (owned: OwnedElement | Pick<OwnedElement, "comment">) => boolean;
 
 export interface Removal {
   readonly commands: readonly string[];
   /** The remaining chains, or undefined if the table is deleted. */
-  readonly left: readonly string[] | undefined;
+  readonly remainingChains: readonly string[] | undefined;
 }
 
 /**
  * Plans the removal of elements that match `isGone` and of chains that become unused. Deletes the table if no elements
- * remain. `present` lists the existing chains.
+ * remain. `existingChains` lists the existing chains.
  */
 export function planRemoval(
   table: FirewallTable,
-  held: readonly HeldElement[],
-  present: readonly string[],
-  isGone: (element: HeldElement) => boolean,
+  existingElements: readonly OwnedElement[],
+  existingChains: readonly string[],
+  isGone: (element: OwnedElement) => boolean,
 ): Removal {
   const ref = tableRef(table);
-  const removed = held.filter(isGone);
-  if (removed.length === held.length) return { commands: [`delete table ${ref}`], left: undefined };
-  const used = new Set(held.filter((element) => !isGone(element)).flatMap(elementTarget));
+  const removed = existingElements.filter(isGone);
+  if (removed.length === existingElements.length)
+    return { commands: [`delete table ${ref}`], remainingChains: undefined };
+  const used = new Set(existingElements.filter((element) => !isGone(element)).flatMap(elementTarget));
   const orphans = new Set(removed.flatMap(elementTarget).filter((chain) => !used.has(chain)));
   const isOrphan = (chain: string) => orphans.has(chain) || [...orphans].some((orphan) => isRevisionOf(chain, orphan));
   return {
     commands: [
       ...removed.map(({ set, key }) => `delete element ${ref} ${set} { ${formatFields(key)} }`),
-      ...present.filter(isOrphan).map((chain) => `delete chain ${ref} ${chain}`),
+      ...existingChains.filter(isOrphan).map((chain) => `delete chain ${ref} ${chain}`),
     ],
-    left: present.filter((chain) => !isOrphan(chain)),
+    remainingChains: existingChains.filter((chain) => !isOrphan(chain)),
   };
 }
 
@@ -150,7 +151,7 @@ export function belongsTo(owner: Owner): OwnerFilter {
 }
 
 /** Returns a predicate that matches elements on `network` whose owner is not in `valid`. */
-export function isStale(network: string, valid: readonly Omit<Owner, "network">[]): OwnerFilter {
+export function staleOwnerFilter(network: string, valid: readonly Omit<Owner, "network">[]): OwnerFilter {
   const commentPrefix = networkComment(network);
   const comments = new Set(valid.map(({ containerId, ifname }) => ownerComment({ network, containerId, ifname })));
   return ({ comment }) => comment?.startsWith(commentPrefix) === true && !comments.has(comment);
@@ -173,15 +174,15 @@ function buildTableCommands(table: FirewallTable): string[] {
   ];
 }
 
-function buildChainCommands(ref: string, chain: FirewallChain, present: readonly string[]): string[] {
+function buildChainCommands(ref: string, chain: FirewallChain, existingChains: readonly string[]): string[] {
   const { name, rules } = chain;
   const marker = chainMarker(chain);
-  if (present.includes(name) && present.includes(marker)) return [];
+  if (existingChains.includes(name) && existingChains.includes(marker)) return [];
   return [
     `add chain ${ref} ${name}`,
     `flush chain ${ref} ${name}`,
     ...rules.map((rule) => `add rule ${ref} ${name} ${rule}`),
-    ...present.filter((other) => isRevisionOf(other, name)).map((other) => `delete chain ${ref} ${other}`),
+    ...existingChains.filter((other) => isRevisionOf(other, name)).map((other) => `delete chain ${ref} ${other}`),
     ...(marker === name ? [] : [`add chain ${ref} ${marker}`]),
   ];
 }
@@ -217,10 +218,13 @@ export function elementIdentity({ set, key, data }: FirewallElement): string {
   return [set, ...key, ":", ...data].join(" ");
 }
 
-/** Reads all elements of a table. `present` lists the existing chains. */
-export function readTable(nft: Nftables, table: FirewallTable, present: readonly string[]): HeldElement[] {
+/** Reads all elements of a table. `existingChains` lists the existing chains. */
+export function readTable(nft: Nftables, table: FirewallTable, existingChains: readonly string[]): OwnedElement[] {
   const { family, name, sets } = table;
   return sets
-    .filter(({ onlyWith }) => onlyWith === undefined || present.some((chain) => chain.startsWith(onlyWith)))
+    .filter(
+      ({ requiredChainPrefix }) =>
+        requiredChainPrefix === undefined || existingChains.some((chain) => chain.startsWith(requiredChainPrefix)),
+    )
     .flatMap((set) => (nft.elements(family, name, set.name) ?? []).map((element) => ({ ...element, set: set.name })));
 }

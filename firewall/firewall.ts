@@ -10,11 +10,11 @@ import {
   type FirewallElement,
   type FirewallEntry,
   type FirewallTable,
-  type HeldElement,
-  isStale,
+  type OwnedElement,
   type OwnerFilter,
   planRemoval,
   readTable,
+  staleOwnerFilter,
   tableRef,
 } from "./commands.ts";
 import { flushFlowsAfterRestore } from "./flows.ts";
@@ -36,11 +36,11 @@ export function addFirewall(kernel: Kernel, files: Files, entries: readonly Fire
     const nft = kernel.nftables;
     const records = new FirewallRecords(kernel, files);
     const planAddition = (entry: FirewallEntry): Addition => {
-      const present = nft.chains(entry.table.family, entry.table.name);
-      if (present === undefined && records.owners(entry.table).length > 0)
+      const existingChains = nft.chains(entry.table.family, entry.table.name);
+      if (existingChains === undefined && records.owners(entry.table).length > 0)
         return planAfterRestore(kernel, records, entry);
       if (hasConflicts(nft, entry)) return planReplacement(kernel, entry);
-      return { entry, present, commands: buildAddCommands(entry, present), replacedOwners: [] };
+      return { entry, existingChains, commands: buildAddCommands(entry, existingChains), replacedOwners: [] };
     };
     try {
       commit(nft, records, entries.map(planAddition));
@@ -58,7 +58,7 @@ export function addFirewall(kernel: Kernel, files: Files, entries: readonly Fire
 interface Addition {
   readonly entry: FirewallEntry;
   /** The chains that exist before the change, or undefined if the table is missing. */
-  readonly present: readonly string[] | undefined;
+  readonly existingChains: readonly string[] | undefined;
   readonly commands: readonly string[];
   /** The owner comments of the stale elements that the commands remove. */
   readonly replacedOwners: readonly string[];
@@ -70,10 +70,10 @@ interface Addition {
  */
 function commit(nft: Nftables, records: FirewallRecords, additions: readonly Addition[]): void {
   nft.run(additions.flatMap(({ commands }) => commands));
-  for (const { entry, present, replacedOwners } of additions) {
+  for (const { entry, existingChains, replacedOwners } of additions) {
     for (const owner of replacedOwners) records.remove(entry.table, owner);
     for (const chain of entry.chains) {
-      if (chain.revision !== undefined && present?.includes(chainMarker(chain)) === false)
+      if (chain.revision !== undefined && existingChains?.includes(chainMarker(chain)) === false)
         records.reviseChain(entry.table, chain);
     }
     if (entry.elements.length > 0) records.write(entry.table, ownerComment(entry.owner), entry);
@@ -92,7 +92,7 @@ export function removeFirewall(
   files: Files,
   tables: readonly FirewallTable[],
   owner: Owner,
-): HeldElement[] {
+): OwnedElement[] {
   return removeWhere(kernel, files, tables, belongsTo(owner));
 }
 
@@ -103,19 +103,19 @@ export function gcFirewall(
   tables: readonly FirewallTable[],
   network: string,
   valid: readonly Omit<Owner, "network">[],
-): HeldElement[] {
-  return removeWhere(kernel, files, tables, isStale(network, valid));
+): OwnedElement[] {
+  return removeWhere(kernel, files, tables, staleOwnerFilter(network, valid));
 }
 
 /** Throws `not-found` for the first chain or element that is missing or has another owner. */
 export function checkFirewall(kernel: Kernel, entries: readonly FirewallEntry[]): void {
   for (const entry of entries) {
     const { table, owner, chains } = entry;
-    const present = kernel.nftables.chains(table.family, table.name) ?? [];
-    const missingChain = [...table.chains, ...chains].find(({ name }) => !present.includes(name));
+    const existingChains = kernel.nftables.chains(table.family, table.name) ?? [];
+    const missingChain = [...table.chains, ...chains].find(({ name }) => !existingChains.includes(name));
     if (missingChain !== undefined) throw missingEntryError(entry, `chain ${missingChain.name}`);
-    const held = readTable(kernel.nftables, table, present);
-    const [ownElements, otherOwnersElements] = partition(held, belongsTo(owner));
+    const existingElements = readTable(kernel.nftables, table, existingChains);
+    const [ownElements, otherOwnersElements] = partition(existingElements, belongsTo(owner));
     const own = new Set(ownElements.map(elementIdentity));
     const onOtherNetworks = otherOwnersElements.filter(({ comment }) => isSameContainer(comment, ownerComment(owner)));
     const absent = omitElements(entry, onOtherNetworks).elements.find((element) => !own.has(elementIdentity(element)));
@@ -133,8 +133,10 @@ function missingEntryError({ table, owner }: FirewallEntry, what: string): NetEr
 
 function hasConflicts(nft: Nftables, { table, conflicts }: FirewallEntry): boolean {
   return [...new Set(conflicts.map(({ set }) => set))].some((set) => {
-    const held = nft.elements(table.family, table.name, set) ?? [];
-    return held.some(({ key }) => conflicts.some((conflict) => conflict.set === set && endsWith(key, conflict.suffix)));
+    const existingElements = nft.elements(table.family, table.name, set) ?? [];
+    return existingElements.some(({ key }) =>
+      conflicts.some((conflict) => conflict.set === set && endsWith(key, conflict.suffix)),
+    );
   });
 }
 
@@ -142,35 +144,40 @@ function hasConflicts(nft: Nftables, { table, conflicts }: FirewallEntry): boole
 function planReplacement(kernel: Kernel, entry: FirewallEntry): Addition {
   const { table, owner, addresses } = entry;
   const nft = kernel.nftables;
-  const present = nft.chains(table.family, table.name);
-  if (present === undefined) return { entry, present, commands: buildAddCommands(entry, present), replacedOwners: [] };
-  const held = readTable(nft, table, present);
-  const reused = held.filter(({ key, data }) => [...key, ...data].some((field) => addresses.includes(field)));
+  const existingChains = nft.chains(table.family, table.name);
+  if (existingChains === undefined)
+    return { entry, existingChains, commands: buildAddCommands(entry, existingChains), replacedOwners: [] };
+  const existingElements = readTable(nft, table, existingChains);
+  const reused = existingElements.filter(({ key, data }) =>
+    [...key, ...data].some((field) => addresses.includes(field)),
+  );
   const staleOwners = new Set([ownerComment(owner), ...reused.map(({ comment }) => comment)]);
   const holders = new Holders(kernel);
-  const conflicting = findConflictingElements(entry, held).filter(({ comment }) => !staleOwners.has(comment));
+  const conflicting = findConflictingElements(entry, existingElements).filter(
+    ({ comment }) => !staleOwners.has(comment),
+  );
   const [retained, conflicts] = partition(conflicting, ({ comment }) => isSameContainer(comment, ownerComment(owner)));
   for (const holder of conflicts) {
-    const owned = held.filter(({ comment }) => comment === holder.comment);
+    const owned = existingElements.filter(({ comment }) => comment === holder.comment);
     if (!holders.isGone(holder.comment, owned)) throw conflictError(entry, holder);
     staleOwners.add(holder.comment);
   }
   const wanted = retained.length === 0 ? entry : omitElements(entry, retained);
-  const hasStaleOwner = ({ comment }: HeldElement) => staleOwners.has(comment);
-  const cleared = held.some(hasStaleOwner)
-    ? planRemoval(table, held, present, hasStaleOwner)
-    : { commands: [], left: present };
-  const commands = [...cleared.commands, ...buildAddCommands(wanted, cleared.left)];
-  return { entry: wanted, present, commands, replacedOwners: [...staleOwners].filter(isOwnerComment) };
+  const hasStaleOwner = ({ comment }: OwnedElement) => staleOwners.has(comment);
+  const cleared = existingElements.some(hasStaleOwner)
+    ? planRemoval(table, existingElements, existingChains, hasStaleOwner)
+    : { commands: [], remainingChains: existingChains };
+  const commands = [...cleared.commands, ...buildAddCommands(wanted, cleared.remainingChains)];
+  return { entry: wanted, existingChains, commands, replacedOwners: [...staleOwners].filter(isOwnerComment) };
 }
 
 /**
  * Omits the elements whose keys are already in `retained`. A container on two networks requests its host ports on both,
  * and the ports must remain forwarded to the first network.
  */
-function omitElements(entry: FirewallEntry, retained: readonly HeldElement[]): FirewallEntry {
+function omitElements(entry: FirewallEntry, retained: readonly OwnedElement[]): FirewallEntry {
   const isKept = ({ key }: FirewallElement) =>
-    retained.some((held) => endsWith(held.key, key) || endsWith(key, held.key));
+    retained.some((other) => endsWith(other.key, key) || endsWith(key, other.key));
   const elements = entry.elements.filter((element) => !isKept(element));
   return { ...entry, elements, chains: elements.length === 0 ? [] : entry.chains };
 }
@@ -180,14 +187,17 @@ function partition<T>(all: readonly T[], isFirst: (item: T) => boolean): [T[], T
 }
 
 /** Returns the elements that conflict with the entry. */
-function findConflictingElements({ elements, conflicts }: FirewallEntry, held: readonly HeldElement[]): HeldElement[] {
+function findConflictingElements(
+  { elements, conflicts }: FirewallEntry,
+  existingElements: readonly OwnedElement[],
+): OwnedElement[] {
   const wanted = [...elements.map(({ set, key }) => ({ set, suffix: key })), ...conflicts];
-  return held.filter((element) =>
+  return existingElements.filter((element) =>
     wanted.some(({ set, suffix }) => set === element.set && endsWith(element.key, suffix)),
   );
 }
 
-function conflictError({ table, owner }: FirewallEntry, holder: HeldElement): NetError {
+function conflictError({ table, owner }: FirewallEntry, holder: OwnedElement): NetError {
   return new NetError("conflict", {
     tried: `assign ${table.describe(holder)} to ${describeHolder(ownerComment(owner))}`,
     said: `${table.describe(holder)} is already assigned to ${describeHolder(holder.comment)}`,
@@ -208,7 +218,7 @@ function removeWhere(
   files: Files,
   tables: readonly FirewallTable[],
   isGone: OwnerFilter,
-): HeldElement[] {
+): OwnedElement[] {
   const nft = kernel.nftables;
   const records = new FirewallRecords(kernel, files);
   const isUsed = (table: FirewallTable) =>
@@ -226,15 +236,15 @@ function removeWhere(
   });
 }
 
-function removeElements(nft: Nftables, tables: readonly FirewallTable[], isGone: OwnerFilter): HeldElement[] {
-  const removed: HeldElement[] = [];
+function removeElements(nft: Nftables, tables: readonly FirewallTable[], isGone: OwnerFilter): OwnedElement[] {
+  const removed: OwnedElement[] = [];
   const commands = tables.flatMap((table) => {
-    const present = nft.chains(table.family, table.name);
-    if (present === undefined) return [];
-    const held = readTable(nft, table, present);
-    const stale = held.filter(isGone);
+    const existingChains = nft.chains(table.family, table.name);
+    if (existingChains === undefined) return [];
+    const existingElements = readTable(nft, table, existingChains);
+    const stale = existingElements.filter(isGone);
     removed.push(...stale);
-    return stale.length === 0 ? [] : planRemoval(table, held, present, isGone).commands;
+    return stale.length === 0 ? [] : planRemoval(table, existingElements, existingChains, isGone).commands;
   });
   nft.run(commands);
   return removed;

@@ -47,10 +47,15 @@ function buildTable(family: "ip" | "ip6"): FirewallTable {
     sets: [
       { name: "ports", kind: "map", type: `${PORT} : ${address} . inet_service` },
       { name: "bound", kind: "map", type: `${address} . ${PORT} : ${address} . inet_service` },
-      { name: "hairpins", kind: "map", type: `${address} . ${PORT} : verdict`, onlyWith: HAIRPIN_PREFIX },
-      { name: "conditions", kind: "map", type: `${PORT} : verdict`, onlyWith: CONDITION_PREFIX },
-      { name: "bound_conditions", kind: "map", type: `${address} . ${PORT} : verdict`, onlyWith: CONDITION_PREFIX },
-      { name: "own", kind: "set", type: `${address} . ${PORT}`, onlyWith: CONDITION_PREFIX },
+      { name: "hairpins", kind: "map", type: `${address} . ${PORT} : verdict`, requiredChainPrefix: HAIRPIN_PREFIX },
+      { name: "conditions", kind: "map", type: `${PORT} : verdict`, requiredChainPrefix: CONDITION_PREFIX },
+      {
+        name: "bound_conditions",
+        kind: "map",
+        type: `${address} . ${PORT} : verdict`,
+        requiredChainPrefix: CONDITION_PREFIX,
+      },
+      { name: "own", kind: "set", type: `${address} . ${PORT}`, requiredChainPrefix: CONDITION_PREFIX },
     ],
     chains: [
       {

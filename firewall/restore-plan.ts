@@ -6,7 +6,7 @@ import {
   type FirewallChain,
   type FirewallElement,
   type FirewallTable,
-  type HeldElement,
+  type OwnedElement,
   tableRef,
 } from "./commands.ts";
 import type { Holders } from "./holder.ts";
@@ -18,7 +18,7 @@ export interface TableState {
   readonly table: FirewallTable;
   /** Undefined if the table is missing. */
   readonly outline: NftOutline | undefined;
-  readonly held: readonly HeldElement[];
+  readonly existingElements: readonly OwnedElement[];
   /** Records by owner comment. An invalid record is undefined. */
   readonly records: ReadonlyMap<string, FirewallRecord | undefined>;
   readonly holders: Holders;
@@ -34,21 +34,21 @@ export interface RestorePlan {
   /** The desired shared chains. */
   readonly chains: readonly FirewallChain[];
   /** The desired elements. */
-  readonly elements: readonly HeldElement[];
+  readonly elements: readonly OwnedElement[];
   readonly needsRebuild: boolean;
   /** Desired elements that are missing, or that have no effect because the table is damaged. */
-  readonly restored: readonly HeldElement[];
+  readonly restored: readonly OwnedElement[];
   /** Elements that the rebuild removes. */
-  readonly removed: readonly HeldElement[];
+  readonly removed: readonly OwnedElement[];
   /** Descriptions of the rules that cannot be restored. */
   readonly problems: readonly string[];
 }
 
 /** Computes the desired content of a table and compares it with the kernel's state. Changes nothing. */
 export function planRestore(state: TableState): RestorePlan {
-  const { table, held } = state;
-  const present = new Set(held.map(ownedIdentity));
-  const isPresent = (element: HeldElement) => present.has(ownedIdentity(element));
+  const { table, existingElements } = state;
+  const present = new Set(existingElements.map(ownedIdentity));
+  const isPresent = (element: OwnedElement) => present.has(ownedIdentity(element));
   const current = selectCurrentRecords(state, isPresent);
   const recorded = [...current].flatMap(([owner, record]) => ownedElements(owner, record));
   const adopted = adoptUnrecorded(state, current, recorded);
@@ -65,9 +65,9 @@ export function planRestore(state: TableState): RestorePlan {
     );
   }
   const desired = new Set(elements.map(ownedIdentity));
-  const surplus = held.filter((element) => !desired.has(ownedIdentity(element)));
+  const surplus = existingElements.filter((element) => !desired.has(ownedIdentity(element)));
   const restored = hasStructure(state, chains) ? elements.filter((element) => !isPresent(element)) : elements;
-  const isEmpty = state.outline !== undefined && held.length === 0;
+  const isEmpty = state.outline !== undefined && existingElements.length === 0;
   const needsRebuild = isEmpty || restored.length > 0 || surplus.some(({ comment }) => isOwnerComment(comment));
   const obsolete = [...state.records.keys()].filter((owner) => !current.has(owner));
   return {
@@ -88,7 +88,7 @@ export function planRestore(state: TableState): RestorePlan {
  */
 function selectCurrentRecords(
   { records, holders }: TableState,
-  isPresent: (element: HeldElement) => boolean,
+  isPresent: (element: OwnedElement) => boolean,
 ): Map<string, FirewallRecord> {
   const current = new Map<string, FirewallRecord>();
   for (const [owner, record] of records) {
@@ -107,13 +107,13 @@ function isAttached(holders: Holders, owner: string, { elements, linkIndex }: Fi
  * recorded rules, because such rules are stale: they come from a saved ruleset.
  */
 function adoptUnrecorded(
-  { held, holders, readChain }: TableState,
+  { existingElements, holders, readChain }: TableState,
   current: ReadonlyMap<string, FirewallRecord>,
-  recorded: readonly HeldElement[],
+  recorded: readonly OwnedElement[],
 ): Map<string, FirewallRecord> {
   const adopted = new Map<string, FirewallRecord>();
   const recordedKeys = new Set(recorded.map(elementKey));
-  for (const [owner, owned] of Map.groupBy(held, ({ comment }) => comment)) {
+  for (const [owner, owned] of Map.groupBy(existingElements, ({ comment }) => comment)) {
     if (!isOwnerComment(owner) || current.has(owner) || holders.isGone(owner, owned)) continue;
     if (owned.some((element) => recordedKeys.has(elementKey(element)))) continue;
     adopted.set(owner, {
@@ -127,9 +127,9 @@ function adoptUnrecorded(
 /** Keeps the first element for each key. */
 function resolveConflicts(
   table: FirewallTable,
-  candidates: readonly HeldElement[],
-): { elements: HeldElement[]; problems: string[] } {
-  const byKey = new Map<string, HeldElement>();
+  candidates: readonly OwnedElement[],
+): { elements: OwnedElement[]; problems: string[] } {
+  const byKey = new Map<string, OwnedElement>();
   const problems: string[] = [];
   for (const element of candidates) {
     const first = byKey.getOrInsert(elementKey(element), element);
@@ -164,7 +164,7 @@ function hasStructure({ table, outline }: TableState, shared: readonly FirewallC
   });
 }
 
-function ownedElements(comment: string, { elements }: FirewallRecord): HeldElement[] {
+function ownedElements(comment: string, { elements }: FirewallRecord): OwnedElement[] {
   return elements.map((element) => ({ ...element, comment }));
 }
 
@@ -172,6 +172,6 @@ function elementKey({ set, key }: FirewallElement): string {
   return `${set} ${key.join(" ")}`;
 }
 
-function ownedIdentity(element: HeldElement): string {
+function ownedIdentity(element: OwnedElement): string {
   return `${elementIdentity(element)} ${element.comment}`;
 }

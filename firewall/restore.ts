@@ -23,7 +23,7 @@ export function readTableState(
     table,
     outline,
     holders,
-    held: outline === undefined ? [] : readTable(nft, table, chainNames),
+    existingElements: outline === undefined ? [] : readTable(nft, table, chainNames),
     records: new Map(records.owners(table).map((owner) => [owner, records.read(table, owner)])),
     readChain(name) {
       listing ??= nft.table(table.family, table.name) ?? "";

@@ -1,4 +1,4 @@
-import { type FirewallTable, type HeldElement, tableRef } from "../../firewall/commands.ts";
+import { type FirewallTable, type OwnedElement, tableRef } from "../../firewall/commands.ts";
 import { flushFlowsAfterRestore } from "../../firewall/flows.ts";
 import { Holders } from "../../firewall/holder.ts";
 import { wasFirewallUsed, withFirewallLock } from "../../firewall/lock.ts";
@@ -89,7 +89,7 @@ export class ContainerFirewallReconciler implements RunningFeature {
   #restore(table: FirewallTable): readonly string[] {
     const { kernel, files, log } = this.#dependencies;
     const plan = withFirewallLock(files, () => restoreTable(kernel, this.#records, table), LOCK_WAIT_MS);
-    const summarize = (elements: readonly HeldElement[]) => ({
+    const summarize = (elements: readonly OwnedElement[]) => ({
       table: tableRef(table),
       count: elements.length,
       owners: [...new Set(elements.map(({ comment }) => describeHolder(comment)))].slice(0, MAX_LISTED),

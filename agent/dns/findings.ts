@@ -14,7 +14,7 @@ function observeDns({ waiting, problems, forwarding }: DnsReport, host: HostObse
   const hasDefaultRoute = host.hasDefaultRoute;
   return {
     hasDefaultRoute,
-    waiting: waiting.map((address) => {
+    unboundAddresses: waiting.map((address) => {
       const holder = host.portHolder(address);
       return { address, ...(holder && { holder }) };
     }),
@@ -24,7 +24,7 @@ function observeDns({ waiting, problems, forwarding }: DnsReport, host: HostObse
       upstreams: upstreams.map(({ upstream, health, latencyMs, lastFailure, invents, answered }) => ({
         upstream,
         health,
-        invents,
+        hijacksNxdomain: invents,
         isUnroutable: !hasDefaultRoute && answered === 0 && lastFailure?.startsWith("ENETUNREACH") === true,
         ...(latencyMs !== undefined && { latencyMs }),
         ...(lastFailure !== undefined && { lastFailure }),

@@ -7,7 +7,7 @@ export interface DnsObservations {
 
 export interface ObservedDns {
   /** Listen addresses that could not be bound, each with the conflicting process if known. */
-  readonly waiting: readonly { readonly address: string; readonly holder?: BoundProcess }[];
+  readonly unboundAddresses: readonly { readonly address: string; readonly holder?: BoundProcess }[];
   readonly problems: readonly string[];
   /** True if the host has a default route, and therefore needs to resolve external names. */
   readonly hasDefaultRoute: boolean;
@@ -20,7 +20,7 @@ export interface ObservedUpstream {
   readonly latencyMs?: number;
   readonly lastFailure?: string;
   /** True if the resolver returns addresses for nonexistent names. */
-  readonly invents?: boolean;
+  readonly hijacksNxdomain?: boolean;
   /**
    * True if the resolver has never responded and the host has no route to the resolver. Such a host has no use for
    * external names, so the resolver produces no finding.
@@ -37,7 +37,7 @@ export const DNS_RULES: readonly DiagnosisRule<DnsObservations>[] = [
     kind: "dns-address",
     severity: "failing",
     *find({ dns }) {
-      for (const { address, holder } of dns?.waiting ?? []) {
+      for (const { address, holder } of dns?.unboundAddresses ?? []) {
         yield {
           object: `DNS at ${address}`,
           cause:
@@ -145,11 +145,11 @@ function describeFailure({ upstream, health, lastFailure = "no answer" }: Observ
 }
 
 function diagnoseUpstream(upstream: ObservedUpstream): string | undefined {
-  const { health, invents, latencyMs = 0 } = upstream;
+  const { health, hijacksNxdomain, latencyMs = 0 } = upstream;
   if (upstream.isUnroutable === true) return undefined;
   if (health === "loop") return "forwarding loop: the resolver sends queries back to this node";
   if (health === "down") return `the resolver is down: ${upstream.lastFailure ?? "no response"}`;
-  if (invents === true) return "the resolver returns addresses for nonexistent names (NXDOMAIN hijacking)";
+  if (hijacksNxdomain === true) return "the resolver returns addresses for nonexistent names (NXDOMAIN hijacking)";
   if (latencyMs > SLOW_MS) return `the resolver takes ${Math.round(latencyMs)} ms to respond`;
   return undefined;
 }

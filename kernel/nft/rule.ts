@@ -30,12 +30,12 @@ interface ParserState {
   readonly words: string[];
   readonly family: string;
   /** In an inet table, the address family that the rule has already matched. */
-  known: "ip" | "ip6" | undefined;
+  matchedFamily: "ip" | "ip6" | undefined;
 }
 
 /** Compiles a rule for a table of `family`. Returns undefined if the rule uses unsupported syntax. */
 export function compileRule(rule: string, family: string): Write[] | undefined {
-  const state: ParserState = { words: rule.split(" "), family, known: undefined };
+  const state: ParserState = { words: rule.split(" "), family, matchedFamily: undefined };
   const expressions: Write[] = [];
   while (state.words.length > 0) {
     const statement = takeStatement(state);
@@ -70,9 +70,9 @@ function takeVerdict(words: string[]): Write | undefined {
 function takeKey(state: ParserState): { readonly key: readonly Selector[]; readonly guard: Write[] } | undefined {
   const key = takeSelectors(state.words, state.family);
   if (key === undefined) return undefined;
-  const ipFamily = key.find(({ of }) => of !== undefined)?.of;
-  if (state.family !== "inet" || ipFamily === undefined || ipFamily === state.known) return { key, guard: [] };
-  state.known = ipFamily;
+  const ipFamily = key.find(({ addressFamily }) => addressFamily !== undefined)?.addressFamily;
+  if (state.family !== "inet" || ipFamily === undefined || ipFamily === state.matchedFamily) return { key, guard: [] };
+  state.matchedFamily = ipFamily;
   return { key, guard: [NETWORK_PROTOCOL.load(REG_1), compare(CMP_EQ, new Uint8Array([NFPROTO[ipFamily]]))] };
 }
 

@@ -23,7 +23,7 @@ export interface Selector {
   readonly bytes: number;
   readonly load: (register: number) => Write;
   /** The address family that a rule in an inet table must check before loading this field. */
-  readonly of?: "ip" | "ip6";
+  readonly addressFamily?: "ip" | "ip6";
 }
 
 const IP = ["ip", "inet"];
@@ -31,10 +31,10 @@ const IP6 = ["ip6", "inet"];
 const IP_FAMILIES = ["ip", "ip6", "inet"];
 
 const SELECTORS: Readonly<Record<string, Selector & { readonly families: readonly string[] }>> = {
-  "ip saddr": { families: IP, bytes: 4, load: payload(BASE_NETWORK, 12, 4), of: "ip" },
-  "ip daddr": { families: IP, bytes: 4, load: payload(BASE_NETWORK, 16, 4), of: "ip" },
-  "ip6 saddr": { families: IP6, bytes: 16, load: payload(BASE_NETWORK, 8, 16), of: "ip6" },
-  "ip6 daddr": { families: IP6, bytes: 16, load: payload(BASE_NETWORK, 24, 16), of: "ip6" },
+  "ip saddr": { families: IP, bytes: 4, load: payload(BASE_NETWORK, 12, 4), addressFamily: "ip" },
+  "ip daddr": { families: IP, bytes: 4, load: payload(BASE_NETWORK, 16, 4), addressFamily: "ip" },
+  "ip6 saddr": { families: IP6, bytes: 16, load: payload(BASE_NETWORK, 8, 16), addressFamily: "ip6" },
+  "ip6 daddr": { families: IP6, bytes: 16, load: payload(BASE_NETWORK, 24, 16), addressFamily: "ip6" },
   "meta l4proto": { families: IP_FAMILIES, bytes: 1, load: meta(META_L4PROTO) },
   "th dport": { families: IP_FAMILIES, bytes: 2, load: payload(BASE_TRANSPORT, 2, 2) },
   "ether saddr": { families: ["bridge"], bytes: 6, load: payload(BASE_LINK, 6, 6) },

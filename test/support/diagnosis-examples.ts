@@ -59,7 +59,7 @@ const BLOCKING_RULE: BlockingRule = { ...DROP_POLICY, handle: 7, text: "udp dpor
 const CLUSTER = { isSettled: true, hasAssignment: true, hasDuplicateNodeId: false, others: 2 };
 const OVERLAY = { failuresInARow: 0, hasSucceeded: true, warnings: [], refusals: [], repairs: [] };
 const UPSTREAM = { upstream: "192.168.7.1:53", health: "good" as const };
-const DNS = { waiting: [], problems: [], hasDefaultRoute: true, zones: [{ zone: "", upstreams: [UPSTREAM] }] };
+const DNS = { unboundAddresses: [], problems: [], hasDefaultRoute: true, zones: [{ zone: "", upstreams: [UPSTREAM] }] };
 const EXPECTED_LISTENER = { task: "web.1", address: "9.0.1.2", port: 80, protocol: "tcp" as const };
 const LISTENING = { protocol: "tcp" as const, ip: "0.0.0.0", port: 80, isDual: false };
 const IDLE = { vip: "web.marathon:80", tasks: 2, unhealthy: 2, drained: 0, lost: 0 };
@@ -302,14 +302,16 @@ export const EXAMPLES: Readonly<Record<string, readonly Example[]>> = {
   "cni-server-replaced": [{ cniServer: { restarts: 1, recentFailure: "the process did not respond for 10 s" } }],
   "cni-server-bypassed": [{ cniServer: { restarts: 0, recentIsolatedCaller: "/system.slice/shop.service" } }],
   "dns-address": [
-    { dns: { ...DNS, waiting: [{ address: "198.51.100.1:53", holder: { pid: 812, program: "dnsmasq" } }] } },
+    { dns: { ...DNS, unboundAddresses: [{ address: "198.51.100.1:53", holder: { pid: 812, program: "dnsmasq" } }] } },
     {
       dns: {
         ...DNS,
-        waiting: [{ address: "198.51.100.1:53", holder: { pid: 812, program: "dnsmasq", unit: "dnsmasq.service" } }],
+        unboundAddresses: [
+          { address: "198.51.100.1:53", holder: { pid: 812, program: "dnsmasq", unit: "dnsmasq.service" } },
+        ],
       },
     },
-    { dns: { ...DNS, waiting: [{ address: "198.51.100.1:53" }] } },
+    { dns: { ...DNS, unboundAddresses: [{ address: "198.51.100.1:53" }] } },
   ],
   "dns-problem": [{ dns: { ...DNS, problems: ["cannot write /etc/resolv.conf: Read-only file system"] } }],
   "upstreams-none": [{ dns: { ...DNS, zones: [{ zone: "", upstreams: [] }] } }],
@@ -335,7 +337,7 @@ export const EXAMPLES: Readonly<Record<string, readonly Example[]>> = {
       },
     },
     { dns: { ...DNS, zones: [{ zone: "", upstreams: [{ ...UPSTREAM, latencyMs: 900 }] }] } },
-    { dns: { ...DNS, zones: [{ zone: "", upstreams: [{ ...UPSTREAM, invents: true }] }] } },
+    { dns: { ...DNS, zones: [{ zone: "", upstreams: [{ ...UPSTREAM, hijacksNxdomain: true }] }] } },
   ],
   certificate: [
     { tls: { problems: [{ file: "shop.pem", problem: NO_KEY, remedy: "add the private key" }], refusals: [] } },

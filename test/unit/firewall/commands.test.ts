@@ -1,5 +1,5 @@
 import { expect } from "chai";
-import { buildAddCommands, type FirewallTable, isStale, planRemoval } from "../../../firewall/commands.ts";
+import { buildAddCommands, type FirewallTable, planRemoval, staleOwnerFilter } from "../../../firewall/commands.ts";
 
 const TABLE: FirewallTable = {
   family: "ip",
@@ -38,26 +38,26 @@ describe("firewall commands", () => {
       held("10.0.0.2", "net-24", "b"),
       held("10.0.0.3", "net-25", "a"),
     ];
-    const present = ["base", "net-24", "net-24.plain", "net-25", "net-25.0f", "net-25.0f-1"];
-    expect(planRemoval(TABLE, elements, present, ({ comment }) => comment === "a")).to.deep.equal({
+    const existingChains = ["base", "net-24", "net-24.plain", "net-25", "net-25.0f", "net-25.0f-1"];
+    expect(planRemoval(TABLE, elements, existingChains, ({ comment }) => comment === "a")).to.deep.equal({
       commands: [
         "delete element ip t m { 10.0.0.1 }",
         "delete element ip t m { 10.0.0.3 }",
         "delete chain ip t net-25",
         "delete chain ip t net-25.0f",
       ],
-      left: ["base", "net-24", "net-24.plain", "net-25.0f-1"],
+      remainingChains: ["base", "net-24", "net-24.plain", "net-25.0f-1"],
     });
   });
 
   it("delete a table that is or becomes empty", () => {
-    const gone = { commands: ["delete table ip t"], left: undefined };
+    const gone = { commands: ["delete table ip t"], remainingChains: undefined };
     expect(planRemoval(TABLE, [held("10.0.0.1", "net-24", "a")], ["net-24"], () => true)).to.deep.equal(gone);
     expect(planRemoval(TABLE, [], [], () => true)).to.deep.equal(gone);
   });
 
   it("match stale elements only on the exact network", () => {
-    const gone = isStale("dcos", [{ containerId: "web-1", ifname: "eth0" }]);
+    const gone = staleOwnerFilter("dcos", [{ containerId: "web-1", ifname: "eth0" }]);
     const comments = ["dcos web-1 eth0", "dcos web-1 eth1", "dcos web-10 eth0", "dcos2 web-2 eth0", "dcos", undefined];
     const stale = comments.filter((comment) => gone({ set: "m", key: [], data: [], comment }));
     expect(stale).to.deep.equal(["dcos web-1 eth1", "dcos web-10 eth0"]);

@@ -6,7 +6,7 @@ const DOWN: ObservedUpstream = { upstream: "192.0.2.1:53", health: "down" };
 const GOOD: ObservedUpstream = { upstream: "192.0.2.2:53", health: "good" };
 
 function findRemedy(kind: string, zone: string, upstreams: readonly ObservedUpstream[]): string | undefined {
-  const dns: ObservedDns = { waiting: [], problems: [], hasDefaultRoute: true, zones: [{ zone, upstreams }] };
+  const dns: ObservedDns = { unboundAddresses: [], problems: [], hasDefaultRoute: true, zones: [{ zone, upstreams }] };
   return diagnose({ dns }, () => 0, DNS_RULES).find((finding) => finding.kind === kind)?.remedy;
 }
 
