@@ -28,7 +28,7 @@ export function holdRunDir(files: Files, runDir: string, pid: number, purpose: L
 /** Returns the process ID of the agent that uses a run directory, even if that agent has not written a status yet. */
 export function findAgent(files: Files, runDir: string): number | undefined {
   const pid = Number(new TextDecoder().decode(files.read(pidPath(runDir))));
-  // The file outlives a killed agent, and another program may have reused the process ID.
+  // Check the command line, because a killed agent leaves its PID file behind and the ID may have been reused.
   return readText(`/proc/${pid}/cmdline`)?.split("\0").includes("agent") ? pid : undefined;
 }
 

@@ -27,15 +27,19 @@ export interface FirewallSet {
   readonly kind: "set" | "map";
   /** nft's data types: `ipv4_addr : verdict`. */
   readonly type: string;
-  /** The set is empty, and need not be read, unless a chain with this name prefix exists. */
+  /**
+   * The set can have elements only while the table has a chain whose name starts with this prefix. Without such
+   * a chain, `readTable` skips the set.
+   */
   readonly requiredChainPrefix?: string;
 }
 
 /**
- * A chain that verdict map elements jump to. Containers with identical rules share the chain, which exists while any
- * element refers to it. The last dot-separated part of its name must contain `-`.
+ * A chain that is the `goto` target of elements in a verdict map. Containers with identical rules share one chain,
+ * which is deleted when no element refers to it any more.
  */
 export interface FirewallChain {
+  /** The part after the last dot must contain `-`, so that the name cannot be mistaken for a revision marker. */
   readonly name: string;
   /**
    * Identifies the current version of the rules, for a chain whose rules can change. The revision is stored in the
@@ -52,7 +56,7 @@ export interface FirewallElement {
   readonly data: readonly string[];
 }
 
-/** An element read from the kernel. */
+/** An element with its comment, which identifies the container that owns the element. */
 export type OwnedElement = FirewallElement & Pick<NftElement, "comment">;
 
 /** One container's chains and elements in one table. */
@@ -62,17 +66,21 @@ export interface FirewallEntry {
   readonly chains: readonly FirewallChain[];
   readonly elements: readonly FirewallElement[];
   /**
-   * The container's addresses. Addresses are unique, so any other owner's elements that contain these addresses are
-   * stale.
+   * The container's addresses. An address belongs to only one container at a time, so if another owner's element
+   * contains one of these addresses, that element is stale.
    */
   readonly addresses: readonly string[];
-  /** Additional conflicts beyond equal keys: elements of `set` whose key ends in `suffix`. */
+  /**
+   * Patterns for existing elements that conflict with this entry although their keys differ from the entry's keys. An
+   * element matches if it is in `set` and its key ends in `suffix`. For example, a host port that is published on all
+   * addresses conflicts with the same port on one specific address.
+   */
   readonly conflicts: readonly { readonly set: string; readonly suffix: readonly string[] }[];
 }
 
 /**
- * Returns the commands that add an entry. `existingChains` lists the existing chains, or is undefined if the table is missing.
- * The transaction fails with EEXIST if another container holds one of the keys.
+ * Returns the commands that add an entry. `existingChains` is undefined if the table is missing. The transaction fails
+ * with EEXIST if another container holds one of the keys.
  */
 export function buildAddCommands(entry: FirewallEntry, existingChains: readonly string[] | undefined): string[] {
   const ref = tableRef(entry.table);
@@ -120,7 +128,7 @@ export interface Removal {
 
 /**
  * Plans the removal of elements that match `isGone` and of chains that become unused. Deletes the table if no elements
- * remain. `existingChains` lists the existing chains.
+ * remain.
  */
 export function planRemoval(
   table: FirewallTable,
@@ -187,14 +195,17 @@ function buildChainCommands(ref: string, chain: FirewallChain, existingChains: r
   ];
 }
 
-/** Returns the name of the chain whose existence shows that the kernel has this revision. */
+/**
+ * Returns the name of the marker chain, which exists only if the kernel has this revision of the rules. A chain without
+ * a revision is its own marker.
+ */
 export function chainMarker({ name, revision }: FirewallChain): string {
   return revision === undefined ? name : `${name}.${revision}`;
 }
 
 /**
- * Returns true if `chain` is a revision marker of the chain `name`. The last part of a chain name always contains `-`,
- * and a revision never does.
+ * Returns true if `chain` is a revision marker of the chain `name`, that is, `name.revision`. A revision never contains
+ * `-`, which distinguishes a marker from another chain whose name starts with `name.`.
  */
 export function isRevisionOf(chain: string, name: string): boolean {
   return chain.startsWith(`${name}.`) && !chain.includes("-", name.length);
@@ -218,7 +229,7 @@ export function elementIdentity({ set, key, data }: FirewallElement): string {
   return [set, ...key, ":", ...data].join(" ");
 }
 
-/** Reads all elements of a table. `existingChains` lists the existing chains. */
+/** Reads all elements of a table. */
 export function readTable(nft: Nftables, table: FirewallTable, existingChains: readonly string[]): OwnedElement[] {
   const { family, name, sets } = table;
   return sets

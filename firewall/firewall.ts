@@ -65,8 +65,8 @@ interface Addition {
 }
 
 /**
- * Changes the kernel before writing the records. If the process is killed between these steps, the agent later creates
- * the missing records from the kernel's rules.
+ * Applies the additions to the kernel, and then writes the records. If the process is killed between these steps, the
+ * agent later creates the missing records from the kernel's rules.
  */
 function commit(nft: Nftables, records: FirewallRecords, additions: readonly Addition[]): void {
   nft.run(additions.flatMap(({ commands }) => commands));
@@ -80,7 +80,10 @@ function commit(nft: Nftables, records: FirewallRecords, additions: readonly Add
   }
 }
 
-/** Restores a flushed or damaged table first, so that the new container cannot take a running container's port. */
+/**
+ * Restores a flushed or damaged table, and then plans the addition. Without the restore, the new container could take a
+ * running container's host port.
+ */
 function planAfterRestore(kernel: Kernel, records: FirewallRecords, entry: FirewallEntry): Addition {
   flushFlowsAfterRestore(kernel, entry.table, restoreTable(kernel, records, entry.table));
   return planReplacement(kernel, entry);
@@ -140,7 +143,10 @@ function hasConflicts(nft: Nftables, { table, conflicts }: FirewallEntry): boole
   });
 }
 
-/** Plans an addition that removes stale elements. Throws `conflict` if a conflicting owner may still be running. */
+/**
+ * Plans an addition that also removes stale elements. Throws `conflict` if a conflicting element belongs to a container
+ * that may still be running.
+ */
 function planReplacement(kernel: Kernel, entry: FirewallEntry): Addition {
   const { table, owner, addresses } = entry;
   const nft = kernel.nftables;
@@ -211,7 +217,8 @@ function endsWith(key: readonly string[], suffix: readonly string[]): boolean {
 }
 
 /**
- * Removes the records before the kernel's elements, so that an interrupted call cannot cause the rules to be restored.
+ * Removes the records and elements that match `isGone`. The records go first. If an interrupted call left a record
+ * without its elements, the agent would restore the removed rules.
  */
 function removeWhere(
   kernel: Kernel,

@@ -19,8 +19,8 @@ export class Holders {
 
   /**
    * Returns true if the owner of `elements` disappeared without DEL, for example after the runtime crashed or lost its
-   * state. A container counts as running if a link alias names it, if an element names its bridge port, or if a link
-   * created by another plugin could belong to it.
+   * state. A container counts as running in three cases: a link alias names the container, the bridge port in one of
+   * its elements still exists, or its address is routed to a link whose owner cannot be identified.
    */
   isGone(comment: string | undefined, elements: readonly FirewallElement[]): boolean {
     if (!isOwnerComment(comment) || this.linkIndex(comment) !== undefined) return false;

@@ -17,8 +17,8 @@ export function withFirewallLock<T>(files: Files, action: () => T, waitMs = LOCK
 }
 
 /**
- * Returns false if no firewall entry has been added since boot, which lets DEL skip querying nftables. A reboot clears
- * both the lock file and the entries.
+ * Returns false if no firewall entry has been added since boot, in which case DEL need not query nftables. The lock
+ * file is the evidence: the first addition creates it, and a reboot clears both the file and the entries.
  */
 export function wasFirewallUsed(files: Files): boolean {
   return files.stat(LOCK) !== undefined;

@@ -1,8 +1,9 @@
 import type { Mac } from "../kernel/kernel.ts";
 
 /**
- * Builds a locally administered unicast address (IEEE 802) from 40 hash bits. Addresses only need to be distinct, and
- * generating random numbers would add 0.1 ms to the start of each plugin process.
+ * Builds a locally administered unicast address (IEEE 802) from 40 hash bits. A hash is used instead of random numbers
+ * because the addresses only need to be distinct, and generating random numbers would add 0.1 ms to the start of each
+ * plugin process.
  */
 function deriveMac(first: number, seed: string): Mac {
   const digits = Bun.hash.wyhash(seed).toString(16).padStart(16, "0");
@@ -13,8 +14,8 @@ function deriveMac(first: number, seed: string): Mac {
 
 /**
  * Derives a host-side veth's MAC address from its name. The address identifies the link even if the process was killed
- * before setting the alias. By default, a bridge adopts the lowest MAC address of its ports, so the address starts with
- * a high byte (`fe`) to avoid being adopted.
+ * before setting the alias. The address starts with a high byte (`fe`) so that the bridge does not adopt it: by
+ * default, a bridge uses the lowest MAC address of its ports.
  */
 export function hostMac(linkName: string): Mac {
   return deriveMac(0xfe, linkName);

@@ -3,7 +3,10 @@ import type { Files } from "../lib/files.ts";
 import { isObject } from "../lib/object.ts";
 import type { FirewallChain, FirewallElement, FirewallTable, OwnerFilter } from "./commands.ts";
 
-/** Like the containers that they describe, the records do not survive a reboot. */
+/**
+ * The directory of the records, which are saved copies of each container's rules. The rules are restored from the
+ * records after a ruleset flush. Like the containers, the records do not survive a reboot.
+ */
 export const RECORD_DIRECTORY = "/run/dcos-net/firewall";
 /** Allows for a container that publishes every TCP and UDP port. */
 const MAX_RECORD_BYTES = 64 << 20;
@@ -89,7 +92,9 @@ export class FirewallRecords {
     return `${RECORD_DIRECTORY}/${this.#fileName(table, owner)}`;
   }
 
-  /** Owner comments contain neither commas nor slashes. */
+  /**
+   * Builds a record's file name. The name is valid and unambiguous, because owner comments have no slashes or commas.
+   */
   #fileName({ family, name }: FirewallTable, owner: string): string {
     return `${this.#netnsId},${family},${name},${owner.replaceAll(" ", ",")}`;
   }

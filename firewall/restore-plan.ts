@@ -83,8 +83,8 @@ export function planRestore(state: TableState): RestorePlan {
 }
 
 /**
- * Selects the records that still apply. If a container disappeared without DEL, its rules stay in place until DEL or GC
- * as long as they are intact, but they are never restored.
+ * Selects the records that still apply. If a container disappeared without DEL, its record applies only while its rules
+ * are intact. Its rules therefore stay until a DEL or GC removes them, but are not restored after a flush.
  */
 function selectCurrentRecords(
   { records, holders }: TableState,
@@ -104,7 +104,7 @@ function isAttached(holders: Holders, owner: string, { elements, linkIndex }: Fi
 
 /**
  * Creates records for running containers that have rules but no record. Skips unrecorded rules that conflict with
- * recorded rules, because such rules are stale: they come from a saved ruleset.
+ * recorded rules, because such rules are stale: another program has loaded them from an old copy of the ruleset.
  */
 function adoptUnrecorded(
   { existingElements, holders, readChain }: TableState,

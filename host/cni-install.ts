@@ -58,10 +58,11 @@ export function builtInRelay(): Uint8Array | undefined {
 }
 
 /**
- * Hard-links the relay under each plugin name and installs one hidden copy of the executable. If the build has no
- * relay, links the executable instead.
- * Existing plugins are backed up for {@link uninstallPlugins}, and reinstalling keeps those backups. Each link is
- * replaced atomically, so a concurrent call runs either the old or the new plugin.
+ * Installs the CNI plugins in `dir`. Each plugin name is a hard link to the relay, a small C program that forwards
+ * calls to the agent. One hidden copy of the dcos-net executable handles the calls while no agent is running. If the
+ * build has no relay, each plugin name links to the executable instead. Existing plugins are backed up for {@link
+ * uninstallPlugins}, and reinstalling keeps those backups. Each link is replaced atomically, so a concurrent call runs
+ * either the old or the new plugin.
  */
 export function installPlugins(files: Files, executable: string, dir: string, names: readonly string[]): InstallStep[] {
   const relay = builtInRelay();
@@ -122,7 +123,8 @@ export function uninstallPlugins(dir: string): InstallStep[] {
       rmSync(savedPath(dir, name), { force: true });
       return { name, did: "left alone" };
     }
-    // Removing the package deletes its links, including the saved ones.
+    // The backup may be missing. If the original plugin was a link from the dcos-net package, removing the package
+    // deletes the backup too.
     if (saved && lstatSync(savedPath(dir, name), { throwIfNoEntry: false }) !== undefined) {
       renameSync(savedPath(dir, name), path);
       // After an interrupted installation, both names may refer to the original. rename(2) then does nothing.

@@ -2,9 +2,12 @@ import { type Clock, systemClock } from "../lib/clock.ts";
 import { readStart } from "../lib/stream.ts";
 import { withTimeLimit } from "../lib/time-limit.ts";
 
-/** Exceeds the time that systemd allows for stopping and starting a unit, so that its own error is reported first. */
+/**
+ * The default deadline. It exceeds the time that systemd allows for stopping and starting a unit, so that a hung unit
+ * produces systemd's error instead of a timeout here.
+ */
 export const PROGRAM_TIMEOUT_MS = 240_000;
-/** The status that timeout(1) uses. */
+/** The exit status reported for a program that missed its deadline, as in timeout(1). */
 export const TIMEOUT_STATUS = 124;
 
 export interface ProgramOptions {
@@ -14,8 +17,8 @@ export interface ProgramOptions {
 }
 
 /**
- * Runs a program and returns its exit status and error output. Kills the program at the deadline, which also applies if
- * a descendant keeps the error output open. Throws if the program cannot be started.
+ * Runs a program and returns its exit status and error output. At the deadline, kills the program and returns, even if
+ * a descendant process still has the error output open. Throws if the program cannot be started.
  */
 export function runProgram(
   command: readonly string[],

@@ -9,7 +9,7 @@ import {
 import { messageOf, NetError } from "./error.ts";
 
 export const SYSTEM_BUS = "/run/dbus/system_bus_socket";
-/** A firewall daemon can stop responding for several seconds while it reloads its configuration. */
+/** The timeout is long because firewalld can stop responding for several seconds while it reloads its configuration. */
 const REPLY_TIMEOUT_MS = 20_000;
 
 /** An error reply from the called service. */

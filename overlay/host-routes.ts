@@ -3,7 +3,7 @@ import { contains, formatIp, formatPrefix, networkPrefix, overlaps } from "../li
 import { AGENT_TABLE, MAIN_TABLE, metricOfRoute, routeKey } from "./key.ts";
 import { type DesiredState, KERNEL_PROTOCOL, ROUTE_PROTOCOL } from "./table.ts";
 
-/** Limits the output on a host that imports many routes. */
+/** Maximum number of conflicts to report. A host that imports many routes can have far more. */
 const MAX_CONFLICTS = 20;
 
 /** A route that an administrator or another program added and that competes with an overlay route. */

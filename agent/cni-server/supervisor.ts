@@ -15,7 +15,10 @@ const CHECK_INTERVAL_MS = 2000;
  * of elapsed time, so that a pause of the agent or the host does not look like a hung server.
  */
 const MAX_MISSED_CHECKS = 5;
-/** Time that the server has to exit before it is killed. The relays complete any interrupted calls. */
+/**
+ * Time that the server has to exit before it is killed. If that interrupts a CNI call, the calling plugin process
+ * completes it.
+ */
 const STOP_TIMEOUT_MS = 3000;
 /** How long `status` reports a server restart, or a caller that was declined because of its mount namespace. */
 const REPORT_MS = 10 * 60_000;

@@ -73,7 +73,8 @@ export class ContainerFirewallReconciler implements RunningFeature {
     try {
       const state = readTableState(this.#dependencies.kernel, this.#records, table, holders);
       const plan = planRestore(state);
-      // If the ruleset changed during the comparison, a concurrent plugin call can explain the difference.
+      // Count rules as missing only if the ruleset did not change during the comparison. Otherwise, a concurrent plugin
+      // call may have caused the difference.
       hasMissingRules =
         plan.restored.length > 0 && this.#dependencies.kernel.nftables.generation() === this.#generation;
       if (plan.needsRebuild || plan.obsolete.length > 0 || plan.adopted.size > 0) return this.#restore(table);
@@ -96,7 +97,7 @@ export class ContainerFirewallReconciler implements RunningFeature {
     });
     if (plan.restored.length > 0) log.warn("container firewall rules restored", summarize(plan.restored));
     if (plan.removed.length > 0) log.warn("stale container firewall rules removed", summarize(plan.removed));
-    // Adopted rules have new records, to which the next pass must add the containers' interface indexes.
+    // If records were created for existing rules, run another pass to add the containers' interface indexes to them.
     this.#isPassPending ||= plan.adopted.size > 0;
     flushFlowsAfterRestore(kernel, table, plan);
     return plan.problems;

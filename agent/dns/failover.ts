@@ -16,20 +16,24 @@ import { removeDropIn } from "./resolved-drop-in.ts";
 import { unregisterLink } from "./resolved-link.ts";
 import { hasResolved } from "./systemd-resolved.ts";
 
-/** Marks the host's resolver as served by this process. */
+/**
+ * Shows that this process answers the host's DNS queries. While a claim is held, no failover takes place. A failover
+ * points the host at other name servers, so that external names resolve while the DNS server is down.
+ */
 export interface ResolverClaim {
   release(): Promise<void>;
 }
 
 /**
- * Prevents a failover while this process lives, and triggers one if the process is killed.
- * Returns undefined while a failover is in progress.
+ * Claims the host's resolver, and starts a guard process that runs the failover if this process is killed. Returns
+ * undefined while a failover is in progress.
  */
 export function claimResolver(host: Host): ResolverClaim | undefined {
   const lock = tryLock(host);
   if (lock === undefined) return undefined;
   try {
-    // The pipe closes when this process dies. A waiting shell needs far less memory than a second runtime.
+    // The guard blocks on its standard input, a pipe that closes when this process dies. The guard is a shell because a
+    // shell needs far less memory than a second Bun process.
     const guard = Bun.spawn(["/bin/sh", "-c", 'read -r _; exec "$0" dns failover', executable()], {
       cwd: "/",
       env: failoverEnvironment(host.config),
@@ -49,7 +53,10 @@ export function claimResolver(host: Host): ResolverClaim | undefined {
   }
 }
 
-/** Records the servers that a failover writes to resolv.conf. If there are none, it restores the original file. */
+/**
+ * Records the servers that a failover writes to resolv.conf. If the list is empty, a failover restores the original
+ * resolv.conf instead.
+ */
 export function saveFallbackServers({ config, files }: Host, servers: readonly Ip[]): void {
   const path = fallbackPath(config);
   const text = servers.map(formatIp).join("\n");
@@ -68,13 +75,13 @@ export function failoverEnvironment(config: Config): Record<string, string | und
 
 /**
  * Undoes the effect of `dns_resolv_conf`, unless an agent or a standby responder answers queries. The next agent
- * applies the setting again. Logs a failure and returns false.
+ * applies the setting again. If the failover fails, logs the error and returns false.
  */
 export async function failOver(host: Host, log: Log): Promise<boolean> {
   const { config, files } = host;
   let lock: FileLock | undefined;
   try {
-    // Older releases did not record the path.
+    // Include the configured path, because older releases did not record their path in the history.
     const paths = [config.dns_resolv_conf, ...openResolvConfHistory(config, files).previous()].filter(Boolean);
     if (paths.length === 0 || !existsSync(config.state_dir) || findStandby(files, config.run_dir)) return true;
     lock = tryLock(host);
@@ -82,9 +89,11 @@ export async function failOver(host: Host, log: Log): Promise<boolean> {
     for (const path of new Set(paths)) {
       if (await failOverFile(host, path)) log.warn("resolv.conf bypasses the stopped DNS server", { path });
     }
-    // A new agent without dns_resolv_conf holds no claim, but has already configured systemd-resolved.
+    // Leave systemd-resolved alone if another agent is running. An agent without dns_resolv_conf holds no claim, but it
+    // has already registered its zones with systemd-resolved.
     if ((findAgent(files, config.run_dir) ?? process.pid) !== process.pid) return true;
-    // The registration can include external names, from dns_search and dns_forward_zones.
+    // Unregister the DNS interface, because systemd-resolved may route external names to it: the domains in dns_search
+    // and dns_forward_zones.
     const link = hasResolved() ? host.kernel.links().find(({ alias }) => alias === DEVICE_ALIAS) : undefined;
     if (link !== undefined) await unregisterLink(link.index);
     await removeDropIn(files);

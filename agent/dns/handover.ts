@@ -21,8 +21,8 @@ const POLL_INTERVAL_MS = 5;
 const RECORDS_PER_WRITE = 2000;
 
 /**
- * A handover passes the DNS configuration and records from a stopping agent to the standby responder. This is its first
- * JSON line, which holds the configuration with endpoints as strings.
+ * A handover passes the DNS configuration and records from a stopping agent to the standby responder. This type is the
+ * first JSON line of a handover. It holds the configuration, with endpoints as strings.
  */
 interface HandoverLine extends Omit<Handover, "listen" | "forwardZones"> {
   readonly listen: readonly string[];
@@ -74,8 +74,8 @@ export async function startStandby({ handover, zones, config, files, log }: Stan
 }
 
 /**
- * Moves the standby responder out of the agent's unit, so that systemd does not report a left-over process. The move
- * fails while the host is shutting down, but the standby responder still works.
+ * Moves the standby responder out of the agent's unit, so that systemd does not report a left-over process. A failure
+ * is harmless: the move fails during a host shutdown, and the standby responder works in either unit.
  */
 async function detachFromUnit(pid: number, log: Log): Promise<void> {
   try {

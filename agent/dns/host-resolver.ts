@@ -42,7 +42,11 @@ export class HostResolver {
     this.#file = new ResolvConfFile(options.settings.resolvConf);
   }
 
-  /** Resolves after the first attempt. Registers first, so that cluster names survive restoring resolv.conf. */
+  /**
+   * Starts configuring the host's resolver, and returns after the first attempt. The zones are registered with
+   * systemd-resolved before resolv.conf is updated, so that cluster names still resolve if the update restores the
+   * original resolv.conf.
+   */
   async start(): Promise<void> {
     await this.#startLoop("systemd-resolved", RESOLVED_INTERVAL_MS, () => this.#syncResolved());
     if (this.#options.settings.resolvConf.isEnabled)
@@ -88,7 +92,7 @@ export class HostResolver {
     if (this.#isUnregistered || !hasResolved()) return;
     const { kernel, settings, log } = this.#options;
     const link = settings.device === "" ? undefined : kernel.link(settings.device);
-    // The DNS configuration of another program's link is not ours to replace.
+    // Configure only a link that dcos-net created, so that another program's DNS configuration is never replaced.
     if (link?.alias !== DEVICE_ALIAS) return;
     try {
       if (this.#shouldRegister()) return await this.#register(link.index);
@@ -106,7 +110,8 @@ export class HostResolver {
     const servers = this.#listServers();
     if (servers.length === 0) return;
     await protectFallbackServers(index);
-    // External names depend on the agent only if the operator has set dns_resolv_conf.
+    // Register the search domains and forward zones only if the operator has set dns_resolv_conf. Without that setting,
+    // the host must be able to resolve external names without the agent.
     const { search = [], forwardZones = [] } = isKeepingHostFile(settings) ? settings : {};
     const domains = [
       ...listRoutingDomains(dns.names.zones.zones(), dns.state().aliases),
@@ -139,12 +144,12 @@ export class HostResolver {
     return config.dns_resolved === "on" && device !== "" && port === RESOLVER_PORT && addresses.length > 0;
   }
 
-  /** Returns true if the registration makes it unnecessary to replace resolv.conf. */
+  /** Returns true if registering the zones with systemd-resolved is sufficient, so resolv.conf need not be replaced. */
   #isCoveredByResolved(): boolean {
     const { config, kernel, settings } = this.#options;
     // Mesos copies resolv.conf into containers, which cannot reach the stub resolver on the host's loopback address.
     if (config.mesos_agent !== "" || !this.#shouldRegister() || !hasResolved()) return false;
-    // A missing link is about to be recreated.
+    // Treat a missing link as a dcos-net link, because the agent is about to recreate it.
     const { alias } = kernel.link(settings.device) ?? { alias: DEVICE_ALIAS };
     return alias === DEVICE_ALIAS && isKeepingHostFile(settings) && this.#file.usedStubResolver();
   }
@@ -157,7 +162,10 @@ export class HostResolver {
     return candidates.filter((candidate) => bound.some(({ ip }) => equalIp(ip, candidate)));
   }
 
-  /** Returns `dns_upstreams` if the original file lists no other name server, as on a host migrated from DC/OS. */
+  /**
+   * Returns the name servers for a failover. The list is empty if the original resolv.conf can be restored instead. If
+   * that file lists only this node's DNS server, as on a host migrated from DC/OS, returns `dns_upstreams`.
+   */
   #listFallbackServers(): Ip[] {
     const { listen, upstreams = [] } = this.#options.settings;
     const own = listen.map(({ ip }) => ip);
@@ -166,10 +174,14 @@ export class HostResolver {
   }
 }
 
-/** Unregisters the link and throws if the registration would cost the host its only servers for external names. */
+/**
+ * Checks whether the host relies on systemd-resolved's `FallbackDNS` servers, which are disabled once any link has
+ * servers. If the host does, unregisters the link and throws.
+ */
 async function protectFallbackServers(index: number): Promise<void> {
   for (const server of (await listNeededFallbackServers(index)).map(formatIp)) {
-    // A host without carrier has also lost the servers of its uplink, and needs cluster names regardless.
+    // Ignore a fallback server to which the host has no route. A host whose uplink has lost carrier temporarily has
+    // only fallback servers, and it must still resolve cluster names.
     if ((await lookUpSourceAddress(server)) === undefined) continue;
     await unregisterLink(index);
     throw new Error(

@@ -8,13 +8,15 @@ import { NetError } from "../../lib/error.ts";
 import type { Files } from "../../lib/files.ts";
 import { resetResolved } from "./systemd-resolved.ts";
 
-/** A directory in /run, so that the configuration does not survive a power cut. */
+/** The drop-in is stored in /run, so that it cannot point the host at a stopped DNS server after a power cut. */
 const DIRECTORY = "/run/systemd/resolved.conf.d";
 const DROP_IN = `${DIRECTORY}/dcos-net.conf`;
 
 /**
- * Adds the servers to the global list of systemd-resolved. Docker and Podman copy that list into containers, but not
- * the servers of a link with routing domains. Throws a NetError `conflict` if other servers take precedence.
+ * Adds `servers` to the global DNS servers of systemd-resolved by writing a drop-in configuration file. Containers need
+ * this: Docker and Podman copy the global servers into a container's resolv.conf, but they do not copy the servers that
+ * the agent registers on its DNS interface for the cluster's domains. Throws a NetError `conflict` if systemd-resolved
+ * still lists another server first, because containers would query that server.
  */
 export async function applyDropIn(files: Files, servers: readonly Ip[]): Promise<void> {
   const read = (path: string): string => new TextDecoder().decode(files.read(path));
@@ -22,11 +24,11 @@ export async function applyDropIn(files: Files, servers: readonly Ip[]): Promise
   const text = `# Written by dcos-net for the dns_resolv_conf setting.\n[Resolve]\nDNS=${addresses.join(" ")}\n`;
   if (read(DROP_IN) !== text) {
     files.makeDirectory(DIRECTORY);
-    // systemd-resolved does not run as root.
+    // systemd-resolved does not run as root, so the directory must be readable by all users.
     chmodSync(DIRECTORY, 0o755);
     files.replace(DROP_IN, text, 0o644);
     await resetResolved(DEFAULT_RESOLV_CONF).catch((error: unknown) => {
-      // The next call would otherwise assume that systemd-resolved has read the file.
+      // Remove the file so that the next call retries the restart. That call would skip it if the file were current.
       files.remove(DROP_IN);
       throw error;
     });
@@ -40,7 +42,10 @@ export async function applyDropIn(files: Files, servers: readonly Ip[]): Promise
   });
 }
 
-/** Lists the drop-in if it exists and belongs to this network namespace. */
+/**
+ * Returns the drop-in file as a managed resource, if the file exists. Returns an empty list if this process is not in
+ * systemd's network namespace, as in a lab, because the file then belongs to the host's own agent.
+ */
 export function dropInResources(files: Files): ManagedResource[] {
   if (files.read(DROP_IN) === undefined || !isSystemdHost()) return [];
   const remove = async (): Promise<void> => {

@@ -3,7 +3,7 @@ import { type Ip, ipBytes, ipFromBytes } from "../../lib/address.ts";
 import { type DBus, DBusError, openDBus } from "../../lib/dbus.ts";
 import type { DBusValue } from "../../lib/dbus-message.ts";
 
-// The interface is described in org.freedesktop.resolve1(5).
+// The D-Bus API of systemd-resolved is described in org.freedesktop.resolve1(5).
 const SERVICE = "org.freedesktop.resolve1";
 const MANAGER_PATH = "/org/freedesktop/resolve1";
 const TIMEOUT_MS = 5000;
@@ -68,7 +68,7 @@ export function unregisterLink(index: number): Promise<boolean> {
       await callManager(bus, "RevertLink", "i", index);
       return true;
     } catch (error) {
-      // systemd-networkd manages the link, so the servers did not come from the agent.
+      // LinkBusy means that systemd-networkd manages the link, so the agent did not set its servers.
       if (error instanceof DBusError && error.errorName.endsWith(".LinkBusy")) return false;
       throw error;
     }
@@ -119,7 +119,7 @@ async function writeLink(bus: DBus, { index, servers, domains, search }: Registr
   await callManager(bus, "SetLinkDNS", "ia(iay)", index, addresses);
 }
 
-/** Versions before systemd 240 lack some methods, and behave as desired without them. */
+/** Ignores the error for a missing method. Versions before systemd 240 lack some methods, but need no such call. */
 function ignoreUnknownMethod(error: unknown): void {
   if (!(error instanceof DBusError && error.errorName.endsWith(".UnknownMethod"))) throw error;
 }

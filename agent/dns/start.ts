@@ -151,7 +151,7 @@ export class RunningDns implements RunningFeature {
     this.#stopRequested.resolve();
     this.#unsubscribe();
     await this.#mesosDns?.stop();
-    // If this agent never started serving, leave the existing standby running.
+    // If a standby responder is still running and this agent never started listening, leave that standby in place.
     const isAnswering = findStandby(files, runDir) === undefined || this.dns.isListening();
     const { zones } = this.dns.names;
     if (reason === "leave" || isAnswering) stopStandby(files, runDir);

@@ -17,13 +17,14 @@ export function hasResolved(): boolean {
 }
 
 /**
- * Restarts systemd-resolved if it is running and reads `path`. It adopts the servers in a foreign resolv.conf and keeps
- * them after its own symlink returns. Older versions cannot reload. Throws a NetError `io`.
+ * Restarts systemd-resolved, provided that the service is running and `path` is the host's resolv.conf. While dcos-net
+ * manages that file, systemd-resolved adopts the servers in it, and keeps using them even after the original symlink is
+ * restored. A restart is used because older versions cannot reload. Throws a NetError `io` if the restart fails.
  */
 export async function resetResolved(path: string): Promise<void> {
   if (!RUNTIME_DIRECTORIES.every(existsSync) || !isHostResolvConf(path)) return;
   const { status: activeStatus } = await systemctl("is-active");
-  // A timeout does not show that the unit is inactive.
+  // If the query timed out, the unit may be active, so continue with the restart.
   if (activeStatus !== 0 && activeStatus !== TIMEOUT_STATUS) return;
   // Clear the start rate limit. Repeated agent crashes could otherwise leave systemd-resolved stopped.
   await systemctl("reset-failed");
@@ -37,10 +38,13 @@ export async function resetResolved(path: string): Promise<void> {
   });
 }
 
-/** Returns false for a private copy of the file, as in a container or under `ip netns exec`. */
+/**
+ * Returns true if `path` is the same /etc/resolv.conf that the init process sees. A container or a process under `ip
+ * netns exec` has a private copy, for which the result is false.
+ */
 export function isHostResolvConf(path: string): boolean {
   if (resolve(path) !== DEFAULT_RESOLV_CONF) return false;
-  // The file may be missing on both sides, so compare its directory too.
+  // Compare the directory too, because two missing files would compare as equal.
   return [dirname(path), path].every((entry) => readInode(entry) === readInode(`/proc/1/root${entry}`));
 }
 

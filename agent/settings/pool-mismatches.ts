@@ -18,8 +18,9 @@ const MAX_REPORTED = 10;
 type Mismatch = NonNullable<SettingsObservation["mismatches"]>[number];
 
 /**
- * Detects nodes whose virtual IP pool differs from this node's pool. The check looks for address claims outside the
- * pool, because every release publishes claims.
+ * Detects nodes whose virtual IP pool differs from this node's pool. The check looks for virtual IPs that other nodes
+ * have claimed outside this node's pool. This method also works for nodes that run an older release, because every
+ * release publishes its claims.
  */
 export class PoolMismatches {
   readonly #clock: Clock;

@@ -92,8 +92,8 @@ export class SharedSettings implements RunningFeature {
   }
 
   /**
-   * For each uniform setting that no operator has set cluster-wide, stores the value in effect in the cluster
-   * definition.
+   * Seeds the cluster definition with the settings that must match on all nodes. If no operator has set such a setting
+   * cluster-wide, the value that is currently in effect is stored.
    */
   #seed(): void {
     const { source, settings, clock } = this.#options;
@@ -120,8 +120,8 @@ export class SharedSettings implements RunningFeature {
       const entry = differing.get(key);
       if (entry?.state !== "edited") continue;
       const value = settings.local.config[key];
-      // If the operator removed a local value, the cluster returns to the default. The exception is a removed value
-      // that already differed from the cluster's value; that removal changes nothing.
+      // If the operator removed a local value, the cluster returns to the default. But if the removed value already
+      // differed from the cluster's value, the cluster keeps its value.
       if (entry.value !== null || entry.previous === entry.replaces) {
         source.definition.put(settingKind, key, { value });
         log.info("cluster-wide setting changed", { key, value, by: "the leader's configuration" });

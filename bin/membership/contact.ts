@@ -59,12 +59,15 @@ export async function requestOffer(app: App, config: Config, seed: string, token
       errors.push(asNetError(error));
     }
   }
-  // Prefer a connection error to a rejected token, so that `--wait` retries. The address that is still down may belong
-  // to the node that has the token.
+  // Prefer a connection error to a rejected token, so that `--wait` retries. An address that did not respond may belong
+  // to the node that issued the token.
   throw errors.find(({ code }) => code !== "permission") ?? errors[0];
 }
 
-/** Returns the base64 cluster secret. If the request is repeated, the member counts only one use of the token. */
+/**
+ * Returns the base64 cluster secret. The request carries a saved attempt ID, so a repeated request counts as a single
+ * use of the token.
+ */
 export async function requestSecret({ files }: App, config: Config, endpoint: string, token: string): Promise<string> {
   const path = attemptPath(config);
   if (files.stat(path) === undefined) await replaceDurably(files, path, crypto.randomUUID());

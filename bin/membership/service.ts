@@ -36,12 +36,13 @@ export async function startService(configFile: string, findPid: () => number | u
   if (configFile === DEFAULT_CONFIG_FILE && (await hasUnit())) {
     await systemctl("enable", UNIT);
     if (!wasRunning) await systemctl("restart", UNIT);
-    // systemd restarts the agent indefinitely.
+    // The agent always counts as running, because systemd restarts it indefinitely.
     return { kind: "unit", wasRunning, how: `unit ${UNIT}`, log: `journalctl -u ${UNIT}`, isRunning: () => true };
   }
   const pid = runningPid ?? spawnAgent(configFile);
   const agent = identifyProcess(pid);
-  // The agent of an interrupted command can lock the run directory before the new process does.
+  // Accept any running agent. An interrupted `init` or `join` may have started an agent that locks the run directory
+  // first, in which case the new process exits.
   const isRunning = (): boolean => (agent !== undefined && isAlive(agent)) || findPid() !== undefined;
   return { kind: "process", wasRunning, how: `process ${pid}`, log: `tail ${LOG}`, isRunning };
 }

@@ -29,7 +29,10 @@ export function readSuppliedToken({ env }: App, { token, tokenFile }: TokenOptio
   return text?.trim();
 }
 
-/** Like {@link readSuppliedToken}, for a token that this node will accept. Also rejects a guessable token. */
+/**
+ * Like {@link readSuppliedToken}, but for a new token that other hosts will use to join. Also rejects a guessable
+ * token.
+ */
 export function readChosenToken(app: App, options: TokenOptions): string | undefined {
   const token = readSuppliedToken(app, options);
   if (token === undefined || !isWeakToken(token)) return token;

@@ -11,7 +11,7 @@ import { type ClusterPorts, firewallRemedy } from "./reach.ts";
 const MAX_ATTEMPTS = 10;
 const TUNNEL_LIMIT_MS = 1000;
 
-/** Connects to node ID `member` through the tunnel. Throws a NetError on timeout. */
+/** Tests the overlay tunnel by connecting to the node whose ID is `member`. Throws a NetError on timeout. */
 export async function checkTunnel(kernel: Kernel, config: Config, member: string, ports: ClusterPorts): Promise<void> {
   if (config.api_address === "") return;
   const api = { address: config.api_address, port: config.api_port };

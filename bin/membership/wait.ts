@@ -3,7 +3,9 @@ import { type Clock, systemClock } from "../../lib/clock.ts";
 import { asNetError, type ErrorCode, NetError } from "../../lib/error.ts";
 
 const RETRY_MS = 2000;
-/** A member blocks an address after 20 rejections in a minute. */
+/**
+ * Retry delay after a `busy` response. It is long because a member blocks an address after 20 rejections in a minute.
+ */
 const BUSY_RETRY_MS = 5000;
 /** The errors that a booting or restarting member causes. `unsupported` includes a connection that closed early. */
 const TRANSIENT_CODES: ReadonlySet<ErrorCode> = new Set(["unavailable", "timeout", "busy", "unsupported"]);

@@ -52,8 +52,9 @@ export function createBackup(definition: DefinitionReader, view: Snapshot): Clus
 }
 
 /**
- * Returns a consistent set of allocations. The view is the only source in a single-node cluster and in state that an
- * older release wrote. If two nodes hold the same subnet, only the node that receives the traffic is included.
+ * Returns a consistent set of allocations. Combines the cluster definition with the fact view, because the definition
+ * has no allocations in a single-node cluster or in state that an older release wrote. If two nodes hold the same
+ * subnet, only the node that receives the traffic is included.
  */
 export function currentAllocations(definition: DefinitionReader, view: Snapshot): StoredAllocations | undefined {
   const stored = allocationsFromDefinition(definition);

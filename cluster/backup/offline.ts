@@ -66,7 +66,7 @@ export async function restoreOffline(
   }
 }
 
-/** A missing or damaged snapshot must not prevent a recovery. */
+/** Loads the saved fact view. A missing or damaged snapshot is ignored, so that it cannot prevent a recovery. */
 function loadOptionalView(files: Files, stateDir: string): Snapshot {
   try {
     return loadSavedView(files, stateDir);

@@ -65,7 +65,7 @@ export function planRestore(backup: ClusterBackup, definition: DefinitionReader,
     if (reason === undefined) nodes += 1;
     else skipped.push({ object: `node ${saved.id}`, reason });
     const added = isKnown(saved.id) ? undefined : draft.records.get(saved.id);
-    // With the lowest epoch, the record loses to any copy that another node still has.
+    // Use the lowest epoch, so that any copy of the record that another node still has takes precedence.
     if (added) records.push(anonymousRecord(allocationKind, added.id, { epoch: 1, node: serializeRecord(added) }));
   }
   const epoch = Math.max(backup.allocations.epoch, current?.epoch ?? 0);

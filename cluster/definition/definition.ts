@@ -240,7 +240,10 @@ export class ClusterDefinition implements DefinitionReader {
     }
   }
 
-  /** A record reaches every node, so an exception here would otherwise stop every agent in the cluster. */
+  /**
+   * Runs a listener and catches its exceptions. A record reaches every node, so an uncaught exception could stop every
+   * agent in the cluster.
+   */
   #runListener(listener: () => void): void {
     try {
       listener();

@@ -70,7 +70,8 @@ export class Appointments {
 
   role(): Role {
     const { definition, member, config } = this.#context;
-    // A removed leader would otherwise keep its ZooKeeper session, and no remaining master could lead.
+    // A removed node gives up the master role. Otherwise, a removed leader would keep its ZooKeeper session, and no
+    // remaining master could lead.
     if (this.isRemoved()) return "agent";
     const appointment = this.current();
     if (appointment?.store === "file") return appointment.master === member.id ? "master" : "agent";
@@ -185,7 +186,7 @@ export class Appointments {
         ? []
         : validateJson(urlFileSchema, bytes, (reason) => unreadableDataError(path, reason));
     } catch {
-      // The URL is fetched again, which replaces the damaged file.
+      // Ignore a damaged file. The URL is then fetched from another master, and the file is rewritten.
       return [];
     }
   }

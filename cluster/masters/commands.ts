@@ -16,7 +16,10 @@ import { activeNetwork, findConflicts, heldAllocations, isReleased, storeRelease
 import { prepareZooKeeper } from "./store-probe.ts";
 
 const POLL_MS = 100;
-/** Longer than both the initial sync of an isolated node and the detection of a dead master. */
+/**
+ * Maximum time that a command waits. It is longer than both the initial sync of an isolated node and the detection of a
+ * dead master.
+ */
 const WAIT_MS = 20_000;
 const PAUSE_MS = 15_000;
 
@@ -143,7 +146,7 @@ export class MasterCommands implements MasterOperations {
     return this.#localStatus();
   }
 
-  /** Until the first appointment, only the masters' settings name the store. */
+  /** Finds the cluster's allocation store. Until the first appointment, only the masters' settings name the store. */
   async #discoverStore(tried: string): Promise<string> {
     if (this.#appointments.current() !== undefined) return this.#appointments.resolveStore();
     const { rpc, config } = this.#context;
@@ -169,7 +172,7 @@ export class MasterCommands implements MasterOperations {
    */
   async #takeOver(store: string, tried: string): Promise<StoreStatus> {
     const { member, definition, rpc } = this.#context;
-    // Older masters that a previous appointment replaced no longer matter.
+    // Ignore masters that run an older release if an earlier appointment has already replaced them.
     const masters = this.#appointments.current()?.store === "file" ? this.#upgradedMasterIds() : this.#masterIds();
     this.#requireUpgraded(masters, tried);
     await Promise.all(masters.map((id) => this.#unlessDead(id, () => rpc.call(id, PAUSE, {}))));

@@ -32,7 +32,7 @@ import { showStoredAssignments } from "./stored-assignments.ts";
 const MIN_BATCH_MS = 10;
 const BATCH_MS_PER_NODE = 0.25;
 const RETRY_MS = 2000;
-/** Several times as long as a ZooKeeper failover. */
+/** An election that takes longer than this is reported as a problem. A ZooKeeper failover is several times faster. */
 const MAX_ELECTION_MS = 20_000;
 
 /**
@@ -139,7 +139,7 @@ export class Masters implements MasterControl {
     if (this.#state === "stopped") return;
     this.#cancelPass ??= this.#context.clock.schedule(delayMs, () => {
       this.#cancelPass = undefined;
-      // A pass can wait for a slow store, which must not delay the view.
+      // Publish the state before the pass, because a pass can wait for a slow store.
       this.#publishState();
       this.reconcile().catch(() => this.schedule(RETRY_MS));
     });

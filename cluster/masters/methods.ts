@@ -3,7 +3,7 @@ import { isNodeId } from "../../overlay/leader/types.ts";
 import { storeSchema } from "../definition/kinds/leadership.ts";
 import { defineMethod } from "../rpc/rpc.ts";
 
-/** Shorter than the HTTP API's response timeout. */
+/** The RPC timeout for operator commands. It is shorter than the HTTP API's response timeout. */
 const timeoutMs = 28_000;
 const empty = v.object({});
 const node = v.pipe(v.string(), v.check(isNodeId, "expected a node ID"));

@@ -57,7 +57,8 @@ export class Identities {
     if (record?.state === "revoked" || removed.has(node)) return "removed";
     if (record === undefined) return "unknown";
     if (publicKey !== undefined && publicKey !== record.publicKey) return "mismatch";
-    // A node that missed a removal may have pinned the removed host again, under a new ID.
+    // Distrust a pin that was made with a secret that a removed host knows, unless the node was trusted at the time of
+    // the removal. A node that missed the removal may have pinned the removed host again, under a new ID.
     return rotation.exposed.includes(record.admittedWith) && !retained.has(node) ? "unknown" : "trusted";
   }
 

@@ -203,7 +203,8 @@ export class SecretRotator {
 
   async #install(rotation: Rotation, secret: string): Promise<void> {
     const { keyring, identities, revokeTokens, log, onChange } = this.#options;
-    // A node that joined after the removal keeps its tokens. An older node may have received the secret as a file.
+    // Revoke this node's join tokens only if it joined before the removal. Having the new secret does not prove that
+    // the node joined later, because it may have received the secret as a file, so also check which secret admitted it.
     const predatesRemoval =
       secret !== keyring.newest || rotation.exposed.includes(identities.ownPin()?.admittedWith ?? "");
     if (predatesRemoval && !excludesAll(keyring.rotation, rotation.removed)) await revokeTokens();

@@ -11,7 +11,10 @@ const PROBE_ZONE: Name = "loop.dcos-net.test";
 const DEFINITIVE_RCODES: ReadonlySet<number> = new Set([RCODE.NOERROR, RCODE.NXDOMAIN]);
 /** Probe timeout. */
 const PROBE_TIMEOUT_MS = 2000;
-/** Number of slow first probes after which the fastest one counts, and the pause between them. */
+/**
+ * If an upstream's first response is slow, up to `count` probes are sent, `pauseMs` apart. The fastest probe provides
+ * the first latency estimate.
+ */
 const FIRST_PROBES = { count: 3, pauseMs: 1000 } as const;
 
 export interface ProbeOptions {

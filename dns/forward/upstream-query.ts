@@ -134,13 +134,13 @@ class UpstreamQuery {
       upstream.disableEdns(this.#options.clock.monotonic());
       this.#retry(upstream);
     } else if (mixedCase && !hasRecords && DEFINITIVE_RCODES.has(answer.rcode) && !upstream.hasReadMixedCase) {
-      // Some servers match names case-sensitively.
+      // Retry in lowercase, because some servers match names case-sensitively.
       if (!this.#settled && this.#hedge.countRetry(upstream)) this.#sendUdp(upstream, { mixedCase: false });
       else this.#handleAnswer(upstream, answer, latencyMs);
     } else {
       const now = this.#options.clock.monotonic();
       if (hasRecords && mixedCase) upstream.readMixedCase();
-      // The lowercase retry found records that the mixed-case query did not.
+      // The lowercase retry found records that the mixed-case query did not, so the upstream is case-sensitive.
       else if (hasRecords && upstream.featuresAt(now).mixedCase) upstream.disableMixedCase(now);
       this.#handleAnswer(upstream, answer, latencyMs);
     }
@@ -179,7 +179,7 @@ class UpstreamQuery {
       },
       failed: (cause) => fail("unreachable", cause),
     });
-    // A TCP retry may start when the deadline has already been reached.
+    // Wait at least 1 ms, because a TCP retry may start after the deadline.
     const cancel = clock.schedule(Math.max(1, this.#deadline - startedAt), () =>
       fail("timeout", `no answer in ${Math.round(this.#deadline - startedAt)} ms`),
     );
@@ -211,7 +211,7 @@ class UpstreamQuery {
   }
 
   #recordSuccess(upstream: Upstream, latencyMs: number): void {
-    // Probes establish the first estimate of an upstream that appears slow.
+    // Do not use a slow response as the upstream's first latency estimate. Probes measure that upstream instead.
     const trustedMs = upstream.isDoubtful(latencyMs) ? undefined : latencyMs;
     if (upstream.answered(trustedMs)) this.#options.onChange(upstream, true);
   }

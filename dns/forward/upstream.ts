@@ -13,7 +13,10 @@ const FAILURE_PENALTY_MS = 200;
 const FEATURE_DISABLE_MS = 900_000;
 /** Assumed latency before the first response. */
 const INITIAL_LATENCY_MS = 50;
-/** The event loop is busy while the agent starts, so a slower first response may not be the upstream's fault. */
+/**
+ * A first response that is slower than this limit is not used as the latency estimate. The delay may come from the
+ * agent's own event loop, which is busy during start-up.
+ */
 const MAX_TRUSTED_FIRST_LATENCY_MS = 200;
 /** Bounds on the delay before a hedged request goes to the next upstream. */
 const HEDGE_DELAY_MS = { min: 15, max: 400 } as const;
@@ -99,8 +102,8 @@ export class Upstream {
   }
 
   /**
-   * Records a failure. Returns true if the upstream just went down. SERVFAIL and REFUSED only lower its priority, since
-   * they prove that it is reachable.
+   * Records a failure. Returns true if the upstream just went down. SERVFAIL and REFUSED responses prove that the
+   * upstream is reachable, so they only lower its priority.
    */
   failed(now: number, reason: UpstreamFailure, cause: string): boolean {
     const wasDown = this.isDown;
@@ -118,7 +121,7 @@ export class Upstream {
     return { edns: now >= this.#ednsDisabledUntil, mixedCase: now >= this.#mixedCaseDisabledUntil };
   }
 
-  /** Disables EDNS (RFC 6891 section 7). This is temporary because the server may be upgraded. */
+  /** Disables EDNS (RFC 6891 section 7) for a limited time, because the upstream may be upgraded later. */
   disableEdns(now: number): void {
     this.#ednsDisabledUntil = now + FEATURE_DISABLE_MS;
   }

@@ -45,8 +45,8 @@ const UNRELATED_RESPONSE: ValidationResult = { verdict: "unrelated" };
 const GARBAGE: ValidationResult = { verdict: "garbage" };
 
 /**
- * Some servers omit the question when they reject a query. Only the port and ID can be checked then, so only error
- * codes are accepted.
+ * Validates a response that has no question section, which some servers send when they reject a query. Such a response
+ * is easier to spoof, because only its port and ID can be checked, so it is accepted only as an error.
  */
 function validateWithoutQuestion(message: Uint8Array, flags: number): ValidationResult {
   const rcode = flags & 0xf;
@@ -58,7 +58,10 @@ function validateWithoutQuestion(message: Uint8Array, flags: number): Validation
 
 const EMPTY = new Uint8Array(0);
 
-/** Names are case-insensitive, but an exact match proves that the sender saw the query. */
+/**
+ * Compares the response's question with the question that was sent. A difference only in letter case is reported
+ * separately: names are case-insensitive, but only an exact match proves that the sender saw the query.
+ */
 function compareQuestion(message: Uint8Array, question: Uint8Array): "same" | "case" | "other" {
   let comparison: "same" | "case" = "same";
   const nameEnd = question.length - 4;

@@ -17,7 +17,7 @@ export function firewalldMarkerDir(stateDirectory: string): string {
   return `${stateDirectory}/firewalld`;
 }
 
-/** Returns the marker directory for Podman bridges, which work without an agent. */
+/** Returns the marker directory for Podman bridges. It is separate because these bridges work without an agent. */
 export function podmanMarkerDir(stateDirectory: string): string {
   return `${firewalldMarkerDir(stateDirectory)}-podman`;
 }
@@ -30,8 +30,8 @@ interface Entry {
 }
 
 /**
- * Returns true if firewalld has rules in this network namespace. D-Bus cannot determine that, because the bus is shared
- * with agents in other namespaces, such as in a lab.
+ * Returns true if firewalld has rules in this network namespace. Asking firewalld over D-Bus would not show that,
+ * because agents in other namespaces, such as in a lab, reach the same bus.
  */
 export function hasFirewalld({ nftables }: Kernel): boolean {
   return (
@@ -41,9 +41,10 @@ export function hasFirewalld({ nftables }: Kernel): boolean {
 }
 
 /**
- * Allows `opening` through firewalld. With `removing`, also removes obsolete entries recorded in `directory`. Updates
- * both the runtime and permanent configuration, so entries survive reloads and restarts without the agent. Preserves
- * the operator's own entries. Returns descriptions of the changes, or none if firewalld is not running.
+ * Allows `opening` through firewalld. If `removing` is true, also removes obsolete entries recorded in `directory`.
+ * Updates both the runtime and permanent configuration, so entries survive reloads and restarts without the agent.
+ * Preserves the operator's own entries. Returns descriptions of the changes. The list is empty if firewalld is not
+ * running.
  */
 export async function openFirewalld(
   bus: DBus,
@@ -162,7 +163,7 @@ function describeEntry({ zone, what }: Entry): string {
 }
 
 interface Zones {
-  /** Link → zone. */
+  /** Maps each interface name to its zone. */
   readonly of: ReadonlyMap<string, string>;
   /** The default zone, used for unassigned interfaces. */
   readonly fallback: string;
@@ -193,7 +194,10 @@ class Firewalld {
     }
   }
 
-  /** Checks the runtime configuration. An interface counts in any zone, since the operator may have moved it. */
+  /**
+   * Returns true if the runtime configuration has the entry. An interface counts as present in any zone, because the
+   * operator may have moved it.
+   */
   async hasRuntime({ zone, what }: Entry, links: Zones["of"]): Promise<boolean> {
     if (typeof what === "string") return links.has(what);
     return (await this.#callRuntime(".zone", "queryPort", zone, String(what.port), what.protocol)) === true;
@@ -204,7 +208,7 @@ class Firewalld {
     else await this.#callRuntime(".zone", "addPort", zone, String(what.port), what.protocol, 0);
   }
 
-  /** Checks the permanent configuration. */
+  /** Returns true if the permanent configuration has the entry. */
   async hasPermanent({ zone, what }: Entry): Promise<boolean> {
     if (typeof what === "string") return (await this.#callConfig("getZoneOfInterface", what)) !== "";
     return (await this.#callPermanent(zone, "queryPort", String(what.port), what.protocol)) === true;

@@ -102,7 +102,7 @@ function message(type: number, flags: number, { family }: ObjectRef, attributes:
   return writer.finish();
 }
 
-/** Returns undefined if anything, such as a table body, follows the name. */
+/** Encodes a table command. Returns undefined if anything, such as a table body, follows the table's name. */
 function encodeTableCommand(type: number, ref: ObjectRef, extraAttributes: readonly Write[]): Uint8Array | undefined {
   if (ref.table === "" || ref.name !== "") return undefined;
   return message(type, 0, ref, [textAttribute(1, ref.table), ...extraAttributes]);

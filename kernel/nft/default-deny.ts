@@ -57,7 +57,7 @@ function decodeBaseChain(chain: Attributes, family: string) {
   return { key: objectKey(chain, CHAIN.name, family), drops: numberAt(chain, CHAIN.policy) === DROP, found };
 }
 
-/** Chains and rules both store the table name in attribute 1. */
+/** Returns `family table chain` for a chain or a rule. Both object types store the table name in attribute 1. */
 function objectKey(object: Attributes, name: number, family: string): string {
   return `${family} ${textAt(object, CHAIN.table)} ${textAt(object, name)}`;
 }

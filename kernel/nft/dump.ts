@@ -165,7 +165,10 @@ export function decodeElements(message: Message, types: SetTypes): NftElement[] 
   return elements;
 }
 
-/** Avoids building an attribute map, because a node can have tens of thousands of elements. */
+/**
+ * Decodes one element without building an attribute map, which would be slow because a node can have tens of thousands
+ * of elements.
+ */
 function decodeElement(bytes: Uint8Array, { key, data }: SetTypes): NftElement {
   let keyFields: string[] = [];
   let dataFields: string[] = [];

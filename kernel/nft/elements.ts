@@ -88,7 +88,7 @@ function elementLength({ key, data, comment }: NftRawElement): number {
   );
 }
 
-/** Includes the two nested attribute headers. */
+/** Returns the encoded size of a hexadecimal value in bytes, including its two nested attribute headers. */
 function valueLength(value: string): number {
   return 2 * ATTRIBUTE_HEADER + paddedLength(value.length / 2);
 }

@@ -43,9 +43,9 @@ const MAX_DIRECT_COMMANDS = 100;
  * Returns an nftables client for the namespace that `enter` switches to. The socket and the library are opened on first
  * use, because most CNI calls need no firewall.
  *
- * Per-container commands are sent directly over netlink, because initializing libnftables takes 3 ms, as long as the
- * rest of an ADD. Commands that `batch.ts` does not support fall back to the library. Reads also use netlink, because
- * the library reads the whole table at 9 µs per element.
+ * Per-container commands are sent directly over netlink, because initializing libnftables takes 3 ms, which would
+ * double the duration of a CNI ADD. Commands that `batch.ts` does not support fall back to the library. Reads also use
+ * netlink, because the library reads the whole table at 9 µs per element.
  *
  * A failed transaction costs about 15 ms with or without the library, because the kernel waits for all readers before
  * it rolls back. Callers should therefore check the current state before they write.

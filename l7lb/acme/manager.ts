@@ -9,9 +9,15 @@ import { findIdentities } from "../tls/identities.ts";
 import { AcmeError, type ObtainedCertificate, type PublishChallenge } from "./client.ts";
 import { backoffMs, type PeerState, planNextStep } from "./plan.ts";
 
-/** Time for a node's claim on an order to reach all load balancers. */
+/**
+ * Before a node orders a certificate, it announces the order and waits this long for the announcement to reach all load
+ * balancers.
+ */
 const CLAIM_PROPAGATION_MS = 1000;
-/** Maximum wait for all load balancers to serve a challenge response. The order then continues regardless. */
+/**
+ * Maximum wait for all load balancers to serve a challenge response. After this time, the order continues even if some
+ * do not.
+ */
 const CHALLENGE_TIMEOUT_MS = 10_000;
 const POLL_MS = 50;
 const MAX_GAP_MS = 60_000;
@@ -157,7 +163,11 @@ export class AcmeManager {
     }
   }
 
-  /** Uses the current state, because the hostname may have been withdrawn or its certificate fetched meanwhile. */
+  /**
+   * Withdraws this node's order announcement and challenge responses, and publishes the failure, if any. Rereads the
+   * hostname's state, because during the order the hostname may have been removed or its certificate fetched from a
+   * peer.
+   */
   #endOrder(name: string, refusal?: CertificateBody["refusal"]): void {
     const current = this.#localStates.get(name);
     if (current === undefined) return;
@@ -165,7 +175,7 @@ export class AcmeManager {
     this.#publishState({ ...state, ...(refusal && { refusal }) });
   }
 
-  /** All load balancers share one failure count. */
+  /** Returns the highest number of failed orders that any load balancer reports for the hostname. */
   #failureCount(name: string): number {
     const { self, view } = this.#options;
     const states = listPeerStates(name, self, view.snapshot()).map(({ body }) => body);

@@ -6,7 +6,10 @@ import type { ListenerName } from "./limits.ts";
 
 /** A client must read this many bytes of a response within each idle timeout. */
 const WRITE_BYTES = 64 * 1024;
-/** Each pipelined request holds its response in memory until the client has read the earlier responses. */
+/**
+ * Maximum number of pipelined requests per connection. Each such request holds its response in memory until the client
+ * has read the earlier responses.
+ */
 const MAX_PIPELINED = 8;
 
 export interface HttpRequest {

@@ -2,7 +2,7 @@ import type { ListenerName } from "./limits.ts";
 
 export type DropReason = "client_quota" | "total_limit" | "handshake_timeout";
 
-/** Rejections are sustained if they reach this count and span this time. */
+/** A series of rejections counts as an overload once it reaches SUSTAINED_COUNT and has lasted for SUSTAINED_MS. */
 const SUSTAINED_COUNT = 10;
 const SUSTAINED_MS = 10_000;
 /** A series of rejections ends after this time without a rejection. */
