@@ -8,7 +8,6 @@ import {
 } from "../../cluster/change-support.ts";
 import { settingKind } from "../../cluster/definition/kinds/setting.ts";
 import { requireSupport, supportsDefinition } from "../../cluster/definition/support.ts";
-import { parseDnsSettings } from "../../dns/settings.ts";
 import { describeType, type Key, readConfigFromEnv, SCHEMA } from "../../host/config.ts";
 import { requireClusterKey, type SettingValue, settingScope } from "../../host/settings/scope.ts";
 import { overlaps } from "../../lib/address.ts";
@@ -20,6 +19,7 @@ import type { FeatureContext } from "../feature.ts";
 import { listNetworkRanges } from "../network/plan.ts";
 import { networkInEffect } from "../network/report.ts";
 import { CHECK_SETTING, listPoolRanges } from "./host-check.ts";
+import { validateUpstreams } from "./upstream-check.ts";
 
 const MAX_PROBLEMS_SHOWN = 5;
 
@@ -90,7 +90,7 @@ function requireChangeable({ source, isStatic }: ChangeContext, key: Key, tried:
 /** Throws if the value is unusable on any host. */
 function validateValue(source: ChangeSource, key: Key, value: SettingValue, tried: string): void {
   const next = { ...readConfigFromEnv({}), [key]: value };
-  parseDnsSettings(next);
+  validateUpstreams(next);
   if (next.overlay_mtu !== 0 && next.overlay_mtu < MIN_MTU) {
     throw new NetError("invalid", {
       tried,

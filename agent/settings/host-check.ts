@@ -1,6 +1,7 @@
 import * as v from "valibot";
 import type { ChangeSource } from "../../cluster/change-support.ts";
 import { defineMethod } from "../../cluster/rpc/rpc.ts";
+import { systemNetwork } from "../../dns/forward/network.ts";
 import { parseDnsSettings } from "../../dns/settings.ts";
 import { type Config, isKey, type Key, SCHEMA } from "../../host/config.ts";
 import { needsRestart } from "../../host/settings/reload.ts";
@@ -11,6 +12,7 @@ import { contains, formatIp, overlaps, type Prefix } from "../../lib/address.ts"
 import { listUsedRanges } from "../../overlay/free-range.ts";
 import { overlayMtu } from "../../overlay/mtu.ts";
 import type { FeatureContext } from "../feature.ts";
+import { findUpstreamProblem } from "./upstream-check.ts";
 
 const checkRequest = v.object({ key: v.string(), value: v.union([v.string(), v.number()]) });
 const checkResponse = v.object({
@@ -26,12 +28,12 @@ export const CHECK_SETTING = defineMethod({
   timeoutMs: 5000,
 });
 
-type HostContext = Pick<FeatureContext, "settings" | "kernel" | "files"> & { readonly source: ChangeSource };
+type HostContext = Pick<FeatureContext, "settings" | "kernel" | "files" | "clock"> & { readonly source: ChangeSource };
 
-export function checkOnHost(
+export async function checkOnHost(
   context: HostContext,
   { key, value }: v.InferOutput<typeof checkRequest>,
-): v.InferOutput<typeof checkResponse> {
+): Promise<v.InferOutput<typeof checkResponse>> {
   const { config, local } = context.settings;
   if (!isKey(key) || settingScope(key) === "node" || SCHEMA[key].accept(value) === undefined) {
     return { effect: "overridden", problem: "the node's release does not support the value" };
@@ -39,7 +41,10 @@ export function checkOnHost(
   if (settingScope(key) === "cluster-default" && isSetLocally(local, key)) return { effect: "overridden" };
   if (config[key] === value) return { effect: "live" };
   const next = { ...config, [key]: value };
-  return { effect: needsRestart(key, config, next) ? "restart" : "live", problem: findProblem(context, key, next) };
+  return {
+    effect: needsRestart(key, config, next) ? "restart" : "live",
+    problem: await findProblem(context, key, next),
+  };
 }
 
 /** Returns the ranges of the virtual IP pool that `key` configures, or an empty list if `key` is not a pool setting. */
@@ -48,7 +53,10 @@ export function listPoolRanges(key: Key, config: Config): Prefix[] {
   return vipRanges(parseVipSettings(config)).filter(({ ip }) => ip.family === (key === "l4lb_pool" ? 4 : 6));
 }
 
-function findProblem(context: HostContext, key: Key, next: Config): string | undefined {
+async function findProblem(context: HostContext, key: Key, next: Config): Promise<string | undefined> {
+  if (key === "dns_upstreams" || key === "dns_forward_zones") {
+    return findUpstreamProblem({ network: systemNetwork, clock: context.clock }, context.settings.config, next);
+  }
   if (key === "vxlan_port") return findPortProblem(context, next.vxlan_port);
   if (key === "overlay_mtu") return findMtuProblem(context, next.overlay_mtu);
   const ranges = listPoolRanges(key, next);
