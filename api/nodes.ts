@@ -40,6 +40,8 @@ export interface NodeEntry {
   readonly refused?: Readonly<Record<string, string>>;
   /** Round-trip time and loss ratio of tunnel probes. Omitted if the node is not probed. */
   readonly path?: { readonly delayMs?: number; readonly loss: number };
+  /** Set if the node's allocation was restored from a backup and the node has not joined since. */
+  readonly restored?: true;
   /** Set for the local node. */
   readonly self?: true;
   /** Set for the overlay leader. */
@@ -69,6 +71,7 @@ export function listNodeEntries(state: ApiState): NodeEntry[] {
         ...statusFields(members.get(id), state.now()),
         ...assignmentFields(assignments.get(id)),
         ...paths.get(id),
+        ...(fact === undefined && record?.restored && { restored: true }),
         ...(id === state.self.id && { self: true }),
         ...(id === leader && { leader: true }),
       };

@@ -291,6 +291,7 @@ components:
         refused: { type: object, additionalProperties: { type: string } }
         self: { const: true }
         leader: { const: true }
+        restored: { const: true }
     Vip:
       type: object
       required: [vip, protocol, backend, addresses, scheduler, affinity, problems]

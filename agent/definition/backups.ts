@@ -21,12 +21,17 @@ export function exportBackup({ definition, facts }: ClusterSource, { isStatic }:
   return JSON.parse(formatClusterBackup(backup));
 }
 
+export interface LiveRestoreSummary extends RestoreSummary {
+  /** The number of `nodes` whose allocations were missing from the cluster. */
+  readonly addedNodes: number;
+}
+
 /** Restores the backup that the CLI has placed in the state directory. */
 export async function restoreStagedBackup(
   { definition, facts }: ClusterSource,
   { config, files, log, isStatic }: AgentEnvironment,
   id: string,
-): Promise<RestoreSummary> {
+): Promise<LiveRestoreSummary> {
   const tried = "restore the backup";
   if (isStatic) throw staticClusterError(tried);
   const backup = readClusterBackup(files, stagedBackupPath(config.state_dir, id));
@@ -37,7 +42,7 @@ export async function restoreStagedBackup(
   definition.merge(records);
   await definition.replicate();
   log.info("backup restored", { nodes: summary.nodes, records: summary.records, skipped: summary.skipped.length });
-  return summary;
+  return { ...summary, addedNodes: records.length - summary.records };
 }
 
 function notSyncedError(tried: string): NetError {

@@ -8,6 +8,9 @@ import type { App } from "../app.ts";
 import { type ApiOptions, queryAgent, withApi } from "./api-option.ts";
 import { formatStoreStatus } from "./store.ts";
 
+const RESTORED_NOTE =
+  "A restored node keeps its subnets until its host joins from the same address, or until you run `dcos-net node forget ID`.";
+
 export function addNode(program: Command, app: App): Command {
   const node = program.command("node").description("inspect, promote and remove cluster nodes");
   withApi(node.command("ls"))
@@ -67,7 +70,7 @@ async function showOne(app: App, selector: string | undefined, options: ApiOptio
 function formatNodeDetails(node: NodeEntry): string[] {
   const { hostname, id, status, age: seconds, subnets = {}, versions = {} } = node;
   return [
-    `${hostname || "?"} (${id})${node.self ? ", this node" : ""}`,
+    `${hostname || "?"} (${id})${node.self ? ", this node" : ""}${node.restored ? ", restored from a backup" : ""}`,
     ...fields({
       role: node.leader ? "master, leader" : node.role,
       status: seconds === undefined ? status : `${status} for ${formatAge(seconds * 1000)}`,
@@ -86,9 +89,9 @@ function formatNodeDetails(node: NodeEntry): string[] {
 export function formatNodes(nodes: readonly NodeEntry[]): string[] {
   const hasPaths = nodes.some(({ path }) => path !== undefined);
   const rows = nodes.map((node) => [
-    node.hostname === "" ? "?" : node.hostname,
+    node.hostname || (node.restored ? "(restored)" : "?"),
     node.id,
-    node.leader === true ? "master, leader" : (node.role ?? "?"),
+    node.leader === true ? "master, leader" : (node.role ?? (node.restored ? "-" : "?")),
     node.private_ip,
     node.age === undefined ? node.status : `${node.status} ${formatAge(node.age * 1000)}`,
     node.vtep?.[0] ?? "-",
@@ -99,7 +102,8 @@ export function formatNodes(nodes: readonly NodeEntry[]): string[] {
   ]);
   const pathColumns = hasPaths ? ["DELAY"] : [];
   const header = ["NODE", "ID", "ROLE", "ADDRESS", "STATUS", "TUNNEL", ...pathColumns, "SUBNETS"];
-  return [...table(header, rows), ...nodes.flatMap(formatRejections)];
+  const notes = nodes.some(({ restored }) => restored) ? [RESTORED_NOTE] : [];
+  return [...table(header, rows), ...nodes.flatMap(formatRejections), ...notes];
 }
 
 /** Formats the tunnel's round-trip time and packet loss: `0.3 ms` or `0.3 ms, 20 % lost`. */

@@ -1,5 +1,6 @@
 import { resolve } from "node:path";
 import type { Command } from "commander";
+import type { LiveRestoreSummary } from "../../agent/definition/backups.ts";
 import {
   type ClusterBackup,
   formatClusterBackup,
@@ -83,8 +84,17 @@ async function restore(app: App, file: string, { json = false }: Options): Promi
         );
   show(app.out, json, summary, ({ skipped }) => [
     ...skipped.map(({ object, reason }) => `skipped ${object}: ${reason}`),
-    `restored ${describeContent(summary)}${lock === undefined ? "" : "; start the agent on this node and on each master"}`,
+    describeRestore(summary),
   ]);
+}
+
+export function describeRestore(summary: RestoreSummary | LiveRestoreSummary): string {
+  if (!("addedNodes" in summary)) {
+    return `restored ${describeContent(summary)}; start the agent on this node and on each master`;
+  }
+  const { addedNodes, records, skipped } = summary;
+  if (addedNodes + records > 0) return `restored ${describeContent({ nodes: addedNodes, records })}`;
+  return `nothing was restored: the cluster already has ${skipped.length === 0 ? "all" : "the other"} data in the backup`;
 }
 
 function lockUnlessAgentRuns(app: App): FileLock | undefined {
@@ -96,12 +106,12 @@ function lockUnlessAgentRuns(app: App): FileLock | undefined {
   }
 }
 
-async function restoreThroughAgent(app: App, backup: ClusterBackup): Promise<RestoreSummary> {
+async function restoreThroughAgent(app: App, backup: ClusterBackup): Promise<LiveRestoreSummary> {
   const id = crypto.randomUUID();
   const path = stagedBackupPath(app.settings().config.state_dir, id);
   try {
     app.files.write(path, formatClusterBackup(backup), 0o600);
-    return (await queryAgent(app, {}, "/v1/restore", { id })) as RestoreSummary;
+    return (await queryAgent(app, {}, "/v1/restore", { id })) as LiveRestoreSummary;
   } finally {
     app.files.remove(path);
   }

@@ -1,5 +1,5 @@
 import * as v from "valibot";
-import { NetError } from "../../lib/error.ts";
+import { asNetError, NetError } from "../../lib/error.ts";
 import type { Files } from "../../lib/files.ts";
 import { validateJson } from "../../lib/schema.ts";
 import { type Allocations, parseBackup, serializeBackup } from "../../overlay/leader/backup.ts";
@@ -50,8 +50,20 @@ export function readClusterBackup(files: Files, path: string): ClusterBackup {
 }
 
 export function parseClusterBackup(bytes: Uint8Array, source: string): ClusterBackup {
-  const allocations = parseBackup(bytes, source);
-  return { allocations, ...validateJson(additionsSchema, bytes, (reason) => unreadableDataError(source, reason)) };
+  try {
+    const allocations = parseBackup(bytes, source);
+    return { allocations, ...validateJson(additionsSchema, bytes, (reason) => unreadableDataError(source, reason)) };
+  } catch (error) {
+    const { code, said: reason } = asNetError(error);
+    if (code === "unsupported") throw error;
+    // The parser also reads the allocation store, so its suggested fixes describe a damaged store.
+    throw new NetError(code, {
+      tried: `read ${source}`,
+      said: `the content is not a valid backup (${reason})`,
+      remedy: "use a file that `dcos-net overlay backup` created; nothing was changed",
+      cause: error,
+    });
+  }
 }
 
 /** The CLI passes a backup to the agent in this file, because a backup can exceed the API's request limit. */
