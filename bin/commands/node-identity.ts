@@ -1,4 +1,5 @@
 import type { Command } from "commander";
+import type { NodeEntry } from "../../api/nodes.ts";
 import { publicKeySchema } from "../../cluster/definition/kinds/identity.ts";
 import type { SecretReport } from "../../cluster/trust/commands.ts";
 import { show } from "../../host/output.ts";
@@ -44,6 +45,7 @@ async function remove(app: App, selector: string, options: RemoveOptions): Promi
   const report = await followProgress(app, options, `complete the removal of ${node}`, (current) => {
     return describePendingRotation(current) ?? describePendingRemoval(current, node);
   });
+  const nodes = (await queryAgent(app, options, "/v1/nodes")) as readonly NodeEntry[];
   show(app.out, options.json === true, { removed: node, ...report }, () => [
     isRepeated
       ? `The earlier removal of ${node} is complete.`
@@ -51,7 +53,17 @@ async function remove(app: App, selector: string, options: RemoveOptions): Promi
     `The cluster secret is ${report.newest}. Update your backup of the secret file.`,
     "Replace any TLS certificates and passwords that were stored on that host.",
     ...describeAbsentNodes(report),
+    ...describeMissingMaster(nodes, node),
   ]);
+}
+
+export function describeMissingMaster(nodes: readonly NodeEntry[], removed: string): string[] {
+  const masters = nodes.filter(({ role, leader }) => role === "master" || leader);
+  if (masters.some(({ id, status }) => id !== removed && status === "alive")) return [];
+  return [
+    "The cluster has no running master, so new hosts get no subnets and networks cannot be changed.",
+    "To make this node the master, run `dcos-net node promote`.",
+  ];
 }
 
 function describePendingRemoval({ nodes }: SecretReport, node: string): string | undefined {

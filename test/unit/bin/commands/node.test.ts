@@ -2,6 +2,7 @@ import { expect } from "chai";
 import type { NodeEntry } from "../../../../api/nodes.ts";
 import type { Api } from "../../../../api/server.ts";
 import { formatNodes, resolveNodeId } from "../../../../bin/commands/node.ts";
+import { describeMissingMaster } from "../../../../bin/commands/node-identity.ts";
 import { buildRegistry } from "../../../../overlay/leader/registry.ts";
 import { member, type SampleState, sampleState } from "../../../support/api-state.ts";
 import { runCommand } from "../../../support/command-line.ts";
@@ -34,6 +35,19 @@ describe("dcos-net node", () => {
       "m1.example  m1  master, leader  10.0.0.1  alive 90 s        44.128.0.1/20  9.0.1.0/24",
       "n2.example  n2  agent           10.0.0.1  unreachable 90 s  -              -",
     ]);
+  });
+
+  it("explains a node that was restored from a backup", () => {
+    const node = { id: "n9", hostname: "", private_ip: "10.0.0.9", public_ips: [], addresses: [] };
+    const [, row, note] = formatNodes([{ ...node, status: "unknown", restored: true }]);
+    expect(row).to.match(/^\(restored\) +n9 +- +10\.0\.0\.9/);
+    expect(note).to.include("until its host joins");
+  });
+
+  it("suggests a promotion after the last running master was removed", async () => {
+    const nodes = JSON.parse((await run("ls", "--json")).output) as NodeEntry[];
+    expect(describeMissingMaster(nodes, "m1").join()).to.include("dcos-net node promote");
+    expect(describeMissingMaster(nodes, "n2")).to.deep.equal([]);
   });
 
   it("lists the nodes in the API's JSON format", async () => {
