@@ -62,7 +62,7 @@ export interface NetworkResult {
 export interface NetworksState {
   observe(): NetworkObservation;
   list(): readonly NetworkEntry[];
-  /** Throws a NetError `not-found`. */
-  inspect(name: string): NetworkDetails;
+  /** Rejects with a NetError `not-found`. */
+  inspect(name: string): Promise<NetworkDetails>;
   change(request: NetworkRequest): Promise<NetworkResult>;
 }

@@ -17,9 +17,13 @@ export class ContainerCounter {
   }
 
   count(overlay: string): number {
+    return this.#countHolders(overlay) + this.countDocker(overlay);
+  }
+
+  countDocker(overlay: string): number {
     // Docker stores IPv4 and IPv6 leases separately, and a container has at most one of each.
     const docker = ([4, 6] as const).map((family) => this.#countHolders(leaseNetwork(overlay, family)));
-    return this.#countHolders(overlay) + Math.max(...docker);
+    return Math.max(...docker);
   }
 
   /** Counts lease holders. Rescans the directory only if its modification time changed. */

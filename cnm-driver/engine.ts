@@ -47,6 +47,8 @@ export interface Engine {
   apiVersion(): Promise<string>;
   create(spec: NetworkSpec): Promise<void>;
   remove(id: string): Promise<void>;
+  /** Disconnects all containers from a network. The containers keep running. */
+  disconnectAll(id: string): Promise<void>;
   /**
    * Removes an orphaned endpoint. Returns false and changes nothing if the endpoint's name matches a container's name
    * or ID prefix, because Docker would disconnect that container instead.
@@ -100,6 +102,22 @@ export function createDockerEngine(socketPath: string, timeoutMs = REQUEST_TIMEO
       callApi(`remove Docker network ${id.slice(0, 12)}`, async (docker, abortSignal) => {
         await docker.getNetwork(id).remove({ abortSignal });
       }),
+    async disconnectAll(id) {
+      const shortId = id.slice(0, 12);
+      const network = await callApi(`inspect Docker network ${shortId}`, (docker) => docker.getNetwork(id).inspect());
+      for (const [key, { Name }] of Object.entries(network.Containers ?? {})) {
+        // Docker finds an endpoint that has no container by the endpoint's name.
+        const request = { Container: key.startsWith("ep-") ? Name : key, Force: true };
+        await callApi(`disconnect ${Name} from Docker network ${shortId}`, async (docker) => {
+          try {
+            await docker.getNetwork(id).disconnect(request);
+          } catch (error) {
+            // A container that has exited in the meantime is already disconnected.
+            if (key in ((await docker.getNetwork(id).inspect()).Containers ?? {})) throw error;
+          }
+        });
+      }
+    },
     removeEndpoint: (network, { name }) =>
       callApi(`remove the endpoint of ${name} from Docker network ${network.slice(0, 12)}`, async (docker) => {
         if ((await ignoreNotFound(docker.getContainer(name).inspect())) !== undefined) return false;

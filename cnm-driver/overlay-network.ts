@@ -16,6 +16,8 @@ export interface NetworkPlan {
   readonly skipped: readonly string[];
 }
 
+const DETACH = "stop or disconnect all of the network's Docker containers on this host";
+
 /** The first API version that supports IPv6-only networks (Docker 28). */
 const MIN_IPV6_ONLY_API = [1, 48] as const;
 
@@ -35,7 +37,7 @@ export function planNetworks(
   for (const overlay of overlays) {
     const present = networks.find(({ name }) => name === overlay.name);
     if (present !== undefined && matchesOverlay(present, overlay)) continue;
-    const obstacle = present === undefined ? undefined : describeNetworkConflict(present, overlay);
+    const obstacle = findNetworkConflict(overlay, networks);
     if (obstacle !== undefined) {
       conflicts.push(obstacle);
       continue;
@@ -48,12 +50,12 @@ export function planNetworks(
   for (const network of networks.filter(isManaged)) {
     if (overlays.some(({ name }) => name === network.name)) continue;
     if (network.endpoints.length === 0) remove.push(network.id);
-    else conflicts.push(`network ${network.name} belongs to a deleted overlay but still has containers`);
+    else conflicts.push(`network ${network.name} belongs to a deleted overlay but still has containers: ${DETACH}`);
   }
   return { remove, create, conflicts, skipped };
 }
 
-function isManaged({ driver, labels }: EngineNetwork): boolean {
+export function isManaged({ driver, labels }: EngineNetwork): boolean {
   return driver === DRIVER && labels[MANAGED] === "true";
 }
 
@@ -66,13 +68,16 @@ function matchesOverlay({ driver, pools }: EngineNetwork, overlay: DockerOverlay
   );
 }
 
-function describeNetworkConflict(network: EngineNetwork, overlay: DockerOverlay): string | undefined {
+/** Returns the reason why the overlay's Docker network cannot be created or recreated, if there is one. */
+export function findNetworkConflict(overlay: DockerOverlay, networks: readonly EngineNetwork[]): string | undefined {
+  const network = networks.find(({ name }) => name === overlay.name);
+  if (network === undefined || matchesOverlay(network, overlay)) return undefined;
   const { name, driver, endpoints } = network;
   if (!isManaged(network)) {
     return `network ${name} (driver ${driver}) has the name of an overlay and was not created by this agent: remove the network`;
   }
   if (endpoints.length === 0) return undefined;
-  return `network ${name} must be recreated with ${describePools(overlay)} but still has containers`;
+  return `network ${name} must be recreated with ${describePools(overlay)} but still has containers: ${DETACH}`;
 }
 
 function checkIpv6OnlySupport({ name, pools }: DockerOverlay, apiVersion: string): string | undefined {

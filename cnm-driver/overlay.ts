@@ -41,6 +41,11 @@ export function requireOverlay(overlays: readonly DockerOverlay[], name: string)
   });
 }
 
+/** Returns true if the network belongs to an overlay that this node no longer has. */
+export function hasLostOverlay(overlays: readonly DockerOverlay[], network: NetworkRecord): boolean {
+  return network.isLocal !== true && overlays.every(({ name }) => name !== network.overlay);
+}
+
 /**
  * Returns the network's overlay, or throws `not-found`. For a host-local network, builds a synthetic overlay from the
  * network's subnets, so that traffic to real overlays is masqueraded.

@@ -1,13 +1,20 @@
 import { messageOf, NetError } from "../lib/error.ts";
 import type { Log } from "../lib/log.ts";
 import type { DockerDriver } from "./driver.ts";
-import { DRIVER, type Engine, type EngineNetwork } from "./engine.ts";
+import { DRIVER, type Engine, type EngineNetwork, type NetworkSpec } from "./engine.ts";
 import { ADDRESS_SPACE } from "./lease.ts";
-import type { DockerOverlay } from "./overlay.ts";
-import { planNetworks } from "./overlay-network.ts";
+import { type DockerOverlay, describePools, hasLostOverlay } from "./overlay.ts";
+import { findNetworkConflict, isManaged, planNetworks } from "./overlay-network.ts";
 
 /** Grace period for new records. Docker lists a network or endpoint only after the driver call has returned. */
 const GRACE_MS = 60_000;
+
+/** The reason why containers cannot use an overlay yet. */
+export interface NetworkDelay {
+  readonly problem: string;
+  /** True if the problem needs an operator's action or has already caused a failure, so that waiting is pointless. */
+  readonly isBlocked: boolean;
+}
 
 /** Reconciles Docker's networks with the overlays, and the driver's records with Docker's networks. */
 export class Reconciler {
@@ -15,6 +22,8 @@ export class Reconciler {
   readonly #driver: DockerDriver;
   readonly #log: Log;
   #conflicts = "";
+  /** The last result for each overlay, and the pools to which the result applies. */
+  readonly #results = new Map<string, { readonly pools: string; readonly problem: string | undefined }>();
   #skipped: readonly string[] = [];
   /** Ids of the endpoints that had no running container at the last pass. */
   #idle: ReadonlySet<string> = new Set();
@@ -33,17 +42,42 @@ export class Reconciler {
     return this.#conflicts === "" ? undefined : this.#conflicts;
   }
 
+  /** Returns undefined once the overlay's Docker network is up to date, or if Docker cannot have such a network. */
+  findDelay(overlay: DockerOverlay): NetworkDelay | undefined {
+    const result = this.#results.get(overlay.name);
+    if (result?.pools !== describePools(overlay)) {
+      return { problem: "the Docker network has not been created yet", isBlocked: false };
+    }
+    return result.problem === undefined ? undefined : { problem: `Docker: ${result.problem}`, isBlocked: true };
+  }
+
+  /** Replaces a pass while Docker is not running, because there is no Docker network to wait for. */
+  skip(overlays: readonly DockerOverlay[]): void {
+    this.#results.clear();
+    for (const overlay of overlays) this.#recordResult(overlay, undefined);
+  }
+
   /**
    * Runs one pass. `now` is Unix time in ms. If Docker is unavailable, logs the outage once and returns. Other errors
    * throw.
    */
   async pass(overlays: readonly DockerOverlay[], now: number): Promise<void> {
     const networks = await this.#listNetworks();
-    if (networks === undefined) return;
-    await this.#restoreRecords(networks, overlays);
-    this.#removeStaleResources(networks, overlays, now);
+    if (networks === undefined) return this.skip(overlays);
     const plan = planNetworks(overlays, networks, await this.#engine.apiVersion());
-    this.#reportConflicts([...plan.conflicts, ...(await this.#removeLeakedEndpoints(networks))]);
+    const retained = networks.filter(({ id }) => !plan.remove.includes(id));
+    const unrestored = await this.#restoreRecords(retained, overlays);
+    this.#removeStaleResources(networks, overlays, now);
+    const leaked = await this.#removeLeakedEndpoints(networks);
+    this.#reportConflicts([...unrestored, ...plan.conflicts, ...this.#findOrphans(networks, overlays), ...leaked]);
+    const missing = new Set(plan.create.map(({ name }) => name));
+    for (const name of this.#results.keys()) {
+      if (overlays.every((overlay) => overlay.name !== name)) this.#results.delete(name);
+    }
+    for (const overlay of overlays) {
+      if (missing.has(overlay.name)) this.#results.delete(overlay.name);
+      else this.#recordResult(overlay, findNetworkConflict(overlay, networks));
+    }
     for (const reason of plan.skipped) {
       if (!this.#skipped.includes(reason)) this.#log.info("Docker network skipped", { reason });
     }
@@ -52,12 +86,39 @@ export class Reconciler {
       await this.#engine.remove(id);
       this.#log.info("Docker network removed", { network: id.slice(0, 12) });
     }
-    for (const spec of plan.create) {
-      await this.#engine.create(spec);
-      this.#wasRecreated = true;
-      this.#log.info("Docker network created", { network: spec.name, subnets: spec.pools.map(({ subnet }) => subnet) });
+    // A network that Docker rejects must not keep the other networks from being created.
+    const errors: unknown[] = [];
+    for (const overlay of overlays) {
+      const spec = plan.create.find(({ name }) => name === overlay.name);
+      if (spec !== undefined) await this.#create(overlay, spec).catch((error: unknown) => errors.push(error));
     }
     if (this.#wasRecreated) await this.#reconnect();
+    if (errors.length > 0) throw errors[0];
+  }
+
+  async #create(overlay: DockerOverlay, spec: NetworkSpec): Promise<void> {
+    try {
+      await this.#engine.create(spec);
+    } catch (error) {
+      this.#recordResult(overlay, messageOf(error));
+      throw error;
+    }
+    this.#recordResult(overlay, undefined);
+    this.#wasRecreated = true;
+    this.#log.info("Docker network created", { network: spec.name, subnets: spec.pools.map(({ subnet }) => subnet) });
+  }
+
+  #recordResult(overlay: DockerOverlay, problem: string | undefined): void {
+    this.#results.set(overlay.name, { pools: describePools(overlay), problem });
+  }
+
+  /** Returns a message for each user-created network whose overlay was removed. The agent never removes these. */
+  #findOrphans(networks: readonly EngineNetwork[], overlays: readonly DockerOverlay[]): string[] {
+    return networks.flatMap((network) => {
+      const record = this.#driver.store.network(network.id);
+      if (record === undefined || isManaged(network) || !hasLostOverlay(overlays, record)) return [];
+      return `network ${network.name} belongs to the deleted overlay ${record.overlay}: run \`docker network rm ${network.name}\``;
+    });
   }
 
   /** Lets stopped containers start again after `docker network prune` removed their network. */
@@ -84,17 +145,19 @@ export class Reconciler {
     }
   }
 
-  /** Rebuilds missing network records, because Docker never repeats CreateNetwork. */
-  async #restoreRecords(networks: readonly EngineNetwork[], overlays: readonly DockerOverlay[]): Promise<void> {
+  /** Rebuilds missing network records, because Docker never repeats CreateNetwork. Returns the failures. */
+  async #restoreRecords(networks: readonly EngineNetwork[], overlays: readonly DockerOverlay[]): Promise<string[]> {
+    const problems: string[] = [];
     for (const network of networks) {
       if (network.driver !== DRIVER || this.#driver.store.network(network.id) !== undefined) continue;
       try {
         await this.#driver.network.createNetwork({ at: "", fields: buildCreateRequest(network) }, overlays);
         this.#log.warn("record of a Docker network restored", { network: network.name });
       } catch (error) {
-        this.#reportConflicts([`network ${network.name} cannot be restored: ${messageOf(error)}`]);
+        problems.push(`network ${network.name} cannot be restored: ${messageOf(error)}`);
       }
     }
+    return problems;
   }
 
   /**

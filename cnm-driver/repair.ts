@@ -8,7 +8,7 @@ import type { DockerDriver } from "./driver.ts";
 import { addEndpointFirewall, hasEndpointFirewall } from "./endpoint-firewall.ts";
 import { ensurePair, hasPair } from "./endpoint-link.ts";
 import { buildBridgeSpec } from "./network.ts";
-import { type DockerOverlay, resolveOverlay } from "./overlay.ts";
+import { type DockerOverlay, hasLostOverlay, resolveOverlay } from "./overlay.ts";
 import type { EndpointRecord, NetworkRecord } from "./record.ts";
 
 export interface RepairDependencies {
@@ -42,6 +42,8 @@ export class Repairer {
     const overlayRanges = overlays.flatMap((overlay) => overlay.overlayRanges.map(formatPrefix)).join();
     const rangesChanged = overlayRanges !== this.#exemptRanges;
     for (const network of driver.store.networks()) {
+      // The reconciler removes or reports such a network.
+      if (hasLostOverlay(overlays, network)) continue;
       attempt(`network ${network.id.slice(0, 12)}`, () => this.#repairNetwork(network, overlays));
       for (const endpoint of driver.store.endpoints(network.id)) {
         attempt(`endpoint ${endpoint.id.slice(0, 12)}`, () =>

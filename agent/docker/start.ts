@@ -1,6 +1,6 @@
 import { DockerDriver } from "../../cnm-driver/driver.ts";
 import { createDockerEngine } from "../../cnm-driver/engine.ts";
-import { Reconciler } from "../../cnm-driver/reconcile.ts";
+import { type NetworkDelay, Reconciler } from "../../cnm-driver/reconcile.ts";
 import { Repairer } from "../../cnm-driver/repair.ts";
 import { openPluginSocket, type PluginSocket } from "../../cnm-driver/socket.ts";
 import type { Config } from "../../host/config.ts";
@@ -37,6 +37,8 @@ export interface DockerDependencies {
 export interface DockerService extends RunningFeature {
   /** Lists the bridges of all Docker networks that use this driver. */
   readonly bridges: () => readonly string[];
+  /** Returns the reason why Docker containers cannot use an applied overlay yet, if there is one. */
+  findDelay(overlay: string): NetworkDelay | undefined;
 }
 
 /**
@@ -72,6 +74,7 @@ function describePortHolder(address: string, port: number): string | undefined {
 class Service implements DockerService {
   readonly #driver: DockerDriver;
   readonly #socket: PluginSocket;
+  readonly #reconciler: Reconciler;
   /**
    * One loop repairs the kernel state, and the other reconciles networks with Docker. The loops are separate so that an
    * unresponsive Docker engine cannot delay kernel repairs.
@@ -89,6 +92,7 @@ class Service implements DockerService {
     this.#socket = socket;
     const repairer = new Repairer({ kernel, files, log, driver });
     const reconciler = new Reconciler(createDockerEngine(config.docker_socket), driver, log);
+    this.#reconciler = reconciler;
     const isInstalled = createDockerDetector(config.docker_socket);
     this.#loops = [
       startReconcileLoop(clock, retries, "reconcile the kernel state of Docker networks", async () => {
@@ -98,6 +102,7 @@ class Service implements DockerService {
       }),
       startReconcileLoop(clock, retries, "reconcile networks with Docker", async () => {
         if (!(await isInstalled())) {
+          reconciler.skip(driver.overlays.current() ?? []);
           removeAbandonedEndpoints(kernel, driver, log);
           return undefined;
         }
@@ -118,6 +123,11 @@ class Service implements DockerService {
   }
 
   readonly bridges: DockerService["bridges"] = () => this.#driver.store.networks().map(({ bridge }) => bridge);
+
+  findDelay(name: string): NetworkDelay | undefined {
+    const overlay = this.#driver.overlays.current()?.find((each) => each.name === name);
+    return overlay && this.#reconciler.findDelay(overlay);
+  }
 
   async stop(): Promise<void> {
     await this.#socket.close();

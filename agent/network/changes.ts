@@ -3,7 +3,7 @@ import { type ChangeSource, nodeName, noLeaderError, queryLiveNodes } from "../.
 import { type OverlaySpec, overlayKind } from "../../cluster/definition/kinds/overlay.ts";
 import { changeNetwork, desiredNetwork, storeNetworkChange, toSpecs } from "../../cluster/desired-network.ts";
 import { parseVipSettings, vipRanges } from "../../l4lb/settings.ts";
-import { formatPrefix, hostPrefix, parsePrefix, tryParseIp } from "../../lib/address.ts";
+import { type Family, formatPrefix, hostPrefix, parsePrefix, tryParseIp } from "../../lib/address.ts";
 import { formatCount } from "../../lib/count.ts";
 import { NetError } from "../../lib/error.ts";
 import { truncateList } from "../../lib/log.ts";
@@ -15,6 +15,7 @@ import type { Registry } from "../../overlay/leader/registry.ts";
 import type { FeatureContext } from "../feature.ts";
 import { COUNT_CONTAINERS, LIST_USED_RANGES } from "./methods.ts";
 import { planOverlay, type WriteRequest } from "./plan.ts";
+import { waitUntilReady } from "./readiness.ts";
 import { networkNotFoundError } from "./report.ts";
 
 const POLL_MS = 50;
@@ -65,13 +66,9 @@ export class NetworkChanges {
     log.info("network changed", { action, ...network });
     const isAlive = (id: string) => source.facts.view.snapshot().nodes.get(id)?.liveness === "alive";
     await Promise.all([source.definition.replicate(), this.#waitFor(() => !this.#listPending(request).some(isAlive))]);
-    return {
-      network,
-      dryRun,
-      pendingOn: this.#listPending(request)
-        .map((id) => nodeName(source, id))
-        .sort(),
-    };
+    const unready = action === "delete" ? [] : await this.#waitUntilReady(name, spec);
+    const pending = new Set([...this.#listPending(request), ...unready]);
+    return { network, dryRun, pendingOn: [...pending].map((id) => nodeName(source, id)).sort() };
   }
 
   stop(): void {
@@ -119,6 +116,10 @@ export class NetworkChanges {
     requireNoObstacles(registry, withOverlay(network, name, spec), (node, overlay) =>
       publishedCount(source, node, overlay),
     );
+    const applied = toSpecs(registry.network).overlays.get(name);
+    const addsFamily =
+      applied !== undefined && listFamilies(spec).some((each) => !listFamilies(applied).includes(each));
+    if (addsFamily && request.force !== true) await this.#requireNoDockerContainers(name, tried);
     if (request.dryRun !== true) await this.#apply(name, spec, tried);
     return spec;
   }
@@ -174,6 +175,32 @@ export class NetworkChanges {
     if (obstacles.length === 0) return new Set(counts.keys());
     const remedy = "remove the containers first; if a node is permanently gone, run `dcos-net node forget NODE`";
     throw new NetError("busy", { tried, said: truncateList(obstacles.sort(), MAX_NODES_SHOWN).join(", "), remedy });
+  }
+
+  /** Docker cannot add a subnet to a network, and cannot recreate a network while containers are attached. */
+  async #requireNoDockerContainers(name: string, tried: string): Promise<void> {
+    const { source } = this.#options;
+    const counts = [...(await queryLiveNodes(source, COUNT_CONTAINERS, { name }))];
+    const obstacles = counts.flatMap(([id, { docker = 0 }]) =>
+      docker === 0 ? [] : `${nodeName(source, id)} has ${formatCount(docker, "Docker container")}`,
+    );
+    if (obstacles.length === 0) return;
+    throw new NetError("busy", {
+      tried,
+      said: `Docker cannot add an address family to a network that is in use: ${truncateList(obstacles.sort(), MAX_NODES_SHOWN).join(", ")}`,
+      remedy: "stop the containers first, or pass --force to delay the change on each node until its containers stop",
+    });
+  }
+
+  /** Waits for the nodes that have configured the network. Returns the IDs of the nodes that are not ready in time. */
+  async #waitUntilReady(name: string, spec: OverlaySpec): Promise<string[]> {
+    const { source, clock } = this.#options;
+    if (!spec.enabled) return [];
+    const { nodes, statuses } = source.facts.view.snapshot();
+    const configured = [...nodes].flatMap(([id, { liveness }]) =>
+      liveness === "alive" && statuses.get(`${id}/${name}`)?.body.state === "ok" ? id : [],
+    );
+    return waitUntilReady(source, clock, configured, { name, families: listFamilies(spec) }, STEP_TIMEOUT_MS);
   }
 
   /** Stores the overlay in the cluster definition, and waits until the leader has committed the change. */
@@ -254,6 +281,10 @@ export class NetworkChanges {
     }
     return true;
   }
+}
+
+function listFamilies({ subnet, subnet6 }: OverlaySpec): Family[] {
+  return ([4, 6] as const).filter((family) => (family === 4 ? subnet : subnet6) !== undefined);
 }
 
 function withOverlay(network: OverlayNetwork, name: string, spec: OverlaySpec): OverlayNetwork {

@@ -4,6 +4,7 @@ import { readQuery } from "../../api/query.ts";
 import { get, ok, post, withoutQuery } from "../../api/route-builders.ts";
 import { NETWORK_RULES, type NetworkObservations } from "../../diagnosis/rules/settings.ts";
 import { clusterFeature } from "../cluster/feature.ts";
+import { dockerFeature } from "../docker/feature.ts";
 import type { Feature, FeatureFindings } from "../feature.ts";
 
 const EXAMPLE = '{"action": "create", "update" or "delete", "name": "payments"}';
@@ -18,16 +19,20 @@ export const networkFeature: Feature = {
   name: "network",
   async start(context) {
     const { startNetworks } = await import("./start.ts");
-    return startNetworks({ ...context, source: context.get(clusterFeature).source });
+    return startNetworks({
+      ...context,
+      source: context.get(clusterFeature).source,
+      docker: context.find(dockerFeature),
+    });
   },
   routes: (state) => [
     get(
       "/v1/networks",
       withoutQuery(() => state.networks().list()),
     ),
-    get("/v1/networks/{name}", ({ name, query }) => {
+    get("/v1/networks/{name}", async ({ name, query }) => {
       readQuery(query, []);
-      return ok(state.networks().inspect(name));
+      return ok(await state.networks().inspect(name));
     }),
     post("/v1/networks", async (body) => {
       const request = validateBody(networkRequest, body, "change a network", EXAMPLE);

@@ -4,7 +4,9 @@ import { OVERLAY_FIELDS } from "../../cluster/definition/kinds/overlay.ts";
 import { defineMethod } from "../../cluster/rpc/rpc.ts";
 
 export const MAX_USED_RANGES = 10_000;
+export const MAX_PROBLEM_LENGTH = 1000;
 const QUERY_TIMEOUT_MS = 4000;
+const DELAY_TIMEOUT_MS = 2000;
 const text = v.pipe(v.string(), v.maxLength(300));
 
 /** Asks the leader to change a network. The timeout is shorter than the HTTP API's response timeout. */
@@ -34,6 +36,19 @@ export const LIST_USED_RANGES = defineMethod({
 export const COUNT_CONTAINERS = defineMethod({
   name: "network.count-containers",
   request: v.object({ name: v.pipe(text, v.regex(/^[A-Za-z0-9][\w.-]*$/)) }),
-  response: v.object({ containers: v.number() }),
+  // `docker` counts the Docker containers among `containers`.
+  response: v.object({ containers: v.number(), docker: v.optional(v.number()) }),
   timeoutMs: QUERY_TIMEOUT_MS,
+});
+
+/** Returns the reason why containers on a node cannot use a network with the given address families yet. */
+export const FIND_DELAY = defineMethod({
+  name: "network.find-delay",
+  request: v.object({ name: text, families: v.pipe(v.array(v.picklist([4, 6])), v.maxLength(2), v.readonly()) }),
+  response: v.object({
+    delay: v.optional(
+      v.object({ problem: v.pipe(v.string(), v.maxLength(MAX_PROBLEM_LENGTH)), isBlocked: v.boolean() }),
+    ),
+  }),
+  timeoutMs: DELAY_TIMEOUT_MS,
 });

@@ -4,24 +4,43 @@ import { ContainerCounter } from "../../cluster/containers.ts";
 import { formatPrefix } from "../../lib/address.ts";
 import { NetError } from "../../lib/error.ts";
 import { listUsedRanges } from "../../overlay/free-range.ts";
-import type { FeatureContext, RunningFeature } from "../feature.ts";
+import type { DockerService } from "../docker/start.ts";
+import type { AppliedOverlay, FeatureContext, RunningFeature } from "../feature.ts";
 import { describeRequest, NetworkChanges } from "./changes.ts";
 import { NetworkFile, type NetworkFileOptions } from "./file.ts";
-import { CHANGE_NETWORK, COUNT_CONTAINERS, LIST_USED_RANGES, MAX_USED_RANGES } from "./methods.ts";
+import {
+  CHANGE_NETWORK,
+  COUNT_CONTAINERS,
+  FIND_DELAY,
+  LIST_USED_RANGES,
+  MAX_PROBLEM_LENGTH,
+  MAX_USED_RANGES,
+} from "./methods.ts";
+import { addDelays, findSubnetDelay } from "./readiness.ts";
 import { NetworkReport } from "./report.ts";
 
-export type NetworksOptions = NetworkFileOptions & Pick<FeatureContext, "kernel" | "isStatic">;
+export type NetworksOptions = NetworkFileOptions &
+  Pick<FeatureContext, "kernel" | "isStatic"> & {
+    /** Undefined if the Docker driver is disabled. */
+    readonly docker: Pick<DockerService, "findDelay"> | undefined;
+  };
 
 export function startNetworks(options: NetworksOptions): RunningFeature {
-  const { source, config, kernel, files, isStatic } = options;
+  const { source, config, kernel, files, isStatic, docker } = options;
   const changes = new NetworkChanges(options);
   const file = isStatic ? undefined : new NetworkFile(options, () => changes.isBusy);
   const report = new NetworkReport(source);
+  let applied: AppliedOverlay | undefined;
   const cancels = [
     source.rpc.handle(CHANGE_NETWORK, (request) => changes.run(request)),
-    source.rpc.handle(COUNT_CONTAINERS, ({ name }) => ({
-      containers: new ContainerCounter(files, config.data_dir).count(name),
-    })),
+    source.rpc.handle(COUNT_CONTAINERS, ({ name }) => {
+      const counter = new ContainerCounter(files, config.data_dir);
+      return { containers: counter.count(name), docker: counter.countDocker(name) };
+    }),
+    source.rpc.handle(FIND_DELAY, (query) => {
+      const delay = findSubnetDelay(applied, query) ?? docker?.findDelay(query.name);
+      return { delay: delay && { ...delay, problem: delay.problem.slice(0, MAX_PROBLEM_LENGTH) } };
+    }),
     source.rpc.handle(LIST_USED_RANGES, () =>
       [...listUsedRanges(kernel, 4), ...listUsedRanges(kernel, 6)]
         .slice(0, MAX_USED_RANGES)
@@ -31,12 +50,15 @@ export function startNetworks(options: NetworksOptions): RunningFeature {
   const networks: NetworksState = {
     observe: () => ({ file: file?.unapplied, conflicts: report.conflicts() }),
     list: () => report.list(),
-    inspect: (name) => report.inspect(name),
+    inspect: async (name) => addDelays(source, report.inspect(name)),
     change: (request) => forwardToLeader(options, request),
   };
   return {
     state: { networks: () => networks },
     reload: () => file?.load(),
+    overlayApplied(overlay) {
+      applied = overlay;
+    },
     async stop() {
       for (const cancel of cancels) cancel();
       changes.stop();

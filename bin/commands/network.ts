@@ -74,7 +74,7 @@ function withSpecOptions(command: Command): Command {
     .option("--isolated", "block traffic to other networks and to external addresses")
     .option("--enabled", "allocate a subnet to each node (the default for a new network)")
     .option("--no-enabled", "reserve the range, but allocate no further subnets")
-    .option("--force", "accept a range that overlaps a route on a host")
+    .option("--force", "accept a range that overlaps a host route, or a new address family while Docker containers run")
     .option("--dry-run", "check the change without applying it");
 }
 
@@ -87,6 +87,7 @@ async function change(app: App, action: NetworkRequest["action"], name: string, 
       ? []
       : [
           `These nodes have not confirmed the change, and will apply it automatically: ${truncateList(pendingOn, MAX_NODES_SHOWN).join(", ")}`,
+          ...(action === "delete" ? [] : [`For details, run: dcos-net network inspect ${network.name}`]),
         ]),
   ]);
 }

@@ -86,7 +86,7 @@ export function sampleState(): SampleState {
       networks: () => ({
         observe: () => ({}),
         list: () => [],
-        inspect: (name) => ({ name, state: "active", nodeCount: 0, containers: 0, nodes: [] }),
+        inspect: async (name) => ({ name, state: "active", nodeCount: 0, containers: 0, nodes: [] }),
         change: async ({ name }) => ({ network: { name }, dryRun: false, pendingOn: [] }),
       }),
       isSettled: () => sample.settled,

@@ -1,7 +1,16 @@
 import { expect } from "chai";
-import type { Engine, EngineNetwork, IdleEndpoint, NetworkSpec } from "../../../cnm-driver/engine.ts";
+import {
+  type Engine,
+  type EngineNetwork,
+  type IdleEndpoint,
+  MANAGED,
+  type NetworkSpec,
+} from "../../../cnm-driver/engine.ts";
 import { Reconciler } from "../../../cnm-driver/reconcile.ts";
+import { Repairer } from "../../../cnm-driver/repair.ts";
+import { linuxFiles } from "../../../kernel/file.ts";
 import { NetError } from "../../../lib/error.ts";
+import { SILENT_LOG } from "../../support/definition.ts";
 import { ENDPOINT, NETWORK } from "../../support/docker-lifecycle.ts";
 import { DockerPlugin, OVERLAYS } from "../../support/docker-plugin.ts";
 
@@ -25,6 +34,7 @@ class ScriptedEngine implements Engine {
     this.created.push(spec);
   }
   async remove() {}
+  async disconnectAll() {}
   /** Names of containers that exist. */
   containers: readonly string[] = [];
   readonly released: string[] = [];
@@ -112,6 +122,60 @@ describe("the reconciliation with the Docker engine", () => {
     await pass();
     expect(plugin.driver.store.network(NETWORK)).to.include({ overlay: "dcos", bridge: "d-dcos", foreignIpam: true });
     expect(plugin.kernel.link("d-dcos")).to.include({ up: true });
+  });
+
+  it("reports a record that cannot be restored as a conflict, and logs it once", async () => {
+    engine.present = [KNOWN, { ...KNOWN, id: "a".repeat(64), name: "lost", options: { overlay: "gone" } }];
+    await pass();
+    await pass();
+    expect(reconciler.conflicts).to.include("network lost cannot be restored");
+    expect(reported.filter((event) => event === "Docker networks")).to.have.length(1);
+    engine.present = [KNOWN];
+    await pass();
+    expect(reconciler.conflicts).to.equal(undefined);
+  });
+
+  it("reports a delay until the network has the overlay's current pools", async () => {
+    const ipv4Only = { ...DCOS, pools: DCOS.pools.slice(0, 1) };
+    expect(reconciler.findDelay(ipv4Only)).to.include({ isBlocked: false });
+    await reconciler.pass([ipv4Only], 0);
+    expect(reconciler.findDelay(ipv4Only)).to.equal(undefined);
+    expect(reconciler.findDelay(DCOS)).to.include({ isBlocked: false });
+    const managed = { ...KNOWN, labels: { [MANAGED]: "true" }, pools: KNOWN.pools.slice(0, 1) };
+    engine.present = [{ ...managed, endpoints: [ENDPOINT] }];
+    await pass();
+    expect(reconciler.findDelay(DCOS)).to.include({ isBlocked: true });
+    engine.present = [managed];
+    await pass();
+    expect(reconciler.findDelay(DCOS)).to.equal(undefined);
+  });
+
+  it("reports no delay while Docker is stopped", async () => {
+    engine.isAway = true;
+    await pass();
+    expect(reconciler.findDelay(DCOS)).to.equal(undefined);
+  });
+
+  it("creates the other networks if Docker rejects one", async () => {
+    engine.create = async ({ name }) => {
+      if (name === "dcos") throw new Error("Pool overlaps");
+    };
+    expect(await reconciler.pass(OVERLAYS, 0).catch(String)).to.include("Pool overlaps");
+    expect(OVERLAYS.map((overlay) => reconciler.findDelay(overlay))).to.deep.equal([
+      { problem: "Docker: Pool overlaps", isBlocked: true },
+      undefined,
+    ]);
+  });
+
+  it("reports the network of a deleted overlay only if the agent cannot remove the network", async () => {
+    await start();
+    const { kernel, driver } = plugin;
+    expect(() => new Repairer({ kernel, driver, files: linuxFiles, log: SILENT_LOG }).pass([])).not.to.throw();
+    await reconciler.pass([], 0);
+    expect(reconciler.conflicts).to.include("run `docker network rm dcos`");
+    engine.present = [{ ...KNOWN, labels: { [MANAGED]: "true" } }];
+    await reconciler.pass([], 0);
+    expect(reconciler.conflicts).to.equal(undefined);
   });
 
   it("records leases from Docker's built-in IPAM and rejects an address used by another network", async () => {
