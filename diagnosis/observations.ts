@@ -12,6 +12,8 @@ export interface Observations {
   readonly invalidSettings?: readonly string[];
   /** True if the agent is this node's only DNS server: DNS is enabled and no standby responder is running. */
   readonly dnsNeedsAgent?: boolean;
+  /** True if `dcos-net leave` has started on this host and has not finished. */
+  readonly isLeaving?: boolean;
   readonly overlay?: OverlayObservation;
   readonly cluster?: ClusterObservation;
   readonly host?: HostResources;

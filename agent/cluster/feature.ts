@@ -1,5 +1,6 @@
 import { hostname, release } from "node:os";
 import type { ClusterSource } from "../../cluster/source.ts";
+import { hasUnfinishedLeave, leaveMarkerPath } from "../../host/membership-files.ts";
 import { bootId } from "../../host/process.ts";
 import type { Feature, FeatureContext, RunningFeature } from "../feature.ts";
 import { FACT_METRICS, GOSSIP_METRICS } from "./metrics.ts";
@@ -16,6 +17,7 @@ export const clusterFeature: Feature<RunningCluster> = {
   checks: async (context) => (await import("./checks.ts")).listClusterChecks(context),
   async start(context) {
     const source = await openSource(context);
+    if (!context.isStatic) await cancelUnfinishedLeave(context);
     source.watch(context.notifyStateChanged);
     context.log.info("agent started", { node: source.self.id, cluster: source.origin, pid: process.pid });
     return {
@@ -28,6 +30,13 @@ export const clusterFeature: Feature<RunningCluster> = {
   routes: clusterRoutes,
   metrics: [...GOSSIP_METRICS, ...FACT_METRICS],
 };
+
+/** If the agent starts after an unfinished `leave`, the host is a member of the cluster again. */
+function cancelUnfinishedLeave({ config, files, retries }: FeatureContext): Promise<void> {
+  return retries.attempt("cancel the unfinished `leave`", () => {
+    if (hasUnfinishedLeave(files, config.state_dir)) files.remove(leaveMarkerPath(config.state_dir));
+  });
+}
 
 async function openSource(context: FeatureContext): Promise<ClusterSource> {
   const { config, kernel, files, log, retries, clock, random, isStatic } = context;

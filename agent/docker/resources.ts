@@ -22,6 +22,8 @@ export async function dockerResources(
   const { docker_dir: stateDir, data_dir: dataDir, docker_socket: socket } = config;
   if (files.stat(stateDir) === undefined) return [];
   const driver = new DockerDriver({ kernel, files, clock: systemClock, log, stateDir, dataDir, bootId: bootId() });
+  // No overlays will arrive, so calls from Docker must not wait for them.
+  driver.overlays.set([]);
   const engine = createDockerEngine(socket);
   const isInstalled = await createDockerDetector(socket)();
   const listed = isInstalled ? await listNetworks(engine) : [];
@@ -69,6 +71,8 @@ function networkResource(
     async remove() {
       const socket = openPluginSocket(socketPath, (method, text) => driver.answer(method, text));
       try {
+        // Only a forced cleanup reaches this point with containers attached.
+        if (endpoints.length > 0) await engine.disconnectAll(id);
         await engine.remove(id);
       } finally {
         await socket.close();

@@ -1,14 +1,18 @@
 import type { Command } from "commander";
 import { holdRunDir } from "../../agent/run-dir.ts";
 import type { NodeEntry } from "../../api/nodes.ts";
-import { type CleanupStep, formatCleanupSteps, isClean } from "../../host/cleanup/resource.ts";
+import { stateResources } from "../../host/cleanup/files.ts";
+import { type CleanupStep, cleanUp, formatCleanupSteps, isClean } from "../../host/cleanup/resource.ts";
 import { DEFAULT_PLUGIN_DIR } from "../../host/cni-install.ts";
 import type { Config } from "../../host/config.ts";
+import { hasUnfinishedLeave, leaveMarkerPath } from "../../host/membership-files.ts";
 import { show } from "../../host/output.ts";
 import { requireRoot } from "../../host/self.ts";
 import { type AgentStatus, readStatus, statusPath } from "../../host/status-file.ts";
+import { replaceDurably } from "../../lib/durable.ts";
 import { NetError } from "../../lib/error.ts";
 import type { App } from "../app.ts";
+import { isRemoved } from "../membership/existing.ts";
 import { listNodes } from "../membership/nodes.ts";
 import { stopService } from "../membership/service.ts";
 import { readMembership, removeAll } from "../membership/settings-file.ts";
@@ -29,7 +33,8 @@ export function addLeave(program: Command, app: App): void {
       "after",
       `
 The other nodes are notified immediately. This node's subnets stay reserved until you run
-\`dcos-net node forget\` on another node. Settings that you added or changed yourself are kept.`,
+\`dcos-net node forget\` on another node. Settings that you added or changed yourself are kept.
+If the command fails or is interrupted, run it again.`,
     )
     .action((options: Options) => leave(app, options));
 }
@@ -42,38 +47,47 @@ async function leave(app: App, { force = false, json = false }: Options): Promis
   const membership = readMembership(files, config);
   if (membership === undefined) throw noMembershipError(config, tried);
   const { cleanHost } = await import("../../agent/clean-host.ts");
-  const options = { state: true, plugins: DEFAULT_PLUGIN_DIR, log: createCleanupLog(app) };
+  const options = { state: false, force, plugins: DEFAULT_PLUGIN_DIR, log: createCleanupLog(app) };
+  const cleanResources = (dryRun: boolean) => cleanHost({ config, kernel, files }, { ...options, dryRun });
   const agent = readStatus(files, config.run_dir);
   const nodes = await listNodes(config);
   const peers = nodes?.filter(({ self, status }) => self !== true && status !== "left");
   // Prefer the role that the agent reports, because `node promote` changes the role without changing the settings.
   const role = nodes?.find(({ self }) => self === true)?.role ?? config.role;
+  const wasRemoved = isRemoved(files, config, agent?.node);
   if (!force) {
-    if (role === "master") rejectIfLastMaster(peers, agent, tried);
-    rejectIfInUse(await cleanHost({ config, kernel, files }, { ...options, dryRun: true, force }), tried);
+    const isMember = !wasRemoved && !hasUnfinishedLeave(files, config.state_dir);
+    if (role === "master" && isMember) rejectIfLastMaster(peers, agent, tried);
+    rejectIfInUse(await cleanResources(true), tried);
   }
+  await replaceDurably(files, leaveMarkerPath(config.state_dir), "");
   await stopService(agent?.process);
   const lock = holdRunDir(files, config.run_dir, process.pid, { tried, remedy: "stop the agent first" });
-  let steps: CleanupStep[];
+  const steps: CleanupStep[] = [];
+  const record = (results: readonly CleanupStep[]): void => {
+    steps.push(...results);
+    if (isClean(results)) return;
+    const reason = formatCleanupSteps(results.filter(({ did }) => did !== "removed")).join("; ");
+    const remedy = `fix the cause, then run \`dcos-net leave${force ? " --force" : ""}\` again`;
+    throw new NetError("busy", { tried, said: reason, remedy });
+  };
   try {
-    // Remove the settings first, so that no agent can restart with them. The membership record is removed last.
-    steps = removeAll(files, membership).map((what) => ({ what, did: "removed" }));
-    steps.push(...(await cleanHost({ config, kernel, files }, { ...options, dryRun: false, force })));
+    // Each step runs only if the earlier steps have succeeded. The settings and the state outlive the resources, so
+    // that a repeated command can find the remaining resources, or a restarted agent can restore the removed ones.
+    record(await cleanResources(false));
+    record(removeAll(files, membership).map((what) => ({ what, did: "removed" })));
+    // Remove the status file, or `dcos-net status` would report that the agent has failed.
+    files.remove(statusPath(config.run_dir));
+    for (const resource of stateResources(config)) record(await cleanUp([resource], { dryRun: false, force }));
   } finally {
     lock.release();
   }
-  if (!isClean(steps)) {
-    const reason = formatCleanupSteps(steps.filter(({ did }) => did !== "removed")).join("; ");
-    throw new NetError("busy", { tried, said: reason, remedy: "fix the cause, then run `dcos-net leave` again" });
-  }
-  // Remove the status file, or `dcos-net status` would report that the agent has failed.
-  files.remove(statusPath(config.run_dir));
-  const result = { node: agent?.node, steps };
   const wasOnlyNode = (peers?.length ?? countPeers(agent)) === 0;
-  const forgetHint = `To release its subnets, run this on another node: dcos-net node forget ${agent?.node}`;
-  show(app.out, json, result, () => [
-    ...formatCleanupSteps(result.steps),
-    `This host has left its cluster. ${wasOnlyNode ? "It was the only node." : forgetHint}`,
+  const forgetHint = `To release its subnets, run this on another node: dcos-net node forget ${agent?.node ?? "NODE"}`;
+  const hint = wasOnlyNode ? "It was the only node." : forgetHint;
+  show(app.out, json, { node: agent?.node, steps }, () => [
+    ...formatCleanupSteps(steps),
+    `This host has left its cluster. ${wasRemoved ? "To rejoin, run `dcos-net join` with a new token." : hint}`,
   ]);
 }
 

@@ -4,6 +4,7 @@ import { readSavedId } from "../../cluster/identity.ts";
 import { readSecret } from "../../cluster/secret.ts";
 import { REMOVAL_NOTICE } from "../../cluster/trust/commands.ts";
 import type { Config } from "../../host/config.ts";
+import { hasUnfinishedLeave } from "../../host/membership-files.ts";
 import { formatIp, tryParseIp } from "../../lib/address.ts";
 import { NetError } from "../../lib/error.ts";
 import type { Files } from "../../lib/files.ts";
@@ -25,6 +26,7 @@ export interface ExistingSetup {
 /** Returns undefined unless this host already has the secret of a cluster. */
 export function findExistingSetup({ files }: App, host: NewHost): ExistingSetup | undefined {
   const { config, configFile } = host;
+  rejectIfLeaving(files, config);
   const membership = readMembership(files, config);
   if (config.cluster_secret_file !== "") {
     // Report a missing secret now, instead of starting an agent that fails.
@@ -59,10 +61,24 @@ export function rejectLeftoverDefinition(files: Files, { state_dir: stateDir }: 
  * Throws a NetError if this host was removed from its cluster. The host's containers use addresses that the cluster has
  * released, so the host must leave before it can be set up again.
  */
-function rejectIfRemoved(files: Files, { state_dir: stateDir }: Config): void {
-  const node = readSavedId(files, stateDir);
-  if (node === undefined || readDefinition(files, stateDir).get(identityKind, node)?.state !== "revoked") return;
+function rejectIfRemoved(files: Files, config: Config): void {
+  if (!isRemoved(files, config, readSavedId(files, config.state_dir))) return;
   throw new NetError("permission", { tried: "resume this host's membership", ...REMOVAL_NOTICE });
+}
+
+/** Returns true if this host's copy of the cluster definition records that `node remove` has removed the node. */
+export function isRemoved(files: Files, { state_dir: stateDir }: Config, node: string | undefined): boolean {
+  return node !== undefined && readDefinition(files, stateDir).get(identityKind, node)?.state === "revoked";
+}
+
+/** An unfinished `leave` may have removed any part of the settings and the state. */
+function rejectIfLeaving(files: Files, { state_dir: stateDir }: Config): void {
+  if (!hasUnfinishedLeave(files, stateDir)) return;
+  throw new NetError("conflict", {
+    tried: "set up this host",
+    said: "an earlier `dcos-net leave` did not finish",
+    remedy: "run `dcos-net leave` again, and then repeat the command",
+  });
 }
 
 /** Throws a NetError if `--advertise-addr` differs from the address of the existing node. */

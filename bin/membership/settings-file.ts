@@ -1,5 +1,6 @@
 import { statSync } from "node:fs";
 import { type Config, type Key, SCHEMA } from "../../host/config.ts";
+import { membershipPath } from "../../host/membership-files.ts";
 import { parseFileContent, syntaxForPath } from "../../lib/document.ts";
 import { replaceDurably } from "../../lib/durable.ts";
 import { NetError } from "../../lib/error.ts";
@@ -95,10 +96,6 @@ export interface SetupRecord {
   readonly through?: { readonly seed: string; readonly node: string };
 }
 
-function membershipPath({ state_dir }: Pick<Config, "state_dir">): string {
-  return `${state_dir}/membership.json`;
-}
-
 /**
  * Writes the membership record, then the planned files. The settings file comes last, because an agent can start as
  * soon as that file is written. The secret file comes directly before the settings file. If the command is interrupted
@@ -124,7 +121,7 @@ export async function writeAll(
     ...(setup && { setup }),
   };
   files.makeDirectory(config.state_dir, 0o700);
-  await replaceDurably(files, membershipPath(config), formatJson(membership));
+  await replaceDurably(files, membershipPath(config.state_dir), formatJson(membership));
   for (const { path, content, mode } of missing) {
     files.makeDirectory(path.slice(0, path.lastIndexOf("/")));
     await replaceDurably(files, path, content, mode);
@@ -136,12 +133,12 @@ export async function markComplete(files: Files, config: Config): Promise<void> 
   const membership = readMembership(files, config);
   if (membership?.setup?.isComplete !== false) return;
   const setup = { ...membership.setup, isComplete: true };
-  await replaceDurably(files, membershipPath(config), formatJson({ ...membership, setup }));
+  await replaceDurably(files, membershipPath(config.state_dir), formatJson({ ...membership, setup }));
 }
 
 /** Reads the record saved by {@link writeAll}. Returns undefined if this host was set up manually. */
 export function readMembership(files: Files, config: Config): Membership | undefined {
-  const bytes = files.read(membershipPath(config));
+  const bytes = files.read(membershipPath(config.state_dir));
   return bytes && (JSON.parse(new TextDecoder().decode(bytes)) as Membership);
 }
 

@@ -72,4 +72,18 @@ export const AGENT_RULES: readonly DiagnosisRule[] = [
       };
     },
   },
+  {
+    kind: "leave-unfinished",
+    severity: "failing",
+    suppresses: ["agent-absent", "agent-ended"],
+    *find({ isLeaving }) {
+      if (isLeaving !== true) return;
+      yield {
+        object: "agent",
+        cause: "`dcos-net leave` has started on this host and has not finished",
+        remedy: "run `dcos-net leave` again; to disconnect any remaining containers, add `--force`",
+        impact: "this host is not participating in the cluster",
+      };
+    },
+  },
 ];

@@ -1,6 +1,7 @@
-import { existsSync, rmSync } from "node:fs";
+import { existsSync, readdirSync, rmSync } from "node:fs";
 import { indexDirectory } from "../../ipam/store.ts";
 import type { Config } from "../config.ts";
+import { leaveMarkerPath, membershipPath } from "../membership-files.ts";
 import type { ManagedResource } from "./resource.ts";
 
 /**
@@ -8,7 +9,21 @@ import type { ManagedResource } from "./resource.ts";
  * reference host-local plugin can continue to use them.
  */
 export function stateResources({ state_dir, docker_dir, data_dir }: Config): ManagedResource[] {
-  return [docker_dir, state_dir, indexDirectory(data_dir)]
+  const remove = (path: string) => (path === state_dir ? removeStateDir(path) : removeTree(path));
+  return [docker_dir, indexDirectory(data_dir), state_dir]
     .filter((path) => existsSync(path))
-    .map((path) => ({ what: path, remove: () => rmSync(path, { recursive: true, force: true }) }));
+    .map((path) => ({ what: path, remove: () => remove(path) }));
+}
+
+/** Removes the records of `leave` last, so that the command can be repeated after a failure. */
+function removeStateDir(stateDir: string): void {
+  const last = [leaveMarkerPath(stateDir), membershipPath(stateDir)];
+  const others = readdirSync(stateDir)
+    .map((name) => `${stateDir}/${name}`)
+    .filter((path) => !last.includes(path));
+  for (const path of [...others, ...last, stateDir]) removeTree(path);
+}
+
+function removeTree(path: string): void {
+  rmSync(path, { recursive: true, force: true });
 }

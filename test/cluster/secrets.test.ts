@@ -3,11 +3,11 @@ import { expect } from "chai";
 import type { SecretReport } from "../../cluster/trust/commands.ts";
 import { type BareHosts, bareHosts } from "../support/bare-hosts.ts";
 import { printsLogsOfFailures } from "../support/failure-logs.ts";
-import { describeLab, sweepLabs } from "../support/lab.ts";
+import { describeLab, eventually, sweepLabs } from "../support/lab.ts";
 import { IS_FULL } from "../support/level.ts";
 import { VipLab } from "../support/vip-lab.ts";
 import { expectServed } from "../support/vip-load-assertions.ts";
-import { REPLY_MS, retry, TEST_LIMIT_MS } from "../support/wait.ts";
+import { HANG_MS, REPLY_MS, retry, TEST_LIMIT_MS } from "../support/wait.ts";
 
 const VIPS = { tcp: ["11.9.0.1:80"], udp: ["11.9.0.1:53"] };
 const LOAD = {
@@ -157,6 +157,16 @@ if (IS_FULL) {
       expect(await b.refused(first)).to.include("revoked");
       await b.must(second);
       await b.must("dcos-net secret rotate");
+    });
+
+    it("suggest a promotion after the only master was removed, and let that host leave", async () => {
+      const { a, b } = hosts;
+      expect(await b.must("dcos-net node remove node-a --force")).to.include("dcos-net node promote");
+      const status = () => a.must("dcos-net status || true");
+      await eventually(HANG_MS, status, (text) => text.includes("was removed"));
+      expect(await a.refused("dcos-net network create rogue")).to.include("was removed");
+      expect(await a.must("dcos-net leave")).to.include("To rejoin, run `dcos-net join`");
+      await b.must("dcos-net node promote");
     });
   });
 }

@@ -104,6 +104,7 @@ export const EXAMPLES: Readonly<Record<string, readonly Example[]>> = {
     { agent: { pid: 4711, isAlive: true, state: "D", silentMs: 31_000, runDir: "/run/dcos-net" } },
     { agent: { pid: 4711, isAlive: true, state: "T", silentMs: 2000, runDir: "/run/dcos-net" } },
   ],
+  "leave-unfinished": [{ isLeaving: true }],
   disk: [
     { host: { unwritableDirectories: [{ path: "/var/lib/dcos-net", problem: "full", mount: "/var" }] } },
     { host: { unwritableDirectories: [{ path: "/var/lib/dcos-net", problem: "no inodes", mount: "/var" }] } },
