@@ -25,7 +25,7 @@ const EXCLUSIVE_HEADERS = new Set([
 /** Evaluates an nft JSON `match` statement against a packet. */
 export function evaluateMatch(match: unknown, flow: Flow): MatchResult {
   const { op, left, right } = (match ?? {}) as NftObject;
-  if (needsOtherProtocol(left, flow)) return false;
+  if (needsOtherProtocol(left, flow) || needsConnection(left, flow)) return false;
   // A list of flags is a list of alternatives only for the `in` operator. For other operators, the list is a single bit
   // mask, which this module does not evaluate.
   if (Array.isArray(right) && op !== "in") return undefined;
@@ -55,6 +55,12 @@ function needsOtherProtocol(expression: unknown, flow: Flow): boolean {
   return Object.values(expression)
     .flat()
     .some((operand) => needsOtherProtocol(operand, flow));
+}
+
+/** Returns true if the expression reads the connection of an untracked packet. Even a negated match then fails. */
+function needsConnection(expression: unknown, flow: Flow): boolean {
+  const { ct } = (expression ?? {}) as { readonly ct?: NftObject };
+  return flow.state === "untracked" && ct !== undefined && ct.key !== "state";
 }
 
 /** Returns the packet field that the expression selects, or undefined if its value is unknown. */

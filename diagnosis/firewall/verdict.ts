@@ -175,14 +175,14 @@ function classifyStatement(
   if (CONDITIONS.has(kind)) return { truth: undefined };
   if (kind !== "xt") return undefined;
   const { type, name } = value as NftObject;
-  if (type === "match") return { truth: evaluateExtension(String(name), text) };
+  if (type === "match") return { truth: evaluateExtension(String(name), text, flow) };
   return name === "REJECT" ? { verdict: ["reject", undefined] } : undefined;
 }
 
 /** The JSON output omits the options of iptables extensions, so parse the conntrack state from the rule text. */
-function evaluateExtension(name: string, text: string): MatchResult {
+function evaluateExtension(name: string, text: string, { state }: Flow): MatchResult {
   if (name === "comment") return true;
   const states = name === "conntrack" || name === "state" ? /\bct state (?:(!=) )?([\w,]+)/.exec(text) : undefined;
   if (states === undefined || states === null) return undefined;
-  return states[2]?.split(",").includes("new") === (states[1] === undefined);
+  return states[2]?.split(",").includes(state ?? "new") === (states[1] === undefined);
 }

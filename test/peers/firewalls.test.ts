@@ -1,6 +1,8 @@
 import { existsSync, readFileSync } from "node:fs";
 import { fileURLToPath } from "node:url";
 import { expect } from "chai";
+import type { Finding } from "../../diagnosis/finding.ts";
+import type { AgentStatus } from "../../host/status-file.ts";
 import type { LabStatus } from "../../lab/status.ts";
 import { EXECUTABLE, eventually, eventuallyEquals } from "../support/lab.ts";
 import { Machine } from "../support/peer-machine.ts";
@@ -37,6 +39,9 @@ function whyMissing(): string | undefined {
   const reason = `${FIREWALLS}-missing`;
   return existsSync(reason) ? readFileSync(reason, "utf8").trim() : "run scripts/install-beside";
 }
+
+/** The agent has evaluated the firewall and written the result after this time. */
+const FIRST_DIAGNOSIS_MS = 3500;
 
 const NEEDS = { programs: ["dbus-daemon", "iptables", "dig", "python3"], unavailable: whyMissing() };
 
@@ -113,6 +118,14 @@ describePeer("a host firewall", NEEDS, function () {
     await eventually(HANG_MS, isRunning, (running) => !running);
   }
 
+  /** Returns whether the agent reports dropped DNS traffic, or undefined if it is too new to have checked. */
+  async function reportsDroppedDns(): Promise<boolean | undefined> {
+    const { stdout } = await machine.run(onHost(1, ...CONFIGURED, "status", "--json"));
+    const { agent, findings } = JSON.parse(stdout) as { agent: AgentStatus; findings: Finding[] };
+    if (Date.parse(agent.writtenAt) - Date.parse(agent.startedAt) < FIRST_DIAGNOSIS_MS) return undefined;
+    return findings.some(({ kind }) => kind === "dns-dropped");
+  }
+
   const ufw = (...words: string[]) => machine.must(onHost(1, "ufw", ...words));
 
   it("blocks nothing before it is configured", async () => {
@@ -148,6 +161,7 @@ describePeer("a host firewall", NEEDS, function () {
     await ufw("--force", "disable");
     await ufw("--force", "enable");
     await eventuallyEquals(HANG_MS, open, OPEN);
+    await eventually(HANG_MS, reportsDroppedDns, (isReported) => isReported === false);
     await ufw("--force", "disable");
   });
 
@@ -185,9 +199,11 @@ describePeer("a host firewall", NEEDS, function () {
     await startAgent("DCOS_NET_HOST_FIREWALL=off");
     await eventually(HANG_MS, zones, (listed) => !/vtep1024|m-dcos|64000|62501/.test(listed));
     expect(await machine.must(onHost(1, "iptables-save"))).not.to.contain("DCOS-NET");
+    await eventually(HANG_MS, reportsDroppedDns, (isReported) => isReported === true);
     await stopAgent();
     await startAgent();
     await eventuallyEquals(HANG_MS, open, OPEN);
+    await eventually(HANG_MS, reportsDroppedDns, (isReported) => isReported === false);
     await stopAgent();
   });
 

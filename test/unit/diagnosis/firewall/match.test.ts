@@ -24,6 +24,16 @@ describe("firewall match evaluation", () => {
     }
   });
 
+  it("matches only the state of an untracked packet, which has no connection", () => {
+    const match = (key: string, right: string) =>
+      evaluateMatch({ op: "in", left: { ct: { key } }, right }, { ...FLOW, state: "untracked" });
+    expect([match("state", "untracked"), match("state", "new"), match("status", "dnat")]).to.deep.equal([
+      true,
+      false,
+      false,
+    ]);
+  });
+
   it("never matches a header of another protocol", () => {
     for (const field of [header("tcp", "dport"), header("icmp", "type"), header("ip6", "saddr")]) {
       for (const left of [field, { "&": [field, 1] }, { concat: [header("ip", "saddr"), field] }]) {
