@@ -14,6 +14,7 @@ import type { Clock } from "../lib/clock.ts";
 import type { NetError } from "../lib/error.ts";
 import type { Log } from "../lib/log.ts";
 import { PacedView } from "./paced-view.ts";
+import { withAbsentMembers } from "./saved-members.ts";
 
 /** An ID conflict is cleared if it has not recurred for this long. */
 const CONFLICT_MS = 30_000;
@@ -107,7 +108,7 @@ export class ClusterMember {
       contacts: options.contacts,
       emit: (event) => this.#onEvent(event),
       decoded: (owner, name) => this.view.getFact(owner, name),
-      ...(state === undefined ? {} : { state }),
+      ...(state === undefined ? {} : { state: withAbsentMembers(state, id, parseEndpoint(address).port) }),
     });
     this.#paced.flush();
   }
@@ -180,12 +181,13 @@ export class ClusterMember {
 
   /** Returns true if this node has had contact with another node since startup. */
   hasHadContact(): boolean {
-    return [...this.#members.values()].some(({ id, status }) => id !== this.id && status !== "remembered");
+    return this.gossip.members.count > 1;
   }
 
-  /** Returns true if the seeds or the snapshot list any other node. */
+  /** Returns true if the seeds or the snapshot list any other node that may be running. */
   expectsOthers(): boolean {
-    return this.#members.size > 1 || this.#seeds.some((seed) => seed !== this.address);
+    const isAwaited = this.#members.values().some(({ status }) => status === "remembered");
+    return isAwaited || this.hasHadContact() || this.#seeds.some((seed) => seed !== this.address);
   }
 
   /** Withdraws facts of these kinds that the previous run published and this run has not. */
@@ -206,8 +208,6 @@ export class ClusterMember {
    */
   forget(id: string): void {
     if (this.#members.has(id)) this.transport.send(this.gossip.forget(id));
-    // The snapshot restores the facts of a node that was already dead, but not its membership.
-    else this.gossip.replica.drop(id);
     this.#paced.flush();
   }
 

@@ -61,7 +61,9 @@ export function loadSavedView(files: Files, stateDir: string): Snapshot {
   const view = new FactView();
   // Skip invalid facts, which the agent has already logged.
   for (const { owner, entries } of state.logs) view.apply(changesFromGossip(owner, entries, () => {}));
-  view.apply(state.members.map(({ name: owner }) => ({ type: "owner", owner, liveness: "alive" })));
+  const present = new Set(state.members.map(({ name }) => name));
+  const absent = state.logs.filter(({ owner }) => !present.has(owner));
+  view.apply(absent.map(({ owner }) => ({ type: "owner", owner, liveness: "unreachable" })));
   showStoredAssignments(view, readDefinition(files, stateDir));
   return view.snapshot();
 }

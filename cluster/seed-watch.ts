@@ -114,8 +114,8 @@ export class SeedWatch {
   }
 
   /**
-   * Describes the seeds that cannot be resolved or do not respond. Omits this node and members that failed or left
-   * while this agent was running, because other findings report those members.
+   * Describes the seeds that cannot be resolved or do not respond. Omits this node and members that are unreachable
+   * or have left, because other findings report those members.
    */
   #listProblems(member: Member): string[] {
     const contacted = [...member.members()].filter(({ status }) => status !== "remembered");

@@ -5,7 +5,7 @@ import type { Summary } from "./summary.ts";
 /**
  * The member table, with one record per name. It tracks when each member became absent (dead, left or forgotten).
  * Members loaded from the snapshot are *remembered*: they are stored separately and are not gossiped until a live
- * member mentions them.
+ * member mentions them. A remembered member is dead if it was already absent or has not responded since startup.
  */
 export class Members {
   readonly #names: Names;

@@ -46,12 +46,15 @@ export class Membership {
   #self: MemberRecord;
   #isLeaving = false;
   #verificationCount = 0;
-  #firstContactAt: number | undefined;
-  #areRememberedUnreachable = false;
+  #hasHadContact = false;
+  readonly #startedAt: number;
+  /** Monotonic time at which the remaining remembered members become unreachable. */
+  #rememberedUntil = Number.POSITIVE_INFINITY;
 
   constructor(options: MembershipOptions) {
     this.#options = options;
     this.#self = options.self;
+    this.#startedAt = options.now();
     options.members.set(options.self, 0);
   }
 
@@ -59,9 +62,17 @@ export class Membership {
     return this.#self;
   }
 
-  /** Returns the monotonic time at which the next suspicion expires. */
+  /** Returns the monotonic time at which {@link tick} is next due. */
   due(): number {
-    return this.#due;
+    return Math.min(this.#due, this.#rememberedUntil);
+  }
+
+  /** Adds a member from the snapshot and returns its status. */
+  remember(record: MemberRecord): MemberStatus {
+    this.#options.members.remember(record);
+    if (!isPresent(record)) return "unreachable";
+    this.#rememberedUntil = this.#startedAt + this.#options.settings.rememberAloneMs;
+    return "remembered";
   }
 
   /**
@@ -73,7 +84,9 @@ export class Membership {
       this.#learnSelf(record);
       return;
     }
-    this.#firstContactAt ??= this.#options.now();
+    if (!this.#hasHadContact && Number.isFinite(this.#rememberedUntil))
+      this.#rememberedUntil = this.#options.now() + this.#options.settings.rememberMs;
+    this.#hasHadContact = true;
     const known = this.#options.members.get(record.name);
     if (known === record && record.state === "alive") return;
     if (known === undefined) this.#learnNew(record, source, by, absentSeconds);
@@ -94,8 +107,9 @@ export class Membership {
     else this.#accept(suspectRecord, by, 0);
   }
 
-  /** Marks members as dead when their suspicions expire. */
+  /** Marks members as dead when their suspicions expire, or if they are still only remembered at the deadline. */
   tick(now: number): void {
+    if (now >= this.#rememberedUntil) this.#markRememberedDead();
     if (now < this.#due) return;
     for (const [name, suspicion] of this.#suspicions) {
       if (now < suspicion.deadline()) continue;
@@ -105,8 +119,9 @@ export class Membership {
     this.#updateDeadline();
   }
 
-  /** Extends all suspicion deadlines after this node stalled for `ms`. */
+  /** Extends all deadlines after this node stalled for `ms`. */
   postpone(ms: number): void {
+    this.#rememberedUntil += ms;
     for (const suspicion of this.#suspicions.values()) suspicion.postpone(ms);
     this.#updateDeadline();
   }
@@ -155,13 +170,21 @@ export class Membership {
       members.delete(record.name);
       if (record.state !== "forgotten") onStatus(record, "forgotten");
     }
-    if (this.#firstContactAt === undefined || now() - this.#firstContactAt < settings.rememberMs) return;
-    const isExpired = now() - this.#firstContactAt >= settings.forgetAfterMs;
+    if (now() - this.#startedAt < settings.forgetAfterMs) return;
     for (const record of [...members.remembered().values()]) {
-      if (isExpired) members.forgetRemembered(record.name);
-      if (isExpired || !this.#areRememberedUnreachable) onStatus(record, isExpired ? "forgotten" : "unreachable");
+      members.forgetRemembered(record.name);
+      onStatus(record, "forgotten");
     }
-    this.#areRememberedUnreachable = true;
+  }
+
+  /** The result is not gossiped, because the saved records may be outdated. */
+  #markRememberedDead(): void {
+    const { members, onStatus } = this.#options;
+    this.#rememberedUntil = Number.POSITIVE_INFINITY;
+    for (const record of [...members.remembered().values()].filter(isPresent)) {
+      members.remember(withState(record, "dead"));
+      onStatus(record, "unreachable");
+    }
   }
 
   #learnNew(record: MemberRecord, source: RecordSource, by: string, absentSeconds: number): void {

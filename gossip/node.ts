@@ -289,8 +289,7 @@ export class GossipNode {
     // Include this node, so that the next run can detect an address change. Omit this node if it lost a name conflict.
     const isKept = (record: MemberRecord) =>
       isPresent(record) && !(this.#isDisplaced && record.name === this.self.name);
-    const present = [...this.#members.all()].filter(isKept);
-    const members = [...present, ...this.#members.remembered().values()];
+    const members = [...this.#members.all(), ...this.#members.remembered().values()].filter(isKept);
     return { savedAt: this.#options.clock.now(), generation: this.self.generation, members, logs };
   }
 
@@ -300,8 +299,7 @@ export class GossipNode {
     }
     for (const record of state?.members ?? []) {
       if (record.name === this.#options.name) continue;
-      this.#members.remember(record);
-      this.#options.emit({ type: "member", record, status: "remembered" });
+      this.#options.emit({ type: "member", record, status: this.#membership.remember(record) });
     }
     this.#replica.begin(generation);
   }
@@ -500,7 +498,7 @@ export class GossipNode {
     this.#joinAt = Number.POSITIVE_INFINITY;
     if (this.#members.present > 1) return;
     this.#joinAt = now + this.#settings.joinIntervalMs * (0.75 + random() / 2);
-    const known = [...this.#members.remembered().values()].map((record) => record.address);
+    const known = [...this.#members.remembered().values()].filter(isPresent).map((record) => record.address);
     const target = choose(random() < 0.5 || others.length === 0 ? [...others, ...known] : others, random);
     if (target !== undefined) this.#reconciler.exchangeAll(target);
   }

@@ -30,6 +30,8 @@ export interface GossipSettings {
   readonly joinIntervalMs: number;
   /** Time after the first peer contact at which members known only from the snapshot are marked unreachable. */
   readonly rememberMs: number;
+  /** Time after startup at which those members are marked unreachable if no peer has made contact. */
+  readonly rememberAloneMs: number;
   /** Retention period for a dead node and its facts. */
   readonly forgetAfterMs: number;
   /** Retention period for a deleted fact's tombstone. */
@@ -70,6 +72,7 @@ export const DEFAULT_SETTINGS: GossipSettings = {
   reconnectIntervalMs: 2000,
   joinIntervalMs: 1000,
   rememberMs: 30_000,
+  rememberAloneMs: 15_000,
   forgetAfterMs: 72 * HOUR,
   tombstoneLifetimeMs: 24 * HOUR,
   datagramBytes: 1350,

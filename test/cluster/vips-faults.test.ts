@@ -114,6 +114,18 @@ describeLab("virtual IPs in a cluster of three hosts", function () {
     ]);
     expect(shown?.backend[0]?.tasks.map(({ lost }) => lost)).to.deep.equal([true]);
 
+    // Host 2 restarts without any live peer, so only its snapshot records that host 3 is dead.
+    await cluster.plug(1, false);
+    await lab.restart(2, {}, "SIGTERM");
+    await eventually(
+      HANG_MS,
+      () => lab.status(2),
+      ({ cluster: known }) => known?.isSettled === true && known.unreachable === 2,
+    );
+    await has([2], TCP_SERVICE, [b]);
+    await cluster.plug(1, true);
+    await has([2], TCP_SERVICE, [a, b]);
+
     await cluster.plug(3, true);
     await cluster.start(3);
     await lab.agree();
