@@ -132,6 +132,8 @@ export interface UnreachableNode {
   readonly address: string;
   /** Time at which the node became unreachable, in Unix milliseconds. */
   readonly since: number;
+  /** Name of the live node that now has this address. Probes of the address reach that node. */
+  readonly successor?: string;
   /** Whether the host responds to ping on the underlay. Omitted until the probe completes. */
   readonly answersPings?: boolean;
   /** Result of connecting to the gossip port: `connected`, `no answer` or an errno name. */

@@ -263,8 +263,12 @@ export class RunningDiagnosis {
     const { gossip_port: gossipPort } = this.#dependencies.config;
     const pinged = new Map(this.#underlayPings.report().map((path) => [path.node, path]));
     const nameOf = createNameLookup(state.facts());
-    return listMissingMembers(state).map(({ id, ip, since }) => {
+    const missing = listMissingMembers(state);
+    const alive = missing.length === 0 ? [] : [...state.members()].filter(({ status }) => status === "alive");
+    const liveIds = new Map(alive.map(({ id, address }) => [parseEndpoint(address).host, id]));
+    return missing.map(({ id, ip, since }) => {
       const address = ip === undefined ? "" : formatIp(ip);
+      const successor = liveIds.get(address);
       const path = pinged.get(id);
       const hasPingResult = path !== undefined && (path.silentMs !== undefined || path.lost < path.sent);
       const port = path === undefined ? undefined : this.#underlayTcpProbes.resultOf(address);
@@ -275,6 +279,7 @@ export class RunningDiagnosis {
         since,
         gossipPort,
         tasks: countLostTasks(state, id),
+        ...(successor !== undefined && { successor: nameOf(successor) }),
         ...(hasPingResult && { answersPings: path.silentMs === undefined }),
         ...(port !== undefined && { port }),
       };

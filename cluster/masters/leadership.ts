@@ -16,12 +16,14 @@ import { type MastersContext, nodeEpoch, publishers } from "./context.ts";
 import { recordAssignments } from "./recorder.ts";
 import {
   activeNetwork,
+  findReplacedNodes,
   heldAllocation,
   heldAllocations,
   isReleased,
-  releaseInheritedRecords,
   storeAllocation,
+  storeRelease,
 } from "./records.ts";
+import { haveSameHostname } from "./same-host.ts";
 
 export interface LeadershipOptions extends MastersContext {
   readonly store: LeaderStore;
@@ -48,6 +50,7 @@ export class Leadership {
       store,
       network: (inForce) => this.#desiredNetwork(inForce),
       live: (id) => this.#liveNode(member.view.snapshot().nodes.get(id)),
+      isSameHost: (previousId, id) => haveSameHostname(member, previousId, id),
       containers: (node, overlay) => member.view.snapshot().statuses.get(`${node}/${overlay}`)?.body.containers,
       existing: { get: (id) => heldAllocation(definition, id), values: () => heldAllocations(definition) },
       nodes: () => {
@@ -109,12 +112,21 @@ export class Leadership {
         this.tunnel,
       );
     }
-    releaseInheritedRecords(this.#options.definition, leader.registry);
+    this.#forgetReplacedNodes(leader);
     this.#record(leader);
   }
 
   stop(): Promise<void> {
     return this.#campaign.stop();
+  }
+
+  #forgetReplacedNodes({ registry }: OverlayLeader): void {
+    const { member, definition, log } = this.#options;
+    for (const id of findReplacedNodes(definition, registry)) {
+      storeRelease(definition, id);
+      if (!member.isAlive(id)) member.forget(id);
+      log.info("allocation passed to the host's new node ID", { previous: id });
+    }
   }
 
   #record({ epoch, registry: { network, records } }: OverlayLeader): void {

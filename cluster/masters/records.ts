@@ -109,10 +109,10 @@ export function findConflicts(records: readonly NodeRecord[]): AllocationConflic
   return [...conflicts.values()];
 }
 
-/** Releases each restored record whose addresses the leader has passed to a new node ID on the same host. */
-export function releaseInheritedRecords(definition: ClusterDefinition, { records, byAddress }: Registry): void {
-  for (const { id, restored, address, vtep } of heldAllocations(definition)) {
-    if (restored !== true || records.has(id)) continue;
-    if (records.get(byAddress.get(formatIp(address)) ?? "")?.vtep.mac === vtep.mac) storeRelease(definition, id);
-  }
+/** Returns the IDs of the nodes whose addresses the leader has passed to a new node ID on the same host. */
+export function findReplacedNodes(definition: DefinitionReader, { records, byAddress }: Registry): string[] {
+  return heldAllocations(definition).flatMap(({ id, address, vtep }) => {
+    if (records.has(id)) return [];
+    return records.get(byAddress.get(formatIp(address)) ?? "")?.vtep.mac === vtep.mac ? id : [];
+  });
 }

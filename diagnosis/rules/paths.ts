@@ -168,9 +168,15 @@ function withSuspect(found: Pick<RuleMatch, "cause" | "remedy">, droppers: reado
 }
 
 function diagnoseUnreachable(
-  { name, address, answersPings, port, gossipPort, node }: UnreachableNode,
+  { name, address, answersPings, port, gossipPort, node, successor }: UnreachableNode,
   taskImpact: string,
 ) {
+  if (successor !== undefined) {
+    return {
+      cause: `node ID ${node} is unreachable, and its address ${address} now belongs to the running node ${successor}${taskImpact}`,
+      remedy: `if the host was reinstalled or replaced, run \`dcos-net node forget ${node}\`; otherwise, bring it online with another address`,
+    };
+  }
   if (answersPings === undefined) {
     return {
       cause: `the node (${address}) is unreachable by gossip${taskImpact}`,

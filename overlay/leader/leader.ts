@@ -5,7 +5,7 @@ import { buildAssignment } from "./assignment.ts";
 import { forget } from "./forget.ts";
 import type { OverlayNetwork } from "./network.ts";
 import { type ContainerCount, reconfigure } from "./reconfigure.ts";
-import { type LiveNodes, register } from "./register.ts";
+import { type LiveNodes, register, type SameHost } from "./register.ts";
 import { buildRegistry, type Change, createDraft, type Draft, type NodeRecord, type Registry } from "./registry.ts";
 import type { Term } from "./store.ts";
 import { type Assignment, isNodeId, type LeaderNetwork, type NodeRequest } from "./types.ts";
@@ -25,6 +25,8 @@ export interface LeaderOptions {
   /** The desired configuration. */
   readonly network: OverlayNetwork;
   readonly live: LiveNodes;
+  /** If omitted, a new node inherits only a record that was restored from a backup. */
+  readonly isSameHost?: SameHost;
   readonly containers: ContainerCount;
   /**
    * The allocations that are in use in the cluster. If the store lacks one of these allocations, the leader adopts the
@@ -266,7 +268,7 @@ export class OverlayLeader {
   #register(draft: Draft, node: NodeRequest): void {
     const existing = this.#options.existing?.get(node.id);
     const refusal = existing && adopt(draft, existing);
-    if (refusal === undefined) register(draft, node, this.#options.live);
+    if (refusal === undefined) register(draft, node, this.#options.live, this.#options.isSameHost);
     else draft.refusals.set(node.id, [refusal]);
   }
 

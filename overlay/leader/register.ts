@@ -11,14 +11,17 @@ import type { NodeRequest, Refusal } from "./types.ts";
  */
 export type LiveNodes = (id: string) => NodeRequest | undefined;
 
+/** Returns true if two node IDs that share an address belong to one host, which lost its state between them. */
+export type SameHost = (previousId: string, id: string) => boolean;
+
 /**
  * Allocates a node's missing resources and records its current address and request. Idempotent: existing allocations
  * are kept. An endpoint or overlay is allocated in all of its address families or in none. Failures are recorded in the
  * draft's `refusals`.
  */
-export function register(draft: Draft, node: NodeRequest, live: LiveNodes): void {
+export function register(draft: Draft, node: NodeRequest, live: LiveNodes, isSameHost?: SameHost): void {
   const problem = addressProblem(draft, node, live);
-  if (problem === undefined) claimRestoredRecord(draft, node, live);
+  if (problem === undefined) claimRecord(draft, node, live, isSameHost);
   const known = draft.records.get(node.id);
   const refusals = problem === undefined ? [] : [problem];
   if (problem === undefined || known !== undefined) {
@@ -32,14 +35,14 @@ export function register(draft: Draft, node: NodeRequest, live: LiveNodes): void
 }
 
 /**
- * Assigns a record that was restored from a backup to the registering node. The record is matched by node ID and then
- * by address, because a host that lost its state has a new node ID.
+ * Assigns an existing record to the registering node, if the record was restored from a backup or belongs to the same
+ * host. The record is matched by node ID and then by address, because a host that lost its state has a new node ID.
  */
-function claimRestoredRecord(draft: Draft, { id, address }: NodeRequest, live: LiveNodes): void {
+function claimRecord(draft: Draft, { id, address }: NodeRequest, live: LiveNodes, isSameHost?: SameHost): void {
   const record = draft.records.get(id) ?? draft.records.get(draft.byAddress.get(formatIp(address)) ?? "");
   if (record === undefined) return;
   const { restored, ...claimed } = record;
-  if (restored !== true) return;
+  if (restored !== true && (record.id === id || isSameHost?.(record.id, id) !== true)) return;
   if (record.id !== id) {
     if (live(record.id) !== undefined) return;
     freeAddress(draft.byAddress, record);

@@ -169,14 +169,14 @@ describeLab("a cluster of three hosts with one master", function () {
     expectNoLossTillSignal(output);
   });
 
-  it("accepts a new host at a dead host's address and allocates different subnets", async () => {
+  it("keeps the subnets of a host that lost its state, and forgets its previous ID", async () => {
     await lab.labs.ok("lab", "stop", "--name", "c3");
     const before = await lab.subnetsOf(3);
     await lab.signal(3, "SIGKILL");
     lab.wipe(3);
     await lab.start(3);
-    await lab.agree(ALL, 3, 1);
-    expect(await lab.subnetsOf(3)).to.not.deep.equal(before);
+    await lab.agree(ALL, 3);
+    expect(await lab.subnetsOf(3)).to.deep.equal(before);
     await lab.labs.ok("lab", "run", "--node", "3", "--name", "c3", "--", "sleep", "1h");
     expectNoLoss(
       await lab.inContainer(

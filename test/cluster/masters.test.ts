@@ -65,7 +65,7 @@ describeLab("a cluster of five hosts with three masters and ZooKeeper", function
       const next = await eventually(HANG_MS, leaders, (now) => now.some((number) => number !== old));
       expect(next).to.not.include(old);
       await lab.start(old);
-      await lab.agree(ALL, 5, others.length);
+      await lab.agree(ALL, 5);
     });
     expectNoLossTillSignal(output);
   });
@@ -96,7 +96,7 @@ describeLab("a cluster of five hosts with three masters and ZooKeeper", function
         async () => (await lab.status()).healthy,
         (healthy) => healthy,
       );
-      await lab.agree(ALL, 5, 2);
+      await lab.agree(ALL, 5);
     });
     expectNoLossTillSignal(output);
   });
@@ -124,7 +124,7 @@ describeLab("a cluster of five hosts with three masters and ZooKeeper", function
       await lab.signal(2, "SIGTERM");
       await lab.start(2);
       expect(await leader()).to.equal(2);
-      await lab.agree(ALL, 5, 2);
+      await lab.agree(ALL, 5);
     });
     expectNoLossTillSignal(output);
     expect([...outputs, ...ALL.map((number) => lab.log(number))].join()).to.not.include("hunter");
@@ -143,6 +143,6 @@ describeLab("a cluster of five hosts with three masters and ZooKeeper", function
         .filter((line) => /"node":"n5-/.test(line));
     await eventually(HANG_MS, reported, (lines) => lines.at(-1)?.includes('"status":"left"') === true);
     await lab.start(5);
-    await lab.agree(ALL, 5, 2);
+    await lab.agree(ALL, 5);
   });
 });

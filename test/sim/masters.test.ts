@@ -6,6 +6,7 @@ import { Masters } from "../../cluster/masters/masters.ts";
 import { PAUSE } from "../../cluster/masters/methods.ts";
 import { allocationsFromDefinition } from "../../cluster/masters/records.ts";
 import { storePath } from "../../cluster/store.ts";
+import { decodeSnapshot, encodeSnapshot } from "../../gossip/snapshot.ts";
 import type { NodeState } from "../../gossip/state.ts";
 import { messageOf } from "../../lib/error.ts";
 import { restoreAllocations } from "../../overlay/leader/backup.ts";
@@ -248,6 +249,73 @@ describe("masters with a file store", () => {
       expect([survivor.history.size, subnetOn(survivor, master)]).to.deep.equal([1, "9.0.2.0/24"]);
     });
   }
+
+  for (const role of ["master", "agent"]) {
+    for (const downMs of [0, 15_000, 4 * 24 * 3_600_000]) {
+      it(`keeps the subnet of the ${role} if it returns without its state after ${downMs} ms`, async () => {
+        const hostname = "web";
+        const addHost = (id: string) => Object.assign(network.addHost(), { id, hostname });
+        const lost = await start(AGENT, addHost("web-000000000001"));
+        if (role === "master") await promote(lost);
+        network.cutPower(lost.host);
+        await network.time.run(Math.min(downMs, 15_000));
+        if (downMs > 15_000) await network.time.skipDays(4);
+        const host = Object.assign(reinstall(lost), { id: "web-000000000002" });
+        const node = await start(role === "master" ? MASTER : AGENT, host);
+        await network.time.run(30_000);
+        expect([...node.history, subnetOn(b, node)]).to.deep.equal(["9.0.2.0/24", "9.0.2.0/24"]);
+        for (const { member, masters } of [a, b, node]) {
+          expect([...member.members()].map(({ id }) => id)).to.have.members(["n1", "n2", host.id]);
+          expect([...masters.allocatedNodes().keys()]).to.have.members(["n1", "n2", host.id]);
+        }
+      });
+    }
+  }
+
+  describe("after a restart without a live peer", () => {
+    const livenessOfB = ({ member }: Replica) => [
+      [...member.members()].find(({ id }) => id === "n2")?.status,
+      member.view.snapshot().nodes.get("n2")?.liveness,
+    ];
+    function restart({ host, member }: Replica): Promise<Replica> {
+      network.cutPower(host);
+      const state = decodeSnapshot(encodeSnapshot(member.gossip.state()), "snapshot");
+      return startReplica(network, host, { seeds: [], state });
+    }
+
+    it("keeps a dead node unreachable until it returns", async () => {
+      await kill(b);
+      const restarted = await restart(await restart(a));
+      expect(livenessOfB(restarted)).to.deep.equal(["unreachable", "unreachable"]);
+      expect(restarted.member.hasHadContact()).to.equal(false);
+      await reboot(b);
+      expect(livenessOfB(restarted)).to.deep.equal(["alive", "alive"]);
+    });
+
+    it("marks a silent node as unreachable after 15 seconds, and expires it after 72 hours", async () => {
+      network.cutPower(b.host);
+      let restarted = await restart(a);
+      await network.time.run(14_000);
+      expect(livenessOfB(restarted)).to.deep.equal(["remembered", "alive"]);
+      await network.time.run(2000);
+      expect(livenessOfB(restarted)).to.deep.equal(["unreachable", "unreachable"]);
+      restarted = await restart(restarted);
+      expect(livenessOfB(restarted)).to.deep.equal(["unreachable", "unreachable"]);
+      await network.time.skipDays(4);
+      expect(livenessOfB(restarted)).to.deep.equal([undefined, undefined]);
+    });
+
+    it("never hides a node that starts a few seconds later", async () => {
+      network.cutPower(b.host);
+      const restarted = await restart(a);
+      const seen = new Set([livenessOfB(restarted)[1]]);
+      restarted.member.view.subscribe(() => seen.add(livenessOfB(restarted)[1]));
+      await network.time.run(10_000);
+      await restart(b);
+      await network.time.run(60_000);
+      expect([...seen]).to.deep.equal(["alive"]);
+    });
+  });
 
   it("sets its store aside if a reinstalled master finds its cluster late", async () => {
     await kill(a);

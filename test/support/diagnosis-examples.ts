@@ -222,6 +222,7 @@ export const EXAMPLES: Readonly<Record<string, readonly Example[]>> = {
     { missing: [{ ...UNREACHABLE_NODE, port: "ECONNREFUSED" }] },
     { missing: [{ ...UNREACHABLE_NODE, port: "connected" }] },
     { missing: [UNREACHABLE_NODE] },
+    { missing: [{ ...UNREACHABLE_NODE, port: "connected", successor: "n5" }] },
   ],
   detour: [
     {

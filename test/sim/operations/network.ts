@@ -15,6 +15,8 @@ const START_TIME = 1_800_000_000_000;
 /** A machine. Its disk outlives its processes. */
 export interface Host {
   readonly id: string;
+  /** Defaults to the ID. */
+  readonly hostname?: string;
   readonly ip: string;
   readonly endpoint: string;
   readonly clockSkewMs: number;

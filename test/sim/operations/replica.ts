@@ -70,7 +70,7 @@ export async function startReplica(network: Network, host: Host, options: Replic
   const ownFacts = new OwnFacts(
     member,
     {
-      name: host.id,
+      name: host.hostname ?? host.id,
       role: "agent",
       addresses: [host.ip],
       wish: defaultAllocationRequest("agent"),
