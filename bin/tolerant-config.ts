@@ -3,13 +3,18 @@ import { type Config, KEYS, readConfigFromEnv } from "../host/config.ts";
 import { messageOf } from "../lib/error.ts";
 import type { App } from "./app.ts";
 
+/** A command may need the settings several times, but prints their warnings once. */
+const loaded = new WeakMap<App, Config>();
+
 /**
  * Returns the settings with defaults in place of invalid values, and prints a warning for each invalid value. Commands
  * that diagnose or repair a host use this function, because those commands are needed most when a typo keeps the agent
  * from starting.
  */
 export function readTolerantConfig(app: App): Config {
-  return readTolerantSettings(app).config;
+  const config = loaded.get(app) ?? readTolerantSettings(app).config;
+  loaded.set(app, config);
+  return config;
 }
 
 /** Like {@link readTolerantConfig}, but also returns the errors. */

@@ -248,7 +248,7 @@ interface Tunnel {
   readonly remote: Ip | undefined;
 }
 
-function remoteEndpoint({ address }: ClusterNode, peer: ClusterNode): Ip | undefined {
+export function remoteEndpoint({ address }: ClusterNode, peer: ClusterNode): Ip | undefined {
   return [peer.address, peer.address6].find((ip) => ip?.family === address.family);
 }
 

@@ -4,7 +4,7 @@ import type { Cluster, ClusterNode, Overlay } from "./cluster.ts";
 import { AGENT_TABLE, addressKey, fdbKey, neighborKey, routeKey, ruleKey } from "./key.ts";
 import type { Plan } from "./plan.ts";
 import { bridgeName, findOverlayContaining, overlayRange } from "./subnet.ts";
-import { type DesiredState, routeMetric, subnetGateway } from "./table.ts";
+import { type DesiredState, remoteEndpoint, routeMetric, subnetGateway } from "./table.ts";
 
 /** A kernel object on a packet's path. */
 export interface TraceStep {
@@ -118,11 +118,11 @@ function buildBridgeSteps(overlay: Overlay, subnet: Prefix): Step[] {
 }
 
 /** Returns the encapsulation steps: device, neighbor entry and FDB entry. */
-function buildTunnelSteps(node: ClusterNode, endpoint: Ip, { desired }: TraceInput): Step[] {
+function buildTunnelSteps(node: ClusterNode, endpoint: Ip, { desired, self }: TraceInput): Step[] {
   const dev = desired.vtep?.name;
   if (dev === undefined) return [];
   const { mac } = node.vtep;
-  const remote = formatIp(node.address);
+  const remote = formatIp(remoteEndpoint(self, node) ?? node.address);
   return [
     { id: { kind: "link", key: dev }, object: `vxlan ${dev}` },
     {

@@ -24,7 +24,7 @@ export function listClusterChecks(context: CheckContext): (() => unknown)[] {
     () => checkMesosUrls(config),
     () => warnAboutMissingFiles(context, ["mesos_ca_file", "mesos_token_file", "mesos_cert_file", "mesos_key_file"]),
   ];
-  if (isStatic) return [...common, () => readCluster(config.nodes_file, config.node || hostname(), log)];
+  if (isStatic) return [...common, () => checkNodesFile(context)];
   const { advertise_address: advertise } = config;
   return [
     ...common,
@@ -35,6 +35,18 @@ export function listClusterChecks(context: CheckContext): (() => unknown)[] {
     () => advertise !== "" && selectOwnAddresses(kernel, { advertise, peerAddresses: [] }),
     () => checkGossipEndpoint(context),
   ];
+}
+
+function checkNodesFile({ config, files, log }: CheckContext): void {
+  const { nodes_file: path, cluster_secret_file: secretFile } = config;
+  if (secretFile === "" && path === SCHEMA.nodes_file.fallback && files.stat(path) === undefined) {
+    throw new NetError("not-found", {
+      tried: "find this host's cluster",
+      said: "the host has not been set up",
+      remedy: `run \`dcos-net init\` or \`dcos-net join\`; for a static cluster, create ${path}`,
+    });
+  }
+  readCluster(path, config.node || hostname(), log);
 }
 
 /** A promoted node is a master regardless of its `role` setting. */

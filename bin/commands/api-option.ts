@@ -5,6 +5,7 @@ import { tryParseIp } from "../../lib/address.ts";
 import { NetError } from "../../lib/error.ts";
 import type { App } from "../app.ts";
 import { UsageError, withUsageErrors } from "../checked.ts";
+import { readTolerantConfig } from "../tolerant-config.ts";
 
 /** Options shared by all commands that query the agent. */
 export interface ApiOptions {
@@ -58,7 +59,7 @@ function toCliError(error: unknown): unknown {
 /** Returns the `--api` address, or else the local agent's address. Throws a NetError if the local API is disabled. */
 export function resolveApiAddress(app: App, { api }: ApiOptions): ApiAddress {
   if (api !== undefined) return api;
-  const { api_address, api_port } = app.settings().config;
+  const { api_address, api_port } = readTolerantConfig(app);
   if (api_address !== "") return { address: api_address, port: api_port };
   throw new NetError("unavailable", {
     tried: "query the agent",

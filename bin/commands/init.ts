@@ -53,7 +53,8 @@ export function addInit(program: Command, app: App): void {
 This command checks the kernel, generates the cluster secret, writes the settings, starts the agent
 and waits until it is healthy. The host becomes the master: it allocates subnets and can also run
 containers. Existing settings are kept, and conflicts are reported. To undo, run \`dcos-net leave\`.
-Repeating the command is safe: it completes an interrupted setup and starts a stopped agent.`,
+Repeat the command with the same options to complete an interrupted setup or start a stopped agent.
+A different token, --ttl, --uses, --avoid or address is rejected, and nothing is changed.`,
     )
     .action((options: Options) => init(app, options));
 }

@@ -208,8 +208,11 @@ function runGarbageCollection(app: App, options: GcOptions): void {
   const fromEarlierBoot = new Set(survey.earlierBoot);
   const unwanted =
     valid === undefined ? [] : survey.held.filter((lease) => !fromEarlierBoot.has(lease) && !isValid(lease, valid));
-  const addresses = [...survey.empty, ...[...fromEarlierBoot, ...unwanted].map(({ ip }) => ip)].map(formatIp);
-  const failures = options.dryRun === true ? [] : releaseLeases(store, valid);
+  const stale = listStaleAddresses(survey);
+  const { addresses, failures } =
+    options.dryRun === true
+      ? { addresses: [...stale, ...unwanted.map(({ ip }) => formatIp(ip))], failures: [] }
+      : releaseLeases(store, stale, valid);
   show(app.out, options.json === true, { network: options.network, addresses, failures }, () => [
     ...addresses.map((address) => `${options.dryRun === true ? "would release" : "released"} ${address}`),
     ...failures.map((failure) => `failed: ${failure}`),
@@ -218,14 +221,28 @@ function runGarbageCollection(app: App, options: GcOptions): void {
   if (failures.length > 0) app.exitCode = EXIT.bad;
 }
 
+/** Lists the addresses of empty leases and of leases from earlier boots. */
+function listStaleAddresses(survey: ReturnType<LeaseStore["survey"]>): string[] {
+  return survey === undefined ? [] : [...survey.empty, ...survey.earlierBoot.map(({ ip }) => ip)].map(formatIp);
+}
+
 /**
- * Opening the store releases empty leases and leases from earlier boots. If `valid` is given, the leases of all other
- * attachments are released too.
+ * Opening the store releases the `stale` addresses. If `valid` is given, the leases of all other attachments are
+ * released too. Returns only the addresses that were released.
  */
-function releaseLeases(store: LeaseStore, valid: readonly Owner[] | undefined): string[] {
-  if (valid !== undefined) return collectGarbage(store, valid).failures.map(messageOf);
-  store.lockedIfPresent((leases) => leases.all());
-  return [];
+function releaseLeases(
+  store: LeaseStore,
+  stale: readonly string[],
+  valid: readonly Owner[] | undefined,
+): { addresses: string[]; failures: string[] } {
+  if (valid === undefined) store.lockedIfPresent((leases) => leases.all());
+  const { released, failures } = valid === undefined ? { released: [], failures: [] } : collectGarbage(store, valid);
+  const remaining = new Set(listStaleAddresses(store.survey()));
+  const kept = stale.filter((address) => remaining.has(address));
+  return {
+    addresses: [...new Set([...stale.filter((address) => !remaining.has(address)), ...released.map(formatIp)])],
+    failures: [...failures.map(messageOf), ...kept.map((address) => `the lease of ${address} was not removed`)],
+  };
 }
 
 function isValid(lease: HeldLease, valid: readonly Owner[]): boolean {

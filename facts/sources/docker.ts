@@ -149,6 +149,7 @@ class DockerSource implements Source {
     const found = new Map<string, Task>();
     await this.#inspect(ids, found);
     for (const id of this.#stopping) if (!found.has(id)) this.#stopping.delete(id);
+    this.#problems.retain(new Set(["engine", ...ids]));
     this.#tasks = found;
   }
 

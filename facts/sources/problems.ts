@@ -32,6 +32,11 @@ export class Problems {
     for (const subject of this.#reported.keys()) this.clear(subject);
   }
 
+  /** Clears the problems of all other subjects. */
+  retain(subjects: ReadonlySet<string>): void {
+    for (const subject of this.#reported.keys()) if (!subjects.has(subject)) this.clear(subject);
+  }
+
   /** Records the error, or clears the subject's problem if `error` is undefined. */
   set(subject: string, error: NetError | undefined): void {
     if (error === undefined) this.clear(subject);

@@ -98,6 +98,10 @@ describePeer("two systemd hosts", { programs: ["dpkg-deb", "debootstrap", "zstd"
     for (const [verb, ActiveState] of Object.entries({ reload: "active", restart: "failed" })) {
       expect((await worker.run(`systemctl ${verb} ${AGENT_UNIT}`)).code, verb).to.equal(1);
       expect(await readUnitState(worker, AGENT_UNIT)).to.include({ ActiveState });
+      if (verb !== "reload") continue;
+      await worker.must(
+        "until dcos-net status --json | grep -q settings-invalid; do sleep 0.2; done; dcos-net node ls",
+      );
     }
     const errors = await worker.must(`journalctl --sync; journalctl --unit ${AGENT_UNIT} --priority err`);
     expect(errors).to.include("not-an-address").and.not.include('"level":"info"');

@@ -31,6 +31,14 @@ describe("the command line", () => {
     expect(output).to.include("dcos-net lab up --nodes 3");
   });
 
+  it("tries to query the agent despite an invalid setting, and warns once", async () => {
+    const file = join(directory, "typo.json");
+    writeFileSync(file, '{"log_levle": "info", "api_address": ""}');
+    const { notes } = await run(["--config", file, "node", "ls"]);
+    expect(notes.match(/log_levle/g)).to.have.length(1);
+    expect(notes).to.include("the API is disabled");
+  });
+
   it("prints its version", async () => {
     expect(await run(["--version"])).to.deep.equal({ status: 0, output: VERSION, notes: "" });
   });

@@ -39,6 +39,19 @@ describe("the trace of an address", () => {
     expect(missing).to.equal(undefined);
   });
 
+  it("shows the peer's address in this node's family as the tunnel destination", () => {
+    const parsed = parseNodesFile(JSON.stringify({ nodes: NODES }));
+    const [first, second] = parsed.nodes;
+    if (first === undefined || second === undefined) throw new Error("the file has nodes");
+    const self = { ...first, address: parseIp("fd00::1") };
+    const cluster = { ...parsed, nodes: [self, { ...second, address6: parseIp("fd00::2") }] };
+    const underlay = { dev: "eth0", linkMtu: 1500, pathMtu: undefined };
+    const desired = computeDesiredState({ cluster, self, underlay, ipv6: true });
+    const plan = planOverlay(desired, settled(desired));
+    const { steps } = traceAddress(parseIp("9.0.1.5"), { cluster, self, desired, plan });
+    expect(steps.at(-1)?.object).to.equal("fdb 70:b3:d5:80:00:02 dev vtep1024 dst fd00::2");
+  });
+
   it("supports IPv6", () => {
     expect(trace("fd01:b:0:0:1::5").steps.map(({ object }) => object)).to.deep.equal([
       "route fd01:b:0:0:1::/80 via fd01:a::2 dev vtep1024",

@@ -2,6 +2,9 @@ import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { expect } from "chai";
+import { createApp } from "../../../../bin/app.ts";
+import { runCommandLine } from "../../../../bin/cli.ts";
+import { linuxFiles } from "../../../../kernel/file.ts";
 import { runCommand } from "../../../support/command-line.ts";
 
 describe("dcos-net ipam with foreign files in the lease directory", () => {
@@ -39,6 +42,22 @@ describe("dcos-net ipam with foreign files in the lease directory", () => {
     expect([status, output]).to.deep.equal([1, "every readable lease is valid"]);
     const one = await runCommand(["ipam", "check", ...options, "--network", "shop"]);
     expect([one.status, one.output]).to.deep.equal([0, "every lease is valid"]);
+  });
+
+  it("does not list an address as released if its lease cannot be removed", async () => {
+    const valid = join(directory, "valid.json");
+    writeFileSync(valid, "[]");
+    writeFileSync(join(directory, "leases", "shop", "10.5.0.3"), "b\neth0");
+    const lines: string[] = [];
+    const remove = (path: string) => {
+      if (path.endsWith("/10.5.0.2")) throw new Error("disk error");
+      return linuxFiles.remove(path);
+    };
+    const app = createApp({ line: (text) => void lines.push(text), note: () => {} }, {});
+    Object.assign(app, { files: { ...linuxFiles, remove } });
+    const args = ["ipam", "gc", "--network", "shop", "--valid", valid, ...options.slice(0, 2)];
+    expect(await runCommandLine(args, app)).to.equal(1);
+    expect(lines).to.deep.equal(["released 10.5.0.3", "failed: disk error", "1 address in shop"]);
   });
 
   it("reports the position of an error in the attachment list", async () => {

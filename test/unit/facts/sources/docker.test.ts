@@ -10,7 +10,7 @@ const container = (id: string): ContainerInspection => ({
   Id: id,
   Name: `/${id}`,
   State: { Status: "running" },
-  Config: { Labels: { "dcos.task": id } },
+  Config: { Labels: { "dcos.task": id, ...(id === "invalid" && { VIP_0: "no port" }) } },
   HostConfig: { NetworkMode: "bridge" },
   NetworkSettings: { Networks: { bridge: { IPAddress: "172.17.0.2" } } },
 });
@@ -85,6 +85,18 @@ describe("Docker source race conditions", () => {
     isInstalled = false;
     await clock.advance(6000);
     expect([sink.names(), sink.rest]).to.deep.equal([[], undefined]);
+  });
+
+  it("clears the label problem of a container that was removed without an event", async () => {
+    engine.running.add("invalid");
+    await start();
+    engine.listener?.end();
+    await clock.advance(6000);
+    expect(sink.rest).to.include("use the labels of container invalid");
+    engine.running.delete("invalid");
+    engine.listener?.end();
+    await clock.advance(6000);
+    expect(sink.rest).to.equal(undefined);
   });
 
   it("listens before it lists", async () => {
