@@ -19,7 +19,8 @@ interface Explained {
 export class ClusterLab {
   readonly labs = new Labs();
   /** The owner of every address range observed so far. */
-  readonly #owners = new Map<string, string>();
+  /** The owner of each address range. `node` is absent after the host has lost its node ID. */
+  readonly #owners = new Map<string, { readonly host: number; node?: string }>();
 
   async up(...options: string[]): Promise<void> {
     await this.labs.ok("lab", "up", ...options);
@@ -167,6 +168,7 @@ export class ClusterLab {
   /** Deletes a host's state, so that it becomes a new node at the same address. */
   wipe(number: number): void {
     rmSync(this.path(number, "state"), { recursive: true });
+    for (const owner of this.#owners.values()) if (owner.host === number) delete owner.node;
   }
 
   /** Attaches a host's link to the underlay bridge, or detaches it. */
@@ -197,14 +199,14 @@ export class ClusterLab {
     for (const number of numbers) await this.#note(number);
   }
 
-  /** Records a node's address ranges. Fails if another node ever owned one of them. */
+  /** Records a node's address ranges. Fails if another node owned one of them, except this host before a wipe. */
   async #note(number: number): Promise<void> {
     const { node, tunnel, overlays } = await this.#explained(number);
     const pieces = [...(tunnel?.addresses ?? []), tunnel?.mac ?? "", ...overlays.flatMap(({ here }) => here)];
     for (const piece of pieces.filter((each) => each !== "")) {
-      const owner = this.#owners.get(piece) ?? node;
-      expect(owner, `who has had ${piece}`).to.equal(node);
-      this.#owners.set(piece, node);
+      const owner = { host: number, node };
+      expect({ ...owner, ...this.#owners.get(piece) }, `the owner of ${piece}`).to.deep.equal(owner);
+      this.#owners.set(piece, owner);
     }
   }
 
