@@ -22,6 +22,7 @@ import {
   isReleased,
   storeAllocation,
   storeRelease,
+  withPendingSubnets,
 } from "./records.ts";
 import { haveSameHostname } from "./same-host.ts";
 
@@ -134,8 +135,10 @@ export class Leadership {
     // A master that knows no other node may be a reinstalled host that has not found its cluster yet. Such a master
     // must not overwrite that cluster's records.
     if (activeNetwork(definition) === undefined && records.keys().every((id) => id === member.id)) return;
-    for (const record of records.values())
-      if (!this.#isForgotten(record.id)) storeAllocation(definition, record, epoch);
+    for (const record of records.values()) {
+      if (this.#isForgotten(record.id)) continue;
+      storeAllocation(definition, withPendingSubnets(definition, record, network), epoch);
+    }
     const active = { epoch, leader: member.id, network: serializeNetwork(network), tunnel: this.tunnel };
     definition.put(activeNetworkKind, ACTIVE_NETWORK_KEY, active);
   }

@@ -2,6 +2,7 @@ import type { Snapshot } from "../../facts/view.ts";
 import { formatIp, formatPrefix } from "../../lib/address.ts";
 import type { Allocations } from "../../overlay/leader/backup.ts";
 import type { Tunnel } from "../../overlay/leader/fact-body.ts";
+import type { OverlayNetwork } from "../../overlay/leader/network.ts";
 import { listAllocatedBlocks, type NodeRecord, type Registry } from "../../overlay/leader/registry.ts";
 import { readNetwork, readRecord, serializeRecord } from "../../overlay/leader/stored.ts";
 import type { ClusterDefinition } from "../definition/definition.ts";
@@ -13,6 +14,7 @@ import {
   allocationKind,
 } from "../definition/kinds/allocation.ts";
 import { contactKind } from "../definition/kinds/contact.ts";
+import { overlayKind } from "../definition/kinds/overlay.ts";
 import type { DefinitionReader } from "../definition/record-set.ts";
 
 export interface StoredAllocations extends Allocations {
@@ -78,6 +80,24 @@ export function storeAllocation(definition: ClusterDefinition, record: NodeRecor
   if (Bun.deepEquals(heldAllocation(definition, record.id), record)) return;
   const storedEpoch = definition.get(allocationKind, record.id)?.epoch ?? 0;
   definition.put(allocationKind, record.id, { epoch: Math.max(epoch, storedEpoch), node: serializeRecord(record) });
+}
+
+/**
+ * Adds the node's stored subnets in overlays that are neither in `network` nor removed. After a partition, an
+ * allocation can reach the leader before the record that creates its overlay. Dropping such a subnet would renumber the
+ * node when the overlay arrives.
+ */
+export function withPendingSubnets(
+  definition: DefinitionReader,
+  record: NodeRecord,
+  network: OverlayNetwork,
+): NodeRecord {
+  const pending = [...(heldAllocation(definition, record.id)?.subnets ?? [])].filter(([name]) => {
+    const overlay = definition.get(overlayKind, name);
+    const isRemoved = overlay !== undefined && overlay.spec === undefined;
+    return !isRemoved && !network.overlays.some((each) => each.name === name);
+  });
+  return pending.length === 0 ? record : { ...record, subnets: new Map([...record.subnets, ...pending]) };
 }
 
 export function storeRelease(definition: ClusterDefinition, id: string): void {

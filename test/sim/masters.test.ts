@@ -1,4 +1,5 @@
 import { expect } from "chai";
+import { allocationKind } from "../../cluster/definition/kinds/allocation.ts";
 import { overlayKind } from "../../cluster/definition/kinds/overlay.ts";
 import { clusterFromFacts } from "../../cluster/facts-cluster.ts";
 import type { MastersContext } from "../../cluster/masters/context.ts";
@@ -195,6 +196,22 @@ describe("masters with a file store", () => {
     expect(roles(a, b)).to.deep.equal(["agent", "leader"]);
     expect([a, b, c, d].map(({ history }) => history.size)).to.deep.equal([2, 2, 2, 2]);
     expect([subnetOn(b, c), subnetOn(b, d)]).to.deep.equal(["9.0.2.0/24", "9.0.3.0/24"]);
+  });
+
+  it("keeps the nodes' subnets if their allocations reach the leader before the overlay does", async () => {
+    await partition(a);
+    await promote(b);
+    const nodes = [await joinBeside(a), await joinBeside(a)];
+    a.definition.put(overlayKind, "extra", { spec: { subnet: "11.0.0.0/16", prefix: 24, enabled: true } });
+    await network.time.run(2000);
+    b.definition.merge(nodes.flatMap(({ host }) => a.definition.record(allocationKind, host.id) ?? []));
+    await network.time.run(2000);
+    await partition();
+    expect(nodes.map((node) => assignmentOn(b, node)?.overlays.at(-1)?.subnet)).to.deep.equal([
+      "11.0.1.0/24",
+      "11.0.2.0/24",
+    ]);
+    expect(nodes.map(({ history }) => history.size)).to.deep.equal([2, 2]);
   });
 
   for (const moved of [0, 1]) {
