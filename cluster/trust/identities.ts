@@ -3,7 +3,7 @@ import type { Clock } from "../../lib/clock.ts";
 import type { ClusterDefinition } from "../definition/definition.ts";
 import { identityKind, type Pin } from "../definition/kinds/identity.ts";
 import type { Keyring } from "./keyring.ts";
-import type { Rotation } from "./rotation.ts";
+import { type Rotation, union } from "./rotation.ts";
 
 /** How long this node reports that a peer has rejected it. A rejected node retries within this time. */
 const REJECTION_MS = 180_000;
@@ -101,10 +101,13 @@ export class Identities {
     const { definition, keyring, describe } = this.#options;
     const record = definition.get(identityKind, node);
     if (record?.state === "revoked") return;
+    // A removed node never receives the rotation that lists its secrets as exposed. Its record can replace the original
+    // revocation on other nodes, so it must list these secrets too.
+    const ownSecrets = node === definition.self ? keyring.fingerprints() : [];
     definition.put(identityKind, node, {
       state: "revoked",
       name: record?.name || describe(node).name,
-      exposed: keyring.rotation.exposed.slice(-LIMIT.secrets),
+      exposed: union(keyring.rotation.exposed, ownSecrets).slice(-LIMIT.secrets),
     });
   }
 

@@ -170,6 +170,16 @@ describe("secret rotation and node removal", () => {
     expect(d.decrypts(a)).to.equal(false);
   });
 
+  it("rotates if the removed node's own copy of the revocation arrives and the author is lost", async () => {
+    await b.trust.commands.remove("d", true);
+    expect(d.authenticates(b)).to.equal(false);
+    await b.stop();
+    a.definition.merge([...b.definition.records(), ...d.definition.records()]);
+    await cluster.run(3 * SETTLE_MS);
+    expectAgreement(a, c);
+    expect(d.decrypts(a)).to.equal(false);
+  });
+
   it("does not rotate on an isolated node that restores old revocations from a backup", async () => {
     await complete(a.trust.commands.remove("d", true));
     const restored = cluster.add("restored", a.keyring.primary);
