@@ -27,7 +27,7 @@ export class Publisher {
   readonly #statements = new Map<string, Fact>();
   readonly #pending = new Map<string, EncodedFact | undefined>();
   /** The facts that are being written, by their bytes. */
-  #written: ReadonlyMap<Uint8Array, Fact> = new Map();
+  #inFlight: ReadonlyMap<Uint8Array, Fact> = new Map();
   #version = 0;
   #problem: NetError | undefined;
 
@@ -63,8 +63,10 @@ export class Publisher {
     }
   }
 
-  /** Publishes a fact immediately, under the key that its kind derives from the body. If the body is invalid, throws a
-   *  NetError `invalid` and, unlike `put`, keeps the previous fact. For many facts, use `put` and `flush`. */
+  /**
+   * Publishes a fact immediately. The kind's `keyOf` function computes the key. If the body is invalid, throws a
+   * NetError `invalid` and, unlike `put`, keeps the previous fact. For many facts, use `put` and `flush`.
+   */
   publish<K extends FactKind>(kind: K, body: FactOf<K>["body"]): void {
     const { owner, now } = this.#options;
     const statement = { kind, key: KIND_BY_NAME[kind].keyOf(body, owner), body } as Statement;
@@ -91,7 +93,7 @@ export class Publisher {
 
   /** During `flush`, returns the fact encoded in this exact buffer, so the local view need not decode a second copy. */
   factForBytes(bytes: Uint8Array): Fact | undefined {
-    return this.#written.get(bytes);
+    return this.#inFlight.get(bytes);
   }
 
   /** Queues the withdrawal of a statement. */
@@ -115,11 +117,11 @@ export class Publisher {
     this.#problem = undefined;
     if (this.#pending.size === 0) return;
     const withdrawals = [...this.#pending].filter(([, encoded]) => encoded === undefined);
-    const put =
+    const updates =
       withdrawals.length === this.#pending.size
         ? []
         : [...this.#pending].filter(([, encoded]) => encoded !== undefined);
-    const all = withdrawals.length === 0 ? put : [...withdrawals, ...put];
+    const all = withdrawals.length === 0 ? updates : [...withdrawals, ...updates];
     let size = MAX_BATCH_SIZE;
     for (let at = 0; at < all.length; ) {
       const batch = all.slice(at, at + size);
@@ -139,7 +141,7 @@ export class Publisher {
   }
 
   #write(batch: readonly (readonly [string, EncodedFact | undefined])[]): NetError | undefined {
-    this.#written = new Map(
+    this.#inFlight = new Map(
       batch.flatMap(([, encoded]) => (encoded === undefined ? [] : [[encoded.bytes, encoded.fact]])),
     );
     try {
@@ -150,7 +152,7 @@ export class Publisher {
       if (error instanceof NetError) return error;
       return new NetError("internal", { tried: "publish facts", said: messageOf(error), cause: error });
     } finally {
-      this.#written = new Map();
+      this.#inFlight = new Map();
     }
   }
 }

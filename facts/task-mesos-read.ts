@@ -113,7 +113,7 @@ export function updateTask(task: MesosTask, updated: JsonObject): MesosTask {
   };
 }
 
-/** Maps a Mesos state to a TaskState. All other states, including TASK_UNREACHABLE, map to `preparing`. */
+/** Any Mesos state that is not running, killing or final maps to `preparing`, including TASK_UNREACHABLE. */
 export function toTaskState(name: string | undefined): TaskState {
   if (name === "TASK_RUNNING") return "running";
   if (name === "TASK_KILLING") return "killing";

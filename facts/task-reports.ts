@@ -11,8 +11,8 @@ interface TaskPublisher {
 }
 
 /**
- * Publishes the latest report of each task across local sources. No source can hide, delay or withdraw another source's
- * report.
+ * Publishes the latest report of each task across local sources. Each source's reports are stored separately, so a task
+ * is withdrawn only when no source reports it.
  */
 export class TaskReports {
   readonly #publisher: TaskPublisher;
@@ -67,7 +67,7 @@ export class TaskReports {
       if (last === undefined || isLater(task, last)) last = task;
     }
     if (last === undefined) this.#publisher.remove({ kind: "task", key });
-    // Older releases expect observer "node" for a local task, even if the master reported the state first.
+    // Older releases expect observer "node" for a local task, even if the latest report came from the Mesos master.
     else
       this.#publisher.put({
         kind: "task",

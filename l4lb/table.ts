@@ -88,7 +88,7 @@ export class VipTable {
     this.#drainRequests.change({ ...none, added: entries(snapshot.drains) }, nodes);
     for (const [key, fact] of snapshot.lostTasks) this.#putTask(key, fact, true, fact.observedAt);
     for (const [key, fact] of snapshot.tasks) this.#putTask(key, fact, false, fact.observedAt);
-    return this.#settle();
+    return this.#applyPendingChanges();
   }
 
   /** Applies a view delta. New drains start at the current time. */
@@ -103,13 +103,13 @@ export class VipTable {
     for (const { key, value } of tasks.added) this.#putTask(key, value, false, now);
     for (const { key, after } of tasks.changed) this.#putTask(key, after, false, now);
     if (haveDrainsChanged) this.#updateAllDrains(now);
-    return this.#settle();
+    return this.#applyPendingChanges();
   }
 
   /** Removes backends whose drain has timed out. */
   tick(): VipChanges {
     for (const key of this.#drains.expire(this.#options.now())) this.#applyDrain(key, this.#drains.of(key));
-    return this.#settle();
+    return this.#applyPendingChanges();
   }
 
   /** The number of draining tasks. Call `tick` periodically while it is nonzero. */
@@ -140,8 +140,8 @@ export class VipTable {
     return this.#names.assignment(key);
   }
 
-  /** True when a task that this node reports is a backend of the name in this family. */
-  hosts({ name, family }: NameKey): boolean {
+  /** Returns true if this node published a task that is a backend of the named virtual IP in this address family. */
+  hasLocalBackend({ name, family }: NameKey): boolean {
     const { node } = this.#options;
     const isHosted = ({ lost, fact, endpoints }: Member): boolean =>
       !lost && fact.owner === node && endpoints.some(({ ip }) => ip.family === family);
@@ -245,7 +245,7 @@ export class VipTable {
     return this.#drains.of(key);
   }
 
-  #settle(): VipChanges {
+  #applyPendingChanges(): VipChanges {
     const dirtyNames = new Set<string>();
     for (const id of this.#dirty) {
       const known = this.#vips.get(id);

@@ -367,7 +367,7 @@ export class Vips implements VipReport {
   #updateClaims(names: Iterable<NameKey>): void {
     const { clock, publish } = this.#options;
     const updates = [...names].flatMap((key) => {
-      const view = { hosts: this.#table.hosts(key), currentAssignment: this.#table.assignment(key) };
+      const view = { hosts: this.#table.hasLocalBackend(key), currentAssignment: this.#table.assignment(key) };
       return this.#claims.evaluate(key, view, clock.now(), clock.monotonic());
     });
     if (updates.length > 0) publish(updates);

@@ -81,5 +81,5 @@ function findMtuProblem({ kernel, source }: HostContext, mtu: number): string | 
   const link = kernel.links().find(({ name }) => name === own?.dev);
   if (own === undefined || link === undefined) return undefined;
   const limit = overlayMtu({ override: undefined, link: link.mtu, path: undefined, underlay: own.address.ip.family });
-  return mtu > limit.mtu ? `${link.name} allows at most ${limit.reason}` : undefined;
+  return mtu > limit.mtu ? `the overlay MTU on ${link.name} is at most ${limit.reason}` : undefined;
 }

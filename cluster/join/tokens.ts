@@ -103,7 +103,7 @@ export class JoinTokens {
         throw new NetError("exhausted", {
           tried: "create a token",
           said: `this node already has ${MAX_TOKENS} valid tokens`,
-          remedy: "revoke unneeded tokens: dcos-net token revoke --all",
+          remedy: "revoke the unneeded tokens with `dcos-net token revoke`",
         });
       }
       const now = this.#now();

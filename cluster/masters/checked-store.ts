@@ -7,7 +7,14 @@ import { withChanges } from "../../overlay/leader/stored.ts";
 import { allocationKind } from "../definition/kinds/allocation.ts";
 import { openUncheckedStore, storePath } from "../store.ts";
 import type { Appointments } from "./appointments.ts";
-import { findNodes, type MastersContext, nodeEpoch, nodeFact, publishers, type StoreContext } from "./context.ts";
+import {
+  findNodes,
+  leadersWithAssignments,
+  type MastersContext,
+  nodeEpoch,
+  nodeFact,
+  type StoreContext,
+} from "./context.ts";
 import { recordAssignments } from "./recorder.ts";
 import { activeNetwork, allocationsFromDefinition, type StoredAllocations, sortRoutedFirst } from "./records.ts";
 
@@ -93,7 +100,8 @@ export function archiveFileStore({ files, config }: MastersContext): void {
 function watchForExistingCluster(context: MastersContext, term: Term): void {
   const { member, definition, clock, log } = context;
   const cancel = every(clock, EXISTING_CLUSTER_POLL_MS, () => {
-    const leader = publishers(member).find(({ key }) => key !== member.id)?.key ?? activeNetwork(definition)?.leader;
+    const leader =
+      leadersWithAssignments(member).find(({ key }) => key !== member.id)?.key ?? activeNetwork(definition)?.leader;
     if (leader === undefined) return;
     if (leader === member.id) return cancel();
     try {
@@ -138,6 +146,6 @@ async function claimFileStore(context: MastersContext, appointments: Appointment
     });
   }
   // An appointment makes the previous leader step down if it returns.
-  const previous = activeNetwork(definition)?.leader ?? publishers(member)[0]?.key ?? member.id;
+  const previous = activeNetwork(definition)?.leader ?? leadersWithAssignments(member)[0]?.key ?? member.id;
   if (previous !== member.id) await appointments.appointSelf("file");
 }

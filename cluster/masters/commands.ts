@@ -9,7 +9,7 @@ import { olderReleaseError, supportsDefinition } from "../definition/support.ts"
 import { validateStore } from "../store.ts";
 import { REMOVAL_NOTICE } from "../trust/commands.ts";
 import { type Appointments, GET_STORE } from "./appointments.ts";
-import { findNodes, liveMasters, type MastersContext, nodeFact, nodeName, publishers } from "./context.ts";
+import { findNodes, leadersWithAssignments, liveMasters, type MastersContext, nodeFact, nodeName } from "./context.ts";
 import { FORGET, MOVE_STORE, PAUSE, PROMOTE, RENUMBER, STATUS } from "./methods.ts";
 import { recordAssignments } from "./recorder.ts";
 import { activeNetwork, findConflicts, heldAllocations, isReleased, storeRelease } from "./records.ts";
@@ -201,7 +201,7 @@ export class MasterCommands implements MasterOperations {
     const { member, definition } = this.#context;
     await this.#awaitReady("forget nodes");
     this.#requireDeparted(nodes);
-    if (nodes.includes(publishers(member)[0]?.key ?? "")) {
+    if (nodes.includes(leadersWithAssignments(member)[0]?.key ?? "")) {
       // Older releases have no copy of the allocations other than the last leader's facts.
       const running = findNodes(member, ({ key }) => member.isAlive(key)).map(({ key }) => key);
       this.#requireUpgraded(running, "forget the last leader", "run `dcos-net node promote` first");

@@ -66,6 +66,6 @@ export function liveMasters(member: MastersMember): NodeFact[] {
 }
 
 /** Returns the current and former leaders whose assignments are still published. */
-export function publishers(member: MastersMember): NodeFact[] {
+export function leadersWithAssignments(member: MastersMember): NodeFact[] {
   return findNodes(member, (node) => nodeEpoch(node) > 0);
 }

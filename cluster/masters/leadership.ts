@@ -12,7 +12,7 @@ import { ACTIVE_NETWORK_KEY, activeNetworkKind, allocationKind } from "../defini
 import { desiredNetwork, desiredTunnel } from "../desired-network.ts";
 import { underlayAddresses } from "../facts-cluster.ts";
 import type { AssignmentPublisher } from "./assignment-publisher.ts";
-import { type MastersContext, nodeEpoch, publishers } from "./context.ts";
+import { leadersWithAssignments, type MastersContext, nodeEpoch } from "./context.ts";
 import { recordAssignments } from "./recorder.ts";
 import {
   activeNetwork,
@@ -89,7 +89,7 @@ export class Leadership {
     if (epoch === undefined) return undefined;
     const active = activeNetwork(definition);
     if (active !== undefined && active.leader !== member.id && active.epoch >= epoch) return active.leader;
-    return publishers(member).find((node) => node.key !== member.id && nodeEpoch(node) >= epoch)?.key;
+    return leadersWithAssignments(member).find((node) => node.key !== member.id && nodeEpoch(node) >= epoch)?.key;
   }
 
   /** Applies the cluster definition and the nodes' requests, and stores the resulting allocations on all nodes. */

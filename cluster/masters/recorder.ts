@@ -6,7 +6,7 @@ import { serializeNetwork } from "../../overlay/leader/stored.ts";
 import { ACTIVE_NETWORK_KEY, activeNetworkKind, allocationKind } from "../definition/kinds/allocation.ts";
 import { supportsDefinition } from "../definition/support.ts";
 import { recordsFromAssignments } from "../remembered.ts";
-import { type MastersContext, nodeEpoch, nodeFact, publishers } from "./context.ts";
+import { leadersWithAssignments, type MastersContext, nodeEpoch, nodeFact } from "./context.ts";
 import { activeNetwork, findConflicts, heldAllocations, storeAllocation, storeRelease } from "./records.ts";
 
 type Context = Pick<MastersContext, "member" | "definition">;
@@ -18,7 +18,7 @@ type Context = Pick<MastersContext, "member" | "definition">;
  */
 export function isRecorder({ member }: Context): boolean {
   const canRecord = ({ key, body }: NodeFact): boolean => member.isAlive(key) && supportsDefinition(body);
-  const [latest] = publishers(member);
+  const [latest] = leadersWithAssignments(member);
   if (latest === undefined || canRecord(latest)) return false;
   return !member.view
     .snapshot()
@@ -29,7 +29,7 @@ export function isRecorder({ member }: Context): boolean {
 /** Copies published assignments into the cluster definition if their leader has not stored them there. */
 export function recordAssignments(context: Context, ignoredLeader?: string): void {
   const { member, definition } = context;
-  const leaders = publishers(member);
+  const leaders = leadersWithAssignments(member);
   for (const leader of leaders) {
     if (leader.key === ignoredLeader) continue;
     const facts = member.view.ownedBy(leader.key, "assignment");

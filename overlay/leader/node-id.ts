@@ -28,6 +28,7 @@ export function readNodeId(files: Files, path: string): string | undefined {
   throw new NetError("invalid", {
     tried: `read this node's id from ${path}`,
     said: "the file contains no valid node ID",
-    remedy: "write this node's ID from the overlay state to the file, or remove the file to join as a new node",
+    remedy:
+      "find this node's ID with `dcos-net node ls` on another node and write it to the file, or remove the file to join as a new node",
   });
 }

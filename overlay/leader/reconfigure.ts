@@ -11,7 +11,7 @@ export type ContainerCount = (node: string, overlay: string) => number | undefin
 
 /** A reason to reject a configuration change. */
 export interface Obstacle {
-  /** Key in the configuration, or the overlay that is missing from it. */
+  /** The setting that the error message names, such as `vtep_subnet` or `overlay dcos subnet6`. */
   readonly key: string;
   readonly reason: string;
   readonly remedy: string;
@@ -75,7 +75,8 @@ function findEndpointObstacles(records: readonly NodeRecord[], next: OverlayNetw
   const pools = createEmptyPools(next);
   return ([4, 6] as const).flatMap((family): Obstacle[] => {
     const pool = pools.get(poolKey(family));
-    // Validation ensures that no overlay uses IPv6 without vtep_subnet6, so the endpoint is not needed.
+    // The pool is missing only if `next` has no vtep_subnet6. Validation then allows no IPv6 overlay, so the nodes'
+    // IPv6 tunnel endpoints can be dropped.
     if (pool === undefined) return [];
     const nodes = records.filter(({ vtep }) => {
       const ip = family === 4 ? vtep.ip : vtep.ip6;
@@ -150,7 +151,8 @@ function findResizeObstacles(
     return held !== undefined && (pool === undefined || blockProblem(pool, held) !== undefined);
   });
   const reason = `allocated subnets are not /${range.nodeLength} blocks of ${formatPrefix(range.subnet)}`;
-  const remedy = "keep the prefix and include the current range, or add a new overlay and remove this overlay";
+  const remedy =
+    "keep the per-node prefix length and choose a range that contains the current range, or replace this overlay with a new overlay";
   return [{ key: poolKey(family, overlay.name), reason, remedy, nodes: nodes.map(({ id }) => id) }];
 }
 

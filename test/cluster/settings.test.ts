@@ -70,7 +70,7 @@ describeLab("settings and networks in a running cluster", function () {
     expect(await fails(2, "config set vxlan_port 62501")).to.include("on n3, UDP port 62501 is in use");
     expect(await fails(2, "config set dns_upstreams 198.51.100.1 --force")).to.include("forwarding loop");
     expect(await fails(2, "config set dns_forward_zones corp.example=127.0.0.1:5399")).to.include("does not respond");
-    expect(await fails(2, "config set overlay_mtu 9000")).to.include("allows at most");
+    expect(await fails(2, "config set overlay_mtu 9000")).to.match(/the overlay MTU on \S+ is at most \d+/);
     expect(await fails(2, "config set l4lb_pool 198.51.100.0-198.51.100.9")).to.include("the DNS address");
     expect(await fails(2, "config set l4lb_pool 9.1.0.0-9.1.0.9")).to.include("overlaps network dcos");
   });

@@ -190,7 +190,7 @@ describe("VipTable", () => {
 
   it("reports which names have a local backend", () => {
     const bench = new Bench([put(task("n1", 1)), put(task("n2", 2, { ports: [port({ vips: ["/web:80"] })] }))]);
-    const hosts = (name: string, family: 4 | 6 = 4) => bench.table.hosts({ name, family });
+    const hosts = (name: string, family: 4 | 6 = 4) => bench.table.hasLocalBackend({ name, family });
     expect([hosts("app.marathon"), hosts("app.marathon", 6), hosts("web.marathon")]).to.deep.equal([
       true,
       false,

@@ -114,7 +114,9 @@ describe("JoinTokens", () => {
 
   it("limits the number of valid tokens only", () => {
     for (let created = 0; created < 100; created++) tokens.create(HOUR_MS, undefined, random);
-    expect(() => tokens.create(HOUR_MS, undefined, random)).to.throw("dcos-net token revoke --all");
+    expect(() => tokens.create(HOUR_MS, undefined, random)).to.throw(
+      "revoke the unneeded tokens with `dcos-net token revoke`",
+    );
     tokens.revoke(undefined);
     tokens.create(HOUR_MS, undefined, random);
   });

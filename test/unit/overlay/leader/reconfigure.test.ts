@@ -125,7 +125,7 @@ describe("changing the configuration of a live cluster", () => {
   it("refuses another prefix for an overlay that is in use", () => {
     const refusal = refusalOf(() => reconfigure(cluster(A), network({ overlays: [{ ...A, prefix: 25 }] }), idle));
     expect(refusal.message).to.match(
-      /not \/25 blocks of \S+ \(nodes n1, n2, n3\): .*add a new overlay and remove this overlay/,
+      /not \/25 blocks of \S+ \(nodes n1, n2, n3\): .*replace this overlay with a new overlay/,
     );
   });
 
