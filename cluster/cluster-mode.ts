@@ -10,6 +10,7 @@ import type { Retries } from "../lib/retries.ts";
 import { VERSION } from "../lib/version.ts";
 import type { Cluster } from "../overlay/cluster.ts";
 import { ContainerCounter } from "./containers.ts";
+import { hasLeft } from "./definition/contacts.ts";
 import { ClusterDefinition } from "./definition/definition.ts";
 import { contactKind } from "./definition/kinds/contact.ts";
 import { Replicator } from "./definition/replicator.ts";
@@ -130,6 +131,7 @@ export async function startClusterMode(options: ClusterModeOptions): Promise<Clu
       clock: systemClock,
       random: Math.random,
       contacts: () => definition.list(contactKind),
+      hasLeft: (node) => hasLeft(definition, node),
       onChange: () => onChange(),
       visit: (from, wire, slot) => peers.accept(from, wire, slot),
     });

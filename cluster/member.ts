@@ -33,6 +33,8 @@ export interface MemberOptions {
   readonly listen: string;
   readonly seeds: readonly string[];
   readonly contacts?: NodeOptions["contacts"];
+  /** Returns true if a node that is absent from the saved member list has left, and false if it has failed. */
+  readonly hasLeft?: (id: string) => boolean;
   readonly keys: KeyRing;
   /** State saved by the previous run. */
   readonly state: NodeState | undefined;
@@ -108,7 +110,9 @@ export class ClusterMember {
       contacts: options.contacts,
       emit: (event) => this.#onEvent(event),
       decoded: (owner, name) => this.view.getFact(owner, name),
-      ...(state === undefined ? {} : { state: withAbsentMembers(state, id, parseEndpoint(address).port) }),
+      ...(state === undefined
+        ? {}
+        : { state: withAbsentMembers(state, id, parseEndpoint(address).port, options.hasLeft) }),
     });
     this.#paced.flush();
   }

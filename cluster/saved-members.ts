@@ -5,11 +5,17 @@ import { memberRecord } from "../gossip/member.ts";
 import type { NodeState, SavedLog } from "../gossip/state.ts";
 
 /**
- * Adds a dead member record for each node that was unreachable or had left when the snapshot was saved. The snapshot
- * format has no member states: it stores the facts of such a node, but omits the node from the member list. The record
- * combines the address in the node's fact with `gossipPort`. If a node has no address, its facts are discarded.
+ * Adds a member record for each node that was unreachable or had left when the snapshot was saved. The snapshot format
+ * has no member states: it stores the facts of such a node, but omits the node from the member list. `hasLeft`
+ * therefore determines the state. The record combines the address in the node's fact with `gossipPort`. If a node has
+ * no address, its facts are discarded.
  */
-export function withAbsentMembers(state: NodeState, self: string, gossipPort: number): NodeState {
+export function withAbsentMembers(
+  state: NodeState,
+  self: string,
+  gossipPort: number,
+  hasLeft?: (id: string) => boolean,
+): NodeState {
   const members = [...state.members];
   const listed = new Set([self, ...members.map(({ name }) => name)]);
   const logs: SavedLog[] = [];
@@ -17,7 +23,8 @@ export function withAbsentMembers(state: NodeState, self: string, gossipPort: nu
     if (!listed.has(log.owner)) {
       const address = findAddress(log);
       if (address === undefined) continue;
-      members.push(memberRecord(log.owner, formatEndpoint(address, gossipPort), log.generation, 0, "dead"));
+      const absence = hasLeft?.(log.owner) === true ? "left" : "dead";
+      members.push(memberRecord(log.owner, formatEndpoint(address, gossipPort), log.generation, 0, absence));
     }
     logs.push(log);
   }

@@ -70,7 +70,7 @@ export class Membership {
   /** Adds a member from the snapshot and returns its status. */
   remember(record: MemberRecord): MemberStatus {
     this.#options.members.remember(record);
-    if (!isPresent(record)) return "unreachable";
+    if (!isPresent(record)) return memberStatus(record);
     this.#rememberedUntil = this.#startedAt + this.#options.settings.rememberAloneMs;
     return "remembered";
   }

@@ -7,7 +7,7 @@ export interface NodeState {
   readonly savedAt: number;
   /** This node's highest generation so far. */
   readonly generation: number;
-  /** Members that were present. A caller may add dead members before it restores the state. */
+  /** Members that were present. A caller may add absent members before it restores the state. */
   readonly members: readonly MemberRecord[];
   readonly logs: readonly SavedLog[];
 }

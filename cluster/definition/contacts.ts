@@ -2,6 +2,7 @@ import type { KnownMember } from "../member.ts";
 import type { ClusterDefinition } from "./definition.ts";
 import { contactKind } from "./kinds/contact.ts";
 import type { Peers } from "./peers.ts";
+import type { DefinitionReader } from "./record-set.ts";
 
 /**
  * Stores this node's gossip endpoint and deletes the endpoints of nodes that have left. Gossip forgets an unreachable
@@ -15,4 +16,10 @@ export function updateContacts(definition: ClusterDefinition, members: Iterable<
     if (id === definition.self) definition.put(contactKind, id, address);
     else if (status === "left" && isLowestId) definition.delete(contactKind, id);
   }
+}
+
+/** Returns true if the node's endpoint was deleted, because the node has left or an operator has removed it. */
+export function hasLeft(definition: DefinitionReader, id: string): boolean {
+  const record = definition.record(contactKind, id);
+  return record !== undefined && record.value === undefined;
 }

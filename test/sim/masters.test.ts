@@ -214,6 +214,21 @@ describe("masters with a file store", () => {
     expect(nodes.map(({ history }) => history.size)).to.deep.equal([2, 2]);
   });
 
+  it("distinguishes a node that left from a dead node after the last running node restarts", async () => {
+    const c = await start(AGENT);
+    b.member.stop(true);
+    await network.time.run(2000);
+    network.cutPower(b.host);
+    await kill(c);
+    a = await reboot(a);
+    await network.time.run(60_000);
+    expect(Object.fromEntries([...a.member.members()].map(({ id, status }) => [id, status]))).to.deep.equal({
+      n1: "alive",
+      n2: "left",
+      n3: "unreachable",
+    });
+  });
+
   for (const moved of [0, 1]) {
     it(`reports a subnet that both masters allocated until the ${moved ? "routed" : "rejected"} node is renumbered`, async () => {
       await partition(a);

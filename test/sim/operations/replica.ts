@@ -1,4 +1,5 @@
 import { ContainerCounter } from "../../../cluster/containers.ts";
+import { hasLeft } from "../../../cluster/definition/contacts.ts";
 import { ClusterDefinition } from "../../../cluster/definition/definition.ts";
 import { contactKind } from "../../../cluster/definition/kinds/contact.ts";
 import { Replicator } from "../../../cluster/definition/replicator.ts";
@@ -61,6 +62,7 @@ export async function startReplica(network: Network, host: Host, options: Replic
       listen: host.endpoint,
       seeds: seeds.map(({ endpoint }) => endpoint),
       contacts: () => definition.list(contactKind),
+      hasLeft: (node) => hasLeft(definition, node),
       keys,
       state,
       onChange,
