@@ -82,6 +82,8 @@ function filterByFamily(
 function explainNoBackend({ host }: Vip, task: Task): string {
   if (task.addresses.length === 0 && task.agent.addresses.length === 0)
     return "gets no backend from this task: neither the task nor its node has a known address";
+  if (task.addresses.length === 0 && task.mode === "container")
+    return "gets no backend from this task: the task has no address; check that it is connected to a network";
   return host.kind === "ip"
     ? `gets no backend from this task: the task has no IPv${host.ip.family} address`
     : "gets no backend from this task: no virtual IP pool matches the task's address family";

@@ -31,7 +31,7 @@ export const BROKEN_TASKS: readonly BrokenTask[] = [
   [
     "a task without an address",
     { ...TRIAL, addresses: [], mode: "container" },
-    /^task: .*no virtual IP pool matches the task's address family/,
+    /^task: .*the task has no address; check that it is connected to a network/,
   ],
   ["a misspelled name", TRIAL, /^label: .*did you mean trial\.lab\?|^label: .*did you mean trial/, "trail.lab"],
 ];

@@ -59,5 +59,8 @@ describe("task VIP labels", () => {
     const ports = [port({ vips: ["/app:80"] })];
     expect(declared({ ports, addresses }).vips).to.deep.equal(["tcp app.marathon:80 → 9.0.1.6:80 [fd01:b::6]:80"]);
     expect(declared({ ports, addresses }, [4]).vips).to.deep.equal(["tcp app.marathon:80 → 9.0.1.6:80"]);
+    expect(declared({ ports, addresses: addresses.slice(1) }, [4]).problems).to.deep.equal([
+      "tcp app.marathon:80 gets no backend from this task: no virtual IP pool matches the task's address family",
+    ]);
   });
 });

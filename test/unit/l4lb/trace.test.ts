@@ -148,7 +148,7 @@ describe("traceVip", () => {
     [
       "a task without an address",
       { facts: [task(1, { addresses: [] })] },
-      "task: tcp app.marathon:80 gets no backend: app.1: tcp app.marathon:80 gets no backend from this task: no virtual IP pool matches the task's address family",
+      "task: tcp app.marathon:80 gets no backend: app.1: tcp app.marathon:80 gets no backend from this task: the task has no address; check that it is connected to a network",
     ],
     [
       "an IPv6 address with IPv4-only tasks",
