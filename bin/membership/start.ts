@@ -4,6 +4,7 @@ import { DEFAULT_PLUGIN_DIR, installPlugins, listForeignPlugins, OWN_PLUGINS } f
 import { executable } from "../../host/self.ts";
 import { withoutPassword } from "../../host/settings-status.ts";
 import type { App } from "../app.ts";
+import { waitForDockerNetwork } from "./docker.ts";
 import { waitUntilHealthy } from "./healthy.ts";
 import type { NewHost } from "./new-host.ts";
 import { bootInstructions, startService } from "./service.ts";
@@ -51,6 +52,8 @@ export async function startMember(
   const service = await startService(configFile, () => findAgent(files, runDir));
   out.note(`${service.wasRunning ? "the agent is already running" : "started the agent"}: ${service.how}`);
   const { node } = await waitUntilHealthy({ files, runDir, service, members, note: out.note, remedy });
+  const { docker } = { ...config, ...membership?.settings };
+  if (isUnfinished && docker === "on") await waitForDockerNetwork(config.docker_socket);
   const boot = bootInstructions(service);
   if (boot !== undefined) out.note(boot);
   return { node, changed: isUnfinished || !service.wasRunning };

@@ -83,9 +83,7 @@ describeDocker("a host that was set up with init and runs Docker containers", []
     await machine.script(`umount ${file}`);
     expect(await cli("leave")).to.include("This host has left its cluster");
     await machine.script("test ! -e /var/lib/dcos-net; test ! -e /etc/dcos-net/secret; ! ip link show d-dcos");
-    await machine.script(INIT);
-    await eventually(HANG_MS, networks, (names) => names.split("\n").includes("dcos"));
-    await engine.docker("network", "connect", "dcos", "red");
+    await machine.script(`${INIT}; docker --host unix:///run/docker.sock network connect dcos red`);
     expect(await addresses("red")).to.include("inet 9.0.");
     await engine.clear();
   });
