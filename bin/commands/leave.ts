@@ -142,7 +142,7 @@ function noMembershipError({ cluster_secret_file }: Config, tried: string): NetE
   }
   return new NetError("unsupported", {
     tried,
-    said: "this host was set up manually, so its previous state is unknown",
+    said: "this host was set up manually or has lost its state directory, so the changes to undo are unknown",
     remedy: "stop the agent, run `dcos-net cleanup --state`, and remove the cluster_secret_file setting",
   });
 }

@@ -78,10 +78,15 @@ async function trust(app: App, selector: string, publicKey: string, options: Api
   show(app.out, options.json === true, { node, publicKey }, () => [`Pinned the new identity key of ${node}.`]);
 }
 
-/** A readmitted host has the same name as its removed node, so current nodes take precedence. */
-function resolveNode(selector: string, { nodes }: SecretReport): string {
-  const current = nodes.filter(({ identity }) => identity !== "removed");
-  return resolveNodeId(selector, current.some(({ hostname }) => hostname === selector) ? current : nodes);
+/**
+ * A readmitted or reinstalled host has the same name as its previous nodes, whose identity records are kept. Current
+ * nodes therefore take precedence over forgotten nodes, and forgotten nodes over removed nodes.
+ */
+export function resolveNode(selector: string, { nodes }: Pick<SecretReport, "nodes">): string {
+  const notRemoved = nodes.filter(({ identity }) => identity !== "removed");
+  const current = notRemoved.filter(({ status, allocated }) => status !== "forgotten" || allocated);
+  const candidates = [current, notRemoved].find((list) => list.some(({ hostname }) => hostname === selector));
+  return resolveNodeId(selector, candidates ?? nodes);
 }
 
 function parsePublicKey(text: string): string {

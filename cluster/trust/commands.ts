@@ -239,6 +239,7 @@ export function nameNodes(nodes: readonly NodeSecrets[]): string {
   return truncateList(nodes.map(displayName), MAX_NAMES_SHOWN).join(", ");
 }
 
-function displayName({ id, hostname }: NodeSecrets): string {
-  return hostname || id;
+/** A node that has left or was forgotten is shown by ID, because its host may have rejoined under the same name. */
+function displayName({ id, hostname, status }: NodeSecrets): string {
+  return status === "left" || status === "forgotten" ? id : hostname || id;
 }

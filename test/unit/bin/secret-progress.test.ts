@@ -1,4 +1,5 @@
 import { expect } from "chai";
+import { resolveNode } from "../../../bin/commands/node-identity.ts";
 import { describeAbsentNodes } from "../../../bin/secret-progress.ts";
 import type { NodeSecrets } from "../../../cluster/trust/commands.ts";
 
@@ -18,5 +19,18 @@ describe("the report after a secret rotation", () => {
     ];
     const text = describeAbsentNodes({ generation: 1, newest: "0a7357ec", rotating: false, nodes }).join(" ");
     expect(text).to.include("if they return: down.").and.include("cannot fetch the secret: expired.");
+  });
+
+  it("distinguishes a reinstalled host from its previous nodes", () => {
+    const nodes = [
+      node("web-new", "trusted", "alive"),
+      { ...node("web-old", "trusted", "forgotten"), allocated: false },
+      { ...node("web-revoked", "removed", "forgotten"), allocated: false },
+    ].map((each) => ({ ...each, hostname: "web" }));
+    const text = describeAbsentNodes({ generation: 1, newest: "0a7357ec", rotating: false, nodes }).join(" ");
+    expect(text).to.include("if they return: web-old.");
+    expect(resolveNode("web", { nodes })).to.equal("web-new");
+    expect(resolveNode("web-old", { nodes })).to.equal("web-old");
+    expect(resolveNode("web", { nodes: nodes.slice(1) })).to.equal("web-old");
   });
 });
