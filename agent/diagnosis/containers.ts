@@ -34,9 +34,10 @@ export function* inspectContainers(
   if (ports.size === 0) return;
   const hostIdentity = netnsIdentity("/proc/self/ns/net");
   const hostNetns = kernel.netns();
+  const inspected = new Set<string>();
   try {
     for (const { identity, path, pid } of listActiveNetns()) {
-      if (identity !== hostIdentity) yield inspectNamespace(kernel, hostNetns, { path, pid, ports });
+      if (identity !== hostIdentity) yield inspectNamespace(kernel, hostNetns, { path, pid, ports, inspected });
     }
   } finally {
     hostNetns.close();
@@ -48,17 +49,22 @@ interface InspectionTarget {
   readonly pid: number;
   /** Bridge ports by interface index. */
   readonly ports: ReadonlyMap<number, Link>;
+  /** IDs of the namespaces that have been inspected so far. */
+  readonly inspected: Set<string>;
 }
 
 function inspectNamespace(
   kernel: Kernel,
   hostNetns: Netns,
-  { path, pid, ports }: InspectionTarget,
+  { path, pid, ports, inspected }: InspectionTarget,
 ): ContainerInspection[] {
   const netns = kernel.openNetns(path);
   if (netns === undefined) return [];
   const containerKernel = kernel.within(netns);
   try {
+    // A plugin or runtime can enter a container after it was listed, so two paths can open the same namespace.
+    if (inspected.has(netns.id)) return [];
+    inspected.add(netns.id);
     const links = containerKernel.links();
     const containerLink = links.find(({ index, peer }) => peer !== undefined && ports.get(peer)?.peer === index);
     const port = containerLink?.peer === undefined ? undefined : ports.get(containerLink.peer);

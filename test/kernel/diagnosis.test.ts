@@ -2,6 +2,7 @@ import { mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { expect } from "chai";
+import { inspectContainers } from "../../agent/diagnosis/containers.ts";
 import { ForeignRules } from "../../agent/diagnosis/foreign-rules.ts";
 import { readUplinkState } from "../../agent/diagnosis/host.ts";
 import { diagnose } from "../../diagnosis/diagnose.ts";
@@ -47,6 +48,29 @@ describe("kernel queries for diagnosis", () => {
   after(() => {
     namespaces?.close();
     if (directory !== undefined) rmSync(directory, { recursive: true });
+  });
+
+  it("inspects a container once even if another process enters it during the inspection", async () => {
+    const host = namespaces.open("host").kernel;
+    const container = namespaces.open("container");
+    host.apply([
+      { do: "link.add", link: { kind: "bridge", name: "br", up: true } },
+      { do: "link.add", link: { kind: "veth", name: "port", peer: { name: "eth0", netns: container.netns } } },
+      { do: "link.set", dev: "port", set: { master: "br" } },
+    ]);
+    const others = [1, 2].map(() => Bun.spawn(["unshare", "--net", "sh", "-c", "echo in; exec sleep 1h"]));
+    try {
+      for (const { stdout } of others) await stdout.getReader().read();
+      // Every listed process appears to have entered the container by the time that its namespace is opened.
+      const racing = new Proxy(host, {
+        get: (target, key: keyof Kernel) =>
+          key === "openNetns" ? () => target.openNetns(container.path) : (target[key] as () => unknown).bind(target),
+      });
+      expect([...inspectContainers(racing, ["br"])].flat().map(({ id }) => id)).to.deep.equal(["port"]);
+    } finally {
+      for (const child of others) child.kill();
+      await Promise.all(others.map(({ exited }) => exited));
+    }
   });
 
   it("echoes the payload of small and MTU-sized pings, and rejects larger ones", async () => {
