@@ -1,18 +1,31 @@
-import { type Directive, directive, joinDirectives, literal, word } from "./directive.ts";
+import {
+  renderForwardedHeaders,
+  renderSourceAcl,
+  renderTlsCondition,
+  unlessForwardedTls,
+} from "./config-forwarding.ts";
+import { type Directive, directive, literal, word } from "./directive.ts";
+import type { Forwarding, HaproxyEnvironment } from "./environment.ts";
 import type { Backend, Check, HttpOptions } from "./pool.ts";
 
-/** The number of IPv6 prefixes that fit in one ACL line. HAProxy limits lines to 64 words and 2048 bytes. */
-const PREFIXES_PER_LINE = 40;
+/**
+ * HAProxy notices a newly enabled server only at the next scheduled check, so a longer interval would keep new tasks
+ * idle.
+ */
+const MAX_CHECK_INTERVAL_S = 5;
 
 /** Renders a backend section without its servers. */
-export function renderBackend(backend: Backend): Directive[] {
+export function renderBackend(
+  backend: Backend,
+  { forwarding }: Pick<HaproxyEnvironment, "forwarding"> = {},
+): Directive[] {
   const { name, mode, balance, check, http, http2, sticky, serverTls, allowed = [], extra = [] } = backend;
   return [
     directive`backend ${word(name)}`,
     mode === "http" ? directive`  mode http` : directive`  mode tcp`,
     directive`  balance ${balance}`,
     ...renderAllowList(allowed, mode),
-    ...(http === undefined || mode === "tcp" ? [] : renderHttpOptions(http, name)),
+    ...(http === undefined || mode === "tcp" ? [] : renderHttpOptions(http, name, forwarding)),
     ...(sticky === undefined || mode === "tcp" ? [] : renderStickyCookie(sticky)),
     ...(check === undefined ? [] : renderHealthCheck(check)),
     ...(serverTls === undefined ? [] : [renderServerTls(serverTls)]),
@@ -31,17 +44,12 @@ export function renderUserList({ name, http }: Backend): Directive[] {
 
 function renderAllowList(allowed: readonly string[], mode: Backend["mode"]): Directive[] {
   if (allowed.length === 0) return [];
-  const lines: Directive[] = [];
-  for (let index = 0; index < allowed.length; index += PREFIXES_PER_LINE) {
-    const batch = allowed.slice(index, index + PREFIXES_PER_LINE).map((prefix) => directive`${word(prefix)}`);
-    lines.push(directive`  acl allowed src ${joinDirectives(batch)}`);
-  }
   const refuse = mode === "http" ? directive`http-request deny` : directive`tcp-request content reject`;
-  return [...lines, directive`  ${refuse} unless allowed`];
+  return [...renderSourceAcl("allowed", allowed), directive`  ${refuse} unless allowed`];
 }
 
 /** Order matters: HAProxy evaluates rules in sequence, and a denied request must not reach later rules. */
-function renderHttpOptions(http: HttpOptions, name: string): Directive[] {
+function renderHttpOptions(http: HttpOptions, name: string, forwarding: Forwarding | undefined): Directive[] {
   const { forwarded, auth, host, hstsSeconds, rootRedirect, rewrite, locationBelow } = http;
   const lines: Directive[] = [
     // A terminating task rejects requests on reused connections and may drop a request that it just accepted. Avoid
@@ -52,7 +60,8 @@ function renderHttpOptions(http: HttpOptions, name: string): Directive[] {
   ];
   if (http.redirectToHttps === true) {
     const to = directive`https://%[req.hdr(host),host_only]%[pathq]`;
-    lines.push(directive`  http-request redirect location ${to} code 301 if { fe_name http } !{ ssl_fc }`);
+    const isPlaintext = directive`{ fe_name http } !{ ssl_fc }${unlessForwardedTls(forwarding)}`;
+    lines.push(directive`  http-request redirect location ${to} code 301 if ${isPlaintext}`);
   }
   if (http.clientCertificate === true) {
     lines.push(directive`  http-request deny unless { ssl_c_used } { ssl_c_verify 0 }`);
@@ -77,24 +86,32 @@ function renderHttpOptions(http: HttpOptions, name: string): Directive[] {
   if (rootRedirect !== undefined) {
     lines.push(directive`  http-request redirect location ${literal(rootRedirect)} code 301 if { path / }`);
   }
-  if (forwarded.for) lines.push(directive`  option forwardfor`);
-  if (forwarded.port) lines.push(directive`  http-request set-header X-Forwarded-Port %[dst_port]`);
-  if (forwarded.proto) {
-    // Never trust an X-Forwarded-Proto header that the client sent.
-    lines.push(directive`  http-request del-header X-Forwarded-Proto`);
-    lines.push(directive`  http-request set-header X-Forwarded-Proto https if { ssl_fc }`);
-  }
+  lines.push(...renderForwardedHeaders(forwarded, forwarding));
+  if (locationBelow !== undefined) lines.push(...renderLocationRewrite(locationBelow, http));
   if (host !== undefined) lines.push(directive`  http-request set-header Host ${literal(host)}`);
   if (rewrite !== undefined) lines.push(renderPathRewrite(rewrite));
-  if (locationBelow !== undefined) {
-    const pattern = word("^(?:https?://[^/]+)?(/.*)$");
-    lines.push(directive`  http-response replace-header Location ${pattern} ${literal(`${locationBelow}\\1`)}`);
-  }
   if (hstsSeconds !== undefined) {
     const age = directive`max-age=${hstsSeconds}`;
-    lines.push(directive`  http-response set-header Strict-Transport-Security ${age} if { ssl_fc }`);
+    const condition = http.hstsAlways === true ? directive`` : directive` if ${renderTlsCondition(forwarding)}`;
+    lines.push(directive`  http-response set-header Strict-Transport-Security ${age}${condition}`);
   }
   return lines;
+}
+
+/** Adds a path prefix to the application's own redirects. Rewriting other redirects would break single sign-on. */
+function renderLocationRewrite(prefix: string, { host, locationHosts = [] }: HttpOptions): Directive[] {
+  const names = new Set([...locationHosts, ...(host === undefined ? [] : [host.replace(/:\d+$/, "")])]);
+  const pattern = word("^(?:(?:https?:)?//[^/]+)?(/.*)$");
+  return [
+    directive`  http-request set-var(txn.site) req.hdr(host),host_only,lower`,
+    directive`  http-response set-var(txn.server) bc_dst`,
+    directive`  http-response set-var(txn.redirect) res.fhdr(location),field(3,/),host_only,lower`,
+    directive`  acl own_redirect res.fhdr(location) -m reg ${word("^/(?:[^/]|$)")}`,
+    directive`  acl own_redirect var(txn.redirect),strcmp(txn.site) eq 0`,
+    directive`  acl own_redirect var(txn.redirect),strcmp(txn.server) eq 0`,
+    ...[...names].map((name) => directive`  acl own_redirect var(txn.redirect) -m str -i -- ${word(name)}`),
+    directive`  http-response replace-header Location ${pattern} ${literal(`${prefix}\\1`)} if own_redirect`,
+  ];
 }
 
 /**
@@ -123,8 +140,11 @@ function renderStickyCookie(cookie: string): Directive[] {
 }
 
 function renderHealthCheck({ kind, path, intervalSeconds, timeoutSeconds, fall, port }: Check): Directive[] {
-  // Check new and failed servers frequently, so that they receive traffic as soon as they are ready.
-  const timing = directive`inter ${intervalSeconds}s fastinter 1s downinter 500ms fall ${fall} rise 1`;
+  const interval = Math.min(intervalSeconds, MAX_CHECK_INTERVAL_S);
+  // Scale the failure count with the interval, so that a server can fail for as long as its definition allows.
+  const failures = 1 + Math.ceil(((fall - 1) * intervalSeconds) / interval);
+  // Check failed servers frequently, so that they receive traffic as soon as they are ready.
+  const timing = directive`inter ${interval}s downinter 500ms fall ${failures} rise 1`;
   const server = directive`  default-server check ${timing}`;
   return [
     ...(kind === "http" ? [directive`  option httpchk GET ${word(path ?? "/")}`] : []),

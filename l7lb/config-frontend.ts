@@ -1,22 +1,50 @@
+import { renderTrustedProxies, unlessForwardedTls } from "./config-forwarding.ts";
 import { type Directive, directive, joinDirectives, word } from "./directive.ts";
-import { type HaproxyEnvironment, mapFile } from "./environment.ts";
-import type { Condition, Frontend, FrontendTls } from "./pool.ts";
+import { type Forwarding, type HaproxyEnvironment, mapFile } from "./environment.ts";
+import type { Condition, Frontend, FrontendTls, Listener, Pool } from "./pool.ts";
 
-export function renderFrontend(frontend: Frontend, environment: HaproxyEnvironment): Directive[] {
-  const { name, mode, by, fallback, redirectUnless, httpsPort = 443, rules = [], extra = [] } = frontend;
+export function renderFrontend(frontend: Frontend, pool: Pool, environment: HaproxyEnvironment): Directive[] {
+  const { mode, by, fallback, redirectUnless, httpsPort = 443, rules = [], extra = [], backendRules = [] } = frontend;
+  const { forwarding } = environment;
+  // HAProxy evaluates all request rules before it selects a backend, and warns if the file suggests another order.
+  const isSelection = (line: Directive): boolean => /^(?:use_backend|default_backend) /.test(line);
+  const renderCustom = (matches: (line: Directive) => boolean): Directive[] => [
+    ...extra.filter(matches).map((line) => directive`  ${line}`),
+    ...backendRules.flatMap(({ backend, lines }) => renderBackendRules(backend, lines.filter(matches))),
+  ];
   return [
-    directive`frontend ${word(name)}`,
+    directive`frontend ${word(proxyName(frontend, pool))}`,
     ...renderBinds(frontend, environment),
     ...(frontend.tls?.revision ? [directive`  # certificates ${word(frontend.tls.revision)}`] : []),
     ...(mode === "http" ? [directive`  mode http`, directive`  option httplog`] : [directive`  mode tcp`]),
     ...(mode === "tcp" ? [directive`  option tcplog`] : []),
+    ...renderTrustedProxies(frontend, forwarding),
     ...(frontend.challenges === true ? [renderChallengeRule(environment)] : []),
-    ...extra.map((line) => directive`  ${line}`),
-    ...(redirectUnless === undefined ? [] : renderHttpsRedirect(redirectUnless, httpsPort)),
+    ...renderCustom((line) => !isSelection(line)),
+    ...(redirectUnless === undefined ? [] : renderHttpsRedirect(redirectUnless, httpsPort, forwarding)),
     ...(by === "routes" ? renderRouteLookups(environment) : []),
-    ...(by === "application" ? renderApplicationLookup(environment) : []),
-    ...rules.map((rule) => directive`  use_backend ${word(rule.backend)}${renderCondition(rule, mode)}`),
+    ...(by === "application" ? [renderApplicationLookup(environment)] : []),
     ...(fallback === undefined ? [] : [directive`  default_backend ${word(fallback)}`]),
+    ...renderCustom(isSelection),
+    ...(by === "routes" || by === "application" ? [USE_ROUTED_BACKEND] : []),
+    ...rules.map((rule) => directive`  use_backend ${word(rule.backend)}${renderCondition(rule, mode)}`),
+  ];
+}
+
+const USE_ROUTED_BACKEND = directive`  use_backend %[var(txn.to)] if { var(txn.to) -m found }`;
+
+/** Returns a listener's name in HAProxy. HAProxy 3.3 and later reject a frontend that has the name of a backend. */
+export function proxyName({ name }: Listener, { backends }: Pick<Pool, "backends">): string {
+  return backends.has(name) ? `${name}:frontend` : name;
+}
+
+/** The comments identify the owner of the lines if HAProxy rejects one of them. */
+function renderBackendRules(backend: string, lines: readonly Directive[]): Directive[] {
+  if (lines.length === 0) return [];
+  return [
+    directive`  # rules of ${word(backend)}`,
+    ...lines.map((line) => directive`  ${line}`),
+    directive`  # end of rules`,
   ];
 }
 
@@ -24,7 +52,10 @@ export function renderFrontend(frontend: Frontend, environment: HaproxyEnvironme
  * Binds to IPv6 only if the host supports it. Uses one socket per family, because a dual-stack socket reports IPv4
  * clients with IPv4-mapped addresses.
  */
-function renderBinds({ address, port, tls, bindOptions }: Frontend, { ipv6 }: HaproxyEnvironment): Directive[] {
+export function renderBinds(
+  { address, port, tls, bindOptions }: Listener & Pick<Frontend, "tls" | "bindOptions">,
+  { ipv6 }: HaproxyEnvironment,
+): Directive[] {
   const wildcardBinds = [directive`*:${port}`, ...(ipv6 ? [directive`:::${port} v6only`] : [])];
   const addressBind = directive`${word(address.includes(":") ? `[${address}]` : address)}:${port}`;
   const options = [
@@ -65,16 +96,12 @@ function renderRouteLookups(environment: HaproxyEnvironment): Directive[] {
     lookup(directive`var(txn.wild)`, false, ifWildcardUnrouted),
     lookup(directive`str(*)`, true, ifUnrouted),
     lookup(directive`str(*)`, false, ifUnrouted),
-    directive`  use_backend %[var(txn.to)] if { var(txn.to) -m found }`,
   ];
 }
 
-function renderApplicationLookup(environment: HaproxyEnvironment): Directive[] {
+function renderApplicationLookup(environment: HaproxyEnvironment): Directive {
   const key = directive`req.hdr(x-marathon-app-id),lower,map(${word(mapFile(environment, "applications"))})`;
-  return [
-    directive`  http-request set-var(txn.to) ${key}`,
-    directive`  use_backend %[var(txn.to)] if { var(txn.to) -m found }`,
-  ];
+  return directive`  http-request set-var(txn.to) ${key}`;
 }
 
 /**
@@ -87,13 +114,17 @@ function renderChallengeRule(environment: HaproxyEnvironment): Directive {
   return directive`  http-request return status 200 content-type text/plain lf-string %[${answer}] if ${isChallenge}`;
 }
 
-function renderHttpsRedirect(except: readonly Condition[], port: number): Directive[] {
+function renderHttpsRedirect(
+  except: readonly Condition[],
+  port: number,
+  forwarding: Forwarding | undefined,
+): Directive[] {
   const to = directive`https://%[req.hdr(host),host_only]${port === 443 ? directive`` : directive`:${port}`}%[pathq]`;
   return [
     ...except.map(
       (condition) => directive`  http-request set-var(txn.plain) bool(true)${renderCondition(condition, "http")}`,
     ),
-    directive`  http-request redirect location ${to} code 301 unless { var(txn.plain) -m bool }`,
+    directive`  http-request redirect location ${to} code 301 if !{ var(txn.plain) -m bool }${unlessForwardedTls(forwarding)}`,
   ];
 }
 
@@ -110,21 +141,4 @@ function renderCondition(condition: Condition, mode: Frontend["mode"]): Directiv
     ...(pathPattern === undefined ? [] : [directive`{ path -m reg -- ${word(pathPattern)} }`]),
   ];
   return parts.length === 0 ? directive`` : directive` if ${joinDirectives(parts)}`;
-}
-
-/** Serves statistics, metrics and the health check at the same paths as marathon-lb. */
-export function renderStatistics({ statistics }: HaproxyEnvironment): Directive[] {
-  if (statistics === undefined) return [];
-  const { address, port } = statistics;
-  return [
-    directive`frontend statistics`,
-    directive`  bind ${word(address.includes(":") ? `[${address}]` : address)}:${port}`,
-    directive`  mode http`,
-    directive`  monitor-uri /_haproxy_health_check`,
-    directive`  http-request use-service prometheus-exporter if { path /metrics }`,
-    directive`  http-request return status 200 content-type text/plain lf-string %pid if { path /_haproxy_getpids }`,
-    directive`  stats enable`,
-    directive`  stats uri /haproxy?stats`,
-    directive`  stats show-legends`,
-  ];
 }

@@ -1,5 +1,6 @@
 import { renderBackend, renderUserList } from "./config-backend.ts";
-import { renderFrontend, renderStatistics } from "./config-frontend.ts";
+import { renderFrontend } from "./config-frontend.ts";
+import { renderManagement } from "./config-management.ts";
 import { type Directive, directive, word } from "./directive.ts";
 import type { HaproxyEnvironment } from "./environment.ts";
 import type { Backend, Pool } from "./pool.ts";
@@ -16,6 +17,8 @@ export interface Config {
 /** The placeholder for a free, disabled slot. No real server uses loopback port 1. */
 export const FREE_SLOT: Slot = { ip: "127.0.0.1", port: 1, weight: 0 };
 
+const UNLIMITED_RELOADS = 1_000_000_000;
+
 /** For TLS 1.2, allow only AEAD cipher suites with forward secrecy. All TLS 1.3 suites qualify. */
 const CIPHERS = ["AES128-GCM-SHA256", "AES256-GCM-SHA384", "CHACHA20-POLY1305"].flatMap((cipher) => [
   `ECDHE-ECDSA-${cipher}`,
@@ -30,12 +33,12 @@ export function buildConfig(
 ): Config {
   const backends = [...pool.backends.values()];
   const all = [
-    [...renderGlobal(environment), ...renderDefaults(environment)],
+    [...renderGlobal(pool, environment), ...renderDefaults(pool, environment)],
     ...backends.map(renderUserList),
-    renderStatistics(environment),
-    ...pool.frontends.map((frontend) => renderFrontend(frontend, environment)),
+    ...(pool.management ?? []).flatMap((listener) => renderManagement(listener, pool, environment)),
+    ...pool.frontends.map((frontend) => renderFrontend(frontend, pool, environment)),
     // The comment makes the slot count part of the hash.
-    ...backends.map((backend) => [...renderBackend(backend), directive`  # ${slotsOf(backend)} slots`]),
+    ...backends.map((backend) => [...renderBackend(backend, environment), directive`  # ${slotsOf(backend)} slots`]),
   ];
   const sections = all.flatMap((lines) => (lines.length === 0 ? [] : [lines.join("\n")]));
   return { sections, structure: hashSections(sections) };
@@ -64,7 +67,7 @@ export function renderConfigFile({ sections, structure }: Config, layout: Layout
 /** Parses the output of {@link renderConfigFile}. Returns undefined for any other file. */
 export function readConfig(text: string): Config | undefined {
   const [head = "", ...parts] = text
-    .replace(/\n {2}server .*/g, "")
+    .replace(/\n {2}server s\d.*/g, "")
     .trimEnd()
     .split("\n\n");
   const structure = / str\((\w+)\)$/.exec(head)?.[1];
@@ -76,7 +79,8 @@ export function backendNameOf(section: string): string | undefined {
   return /^backend (\S+)/.exec(section)?.[1];
 }
 
-function renderGlobal({ runtimeSocket, user }: HaproxyEnvironment): Directive[] {
+function renderGlobal({ globalLines = [] }: Pool, environment: HaproxyEnvironment): Directive[] {
+  const { runtimeSocket, user, oldWorkers: { drainMs, count } = { drainMs: 0, count: 0 } } = environment;
   return [
     directive`global`,
     directive`  stats socket ${word(runtimeSocket)} mode 600 level admin`,
@@ -84,16 +88,19 @@ function renderGlobal({ runtimeSocket, user }: HaproxyEnvironment): Directive[] 
     ...(user === undefined ? [] : [directive`  user ${word(user)}`, directive`  group ${word(user)}`]),
     // HAProxy sizes its tables by the file descriptor limit, which can be a billion in a container.
     directive`  fd-hard-limit 200000`,
-    // Limit how long an old worker can drain connections after a reload.
-    directive`  hard-stop-after 10m`,
-    directive`  mworker-max-reloads 10`,
+    ...(drainMs === 0 ? [] : [directive`  hard-stop-after ${drainMs}ms`]),
+    // Recent HAProxy versions have a default limit, so a large value is needed to disable it.
+    directive`  mworker-max-reloads ${count === 0 ? UNLIMITED_RELOADS : count}`,
+    // A new worker knows nothing about its servers, so run the first health checks soon.
+    directive`  max-spread-checks 1s`,
     directive`  tune.ssl.default-dh-param 2048`,
     directive`  ssl-default-bind-options ssl-min-ver TLSv1.2 no-tls-tickets prefer-client-ciphers`,
     directive`  ssl-default-bind-ciphers ${word(CIPHERS.join(":"))}`,
+    ...globalLines.map((line) => directive`  ${line}`),
   ];
 }
 
-function renderDefaults({ errorPages = [] }: HaproxyEnvironment): Directive[] {
+function renderDefaults({ defaultLines = [] }: Pool, { errorPages = [] }: HaproxyEnvironment): Directive[] {
   return [
     directive`defaults`,
     directive`  log global`,
@@ -114,6 +121,7 @@ function renderDefaults({ errorPages = [] }: HaproxyEnvironment): Directive[] {
       ({ status, file }) =>
         directive`  http-error status ${status} content-type "text/html; charset=utf-8" file ${word(file)}`,
     ),
+    ...defaultLines.map((line) => directive`  ${line}`),
   ];
 }
 

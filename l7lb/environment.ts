@@ -1,6 +1,6 @@
 import type { ErrorPage } from "./error-pages.ts";
 
-/** The file paths and host capabilities for one pool's HAProxy. */
+/** The file paths, host capabilities and node settings for one pool's HAProxy. */
 export interface HaproxyEnvironment {
   readonly config: string;
   /** The directory of map files. */
@@ -14,8 +14,23 @@ export interface HaproxyEnvironment {
   readonly errorPages?: readonly ErrorPage[];
   /** True if the host supports IPv6. */
   readonly ipv6: boolean;
-  /** The listener for statistics and metrics. Undefined if disabled. */
-  readonly statistics: { readonly address: string; readonly port: number } | undefined;
+  readonly forwarding?: Forwarding;
+  readonly oldWorkers?: OldWorkerLimits;
+}
+
+/** The handling of requests that have passed through another proxy. */
+export interface Forwarding {
+  /** The prefixes of proxies whose `X-Forwarded-*` headers describe the client. */
+  readonly trustedProxies: readonly string[];
+  /** Keeps any client's `X-Forwarded-Proto` header, as marathon-lb does. */
+  readonly keepsProto: boolean;
+}
+
+/** Limits on the workers that still serve connections from before a reload. A value of 0 means no limit. */
+export interface OldWorkerLimits {
+  readonly drainMs: number;
+  /** The number of reloads that a worker survives. */
+  readonly count: number;
 }
 
 /** The map files that HAProxy uses to route requests. */

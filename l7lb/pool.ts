@@ -16,16 +16,33 @@ export interface Pool {
   readonly applications: ReadonlyMap<string, string>;
   /** ACME challenge responses by URL path, for frontends with `challenges`. */
   readonly challenges?: ReadonlyMap<string, string>;
+  readonly management?: readonly ManagementListener[];
+  /** Validated lines for the end of the `global` section. */
+  readonly globalLines?: readonly Directive[];
+  /** Validated lines for the end of the `defaults` section. */
+  readonly defaultLines?: readonly Directive[];
 }
 
-/** A listener for client connections. */
-export interface Frontend {
-  /** Unique among the frontends: letters, digits, `.`, `-`, `_`, `:`. */
+/** A TCP port that HAProxy listens on. */
+export interface Listener {
+  /** Unique among the pool's listeners: letters, digits, `.`, `-`, `_`, `:`. */
   readonly name: string;
   /** An IPv4 or IPv6 address in canonical form. An empty string means all addresses. */
   readonly address: string;
   /** 1 … 65535. */
   readonly port: number;
+}
+
+/** A listener that serves the health check at marathon-lb's path. */
+export interface ManagementListener extends Listener {
+  /** Also serves statistics and metrics. */
+  readonly statistics: boolean;
+  /** Forwards requests whose path and query start with one of `prefixes` to an HTTP server on a Unix socket. */
+  readonly forward?: { readonly socket: string; readonly prefixes: readonly string[] };
+}
+
+/** A listener for client connections. */
+export interface Frontend extends Listener {
   readonly mode: Mode;
   /** The routing method. Unmatched requests go to `fallback`, or get status 503 if there is none. */
   readonly by: "routes" | "application" | "rules" | "fallback";
@@ -42,8 +59,15 @@ export interface Frontend {
   readonly httpsPort?: number;
   /** Additional validated configuration lines. */
   readonly extra?: readonly Directive[];
+  /**
+   * Validated lines that belong to one backend and are omitted with it. A `use_backend` line takes precedence over the
+   * frontend's routing method.
+   */
+  readonly backendRules?: readonly { readonly backend: string; readonly lines: readonly Directive[] }[];
   /** Validated options for the bind line. */
   readonly bindOptions?: Directive;
+  /** Requires the PROXY protocol on connections from trusted proxies. */
+  readonly proxyProtocol?: boolean;
 }
 
 /** A frontend's TLS configuration. At least one of `certificates` and `list` must be set. */
@@ -105,6 +129,13 @@ export interface Backend {
   readonly serverTls?: { readonly authorities?: string; readonly name?: string };
   readonly extra?: readonly Directive[];
   readonly servers: readonly Server[];
+  /** Fixed destinations. Each address of a target becomes a server. */
+  readonly targets?: readonly Target[];
+}
+
+export interface Target extends Pick<Server, "port" | "weight" | "options" | "mustProve"> {
+  /** A hostname or an IP address. */
+  readonly host: string;
 }
 
 /** Request and response processing for a backend. */
@@ -122,14 +153,20 @@ export interface HttpOptions {
   readonly compress?: boolean;
   /** The `max-age` of the `Strict-Transport-Security` header. */
   readonly hstsSeconds?: number;
+  /** Adds the `Strict-Transport-Security` header to plaintext responses too. */
+  readonly hstsAlways?: boolean;
   /** Redirects `/` to this path. */
   readonly rootRedirect?: string;
   /** Overrides the Host header sent to the server. */
   readonly host?: string;
   /** Replaces the path prefix `from` with `to` in requests. Use `locationBelow` to reverse this in responses. */
   readonly rewrite?: { readonly from: string; readonly to: string };
-  /** A path prefix to add to Location response headers. */
+  /**
+   * A path prefix to add to Location response headers that are relative, or that name the requested host, the server's
+   * address, `host` or one of `locationHosts`. Redirects to other sites are unchanged.
+   */
   readonly locationBelow?: string;
+  readonly locationHosts?: readonly string[];
 }
 
 /** An active health check that HAProxy runs. */
@@ -156,6 +193,10 @@ export interface Server {
   readonly checkPort?: number;
   /** The server's health is unknown, so it receives no traffic until it passes a check. */
   readonly mustProve?: boolean;
+  /** Validated options for the server line. The first server with a new set of options causes a reload. */
+  readonly options?: Directive;
+  /** The reason for a weight of 0, for display. Example: `not ready`. */
+  readonly reason?: string;
   /** The task ID, for display. */
   readonly task: string;
 }

@@ -9,6 +9,8 @@ export interface PoolProblem {
   readonly at?: string;
   readonly problem: string;
   readonly remedy: string;
+  /** True for a harmless difference. `l7 ls` and `l7 check` list notes, but `status` ignores them. */
+  readonly isNote?: boolean;
 }
 
 /** A load balancer's status, for the API and diagnosis. */

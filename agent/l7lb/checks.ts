@@ -3,12 +3,13 @@ import type { CheckContext } from "../feature.ts";
 import { resolveDirectoryUrl } from "./acme.ts";
 import { checkAdminRouterAddress } from "./admin-router.ts";
 import { parseMarathonUrls } from "./marathon.ts";
-import { parseStatisticsAddress } from "./start.ts";
+import { listManagementListeners, parseTrustedProxies } from "./settings.ts";
 
 export function listL7Checks(context: CheckContext): (() => unknown)[] {
   const { config } = context;
   return [
-    () => parseStatisticsAddress(config.l7_statistics),
+    () => listManagementListeners(config),
+    () => parseTrustedProxies(config),
     () => parseMarathonUrls(config.l7_marathon),
     () => config.l7_acme !== "" && resolveDirectoryUrl(config.l7_acme),
     () => config.l7_admin_router === "on" && checkAdminRouterAddress(config.l7_admin_router_address),

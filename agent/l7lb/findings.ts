@@ -18,8 +18,11 @@ function observeBalancer({ name, balancer, problems }: PoolReport): ObservedBala
   return {
     pool: name,
     ...(problem !== undefined && { problem }),
-    refused: [...problems()].slice(0, MAX_PROBLEMS_PER_POOL).map(({ object, at, problem: message, remedy }) => {
-      return { object, cause: at === undefined ? message : `${at} ${message}`, remedy };
-    }),
+    refused: [...problems()]
+      .filter(({ isNote }) => isNote !== true)
+      .slice(0, MAX_PROBLEMS_PER_POOL)
+      .map(({ object, at, problem: message, remedy }) => {
+        return { object, cause: at === undefined ? message : `${at} ${message}`, remedy };
+      }),
   };
 }

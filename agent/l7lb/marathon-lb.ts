@@ -1,19 +1,15 @@
-import { lookup } from "node:dns/promises";
 import { mkdirSync, rmSync, symlinkSync, writeFileSync } from "node:fs";
 import { basename, resolve } from "node:path";
 import { LocalFacts } from "../../cluster/local-facts.ts";
 import type { PoolDocuments } from "../../cluster/pool-documents.ts";
 import type { ClusterSource } from "../../cluster/source.ts";
-import { createPublishingSink } from "../../facts/publish-source.ts";
-import { type MarathonApp, tasksOfApp } from "../../facts/sources/marathon-apps.ts";
-import type { Task } from "../../facts/task.ts";
 import type { Config } from "../../host/config.ts";
 import { systemClock } from "../../lib/clock.ts";
-import { messageOf } from "../../lib/error.ts";
 import type { Files } from "../../lib/files.ts";
 import type { Log } from "../../lib/log.ts";
+import { labelPoolName } from "./settings.ts";
 import { lockStandalone } from "./standalone.ts";
-import { labelPoolName, RunningL7 } from "./start.ts";
+import { RunningL7 } from "./start.ts";
 
 const ID = "marathon-lb";
 
@@ -62,8 +58,6 @@ export function startMarathonLb({ config: settings, files, log, options }: Marat
   // The lock is released when the process exits.
   lockStandalone({ config, files }, labelPoolName(config));
   const facts = new LocalFacts({ id: ID, clock: systemClock, log });
-  const sink = createPublishingSink(facts.publisher, (error) => log.warn("task left out", { problem: error.message }));
-  const addresses = new Map<string, string>();
   // Pool definitions require a cluster.
   const pools: Pick<PoolDocuments, "latest" | "subscribe"> = { latest: () => new Map(), subscribe: () => () => {} };
   return new RunningL7({
@@ -71,11 +65,12 @@ export function startMarathonLb({ config: settings, files, log, options }: Marat
     files,
     log,
     source: { facts, pools, isSettled: true, self: { id: ID, addresses: [] } } as unknown as ClusterSource,
-    async onApps(apps) {
-      const all = apps as readonly MarathonApp[];
-      const hosts = new Set(all.flatMap(({ tasks }) => (tasks ?? []).map(({ host }) => host)));
-      await Promise.all([...hosts].map((host) => resolveHost(host, addresses)));
-      sink.replace(all.flatMap((app) => readAppTasks(app, addresses, log)));
+    standalone: {
+      login: {},
+      requiresHealthResults: true,
+      assignedPorts: undefined,
+      ownApplication: undefined,
+      templates: {},
     },
   });
 }
@@ -97,20 +92,4 @@ export function gatherCertificates(directory: string, { texts, paths }: GivenCer
     symlinkSync(resolve(path), `${directory}/${name}`);
   }
   return usedNames.size > 0;
-}
-
-/** Keeps the last known address if the lookup fails. */
-async function resolveHost(host: string, addresses: Map<string, string>): Promise<void> {
-  const found = await lookup(host).catch(() => undefined);
-  if (found !== undefined) addresses.set(host, found.address);
-}
-
-/** Returns an application's tasks. A malformed application is logged and skipped, so other applications still work. */
-function readAppTasks(app: MarathonApp, addresses: ReadonlyMap<string, string>, log: Log): Task[] {
-  try {
-    return tasksOfApp(app, (host) => addresses.get(host));
-  } catch (error) {
-    log.warn("application left out", { id: String(app?.id).slice(0, 200), problem: messageOf(error) });
-    return [];
-  }
 }

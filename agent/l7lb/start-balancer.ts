@@ -10,6 +10,7 @@ import { systemClock } from "../../lib/clock.ts";
 import type { Files } from "../../lib/files.ts";
 import type { Log } from "../../lib/log.ts";
 import { createHaproxyHost, findWorkerUser } from "./haproxy.ts";
+import { parseTrustedProxies } from "./settings.ts";
 
 export interface StartBalancerOptions {
   readonly config: Config;
@@ -17,7 +18,8 @@ export interface StartBalancerOptions {
   readonly log: Log;
   /** Letters, digits and `-` only, because the name appears in unit names and paths. */
   readonly name: string;
-  readonly statistics?: HaproxyEnvironment["statistics"];
+  /** Keeps any client's `X-Forwarded-Proto` header, as marathon-lb does. */
+  readonly keepsForwardedProto?: boolean;
   readonly source: PoolSource;
   readonly certificateStore: CertificateStore;
   /** Called when the load balancer's status may have changed. */
@@ -30,7 +32,7 @@ export function startBalancer({
   files,
   log,
   name,
-  statistics,
+  keepsForwardedProto = false,
   source,
   certificateStore,
   onChange,
@@ -43,7 +45,8 @@ export function startBalancer({
     masterSocket: `${run}/master.sock`,
     user: findWorkerUser(),
     ipv6: hasIpv6(),
-    statistics,
+    forwarding: { trustedProxies: parseTrustedProxies(config), keepsProto: keepsForwardedProto },
+    oldWorkers: { drainMs: config.l7_drain_ms, count: config.l7_max_old_workers },
     errorPages: copyErrorPages(files, config.l7_error_pages, `${state}/error-pages`, (problem) =>
       log.error("error page not used", { pool: name, problem }),
     ),

@@ -1,15 +1,18 @@
-import { choice, integer, list, optionalPath, path, type Setting, text } from "./kinds.ts";
+import { choice, integer, list, path, type Setting, text } from "./kinds.ts";
+import { L7_MARATHON_SETTINGS } from "./l7-marathon.ts";
+import { L7_POOL_SETTINGS } from "./l7-pools.ts";
+import { L7_TLS_SETTINGS } from "./l7-tls.ts";
 
 /** Layer 7 load balancer settings. */
 export const L7_SETTINGS = {
   l7: choice(["off", "on"], "off", "Run HAProxy on this node, and route requests to tasks according to their labels."),
   l7_groups: list("external", "HAPROXY_GROUP label values that this node serves, or * for all.", 500),
-  l7_marathon: list("", "Optional Marathon URLs to query for service ports and health checks.", 4000),
-  l7_strict: choice(["off", "on"], "off", "Serve only ports that have a HAPROXY_<n>_ENABLED label."),
+  ...L7_MARATHON_SETTINGS,
+  l7_strict: choice(["off", "on"], "off", "Serve a task port only if its HAPROXY_<n>_ENABLED label is true."),
   l7_templates: choice(
     ["off", "on"],
     "off",
-    "Allow labels such as HAPROXY_0_BACKEND_HEAD to add lines to their HAProxy backend.",
+    "Allow labels such as HAPROXY_0_BACKEND_HEAD to add lines to the HAProxy configuration.",
   ),
   l7_error_pages: path("/etc/dcos-net/error-pages", "Directory of custom HAProxy error pages, such as 503.html."),
   l7_http_port: integer(80, "port", 0, 65_535, "HTTP port for virtual hosts. 0 disables the port."),
@@ -32,18 +35,33 @@ export const L7_SETTINGS = {
     "Address and port for HAProxy statistics and metrics. If empty, both are disabled.",
     60,
   ),
-  l7_certificates: path("/etc/dcos-net/certificates", "Directory of PEM files with certificates, chains and keys."),
-  l7_client_authorities: optionalPath("Optional CA certificates (PEM) for verifying client certificates."),
-  l7_acme: text("", "ACME server: letsencrypt, staging or a directory URL. If empty, ACME is disabled.", 500),
-  l7_acme_names: list(
-    "",
-    "Hostnames that get ACME certificates. *.example.com matches each subdomain used in a label.",
-    4000,
+  l7_health_check: text(
+    "auto",
+    "Address and port that serve only the health check. auto: the l7_statistics port on all addresses. If empty, the listener is disabled.",
+    60,
   ),
-  l7_acme_email: text("", "Optional email address for notices from the ACME server."),
-  l7_acme_authorities: optionalPath(
-    "CA certificates (PEM) for verifying the ACME server. If empty, the system trust store is used.",
+  l7_trusted_proxies: list("", "Addresses or prefixes of proxies whose X-Forwarded-* headers are trusted.", 4000),
+  l7_proxy_protocol: choice(
+    ["off", "on"],
+    "off",
+    "Require the PROXY protocol from l7_trusted_proxies on the HTTP and HTTPS ports.",
   ),
+  l7_drain_ms: integer(
+    600_000,
+    "ms",
+    0,
+    999_999_999,
+    "Maximum lifetime of a connection after an HAProxy reload. 0 means no limit.",
+  ),
+  l7_max_old_workers: integer(
+    10,
+    "reloads",
+    0,
+    10_000,
+    "Number of HAProxy reloads that a connection survives. 0 means no limit.",
+  ),
+  ...L7_POOL_SETTINGS,
+  ...L7_TLS_SETTINGS,
   l7_admin_router: choice(
     ["off", "on"],
     "off",

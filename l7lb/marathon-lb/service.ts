@@ -1,32 +1,14 @@
-import type { TaskFact } from "../../facts/fact.ts";
-import type { TaskPort } from "../../facts/task.ts";
-import type { Backend, Check, Frontend, HttpOptions, Mode, Route, Server } from "../pool.ts";
-import { type Application, type DefinedCheck, type Definition, listTaskPorts, selectEndpoint } from "./application.ts";
+import type { Backend, Check, Frontend, HttpOptions, Mode, Route } from "../pool.ts";
+import { type Application, type DefinedCheck, type Definition, listTaskPorts } from "./application.ts";
 import { withEdgeLabels } from "./edge-labels.ts";
 import { type LabelProblem, type PortLabels, readPort } from "./port.ts";
+import { buildServers, type Instance } from "./servers.ts";
+import type { StandaloneOptions } from "./standalone-options.ts";
 import { findIgnoredTemplates, withTemplates } from "./templates.ts";
 
 /** The cookie that marathon-lb uses for sticky sessions. */
 const COOKIE = "mesosphere_server_id";
 const HSTS_SECONDS = 15_768_000;
-/**
- * New servers wait for their first health check only if the check interval is at most this many seconds. If the
- * interval is longer, a new server gets traffic immediately, because waiting could keep it idle for a minute. If that
- * server is not listening yet, HAProxy retries the request on another server.
- */
-const MAX_INITIAL_CHECK_WAIT_S = 5;
-/** The default server weight. */
-const WEIGHT = 1;
-
-/** A task and its load balancing state. */
-export interface Instance {
-  readonly fact: TaskFact;
-  /** True if the task runs on this node. */
-  readonly isOwn: boolean;
-  /** True if the task must not receive new connections. */
-  readonly isDrained: boolean;
-}
-
 /** An application with its effective labels and its tasks. */
 export interface ApplicationState {
   readonly application: Application;
@@ -42,6 +24,8 @@ export interface ServiceOptions {
   readonly strict: boolean;
   /** Allow labels to add raw configuration lines to their backend. */
   readonly templates?: boolean;
+  /** Set if the load balancer replaces marathon-lb and follows its defaults. */
+  readonly standalone?: StandaloneOptions | undefined;
   /** Resolves a certificate's file name to an absolute path. Returns undefined if it does not exist. */
   readonly certificate: (name: string) => string | undefined;
 }
@@ -157,40 +141,6 @@ function buildService(
         };
   const routes = mode === "http" ? buildRoutes(portLabels, name) : [];
   return { application, index, backend, ...(frontend && { frontend }), routes };
-}
-
-/** Returns undefined if no task has a TCP port at this index. */
-function buildServers(
-  instances: readonly Instance[],
-  index: number,
-  checkIndex: number,
-  check: DefinedCheck | undefined,
-): Server[] | undefined {
-  const found = instances.flatMap(({ fact, isOwn, isDrained }) => {
-    const ports: readonly (TaskPort | undefined)[] = listTaskPorts(fact.body);
-    const port = ports[index];
-    const checked = check === undefined || checkIndex === index ? undefined : ports[checkIndex];
-    return port?.protocol === "tcp" ? [{ fact, port, checked, isOwn, isDrained }] : [];
-  });
-  if (found.length === 0) return undefined;
-  const servers = new Map<string, Server>();
-  for (const { fact, port, checked, isOwn, isDrained } of found) {
-    const endpoint = selectEndpoint(fact, port, isOwn);
-    if (endpoint === undefined) continue;
-    const key = `${endpoint.ip} ${endpoint.port}`;
-    // A terminating task's address may already belong to a new task.
-    if ((servers.get(key)?.weight ?? 0) > 0) continue;
-    const checkPort = checked && selectEndpoint(fact, checked, isOwn)?.port;
-    servers.set(key, {
-      ...endpoint,
-      weight: isDrained ? 0 : WEIGHT,
-      task: fact.body.id,
-      ...(checkPort !== undefined && { checkPort }),
-      ...((check?.intervalSeconds ?? Number.POSITIVE_INFINITY) <= MAX_INITIAL_CHECK_WAIT_S &&
-        fact.body.health !== "healthy" && { mustProve: true }),
-    });
-  }
-  return [...servers.values()];
 }
 
 /** Resolves a port index. Negative values count from the end, and out-of-range values fall back to `own`. */

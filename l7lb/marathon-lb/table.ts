@@ -6,7 +6,8 @@ import { type Application, applicationOf, type Definition, estimateStartTime } f
 import { type Assembled, assemble, type SharedPorts } from "./assemble.ts";
 import { mergeColors } from "./blue-green.ts";
 import { type LabelProblem, UNREADABLE } from "./port.ts";
-import { buildServices, type Instance, type Service, type ServiceOptions, type Services } from "./service.ts";
+import type { Instance } from "./servers.ts";
+import { buildServices, type Service, type ServiceOptions, type Services } from "./service.ts";
 
 export interface LabelTableOptions extends ServiceOptions {
   /** This node's addresses in canonical form. */

@@ -96,7 +96,6 @@ describePeer("layer 7: user input", { programs: ["haproxy"] }, () => {
     masterSocket: `${directory}/m`,
     user: undefined,
     ipv6: false,
-    statistics: undefined,
   };
 
   before(() => {
