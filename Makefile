@@ -112,7 +112,7 @@ userspace: npm ## run the kernel tests with another Debian release's libraries; 
 	@scripts/userspace '$(SUITE)' $(TEST)
 
 .PHONY: docs
-docs: npm ## regenerate the CLI reference and the list of findings
+docs: npm ## regenerate the CLI reference, the list of findings and the layer 7 compatibility table
 	@$(BUN) scripts/docs.ts
 
 .PHONY: screenshots

@@ -2,10 +2,12 @@ import { writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { cliPage } from "./cli-page.ts";
 import { findingsPage } from "./findings-page.ts";
+import { l7CompatibilityPage } from "./l7-compatibility-page.ts";
 
 /** The manual pages that `make docs` generates from the source, by path. */
 export const GENERATED_PAGES: Readonly<Record<string, () => string>> = {
   "docs/cli.md": cliPage,
+  "docs/l7-compatibility.md": l7CompatibilityPage,
   "docs/symptoms/findings.md": findingsPage,
 };
 

@@ -4,6 +4,7 @@ import { diagnose } from "../diagnosis/diagnose.ts";
 import type { Finding, Severity } from "../diagnosis/finding.ts";
 import { EXAMPLES, HEALTHY_NODE, SEEN_AT } from "../test/support/diagnosis-examples.ts";
 import { RULES } from "../test/support/features.ts";
+import { formatCell } from "./markdown.ts";
 
 // Generates docs/symptoms/findings.md from the diagnosis rules. Run `make docs`.
 
@@ -33,14 +34,7 @@ export function findingsPage(): string {
 }
 
 function formatRow({ kind, object, cause, remedy }: Finding): string {
-  return `| \`${kind}\` | ${[`**${object}**: ${cause}`, remedy].map(cell).join(" | ")} |\n`;
-}
-
-function cell(text: string): string {
-  return text
-    .replaceAll("|", "\\|")
-    .replaceAll("<", "&lt;")
-    .replace(/`[^`]*`/g, (code) => code.replaceAll("&lt;", "<"));
+  return `| \`${kind}\` | ${[`**${object}**: ${cause}`, remedy].map(formatCell).join(" | ")} |\n`;
 }
 
 if (import.meta.main) writeFileSync(join(import.meta.dir, "../docs/symptoms/findings.md"), findingsPage());
