@@ -1,4 +1,4 @@
-// Encoders for the subset of DER (X.690) used in certificates and certificate requests.
+// Encoders and a decoder for the subset of DER (X.690) used in certificates and certificate requests.
 
 /** Encodes one tag-length-value element. */
 export function der(tag: number, ...contents: readonly Uint8Array[]): Uint8Array {
@@ -52,4 +52,31 @@ export function time(moment: number): Uint8Array {
   const text = new Date(moment).toISOString().replace(/[-:T]|\.\d+/g, "");
   const isShort = Number(text.slice(0, 4)) < 2050;
   return der(isShort ? 0x17 : 0x18, new TextEncoder().encode(isShort ? text.slice(2) : text));
+}
+
+/** A decoded tag-length-value element. */
+export interface DerElement {
+  readonly tag: number;
+  readonly content: Uint8Array;
+  /** The whole element, including its tag and length. */
+  readonly bytes: Uint8Array;
+}
+
+/** Bounds the work for input that only resembles DER. */
+const MAX_ELEMENTS = 1000;
+
+/** Decodes consecutive elements, without their children. Stops at the first malformed or truncated element. */
+export function readElements(bytes: Uint8Array = new Uint8Array()): DerElement[] {
+  const elements: DerElement[] = [];
+  for (let offset = 0; offset + 2 <= bytes.length && elements.length < MAX_ELEMENTS; ) {
+    const [tag = 0, first = 0] = bytes.subarray(offset, offset + 2);
+    const start = offset + 2 + (first < 0x80 ? 0 : first & 0x7f);
+    const length = first < 0x80 ? first : bytes.subarray(offset + 2, start).reduce((sum, byte) => sum * 256 + byte, 0);
+    const end = start + length;
+    // DER forbids the indefinite length, 0x80.
+    if (first === 0x80 || end > bytes.length) break;
+    elements.push({ tag, content: bytes.subarray(start, end), bytes: bytes.subarray(offset, end) });
+    offset = end;
+  }
+  return elements;
 }

@@ -1,10 +1,12 @@
-import { readdirSync, readFileSync, type Stats, statSync } from "node:fs";
-import type { FileContent } from "../../l7lb/tls/identities.ts";
-import { messageOf } from "../../lib/error.ts";
+import { type Dirent, readdirSync, type Stats, statSync } from "node:fs";
+import { hasCertificateExtension } from "../../l7lb/tls/file-names.ts";
+import { mayHoldCertificates } from "../../l7lb/tls/formats.ts";
+import type { FileContent, FileProblem } from "../../l7lb/tls/identities.ts";
+import { messageOf, NetError } from "../../lib/error.ts";
+import { readTextFile } from "../../lib/text-file.ts";
 
-/** Common file extensions of certificates and keys, including those that certbot, lego, dehydrated and acme.sh use. */
-const EXTENSION = /\.(?:pem|crt|cer|cert|key|chain|bundle)$/i;
 const MAX_FILE_BYTES = 1 << 20;
+/** Applies separately to files with and without a certificate extension, so that neither displaces the other. */
 const MAX_FILES = 5000;
 
 /** The result of a directory scan: a change signature for each file, keyed by relative path. */
@@ -12,27 +14,41 @@ export interface CertificateFiles {
   readonly signatures: ReadonlyMap<string, string>;
   /** The scanned directory and its immediate subdirectories. */
   readonly directories: readonly string[];
+  /** Unreadable directories, and files beyond the limit. */
+  readonly problems: readonly FileProblem[];
 }
 
 /** Scans a directory without opening files. Follows symlinks, because certbot's directory contains only symlinks. */
-export function scanDirectory(directory: string): CertificateFiles {
+export function scanDirectory(directory: string, maxFiles = MAX_FILES): CertificateFiles {
   const signatures = new Map<string, string>();
   const directories = [directory];
-  const visit = (prefix: string, recurse: boolean): void => {
-    for (const name of listVisibleEntries(`${directory}/${prefix}`)) {
-      const path = `${prefix}${name}`;
-      const hasCertificateExtension = EXTENSION.test(name);
-      if (signatures.size >= MAX_FILES || (!hasCertificateExtension && !recurse)) continue;
-      const stat = tryStat(`${directory}/${path}`);
-      if (stat?.isDirectory() === true) {
-        if (!recurse) continue;
-        directories.push(`${directory}/${path}`);
-        visit(`${path}/`, false);
-      } else if (hasCertificateExtension) signatures.set(path, statSignature(stat));
-    }
+  const problems: FileProblem[] = [];
+  const [named, others]: [string[], string[]] = [[], []];
+  const add = (path: string): void => {
+    const group = hasCertificateExtension(path) ? named : others;
+    if (group.length >= maxFiles) return void group.push(path);
+    const stat = tryStat(`${directory}/${path}`);
+    const isCandidate = stat === undefined || (stat.isFile() && stat.size <= MAX_FILE_BYTES);
+    if (stat?.isDirectory() === true || (group === others && !isCandidate)) return;
+    group.push(path);
+    signatures.set(path, statSignature(stat));
   };
-  visit("", true);
-  return { signatures, directories };
+  for (const entry of listVisibleEntries(directory, problems)) {
+    const path = `${directory}/${entry.name}`;
+    if (entry.isFile() || tryStat(path)?.isDirectory() !== true) add(entry.name);
+    else {
+      directories.push(path);
+      for (const { name } of listVisibleEntries(path, problems)) add(`${entry.name}/${name}`);
+    }
+  }
+  for (const group of [named, others]) {
+    const file = group[maxFiles];
+    if (file === undefined) continue;
+    const problem = `the directory exceeds the limit of ${maxFiles} files, so ${group.length - maxFiles} files are not read, starting with this file`;
+    const remedy = "remove unused files, or combine each certificate, its chain and its key in one file";
+    problems.push({ file, problem, remedy, isNotice: group === others });
+  }
+  return { signatures, directories, problems };
 }
 
 /** Reads certificate files and caches them until they change. */
@@ -47,10 +63,10 @@ export class CertificateReader {
   read({ signatures }: CertificateFiles): Map<string, FileContent> {
     const entries = [...signatures].map(([path, signature]) => {
       const cached = this.#cache.get(path);
-      return [
-        path,
-        cached?.signature === signature ? cached : { signature, content: readContent(`${this.#directory}/${path}`) },
-      ] as const;
+      if (cached?.signature === signature && "text" in cached.content) return [path, cached] as const;
+      const content = readContent(`${this.#directory}/${path}`);
+      const isUnrelated = "text" in content && !mayHoldCertificates(content.text);
+      return [path, { signature, content: isUnrelated ? { text: "" } : content }] as const;
     });
     this.#cache = new Map(entries);
     return new Map(entries.map(([path, { content }]) => [path, content]));
@@ -63,29 +79,38 @@ export function fileSignature(path: string): string {
 }
 
 function statSignature(stat: Stats | undefined): string {
-  return stat === undefined ? "gone" : `${stat.ino} ${stat.size} ${stat.mtimeMs}`;
+  return stat === undefined ? "gone" : `${stat.ino} ${stat.size} ${stat.mtimeMs} ${stat.ctimeMs}`;
 }
 
-/** Returns undefined for a missing file or a dangling symlink. */
+/** Returns undefined for a missing file, or a dangling or circular symlink. Reading the file reports the cause. */
 function tryStat(path: string): Stats | undefined {
-  return statSync(path, { throwIfNoEntry: false });
+  try {
+    return statSync(path, { throwIfNoEntry: false });
+  } catch {
+    return undefined;
+  }
 }
 
 export function readContent(path: string): FileContent {
   try {
-    if (statSync(path).size > MAX_FILE_BYTES) return { problem: "the file is larger than 1 MiB" };
-    return { text: readFileSync(path, "latin1") };
+    const bytes = readTextFile(path, MAX_FILE_BYTES);
+    if (bytes === undefined) return { problem: "ENOENT: no such file or directory" };
+    return { text: Buffer.from(bytes).toString("latin1") };
   } catch (error) {
-    return { problem: messageOf(error).replace(/,.*/, "") };
+    return { problem: (error instanceof NetError && error.said) || messageOf(error) };
   }
 }
 
-function listVisibleEntries(directory: string): string[] {
+function listVisibleEntries(directory: string, problems: FileProblem[]): Dirent[] {
   try {
-    return readdirSync(directory)
-      .filter((name) => !name.startsWith("."))
-      .sort();
-  } catch {
+    return readdirSync(directory, { withFileTypes: true })
+      .filter(({ name }) => !name.startsWith("."))
+      .sort((a, b) => (a.name < b.name ? -1 : 1));
+  } catch (error) {
+    const problem = messageOf(error).replace(/,.*/, "");
+    // The certificate directory is optional.
+    if (problem.startsWith("ENOENT")) return [];
+    problems.push({ file: directory, problem, remedy: "make the path a readable directory" });
     return [];
   }
 }

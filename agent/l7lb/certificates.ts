@@ -17,7 +17,7 @@ const DEBOUNCE_MS = 50;
 const POLL_INTERVAL_MS = 500;
 const SCAN_INTERVAL_FACTOR = 50;
 const MAX_WATCHES = 1000;
-/** Certificates are rechecked periodically, because they expire without any file changing. */
+/** Certificates are rechecked periodically, because expiry warnings start without any file changing. */
 const RECHECK_INTERVAL_MS = 600_000;
 const DAY_MS = 86_400_000;
 
@@ -57,6 +57,7 @@ export class RunningCertificates {
   #checkedAt = 0;
   #isReady = false;
   #failure: FileProblem | undefined;
+  #scanProblems: readonly FileProblem[] = [];
   /**
    * The problems that have been logged. A problem is logged only once a scan finds the files unchanged, because a
    * partly written file looks invalid.
@@ -110,7 +111,11 @@ export class RunningCertificates {
   }
 
   problems(): readonly FileProblem[] {
-    return [...(this.#failure === undefined ? [] : [this.#failure]), ...this.certificateStore.problems];
+    return [...(this.#failure === undefined ? [] : [this.#failure]), ...this.#listFileProblems()];
+  }
+
+  #listFileProblems(): FileProblem[] {
+    return [...this.#scanProblems, ...this.certificateStore.problems];
   }
 
   /** Returns true if an operator-supplied certificate covers the hostname for at least another day. */
@@ -134,8 +139,9 @@ export class RunningCertificates {
   #poll(): void {
     const startedAt = systemClock.monotonic();
     const { signature } = this.#scan();
-    if (signature !== this.#signature || systemClock.now() - this.#checkedAt > RECHECK_INTERVAL_MS)
-      this.#loop.request();
+    const now = systemClock.now();
+    const isDue = now >= this.certificateStore.nextChange || Math.abs(now - this.#checkedAt) > RECHECK_INTERVAL_MS;
+    if (signature !== this.#signature || isDue) this.#loop.request();
     else this.#logProblems();
     const elapsedMs = systemClock.monotonic() - startedAt;
     this.#cancelPoll = systemClock.schedule(Math.max(POLL_INTERVAL_MS, SCAN_INTERVAL_FACTOR * elapsedMs), () =>
@@ -146,7 +152,7 @@ export class RunningCertificates {
   #scan() {
     const { clientAuthorities: clientCaFile } = this.#options;
     const scans = this.#sources.map((source) => ({ ...source, found: scanDirectory(source.directory) }));
-    const signatures = scans.map(({ found }) => [...found.signatures].join("\n"));
+    const signatures = scans.map(({ found }) => [...found.signatures, JSON.stringify(found.problems)].join("\n"));
     return {
       scans,
       signature: [...signatures, clientCaFile === "" ? "" : fileSignature(clientCaFile)].join("\n\n"),
@@ -161,6 +167,7 @@ export class RunningCertificates {
       [...reader.read(found)].map(([path, content]) => [`${prefix}${path}`, content] as const),
     );
     await this.certificateStore.update(new Map(contents), clientCaFile === "" ? undefined : readContent(clientCaFile));
+    this.#scanProblems = scans.flatMap(({ found }) => found.problems);
     this.#signature = signature;
     this.#checkedAt = systemClock.now();
     this.#isReady = true;
@@ -188,11 +195,11 @@ export class RunningCertificates {
   }
 
   #logProblems(): void {
-    const { problems } = this.certificateStore;
+    const problems = this.#listFileProblems();
     const texts = problems.map(({ file, problem }) => `${file} ${problem}`);
-    for (const [index, { file, problem, remedy }] of problems.entries()) {
+    for (const [index, { file, problem, remedy, isNotice }] of problems.entries()) {
       if (this.#loggedProblems.includes(texts[index] ?? "")) continue;
-      this.#options.log.warn("certificate with a problem", { file, problem, remedy });
+      this.#options.log[isNotice === true ? "info" : "warn"]("certificate with a problem", { file, problem, remedy });
     }
     this.#loggedProblems = texts;
   }

@@ -21,7 +21,7 @@ export const TLS_METRICS: readonly Metric[] = [
     "Number of unusable or expiring certificate files, plus hostnames for which ACME issuance failed.",
     ({ state }) => {
       const tls = state.tls();
-      return tls === undefined ? 0 : tls.problems.length + tls.refusals.length;
+      return tls === undefined ? 0 : tls.problems.filter(({ isNotice }) => !isNotice).length + tls.refusals.length;
     },
   ),
 ];

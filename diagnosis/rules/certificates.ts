@@ -12,6 +12,7 @@ export interface ObservedTls {
     readonly problem: string;
     readonly remedy: string;
     readonly names?: readonly string[];
+    readonly isNotice?: boolean;
   }[];
   /** Hostnames for which ACME issuance failed. */
   readonly refusals: readonly { readonly name: string; readonly said: string }[];
@@ -25,9 +26,10 @@ export const CERTIFICATE_RULES: readonly DiagnosisRule<TlsObservations>[] = [
     kind: "certificate",
     severity: "degraded",
     *find({ tls }) {
-      for (const { file, problem, remedy, names = [] } of tls?.problems ?? []) {
+      for (const { file, problem, remedy, names = [], isNotice } of tls?.problems ?? []) {
         const found = { object: `certificate ${file}`, cause: problem, remedy };
-        if (names.length === 0) yield found;
+        if (isNotice === true) yield { ...found, severity: "notice" };
+        else if (names.length === 0) yield found;
         else
           yield {
             ...found,

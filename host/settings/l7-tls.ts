@@ -2,7 +2,7 @@ import { list, optionalPath, path, type Setting, text } from "./kinds.ts";
 
 /** Certificate and ACME settings of the layer 7 load balancer. */
 export const L7_TLS_SETTINGS = {
-  l7_certificates: path("/etc/dcos-net/certificates", "Directory of PEM files with certificates, chains and keys."),
+  l7_certificates: path("/etc/dcos-net/certificates", "Directory of certificates, chains and keys (PEM or DER)."),
   l7_client_authorities: optionalPath("Optional CA certificates (PEM) for verifying client certificates."),
   l7_acme: text("", "ACME server: letsencrypt, staging or a directory URL. If empty, ACME is disabled.", 500),
   l7_acme_names: list(

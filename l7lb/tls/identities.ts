@@ -1,8 +1,10 @@
 import { messageOf } from "../../lib/error.ts";
-import { isCertificate, type PemBlock, parsePemBlocks } from "./pem.ts";
+import { hasCertificateExtension, isBackup, isDefaultFile } from "./file-names.ts";
+import { decodeFile } from "./formats.ts";
+import { isCertificate, type PemBlock } from "./pem.ts";
 import { type Certificate, ParseCache, type PrivateKey, readCertificate, readPrivateKey } from "./x509.ts";
 
-/** A file's text, or the error from reading it. */
+/** A file's content with one character per byte, or the error from reading it. */
 export type FileContent = { readonly text: string } | { readonly problem: string };
 
 /** A server certificate with its chain and private key. */
@@ -23,11 +25,15 @@ export interface FileProblem {
   readonly remedy: string;
   /** The hostnames for which clients will reject the connection. */
   readonly names?: readonly string[];
+  /** True if the file may not be meant for the load balancer, so that the problem does not degrade the node. */
+  readonly isNotice?: boolean;
 }
 
 export interface Identities {
   readonly identities: readonly Identity[];
   readonly problems: readonly FileProblem[];
+  /** The files that hold no certificate or key and whose names promise none, such as `README`. */
+  readonly unrelated: readonly string[];
 }
 
 /** Caches of parsed PEM blocks. */
@@ -55,11 +61,49 @@ const MAX_CHAIN = 10;
 export function findIdentities(files: ReadonlyMap<string, FileContent>, caches = createParseCaches()): Identities {
   const problems: FileProblem[] = [];
   const found = [...files]
-    .sort(([a], [b]) => (a < b ? -1 : 1))
+    .filter(([file]) => !isBackup(file))
+    .sort(([a], [b]) => compareExtensions(a, b) || (a < b ? -1 : 1))
     .flatMap(([file, content]) => readFile(file, content, caches, (problem) => problems.push(problem)));
   const byDirectory = Map.groupBy(found, ({ file }) => file.slice(0, file.lastIndexOf("/") + 1));
   const identities = [...byDirectory.values()].flatMap((siblings) => pairCertificatesWithKeys(siblings, problems));
-  return { identities, problems };
+  const unrelated = found
+    .filter(({ file, certificates, keys }) => certificates.length + keys.length === 0 && !hasCertificateExtension(file))
+    .map(({ file }) => file);
+  const backups = findSkippedBackups(files, identities, caches);
+  return { identities, problems: [...problems.map(classifyProblem), ...backups], unrelated };
+}
+
+/** Turns a problem into a notice unless the file's name promises a certificate or key. */
+export function classifyProblem(problem: FileProblem): FileProblem {
+  return hasCertificateExtension(problem.file) ? problem : { ...problem, isNotice: true };
+}
+
+/** Sorts files with a certificate extension first, so that a stray copy never replaces them. */
+function compareExtensions(a: string, b: string): number {
+  return Number(hasCertificateExtension(b)) - Number(hasCertificateExtension(a));
+}
+
+/** Names the backups that hold the only certificate for a hostname. */
+function findSkippedBackups(
+  files: ReadonlyMap<string, FileContent>,
+  identities: readonly Identity[],
+  caches: ParseCaches,
+): FileProblem[] {
+  const served = new Set(identities.flatMap(({ certificate }) => certificate.names));
+  return [...files].flatMap(([file, content]) => {
+    if (!isBackup(file)) return [];
+    const [certificate] = readFile(file, content, caches, () => {})[0]?.certificates ?? [];
+    const name = certificate?.names.find((each) => !served.has(each));
+    if (name === undefined) return [];
+    const problem = `the file is named like a backup, so its certificate for ${name} is not served`;
+    return [{ file, problem, remedy: "to serve the certificate, give the file the extension .pem", isNotice: true }];
+  });
+}
+
+/** Describes a file that should hold a certificate or key, but does not. */
+export function describeEmptyFile(file: string): FileProblem {
+  const remedy = "replace the file with a complete certificate or key in PEM or DER format";
+  return { file, problem: "the file contains no PEM certificate or key, and is not in DER format", remedy };
 }
 
 function readFile(
@@ -72,14 +116,13 @@ function readFile(
     refuse({ file, problem: content.problem, remedy: "make the file readable, or remove it" });
     return [];
   }
-  const blocks = parsePemBlocks(content.text);
-  if (blocks.length === 0) {
-    const problem = "the file contains no PEM certificate";
-    refuse({
-      file,
-      problem,
-      remedy: `if the file is in DER format, convert it: openssl x509 -inform der -in ${file} -out ${file}.pem`,
-    });
+  const { blocks, unsupported } = decodeFile(file, content.text);
+  const blockStarts = content.text.match(/-----BEGIN [A-Z0-9 ]*(?:CERTIFICATE|PRIVATE KEY)-----/g)?.length ?? 0;
+  if (unsupported !== undefined) refuse({ file, ...unsupported });
+  else if (blocks.length === 0 && hasCertificateExtension(file)) refuse(describeEmptyFile(file));
+  else if (blocks.length > 0 && blockStarts > blocks.length) {
+    const remedy = "complete the block, and put each BEGIN and END marker on its own line";
+    refuse({ file, problem: "the file contains an incomplete PEM block, which is skipped", remedy, isNotice: true });
   }
   const certificates = blocks.flatMap((block) => {
     if (!isCertificate(block)) return [];
@@ -133,7 +176,11 @@ function pairCertificatesWithKeys(siblings: readonly ParsedFile[], problems: Fil
   const identities: Identity[] = [];
   for (const duplicates of Map.groupBy(occurrences, ({ certificate }) => certificate.fingerprint).values()) {
     const [best] = duplicates.sort(
-      (a, b) => a.index - b.index || b.chain.length - a.chain.length || a.file.length - b.file.length,
+      (a, b) =>
+        compareExtensions(a.file, b.file) ||
+        a.index - b.index ||
+        b.chain.length - a.chain.length ||
+        a.file.length - b.file.length,
     );
     if (best === undefined) continue;
     const { file, certificate } = best;
@@ -142,14 +189,15 @@ function pairCertificatesWithKeys(siblings: readonly ParsedFile[], problems: Fil
       if (!certificate.isAuthority && !issuers.has(certificate)) problems.push(describeMissingKey(file, siblings));
       continue;
     }
-    if (certificate.names.length === 0) {
-      const remedy = "reissue the certificate with the hostnames in subjectAltName";
+    const files = duplicates.map((occurrence) => occurrence.file);
+    if (certificate.names.length === 0 && !files.some(isDefaultFile)) {
+      const remedy = "name the file default.pem, or reissue the certificate with the hostnames in subjectAltName";
       problems.push({ file, problem: "the certificate has no hostname", remedy });
       continue;
     }
     const chain = buildChain(certificate, (issuer) => [...best.chain, ...(bySubject.get(issuer) ?? [])]);
     const pem = [certificate, ...chain, key].map((part) => part.pem).join("");
-    identities.push({ file, files: duplicates.map((occurrence) => occurrence.file), certificate, pem });
+    identities.push({ file, files, certificate, pem });
   }
   return identities;
 }

@@ -16,7 +16,7 @@ export function encodeKeyPem(privateKey: KeyObject): string {
 }
 
 /** Creates a self-signed certificate and key, so that a TLS port works before a real certificate is available. */
-export function createSelfSigned(name: string, now: number): string {
+export function createSelfSigned(name: string, now: number, lifetimeMs = SELF_SIGNED_LIFETIME_MS): string {
   const { publicKey, privateKey } = newKey();
   const subject = sequence(set(sequence(identifier("2.5.4.3"), utf8(name))));
   const body = sequence(
@@ -24,7 +24,7 @@ export function createSelfSigned(name: string, now: number): string {
     integer(0x40, ...randomBytes(15)),
     ECDSA_SHA256,
     subject,
-    sequence(time(now - 86_400_000), time(now + SELF_SIGNED_LIFETIME_MS)),
+    sequence(time(now - 86_400_000), time(now + lifetimeMs)),
     subject,
     publicKey.export({ type: "spki", format: "der" }),
     der(0xa3, sequence(encodeAlternativeNames([name]))),

@@ -1,7 +1,7 @@
 import { NetError } from "../../lib/error.ts";
 import type { Log } from "../../lib/log.ts";
 import type { SendCommand } from "../control.ts";
-import { splitPem } from "./pem.ts";
+import { parsePemBlocks, splitPem } from "./pem.ts";
 import { type CertificateStore, isTooLong, type StoredCertificate } from "./store.ts";
 
 /** The number of certificates to query per request. */
@@ -21,7 +21,7 @@ export interface ProcessOptions {
 export class ProcessCertificates {
   readonly #options: ProcessOptions;
   /**
-   * The certificates loaded in HAProxy, keyed by path. Each value is the PEM text if known, or else the fingerprint.
+   * The certificates loaded in HAProxy, keyed by path. Each value is the PEM text if known, or else a summary.
    * Undefined until HAProxy has been queried.
    */
   #loadedCertificates: Map<string, string> | undefined;
@@ -50,7 +50,9 @@ export class ProcessCertificates {
     const listedPaths = new Set(desired.map(parseEntryPath));
     for (const [path, { text, fingerprint }] of stored) {
       const current = known.get(path);
-      if (current === text || current === fingerprint || (current === undefined && !listedPaths.has(path))) continue;
+      if (current === text || (current === undefined && !listedPaths.has(path))) continue;
+      // The chain can change while the certificate stays the same. The other two blocks are the certificate and key.
+      if (current === summarize(fingerprint, parsePemBlocks(text).length - 2)) continue;
       if (!isTooLong(path, text)) await this.#replace(path, text, known);
     }
     await this.#syncCrtList(
@@ -70,7 +72,9 @@ export class ProcessCertificates {
     for (const line of desired) if (!loaded.has(line)) await this.#runCommand(`add ssl crt-list ${list} <<\n${line}\n`);
     const all = new Set(desired);
     for (const [line, reference] of loaded) {
-      if (!all.has(line)) await this.#runCommand(`del ssl crt-list ${list} ${reference}`);
+      // HAProxy reads everything after the first colon as the line number. The store requests a reload instead.
+      if (!all.has(line) && !parseEntryPath(line).includes(":"))
+        await this.#runCommand(`del ssl crt-list ${list} ${reference}`);
     }
   }
 
@@ -106,10 +110,10 @@ export class ProcessCertificates {
     for (let index = 0; index < paths.length; index += QUERY_BATCH_SIZE) {
       const batch = paths.slice(index, index + QUERY_BATCH_SIZE).map((path) => `show ssl cert ${path}`);
       const response = await this.#send(batch.join(";"));
-      for (const [, path = "", fingerprint = ""] of response.matchAll(
-        /^Filename: (.*)$[\s\S]*?^SHA1 FingerPrint: (\w+)$/gm,
-      )) {
-        known.set(path, fingerprint);
+      for (const details of response.split(/^Filename: /m).slice(1)) {
+        const fingerprint = /^SHA1 FingerPrint: (\w+)$/m.exec(details)?.[1] ?? "";
+        const chainLength = details.match(/^Chain Subject: /gm)?.length ?? 0;
+        known.set(details.slice(0, details.indexOf("\n")), summarize(fingerprint, chainLength));
       }
     }
     return known;
@@ -142,6 +146,11 @@ export class ProcessCertificates {
   #send(command: string): Promise<string> {
     return this.#options.sendCommand(this.#options.socket, command);
   }
+}
+
+/** Describes a certificate by the properties that HAProxy reports. */
+function summarize(fingerprint: string, chainLength: number): string {
+  return `${fingerprint} ${chainLength}`;
 }
 
 /** Returns the certificate path of a crt-list entry. */

@@ -1,7 +1,10 @@
 import type { Clock } from "../../lib/clock.ts";
-import { findValidityProblems, selectCertificates } from "./choice.ts";
+import { findNextChange, findValidityProblems, listServed, selectCertificates } from "./choice.ts";
+import { decodeFile } from "./formats.ts";
 import {
+  classifyProblem,
   createParseCaches,
+  describeEmptyFile,
   type FileContent,
   type FileProblem,
   findIdentities,
@@ -17,6 +20,8 @@ import { readCertificate } from "./x509.ts";
 /** A reserved hostname (RFC 2606) for the self-signed certificate and the first crt-list entry. */
 const PLACEHOLDER_HOSTNAME = "nobody.invalid";
 const CLIENT_CA_FILE = "clients";
+/** Leaves room for suffixes within the 255 bytes of a file name. */
+const MAX_NAME = 220;
 
 export interface CertificateStoreOptions extends ValidatorOptions {
   readonly clock: Clock;
@@ -54,10 +59,14 @@ export class CertificateStore {
   #problems: readonly FileProblem[] = [];
   /** The client CA certificates in PEM format. */
   #clientCas = "";
+  /** The files with colons in their names that an earlier release left in the store. */
+  readonly #legacyFiles: readonly string[];
+  #nextChange = Number.POSITIVE_INFINITY;
 
   constructor(options: CertificateStoreOptions) {
     this.#options = options;
     this.#validator = new CertificateValidator(options);
+    this.#legacyFiles = options.files.list(options.directory).filter((name) => name.indexOf(":") > 0);
   }
 
   /** The path of the crt-list file, which maps hostnames to certificates. */
@@ -84,7 +93,10 @@ export class CertificateStore {
   get revision(): string {
     const oversized = [...this.#stored].filter(([path, { text }]) => isTooLong(path, text));
     const clients = this.#clientCas === "" ? [] : [Bun.hash(this.#clientCas).toString(16)];
-    return [...clients, ...oversized.map(([, { fingerprint }]) => fingerprint.slice(0, 8))].join(" ");
+    // HAProxy cannot delete a crt-list entry at runtime if its path contains a colon.
+    const fixedEntries = this.#options.directory.includes(":") ? this.#lines : this.#legacyFiles;
+    const list = fixedEntries.length === 0 ? [] : [Bun.hash(fixedEntries.join()).toString(16)];
+    return [...clients, ...list, ...oversized.map(([, { fingerprint }]) => fingerprint.slice(0, 8))].join(" ");
   }
 
   get reports(): readonly CertificateReport[] {
@@ -95,9 +107,19 @@ export class CertificateStore {
     return this.#problems;
   }
 
+  /** The Unix time in milliseconds at which `update` is due because a certificate expires or becomes valid. */
+  get nextChange(): number {
+    return this.#nextChange;
+  }
+
   /** Returns the stored path of the certificate in a source file, or undefined if there is none. */
   pathOf(file: string): string | undefined {
-    return this.#paths.get(file);
+    return this.#paths.get(file) ?? this.#paths.get(`${file}.pem`);
+  }
+
+  /** Like `pathOf`, for a task label. marathon-lb calls its default certificate `cert.pem`. */
+  pathOfLabel(file: string): string | undefined {
+    return this.pathOf(file) ?? (file === "cert.pem" ? this.#fallback : undefined);
   }
 
   /** The path of the client CA file. Undefined if there are no client CAs. */
@@ -118,10 +140,11 @@ export class CertificateStore {
     const isAccepted = ({ pem }: Identity): boolean => this.#validator.errorFor(pem) === undefined;
     const accepted = found.identities.filter(isAccepted);
     const present = new Set(accepted.map(({ file }) => file));
-    const identities = [...accepted, ...previous.filter((each) => !present.has(each.file) && isAccepted(each))];
-    const problems = [...found.problems, ...this.#listRejections(found.identities)];
+    const retained = previous.filter((each) => !present.has(each.file) && isAccepted(each));
+    const identities = [...accepted, ...retained];
+    const problems = reportRetained([...found.problems, ...this.#listRejections(found.identities)], retained);
     const choice = selectCertificates(identities, now);
-    const fallback = choice.fallback?.pem ?? this.#read(this.#fallback) ?? createSelfSigned(PLACEHOLDER_HOSTNAME, now);
+    const fallback = choice.fallback?.pem ?? this.#loadPlaceholder(now);
     const clientProblems = await this.#updateClientCas(clients, fallback);
     const stored = new Map([
       [this.#fallback, { text: fallback, fingerprint: fingerprintOf(fallback) }],
@@ -129,16 +152,25 @@ export class CertificateStore {
         return [this.#pathFor(file), { text: pem, fingerprint: certificate.fingerprint }] as const;
       }),
     ]);
-    const lines = [...choice.names].flatMap(([{ file }, names]) => {
+    const lines = [...choice.names].flatMap(([identity, names]) => {
       const hostnames = names.filter((name) => name !== "*");
-      return hostnames.length === 0 ? [] : [[this.#pathFor(file), ...hostnames].join(" ")];
+      const exclusions = (choice.exclusions.get(identity) ?? []).map((name) => `!${name}`);
+      return hostnames.length === 0 ? [] : [[this.#pathFor(identity.file), ...hostnames, ...exclusions].join(" ")];
     });
     this.#write(stored, [`${this.#fallback} ${PLACEHOLDER_HOSTNAME}`, ...lines.sort()]);
     this.#paths = new Map(identities.flatMap(({ file, files: all }) => all.map((each) => [each, this.#pathFor(file)])));
     this.#problems = [...clientProblems, ...problems, ...findValidityProblems(choice, now)];
-    this.#reports = [...choice.names].map(([{ file, certificate }, names]) => {
+    this.#reports = listServed(choice).map(([{ file, certificate }, names]) => {
       return { file, names, until: certificate.until };
     });
+    this.#nextChange = findNextChange(identities, now);
+  }
+
+  /** Reuses the stored default certificate only if it is the placeholder, and not the copy of a removed certificate. */
+  #loadPlaceholder(now: number): string {
+    const text = this.#read(this.#fallback) ?? "";
+    const [stored] = findIdentities(new Map([["default.pem", { text }]])).identities;
+    return stored?.certificate.names[0] === PLACEHOLDER_HOSTNAME ? text : createSelfSigned(PLACEHOLDER_HOSTNAME, now);
   }
 
   /**
@@ -148,7 +180,7 @@ export class CertificateStore {
   async #updateClientCas(clients: FileContent, pem: string): Promise<FileProblem[]> {
     const path = `${this.#options.directory}/${CLIENT_CA_FILE}`;
     const before = this.#read(path) ?? "";
-    const blocks = "text" in clients ? parsePemBlocks(clients.text).filter(isCertificate) : [];
+    const blocks = "text" in clients ? decodeFile(CLIENT_CA_FILE, clients.text).blocks.filter(isCertificate) : [];
     const text = blocks.map((block) => block.text).join("");
     let problem = "problem" in clients ? clients.problem : undefined;
     if ("text" in clients && clients.text !== "" && text === "") problem = "the CA file contains no certificate";
@@ -170,19 +202,23 @@ export class CertificateStore {
         ? ""
         : `: ${error.slice(0, 200)}`;
       const problem = `HAProxy rejected the certificate (${certificate.algorithm})${reason}`;
-      return [
-        { file, problem, remedy: "reissue the certificate with an RSA key of 2048 bits or more, or an ECDSA key" },
-      ];
+      const remedy = "reissue the certificate with an RSA key of 2048 bits or more, or an ECDSA key";
+      return [classifyProblem({ file, problem, remedy })];
     });
   }
 
   /** Returns the last valid versions of changed or broken files, for use if the new versions are rejected. */
-  #previousVersions({ identities, problems }: Identities): Identity[] {
+  #previousVersions({ identities, problems, unrelated }: Identities): Identity[] {
     const changed = identities.filter(({ file, pem }) => this.#read(this.#pathFor(file)) !== pem);
-    const files = new Set([...changed, ...problems].map(({ file }) => file));
+    const files = new Set([...[...changed, ...problems].map(({ file }) => file), ...unrelated]);
     return [...files].flatMap((file) => {
-      const text = this.#read(this.#pathFor(file));
-      return text === undefined ? [] : findIdentities(new Map([[file, { text }]])).identities;
+      const legacyName = encodeName(file, ":");
+      const legacyPath = this.#legacyFiles.includes(legacyName) && `${this.#options.directory}/${legacyName}`;
+      const text = this.#read(this.#pathFor(file)) ?? (legacyPath ? this.#read(legacyPath) : undefined);
+      if (text === undefined) return [];
+      // Only a default certificate may lack hostnames, and a link may have made this file the default.
+      const [identity] = findIdentities(new Map([["default.pem", { text }]])).identities;
+      return identity === undefined ? [] : [{ ...identity, file, files: [file] }];
     });
   }
 
@@ -214,16 +250,32 @@ export class CertificateStore {
     this.#texts.set(path, text);
   }
 
-  /**
-   * Maps a source file to a unique store path that needs no quoting. The path always ends in `.pem`, because HAProxy
-   * treats a file with an extension such as `.key` as one part of another certificate.
-   */
   #pathFor(file: string): string {
-    const plain = file.replace(/[^\w.-]/gu, (character) =>
-      character === "/" ? ":" : `:${character.codePointAt(0)?.toString(16)}:`,
-    );
-    return `${this.#options.directory}/${plain.endsWith(".pem") ? plain : `${plain}:.pem`}`;
+    const name = encodeName(file, "+");
+    const short = name.length > MAX_NAME ? `${name.slice(0, MAX_NAME - 30)}+${Bun.hash(file).toString(16)}.pem` : name;
+    return `${this.#options.directory}/${short}`;
   }
+}
+
+/**
+ * Maps a source file to a unique name that needs no quoting. The name always ends in `.pem`, because HAProxy treats a
+ * file with an extension such as `.key` as one part of another certificate. Earlier releases used a colon as the mark.
+ */
+function encodeName(file: string, mark: "+" | ":"): string {
+  const plain = file.replace(/[^\w.-]/gu, (character) =>
+    character === "/" ? mark : `${mark}${character.codePointAt(0)?.toString(16)}${mark}`,
+  );
+  return plain.endsWith(".pem") ? plain : `${plain}${mark}.pem`;
+}
+
+/** A file that is served from its last valid version is broken whatever its name, so its problem is no mere notice. */
+function reportRetained(problems: readonly FileProblem[], retained: readonly Identity[]): FileProblem[] {
+  const broken = new Set(retained.map(({ file }) => file));
+  const reported = new Set(problems.map(({ file }) => file));
+  return [
+    ...problems.map((problem) => (broken.has(problem.file) ? { ...problem, isNotice: false } : problem)),
+    ...[...broken].filter((file) => !reported.has(file)).map(describeEmptyFile),
+  ];
 }
 
 /** Returns true if the chain is too long for the runtime API, so that loading it requires a reload. */

@@ -1,5 +1,6 @@
 import { spawnSync } from "node:child_process";
 import { mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
+import { isIP } from "node:net";
 import { tmpdir } from "node:os";
 
 export interface Issued {
@@ -35,7 +36,7 @@ export class TestAuthority {
     const { commonName = "server" } = options;
     const extensions = [
       "basicConstraints=critical,CA:false",
-      ...(names.length === 0 ? [] : [`subjectAltName=DNS:${names.join(",DNS:")}`]),
+      ...(names.length === 0 ? [] : [`subjectAltName=${names.map((name) => `${isIP(name) ? "IP" : "DNS"}:${name}`)}`]),
     ];
     return this.#make("leaf", commonName === "" ? "/O=nobody" : `/CN=${commonName}`, extensions, "middle", options);
   }

@@ -116,7 +116,6 @@ const OTHER_READERS: Readonly<Record<string, string>> = {
   "api/events.ts": "the agent's own responses",
   "api/ui/routes.ts": "files embedded in the executable",
   "agent/diagnosis/port-holder.ts": "files in /proc",
-  "agent/l7lb/certificate-files.ts": "the size is checked first",
   "agent/l7lb/certificates.ts": "certificates and keys that the operator names",
   "agent/l7lb/haproxy.ts": "the user list and HAProxy's configuration check output",
   "bin/report/collect.ts": "the last lines of the journal",

@@ -42,6 +42,34 @@ describe("certificate discovery", () => {
     expect(findIdentities(new Map([...files, ["a/key.pem", { text: key }]])).identities).to.have.length(1);
   });
 
+  it("skips backups, and names one only if it holds the only certificate for a hostname", () => {
+    const suffixes = ["~", ".bak", ".tmp", ".new", ".dpkg-old", ".1", "-2025-01-31", ".old2"];
+    for (const backup of suffixes.map((suffix) => `good.pem${suffix}`)) {
+      const alone = findIdentities(new Map([[backup, { text: GOOD }]]));
+      expect(alone.identities, backup).to.deep.equal([]);
+      expect(alone.problems.map(({ file, isNotice }) => [file, isNotice])).to.deep.equal([[backup, true]]);
+      const both = findIdentities(new Map([backup, "good.pem"].map((file) => [file, { text: GOOD }])));
+      expect([both.identities.map(({ files }) => files), both.problems]).to.deep.equal([[["good.pem"]], []]);
+    }
+  });
+
+  it("accepts any other file name", () => {
+    for (const file of ["site1.co", "shop.new", "shop", "shop.pem.rsa", "api.key.example", "10.0.0.1"]) {
+      expect(findIdentities(new Map([[file, { text: GOOD }]])).identities, file).to.have.length(1);
+    }
+  });
+
+  it("reports at most notices for files without a certificate extension", () => {
+    fc.assert(
+      fc.property(fc.array(anyFile, { maxLength: 5 }), (others) => {
+        const files = new Map(others.map((content, index) => [`f${index}`, content]));
+        const { identities, problems } = findIdentities(new Map([...files, ["good.pem", { text: GOOD }]]));
+        expect(identities.map(({ file }) => file)).to.include("good.pem");
+        expect(problems.filter(({ isNotice }) => !isNotice)).to.deep.equal([]);
+      }),
+    );
+  });
+
   it("reports a mismatched certificate and key", () => {
     const files = new Map([
       ["shop.crt", { text: chain }],
