@@ -7,7 +7,7 @@ import { NetError } from "../../lib/error.ts";
 import type { Log } from "../../lib/log.ts";
 import { readText } from "../../lib/text-file.ts";
 import { disableUnit } from "./haproxy.ts";
-import { isStandalone } from "./standalone.ts";
+import { isStandalone } from "./standalone/lock.ts";
 
 /** Time that HAProxy has to exit before it is killed. */
 const GRACE_MS = 2000;

@@ -2,7 +2,7 @@ import { mkdirSync, mkdtempSync, readdirSync, rmSync, writeFileSync } from "node
 import { tmpdir } from "node:os";
 import { expect } from "chai";
 import { balancerResources, removeObsoleteBalancers } from "../../../../agent/l7lb/resources.ts";
-import { lockStandalone } from "../../../../agent/l7lb/standalone.ts";
+import { lockStandalone } from "../../../../agent/l7lb/standalone/lock.ts";
 import type { Host } from "../../../../host/cleanup/host.ts";
 import { readConfig } from "../../../../host/config.ts";
 import { linuxFiles } from "../../../../kernel/file.ts";

@@ -1,6 +1,6 @@
-import type { Host } from "../../host/cleanup/host.ts";
-import { NetError } from "../../lib/error.ts";
-import type { FileLock } from "../../lib/files.ts";
+import type { Host } from "../../../host/cleanup/host.ts";
+import { NetError } from "../../../lib/error.ts";
+import type { FileLock } from "../../../lib/files.ts";
 
 // The standalone command `dcos-net l7 marathon-lb` can use the same directories as an agent. The command locks its
 // pool, so that the agent does not stop the pool's HAProxy as obsolete.

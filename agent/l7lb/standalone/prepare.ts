@@ -1,0 +1,70 @@
+import { LocalFacts } from "../../../cluster/local-facts.ts";
+import type { PoolDocuments } from "../../../cluster/pool-documents.ts";
+import type { ClusterSource } from "../../../cluster/source.ts";
+import type { Config, Key, Settings } from "../../../host/config.ts";
+import type { StandaloneOptions } from "../../../l7lb/marathon-lb/standalone-options.ts";
+import { systemClock } from "../../../lib/clock.ts";
+import type { Log } from "../../../lib/log.ts";
+import { gatherCertificates } from "./certificates.ts";
+import { loadLogin } from "./login.ts";
+import type { Notice } from "./notice.ts";
+import type { MarathonLbOptions } from "./options.ts";
+import { loadTemplates } from "./templates.ts";
+
+const ID = "marathon-lb";
+
+/** The settings whose default differs from the agent's default. */
+const MARATHON_LB_DEFAULTS: Partial<Config> = {
+  l7_templates: "on",
+  l7_statistics: "0.0.0.0:9090",
+  l7_drain_ms: 0,
+  l7_max_old_workers: 0,
+};
+
+/** Combines marathon-lb's defaults, the operator's explicit settings and the options, in increasing precedence. */
+export function buildStandaloneConfig(
+  { config, origins }: Pick<Settings, "config" | "origins">,
+  options: MarathonLbOptions,
+): Config {
+  const defaults = Object.entries(MARATHON_LB_DEFAULTS).filter(([key]) => origins[key as Key] === "default");
+  return {
+    ...config,
+    ...Object.fromEntries(defaults),
+    l7: "on",
+    l7_groups: options.group.join(","),
+    l7_marathon: options.marathon.join(","),
+    l7_strict: options.strictMode ? "on" : "off",
+    log_level: options.logLevel ?? config.log_level,
+    ...(!options.sharedPorts && { l7_http_port: 0, l7_https_port: 0 }),
+    ...(options.certificates.length > 0 && { l7_certificates: certificateDirectory(config) }),
+    // ACME and the Admin Router pool both need a cluster.
+    l7_acme: "",
+    l7_admin_router: "off",
+  };
+}
+
+/**
+ * Reads the credential and template files, and collects the certificates under `state_dir`. Returns the problems with
+ * these files as notices. Throws a NetError if the load balancer cannot run without a file.
+ */
+export function loadStandaloneFiles(
+  config: Config,
+  options: MarathonLbOptions,
+): { readonly standalone: StandaloneOptions; readonly notices: readonly Notice[] } {
+  const { requiresHealthResults, assignedPorts, ownApplication } = options;
+  const notices: Notice[] = [];
+  const [login, templates] = [loadLogin(options.login), loadTemplates(options.templates, notices)];
+  notices.push(...gatherCertificates(certificateDirectory(config), options.certificates));
+  return { standalone: { login, templates, requiresHealthResults, assignedPorts, ownApplication }, notices };
+}
+
+/** Returns a cluster that consists of this process, and therefore has no pool definitions. */
+export function createStandaloneSource(log: Log): ClusterSource {
+  const facts = new LocalFacts({ id: ID, clock: systemClock, log });
+  const pools: Pick<PoolDocuments, "latest" | "subscribe"> = { latest: () => new Map(), subscribe: () => () => {} };
+  return { facts, pools, isSettled: true, self: { id: ID, addresses: [] } } as unknown as ClusterSource;
+}
+
+function certificateDirectory({ state_dir: directory }: Config): string {
+  return `${directory}/marathon-lb`;
+}
