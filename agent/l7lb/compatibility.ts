@@ -1,4 +1,6 @@
 import type { CompatibilityEntry } from "../../l7lb/compatibility.ts";
+import { AUTO_POOL_LABELS } from "../../l7lb/edge-lb/auto-pool-labels.ts";
+import { POOL_FIELDS } from "../../l7lb/edge-lb/fields.ts";
 import { ENDPOINTS, FLAGS, MODES, SIGNALS, VARIABLES } from "./standalone/compatibility.ts";
 
 /** A section of the compatibility table. */
@@ -24,4 +26,14 @@ export const COMPATIBILITY: readonly CompatibilitySection[] = [
   { title: "marathon-lb signals", entries: SIGNALS },
   { title: "marathon-lb endpoints on port 9090", entries: ENDPOINTS },
   // Edge-LB.
+  {
+    title: "Edge-LB pool fields",
+    introduction: "See also [Pool definitions](l7-pool-format.md). `servers` is the V1 equivalent of `services`.",
+    entries: POOL_FIELDS,
+  },
+  {
+    title: "Edge-LB auto pool labels",
+    introduction: "Each application has its own backends, even if several applications use one group name.",
+    entries: AUTO_POOL_LABELS,
+  },
 ];

@@ -1,16 +1,16 @@
-import { type CompileOptions, compile } from "./compile.ts";
+import { compile, NODE_INDEPENDENT_OPTIONS } from "./compile.ts";
 import type { PoolDocument } from "./document.ts";
 
 /** The changes between two pool definitions, grouped by how they are applied. */
 export interface DocumentDifference {
   /** Changes applied through the runtime API. */
   readonly live: readonly string[];
-  /** Changes that require a reload. The old worker drains its connections. */
+  /** Changes that require a reload. */
   readonly reload: readonly string[];
 }
 
-/** Accepts any certificate name, so that the comparison is the same on every node. */
-const NODE_INDEPENDENT_OPTIONS: CompileOptions = { tls: { list: "certificates" }, certificate: (name) => name };
+/** Describes the effect of a reload on clients. */
+export const RELOAD_EFFECT = "open connections can finish, within the limits l7_drain_ms and l7_max_old_workers";
 
 /**
  * Compares two versions of a pool definition, either of which may be absent. Throws a ShapeError if either version is
@@ -35,12 +35,18 @@ function listChanges(old: Parts, next: Parts): string[] {
 
 function splitIntoParts(document: PoolDocument | undefined): Record<keyof DocumentDifference, Parts> {
   if (document === undefined) return { live: new Map(), reload: new Map() };
-  const { frontends, backends } = compile(document, NODE_INDEPENDENT_OPTIONS);
+  const { frontends, backends, management } = compile(document, NODE_INDEPENDENT_OPTIONS);
+  const { backends: specs = [] } = document.haproxy;
   return {
-    live: new Map(document.haproxy.backends.map(({ name, services }) => [`services of ${name}`, services ?? []])),
+    live: new Map(specs.map(({ name, services = [], servers = [] }) => [`services of ${name}`, [services, servers]])),
     reload: new Map<string, unknown>([
       ...frontends.map((frontend) => [`frontend ${frontend.name}`, frontend] as const),
-      ...backends.map(({ backend }) => [`backend ${backend.name}`, backend] as const),
+      ...backends.map(({ backend: { targets: _, ...backend }, services }) => {
+        // Server options are part of the configuration file. Addresses and weights are not.
+        const options = new Set(services.flatMap((service) => service.options ?? []));
+        return [`backend ${backend.name}`, [backend, options]] as const;
+      }),
+      ...management.map((listener) => ["stats", listener] as const),
     ]),
   };
 }

@@ -1,7 +1,18 @@
-import { flag, integer, list, maybe, object, oneOf, type Parser, ShapeError, text } from "../../lib/shape.ts";
+import { isObject } from "../../lib/object.ts";
+import {
+  flag,
+  integer,
+  list,
+  type Maybe,
+  maybe,
+  object,
+  oneOf,
+  type Parser,
+  ShapeError,
+  text,
+} from "../../lib/shape.ts";
 
-// Edge-LB pool definitions, API version V2. Fields that schedule Edge-LB's own tasks (cpus, constraints, secrets,
-// virtual networks, cloud providers) are ignored, because a pool here is a process on a node.
+// The fields of Edge-LB pool definitions, API versions V1 and V2, that configure HAProxy. fields.ts lists all fields.
 
 /** Maximum length of a stored definition in characters. It must fit in one fact with its metadata. */
 export const MAX_DOCUMENT = 30_000;
@@ -12,10 +23,15 @@ export type Protocol = "HTTP" | "HTTPS" | "TCP" | "TLS";
 export interface PoolDocument {
   readonly name: string;
   readonly haproxy: {
-    readonly stats?: { readonly bindAddress?: string; readonly bindPort?: number };
+    readonly stats?: StatsDocument;
     readonly frontends: readonly FrontendDocument[];
-    readonly backends: readonly BackendDocument[];
+    readonly backends?: readonly BackendDocument[];
   };
+}
+
+export interface StatsDocument {
+  readonly bindAddress?: string;
+  readonly bindPort?: number;
 }
 
 export interface FrontendDocument {
@@ -23,7 +39,7 @@ export interface FrontendDocument {
   readonly bindAddress?: string;
   readonly bindPort?: number;
   readonly bindModifier?: string;
-  readonly protocol: Protocol;
+  readonly protocol?: Protocol;
   readonly certificates?: readonly string[];
   readonly redirectToHttps?: { readonly except?: readonly { readonly host?: string; readonly pathBeg?: string }[] };
   readonly miscStrs?: readonly string[];
@@ -42,12 +58,21 @@ export interface LinkDocument {
 
 export interface BackendDocument {
   readonly name: string;
-  readonly protocol: Protocol;
+  readonly protocol?: Protocol;
   readonly balance?: string;
   readonly miscStrs?: readonly string[];
-  readonly customCheck?: { readonly httpchk?: boolean; readonly httpchkMiscStr?: string };
+  readonly customCheck?: CustomCheckDocument;
   readonly rewriteHttp?: RewriteDocument;
   readonly services?: readonly ServiceDocument[];
+  /** The V1 equivalent of `services`. */
+  readonly servers?: readonly ServerDocument[] | Invalid;
+}
+
+export interface CustomCheckDocument {
+  readonly httpchk?: boolean;
+  readonly httpchkMiscStr?: string;
+  readonly sslHelloChk?: boolean | Invalid;
+  readonly miscStr?: string | Invalid;
 }
 
 export interface RewriteDocument {
@@ -55,7 +80,7 @@ export interface RewriteDocument {
   readonly path?: { readonly fromPath?: string; readonly toPath?: string };
   readonly request?: Readonly<Partial<Record<RequestFlag, boolean>>>;
   readonly response?: { readonly rewriteLocation?: boolean };
-  readonly sticky?: { readonly enabled?: boolean };
+  readonly sticky?: Switch;
 }
 type RequestFlag = "forwardfor" | "xForwardedPort" | "xForwardedProtoHttpsIfTls" | "setHostHeader" | "rewritePath";
 
@@ -76,7 +101,28 @@ export interface EndpointDocument {
   readonly allPorts?: boolean;
   readonly address?: string;
   readonly miscStr?: string;
-  readonly check?: { readonly enabled?: boolean };
+  readonly check?: Switch;
+}
+
+/** A feature with optional HAProxy text that replaces the feature's default configuration. */
+export interface Switch {
+  readonly enabled?: boolean;
+  readonly customStr?: string | Invalid;
+}
+
+/** A V1 task selector. */
+export interface ServerDocument {
+  readonly type?: "AUTO_IP" | "AGENT_IP" | "CONTAINER_IP" | "VIP";
+  readonly framework?: NameDocument;
+  readonly task?: NameDocument;
+  readonly port?: { readonly name?: string; readonly all?: boolean; readonly vip?: string };
+  readonly miscStr?: string;
+  readonly check?: Switch;
+}
+
+export interface NameDocument {
+  readonly value?: string;
+  readonly match?: "EXACT" | "REGEX";
 }
 
 const word = text(1024, 0);
@@ -96,10 +142,50 @@ export const poolName: Parser<string> = (value, at) => {
   throw new ShapeError(at, `${JSON.stringify(found)} is not a valid pool name: use lowercase letters, digits and '-'`);
 };
 
+/** Accepts text with line breaks and tabs. */
+const lines: Parser<string> = (value, at) => {
+  word(typeof value === "string" ? value.replace(/\r?\n|\t/g, " ") : value, at);
+  return String(value);
+};
+
 /** Makes a field optional. Treats null as absent, because Edge-LB also uses null for unset fields. */
-function optional<T>(parser: Parser<T>) {
+function optional<T>(parser: Parser<T>): Maybe<T> {
   return maybe<T>((value, at) => (value === null ? (undefined as T) : parser(value, at)));
 }
+
+/** Like `optional`, but also treats empty text as absent, because Edge-LB's Go clients send it for unset fields. */
+function nonEmpty<T>(parser: Parser<T>): Maybe<T> {
+  return optional<T>((value, at) => (value === "" ? (undefined as T) : parser(value, at)));
+}
+
+/** An invalid value of a field that `tolerated` parses. */
+export class Invalid {
+  /** The path of the error relative to the field, such as `[0].type`. */
+  readonly below: string;
+  readonly problem: string;
+
+  constructor(below: string, problem: string) {
+    this.below = below;
+    this.problem = problem;
+  }
+}
+
+/**
+ * Makes a field optional and returns an Invalid instead of throwing. Earlier releases stored such fields without
+ * validation, and those definitions must remain readable.
+ */
+function tolerated<T>(parser: Parser<T>): Maybe<T | Invalid> {
+  return optional<T | Invalid>((value, at) => {
+    try {
+      return parser(value, at);
+    } catch (error) {
+      if (error instanceof ShapeError) return new Invalid(error.at.slice(at.length), error.problem);
+      throw error;
+    }
+  });
+}
+
+const featureSwitch = object<Switch>({ enabled: optional(flag), customStr: tolerated(lines) });
 
 const link = object<LinkDocument>({
   backend: name,
@@ -111,11 +197,11 @@ const link = object<LinkDocument>({
 });
 
 const frontend = object<FrontendDocument>({
-  name: optional(name),
-  bindAddress: optional(word),
+  name: nonEmpty(name),
+  bindAddress: nonEmpty(word),
   bindPort: optional(port),
   bindModifier: optional(word),
-  protocol,
+  protocol: nonEmpty(protocol),
   certificates: optional(list(word, 64)),
   redirectToHttps: optional(
     object<NonNullable<FrontendDocument["redirectToHttps"]>>({
@@ -124,10 +210,10 @@ const frontend = object<FrontendDocument>({
       ),
     }),
   ),
-  miscStrs: optional(list(word, 64)),
+  miscStrs: optional(list(lines, 64)),
   linkBackend: optional(
     object<NonNullable<FrontendDocument["linkBackend"]>>({
-      defaultBackend: optional(name),
+      defaultBackend: nonEmpty(name),
       map: optional(list(link, MAX_NAMES)),
     }),
   ),
@@ -146,7 +232,7 @@ const rewrite = object<RewriteDocument>({
     }),
   ),
   response: optional(object<{ rewriteLocation?: boolean }>({ rewriteLocation: optional(flag) })),
-  sticky: optional(object<{ enabled?: boolean }>({ enabled: optional(flag) })),
+  sticky: optional(featureSwitch),
 });
 
 const service = object<ServiceDocument>({
@@ -172,41 +258,75 @@ const service = object<ServiceDocument>({
   ),
   endpoint: optional(
     object<EndpointDocument>({
-      type: optional(oneOf("AUTO_IP", "AGENT_IP", "CONTAINER_IP", "ADDRESS")),
+      type: nonEmpty(oneOf("AUTO_IP", "AGENT_IP", "CONTAINER_IP", "ADDRESS")),
       port: optional(port),
       portName: optional(word),
       allPorts: optional(flag),
       address: optional(word),
       miscStr: optional(word),
-      check: optional(object<{ enabled?: boolean }>({ enabled: optional(flag) })),
+      check: optional(featureSwitch),
     }),
   ),
 });
 
+const selectedName = object<NameDocument>({ value: optional(word), match: nonEmpty(oneOf("EXACT", "REGEX")) });
+
+const server = object<ServerDocument>({
+  type: nonEmpty(oneOf("AUTO_IP", "AGENT_IP", "CONTAINER_IP", "VIP")),
+  framework: optional(selectedName),
+  task: optional(selectedName),
+  port: optional(
+    object<NonNullable<ServerDocument["port"]>>({ name: optional(word), all: optional(flag), vip: optional(word) }),
+  ),
+  miscStr: optional(word),
+  check: optional(featureSwitch),
+});
+
 const backend = object<BackendDocument>({
   name,
-  protocol,
+  protocol: nonEmpty(protocol),
   balance: optional(word),
-  miscStrs: optional(list(word, 64)),
+  miscStrs: optional(list(lines, 64)),
   customCheck: optional(
-    object<NonNullable<BackendDocument["customCheck"]>>({ httpchk: optional(flag), httpchkMiscStr: optional(word) }),
+    object<CustomCheckDocument>({
+      httpchk: optional(flag),
+      httpchkMiscStr: optional(word),
+      sslHelloChk: tolerated(flag),
+      miscStr: tolerated(lines),
+    }),
   ),
   rewriteHttp: optional(rewrite),
   services: optional(list(service, MAX_NAMES)),
+  servers: tolerated(list(server, MAX_NAMES)),
 });
 
 const document = object<PoolDocument>({
   name: poolName,
   haproxy: object<PoolDocument["haproxy"]>({
-    stats: optional(
-      object<{ bindAddress?: string; bindPort?: number }>({ bindAddress: optional(word), bindPort: optional(port) }),
-    ),
+    stats: optional(object<StatsDocument>({ bindAddress: nonEmpty(word), bindPort: optional(port) })),
     frontends: list(frontend, MAX_NAMES),
-    backends: list(backend, MAX_NAMES),
+    backends: optional(list(backend, MAX_NAMES)),
   }),
 });
 
 /** Parses a pool definition. Throws a ShapeError with the path of the invalid field. */
 export function readDocument(value: unknown): PoolDocument {
   return document(value, "");
+}
+
+/**
+ * Returns the pool definitions in a file. Edge-LB also accepts and exports a list, `{"pools": [...]}`, and containers
+ * that hold a definition in the field `v1` or `v2`.
+ */
+export function unwrapDefinitions(value: unknown): unknown[] {
+  const isList = isObject(value) && value["haproxy"] === undefined && Array.isArray(value["pools"]);
+  const entries: unknown = isList ? value["pools"] : value;
+  return Array.isArray(entries) ? entries.map(unwrapContainer) : [unwrapContainer(value)];
+}
+
+function unwrapContainer(value: unknown): unknown {
+  if (!isObject(value) || value["haproxy"] !== undefined) return value;
+  const { v1, v2, ...common } = value;
+  const pool = value["apiVersion"] === "V1" ? (v1 ?? v2) : (v2 ?? v1);
+  return isObject(pool) ? { ...common, ...pool } : value;
 }

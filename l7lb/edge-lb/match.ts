@@ -1,31 +1,65 @@
 import type { TaskFact } from "../../facts/fact.ts";
 import { reachViaContainer, reachViaNode } from "../../facts/reach.ts";
 import type { Task, TaskPort } from "../../facts/task.ts";
+import { formatIp, tryParseIp } from "../../lib/address.ts";
 import { ShapeError } from "../../lib/shape.ts";
 import { applicationOf, listTaskPorts, selectEndpoint } from "../marathon-lb/application.ts";
-import type { Server } from "../pool.ts";
+import type { Server, Target } from "../pool.ts";
 import type { EndpointDocument, ServiceDocument } from "./document.ts";
+import { compilePattern } from "./pattern.ts";
+import type { Report } from "./remark.ts";
+import { compileServerSettings, type ServerSettings } from "./server-settings.ts";
 
 /** Selects the tasks and endpoints for one service in a pool definition. */
-export interface Matcher {
+export interface Matcher extends ServerSettings {
   /** Set if the service is a static address or hostname instead of tasks. */
-  readonly fixed?: { readonly address: string; readonly port: number; readonly weight: number };
+  readonly fixed?: Pick<Target, "host" | "port">;
   /** Returns one server per selected port, or an empty list if the task does not match. */
   readonly serversOf: (fact: TaskFact, isLocal: boolean) => Omit<Server, "weight">[];
-  /** The weight of each server that is not draining. */
-  readonly weight: number;
 }
 
-/** Throws a ShapeError with the path of the invalid field. */
-export function compileMatcher({ marathon, mesos, endpoint = {} }: ServiceDocument): Matcher {
-  const weight = parseWeight(endpoint.miscStr);
-  if (endpoint.type === "ADDRESS") {
-    const { address = "", port = -1 } = endpoint;
-    if (!/^[\w.:-]{1,253}$/.test(address))
-      throw new ShapeError("endpoint.address", "expected an IP address or hostname");
-    if (port < 1) throw new ShapeError("endpoint.port", "a port is required");
-    return { fixed: { address, port, weight }, serversOf: () => [], weight };
+/**
+ * Throws a ShapeError with the path of the invalid field. Returns undefined if the service must get no traffic.
+ * `report` receives paths relative to the endpoint.
+ */
+export function compileMatcher(service: ServiceDocument, isTrusted: boolean, report: Report): Matcher | undefined {
+  const { endpoint = {} } = service;
+  const selection = selectsAddress(service) ? compileAddress(endpoint) : compileTaskSelection(service);
+  reportUnusedFields(service, report);
+  const settings = compileServerSettings(endpoint, isTrusted, report);
+  return settings && { ...settings, ...selection };
+}
+
+/** The type is optional if an address is the only selector. */
+function selectsAddress(service: ServiceDocument): boolean {
+  const { type, address } = service.endpoint ?? {};
+  return type === "ADDRESS" || (Boolean(address) && !hasSelector(service));
+}
+
+function hasSelector({ marathon, mesos }: ServiceDocument): boolean {
+  return Object.values({ ...marathon, ...mesos }).some(Boolean);
+}
+
+function reportUnusedFields(service: ServiceDocument, report: Report): void {
+  const { address, port = -1, portName, allPorts } = service.endpoint ?? {};
+  if (selectsAddress(service)) {
+    if (hasSelector(service) || portName || allPorts)
+      report("note", "address", "replaces the service's task and port selectors");
+    return;
   }
+  if (address) report("warning", "address", "has no effect with this type", "set the type to ADDRESS");
+  if ([allPorts, portName, port > 0].filter(Boolean).length > 1)
+    report("warning", "", "selects ports in several ways; allPorts overrides portName, and portName overrides port");
+}
+
+function compileAddress({ address = "", port = -1 }: EndpointDocument): Pick<Matcher, "fixed" | "serversOf"> {
+  if (!/^[\w.:-]{1,253}$/.test(address)) throw new ShapeError("endpoint.address", "expected an IP address or hostname");
+  if (port < 1) throw new ShapeError("endpoint.port", "a port is required");
+  const ip = tryParseIp(address);
+  return { fixed: { host: ip === undefined ? address : formatIp(ip), port }, serversOf: () => [] };
+}
+
+function compileTaskSelection({ marathon, mesos, endpoint = {} }: ServiceDocument): Pick<Matcher, "serversOf"> {
   const tests = [
     ...compileSelector("marathon", marathon ?? {}, {
       serviceID: (task) => (isMarathon(task) ? applicationOf(task).id : undefined),
@@ -40,7 +74,6 @@ export function compileMatcher({ marathon, mesos, endpoint = {} }: ServiceDocume
   ];
   if (tests.length === 0) throw new ShapeError("marathon", "a marathon or mesos task selector is required");
   return {
-    weight,
     serversOf(fact, isLocal) {
       if (!tests.every((test) => test(fact.body))) return [];
       return selectPorts(fact.body, endpoint).flatMap((port) => buildServer(fact, port, endpoint, isLocal) ?? []);
@@ -58,21 +91,13 @@ function compileSelector(
 ): ((task: Task) => boolean)[] {
   return Object.entries(readers).flatMap(([field, read]) => {
     const [exact, pattern] = [selector[field], selector[`${field}Pattern`]];
-    const plain = field === "serviceID" && exact !== undefined ? `/${exact.replace(/^\/+/, "")}` : exact;
+    const plain = field === "serviceID" && exact ? `/${exact.replace(/^\/+/, "")}` : exact;
     const expression = pattern ? compilePattern(`${at}.${field}Pattern`, pattern) : undefined;
     return [
       ...(plain ? [(task: Task) => read(task) === plain] : []),
       ...(expression ? [(task: Task) => expression.test(read(task) ?? "")] : []),
     ];
   });
-}
-
-function compilePattern(at: string, pattern: string): RegExp {
-  try {
-    return new RegExp(pattern);
-  } catch {
-    throw new ShapeError(at, `${JSON.stringify(pattern.slice(0, 80))} is not a valid regular expression`);
-  }
 }
 
 function isMarathon({ framework }: Task): boolean {
@@ -103,15 +128,4 @@ function buildServer(fact: TaskFact, port: TaskPort, { type }: EndpointDocument,
   }
   const [[ip], number] = [reach.addresses, reach.portOf(port)];
   return ip === undefined || number === undefined ? undefined : { ip, port: number, task: body.id };
-}
-
-/** Edge-LB accepts any HAProxy server option in `miscStr`. dcos-net supports only the most common option, `weight`. */
-function parseWeight(text = ""): number {
-  const [, digits] = /^\s*weight\s+(\d{1,3})\s*$/.exec(text) ?? [];
-  if (text.trim() === "") return 1;
-  if (digits !== undefined && Number(digits) <= 256) return Number(digits);
-  throw new ShapeError(
-    "endpoint.miscStr",
-    `${JSON.stringify(text.slice(0, 80))} is not supported; specify only a weight, such as "weight 20"`,
-  );
 }

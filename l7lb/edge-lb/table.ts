@@ -1,18 +1,18 @@
 import { DrainIndex } from "../../facts/drained.ts";
 import type { TaskFact } from "../../facts/fact.ts";
 import type { Snapshot, ViewDelta } from "../../facts/view.ts";
-import { formatIp, tryParseIp } from "../../lib/address.ts";
+import { ShapeError } from "../../lib/shape.ts";
 import { type Backend, endpointOf, type Pool, type Server } from "../pool.ts";
 import { type CompiledPool, type CompileOptions, compile } from "./compile.ts";
 import type { PoolDocument } from "./document.ts";
 import type { Matcher } from "./match.ts";
+import { formatRemark, type Remark, selectRemarks } from "./remark.ts";
 
 export interface DocumentTableOptions {
   /** This node's addresses in canonical form. */
   readonly addresses: readonly string[];
   readonly compile: () => CompileOptions;
-  /** Returns the most recently resolved address of a hostname. */
-  readonly addressOf: (name: string) => string | undefined;
+  readonly addressOf?: (name: string) => string | undefined;
 }
 
 /** A backend with its matchers and its servers, keyed by task. */
@@ -20,14 +20,19 @@ interface Members {
   readonly backend: Backend;
   readonly services: readonly Matcher[];
   readonly tasks: Map<string, readonly Server[]>;
+  /** The servers of tasks on unreachable nodes. */
+  readonly lostTasks: Map<string, readonly Server[]>;
 }
+
+type TaskTable = "tasks" | "lostTasks";
+const TASK_TABLES: readonly TaskTable[] = ["tasks", "lostTasks"];
 
 /** Maintains the pool for one definition. A task update takes time proportional to the number of services. */
 export class DocumentTable {
   readonly #options: DocumentTableOptions;
   readonly #document: PoolDocument;
   readonly #drainRequests = new DrainIndex();
-  readonly #facts = new Map<string, TaskFact>();
+  readonly #facts = { tasks: new Map<string, TaskFact>(), lostTasks: new Map<string, TaskFact>() };
   #compiled: CompiledPool;
   #members = new Map<string, Members>();
 
@@ -38,81 +43,99 @@ export class DocumentTable {
     this.#compiled = compile(document, options.compile());
   }
 
-  begin({ tasks, drains, nodes }: Snapshot): void {
+  begin(snapshot: Snapshot): void {
+    const { drains, nodes } = snapshot;
     const none = { changed: [], removed: [] };
     const added = <T>(map: Iterable<readonly [string, T]>) => Array.from(map, ([key, value]) => ({ key, value }));
     this.#drainRequests.change({ ...none, added: added(drains) }, { ...none, added: added(nodes) });
-    for (const [key, fact] of tasks) this.#facts.set(key, fact);
-    this.refresh();
+    for (const table of TASK_TABLES) for (const [key, fact] of snapshot[table]) this.#facts[table].set(key, fact);
+    this.#rebuild();
   }
 
   /** Applies a delta and returns the backends whose servers changed. */
-  change({ tasks, drains, nodes }: ViewDelta): ReadonlySet<string> {
+  change(delta: ViewDelta): ReadonlySet<string> {
     const touched = new Set<string>();
-    for (const { key } of tasks.removed) this.#updateTask(key, undefined, touched);
-    for (const { key, after } of tasks.changed) this.#updateTask(key, after, touched);
-    for (const { key, value } of tasks.added) this.#updateTask(key, value, touched);
-    if (this.#drainRequests.change(drains, nodes))
-      for (const [key, fact] of this.#facts) this.#updateTask(key, fact, touched);
+    for (const table of TASK_TABLES) {
+      const { removed, changed, added } = delta[table];
+      for (const { key } of removed) this.#updateTask(table, key, undefined, touched);
+      for (const { key, after } of changed) this.#updateTask(table, key, after, touched);
+      for (const { key, value } of added) this.#updateTask(table, key, value, touched);
+    }
+    if (this.#drainRequests.change(delta.drains, delta.nodes)) this.#updateAllTasks(touched);
     return touched;
   }
 
-  /** Recompiles after a certificate change. If a certificate is missing, throws and keeps the previous pool. */
+  /**
+   * Recompiles after a certificate change, which can open frontends. If an open frontend has lost its certificate,
+   * throws a ShapeError and keeps the previous pool.
+   */
   refresh(): void {
-    this.#compiled = compile(this.#document, this.#options.compile());
-    this.#members = new Map(
-      this.#compiled.backends.map(({ backend, services }) => [backend.name, { backend, services, tasks: new Map() }]),
-    );
-    for (const [key, fact] of this.#facts) this.#updateTask(key, fact, new Set());
+    const next = compile(this.#document, this.#options.compile());
+    const open = new Set(this.#compiled.frontends.map(({ name }) => name));
+    if (next.closed.some(({ name }) => open.has(name)))
+      throw new ShapeError("", selectRemarks(next.remarks, "waiting", "rejected").map(formatRemark).join(". "));
+    this.#compiled = next;
+    this.#rebuild();
   }
 
-  /** Yields the hostnames that need DNS resolution. */
-  *names(): Generator<string> {
-    for (const { services } of this.#compiled.backends) {
-      for (const { fixed } of services) {
-        if (fixed !== undefined && tryParseIp(fixed.address) === undefined) yield fixed.address;
-      }
-    }
+  /** False if a frontend or service is closed on this node. */
+  get isComplete(): boolean {
+    return selectRemarks(this.#compiled.remarks, "rejected", "waiting").length === 0;
+  }
+
+  /** The fields that this node does not apply. */
+  problems(): readonly Remark[] {
+    return this.#compiled.remarks.flatMap(({ effect, problem, ...remark }) => {
+      if (effect === "warning" || effect === "note") return [];
+      const part = remark.at.startsWith("haproxy.frontends") ? "the frontend is closed" : "its servers get no traffic";
+      return [{ ...remark, problem: `${problem}, so ${effect === "skipped" ? "the field is ignored" : part}` }];
+    });
+  }
+
+  names(): readonly string[] {
+    return [];
   }
 
   pool(): Pool {
     const backends = [...this.#members.keys()].flatMap((name) => this.backend(name) ?? []);
-    const { frontends } = this.#compiled;
+    const { frontends, management } = this.#compiled;
     return {
       frontends,
       backends: new Map(backends.map((each) => [each.name, each])),
       routes: [],
       applications: new Map(),
+      ...(management.length > 0 && { management }),
     };
   }
 
   backend(name: string): Backend | undefined {
     const members = this.#members.get(name);
     if (members === undefined) return undefined;
-    const { backend, services, tasks } = members;
-    const all = [
-      ...[...tasks].sort(([a], [b]) => (a < b ? -1 : 1)).flatMap(([, servers]) => servers),
-      ...this.#listStaticServers(services),
-    ];
+    const { backend, tasks, lostTasks } = members;
+    // If every task is on an unreachable node, keep using the last known tasks.
+    const known = [...(tasks.size > 0 ? tasks : lostTasks)];
+    const all = known.sort(([a], [b]) => (a < b ? -1 : 1)).flatMap(([, servers]) => servers);
     // If an active and a draining server share an endpoint, the active server is used.
     const ordered = all.sort((a, b) => (a.weight > 0 ? 1 : 0) - (b.weight > 0 ? 1 : 0));
     return { ...backend, servers: [...new Map(ordered.map((server) => [endpointOf(server), server])).values()] };
   }
 
-  *#listStaticServers(services: readonly Matcher[]): Generator<Server> {
-    for (const { fixed } of services) {
-      if (fixed === undefined) continue;
-      const { address, port, weight } = fixed;
-      const literalIp = tryParseIp(address);
-      const ip = literalIp === undefined ? this.#options.addressOf(address) : formatIp(literalIp);
-      if (ip !== undefined) yield { ip, port, weight, task: address };
-    }
+  #rebuild(): void {
+    this.#members = new Map(
+      this.#compiled.backends.map((each) => [each.backend.name, { ...each, tasks: new Map(), lostTasks: new Map() }]),
+    );
+    this.#updateAllTasks(new Set());
   }
 
-  #updateTask(key: string, fact: TaskFact | undefined, touched: Set<string>): void {
-    if (fact === undefined) this.#facts.delete(key);
-    else this.#facts.set(key, fact);
-    for (const [name, { services, tasks }] of this.#members) {
+  #updateAllTasks(touched: Set<string>): void {
+    for (const table of TASK_TABLES)
+      for (const [key, fact] of this.#facts[table]) this.#updateTask(table, key, fact, touched);
+  }
+
+  #updateTask(table: TaskTable, key: string, fact: TaskFact | undefined, touched: Set<string>): void {
+    if (fact === undefined) this.#facts[table].delete(key);
+    else this.#facts[table].set(key, fact);
+    for (const [name, { services, [table]: tasks }] of this.#members) {
       const servers = fact === undefined ? [] : this.#buildServers(key, fact, services);
       if (servers.length === 0 && !tasks.has(key)) continue;
       if (servers.length === 0) tasks.delete(key);
@@ -124,14 +147,16 @@ export class DocumentTable {
   #buildServers(key: string, fact: TaskFact, services: readonly Matcher[]): Server[] {
     const { state, health, agent } = fact.body;
     if (state !== "running" && state !== "killing") return [];
-    const isDrained =
-      state === "killing" || health === "unhealthy" || this.#drainRequests.since(key, fact) !== undefined;
+    const isDrained = this.#drainRequests.since(key, fact) !== undefined;
+    const reason = state === "killing" ? "terminating" : health === "unhealthy" ? health : isDrained && "drained";
     const isLocal = agent.addresses.some((address) => this.#options.addresses.includes(address));
-    return services.flatMap(({ serversOf, weight }) =>
+    return services.flatMap(({ serversOf, weight, options, isChecked }) =>
       serversOf(fact, isLocal).map((server) => ({
         ...server,
-        weight: isDrained ? 0 : weight,
-        ...(health !== "healthy" && { mustProve: true }),
+        weight: reason ? 0 : weight,
+        ...(reason && { reason }),
+        ...(options && { options }),
+        ...(isChecked && health !== "healthy" && { mustProve: true }),
       })),
     );
   }
