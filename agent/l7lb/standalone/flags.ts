@@ -6,10 +6,16 @@ export type GivenFlags = ReadonlyMap<string, readonly string[]>;
 
 /** Adds marathon-lb's mode and options to a command. */
 export function addFlags(command: Command): Command {
-  command.argument("[mode]", "marathon-lb's mode: sse (the default) or poll");
+  addOptions(command).argument("[mode]", "marathon-lb's mode: sse (the default) or poll");
+  command.options.find(({ long }) => long === "--group")?.makeOptionMandatory();
+  return command;
+}
+
+/** Adds marathon-lb's options to a command that has its own arguments. All options are optional. */
+export function addOptions(command: Command): Command {
   for (const { name, short, value, help } of FLAGS) {
     const syntax = `${short === undefined ? "" : `${short}, `}${name}${value === undefined ? "" : ` ${value}`}`;
-    command.addOption(new Option(syntax, help).hideHelp(help === undefined).makeOptionMandatory(name === "--group"));
+    command.addOption(new Option(syntax, help).hideHelp(help === undefined));
   }
   const parseOptions = command.parseOptions.bind(command);
   command.parseOptions = (words) => parseOptions(words.map(expandAbbreviation));
@@ -20,7 +26,7 @@ export function addFlags(command: Command): Command {
   });
 }
 
-/** Returns the options of a command that {@link addFlags} prepared, after the command has parsed its arguments. */
+/** Returns the options of a command that {@link addOptions} prepared, after the command has parsed its arguments. */
 export function readFlags(command: Command): GivenFlags {
   const entries = command.options.flatMap((option) => {
     const value = command.getOptionValue(option.attributeName()) as true | string | string[] | undefined;
