@@ -98,6 +98,11 @@ export class TaskSources {
     this.#onUpdate(true);
   }
 
+  /** True once every source has published its tasks or reported a problem. */
+  get haveReported(): boolean {
+    return this.#running.every((running) => running.hasStarted || running.report().problem !== undefined);
+  }
+
   reports(): SourceReport[] {
     const refused = this.#options.member.publisher.problem?.message;
     return this.#running.map((running) => {

@@ -11,6 +11,7 @@ export function listL7Checks(context: CheckContext): (() => unknown)[] {
     () => listManagementListeners(config),
     () => parseTrustedProxies(config),
     () => parseMarathonUrls(config.l7_marathon),
+    () => warnAboutMissingFiles(context, ["l7_marathon_credentials_file", "l7_marathon_ca_file"]),
     () => config.l7_acme !== "" && resolveDirectoryUrl(config.l7_acme),
     () => config.l7_admin_router === "on" && checkAdminRouterAddress(config.l7_admin_router_address),
     () => warnAboutMissingFiles(context, ["l7_haproxy", "l7_client_authorities", "l7_acme_authorities"]),

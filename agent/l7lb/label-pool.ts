@@ -4,9 +4,10 @@ import { affectsChallenges, collectChallenges } from "../../l7lb/acme/manager.ts
 import type { Balancer } from "../../l7lb/balancer.ts";
 import type { SharedPorts } from "../../l7lb/marathon-lb/assemble.ts";
 import type { Marathon } from "../../l7lb/marathon-lb/marathon.ts";
+import { findUnservedPods } from "../../l7lb/marathon-lb/pods.ts";
 import { parseGroups } from "../../l7lb/marathon-lb/port.ts";
 import type { StandaloneOptions } from "../../l7lb/marathon-lb/standalone-options.ts";
-import { LabelTable, type TableChange } from "../../l7lb/marathon-lb/table.ts";
+import { LabelTable, type LabelTableOptions, type TableChange } from "../../l7lb/marathon-lb/table.ts";
 import type { Pool } from "../../l7lb/pool.ts";
 import type { PoolProblem, PoolReport } from "../../l7lb/report.ts";
 import type { CertificateStore } from "../../l7lb/tls/store.ts";
@@ -14,12 +15,13 @@ import { systemClock } from "../../lib/clock.ts";
 import type { Files } from "../../lib/files.ts";
 import type { Log } from "../../lib/log.ts";
 import { startMarathonClient } from "./marathon.ts";
-import { createTaskPublisher } from "./marathon-tasks.ts";
+import { MarathonTasks } from "./marathon-tasks.ts";
 import { labelPoolName, listManagementListeners } from "./settings.ts";
 import { startBalancer } from "./start-balancer.ts";
 
-/** Maximum wait for Marathon's first response. */
-const MARATHON_TIMEOUT_MS = 10_000;
+/** Maximum wait for this node's task sources. Afterward, the tasks saved by the previous run are used. */
+const SOURCE_TIMEOUT_MS = 5000;
+const MAX_CONFIG_BYTES = 256 << 20;
 
 export interface LabelPoolDependencies {
   readonly config: Config;
@@ -40,41 +42,63 @@ export class RunningLabelPool {
   readonly #dependencies: LabelPoolDependencies;
   readonly #table: LabelTable;
   readonly #marathon: Marathon | undefined;
+  readonly #marathonTasks: MarathonTasks | undefined;
   readonly #createdAt = systemClock.monotonic();
+  /** The backends with service ports in the configuration that the previous run left. */
+  #previousBackends: readonly string[] | undefined;
+  #hasBegun = false;
   #balancer: Balancer | undefined;
   #unsubscribe = (): void => {};
 
   /** Throws a NetError `invalid` if a setting is invalid. */
   constructor(dependencies: LabelPoolDependencies) {
-    const { config, source, certificateStore, standalone, log } = dependencies;
+    const { config, files, log, source, standalone } = dependencies;
     this.#dependencies = dependencies;
-    this.#table = new LabelTable({
-      groups: parseGroups(config.l7_groups),
-      templates: config.l7_templates === "on",
-      strict: config.l7_strict === "on",
-      standalone,
+    this.#table = createLabelTable({
+      ...dependencies,
       addresses: source.self.addresses,
-      shared: () => buildSharedPorts(config, certificateStore),
-      certificate: (name) => certificateStore.pathOf(name),
       definitionOf: (application) => this.#marathon?.definitionOf(application),
+      isMarathonCurrent: () => this.#marathon?.isCurrent ?? true,
     });
+    const { publisher } = source.facts;
+    const tasks =
+      standalone && new MarathonTasks({ config, files, log, publisher, onStale: () => this.rereadMarathon() });
+    this.#marathonTasks = tasks;
     this.#marathon = startMarathonClient({
       ...dependencies,
-      ...(standalone && { onApps: createTaskPublisher(source.facts.publisher, log) }),
-      onChange: () => this.#applyChange(this.#table.refresh()),
+      ...(tasks && { prepareTasks: (apps) => tasks.prepare(apps) }),
+      onChange: (ids) => this.#applyChange(this.#table.refresh(ids)),
     });
   }
 
-  /** True if the applications are known well enough to configure HAProxy. */
+  /** True if the applications and tasks are known well enough to configure HAProxy. */
   get canStart(): boolean {
-    const hasTimedOut = systemClock.monotonic() - this.#createdAt > MARATHON_TIMEOUT_MS;
-    return this.#marathon === undefined || this.#marathon.isKnown || hasTimedOut;
+    const { source, standalone } = this.#dependencies;
+    const marathon = this.#marathon;
+    if (standalone !== undefined) return marathon?.hasRead === true;
+    if (source.hasReadTasks === false && systemClock.monotonic() - this.#createdAt < SOURCE_TIMEOUT_MS) return false;
+    if (marathon === undefined || marathon.hasRead) return true;
+    return marathon.problem !== undefined && (marathon.isKnown || !this.#wouldLoseServicePorts());
+  }
+
+  /** Builds the pool and keeps it up to date, without starting HAProxy. `start` calls this method. */
+  begin(): void {
+    if (this.#hasBegun) return;
+    this.#hasBegun = true;
+    const { view } = this.#dependencies.source.facts;
+    this.#table.begin(view.snapshot());
+    this.#unsubscribe = view.subscribe((delta) => {
+      this.#applyChange(this.#table.change(delta));
+      if (affectsChallenges(delta)) this.#balancer?.change([], true);
+      for (const { value } of delta.tasks.added) this.#marathon?.noticeTask(value.body);
+      for (const { after } of delta.tasks.changed) this.#marathon?.noticeTask(after.body);
+    });
   }
 
   start(): void {
     const { config, files, log, source, certificateStore, standalone } = this.#dependencies;
     const { view } = source.facts;
-    this.#table.begin(view.snapshot());
+    this.begin();
     this.#balancer = startBalancer({
       config,
       files,
@@ -87,10 +111,16 @@ export class RunningLabelPool {
         backend: (backend) => this.#table.backend(backend),
       },
     });
-    this.#unsubscribe = view.subscribe((delta) => {
-      this.#applyChange(this.#table.change(delta));
-      if (affectsChallenges(delta)) this.#balancer?.change([], true);
-    });
+  }
+
+  /** Reads Marathon now instead of at the next event. */
+  rereadMarathon(): void {
+    this.#marathon?.refresh();
+  }
+
+  /** Returns the hostname of a task's Mesos agent. Known only to the standalone load balancer. */
+  hostOf(taskId: string): string | undefined {
+    return this.#marathonTasks?.hostOf(taskId);
   }
 
   report(): PoolReport {
@@ -112,6 +142,7 @@ export class RunningLabelPool {
   async stop(): Promise<void> {
     this.#unsubscribe();
     await this.#marathon?.stop();
+    this.#marathonTasks?.stop();
     await this.#balancer?.stop();
   }
 
@@ -119,7 +150,30 @@ export class RunningLabelPool {
     return this.#dependencies.adapt(this.#table.assembled().pool);
   }
 
+  /** Without any definitions from Marathon, the pool lacks the service ports that a running HAProxy may serve. */
+  #wouldLoseServicePorts(): boolean {
+    const { config, files } = this.#dependencies;
+    this.#previousBackends ??= listServicePortBackends(files, `${config.state_dir}/l7/${labelPoolName(config)}`);
+    this.begin();
+    return this.#previousBackends.some((name) => this.#table.backend(name) === undefined);
+  }
+
+  *#listMarathonProblems(): Generator<PoolProblem> {
+    const { config, standalone } = this.#dependencies;
+    const failure = this.#marathon?.problem;
+    if (failure !== undefined) yield { ...failure, problem: `${failure.problem}; ${this.#describeOutage()}` };
+    yield* this.#marathonTasks?.problems ?? [];
+    yield* findUnservedPods(this.#marathon?.pods, parseGroups(config.l7_groups), standalone !== undefined);
+  }
+
+  #describeOutage(): string {
+    if (this.#balancer === undefined) return "HAProxy is not started or changed until Marathon responds";
+    if (this.#marathon?.isKnown !== true) return "service ports and health checks are unknown";
+    return "the last known applications and health results stay in use";
+  }
+
   *#listProblems(): Generator<PoolProblem> {
+    yield* this.#listMarathonProblems();
     for (const { application: object, label: at, ...problem } of this.#table.problems())
       yield { object, at, ...problem };
     for (const { backend: object, ...refusal } of this.#balancer?.refusals ?? []) yield { object, ...refusal };
@@ -129,6 +183,31 @@ export class RunningLabelPool {
     if (pool || backends.size > 0) this.#balancer?.change(backends, pool);
     if (pool) this.#dependencies.onChange();
   }
+}
+
+export interface LabelTableDependencies
+  extends Pick<LabelPoolDependencies, "config" | "certificateStore" | "standalone">,
+    Pick<LabelTableOptions, "addresses" | "definitionOf" | "isMarathonCurrent"> {}
+
+/** Creates an empty table with the options that the settings define. */
+export function createLabelTable({ config, certificateStore, ...dependencies }: LabelTableDependencies): LabelTable {
+  const { standalone, addresses, definitionOf, isMarathonCurrent } = dependencies;
+  return new LabelTable({
+    groups: parseGroups(config.l7_groups),
+    templates: config.l7_templates === "on",
+    strict: config.l7_strict === "on",
+    standalone,
+    addresses,
+    definitionOf,
+    ...(isMarathonCurrent && { isMarathonCurrent }),
+    shared: () => buildSharedPorts(config, certificateStore),
+    certificate: (name) => certificateStore.pathOfLabel(name),
+  });
+}
+
+function listServicePortBackends(files: Files, directory: string): string[] {
+  const text = new TextDecoder().decode(files.read(`${directory}/haproxy.cfg`, MAX_CONFIG_BYTES));
+  return [...text.matchAll(/^backend (\S+_\d+)$/gm)].map(([, name = ""]) => name);
 }
 
 function buildSharedPorts(config: Config, certificateStore: CertificateStore): SharedPorts {

@@ -41,23 +41,33 @@ interface MarathonTask {
   readonly healthCheckResults?: readonly ({ readonly alive?: boolean } | null)[];
 }
 
-const STATES: Readonly<Record<string, TaskState>> = { TASK_RUNNING: "running", TASK_KILLING: "killing" };
-const ENDED = /FINISHED|FAILED|KILLED|ERROR|DROPPED|GONE|LOST/;
-
-/**
- * Returns an application's tasks, omitting those that have ended or whose host `addressOf` cannot resolve. Throws if
- * the application is invalid.
- */
-export function tasksOfApp(app: MarathonApp, addressOf = (host: string): string | undefined => host): Task[] {
-  return (app.tasks ?? []).flatMap((task) =>
-    ENDED.test(task.state ?? "") ? [] : convertTask(app, task, addressOf(task.host)),
-  );
+export interface ConversionOptions {
+  /** Resolves an agent's hostname. Returns undefined if the address is unknown. */
+  readonly addressOf?: (host: string) => string | undefined;
+  /** Reports unreachable and lost tasks as running. The caller must distinguish them in another way. */
+  readonly keepsUnreachable?: boolean;
 }
 
-function convertTask(app: MarathonApp, task: MarathonTask, node: string | undefined): Task[] {
-  if (node === undefined) return [];
+const STATES: Readonly<Record<string, TaskState>> = { TASK_RUNNING: "running", TASK_KILLING: "killing" };
+const ENDED = /FINISHED|FAILED|KILLED|ERROR|DROPPED|GONE|LOST/;
+const UNREACHABLE = /^TASK_(?:UNREACHABLE|LOST)$/;
+
+/** Returns an application's tasks, omitting those that have ended. Throws if the application is invalid. */
+export function tasksOfApp(app: MarathonApp, options: ConversionOptions = {}): Task[] {
+  const { addressOf = (host) => host, keepsUnreachable = false } = options;
+  return (app.tasks ?? []).flatMap((task) => {
+    const state = keepsUnreachable && UNREACHABLE.test(task.state ?? "") ? "TASK_RUNNING" : task.state;
+    if (!task.host || ENDED.test(state ?? "")) return [];
+    return [convertTask(app, task, STATES[state ?? "TASK_RUNNING"] ?? "preparing", addressOf(task.host))];
+  });
+}
+
+function convertTask(app: MarathonApp, task: MarathonTask, state: TaskState, node: string | undefined): Task {
   const mode = appNetworkMode(app);
-  const ports = marathonTaskPorts(app, task, mode);
+  const all = mode === "host" ? listHostPorts(app, task) : listMappedPorts(app, task, mode, node !== undefined);
+  // Labels refer to ports by position, so a port without a number ends the list.
+  const end = all.findIndex(({ container }) => container === 0);
+  const ports = end < 0 ? all : all.slice(0, end);
   const l7 = extractL7Labels(Object.entries(app.labels ?? {}));
   const containerAddresses = (task.ipAddresses ?? []).flatMap(({ ipAddress }) =>
     ipAddress ? [{ address: ipAddress }] : [],
@@ -67,18 +77,18 @@ function convertTask(app: MarathonApp, task: MarathonTask, node: string | undefi
     framework: { id: "F-0000", name: "marathon" },
     name: app.id.split("/").filter(Boolean).reverse().join("."),
     discovery: { visibility: "framework", ports: ports.map((port) => toDiscoveryPort(port, mode)) },
-    agent: { id: task.slaveId ?? task.host, addresses: [node] },
-    addresses: mode === "host" ? [{ address: node }] : containerAddresses,
+    agent: { id: task.slaveId ?? task.host, addresses: node === undefined ? [] : [node] },
+    addresses: mode === "host" && node !== undefined ? [{ address: node }] : containerAddresses,
     mode,
     runtime: app.container?.type === "DOCKER" ? "docker" : "mesos",
     ports,
     agentPorts: task.ports ?? [],
     ...(l7 && { l7 }),
-    state: STATES[task.state ?? "TASK_RUNNING"] ?? "preparing",
+    state,
     health: marathonTaskHealth(app, task),
     observer: "node",
   };
-  return [taskShape(converted, "")];
+  return taskShape(converted, "");
 }
 
 function appNetworkMode(app: MarathonApp): NetworkMode {
@@ -89,27 +99,30 @@ function appNetworkMode(app: MarathonApp): NetworkMode {
   return legacyNetwork === "USER" || (app.ipAddress && legacyNetwork !== "HOST") ? "container" : "host";
 }
 
-/** Returns ports in definition order. A port with two protocols appears once, as TCP. */
-function marathonTaskPorts(app: MarathonApp, task: MarathonTask, mode: NetworkMode): TaskPort[] {
+/** A task of an older application version can have fewer ports than the definition. */
+function listHostPorts(app: MarathonApp, task: MarathonTask): TaskPort[] {
+  const definitions: readonly Mapping[] = app.portDefinitions ?? (app.ports ?? []).map((port) => ({ port }));
   const hostPorts: readonly number[] = task.ports ?? [];
-  if (mode === "host") {
-    const definitions: readonly Mapping[] = app.portDefinitions ?? (app.ports ?? []).map((port) => ({ port }));
-    return definitions.map(({ port, protocol, name }, index) => {
-      return { ...buildPortFields(protocol, name), container: hostPorts[index] ?? port ?? 0 };
-    });
-  }
-  const discovered = (app.ipAddress?.discovery?.ports ?? []).map((port) => ({
-    ...port,
-    containerPort: port.number,
-  }));
-  const lists = [app.container?.docker?.portMappings, app.container?.portMappings, discovered];
-  const mappings: readonly Mapping[] = lists.find((list) => (list ?? []).length > 0) ?? [];
-  return mappings.map(({ containerPort, hostPort, protocol, name }, index) => {
-    const host = mode === "bridge" || typeof hostPort === "number" ? hostPorts[index] : undefined;
-    return { ...buildPortFields(protocol, name), ...(host && { host }), container: containerPort || host || 0 };
+  return definitions.map(({ port, protocol, name }, index) => {
+    return { ...buildPortFields(protocol, name), container: (hostPorts.length > 0 ? hostPorts[index] : port) ?? 0 };
   });
 }
 
+/** `task.ports` has an entry only for each mapping with a host port. In bridge mode, every mapping has a host port. */
+function listMappedPorts(app: MarathonApp, task: MarathonTask, mode: NetworkMode, hasNode: boolean): TaskPort[] {
+  const discovered = (app.ipAddress?.discovery?.ports ?? []).map((port) => ({ ...port, containerPort: port.number }));
+  const lists = [app.container?.docker?.portMappings, app.container?.portMappings, discovered];
+  const mappings: readonly Mapping[] = lists.find((list) => (list ?? []).length > 0) ?? [];
+  const hostPorts = [...(task.ports ?? [])];
+  return mappings.map(({ containerPort, hostPort, protocol, name }) => {
+    const host = mode === "bridge" || typeof hostPort === "number" ? hostPorts.shift() : undefined;
+    // Without the agent's address, a task in a container network is still reachable at its own address.
+    const isMapped = host !== undefined && (hasNode || mode === "bridge");
+    return { ...buildPortFields(protocol, name), ...(isMapped && { host }), container: containerPort || host || 0 };
+  });
+}
+
+/** A port with two protocols appears once, as TCP. */
 function buildPortFields(protocol: string | undefined, name: string | undefined) {
   const known: Protocol = protocol === "udp" ? "udp" : "tcp";
   return { protocol: known, ...(name && { name }), vips: [] };

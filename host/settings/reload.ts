@@ -63,6 +63,8 @@ export const RELOAD_CLASSES: Readonly<Record<Key, ReloadClass>> = {
   l7: "restart",
   l7_groups: "restart",
   l7_marathon: "restart",
+  l7_marathon_credentials_file: "restart",
+  l7_marathon_ca_file: "restart",
   l7_strict: "restart",
   l7_templates: "restart",
   l7_error_pages: "restart",

@@ -11,7 +11,7 @@ export interface Application {
   readonly id: string;
 }
 
-/** A Marathon application definition, without its tasks. */
+/** A Marathon application definition. */
 export interface Definition {
   /**
    * The service port for each of the application's ports, or 0 if a port has no service port. A service port is the
@@ -23,6 +23,22 @@ export interface Definition {
   readonly instances: number;
   /** When the application was last scaled, as Unix time in milliseconds. 0 if unknown. */
   readonly scaledAt: number;
+  /** Identifies the requests that the health checks send. */
+  readonly checkId?: string;
+  readonly hasReadinessCheck?: boolean;
+  /** Marathon's verdicts by task ID. Absent if Marathon's response had no task list. */
+  readonly tasks?: Readonly<Record<string, TaskVerdict>>;
+}
+
+/** Marathon's last known assessment of a task. */
+export interface TaskVerdict {
+  readonly state: "running" | "killing" | "unreachable" | "other";
+  /** `partial` means that only some of several checks pass. `unchecked` means that the task has no check. */
+  readonly health: "healthy" | "partial" | "starting" | "unhealthy" | "unchecked";
+  /** `waiting` means that a deployment has no result for the task yet. */
+  readonly readiness: "ready" | "waiting" | "unready";
+  /** The `checkId` of the application version that the task runs. */
+  readonly checkId: string;
 }
 
 /** A Marathon health check. */
@@ -40,6 +56,8 @@ export interface DefinedCheck {
 const UUID = "[0-9a-f]{8}-[0-9a-f]{4}-([0-9a-f])[0-9a-f]{3}-[0-9a-f]{4}-[0-9a-f]{12}";
 /** Matches Marathon task IDs: `shop_web.instance-<uuid>._app.1`, or `shop_web.<uuid>` before Marathon 1.5. */
 const MARATHON_TASK = new RegExp(`^(.+?)\\.(?:instance-|marathon-)?(${UUID})(?:\\..*)?$`);
+/** Matches the task IDs of pod containers: `shop.instance-<uuid>.web`, optionally followed by an incarnation. */
+const POD_TASK = new RegExp(`\\.instance-${UUID}\\.(?<container>[a-z0-9][a-z0-9-]*)(?:\\.\\d+)?$`);
 
 /**
  * A Marathon task ID contains the application ID with slashes replaced by underscores. The replacement is reversible
@@ -48,6 +66,11 @@ const MARATHON_TASK = new RegExp(`^(.+?)\\.(?:instance-|marathon-)?(${UUID})(?:\
 export function applicationOf({ id, name, framework }: Task): Application {
   const path = MARATHON_TASK.exec(id)?.[1];
   return { framework: framework.name, id: `/${path === undefined ? name : path.replaceAll("_", "/")}` };
+}
+
+/** Returns the container name if the task belongs to a Marathon pod. */
+export function podContainerOf({ id }: Task): string | undefined {
+  return POD_TASK.exec(id)?.groups?.["container"];
 }
 
 /**

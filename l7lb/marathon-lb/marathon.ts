@@ -1,72 +1,68 @@
+import type { Task } from "../../facts/task.ts";
 import type { Cancel, Clock } from "../../lib/clock.ts";
 import { messageOf, NetError } from "../../lib/error.ts";
 import type { Log } from "../../lib/log.ts";
 import { type Loop, startLoop } from "../../lib/loop.ts";
-import { readField } from "../../lib/shape.ts";
-import type { Application, Definition } from "./application.ts";
-import { readDefinition } from "./definition.ts";
+import type { PoolProblem } from "../report.ts";
+import { type Application, applicationOf, type Definition, type TaskVerdict } from "./application.ts";
+import { mayCheckReadiness, readDeployingApps } from "./definition.ts";
+import { DefinitionCache, type DefinitionCacheOptions } from "./definition-cache.ts";
+import { omitOwnApplication, readDefinitions } from "./definitions.ts";
+import { readString } from "./json-fields.ts";
+import { type MarathonApi, readApps } from "./marathon-api.ts";
+import { MarathonEvents } from "./marathon-events.ts";
+import type { StandaloneOptions } from "./standalone-options.ts";
+import { findVerdict } from "./verdicts.ts";
 
-/** Minimum time between reads of the applications, regardless of the event rate. */
+/** Minimum time between reads of the applications, unless a task is waiting for a result. */
 const MIN_GAP_MS = 300;
 /** Maximum time between reads. Marathon does not resend lost events. */
 const MAX_GAP_MS = 60_000;
 const FIRST_RETRY_MS = 1000;
-const MAX_RETRY_MS = 30_000;
-/** Reconnect after this much idle time, because the event stream may have failed silently. */
-const IDLE_TIMEOUT_MS = 300_000;
-const REQUEST_TIMEOUT_MS = 46_000;
-const MAX_BYTES = 256 << 20;
-const MAX_REDIRECTS = 3;
-/** Events that can indicate an application change. */
-const EVENTS = ["api_post_event", "app_terminated_event", "deployment_success", "group_change_success"];
-/** Events that can indicate a task change. */
-const TASK_EVENTS = ["status_update_event", "health_status_changed_event", "instance_health_changed_event"];
+const MAX_RETRY_MS = 5000;
+/** If a read takes longer, Marathon counts as unreachable until the read succeeds. */
+const SLOW_READ_MS = 10_000;
+/** Marathon has no event for readiness results. The interval grows to `POLL_FACTOR` times the duration of a read. */
+const READINESS_POLL_MS = 500;
+const POLL_FACTOR = 5;
+const DEFAULT_FRAMEWORK = "marathon";
+const DEFAULT_REMEDY = "check that Marathon is running and reachable from this node";
 
-export interface MarathonResponse {
-  readonly status: number;
-  readonly header: (name: string) => string | undefined;
-  readonly body: AsyncIterable<Uint8Array>;
-}
-
-export interface MarathonOptions {
-  /** One or more URLs of the same Marathon cluster, such as `http://marathon.mesos:8080`. */
-  readonly urls: readonly string[];
-  readonly get: (url: string, accept: string, signal: AbortSignal) => Promise<MarathonResponse>;
+export interface MarathonOptions extends DefinitionCacheOptions {
+  readonly api: Pick<MarathonApi, "readJson" | "openStream">;
   readonly clock: Clock;
   readonly random: () => number;
   readonly log: Log;
-  /** Loads the cached definitions, if any, so that service ports stay known while Marathon is unreachable. */
-  readonly saved: () => Uint8Array | undefined;
-  readonly save: (text: string) => void;
-  /** Receives all applications and their tasks after each read. Omit this if tasks come from another source. */
-  readonly onApps?: (apps: readonly unknown[]) => Promise<void>;
-  /** Called when an application definition changes. */
-  readonly onChange: () => void;
+  /** Set if Marathon is the only task source. */
+  readonly standalone?: Pick<StandaloneOptions, "assignedPorts" | "ownApplication"> | undefined;
+  /**
+   * Receives the applications after each read. The returned function publishes their tasks. It is called together with
+   * `onChange`, so that HAProxy never gets the tasks of one read and the results of another.
+   */
+  readonly prepareTasks?: (apps: readonly unknown[]) => Promise<() => void>;
+  /** Called with the IDs of the changed applications, or without IDs if every application may be affected. */
+  readonly onChange: (ids?: ReadonlySet<string>) => void;
 }
 
-interface DefinitionCache {
-  readonly framework: string;
-  readonly definitions: ReadonlyMap<string, Definition>;
-}
-
-/** Watches Marathon's application definitions for service ports and health checks. */
+/** Watches Marathon's applications for service ports, health checks and the results of those checks. */
 export class Marathon {
   readonly #options: MarathonOptions;
   readonly #loop: Loop;
+  readonly #events: MarathonEvents;
+  readonly #cache: DefinitionCache;
   readonly #stopController = new AbortController();
-  #cache: DefinitionCache;
-  #cacheJson = "";
-  /** The index of the Marathon URL to use. It advances after each failure. */
-  #urlIndex = 0;
-  #problem: string | undefined;
-  #readAt: number | undefined;
-  #idleTimer: Cancel | undefined;
+  #problem: PoolProblem | undefined;
+  #hasRead = false;
+  /** True if a running task is waiting for a health or readiness result. */
+  #isWaiting = false;
+  #pollTimer: Cancel | undefined;
+  #pods: unknown;
+  #nextPodReadAt = 0;
 
   constructor(options: MarathonOptions) {
     this.#options = options;
-    const saved = options.saved();
-    this.#cache = saved === undefined ? { framework: "", definitions: new Map() } : parseCache(decodeUtf8(saved));
-    const { clock, random } = options;
+    const { api, clock, random } = options;
+    this.#cache = new DefinitionCache(options);
     this.#loop = startLoop({
       run: () => this.#read(),
       clock,
@@ -77,7 +73,17 @@ export class Marathon {
       maxRetryMs: MAX_RETRY_MS,
       onFailure: (error) => this.#handleFailure(error),
     });
-    void this.#listen();
+    this.#events = new MarathonEvents({
+      api,
+      clock,
+      random,
+      onEvent: (text) => {
+        if (/pod_\w+_event/.test(text)) this.#nextPodReadAt = 0;
+        // Marathon kills an old task as soon as its replacement passes, so the result must not wait.
+        if (this.#isWaiting) this.#loop.requestUrgently();
+        else this.#loop.request();
+      },
+    });
   }
 
   definitionOf({ framework, id }: Application): Definition | undefined {
@@ -89,137 +95,129 @@ export class Marathon {
     return this.#cache.framework !== "";
   }
 
-  /** The last read error. If set, the definitions may be missing or stale. */
-  get problem(): string | undefined {
+  /** True once this process has read the applications. */
+  get hasRead(): boolean {
+    return this.#hasRead;
+  }
+
+  /** False if the definitions and results may be missing or stale. */
+  get isCurrent(): boolean {
+    return this.#hasRead && this.#problem === undefined;
+  }
+
+  /** The reason why the last read failed. */
+  get problem(): PoolProblem | undefined {
     return this.#problem;
   }
 
-  /** Unix time of the last successful read in milliseconds, or undefined if no read has succeeded. */
-  get readAt(): number | undefined {
-    return this.#readAt;
+  /** The last response to `GET /v2/pods`, if any. */
+  get pods(): unknown {
+    return this.#pods;
+  }
+
+  /** Reads the applications and pods again. */
+  refresh(): void {
+    this.#nextPodReadAt = 0;
+    this.#loop.requestUrgently();
+  }
+
+  /** Reads the applications again if another source reports a task that Marathon has not listed, as events get lost. */
+  noticeTask(task: Task): void {
+    const definition = task.state === "running" ? this.definitionOf(applicationOf(task)) : undefined;
+    if (definition?.tasks !== undefined && findVerdict(definition, task.id) === undefined) this.#loop.request();
   }
 
   async stop(): Promise<void> {
     this.#stopController.abort();
-    this.#idleTimer?.();
+    this.#events.stop();
     await this.#loop.stop();
+    this.#pollTimer?.();
+    this.#cache.flush();
   }
 
   async #read(): Promise<void> {
-    const { clock, save, onChange, log } = this.#options;
-    const info = JSON.parse(await this.#fetchText("/v2/info")) as unknown;
-    const { onApps } = this.#options;
-    const apps = JSON.parse(await this.#fetchText(onApps ? "/v2/apps?embed=apps.tasks" : "/v2/apps")) as unknown;
-    const framework = readField(info, "name");
-    const list = readField(apps, "apps");
-    if (!Array.isArray(list))
-      throw new NetError("invalid", {
-        tried: "read Marathon's applications",
-        said: "the response has no application list",
-      });
-    const definitions = list.flatMap((app) => readDefinition(app) ?? []).sort((a, b) => (a.id < b.id ? -1 : 1));
-    const text = JSON.stringify({ framework: typeof framework === "string" ? framework : "marathon", definitions });
-    this.#readAt = clock.now();
-    if (this.#problem !== undefined) log.info("Marathon answers", { applications: definitions.length });
+    const { clock, log, standalone, prepareTasks, onChange } = this.#options;
+    const startedAt = clock.monotonic();
+    const { framework, apps, deploying } = await this.#fetch();
+    const publishTasks = await prepareTasks?.(apps);
+    const previous = this.#cache.definitions;
+    const definitions = readDefinitions(apps, { previous, deploying, assignedPorts: standalone?.assignedPorts });
+    const isContinuous = this.isCurrent && framework === this.#cache.framework;
+    if (this.#problem !== undefined) log.info("Marathon answers", { applications: definitions.size });
     this.#problem = undefined;
-    if (text !== this.#cacheJson) {
-      this.#cacheJson = text;
-      this.#cache = parseCache(text);
-      save(text);
-      onChange();
-    }
-    await onApps?.(list);
+    const changed = this.#cache.replace(framework, definitions);
+    publishTasks?.();
+    this.#hasRead = true;
+    if (!isContinuous) onChange();
+    else if (changed.size > 0) onChange(changed);
+    this.#watchResults(clock.monotonic() - startedAt);
+    void this.#readPods();
   }
 
-  #handleFailure(error: unknown): void {
-    const problem = messageOf(error);
-    if (problem !== this.#problem) this.#options.log.warn("Marathon's applications not read", { problem });
-    this.#problem = problem;
-    this.#urlIndex += 1;
-  }
-
-  async #fetchText(path: string): Promise<string> {
-    const signal = AbortSignal.any([this.#stopController.signal, AbortSignal.timeout(REQUEST_TIMEOUT_MS)]);
-    const { body } = await this.#request(path, "application/json", signal);
-    const parts: Uint8Array[] = [];
-    let size = 0;
-    for await (const part of body) {
-      parts.push(part);
-      size += part.length;
-      if (size > MAX_BYTES)
-        throw new NetError("exhausted", { tried: `read ${path}`, said: `the response exceeds ${MAX_BYTES} bytes` });
-    }
-    return decodeUtf8(Buffer.concat(parts));
-  }
-
-  /** Follows redirects to the Marathon leader. */
-  async #request(path: string, accept: string, signal: AbortSignal): Promise<MarathonResponse> {
-    const { urls, get } = this.#options;
-    let url = `${(urls[this.#urlIndex % urls.length] ?? "").replace(/\/+$/, "")}${path}`;
-    for (let count = 0; ; count++) {
-      const response = await get(url, accept, signal);
-      const to = response.status >= 300 && response.status < 400 ? response.header("location") : undefined;
-      if (response.status === 200) return response;
-      if (to === undefined || count === MAX_REDIRECTS) {
-        const remedy =
-          response.status === 401
-            ? "set mesos_token_file to a file with valid credentials, which dcos-net sends to both Mesos and Marathon"
-            : undefined;
-        const reason = `status ${response.status}`;
-        throw new NetError("unavailable", { tried: `GET ${url}`, said: reason, ...(remedy && { remedy }) });
-      }
-      url = new URL(to, url).href;
-    }
-  }
-
-  /**
-   * Listens to Marathon's event stream. An event only triggers a new read of the applications. Its payload is ignored,
-   * because events can be late, duplicated or lost.
-   */
-  async #listen(): Promise<void> {
-    const { clock, random, onApps } = this.#options;
-    const events = onApps ? [...EVENTS, ...TASK_EVENTS] : EVENTS;
-    const path = `/v2/events?plan-format=light&${events.map((event) => `event_type=${event}`).join("&")}`;
-    while (!this.#stopController.signal.aborted) {
-      const idleController = new AbortController();
-      const signal = AbortSignal.any([this.#stopController.signal, idleController.signal]);
-      const resetIdleTimer = (): void => {
-        this.#idleTimer?.();
-        this.#idleTimer = clock.schedule(IDLE_TIMEOUT_MS, () => idleController.abort());
-      };
-      try {
-        resetIdleTimer();
-        const { body } = await this.#request(path, "text/event-stream", signal);
-        this.#loop.request();
-        for await (const part of body) {
-          resetIdleTimer();
-          if (decodeUtf8(part).trim() !== "") this.#loop.request();
-        }
-      } catch {
-        // The read loop reports an unreachable Marathon.
-      }
-      this.#idleTimer?.();
-      const { promise, resolve } = Promise.withResolvers<void>();
-      const cancel = clock.schedule(FIRST_RETRY_MS * (1 + 2 * random()), resolve);
-      this.#stopController.signal.addEventListener("abort", () => resolve(), { once: true });
-      await promise;
+  async #fetch() {
+    const { api, clock, standalone } = this.#options;
+    const { signal } = this.#stopController;
+    const cancel = clock.schedule(SLOW_READ_MS, () => {
+      const reason = `no response within ${SLOW_READ_MS / 1000} s`;
+      this.#handleFailure(new NetError("timeout", { tried: "read Marathon's applications", said: reason }));
+    });
+    try {
+      const framework = await this.#fetchFramework();
+      const apps = omitOwnApplication(await readApps(api, signal), standalone?.ownApplication);
+      // A deployment can continue with other applications after the readiness results of this one are deleted.
+      const deployments = apps.some(mayCheckReadiness)
+        ? await api.readJson("/v2/deployments", signal).catch(() => undefined)
+        : undefined;
+      return { framework, apps, deploying: readDeployingApps(deployments) };
+    } finally {
       cancel();
     }
   }
-}
 
-function parseCache(text: string): DefinitionCache {
-  try {
-    const { framework, definitions } = JSON.parse(text) as {
-      readonly framework: string;
-      readonly definitions: readonly { readonly id: string; readonly definition: Definition }[];
-    };
-    return { framework, definitions: new Map(definitions.map(({ id, definition }) => [id, definition])) };
-  } catch {
-    return { framework: "", definitions: new Map() };
+  /** The standalone load balancer uses marathon-lb's backend names, regardless of the framework name. */
+  async #fetchFramework(): Promise<string> {
+    const { api, standalone } = this.#options;
+    if (standalone !== undefined) return DEFAULT_FRAMEWORK;
+    if (this.isCurrent) return this.#cache.framework;
+    return readString(await api.readJson("/v2/info", this.#stopController.signal), "name") || DEFAULT_FRAMEWORK;
+  }
+
+  #watchResults(readMs: number): void {
+    const verdicts = [...this.#cache.definitions.values()].flatMap(listRunningLabeledTasks);
+    const needsPoll = verdicts.some(({ readiness }) => readiness !== "ready");
+    this.#isWaiting = needsPoll || verdicts.some(({ health }) => health === "starting");
+    this.#pollTimer?.();
+    if (!needsPoll) return;
+    const delayMs = Math.max(READINESS_POLL_MS, POLL_FACTOR * readMs);
+    this.#pollTimer = this.#options.clock.schedule(delayMs, () => this.#loop.request());
+  }
+
+  /** Pods are only reported, so a failure is not a problem. Marathon 1.3 and earlier have no pods. */
+  async #readPods(): Promise<void> {
+    const { api, clock, log } = this.#options;
+    if (clock.monotonic() < this.#nextPodReadAt) return;
+    this.#nextPodReadAt = clock.monotonic() + MAX_GAP_MS;
+    try {
+      this.#pods = await api.readJson("/v2/pods", this.#stopController.signal);
+    } catch (error) {
+      log.debug("Marathon's pods not read", { problem: messageOf(error) });
+    }
+  }
+
+  #handleFailure(error: unknown): void {
+    if (this.#stopController.signal.aborted) return;
+    const { log, onChange } = this.#options;
+    const isNetError = error instanceof NetError && error.said !== undefined;
+    const problem = isNetError ? `cannot ${error.tried}: ${error.said}` : messageOf(error);
+    const remedy = (isNetError ? error.remedy : undefined) ?? DEFAULT_REMEDY;
+    if (problem !== this.#problem?.problem) log.warn("Marathon's applications not read", { problem, remedy });
+    const wasCurrent = this.isCurrent;
+    this.#problem = { object: "Marathon", problem, remedy };
+    if (wasCurrent) onChange();
   }
 }
 
-function decodeUtf8(bytes: Uint8Array): string {
-  return new TextDecoder().decode(bytes);
+function listRunningLabeledTasks({ labels, tasks = {} }: Definition): TaskVerdict[] {
+  const isLabeled = Object.keys(labels).some((name) => /^(?:HAPROXY_|edgelb\.)/.test(name));
+  return isLabeled ? Object.values(tasks).filter(({ state }) => state === "running") : [];
 }

@@ -1,13 +1,16 @@
 import { DrainIndex } from "../../facts/drained.ts";
 import type { TaskFact } from "../../facts/fact.ts";
 import type { Snapshot, ViewDelta } from "../../facts/view.ts";
+import { messageOf } from "../../lib/error.ts";
 import type { Backend } from "../pool.ts";
-import { type Application, applicationOf, type Definition, estimateStartTime } from "./application.ts";
+import { type Application, applicationOf, type Definition } from "./application.ts";
 import { type Assembled, assemble, type SharedPorts } from "./assemble.ts";
-import { mergeColors } from "./blue-green.ts";
-import { type LabelProblem, UNREADABLE } from "./port.ts";
-import type { Instance } from "./servers.ts";
-import { buildServices, type Service, type ServiceOptions, type Services } from "./service.ts";
+import type { LabelProblem } from "./port.ts";
+import { type ApplicationState, buildServices, type Service, type ServiceOptions, type Services } from "./service.ts";
+import { buildUnitState, resolveBalancedApplication, type UnitContext } from "./unit-state.ts";
+
+/** Labels that cannot restrict access, so that an application can keep their previous values. */
+const HARMLESS_LABEL = /^HAPROXY_(?:DEPLOYMENT_\w+|\d+_(?:BALANCE|STICKY|COMPRESS|HTTP2|BACKEND_WEIGHT))$/;
 
 export interface LabelTableOptions extends ServiceOptions {
   /** This node's addresses in canonical form. */
@@ -15,11 +18,13 @@ export interface LabelTableOptions extends ServiceOptions {
   readonly shared: () => SharedPorts;
   /** Returns undefined if Marathon is not configured or does not have the application. */
   readonly definitionOf: (application: Application) => Definition | undefined;
+  /** Returns false while Marathon is unreachable. Call `refresh` when the result changes. */
+  readonly isMarathonCurrent?: () => boolean;
 }
 
 /** The effect of a task update on the pool. */
 export interface TableChange {
-  /** The backends whose servers changed. */
+  /** The backends whose servers may have changed, including removed backends. */
   readonly backends: ReadonlySet<string>;
   /** True if anything other than servers changed, such as names, routes or options. */
   readonly pool: boolean;
@@ -30,12 +35,19 @@ export interface TableProblem extends Omit<LabelProblem, "closes"> {
   readonly application: string;
 }
 
-/** The unit of load balancing: one application or a whole deployment group. */
-interface Unit extends Services {
+type Configuration = Pick<ApplicationState, "labels" | "definition">;
+
+/** The unit of load balancing: one application, one container of a pod, or a whole deployment group. */
+interface Unit {
   readonly tasks: Map<string, TaskFact>;
   /** Tasks on unreachable nodes. */
   readonly lost: Map<string, TaskFact>;
+  built: Services;
+  /** The last configuration that was built without an exception. */
+  valid?: Configuration;
 }
+
+const NO_SERVICES: Services = { services: [], problems: [] };
 
 /** Maintains the services defined by task labels. A task update takes time proportional to its application's size. */
 export class LabelTable {
@@ -45,6 +57,8 @@ export class LabelTable {
   /** Maps task keys to unit names. */
   readonly #unitByTask = new Map<string, string>();
   #assembled: Assembled | undefined;
+  /** The service that each assembled backend belongs to. Two services can request the same backend name. */
+  #owners = new Map<string, Service>();
 
   constructor(options: LabelTableOptions) {
     this.#options = options;
@@ -75,43 +89,43 @@ export class LabelTable {
     return this.#rebuild(touched);
   }
 
-  /** Rebuilds all services after definitions or certificates change. */
-  refresh(): TableChange {
-    this.#assembled = undefined;
-    return this.#rebuild(this.#units.keys());
+  /** Rebuilds the services of the applications with these IDs or, by default, all services and the shared ports. */
+  refresh(ids?: ReadonlySet<string>): TableChange {
+    if (ids === undefined) this.#assembled = undefined;
+    const isAffected = ({ tasks, lost }: Unit): boolean =>
+      ids === undefined || [...tasks.values(), ...lost.values()].some(({ body }) => ids.has(applicationOf(body).id));
+    return this.#rebuild([...this.#units].flatMap(([name, unit]) => (isAffected(unit) ? [name] : [])));
   }
 
   assembled(): Assembled {
-    this.#assembled ??= assemble(this.#listSortedServices(), this.#options.shared());
+    if (this.#assembled !== undefined) return this.#assembled;
+    const services = this.services();
+    this.#owners = new Map(services.toReversed().map((service) => [service.backend.name, service]));
+    this.#assembled = assemble(services, this.#options.shared());
     return this.#assembled;
   }
 
   backend(name: string): Backend | undefined {
-    return this.#backends.get(name);
+    return this.assembled().backends.get(name);
   }
-  readonly #backends = new Map<string, Backend>();
 
   services(): readonly Service[] {
-    return this.#listSortedServices();
+    const key = ({ application }: Service): string => `${application.id} ${application.framework}`;
+    return [...this.#units.values()]
+      .flatMap(({ built }) => built.services)
+      .sort((a, b) => (key(a) === key(b) ? a.index - b.index : key(a) < key(b) ? -1 : 1));
   }
 
   *problems(): Generator<TableProblem> {
-    for (const [application, { problems }] of this.#units) {
-      for (const { closes, problem, ...rest } of problems) {
+    for (const [name, { built }] of [...this.#units].sort(([a], [b]) => (a < b ? -1 : 1))) {
+      for (const { closes, problem, ...rest } of built.problems) {
         const cause = closes ? `${problem}; the port is disabled to prevent unintended access` : problem;
-        yield { application: application.slice(application.indexOf(" ") + 1), problem: cause, ...rest };
+        yield { application: name.slice(name.indexOf("\n") + 1), problem: cause, ...rest };
       }
     }
-    for (const { service, label, problem, remedy } of this.assembled().conflicts) {
-      yield { application: service.application.id, label: `HAPROXY_${service.index}_${label}`, problem, remedy };
+    for (const { service, label, ...conflict } of this.assembled().conflicts) {
+      yield { application: service.application.id, label: `HAPROXY_${service.index}_${label}`, ...conflict };
     }
-  }
-
-  #listSortedServices(): Service[] {
-    const key = ({ application }: Service): string => `${application.id} ${application.framework}`;
-    return [...this.#units.values()]
-      .flatMap(({ services }) => services)
-      .sort((a, b) => (key(a) === key(b) ? a.index - b.index : key(a) < key(b) ? -1 : 1));
   }
 
   #addTask(key: string, fact: TaskFact, lost: boolean): string | undefined {
@@ -119,8 +133,9 @@ export class LabelTable {
     // Unlabeled tasks are served only if the load balancer serves all groups.
     if (l7 === undefined && !this.#options.groups.includes("*")) return undefined;
     if (state !== "running" && state !== "killing") return undefined;
-    const name = unitName(fact);
-    const unit = this.#units.get(name) ?? { tasks: new Map(), lost: new Map(), services: [], problems: [] };
+    const { framework, id } = resolveBalancedApplication(fact);
+    const name = `${framework}\n${id}`;
+    const unit = this.#units.get(name) ?? { tasks: new Map(), lost: new Map(), built: NO_SERVICES };
     (lost ? unit.lost : unit.tasks).set(key, fact);
     this.#units.set(name, unit);
     this.#unitByTask.set(`${lost} ${key}`, name);
@@ -138,90 +153,73 @@ export class LabelTable {
 
   #rebuild(names: Iterable<string>): TableChange {
     const backends = new Set<string>();
+    const context = this.#createContext();
     let pool = false;
     for (const name of [...names]) {
       const unit = this.#units.get(name);
       if (unit === undefined) continue;
-      const after = this.#buildUnitServices(unit);
-      if (!Bun.deepEquals(stripServers(unit), stripServers(after))) pool = true;
-      for (const { backend } of unit.services) this.#backends.delete(backend.name);
-      // If two backends share a name, the first backend is used, as in `assemble`.
-      for (const { backend } of after.services.toReversed()) {
-        backends.add(backend.name);
-        this.#backends.set(backend.name, backend);
-        // Keep the servers in the cached pool up to date.
-        if (!pool && this.#assembled?.backends.has(backend.name)) this.#assembled.backends.set(backend.name, backend);
-      }
+      const before = unit.built;
+      unit.built = this.#buildUnit(unit, context);
+      for (const { backend } of [...before.services, ...unit.built.services]) backends.add(backend.name);
+      pool ||= !Bun.deepEquals(stripServers(before), stripServers(unit.built));
+      if (pool) this.#assembled = undefined;
+      else for (const service of unit.built.services) this.#updateServers(service);
       if (unit.tasks.size + unit.lost.size === 0) this.#units.delete(name);
-      else this.#units.set(name, { ...unit, ...after });
     }
-    if (pool) this.#assembled = undefined;
     return { backends, pool };
   }
 
-  #buildUnitServices({ tasks, lost }: Unit): Services {
-    // If every task is on an unreachable node, keep using the last known tasks.
-    const facts = [...(tasks.size > 0 ? tasks : lost)].sort(([a], [b]) => (a < b ? -1 : 1));
-    const [first] = facts;
-    if (first === undefined) return { services: [], problems: [] };
-    const { addresses, definitionOf } = this.#options;
-    const byApplication = Map.groupBy(facts, ([, fact]) => applicationOf(fact.body).id);
-    const colors = [...byApplication.values()].map((members) => {
-      const appTasks = members.map(([, fact]) => fact);
-      const [application] = appTasks.map(({ body }) => applicationOf(body));
-      const definition = application && definitionOf(application);
-      return { labels: definition?.labels ?? selectNewestLabels(appTasks), definition, tasks: appTasks };
-    });
-    const [color, ...others] = colors;
-    if (color === undefined) return { services: [], problems: [] };
-    const merged = mergeColors(
-      [color, ...others],
-      ({ body }) => body.state === "running" && body.health !== "unhealthy",
-    );
-    const instances = facts.map(([key, fact]): Instance => {
-      const { state, health, agent } = fact.body;
-      const isDrained =
-        state === "killing" || health === "unhealthy" || this.#drainRequests.since(key, fact) !== undefined;
-      const isOwn = agent.addresses.some((address) => addresses.includes(address));
-      return { fact, isOwn, isDrained: isDrained || merged.drained.has(fact) };
-    });
-    const { labels, definition } = merged;
-    return buildServices(
-      { application: resolveBalancedApplication(first[1]), labels, definition, instances },
-      this.#options,
-    );
+  /** Updates the servers in the cached pool, unless the backend name belongs to another service. */
+  #updateServers({ application, index, backend: { name, servers } }: Service): void {
+    const [owner, backend] = [this.#owners.get(name), this.#assembled?.backends.get(name)];
+    if (backend === undefined || owner?.index !== index || !Bun.deepEquals(owner.application, application)) return;
+    this.#assembled?.backends.set(name, { ...backend, servers });
+  }
+
+  #createContext(): UnitContext {
+    const { addresses, definitionOf, standalone, isMarathonCurrent } = this.#options;
+    return {
+      addresses,
+      definitionOf,
+      isDrained: (key, fact) => this.#drainRequests.since(key, fact) !== undefined,
+      requiresResults: standalone?.requiresHealthResults ?? true,
+      isStandalone: standalone !== undefined,
+      isCurrent: isMarathonCurrent?.() ?? true,
+    };
+  }
+
+  /** An exception becomes a problem of this unit, so that other applications keep following their tasks. */
+  #buildUnit(unit: Unit, context: UnitContext): Services {
+    let state: ApplicationState | undefined;
+    try {
+      state = buildUnitState(unit, context);
+      if (state === undefined) return NO_SERVICES;
+      const built = buildServices(state, this.#options);
+      unit.valid = { labels: state.labels, definition: state.definition };
+      return built;
+    } catch (error) {
+      const kept = state && unit.valid && this.#buildWithPrevious(state, unit.valid);
+      const effect = kept === undefined ? "the application is not served" : "the previous labels stay in effect";
+      const problem = `labels cannot be applied (${messageOf(error).slice(0, 200)}); ${effect}`;
+      const remedy = "correct the labels that changed last";
+      return { services: kept?.services ?? [], problems: [{ label: "HAPROXY_*", problem, remedy, closes: false }] };
+    }
+  }
+
+  /** Returns undefined if the previous configuration could allow more access than the new one, or fails too. */
+  #buildWithPrevious(state: ApplicationState, previous: Configuration): Services | undefined {
+    if (!Bun.deepEquals(selectAccessRules(state), selectAccessRules(previous))) return undefined;
+    try {
+      return buildServices({ ...state, ...previous }, this.#options);
+    } catch {
+      return undefined;
+    }
   }
 }
 
-function unitName(fact: TaskFact): string {
-  const { framework, id } = resolveBalancedApplication(fact);
-  return `${framework} ${id}`;
-}
-
-/** Returns the task's deployment group if it has one, or else its application. */
-function resolveBalancedApplication({ body }: TaskFact): Application {
-  const application = applicationOf(body);
-  const group = body.l7?.values["HAPROXY_DEPLOYMENT_GROUP"]?.trim();
-  return group ? { ...application, id: `/${group.replace(/^\//, "")}` } : application;
-}
-
-/**
- * Returns the most recently deployed label set. During a deployment, old and new tasks have different labels. The
- * deployment time of a label set is the start time of its oldest task. The oldest task is used because a task's
- * estimated start time may be only the time of its last health change.
- */
-function selectNewestLabels(facts: readonly TaskFact[]): Readonly<Record<string, string>> {
-  const labelSets = new Map<string, { readonly labels: Readonly<Record<string, string>>; since: number }>();
-  const running = facts.filter(({ body }) => body.state === "running");
-  for (const { body } of running.length > 0 ? running : facts) {
-    const { values = {}, omitted = [] } = body.l7 ?? {};
-    const labels = { ...values, ...Object.fromEntries(omitted.map((name) => [name, UNREADABLE])) };
-    const text = JSON.stringify(labels);
-    const since = Math.min(labelSets.get(text)?.since ?? Number.POSITIVE_INFINITY, estimateStartTime(body));
-    labelSets.set(text, { labels, since });
-  }
-  const [newest] = [...labelSets.values()].sort((a, b) => b.since - a.since);
-  return newest?.labels ?? {};
+function selectAccessRules({ labels, definition }: Configuration): unknown {
+  const isRelevant = (name: string): boolean => /^(?:HAPROXY_|edgelb\.)/.test(name) && !HARMLESS_LABEL.test(name);
+  return [definition?.servicePorts, Object.fromEntries(Object.entries(labels).filter(([name]) => isRelevant(name)))];
 }
 
 /** Strips the servers, so that a comparison detects only structural changes. */

@@ -22,7 +22,7 @@ describe("the l7_marathon setting", () => {
 
   it("rejects a URL with a password without revealing the password", () => {
     expect(() => use("http://one:8080, http://me:hunter2@two:8080"))
-      .to.throw(/"secret": "PASSWORD"\}, and set mesos_token_file to that file, .* both Mesos and Marathon/)
+      .to.throw(/set l7_marathon_credentials_file to that file/)
       .with.property("message")
       .that.does.not.include("hunter2");
   });

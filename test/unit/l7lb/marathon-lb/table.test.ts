@@ -1,9 +1,14 @@
 import { expect } from "chai";
+import { factName } from "../../../../facts/fact.ts";
 import type { Task } from "../../../../facts/task.ts";
 import { FactView } from "../../../../facts/view.ts";
+import type { Definition } from "../../../../l7lb/marathon-lb/application.ts";
 import { LabelTable, type TableChange } from "../../../../l7lb/marathon-lb/table.ts";
 import { endpointOf } from "../../../../l7lb/pool.ts";
 import { drainFact, nodeFact, sampleTask, taskFact } from "../../../support/facts.ts";
+import { byLevel } from "../../../support/level.ts";
+import { seededRandom } from "../../../support/random.ts";
+import { SEED } from "../../../support/seed.ts";
 
 const UUID = "-7d0c-11ee-9a52-7f1d3c2b6a90";
 
@@ -13,18 +18,28 @@ class Node {
   readonly table: LabelTable;
   #version = 0;
 
+  readonly definitions = new Map<string, Definition>();
+
   constructor(strict = false) {
-    this.table = new LabelTable({
+    this.table = this.createTable(strict);
+    this.view.subscribe((delta) => void this.changes.push(this.table.change(delta)));
+  }
+
+  /** The certificate `throw.pem` causes an exception. */
+  createTable(strict = false): LabelTable {
+    const table = new LabelTable({
       groups: ["external"],
       strict,
       addresses: [],
-      definitionOf: () => undefined,
-
+      definitionOf: ({ id }) => this.definitions.get(id),
       shared: () => ({ http: 80, https: 0, application: 9091, reservedPorts: [9090], tls: undefined }),
-      certificate: () => undefined,
+      certificate: (name) => {
+        if (name === "throw.pem") throw new Error("unexpected");
+        return undefined;
+      },
     });
-    this.table.begin(this.view.snapshot());
-    this.view.subscribe((delta) => void this.changes.push(this.table.change(delta)));
+    table.begin(this.view.snapshot());
+    return table;
   }
 
   /** `started` is the task's position in Marathon's launch order. */
@@ -142,4 +157,143 @@ describe("LabelTable", () => {
     expect(routes.map(({ host }) => host)).to.deep.equal(["a.example", "b.example"]);
     expect([...node.table.problems()].map(({ application }) => application)).to.deep.equal(["/b", "/c"]);
   });
+
+  it("reports a renamed or removed backend as changed", () => {
+    const node = new Node();
+    node.put("shop", 1, { HAPROXY_0_PORT: "10001" });
+    node.put("shop", 1, { HAPROXY_0_PORT: "10002" });
+    node.put("shop", 1, { HAPROXY_0_PORT: "10002" }, { state: "terminal" });
+    const changed = node.changes.map(({ backends }) => [...backends]);
+    expect(changed).to.deep.equal([["shop_10001"], ["shop_10001", "shop_10002"], ["shop_10002"]]);
+    expect(node.table.backend("shop_10002")).to.equal(undefined);
+  });
+
+  it("never mixes the servers of applications with the same backend name", () => {
+    const node = new Node();
+    const labels = { HAPROXY_0_PORT: "10001" };
+    const ports = () => node.table.backend("a_b_10001")?.servers.map(({ port }) => port);
+    node.put("a_b", 1, labels);
+    node.put("other", 2, labels, { id: "one", name: "a_b" });
+    expect(ports()).to.deep.equal([8001]);
+    node.put("other", 3, labels, { id: "two", name: "a_b" });
+    expect(ports()).to.deep.equal([8001]);
+    expect([...node.table.problems()].map(({ application }) => application)).to.deep.equal(["/a_b"]);
+    node.put("a_b", 1, labels, { state: "terminal" });
+    expect(ports()).to.deep.equal([8002, 8003]);
+  });
+
+  it("serves each container of a pod separately", () => {
+    const node = new Node();
+    for (const [index, name] of ["web", "admin"].entries()) {
+      const id = `shop.instance-00000001${UUID}.${name}.1`;
+      node.put("shop", index, { HAPROXY_0_VHOST: `${name}.example` }, { id, name });
+    }
+    expect([node.servers("shop_web.0"), node.servers("shop_admin.0")]).to.deep.equal([["8000 1"], ["8001 1"]]);
+  });
+
+  describe("after an exception in one application", () => {
+    const problemsOf = ({ table }: Node) => [...table.problems()].map((each) => `${each.application} ${each.problem}`);
+
+    it("closes that application if its access rules changed, and serves the others", () => {
+      const node = new Node();
+      node.put("a", 1, { HAPROXY_0_PORT: "10001" });
+      node.put("a", 2, { HAPROXY_0_PORT: "10001", HAPROXY_0_SSL_CERT: "throw.pem" });
+      node.put("b", 3, { HAPROXY_0_PORT: "10002" });
+      expect([node.servers("a_10001"), node.servers("b_10002")]).to.deep.equal([[], ["8003 1"]]);
+      expect(problemsOf(node)).to.deep.equal([
+        "/a labels cannot be applied (unexpected); the application is not served",
+      ]);
+    });
+
+    it("keeps following the tasks with the previous labels otherwise", () => {
+      const node = new Node();
+      const labels = { HAPROXY_GROUP: "external" };
+      const valid = { servicePorts: [10_001], checks: [], labels, instances: 1, scaledAt: 0 };
+      node.definitions.set("/a", valid);
+      node.put("a", 1, {});
+      const check = {
+        protocol: "HTTP",
+        portIndex: 0,
+        timeoutSeconds: 1,
+        maxConsecutiveFailures: 1,
+        get intervalSeconds(): number {
+          throw new Error("unexpected");
+        },
+      };
+      node.definitions.set("/a", { ...valid, checks: [check], labels: { ...labels, HAPROXY_0_BALANCE: "source" } });
+      node.put("a", 2, {});
+      expect(node.servers("a_10001")).to.deep.equal(["8001 1", "8002 1"]);
+      expect(problemsOf(node).join()).to.contain("the previous labels stay in effect");
+    });
+  });
+
+  it("equals a fresh table after any sequence of changes, and reports every changed backend", () => {
+    const random = seededRandom(SEED);
+    for (let run = 0; run < byLevel(15, 500); run++) {
+      const node = new Node();
+      for (let step = 1; step <= 60; step++) {
+        const before = new Map(node.table.assembled().pool.backends);
+        const structure = structureOf(node.table);
+        node.changes.length = 0;
+        changeRandomly(node, random, step);
+        const fresh = node.createTable();
+        expect(node.table.assembled().pool).to.deep.equal(fresh.assembled().pool);
+        expect([...node.table.problems()]).to.deep.equal([...fresh.problems()]);
+        if (!node.changes.some(({ pool }) => pool)) expect(structureOf(fresh)).to.deep.equal(structure);
+        const reported = node.changes.flatMap(({ backends }) => [...backends]);
+        for (const name of [...before.keys(), ...fresh.assembled().pool.backends.keys()]) {
+          expect(node.table.backend(name)).to.deep.equal(fresh.backend(name));
+          if (!reported.includes(name)) expect(fresh.backend(name)?.servers).to.deep.equal(before.get(name)?.servers);
+        }
+      }
+    }
+  });
 });
+
+const LABEL_SETS: readonly Readonly<Record<string, string>>[] = [
+  { HAPROXY_0_PORT: "10001" },
+  { HAPROXY_0_PORT: "10001", HAPROXY_0_VHOST: "a.example" },
+  { HAPROXY_0_PORT: "10002", HAPROXY_0_BALANCE: "invalid" },
+  { HAPROXY_0_VHOST: "b.example" },
+  { HAPROXY_0_PORT: "10001", HAPROXY_0_SSL_CERT: "throw.pem" },
+  { HAPROXY_0_PORT: "10001", HAPROXY_DEPLOYMENT_GROUP: "a_b" },
+  { HAPROXY_0_PORT: "10002", HAPROXY_GROUP: "internal" },
+];
+
+function structureOf(table: LabelTable): unknown {
+  const { backends, ...pool } = table.assembled().pool;
+  return [pool, [...backends.values()].map(({ servers: _, ...backend }) => backend)];
+}
+
+function changeRandomly(node: Node, random: () => number, version: number): void {
+  const pick = <T>(items: readonly T[]): T => items[Math.floor(random() * items.length)] as T;
+  const [name, number, owner] = [pick(["a/b", "a_b", "c"]), pick([1, 2, 3]), pick(["n1", "n2"])];
+  const labels = { HAPROXY_GROUP: "external", ...pick(LABEL_SETS) };
+  const task = sampleTask({
+    id: `${name}.${number}`,
+    name,
+    ports: [{ protocol: "tcp", container: 8000 + version, vips: [] }],
+    l7: { values: labels },
+    state: pick(["running", "running", "running", "killing", "preparing"] as const),
+    health: pick(["unknown", "healthy", "unhealthy"] as const),
+  });
+  const fact = taskFact(owner, task, version);
+  const drain = drainFact(owner, "task", fact.key);
+  const redefine = (definition: Definition | undefined): void => {
+    if (definition === undefined) node.definitions.delete(`/${name}`);
+    else node.definitions.set(`/${name}`, definition);
+    node.changes.push(node.table.refresh(new Set([`/${name}`])));
+  };
+  const put = (): void => node.view.apply([{ type: "put", fact }]);
+  pick([
+    put,
+    put,
+    put,
+    () => node.view.apply([{ type: "remove", owner, name: factName(fact) }]),
+    () => node.view.apply([{ type: "owner", owner, liveness: pick(["alive", "unreachable", "forgotten"] as const) }]),
+    () => node.view.apply([{ type: "put", fact: drain }]),
+    () => node.view.apply([{ type: "remove", owner, name: factName(drain) }]),
+    () => redefine({ servicePorts: [pick([0, 10_003])], checks: [], labels, instances: number, scaledAt: 0 }),
+    () => redefine(undefined),
+  ])();
+}

@@ -1,0 +1,86 @@
+import type { Cancel, Clock } from "../../lib/clock.ts";
+import { messageOf } from "../../lib/error.ts";
+import type { Log } from "../../lib/log.ts";
+import type { Definition } from "./application.ts";
+
+/** Minimum time between writes. Results change with every task. */
+const SAVE_GAP_MS = 2000;
+
+export interface DefinitionCacheOptions {
+  readonly clock: Clock;
+  readonly log: Log;
+  /** Loads the saved cache, if any. */
+  readonly saved: () => Uint8Array | undefined;
+  readonly save: (text: string) => void;
+}
+
+/** Keeps Marathon's definitions and verdicts across restarts, for use while Marathon is unreachable. */
+export class DefinitionCache {
+  readonly #options: DefinitionCacheOptions;
+  #framework = "";
+  #definitions: ReadonlyMap<string, Definition> = new Map();
+  #saveTimer: Cancel | undefined;
+  #isDirty = false;
+
+  constructor(options: DefinitionCacheOptions) {
+    this.#options = options;
+    try {
+      this.#load(options.saved());
+    } catch (error) {
+      // The parser's message can quote labels, which may contain password hashes.
+      const problem = error instanceof SyntaxError ? "the file is not valid JSON" : messageOf(error);
+      options.log.warn("saved Marathon applications not read", { problem });
+    }
+  }
+
+  /** Marathon's framework name. Empty if no definitions are known. */
+  get framework(): string {
+    return this.#framework;
+  }
+
+  get definitions(): ReadonlyMap<string, Definition> {
+    return this.#definitions;
+  }
+
+  /** Returns the IDs of the added, changed and removed applications. */
+  replace(framework: string, definitions: ReadonlyMap<string, Definition>): Set<string> {
+    const ids = [...new Set([...this.#definitions.keys(), ...definitions.keys()])];
+    const changed = ids.filter((id) => !Bun.deepEquals(this.#definitions.get(id), definitions.get(id)));
+    this.#isDirty ||= changed.length > 0 || framework !== this.#framework;
+    this.#framework = framework;
+    this.#definitions = definitions;
+    if (this.#saveTimer === undefined) this.#saveAndWait();
+    return new Set(changed);
+  }
+
+  /** Saves pending changes now. */
+  flush(): void {
+    this.#saveTimer?.();
+    this.#saveTimer = undefined;
+    if (!this.#isDirty) return;
+    this.#isDirty = false;
+    const definitions = [...this.#definitions].map(([id, definition]) => ({ id, definition }));
+    try {
+      this.#options.save(JSON.stringify({ framework: this.#framework, definitions }));
+    } catch (error) {
+      // A full disk must not stop task updates.
+      this.#options.log.warn("Marathon applications not saved", { problem: messageOf(error) });
+    }
+  }
+
+  #saveAndWait(): void {
+    const wasDirty = this.#isDirty;
+    this.flush();
+    if (wasDirty) this.#saveTimer = this.#options.clock.schedule(SAVE_GAP_MS, () => this.#saveAndWait());
+  }
+
+  #load(bytes: Uint8Array | undefined): void {
+    if (bytes === undefined) return;
+    const { framework, definitions } = JSON.parse(new TextDecoder().decode(bytes)) as {
+      readonly framework: string;
+      readonly definitions: readonly { readonly id: string; readonly definition: Definition }[];
+    };
+    this.#definitions = new Map(definitions.map(({ id, definition }) => [id, definition]));
+    this.#framework = framework;
+  }
+}

@@ -1,0 +1,30 @@
+import { readField } from "../../lib/shape.ts";
+
+// Lenient readers for Marathon's JSON. A malformed field is treated as missing.
+
+export function readString(value: unknown, name: string): string | undefined {
+  const field = readField(value, name);
+  return typeof field === "string" ? field : undefined;
+}
+
+export function readArray(value: unknown, name: string): readonly unknown[] {
+  const field = readField(value, name);
+  return Array.isArray(field) ? field : [];
+}
+
+export function readUnsigned(value: unknown, name: string): number | undefined {
+  const field = readField(value, name);
+  return typeof field === "number" && Number.isSafeInteger(field) && field >= 0 ? field : undefined;
+}
+
+export function readLabels(value: unknown): Readonly<Record<string, string>> {
+  const labels = readField(value, "labels");
+  const entries = typeof labels === "object" && labels !== null ? Object.entries(labels) : [];
+  return Object.fromEntries(entries.filter((entry): entry is [string, string] => typeof entry[1] === "string"));
+}
+
+/** Returns a timestamp as Unix time in milliseconds. */
+export function readTime(value: unknown, name: string): number | undefined {
+  const time = Date.parse(readString(value, name) ?? "");
+  return Number.isNaN(time) ? undefined : time;
+}

@@ -1,0 +1,161 @@
+import { messageOf, NetError } from "../../lib/error.ts";
+import { parseLargeJson } from "../../lib/large-json.ts";
+import { readField } from "../../lib/shape.ts";
+import { readWhole } from "../../lib/stream.ts";
+
+/** All applications with their tasks, health results and readiness results. */
+export const APPS_PATH = "/v2/apps?embed=apps.tasks&embed=apps.readiness&embed=apps.deployments";
+
+const REQUEST_TIMEOUT_MS = 46_000;
+const MAX_BYTES = 256 << 20;
+const MAX_ERROR_BYTES = 64 << 10;
+const MAX_REDIRECTS = 3;
+
+export interface MarathonResponse {
+  readonly status: number;
+  readonly header: (name: string) => string | undefined;
+  readonly body: AsyncIterable<Uint8Array>;
+}
+
+export interface MarathonCredentials {
+  /** Returns the Authorization header, if any. Rejects if a login fails. */
+  readonly authorization: (signal: AbortSignal) => Promise<string | undefined>;
+  /** Discards a cached token that Marathon rejected. */
+  readonly discard?: () => void;
+  /** The suggested fix for status 401 or 403. */
+  readonly remedy: string;
+}
+
+export interface MarathonApiOptions {
+  /** One or more URLs of the same Marathon cluster, such as `http://marathon.mesos:8080`. */
+  readonly urls: readonly string[];
+  /** Sends a GET request without following redirects. */
+  readonly get: (
+    url: string,
+    headers: Readonly<Record<string, string>>,
+    signal: AbortSignal,
+  ) => Promise<MarathonResponse>;
+  readonly credentials: MarathonCredentials;
+}
+
+/** An HTTP client for Marathon. Its methods reject with a NetError. */
+export class MarathonApi {
+  readonly #options: MarathonApiOptions;
+  #urlIndex = 0;
+
+  constructor(options: MarathonApiOptions) {
+    this.#options = options;
+  }
+
+  /** Reads a JSON document from the first URL that responds, starting with the URL that responded last. */
+  async readJson(path: string, stop?: AbortSignal): Promise<unknown> {
+    for (let attempt = 1; ; attempt++) {
+      const url = this.#resolve(path);
+      const signal = AbortSignal.any([...(stop ? [stop] : []), AbortSignal.timeout(REQUEST_TIMEOUT_MS)]);
+      try {
+        return await parseBody(await this.#request(url, "application/json", signal), url);
+      } catch (error) {
+        this.#urlIndex += 1;
+        if (attempt < this.#options.urls.length && stop?.aborted !== true) continue;
+        if (error instanceof NetError) throw error;
+        throw new NetError("unavailable", { tried: `GET ${url}`, said: messageOf(error), cause: error });
+      }
+    }
+  }
+
+  async openStream(path: string, signal: AbortSignal): Promise<AsyncIterable<Uint8Array>> {
+    return (await this.#request(this.#resolve(path), "text/event-stream", signal)).body;
+  }
+
+  #resolve(path: string): string {
+    const { urls } = this.#options;
+    return `${(urls[this.#urlIndex % urls.length] ?? "").replace(/\/+$/, "")}${path}`;
+  }
+
+  /** Follows redirects. After a redirect to an untrusted server, no further request carries credentials. */
+  async #request(first: string, accept: string, signal: AbortSignal): Promise<MarathonResponse> {
+    let url = new URL(first);
+    let isTrusted = true;
+    for (let count = 0; ; count++) {
+      const response = await this.#send(url.href, accept, isTrusted, signal);
+      if (response.status === 200) return response;
+      // Reading the body releases the connection.
+      await readWhole(response.body, MAX_ERROR_BYTES);
+      const location = response.status >= 300 && response.status < 400 ? response.header("location") : undefined;
+      if (location === undefined || count === MAX_REDIRECTS) throw this.#statusError(url, response.status, isTrusted);
+      const target = parseRedirect(url, location);
+      isTrusted &&= await this.#isTrusted(url, target, signal);
+      url = target;
+    }
+  }
+
+  async #send(url: string, accept: string, isTrusted: boolean, signal: AbortSignal): Promise<MarathonResponse> {
+    const { get, credentials } = this.#options;
+    const authorization = isTrusted ? await credentials.authorization(signal) : undefined;
+    return get(url, { accept, ...(authorization !== undefined && { authorization }) }, signal);
+  }
+
+  /** Trusts the configured URLs, an upgrade to HTTPS on the same host, and the leader that Marathon itself names. */
+  async #isTrusted(from: URL, target: URL, signal: AbortSignal): Promise<boolean> {
+    const origins = [from.origin, ...this.#options.urls.map((url) => new URL(url).origin)];
+    if (origins.includes(target.origin)) return true;
+    if (from.protocol !== target.protocol && from.hostname === target.hostname) return true;
+    const url = this.#resolve("/v2/leader");
+    try {
+      const response = await this.#send(url, "application/json", true, signal);
+      const leader = readField(await parseBody(response, url), "leader");
+      return response.status === 200 && URL.parse(`${target.protocol}//${String(leader)}`)?.origin === target.origin;
+    } catch {
+      return false;
+    }
+  }
+
+  #statusError(url: URL, status: number, isTrusted: boolean): NetError {
+    const { credentials } = this.#options;
+    const failure = { tried: `GET ${url.href}`, said: `status ${status}` };
+    if (status !== 401 && status !== 403) return new NetError(status === 404 ? "not-found" : "unavailable", failure);
+    if (isTrusted && status === 401) credentials.discard?.();
+    const remedy = isTrusted
+      ? credentials.remedy
+      : `credentials are not sent to this redirect target; if you trust ${url.origin}, add it to the Marathon URLs`;
+    return new NetError("permission", { ...failure, remedy });
+  }
+}
+
+function parseRedirect(from: URL, location: string): URL {
+  const target = URL.parse(location, from.href);
+  if (target?.protocol === "https:" || (target?.protocol === "http:" && from.protocol === "http:")) {
+    // Errors quote the URL.
+    target.username = "";
+    target.password = "";
+    return target;
+  }
+  throw new NetError("invalid", {
+    tried: `GET ${from.href}`,
+    said: target?.protocol === "http:" ? `redirect from HTTPS to ${target.origin}` : "redirect to an invalid URL",
+    remedy: "configure the URL of each Marathon instance directly",
+  });
+}
+
+async function parseBody({ body }: MarathonResponse, url: string): Promise<unknown> {
+  const bytes = await readWhole(body, MAX_BYTES);
+  const tried = `GET ${url}`;
+  if (bytes === undefined) throw new NetError("exhausted", { tried, said: `the response exceeds ${MAX_BYTES} bytes` });
+  try {
+    return await parseLargeJson(bytes);
+  } catch {
+    const remedy = "check that the URL points to Marathon";
+    throw new NetError("invalid", { tried, said: "the response is not JSON", remedy });
+  }
+}
+
+/** Reads all applications. A response without a list is an error, because it does not mean "no applications". */
+export async function readApps(api: Pick<MarathonApi, "readJson">, stop?: AbortSignal): Promise<unknown[]> {
+  const apps = readField(await api.readJson(APPS_PATH, stop), "apps");
+  if (Array.isArray(apps)) return apps;
+  throw new NetError("invalid", {
+    tried: "read Marathon's applications",
+    said: "the response has no application list",
+    remedy: "check that the URL points to Marathon",
+  });
+}

@@ -1,0 +1,84 @@
+import type { Cancel, Clock } from "../../lib/clock.ts";
+import type { MarathonApi } from "./marathon-api.ts";
+
+const FIRST_RETRY_MS = 1000;
+const MAX_RETRY_MS = 4000;
+/** Reconnect after this much idle time, because the event stream may have failed silently. */
+const IDLE_TIMEOUT_MS = 300_000;
+/** Events that can indicate a change to an application, a task or a pod. */
+const EVENTS = [
+  "api_post_event",
+  "app_terminated_event",
+  "group_change_success",
+  "deployment_step_success",
+  "deployment_success",
+  "deployment_failed",
+  "status_update_event",
+  "health_status_changed_event",
+  "instance_health_changed_event",
+  "pod_created_event",
+  "pod_updated_event",
+  "pod_deleted_event",
+];
+const PATH = `/v2/events?plan-format=light&${EVENTS.map((event) => `event_type=${event}`).join("&")}`;
+
+export interface MarathonEventsOptions {
+  readonly api: Pick<MarathonApi, "openStream">;
+  readonly clock: Clock;
+  readonly random: () => number;
+  /** Called with each part of the stream, and with an empty string when the stream opens or fails. */
+  readonly onEvent: (text: string) => void;
+}
+
+/**
+ * Listens to Marathon's event stream. An event is only a reason to read the applications again, because events can be
+ * late, duplicated or lost.
+ */
+export class MarathonEvents {
+  readonly #options: MarathonEventsOptions;
+  #connection: AbortController | undefined;
+  /** The idle timer while connected, and the retry timer otherwise. */
+  #timer: Cancel | undefined;
+  #retryMs = FIRST_RETRY_MS;
+  #isStopped = false;
+
+  constructor(options: MarathonEventsOptions) {
+    this.#options = options;
+    void this.#listen();
+  }
+
+  stop(): void {
+    this.#isStopped = true;
+    this.#timer?.();
+    this.#connection?.abort();
+  }
+
+  async #listen(): Promise<void> {
+    const { api, random, onEvent } = this.#options;
+    const connection = new AbortController();
+    this.#connection = connection;
+    const resetIdleTimer = (): void => this.#setTimer(IDLE_TIMEOUT_MS, () => connection.abort());
+    try {
+      resetIdleTimer();
+      const body = await api.openStream(PATH, connection.signal);
+      this.#retryMs = FIRST_RETRY_MS;
+      onEvent("");
+      for await (const part of body) {
+        resetIdleTimer();
+        const text = new TextDecoder().decode(part);
+        if (text.trim() !== "") onEvent(text);
+      }
+    } catch {
+      // The read that follows reports an unreachable Marathon. It also replaces the events if only the stream fails.
+    }
+    if (this.#isStopped) return;
+    onEvent("");
+    this.#setTimer(this.#retryMs * (1 + random()), () => void this.#listen());
+    this.#retryMs = Math.min(2 * this.#retryMs, MAX_RETRY_MS);
+  }
+
+  #setTimer(delayMs: number, action: () => void): void {
+    this.#timer?.();
+    if (!this.#isStopped) this.#timer = this.#options.clock.schedule(delayMs, action);
+  }
+}

@@ -1,0 +1,87 @@
+import type { TaskFact } from "../../facts/fact.ts";
+import { type AdmissionPolicy, admitTasks, type Candidate, isProven } from "./admission.ts";
+import { type Application, applicationOf, type Definition, estimateStartTime, podContainerOf } from "./application.ts";
+import { mergeColors } from "./blue-green.ts";
+import { UNREADABLE } from "./port.ts";
+import type { Instance } from "./servers.ts";
+import type { ApplicationState } from "./service.ts";
+
+/** The tasks of one application, deployment group or pod container, by task key. */
+export interface UnitTasks {
+  readonly tasks: ReadonlyMap<string, TaskFact>;
+  /** Tasks on unreachable nodes. */
+  readonly lost: ReadonlyMap<string, TaskFact>;
+}
+
+export interface UnitContext extends AdmissionPolicy {
+  /** This node's addresses in canonical form. */
+  readonly addresses: readonly string[];
+  readonly definitionOf: (application: Application) => Definition | undefined;
+  readonly isDrained: (key: string, fact: TaskFact) => boolean;
+}
+
+/** Returns a unit's effective labels and the admission of its tasks, or undefined if the unit has no tasks. */
+export function buildUnitState({ tasks, lost }: UnitTasks, context: UnitContext): ApplicationState | undefined {
+  const [reachable, unreachable] = [listCandidates(tasks, false, context), listCandidates(lost, true, context)];
+  const current = reachable.length > 0 ? reachable : unreachable;
+  const [color, ...others] = [...Map.groupBy(current, ({ fact }) => applicationOf(fact.body).id).values()].map(
+    (members) => {
+      const definition = members[0]?.definition;
+      const labels = definition?.labels ?? selectNewestLabels(members.map(({ fact }) => fact));
+      return { labels, definition, tasks: members };
+    },
+  );
+  const [first] = current;
+  if (color === undefined || first === undefined) return undefined;
+  const { labels, definition, drained } = mergeColors([color, ...others], (task) => isProven(task, context));
+  const candidates = [...reachable, ...unreachable].map((candidate) =>
+    drained.has(candidate) ? { ...candidate, drain: "replaced in a blue-green deployment" } : candidate,
+  );
+  const admissions = admitTasks(candidates, definition?.checkId, context);
+  const instances = candidates.flatMap(({ fact, isLost }, index): Instance[] => {
+    const admission = admissions[index];
+    // Lost tasks stay in the view until their node is forgotten, so list them only if they matter.
+    if (isLost && reachable.length > 0 && admission?.reason !== undefined) return [];
+    const isOwn = fact.body.agent.addresses.some((address) => context.addresses.includes(address));
+    return [{ ...admission, fact, isOwn }];
+  });
+  return { application: resolveBalancedApplication(first.fact), labels, definition, instances };
+}
+
+/** Returns the task's deployment group if it has one, or else its pod container or application. */
+export function resolveBalancedApplication({ body }: TaskFact): Application {
+  const { framework, id } = applicationOf(body);
+  const group = body.l7?.values["HAPROXY_DEPLOYMENT_GROUP"]?.trim();
+  if (group) return { framework, id: `/${group.replace(/^\//, "")}` };
+  // The containers of a pod have different ports and labels.
+  const container = podContainerOf(body);
+  return { framework, id: container === undefined ? id : `${id}/${container}` };
+}
+
+function listCandidates(facts: ReadonlyMap<string, TaskFact>, isLost: boolean, context: UnitContext): Candidate[] {
+  return [...facts]
+    .sort(([a], [b]) => (a < b ? -1 : 1))
+    .map(([key, fact]) => {
+      const definition = context.definitionOf(applicationOf(fact.body));
+      return { fact, definition, isLost, drain: context.isDrained(key, fact) ? "drained" : undefined };
+    });
+}
+
+/**
+ * Returns the most recently deployed label set. During a deployment, old and new tasks have different labels. The
+ * deployment time of a label set is the start time of its oldest task. The oldest task is used because a task's
+ * estimated start time may be only the time of its last health change.
+ */
+function selectNewestLabels(facts: readonly TaskFact[]): Readonly<Record<string, string>> {
+  const labelSets = new Map<string, { readonly labels: Readonly<Record<string, string>>; since: number }>();
+  const running = facts.filter(({ body }) => body.state === "running");
+  for (const { body } of running.length > 0 ? running : facts) {
+    const { values = {}, omitted = [] } = body.l7 ?? {};
+    const labels = { ...values, ...Object.fromEntries(omitted.map((name) => [name, UNREADABLE])) };
+    const text = JSON.stringify(labels);
+    const since = Math.min(labelSets.get(text)?.since ?? Number.POSITIVE_INFINITY, estimateStartTime(body));
+    labelSets.set(text, { labels, since });
+  }
+  const [newest] = [...labelSets.values()].sort((a, b) => b.since - a.since);
+  return newest?.labels ?? {};
+}
