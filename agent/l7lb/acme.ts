@@ -1,24 +1,30 @@
 import type { ClusterSource } from "../../cluster/source.ts";
 import type { Config } from "../../host/config.ts";
-import { AcmeClient, type AcmeOptions, newAccountKey } from "../../l7lb/acme/client.ts";
+import { AcmeClient } from "../../l7lb/acme/client.ts";
+import { AcmeError } from "../../l7lb/acme/errors.ts";
 import { AcmeManager } from "../../l7lb/acme/manager.ts";
-import { isCertificate, parsePemBlocks } from "../../l7lb/tls/pem.ts";
-import { systemClock } from "../../lib/clock.ts";
-import { NetError } from "../../lib/error.ts";
+import { type AcmeNames, isHostname, parseAcmeNames, selectHostnames } from "../../l7lb/acme/names.ts";
+import type { SessionOptions } from "../../l7lb/acme/session.ts";
+import { AcmeStorage, digest } from "../../l7lb/acme/storage.ts";
+import { decodeFile } from "../../l7lb/tls/formats.ts";
+import { isCertificate } from "../../l7lb/tls/pem.ts";
+import type { AcmeRefusal } from "../../l7lb/tls/report.ts";
+import { type Cancel, systemClock } from "../../lib/clock.ts";
+import { messageOf } from "../../lib/error.ts";
+import { every } from "../../lib/every.ts";
 import type { Files } from "../../lib/files.ts";
 import type { Log } from "../../lib/log.ts";
 import { readWhole } from "../../lib/stream.ts";
 import { VERSION } from "../../lib/version.ts";
+import { resolveBinding, resolveDirectoryUrl } from "./acme-settings.ts";
+import { readContent } from "./certificate-files.ts";
 import { fetchCertificate, serveCertificates } from "./certificate-transfer.ts";
 
-/** Aliases for well-known ACME directory URLs. */
-const DIRECTORIES: Readonly<Record<string, string>> = {
-  letsencrypt: "https://acme-v02.api.letsencrypt.org/directory",
-  staging: "https://acme-staging-v02.api.letsencrypt.org/directory",
-};
 const REQUEST_TIMEOUT_MS = 30_000;
 const PROBE_TIMEOUT_MS = 2000;
-const HOSTNAME_PATTERN = /^[a-z0-9_-]{1,63}(?:\.[a-z0-9_-]{1,63})+$/;
+const CLEANUP_INTERVAL_MS = 3_600_000;
+/** Matches the error codes of a failed certificate verification. */
+const VERIFICATION_ERROR = /CERT|UNABLE_TO_VERIFY/;
 
 export interface AcmeDependencies {
   readonly config: Config;
@@ -35,50 +41,63 @@ export class RunningAcme {
   readonly directory: string;
   readonly #dependencies: AcmeDependencies;
   readonly #manager: AcmeManager;
-  readonly #stopServing: () => void;
+  readonly #names: AcmeNames;
+  readonly #stopServing: Cancel;
+  readonly #stopCleaning: Cancel;
+  readonly #abort = new AbortController();
+  /** The hostnames that need certificates. Undefined until the initial sync completes. */
+  #needed: ReadonlySet<string> | undefined;
 
   /** Throws a NetError `invalid` if a setting is invalid. */
   constructor(dependencies: AcmeDependencies) {
     const { config, files, log, source } = dependencies;
     this.#dependencies = dependencies;
     const directory = resolveDirectoryUrl(config.l7_acme);
-    const server = new URL(directory).host;
-    const serverDir = `${config.state_dir}/l7/acme/${server.replace(/[^\w.-]/g, "_")}`;
-    this.directory = `${serverDir}/certificates`;
-    files.makeDirectory(this.directory, 0o700);
-    const store = {
-      read: (name: string) => readTextIfExists(files, `${this.directory}/${name}.pem`),
-      write: (name: string, pem: string) => files.replace(`${this.directory}/${name}.pem`, pem, 0o600),
-    };
-    let client: AcmeClient | undefined;
+    const binding = resolveBinding(config);
+    const store = new AcmeStorage(files, `${config.state_dir}/l7/acme`, directory, systemClock.now());
+    this.directory = store.certificates;
+    this.#names = parseAcmeNames(config.l7_acme_names);
+    const client = new AcmeClient({
+      directory,
+      binding,
+      log,
+      email: config.l7_acme_email,
+      clock: systemClock,
+      signal: this.#abort.signal,
+      orders: store.orders,
+      loadAccountKey: () => store.loadAccountKey(binding?.keyId ?? ""),
+      sendRequest: createTransport(config.l7_acme_authorities),
+    });
     this.#manager = new AcmeManager({
       self: source.self.id,
-      server,
+      server: new URL(directory).host,
+      directory: digest(directory),
       store,
       log,
       clock: systemClock,
       random: Math.random,
       view: source.facts.view,
       publisher: source.facts.publisher,
-      obtain: (name, publish) => {
-        client ??= new AcmeClient({
-          directory,
-          email: config.l7_acme_email,
-          clock: systemClock,
-          accountKey: loadAccountKey(files, `${serverDir}/account.pem`),
-          sendRequest: createTransport(files, config.l7_acme_authorities),
-        });
-        return client.obtain(name, publish);
-      },
+      obtain: (name, publish, renewed) => client.obtain(name, publish, renewed),
+      hasSavedOrder: (name) => store.orders.read(name) !== undefined,
+      fetchRenewalInfo: (renewalId) => client.fetchRenewalInfo(renewalId),
       fetch: (node, name) => fetchCertificate(source, node, name),
       isServed: (address, name, token, answer) => isServed(address, selectChallengePort(config), name, token, answer),
     });
     this.#stopServing = serveCertificates(source, (node, name) => {
-      if (!HOSTNAME_PATTERN.test(name)) return undefined;
+      if (!isHostname(name)) return undefined;
       // Send the private key only to a node that serves this hostname.
       const isBalancer = source.facts.view.snapshot().certificates.get(`${node}/${name}`) !== undefined;
       log.info("certificate handed on", { name, node, given: isBalancer });
       return isBalancer ? store.read(name) : undefined;
+    });
+    this.#stopCleaning = every(systemClock, CLEANUP_INTERVAL_MS, () => {
+      try {
+        const removed = this.#needed === undefined ? [] : store.removeUnused(this.#needed, systemClock.now());
+        for (const name of removed) log.info("unused certificate removed", { name });
+      } catch (error) {
+        log.warn("unused certificates not removed", { problem: messageOf(error) });
+      }
     });
   }
 
@@ -87,69 +106,65 @@ export class RunningAcme {
    * that matches a wildcard in that setting.
    */
   setHostnames(hosts: Iterable<string>): void {
-    const { config, source, isCovered } = this.#dependencies;
-    const allowed = config.l7_acme_names.split(/[\s,]+/).map((name) => name.toLowerCase());
-    const wildcardSuffixes = allowed.flatMap((name) => (name.startsWith("*.") ? [name.slice(1)] : []));
-    const matchedHosts = [...hosts].filter((host) => wildcardSuffixes.some((suffix) => host.endsWith(suffix)));
-    const names = [...allowed, ...matchedHosts].filter((name) => HOSTNAME_PATTERN.test(name) && !isCovered(name));
-    this.#manager.setHostnames(new Set(names));
+    const { source, isCovered } = this.#dependencies;
+    this.#needed = new Set(selectHostnames(this.#names, hosts).filter((name) => !isCovered(name)));
+    this.#manager.setHostnames(this.#needed);
     // Withdraw certificate facts left over from the agent's previous run.
     source.facts.withdrawStale(["certificate"]);
   }
 
-  problems(): Iterable<{ readonly name: string; readonly said: string }> {
-    return this.#manager.problems();
+  *problems(): Generator<AcmeRefusal> {
+    for (const { entry, problem } of this.#names.invalid) {
+      yield { name: entry, said: problem, remedy: "correct or remove the entry, and restart the agent" };
+    }
+    yield* this.#manager.problems();
   }
 
-  stop(): Promise<void> {
+  async stop(): Promise<void> {
     this.#stopServing();
-    return this.#manager.stop();
+    this.#stopCleaning();
+    await this.#manager.stop();
+    this.#abort.abort();
   }
-}
-
-export function resolveDirectoryUrl(text: string): string {
-  const url = DIRECTORIES[text.toLowerCase()] ?? text;
-  if (URL.parse(url)?.protocol === "https:") return url;
-  throw new NetError("invalid", {
-    tried: "use the setting l7_acme",
-    said: `${JSON.stringify(text)} is not an HTTPS URL`,
-    remedy: `use ${Object.keys(DIRECTORIES).join(", ")}, or an ACME directory URL`,
-  });
-}
-
-/** Loads or creates the account key. The key grants full access to the account, so it never leaves this node. */
-function loadAccountKey(files: Files, path: string): string {
-  const existingKey = readTextIfExists(files, path);
-  if (existingKey !== undefined) return existingKey;
-  const generatedKey = newAccountKey();
-  files.replace(path, generatedKey, 0o600);
-  return generatedKey;
 }
 
 /** `authorities` is the CA file that verifies the ACME server. If empty, the default trust store is used. */
-function createTransport(files: Files, authorities: string): AcmeOptions["sendRequest"] {
+export function createTransport(authorities: string): SessionOptions["sendRequest"] {
   return async (method, url, content, maxBytes) => {
-    if (URL.parse(url)?.protocol !== "https:") {
-      throw new NetError("invalid", { tried: `request ${url.slice(0, 200)}`, said: "ACME requires HTTPS" });
+    const tried = `request ${url.slice(0, 200)}`;
+    if (URL.parse(url)?.protocol !== "https:") throw new AcmeError(tried, "ACME requires HTTPS", { reason: "other" });
+    const ca = authorities === "" ? undefined : readAuthorities(authorities);
+    try {
+      const response = await fetch(url, {
+        method,
+        redirect: "manual",
+        signal: AbortSignal.timeout(REQUEST_TIMEOUT_MS),
+        headers: { "user-agent": `dcos-net/${VERSION}`, "content-type": "application/jose+json" },
+        ...(method === "POST" && { body: content }),
+        ...(ca !== undefined && { tls: { ca } }),
+      });
+      return { status: response.status, headers: response.headers, body: await readBody(response, maxBytes) };
+    } catch (error) {
+      if (error instanceof AcmeError) throw error;
+      const isUntrusted = error instanceof Error && "code" in error && VERIFICATION_ERROR.test(String(error.code));
+      const said = `the request to ${new URL(url).host} failed: ${messageOf(error)}`;
+      throw new AcmeError(tried, said, { reason: isUntrusted ? "untrusted" : "unreachable" });
     }
-    const ca =
-      authorities === "" ? undefined : parsePemBlocks(readTextIfExists(files, authorities) ?? "").filter(isCertificate);
-    const response = await fetch(url, {
-      method,
-      redirect: "manual",
-      signal: AbortSignal.timeout(REQUEST_TIMEOUT_MS),
-      headers: { "user-agent": `dcos-net/${VERSION}`, "content-type": "application/jose+json" },
-      ...(method === "POST" && { body: content }),
-      ...(ca !== undefined && { tls: { ca: ca.map(({ text }) => text) } }),
-    });
-    return { status: response.status, headers: response.headers, body: await readBody(response, maxBytes) };
   };
+}
+
+function readAuthorities(path: string): string[] {
+  const content = readContent(path);
+  const blocks = "text" in content ? decodeFile(path, content.text).blocks.filter(isCertificate) : [];
+  if (blocks.length > 0) return blocks.map(({ text }) => text);
+  const problem = "problem" in content ? content.problem : "the file contains no certificate";
+  throw new AcmeError(`read ${path}`, `l7_acme_authorities: ${path}: ${problem}`, { reason: "untrusted" });
 }
 
 async function readBody({ body }: Response, maxBytes: number): Promise<string> {
   const bytes = await readWhole(body, maxBytes);
   if (bytes !== undefined) return new TextDecoder().decode(bytes);
-  throw new NetError("invalid", { tried: "read an ACME response", said: `the body exceeds ${maxBytes} bytes` });
+  throw new AcmeError("read an ACME response", `the response exceeds ${maxBytes} bytes`, { reason: "other" });
 }
 
 /** Checks that a load balancer serves the HTTP-01 challenge response. */
@@ -170,9 +185,4 @@ async function isServed(address: string, port: number, name: string, token: stri
 
 function selectChallengePort(config: Config): number {
   return config.l7 === "on" ? config.l7_http_port : config.l7_admin_router_http_port;
-}
-
-function readTextIfExists(files: Files, path: string): string | undefined {
-  const bytes = files.read(path);
-  return bytes && new TextDecoder().decode(bytes);
 }

@@ -19,7 +19,6 @@ const SCAN_INTERVAL_FACTOR = 50;
 const MAX_WATCHES = 1000;
 /** Certificates are rechecked periodically, because expiry warnings start without any file changing. */
 const RECHECK_INTERVAL_MS = 600_000;
-const DAY_MS = 86_400_000;
 
 export interface CertificateOptions {
   /** The directory of operator-supplied certificates. */
@@ -63,11 +62,6 @@ export class RunningCertificates {
    * partly written file looks invalid.
    */
   #loggedProblems: readonly string[] = [];
-  /** The hostnames of operator-supplied certificates, cached for one version of the store's reports. */
-  #operatorHostnames: { readonly reports: unknown; readonly names: ReadonlySet<string> } = {
-    reports: undefined,
-    names: new Set(),
-  };
 
   constructor(options: CertificateOptions) {
     const { files, stateDir, haproxy, log, directory, acmeDirectory } = options;
@@ -120,13 +114,7 @@ export class RunningCertificates {
 
   /** Returns true if an operator-supplied certificate covers the hostname for at least another day. */
   hasOwn(name: string): boolean {
-    const { reports } = this.certificateStore;
-    if (this.#operatorHostnames.reports !== reports) {
-      const tomorrow = systemClock.now() + DAY_MS;
-      const usable = reports.filter(({ file, until }) => !file.startsWith(ACME_PREFIX) && until > tomorrow);
-      this.#operatorHostnames = { reports, names: new Set(usable.flatMap(({ names }) => names)) };
-    }
-    return this.#operatorHostnames.names.has(name) || this.#operatorHostnames.names.has(name.replace(/^[^.]*/, "*"));
+    return this.certificateStore.hasOwn(name);
   }
 
   async stop(): Promise<void> {
@@ -199,7 +187,8 @@ export class RunningCertificates {
     const texts = problems.map(({ file, problem }) => `${file} ${problem}`);
     for (const [index, { file, problem, remedy, isNotice }] of problems.entries()) {
       if (this.#loggedProblems.includes(texts[index] ?? "")) continue;
-      this.#options.log[isNotice === true ? "info" : "warn"]("certificate with a problem", { file, problem, remedy });
+      if (isNotice === true) this.#options.log.info("certificate file skipped", { file, problem, remedy });
+      else this.#options.log.warn("certificate with a problem", { file, problem, remedy });
     }
     this.#loggedProblems = texts;
   }

@@ -1,6 +1,6 @@
 import { warnAboutMissingFiles } from "../check.ts";
 import type { CheckContext } from "../feature.ts";
-import { resolveDirectoryUrl } from "./acme.ts";
+import { checkAcmeSettings } from "./acme-settings.ts";
 import { checkAdminRouterAddress } from "./admin-router.ts";
 import { parseMarathonUrls } from "./marathon.ts";
 import { listManagementListeners, parseTrustedProxies } from "./settings.ts";
@@ -12,7 +12,7 @@ export function listL7Checks(context: CheckContext): (() => unknown)[] {
     () => parseTrustedProxies(config),
     () => parseMarathonUrls(config.l7_marathon),
     () => warnAboutMissingFiles(context, ["l7_marathon_credentials_file", "l7_marathon_ca_file"]),
-    () => config.l7_acme !== "" && resolveDirectoryUrl(config.l7_acme),
+    () => checkAcmeSettings(context),
     () => config.l7_admin_router === "on" && checkAdminRouterAddress(config.l7_admin_router_address),
     () => warnAboutMissingFiles(context, ["l7_haproxy", "l7_client_authorities", "l7_acme_authorities"]),
   ];

@@ -15,7 +15,7 @@ export interface ObservedTls {
     readonly isNotice?: boolean;
   }[];
   /** Hostnames for which ACME issuance failed. */
-  readonly refusals: readonly { readonly name: string; readonly said: string }[];
+  readonly refusals: readonly { readonly name: string; readonly said: string; readonly remedy: string }[];
   /** The error that prevents the `admin-router` pool from serving the masters. */
   readonly adminRouter?: string;
 }
@@ -43,11 +43,11 @@ export const CERTIFICATE_RULES: readonly DiagnosisRule<TlsObservations>[] = [
     kind: "certificate-refused",
     severity: "degraded",
     *find({ tls }) {
-      for (const { name, said: reason } of tls?.refusals ?? []) {
+      for (const { name, said: reason, remedy } of tls?.refusals ?? []) {
         yield {
           object: `certificate for ${name}`,
           cause: `ACME issuance failed: ${reason}`,
-          remedy: `make sure that http://${name} reaches the load balancers on port 80 from the internet; the agent retries automatically`,
+          remedy,
         };
       }
     },

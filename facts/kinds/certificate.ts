@@ -1,4 +1,4 @@
-import { matching, maybe, object, text, textSet } from "../../lib/shape.ts";
+import { flag, matching, maybe, object, text, textSet } from "../../lib/shape.ts";
 import { natural, positive } from "../fields.ts";
 import type { FactHead, KindDefinition } from "../kind.ts";
 import { LIMIT } from "../limit.ts";
@@ -18,6 +18,8 @@ export interface CertificateBody {
   readonly name: string;
   /** Hostname of the ACME server. Distinguishes staging certificates from production certificates. */
   readonly server: string;
+  /** A hash of the directory URL, because one host can run several CAs. Earlier releases omit it. */
+  readonly directory?: string;
   /** Start of the pending order, as Unix time in milliseconds. The name is part of the released format. */
   readonly asking?: number;
   /** Public challenge responses (`<token>.<thumbprint>`) that every load balancer serves. */
@@ -42,13 +44,18 @@ export interface CertificateFailure {
   readonly said: string;
   /** Number of consecutive failures. */
   readonly times: number;
-  /** Earliest retry by any load balancer, as Unix time in milliseconds. */
+  /** Earliest retry, as Unix time in milliseconds. */
   readonly until: number;
+  /** The class of the failure, such as `rate-limit`. Earlier releases omit it. */
+  readonly cause?: string;
+  /** True if the CA may have issued the certificate, and only this node can download it. */
+  readonly resumable?: boolean;
 }
 
 const certificateBody = object<CertificateBody>({
   name: matching(/^[a-z0-9_-]+(\.[a-z0-9_-]+)*$/, "a lowercase hostname", 253),
   server: label,
+  directory: maybe(label),
   asking: maybe(natural),
   answers: maybe(textSet(matching(/^[\w-]+\.[\w-]+$/, "a token and a thumbprint", LIMIT.text), LIMIT.answers)),
   has: maybe(
@@ -58,7 +65,15 @@ const certificateBody = object<CertificateBody>({
       until: natural,
     }),
   ),
-  refusal: maybe(object<CertificateFailure>({ said: text(LIMIT.sentence), times: positive, until: natural })),
+  refusal: maybe(
+    object<CertificateFailure>({
+      said: text(LIMIT.sentence),
+      times: positive,
+      until: natural,
+      cause: maybe(label),
+      resumable: maybe(flag),
+    }),
+  ),
 });
 
 export const certificates: KindDefinition<CertificateFact> = {

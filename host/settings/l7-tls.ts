@@ -10,7 +10,9 @@ export const L7_TLS_SETTINGS = {
     "Hostnames that get ACME certificates. *.example.com matches each subdomain used in a label.",
     4000,
   ),
-  l7_acme_email: text("", "Optional email address for notices from the ACME server."),
+  l7_acme_email: text("", "Optional contact address for the ACME account. Let's Encrypt sends no expiry warnings."),
+  l7_acme_eab_key_id: text("", "Key ID for external account binding, if the CA requires it.", 500),
+  l7_acme_eab_key_file: optionalPath("File with the HMAC key (base64url) for external account binding."),
   l7_acme_authorities: optionalPath(
     "CA certificates (PEM) for verifying the ACME server. If empty, the system trust store is used.",
   ),

@@ -82,6 +82,8 @@ export const RELOAD_CLASSES: Readonly<Record<Key, ReloadClass>> = {
   l7_acme: "restart",
   l7_acme_names: "restart",
   l7_acme_email: "restart",
+  l7_acme_eab_key_id: "restart",
+  l7_acme_eab_key_file: "restart",
   l7_acme_authorities: "restart",
   l7_admin_router: "restart",
   l7_admin_router_address: "restart",

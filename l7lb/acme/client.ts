@@ -1,238 +1,218 @@
-import { createHash, createPrivateKey, createPublicKey, type KeyObject, sign } from "node:crypto";
-import * as v from "valibot";
-import type { Clock } from "../../lib/clock.ts";
-import { NetError } from "../../lib/error.ts";
 import { validate, validateJson } from "../../lib/schema.ts";
+import { findCertificateFor } from "../tls/identities.ts";
 import { createCertificateRequest, encodeKeyPem, newKey } from "../tls/make.ts";
+import { AcmeError, isRejection, malformedReplyError, problemToError } from "./errors.ts";
 import {
-  type Directory,
-  directoryReply,
-  errorReply,
   httpChallenge,
   issuedOrderReply,
   newOrderReply,
-  type Problem,
+  renewalReply,
+  type StatusReply,
   statusReply,
 } from "./replies.ts";
+import { type AcmeResponse, AcmeSession, type Operation, requireLocation, type SessionOptions } from "./session.ts";
 
 // A minimal ACME client (RFC 8555) for single-hostname orders with HTTP-01. The smallest ACME library has four
-// dependencies, each larger than this file.
+// dependencies, each larger than this client.
 
-const MAX_BYTES = 1 << 20;
-/** Stale nonces are common. Each badNonce error supplies a fresh nonce for the retry. */
-const NONCE_TRIES = 5;
 const POLL_MS = 1000;
-const ORDER_TIMEOUT_MS = 180_000;
+/** Must be well below the time after which other nodes consider an order abandoned. */
+const ORDER_TIMEOUT_MS = 300_000;
+const RENEWAL_INFO_TIMEOUT_MS = 10_000;
+/** A saved order that still fails after this time gives way to a new order. */
+const MAX_RESUME_MS = 86_400_000;
 const CHALLENGE = "http-01";
 
-export interface AcmeResponse {
-  readonly status: number;
-  readonly headers: { get(name: string): string | null };
-  readonly body: string;
+/** An authorized order, saved before the CA issues the certificate so that no failure can lose the certificate. */
+export interface SavedOrder {
+  readonly url: string;
+  readonly finalize: string;
+  /** The certificate's private key in PEM format. */
+  readonly key: string;
+  /** The fingerprint of the certificate that the order renews, or an empty string. */
+  readonly renews: string;
+  /** Unix time in milliseconds. */
+  readonly savedAt: number;
 }
 
-export interface AcmeOptions {
-  /** URL of the server's directory. */
-  readonly directory: string;
-  /** The PEM private key that identifies the account. */
-  readonly accountKey: string;
-  /** The account's contact address, or an empty string. */
-  readonly email: string;
-  readonly clock: Clock;
-  /** Sends one request without retrying. `content` is the JOSE body of a POST. `maxBytes` limits the response. */
-  readonly sendRequest: (
-    method: "GET" | "HEAD" | "POST",
-    url: string,
-    content: string,
-    maxBytes: number,
-  ) => Promise<AcmeResponse>;
-}
-
-/** An error or unusable response from the ACME server. */
-export class AcmeError extends NetError {
-  /** The delay that the server requested with `Retry-After`, if any. */
-  readonly waitMs: number | undefined;
-
-  constructor(tried: string, reason: string, waitMs: number | undefined) {
-    super("unavailable", { tried, said: reason });
-    this.waitMs = waitMs;
-  }
-}
-
-export interface ObtainedCertificate {
-  /** PEM: certificate, chain and key. */
-  readonly pem: string;
+export interface AcmeOptions extends SessionOptions {
+  /** Saved orders, by hostname. The caller of `obtain` removes the order once it has stored the certificate. */
+  readonly orders: {
+    readonly read: (name: string) => SavedOrder | undefined;
+    readonly write: (name: string, order: SavedOrder) => Promise<void>;
+    readonly remove: (name: string) => void;
+  };
 }
 
 /** Publishes a challenge response. Resolves once every load balancer serves it. */
 export type PublishChallenge = (token: string, answer: string) => Promise<void>;
 
-type Json = Readonly<Record<string, unknown>>;
+/** The certificate that an order renews. */
+export interface RenewedCertificate {
+  readonly fingerprint: string;
+  /** The certificate's ARI identifier, if it has one. */
+  readonly renewalId: string | undefined;
+}
 
-/** Generates an account key in PEM format. */
-export function newAccountKey(): string {
-  return encodeKeyPem(newKey().privateKey);
+/** The CA's suggested renewal window (RFC 9773), as Unix time in milliseconds. */
+export interface RenewalInfo {
+  readonly start: number;
+  readonly end: number;
+  /** The delay that the CA requests before the next query. */
+  readonly waitMs: number | undefined;
 }
 
 export class AcmeClient {
   readonly #options: AcmeOptions;
-  readonly #key: KeyObject;
-  readonly #jwk: Json;
-  #endpoints: Directory | undefined;
-  #account: string | undefined;
-  #nonce: string | undefined;
+  readonly #session: AcmeSession;
 
   constructor(options: AcmeOptions) {
     this.#options = options;
-    this.#key = createPrivateKey(options.accountKey);
-    const { crv, kty, x, y } = createPublicKey(this.#key).export({ format: "jwk" });
-    // JWK thumbprints require this key order and no whitespace (RFC 7638).
-    this.#jwk = { crv, kty, x, y };
+    this.#session = new AcmeSession(options);
   }
 
-  /** Orders a certificate for a hostname. Rejects with an {@link AcmeError} if the server does not issue one. */
-  async obtain(name: string, publish: PublishChallenge): Promise<ObtainedCertificate> {
-    const { clock } = this.#options;
-    const deadline = clock.monotonic() + ORDER_TIMEOUT_MS;
-    const tried = `get a certificate for ${name}`;
-    this.#account ??= await this.#register();
-    const endpoint = await this.#resolveEndpoint("newOrder");
-    const orderResponse = await this.#post(tried, endpoint, { identifiers: [{ type: "dns", value: name }] });
-    const order = requireLocation(orderResponse, tried);
-    const { authorizations, finalize } = validateJson(newOrderReply, orderResponse.body, malformedReplyError);
-    for (const authorization of authorizations) {
-      await this.#authorize(tried, authorization, publish, deadline);
+  /** Resumes the hostname's saved order, or places a new order. Returns the certificate, chain and key as PEM. */
+  async obtain(name: string, publish: PublishChallenge, renewed?: RenewedCertificate): Promise<string> {
+    const { clock, orders } = this.#options;
+    const operation = { tried: `get a certificate for ${name}`, deadline: clock.monotonic() + ORDER_TIMEOUT_MS };
+    const renews = renewed?.fingerprint ?? "";
+    const resumed = await this.#resume(operation, name, renews);
+    if (resumed !== undefined) return resumed;
+    const response = await this.#createOrder(operation, name, renewed?.renewalId);
+    const url = requireLocation(response, operation);
+    const { authorizations, finalize } = validateJson(newOrderReply, response.body, malformedReplyError);
+    for (const authorization of authorizations) await this.#authorize(operation, authorization, publish);
+    const order = { url, finalize, renews, key: encodeKeyPem(newKey().privateKey), savedAt: clock.now() };
+    await orders.write(name, order);
+    return this.#complete(operation, name, order);
+  }
+
+  /** Returns undefined if the CA does not offer renewal information. */
+  async fetchRenewalInfo(renewalId: string): Promise<RenewalInfo | undefined> {
+    const deadline = this.#options.clock.monotonic() + RENEWAL_INFO_TIMEOUT_MS;
+    const operation = { tried: "get renewal information", deadline };
+    const { renewalInfo } = await this.#session.endpoints(operation);
+    if (renewalInfo === undefined) return undefined;
+    const response = await this.#session.get(operation, `${renewalInfo.replace(/\/$/, "")}/${renewalId}`);
+    const { suggestedWindow } = validateJson(renewalReply, response.body, malformedReplyError);
+    return { ...suggestedWindow, waitMs: this.#session.retryAfter(response) };
+  }
+
+  /** Returns undefined if no saved order can yield a certificate. */
+  async #resume(operation: Operation, name: string, renews: string): Promise<string | undefined> {
+    const { orders, clock } = this.#options;
+    const order = orders.read(name);
+    if (order === undefined) return undefined;
+    try {
+      if (order.renews === renews) return await this.#complete(operation, name, order);
+    } catch (error) {
+      this.#options.signal.throwIfAborted();
+      const isGone = isRejection(error) || orders.read(name) === undefined;
+      if (!isGone && clock.now() - order.savedAt < MAX_RESUME_MS) throw error;
     }
-    await this.#pollUntil(tried, order, ["ready", "valid"], deadline);
-    const pair = newKey();
-    const csr = createCertificateRequest([name], pair).toBase64({ alphabet: "base64url", omitPadding: true });
-    await this.#post(tried, finalize, { csr });
-    const ready = await this.#pollUntil(tried, order, ["valid"], deadline);
-    const { certificate } = validateJson(issuedOrderReply, ready.body, malformedReplyError);
-    const { body } = await this.#post(tried, certificate, undefined);
-    return { pem: `${body.trim()}\n${encodeKeyPem(pair.privateKey)}` };
+    orders.remove(name);
+    return undefined;
   }
 
-  /** Returns the account URL. The server creates the account if the key is new. */
-  async #register(): Promise<string> {
-    const { email, directory } = this.#options;
-    const contact = email === "" ? {} : { contact: [`mailto:${email}`] };
-    const tried = `register an ACME account at ${directory}`;
-    const endpoint = await this.#resolveEndpoint("newAccount");
-    return requireLocation(await this.#post(tried, endpoint, { termsOfServiceAgreed: true, ...contact }), tried);
+  async #createOrder(operation: Operation, name: string, replaces: string | undefined): Promise<AcmeResponse> {
+    const { newOrder, renewalInfo } = await this.#session.endpoints(operation);
+    const identifiers = [{ type: "dns", value: name }];
+    if (replaces !== undefined && renewalInfo !== undefined) {
+      try {
+        return await this.#session.post(operation, newOrder, { identifiers, replaces });
+      } catch (error) {
+        // Besides alreadyReplaced, CAs use various errors for a certificate that another node's account ordered.
+        const isInternal = error instanceof AcmeError && error.details.status === 500;
+        if (!isRejection(error) && !isInternal) throw error;
+      }
+    }
+    return this.#session.post(operation, newOrder, { identifiers });
   }
 
-  async #authorize(tried: string, url: string, publish: PublishChallenge, deadline: number): Promise<void> {
-    const { body } = await this.#post(tried, url, undefined);
-    const { status, challenges } = validateJson(statusReply, body, malformedReplyError);
+  async #authorize(operation: Operation, url: string, publish: PublishChallenge): Promise<void> {
+    const { status, challenges } = await this.#readStatus(operation, url);
     if (status === "valid") return;
     const challenge = challenges.find(({ type }) => type === CHALLENGE);
-    if (challenge === undefined) throw new AcmeError(tried, "the ACME server offers no HTTP-01 challenge", undefined);
+    if (challenge === undefined) {
+      throw new AcmeError(operation.tried, "the ACME server offers no HTTP-01 challenge", { reason: "name" });
+    }
     const { token, url: challengeUrl } = validate(httpChallenge, challenge, malformedReplyError);
-    const thumbprint = createHash("sha256").update(JSON.stringify(this.#jwk)).digest("base64url");
-    await publish(token, `${token}.${thumbprint}`);
-    await this.#post(tried, challengeUrl, {});
-    await this.#pollUntil(tried, url, ["valid"], deadline);
+    await publish(token, `${token}.${await this.#session.thumbprint()}`);
+    await this.#startTransition(operation, challengeUrl, {}, challengeUrl, "pending");
+    await this.#pollUntil(operation, url, ["valid"], "challenge");
   }
 
-  /** Polls an order or authorization until it reaches one of `states`. */
-  async #pollUntil(tried: string, url: string, states: readonly string[], deadline: number): Promise<AcmeResponse> {
-    const { clock } = this.#options;
+  /** Finalizes the order if necessary, and downloads the certificate. */
+  async #complete(operation: Operation, name: string, { url, finalize, key }: SavedOrder): Promise<string> {
+    let order: { readonly status: string; readonly body: string };
+    try {
+      order = await this.#pollUntil(operation, url, ["ready", "valid"], "other");
+      if (order.status === "ready") {
+        const csr = createCertificateRequest([name], key).toBase64({ alphabet: "base64url", omitPadding: true });
+        await this.#startTransition(operation, finalize, { csr }, url, "ready");
+        order = await this.#pollUntil(operation, url, ["valid"], "other");
+      }
+    } catch (error) {
+      if (error instanceof InvalidStatusError) this.#options.orders.remove(name);
+      throw error;
+    }
+    const { certificate } = validateJson(issuedOrderReply, order.body, malformedReplyError);
+    const pem = `${(await this.#session.post(operation, certificate, undefined)).body.trim()}\n${key}`;
+    if (findCertificateFor(name, pem) === undefined) throw malformedReplyError("not the ordered certificate");
+    return pem;
+  }
+
+  /**
+   * Sends a request that moves the resource at `statusUrl` out of the status `before`. If a response was lost, the
+   * server rejects the repeated request although the transition has started.
+   */
+  async #startTransition(
+    operation: Operation,
+    url: string,
+    payload: object,
+    statusUrl: string,
+    before: string,
+  ): Promise<void> {
+    try {
+      const waitMs = this.#session.retryAfter(await this.#session.post(operation, url, payload));
+      if (waitMs !== undefined && !(await this.#session.pause(operation, waitMs))) throw timedOut(operation, waitMs);
+    } catch (error) {
+      if (!isRejection(error)) throw error;
+      const { status } = await this.#readStatus(operation, statusUrl);
+      // If the request made the resource invalid, a specific error explains that better than the status does.
+      if (status === before || (status === "invalid" && error.details.reason !== "other")) throw error;
+    }
+  }
+
+  /** Polls an order or authorization until it reaches one of `states`. `reason` classifies an unexplained failure. */
+  async #pollUntil(
+    operation: Operation,
+    url: string,
+    states: readonly string[],
+    reason: "challenge" | "other",
+  ): Promise<{ readonly status: string; readonly body: string }> {
     for (;;) {
-      const response = await this.#post(tried, url, undefined);
-      const { status: state, error, challenges } = validateJson(statusReply, response.body, malformedReplyError);
-      if (states.includes(state)) return response;
-      if (!["pending", "processing", "ready"].includes(state)) {
-        const reason = describeProblem([error, ...challenges.map((challenge) => challenge.error)]);
-        throw new AcmeError(tried, reason ?? `the server reports the status ${state}`, undefined);
+      const { status, error, challenges, response } = await this.#readStatus(operation, url);
+      if (states.includes(status)) return { status, body: response.body };
+      if (!["pending", "processing", "ready"].includes(status)) {
+        const problem = [error, ...challenges.map((challenge) => challenge.error)].find(Boolean);
+        const failure = problemToError(operation.tried, problem, `the server reports the status ${status}`, { reason });
+        throw new InvalidStatusError(failure.tried, failure.said ?? "", failure.details);
       }
-      if (clock.monotonic() > deadline)
-        throw new AcmeError(tried, `the ACME order timed out with status ${state}`, undefined);
-      const { promise, resolve } = Promise.withResolvers<void>();
-      clock.schedule(Math.min(parseRetryAfter(response, clock) ?? POLL_MS, 10 * POLL_MS), resolve);
-      await promise;
+      const waitMs = Math.max(POLL_MS, this.#session.retryAfter(response) ?? 0);
+      if (!(await this.#session.pause(operation, waitMs))) throw timedOut(operation, waitMs);
     }
   }
 
-  async #resolveEndpoint(name: keyof Directory): Promise<string> {
-    const { directory, sendRequest } = this.#options;
-    if (this.#endpoints === undefined) {
-      const response = await sendRequest("GET", directory, "", MAX_BYTES);
-      if (response.status !== 200) throw responseError(`read ${directory}`, response, this.#options.clock);
-      this.#endpoints = validateJson(directoryReply, response.body, malformedReplyError);
-    }
-    return this.#endpoints[name];
-  }
-
-  /** If `payload` is undefined, sends a POST-as-GET request. */
-  async #post(tried: string, url: string, payload: object | undefined): Promise<AcmeResponse> {
-    const { sendRequest, clock } = this.#options;
-    const content = payload === undefined ? "" : encodeBase64Url(JSON.stringify(payload));
-    for (let retriesLeft = NONCE_TRIES; ; retriesLeft--) {
-      const nonce = this.#nonce ?? (await this.#fetchNonce());
-      this.#nonce = undefined;
-      const signer = this.#account === undefined ? { jwk: this.#jwk } : { kid: this.#account };
-      const head = encodeBase64Url(JSON.stringify({ alg: "ES256", nonce, url, ...signer }));
-      const signed = sign("sha256", Buffer.from(`${head}.${content}`), { key: this.#key, dsaEncoding: "ieee-p1363" });
-      const message = { protected: head, payload: content, signature: signed.toString("base64url") };
-      const response = await sendRequest("POST", url, JSON.stringify(message), MAX_BYTES);
-      this.#nonce = response.headers.get("replay-nonce") ?? undefined;
-      if (response.status < 300) return response;
-      // The server may have lost its accounts. Register again on the next attempt.
-      if (response.body.includes("urn:ietf:params:acme:error:accountDoesNotExist")) this.#account = undefined;
-      if (retriesLeft === 0 || !response.body.includes("urn:ietf:params:acme:error:badNonce")) {
-        throw responseError(tried, response, clock);
-      }
-    }
-  }
-
-  async #fetchNonce(): Promise<string> {
-    const endpoint = await this.#resolveEndpoint("newNonce");
-    const nonce = (await this.#options.sendRequest("HEAD", endpoint, "", 0)).headers.get("replay-nonce");
-    if (nonce === null)
-      throw new AcmeError(
-        `request a nonce from ${endpoint}`,
-        "the ACME response has no Replay-Nonce header",
-        undefined,
-      );
-    return nonce;
+  async #readStatus(operation: Operation, url: string): Promise<StatusReply & { readonly response: AcmeResponse }> {
+    const response = await this.#session.post(operation, url, undefined);
+    return { ...validateJson(statusReply, response.body, malformedReplyError), response };
   }
 }
 
-function encodeBase64Url(text: string): string {
-  return Buffer.from(text).toString("base64url");
-}
+/** An order or authorization has failed permanently. */
+class InvalidStatusError extends AcmeError {}
 
-function malformedReplyError(problem: string): AcmeError {
-  return new AcmeError("read the ACME server's reply", `malformed ACME reply (${problem})`, undefined);
-}
-
-function requireLocation({ headers }: AcmeResponse, tried: string): string {
-  const location = headers.get("location");
-  if (location === null) throw new AcmeError(tried, "the ACME response has no Location header", undefined);
-  return location;
-}
-
-function responseError(tried: string, response: AcmeResponse, clock: Clock): AcmeError {
-  const reply = v.safeParse(errorReply, response.body);
-  const reason = reply.success ? describeProblem([reply.output]) : undefined;
-  return new AcmeError(
-    tried,
-    reason ?? `the ACME server returned status ${response.status}`,
-    parseRetryAfter(response, clock),
-  );
-}
-
-/** Returns the first explanation in these problem documents, made safe for logs. */
-function describeProblem(problems: readonly Problem[]): string | undefined {
-  const explanation = problems.flatMap((problem) => [problem?.detail, problem?.type]).find(Boolean);
-  return explanation?.replace(/\p{Cc}/gu, " ").slice(0, 500);
-}
-
-/** Converts `Retry-After`, given in seconds or as a date, to milliseconds. */
-function parseRetryAfter({ headers }: AcmeResponse, clock: Clock): number | undefined {
-  const text = headers.get("retry-after");
-  if (text === null) return undefined;
-  const ms = /^\d{1,9}$/.test(text) ? Number(text) * 1000 : Date.parse(text) - clock.now();
-  return Number.isFinite(ms) ? Math.max(0, ms) : undefined;
+function timedOut({ tried }: Operation, waitMs: number): AcmeError {
+  return new AcmeError(tried, "the ACME server is still processing the order", { reason: "unavailable", waitMs });
 }

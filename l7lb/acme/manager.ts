@@ -1,13 +1,16 @@
 import type { CertificateBody, IssuedCertificate } from "../../facts/fact.ts";
 import type { Publisher } from "../../facts/publisher.ts";
 import type { FactView, Snapshot, ViewDelta } from "../../facts/view.ts";
-import type { Clock } from "../../lib/clock.ts";
 import { messageOf, NetError } from "../../lib/error.ts";
-import type { Log } from "../../lib/log.ts";
 import { type Loop, startLoop } from "../../lib/loop.ts";
-import { findIdentities } from "../tls/identities.ts";
-import { AcmeError, type ObtainedCertificate, type PublishChallenge } from "./client.ts";
-import { backoffMs, type PeerState, planNextStep } from "./plan.ts";
+import { findCertificateFor } from "../tls/identities.ts";
+import type { AcmeRefusal } from "../tls/report.ts";
+import { readRenewalId } from "../tls/x509.ts";
+import { isLocalFailure, suggestRemedy } from "./advice.ts";
+import type { PublishChallenge, RenewedCertificate } from "./client.ts";
+import { AcmeError, type AcmeErrorDetails } from "./errors.ts";
+import { backoffMs, type PeerState, planNextStep, selectCooperatingPeers, usesSameCa } from "./plan.ts";
+import { type HeldCertificate, type RenewalOptions, RenewalSchedule } from "./renewal.ts";
 
 /**
  * Before a node orders a certificate, it announces the order and waits this long for the announcement to reach all load
@@ -21,16 +24,21 @@ const CLAIM_PROPAGATION_MS = 1000;
 const CHALLENGE_TIMEOUT_MS = 10_000;
 const POLL_MS = 50;
 const MAX_GAP_MS = 60_000;
+const NODE_FAILURE: AcmeErrorDetails = { reason: "node" };
 
-export interface AcmeManagerOptions {
+export interface AcmeManagerOptions extends RenewalOptions {
   /** This node's ID. */
   readonly self: string;
   /** The ACME server's hostname. */
   readonly server: string;
+  /** A hash of the directory URL. */
+  readonly directory: string;
   readonly view: Pick<FactView, "snapshot" | "subscribe">;
   readonly publisher: Pick<Publisher, "put" | "remove" | "flush">;
-  /** Orders a certificate from the ACME server. */
-  readonly obtain: (name: string, publish: PublishChallenge) => Promise<ObtainedCertificate>;
+  /** Orders a certificate from the ACME server. Returns the certificate, its chain and its key in PEM format. */
+  readonly obtain: (name: string, publish: PublishChallenge, renewed?: RenewedCertificate) => Promise<string>;
+  /** Returns true if the next `obtain` resumes an order. */
+  readonly hasSavedOrder: (name: string) => boolean;
   /** Fetches a certificate and its key from another node, in PEM format. */
   readonly fetch: (node: string, name: string) => Promise<string>;
   /** Checks that the load balancer at `address` serves the challenge response. */
@@ -38,11 +46,9 @@ export interface AcmeManagerOptions {
   /** Certificates and their keys, by hostname. */
   readonly store: {
     readonly read: (name: string) => string | undefined;
-    readonly write: (name: string, pem: string) => void;
+    readonly write: (name: string, pem: string) => Promise<void>;
   };
-  readonly clock: Clock;
   readonly random: () => number;
-  readonly log: Log;
 }
 
 /** Obtains and renews ACME certificates in coordination with the other load balancers. */
@@ -51,11 +57,14 @@ export class AcmeManager {
   readonly #loop: Loop;
   readonly #unsubscribe: () => void;
   readonly #localStates = new Map<string, CertificateBody>();
+  readonly #renewals: RenewalSchedule;
   #isOrdering = false;
+  #isPolling = false;
 
   constructor(options: AcmeManagerOptions) {
     const { clock, random, view, log } = options;
     this.#options = options;
+    this.#renewals = new RenewalSchedule(options);
     this.#loop = startLoop({
       run: () => this.#reconcile(),
       clock,
@@ -77,6 +86,7 @@ export class AcmeManager {
     for (const name of this.#localStates.keys()) {
       if (names.has(name)) continue;
       this.#localStates.delete(name);
+      this.#renewals.set(name, undefined);
       publisher.remove({ kind: "certificate", key: name });
     }
     for (const name of names) if (!this.#localStates.has(name)) this.#publishState(this.#restoreState(name));
@@ -84,24 +94,49 @@ export class AcmeManager {
     this.#loop.request();
   }
 
-  /** Yields each hostname whose issuance or renewal failed, with the error. */
-  *problems(): Generator<{ readonly name: string; readonly said: string }> {
-    for (const { name, refusal } of this.#localStates.values())
-      if (refusal !== undefined) yield { name, said: refusal.said };
+  /** Yields each hostname whose issuance or renewal failed. A peer's failure also leaves this node without it. */
+  *problems(): Generator<AcmeRefusal> {
+    const { self, view, clock } = this.#options;
+    for (const own of this.#localStates.values()) {
+      const { name } = own;
+      if (clock.now() < (this.#renewals.renewalTimeOf(name) ?? 0)) continue;
+      const shared = selectCooperatingPeers(own, listPeerStates(name, self, view.snapshot()))
+        .flatMap(({ body }) => body.refusal ?? [])
+        .filter((refusal) => !isLocalFailure(refusal));
+      const [latest] = [...(own.refusal === undefined ? [] : [own.refusal]), ...shared].sort(
+        (a, b) => b.until - a.until,
+      );
+      if (latest !== undefined) yield { name, said: latest.said, remedy: suggestRemedy(name, latest) };
+    }
   }
 
   async stop(): Promise<void> {
     this.#unsubscribe();
     await this.#loop.stop();
+    // An order that is still running must publish nothing more.
+    this.#localStates.clear();
+    this.#renewals.clear();
   }
 
-  /** Restores the certificate and backoff state from the agent's previous run. */
+  /**
+   * Restores the certificate and backoff state from the agent's previous run. A local failure is retried at once,
+   * because the restart may have corrected the settings.
+   */
   #restoreState(name: string): CertificateBody {
-    const { self, server, view, store } = this.#options;
+    const { self, view, store } = this.#options;
     const previous = view.snapshot().certificates.get(`${self}/${name}`)?.body;
-    const certificate = summarizeCertificate(name, store.read(name));
-    const refusal = previous?.server === server ? previous.refusal : undefined;
-    return { name, server, ...(certificate && { has: certificate }), ...(refusal && { refusal }) };
+    const state = this.#adopt(name, summarizeCertificate(name, store.read(name)));
+    const refusal = previous !== undefined && usesSameCa(state, previous) ? previous.refusal : undefined;
+    return refusal === undefined || isLocalFailure(refusal) ? state : { ...state, refusal };
+  }
+
+  /** Schedules the certificate's renewal, and returns the state to publish. */
+  #adopt(name: string, certificate: HeldCertificate | undefined): CertificateBody {
+    const { server, directory } = this.#options;
+    this.#renewals.set(name, certificate);
+    if (certificate === undefined) return { name, server, directory };
+    const { fingerprint, from, until } = certificate;
+    return { name, server, directory, has: { fingerprint, from, until } };
   }
 
   #publishState(body: CertificateBody): void {
@@ -126,25 +161,29 @@ export class AcmeManager {
           this.#loop.request();
         });
     }
+    if (!this.#isPolling) {
+      this.#isPolling = true;
+      void this.#renewals.poll(() => this.#loop.request()).then(() => (this.#isPolling = false));
+    }
     if (failure !== undefined) throw failure;
   }
 
   #planNextStep(name: string): ReturnType<typeof planNextStep> {
     const { self, clock, view } = this.#options;
     const localState = this.#localStates.get(name);
-    return localState === undefined
-      ? { kind: "rest" }
-      : planNextStep(self, localState, listPeerStates(name, self, view.snapshot()), clock.now());
+    if (localState === undefined) return { kind: "rest" };
+    const peers = listPeerStates(name, self, view.snapshot());
+    return planNextStep(self, localState, peers, clock.now(), this.#renewals.renewalTimeOf(name));
   }
 
   async #fetch(name: string, node: string, certificate: IssuedCertificate): Promise<void> {
     const { log, fetch } = this.#options;
-    this.#store(name, await fetch(node, name), certificate.fingerprint);
+    await this.#store(name, await fetch(node, name), certificate.fingerprint);
     log.info("certificate taken over", { name, node });
   }
 
   async #order(name: string): Promise<void> {
-    const { clock, log, obtain } = this.#options;
+    const { clock, log, obtain, hasSavedOrder } = this.#options;
     const before = this.#localStates.get(name);
     if (before === undefined) return;
     this.#publishState({ ...before, asking: clock.now() });
@@ -152,14 +191,23 @@ export class AcmeManager {
     if (this.#planNextStep(name).kind !== "order") return this.#endOrder(name);
     log.info("certificate asked for", { name, server: before.server });
     try {
-      this.#store(name, (await obtain(name, (token, answer) => this.#publishChallenge(name, token, answer))).pem);
+      const publish: PublishChallenge = (token, answer) => this.#publishChallenge(name, token, answer);
+      await this.#store(name, await obtain(name, publish, this.#renewals.certificateOf(name)));
       log.info("certificate obtained", { name });
     } catch (error) {
+      if (!this.#localStates.has(name)) return;
       const times = this.#failureCount(name) + 1;
-      const waitMs = backoffMs(times, error instanceof AcmeError ? error.waitMs : undefined);
-      const reason = error instanceof NetError && error.said !== undefined ? error.said : messageOf(error);
-      log.warn("certificate refused", { name, problem: reason, again_in_s: Math.round(waitMs / 1000) });
-      this.#endOrder(name, { said: reason.slice(0, 1000), times, until: clock.now() + waitMs });
+      const { reason: cause, waitMs: wanted } = error instanceof AcmeError ? error.details : NODE_FAILURE;
+      const waitMs = backoffMs(times, wanted, cause);
+      const reason = (error instanceof AcmeError && error.said) || messageOf(error);
+      // Facts accept only well-formed text without control characters.
+      const said = reason
+        .replace(/\p{Cc}/gu, " ")
+        .slice(0, 1000)
+        .toWellFormed();
+      log.warn("certificate refused", { name, problem: said, cause, again_in_s: Math.round(waitMs / 1000) });
+      const until = Math.ceil(clock.now() + waitMs);
+      this.#endOrder(name, { said, times, until, cause, ...(hasSavedOrder(name) && { resumable: true }) });
     }
   }
 
@@ -178,8 +226,9 @@ export class AcmeManager {
   /** Returns the highest number of failed orders that any load balancer reports for the hostname. */
   #failureCount(name: string): number {
     const { self, view } = this.#options;
-    const states = listPeerStates(name, self, view.snapshot()).map(({ body }) => body);
-    return Math.max(0, ...[this.#localStates.get(name), ...states].map((body) => body?.refusal?.times ?? 0));
+    const own = this.#localStates.get(name);
+    const peers = own === undefined ? [] : selectCooperatingPeers(own, listPeerStates(name, self, view.snapshot()));
+    return Math.max(0, ...[own, ...peers.map(({ body }) => body)].map((body) => body?.refusal?.times ?? 0));
   }
 
   /** Publishes a challenge response and waits until every load balancer serves it. */
@@ -209,8 +258,7 @@ export class AcmeManager {
     if (missing.length > 0) this.#options.log.warn("challenge not served everywhere", { name, balancers: missing });
   }
 
-  #store(name: string, pem: string, fingerprint?: string): void {
-    const { store, server } = this.#options;
+  async #store(name: string, pem: string, fingerprint?: string): Promise<void> {
     const certificate = summarizeCertificate(name, pem);
     if (certificate === undefined || (fingerprint !== undefined && certificate.fingerprint !== fingerprint)) {
       throw new NetError("invalid", {
@@ -218,8 +266,8 @@ export class AcmeManager {
         said: "the certificate is corrupt or is not the one requested",
       });
     }
-    store.write(name, pem);
-    if (this.#localStates.has(name)) this.#publishState({ name, server, has: certificate });
+    await this.#options.store.write(name, pem);
+    if (this.#localStates.has(name)) this.#publishState(this.#adopt(name, certificate));
   }
 
   async #wait(ms: number): Promise<void> {
@@ -253,10 +301,9 @@ function listPeerStates(name: string, self: string, { certificates, nodes }: Sna
 }
 
 /** Summarizes the certificate for `name`. Returns undefined unless `pem` contains both that certificate and its key. */
-function summarizeCertificate(name: string, pem: string | undefined): IssuedCertificate | undefined {
-  if (pem === undefined) return undefined;
-  const [identity] = findIdentities(new Map([[name, { text: pem }]])).identities;
-  if (identity === undefined || !identity.certificate.names.includes(name)) return undefined;
-  const { fingerprint, from, until } = identity.certificate;
-  return { fingerprint, from, until };
+function summarizeCertificate(name: string, pem: string | undefined): HeldCertificate | undefined {
+  const certificate = findCertificateFor(name, pem);
+  if (certificate === undefined) return undefined;
+  const { fingerprint, from, until } = certificate;
+  return { fingerprint, from, until, renewalId: readRenewalId(certificate) };
 }

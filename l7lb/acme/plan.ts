@@ -1,14 +1,21 @@
 import type { CertificateBody, IssuedCertificate } from "../../facts/fact.ts";
+import { isLocalFailure } from "./advice.ts";
+import type { FailureCause } from "./errors.ts";
 
 /** An order older than this is considered abandoned. */
 const MAX_ORDER_MS = 600_000;
 /**
- * Renew after this fraction of the lifetime, as Let's Encrypt recommends. The rest of the lifetime leaves time for
- * retries.
+ * Without renewal information, renew after this fraction of the lifetime, as Let's Encrypt recommends. The rest of
+ * the lifetime leaves time for retries.
  */
 const RENEWAL_FRACTION = 2 / 3;
 const FIRST_WAIT_MS = 300_000;
 const MAX_WAIT_MS = 86_400_000;
+/** An outage consumes no rate limit, so retries are more frequent. */
+const FIRST_OUTAGE_WAIT_MS = 60_000;
+const MAX_OUTAGE_WAIT_MS = 3_600_000;
+/** Bounds `Retry-After`. The longest rate limits last a week. */
+const MAX_REQUESTED_WAIT_MS = 7 * MAX_WAIT_MS;
 
 /** The certificate state that another load balancer has published. */
 export interface PeerState {
@@ -30,20 +37,48 @@ export type Step =
 /**
  * Returns this load balancer's next action for one certificate. There is no coordinator: one load balancer orders the
  * certificate, and the other load balancers fetch it from that node. If several nodes start an order concurrently, the
- * node with the lowest ID proceeds.
+ * node with the lowest ID proceeds. `renewAt` is the renewal time of this node's certificate.
  */
-export function planNextStep(self: string, own: CertificateBody, others: readonly PeerState[], now: number): Step {
-  const alive = others.filter(({ isAlive, body }) => isAlive && body.server === own.server);
+export function planNextStep(
+  self: string,
+  own: CertificateBody,
+  others: readonly PeerState[],
+  now: number,
+  renewAt = own.has === undefined ? 0 : computeRenewalTime(own.has),
+): Step {
+  const alive = selectCooperatingPeers(own, others);
   const [best] = alive
     .flatMap(({ node, body: { has } }) => (has !== undefined && has.until > now ? [{ node, has }] : []))
-    .sort((a, b) => b.has.until - a.has.until || (a.node < b.node ? -1 : 1));
-  if (best !== undefined && best.has.until > (own.has?.until ?? 0)) return { kind: "fetch", ...best };
-  if (own.has !== undefined && now < computeRenewalTime(own.has)) return { kind: "rest" };
-  const states = [own, ...alive.map(({ body }) => body)];
-  if (states.some(({ refusal }) => refusal !== undefined && refusal.until > now)) return { kind: "wait" };
+    .sort((a, b) => compareAge(a.has, b.has) || (a.node < b.node ? -1 : 1));
+  if (best !== undefined && (own.has === undefined || own.has.until <= now || compareAge(best.has, own.has) < 0)) {
+    return { kind: "fetch", ...best };
+  }
+  if (own.has !== undefined && now < renewAt) return { kind: "rest" };
+  if (own.refusal !== undefined && own.refusal.until > now) return { kind: "wait" };
+  const isDelayedByPeer = alive.some(({ body: { refusal } }) => {
+    if (refusal === undefined || isLocalFailure(refusal)) return false;
+    // A node with a saved order goes first, because a new order would discard the issued certificate.
+    const goesFirst = refusal.resumable === true && own.refusal?.resumable !== true;
+    return refusal.until + (goesFirst ? MAX_ORDER_MS : 0) > now;
+  });
+  if (isDelayedByPeer) return { kind: "wait" };
   const orderingPeers = alive.filter(({ body: { asking } }) => asking !== undefined && now - asking < MAX_ORDER_MS);
   const isFirst = own.asking !== undefined && orderingPeers.every(({ node }) => self < node);
   return orderingPeers.length === 0 || isFirst ? { kind: "order" } : { kind: "wait" };
+}
+
+/** Returns the reachable peers that use the same CA. */
+export function selectCooperatingPeers(own: CertificateBody, others: readonly PeerState[]): PeerState[] {
+  return others.filter(({ isAlive, body }) => isAlive && usesSameCa(own, body));
+}
+
+export function usesSameCa(own: CertificateBody, { server, directory }: CertificateBody): boolean {
+  return server === own.server && (directory === undefined || directory === own.directory);
+}
+
+/** Sorts the newest certificate first. The replacement of a revoked certificate may expire before that certificate. */
+function compareAge(a: IssuedCertificate, b: IssuedCertificate): number {
+  return b.from - a.from || b.until - a.until;
 }
 
 export function computeRenewalTime({ from, until }: IssuedCertificate): number {
@@ -51,6 +86,10 @@ export function computeRenewalTime({ from, until }: IssuedCertificate): number {
 }
 
 /** Returns the backoff in milliseconds after consecutive failures. `wanted` is the server's minimum delay. */
-export function backoffMs(failures: number, wanted = 0): number {
-  return Math.max(wanted, Math.min(MAX_WAIT_MS, FIRST_WAIT_MS * 3 ** (failures - 1)));
+export function backoffMs(failures: number, wanted = 0, cause: FailureCause = "other"): number {
+  const isOutage = cause === "unavailable" || cause === "unreachable";
+  const [first, max] = isOutage ? [FIRST_OUTAGE_WAIT_MS, MAX_OUTAGE_WAIT_MS] : [FIRST_WAIT_MS, MAX_WAIT_MS];
+  // The CA knows when its rate limit resets, so a longer backoff would only delay the certificate.
+  const backoff = cause === "rate-limit" && wanted > 0 ? first : Math.min(max, first * 3 ** (failures - 1));
+  return Math.max(Math.min(wanted, MAX_REQUESTED_WAIT_MS), backoff);
 }

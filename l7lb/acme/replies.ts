@@ -18,8 +18,25 @@ export type Problem = v.InferOutput<typeof problem>;
 /** The body of an ACME error response. Parsing fails for a non-JSON body, such as a proxy's error page. */
 export const errorReply = v.pipe(v.string(), v.parseJson(), problem);
 
-export const directoryReply = v.object({ newNonce: text, newAccount: text, newOrder: text });
+export const directoryReply = v.object({
+  newNonce: text,
+  newAccount: text,
+  newOrder: text,
+  renewalInfo: v.fallback(v.optional(text), undefined),
+});
 export type Directory = v.InferOutput<typeof directoryReply>;
+
+export const accountReply = v.pipe(v.string(), v.parseJson(), v.object({ contact: v.nullish(v.array(text), []) }));
+
+const timestamp = v.pipe(text, v.transform(Date.parse), v.number("expected a timestamp"));
+
+/** RFC 9773, section 4.2. */
+export const renewalReply = v.object({
+  suggestedWindow: v.pipe(
+    v.object({ start: timestamp, end: timestamp }),
+    v.check(({ start, end }) => start < end, "must end after its start"),
+  ),
+});
 
 export const newOrderReply = v.object({
   authorizations: v.nullish(v.pipe(v.array(text), v.maxLength(MAX_AUTHORIZATIONS)), []),
@@ -34,6 +51,7 @@ export const statusReply = v.object({
   error: problem,
   challenges: v.nullish(v.array(v.looseObject({ type: v.optional(v.string()), error: problem })), []),
 });
+export type StatusReply = v.InferOutput<typeof statusReply>;
 
 export const httpChallenge = v.object({
   url: text,

@@ -40,16 +40,7 @@ export interface CertificateSelection {
  * wildcard, also displaces a certificate: any valid one displaces group 3, and group 1 displaces ACME certificates.
  */
 export function selectCertificates(identities: readonly Identity[], now: number): CertificateSelection {
-  const best = new Map<string, Map<string, Identity>>();
-  for (const identity of identities) {
-    const { names, algorithm } = identity.certificate;
-    for (const name of names) {
-      const byAlgorithm = best.get(name) ?? new Map<string, Identity>();
-      const before = byAlgorithm.get(algorithm);
-      if (before === undefined || rank(identity, now) > rank(before, now)) byAlgorithm.set(algorithm, identity);
-      best.set(name, byAlgorithm);
-    }
-  }
+  const best = findBestCertificates(identities, now);
   const candidatesFor = (name: string): Identity[] => [...(best.get(name)?.values() ?? [])];
   const [names, exclusions] = [new Map<Identity, string[]>(), new Map<Identity, string[]>()];
   const displaced = new Set<Identity>();
@@ -62,11 +53,31 @@ export function selectCertificates(identities: readonly Identity[], now: number)
       if (isDisplaced(identity)) displaced.add(identity);
       else append(names, identity, name);
     }
-    for (const identity of wildcards.filter(isDisplaced)) append(exclusions, identity, name);
+    // HAProxy tries ECDSA before RSA, and for each algorithm the exact name before the wildcard.
+    const rivals = wildcards.filter(({ certificate }) => certificate.algorithm !== "rsa");
+    const isShadowed = ({ certificate }: Identity): boolean =>
+      exact.some((other) => other.certificate.algorithm === certificate.algorithm && !isDisplaced(other));
+    for (const identity of rivals)
+      if (isDisplaced(identity) && !isShadowed(identity)) append(exclusions, identity, name);
   }
   const fallback = selectFallback(identities, names, now);
   const withheld = [...displaced].filter((each) => !names.has(each) && each !== fallback && !isFromAcme(each));
   return { fallback, names, exclusions, withheld };
+}
+
+/** Returns the highest-ranking certificate, keyed by hostname and then by key algorithm. */
+function findBestCertificates(identities: readonly Identity[], now: number): Map<string, Map<string, Identity>> {
+  const best = new Map<string, Map<string, Identity>>();
+  for (const identity of identities) {
+    const { names, algorithm } = identity.certificate;
+    for (const name of names) {
+      const byAlgorithm = best.get(name) ?? new Map<string, Identity>();
+      const before = byAlgorithm.get(algorithm);
+      if (before === undefined || rank(identity, now) > rank(before, now)) byAlgorithm.set(algorithm, identity);
+      best.set(name, byAlgorithm);
+    }
+  }
+  return best;
 }
 
 function append(lists: Map<Identity, string[]>, identity: Identity, name: string): void {
@@ -107,7 +118,8 @@ function isValid({ certificate: { from, until } }: Identity, now: number): boole
   return from <= now && now < until;
 }
 
-function isPreferred(identity: Identity, now: number): boolean {
+/** Returns true for an operator-supplied certificate that is valid now and for more than another day. */
+export function isPreferred(identity: Identity, now: number): boolean {
   return isValid(identity, now) && identity.certificate.until > now + DAY_MS && !isFromAcme(identity);
 }
 

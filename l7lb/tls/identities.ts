@@ -73,6 +73,13 @@ export function findIdentities(files: ReadonlyMap<string, FileContent>, caches =
   return { identities, problems: [...problems.map(classifyProblem), ...backups], unrelated };
 }
 
+/** Returns the certificate for `name`, or undefined unless `pem` contains both that certificate and its key. */
+export function findCertificateFor(name: string, pem: string | undefined): Certificate | undefined {
+  if (pem === undefined) return undefined;
+  const [identity] = findIdentities(new Map([["issued.pem", { text: pem }]])).identities;
+  return identity?.certificate.names.includes(name) === true ? identity.certificate : undefined;
+}
+
 /** Turns a problem into a notice unless the file's name promises a certificate or key. */
 export function classifyProblem(problem: FileProblem): FileProblem {
   return hasCertificateExtension(problem.file) ? problem : { ...problem, isNotice: true };

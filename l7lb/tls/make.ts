@@ -1,4 +1,4 @@
-import { generateKeyPairSync, type KeyObject, randomBytes, sign } from "node:crypto";
+import { createPrivateKey, createPublicKey, generateKeyPairSync, type KeyObject, randomBytes, sign } from "node:crypto";
 import { bits, der, identifier, integer, octets, sequence, set, time, utf8 } from "../../lib/der.ts";
 import { encodePem } from "./pem.ts";
 
@@ -33,10 +33,11 @@ export function createSelfSigned(name: string, now: number, lifetimeMs = SELF_SI
 }
 
 /** Creates a DER certificate signing request for the hostnames (PKCS #10, RFC 2986). */
-export function createCertificateRequest(names: readonly string[], pair: ReturnType<typeof newKey>): Uint8Array {
+export function createCertificateRequest(names: readonly string[], keyPem: string): Uint8Array {
   const extensions = sequence(identifier("1.2.840.113549.1.9.14"), set(sequence(encodeAlternativeNames(names))));
-  const publicKey = pair.publicKey.export({ type: "spki", format: "der" });
-  return appendSignature(sequence(integer(0), sequence(), publicKey, der(0xa0, extensions)), pair.privateKey);
+  const privateKey = createPrivateKey(keyPem);
+  const publicKey = createPublicKey(privateKey).export({ type: "spki", format: "der" });
+  return appendSignature(sequence(integer(0), sequence(), publicKey, der(0xa0, extensions)), privateKey);
 }
 
 function encodeAlternativeNames(names: readonly string[]): Uint8Array {

@@ -9,12 +9,19 @@ export interface CertificateReport {
   readonly until: number;
 }
 
+/** A hostname that cannot get an ACME certificate. */
+export interface AcmeRefusal {
+  readonly name: string;
+  readonly said: string;
+  readonly remedy: string;
+}
+
 /** The TLS status of this node's load balancers. */
 export interface TlsReport {
   readonly certificates: readonly CertificateReport[];
   readonly problems: readonly FileProblem[];
   /** The hostnames for which ACME issuance failed, with the errors. */
-  readonly refusals: readonly { readonly name: string; readonly said: string }[];
+  readonly refusals: readonly AcmeRefusal[];
   /** The error that makes the masters unreachable through the `admin-router` pool, if any. */
   readonly adminRouter?: string;
 }

@@ -1,5 +1,5 @@
 import type { Clock } from "../../lib/clock.ts";
-import { findNextChange, findValidityProblems, listServed, selectCertificates } from "./choice.ts";
+import { findNextChange, findValidityProblems, isPreferred, listServed, selectCertificates } from "./choice.ts";
 import { decodeFile } from "./formats.ts";
 import {
   classifyProblem,
@@ -34,6 +34,8 @@ export interface CertificateStoreOptions extends ValidatorOptions {
  * some reserved space.
  */
 const MAX_COMMAND = 16_000;
+/** Keeps a crt-list entry within `MAX_COMMAND`. */
+const MAX_EXCLUSIONS = 50;
 
 /** A validated certificate in the store. */
 export interface StoredCertificate {
@@ -61,6 +63,7 @@ export class CertificateStore {
   #clientCas = "";
   /** The files with colons in their names that an earlier release left in the store. */
   readonly #legacyFiles: readonly string[];
+  #operatorHostnames: ReadonlySet<string> = new Set();
   #nextChange = Number.POSITIVE_INFINITY;
 
   constructor(options: CertificateStoreOptions) {
@@ -112,6 +115,11 @@ export class CertificateStore {
     return this.#nextChange;
   }
 
+  /** Returns true if an operator-supplied certificate covers the hostname for at least another day. */
+  hasOwn(name: string): boolean {
+    return this.#operatorHostnames.has(name) || this.#operatorHostnames.has(name.replace(/^[^.]*/, "*"));
+  }
+
   /** Returns the stored path of the certificate in a source file, or undefined if there is none. */
   pathOf(file: string): string | undefined {
     return this.#paths.get(file) ?? this.#paths.get(`${file}.pem`);
@@ -154,7 +162,7 @@ export class CertificateStore {
     ]);
     const lines = [...choice.names].flatMap(([identity, names]) => {
       const hostnames = names.filter((name) => name !== "*");
-      const exclusions = (choice.exclusions.get(identity) ?? []).map((name) => `!${name}`);
+      const exclusions = (choice.exclusions.get(identity) ?? []).slice(0, MAX_EXCLUSIONS).map((name) => `!${name}`);
       return hostnames.length === 0 ? [] : [[this.#pathFor(identity.file), ...hostnames, ...exclusions].join(" ")];
     });
     this.#write(stored, [`${this.#fallback} ${PLACEHOLDER_HOSTNAME}`, ...lines.sort()]);
@@ -163,6 +171,9 @@ export class CertificateStore {
     this.#reports = listServed(choice).map(([{ file, certificate }, names]) => {
       return { file, names, until: certificate.until };
     });
+    this.#operatorHostnames = new Set(
+      [...choice.names].flatMap(([each, names]) => (isPreferred(each, now) ? names : [])),
+    );
     this.#nextChange = findNextChange(identities, now);
   }
 

@@ -1,4 +1,5 @@
 import { createPrivateKey, createPublicKey, type KeyObject, X509Certificate } from "node:crypto";
+import { type DerElement, readElements } from "../../lib/der.ts";
 import type { PemBlock } from "./pem.ts";
 
 /** A certificate without its key. */
@@ -48,6 +49,8 @@ export class ParseCache<T> {
   }
 }
 
+/** The object identifier 2.5.29.35 in DER. */
+const AUTHORITY_KEY_IDENTIFIER = "551d23";
 const PARSED_X509 = new WeakMap<Certificate, X509Certificate>();
 const HOSTNAME_PATTERN = /^(?:\*|(?:\*\.)?[a-z0-9_-]{1,63}(?:\.[a-z0-9_-]{1,63})*)$/;
 
@@ -80,6 +83,22 @@ export function readCertificate({ text }: PemBlock): Certificate {
 /** Throws if the block is not a valid, unencrypted private key. */
 export function readPrivateKey({ text }: PemBlock): PrivateKey {
   return { key: hashPublicKey(createPublicKey(createPrivateKey(text))), pem: text };
+}
+
+/**
+ * Returns the certificate's identifier for ACME Renewal Information (RFC 9773, section 4.1). Returns undefined if the
+ * certificate has no authority key identifier.
+ */
+export function readRenewalId(certificate: Certificate): string | undefined {
+  const open = (bytes: Uint8Array | undefined): DerElement[] => readElements(readElements(bytes)[0]?.content);
+  const fields = open(open(PARSED_X509.get(certificate)?.raw)[0]?.bytes);
+  const serial = fields.find(({ tag }) => tag === 0x02);
+  const extension = open(fields.find(({ tag }) => tag === 0xa3)?.content)
+    .map(({ content }) => readElements(content))
+    .find(([id]) => id?.content.toHex() === AUTHORITY_KEY_IDENTIFIER);
+  const keyId = open(extension?.at(-1)?.content).find(({ tag }) => tag === 0x80);
+  if (keyId === undefined || serial === undefined) return undefined;
+  return [keyId, serial].map(({ content }) => Buffer.from(content).toString("base64url")).join(".");
 }
 
 function isSignedBy(certificate: X509Certificate, issuer: X509Certificate | undefined): boolean {

@@ -1,4 +1,5 @@
-import { mkdirSync, mkdtempSync, readdirSync, readFileSync, rmSync, statSync, writeFileSync } from "node:fs";
+import { X509Certificate } from "node:crypto";
+import { existsSync, mkdirSync, mkdtempSync, readFileSync, rmSync, statSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { expect } from "chai";
 import { RunningL7 } from "../../agent/l7lb/start.ts";
@@ -11,7 +12,8 @@ import { memoryPools } from "../support/definition.ts";
 import { freePort } from "../support/free-port.ts";
 import { endPrograms } from "../support/l7-balancer.ts";
 import { shownCertificate } from "../support/l7-clients.ts";
-import { Pebble } from "../support/pebble.ts";
+import { skipBecause } from "../support/needs-root.ts";
+import { HAS_NEWER_PEBBLE, Pebble } from "../support/pebble.ts";
 import { seededRandom } from "../support/random.ts";
 import { startRpcNode } from "../support/rpc-node.ts";
 import { SEED } from "../support/seed.ts";
@@ -28,6 +30,7 @@ class Node {
   readonly address: string;
   member: ClusterMember | undefined;
   #running: RunningL7 | undefined;
+  #create: ((changes: Partial<Config>) => RunningL7) | undefined;
 
   constructor(address: string) {
     this.address = address;
@@ -42,20 +45,39 @@ class Node {
     const defaults = Object.fromEntries(Object.entries(SCHEMA).map(([key, { fallback }]) => [key, fallback])) as Config;
     const directories = { run_dir: `${this.directory}/run`, state_dir: `${this.directory}/state` };
     mkdirSync(`${this.directory}/certificates`);
-    this.#running = new RunningL7({
-      config: { ...defaults, ...directories, l7_certificates: `${this.directory}/certificates`, ...settings },
-      files: linuxFiles,
-      log,
-      source: {
-        self: { id: member.id, addresses: [this.address] },
-        isSettled: true,
-        facts: member,
-        rpc: peers.rpc,
-        legacyRpc: peers.legacyRpc,
-        trust: peers.trust,
-        pools: memoryPools(member, Date.now),
-      } as never,
-    });
+    this.#create = (changes) =>
+      new RunningL7({
+        config: {
+          ...defaults,
+          ...directories,
+          l7_certificates: `${this.directory}/certificates`,
+          ...settings,
+          ...changes,
+        },
+        files: linuxFiles,
+        log,
+        source: {
+          self: { id: member.id, addresses: [this.address] },
+          isSettled: true,
+          facts: member,
+          rpc: peers.rpc,
+          legacyRpc: peers.legacyRpc,
+          trust: peers.trust,
+          pools: memoryPools(member, Date.now),
+        } as never,
+      });
+    this.#running = this.#create({});
+  }
+
+  /** Restarts the load balancer's agent with its first settings and these changes. HAProxy keeps running. */
+  async restart(changes: Partial<Config> = {}): Promise<void> {
+    await this.#running?.stop();
+    this.#running = this.#create?.(changes);
+  }
+
+  /** Describes the failed orders as `status` does. */
+  get refusals(): string {
+    return (this.#running?.tls().refusals ?? []).map(({ said, remedy }) => `${said}; ${remedy}`).join("\n");
   }
 
   async stop(): Promise<void> {
@@ -64,6 +86,10 @@ class Node {
     await endPrograms(`${this.directory}/run/l7`);
     rmSync(this.directory, { recursive: true, force: true });
   }
+}
+
+function storedFile(directory: string, pebble: Pebble): string {
+  return `${directory}/state/l7/acme/localhost_${new URL(pebble.directory).port}/certificates/${NAME}.pem`;
 }
 
 describe("ACME certificates", () => {
@@ -81,6 +107,7 @@ describe("ACME certificates", () => {
     await pebble.start(
       http,
       nodes.map(({ address }) => address),
+      { isNewer: HAS_NEWER_PEBBLE },
     );
     await pebble.addHost(NAME);
     writeFileSync(`${nodes[0]?.directory}/cluster.crt`, cluster.root);
@@ -132,6 +159,7 @@ describe("ACME certificates", () => {
       logs,
     );
     expect(refusals()).to.have.length(1);
+    await until(() => nodes.every((node) => /no\.example.*retries automatically at/.test(node.refusals)), logs);
   });
 
   it("keep their private keys out of facts and logs, in files that only root can read", () => {
@@ -139,10 +167,108 @@ describe("ACME certificates", () => {
     expect(facts.length).to.be.greaterThan(2);
     expect(JSON.stringify(facts) + logs()).not.to.match(/PRIVATE|-----BEGIN/);
     for (const { directory } of nodes) {
-      const [server = ""] = readdirSync(`${directory}/state/l7/acme`);
-      const file = `${directory}/state/l7/acme/${server}/certificates/${NAME}.pem`;
+      const file = storedFile(directory, pebble);
       expect(readFileSync(file, "utf8")).to.include("PRIVATE KEY");
       expect(statSync(file).mode & 0o777).to.equal(0o600);
     }
+  });
+
+  it("are renewed once, and replaced on all nodes, if the CA moves the renewal window into the past", async function () {
+    if (!HAS_NEWER_PEBBLE) skipBecause(this, "ARI needs a newer Pebble; run scripts/install-beside pebble");
+    const issuer = nodes.find(({ log }) => /certificate obtained/.test(log.join(""))) as Node;
+    const before = readFileSync(storedFile(issuer.directory, pebble), "utf8");
+    await pebble.setRenewalWindow(before, Date.now() - 7_200_000, Date.now() - 3_600_000);
+    // A restart makes the agent query the CA at once.
+    await issuer.restart();
+    for (const { address } of nodes) {
+      await until(async () => {
+        const shown = await shownCertificate(port, NAME, address);
+        return typeof shown !== "string" && !shown.raw.equals(new X509Certificate(before).raw);
+      }, logs);
+    }
+    expect(pebble.issued).to.equal(2);
+    expect(pebble.log).to.include("is a replacement of");
+  });
+});
+
+describe("ACME settings", () => {
+  const KEYS = {
+    first: "Zmlyc3QgdGVzdCBrZXkgb2YgMzIgYnl0ZXMgb3IgbW9yZQ_-",
+    second: btoa("second test key, 32 bytes or more"),
+  };
+  let node: Node;
+  let open: Pebble;
+  let bound: Pebble;
+  let port = 0;
+  const logs = (): string => node.refusals + node.log.join("") + open.log + bound.log;
+
+  before(async () => {
+    [node, open, bound] = [new Node("127.0.0.24"), new Pebble(), new Pebble()];
+    const http = await freePort();
+    port = await freePort();
+    await Promise.all([open.start(http, [node.address]), bound.start(http, [node.address], { bindingKeys: KEYS })]);
+    for (const name of [NAME, "other.example"]) await Promise.all([open.addHost(name), bound.addHost(name)]);
+    await node.start(await freePort(), [], {
+      l7: "off",
+      l7_admin_router: "on",
+      l7_admin_router_address: node.address,
+      l7_admin_router_port: port,
+      l7_admin_router_http_port: http,
+      l7_admin_router_authorities: open.authorities,
+      l7_acme: open.directory,
+      l7_acme_authorities: open.authorities,
+      l7_acme_names: `${NAME}, https://wrong.example`,
+    });
+  });
+
+  after(async () => {
+    await node.stop();
+    open.stop();
+    bound.stop();
+  });
+
+  async function servesCertificateOf(pebble: Pebble): Promise<void> {
+    await until(async () => {
+      const [shown, file] = [await shownCertificate(port, NAME, node.address), storedFile(node.directory, pebble)];
+      return (
+        typeof shown !== "string" && existsSync(file) && shown.raw.equals(new X509Certificate(readFileSync(file)).raw)
+      );
+    }, logs);
+  }
+
+  function bindWith(keyId: string, key: string): Partial<Config> {
+    writeFileSync(`${node.directory}/eab`, `${key}\n`);
+    const server = { l7_acme: bound.directory, l7_acme_authorities: bound.authorities };
+    return { ...server, l7_acme_eab_key_id: keyId, l7_acme_eab_key_file: `${node.directory}/eab` };
+  }
+
+  it("report an invalid name, and order the other names", async () => {
+    await servesCertificateOf(open);
+    expect(node.refusals).to.include('l7_acme_names has the invalid entry "https://wrong.example"');
+  });
+
+  it("keep the previous CA's certificate until a CA that requires account binding has replaced it", async () => {
+    await node.restart({ l7_acme: bound.directory, l7_acme_authorities: bound.authorities });
+    await until(() => /set l7_acme_eab_key_id/.test(node.refusals), logs);
+    await servesCertificateOf(open);
+    await node.restart(bindWith("first", KEYS.first));
+    await servesCertificateOf(bound);
+    expect(logs() + JSON.stringify([...(node.member?.view.snapshot().certificates ?? [])])).not.to.include(KEYS.first);
+  });
+
+  it("create another account for another key ID, and report a wrong key", async () => {
+    await node.restart({ ...bindWith("second", KEYS.first), l7_acme_names: "other.example" });
+    await until(() => /verification error.*l7_acme_eab_key_file/.test(node.refusals), logs);
+  });
+
+  it("withdraw the certificates while ACME is disabled, and reuse them afterwards", async () => {
+    await node.restart({ l7_acme: "" });
+    await until(async () => {
+      const shown = await shownCertificate(port, NAME, node.address);
+      return typeof shown !== "string" && shown.subject.CN === "nobody.invalid";
+    }, logs);
+    await node.restart();
+    await servesCertificateOf(open);
+    expect([open.issued, bound.issued]).to.deep.equal([1, 1]);
   });
 });

@@ -357,7 +357,19 @@ export const EXAMPLES: Readonly<Record<string, readonly Example[]>> = {
     { definition: { failingPeers: [{ node: "n2-84c6", problem: "the request timed out" }] } },
   ],
   "certificate-refused": [
-    { tls: { problems: [], refusals: [{ name: "shop.example.com", said: "no valid A records found" }] } },
+    {
+      tls: {
+        problems: [],
+        refusals: [
+          {
+            name: "shop.example.com",
+            said: "no valid A records found",
+            remedy:
+              "make sure that public DNS resolves shop.example.com to the load balancers; the agent retries automatically at 2026-01-01 12:05 UTC",
+          },
+        ],
+      },
+    },
   ],
   "settings-invalid": [{ settings: { problem: 'unknown setting "log_levle", did you mean "log_level"?' } }],
   "settings-need-restart": [{ settings: { pendingRestart: ["dns_port", "l7"] } }],

@@ -90,7 +90,7 @@ const EXTERNAL_IMPORTS: Readonly<Record<string, readonly string[]>> = {
   "dns/resolv-conf-file.ts": ["node:fs", "node:path"],
   "facts/sources/docker.ts": ["node:os"],
   "facts/sources/file-watch.ts": ["node:fs"],
-  "l7lb/acme/client.ts": ["node:crypto"],
+  "l7lb/acme/session.ts": ["node:crypto"],
   "l7lb/tls/make.ts": ["node:crypto"],
   "l7lb/tls/x509.ts": ["node:crypto"],
   "lib/json-text.ts": ["jsonc-parser"],

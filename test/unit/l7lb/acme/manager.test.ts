@@ -1,4 +1,5 @@
 import { expect } from "chai";
+import { AcmeError, type FailureCause } from "../../../../l7lb/acme/errors.ts";
 import { AcmeManager } from "../../../../l7lb/acme/manager.ts";
 import { createSelfSigned } from "../../../../l7lb/tls/make.ts";
 import type { Log } from "../../../../lib/log.ts";
@@ -26,16 +27,19 @@ describe("AcmeManager", () => {
     manager = new AcmeManager({
       self: "self",
       server: "acme.example",
+      directory: "0123",
+      hasSavedOrder: () => false,
+      fetchRenewalInfo: () => expect.fail("unexpected request for renewal information"),
       view: facts.view,
       publisher: facts.publisher,
       async obtain() {
         const order = Promise.withResolvers<string>();
         orders.push(order);
-        return { pem: await order.promise };
+        return order.promise;
       },
       fetch: () => expect.fail("unexpected request to a peer"),
       isServed: () => expect.fail("unexpected challenge"),
-      store: { read: (name) => stored.get(name), write: (name, pem) => void stored.set(name, pem) },
+      store: { read: (name) => stored.get(name), write: async (name, pem) => void stored.set(name, pem) },
       clock,
       random: () => 0.5,
       log: SILENT,
@@ -52,6 +56,29 @@ describe("AcmeManager", () => {
     expect(published().map(({ asking }) => asking)).to.deep.equal([undefined]);
     expect(orders).to.have.length(1);
   });
+
+  const FAILURES: readonly (readonly [FailureCause, RegExp, number])[] = [
+    ["binding-required", /l7_acme_eab_key_id/, 5],
+    ["rate-limit", /rate limit/, 5],
+    ["unavailable", /CA to recover/, 1],
+    ["dns", /public DNS/, 5],
+    ["caa", /CAA records/, 5],
+    ["challenge", /port 80/, 5],
+  ];
+  for (const [reason, remedy, minutes] of FAILURES) {
+    it(`suggests a fix and retries after ${minutes} min for the cause ${reason}`, async () => {
+      await clock.advance(ORDERING_MS);
+      orders[0]?.reject(new AcmeError("order", "line 1\nline 2", { reason }));
+      await clock.advance(minutes * 60_000 - 1000);
+      const [problem] = manager.problems();
+      expect(problem?.said).to.equal("line 1 line 2");
+      expect(problem?.remedy).to.match(remedy);
+      expect(problem?.remedy.includes("port 80")).to.equal(reason === "challenge");
+      expect(orders).to.have.length(1);
+      await clock.advance(65_000);
+      expect(orders).to.have.length(2);
+    });
+  }
 
   it("forgets a hostname that is withdrawn while it claims the order", async () => {
     await clock.advance(CLAIMING_MS);

@@ -52,6 +52,31 @@ describe("ACME order coordination", () => {
     expect(stepOf(certificateBody({ has: aged(61) }), other("a", { has: aged(61) }))).to.equal("order");
   });
 
+  it("takes a newer certificate even if it expires sooner, and never returns to the older one", () => {
+    const short = { ...aged(0), until: NOW + 6 * DAY };
+    expect(stepOf(certificateBody({ has: aged(5) }), other("a", { has: short }))).to.equal("fetch a");
+    expect(stepOf(certificateBody({ has: short }), other("a", { has: aged(5) }))).to.equal("rest");
+  });
+
+  it("cooperates with earlier releases, but not with another directory on the same host", () => {
+    const own = certificateBody({ directory: "1" });
+    expect(stepOf(own, other("a", { has: aged(0) }))).to.equal("fetch a");
+    expect(stepOf(own, other("a", { has: aged(0), directory: "2" }))).to.equal("order");
+  });
+
+  it("is not delayed by a failure that concerns only another node", () => {
+    const refusal = { said: "no", times: 1, until: NOW + DAY };
+    expect(stepOf(certificateBody(), other("a", { refusal: { ...refusal, cause: "account" } }))).to.equal("order");
+    expect(stepOf(certificateBody(), other("a", { refusal: { ...refusal, cause: "future" } }))).to.equal("wait");
+  });
+
+  it("lets the node with a saved order go first, for a limited time", () => {
+    const refusal = { said: "no", times: 1, until: NOW - 1, cause: "unavailable", resumable: true };
+    expect(stepOf(certificateBody(), other("z", { refusal }))).to.equal("wait");
+    expect(stepOf(certificateBody({ refusal }), other("z", { refusal }))).to.equal("order");
+    expect(stepOf(certificateBody(), other("z", { refusal: { ...refusal, until: NOW - DAY } }))).to.equal("order");
+  });
+
   it("backs off exponentially after a failure on any node", () => {
     const refusal = { said: "no", times: 1, until: NOW + 1000 };
     expect(stepOf(certificateBody({ refusal }))).to.equal("wait");
@@ -59,5 +84,7 @@ describe("ACME order coordination", () => {
     expect(stepOf(certificateBody({ refusal: { ...refusal, until: NOW - 1 } }))).to.equal("order");
     expect([1, 2, 3, 20].map((times) => backoffMs(times) / 60_000)).to.deep.equal([5, 15, 45, 1440]);
     expect(backoffMs(1, 7 * DAY)).to.equal(7 * DAY);
+    expect(backoffMs(1, 9000 * DAY)).to.equal(7 * DAY);
+    expect(backoffMs(20, 3_600_000, "rate-limit")).to.equal(3_600_000);
   });
 });

@@ -1,0 +1,46 @@
+import type { CertificateFailure } from "../../facts/kinds/certificate.ts";
+import type { FailureCause } from "./errors.ts";
+
+const REMEDIES: Readonly<Record<FailureCause, (name: string) => string>> = {
+  "binding-required": () =>
+    "set l7_acme_eab_key_id and l7_acme_eab_key_file to the external account binding from your CA, and restart the agent",
+  account: () => "check your account at the CA, l7_acme_eab_key_id and l7_acme_eab_key_file, and restart the agent",
+  contact: () => "correct l7_acme_email, and restart the agent",
+  unreachable: () => "check l7_acme, and that this node can resolve and reach the ACME server over HTTPS",
+  untrusted: () => "set l7_acme_authorities to the CA certificates that verify the ACME server, and restart the agent",
+  node: () => "resolve the reported error on this node",
+  unavailable: () => "wait for the CA to recover, and check its status page",
+  "rate-limit": () =>
+    "wait for the CA's rate limit to reset; if you have many hostnames in one domain, install a wildcard certificate",
+  dns: (name) => `make sure that public DNS resolves ${name} to the load balancers`,
+  caa: (name) => `allow this CA in the CAA records of ${name} and its parent domains`,
+  challenge: (name) => `make sure that http://${name} reaches the load balancers on port 80 from the internet`,
+  name: (name) => `the CA does not issue certificates for ${name}; install your own, or correct l7_acme_names`,
+  other: () => "check the CA's error message, and that l7_acme is the CA's directory URL",
+};
+
+/** These failures depend on one node's settings or network, so another node may succeed. */
+const LOCAL_CAUSES: ReadonlySet<string> = new Set<FailureCause>([
+  "binding-required",
+  "account",
+  "contact",
+  "unreachable",
+  "untrusted",
+  "node",
+]);
+
+/** Returns the suggested fix for a failed order. */
+export function suggestRemedy(name: string, failure: CertificateFailure): string {
+  const next = `${new Date(failure.until).toISOString().slice(0, 16).replace("T", " ")} UTC`;
+  return `${REMEDIES[readCause(failure)](name)}; the agent retries automatically at ${next}`;
+}
+
+export function isLocalFailure(failure: CertificateFailure): boolean {
+  return LOCAL_CAUSES.has(readCause(failure));
+}
+
+/** Earlier releases publish only the CA's message, and later releases may publish other causes. */
+function readCause({ cause, said }: CertificateFailure): FailureCause {
+  if (cause === undefined) return /external ?account/i.test(said) ? "binding-required" : "other";
+  return Object.hasOwn(REMEDIES, cause) ? (cause as FailureCause) : "other";
+}
