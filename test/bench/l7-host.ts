@@ -1,15 +1,13 @@
-import { readdirSync, readFileSync, readlinkSync, writeFileSync } from "node:fs";
+import { readdirSync, readFileSync, readlinkSync } from "node:fs";
 import { L7Balancer } from "../support/l7-balancer.ts";
 import { byFacts, Deploys, type DeployTarget } from "../support/l7-deploys.ts";
-import { hostSpec, runTool, serve } from "./host.ts";
+import { hostSpec, serve } from "./host.ts";
 import { MarathonLb } from "./l7-marathon-lb.ts";
+import { measureThroughput, type Throughput } from "./l7-throughput.ts";
 
 const APPS = 20;
 const INSTANCES = 5;
 const SOCKETS = 50;
-const PLAIN_PORT = 8888;
-const SERVER_PORT = 8900;
-const TURNS = 6;
 
 export interface Spec {
   /** The directory that contains marathon-lb. */
@@ -22,7 +20,7 @@ export type Request =
   /** Changes one of many applications. */
   | { readonly what: "change"; readonly apps: number; readonly tasks: number; readonly changes: number }
   /** Compares requests per second with a manually configured HAProxy. */
-  | { readonly what: "throughput"; readonly seconds: number };
+  | { readonly what: "throughput"; readonly runs: number };
 
 export interface Reply {
   /** Milliseconds. */
@@ -31,7 +29,7 @@ export interface Reply {
   readonly failures: number;
   readonly workers: number;
   readonly megabytes: number;
-  readonly rates?: { readonly dcosNet: number; readonly plain: number };
+  readonly throughput?: Throughput;
 }
 
 const NOTHING: Reply = { delays: [], requests: 0, failures: 0, workers: 0, megabytes: 0 };
@@ -40,7 +38,9 @@ const { marathonLb } = hostSpec<Spec>();
 await serve<Request, Reply>(async (request) => {
   if (request.what === "deploys")
     return request.side === "dcosNet" ? dcosNet(request.replaced) : baseline(request.replaced);
-  return request.what === "change" ? change(request) : throughput(request.seconds);
+  return request.what === "change"
+    ? change(request)
+    : { ...NOTHING, throughput: await measureThroughput(request.runs) };
 });
 
 async function dcosNet(replaced: number): Promise<Reply> {
@@ -115,48 +115,4 @@ async function change({ apps, tasks, changes }: Extract<Request, { what: "change
   const { megabytes } = processes();
   await balancer.stop();
   return { ...NOTHING, delays, megabytes };
-}
-
-/** The backends are static HAProxy responses, to keep their overhead minimal. */
-async function throughput(seconds: number): Promise<Reply> {
-  const balancer = new L7Balancer();
-  const target = byFacts(balancer);
-  const ports = Array.from({ length: INSTANCES }, (_, index) => SERVER_PORT + index);
-  const timeouts = ["timeout connect 3s", "timeout client 30s", "timeout server 30s"];
-  const common = ["global", "log /dev/log local0", "defaults", "log global", "mode http", ...timeouts];
-  const servers = ports.flatMap((port) => [
-    ...[`frontend s${port}`, `bind 127.0.0.1:${port}`],
-    "http-request return status 200 content-type text/plain string ok",
-  ]);
-  const plain = [
-    ...[
-      "frontend f",
-      "option httplog",
-      `bind 127.0.0.1:${PLAIN_PORT}`,
-      "use_backend b if { hdr(host) -i web.example }",
-    ],
-    ...["backend b", "option forwardfor", "option http-server-close"],
-    ...ports.map((port) => `server s${port} 127.0.0.1:${port}`),
-  ];
-  for (const [name, lines] of Object.entries({ servers, plain })) {
-    writeFileSync(`/run/${name}.cfg`, `${[...common, ...lines].join("\n")}\n`);
-    runTool(["haproxy", "-D", "-f", `/run/${name}.cfg`, "-p", `/run/${name}.pid`]);
-  }
-  for (const port of ports) target.reportTask("web", `web.${port}`, port, "running");
-  await balancer.start();
-  const rates = { dcosNet: 0, plain: 0 };
-  // Alternate, so that background load affects both sides equally.
-  for (let turn = 0; turn < 2 * TURNS; turn++) {
-    const side = turn % 2 === 0 ? "dcosNet" : "plain";
-    rates[side] += rateOf(side === "dcosNet" ? balancer.http : PLAIN_PORT, seconds) / TURNS;
-  }
-  await balancer.stop();
-  for (const name of ["servers", "plain"]) runTool(["sh", "-c", `kill $(cat /run/${name}.pid)`]);
-  return { ...NOTHING, rates };
-}
-
-function rateOf(port: number, seconds: number): number {
-  const options = ["-t1", "-c32", `-d${seconds}s`, "-H", "Host: web.example"];
-  const { stdout } = Bun.spawnSync(["wrk", ...options, `http://127.0.0.1:${port}/`]);
-  return Number(/Requests\/sec:\s+([\d.]+)/.exec(stdout.toString())?.[1] ?? 0);
 }

@@ -2,6 +2,7 @@ import { existsSync } from "node:fs";
 import { join } from "node:path";
 import { Host } from "./host.ts";
 import type { Reply, Request, Spec } from "./l7-host.ts";
+import type { Throughput, ThroughputRun } from "./l7-throughput.ts";
 import { type Benchmark, type Measurement, type Sample, summarize } from "./measurement.ts";
 import { formatNumber } from "./report.ts";
 
@@ -35,7 +36,6 @@ export const L7: Benchmark = {
         : await runInHost(spec, { what: "deploys", side: "marathon-lb", replaced: MARATHON_LB_REPLACED });
     const few = await runInHost(spec, { what: "change", apps: FEW, tasks: TASKS, changes: CHANGES });
     const many = await runInHost(spec, { what: "change", apps: MANY, tasks: TASKS, changes: CHANGES });
-    const { rates } = await runInHost(spec, { what: "throughput", seconds: 1 });
     return [
       buildRow("Task start to first request, p99", of(dcosNet, 0.99), baseline && of(baseline, 0.99), { max: 100 }),
       buildRow("Task start to first request, p50", of(dcosNet, 0.5), baseline && of(baseline, 0.5)),
@@ -54,15 +54,36 @@ export const L7: Benchmark = {
         dcosNet: of(many, 0.5),
         baseline: of(few, 0.5),
       },
-      {
-        name: "Request throughput",
-        unit: "/s",
-        reference: "manually configured HAProxy",
-        budget: { minRatio: 0.98 },
-        dcosNet: one(rates?.dcosNet ?? 0),
-        baseline: one(rates?.plain ?? 0),
-      },
     ];
+  },
+};
+
+/** Compares the generated configuration's throughput with hand-written configurations. */
+export const L7_THROUGHPUT: Benchmark = {
+  name: "l7-throughput",
+  runs: 9,
+  whyNot: () => L7.whyNot() ?? (Bun.which("wrk") === null ? "wrk is not installed" : undefined),
+  run: async (runs) => {
+    const { throughput } = await runInHost({}, { what: "throughput", runs });
+    const sample = (side: keyof Throughput, field: keyof ThroughputRun): Sample =>
+      summarize(throughput?.[side].map((run) => run[field]) ?? []);
+    return (["plain", "equivalent"] as const).flatMap((side): Measurement[] => [
+      {
+        name: `Request throughput vs. ${side} configuration`,
+        unit: "/s",
+        reference: `${side} HAProxy`,
+        budget: { minRatio: 0.98 },
+        dcosNet: sample("dcosNet", "rate"),
+        baseline: sample(side, "rate"),
+      },
+      {
+        name: `CPU time per request vs. ${side} configuration`,
+        unit: "µs",
+        reference: `${side} HAProxy`,
+        dcosNet: sample("dcosNet", "cpu"),
+        baseline: sample(side, "cpu"),
+      },
+    ]);
   },
 };
 

@@ -68,7 +68,7 @@ export function ratioOf({ dcosNet, baseline }: Measurement): number | undefined 
 export function budgetUsage(measurement: Measurement): number | undefined {
   const { budget, dcosNet } = measurement;
   if (budget === undefined) return undefined;
-  if ("max" in budget) return dcosNet.median / budget.max;
+  if ("max" in budget) return dcosNet.median === 0 ? 0 : dcosNet.median / budget.max;
   const ratio = ratioOf(measurement) ?? Number.NaN;
   return "ratio" in budget ? ratio / budget.ratio : budget.minRatio / ratio;
 }

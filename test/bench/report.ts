@@ -32,6 +32,7 @@ export function formatBudget({ budget, unit = "ms" }: Measurement): string {
 
 export function formatVerdict(share: number | undefined): string {
   if (share === undefined) return "";
+  if (share === Number.POSITIVE_INFINITY) return "missed";
   return share <= 1 ? "met" : `missed by ${Math.round((share - 1) * 100)} %`;
 }
 

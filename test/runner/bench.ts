@@ -7,7 +7,8 @@ import { DNS_FORWARD } from "../bench/dns-forward.ts";
 import { DNS_UPDATE } from "../bench/dns-update.ts";
 import { DOCKER, DOCKER_NEWER } from "../bench/docker.ts";
 import { GROWTH } from "../bench/growth.ts";
-import { L7 } from "../bench/l7.ts";
+import { L7, L7_THROUGHPUT } from "../bench/l7.ts";
+import { L7_ROLLING } from "../bench/l7-rolling.ts";
 import { LEASES } from "../bench/leases.ts";
 import type { Benchmark } from "../bench/measurement.ts";
 import { MESOS } from "../bench/mesos.ts";
@@ -44,6 +45,8 @@ const BENCHMARKS: readonly Benchmark[] = [
   DNS_LOCAL,
   VIP_EVENT,
   L7,
+  L7_ROLLING,
+  L7_THROUGHPUT,
   MESOS,
   VIP_IPVS,
   VIP_NFT,
