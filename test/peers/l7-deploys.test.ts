@@ -1,6 +1,8 @@
 import { expect } from "chai";
 import { HAPROXIES, L7Balancer } from "../support/l7-balancer.ts";
 import { byFacts, Deploys } from "../support/l7-deploys.ts";
+import { Rollout } from "../support/l7-rollout.ts";
+import { byLevel } from "../support/level.ts";
 import { describePeer } from "../support/peer-needs.ts";
 
 const APPS = ["shop", "news", "mail"] as const;
@@ -31,5 +33,27 @@ for (const program of HAPROXIES) {
       expect(pool?.balancer()?.metrics).to.include({ reloads: 0, repairs: 0 });
       expect(workers).to.have.length(1);
     });
+  });
+
+  describePeer(`layer 7: Marathon deployments of slow tasks (${program})`, { programs: ["haproxy"] }, () => {
+    const balancer = new L7Balancer();
+    let rollout: Rollout;
+    before(async () => {
+      rollout = new Rollout(balancer);
+      await balancer.start({ l7_haproxy: program, l7_marathon: await rollout.marathon.start() });
+      rollout.startLoad();
+    });
+    after(async () => {
+      await rollout.end();
+      await balancer.stop();
+    });
+
+    for (const hasReadiness of [false, true]) {
+      it(`lose no request and need no reload with a ${hasReadiness ? "readiness" : "health"} check`, async () => {
+        for (let round = 0; round < byLevel(2, 30); round++) await rollout.deploy("/health", hasReadiness);
+        expect(rollout.failures.splice(0)).to.deep.equal([]);
+        expect(balancer.pools[0]?.balancer()?.metrics).to.include({ reloads: 0 });
+      });
+    }
   });
 }
