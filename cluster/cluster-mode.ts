@@ -331,6 +331,10 @@ export class ClusterMode implements ClusterSource {
     return this.facts.members();
   }
 
+  get hasReadTasks(): boolean {
+    return this.#sources.haveReported;
+  }
+
   taskSources(): readonly SourceReport[] {
     return this.#sources.reports();
   }

@@ -97,7 +97,7 @@ export interface ClusterSource {
   /** True once the initial sync is complete. Never reverts to false. */
   readonly isSettled: boolean;
   /** False while this node's tasks are still those of the previous run, because a task source has not responded. */
-  readonly hasReadTasks?: boolean;
+  readonly hasReadTasks: boolean;
   /** Number of reconciliation passes for this node's assignment. */
   readonly attempts: number;
   /**

@@ -156,6 +156,10 @@ export class StaticCluster implements ClusterSource {
     return [{ id, address: addresses[0] ?? "", status: "alive", since: startedAt }];
   }
 
+  get hasReadTasks(): boolean {
+    return this.#sources.haveReported;
+  }
+
   taskSources(): readonly SourceReport[] {
     return this.#sources.reports();
   }
