@@ -14,20 +14,30 @@ export interface PoolEntry {
   /** Seconds since the last update. Omitted until the first update. */
   readonly newestEvent?: number;
   readonly counters: Readonly<BalancerMetrics>;
+  /** The configured ports on which HAProxy does not listen. Omitted if there are none. */
+  readonly blockedPorts?: readonly number[];
   readonly backends: readonly BackendEntry[];
   readonly problems: readonly PoolProblem[];
+}
+
+/** Reads the current state of each local HAProxy. Waits for at most one second. */
+export async function refreshPools({ l7 }: ApiState): Promise<void> {
+  await Promise.all([...(l7()?.pools() ?? [])].map(({ balancer }) => balancer()?.refresh()));
 }
 
 /** Returns the local load balancers and their HAProxy state. The list is empty if layer 7 is disabled. */
 export function listPoolEntries({ l7, now }: ApiState): PoolEntry[] {
   return [...(l7()?.pools() ?? [])].map((report) => {
     const balancer = report.balancer();
-    const { failure, newestAt } = balancer ?? {};
+    const { failure, newestAt, listeners } = balancer ?? {};
+    const open = new Set(listeners?.map(({ port }) => port));
+    const blockedPorts = report.pool().frontends.flatMap(({ port }) => (open.has(port) ? [] : port));
     return {
       name: report.name,
       ...(failure !== undefined && { failure }),
       ...(newestAt !== undefined && { newestEvent: Math.max(0, Math.round((now() - newestAt) / 1000)) }),
       counters: balancer?.metrics ?? ZERO_METRICS,
+      ...(blockedPorts.length > 0 && { blockedPorts }),
       backends: listBackendEntries(report),
       problems: [...report.problems()],
     };

@@ -64,7 +64,7 @@ function readSocketError(fd: number): number {
 }
 
 /** struct sockaddr_in or sockaddr_in6. */
-function encodeSocketAddress(family: number, ip: Ip, port: number): Uint8Array {
+export function encodeSocketAddress(family: number, ip: Ip, port: number): Uint8Array {
   const bytes = new Uint8Array(ip.family === 4 ? 16 : 28);
   bytes[0] = family;
   bytes[2] = port >> 8;

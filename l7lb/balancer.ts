@@ -1,47 +1,38 @@
-import type { Cancel, Clock } from "../lib/clock.ts";
-import { messageOf, NetError } from "../lib/error.ts";
-import type { Files } from "../lib/files.ts";
+import type { Cancel } from "../lib/clock.ts";
+import { messageOf } from "../lib/error.ts";
 import type { Log } from "../lib/log.ts";
 import { type Loop, startLoop } from "../lib/loop.ts";
-import { buildConfig, type Config, readConfig, renderConfigFile } from "./config.ts";
-import type { Control, Worker } from "./control.ts";
-import { type HaproxyEnvironment, MAPS, type MapName, mapFile } from "./environment.ts";
+import type { Worker } from "./control.ts";
+import { DesiredState, type PoolSource } from "./desired.ts";
+import { planHandover } from "./handover.ts";
+import type { PortClaims } from "./listeners.ts";
 import { type BalancerMetrics, newBalancerMetrics } from "./metric.ts";
-import { type Backend, endpointOf, type Frontend, type Pool } from "./pool.ts";
-import { findRejectedBackend, withoutBackend } from "./rejected-backend.ts";
+import type { Listener, Pool } from "./pool.ts";
+import { HaproxyProcess, type ProcessOptions } from "./process.ts";
+import type { Refusal } from "./refusal.ts";
 import { ReloadLimiter } from "./reload-limiter.ts";
-import { buildMaps, type Maps, type RoutingState, renderMap } from "./routes.ts";
-import { computeSlotCount, planSlots, type Slot } from "./slots.ts";
+import { type Validation, validatePool } from "./validate.ts";
+import { RunningWorker } from "./worker.ts";
+import type { ObservedServer } from "./worker-servers.ts";
 
 /** Changes within this interval are applied together. */
 const DEBOUNCE_MS = 3;
-/** A reload fails if the new worker has not taken over within this time. */
-const RELOAD_TIMEOUT_MS = 30_000;
-const WORKER_POLL_MS = 20;
 /**
  * Minimum time between drift checks. If a check is slow, the interval grows to `DRIFT_INTERVAL_FACTOR` times the
  * duration of the check.
  */
 const DRIFT_INTERVAL_MS = 5000;
 const DRIFT_INTERVAL_FACTOR = 100;
+/** A status request can trigger a drift check after this fraction of the interval. */
+const REFRESH_FRACTION = 0.05;
+const MAX_REFRESH_WAIT_MS = 1000;
+/** Both workers share the runtime socket for a moment, so a command right after a reload can reach the old one. */
+const RELOAD_RECHECK_MS = 250;
+const PORT_RETRY_MS = 500;
+/** HAProxy can accept a rejected definition later, for example after a missing file appears. */
+const REJECTION_RETRY_MS = 30_000;
 const FIRST_RETRY_MS = 250;
 const MAX_RETRY_MS = 5000;
-
-/** The host operations that a load balancer needs. */
-export interface PoolHost {
-  /** Returns HAProxy's errors for a configuration file, or undefined if the file is valid. */
-  readonly check: (file: string) => Promise<string | undefined>;
-  /** Starts the pool's HAProxy if it is not running. */
-  readonly start: () => Promise<void>;
-  /** Returns true if the port is available. An empty address means all addresses. */
-  readonly isFree: (address: string, port: number) => boolean;
-}
-
-/** Provides the load balancer's desired state. */
-export interface PoolSource {
-  readonly pool: () => Pool;
-  readonly backend: (name: string) => Backend | undefined;
-}
 
 /** Synchronizes runtime state other than servers and routes, such as certificates. */
 export interface RuntimeSync {
@@ -50,59 +41,52 @@ export interface RuntimeSync {
   sync(): Promise<void>;
 }
 
-export interface BalancerOptions {
-  readonly name: string;
-  readonly environment: HaproxyEnvironment;
-  readonly control: Control;
-  readonly host: PoolHost;
+export interface BalancerOptions extends ProcessOptions {
   readonly source: PoolSource;
+  readonly claims: PortClaims;
   readonly runtimeSync?: RuntimeSync;
-  readonly files: Files;
-  readonly clock: Clock;
   readonly random: () => number;
   readonly log: Log;
   /** Called when the load balancer's status may have changed. */
   readonly onChange: () => void;
 }
 
-/** A configured part of the pool that cannot be served. */
-export interface Refusal {
-  readonly backend: string;
-  readonly problem: string;
-  readonly remedy: string;
-}
-
 /**
- * Reconciles one HAProxy with its pool. Server and route changes use the runtime API. Only changes that the API cannot
- * apply cause a reload.
+ * Reconciles one HAProxy with its pool. Each pass first applies everything that the runtime API allows, so a delayed or
+ * failing reload never holds up task changes or removals. It then reloads if the configuration still differs.
  */
 export class Balancer {
   readonly metrics: BalancerMetrics = newBalancerMetrics();
   readonly #options: BalancerOptions;
   readonly #loop: Loop;
-  /** The running configuration. Undefined until the reconciler has attached to HAProxy. */
-  #runningConfig: Config | undefined;
-  readonly #sections = new Set<string>();
-  #slots = new Map<string, readonly (Slot | undefined)[]>();
-  #maps: Partial<Record<MapName, string>> = {};
+  readonly #process: HaproxyProcess;
+  readonly #desired: DesiredState;
+  readonly #reloadLimiter: ReloadLimiter;
+  /** Undefined until the reconciler has attached to HAProxy, and after an error. */
+  #worker: RunningWorker | undefined;
   readonly #changedBackends = new Set<string>();
   #isPoolNew = true;
+  #needsReload = false;
+  #isReloadForced = false;
+  #isSaved = true;
   #pendingSince: number | undefined;
   #newestAt: number | undefined;
-  #reloadTimer: Cancel | undefined;
-  #nextDriftCheckAt = 0;
-  readonly #reloadLimiter: ReloadLimiter;
-  #areServersSaved = true;
-  #onUpdate = (): void => {};
+  #timer: Cancel | undefined;
+  #drift = { checkedAt: 0, intervalMs: 0, isRequested: false };
+  #validatedAt = 0;
+  #reloadFailure: { readonly message: string; readonly retryAt: number } | undefined;
   #failure: string | undefined;
-  #refusals: readonly Refusal[] = [];
+  #onUpdate = (): void => {};
+  #nextPass: PromiseWithResolvers<void> | undefined;
 
   constructor(options: BalancerOptions) {
     const { clock, random } = options;
     this.#options = options;
+    this.#process = new HaproxyProcess(options);
+    this.#desired = new DesiredState({ ...options, probe: options.host.probe });
     this.#reloadLimiter = new ReloadLimiter(clock);
     this.#loop = startLoop({
-      run: () => this.#reconcile(),
+      run: () => this.#runPass(),
       clock,
       random,
       minGapMs: DEBOUNCE_MS,
@@ -113,9 +97,9 @@ export class Balancer {
     });
   }
 
-  /** The error from the last reconciliation, if it failed. */
+  /** The error from the last reconciliation or reload, if it failed. */
   get failure(): string | undefined {
-    return this.#failure;
+    return this.#failure ?? this.#reloadFailure?.message;
   }
 
   /** Unix time of the last change notification in milliseconds, or undefined if none has arrived. */
@@ -124,17 +108,38 @@ export class Balancer {
   }
 
   get refusals(): readonly Refusal[] {
-    return this.#refusals;
+    return this.#desired.refusals;
+  }
+
+  /** True if HAProxy has every change so far, except for the refusals. */
+  get isApplied(): boolean {
+    return this.#worker !== undefined && this.#pendingSince === undefined && !this.#needsReload;
+  }
+
+  /** The listeners that accept connections, or undefined if HAProxy's state is unknown. */
+  get listeners(): readonly Listener[] | undefined {
+    return this.#worker?.open;
+  }
+
+  /** Returns the desired pool, including the servers of its targets. */
+  pool(): Pool {
+    return this.#options.source.pool();
   }
 
   /** Lists the current worker and any old workers that are still draining connections. */
-  workers(): Promise<readonly Worker[]> {
-    return this.#options.control.workers();
+  async workers(): Promise<readonly Worker[]> {
+    return (await this.#options.control.processes()).workers;
   }
 
-  /** Returns a backend's slots as last read from HAProxy, or undefined if HAProxy has no such backend. */
-  slotsOf(backend: string): readonly (Slot | undefined)[] | undefined {
-    return this.#slots.get(backend);
+  /** Returns a backend's servers as last read from HAProxy, or undefined if HAProxy has no such backend. */
+  serversOf(backend: string): ReadonlyMap<string, ObservedServer> | undefined {
+    return this.#worker?.servers.observe(backend);
+  }
+
+  /** Returns the installed configuration file, which can contain password hashes. */
+  configText(): string | undefined {
+    if (!this.#isSaved) this.#save();
+    return this.#process.readText();
   }
 
   /** Schedules a reconciliation of the servers in `backends`, and of the whole pool if `isPoolNew` is true. */
@@ -147,308 +152,273 @@ export class Balancer {
     this.#loop.request();
   }
 
+  /** Schedules a reload even if the configuration is unchanged. */
+  reload(): void {
+    this.#isReloadForced = true;
+    this.change([], true);
+  }
+
+  /** Reads HAProxy's state, unless the last read is recent. Waits for at most one second. */
+  async refresh(): Promise<void> {
+    const { clock } = this.#options;
+    const isRecent = clock.monotonic() - this.#drift.checkedAt < this.#drift.intervalMs * REFRESH_FRACTION;
+    if (isRecent && this.isApplied) return;
+    this.#drift.isRequested ||= !isRecent;
+    this.#nextPass ??= Promise.withResolvers();
+    const timeout = Promise.withResolvers<void>();
+    const cancel = clock.schedule(MAX_REFRESH_WAIT_MS, timeout.resolve);
+    this.#loop.request();
+    await Promise.race([this.#nextPass.promise, timeout.promise]);
+    cancel();
+  }
+
   /** Stops reconciling and leaves HAProxy running. */
   async stop(): Promise<void> {
-    this.#reloadTimer?.();
     await this.#loop.stop();
-    if (!this.#areServersSaved) this.#saveServers();
+    this.#timer?.();
+    this.#options.source.stop?.();
+    this.#options.claims.set(this.#options.name, []);
+    if (!this.#isSaved) this.#save();
+  }
+
+  async #runPass(): Promise<void> {
+    const waiting = this.#nextPass;
+    this.#nextPass = undefined;
+    try {
+      await this.#reconcile();
+    } finally {
+      waiting?.resolve();
+    }
   }
 
   async #reconcile(): Promise<void> {
-    const { clock } = this.#options;
-    const pendingSince = this.#pendingSince;
-    this.#pendingSince = undefined;
-    if (this.#runningConfig === undefined) await this.#attachOrStart();
-    else if (clock.monotonic() >= this.#nextDriftCheckAt) await this.#detectDrift();
-    if (this.#isPoolNew) await this.#syncPool();
-    await this.#syncServers();
+    const { clock, source, onChange } = this.#options;
+    const isIdle = this.#pendingSince === undefined;
+    if (this.#isPoolNew) await source.prepare?.();
+    if (this.#worker !== undefined && this.#isDriftCheckDue()) await this.#detectDrift(this.#worker);
+    if (this.#worker === undefined) await this.#attachOrStart();
+    await this.#retryRefusals();
+    await this.#applyAtRuntime();
+    if (this.#needsReload && this.#getReloadDelay() === 0) await this.#tryReload();
     await this.#options.runtimeSync?.sync();
     this.#failure = undefined;
-    if (pendingSince !== undefined) {
-      this.metrics.lastDelayMs = clock.monotonic() - pendingSince;
+    if (this.#pendingSince !== undefined && !this.#isPoolNew && this.#changedBackends.size === 0) {
+      this.metrics.lastDelayMs = clock.monotonic() - this.#pendingSince;
       this.metrics.longestDelayMs = Math.max(this.metrics.longestDelayMs, this.metrics.lastDelayMs);
-    } else if (!this.#areServersSaved) this.#saveServers();
-    this.#options.onChange();
+      this.#pendingSince = undefined;
+    }
+    if (isIdle && !this.#isSaved) this.#save();
+    this.#scheduleNextPass();
+    onChange();
+  }
+
+  #scheduleNextPass(): void {
+    const { clock } = this.#options;
+    const delay = Math.min(
+      this.#drift.checkedAt + this.#drift.intervalMs - clock.monotonic(),
+      ...(this.#isPoolNew || this.#changedBackends.size > 0 ? [0] : []),
+      ...(this.#needsReload ? [this.#getReloadDelay()] : []),
+      ...(this.#desired.hasBlockedPorts ? [PORT_RETRY_MS] : []),
+    );
+    this.#timer?.();
+    this.#timer = clock.schedule(Math.max(0, delay), () => this.#loop.request());
   }
 
   #handleFailure(error: unknown): void {
-    const failure = messageOf(error);
-    // Do not log the same error on every retry.
-    if (failure !== this.#failure) {
-      this.#options.log.error("balancer not as it should be", { pool: this.#options.name, problem: failure });
-    }
-    this.#failure = failure;
-    this.#runningConfig = undefined;
+    this.#failure = this.#logOnce(error, this.#failure);
+    this.#worker = undefined;
     this.#options.onChange();
+  }
+
+  /** Logs an error unless it repeats the previous one. Returns its message. */
+  #logOnce(error: unknown, previous: string | undefined): string {
+    const { log, name } = this.#options;
+    const problem = messageOf(error);
+    if (problem !== previous) log.error("balancer not as it should be", { pool: name, problem });
+    return problem;
   }
 
   /** Reads the state of the running HAProxy, or starts HAProxy if it does not respond. */
   async #attachOrStart(): Promise<void> {
-    const { control, files, environment, log, name } = this.#options;
-    this.#isPoolNew = true;
-    const structure = await control.structure().catch(() => undefined);
-    if (structure === undefined) return this.#start();
-    const bytes = files.read(environment.config);
-    const found = bytes && readConfig(new TextDecoder().decode(bytes));
-    // If the running configuration no longer matches the file, force a reload.
-    this.#setRunning(found?.structure === structure ? found : { structure, sections: [] });
-    this.#slots = await control.slots();
-    for (const backend of this.#slots.keys()) this.#changedBackends.add(backend);
-    this.#maps = {};
-    this.#scheduleDriftCheck(0);
-    log.info("balancer met", { pool: name, backends: this.#slots.size });
+    const { control, host, log, name } = this.#options;
+    const found = await control.identify().catch(() => undefined);
+    if (found === undefined || host.runsOtherProgram()) {
+      // A process that does not respond can still hold the ports.
+      await host.stop();
+      await this.#loadPool(undefined);
+      log.info("balancer started", { pool: name, backends: this.#worker?.servers.backends.size ?? 0 });
+      return;
+    }
+    const installed = this.#process.readInstalled();
+    // If the file does not describe the worker, its listeners are unknown until the forced reload.
+    const config = installed?.structure === found.structure ? installed : { structure: found.structure, sections: [] };
+    const worker = await this.#adopt(found.pid, config);
+    this.#isSaved = false;
+    log.info("balancer met", { pool: name, backends: worker.servers.backends.size });
   }
 
-  async #start(): Promise<void> {
-    const { host, log, name } = this.#options;
-    this.#slots = new Map();
-    this.#setRunning({ structure: "", sections: [] });
-    const config = await this.#writeConfig();
-    await host.start();
-    await this.#waitForWorker(config);
-    log.info("balancer started", { pool: name, backends: this.#slots.size });
-  }
-
-  #setRunning(config: Config): void {
+  async #adopt(pid: number, config: RunningWorker["config"]): Promise<RunningWorker> {
+    const worker = new RunningWorker(pid, config, { ...this.#options, probe: this.#options.host.probe });
+    await this.#timeDriftCheck(() => worker.read());
     this.#options.runtimeSync?.reset();
-    this.#runningConfig = config;
-    this.#sections.clear();
-    for (const section of config.sections) this.#sections.add(section);
+    this.#worker = worker;
+    this.#isPoolNew = true;
+    return worker;
   }
 
-  /** Compares HAProxy's state with the last applied state and marks any differing backends for repair. */
-  async #detectDrift(): Promise<void> {
-    const { control, clock, log, name } = this.#options;
+  #isDriftCheckDue(): boolean {
+    const { checkedAt, intervalMs, isRequested } = this.#drift;
+    return isRequested || this.#options.clock.monotonic() + DEBOUNCE_MS >= checkedAt + intervalMs;
+  }
+
+  async #timeDriftCheck<T>(check: () => Promise<T>): Promise<T> {
+    const { clock } = this.#options;
     const startedAt = clock.monotonic();
-    if ((await control.structure()) !== this.#runningConfig?.structure) return this.#attachOrStart();
-    const found = await control.slots();
-    const differing = [...found].filter(([backend, slots]) => {
-      return JSON.stringify(normalizeSlots(slots)) !== JSON.stringify(normalizeSlots(this.#slots.get(backend) ?? []));
-    });
-    for (const [backend, slots] of differing) {
-      this.#slots.set(backend, slots);
-      this.#changedBackends.add(backend);
+    const result = await check();
+    const intervalMs = Math.max(DRIFT_INTERVAL_MS, DRIFT_INTERVAL_FACTOR * (clock.monotonic() - startedAt));
+    this.#drift = { checkedAt: startedAt, intervalMs, isRequested: false };
+    return result;
+  }
+
+  /** Reads HAProxy's state and schedules the repair of any change that another program has made. */
+  async #detectDrift(worker: RunningWorker): Promise<void> {
+    const { control, log, name } = this.#options;
+    if ((await control.identify().catch(() => undefined))?.pid !== worker.pid) {
+      this.#worker = undefined;
+      return;
     }
-    this.metrics.repairs += differing.length;
-    if (differing.length > 0) log.warn("foreign change of a balancer", { pool: name, backends: differing.length });
-    this.#scheduleDriftCheck(clock.monotonic() - startedAt);
+    const { backends, pool } = await this.#timeDriftCheck(() => worker.read());
+    for (const backend of backends) this.#changedBackends.add(backend);
+    this.#isPoolNew ||= pool;
+    this.metrics.repairs += backends.length;
+    if (pool || backends.length > 0)
+      log.warn("foreign change of a balancer", { pool: name, backends: backends.length });
   }
 
-  #scheduleDriftCheck(elapsedMs: number): void {
-    this.#nextDriftCheckAt =
-      this.#options.clock.monotonic() + Math.max(DRIFT_INTERVAL_MS, DRIFT_INTERVAL_FACTOR * elapsedMs) - DEBOUNCE_MS;
+  async #retryRefusals(): Promise<void> {
+    if (this.#desired.hasFreedPort(this.#worker)) this.#isPoolNew = true;
+    if (!this.#desired.hasRejections || this.#options.clock.monotonic() - this.#validatedAt < REJECTION_RETRY_MS)
+      return;
+    this.#desired.setRejections((await this.#validate(this.#desired.unvalidatedPool(this.#worker))).rejections);
+    this.#isPoolNew = true;
   }
 
-  /** Applies changes to routes, options and the set of backends. */
-  async #syncPool(): Promise<void> {
-    const { source, clock } = this.#options;
+  /** Applies the changes that need no reload, and determines whether a reload is needed. */
+  async #applyAtRuntime(): Promise<void> {
+    const worker = this.#worker;
+    if (worker === undefined) return;
+    if (!this.#isPoolNew) return this.#syncServers(worker);
     this.#isPoolNew = false;
-    const pool = source.pool();
-    const { sections } = this.#buildConfig(pool);
-    if (sections.every((section) => this.#sections.has(section))) this.#refusals = [];
-    else if (this.#reloadLimiter.wait() === 0) await this.#reload();
-    else {
-      this.#isPoolNew = true;
-      this.#reloadTimer?.();
-      this.#reloadTimer = clock.schedule(this.#reloadLimiter.wait(), () => {
-        this.#reloadTimer = undefined;
-        this.#loop.request();
-      });
-    }
-    await this.#syncRoutes(pool);
+    const pool = this.#desired.update(worker);
+    this.#needsReload = this.#isReloadForced || !this.#desired.isLoaded(worker);
+    if (!this.#needsReload) this.#reloadFailure = undefined;
+    const { backends } = worker.servers;
+    // Fill a backend before routing to it, and empty a backend after its last route is gone.
+    for (const backend of backends.keys()) if (pool.backends.has(backend)) this.#changedBackends.add(backend);
+    await this.#syncServers(worker);
+    this.metrics.routeChanges += await worker.routes.sync(pool, (name) => backends.has(name));
+    await worker.closeUnused(pool);
+    for (const backend of backends.keys()) if (!pool.backends.has(backend)) this.#changedBackends.add(backend);
+    await this.#syncServers(worker);
   }
 
-  #buildConfig(pool: Pool): Config {
-    const count = ({ name, servers }: Backend): number =>
-      computeSlotCount(servers.length, this.#slots.get(name)?.length ?? 0);
-    return buildConfig(pool, this.#options.environment, count);
-  }
-
-  /** Updates the maps, omitting routes to backends that HAProxy does not have yet. */
-  async #syncRoutes(pool: Pool): Promise<void> {
-    const { control, files, environment } = this.#options;
-    const maps = buildMaps(this.#filterLoadedRoutes(pool));
-    for (const name of MAPS) {
-      const text = renderMap(maps[name]);
-      if (this.#maps[name] === text) continue;
-      await control.setMap(name, maps[name]);
-      files.replace(mapFile(environment, name), text, 0o644);
-      this.#maps[name] = text;
-      this.metrics.routeChanges += 1;
-    }
-  }
-
-  #filterLoadedRoutes({ routes, applications, challenges = new Map() }: Pool): RoutingState {
-    const has = (backend: string): boolean => this.#slots.has(backend);
-    return {
-      routes: routes.filter(({ backend }) => has(backend)),
-      applications: new Map([...applications].filter(([, backend]) => has(backend))),
-      challenges,
-    };
-  }
-
-  async #syncServers(): Promise<void> {
-    const { source, control } = this.#options;
+  async #syncServers(worker: RunningWorker): Promise<void> {
+    const source = this.#desired.serverSource(worker);
     for (const name of this.#changedBackends) {
       // Remove the backend from the set first, so that a change during the update is not lost.
       this.#changedBackends.delete(name);
-      const slots = this.#slots.get(name);
-      const { steps, left } = planSlots(slots ?? [], source.backend(name)?.servers ?? []);
-      if (left > 0) this.#isPoolNew = true;
-      if (slots !== undefined && steps.length > 0) {
-        this.#slots.set(name, await control.change(name, steps));
-        this.metrics.changes += steps.length;
-        this.#areServersSaved = false;
-      }
+      const { changes, isComplete } = await worker.servers.sync(name, source);
+      if (!isComplete && !this.#needsReload) this.#isPoolNew = true;
+      if (changes === 0) continue;
+      this.metrics.changes += changes;
+      this.#isSaved = false;
     }
-    if (this.#isPoolNew && this.#reloadTimer === undefined) this.#loop.request();
   }
 
-  /** Starts a new worker that inherits the listening sockets while the old worker drains. */
-  async #reload(): Promise<void> {
-    const { control, clock, log, name, files, environment } = this.#options;
-    const startedAt = clock.monotonic();
-    const before = files.read(environment.config);
-    const config = await this.#writeConfig();
-    if (config.structure === this.#runningConfig?.structure) return;
-    this.#reloadLimiter.take();
-    this.metrics.reloads += 1;
+  #getReloadDelay(): number {
+    return Math.max(this.#reloadLimiter.wait(), (this.#reloadFailure?.retryAt ?? 0) - this.#options.clock.monotonic());
+  }
+
+  /** Reports a failed reload instead of throwing, so that the current worker keeps following its tasks. */
+  async #tryReload(): Promise<void> {
+    const old = this.#worker;
     try {
-      await control.reload();
-      await this.#waitForWorker(config);
+      await this.#loadPool(old);
+      this.#reloadFailure = undefined;
     } catch (error) {
+      if (this.#worker !== old) throw error;
       this.metrics.failedReloads += 1;
-      // Restore the previous file, so that HAProxy can still restart.
-      if (before !== undefined) files.replace(environment.config, before, 0o600);
-      throw error;
+      const message = this.#logOnce(error, this.#reloadFailure?.message);
+      this.#reloadFailure = { message, retryAt: this.#options.clock.monotonic() + MAX_RETRY_MS };
+      // Restore the file, so that HAProxy can still restart.
+      this.#save();
+      this.#drift.isRequested = true;
     }
+    await this.#applyAtRuntime();
+  }
+
+  /** Validates the pool and loads it into a new worker that replaces `old`. */
+  async #loadPool(old: RunningWorker | undefined): Promise<void> {
+    const { control, clock, log, name } = this.#options;
+    const startedAt = clock.monotonic();
+    const isForced = this.#isReloadForced;
+    const { pool: valid, rejections } = await this.#validate(this.#desired.update(old));
+    this.#desired.addRejections(rejections);
+    // The held and failed servers of the next worker depend on current check results.
+    await old?.servers.read();
+    this.#desired.update(old);
+    this.#isPoolNew = true;
+    if (old !== undefined && !isForced && this.#desired.isLoaded(old)) return;
+    const { pool, config } = this.#desired.prepareLoad(valid, old);
+    const handover = planHandover(config, old && { config: old.config, backends: old.servers.backends }, (backend) => {
+      return this.#desired.serversToLoad(pool, backend);
+    });
+    const files = { pool, config, layout: handover.layout };
+    if (old !== undefined) {
+      this.#reloadLimiter.take();
+      this.metrics.reloads += 1;
+    }
+    const pid = await (old === undefined ? this.#process.start(files) : this.#process.reload(files, old.pid));
+    if (isForced) this.#isReloadForced = false;
+    this.#worker = undefined;
+    await control.run(handover.commands);
+    const worker = await this.#adopt(pid, config);
+    const source = this.#desired.serverSource(worker);
+    for (const backend of pool.backends.keys()) await worker.servers.sync(backend, source, handover.down.get(backend));
+    // The installed file has held servers, which would get no traffic if HAProxy restarted without the agent.
+    this.#save();
+    if (old === undefined) return;
+    this.#drift.intervalMs = RELOAD_RECHECK_MS;
     log.info("balancer reloaded", { pool: name, ms: Math.round(clock.monotonic() - startedAt) });
   }
 
-  /** Validates and writes the configuration file. Omits any backend that HAProxy rejects. */
-  async #writeConfig(): Promise<Config> {
-    const { source, environment, files, host } = this.#options;
-    const refusals: Refusal[] = [];
-    let pool = this.#withFreePorts(source.pool(), refusals);
-    const candidate = `${environment.config}.new`;
-    for (;;) {
-      const config = this.#buildConfig(pool);
-      this.#writeMaps(buildMaps(pool));
-      const text = renderConfigFile(config, this.#planLayout(pool));
-      files.replace(candidate, text, 0o600);
-      const errors = await this.#syncServersDuring(host.check(candidate));
-      if (errors === undefined) {
-        // Recompute the slots, because tasks may have changed during validation.
-        files.replace(environment.config, renderConfigFile(config, this.#planLayout(pool)), 0o600);
-        files.remove(candidate);
-        this.#refusals = refusals;
-        return config;
-      }
-      const rejected = findRejectedBackend(errors, text, pool);
-      if (rejected === undefined) {
-        throw new NetError("invalid", { tried: `configure pool ${this.#options.name}`, said: errors.slice(0, 500) });
-      }
-      const problem = `HAProxy rejected the backend: ${errors.slice(0, 300)}`;
-      refusals.push({ backend: rejected, problem, remedy: "check the backend's labels or pool definition" });
-      pool = withoutBackend(pool, rejected);
-    }
-  }
-
-  #writeMaps(maps: Maps): void {
-    const { files, environment } = this.#options;
-    files.makeDirectory(environment.maps, 0o755);
-    for (const name of MAPS) {
-      this.#maps[name] = renderMap(maps[name]);
-      files.replace(mapFile(environment, name), renderMap(maps[name]), 0o644);
-    }
-  }
-
-  /** Omits frontends whose port is in use, because a single bind failure prevents a worker from starting. */
-  #withFreePorts(pool: Pool, refusals: Refusal[]): Pool {
-    const boundAddresses = new Set(
-      [...this.#sections].flatMap((section) => /^ {2}bind (\S+)/m.exec(section)?.[1] ?? []),
-    );
-    const isAlreadyBound = ({ port }: Frontend): boolean =>
-      [...boundAddresses].some((bound) => bound.endsWith(`:${port}`));
-    const frontends = pool.frontends.filter((frontend) => {
-      const { address, port, fallback = frontend.name } = frontend;
-      if (isAlreadyBound(frontend) || this.#options.host.isFree(address, port)) return true;
-      const problem = `port ${port} on this node is in use by another program`;
-      refusals.push({ backend: fallback, problem, remedy: "stop that program, or choose another port" });
-      return false;
-    });
-    return { ...pool, frontends };
-  }
-
-  /** Returns a new worker's initial slots: the current assignments, plus capacity for new servers. */
-  #planLayout(pool: Pool): Map<string, readonly (Slot | undefined)[]> {
-    return new Map(
-      [...pool.backends.keys()].map((name) => {
-        const servers = this.#options.source.backend(name)?.servers ?? [];
-        const slots = this.#slots.get(name) ?? [];
-        const count = computeSlotCount(pool.backends.get(name)?.servers.length ?? 0, slots.length);
-        return [
-          name,
-          planSlots(
-            Array.from({ length: count }, (_, index) => slots[index]),
-            servers,
-          ).after,
-        ] as const;
-      }),
-    );
-  }
-
-  /** Keeps applying server changes while a slow operation runs. */
-  async #syncServersDuring<T>(work: Promise<T>): Promise<T> {
+  /** Keeps applying changes during validation, which takes seconds for a large pool. */
+  async #validate(pool: Pool): Promise<Validation> {
+    const { host, clock } = this.#options;
+    this.#validatedAt = clock.monotonic();
     let isDone = false;
-    const done = work.finally(() => {
+    const result = validatePool(pool, { ...this.#options, check: host.check });
+    const finished = Promise.allSettled([result]).then(() => {
       isDone = true;
     });
-    while (!isDone) {
-      const update = Promise.withResolvers<void>();
-      this.#onUpdate = update.resolve;
-      if (this.#runningConfig !== undefined && this.#runningConfig.sections.length > 0) await this.#syncServers();
-      await Promise.race([done, update.promise]);
-    }
-    this.#onUpdate = () => {};
-    return done;
-  }
-
-  /** Waits until a worker runs this configuration, then reads its slots. */
-  async #waitForWorker(config: Config): Promise<void> {
-    const { control, clock, name } = this.#options;
-    const startedAt = clock.monotonic();
-    while ((await control.structure().catch(() => undefined)) !== config.structure) {
-      if (clock.monotonic() - startedAt > RELOAD_TIMEOUT_MS) {
-        throw new NetError("timeout", {
-          tried: `load the HAProxy configuration for pool ${name}`,
-          said: `no worker loaded the configuration within ${RELOAD_TIMEOUT_MS / 1000} s`,
-          remedy: "check the HAProxy log with `journalctl -t haproxy`",
-        });
+    try {
+      while (!isDone) {
+        const update = Promise.withResolvers<void>();
+        this.#onUpdate = update.resolve;
+        await this.#applyAtRuntime();
+        await Promise.race([finished, update.promise]);
       }
-      const { promise, resolve } = Promise.withResolvers<void>();
-      clock.schedule(WORKER_POLL_MS, resolve);
-      await promise;
+    } finally {
+      this.#onUpdate = () => {};
+      await finished;
     }
-    this.#slots = await control.slots();
-    this.#setRunning(config);
-    for (const backend of this.#slots.keys()) this.#changedBackends.add(backend);
-    this.#scheduleDriftCheck(0);
-    this.#areServersSaved = true;
+    return result;
   }
 
-  /** Writes the current servers to haproxy.cfg, so that HAProxy can restart correctly without the agent. */
-  #saveServers(): void {
-    if (this.#runningConfig === undefined || this.#runningConfig.sections.length === 0) return;
-    const { files, environment } = this.#options;
-    files.replace(environment.config, renderConfigFile(this.#runningConfig, this.#slots), 0o600);
-    this.#areServersSaved = true;
+  #save(): void {
+    const worker = this.#worker;
+    if (worker === undefined || worker.config.sections.length === 0) return;
+    this.#process.save(worker.config, worker.servers.layout);
+    this.#isSaved = true;
   }
-}
-
-/** Normalizes slots for comparison. A disabled slot is equivalent to a free slot. */
-function normalizeSlots(slots: readonly (Slot | undefined)[]): string[] {
-  return Array.from(slots, (slot) =>
-    slot === undefined || slot.weight === 0 ? "" : `${endpointOf(slot)} ${slot.weight}`,
-  );
 }

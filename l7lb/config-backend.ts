@@ -38,8 +38,8 @@ export function renderBackend(
 /** Renders the `userlist` section for a backend with basic authentication. */
 export function renderUserList({ name, http }: Backend): Directive[] {
   if (http?.auth === undefined) return [];
-  const { user, hash } = http.auth;
-  return [directive`userlist ${word(name)}`, directive`  user ${word(user)} password ${word(hash)}`];
+  const { user, hash, users = [directive`user ${word(user)} password ${word(hash)}`] } = http.auth;
+  return [directive`userlist ${word(name)}`, ...users.map((line) => directive`  ${line}`)];
 }
 
 function renderAllowList(allowed: readonly string[], mode: Backend["mode"]): Directive[] {
@@ -87,6 +87,7 @@ function renderHttpOptions(http: HttpOptions, name: string, forwarding: Forwardi
     lines.push(directive`  http-request redirect location ${literal(rootRedirect)} code 301 if { path / }`);
   }
   lines.push(...renderForwardedHeaders(forwarded, forwarding));
+  lines.push(...(http.rules ?? []).map((line) => directive`  ${line}`));
   if (locationBelow !== undefined) lines.push(...renderLocationRewrite(locationBelow, http));
   if (host !== undefined) lines.push(directive`  http-request set-header Host ${literal(host)}`);
   if (rewrite !== undefined) lines.push(renderPathRewrite(rewrite));
@@ -99,9 +100,10 @@ function renderHttpOptions(http: HttpOptions, name: string, forwarding: Forwardi
 }
 
 /** Adds a path prefix to the application's own redirects. Rewriting other redirects would break single sign-on. */
-function renderLocationRewrite(prefix: string, { host, locationHosts = [] }: HttpOptions): Directive[] {
+function renderLocationRewrite(prefix: string, { host, locationFrom, locationHosts = [] }: HttpOptions): Directive[] {
   const names = new Set([...locationHosts, ...(host === undefined ? [] : [host.replace(/:\d+$/, "")])]);
-  const pattern = word("^(?:(?:https?:)?//[^/]+)?(/.*)$");
+  const path = locationFrom === undefined ? "(/.*)" : `${escapeRegex(locationFrom)}([/?].*)?`;
+  const pattern = word(`^(?:(?:https?:)?//[^/]+)?${path}$`);
   return [
     directive`  http-request set-var(txn.site) req.hdr(host),host_only,lower`,
     directive`  http-response set-var(txn.server) bc_dst`,
@@ -145,7 +147,8 @@ function renderHealthCheck({ kind, path, intervalSeconds, timeoutSeconds, fall, 
   const failures = 1 + Math.ceil(((fall - 1) * intervalSeconds) / interval);
   // Check failed servers frequently, so that they receive traffic as soon as they are ready.
   const timing = directive`inter ${interval}s downinter 500ms fall ${failures} rise 1`;
-  const server = directive`  default-server check ${timing}`;
+  // If client connections fail too, the next failed check is enough.
+  const server = directive`  default-server check ${timing} observe layer4 error-limit 3 on-error sudden-death`;
   return [
     ...(kind === "http" ? [directive`  option httpchk GET ${word(path ?? "/")}`] : []),
     directive`  timeout check ${timeoutSeconds}s`,

@@ -8,10 +8,11 @@ export function renderFrontend(frontend: Frontend, pool: Pool, environment: Hapr
   const { forwarding } = environment;
   // HAProxy evaluates all request rules before it selects a backend, and warns if the file suggests another order.
   const isSelection = (line: Directive): boolean => /^(?:use_backend|default_backend) /.test(line);
-  const renderCustom = (matches: (line: Directive) => boolean): Directive[] => [
-    ...extra.filter(matches).map((line) => directive`  ${line}`),
-    ...backendRules.flatMap(({ backend, lines }) => renderBackendRules(backend, lines.filter(matches))),
-  ];
+  const isRule = (line: Directive): boolean => !isSelection(line);
+  const renderExtra = (matches: typeof isRule): Directive[] =>
+    extra.filter(matches).map((line) => directive`  ${line}`);
+  const renderOwned = (matches: typeof isRule): Directive[] =>
+    backendRules.flatMap(({ backend, lines }) => renderBackendRules(backend, lines.filter(matches)));
   return [
     directive`frontend ${word(proxyName(frontend, pool))}`,
     ...renderBinds(frontend, environment),
@@ -20,12 +21,15 @@ export function renderFrontend(frontend: Frontend, pool: Pool, environment: Hapr
     ...(mode === "tcp" ? [directive`  option tcplog`] : []),
     ...renderTrustedProxies(frontend, forwarding),
     ...(frontend.challenges === true ? [renderChallengeRule(environment)] : []),
-    ...renderCustom((line) => !isSelection(line)),
+    ...renderExtra(isRule),
     ...(redirectUnless === undefined ? [] : renderHttpsRedirect(redirectUnless, httpsPort, forwarding)),
     ...(by === "routes" ? renderRouteLookups(environment) : []),
     ...(by === "application" ? [renderApplicationLookup(environment)] : []),
+    // These rules can read the hostname from `txn.host`, and can read or change the backend in `txn.to`.
+    ...renderOwned(isRule),
     ...(fallback === undefined ? [] : [directive`  default_backend ${word(fallback)}`]),
-    ...renderCustom(isSelection),
+    ...renderExtra(isSelection),
+    ...renderOwned(isSelection),
     ...(by === "routes" || by === "application" ? [USE_ROUTED_BACKEND] : []),
     ...rules.map((rule) => directive`  use_backend ${word(rule.backend)}${renderCondition(rule, mode)}`),
   ];
@@ -53,13 +57,13 @@ function renderBackendRules(backend: string, lines: readonly Directive[]): Direc
  * clients with IPv4-mapped addresses.
  */
 export function renderBinds(
-  { address, port, tls, bindOptions }: Listener & Pick<Frontend, "tls" | "bindOptions">,
+  { address, port, mode, tls, bindOptions }: Listener & Partial<Frontend>,
   { ipv6 }: HaproxyEnvironment,
 ): Directive[] {
   const wildcardBinds = [directive`*:${port}`, ...(ipv6 ? [directive`:::${port} v6only`] : [])];
   const addressBind = directive`${word(address.includes(":") ? `[${address}]` : address)}:${port}`;
   const options = [
-    ...(tls === undefined ? [] : [renderTlsOptions(tls)]),
+    ...(tls === undefined ? [] : [renderTlsOptions(tls, mode === "http")]),
     ...(bindOptions === undefined ? [] : [bindOptions]),
   ];
   return (address === "" ? wildcardBinds : [addressBind]).map(
@@ -67,11 +71,16 @@ export function renderBinds(
   );
 }
 
-function renderTlsOptions({ certificates = [], list, clientAuthorities: clients }: FrontendTls): Directive {
+function renderTlsOptions(
+  { certificates = [], list, clientAuthorities: clients }: FrontendTls,
+  isHttp: boolean,
+): Directive {
   const files = certificates.map((path) => directive`crt ${word(path)}`);
   const all = list === undefined ? files : [...files, directive`crt-list ${word(list)}`];
   const verify = clients === undefined ? directive`` : directive` ca-file ${word(clients)} verify optional`;
-  return directive`ssl ${joinDirectives(all)} alpn h2,http/1.1${verify}`;
+  // A TCP frontend does not translate HTTP/2, so it must not offer it.
+  const alpn = isHttp ? directive` alpn h2,http/1.1` : directive``;
+  return directive`ssl ${joinDirectives(all)}${alpn}${verify}`;
 }
 
 /**

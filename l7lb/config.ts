@@ -1,17 +1,23 @@
 import { renderBackend, renderUserList } from "./config-backend.ts";
 import { renderFrontend } from "./config-frontend.ts";
 import { renderManagement } from "./config-management.ts";
-import { type Directive, directive, word } from "./directive.ts";
+import { type Directive, directive, joinDirectives, trustRawLine, word } from "./directive.ts";
 import type { HaproxyEnvironment } from "./environment.ts";
-import type { Backend, Pool } from "./pool.ts";
-import { type Layout, type Slot, slotName } from "./slots.ts";
+import type { Pool } from "./pool.ts";
+import { groupName, type Layout, listSlotGroups, type Slot, type SlotGroup, slotName } from "./slots.ts";
 
 /** An HAProxy configuration without its servers. */
 export interface Config {
-  /** The sections in file order. If HAProxy already has all of them, no reload is needed. */
+  /** The sections in file order. */
   readonly sections: readonly string[];
   /** A hash of the sections. HAProxy exposes it in the variable `proc.structure`. */
   readonly structure: string;
+}
+
+/** A slot group in a configuration. */
+export interface LoadedGroup extends Pick<SlotGroup, "name" | "options"> {
+  readonly backend: string;
+  readonly count: number;
 }
 
 /** The placeholder for a free, disabled slot. No real server uses loopback port 1. */
@@ -25,11 +31,15 @@ const CIPHERS = ["AES128-GCM-SHA256", "AES256-GCM-SHA384", "CHACHA20-POLY1305"].
   `ECDHE-RSA-${cipher}`,
 ]);
 
-/** Renders a pool as HAProxy configuration. `slotsOf` returns the slot count for a backend. */
+/**
+ * Renders a pool as HAProxy configuration. `slotsOf` returns the slot count for a group. `retained` lists additional
+ * server options to render groups for.
+ */
 export function buildConfig(
   pool: Pool,
   environment: HaproxyEnvironment,
-  slotsOf: (backend: Backend) => number,
+  slotsOf: (group: SlotGroup) => number,
+  retained: (backend: string) => readonly Directive[] = () => [],
 ): Config {
   const backends = [...pool.backends.values()];
   const all = [
@@ -37,11 +47,28 @@ export function buildConfig(
     ...backends.map(renderUserList),
     ...(pool.management ?? []).flatMap((listener) => renderManagement(listener, pool, environment)),
     ...pool.frontends.map((frontend) => renderFrontend(frontend, pool, environment)),
-    // The comment makes the slot count part of the hash.
-    ...backends.map((backend) => [...renderBackend(backend, environment), directive`  # ${slotsOf(backend)} slots`]),
+    ...backends.map((backend) => [
+      ...renderBackend(backend, environment),
+      ...listSlotGroups(backend, retained(backend.name)).map((group) => renderGroupComment(group, slotsOf(group))),
+    ]),
   ];
   const sections = all.flatMap((lines) => (lines.length === 0 ? [] : [lines.join("\n")]));
   return { sections, structure: hashSections(sections) };
+}
+
+/** The comment makes the slot count and the options part of the hash. */
+function renderGroupComment({ options }: SlotGroup, count: number): Directive {
+  return options === undefined ? directive`  # ${count} slots` : directive`  # ${count} slots with ${options}`;
+}
+
+/** Lists the slot groups of a section. Only backend sections have any. */
+export function readSlotGroups(section: string): LoadedGroup[] {
+  const backend = /^backend (\S+)/.exec(section)?.[1];
+  if (backend === undefined) return [];
+  return Array.from(section.matchAll(/^ {2}# (\d+) slots(?: with (.+))?$/gm), ([, count, text]) => {
+    const options = text === undefined ? undefined : trustRawLine(text);
+    return { backend, name: groupName(backend, options), options, count: Number(count) };
+  });
 }
 
 function hashSections(sections: readonly string[]): string {
@@ -58,8 +85,10 @@ export function renderConfigFile({ sections, structure }: Config, layout: Layout
     `  set-var proc.structure str(${structure})`,
   ].join("\n");
   const withServers = sections.map((section) => {
-    const slots = layout.get(backendNameOf(section) ?? "") ?? [];
-    return slots.length === 0 ? section : `${section}\n${Array.from(slots, renderServer).join("\n")}`;
+    const servers = readSlotGroups(section).flatMap((group) =>
+      Array.from({ length: group.count }, (_, index) => renderServer(group, index, layout.get(group.name)?.[index])),
+    );
+    return [section, ...servers].join("\n");
   });
   return `${[head, ...withServers].join("\n\n")}\n`;
 }
@@ -74,11 +103,6 @@ export function readConfig(text: string): Config | undefined {
   return structure === hashSections(parts) ? { structure, sections: parts } : undefined;
 }
 
-/** Returns undefined if the section is not a backend. */
-export function backendNameOf(section: string): string | undefined {
-  return /^backend (\S+)/.exec(section)?.[1];
-}
-
 function renderGlobal({ globalLines = [] }: Pool, environment: HaproxyEnvironment): Directive[] {
   const { runtimeSocket, user, oldWorkers: { drainMs, count } = { drainMs: 0, count: 0 } } = environment;
   return [
@@ -91,8 +115,9 @@ function renderGlobal({ globalLines = [] }: Pool, environment: HaproxyEnvironmen
     ...(drainMs === 0 ? [] : [directive`  hard-stop-after ${drainMs}ms`]),
     // Recent HAProxy versions have a default limit, so a large value is needed to disable it.
     directive`  mworker-max-reloads ${count === 0 ? UNLIMITED_RELOADS : count}`,
-    // A new worker knows nothing about its servers, so run the first health checks soon.
-    directive`  max-spread-checks 1s`,
+    // Held servers wait for their first health check, so run it soon. Jitter then spreads the later checks.
+    directive`  max-spread-checks 100ms`,
+    directive`  spread-checks 10`,
     directive`  tune.ssl.default-dh-param 2048`,
     directive`  ssl-default-bind-options ssl-min-ver TLSv1.2 no-tls-tickets prefer-client-ciphers`,
     directive`  ssl-default-bind-ciphers ${word(CIPHERS.join(":"))}`,
@@ -125,9 +150,12 @@ function renderDefaults({ defaultLines = [] }: Pool, { errorPages = [] }: Haprox
   ];
 }
 
-function renderServer(slot: Slot | undefined, index: number): Directive {
-  const { ip, port, weight, checkPort } = { ...FREE_SLOT, ...slot };
-  const line = directive`  server ${word(slotName(index))} ${word(ip.includes(":") ? `[${ip}]` : ip)}:${port}`;
-  const checked = checkPort === undefined ? line : directive`${line} port ${checkPort}`;
-  return weight === 0 ? directive`${checked} disabled` : directive`${checked} weight ${weight}`;
+function renderServer({ name, options }: LoadedGroup, index: number, slot: Slot | undefined): Directive {
+  const { ip, port, weight, checkPort, isHeld } = slot ?? FREE_SLOT;
+  return joinDirectives([
+    directive`  server ${word(slotName(name, index))} ${word(ip.includes(":") ? `[${ip}]` : ip)}:${port}`,
+    ...(options === undefined ? [] : [options]),
+    ...(checkPort === undefined ? [] : [directive`port ${checkPort}`]),
+    weight === 0 ? directive`disabled` : directive`weight ${isHeld === true ? 0 : weight}`,
+  ]);
 }

@@ -35,7 +35,7 @@ export function literal(text: string): Word {
   return new Word(text.replaceAll("%", "%%"));
 }
 
-/** Accepts a line without quoting. Use only for input that the operator has allowed with `l7_templates`. */
+/** Accepts a line without quoting. Use only for validated text, or for input that `l7_templates` allows. */
 export function trustRawLine(line: string): Directive {
   return new Word(line).text as Directive;
 }

@@ -37,6 +37,8 @@ export interface Listener {
 export interface ManagementListener extends Listener {
   /** Also serves statistics and metrics. */
   readonly statistics: boolean;
+  /** The operator did not request the listener, so a port conflict is harmless. */
+  readonly isOptional?: boolean;
   /** Forwards requests whose path and query start with one of `prefixes` to an HTTP server on a Unix socket. */
   readonly forward?: { readonly socket: string; readonly prefixes: readonly string[] };
 }
@@ -142,7 +144,15 @@ export interface Target extends Pick<Server, "port" | "weight" | "options" | "mu
 export interface HttpOptions {
   /** Selects the `X-Forwarded-*` headers to add. */
   readonly forwarded: { readonly for: boolean; readonly port: boolean; readonly proto: boolean };
-  readonly auth?: { readonly realm: string; readonly user: string; readonly hash: string };
+  readonly auth?: {
+    readonly realm: string;
+    readonly user: string;
+    readonly hash: string;
+    /** Validated `user` and `group` lines that replace the single user. */
+    readonly users?: readonly Directive[];
+  };
+  /** Validated lines that see the request before `host` and `rewrite` change it. */
+  readonly rules?: readonly Directive[];
   /** Requires a verified client certificate. */
   readonly clientCertificate?: boolean;
   /** Redirects requests on the shared HTTP port to HTTPS. */
@@ -166,6 +176,8 @@ export interface HttpOptions {
    * address, `host` or one of `locationHosts`. Redirects to other sites are unchanged.
    */
   readonly locationBelow?: string;
+  /** If set, only redirects below this path are rewritten, and `locationBelow` replaces it. No trailing slash. */
+  readonly locationFrom?: string;
   readonly locationHosts?: readonly string[];
 }
 

@@ -1,5 +1,6 @@
 import type { Balancer } from "./balancer.ts";
-import type { Pool } from "./pool.ts";
+import { endpointOf, type Pool, type Server } from "./pool.ts";
+import type { ObservedServer } from "./worker-servers.ts";
 
 /** A part of the configuration that cannot be served as requested. */
 export interface PoolProblem {
@@ -33,7 +34,7 @@ export interface L7State {
 export type ServerState = "ok" | "missing" | "differs" | "unknown";
 
 /** A server's desired state and whether HAProxy matches it. */
-export interface ServerEntry {
+export interface ServerEntry extends Partial<Pick<ObservedServer, "health" | "lastCheck">>, Pick<Server, "reason"> {
   readonly task: string;
   readonly ip: string;
   readonly port: number;
@@ -51,7 +52,7 @@ export interface BackendEntry {
 
 /** Lists a pool's backends and compares each server with HAProxy's state. */
 export function listBackendEntries({ pool, balancer }: Pick<PoolReport, "pool" | "balancer">): BackendEntry[] {
-  const { backends, routes, frontends } = pool();
+  const { backends, routes, frontends } = balancer()?.pool() ?? pool();
   const routesByBackend = new Map<string, string[]>();
   const addRoute = (backend: string, route: string): void =>
     void routesByBackend.set(backend, [...(routesByBackend.get(backend) ?? []), route]);
@@ -62,17 +63,44 @@ export function listBackendEntries({ pool, balancer }: Pick<PoolReport, "pool" |
     for (const { backend, host = "*", pathBegin = "" } of rules) addRoute(backend, `${listener} ${host}${pathBegin}`);
   }
   return [...backends.values()].map(({ name, mode, servers }) => {
-    const slots = balancer()?.slotsOf(name);
+    const observed = balancer()?.serversOf(name);
     return {
       name,
       mode,
       reachedBy: [...new Set(routesByBackend.get(name) ?? [])],
-      servers: servers.map(({ task, ip, port, weight }) => {
-        const slot = slots?.find((each) => each?.ip === ip && each.port === port);
-        const isInSync = slot !== undefined && slot.weight === weight;
-        const haproxy = slots === undefined ? "unknown" : isInSync ? "ok" : slot === undefined ? "missing" : "differs";
-        return { task, ip, port, weight, haproxy } as const;
-      }),
+      servers: servers.map((server) => buildServerEntry(server, observed)),
     };
   });
+}
+
+function buildServerEntry(server: Server, observed: ReadonlyMap<string, ObservedServer> | undefined): ServerEntry {
+  const { task, ip, port, weight, reason } = server;
+  const entry = { task, ip, port, weight, ...(reason !== undefined && { reason }) };
+  if (observed === undefined) return { ...entry, haproxy: "unknown" };
+  const found = observed.get(endpointOf(server));
+  if (found === undefined) return { ...entry, haproxy: "missing" };
+  const { weight: actual, ...health } = found;
+  return { ...entry, haproxy: actual === weight ? "ok" : "differs", ...health };
+}
+
+/** Returns true if the server should receive traffic and HAProxy has not marked it down. */
+export function isInService({ weight, health }: ServerEntry): boolean {
+  return weight > 0 && health !== "down" && health !== "starting";
+}
+
+/** Explains why a server receives no traffic. */
+export function explainServer({ weight, health, lastCheck, reason }: ServerEntry): string {
+  if (weight === 0) return reason ?? "terminating, unhealthy or drained";
+  if (lastCheck !== undefined)
+    return `${health === "starting" ? "no check passed yet" : "down"}, last check: ${lastCheck}`;
+  return health === "starting" ? "waiting for its first health check" : "down";
+}
+
+/** Explains why a backend that has tasks cannot serve requests. Returns undefined if it can, or if it has no tasks. */
+export function explainOutage({ servers }: BackendEntry): string | undefined {
+  // A failed check is more informative than a task that is being removed.
+  const example = servers.find(({ lastCheck }) => lastCheck !== undefined) ?? servers[0];
+  if (example === undefined || servers.some(isInService)) return undefined;
+  const count = servers.length === 1 ? "the only task is not" : `none of the ${servers.length} tasks is`;
+  return `${count} in service (${endpointOf(example)}: ${explainServer(example)})`;
 }

@@ -17,8 +17,11 @@ export function adaptSharedListeners(pool: Pool, { management, proxyProtocol, ot
   const frontends = pool.frontends
     .filter((frontend) => !isUnused(frontend, pool) || !isRequested(frontend))
     .map((frontend) => (proxyProtocol && frontend.by === "routes" ? { ...frontend, proxyProtocol } : frontend));
-  // The health listener is optional, because its default port is not an explicit choice of the operator.
-  return { ...pool, frontends, management: management.filter((each) => each.statistics || !isRequested(each)) };
+  return {
+    ...pool,
+    frontends,
+    management: management.filter((each) => each.isOptional !== true || !isRequested(each)),
+  };
 }
 
 function isUnused({ by, fallback, backendRules = [] }: Frontend, { routes, applications }: Pool): boolean {

@@ -1,23 +1,62 @@
+import type { Directive } from "./directive.ts";
 import { type Backend, endpointOf, type Server } from "./pool.ts";
 
 // HAProxy 2.6 cannot safely delete a server at runtime. Each backend therefore has preallocated servers, called slots.
-// Adding a task sets a free slot's address, which needs no reload.
+// Adding a task sets a free slot's address, which needs no reload. The runtime API cannot change a server's options, so
+// a backend has one group of slots for each distinct set of options.
 
 /** An occupied slot. Free slots are represented by undefined. */
-export type Slot = Omit<Server, "task" | "mustProve">;
-/** The ordered slots of each backend. */
+export interface Slot extends Pick<Server, "ip" | "port" | "weight" | "checkPort"> {
+  /** In a configuration file, starts the server with health checks but without traffic. */
+  readonly isHeld?: boolean;
+}
+/** The ordered slots of each group, keyed by group name. */
 export type Layout = ReadonlyMap<string, readonly (Slot | undefined)[]>;
+
+/** The servers of a backend that have the same options. */
+export interface SlotGroup {
+  /** The backend name, followed by `/` and a hash of the options if there are any. */
+  readonly name: string;
+  readonly options: Directive | undefined;
+  readonly servers: readonly Server[];
+}
 
 /** The minimum slot count, which leaves a small backend room for two overlapping deployments. */
 const MIN_SLOTS = 8;
 
-/** Returns the slot's HAProxy server name. */
-export function slotName(index: number): string {
-  return `s${index + 1}`;
+export function groupName(backend: string, options: Directive | undefined): string {
+  return options === undefined ? backend : `${backend}/${Bun.hash.crc32(options).toString(16)}`;
+}
+
+/** Groups a backend's servers by their options. The group without options comes first and always exists. */
+export function listSlotGroups(
+  { name, servers, targets = [] }: Pick<Backend, "name" | "servers" | "targets">,
+  additionalOptions: readonly Directive[] = [],
+): SlotGroup[] {
+  const byOptions = Map.groupBy(servers, ({ options }) => options);
+  const sorted = [...new Set([...byOptions.keys(), ...targets.map(({ options }) => options), ...additionalOptions])]
+    .filter((options) => options !== undefined)
+    .sort();
+  return [undefined, ...sorted].map((options) => {
+    return { name: groupName(name, options), options, servers: byOptions.get(options) ?? [] };
+  });
+}
+
+/** Returns the slot's HAProxy server name, such as `s1` or `s1.5e0a14c2`. */
+export function slotName(group: string, index: number): string {
+  const [, hash] = group.split("/");
+  return hash === undefined ? `s${index + 1}` : `s${index + 1}.${hash}`;
+}
+
+/** Reverses {@link slotName}. Returns undefined for a server that is not a slot. */
+export function parseSlotName(backend: string, server: string): { group: string; index: number } | undefined {
+  const [, number, hash] = /^s([1-9]\d{0,6})(?:\.([0-9a-f]+))?$/.exec(server) ?? [];
+  if (number === undefined) return undefined;
+  return { group: hash === undefined ? backend : `${backend}/${hash}`, index: Number(number) - 1 };
 }
 
 /**
- * Returns a backend's slot count. Allocates two slots per server, because a deployment starts new tasks before it stops
+ * Returns a group's slot count. Allocates two slots per server, because a deployment starts new tasks before it stops
  * the old tasks. Keeps the current count if it is sufficient, because resizing requires a reload.
  */
 export function computeSlotCount(servers: number, currentCount: number): number {
@@ -52,14 +91,16 @@ export function planSlots(slots: readonly (Slot | undefined)[], servers: Backend
   const after = slots.map((slot) => (slot !== undefined && desired.has(endpointOf(slot)) ? slot : undefined));
   const steps: SlotStep[] = [];
   let left = 0;
-  for (const { task: _, mustProve, ...server } of servers) {
+  for (const { ip, port, weight, checkPort, mustProve } of servers) {
+    const server = { ip, port, weight, ...(checkPort !== undefined && { checkPort }) };
     const index = indexByEndpoint.get(endpointOf(server)) ?? free.shift();
     if (index === undefined) {
       left += 1;
       continue;
     }
     const step = planSlotStep(server, index, after[index]);
-    if (step !== undefined) steps.push(mustProve === true && step.to !== undefined ? { ...step, mustProve } : step);
+    const isAdmitted = weight > 0 && (after[index]?.weight ?? 0) === 0;
+    if (step !== undefined) steps.push(mustProve === true && isAdmitted ? { ...step, mustProve } : step);
     after[index] = server;
   }
   // Disable the slots of removed servers, unless they were reassigned.
@@ -72,7 +113,9 @@ export function planSlots(slots: readonly (Slot | undefined)[], servers: Backend
 
 /** Returns undefined if the slot is already up to date. */
 function planSlotStep({ weight, ...to }: Slot, index: number, before: Slot | undefined): SlotStep | undefined {
-  if (before === undefined || before.checkPort !== to.checkPort) return { index, to, weight };
+  // HAProxy reports a check port that the slot inherits from its backend, so an absent port matches any.
+  if (before === undefined || (to.checkPort !== undefined && before.checkPort !== to.checkPort))
+    return { index, to, weight };
   return before.weight === weight ? undefined : { index, weight };
 }
 

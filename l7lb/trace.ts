@@ -1,5 +1,13 @@
-import { endpointOf, type Pool, type Route } from "./pool.ts";
-import { listBackendEntries, type PoolReport, type ServerEntry } from "./report.ts";
+import { type Condition, endpointOf, type Listener, type Pool, type Route } from "./pool.ts";
+import {
+  type BackendEntry,
+  explainOutage,
+  explainServer,
+  isInService,
+  listBackendEntries,
+  type PoolReport,
+  type ServerEntry,
+} from "./report.ts";
 
 /** One step on the path from a URL to a task. */
 export interface L7Hop {
@@ -36,7 +44,10 @@ export interface TraceInput {
 export function traceUrl(request: L7TraceRequest, input: TraceInput): L7Trace {
   const pools = [...input.pools];
   if (pools.length === 0) return singleHopTrace(fail("pool", "this node has no layer 7 load balancer (setting l7)"));
-  const report = pools.find(({ pool }) => pool().frontends.some(({ port }) => port === request.port));
+  const hasPort = ({ port }: Listener): boolean => port === request.port;
+  const candidates = pools.filter(({ pool }) => pool().frontends.some(hasPort));
+  // If several pools request the port, only one of them has it.
+  const report = candidates.find(({ balancer }) => balancer()?.listeners?.some(hasPort)) ?? candidates[0];
   const ports = pools.flatMap(({ pool }) => pool().frontends.map(({ port }) => port));
   if (report === undefined) {
     return singleHopTrace(
@@ -46,24 +57,71 @@ export function traceUrl(request: L7TraceRequest, input: TraceInput): L7Trace {
       ),
     );
   }
-  const failure = report.balancer()?.failure;
   const pool = report.pool();
-  const frontend = pool.frontends.find(({ port }) => port === request.port);
-  const hops: L7Hop[] = [
-    failure === undefined
-      ? pass("pool", `pool ${report.name} listens on port ${request.port}`)
-      : fail("pool", `HAProxy reconciliation failed for pool ${report.name}: ${failure}`),
-  ];
+  const frontend = pool.frontends.find(hasPort);
+  const hops = [traceListener(report, request.port)];
   if (request.isTls !== (frontend?.tls !== undefined)) {
     const tlsMode = request.isTls ? "without TLS" : "with TLS only";
     hops.push(fail("frontend", `port ${request.port} is served ${tlsMode}`));
   } else if (request.isTls) hops.push(traceCertificate(request.host, input.certificates));
   const found = frontend?.by === "routes" ? selectRoute(request, pool.routes) : undefined;
-  const name = found?.backend ?? frontend?.fallback;
-  if (name === undefined) return { hops: [...hops, explainMissingRoute(request, report, pool, input)], servers: [] };
-  hops.push(pass("route", found === undefined ? `port ${request.port} routes to ${name}` : describeRoute(found)));
-  const servers = listBackendEntries(report).find((entry) => entry.name === name)?.servers ?? [];
-  return { hops: [...hops, ...traceServers(name, servers)], servers: servers.filter(({ weight }) => weight > 0) };
+  const rule = frontend?.rules?.find((each) => matchesCondition(request, each));
+  const name = found?.backend ?? rule?.backend ?? frontend?.fallback;
+  if (name === undefined) {
+    const missing =
+      frontend?.by === "rules"
+        ? fail(
+            "route",
+            `no rule of pool ${report.name} matches ${request.host}${request.path}, and the frontend has no default backend`,
+          )
+        : explainMissingRoute(request, report, pool, input);
+    return { hops: [...hops, missing], servers: [] };
+  }
+  const subject = rule === undefined ? `port ${request.port}` : `${request.host}${request.path}`;
+  hops.push(pass("route", found === undefined ? `${subject} routes to ${name}` : describeRoute(found)));
+  const backend = listBackendEntries(report).find((entry) => entry.name === name);
+  // A refusal explains a backend that HAProxy lacks or that has no servers.
+  const isAbsent = backend?.servers.every(({ haproxy }) => haproxy === "unknown") ?? true;
+  const refusal = isAbsent ? report.balancer()?.refusals.find((each) => each.backend === name) : undefined;
+  if (backend === undefined || refusal !== undefined) {
+    const text = refusal === undefined ? "no such backend exists" : `${refusal.problem}; ${refusal.remedy}`;
+    return { hops: [...hops, fail("backend", `${name}: ${text}`)], servers: [] };
+  }
+  return { hops: [...hops, ...traceServers(backend)], servers: backend.servers.filter(isInService) };
+}
+
+function traceListener(report: PoolReport, port: number): L7Hop {
+  const { name } = report;
+  const { failure, listeners } = report.balancer() ?? {};
+  if (failure !== undefined) return fail("pool", `HAProxy reconciliation failed for pool ${name}: ${failure}`);
+  if (listeners?.some((listener) => listener.port === port))
+    return pass("pool", `pool ${name} listens on port ${port}`);
+  if (listeners === undefined) return fail("pool", `pool ${name} is waiting for its tasks or for HAProxy to start`);
+  const cause = [...report.problems()].find(({ problem }) => problem.startsWith(`port ${port} `));
+  const reason = cause === undefined ? "run `dcos-net l7 ls` for the cause" : `${cause.problem}; ${cause.remedy}`;
+  return fail("pool", `pool ${name} does not listen on port ${port}: ${reason}`);
+}
+
+function matchesCondition({ host, path }: L7TraceRequest, condition: Condition): boolean {
+  const { pathBegin = "", pathEnd = "" } = condition;
+  return (
+    (condition.host ?? host) === host &&
+    (condition.path ?? path) === path &&
+    path.startsWith(pathBegin) &&
+    path.endsWith(pathEnd) &&
+    matchesPattern(host, condition.hostPattern) &&
+    matchesPattern(path, condition.pathPattern)
+  );
+}
+
+/** Approximates PCRE. A pattern that JavaScript cannot compile does not match. */
+function matchesPattern(text: string, pattern = ""): boolean {
+  const body = pattern.replace(/^\(\?i\)/, "");
+  try {
+    return new RegExp(body, body === pattern ? "" : "i").test(text);
+  } catch {
+    return false;
+  }
 }
 
 /** Selects a route as HAProxy does: exact names before wildcards, wildcards before `*`, then the longest path. */
@@ -112,17 +170,19 @@ function describeRoute({ host, path, backend }: Route): string {
   return `${host}${path} routes to ${backend}`;
 }
 
-function traceServers(name: string, servers: readonly ServerEntry[]): L7Hop[] {
+function traceServers(backend: BackendEntry): L7Hop[] {
+  const { name, servers } = backend;
   if (servers.length === 0) return [fail("backend", `${name} has no running task`)];
-  const usable = servers.filter(({ weight }) => weight > 0);
-  if (usable.length === 0) {
-    return [fail("backend", `all ${servers.length} tasks of ${name} are terminating, unhealthy or drained`)];
-  }
+  const outage = explainOutage(backend);
+  if (outage !== undefined) return [fail("backend", `${name}: ${outage}`)];
   const stale = servers.filter(({ haproxy }) => haproxy !== "ok");
   return [
-    pass("backend", `${name} has ${usable.length} of ${servers.length} tasks in service`),
+    pass("backend", `${name} has ${servers.filter(isInService).length} of ${servers.length} tasks in service`),
     ...stale.map(({ task, haproxy }) => fail("backend", `task ${task} is out of sync in HAProxy: ${haproxy}`)),
-    ...usable.map((server) => pass("task", `task ${server.task} at ${endpointOf(server)}`)),
+    ...servers.map((server) => {
+      const state = isInService(server) ? "" : ` receives no requests: ${explainServer(server)}`;
+      return pass("task", `task ${server.task} at ${endpointOf(server)}${state}`);
+    }),
   ];
 }
 

@@ -1,6 +1,6 @@
 import { BALANCER_RULES, type BalancerObservations, type ObservedBalancer } from "../../diagnosis/rules/balancers.ts";
 import { CERTIFICATE_RULES, type TlsObservations } from "../../diagnosis/rules/certificates.ts";
-import type { PoolReport } from "../../l7lb/report.ts";
+import { explainOutage, listBackendEntries, type PoolReport } from "../../l7lb/report.ts";
 import type { FeatureFindings } from "../feature.ts";
 
 const MAX_PROBLEMS_PER_POOL = 5;
@@ -13,11 +13,17 @@ export const L7_FINDINGS: FeatureFindings<TlsObservations & BalancerObservations
   },
 };
 
-function observeBalancer({ name, balancer, problems }: PoolReport): ObservedBalancer {
+function observeBalancer(report: PoolReport): ObservedBalancer {
+  const { name, balancer, problems } = report;
+  const outages = listBackendEntries(report).flatMap((backend) => {
+    const cause = explainOutage(backend);
+    return cause === undefined ? [] : [{ backend: backend.name, cause }];
+  });
   const problem = balancer()?.failure;
   return {
     pool: name,
     ...(problem !== undefined && { problem }),
+    outages: outages.slice(0, MAX_PROBLEMS_PER_POOL),
     refused: [...problems()]
       .filter(({ isNote }) => isNote !== true)
       .slice(0, MAX_PROBLEMS_PER_POOL)

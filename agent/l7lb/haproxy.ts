@@ -1,14 +1,20 @@
-import { existsSync, mkdirSync, readFileSync } from "node:fs";
-import { dirname } from "node:path";
+import { existsSync, mkdirSync, readFileSync, writeFileSync } from "node:fs";
+import { basename, dirname } from "node:path";
+import { SCHEMA } from "../../host/config.ts";
+import { identifyProcess, type ProcessId, terminateProcesses } from "../../host/process.ts";
 import { runProgram } from "../../host/run-program.ts";
 import { childEnvironment } from "../../host/systemd.ts";
-import type { PoolHost } from "../../l7lb/balancer.ts";
+import { probeBind } from "../../kernel/bind-probe.ts";
 import type { HaproxyEnvironment } from "../../l7lb/environment.ts";
+import type { PoolHost } from "../../l7lb/process.ts";
+import { parseIp } from "../../lib/address.ts";
 import { NetError } from "../../lib/error.ts";
+import { readText } from "../../lib/text-file.ts";
 
 /** Exists only if systemd is the init process. See sd_booted(3). */
 const SYSTEMD = "/run/systemd/system";
-const WILDCARD_ADDRESSES = { ipv4: "0.0.0.0", ipv6: "::" };
+/** Time that HAProxy has to exit before it is killed. */
+const GRACE_MS = 2000;
 
 /** Returns the worker user that Debian's haproxy package creates, or undefined if that user does not exist. */
 export function findWorkerUser(): string | undefined {
@@ -24,10 +30,16 @@ export function createHaproxyHost(
   unit: string | undefined,
   environment: HaproxyEnvironment,
 ): PoolHost {
+  const directory = dirname(environment.masterSocket);
+  const programFile = `${directory}/program`;
   return {
     check: (file) => checkConfigFile(program, file),
+    // systemd starts the unit at boot without writing the file. The unit always runs the default program.
+    runsOtherProgram: () => (readText(programFile, 4096) ?? program) !== program,
+    stop: () => stopHaproxy(directory),
     async start() {
-      mkdirSync(dirname(environment.masterSocket), { recursive: true, mode: 0o700 });
+      mkdirSync(directory, { recursive: true, mode: 0o700 });
+      writeFileSync(programFile, program);
       if (unit !== undefined && (await hasUnit(unit))) {
         // Enable the unit, so that after a reboot HAProxy serves traffic before the agent is up.
         await run(["systemctl", "enable", unit]);
@@ -41,25 +53,36 @@ export function createHaproxyHost(
       }
       const { config, masterSocket } = environment;
       const master = `${masterSocket},mode,600`;
-      const pid = `${dirname(masterSocket)}/haproxy.pid`;
+      const pid = `${directory}/haproxy.pid`;
       const { status, said: output } = await run([program, "-W", "-D", "-f", config, "-S", master, "-p", pid]);
       if (status !== 0) throw new NetError("unavailable", { tried: `start ${program}`, said: output });
     },
-    isFree(address, port) {
-      try {
-        const hostname =
-          address === "" ? (environment.ipv6 ? WILDCARD_ADDRESSES.ipv6 : WILDCARD_ADDRESSES.ipv4) : address;
-        Bun.listen({ hostname, port, exclusive: true, socket: { data() {} } }).stop(true);
-        return true;
-      } catch {
-        return false;
-      }
+    probe({ address, port }, isShared) {
+      const wildcards = environment.ipv6 ? ["0.0.0.0", "::"] : ["0.0.0.0"];
+      const errors = (address === "" ? wildcards : [address]).map((ip) => probeBind(parseIp(ip), port, isShared));
+      return errors.find((error) => error !== undefined);
     },
   };
 }
 
+/** Stops the HAProxy that has the runtime directory `directory`, whether systemd or the agent started it. */
+export async function stopHaproxy(directory: string): Promise<void> {
+  const pool = basename(directory);
+  if (directory === `${SCHEMA.run_dir.fallback}/l7/${pool}`) await disableUnit(`dcos-net-l7@${pool}`);
+  if (await terminateProcesses(() => findMaster(`${directory}/haproxy.pid`), GRACE_MS)) return;
+  throw new NetError("busy", { tried: `stop the HAProxy of pool ${pool}`, said: "the process did not exit" });
+}
+
+/** Finds the HAProxy master process. Verifies its arguments, because a stale PID can belong to another program. */
+function findMaster(pidFile: string): ProcessId[] {
+  const pid = Number(readText(pidFile, 64));
+  const isMaster = readText(`/proc/${pid}/cmdline`, 65_536)?.split("\0").includes(pidFile) === true;
+  const master = isMaster ? identifyProcess(pid) : undefined;
+  return master === undefined ? [] : [master];
+}
+
 /** Stops a unit and prevents it from starting at boot. Does nothing if the unit is not installed. */
-export async function disableUnit(unit: string): Promise<void> {
+async function disableUnit(unit: string): Promise<void> {
   if (!(await hasUnit(unit))) return;
   const { status, said: output } = await run(["systemctl", "disable", "--now", unit]);
   if (status === 0) return;

@@ -14,7 +14,10 @@ export const L7_METRICS: readonly Metric[] = [
     (sources) => listPoolReports(sources).filter(({ balancer }) => balancer()?.failure !== undefined).length,
   ),
   gauge("dcos_net_l7_problems", "Number of labels and pool settings that could not be applied.", (sources) =>
-    listPoolReports(sources).reduce((sum, { problems }) => sum + [...problems()].length, 0),
+    listPoolReports(sources).reduce(
+      (sum, { problems }) => sum + [...problems()].filter(({ isNote }) => !isNote).length,
+      0,
+    ),
   ),
   gauge("dcos_net_l7_newest_event_seconds", "Time since any load balancer last received an update.", (sources) => {
     const newest = listPoolReports(sources).flatMap(({ balancer }) => balancer()?.newestAt ?? []);

@@ -1,21 +1,16 @@
 import { existsSync, readdirSync, rmdirSync, rmSync } from "node:fs";
 import type { Host } from "../../host/cleanup/host.ts";
 import { type ManagedResource, removeUnused } from "../../host/cleanup/resource.ts";
-import { type Config, SCHEMA } from "../../host/config.ts";
-import { identifyProcess, type ProcessId, terminateProcesses } from "../../host/process.ts";
-import { NetError } from "../../lib/error.ts";
+import type { Config } from "../../host/config.ts";
 import type { Log } from "../../lib/log.ts";
-import { readText } from "../../lib/text-file.ts";
-import { disableUnit } from "./haproxy.ts";
+import { stopHaproxy } from "./haproxy.ts";
 import { isStandalone } from "./standalone/lock.ts";
 
-/** Time that HAProxy has to exit before it is killed. */
-const GRACE_MS = 2000;
 /**
  * The files to delete with a pool. The pool's directory cannot be deleted as a whole, because a pool named `acme` or
  * `certificates` shares its directory with private keys.
  */
-const GENERATED_FILES = ["haproxy.cfg", "maps", "error-pages"];
+const GENERATED_FILES = ["haproxy.cfg", "maps", "error-pages", "candidates", "addresses.json", "definition.json"];
 
 export interface BalancerResource extends ManagedResource {
   readonly pool: string;
@@ -43,22 +38,12 @@ export function removeObsoleteBalancers(host: Host, log: Log, isDesired: (pool: 
 
 async function removeBalancer(config: Config, pool: string): Promise<void> {
   const run = `${config.run_dir}/l7`;
-  if (config.run_dir === SCHEMA.run_dir.fallback) await disableUnit(`dcos-net-l7@${pool}`);
-  if (!(await terminateProcesses(() => findMaster(`${run}/${pool}/haproxy.pid`), GRACE_MS))) {
-    throw new NetError("busy", { tried: `stop the HAProxy of pool ${pool}`, said: "the process did not exit" });
-  }
+  await stopHaproxy(`${run}/${pool}`);
   const state = `${config.state_dir}/l7/${pool}`;
   for (const name of GENERATED_FILES) rmSync(`${state}/${name}`, { recursive: true, force: true });
   if (existsSync(state) && readdirSync(state).length === 0) rmdirSync(state);
   rmSync(`${run}/${pool}`, { recursive: true, force: true });
   if (listSubdirectories(run).length === 0) rmSync(run, { recursive: true, force: true });
-}
-
-/** Finds the HAProxy master process. Verifies the process name, because a stale PID can belong to another program. */
-function findMaster(pidFile: string): ProcessId[] {
-  const pid = Number(readText(pidFile, 64));
-  const master = readText(`/proc/${pid}/comm`, 64)?.trim() === "haproxy" ? identifyProcess(pid) : undefined;
-  return master === undefined ? [] : [master];
 }
 
 function listSubdirectories(directory: string): string[] {

@@ -30,7 +30,9 @@ export function listManagementListeners(config: Config): ManagementListener[] {
     ["0.0.0.0", "::", health.address].includes(statistics.address);
   return [
     ...(statistics === undefined ? [] : [{ ...statistics, name: "statistics", statistics: true }]),
-    ...(health === undefined || isCovered ? [] : [{ ...health, name: "health", statistics: false }]),
+    ...(health === undefined || isCovered
+      ? []
+      : [{ ...health, name: "health", statistics: false, isOptional: isAuto }]),
   ];
 }
 

@@ -1,18 +1,25 @@
 import { readdirSync } from "node:fs";
 import { type Config, SCHEMA } from "../../host/config.ts";
-import { Balancer, type PoolSource } from "../../l7lb/balancer.ts";
-import { Control, createSocketSender } from "../../l7lb/control.ts";
+import { Balancer } from "../../l7lb/balancer.ts";
+import { Control } from "../../l7lb/control.ts";
+import { createSocketSender } from "../../l7lb/control-socket.ts";
+import type { PoolSource } from "../../l7lb/desired.ts";
 import type { HaproxyEnvironment } from "../../l7lb/environment.ts";
 import { copyErrorPages } from "../../l7lb/error-pages.ts";
+import { PortClaims } from "../../l7lb/listeners.ts";
+import type { Pool } from "../../l7lb/pool.ts";
+import { ResolvedSource } from "../../l7lb/targets.ts";
 import { ProcessCertificates } from "../../l7lb/tls/process.ts";
 import type { CertificateStore } from "../../l7lb/tls/store.ts";
+import { validatePool } from "../../l7lb/validate.ts";
 import { systemClock } from "../../lib/clock.ts";
 import type { Files } from "../../lib/files.ts";
 import type { Log } from "../../lib/log.ts";
-import { createHaproxyHost, findWorkerUser } from "./haproxy.ts";
+import { checkConfigFile, createHaproxyHost, findWorkerUser } from "./haproxy.ts";
+import { lookupServerName, readSavedAddresses } from "./hostnames.ts";
 import { parseTrustedProxies } from "./settings.ts";
 
-export interface StartBalancerOptions {
+export interface EnvironmentOptions {
   readonly config: Config;
   readonly files: Files;
   readonly log: Log;
@@ -20,25 +27,60 @@ export interface StartBalancerOptions {
   readonly name: string;
   /** Keeps any client's `X-Forwarded-Proto` header, as marathon-lb does. */
   readonly keepsForwardedProto?: boolean;
-  readonly source: PoolSource;
+}
+
+export interface StartBalancerOptions extends EnvironmentOptions {
+  readonly source: Pick<PoolSource, "pool" | "backend">;
   readonly certificateStore: CertificateStore;
+  /** The ports of all pools on this node. */
+  readonly claims?: PortClaims;
   /** Called when the load balancer's status may have changed. */
   readonly onChange?: () => void;
 }
 
 /** Starts the reconciler for one pool's HAProxy. */
-export function startBalancer({
-  config,
-  files,
-  log,
-  name,
-  keepsForwardedProto = false,
-  source,
-  certificateStore,
-  onChange,
-}: StartBalancerOptions): Balancer {
+export function startBalancer(options: StartBalancerOptions): Balancer {
+  const { config, files, log, name, certificateStore, claims = new PortClaims(), onChange = () => {} } = options;
+  const environment = buildEnvironment(options);
+  // The systemd unit hard-codes the default paths, so it is usable only if these settings have their defaults.
+  const hasUnit = (["run_dir", "state_dir", "l7_haproxy"] as const).every(
+    (key) => config[key] === SCHEMA[key].fallback,
+  );
+  const sendCommand = createSocketSender(systemClock);
+  const directory = `${config.state_dir}/l7/${name}`;
+  const source = new ResolvedSource({
+    source: options.source,
+    clock: systemClock,
+    lookup: (host) => lookupServerName(config, host),
+    saved: readSavedAddresses(files, `${directory}/addresses.json`),
+    save(addresses) {
+      files.makeDirectory(directory, 0o755);
+      files.replace(`${directory}/addresses.json`, JSON.stringify(Object.fromEntries(addresses)), 0o644);
+    },
+    onChange: (backends) => balancer.change(backends, false),
+  });
+  const balancer: Balancer = new Balancer({
+    name,
+    environment,
+    files,
+    log,
+    source,
+    claims,
+    onChange,
+    clock: systemClock,
+    random: Math.random,
+    control: new Control(environment, sendCommand),
+    runtimeSync: new ProcessCertificates({ certificateStore, sendCommand, log, socket: environment.runtimeSocket }),
+    host: createHaproxyHost(config.l7_haproxy, hasUnit ? `dcos-net-l7@${name}` : undefined, environment),
+  });
+  return balancer;
+}
+
+/** Returns the paths and settings of a pool's HAProxy. Copies the error pages into the pool's directory. */
+export function buildEnvironment(options: EnvironmentOptions): HaproxyEnvironment {
+  const { config, files, log, name, keepsForwardedProto = false } = options;
   const [run, state] = [`${config.run_dir}/l7/${name}`, `${config.state_dir}/l7/${name}`];
-  const environment: HaproxyEnvironment = {
+  return {
     config: `${state}/haproxy.cfg`,
     maps: `${state}/maps`,
     runtimeSocket: `${run}/runtime.sock`,
@@ -51,24 +93,19 @@ export function startBalancer({
       log.error("error page not used", { pool: name, problem }),
     ),
   };
-  // The systemd unit hard-codes the default paths, so it is usable only if these settings have their defaults.
-  const hasUnit = (["run_dir", "state_dir", "l7_haproxy"] as const).every(
-    (key) => config[key] === SCHEMA[key].fallback,
-  );
-  const sendCommand = createSocketSender(systemClock);
-  return new Balancer({
-    name,
-    environment,
+}
+
+/** Validates a pool with HAProxy without changing anything. Returns the errors, or undefined if the pool is valid. */
+export async function checkPool(options: EnvironmentOptions, pool: Pool): Promise<string | undefined> {
+  const { config, files } = options;
+  const { refusals } = await validatePool(pool, {
     files,
-    log,
-    source,
-    clock: systemClock,
-    random: Math.random,
-    control: new Control(environment, sendCommand),
-    runtimeSync: new ProcessCertificates({ certificateStore, sendCommand, log, socket: environment.runtimeSocket }),
-    host: createHaproxyHost(config.l7_haproxy, hasUnit ? `dcos-net-l7@${name}` : undefined, environment),
-    onChange: onChange ?? (() => {}),
+    environment: buildEnvironment(options),
+    check: (file) => checkConfigFile(config.l7_haproxy, file),
   });
+  return refusals.length === 0
+    ? undefined
+    : refusals.map(({ backend, problem }) => `${backend}: ${problem}`).join("; ");
 }
 
 function hasIpv6(): boolean {

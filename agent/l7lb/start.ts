@@ -4,6 +4,7 @@ import { type LocalAgent, localFrameworkId, nodePorts, publishedPorts } from "..
 import type { Task, TaskPort } from "../../facts/task.ts";
 import type { Config } from "../../host/config.ts";
 import { ADMIN_ROUTER } from "../../l7lb/admin-router.ts";
+import { listListeners } from "../../l7lb/listeners.ts";
 import type { StandaloneOptions } from "../../l7lb/marathon-lb/standalone-options.ts";
 import type { ManagementListener, Pool } from "../../l7lb/pool.ts";
 import type { L7State, PoolReport } from "../../l7lb/report.ts";
@@ -167,7 +168,7 @@ export class RunningL7 implements L7State {
   }
 
   #adaptLabelPool(pool: Pool, management: readonly ManagementListener[]): Pool {
-    const others = [...(this.#documents?.reports() ?? [])].flatMap((report) => report.pool().frontends);
+    const others = [...(this.#documents?.reports() ?? [])].flatMap((report) => listListeners(report.pool()));
     const proxyProtocol = this.#dependencies.config.l7_proxy_protocol === "on";
     return adaptSharedListeners(pool, { management, proxyProtocol, others });
   }

@@ -1,4 +1,10 @@
-import { type BackendEntry, listBackendEntries, type PoolReport } from "../../l7lb/report.ts";
+import {
+  type BackendEntry,
+  explainOutage,
+  isInService,
+  listBackendEntries,
+  type PoolReport,
+} from "../../l7lb/report.ts";
 import { readQuery } from "../query.ts";
 import type { ApiState } from "../state.ts";
 import type { Condition, L7Row, L7View } from "./shape.ts";
@@ -31,19 +37,22 @@ export function l7View(state: ApiState, query: URLSearchParams): L7View {
       .map(({ file, names, until }) => ({ file, names, until, condition: assessExpiry(until) }))
       .sort((a, b) => a.until - b.until),
     problems: [
-      ...pools.flatMap((pool) => [...pool.problems()]),
+      ...pools.flatMap((pool) => [...pool.problems()].filter(({ isNote }) => isNote !== true)),
       ...(tls?.problems ?? []).map(({ file, problem, remedy }) => ({ object: file, problem, remedy })),
     ].map(({ object, problem, remedy }) => ({ object, problem, remedy })),
   };
 }
 
-function toL7Row({ name: pool, balancer }: PoolReport, { name, reachedBy, servers }: BackendEntry): L7Row {
-  const ready = servers.filter(({ weight, haproxy }) => weight > 0 && haproxy !== "missing").length;
+function toL7Row({ name: pool, balancer }: PoolReport, backend: BackendEntry): L7Row {
+  const { name, reachedBy, servers } = backend;
+  const ready = servers.filter(
+    (server) => isInService(server) && !["missing", "unknown"].includes(server.haproxy),
+  ).length;
   const failure = balancer()?.failure;
   const isUpdatePending = servers.some(({ haproxy }) => haproxy === "missing" || haproxy === "differs");
   const [condition, state]: readonly [Condition, string] =
     ready === 0
-      ? ["failing", servers.length === 0 ? "no running tasks" : "no available tasks"]
+      ? ["failing", servers.length === 0 ? "no running tasks" : (explainOutage(backend) ?? "not configured in HAProxy")]
       : failure !== undefined || isUpdatePending
         ? ["degraded", failure ?? "HAProxy update pending"]
         : ["ok", "ok"];

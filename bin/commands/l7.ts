@@ -1,15 +1,18 @@
 import type { Command } from "commander";
 import type { PoolEntry } from "../../api/l7.ts";
 import { formatAge, show, table } from "../../host/output.ts";
-import type { BackendEntry } from "../../l7lb/report.ts";
+import { endpointOf } from "../../l7lb/pool.ts";
+import { type BackendEntry, explainOutage, explainServer, isInService } from "../../l7lb/report.ts";
 import { type App, EXIT } from "../app.ts";
 import { type ApiOptions, queryAgent, withApi } from "./api-option.ts";
 import { addMarathonLb } from "./l7-marathon-lb.ts";
 
+const MAX_IDLE_SERVERS = 3;
+
 export function addL7(program: Command, app: App): void {
   const l7 = program.command("l7").description("inspect and run layer 7 load balancers");
   withApi(l7.command("ls"))
-    .description("list services with their tasks and HAProxy state; exits 1 if HAProxy is out of sync")
+    .description("list services with their tasks and HAProxy state; exits 1 if a service is not served")
     .action((options: ApiOptions) => list(app, options));
   addMarathonLb(l7, app);
 }
@@ -20,8 +23,10 @@ async function list(app: App, options: ApiOptions): Promise<void> {
   if (!pools.every(isServed)) app.exitCode = EXIT.bad;
 }
 
-function isServed({ failure, backends }: PoolEntry): boolean {
-  return failure === undefined && backends.every((backend) => summarizeBackendState(backend) === "ok");
+/** A backend without tasks is not an error, because its application may be scaled to zero. */
+function isServed({ failure, backends, blockedPorts = [] }: PoolEntry): boolean {
+  const isHealthy = (backend: BackendEntry): boolean => ["ok", "no tasks"].includes(summarizeBackendState(backend));
+  return failure === undefined && blockedPorts.length === 0 && backends.every(isHealthy);
 }
 
 /** Formats one line per service, followed by the pool's problems. */
@@ -33,7 +38,7 @@ export function formatPools(pools: readonly PoolEntry[]): string[] {
     const rows = backends.map((backend) => [
       backend.name,
       backend.mode,
-      `${backend.servers.filter(({ weight }) => weight > 0).length}/${backend.servers.length}`,
+      `${backend.servers.filter(isInService).length}/${backend.servers.length}`,
       summarizeBackendState(backend),
       backend.reachedBy.join(" "),
     ]);
@@ -41,12 +46,26 @@ export function formatPools(pools: readonly PoolEntry[]): string[] {
       `pool ${name}: ${event}, ${counters.changes} changes without reload, ${counters.reloads} reloads`,
       ...(failure === undefined ? [] : [`! ${failure}`]),
       ...table(["SERVICE", "MODE", "TASKS", "HAPROXY", "ROUTES"], rows),
-      ...problems.map(({ object, at, problem, remedy }) => `! ${object}${at ? `, ${at}` : ""}: ${problem}; ${remedy}`),
+      ...backends.flatMap(formatIdleServers),
+      ...problems.map(({ object, at, problem, remedy, isNote }) => {
+        return `${isNote ? "note:" : "!"} ${object}${at ? `, ${at}` : ""}: ${problem}; ${remedy}`;
+      }),
     ];
   });
 }
 
-function summarizeBackendState({ servers }: BackendEntry): string {
-  const states = new Set(servers.map(({ haproxy }) => haproxy).filter((state) => state !== "ok"));
-  return states.size === 0 ? "ok" : [...states].join(" ");
+/** Explains the first few servers that receive no traffic. */
+function formatIdleServers(backend: BackendEntry): string[] {
+  const idle = backend.servers.filter((server) => !isInService(server));
+  const mark = explainOutage(backend) === undefined ? "note:" : "!";
+  const lines = idle.slice(0, MAX_IDLE_SERVERS).map((server) => `${endpointOf(server)}: ${explainServer(server)}`);
+  const rest = idle.length > lines.length ? [`${idle.length - lines.length} more tasks receive no traffic`] : [];
+  return [...lines, ...rest].map((line) => `${mark} ${backend.name}, ${line}`);
+}
+
+function summarizeBackendState(backend: BackendEntry): string {
+  if (backend.servers.length === 0) return "no tasks";
+  const states = new Set(backend.servers.map(({ haproxy }) => haproxy).filter((state) => state !== "ok"));
+  if (states.size > 0) return [...states].join(" ");
+  return explainOutage(backend) === undefined ? "ok" : "down";
 }

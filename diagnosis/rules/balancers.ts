@@ -8,6 +8,8 @@ export interface ObservedBalancer {
   readonly pool: string;
   /** The HAProxy reconciliation error, if any. */
   readonly problem?: string;
+  /** The first few backends that have tasks but cannot serve requests. */
+  readonly outages?: readonly { readonly backend: string; readonly cause: string }[];
   /** The first few labels or pool settings that could not be applied. */
   readonly refused: readonly { readonly object: string; readonly cause: string; readonly remedy: string }[];
 }
@@ -26,6 +28,22 @@ export const BALANCER_RULES: readonly DiagnosisRule<BalancerObservations>[] = [
           remedy: "check the HAProxy log: `journalctl -t haproxy -n 20`",
           impact: "new tasks receive no requests, and requests may be sent to stopped tasks",
         };
+      }
+    },
+  },
+  {
+    kind: "l7-backend-down",
+    severity: "degraded",
+    *find({ balancers = [] }) {
+      for (const { pool, outages = [] } of balancers) {
+        for (const { backend, cause } of outages) {
+          yield {
+            object: `service ${backend} in pool ${pool}`,
+            cause,
+            remedy: "check the application and its health check; `dcos-net l7 ls` lists the state of each task",
+            impact: "requests for the service fail",
+          };
+        }
       }
     },
   },

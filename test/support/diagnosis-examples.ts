@@ -408,6 +408,22 @@ export const EXAMPLES: Readonly<Record<string, readonly Example[]>> = {
   "l7-failing": [
     { balancers: [{ pool: "external", refused: [], problem: "cannot start HAProxy: executable not found" }] },
   ],
+  "l7-backend-down": [
+    {
+      balancers: [
+        {
+          pool: "external",
+          refused: [],
+          outages: [
+            {
+              backend: "shop_10101",
+              cause: "none of the 2 tasks is in service (10.0.0.1:31000: down, last check: HTTP status 404 (L7STS))",
+            },
+          ],
+        },
+      ],
+    },
+  ],
   "l7-refused": [
     {
       balancers: [

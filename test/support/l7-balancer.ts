@@ -15,10 +15,12 @@ import { localFacts, sourceOf } from "./l7-source.ts";
 import { byLevel } from "./level.ts";
 import { until } from "./wait.ts";
 
-/** The installed HAProxy and, at full level, the newer one from `scripts/install-beside haproxy`. */
+/** The installed HAProxy and, at full level, the newer ones from `scripts/install-beside`. */
 export const HAPROXIES: readonly string[] = [
   SCHEMA.l7_haproxy.fallback,
-  ...byLevel([], [fileURLToPath(new URL("../../.cache/haproxy/usr/sbin/haproxy", import.meta.url))]),
+  ...byLevel([], ["haproxy", "haproxy-latest"]).map((name) =>
+    fileURLToPath(new URL(`../../.cache/${name}/usr/sbin/haproxy`, import.meta.url)),
+  ),
 ].filter((program) => existsSync(program));
 
 const NODE = "balancer";

@@ -1,4 +1,5 @@
 import { expect } from "chai";
+import type { Balancer } from "../../../l7lb/balancer.ts";
 import { directive } from "../../../l7lb/directive.ts";
 import type { Backend, Pool, Route } from "../../../l7lb/pool.ts";
 import { traceUrl } from "../../../l7lb/trace.ts";
@@ -29,7 +30,8 @@ const POOL: Pool = {
 const REPORT = {
   name: "external",
   pool: () => POOL,
-  balancer: () => undefined,
+  balancer: () =>
+    ({ listeners: POOL.frontends, refusals: [], pool: () => POOL, serversOf: () => undefined }) as unknown as Balancer,
   problems: () => [
     {
       object: "/bad",
@@ -56,7 +58,7 @@ describe("URL tracing", () => {
   for (const [host, path, port, wanted] of [
     ["shop.example", "/", 81, /^frontend: no load balancer on this node listens on port 81/],
     ["shpo.example", "/", 80, /^route: .* did you mean shop.example\?/],
-    ["idle.example", "/", 80, /^backend: all 1 tasks of idle are terminating, unhealthy or drained/],
+    ["idle.example", "/", 80, /^backend: idle: the only task is not in service .*: terminating, unhealthy or drained/],
   ] as const) {
     it(`reports the failing hop for ${host}:${port}${path}`, () => {
       expect(brokenAt(host, path, port)).to.match(wanted);

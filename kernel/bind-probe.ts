@@ -1,0 +1,37 @@
+import type { Ip } from "../lib/address.ts";
+import { encodeSocketAddress } from "./connect.ts";
+import { errnoName } from "./errno.ts";
+import { systemCall, trySystemCall } from "./ffi.ts";
+
+const AF_INET = 2;
+const AF_INET6 = 10;
+const SOCK_STREAM = 1;
+const SOCK_CLOEXEC = 0o2000000;
+const SOL_SOCKET = 1;
+const SO_REUSEADDR = 2;
+const SO_REUSEPORT = 15;
+const IPPROTO_IPV6 = 41;
+const IPV6_V6ONLY = 26;
+const ENABLED = new Uint8Array(Int32Array.of(1).buffer);
+
+/**
+ * Tests whether a TCP server could bind an address. Returns the errno name if it could not. The socket never listens,
+ * so the test accepts no connections. With `isShared`, this user's listeners with SO_REUSEPORT do not conflict.
+ */
+export function probeBind(ip: Ip, port: number, isShared: boolean): string | undefined {
+  const family = ip.family === 4 ? AF_INET : AF_INET6;
+  const tried = `test port ${port}`;
+  const fd = systemCall(tried, "socket", family, SOCK_STREAM | SOCK_CLOEXEC, 0);
+  try {
+    const enable = (level: number, option: number): void =>
+      void systemCall(tried, "setsockopt", fd, level, option, ENABLED, ENABLED.length);
+    enable(SOL_SOCKET, SO_REUSEADDR);
+    if (isShared) enable(SOL_SOCKET, SO_REUSEPORT);
+    if (ip.family === 6) enable(IPPROTO_IPV6, IPV6_V6ONLY);
+    const address = encodeSocketAddress(family, ip, port);
+    const result = trySystemCall("bind", fd, address, address.length);
+    return result === 0 ? undefined : errnoName(-result);
+  } finally {
+    trySystemCall("close", fd);
+  }
+}

@@ -1,0 +1,151 @@
+import { buildConfig, type Config } from "./config.ts";
+import type { HaproxyEnvironment } from "./environment.ts";
+import {
+  findObstacle,
+  listListeners,
+  type PortClaims,
+  type PortContext,
+  type ProbeListener,
+  withAvailablePorts,
+} from "./listeners.ts";
+import { type Backend, endpointOf, type Listener, type Pool, type Server } from "./pool.ts";
+import type { Refusal } from "./refusal.ts";
+import { filterCurrent, type Rejection, withoutParts } from "./rejection.ts";
+import { computeSlotCount, type SlotGroup } from "./slots.ts";
+import type { RunningWorker } from "./worker.ts";
+import type { ServerSource } from "./worker-servers.ts";
+
+/** Provides the load balancer's desired state. */
+export interface PoolSource {
+  readonly pool: () => Pool;
+  readonly backend: (name: string) => Backend | undefined;
+  /** Called before the reconciler reads a changed pool. Must resolve within a short time. */
+  readonly prepare?: () => Promise<void>;
+  /** Lists the problems that the source has found. */
+  readonly refusals?: () => readonly Refusal[];
+  readonly stop?: () => void;
+}
+
+export interface DesiredOptions {
+  readonly name: string;
+  readonly environment: HaproxyEnvironment;
+  readonly source: PoolSource;
+  readonly claims: PortClaims;
+  readonly probe: ProbeListener;
+}
+
+const EMPTY_POOL: Pool = { frontends: [], backends: new Map(), routes: [], applications: new Map() };
+
+/** The part of a pool that HAProxy can serve: the pool without its rejected parts and its blocked ports. */
+export class DesiredState {
+  readonly #options: DesiredOptions;
+  #pool = EMPTY_POOL;
+  #rejections: readonly Rejection[] = [];
+  #blocked: ReadonlyMap<Listener, Refusal> = new Map();
+
+  constructor(options: DesiredOptions) {
+    this.#options = options;
+  }
+
+  get refusals(): Refusal[] {
+    const own = [...this.#rejections.map(({ refusal }) => refusal), ...this.#blocked.values()];
+    return [...own, ...(this.#options.source.refusals?.() ?? [])];
+  }
+
+  get hasRejections(): boolean {
+    return this.#rejections.length > 0;
+  }
+
+  get hasBlockedPorts(): boolean {
+    return this.#blocked.size > 0;
+  }
+
+  hasFreedPort(worker: RunningWorker | undefined): boolean {
+    if (this.#blocked.size === 0) return false;
+    const context = this.#buildPortContext(worker);
+    return [...this.#blocked].some(([listener, { problem }]) => findObstacle(listener, context)?.problem !== problem);
+  }
+
+  setRejections(rejections: readonly Rejection[]): void {
+    this.#rejections = rejections;
+  }
+
+  addRejections(rejections: readonly Rejection[]): void {
+    this.#rejections = [...this.#rejections, ...rejections];
+  }
+
+  /** Returns the pool with its rejected parts, for another validation. */
+  unvalidatedPool(worker: RunningWorker | undefined): Pool {
+    return withAvailablePorts(this.#options.source.pool(), this.#buildPortContext(worker)).pool;
+  }
+
+  /** Reads the source, claims the pool's ports and returns the part that can be served. */
+  update(worker: RunningWorker | undefined): Pool {
+    const { source, claims, name } = this.#options;
+    const requested = source.pool();
+    this.#rejections = filterCurrent(this.#rejections, requested);
+    const { pool, blocked } = withAvailablePorts(
+      withoutParts(requested, this.#rejections),
+      this.#buildPortContext(worker),
+    );
+    // The source can update its map of backends in place.
+    this.#pool = { ...pool, backends: new Map(pool.backends) };
+    this.#blocked = blocked;
+    claims.set(name, listListeners(pool));
+    return this.#pool;
+  }
+
+  /** Returns true if the worker needs no reload. A slot group that has become empty does not justify one. */
+  isLoaded(worker: RunningWorker): boolean {
+    if (!worker.isIntact || worker.config.sections.length === 0) return false;
+    const retained = (backend: string) => worker.serverOptionsOf(backend);
+    const { structure } = buildConfig(this.#pool, this.#options.environment, countSlots(worker), retained);
+    return structure === worker.config.structure;
+  }
+
+  /** Renders a validated pool for a new worker. Tests the ports again, because validation takes time. */
+  prepareLoad(validated: Pool, worker: RunningWorker | undefined): { readonly pool: Pool; readonly config: Config } {
+    const { pool } = withAvailablePorts(validated, this.#buildPortContext(worker));
+    this.#options.claims.set(this.#options.name, [...listListeners(this.#pool), ...listListeners(pool)]);
+    return { pool, config: buildConfig(pool, this.#options.environment, countSlots(worker)) };
+  }
+
+  /** Returns a backend's current servers, or its servers in `pool` if the backend was removed during validation. */
+  serversToLoad(pool: Pool, backend: string): readonly Server[] {
+    return (this.#options.source.backend(backend) ?? pool.backends.get(backend))?.servers ?? [];
+  }
+
+  serverSource(worker: RunningWorker): ServerSource {
+    const { source } = this.#options;
+    const { backends } = this.#pool;
+    let moving: ReadonlySet<string> | undefined;
+    const listMoving = (): string[] => {
+      const unloaded = [...source.pool().backends.values()].filter(({ name }) => {
+        const isRejected = this.#rejections.some((each) => each.kind === "backend" && each.name === name);
+        return !worker.servers.backends.has(name) && !isRejected;
+      });
+      return unloaded.flatMap(({ servers }) => servers.filter(({ weight }) => weight > 0).map(endpointOf));
+    };
+    return {
+      serversOf: (backend) => (backends.has(backend) ? source.backend(backend)?.servers : undefined),
+      isMoving(endpoint) {
+        moving ??= new Set(listMoving());
+        return moving.has(endpoint);
+      },
+    };
+  }
+
+  #buildPortContext(worker: RunningWorker | undefined): PortContext {
+    const { name: pool, claims, probe } = this.#options;
+    const bound = Map.groupBy(worker?.bound ?? [], ({ port }) => port);
+    // A worker with an unknown configuration may hold any of the ports, and its successor inherits them.
+    const isUnknown = worker?.config.sections.length === 0;
+    return { pool, claims, bound, probe: (listener, isShared) => probe(listener, isShared || isUnknown) };
+  }
+}
+
+/** Keeps the worker's slot counts where they are sufficient. */
+function countSlots(worker: RunningWorker | undefined): (group: SlotGroup) => number {
+  const layout = worker?.servers.layout;
+  return ({ name, servers }) => computeSlotCount(servers.length, layout?.get(name)?.length ?? 0);
+}

@@ -1,0 +1,114 @@
+import type { Clock } from "../lib/clock.ts";
+import { NetError } from "../lib/error.ts";
+import type { Files } from "../lib/files.ts";
+import { type Config, readConfig, renderConfigFile } from "./config.ts";
+import type { Control } from "./control.ts";
+import type { HaproxyEnvironment } from "./environment.ts";
+import type { ProbeListener } from "./listeners.ts";
+import type { Pool } from "./pool.ts";
+import type { Layout } from "./slots.ts";
+import { writeMaps } from "./worker-routes.ts";
+
+/** A reload fails if the new worker has not taken over within this time. */
+const RELOAD_TIMEOUT_MS = 30_000;
+const WORKER_POLL_MS = 20;
+const MAX_CONFIG_BYTES = 256 << 20;
+
+/** The host operations that a load balancer needs. */
+export interface PoolHost {
+  /** Returns HAProxy's errors for a configuration file, or undefined if the file is valid. */
+  readonly check: (file: string) => Promise<string | undefined>;
+  readonly start: () => Promise<void>;
+  /** Stops the pool's HAProxy if it is running. */
+  readonly stop: () => Promise<void>;
+  /** Returns true if the pool's HAProxy was started from an executable that is no longer configured. */
+  readonly runsOtherProgram: () => boolean;
+  readonly probe: ProbeListener;
+}
+
+export interface ProcessOptions {
+  readonly name: string;
+  readonly environment: HaproxyEnvironment;
+  readonly control: Control;
+  readonly host: PoolHost;
+  readonly files: Files;
+  readonly clock: Clock;
+}
+
+/** The files that a new worker loads. */
+export interface WorkerFiles {
+  readonly pool: Pool;
+  readonly config: Config;
+  readonly layout: Layout;
+}
+
+/** Manages the processes and the installed files of one pool's HAProxy. */
+export class HaproxyProcess {
+  readonly #options: ProcessOptions;
+
+  constructor(options: ProcessOptions) {
+    this.#options = options;
+  }
+
+  /** Returns the installed configuration file, if there is one. */
+  readText(): string | undefined {
+    const { files, environment } = this.#options;
+    const bytes = files.read(environment.config, MAX_CONFIG_BYTES);
+    return bytes && new TextDecoder().decode(bytes);
+  }
+
+  /** Returns the installed configuration. Returns undefined if it is missing or was edited. */
+  readInstalled(): Config | undefined {
+    return readConfig(this.readText() ?? "");
+  }
+
+  /** Writes the configuration file, so that HAProxy can restart correctly without the agent. */
+  save(config: Config, layout: Layout): void {
+    const { files, environment } = this.#options;
+    files.makeDirectory(environment.maps, 0o755);
+    files.replace(environment.config, renderConfigFile(config, layout), 0o600);
+  }
+
+  /** Starts HAProxy and returns the worker's PID. */
+  async start(next: WorkerFiles): Promise<number> {
+    this.#install(next);
+    await this.#options.host.start();
+    return this.#waitForWorker(next.config, undefined, Number.POSITIVE_INFINITY);
+  }
+
+  /** Replaces the worker `pid` with one that inherits its listening sockets. Returns the new worker's PID. */
+  async reload(next: WorkerFiles, pid: number): Promise<number> {
+    const { control } = this.#options;
+    const { failedReloads } = await control.processes();
+    this.#install(next);
+    await control.reload();
+    return this.#waitForWorker(next.config, pid, failedReloads);
+  }
+
+  #install({ pool, config, layout }: WorkerFiles): void {
+    writeMaps(this.#options.files, this.#options.environment, pool);
+    this.save(config, layout);
+  }
+
+  async #waitForWorker({ structure }: Config, oldPid: number | undefined, failedBefore: number): Promise<number> {
+    const { control, clock, name } = this.#options;
+    const deadline = clock.monotonic() + RELOAD_TIMEOUT_MS;
+    for (;;) {
+      const worker = await control.identify().catch(() => undefined);
+      const processes = await control.processes().catch(() => undefined);
+      const isCurrent = processes?.workers.some(({ pid, reloads }) => pid === worker?.pid && reloads === 0) === true;
+      if (isCurrent && worker?.structure === structure && worker.pid !== oldPid) return worker.pid;
+      const hasFailed = (processes?.failedReloads ?? 0) > failedBefore;
+      if (hasFailed || clock.monotonic() > deadline) {
+        throw new NetError(hasFailed ? "unavailable" : "timeout", {
+          tried: `load the HAProxy configuration for pool ${name}`,
+          said: hasFailed ? "the new worker did not start" : `no worker loaded it within ${RELOAD_TIMEOUT_MS / 1000} s`,
+          remedy: "check the HAProxy log with `journalctl -t haproxy`",
+        });
+      }
+      const { promise, resolve } = Promise.withResolvers<void>();
+      clock.schedule(WORKER_POLL_MS, resolve);
+      await promise;
+    }
+  }
+}
