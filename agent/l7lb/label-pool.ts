@@ -96,14 +96,13 @@ export class RunningLabelPool {
   }
 
   start(): void {
-    const { config, files, log, source, certificateStore, standalone } = this.#dependencies;
+    // The pool's `onChange` reports structural changes, not each status change of the reconciler.
+    const { onChange: _, ...dependencies } = this.#dependencies;
+    const { config, source, standalone } = dependencies;
     const { view } = source.facts;
     this.begin();
     this.#balancer = startBalancer({
-      config,
-      files,
-      log,
-      certificateStore,
+      ...dependencies,
       name: labelPoolName(config),
       keepsForwardedProto: standalone !== undefined,
       source: {

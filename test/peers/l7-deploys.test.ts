@@ -55,5 +55,10 @@ for (const program of HAPROXIES) {
         expect(balancer.pools[0]?.balancer()?.metrics).to.include({ reloads: 0 });
       });
     }
+
+    it("lose no request if the health check changes", async () => {
+      for (let round = 0; round < byLevel(2, 10); round++) await rollout.deploy(`/health/${round}`, false);
+      expect(rollout.failures).to.deep.equal([]);
+    });
   });
 }

@@ -1,5 +1,6 @@
 import { tasksOfApp } from "../../facts/sources/marathon-apps.ts";
 import type { TaskState } from "../../facts/task.ts";
+import { listBackendEntries } from "../../l7lb/report.ts";
 import { taskFact } from "./facts.ts";
 import type { L7Balancer } from "./l7-balancer.ts";
 import { healthChecks, IN_GRACE_PERIOD, marathonApp, marathonTask, PASSING, V1 } from "./marathon-apps.ts";
@@ -51,7 +52,7 @@ export class Rollout {
       [next, hasReadiness ? PASSING : IN_GRACE_PERIOD],
     ]);
     this.#reportToMesos(next, "running");
-    await this.#waitUntilApplied(next);
+    await this.#waitUntilApplied(old, next);
     next.isWarm = true;
     // Mesos reports the old task's stop before the load balancer can read the new task's result.
     this.#reportToMesos(old, "killing");
@@ -79,14 +80,16 @@ export class Rollout {
     await this.#current.server.stop(true);
   }
 
-  /** Waits until HAProxy has the new version's check, and has served some more requests. */
-  async #waitUntilApplied({ path, port }: Release): Promise<void> {
+  /** Waits until HAProxy has the new task and its check, and has served some more requests. */
+  async #waitUntilApplied(old: Release, next: Release): Promise<void> {
     const [pool] = this.#balancer.pools;
+    const find = ({ port }: Release) => pool && listBackendEntries(pool)[0]?.servers.find((each) => each.port === port);
     await until(() => {
       const [backend] = pool?.pool().backends.values() ?? [];
-      const slots = pool?.balancer()?.slotsOf(backend?.name ?? "") ?? [];
-      return backend?.check?.path === path && slots.some((slot) => slot?.port === port);
-    }, "the new task has no slot");
+      return backend?.check?.path === next.path && pool?.balancer()?.isApplied === true && find(next) !== undefined;
+    }, "the new task is not applied");
+    // HAProxy's first check can be seconds away, so the requests alone would not reveal a wrong check.
+    if (old.path !== next.path && find(old)?.health !== "unchecked") this.failures.push("the old task is checked");
     const count = this.#requests + 50;
     await until(() => this.#requests > count, "no requests");
   }
