@@ -12,17 +12,14 @@ import { HaproxyProcess, type ProcessOptions } from "./process.ts";
 import type { Refusal } from "./refusal.ts";
 import { ReloadLimiter } from "./reload-limiter.ts";
 import { type Validation, validatePool } from "./validate.ts";
-import { RunningWorker } from "./worker.ts";
+import { type Drift, RunningWorker } from "./worker.ts";
 import type { ObservedServer } from "./worker-servers.ts";
 
 /** Changes within this interval are applied together. */
 const DEBOUNCE_MS = 3;
-/**
- * Minimum time between drift checks. If a check is slow, the interval grows to `DRIFT_INTERVAL_FACTOR` times the
- * duration of the check.
- */
+/** Minimum time between drift checks. A large pool takes longer to read, so its interval grows with its slots. */
 const DRIFT_INTERVAL_MS = 5000;
-const DRIFT_INTERVAL_FACTOR = 100;
+const DRIFT_INTERVAL_PER_SLOT_MS = 1;
 /** A status request can trigger a drift check after this fraction of the interval. */
 const REFRESH_FRACTION = 0.05;
 const MAX_REFRESH_WAIT_MS = 1000;
@@ -259,7 +256,7 @@ export class Balancer {
 
   async #adopt(pid: number, config: RunningWorker["config"]): Promise<RunningWorker> {
     const worker = new RunningWorker(pid, config, { ...this.#options, probe: this.#options.host.probe });
-    await this.#timeDriftCheck(() => worker.read());
+    await this.#readState(worker);
     this.#options.runtimeSync?.reset();
     this.#worker = worker;
     this.#isPoolNew = true;
@@ -271,13 +268,13 @@ export class Balancer {
     return isRequested || this.#options.clock.monotonic() + DEBOUNCE_MS >= checkedAt + intervalMs;
   }
 
-  async #timeDriftCheck<T>(check: () => Promise<T>): Promise<T> {
-    const { clock } = this.#options;
-    const startedAt = clock.monotonic();
-    const result = await check();
-    const intervalMs = Math.max(DRIFT_INTERVAL_MS, DRIFT_INTERVAL_FACTOR * (clock.monotonic() - startedAt));
-    this.#drift = { checkedAt: startedAt, intervalMs, isRequested: false };
-    return result;
+  async #readState(worker: RunningWorker): Promise<Drift> {
+    const checkedAt = this.#options.clock.monotonic();
+    const drift = await worker.read();
+    const slots = [...worker.servers.layout.values()].reduce((sum, { length }) => sum + length, 0);
+    const intervalMs = Math.max(DRIFT_INTERVAL_MS, DRIFT_INTERVAL_PER_SLOT_MS * slots);
+    this.#drift = { checkedAt, intervalMs, isRequested: false };
+    return drift;
   }
 
   /** Reads HAProxy's state and schedules the repair of any change that another program has made. */
@@ -287,8 +284,9 @@ export class Balancer {
       this.#worker = undefined;
       return;
     }
-    const { backends, pool } = await this.#timeDriftCheck(() => worker.read());
-    for (const backend of backends) this.#changedBackends.add(backend);
+    const { backends, pool } = await this.#readState(worker);
+    // An update reads its backend back, so an earlier foreign change may not appear as a difference here.
+    for (const backend of worker.servers.backends.keys()) this.#changedBackends.add(backend);
     this.#isPoolNew ||= pool;
     this.metrics.repairs += backends.length;
     if (pool || backends.length > 0)

@@ -60,7 +60,7 @@ export function parseSlotName(backend: string, server: string): { group: string;
  * the old tasks. Keeps the current count if it is sufficient, because resizing requires a reload.
  */
 export function computeSlotCount(servers: number, currentCount: number): number {
-  return servers <= currentCount ? currentCount : Math.max(MIN_SLOTS, 2 * servers);
+  return currentCount >= Math.max(1, servers) ? currentCount : Math.max(MIN_SLOTS, 2 * servers);
 }
 
 /** An update to one slot. */

@@ -24,7 +24,7 @@ async function list(app: App, options: ApiOptions): Promise<void> {
 }
 
 /** A backend without tasks is not an error, because its application may be scaled to zero. */
-function isServed({ failure, backends, blockedPorts = [] }: PoolEntry): boolean {
+export function isServed({ failure, backends, blockedPorts = [] }: PoolEntry): boolean {
   const isHealthy = (backend: BackendEntry): boolean => ["ok", "no tasks"].includes(summarizeBackendState(backend));
   return failure === undefined && blockedPorts.length === 0 && backends.every(isHealthy);
 }

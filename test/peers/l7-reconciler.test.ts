@@ -114,6 +114,12 @@ for (const program of HAPROXIES) {
       expect(lb.balancer.configText()).not.to.include("backend v1");
     });
 
+    it("serves the first task of a backend that started empty, without a reload", async () => {
+      await lb.apply(shop(httpBackend("shop", [])));
+      await lb.apply(shop(httpBackend("shop", [a.server()])));
+      expect([await get(one), lb.balancer.metrics.reloads]).to.deep.equal(["a", 0]);
+    });
+
     it("serves the rest while a port is taken, and takes the port when it is free", async () => {
       const other = await occupy(one);
       await lb.apply(shop(httpBackend("shop", [a.server()])));

@@ -58,7 +58,7 @@ describe("planSlots", () => {
   });
 });
 
-describe("slotsFor", () => {
+describe("computeSlotCount", () => {
   it("changes the slot count only if it is too small", () => {
     expect([
       computeSlotCount(0, 0),
@@ -67,6 +67,6 @@ describe("slotsFor", () => {
       computeSlotCount(20, 20),
       computeSlotCount(21, 20),
       computeSlotCount(1, 40),
-    ]).to.deep.equal([0, 8, 20, 20, 42, 40]);
+    ]).to.deep.equal([8, 8, 20, 20, 42, 40]);
   });
 });
