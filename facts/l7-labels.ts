@@ -9,12 +9,20 @@ export interface L7Labels {
   readonly omitted?: readonly string[];
 }
 
-const NAME = /^(?:HAPROXY_[A-Z0-9_]+|edgelb\.[\w.-]+)$/;
-/** Labels that hold credentials (`realm:user:hash`). */
-const SECRET = /^HAPROXY_(?:\d+_)?AUTH$/;
+/** Stands for the omitted labels whose names do not fit in a fact either. */
+export const MORE_LABELS = "HAPROXY_MORE_LABELS";
 
-/** marathon-lb backend templates, which can span multiple lines. */
-const TEMPLATE = /^HAPROXY_\d+_BACKEND_\w*(?:HEAD|OPTIONS)$/;
+/** Includes misspelled names, so that the load balancer can report them. */
+const NAME = /^(?:HAPROXY_[!-~]+|edgelb\.[\w.-]+)$/;
+/** Labels that hold credentials (`realm:user:hash`). */
+const SECRET = /^HAPROXY_(?:.*_)?AUTH$/i;
+/** Password hashes, and template lines that contain passwords or tokens. */
+const SECRET_TEXT = /\$\w{1,2}\$|password|secret|token|authorization|api-?key|stats\s+auth/i;
+
+/** marathon-lb templates, which can span multiple lines. */
+const TEMPLATE = /^HAPROXY_.*(?:_HEAD$|(?<!BIND)_OPTIONS$|_GLUE$|FRONTEND_|BACKEND_REDIRECT_|P_BACKEND_NETWORK_)/;
+/** The labels that select the load balancer. Without them, the other labels could not even be reported. */
+const GROUP = /^HAPROXY_(?:\d+_|DEPLOYMENT_)?GROUP$|^edgelb\.(?:expose|template)$/;
 
 const name = text(LIMIT.l7Name);
 
@@ -25,16 +33,15 @@ export const l7Labels: Parser<L7Labels> = interned(
   }),
 );
 
-/** Extracts layer 7 labels in name order, up to the limits. Returns undefined if the task has none. */
+/** Extracts layer 7 labels up to the limits, groups first. Returns undefined if the task has none. */
 export function extractL7Labels(labels: Iterable<readonly [name: string, value: string]>): L7Labels | undefined {
   const matching = [...new Map(labels)].filter(([key]) => NAME.test(key) && key.length <= LIMIT.l7Name);
   if (matching.length === 0) return undefined;
   const values: Record<string, string> = {};
   const omitted: string[] = [];
   let [remainingLabels, remainingCharacters]: [number, number] = [LIMIT.l7Labels, LIMIT.l7Characters];
-  for (const [key, rawValue] of matching.sort(([a], [b]) => (a < b ? -1 : 1))) {
-    // Facts cannot contain control characters. Escape line breaks as marathon-lb's variables do.
-    const value = TEMPLATE.test(key) ? rawValue.replace(/\r?\n/g, "\\n").replaceAll("\t", " ") : rawValue;
+  for (const [key, rawValue] of matching.sort(([a], [b]) => rank(a) - rank(b) || (a < b ? -1 : 1))) {
+    const value = TEMPLATE.test(key) ? escapeLineBreaks(rawValue) : rawValue;
     const size = key.length + value.length;
     if (remainingLabels > 0 && size <= remainingCharacters && isPlain(value)) {
       values[key] = value;
@@ -42,7 +49,22 @@ export function extractL7Labels(labels: Iterable<readonly [name: string, value: 
       remainingCharacters -= size;
     } else omitted.push(key);
   }
-  return omitted.length === 0 ? { values } : { values, omitted: omitted.slice(0, LIMIT.l7Labels) };
+  const sorted = Object.fromEntries(Object.entries(values).sort(([a], [b]) => (a < b ? -1 : 1)));
+  if (omitted.length > LIMIT.l7Labels) omitted.splice(LIMIT.l7Labels - 1, omitted.length, MORE_LABELS);
+  return omitted.length === 0 ? { values: sorted } : { values: sorted, omitted: omitted.sort() };
+}
+
+function rank(label: string): number {
+  return GROUP.test(label) ? 0 : TEMPLATE.test(label) ? 2 : 1;
+}
+
+/**
+ * Facts cannot contain control characters, so line breaks become `\n`, as in marathon-lb's variables. An existing `\n`
+ * escape within a line becomes the equivalent `\x0a`.
+ */
+function escapeLineBreaks(text: string): string {
+  const kept = text.includes("\n") ? text.replace(/\\./g, (pair) => (pair === "\\n" ? "\\x0a" : pair)) : text;
+  return kept.replace(/\r?\n/g, "\\n").replaceAll("\t", " ");
 }
 
 function isPlain(value: string): boolean {
@@ -51,6 +73,10 @@ function isPlain(value: string): boolean {
 
 /** Returns the labels with credentials redacted. */
 export function withoutSecrets({ values, ...rest }: L7Labels): L7Labels {
-  const redacted = Object.entries(values).map(([key, value]) => [key, SECRET.test(key) ? "(hidden)" : value]);
+  const isSecret = (key: string, value: string): boolean =>
+    TEMPLATE.test(key)
+      ? /USERLIST/.test(key) || SECRET_TEXT.test(value)
+      : SECRET.test(key) || /\$\w{1,2}\$/.test(value);
+  const redacted = Object.entries(values).map(([key, value]) => [key, isSecret(key, value) ? "(hidden)" : value]);
   return { values: Object.fromEntries(redacted), ...rest };
 }

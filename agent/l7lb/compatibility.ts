@@ -1,6 +1,7 @@
 import type { CompatibilityEntry } from "../../l7lb/compatibility.ts";
 import { AUTO_POOL_LABELS } from "../../l7lb/edge-lb/auto-pool-labels.ts";
 import { POOL_FIELDS } from "../../l7lb/edge-lb/fields.ts";
+import { BEHAVIORS, LABELS, TEMPLATES } from "../../l7lb/marathon-lb/compatibility.ts";
 import { ENDPOINTS, FLAGS, MODES, SIGNALS, VARIABLES } from "./standalone/compatibility.ts";
 
 /** A section of the compatibility table. */
@@ -14,6 +15,15 @@ export interface CompatibilitySection {
 /** All features of marathon-lb and Edge-LB, in the order of docs/l7-compatibility.md. */
 export const COMPATIBILITY: readonly CompatibilitySection[] = [
   // marathon-lb labels and templates.
+  { title: "marathon-lb labels", introduction: "See also [Layer 7 labels](l7-labels.md).", entries: LABELS },
+  {
+    title: "marathon-lb templates",
+    introduction:
+      "A name with `{n}` is a label and needs [`l7_templates`](l7-labels.md#template-labels). " +
+      "`dcos-net l7 marathon-lb` also reads every template from its environment and template files, without `{n}_`.",
+    entries: TEMPLATES,
+  },
+  { title: "marathon-lb behavior", entries: BEHAVIORS },
   // The marathon-lb command and container.
   {
     title: "marathon-lb options",

@@ -1,5 +1,14 @@
 import type { Backend, Frontend, FrontendTls, Pool, Route } from "../pool.ts";
+import type { LabelProblem, Labels } from "./port.ts";
+import { describeRouteOverlaps } from "./route-overlaps.ts";
 import type { Service } from "./service.ts";
+import { withSharedTls } from "./service-tls.ts";
+import { applyFrontendHead, compileHead, restrictsAllPorts } from "./templates/global.ts";
+import { buildApplicationScopes, buildHostScopes, hidesRoute } from "./templates/scope.ts";
+
+/** The name under which problems with the operator's global templates are reported. */
+const GLOBAL = "global templates";
+const ITSELF = "the load balancer itself";
 
 /** The ports that all applications share. A value of 0 disables a port. */
 export interface SharedPorts {
@@ -14,101 +23,158 @@ export interface SharedPorts {
   readonly tls: FrontendTls | undefined;
 }
 
-/** A label that conflicts with another service or with a setting. */
-export interface Conflict {
-  readonly service: Service;
-  /** The label name without the `HAPROXY_0_` prefix. */
-  readonly label: string;
-  readonly problem: string;
-  readonly remedy: string;
+/** A label that conflicts with another service or with a setting, or a problem with a global template. */
+export interface AssemblyProblem extends Omit<LabelProblem, "closes"> {
+  readonly application: string;
 }
 
 export interface Assembled {
   readonly pool: Pool;
   /** A mutable reference to the pool's backends, for in-place server updates. */
   readonly backends: Map<string, Backend>;
-  readonly conflicts: readonly Conflict[];
+  readonly problems: readonly AssemblyProblem[];
 }
+
+type Report = (problem: AssemblyProblem) => void;
 
 /**
  * Combines services into one pool. If two applications request the same service port, the first application gets the
- * port. Both applications remain reachable by hostname.
+ * port. Both applications remain reachable by hostname. `templates` holds the operator's global templates.
  */
-export function assemble(services: readonly Service[], shared: SharedPorts): Assembled {
-  const conflicts: Conflict[] = [];
+export function assemble(all: readonly Service[], shared: SharedPorts, templates: Labels = {}): Assembled {
+  const problems = new Map<string, AssemblyProblem>();
+  const report: Report = (problem) => void problems.set(JSON.stringify(problem), problem);
+  const reportGlobal = (problem: Omit<LabelProblem, "closes">): void => report({ application: GLOBAL, ...problem });
   const backends = new Map<string, Backend>();
+  const owners = new Map<string, string>();
   const applications = new Map<string, string>();
-  const routes: Route[] = [];
-  const frontends: Frontend[] = [];
-  let fallback: Service | undefined;
-  const holders = new Map<number, { readonly name: string; readonly address: string }[]>();
-  const reservedPorts = [shared.http, shared.https, shared.application, ...shared.reservedPorts].filter(
-    (port) => port !== 0,
-  );
-  for (const port of reservedPorts) holders.set(port, [{ name: "the load balancer itself", address: "" }]);
-  const reportPortConflict = (service: Service, holder: string): void => {
-    const problem = `service port ${service.frontend?.port} is already used by ${holder}`;
-    const remedy = `choose another port with the label HAPROXY_${service.index}_PORT`;
-    conflicts.push({ service, label: "PORT", problem, remedy });
-  };
-  for (const service of services) {
-    const { backend, frontend, application } = service;
-    // Two ports of one application request the same service port.
-    if (backends.has(backend.name)) {
-      reportPortConflict(service, application.id);
-      continue;
-    }
+  const services = all.filter((service) => {
+    const { backend, application } = service;
+    // Two ports of one application request the same service port, or two IDs differ only by `/` and `_`.
+    const owner = owners.get(backend.name);
+    if (owner !== undefined) return void reportPortConflict(service, owner, report);
+    owners.set(backend.name, application.id);
     backends.set(backend.name, backend);
-    conflicts.push(...checkClientCa(service, shared));
-    routes.push(...service.routes);
+    checkClientCa(service, shared, report);
     const id = application.id.toLowerCase();
     if (backend.mode === "http" && !applications.has(id)) applications.set(id, backend.name);
-    if (frontend === undefined) continue;
-    // A service that requests the shared HTTP port becomes the default backend.
-    if (frontend.port === shared.http && frontend.mode === "http" && fallback === undefined) {
-      fallback = service;
-      continue;
-    }
+    return true;
+  });
+  const plain = services.flatMap(({ hostRules, routes }) => (hostRules === undefined ? routes : []));
+  const routes = services.flatMap(({ hostRules, routes: own }) =>
+    hostRules === undefined ? own : own.filter((route) => !plain.some((other) => hidesRoute(route, other))),
+  );
+  for (const problem of describeRouteOverlaps(services)) report(problem);
+  const fallback = services.find((service) => canBeDefaultBackend(service, shared));
+  if (fallback !== undefined) reportDefaultBackend(fallback, report);
+  const names = new Set(backends.keys());
+  const common = buildSharedFrontends(services, plain, shared, fallback).flatMap(
+    (frontend) => applyFrontendHead(frontend, templates, names, reportGlobal) ?? [],
+  );
+  // The port of a closed shared frontend stays reserved, so that no application can take its requests.
+  const reserved = [shared.http, shared.https, shared.application, ...shared.reservedPorts];
+  const dedicated = allocateServicePorts(
+    services.filter((service) => service !== fallback),
+    [...reserved, ...common.map(({ port }) => port)],
+    shared,
+    report,
+  );
+  const frontends = restrictsAllPorts(templates) ? [] : [...common, ...dedicated];
+  const head = Object.keys(templates).length > 0 && compileHead(templates, reportGlobal);
+  return { pool: { frontends, backends, routes, applications, ...head }, backends, problems: [...problems.values()] };
+}
+
+/** A service that requests the shared HTTP port becomes its default backend, unless it needs its own listener. */
+function canBeDefaultBackend({ frontend }: Service, { http }: SharedPorts): boolean {
+  if (frontend?.port !== http || frontend.mode !== "http") return false;
+  return frontend.address === "" && frontend.tls === undefined && frontend.backendRules === undefined;
+}
+
+function buildSharedFrontends(
+  services: readonly Service[],
+  plain: readonly Route[],
+  { http, https, application, tls }: SharedPorts,
+  fallback: Service | undefined,
+): Frontend[] {
+  const common = { address: "", mode: "http", ...(fallback && { fallback: fallback.backend.name }) } as const;
+  const buildHostRules = (scheme: "http" | "https"): NonNullable<Frontend["backendRules"]> =>
+    buildHostScopes(
+      services.flatMap(({ backend, routes, hostRules }) =>
+        hostRules === undefined ? [] : { backend: backend.name, routes, lines: hostRules[scheme] },
+      ),
+      plain,
+    );
+  const applicationRules = buildApplicationScopes(
+    services.flatMap(({ backend, applicationRules: lines }) => (lines ? { backend: backend.name, lines } : [])),
+  );
+  const frontends: Frontend[] = [
+    { ...common, name: "http", port: http, by: "routes", challenges: true, backendRules: buildHostRules("http") },
+    { ...common, name: "https", port: https, by: "routes", ...(tls && { tls }), backendRules: buildHostRules("https") },
+    { ...common, name: "application", port: application, by: "application", backendRules: applicationRules },
+  ];
+  return frontends.filter(({ name, port }) => port !== 0 && (name !== "https" || tls !== undefined));
+}
+
+function allocateServicePorts(
+  services: readonly Service[],
+  reserved: readonly number[],
+  { tls }: SharedPorts,
+  report: Report,
+): Frontend[] {
+  const holders = new Map(reserved.map((port) => [port, [{ name: ITSELF, address: "" }]]));
+  return services.flatMap((service) => {
+    const { frontend, backend, application, index } = service;
+    if (frontend === undefined) return [];
     const portHolders = holders.get(frontend.port) ?? [];
     const holder = portHolders.find(
       ({ address }) => address === "" || frontend.address === "" || address === frontend.address,
     );
-    if (holder === undefined) {
-      frontends.push(withClientVerification(frontend, backend, shared.tls));
-      holders.set(frontend.port, [...portHolders, { name: application.id, address: frontend.address }]);
-      continue;
+    if (holder !== undefined) {
+      reportPortConflict(service, holder.name, report);
+      return [];
     }
-    reportPortConflict(service, holder.name);
-  }
-  const common = {
-    address: "",
-    mode: "http",
-    by: "routes",
-    ...(fallback && { fallback: fallback.backend.name }),
-  } as const;
-  const all: Frontend[] = [
-    ...(shared.http === 0 ? [] : [{ ...common, name: "http", port: shared.http, challenges: true }]),
-    ...(shared.https === 0 || shared.tls === undefined
-      ? []
-      : [{ ...common, name: "https", port: shared.https, tls: shared.tls }]),
-    ...(shared.application === 0
-      ? []
-      : [{ ...common, name: "application", port: shared.application, by: "application" } as const]),
-    ...frontends,
-  ];
-  return { pool: { frontends: all, backends, routes, applications }, backends, conflicts };
+    holders.set(frontend.port, [...portHolders, { name: application.id, address: frontend.address }]);
+    const listener = withSharedTls(frontend, backend, tls);
+    if (listener !== undefined) return listener;
+    const [problem, remedy] = ["needs a default certificate, but there is none", "add cert.pem to l7_certificates"];
+    report({ application: application.id, label: `HAPROXY_${index}_SSL_CERT`, problem, remedy });
+    return [];
+  });
 }
 
-function checkClientCa(service: Service, { tls }: SharedPorts): Conflict[] {
-  if (service.backend.http?.clientCertificate !== true || tls?.clientAuthorities !== undefined) return [];
-  const problem = "rejects all clients because no client CA is configured";
-  return [{ service, label: "CLIENT_CERTIFICATE", problem, remedy: "set l7_client_authorities to a CA file" }];
+function reportPortConflict(
+  { application, backend, frontend, labelNames }: Service,
+  holder: string,
+  report: Report,
+): void {
+  const resource = frontend === undefined ? `the backend name ${backend.name}` : `service port ${frontend.port}`;
+  report({
+    application: application.id,
+    label: labelNames.port,
+    problem: `${resource} is already used by ${holder}`,
+    ...(holder !== ITSELF && { conflictsWith: holder }),
+    remedy: `choose another port with the label ${labelNames.port}`,
+  });
 }
 
-/** Makes a dedicated TLS port request client certificates if its service requires them. */
-function withClientVerification(frontend: Frontend, { http }: Backend, shared: FrontendTls | undefined): Frontend {
-  const { clientAuthorities, revision } = shared ?? {};
-  if (frontend.tls === undefined || http?.clientCertificate !== true || clientAuthorities === undefined)
-    return frontend;
-  return { ...frontend, tls: { ...frontend.tls, clientAuthorities, ...(revision !== undefined && { revision }) } };
+function reportDefaultBackend({ application, labelNames }: Service, report: Report): void {
+  report({
+    application: application.id,
+    label: labelNames.port,
+    problem:
+      "is the shared HTTP port, so the application receives the requests that match no route on all shared ports",
+    remedy: "no action is needed; to receive only some hostnames, use the VHOST label",
+    isNote: true,
+    changesTraffic: true,
+  });
+}
+
+function checkClientCa({ application, backend, index }: Service, { tls }: SharedPorts, report: Report): void {
+  if (backend.http?.clientCertificate !== true || tls?.clientAuthorities !== undefined) return;
+  report({
+    application: application.id,
+    label: `HAPROXY_${index}_CLIENT_CERTIFICATE`,
+    problem: "rejects all clients because no client CA is configured",
+    remedy: "set l7_client_authorities to a CA file",
+  });
 }

@@ -37,13 +37,19 @@ export interface PortLabels {
   readonly checkIndex: number | undefined;
 }
 
-/** An invalid label. */
+/** A label that is not applied, or is applied differently than in marathon-lb. */
 export interface LabelProblem {
   readonly label: string;
   readonly problem: string;
   readonly remedy: string;
   /** If true, the port is disabled, because ignoring the label would allow more access than intended. */
   readonly closes: boolean;
+  /** True for a harmless difference, which does not affect the node's status. */
+  readonly isNote?: boolean;
+  /** True for a note if clients get other responses than from marathon-lb. */
+  readonly changesTraffic?: boolean;
+  /** The application that requests the same port or route. */
+  readonly conflictsWith?: string;
 }
 
 export type Labels = Readonly<Record<string, string>>;
@@ -110,7 +116,7 @@ export function readPort(labels: Labels, index: number, refuse: (problem: LabelP
     allowed: read("BACKEND_NETWORK_ALLOWED_ACL", values.parseNetworks, [], true),
     stripped: read<string | undefined>("HTTP_BACKEND_PROXYPASS_PATH", values.parsePath, undefined),
     strippedTo: read("HTTP_BACKEND_PROXYPASS_TO", values.parsePath, "/"),
-    locationBelow: read<string | undefined>("HTTP_BACKEND_REVPROXY_PATH", values.parsePath, undefined),
+    locationBelow: read<string | undefined>("HTTP_BACKEND_REVPROXY_PATH", parseLocationPrefix, undefined),
     rootRedirect: read<string | undefined>("HTTP_BACKEND_REDIR", values.parsePath, undefined),
     checkIndex: read<number | undefined>(
       "BACKEND_HEALTHCHECK_PORT_INDEX",
@@ -125,6 +131,11 @@ export function parseGroups(text: string): string[] {
     .split(",")
     .map((group) => group.trim())
     .filter((group) => group !== "");
+}
+
+/** marathon-lb keeps the original path only if the label ends with the back reference `\3`. */
+function parseLocationPrefix(text: string): string {
+  return values.parsePath(text).replace(/\/*(?:\\3)?$/, "");
 }
 
 function parseMode(text: string): Mode {
@@ -144,7 +155,7 @@ function parseBindAddress(text: string): string {
 }
 
 /** Keeps only the base name of each path, so that labels cannot refer to files outside the certificate directory. */
-function parseCertificateNames(text: string): string[] {
+export function parseCertificateNames(text: string): string[] {
   const names = text.split(/[\s,]+/).filter((each) => each !== "" && each !== "crt");
   // Reject an empty list, so that a TLS port never falls back to plaintext.
   return (names.length === 0 ? [text] : names).map((each) => {

@@ -1,14 +1,18 @@
 import type { Backend, Check, Frontend, HttpOptions, Mode, Route } from "../pool.ts";
 import { type Application, type DefinedCheck, type Definition, listTaskPorts } from "./application.ts";
-import { withEdgeLabels } from "./edge-labels.ts";
-import { type LabelProblem, type PortLabels, readPort } from "./port.ts";
+import { auditLabels, describeDifferences, describeUnreachablePort, findOverflow } from "./audit.ts";
+import { type PortPlan, planPorts } from "./edge-labels.ts";
+import { type LabelProblem, type Labels, type PortLabels, parseGroups, readPort } from "./port.ts";
 import { buildServers, type Instance } from "./servers.ts";
+import { resolveCertificates } from "./service-tls.ts";
 import type { StandaloneOptions } from "./standalone-options.ts";
-import { findIgnoredTemplates, withTemplates } from "./templates.ts";
+import { applyTemplates, type TemplateRules } from "./templates/apply.ts";
+import { redirectRootOfHosts } from "./templates/root-redirect.ts";
 
 /** The cookie that marathon-lb uses for sticky sessions. */
 const COOKIE = "mesosphere_server_id";
 const HSTS_SECONDS = 15_768_000;
+
 /** An application with its effective labels and its tasks. */
 export interface ApplicationState {
   readonly application: Application;
@@ -22,7 +26,7 @@ export interface ServiceOptions {
   readonly groups: readonly string[];
   /** Serve only ports that a label explicitly enables. */
   readonly strict: boolean;
-  /** Allow labels to add raw configuration lines to their backend. */
+  /** Allows template labels, which contain raw configuration lines. */
   readonly templates?: boolean;
   /** Set if the load balancer replaces marathon-lb and follows its defaults. */
   readonly standalone?: StandaloneOptions | undefined;
@@ -31,13 +35,15 @@ export interface ServiceOptions {
 }
 
 /** One load-balanced application port. */
-export interface Service {
+export interface Service extends TemplateRules {
   readonly application: Application;
   readonly index: number;
   readonly backend: Backend;
   /** The frontend that listens on the service port. Absent if there is no service port. */
   readonly frontend?: Frontend;
   readonly routes: readonly Route[];
+  /** The labels that define the service port and the hostnames, for problem reports. */
+  readonly labelNames: { readonly port: string; readonly hosts: string };
 }
 
 export interface Services {
@@ -50,32 +56,48 @@ export interface Services {
  * other ports.
  */
 export function buildServices(appState: ApplicationState, options: ServiceOptions): Services {
-  const { definition, instances } = appState;
-  const { templates = false } = options;
-  const problems: LabelProblem[] = [];
-  const refuse = (problem: LabelProblem) => void problems.push(problem);
+  const { labels, definition, instances } = appState;
   const [first] = instances;
   const names = first === undefined ? [] : listTaskPorts(first.fact.body).map((port) => port?.name);
-  const labels = withEdgeLabels(appState.labels, names, refuse);
   const count = Math.max(
     definition?.servicePorts.length ?? 0,
     ...instances.map(({ fact }) => listTaskPorts(fact.body).length),
   );
   const services: Service[] = [];
-  for (let index = 0; index < count; index++) {
-    const portProblems: LabelProblem[] = [];
-    const portLabels = readPort(labels, index, (problem) => portProblems.push(problem));
+  const problems: LabelProblem[] = [];
+  for (const plan of planPorts(labels, names, count, options.certificate)) {
+    const portProblems = [...plan.problems, ...findOverflow(labels)];
+    const report = (problem: LabelProblem): void => void portProblems.push(problem);
+    const portLabels = readPort(plan.labels, plan.index, report);
     if (!isServed(portLabels, options)) continue;
-    problems.push(...portProblems);
-    if (portProblems.some(({ closes }) => closes)) continue;
-    const service = buildService(appState, index, portLabels, options, refuse);
-    if (service === undefined) continue;
-    services.push(templates ? { ...service, backend: withTemplates(service.backend, labels, index, refuse) } : service);
+    const isClosed = (): boolean => portProblems.some(({ closes }) => closes);
+    const service = isClosed() ? undefined : buildPlannedService(appState, plan, portLabels, options, report);
+    if (service !== undefined && !isClosed()) services.push(service);
+    problems.push(...portProblems.map(plan.rename));
   }
-  return {
-    services,
-    problems: services.length === 0 ? problems : [...problems, ...findIgnoredTemplates(labels, templates)],
-  };
+  const hasNoGroup = listGroups(labels).length === 0;
+  if (hasNoGroup || selectsGroups(labels, options.groups)) {
+    const isMissingGroup = hasNoGroup && !options.groups.includes("*");
+    const reported = new Set(problems.map(({ label }) => label));
+    problems.push(...auditLabels(labels, count, isMissingGroup).filter(({ label }) => !reported.has(label)));
+  }
+  // A template that is used for several hostnames reports the same problem for each.
+  return { services, problems: [...new Map(problems.map((each) => [`${each.label} ${each.problem}`, each])).values()] };
+}
+
+/** Returns the load balancer groups that an application's labels name. */
+export function listGroups(labels: Labels): string[] {
+  const named = Object.entries(labels).flatMap(([label, text]) =>
+    /^HAPROXY_(?:\d+_)?GROUP$/.test(label) ? parseGroups(text) : [],
+  );
+  const isExposed = /^(?:true|t|1)$/i.test(labels["edgelb.expose"]?.trim() ?? "");
+  const template = isExposed && labels["HAPROXY_GROUP"] === undefined ? (labels["edgelb.template"] ?? "default") : "";
+  return [...new Set([...named, ...parseGroups(template)])].filter((group) => !/\p{Cc}/u.test(group));
+}
+
+/** Returns true if a load balancer that serves `groups` is responsible for the application. */
+export function selectsGroups(labels: Labels, groups: readonly string[]): boolean {
+  return groups.includes("*") || listGroups(labels).some((group) => groups.includes(group));
 }
 
 function isServed({ enabled, groups }: PortLabels, options: ServiceOptions): boolean {
@@ -83,49 +105,65 @@ function isServed({ enabled, groups }: PortLabels, options: ServiceOptions): boo
   return options.groups.includes("*") || groups.some((group) => options.groups.includes(group));
 }
 
-function buildService(
+function buildPlannedService(
   appState: ApplicationState,
-  index: number,
+  plan: PortPlan,
   portLabels: PortLabels,
   options: ServiceOptions,
-  refuse: (problem: LabelProblem) => void,
+  report: (problem: LabelProblem) => void,
 ): Service | undefined {
-  const { application, definition, instances } = appState;
-  const port = portLabels.port ?? (definition?.servicePorts[index] || undefined);
+  const { index, labels } = plan;
   const checkIndex =
-    portLabels.checkIndex === undefined ? index : resolvePortIndex(portLabels.checkIndex, definition, index);
-  const check = findCheck(definition?.checks ?? [], checkIndex);
+    portLabels.checkIndex === undefined ? index : resolvePortIndex(portLabels.checkIndex, appState.definition, index);
+  const check = findCheck(appState.definition?.checks ?? [], checkIndex);
+  const service = buildService(appState, plan, { portLabels, check, checkIndex }, options, report);
+  if (service === undefined) return undefined;
+  const isStandalone = options.standalone !== undefined;
+  // Auto pool labels have their own reports.
+  const own = { ...portLabels, hosts: `HAPROXY_${index}_VHOST` in appState.labels ? portLabels.hosts : [] };
+  for (const note of describeDifferences(appState.labels, index, own, service.backend.mode, isStandalone)) report(note);
+  const templated = applyTemplates(plan.finish(service), {
+    labels,
+    index,
+    portLabels,
+    check,
+    applicationId: appState.application.id,
+    allowsLabels: options.templates === true,
+    defaults: options.standalone?.templates ?? {},
+    certificate: options.certificate,
+    report,
+  });
+  if (templated === undefined || !isStandalone) return templated;
+  return { ...templated, backend: redirectRootOfHosts(templated.backend, portLabels.hosts) };
+}
+
+/** A port's parsed labels and the health check that they select. */
+interface PortState {
+  readonly portLabels: PortLabels;
+  readonly check: DefinedCheck | undefined;
+  readonly checkIndex: number;
+}
+
+function buildService(
+  { application, definition, instances, labels }: ApplicationState,
+  { index, rename }: PortPlan,
+  { portLabels, check, checkIndex }: PortState,
+  options: ServiceOptions,
+  report: (problem: LabelProblem) => void,
+): Service | undefined {
+  const port = portLabels.port ?? (definition?.servicePorts[index] || undefined);
   const servers = buildServers(instances, index, checkIndex, check);
-  if (servers === undefined) return undefined;
   const mode = portLabels.mode ?? inferMode(portLabels, check, checkIndex !== index);
-  // A TCP service without a service port is unreachable.
-  if (mode === "tcp" && port === undefined) return undefined;
   const modeConflict = findModeConflict(mode, portLabels, index);
-  if (modeConflict !== undefined) return void refuse(modeConflict);
-  const name = formatBackendName(application, index, port);
-  const certificates = portLabels.certificates.map((file) => [file, options.certificate(file)] as const);
-  const missing = certificates.find(([, path]) => path === undefined)?.[0];
-  if (missing !== undefined) {
-    const remedy = "add the certificate to the l7_certificates directory";
-    refuse({
-      label: `HAPROXY_${index}_SSL_CERT`,
-      problem: `refers to the missing certificate ${missing}`,
-      remedy,
-      closes: true,
-    });
+  if (modeConflict !== undefined) return void report(modeConflict);
+  if (servers === undefined || (mode === "tcp" && port === undefined)) {
+    const reason = servers === undefined ? "no TCP port" : "no service port";
+    if (instances.length > 0) for (const problem of describeUnreachablePort(labels, index, reason)) report(problem);
     return undefined;
   }
-  const paths = certificates.flatMap(([, path]) => path ?? []);
-  const backend: Backend = {
-    name,
-    mode,
-    balance: portLabels.balance,
-    servers,
-    ...(portLabels.sticky && mode === "http" && { sticky: COOKIE }),
-    ...(portLabels.allowed.length > 0 && { allowed: portLabels.allowed }),
-    ...(check !== undefined && { check: buildCheck(check, mode) }),
-    ...(mode === "http" && { http: buildHttpOptions(portLabels), ...(portLabels.http2 && { http2: true }) }),
-  };
+  const name = formatBackendName(application, index, port);
+  const tls = resolveCertificates(portLabels.certificates, options.certificate, `HAPROXY_${index}_SSL_CERT`, report);
+  const backend = buildBackend({ name, mode, servers }, portLabels, check, options.standalone !== undefined);
   const frontend: Frontend | undefined =
     port === undefined
       ? undefined
@@ -136,11 +174,33 @@ function buildService(
           mode,
           by: "fallback",
           fallback: name,
-          ...(paths.length > 0 && { tls: { certificates: paths } }),
+          ...(tls !== undefined && { tls }),
           ...(portLabels.bindOptions !== undefined && { bindOptions: portLabels.bindOptions }),
         };
   const routes = mode === "http" ? buildRoutes(portLabels, name) : [];
-  return { application, index, backend, ...(frontend && { frontend }), routes };
+  const nameLabel = (suffix: string): string => rename({ label: `HAPROXY_${index}_${suffix}` }).label;
+  const labelNames = { port: nameLabel("PORT"), hosts: nameLabel("VHOST") };
+  return { application, index, backend, ...(frontend && { frontend }), routes, labelNames };
+}
+
+function buildBackend(
+  base: Pick<Backend, "name" | "mode" | "servers">,
+  portLabels: PortLabels,
+  check: DefinedCheck | undefined,
+  isStandalone: boolean,
+): Backend {
+  const { mode } = base;
+  return {
+    ...base,
+    balance: portLabels.balance,
+    ...(portLabels.sticky && mode === "http" && { sticky: COOKIE }),
+    ...(portLabels.allowed.length > 0 && { allowed: portLabels.allowed }),
+    ...(check !== undefined && { check: buildCheck(check, mode) }),
+    ...(mode === "http" && {
+      http: buildHttpOptions(portLabels, isStandalone),
+      ...(portLabels.http2 && { http2: true }),
+    }),
+  };
 }
 
 /** Resolves a port index. Negative values count from the end, and out-of-range values fall back to `own`. */
@@ -186,7 +246,7 @@ function buildCheck(check: DefinedCheck, mode: Mode): Check {
   };
 }
 
-function buildHttpOptions(portLabels: PortLabels): HttpOptions {
+function buildHttpOptions(portLabels: PortLabels, isStandalone: boolean): HttpOptions {
   const {
     auth,
     clientCertificate,
@@ -207,13 +267,13 @@ function buildHttpOptions(portLabels: PortLabels): HttpOptions {
     ...(redirectToHttps && { redirectToHttps }),
     ...(rateLimit !== undefined && { rateLimit }),
     ...(compress && { compress }),
-    ...(hsts && { hstsSeconds: HSTS_SECONDS }),
+    ...(hsts && { hstsSeconds: HSTS_SECONDS, ...(isStandalone && { hstsAlways: true }) }),
     ...(rootRedirect !== undefined && { rootRedirect }),
     ...(stripped !== undefined && {
       rewrite: { from: stripped, to: portLabels.strippedTo },
       ...(host !== undefined && { host }),
     }),
-    ...(locationBelow !== undefined && { locationBelow }),
+    ...(locationBelow !== undefined && { locationBelow, locationHosts: hosts.filter((name) => !name.startsWith("*")) }),
   };
 }
 

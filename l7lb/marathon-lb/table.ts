@@ -101,7 +101,7 @@ export class LabelTable {
     if (this.#assembled !== undefined) return this.#assembled;
     const services = this.services();
     this.#owners = new Map(services.toReversed().map((service) => [service.backend.name, service]));
-    this.#assembled = assemble(services, this.#options.shared());
+    this.#assembled = assemble(services, this.#options.shared(), this.#options.standalone?.templates);
     return this.#assembled;
   }
 
@@ -123,9 +123,7 @@ export class LabelTable {
         yield { application: name.slice(name.indexOf("\n") + 1), problem: cause, ...rest };
       }
     }
-    for (const { service, label, ...conflict } of this.assembled().conflicts) {
-      yield { application: service.application.id, label: `HAPROXY_${service.index}_${label}`, ...conflict };
-    }
+    yield* this.assembled().problems;
   }
 
   #addTask(key: string, fact: TaskFact, lost: boolean): string | undefined {

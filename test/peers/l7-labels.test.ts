@@ -1,6 +1,7 @@
 import { expect } from "chai";
 import type { L7Result } from "../support/l7-case.ts";
-import { findMismatch, OWN_CASE } from "../support/l7-handwritten-cases.ts";
+import { OWN_CASE } from "../support/l7-handwritten-cases.ts";
+import { listMismatches, listProblems } from "../support/l7-questions.ts";
 import { HAPROXY, runL7Cases } from "../support/l7-run-cases.ts";
 import { describePeer } from "../support/peer-needs.ts";
 
@@ -14,15 +15,15 @@ describePeer("layer 7: labels, through a real HAProxy", HAPROXY, () => {
   });
 
   it("take effect even if other applications have invalid labels", () => {
-    const mismatches = result.answers.flatMap((answers, index) => findMismatch(index, answers) ?? []);
-    expect(mismatches).to.deep.equal([]);
+    expect(listMismatches(OWN_CASE, result)).to.deep.equal([]);
   });
 
   it("are reported with their application if invalid", () => {
-    expect(result.problems.map(({ object, at }) => `${object} ${at}`).sort()).to.deep.equal([
+    expect(listProblems(result)).to.deep.equal([
       "/bad/auth HAPROXY_0_AUTH",
       "/bad/balance HAPROXY_0_BALANCE",
       "/bad/certificate HAPROXY_0_SSL_CERT",
+      "/bad/deny HAPROXY_0_BACKEND_HTTP_OPTIONS",
       "/bad/host HAPROXY_0_VHOST",
       "/bad/network HAPROXY_0_BACKEND_NETWORK_ALLOWED_ACL",
       "/bad/port HAPROXY_0_PORT",

@@ -1,6 +1,10 @@
 import { expect } from "chai";
 import { extractL7Labels } from "../../facts/l7-labels.ts";
 import { HAPROXIES, L7Balancer } from "../support/l7-balancer.ts";
+import type { L7Result } from "../support/l7-case.ts";
+import { listMismatches, listProblems } from "../support/l7-questions.ts";
+import { HAPROXY, runL7Cases } from "../support/l7-run-cases.ts";
+import { LABEL_TEMPLATES, OPERATOR_TEMPLATES } from "../support/l7-template-cases.ts";
 import { describePeer } from "../support/peer-needs.ts";
 import { until } from "../support/wait.ts";
 
@@ -11,6 +15,36 @@ const HEADS = {
   unknown: `${MARK}  timeout server {constructor}`,
   refused: "  timeout server never",
 };
+
+describePeer("layer 7: templates, through a real HAProxy", HAPROXY, () => {
+  let labels: L7Result;
+  let operator: L7Result;
+
+  before(async () => {
+    const [first, second] = await runL7Cases([LABEL_TEMPLATES, OPERATOR_TEMPLATES]);
+    if (first === undefined || second === undefined) throw new Error("no result");
+    [labels, operator] = [first, second];
+  });
+
+  it("in labels replace the default lines and stay within their application", () => {
+    expect(listMismatches(LABEL_TEMPLATES, labels)).to.deep.equal([]);
+  });
+
+  it("in labels are reported if they cannot be applied completely", () => {
+    expect(listProblems(labels)).to.deep.equal([
+      "/greedy HAPROXY_0_HTTP_FRONTEND_ACL",
+      "/untranslatable HAPROXY_0_BACKEND_HTTP_OPTIONS",
+    ]);
+  });
+
+  it("of the operator apply although template labels are disabled", () => {
+    expect(listMismatches(OPERATOR_TEMPLATES, operator)).to.deep.equal([]);
+    expect(listProblems(operator)).to.deep.equal([
+      "global templates HAPROXY_HEAD",
+      "global templates HAPROXY_HTTP_FRONTEND_APPID_HEAD",
+    ]);
+  });
+});
 
 for (const program of HAPROXIES) {
   describePeer(`layer 7: template labels and error pages (${program})`, { programs: ["haproxy"] }, () => {

@@ -37,6 +37,8 @@ export interface L7Case {
   readonly certificates?: Readonly<Record<string, readonly string[]>>;
   readonly server_answers?: Readonly<Record<string, "refuses" | Readonly<Record<string, number>>>>;
   readonly wait_seconds?: number;
+  /** The operator's templates. If set, the load balancer follows the standalone command's defaults. */
+  readonly templates?: Readonly<Record<string, string>>;
   /** Applications and their tasks in Marathon's format. */
   readonly apps: readonly MarathonApp[];
   readonly requests: readonly L7Request[];

@@ -1,12 +1,9 @@
 import type { MarathonApp } from "../../facts/sources/marathon-apps.ts";
-import type { L7Answer, L7Case, L7Request } from "./l7-case.ts";
+import { type Apps, appOf, buildCase, HASH, type Questions } from "./l7-questions.ts";
 
-// Handwritten cases in the format of the recordings. One load balancer serves all their applications.
+// One application for each label, beside one for each kind of invalid label. Template labels are disabled.
 
-const HASH = "$5$Zx3$9sPHtjS.iEl8iY.M//s.Ew6jugDJredMO755MPmxbp0";
-
-/** The labels of each application, without the `HAPROXY_0_` prefix. Each application has one port and one task. */
-const APPS: Readonly<Record<string, Readonly<Record<string, string>>>> = {
+const APPS: Apps = {
   "/shop": { VHOST: "shop.example,www.shop.example", PORT: "10001" },
   "/cart": { VHOST: "shop.example", PATH: "/cart /checkout" },
   "/cart/gifts": { VHOST: "shop.example", PATH: "/cart/gifts" },
@@ -19,6 +16,10 @@ const APPS: Readonly<Record<string, Readonly<Record<string, string>>>> = {
   "/limited": { VHOST: "limited.example", RATE_LIMIT: "1000", COMPRESS: "true" },
   "/raw": { PORT: "10003", MODE: "tcp" },
   "/taken": { PORT: "10003", MODE: "tcp" },
+  "/default-certificate": { PORT: "10004", SSL_CERT: "/etc/ssl/cert.pem", MODE: "http" },
+  // Empty templates need no permission.
+  "/no-port": { VHOST: "no-port.example", PORT: "10005", FRONTEND_HEAD: "", FRONTEND_BACKEND_GLUE: "" },
+  "/no-http": { VHOST: "no-http.example", HTTP_FRONTEND_ACL: "" },
   // One application for each kind of invalid label.
   "/bad/host": { VHOST: "a b/c" },
   "/bad/port": { VHOST: "bad-port.example", PORT: "80 00" },
@@ -27,20 +28,9 @@ const APPS: Readonly<Record<string, Readonly<Record<string, string>>>> = {
   "/bad/network": { VHOST: "bad-network.example", BACKEND_NETWORK_ALLOWED_ACL: "everybody" },
   "/bad/certificate": { VHOST: "bad-certificate.example", SSL_CERT: "/etc/shadow" },
   "/bad/template": { VHOST: "bad-template.example", BACKEND_HEAD: "backend x {" },
+  "/bad/deny": { VHOST: "bad-deny.example", BACKEND_HTTP_OPTIONS: "http-request deny if { path_beg /admin }" },
   "/bad/group": { DEPLOYMENT: "", VHOST: "bad-group.example" },
 };
-
-function appOf([id, appLabels]: [string, Readonly<Record<string, string>>], index: number): MarathonApp {
-  const labels = Object.entries(appLabels).map(([name, value]) => [`HAPROXY_0_${name}`, value]);
-  const task = `${id.slice(1).replaceAll("/", "_")}.instance-00000000-0000-4000-8000-${String(index).padStart(12, "0")}`;
-  return {
-    id,
-    labels: { HAPROXY_GROUP: "external", ...Object.fromEntries(labels) },
-    networks: [{ mode: "host" }],
-    portDefinitions: [{ port: 11_000 + index }],
-    tasks: [{ id: `${task}._app.1`, host: "192.0.2.9", ports: [31_000 + index] }],
-  };
-}
 
 /** An application with Edge-LB auto pool labels. */
 const EDGE: MarathonApp = {
@@ -52,17 +42,7 @@ const EDGE: MarathonApp = {
   },
 };
 
-interface Question extends Omit<L7Request, "port" | "host"> {
-  readonly port?: number;
-  readonly app?: string;
-  readonly status?: number;
-  readonly seen?: string;
-  readonly location?: string;
-  readonly header?: readonly [name: string, value: string];
-}
-
-/** Requests by hostname, with their expected responses. */
-const QUESTIONS: readonly (readonly [host: string, Question])[] = [
+const QUESTIONS: Questions = [
   ["shop.example", { path: "/", app: "/shop" }],
   ["WWW.shop.example:80", { path: "/cartoon", app: "/shop" }],
   ["shop.example", { path: "/cart/1", app: "/cart" }],
@@ -94,29 +74,13 @@ const QUESTIONS: readonly (readonly [host: string, Question])[] = [
   ["bad-network.example", { path: "/", status: 503 }],
   ["bad-certificate.example", { path: "/", status: 503 }],
   ["bad-template.example", { path: "/", app: "/bad/template" }],
+  ["x", { path: "/", port: 10_004, tls: true, app: "/default-certificate" }],
+  ["no-port.example", { path: "/", app: "/no-port" }],
+  ["x", { path: "/", port: 10_005, error: "refused" }],
+  ["no-http.example", { path: "/", status: 503 }],
+  ["no-http.example", { path: "/", tls: true, app: "/no-http" }],
+  ["bad-deny.example", { path: "/admin", status: 503 }],
   ["bad-group.example", { path: "/", app: "/bad/group" }],
 ];
 
-export const OWN_CASE: L7Case = {
-  name: "own",
-  about: "One application for each label, beside one for each kind of bad label.",
-  arguments: ["--group", "external"],
-  apps: [...Object.entries(APPS).map(appOf), EDGE],
-  requests: QUESTIONS.map(
-    ([host, { app: _, status: __, seen: ___, location: ____, header: _____, port = 80, ...rest }]) => {
-      return { ...rest, host, port: rest.tls === true ? 443 : port };
-    },
-  ),
-};
-
-/** Describes how the responses to request `index` are wrong, or returns undefined if they match. */
-export function findMismatch(index: number, answers: readonly L7Answer[]): string | undefined {
-  const [host, { path, app, status = 200, seen, location, header }] = QUESTIONS[index] ?? ["", { path: "" }];
-  const isRight = (answer: L7Answer): boolean => {
-    const others = [answer.status === status, answer.app === app, answer.location === location];
-    const path = seen === undefined || answer.seen?.path === seen;
-    return others.every(Boolean) && path && (header === undefined || answer.headers?.[header[0]] === header[1]);
-  };
-  const invalid = answers.find((answer) => !isRight(answer));
-  return invalid === undefined ? undefined : `${host}${path}: ${JSON.stringify(invalid)}`;
-}
+export const OWN_CASE = buildCase("own", APPS, QUESTIONS, { apps: [EDGE] });

@@ -19,6 +19,7 @@ import { until } from "./wait.ts";
 // Runs DIRECTORY/cases.json against a real HAProxy in a private network namespace and writes DIRECTORY/results.json.
 
 const MARATHON_PORT = 8080;
+const STANDALONE = { login: {}, requiresHealthResults: false, assignedPorts: undefined, ownApplication: undefined };
 const [directory = ""] = process.argv.slice(2);
 const cases = JSON.parse(readFileSync(`${directory}/cases.json`, "utf8")) as readonly L7Case[];
 ip("link set lo up");
@@ -71,6 +72,7 @@ async function runCase(each: L7Case, directory: string): Promise<L7Result> {
     files: linuxFiles,
     log: write,
     source: sourceOf(facts, ["192.0.2.1"]),
+    ...(each.templates && { standalone: { ...STANDALONE, templates: each.templates } }),
   });
   try {
     await until(
@@ -153,7 +155,7 @@ function marathonOf(apps: L7Case["apps"]) {
   const server = createServer(({ url = "" }, response) => {
     if (url.startsWith("/v2/events")) response.write("\r\n");
     else if (url === "/v2/info") response.end(JSON.stringify({ name: "marathon" }));
-    else response.end(JSON.stringify({ apps: apps.map(({ tasks: _, ...app }) => app) }));
+    else response.end(JSON.stringify({ apps }));
   });
   return listening(server, MARATHON_PORT, "127.0.0.1");
 }

@@ -24,16 +24,14 @@ export const INTENDED: readonly {
     reason: "routing uses the Host header without its port or trailing dot, regardless of SNI",
     requests: {
       "grouped-two-certificates": [3, 4, 5],
+      "template-wildcard-vhost": [5],
       "tls-redirect": [6],
       "vhost-one": [2, 3, 7, 8],
       "vhost-several": [6],
     },
   },
   { reason: "redirects use the lower-case hostname", requests: { "tls-redirect": [5] } },
-  {
-    reason: "HAProxy always runs its own health checks",
-    requests: { "health-results-respected": [0, 1, 3, 4] },
-  },
+  { reason: "an app without healthy tasks keeps its service port", requests: { "health-results-respected": [3] } },
   { reason: "if two apps share a hostname, the first wins, even with maps", requests: { "map-same-vhost": [0, 1] } },
   {
     reason: "container port 0 means the port allocated to the task",
@@ -44,7 +42,7 @@ export const INTENDED: readonly {
     requests: { "net-no-container-address": [3] },
   },
   {
-    reason: "service ports are not generated, because Marathon 1.5 and later assign them",
+    reason: "only the standalone command generates service ports",
     requests: { "net-old-address-per-task": [3, 4, 5] },
   },
   { reason: "the longest path wins", requests: { "path-shared-vhost-default-weights": [2, 4] } },
@@ -58,12 +56,6 @@ export const INTENDED: readonly {
   {
     reason: "lost or unreachable tasks receive no traffic while other tasks are running",
     requests: { "task-states": [0, 1, 2, 3] },
-  },
-  {
-    reason: "templates for shared frontends are reported and ignored",
-    requests: {
-      "template-wildcard-vhost": [0, 1, 2, 3, 4],
-    },
   },
   { reason: "a redirect affects only its own app", requests: { "tls-redirect-hides-path-app": [0] } },
   {

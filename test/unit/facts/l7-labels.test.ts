@@ -1,6 +1,6 @@
 import { expect } from "chai";
 import { decodeFact, encodeFact } from "../../../facts/codec.ts";
-import { extractL7Labels, withoutSecrets } from "../../../facts/l7-labels.ts";
+import { extractL7Labels, MORE_LABELS, withoutSecrets } from "../../../facts/l7-labels.ts";
 import { LIMIT } from "../../../facts/limit.ts";
 import { sampleTask, taskFact } from "../../support/facts.ts";
 
@@ -34,6 +34,24 @@ describe("layer 7 labels", () => {
     const few = extractL7Labels(many.map(([name]) => [name, ""]));
     expect(Object.keys(few?.values ?? {})).to.have.length(LIMIT.l7Labels);
     expect(few?.omitted).to.have.length(LIMIT.l7Labels);
+  });
+
+  it("keep the group and record an overflow, so that the load balancer can report it", () => {
+    const many = Array.from({ length: 200 }, (_, index): [string, string] => [`HAPROXY_${index}_VHOST`, "a.example"]);
+    const l7 = extractL7Labels([...many, ["HAPROXY_GROUP", "external"]]);
+    expect(l7?.values["HAPROXY_GROUP"]).to.equal("external");
+    expect(l7?.omitted).to.include(MORE_LABELS);
+  });
+
+  it("have the secrets in their templates redacted", () => {
+    const values = {
+      HAPROXY_0_USERLIST_HEAD: "user ann password abJnggxhB/yWI",
+      HAPROXY_0_BACKEND_HTTP_OPTIONS: "http-request set-header Authorization 'Basic YTpi'",
+      HAPROXY_0_AUHT: "realm:ann:$6$salt$hash",
+      HAPROXY_0_HTTP_FRONTEND_ACL_WITH_AUTH: "use_backend {backend}",
+    };
+    const shown = Object.values(withoutSecrets({ values }).values);
+    expect(shown).to.deep.equal(["(hidden)", "(hidden)", "(hidden)", "use_backend {backend}"]);
   });
 
   it("have their credentials redacted for display", () => {

@@ -1,6 +1,5 @@
 import { expect } from "chai";
 import { type LabelProblem, readPort } from "../../../../l7lb/marathon-lb/port.ts";
-import { findIgnoredTemplates } from "../../../../l7lb/marathon-lb/templates.ts";
 
 function read(labels: Record<string, string>) {
   const problems: LabelProblem[] = [];
@@ -77,17 +76,5 @@ describe("readPort", () => {
   it("keeps passwords out of errors", () => {
     const { problems } = read({ HAPROXY_0_AUTH: "realm:user:open-sesame" });
     expect(JSON.stringify(problems)).not.to.contain("sesame");
-  });
-});
-
-describe("unreadTemplates", () => {
-  it("reports labels that contain raw HAProxy configuration", () => {
-    const labels = { HAPROXY_0_BACKEND_HEAD: "x", HAPROXY_HTTP_FRONTEND_ACL: "x", HAPROXY_0_VHOST: "x" };
-    // Marathon accepts any label name.
-    Object.assign(labels, { "HAPROXY_HTTP_FRONTEND_\u001b[2J": "x" });
-    expect(findIgnoredTemplates(labels, false).map(({ label }) => label)).to.deep.equal([
-      "HAPROXY_0_BACKEND_HEAD",
-      "HAPROXY_HTTP_FRONTEND_ACL",
-    ]);
   });
 });

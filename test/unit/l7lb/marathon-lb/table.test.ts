@@ -120,7 +120,9 @@ describe("LabelTable", () => {
     expect([...backends.values()].map(({ name, http }) => [name, http?.auth?.user])).to.deep.equal([
       ["a_10001", "ann"],
     ]);
-    const labels = [...node.table.problems()].map(({ application, label }) => `${application} ${label}`);
+    const labels = [...node.table.problems()]
+      .filter(({ isNote }) => !isNote)
+      .map(({ application, label }) => `${application} ${label}`);
     expect(labels).to.deep.equal(["/b HAPROXY_0_AUTH", "/c HAPROXY_0_CLIENT_CERTIFICATE"]);
   });
 
@@ -139,7 +141,9 @@ describe("LabelTable", () => {
     node.put("a", 1, { HAPROXY_0_PORT: "10001", HAPROXY_1_PORT: "10001", HAPROXY_1_AUTH: AUTH }, { ports });
     expect(node.servers("a_10001")).to.deep.equal(["8001 1"]);
     expect(node.table.backend("a_10001")?.servers.map(({ port }) => port)).to.deep.equal([8001]);
-    expect([...node.table.problems()].map(({ label }) => label)).to.deep.equal(["HAPROXY_1_PORT"]);
+    expect([...node.table.problems()].filter(({ isNote }) => !isNote).map(({ label }) => label)).to.deep.equal([
+      "HAPROXY_1_PORT",
+    ]);
   });
 
   it("reports a service that requires client certificates without a client CA", () => {
