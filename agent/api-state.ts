@@ -4,6 +4,7 @@ import type { StatusBody } from "../facts/fact.ts";
 import { systemClock } from "../lib/clock.ts";
 import type { Retries } from "../lib/retries.ts";
 import type { OverlayStatus } from "../overlay/leader/types.ts";
+import { createPoolQuery } from "./l7lb/pool-rpc.ts";
 
 const STATUS = { configuring: "STATUS_CONFIGURING", ok: "STATUS_OK", failed: "STATUS_FAILED" } as const;
 
@@ -28,7 +29,8 @@ export function createApiState(source: () => ClusterSource, retries: Retries): A
     statusOf: (node, overlay) => toOverlayStatus(node, facts().statuses.get(`${node}/${overlay}`)?.body),
     gossip: () => source().gossip(),
     pools: () => source().pools.latest(),
-    writePool: (name, document) => source().pools.write(name, document),
+    writePool: (name, document, nodes) => source().pools.write(name, document, nodes),
+    queryPool: createPoolQuery(source),
     drain: (target, id) => source().drains.add(target, id),
     undrain: (target, id) => source().drains.delete(target, id),
     unfinished: () => retries.list(),

@@ -33,6 +33,8 @@ const BODY_TIMEOUT_MS = 15_000;
 /** Timeout for producing a response. It is long enough for slow writes to the allocation store. */
 const RESPONSE_TIMEOUT_MS = 30_000;
 
+const WRITE_METHODS: ReadonlySet<string> = new Set(["POST", "PUT", "DELETE"]);
+
 /**
  * Headers for every response. They disable MIME sniffing, caching, framing and cross-origin reads. They also close each
  * connection, to avoid idle sockets.
@@ -71,8 +73,9 @@ export function createApplication({ routes, traffic, access, clock, log }: Appli
     admit(tried, running);
     const route = findRoute(routes, exchange);
     // Authorize before reading the body, while the client socket still exists.
-    if (route.method === "POST") authorizeWrite(request, peer, { ...access, ownerOf: lookUpAndRecordOwner }, tried);
-    const reading = route.method === "POST" ? readJson(request, tried) : undefined;
+    if (route.method !== "GET") authorizeWrite(request, peer, { ...access, ownerOf: lookUpAndRecordOwner }, tried);
+    const hasBody = (route.method === "POST" || route.method === "PUT") && !route.isPlaceholder;
+    const reading = hasBody ? readJson(request, tried) : undefined;
     const acceptsGzip = /\bgzip\b/.test(request.headers.get("accept-encoding") ?? "");
     const body = await (reading &&
       withTimeLimit(BODY_TIMEOUT_MS, reading, clock, () => Promise.reject(bodyTimeoutError(tried))));
@@ -86,15 +89,16 @@ export function createApplication({ routes, traffic, access, clock, log }: Appli
 
   return async (request, peer) => {
     const exchange = createExchange(request);
+    const matched = routes.find((route) => matchesPath(route, exchange.path));
     running += 1;
     const response = await dispatch(exchange, peer)
-      .catch((error: unknown) => handleError(error, exchange, log))
+      .catch((error: unknown) => translateError(handleError(error, exchange, log), matched))
       .finally(() => {
         running -= 1;
       });
-    traffic.count(routes.find((route) => matchesPath(route, exchange.path))?.path ?? "none", response.status);
+    traffic.count(matched?.path ?? "none", response.status);
     // Log every write request and its outcome for auditing.
-    if (request.method === "POST")
+    if (WRITE_METHODS.has(request.method))
       log.info("asked for a change", {
         asked: exchange.tried,
         from: peer?.address,
@@ -163,6 +167,13 @@ function handleError(error: unknown, { tried }: Exchange, log: Log): ErrorRespon
   const problem = error instanceof Error ? (error.stack ?? error.message) : String(error);
   log.error("request failed", { asked: tried, problem });
   return internalErrorResponse(tried);
+}
+
+function translateError(response: ErrorResponse, route: Route | undefined): RouteResponse {
+  if (route?.dialect === undefined) return response;
+  const { tried, said: reason, remedy } = response.body.error;
+  const message = `cannot ${tried}${reason ? `: ${reason}` : ""}${remedy ? `; ${remedy}` : ""}`;
+  return { ...response, body: { ...route.dialect.describeError(response.status, message), ...response.body } };
 }
 
 function toHttpResponse({ status, body, contentType, headers }: RouteResponse): HttpResponse {

@@ -1,10 +1,13 @@
 import * as v from "valibot";
 import { type DocumentDifference, diffDocuments } from "../l7lb/edge-lb/difference.ts";
-import { MAX_DOCUMENT, type PoolDocument, poolName, readDocument } from "../l7lb/edge-lb/document.ts";
+import { MAX_DOCUMENT, type PoolDocument, poolName } from "../l7lb/edge-lb/document.ts";
+import { formatRemark } from "../l7lb/edge-lb/remark.ts";
+import { reviewDefinition } from "../l7lb/edge-lb/review.ts";
 import { NetError } from "../lib/error.ts";
 import { jsonObject, strictObject } from "../lib/schema.ts";
 import { ShapeError } from "../lib/shape.ts";
 import { validateBody } from "./body.ts";
+import { type PlanState, type PoolPlan, planPool } from "./pool-plan.ts";
 import type { ApiState } from "./state.ts";
 
 /** An entry of `GET /v1/pools`. */
@@ -28,51 +31,82 @@ export interface WrittenPool extends DocumentDifference {
   readonly name: string;
   /** The action that was taken. The field name is part of the released format. */
   readonly did: "created" | "updated" | "deleted" | "nothing";
+  /** The names of the nodes that the pool is placed on. */
+  readonly nodes: readonly string[];
+  /** The parts of the definition that do not take effect as written. */
+  readonly warnings: readonly string[];
+  /** Remarks that need no action. */
+  readonly notes: readonly string[];
 }
 
-const dryRunFlag = v.optional(v.boolean(), false);
+export type WriteState = PlanState & Pick<ApiState, "writePool">;
+
+const optionalFlag = v.optional(v.boolean(), false);
 const poolRequest = v.variant("action", [
-  strictObject({ action: v.literal("create"), pool: jsonObject, dryRun: dryRunFlag }),
-  strictObject({ action: v.literal("update"), pool: jsonObject, dryRun: dryRunFlag }),
-  strictObject({ action: v.literal("delete"), name: v.string(), dryRun: dryRunFlag }),
+  strictObject({ action: v.literal("create"), pool: jsonObject, dryRun: optionalFlag, force: optionalFlag }),
+  strictObject({ action: v.literal("update"), pool: jsonObject, dryRun: optionalFlag, force: optionalFlag }),
+  strictObject({ action: v.literal("delete"), name: v.string(), dryRun: optionalFlag }),
 ]);
 const EXAMPLE = '{"action": "create" or "update", "pool": {...}} or {"action": "delete", "name": "..."}';
-
-const REMEDY = "see `dcos-net pool list`";
+const FIELD_REMEDY = "correct the field; see docs/l7-pool-format.md";
 
 /**
- * Handles `POST /v1/pools`, which creates, updates or deletes a pool. A dry run only reports the changes. Throws a
- * NetError `invalid` (with the field's path), `already-exists` or `not-found`.
+ * Creates, updates or deletes a pool. A dry run only reports the changes. Throws a NetError `invalid` (with the field's
+ * path), `already-exists`, `not-found` or `conflict`.
  */
-export async function writePool(state: Pick<ApiState, "pools" | "writePool">, body: unknown): Promise<WrittenPool> {
+export async function writePool(state: WriteState, body: unknown): Promise<WrittenPool> {
   const request = validateBody(poolRequest, body, "change a pool", EXAMPLE);
   const { action, dryRun } = request;
-  const { name, document } = parseTarget(request);
-  const old = parseStoredDocument(state.pools().get(name)?.document);
+  const did = dryRun ? "nothing" : ({ create: "created", update: "updated", delete: "deleted" } as const)[action];
+  if (request.action === "delete") {
+    const name = wrapShapeErrors("delete a pool", () => poolName(request.name, "name"));
+    const difference = diffDocuments(readPrevious(state, action, name), undefined);
+    if (!dryRun) await state.writePool(name, undefined);
+    return { name, did, ...difference, nodes: [], warnings: [], notes: [] };
+  }
+  const { document, warnings, notes } = review(state, request.pool);
+  const { name } = document;
   const tried = `${action} pool ${name}`;
-  if (action === "create" && old !== undefined) {
+  const difference = diffDocuments(readPrevious(state, action, name), document);
+  const text = serializePool(request.pool);
+  const plan = wrapShapeErrors(tried, () => planPool(state, name, text));
+  if (!request.force) rejectConflicts(tried, plan);
+  if (!dryRun) await state.writePool(name, text, plan.selected);
+  const allWarnings = [...warnings, ...plan.conflicts, ...plan.warnings];
+  return { name, did, ...difference, nodes: plan.nodes, warnings: allWarnings, notes };
+}
+
+export function poolNotFoundError(tried: string): NetError {
+  return new NetError("not-found", { tried, said: "the pool does not exist", remedy: "see `dcos-net pool list`" });
+}
+
+function review({ facts }: WriteState, pool: unknown) {
+  const templates = [...facts().nodes.values()].some(({ fact }) => fact.body.l7?.templates === true);
+  const { document, errors, warnings, notes } = reviewDefinition(pool, { templates });
+  if (document !== undefined) return { document, warnings: warnings.map(formatRemark), notes: notes.map(formatRemark) };
+  const reason = errors.map(formatRemark).join("; ");
+  throw new NetError("invalid", { tried: "read the pool definition", said: reason, remedy: FIELD_REMEDY });
+}
+
+/**
+ * Checks that the action fits the pool's existence, and returns the stored definition. An invalid stored definition is
+ * treated as empty, so that it can still be replaced or deleted.
+ */
+function readPrevious({ pools }: WriteState, action: string, name: string): PoolDocument | undefined {
+  const tried = `${action} pool ${name}`;
+  const stored = pools().get(name)?.document;
+  if (action === "create" && stored !== undefined) {
     const remedy = "use `dcos-net pool update` to change the pool";
     throw new NetError("already-exists", { tried, said: "the pool already exists", remedy });
   }
-  if (action !== "create" && old === undefined) {
-    throw new NetError("not-found", { tried, said: "the pool does not exist", remedy: REMEDY });
-  }
-  const difference = wrapShapeErrors(tried, () => diffDocuments(old, document));
-  const text = request.action === "delete" ? undefined : serializePool(request.pool);
-  if (!dryRun) await state.writePool(name, text);
-  const did = dryRun ? "nothing" : ({ create: "created", update: "updated", delete: "deleted" } as const)[action];
-  return { name, did, ...difference };
+  if (action !== "create" && stored === undefined) throw poolNotFoundError(tried);
+  return stored === undefined ? undefined : reviewDefinition(JSON.parse(stored), { templates: true }).document;
 }
 
-function parseStoredDocument(document: string | undefined): PoolDocument | undefined {
-  return document === undefined ? undefined : readDocument(JSON.parse(document));
-}
-
-function parseTarget(request: v.InferOutput<typeof poolRequest>): { name: string; document?: PoolDocument } {
-  if (request.action === "delete")
-    return { name: wrapShapeErrors("delete a pool", () => poolName(request.name, "name")) };
-  const document = wrapShapeErrors("read the pool definition", () => readDocument(request.pool));
-  return { name: document.name, document };
+function rejectConflicts(tried: string, { conflicts }: PoolPlan): void {
+  if (conflicts.length === 0) return;
+  const remedy = "choose another port or other nodes, or use --force to store the definition anyway";
+  throw new NetError("conflict", { tried, said: conflicts.join("; "), remedy });
 }
 
 /** Omits `environmentVariables`: Edge-LB users keep private keys there, and any process on any node can read pools. */
@@ -92,7 +126,6 @@ function wrapShapeErrors<T>(tried: string, action: () => T): T {
     return action();
   } catch (error) {
     if (!(error instanceof ShapeError)) throw error;
-    const remedy = "correct the field; see docs/l7.md for an example";
-    throw new NetError("invalid", { tried, said: error.message, remedy });
+    throw new NetError("invalid", { tried, said: error.message, remedy: FIELD_REMEDY });
   }
 }

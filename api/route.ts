@@ -5,7 +5,7 @@ export interface RouteRequest {
   /** The decoded `{name}` path parameter, or "" if the route has none. */
   readonly name: string;
   readonly query: URLSearchParams;
-  /** The parsed JSON of a POST; undefined otherwise. */
+  /** The parsed JSON of a POST or PUT; undefined otherwise. */
   readonly body: unknown;
   readonly acceptsGzip?: boolean;
 }
@@ -20,10 +20,22 @@ export interface RouteResponse {
   readonly headers?: Readonly<Record<string, string>>;
 }
 
+/** The conventions of another product's API, for the routes that replace that API. */
+export interface Dialect {
+  /** Matches an optional prefix of the request path. */
+  readonly prefix: RegExp;
+  /** Returns the fields to add to an error response. */
+  readonly describeError: (status: number, message: string) => object;
+}
+
 export interface Route {
-  readonly method: "GET" | "POST";
-  /** A trailing `{name}` matches any single path segment. */
+  /** Every method except GET requires write access. */
+  readonly method: "GET" | "POST" | "PUT" | "DELETE";
+  /** A segment in braces, such as `{name}`, matches any single path segment. */
   readonly path: string;
+  readonly dialect?: Dialect;
+  /** Marks a route that only reports that it is unsupported. It is not listed, and its request body is not read. */
+  readonly isPlaceholder?: true;
   /** Allows event streams to watch the route. The handler must be fast and return JSON. */
   readonly isWatchable?: true;
   /** Throws or rejects with a NetError on failure. */
@@ -44,21 +56,25 @@ export function splitTarget(target: string): Target {
   return { path, query: new URLSearchParams(start < 0 ? "" : target.slice(start + 1)) };
 }
 
-export function matchesPath({ path }: Pick<Route, "path">, requestPath: string): boolean {
-  if (!path.endsWith(NAME)) return path === requestPath;
-  const prefix = path.slice(0, -NAME.length);
-  return (
-    requestPath.startsWith(prefix) && requestPath.length > prefix.length && !requestPath.includes("/", prefix.length)
-  );
+export function matchesPath(route: Pick<Route, "path" | "dialect">, requestPath: string): boolean {
+  return matchSegments(route, requestPath) !== undefined;
 }
 
 /** Returns the decoded `{name}` path parameter, or "" if the route has none. */
-export function readPathParameter(requestPath: string, { path }: Pick<Route, "path">): string {
-  if (!path.endsWith(NAME)) return "";
-  const text = requestPath.slice(path.length - NAME.length);
+export function readPathParameter(requestPath: string, route: Pick<Route, "path" | "dialect">): string {
+  const text = matchSegments(route, requestPath)?.[route.path.split("/").indexOf(NAME)] ?? "";
   try {
     return decodeURIComponent(text);
   } catch {
     return text;
   }
+}
+
+/** Returns the segments of the request path without the dialect's prefix, or undefined if the route does not match. */
+function matchSegments({ path, dialect }: Pick<Route, "path" | "dialect">, requestPath: string): string[] | undefined {
+  const expected = path.split("/");
+  const paths = dialect === undefined ? [requestPath] : [requestPath, requestPath.replace(dialect.prefix, "")];
+  const fits = (segment: string, index: number): boolean =>
+    expected[index]?.startsWith("{") ? segment !== "" : segment === expected[index];
+  return paths.map((each) => each.split("/")).find((actual) => actual.length === expected.length && actual.every(fits));
 }

@@ -35,7 +35,10 @@ export function routes(
   ];
   const page = pageRoutes(state);
   const watched = [...all, ...page];
-  const list = [...all.map(({ method, path }) => `${method} ${path}`), "GET /ui/"];
+  const list = [
+    ...all.flatMap(({ method, path, isPlaceholder }) => (isPlaceholder ? [] : `${method} ${path}`)),
+    "GET /ui/",
+  ];
   return [
     get(
       "/",

@@ -9,6 +9,7 @@ import type { Snapshot } from "../facts/view.ts";
 import type { MemberStatus } from "../gossip/membership.ts";
 import type { TransportCounts } from "../gossip/transport.ts";
 import type { VipState } from "../l4lb/report.ts";
+import type { DefinitionResult } from "../l7lb/edge-lb/report.ts";
 import type { L7State } from "../l7lb/report.ts";
 import type { TlsReport } from "../l7lb/tls/report.ts";
 import type { ListenerReport } from "../lib/listeners/stats.ts";
@@ -46,8 +47,20 @@ export interface ApiState extends FeatureState {
   readonly gossip: () => GossipState | undefined;
   /** The latest version of each pool, including deleted pools, by name. */
   readonly pools: () => ReadonlyMap<string, Omit<PoolBody, "name">>;
-  /** Stores a JSON pool definition, or deletes the pool if `document` is undefined. Rejects with a NetError. */
-  readonly writePool: (name: string, document: string | undefined) => Promise<void>;
+  /**
+   * Stores a JSON pool definition with the IDs of its selected nodes, or deletes the pool if `document` is undefined.
+   * Rejects with a NetError.
+   */
+  readonly writePool: (name: string, document: string | undefined, nodes?: readonly string[]) => Promise<void>;
+  /**
+   * Returns another node's result for the pool definition with the timestamp `at`, or undefined if that node does not
+   * serve the pool. If `waits` is true, the node first waits for its final result. Rejects with a NetError.
+   */
+  readonly queryPool: (
+    node: string,
+    query: { readonly name: string; readonly at: number },
+    waits: boolean,
+  ) => Promise<DefinitionResult | undefined>;
   /** Drains a node or task and returns the published fact. Throws a NetError `invalid`. */
   readonly drain: (target: DrainFact["body"]["target"], id: string) => DrainFact;
   /** Cancels a drain that this node created. */

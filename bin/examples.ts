@@ -58,6 +58,7 @@ const EXAMPLES: Readonly<Record<string, readonly string[]>> = {
   "pool show": ["dcos-net pool show web >web.json"],
   "pool status": ["dcos-net pool status web"],
   "pool endpoints": ["dcos-net pool endpoints web", "dcos-net pool endpoints web --json"],
+  "pool lb-config": ["dcos-net pool lb-config web"],
   "l7 marathon-lb": ["dcos-net l7 marathon-lb sse --marathon http://marathon.mesos:8080 --group external"],
   "l7 ls": ["dcos-net l7 ls", "dcos-net l7 ls --json | jq '.[].problems'"],
   trace: [

@@ -22,6 +22,7 @@ import { InitialSync } from "./initial-sync.ts";
 import { createJoinServer } from "./join/response.ts";
 import { Masters } from "./masters/masters.ts";
 import { ClusterMember, type KnownMember } from "./member.ts";
+import { buildL7Field } from "./node-l7.ts";
 import type { OwnAddresses } from "./own-address.ts";
 import { OwnFacts } from "./own-facts.ts";
 import { PeerServices } from "./peer-services.ts";
@@ -222,6 +223,7 @@ export class ClusterMode implements ClusterSource {
       versions,
       bootId: options.bootId,
       features: [DEFINITION_FEATURE],
+      ...buildL7Field(config),
     };
     this.#ownFacts = new OwnFacts(
       member,

@@ -1,5 +1,5 @@
 import type { NodeBody, NodeProblem, OverlayRequest, StatusBody } from "../facts/fact.ts";
-import type { NodeKeys } from "../facts/kinds/node.ts";
+import type { NodeKeys, NodeL7 } from "../facts/kinds/node.ts";
 import type { ContainerCounter } from "./containers.ts";
 import type { NodeFacts } from "./node-facts.ts";
 import type { PassOutcome } from "./source.ts";
@@ -17,6 +17,7 @@ export interface NodeInfo {
   readonly bootId?: string;
   readonly keys?: NodeKeys;
   readonly features?: readonly string[];
+  readonly l7?: NodeL7;
 }
 
 /** Publishes this node's node fact and the local status of each overlay. */

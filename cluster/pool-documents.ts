@@ -54,10 +54,10 @@ export class PoolDocuments {
    * Writes a definition, or deletes the pool if `document` is undefined. Resolves once at least one node has stored the
    * change. Rejects with a NetError `invalid` if the definition cannot be published.
    */
-  async write(name: string, document: string | undefined): Promise<void> {
+  async write(name: string, document: string | undefined, nodes?: readonly string[]): Promise<void> {
     const { definition, facts, now } = this.#options;
     const at = Math.max(now(), (this.latest().get(name)?.at ?? 0) + 1);
-    const pool = { at, ...(document !== undefined && { document }) };
+    const pool = { at, ...(document !== undefined && { document }), ...(nodes && { nodes }) };
     // Publish the fact before storing the record, because facts have the stricter size limit.
     facts.publisher.publish("pool", { name, ...pool });
     definition.put(poolKind, name, pool);
@@ -110,8 +110,8 @@ export class PoolDocuments {
 export function recordsFromPoolFacts(facts: Iterable<PoolFact>, stored: DefinitionReader): DefinitionRecord[] {
   const newer = [...facts].filter(({ key, body }) => body.at > (stored.get(poolKind, key)?.at ?? -1));
   newer.sort((a, b) => a.body.at - b.body.at || (a.owner < b.owner ? 1 : -1));
-  return [...new Map(newer.map(({ key, body }) => [key, body]))].map(([key, { at, document }]) => {
-    const value = { at, ...(document !== undefined && { document }) };
+  return [...new Map(newer.map(({ key, body }) => [key, body]))].map(([key, { at, document, nodes }]) => {
+    const value = { at, ...(document !== undefined && { document }), ...(nodes && { nodes }) };
     return anonymousRecord(poolKind, key, value);
   });
 }

@@ -13,8 +13,16 @@ export interface TaskSettings {
   readonly mesos_key_file: string;
 }
 
+/** The settings that determine which layer 7 pools the node serves. */
+export interface L7Settings {
+  readonly l7: "on" | "off";
+  readonly l7_templates: "on" | "off";
+  readonly l7_pool_roles: string;
+  readonly l7_pool_attributes: string;
+}
+
 /** Settings for a node in a static cluster. */
-export interface StaticSettings extends TaskSettings {
+export interface StaticSettings extends TaskSettings, L7Settings {
   readonly nodes_file: string;
   readonly nodes_poll_ms: number;
   readonly state_dir: string;
@@ -22,7 +30,7 @@ export interface StaticSettings extends TaskSettings {
 }
 
 /** Settings for a node that uses gossip. */
-export interface MemberSettings extends TaskSettings {
+export interface MemberSettings extends TaskSettings, L7Settings {
   readonly role: "master" | "agent";
   readonly state_dir: string;
   readonly data_dir: string;

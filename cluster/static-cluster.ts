@@ -12,6 +12,7 @@ import { ClusterDefinition } from "./definition/definition.ts";
 import { Drains } from "./drains.ts";
 import { LocalFacts } from "./local-facts.ts";
 import type { KnownMember } from "./member.ts";
+import { buildL7Field } from "./node-l7.ts";
 import { NodesFile } from "./nodes.ts";
 import { OwnFacts } from "./own-facts.ts";
 import { PoolDocuments } from "./pool-documents.ts";
@@ -101,6 +102,7 @@ export class StaticCluster implements ClusterSource {
       wish: STATIC_REQUEST,
       versions: { "dcos-net": VERSION, linux },
       bootId,
+      ...buildL7Field(config),
     } as const;
     this.#ownFacts = new OwnFacts(this.facts, info, new ContainerCounter(files, config.data_dir));
     this.rpc = new RpcDispatcher(this.facts.id);

@@ -138,8 +138,85 @@ paths:
           application/json:
             schema:
               oneOf:
-                - { type: object, additionalProperties: false, required: [action, pool], properties: { action: { enum: [create, update] }, pool: { type: object }, dryRun: { type: boolean } } }
+                - { type: object, additionalProperties: false, required: [action, pool], properties: { action: { enum: [create, update] }, pool: { type: object }, dryRun: { type: boolean }, force: { type: boolean } } }
                 - { type: object, additionalProperties: false, required: [action, name], properties: { action: { const: delete }, name: { type: string }, dryRun: { type: boolean } } }
+      responses: { "200": { $ref: "#/components/responses/Object" }, default: { $ref: "#/components/responses/Error" } }
+  /v1/pools/{name}:
+    get:
+      operationId: pool
+      summary: Show a pool's nodes and state
+      parameters: [{ name: name, in: path, required: true, schema: { type: string }, example: web }]
+      responses: { "200": { $ref: "#/components/responses/Object" }, default: { $ref: "#/components/responses/Error" } }
+  /v1/pools/{name}/config:
+    get:
+      operationId: poolConfig
+      summary: Get a pool's HAProxy configuration
+      parameters: [{ name: name, in: path, required: true, schema: { type: string }, example: web }]
+      responses: { "200": { $ref: "#/components/responses/Object" }, default: { $ref: "#/components/responses/Error" } }
+  /ping:
+    get:
+      operationId: edgeLbPing
+      summary: Check that the API is up (Edge-LB)
+      responses: { "200": { description: Plain text, content: { text/plain: { schema: { type: string } } } }, default: { $ref: "#/components/responses/Error" } }
+  /version:
+    get:
+      operationId: edgeLbVersion
+      summary: Get the agent version (Edge-LB)
+      responses: { "200": { description: Plain text, content: { text/plain: { schema: { type: string } } } }, default: { $ref: "#/components/responses/Error" } }
+  /config:
+    get:
+      operationId: edgeLbConfig
+      summary: List pools with their API versions (Edge-LB)
+      responses: { "200": { $ref: "#/components/responses/Object" }, default: { $ref: "#/components/responses/Error" } }
+  /pools/{name}:
+    get:
+      operationId: edgeLbPoolContainer
+      summary: Get a pool with its API version (Edge-LB)
+      parameters: [{ name: name, in: path, required: true, schema: { type: string }, example: web }]
+      responses: { "200": { $ref: "#/components/responses/Object" }, default: { $ref: "#/components/responses/Error" } }
+  /v2/config:
+    get:
+      operationId: edgeLbV2Config
+      summary: List pools in one object (Edge-LB)
+      responses: { "200": { $ref: "#/components/responses/Object" }, default: { $ref: "#/components/responses/Error" } }
+  /v2/pools:
+    get:
+      operationId: edgeLbPools
+      summary: List pools (Edge-LB)
+      responses: { "200": { $ref: "#/components/responses/List" }, default: { $ref: "#/components/responses/Error" } }
+    post:
+      operationId: edgeLbCreatePool
+      summary: Create a pool (Edge-LB)
+      requestBody: { required: true, content: { application/json: { schema: { type: object, required: [name, haproxy] } } } }
+      responses: { "200": { $ref: "#/components/responses/Object" }, default: { $ref: "#/components/responses/Error" } }
+  /v2/pools/{name}:
+    get:
+      operationId: edgeLbPool
+      summary: Get a pool (Edge-LB)
+      parameters: [{ name: name, in: path, required: true, schema: { type: string }, example: web }]
+      responses: { "200": { $ref: "#/components/responses/Object" }, default: { $ref: "#/components/responses/Error" } }
+    put:
+      operationId: edgeLbUpdatePool
+      summary: Replace a pool (Edge-LB)
+      parameters: [{ name: name, in: path, required: true, schema: { type: string }, example: web }]
+      requestBody: { required: true, content: { application/json: { schema: { type: object, required: [name, haproxy] } } } }
+      responses: { "200": { $ref: "#/components/responses/Object" }, default: { $ref: "#/components/responses/Error" } }
+    delete:
+      operationId: edgeLbDeletePool
+      summary: Delete a pool (Edge-LB)
+      parameters: [{ name: name, in: path, required: true, schema: { type: string }, example: web }]
+      responses: { "204": { description: The pool was deleted }, default: { $ref: "#/components/responses/Error" } }
+  /v2/pools/{name}/lbconfig:
+    get:
+      operationId: edgeLbPoolConfig
+      summary: Get a pool's HAProxy configuration (Edge-LB)
+      parameters: [{ name: name, in: path, required: true, schema: { type: string }, example: web }]
+      responses: { "200": { description: Plain text, content: { text/plain: { schema: { type: string } } } }, default: { $ref: "#/components/responses/Error" } }
+  /v2/pools/{name}/metadata:
+    get:
+      operationId: edgeLbPoolMetadata
+      summary: Get a pool's addresses and ports (Edge-LB)
+      parameters: [{ name: name, in: path, required: true, schema: { type: string }, example: web }]
       responses: { "200": { $ref: "#/components/responses/Object" }, default: { $ref: "#/components/responses/Error" } }
   /v1/settings:
     post:
@@ -267,7 +344,7 @@ components:
       description: An error with its cause and a suggested fix
       content:
         application/json:
-          schema: { type: object, required: [error], properties: { error: { type: object, required: [code, tried], properties: { code: { type: string }, tried: { type: string }, said: { type: string }, remedy: { type: string } } } } }
+          schema: { type: object, required: [error], properties: { code: { type: integer, description: Edge-LB routes only }, message: { type: string, description: Edge-LB routes only }, error: { type: object, required: [code, tried], properties: { code: { type: string }, tried: { type: string }, said: { type: string }, remedy: { type: string } } } } }
   schemas:
     Texts: { type: array, items: { type: string } }
     Node:

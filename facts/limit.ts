@@ -32,6 +32,8 @@ export const LIMIT = {
   overlays: 256,
   /** Characters in a layer 7 pool definition. */
   document: 30_000,
+  /** Nodes that are selected for one pool, and the pool roles or attributes of one node. */
+  poolNodes: 256,
   /** ACME challenges per certificate. */
   answers: 16,
   /** Agents for which one node is authoritative. */

@@ -1,6 +1,7 @@
 import type { CompatibilityEntry } from "../../l7lb/compatibility.ts";
 import { AUTO_POOL_LABELS } from "../../l7lb/edge-lb/auto-pool-labels.ts";
 import { POOL_FIELDS } from "../../l7lb/edge-lb/fields.ts";
+import { EDGE_LB_COMMANDS, EDGE_LB_ENDPOINTS } from "../../l7lb/edge-lb/operations.ts";
 import { BEHAVIORS, LABELS, TEMPLATES } from "../../l7lb/marathon-lb/compatibility.ts";
 import { ENDPOINTS, FLAGS, MODES, SIGNALS, VARIABLES } from "./standalone/compatibility.ts";
 
@@ -46,4 +47,10 @@ export const COMPATIBILITY: readonly CompatibilitySection[] = [
     introduction: "Each application has its own backends, even if several applications use one group name.",
     entries: AUTO_POOL_LABELS,
   },
+  {
+    title: "Edge-LB API",
+    introduction: "See [Edge-LB routes](api.md#edge-lb-routes). A reported endpoint returns status 501.",
+    entries: EDGE_LB_ENDPOINTS,
+  },
+  { title: "Edge-LB commands", introduction: "These are the subcommands of `dcos edgelb`.", entries: EDGE_LB_COMMANDS },
 ];

@@ -2,6 +2,7 @@ import { clusterFeature } from "../cluster/feature.ts";
 import type { Feature } from "../feature.ts";
 import { L7_FINDINGS } from "./findings.ts";
 import { L7_METRICS } from "./metrics.ts";
+import { servePoolResults } from "./pool-rpc.ts";
 import { balancerResources, removeObsoleteBalancers } from "./resources.ts";
 import { l7Routes } from "./routes.ts";
 import { TLS_METRICS } from "./tls-metrics.ts";
@@ -22,7 +23,12 @@ export const l7lbFeature: Feature = {
       removeObsolete: (isDesired) =>
         retries.attempt("stop obsolete load balancers", () => removeObsoleteBalancers(context, log, isDesired)),
     });
-    return { state: { l7: () => l7, tls: () => l7.tls() }, stop: () => l7.stop() };
+    const stopServingResults = servePoolResults(source, l7);
+    const stop = (): Promise<void> => {
+      stopServingResults();
+      return l7.stop();
+    };
+    return { state: { l7: () => l7, tls: () => l7.tls() }, stop };
   },
   async disable(context) {
     context.get(clusterFeature).source.facts.withdrawStale(["certificate"]);

@@ -1,15 +1,19 @@
+import { listUnplacedPools } from "../../api/pool-nodes.ts";
 import { BALANCER_RULES, type BalancerObservations, type ObservedBalancer } from "../../diagnosis/rules/balancers.ts";
 import { CERTIFICATE_RULES, type TlsObservations } from "../../diagnosis/rules/certificates.ts";
+import { POOL_RULES, type PoolObservations } from "../../diagnosis/rules/pools.ts";
 import { explainOutage, listBackendEntries, type PoolReport } from "../../l7lb/report.ts";
 import type { FeatureFindings } from "../feature.ts";
 
 const MAX_PROBLEMS_PER_POOL = 5;
 
-export const L7_FINDINGS: FeatureFindings<TlsObservations & BalancerObservations> = {
-  rules: [...CERTIFICATE_RULES, ...BALANCER_RULES],
+export const L7_FINDINGS: FeatureFindings<TlsObservations & BalancerObservations & PoolObservations> = {
+  rules: [...CERTIFICATE_RULES, ...BALANCER_RULES, ...POOL_RULES],
   observe(state) {
     const tls = state.tls();
-    return { ...(tls && { tls }), balancers: [...(state.l7()?.pools() ?? [])].map(observeBalancer) };
+    const checksPlacement = state.l7() !== undefined && state.isSettled();
+    const unplacedPools = checksPlacement ? listUnplacedPools(state.facts(), state.pools()) : [];
+    return { ...(tls && { tls }), unplacedPools, balancers: [...(state.l7()?.pools() ?? [])].map(observeBalancer) };
   },
 };
 

@@ -31,7 +31,11 @@ export function balancerResources({ config }: Pick<Host, "config">): BalancerRes
 }
 
 /** Stops every HAProxy that the agent no longer manages, unless a running `dcos-net l7 marathon-lb` command owns it. */
-export function removeObsoleteBalancers(host: Host, log: Log, isDesired: (pool: string) => boolean): Promise<void> {
+export function removeObsoleteBalancers(
+  host: Pick<Host, "config" | "files">,
+  log: Log,
+  isDesired: (pool: string) => boolean,
+): Promise<void> {
   const obsolete = balancerResources(host).filter(({ pool }) => !isDesired(pool) && !isStandalone(host, pool));
   return removeUnused(obsolete, log);
 }

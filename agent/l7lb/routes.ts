@@ -1,20 +1,41 @@
-import { buildL7TraceBody, listPoolEntries } from "../../api/l7.ts";
+import { edgeLbRoutes } from "../../api/edge-lb.ts";
+import { buildL7TraceBody, listPoolEntries, refreshPools } from "../../api/l7.ts";
+import { buildPoolStatus, collectResults, readPoolConfig } from "../../api/pool-status.ts";
 import { listDocumentEntries, writePool } from "../../api/pools.ts";
+import { readQuery } from "../../api/query.ts";
 import type { Route } from "../../api/route.ts";
-import { ok, post, watchable, withoutQuery } from "../../api/route-builders.ts";
+import { get, ok, post, watchable, withoutQuery } from "../../api/route-builders.ts";
 import type { ApiState } from "../../api/state.ts";
+import { systemClock } from "../../lib/clock.ts";
 
 export function l7Routes(state: ApiState): Route[] {
   return [
-    watchable(
-      "/v1/l7",
-      withoutQuery(() => listPoolEntries(state)),
-    ),
-    watchable("/v1/l7/trace", ({ query }) => ok(buildL7TraceBody(state, query))),
+    watchable("/v1/l7", async ({ query }) => {
+      readQuery(query, []);
+      await refreshPools(state);
+      return ok(listPoolEntries(state));
+    }),
+    watchable("/v1/l7/trace", async ({ query }) => {
+      await refreshPools(state);
+      return ok(buildL7TraceBody(state, query));
+    }),
     watchable(
       "/v1/pools",
       withoutQuery(() => listDocumentEntries(state)),
     ),
-    post("/v1/pools", (body) => writePool(state, body)),
+    post("/v1/pools", async (body) => {
+      const written = await writePool(state, body);
+      const results = written.did === "nothing" ? [] : await collectResults(state, written.name, systemClock);
+      return { ...written, results };
+    }),
+    get("/v1/pools/{name}", async ({ name, query }) => {
+      readQuery(query, []);
+      return ok(await buildPoolStatus(state, name));
+    }),
+    get("/v1/pools/{name}/config", ({ name, query }) => {
+      readQuery(query, []);
+      return ok({ name, config: readPoolConfig(state, name) });
+    }),
+    ...edgeLbRoutes(state),
   ];
 }

@@ -28,6 +28,8 @@ export interface NodeBody {
   readonly features?: readonly string[];
   /** Absent in older releases and in static clusters. */
   readonly keys?: NodeKeys;
+  /** Absent if the node has the layer 7 load balancer disabled, and in older releases. */
+  readonly l7?: NodeL7;
   /** The data for which this node is authoritative. The name is part of the released format. */
   readonly speaks: NodeAuthority;
   /** Problems that affect other nodes, most severe first. Absent if none. The name is part of the released format. */
@@ -47,6 +49,15 @@ export interface NodeKeys {
   readonly primary: string;
   /** Fingerprints of the cluster secrets that the node accepts, newest first. */
   readonly accepted: readonly string[];
+}
+
+/** The settings that determine which pools a node serves. */
+export interface NodeL7 {
+  /** If empty, the node serves every pool. */
+  readonly roles: readonly string[];
+  readonly attributes: Readonly<Record<string, string>>;
+  /** True if the node accepts raw HAProxy lines. */
+  readonly templates: boolean;
 }
 
 /** A human-readable description of a problem on a node. */
@@ -106,6 +117,13 @@ const nodeBody = object<NodeBody>({
       rotation: object<NodeKeys["rotation"]>({ generation: natural, id: label }),
       primary: label,
       accepted: list(label, LIMIT.secrets),
+    }),
+  ),
+  l7: maybe(
+    object<NodeL7>({
+      roles: textSet(label, LIMIT.poolNodes),
+      attributes: textRecord(label, LIMIT.poolNodes),
+      templates: flag,
     }),
   ),
   speaks: object<NodeAuthority>({

@@ -1,4 +1,4 @@
-import { matching, maybe, object, text } from "../../lib/shape.ts";
+import { list, matching, maybe, object, text } from "../../lib/shape.ts";
 import { natural } from "../fields.ts";
 import type { FactHead, KindDefinition } from "../kind.ts";
 import { LIMIT } from "../limit.ts";
@@ -18,12 +18,15 @@ export interface PoolBody {
   readonly at: number;
   /** The pool definition as JSON. Absent if the pool was deleted. */
   readonly document?: string;
+  /** The IDs of the nodes that were selected for the pool. Older releases omit and ignore this field. */
+  readonly nodes?: readonly string[];
 }
 
 const poolBody = object<PoolBody>({
   name: matching(/^[a-z0-9](?:[a-z0-9-]*[a-z0-9])?$/, "a pool name of lowercase letters, digits and hyphens", 63),
   at: natural,
   document: maybe(text(LIMIT.document)),
+  nodes: maybe(list(text(LIMIT.text), LIMIT.poolNodes)),
 });
 
 export const pools: KindDefinition<PoolFact> = {

@@ -77,6 +77,8 @@ export const RELOAD_CLASSES: Readonly<Record<Key, ReloadClass>> = {
   l7_proxy_protocol: "restart",
   l7_drain_ms: "restart",
   l7_max_old_workers: "restart",
+  l7_pool_roles: "restart",
+  l7_pool_attributes: "restart",
   l7_certificates: "restart",
   l7_client_authorities: "restart",
   l7_acme: "restart",

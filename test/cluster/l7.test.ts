@@ -1,8 +1,11 @@
-import { existsSync, readdirSync, readFileSync } from "node:fs";
+import { existsSync, readdirSync, readFileSync, writeFileSync } from "node:fs";
 import { expect } from "chai";
+import type { PoolNodeEntry } from "../../api/pool-nodes.ts";
+import type { NodeResult } from "../../api/pool-status.ts";
 import { ClusterLab } from "../support/cluster-lab.ts";
 import { printsLogsOfFailures } from "../support/failure-logs.ts";
 import { describeLab, eventually, eventuallyEquals, sweepLabs } from "../support/lab.ts";
+import { buildDefinition } from "../support/pool-api.ts";
 import { HANG_MS, TEST_LIMIT_MS } from "../support/wait.ts";
 
 const LABELS = ["--label", "HAPROXY_GROUP=external", "--label", "HAPROXY_0_VHOST=*"];
@@ -76,6 +79,33 @@ describeLab("layer 7 load balancers on three hosts", function () {
     expect(await haproxyListeners()).to.deep.equal([]);
     await restartWith({ l7: "on", l7_groups: "external" });
     await eventuallyEquals(HANG_MS, () => servers("10.77.0.3"), "shop1");
+  });
+
+  it("serve a pool only if it is placed on them", async () => {
+    await restartWith({ l7_pool_roles: "*", l7_pool_attributes: "zone:east" });
+    const file = lab.path(1, "pool.json");
+    const write = (command: string, fields: object) => {
+      writeFileSync(file, JSON.stringify(buildDefinition("inner", [8000], fields)));
+      // The command exits 1 if a node is slow. The test waits for the nodes itself.
+      return lab.tryCommand(1, "pool", command, file, "--json").then(({ stdout }) => JSON.parse(stdout));
+    };
+    const nodes = async () => {
+      const { stdout } = await lab.tryCommand(2, "pool", "status", "inner", "--json");
+      const entries: PoolNodeEntry[] = stdout === "" ? [] : JSON.parse(stdout)[0].nodes;
+      return entries.map(({ name, state }) => `${name} ${state}`).join();
+    };
+    const isOpen = async () => (await haproxyListeners()).join().includes(":8000");
+    // The other two hosts do not set l7_pool_roles, so they serve every pool.
+    const { results } = await write("create", { role: "*", constraints: "zone:IS:east" });
+    expect(results.map(({ node }: NodeResult) => node)).to.deep.equal(["n1", "n2", "n3"]);
+    await eventuallyEquals(HANG_MS, nodes, "n1 serving,n2 serving,n3 serving");
+    await eventually(HANG_MS, isOpen, (open) => open);
+    const status = () => lab.tryCommand(2, "pool", "status", "inner");
+    await eventually(HANG_MS, status, ({ stdout }) => stdout.includes("applied on n2, n1, n3"));
+    expect((await write("update", { role: "*", constraints: "zone:IS:west" })).nodes).to.deep.equal(["n1", "n2"]);
+    await eventuallyEquals(HANG_MS, nodes, "n1 serving,n2 serving");
+    expect(await isOpen()).to.equal(false);
+    await lab.tryCommand(1, "pool", "delete", "inner");
   });
 
   it("follow a deployment while the only master and its load balancer are down", async () => {

@@ -5,6 +5,7 @@ import { freePort } from "../support/free-port.ts";
 import { L7Balancer } from "../support/l7-balancer.ts";
 import { eventuallyEquals } from "../support/lab.ts";
 import { describePeer } from "../support/peer-needs.ts";
+import { createPoolState } from "../support/pool-api.ts";
 import { HANG_MS } from "../support/wait.ts";
 
 // One pool for each kind of example in the Edge-LB 1.5 manual. The weighted example is in l7-pools.test.ts.
@@ -31,8 +32,7 @@ const REWRITES = [
 
 describePeer("layer 7: pool examples from the Edge-LB manual", { programs: ["haproxy", "curl"] }, () => {
   const balancer = new L7Balancer();
-  const { pools } = balancer.source;
-  const state = { pools: () => pools.latest(), writePool: pools.write.bind(pools) };
+  const state = createPoolState(balancer.source);
   const serve = (name: string, more: object = {}) =>
     balancer.serve(name, {}, ({ url }, response) => void response.end(`${name} ${url}`), more);
 

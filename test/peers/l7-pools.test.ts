@@ -3,16 +3,13 @@ import { listDocumentEntries, writePool } from "../../api/pools.ts";
 import { freePort } from "../support/free-port.ts";
 import { HAPROXIES, L7Balancer } from "../support/l7-balancer.ts";
 import { describePeer } from "../support/peer-needs.ts";
+import { createPoolState } from "../support/pool-api.ts";
 import { until } from "../support/wait.ts";
 
 for (const program of HAPROXIES) {
   describePeer(`layer 7: Edge-LB pools (${program})`, { programs: ["haproxy"] }, () => {
     const balancer = new L7Balancer();
-    const { pools } = balancer.source;
-    const state = {
-      pools: () => pools.latest(),
-      writePool: (name: string, document: string | undefined) => pools.write(name, document),
-    };
+    const state = createPoolState(balancer.source);
     let [port, second] = [0, 0];
 
     const get = async (host: string, path = "/", init: RequestInit = {}) => {
@@ -85,7 +82,7 @@ for (const program of HAPROXIES) {
       expect(written).to.include({ name: "web", did: "created" });
       const { status } = await eventually(() => get("any.example"));
       expect(status).to.equal(200);
-      expect((await get("news.example", "/old/page")).text).to.equal("wiki /page inner.example");
+      expect((await eventually(() => get("news.example", "/old/page"))).text).to.equal("wiki /page inner.example");
       expect((await get("WWW.wiki.example", "/x")).text).to.equal("wiki /x inner.example");
       expect((await get("any.example", "/y")).headers.get("set-cookie")).to.match(/^dcos-net-server=/);
       const answer = await fetch(`http://127.0.0.1:${second}/a`, {
@@ -102,7 +99,7 @@ for (const program of HAPROXIES) {
         { marathon: { serviceID: "/canary" }, endpoint: { miscStr: "weight 10" } },
       ];
       const change = { action: "update", pool: document(services) };
-      expect(await writePool(state, { ...change, dryRun: true })).to.deep.equal({
+      expect(await writePool(state, { ...change, dryRun: true })).to.deep.include({
         name: "web",
         did: "nothing",
         live: ["~ services of shop"],

@@ -133,6 +133,7 @@ export function sampleState(): SampleState {
       backUp: async () => ({ format: 1 }),
       restore: async () => ({ nodes: 0, records: 0, skipped: [] }),
       writePool: async () => {},
+      queryPool: async () => undefined,
       definition: () => ({
         records: 3,
         bytes: 400,

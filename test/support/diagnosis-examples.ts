@@ -6,6 +6,7 @@ import type { CniServerObservations } from "../../diagnosis/rules/cni-server.ts"
 import type { DefinitionObservations } from "../../diagnosis/rules/definition.ts";
 import type { DnsObservations } from "../../diagnosis/rules/dns.ts";
 import type { ListenerObservations } from "../../diagnosis/rules/listeners.ts";
+import type { PoolObservations } from "../../diagnosis/rules/pools.ts";
 import type { NetworkObservations, SettingsObservations } from "../../diagnosis/rules/settings.ts";
 import type { VipObservations } from "../../diagnosis/rules/vips.ts";
 
@@ -18,6 +19,7 @@ type Example = SettingsObservations &
   DnsObservations &
   VipObservations &
   TlsObservations &
+  PoolObservations &
   BalancerObservations;
 
 /** The wall-clock time in all examples. */
@@ -404,6 +406,18 @@ export const EXAMPLES: Readonly<Record<string, readonly Example[]>> = {
   ],
   "admin-router": [
     { tls: { problems: [], refusals: [], adminRouter: "port 443 on this node is in use by another program" } },
+  ],
+  "l7-pool-unplaced": [
+    {
+      unplacedPools: [
+        {
+          pool: "web",
+          problem: "no node serves the pool",
+          remedy:
+            "enable l7 on a node that has the role slave_public in l7_pool_roles and meets the pool's constraints",
+        },
+      ],
+    },
   ],
   "l7-failing": [
     { balancers: [{ pool: "external", refused: [], problem: "cannot start HAProxy: executable not found" }] },

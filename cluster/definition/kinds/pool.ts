@@ -10,6 +10,8 @@ export interface StoredPool {
   readonly at: number;
   /** The pool definition as JSON. Absent if the pool was deleted. */
   readonly document?: string;
+  /** The IDs of the nodes that were selected for the pool. If absent, all eligible nodes serve the pool. */
+  readonly nodes?: readonly string[];
 }
 
 /** A layer 7 pool definition. The key is the pool name. The rank selects the same winner as older releases do. */
@@ -18,6 +20,7 @@ export const poolKind: RecordKind<StoredPool> = {
   schema: v.object({
     at: v.pipe(v.number(), v.safeInteger(), v.minValue(0)),
     document: v.exactOptional(v.pipe(v.string(), v.maxLength(LIMIT.document))),
+    nodes: v.exactOptional(v.pipe(v.array(v.string()), v.maxLength(LIMIT.poolNodes))),
   }),
   rank: ({ at }) => [at],
 };

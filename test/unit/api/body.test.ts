@@ -62,7 +62,7 @@ describe("API request bodies", () => {
     [{ action: "update", pol: POOL }, "pool: is missing, and pol is unknown (did you mean pool?)"],
     [
       { action: "update", document: POOL },
-      "pool: is missing, and document is unknown (known fields: action, pool, dryRun)",
+      "pool: is missing, and document is unknown (known fields: action, pool, dryRun, force)",
     ],
     [{ action: "remove" }, 'action: expected "create" or "update" or "delete"'],
     [{}, "action: is missing"],

@@ -20,11 +20,11 @@ describe("API routes", () => {
     createMetricsPage(METRICS, { state, traffic: new RequestCounter(), loopDelays: createLoopDelayHistogram() }),
     events,
   );
-  const names = all.map(({ method, path }) => `${method} ${path}`);
+  const names = all.flatMap(({ method, path, isPlaceholder }) => (isPlaceholder ? [] : `${method} ${path}`));
 
   it("match the sections and table in docs/api.md", () => {
     const text = readFileSync(new URL("../../../docs/api.md", import.meta.url), "utf8");
-    const sections = [...text.matchAll(/^## ((?:GET|POST) .+)$/gm)].map(([, name]) => name);
+    const sections = [...text.matchAll(/^## ((?:GET|POST|PUT|DELETE) .+)$/gm)].map(([, name]) => name);
     const rows = [...text.matchAll(/^\| \[`([^`]+)`\]/gm)].map(([, name]) => name);
     const others = names.filter((name) => name !== "GET /" && !/^GET \/ui(?:$|\/.)/.test(name));
     expect(sections).to.have.members(others);

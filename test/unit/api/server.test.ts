@@ -5,6 +5,7 @@ import { FEATURES } from "../../../agent/features.ts";
 import { requestAllPages, requestApi } from "../../../api/client.ts";
 import { type Api, startApi } from "../../../api/server.ts";
 import type { TaskPage } from "../../../api/tasks.ts";
+import { EDGE_LB_ENDPOINTS } from "../../../l7lb/edge-lb/operations.ts";
 import { systemClock } from "../../../lib/clock.ts";
 import { NetError } from "../../../lib/error.ts";
 import { createJsonLog } from "../../../lib/log.ts";
@@ -111,7 +112,10 @@ describe("the HTTP API on a loopback port", () => {
       allocatedNodes: () => new Map(),
     };
     Object.assign(sample.state, { masters: () => masters });
-    for (const route of routes) {
+    // edge-lb.test.ts requests the routes that need a running pool or belong to Edge-LB's API.
+    const isPoolRoute = (route: string) =>
+      route.includes("/v1/pools/") || EDGE_LB_ENDPOINTS.some(({ name }) => name === route);
+    for (const route of routes.filter((each) => !isPoolRoute(each))) {
       const [method = "", shape = ""] = route.split(" ");
       const path = shape.replace("{name}", "ready.spartan").replace("query", "query?name=ready.spartan");
       const drain = '{"target": "node", "id": "m1", "drain": true}';

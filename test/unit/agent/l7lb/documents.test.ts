@@ -8,6 +8,7 @@ import { linuxFiles } from "../../../../kernel/file.ts";
 import type { CertificateStore } from "../../../../l7lb/tls/store.ts";
 import type { Log } from "../../../../lib/log.ts";
 import { localFacts, sourceOf } from "../../../support/l7-source.ts";
+import { until } from "../../../support/wait.ts";
 
 const SILENT: Log = { debug() {}, info() {}, warn() {}, error() {} };
 
@@ -30,12 +31,11 @@ describe("a pool definition with a reserved name", () => {
       config: { ...defaults, run_dir: `${directory}/run`, state_dir: `${directory}/state` },
     });
     try {
-      await Bun.sleep(0);
+      await until(() => [...pools.reports()].length === 1, "the pool is reported");
       const problems = [...pools.reports()].flatMap((report) => [...report.problems()]);
       expect(problems.map(({ object, problem }) => `${object}: ${problem}`).join()).to.match(/^pool external: .* name/);
       write(undefined);
-      await Bun.sleep(0);
-      expect([...pools.reports()]).to.deep.equal([]);
+      await until(() => [...pools.reports()].length === 0, "the pool is no longer reported");
     } finally {
       await pools.stop();
       expect(readdirSync(`${directory}/run/l7`)).to.deep.equal(["external"]);

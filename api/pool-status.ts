@@ -1,0 +1,146 @@
+import { formatRemark } from "../l7lb/edge-lb/remark.ts";
+import { type DefinitionResult, findDocumentReport } from "../l7lb/edge-lb/report.ts";
+import { reviewDefinition } from "../l7lb/edge-lb/review.ts";
+import type { Clock } from "../lib/clock.ts";
+import { NetError } from "../lib/error.ts";
+import {
+  countReachable,
+  findPlacementProblem,
+  isAssigned,
+  listPoolNodes,
+  type PlacementProblem,
+  type PoolNodeEntry,
+  type StoredDefinition,
+  toPoolNode,
+} from "./pool-nodes.ts";
+import type { PlanState } from "./pool-plan.ts";
+import { poolNotFoundError } from "./pools.ts";
+import type { ApiState } from "./state.ts";
+
+/** Maximum time that a write waits for a node to apply the change. */
+export const APPLY_TIMEOUT_MS = 10_000;
+const POLL_INTERVAL_MS = 25;
+const MAX_QUERIED_NODES = 32;
+
+/** The response of `GET /v1/pools/{name}`. */
+export interface PoolStatus {
+  readonly name: string;
+  /** Time of the last write (RFC 3339, UTC). */
+  readonly written: string;
+  readonly nodes: readonly PoolNodeEntry[];
+  /** Set if the pool has too few nodes. */
+  readonly placement?: PlacementProblem;
+  /** The parts of the definition that do not take effect as written. */
+  readonly warnings: readonly string[];
+  readonly results: readonly NodeResult[];
+}
+
+/** The result of a pool's latest definition on one node. */
+export interface NodeResult extends Omit<DefinitionResult, "state"> {
+  /** The node name. */
+  readonly node: string;
+  /** `unknown` means that the node was not queried or did not respond. */
+  readonly state: DefinitionResult["state"] | "unknown";
+}
+
+type StatusState = PlanState & Pick<ApiState, "queryPool">;
+type LocalState = Omit<PlanState, "self"> & { readonly self: { readonly id: string } };
+
+/** Throws a NetError `not-found` for an unknown pool. */
+export function getDefinition(
+  { pools }: Pick<PlanState, "pools">,
+  name: string,
+): StoredDefinition & { document: string } {
+  const stored = pools().get(name);
+  if (stored?.document === undefined) throw poolNotFoundError(`show pool ${name.slice(0, 100)}`);
+  return { ...stored, document: stored.document };
+}
+
+export async function buildPoolStatus(state: StatusState, name: string): Promise<PoolStatus> {
+  const stored = getDefinition(state, name);
+  const nodes = listPoolNodes(state.facts(), name, stored);
+  const placement = findPlacementProblem(stored, countReachable(nodes));
+  const { errors, warnings } = reviewDefinition(JSON.parse(stored.document), { templates: true });
+  return {
+    name,
+    written: new Date(stored.at).toISOString(),
+    nodes,
+    ...(placement && { placement }),
+    warnings: [...errors, ...warnings].map(formatRemark),
+    results: await collectResults(state, name),
+  };
+}
+
+/** Returns the pool's HAProxy configuration on this node, without secrets. Throws a NetError if there is none. */
+export function readPoolConfig(state: PlanState, name: string): string {
+  const stored = getDefinition(state, name);
+  const config = findDocumentReport(state.l7(), name)?.readConfig();
+  if (config !== undefined) return config;
+  const serving = listPoolNodes(state.facts(), name, stored).find((node) => node.state === "serving");
+  throw new NetError("unavailable", {
+    tried: `show the HAProxy configuration of pool ${name}`,
+    said: "this node does not serve the pool",
+    remedy: serving ? `repeat the request on node ${serving.name}` : `run \`dcos-net pool status ${name}\``,
+  });
+}
+
+/**
+ * Returns the results of this node and of the pool's other nodes. With a clock, waits a bounded time until each node
+ * has applied or rejected the latest change.
+ */
+export async function collectResults(state: StatusState, name: string, clock?: Clock): Promise<NodeResult[]> {
+  const { self, facts, pools, queryPool } = state;
+  const stored = pools().get(name) ?? { at: 0 };
+  const { at } = stored;
+  const assigned = stored.document === undefined ? [] : listPoolNodes(facts(), name, stored);
+  const others = assigned.filter(({ id }) => id !== self.id);
+  const queryOther = async ({ id, name: node, state: reach }: PoolNodeEntry, index: number): Promise<NodeResult[]> => {
+    const unknown: NodeResult[] = [{ node, state: "unknown", problems: [] }];
+    if (reach === "unreachable" || index >= MAX_QUERIED_NODES) return unknown;
+    const query = queryPool(id, { name, at }, clock !== undefined);
+    return query.then(
+      (result) => (result === undefined ? [] : [{ node, ...result }]),
+      () => unknown,
+    );
+  };
+  const [local, ...remote] = await Promise.all([
+    clock === undefined ? getLocalResult(state, name, at) : awaitLocalResult(state, name, at, clock),
+    ...others.map(queryOther),
+  ]);
+  return [...(local === undefined ? [] : [{ node: self.name, ...local }]), ...remote.flat()];
+}
+
+/** Waits until this node has applied or rejected the change with the timestamp `at`, or until the time limit. */
+export async function awaitLocalResult(
+  state: LocalState,
+  name: string,
+  at: number,
+  clock: Clock,
+): Promise<DefinitionResult | undefined> {
+  const deadline = clock.monotonic() + APPLY_TIMEOUT_MS;
+  for (;;) {
+    const result = getLocalResult(state, name, at);
+    // A port can be in use briefly, while the label pool or a deleted pool releases it.
+    const isBlocked = findDocumentReport(state.l7(), name)
+      ?.balancer()
+      ?.refusals.some(({ isNote }) => !isNote);
+    const isFinal = result === undefined || result.state === "rejected" || (result.state === "applied" && !isBlocked);
+    if (isFinal || clock.monotonic() >= deadline) return result;
+    await new Promise<void>((resolve) => clock.schedule(POLL_INTERVAL_MS, resolve));
+  }
+}
+
+/** Returns undefined if this node has the change with the timestamp `at` and does not serve the pool. */
+export function getLocalResult(state: LocalState, name: string, at: number): DefinitionResult | undefined {
+  const { l7, pools, facts, self } = state;
+  const stored = pools().get(name);
+  const pending = { state: "pending", problems: [] } as const;
+  if (stored === undefined || stored.at < at) return pending;
+  const report = findDocumentReport(l7(), name);
+  if (report === undefined) {
+    const node = facts().nodes.get(self.id);
+    return node !== undefined && isAssigned(stored, toPoolNode(node)) ? pending : undefined;
+  }
+  const failure = report.balancer()?.failure;
+  return { state: report.state(), ...(failure !== undefined && { failure }), problems: [...report.problems()] };
+}

@@ -1,0 +1,35 @@
+import type { L7State, PoolProblem, PoolReport } from "../report.ts";
+
+/** The result of applying a pool's latest definition on one node. */
+export type DefinitionState = "applied" | "pending" | "rejected";
+
+export interface DefinitionResult {
+  readonly state: DefinitionState;
+  /** The HAProxy reconciliation error, if any. */
+  readonly failure?: string;
+  readonly problems: readonly PoolProblem[];
+}
+
+/** The status of a load balancer that a pool definition configures. */
+export interface DocumentReport extends PoolReport {
+  readonly state: () => DefinitionState;
+  /** Returns the HAProxy configuration file without secrets, or undefined if the file has not been written yet. */
+  readonly readConfig: () => string | undefined;
+}
+
+export function isDocumentReport(report: PoolReport): report is DocumentReport {
+  return "readConfig" in report;
+}
+
+/** Returns undefined if this node does not run the pool. */
+export function findDocumentReport(l7: L7State | undefined, name: string): DocumentReport | undefined {
+  return [...(l7?.pools() ?? [])].filter(isDocumentReport).find((report) => report.name === name);
+}
+
+/** The rest of a line is secret after a password, a cookie key, or the name of a header that holds credentials. */
+const SECRET =
+  /([ \t](?:(?:insecure-)?password|stats auth|dynamic-cookie-key|["']?(?:proxy-)?authorization["']?)[ \t]+)\S.*$/gim;
+
+export function hideSecrets(config: string): string {
+  return config.replace(SECRET, "$1(hidden)");
+}
