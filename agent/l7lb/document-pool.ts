@@ -4,10 +4,10 @@ import type { ClusterSource } from "../../cluster/source.ts";
 import type { ViewDelta } from "../../facts/view.ts";
 import type { Config } from "../../host/config.ts";
 import type { Balancer } from "../../l7lb/balancer.ts";
-import type { CompileOptions } from "../../l7lb/edge-lb/compile.ts";
+import { type CompileOptions, compile } from "../../l7lb/edge-lb/compile.ts";
 import { readDocument } from "../../l7lb/edge-lb/document.ts";
 import { isPlacedOn, readPlacement } from "../../l7lb/edge-lb/placement.ts";
-import { formatRemark } from "../../l7lb/edge-lb/remark.ts";
+import { formatRemark, selectRemarks } from "../../l7lb/edge-lb/remark.ts";
 import { type DefinitionState, type DocumentReport, hideSecrets } from "../../l7lb/edge-lb/report.ts";
 import { DocumentTable } from "../../l7lb/edge-lb/table.ts";
 import type { Pool } from "../../l7lb/pool.ts";
@@ -229,7 +229,7 @@ export class DocumentPool {
     }
     const hasFallback = previous?.isValid === true;
     if (hasFallback && previous.table.isComplete && !table.isComplete) {
-      return this.#keep(previous, table.problems().map(formatRemark).join("; "));
+      return this.#keep(previous, this.#explainIncomplete(document));
     }
     const errors = await checkPool({ ...this.#dependencies, name: this.#name }, table.pool()).then(
       (output) => output?.slice(0, 500),
@@ -238,6 +238,13 @@ export class DocumentPool {
     if (errors !== undefined && (hasFallback || previous?.document === document)) return this.#keep(previous, errors);
     // Without a fallback, even a rejected definition is served, because the reconciler omits only the invalid parts.
     this.#keep({ document, table, isValid: errors === undefined }, errors);
+  }
+
+  /** Omits the consequences that the table's problems describe, because the definition is not in effect. */
+  #explainIncomplete(document: string): string {
+    const { config, certificateStore } = this.#dependencies;
+    const { remarks } = compile(readDocument(JSON.parse(document)), buildCompileOptions(config, certificateStore));
+    return selectRemarks(remarks, "rejected", "waiting").map(formatRemark).join("; ");
   }
 
   #keep(version: Version | undefined, rejection: string | undefined): void {

@@ -92,6 +92,7 @@ describePeer("layer 7: the life cycle of a pool", { programs: ["haproxy"] }, () 
       await api.run("status", "web"),
     ]) {
       expect(output).to.include("the previous definition remains in effect").and.include("shop.pem");
+      expect(output).not.to.include("the frontend is closed");
       expect(status).to.equal(1);
     }
   });
