@@ -17,14 +17,15 @@ export function describeRouteOverlaps(services: readonly Service[]): Overlap[] {
     return sharing.flatMap(({ service, route }, position): Overlap[] => {
       // marathon-lb selects the first matching route, ordered by weight and then by application.
       const winner = sharing.find(
-        (other, index) => other.route.backend !== route.backend && precedes(other.route, route, index < position),
+        (each, index) => each.route.backend !== route.backend && precedes(each.route, route, index < position),
       );
       if (winner === undefined) return [];
       const [target, rival] = [`${route.host}${route.path}`, winner.service.application.id];
+      const other = rival === service.application.id ? `its port ${winner.service.index}` : rival;
       const isHidden = winner.route.weight > route.weight || winner.route.path === route.path;
       const problem = isHidden
-        ? `does not receive the requests for ${target}, because ${rival} has precedence`
-        : `receives the requests for ${target} because its path is longer; marathon-lb sends them to ${rival}`;
+        ? `does not receive the requests for ${target}, because ${other} has precedence`
+        : `receives the requests for ${target} because its path is longer; marathon-lb sends them to ${other}`;
       const remedy = "to choose the application, give it a higher BACKEND_WEIGHT";
       const [application, label] = [service.application.id, service.labelNames.hosts];
       return [{ application, label, problem, remedy, isNote: true, changesTraffic: !isHidden, conflictsWith: rival }];

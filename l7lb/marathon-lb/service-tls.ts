@@ -8,17 +8,25 @@ const DEFAULT_FILE = "cert.pem";
 /** Stands for the HTTPS port's certificate list until the pool is assembled. */
 const SHARED_LIST = "";
 
+export interface CertificateSource {
+  /** Resolves a file name to an absolute path. Returns undefined if the file does not exist. */
+  readonly certificate: (name: string) => string | undefined;
+  readonly isStandalone: boolean;
+}
+
 /** Returns undefined for a plaintext port. Reports a missing file, which closes the port. */
 export function resolveCertificates(
   files: readonly string[],
-  findPath: (name: string) => string | undefined,
+  { certificate: findPath, isStandalone }: CertificateSource,
   label: string,
   report: (problem: LabelProblem) => void,
 ): FrontendTls | undefined {
   if (files.length === 0) return undefined;
   const missing = files.filter((file) => findPath(file) === undefined);
   for (const file of missing.filter((each) => each !== DEFAULT_FILE)) {
-    const remedy = "add the certificate to the l7_certificates directory";
+    const remedy = isStandalone
+      ? "add the file to --ssl-certs"
+      : "add the certificate to the l7_certificates directory";
     report({ label, problem: `refers to the missing certificate ${file}`, remedy, closes: true });
   }
   const certificates = files.flatMap((file) => findPath(file) ?? []);

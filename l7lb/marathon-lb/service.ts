@@ -131,6 +131,7 @@ function buildPlannedService(
     allowsLabels: options.templates === true,
     defaults: options.standalone?.templates ?? {},
     certificate: options.certificate,
+    isStandalone,
     report,
   });
   if (templated === undefined || !isStandalone) return templated;
@@ -162,8 +163,9 @@ function buildService(
     return undefined;
   }
   const name = formatBackendName(application, index, port);
-  const tls = resolveCertificates(portLabels.certificates, options.certificate, `HAPROXY_${index}_SSL_CERT`, report);
-  const backend = buildBackend({ name, mode, servers }, portLabels, check, options.standalone !== undefined);
+  const source = { certificate: options.certificate, isStandalone: options.standalone !== undefined };
+  const tls = resolveCertificates(portLabels.certificates, source, `HAPROXY_${index}_SSL_CERT`, report);
+  const backend = buildBackend({ name, mode, servers }, portLabels, check, source.isStandalone);
   const frontend: Frontend | undefined =
     port === undefined
       ? undefined

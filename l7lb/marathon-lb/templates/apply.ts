@@ -2,7 +2,7 @@ import type { Directive } from "../../directive.ts";
 import type { Backend, Frontend, Route } from "../../pool.ts";
 import type { DefinedCheck } from "../application.ts";
 import type { PortLabels } from "../port.ts";
-import { resolveCertificates } from "../service-tls.ts";
+import { type CertificateSource, resolveCertificates } from "../service-tls.ts";
 import { BadValue } from "../values.ts";
 import { applyBackendTemplates } from "./backend.ts";
 import { DEFAULT_TEXT, type TemplateName } from "./catalog.ts";
@@ -19,11 +19,10 @@ export interface TemplateRules {
   readonly applicationRules?: readonly Directive[];
 }
 
-export interface TemplateOptions extends OverrideOptions {
+export interface TemplateOptions extends OverrideOptions, CertificateSource {
   readonly portLabels: PortLabels;
   readonly check: DefinedCheck | undefined;
   readonly applicationId: string;
-  readonly certificate: (name: string) => string | undefined;
 }
 
 interface ServiceParts extends TemplateRules {
@@ -103,13 +102,13 @@ function applyToFrontend(
   backend: Backend,
   overrides: Overrides,
   values: Placeholders,
-  { portLabels: { certificates }, certificate, index, report }: TemplateOptions,
+  { portLabels: { certificates }, index, report, ...source }: TemplateOptions,
 ): Frontend | undefined {
   const { tls: _, bindOptions, fallback, ...rest } = frontend;
   const before = { address: frontend.address, port: frontend.port, certificates, bindOptions };
   const after = applyServicePortTemplates({ ...before, lines: [], isConditional: false }, backend, overrides, values);
   if (after === undefined) return undefined;
-  const tls = resolveCertificates(after.certificates, certificate, `HAPROXY_${index}_FRONTEND_HEAD`, report);
+  const tls = resolveCertificates(after.certificates, source, `HAPROXY_${index}_FRONTEND_HEAD`, report);
   return {
     ...rest,
     address: after.address,

@@ -49,7 +49,8 @@ export function compileHead(
     });
   for (const { section, text } of lines) {
     if (/^(?:global|defaults)\b/.test(section) || (section === "listen stats" && isStockStatisticsLine(text))) continue;
-    const consequence = section === "listen stats" && hasAccessRule(text) ? "; the statistics are not published" : "";
+    const consequence =
+      section === "listen stats" && hasAccessRule(text) ? "; by default, the port then listens only on loopback" : "";
     reportOtherSection(label, text, consequence, report);
   }
   reportIgnoredTemplates(templates, report);
