@@ -57,9 +57,14 @@ export function planPorts(
   certificate: (name: string) => string | undefined,
 ): PortPlan[] {
   const indexes = Array.from({ length: count }, (_, index) => index);
-  if (!/^(?:true|t|1)$/i.test(labels["edgelb.expose"]?.trim() ?? ""))
-    return indexes.map((index) => planUnchanged(index, labels));
+  const expose = labels["edgelb.expose"]?.trim() ?? "";
+  const unchanged = indexes.map((index) => planUnchanged(index, labels));
+  if (/^(?:|false|f|0)$/i.test(expose)) return unchanged;
   const grouped = { HAPROXY_GROUP: labels["edgelb.template"] ?? "default", ...labels };
+  if (!/^(?:true|t|1)$/i.test(expose)) {
+    const problem = { label: "edgelb.expose", problem: "is not a boolean", remedy: "use true or false", closes: true };
+    return [...unchanged, { ...planUnchanged(0, grouped), problems: [problem] }];
+  }
   const groups = readGroups(labels)
     .map((group) => ({ ...group, index: group.portName === undefined ? 0 : portNames.indexOf(group.portName) }))
     // Port names are unknown while the application has no tasks.

@@ -1,11 +1,11 @@
+import { createServer } from "node:https";
 import { expect } from "chai";
-import { listDocumentEntries, writePool } from "../../api/pools.ts";
+import { reviewDefinition } from "../../l7lb/edge-lb/review.ts";
 import { createSelfSigned } from "../../l7lb/tls/make.ts";
 import { freePort } from "../support/free-port.ts";
 import { L7Balancer } from "../support/l7-balancer.ts";
 import { eventuallyEquals } from "../support/lab.ts";
 import { describePeer } from "../support/peer-needs.ts";
-import { createPoolState } from "../support/pool-api.ts";
 import { HANG_MS } from "../support/wait.ts";
 
 // One pool for each kind of example in the Edge-LB 1.5 manual. The weighted example is in l7-pools.test.ts.
@@ -16,6 +16,8 @@ const backend = (app: string, more: object = {}) => ({
   services: [{ marathon: { serviceID: `/${app}` }, endpoint: { portName: "http" } }],
   ...more,
 });
+const STATUS = ["-o", "/dev/null", "-w", "%{http_code}"];
+const REDIRECT = ["-o", "/dev/null", "-w", "%{redirect_url}"];
 const TO_SHOP = { defaultBackend: "shop" };
 
 /** Columns: fromPath, toPath, the requested path and the path that the task receives. */
@@ -27,21 +29,23 @@ const REWRITES = [
   ["/old/", "", "/old/", "/"],
   ["/old", "/new", "/old", "/new"],
   ["/old", "/new", "/old/", "/new/"],
+  ["/old/", "/new", "/old/", "/new"],
   ["/old/", "/new/", "/old/b.html", "/new/b.html"],
 ] as const;
 
 describePeer("layer 7: pool examples from the Edge-LB manual", { programs: ["haproxy", "curl"] }, () => {
   const balancer = new L7Balancer();
-  const state = createPoolState(balancer.source);
+  const { pools } = balancer.source;
   const serve = (name: string, more: object = {}) =>
     balancer.serve(name, {}, ({ url }, response) => void response.end(`${name} ${url}`), more);
 
   async function create(frontend: object, backends: readonly object[], more: object = {}): Promise<number> {
     const bindPort = await freePort();
     const frontends = [{ bindAddress: "127.0.0.1", bindPort, protocol: "HTTP", linkBackend: TO_SHOP, ...frontend }];
-    const haproxy = { stats: { bindPort: 9099 }, frontends, backends };
+    const haproxy = { stats: { bindPort: 9090 }, frontends, backends };
     const pool = { apiVersion: "V2", name: `pool-${bindPort}`, count: 1, haproxy, ...more };
-    await writePool(state, { action: "create", pool });
+    expect(reviewDefinition(pool).errors).to.deep.equal([]);
+    await pools.write(pool.name, JSON.stringify(pool));
     return bindPort;
   }
   const answers = (url: string, wanted: string, ...options: string[]) =>
@@ -112,30 +116,152 @@ describePeer("layer 7: pool examples from the Edge-LB manual", { programs: ["hap
     await answers(`https://any.example:${port}/`, "shop /", "--insecure");
   });
 
-  it("a certificate in an environment variable, whose key is not stored", async () => {
-    const environmentVariables = { ELB_FILE_SITE: createSelfSigned("site.example", Date.now()) };
-    const frontend = { protocol: "HTTPS", certificates: ["$ENVFILE/ELB_FILE_SITE"] };
-    const port = await create(frontend, [backend("shop")], { environmentVariables });
-    expect(JSON.stringify(listDocumentEntries(state)))
-      .to.include("$ENVFILE")
-      .and.not.include("PRIVATE KEY");
+  it("a certificate from an environment variable, saved as a file", async () => {
+    const port = await create({ protocol: "HTTPS", certificates: ["$ENVFILE/ELB_FILE_SITE", "$AUTOCERT"] }, [
+      backend("shop"),
+    ]);
     await answers(`https://site.example:${port}/`, "shop /", ...(await certify("ELB_FILE_SITE", "site.example")));
   });
 
-  it("auto pool labels, where an unsupported rule matches no requests", async () => {
-    const exposed = (labels: object) => ({
-      l7: { values: { "edgelb.expose": "true", "edgelb.template": "external", ...labels } },
+  it("a V1 definition without protocols", async () => {
+    const servers = [
+      { framework: { value: "marathon" }, task: { value: "^wi", match: "REGEX" }, port: { name: "http" } },
+    ];
+    const port = await create({ protocol: null }, [{ name: "shop", servers }], { apiVersion: "V1" });
+    await answers(`http://any.example:${port}/`, "wiki /");
+  });
+
+  it("a hostname", async () => {
+    const services = [{ endpoint: { type: "ADDRESS", address: "localhost", port: await serve("named") } }];
+    await answers(`http://any.example:${await create({}, [backend("shop", { services })])}/`, "named /");
+  });
+
+  it("redirects, which are rewritten only within the application", async () => {
+    await balancer.serve("login", {}, ({ headers }, response) => {
+      response.writeHead(302, { location: String(headers["x-to"]) }).end();
     });
-    await serve("greedy", exposed({ "edgelb.a.frontend.rules": "hostReg:^greedy" }));
-    await serve(
-      "auto",
-      exposed({
-        "edgelb.a.frontend.certificates": "$AUTOCERT",
-        "edgelb.a.frontend.rules": "hostEq:auto.example|pathBeg:/out",
-        "edgelb.a.backend.rewriteHttp.path": "/out:/in",
-      }),
-    );
-    await answers(`https://auto.example:${balancer.https}/out/a`, "auto /in/a", "--insecure");
-    await answers(`http://other.example:${balancer.http}/`, "503", "-o", "/dev/null", "-w", "%{http_code}");
+    const rewriteHttp = { path: { fromPath: "/shop", toPath: "/app" } };
+    const site = `http://shop.example:${await create({}, [backend("login", { name: "shop", rewriteHttp })])}`;
+    for (const [sent, seen] of [
+      ["/app/cart?a=1", `${site}/shop/cart?a=1`],
+      ["http://shop.example/app", `${site}/shop`],
+      ["/application", `${site}/application`],
+      ["https://login.example/app/authorize", "https://login.example/app/authorize"],
+    ] as const) {
+      await answers(`${site}/shop/`, seen, ...REDIRECT, "-H", `x-to: ${sent}`);
+    }
+  });
+
+  it("raw lines, custom checks, a custom cookie and server options", async () => {
+    const checks = new Set<string>();
+    await balancer.serve("custom", {}, ({ method, url, httpVersion, headers }, response) => {
+      if (url === "/health") checks.add(`${method} ${httpVersion} ${headers.host}`);
+      response.writeHead(url === "/health" ? 418 : 200).end(`custom ${headers["x-pool"]}`);
+    });
+    // This task would fail the check.
+    await balancer.serve("unchecked", {}, (_, response) => void response.writeHead(503).end("unchecked"));
+    const service = (app: string, endpoint: object) => ({ marathon: { serviceID: app }, endpoint });
+    const customCheck = {
+      httpchk: true,
+      httpchkMiscStr: String.raw`HEAD /health HTTP/1.1\r\nHost:\ inner.example`,
+      miscStr: "http-check expect status 418",
+    };
+    const checked = service("/custom", { miscStr: "maxconn 9 weight 5", check: { customStr: "check inter 1s" } });
+    const rewriteHttp = { sticky: { customStr: "cookie visit insert indirect" } };
+    const mixed = [checked, service("/unchecked", { check: { enabled: false } })];
+    const miscStrs = [
+      "acl admin path_beg /admin",
+      "http-request deny if admin",
+      "use_backend mixed if { path /mixed }",
+    ];
+    const port = await create({ miscStrs }, [
+      backend("shop", { services: [checked], customCheck, rewriteHttp, miscStrs: ["reqadd X-Pool:\\ web"] }),
+      backend("mixed", { services: mixed, customCheck }),
+    ]);
+    const site = `http://any.example:${port}`;
+    await answers(site, "custom web");
+    await answers(`${site}/admin`, "403", ...STATUS);
+    await answers(`${site}/mixed`, "unchecked");
+    await eventuallyEquals(HANG_MS, async () => [...checks], ["HEAD 1.1 inner.example"]);
+    expect((await fetch(`http://127.0.0.1:${port}/`)).headers.get("set-cookie")).to.match(/^visit=\w+/);
+  });
+
+  it("a statistics port", async () => {
+    const stats = { bindAddress: "127.0.0.1", bindPort: await freePort() };
+    const frontends = [{ bindAddress: "127.0.0.1", bindPort: await freePort(), redirectToHttps: {} }];
+    await create({}, [], { haproxy: { stats, frontends } });
+    await answers(`http://any.example:${stats.bindPort}/_haproxy_health_check`, "200", ...STATUS);
+    // This node's own statistics are disabled.
+    await answers(`http://any.example:${stats.bindPort}/haproxy?stats`, "404", ...STATUS);
+  });
+
+  describe("auto pool labels", () => {
+    const exposed = (labels: Readonly<Record<string, string>>) => {
+      const prefixed = Object.entries(labels).map(([name, value]) => [`edgelb.${name}`, value]);
+      return {
+        l7: { values: { "edgelb.expose": "true", "edgelb.template": "external", ...Object.fromEntries(prefixed) } },
+      };
+    };
+    const plain = (host: string, path = "/") => `http://${host}:${balancer.http}${path}`;
+    const secure = (host: string, path = "/") => `https://${host}:${balancer.https}${path}`;
+    let ownPort = 0;
+
+    before(async () => {
+      ownPort = await freePort();
+      await certify("auto-secret", "a.example");
+      await serve("greedy", exposed({ "a.frontend.rules": "hostReg:^greedy" }));
+      await serve(
+        "auto",
+        exposed({
+          "a.frontend.certificates": "auto-secret,$AUTOCERT",
+          "a.frontend.rules": "hostEq:a.example|pathBeg:/out,hostEq:b.example",
+          "a.backend.rewriteHttp.path": "/out:/in",
+          "b.frontend.certificates": "$AUTOCERT",
+          "b.frontend.port": String(ownPort),
+          "b.frontend.rules": "hostReg:^own[.]|pathEnd:.css",
+        }),
+      );
+      await serve(
+        "moved",
+        exposed({
+          "plain.frontend.rules": "hostEq:moved.example",
+          "plain.frontend.redirectToHttps": "pathBeg:/open",
+          "secure.frontend.rules": "hostEq:moved.example|pathBeg:/a",
+          "secure.frontend.protocol": "HTTPS",
+        }),
+      );
+      const pem = createSelfSigned("task.example", Date.now());
+      const labels = exposed({ "a.frontend.rules": "hostEq:tls.example", "a.backend.protocol": "HTTPS" });
+      const server = createServer({ cert: pem, key: pem }, (_, response) => void response.end("over TLS"));
+      await balancer.serveWith("tls", {}, server, labels);
+    });
+
+    it("route by different paths for different hostnames, only over HTTPS", async () => {
+      await answers(
+        secure("a.example", "/out/a"),
+        "auto /in/a",
+        "--cacert",
+        `${balancer.certificates}/auto-secret.pem`,
+      );
+      await answers(secure("b.example"), "auto /", "--insecure");
+      await answers(secure("a.example"), "503", "--insecure", ...STATUS);
+      await answers(plain("b.example"), "503", ...STATUS);
+    });
+
+    it("apply regular expressions on a dedicated port, and match nothing with them on a shared port", async () => {
+      await answers(`https://own.example:${ownPort}/a.css`, "auto /a.css", "--insecure");
+      await answers(`https://own.example:${ownPort}/a.js`, "503", "--insecure", ...STATUS);
+      await answers(plain("greedy.example"), "503", ...STATUS);
+    });
+
+    it("redirect to the HTTPS group, with exceptions", async () => {
+      await answers(secure("moved.example", "/a"), "moved /a", "--insecure");
+      for (const path of ["/a?b=c", "/b"])
+        await answers(plain("moved.example", path), `https://moved.example${path}`, ...REDIRECT);
+      await answers(plain("moved.example", "/open"), "moved /open");
+      await answers(secure("moved.example", "/b"), "503", "--insecure", ...STATUS);
+    });
+
+    it("connect to a task over TLS", () => answers(plain("tls.example"), "over TLS"));
   });
 });
