@@ -136,6 +136,16 @@ describe("auto pool labels", () => {
     });
   }
 
+  it("give a shared route to the HTTPS group, which redirects for the HTTP group", () => {
+    const { backends, problems } = serve({
+      "plain.frontend.rules": "hostEq:a",
+      "plain.frontend.redirectToHttps": "",
+      "secure.frontend.rules": "hostEq:a",
+      "secure.frontend.certificates": "$AUTOCERT",
+    });
+    expect([backends[0]?.name, backends[0]?.http?.redirectToHttps, problems]).to.deep.equal(["app.0", true, []]);
+  });
+
   it("keep marathon-lb's access rules in every group", () => {
     const groups = { "a.frontend.rules": "hostEq:a", "b.frontend.rules": "hostEq:b" };
     const { backends } = serve({ ...groups, HAPROXY_0_BACKEND_NETWORK_ALLOWED_ACL: "10.0.0.0/8" });
