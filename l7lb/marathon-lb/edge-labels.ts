@@ -139,7 +139,7 @@ function planGroup(
         : frontend && adaptFrontend(frontend, name, group);
       const parts: ServiceParts = {
         backend: adaptBackend({ ...backend, name }, group, groups),
-        routes: (hasOwnPaths ? routes : listRoutes(group)).map((route) => ({ ...route, backend: name })),
+        routes: (hasOwnPaths ? routes : listRoutes(group, groups)).map((route) => ({ ...route, backend: name })),
         ...(listener && { frontend: listener }),
       };
       return { ...rest, ...parts } as typeof service;
@@ -207,9 +207,12 @@ function checkGroup(group: PlacedGroup, groups: readonly PlacedGroup[], labels: 
   return problem("frontend.rules", text, "use different hostnames or paths, or a pool definition", false);
 }
 
-function listRoutes(group: AutoPoolGroup): Omit<Route, "backend">[] {
+/** Omits the routes that an earlier group has. `checkGroup` reports them if that changes the result. */
+function listRoutes(group: PlacedGroup, groups: readonly PlacedGroup[]): Omit<Route, "backend">[] {
   if (!isShared(group)) return [];
-  return group.rules.map(({ host = "*", pathBegin }) => ({
+  const taken = groups.slice(0, groups.indexOf(group)).flatMap((other) => (isShared(other) ? other.rules : []));
+  const rules = group.rules.filter((rule) => !taken.some((other) => Bun.deepEquals(rule, other)));
+  return rules.map(({ host = "*", pathBegin }) => ({
     host,
     path: pathBegin ?? "/",
     ignoreCase: false,

@@ -153,7 +153,7 @@ describe("auto pool labels", () => {
   });
 
   it("add their routes to marathon-lb's routes during a migration", () => {
-    const own = { HAPROXY_GROUP: "external", HAPROXY_0_VHOST: "a" };
+    const own = { HAPROXY_0_GROUP: "external", HAPROXY_0_VHOST: "a" };
     expect(serve({ ...own, "web.frontend.rules": "hostEq:a" })).to.deep.include({ routes: ["a/"], problems: [] });
     expect(serve({ ...own, "web.frontend.rules": "hostEq:b" })).to.deep.include({ routes: ["a/", "b/"], problems: [] });
   });
