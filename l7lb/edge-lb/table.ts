@@ -1,7 +1,6 @@
 import { DrainIndex } from "../../facts/drained.ts";
 import type { TaskFact } from "../../facts/fact.ts";
 import type { Snapshot, ViewDelta } from "../../facts/view.ts";
-import { tryParseIp } from "../../lib/address.ts";
 import { ShapeError } from "../../lib/shape.ts";
 import { type Backend, endpointOf, type Pool, type Server } from "../pool.ts";
 import { type CompiledPool, type CompileOptions, compile } from "./compile.ts";
@@ -94,8 +93,7 @@ export class DocumentTable {
   }
 
   names(): readonly string[] {
-    const hosts = this.#compiled.backends.flatMap(({ backend }) => backend.targets ?? []).map(({ host }) => host);
-    return hosts.filter((host) => tryParseIp(host) === undefined);
+    return [];
   }
 
   pool(): Pool {
@@ -117,10 +115,6 @@ export class DocumentTable {
     // If every task is on an unreachable node, keep using the last known tasks.
     const known = [...(tasks.size > 0 ? tasks : lostTasks)];
     const all = known.sort(([a], [b]) => (a < b ? -1 : 1)).flatMap(([, servers]) => servers);
-    for (const { host, ...target } of backend.targets ?? []) {
-      const ip = tryParseIp(host) === undefined ? this.#options.addressOf?.(host) : host;
-      if (ip !== undefined) all.push({ ...target, ip, task: host });
-    }
     // If an active and a draining server share an endpoint, the active server is used.
     const ordered = all.sort((a, b) => (a.weight > 0 ? 1 : 0) - (b.weight > 0 ? 1 : 0));
     return { ...backend, servers: [...new Map(ordered.map((server) => [endpointOf(server), server])).values()] };

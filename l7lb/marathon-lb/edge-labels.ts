@@ -241,7 +241,9 @@ function adaptBackend(backend: Backend, group: PlacedGroup, groups: readonly Pla
   const { check, http, ...rest } = backend;
   const cookieLines = sticky.lines === undefined ? [] : [directive`dynamic-cookie-key dcos-net`, ...sticky.lines];
   const { lines, redirects } = restrictScheme(group, groups);
-  const extra = [...lines, ...renderExactRewrite(rewrite.rewrite), ...cookieLines, ...(backend.extra ?? [])];
+  const rules = [...lines, ...(http?.rules ?? [])];
+  const schemeOptions = { ...(rules.length > 0 && { rules }), ...(redirects && { redirectToHttps: true }) };
+  const extra = [...renderExactRewrite(rewrite.rewrite), ...cookieLines, ...(backend.extra ?? [])];
   const settings = { weight, ...(options && { options }) };
   return {
     ...rest,
@@ -251,7 +253,7 @@ function adaptBackend(backend: Backend, group: PlacedGroup, groups: readonly Pla
           servers: backend.servers.map((each) => ({ ...each, ...settings, weight: each.weight > 0 ? weight : 0 })),
         }
       : { servers: [], targets: [{ ...target, ...settings }] }),
-    ...(http && { http: { ...rewrite, ...http, ...(redirects && { redirectToHttps: true }) } }),
+    ...(http && { http: { ...rewrite, ...http, ...schemeOptions } }),
     ...(isEncrypted(group.backendProtocol) && { serverTls: {} }),
     ...(extra.length > 0 && { extra }),
   };
@@ -292,22 +294,17 @@ function covers(wide: Condition, narrow: Condition): boolean {
   );
 }
 
-/** Additional backend lines run after the path rewrite, so these lines read the path that the frontend saved. */
 function renderRedirect(except: readonly Condition[]): Directive[] {
   const exemptions = except.map(({ host, pathBegin }) =>
     joinDirectives([
       directive`http-request set-var(txn.plain) bool(true) if`,
-      ...(host === undefined ? [] : [directive`{ var(txn.host) -m str -- ${word(host)} }`]),
-      ...(pathBegin === undefined ? [] : [directive`{ var(txn.path) -m beg -- ${word(pathBegin)} }`]),
+      ...(host === undefined ? [] : [directive`{ req.hdr(host),host_only,lower -m str -- ${word(host)} }`]),
+      ...(pathBegin === undefined ? [] : [directive`{ path -m beg -- ${word(pathBegin)} }`]),
     ]),
   );
-  const redirect = directive`http-request redirect location https://%[var(txn.host)]%[var(txn.path)]`;
+  const redirect = directive`http-request redirect location https://%[req.hdr(host),host_only]%[pathq]`;
   const condition = directive`if { fe_name http } !{ ssl_fc }${NOT_FORWARDED_TLS} !{ var(txn.plain) -m bool }`;
-  return [
-    ...exemptions,
-    directive`${redirect}?%[query] code 301 ${condition} { query -m found }`,
-    directive`${redirect} code 301 ${condition}`,
-  ];
+  return [...exemptions, directive`${redirect} code 301 ${condition}`];
 }
 
 /** Maps Edge-LB auto pool labels (after `edgelb.<group>.`) to their marathon-lb equivalents. */
