@@ -182,7 +182,7 @@ describePeer("layer 7: pool examples from the Edge-LB manual", { programs: ["hap
     await answers(site, "custom web");
     await answers(`${site}/admin`, "403", ...STATUS);
     await answers(`${site}/mixed`, "unchecked");
-    await eventuallyEquals(HANG_MS, async () => [...checks], ["HEAD 1.1 inner.example"]);
+    await eventuallyEquals(HANG_MS, async () => [...checks].join(), "HEAD 1.1 inner.example");
     expect((await fetch(`http://127.0.0.1:${port}/`)).headers.get("set-cookie")).to.match(/^visit=\w+/);
   });
 
