@@ -8,14 +8,15 @@ import { sampleTask, taskFact } from "../../../support/facts.ts";
 import { type PoolParts, samplePool } from "../../../support/l7-pool-documents.ts";
 
 const task = (id: string, more: Partial<Task> = {}) => taskFact("n1", sampleTask({ id, name: "shop", ...more }));
-const EMPTY = new FactView().snapshot();
 
 function createTable(parts: PoolParts, options: Partial<CompileOptions> = {}, tasks = [task("a")]): DocumentTable {
   const table = new DocumentTable(readDocument(samplePool(parts)), {
     addresses: [],
     compile: () => ({ tls: { list: "list" }, certificate: () => undefined, ...options }),
   });
-  table.begin({ ...EMPTY, tasks: new Map(tasks.map((fact) => [fact.key, fact])) });
+  const view = new FactView();
+  view.apply(tasks.map((fact) => ({ type: "put", fact })));
+  table.begin(view.snapshot());
   return table;
 }
 
