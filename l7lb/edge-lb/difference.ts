@@ -1,8 +1,6 @@
 import { compile, NODE_INDEPENDENT_OPTIONS } from "./compile.ts";
 import type { PoolDocument } from "./document.ts";
 
-export { reviewDefinition } from "./review.ts";
-
 /** The changes between two pool definitions, grouped by how they are applied. */
 export interface DocumentDifference {
   /** Changes applied through the runtime API. */

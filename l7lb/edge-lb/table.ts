@@ -12,7 +12,6 @@ export interface DocumentTableOptions {
   /** This node's addresses in canonical form. */
   readonly addresses: readonly string[];
   readonly compile: () => CompileOptions;
-  readonly addressOf?: (name: string) => string | undefined;
 }
 
 /** A backend with its matchers and its servers, keyed by task. */
@@ -90,10 +89,6 @@ export class DocumentTable {
       const part = remark.at.startsWith("haproxy.frontends") ? "the frontend is closed" : "its servers get no traffic";
       return [{ ...remark, problem: `${problem}, so ${effect === "skipped" ? "the field is ignored" : part}` }];
     });
-  }
-
-  names(): readonly string[] {
-    return [];
   }
 
   pool(): Pool {
