@@ -28,8 +28,7 @@ export const COMPATIBILITY: readonly CompatibilitySection[] = [
   // The marathon-lb command and container.
   {
     title: "marathon-lb options",
-    introduction:
-      "This section and the next four apply to [`dcos-net l7 marathon-lb`](cli.md#dcos-net-l7-marathon-lb).",
+    introduction: "This section and the next four apply to [`dcos-net l7 marathon-lb`](l7-standalone.md).",
     entries: FLAGS,
   },
   { title: "marathon-lb modes", entries: MODES },

@@ -3,6 +3,7 @@ import { addFlags, readFlags } from "../../agent/l7lb/standalone/flags.ts";
 import { type MarathonLbOptions, readOptions } from "../../agent/l7lb/standalone/options.ts";
 import { requireRoot } from "../../host/self.ts";
 import { NetError } from "../../lib/error.ts";
+import { createJsonLog } from "../../lib/log.ts";
 import type { App } from "../app.ts";
 import { createDaemonLog, waitForShutdownSignal } from "./daemon.ts";
 
@@ -25,11 +26,22 @@ function readCommandLine(command: Command, mode: string | undefined, app: App): 
 }
 
 async function run(app: App, options: MarathonLbOptions): Promise<void> {
-  const { buildStandaloneConfig } = await import("../../agent/l7lb/standalone/prepare.ts");
-  const config = buildStandaloneConfig(app.settings(), options);
+  const [settings, files] = [app.settings(), app.files];
+  const level = options.logLevel ?? settings.config.log_level;
+  if (options.isDryRun) {
+    const { renderOnce } = await import("../../agent/l7lb/standalone/dry-run.ts");
+    // Log to standard error, because standard output carries the configuration.
+    const log = createJsonLog(
+      "l7",
+      level,
+      () => new Date(),
+      (line) => app.out.note(line.trimEnd()),
+    );
+    return app.out.line((await renderOnce({ settings, options, files, log })).trimEnd());
+  }
   requireRoot("start the load balancer");
-  const log = createDaemonLog(config, "l7");
+  const log = createDaemonLog({ ...settings.config, log_level: level }, "l7");
   const { runStandalone } = await import("../../agent/l7lb/standalone/run.ts");
   const kernel = { setSysctl: (path: string, value: string) => app.kernel.setSysctl(path, value) };
-  await runStandalone({ config, options, log, kernel, files: app.files }, waitForShutdownSignal());
+  await runStandalone({ settings, options, files, log, kernel }, waitForShutdownSignal());
 }

@@ -27,7 +27,8 @@ export const FLAGS: readonly Flag[] = [
   {
     name: "--health-check",
     short: "-H",
-    support: "applied",
+    support: "differs",
+    note: "A task must also pass its [readiness checks](l7-health.md).",
     help: "serve a task only after its Marathon health checks pass",
   },
   { name: "--strict-mode", support: "applied", help: "serve only ports with a HAPROXY_<n>_ENABLED label" },
@@ -51,7 +52,13 @@ export const FLAGS: readonly Flag[] = [
     help: "file with the credentials for Marathon as user:password",
   },
   { name: "--dcos-auth-credentials", value: "<json>", support: "applied", help: "DC/OS service account secret" },
-  { name: "--marathon-ca-cert", value: "<file>", support: "applied", help: "CA certificates for verifying Marathon" },
+  {
+    name: "--marathon-ca-cert",
+    value: "<file>",
+    support: "differs",
+    note: "Without this option, marathon-lb does not verify Marathon's certificate, but dcos-net uses the system CAs or `mesos_ca_file`. To disable verification, set `mesos_verify` to `no`.",
+    help: "CA certificates for verifying Marathon",
+  },
   {
     name: "--min-serv-port-ip-per-task",
     value: "<port>",

@@ -34,7 +34,6 @@ export function buildStandaloneConfig(
     l7_groups: options.group.join(","),
     l7_marathon: options.marathon.join(","),
     l7_strict: options.strictMode ? "on" : "off",
-    log_level: options.logLevel ?? config.log_level,
     ...(!options.sharedPorts && { l7_http_port: 0, l7_https_port: 0 }),
     ...(options.certificates.length > 0 && { l7_certificates: certificateDirectory(config) }),
     // ACME and the Admin Router pool both need a cluster.
@@ -56,6 +55,16 @@ export function loadStandaloneFiles(
   const [login, templates] = [loadLogin(options.login), loadTemplates(options.templates, notices)];
   notices.push(...gatherCertificates(certificateDirectory(config), options.certificates));
   return { standalone: { login, templates, requiresHealthResults, assignedPorts, ownApplication }, notices };
+}
+
+/** Combines {@link buildStandaloneConfig} and {@link loadStandaloneFiles}, and returns all notices. */
+export function prepareStandalone(
+  settings: Pick<Settings, "config" | "origins">,
+  options: MarathonLbOptions,
+): ReturnType<typeof loadStandaloneFiles> & { readonly config: Config } {
+  const config = buildStandaloneConfig(settings, options);
+  const { standalone, notices } = loadStandaloneFiles(config, options);
+  return { config, standalone, notices: [...options.notices, ...notices] };
 }
 
 /** Returns a cluster that consists of this process, and therefore has no pool definitions. */
