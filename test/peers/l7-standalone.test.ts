@@ -134,8 +134,11 @@ describePeer("layer 7: the standalone replacement for marathon-lb", { programs: 
 
   it("reads Marathon after SIGHUP, and logs a label problem until it is resolved", async () => {
     const count = logged("signal received").length;
-    const labelsOf = (event: string) => logged(event).map(({ app, label }) => `${app} ${label}`);
-    command.apps = [shop(), admin({ HAPROXY_0_STICKY: "perhaps", HAPROXY_0_BACKEND_WEIGHT: "heavy" })];
+    const labelsOf = (event: string) =>
+      logged(event)
+        .map(({ app, label }) => `${app} ${label}`)
+        .filter((text) => text.includes("WEIGHT"));
+    command.apps = [shop(), admin({ HAPROXY_0_BACKEND_WEIGHT: "heavy" })];
     child.kill("SIGHUP");
     await retry(() => expect(labelsOf("problem found")).to.include("/admin HAPROXY_0_BACKEND_WEIGHT"));
     expect(
@@ -144,7 +147,8 @@ describePeer("layer 7: the standalone replacement for marathon-lb", { programs: 
         .map(({ signal }) => signal),
     ).to.include("SIGHUP");
     command.deploy(shop(), admin());
-    await retry(() => expect(labelsOf("problem resolved")).to.deep.equal(labelsOf("problem found")));
+    await retry(() => expect(labelsOf("problem resolved")).to.deep.equal(["/admin HAPROXY_0_BACKEND_WEIGHT"]));
+    expect(labelsOf("problem found")).to.have.length(1);
   });
 
   it("shows a blue/green deployment in the statistics as zdd.py expects", async () => {

@@ -3,6 +3,7 @@ import type { PoolDocuments } from "../../../cluster/pool-documents.ts";
 import type { ClusterSource } from "../../../cluster/source.ts";
 import type { Config, Key, Settings } from "../../../host/config.ts";
 import type { StandaloneOptions } from "../../../l7lb/marathon-lb/standalone-options.ts";
+import { restrictsStatistics } from "../../../l7lb/marathon-lb/templates/global.ts";
 import { systemClock } from "../../../lib/clock.ts";
 import type { Log } from "../../../lib/log.ts";
 import { gatherCertificates } from "./certificates.ts";
@@ -64,7 +65,9 @@ export function prepareStandalone(
 ): ReturnType<typeof loadStandaloneFiles> & { readonly config: Config } {
   const config = buildStandaloneConfig(settings, options);
   const { standalone, notices } = loadStandaloneFiles(config, options);
-  return { config, standalone, notices: [...options.notices, ...notices] };
+  // HAProxy does not get the template's access rule, so keep the agent's default, which is a loopback address.
+  const statistics = restrictsStatistics(standalone.templates) ? settings.config.l7_statistics : config.l7_statistics;
+  return { config: { ...config, l7_statistics: statistics }, standalone, notices: [...options.notices, ...notices] };
 }
 
 /** Returns a cluster that consists of this process, and therefore has no pool definitions. */

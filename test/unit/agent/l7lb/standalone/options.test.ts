@@ -1,6 +1,7 @@
 import { expect } from "chai";
 import { FLAGS, VARIABLES } from "../../../../../agent/l7lb/standalone/compatibility.ts";
 import { type MarathonLbOptions, parseMarathonLb } from "../../../../../agent/l7lb/standalone/options.ts";
+import { TEMPLATE_NAMES } from "../../../../../l7lb/marathon-lb/templates/catalog.ts";
 import { runCommand } from "../../../../support/command-line.ts";
 
 type Variables = Readonly<Record<string, string>>;
@@ -162,6 +163,11 @@ describe("marathon-lb's environment variables", () => {
       notices: [],
     });
     expect(parse("", { DCOS_SERVICE_ACCOUNT_CREDENTIAL: "{}" }).login).to.deep.equal({ serviceAccount: "{}" });
+  });
+
+  it("include every template", () => {
+    const env = Object.fromEntries([...TEMPLATE_NAMES].map((name) => [`HAPROXY_${name}`, "text"]));
+    expect(parse("", env).templates.variables).to.deep.equal(env);
   });
 
   it("cause a notice if a value is unusable", () => {

@@ -3,7 +3,7 @@ import { tmpdir } from "node:os";
 import { dirname } from "node:path";
 import { expect } from "chai";
 import { parseMarathonLb } from "../../../../../agent/l7lb/standalone/options.ts";
-import { buildStandaloneConfig, loadStandaloneFiles } from "../../../../../agent/l7lb/standalone/prepare.ts";
+import { prepareStandalone } from "../../../../../agent/l7lb/standalone/prepare.ts";
 import { readConfig } from "../../../../../host/config.ts";
 
 describe("the standalone load balancer's configuration", () => {
@@ -17,9 +17,8 @@ describe("the standalone load balancer's configuration", () => {
   function prepare(args: readonly string[], env: Readonly<Record<string, string>> = {}, settings: object = {}) {
     const options = parseMarathonLb(["--group", "external", ...args], env);
     const text = JSON.stringify({ state_dir: directory, ...settings });
-    const config = buildStandaloneConfig(readConfig({ text, file: "config.json", env }), options);
-    const { standalone, notices } = loadStandaloneFiles(config, options);
-    return { config, standalone, problems: [...options.notices, ...notices].map(({ problem }) => problem) };
+    const { config, standalone, notices } = prepareStandalone(readConfig({ text, file: "config.json", env }), options);
+    return { config, standalone, problems: notices.map(({ problem }) => problem) };
   }
 
   function write(name: string, text: string): string {
@@ -39,6 +38,13 @@ describe("the standalone load balancer's configuration", () => {
     const explicit = { l7_templates: "off", l7_statistics: "127.0.0.1:9090", l7_drain_ms: 600_000 };
     const { config } = prepare([], { DCOS_NET_L7_MAX_OLD_WORKERS: "10" }, explicit);
     expect(config).to.include({ ...explicit, l7_max_old_workers: 10 });
+  });
+
+  it("keeps the statistics on loopback if HAPROXY_HEAD protects them", () => {
+    const head = "listen stats\\n  bind 0.0.0.0:9090\\n  stats enable";
+    expect(prepare([], { HAPROXY_HEAD: head }).config.l7_statistics).to.equal("0.0.0.0:9090");
+    const { config } = prepare([], { HAPROXY_HEAD: `${head}\\n  stats auth admin:secret` });
+    expect(config.l7_statistics).to.equal("127.0.0.1:9090");
   });
 
   it("has certificates with any file name, of which the first is the default", () => {
