@@ -37,6 +37,8 @@ export function buildStandaloneConfig(
     l7_strict: options.strictMode ? "on" : "off",
     ...(!options.sharedPorts && { l7_http_port: 0, l7_https_port: 0 }),
     ...(options.certificates.length > 0 && { l7_certificates: certificateDirectory(config) }),
+    // This process runs no DNS server, so cluster names must go to the host's resolver.
+    dns: "off",
     // ACME and the Admin Router pool both need a cluster.
     l7_acme: "",
     l7_admin_router: "off",

@@ -17,8 +17,10 @@ export class ProblemLog {
     for (const [key, { object: app, at: label, problem }] of this.#known) {
       if (!current.has(key)) this.#log.info("problem resolved", { app, label, problem });
     }
-    for (const [key, { object: app, at: label, problem, remedy }] of current) {
-      if (!this.#known.has(key)) this.#log.warn("problem found", { app, label, problem, remedy });
+    for (const [key, { object: app, at: label, problem, remedy, isNote }] of current) {
+      if (this.#known.has(key)) continue;
+      if (isNote === true) this.#log.info("problem found", { app, label, problem, remedy });
+      else this.#log.warn("problem found", { app, label, problem, remedy });
     }
     this.#known = current;
   }

@@ -34,7 +34,7 @@ describe("the standalone load balancer's configuration", () => {
 
   it("has marathon-lb's defaults, unless the operator sets a value", () => {
     const defaults = { l7_templates: "on", l7_statistics: "0.0.0.0:9090", l7_drain_ms: 0, l7_max_old_workers: 0 };
-    expect(prepare([]).config).to.include(defaults);
+    expect(prepare([]).config).to.include({ ...defaults, dns: "off" });
     const explicit = { l7_templates: "off", l7_statistics: "127.0.0.1:9090", l7_drain_ms: 600_000 };
     const { config } = prepare([], { DCOS_NET_L7_MAX_OLD_WORKERS: "10" }, explicit);
     expect(config).to.include({ ...explicit, l7_max_old_workers: 10 });
