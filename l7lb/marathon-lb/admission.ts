@@ -71,10 +71,8 @@ export function isProven(candidate: Candidate, policy: AdmissionPolicy): boolean
   const verdict = findVerdict(definition, fact.body.id);
   if (isLost || drain !== undefined || isStopping(fact.body, verdict) || fact.body.health === "unhealthy") return false;
   if (policy.isStandalone && verdict?.state === "unreachable") return false;
-  // Without a task list from Marathon, as in the cache of an older release, only the task's own report is known.
-  if (definition?.tasks === undefined) return true;
   const health = findHealth(fact.body, definition, verdict);
-  const isReady = verdict === undefined ? definition.hasReadinessCheck !== true : verdict.readiness === "ready";
+  const isReady = verdict === undefined ? definition?.hasReadinessCheck !== true : verdict.readiness === "ready";
   return isReady && (health === "healthy" || health === "unchecked");
 }
 
