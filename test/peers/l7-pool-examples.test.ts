@@ -1,11 +1,12 @@
 import { createServer } from "node:https";
 import { expect } from "chai";
-import { reviewDefinition } from "../../l7lb/edge-lb/review.ts";
+import { listDocumentEntries, writePool } from "../../api/pools.ts";
 import { createSelfSigned } from "../../l7lb/tls/make.ts";
 import { freePort } from "../support/free-port.ts";
 import { L7Balancer } from "../support/l7-balancer.ts";
 import { eventuallyEquals } from "../support/lab.ts";
 import { describePeer } from "../support/peer-needs.ts";
+import { createPoolState } from "../support/pool-api.ts";
 import { HANG_MS } from "../support/wait.ts";
 
 // One pool for each kind of example in the Edge-LB 1.5 manual. The weighted example is in l7-pools.test.ts.
@@ -35,7 +36,7 @@ const REWRITES = [
 
 describePeer("layer 7: pool examples from the Edge-LB manual", { programs: ["haproxy", "curl"] }, () => {
   const balancer = new L7Balancer();
-  const { pools } = balancer.source;
+  const state = createPoolState(balancer.source);
   const serve = (name: string, more: object = {}) =>
     balancer.serve(name, {}, ({ url }, response) => void response.end(`${name} ${url}`), more);
 
@@ -44,8 +45,7 @@ describePeer("layer 7: pool examples from the Edge-LB manual", { programs: ["hap
     const frontends = [{ bindAddress: "127.0.0.1", bindPort, protocol: "HTTP", linkBackend: TO_SHOP, ...frontend }];
     const haproxy = { stats: { bindPort: 9090 }, frontends, backends };
     const pool = { apiVersion: "V2", name: `pool-${bindPort}`, count: 1, haproxy, ...more };
-    expect(reviewDefinition(pool).errors).to.deep.equal([]);
-    await pools.write(pool.name, JSON.stringify(pool));
+    await writePool(state, { action: "create", pool });
     return bindPort;
   }
   const answers = (url: string, wanted: string, ...options: string[]) =>
@@ -116,10 +116,13 @@ describePeer("layer 7: pool examples from the Edge-LB manual", { programs: ["hap
     await answers(`https://any.example:${port}/`, "shop /", "--insecure");
   });
 
-  it("a certificate from an environment variable, saved as a file", async () => {
-    const port = await create({ protocol: "HTTPS", certificates: ["$ENVFILE/ELB_FILE_SITE", "$AUTOCERT"] }, [
-      backend("shop"),
-    ]);
+  it("a certificate in an environment variable, whose key is not stored", async () => {
+    const environmentVariables = { ELB_FILE_SITE: createSelfSigned("site.example", Date.now()) };
+    const frontend = { protocol: "HTTPS", certificates: ["$ENVFILE/ELB_FILE_SITE", "$AUTOCERT"] };
+    const port = await create(frontend, [backend("shop")], { environmentVariables });
+    expect(JSON.stringify(listDocumentEntries(state)))
+      .to.include("$ENVFILE")
+      .and.not.include("PRIVATE KEY");
     await answers(`https://site.example:${port}/`, "shop /", ...(await certify("ELB_FILE_SITE", "site.example")));
   });
 
