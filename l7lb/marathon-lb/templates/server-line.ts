@@ -61,6 +61,8 @@ function parseServerLine([, , address = "", ...words]: Line): ServerLine {
     if (MANAGED_OPTIONS.has(option) || (option === "port" && value === "{port}")) at += 1;
     else if (option !== "{check}") options.push(option);
   }
+  // HAProxy 3.3 and later send the Host header as SNI and verify the certificate against it. An unset value stops that.
+  if (options.includes("ssl") && !options.includes("sni")) options.push("sni", "var(txn.no_sni)");
   return {
     host: host === "{host}" ? undefined : parseServerHost(host),
     port: port === "{port}" ? undefined : parsePort(port),

@@ -174,6 +174,12 @@ describe("template labels", () => {
     expect(backend?.servers.map(({ options }) => options)).to.deep.equal(["maxconn 5"]);
   });
 
+  it("send no SNI to a TLS server unless they set it, with any HAProxy version", () => {
+    const optionsOf = (more: string) =>
+      build({ ...WEB, BACKEND_SERVER_OPTIONS: `server a a.example:443 ssl${more}` }, on).backend?.targets?.[0]?.options;
+    expect([optionsOf(""), optionsOf(" sni str(a)")]).to.deep.equal(["ssl sni var(txn.no_sni)", "ssl sni str(a)"]);
+  });
+
   it("replace the health check", () => {
     const labels = { ...WEB, BACKEND_HTTP_HEALTHCHECK_OPTIONS: "option httpchk GET /up HTTP/1.1\\r\\nHost:\\ www\n" };
     const { backend } = build(labels, { ...on, protocol: "HTTP" });
