@@ -50,7 +50,7 @@ export function compileListeners(document: string | undefined): Pick<CompiledPoo
 }
 
 /** Omits the `stats` port, because a pool still serves its clients if that port is in use. */
-function listListeners(document: string | undefined): readonly Listener[] {
+export function listListeners(document: string | undefined): readonly Listener[] {
   return compileListeners(document).frontends;
 }
 

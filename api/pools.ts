@@ -110,7 +110,7 @@ function rejectConflicts(tried: string, { conflicts }: PoolPlan): void {
 }
 
 /** Omits `environmentVariables`: Edge-LB users keep private keys there, and any process on any node can read pools. */
-function serializePool(pool: unknown): string {
+export function serializePool(pool: unknown): string {
   const text = JSON.stringify(pool, (key, value) => (key === "environmentVariables" ? undefined : value));
   if (text.length <= MAX_DOCUMENT) return text;
   const reason = `the definition has ${text.length} characters, but the limit is ${MAX_DOCUMENT}`;

@@ -60,6 +60,11 @@ const EXAMPLES: Readonly<Record<string, readonly string[]>> = {
   "pool endpoints": ["dcos-net pool endpoints web", "dcos-net pool endpoints web --json"],
   "pool lb-config": ["dcos-net pool lb-config web"],
   "l7 marathon-lb": ["dcos-net l7 marathon-lb sse --marathon http://marathon.mesos:8080 --group external"],
+  "l7 check": [
+    "dcos-net l7 check --marathon http://marathon.mesos:8080",
+    "dcos-net l7 check apps/ pool.json --json | jq '.results[] | select(.verdict == \"differs\")'",
+    "dcos-net l7 check apps/ --standalone --group external --strict-mode",
+  ],
   "l7 ls": ["dcos-net l7 ls", "dcos-net l7 ls --json | jq '.[].problems'"],
   trace: [
     "dcos-net trace web.shop                            # trace a virtual IP or task by name",

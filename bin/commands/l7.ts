@@ -5,6 +5,7 @@ import { endpointOf } from "../../l7lb/pool.ts";
 import { type BackendEntry, explainOutage, explainServer, isInService } from "../../l7lb/report.ts";
 import { type App, EXIT } from "../app.ts";
 import { type ApiOptions, queryAgent, withApi } from "./api-option.ts";
+import { addL7Check } from "./l7-check.ts";
 import { addMarathonLb } from "./l7-marathon-lb.ts";
 
 const MAX_IDLE_SERVERS = 3;
@@ -14,6 +15,7 @@ export function addL7(program: Command, app: App): void {
   withApi(l7.command("ls"))
     .description("list services with their tasks and HAProxy state; exits 1 if a service is not served")
     .action((options: ApiOptions) => list(app, options));
+  addL7Check(l7, app);
   addMarathonLb(l7, app);
 }
 
