@@ -8,6 +8,7 @@ import type { Task } from "../../facts/task.ts";
 import { type Config, SCHEMA } from "../../host/config.ts";
 import { identifyProcess } from "../../host/process.ts";
 import { linuxFiles } from "../../kernel/file.ts";
+import { listBackendEntries } from "../../l7lb/report.ts";
 import { createJsonLog } from "../../lib/log.ts";
 import { nodeFact, taskFact } from "./facts.ts";
 import type { L7Answer, L7Case, L7Result } from "./l7-case.ts";
@@ -79,6 +80,13 @@ async function runCase(each: L7Case, directory: string): Promise<L7Result> {
       () => log.some((line) => /balancer started/.test(line)),
       () => `${each.name}: no balancer\n${log.join("")}`,
     );
+    // A task without a passing result from Marathon receives requests only after HAProxy's first check.
+    await until(async () => {
+      const pools = [...running.pools()];
+      await Promise.all(pools.map(({ balancer }) => balancer()?.refresh()));
+      const entries = pools.flatMap(listBackendEntries).flatMap((backend) => backend.servers);
+      return entries.every(({ health, lastCheck }) => health !== "starting" || lastCheck !== undefined);
+    }, `${each.name}: a first check is missing`);
     await Bun.sleep((each.wait_seconds ?? 0) * 1000);
     const maxCount = Math.max(
       1,
