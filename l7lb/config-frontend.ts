@@ -23,6 +23,7 @@ export function renderFrontend(frontend: Frontend, pool: Pool, environment: Hapr
     ...(frontend.challenges === true ? [renderChallengeRule(environment)] : []),
     ...renderExtra(isRule),
     ...(redirectUnless === undefined ? [] : renderHttpsRedirect(redirectUnless, httpsPort, forwarding)),
+    ...(by === "routes" && backendRules.length === 0 ? renderFastLookup(environment) : []),
     ...(by === "routes" ? renderRouteLookups(environment) : []),
     ...(by === "application" ? [renderApplicationLookup(environment)] : []),
     // These rules can read the hostname from `txn.host`, and can read or change the backend in `txn.to`.
@@ -81,6 +82,17 @@ function renderTlsOptions(
   // A TCP frontend does not translate HTTP/2, so it must not offer it.
   const alpn = isHttp ? directive` alpn h2,http/1.1` : directive``;
   return directive`ssl ${joinDirectives(all)}${alpn}${verify}`;
+}
+
+/**
+ * Handles the common case, a lowercase exact hostname without a port, with one lookup. `allow` skips only the remaining
+ * rules of the frontend, so no access rule may follow.
+ */
+function renderFastLookup(environment: HaproxyEnvironment): Directive[] {
+  return [
+    directive`  http-request set-var(txn.to) base,map_beg(${word(mapFile(environment, "routes"))})`,
+    directive`  http-request allow if { var(txn.to) -m found }`,
+  ];
 }
 
 /**

@@ -128,7 +128,10 @@ for (const program of HAPROXIES) {
       ]);
       const routes = [{ host: "new.example", path: "/", ignoreCase: false, weight: 0, backend: "shop" }];
       await lb.apply({ ...shop(httpBackend("shop", [a.server()])), routes });
-      expect(await get(http, { host: "new.example" })).to.equal("a");
+      for (const host of ["new.example", "NEW.example", "new.example:80", "new.example."]) {
+        expect(await get(http, { host }), host).to.equal("a");
+      }
+      expect(await get(http, { host: "new.example.org" })).to.equal("503");
       other.close();
       await until(
         async () => (await get(one)) === "a",
