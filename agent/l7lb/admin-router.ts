@@ -10,6 +10,7 @@ import {
   type Master,
 } from "../../l7lb/admin-router.ts";
 import type { Balancer } from "../../l7lb/balancer.ts";
+import type { PortClaims } from "../../l7lb/listeners.ts";
 import { isCertificate, parsePemBlocks } from "../../l7lb/tls/pem.ts";
 import type { CertificateStore } from "../../l7lb/tls/store.ts";
 import { tryParseIp } from "../../lib/address.ts";
@@ -28,6 +29,7 @@ export interface AdminRouterDependencies {
   readonly log: Log;
   readonly source: ClusterSource;
   readonly certificateStore: CertificateStore;
+  readonly claims: PortClaims;
   /** True once the cluster view is complete and obsolete load balancers have released their ports. */
   readonly canStart: () => boolean;
 }
@@ -101,6 +103,7 @@ export class RunningAdminRouter {
       files,
       log,
       certificateStore,
+      claims: this.#dependencies.claims,
       name: ADMIN_ROUTER,
       source: {
         pool: () => ({

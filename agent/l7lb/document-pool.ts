@@ -10,6 +10,7 @@ import { isPlacedOn, readPlacement } from "../../l7lb/edge-lb/placement.ts";
 import { formatRemark, selectRemarks } from "../../l7lb/edge-lb/remark.ts";
 import { type DefinitionState, type DocumentReport, hideSecrets } from "../../l7lb/edge-lb/report.ts";
 import { DocumentTable } from "../../l7lb/edge-lb/table.ts";
+import type { PortClaims } from "../../l7lb/listeners.ts";
 import type { Pool } from "../../l7lb/pool.ts";
 import type { PoolProblem } from "../../l7lb/report.ts";
 import type { CertificateStore } from "../../l7lb/tls/store.ts";
@@ -37,6 +38,7 @@ export interface DocumentDependencies {
   readonly log: Log;
   readonly source: ClusterSource;
   readonly certificateStore: CertificateStore;
+  readonly claims: PortClaims;
   /**
    * The names of this node's built-in pools. A pool definition cannot use these names, because a pool's name identifies
    * its HAProxy process and files.

@@ -2,6 +2,7 @@ import type { ClusterSource } from "../../cluster/source.ts";
 import type { Config } from "../../host/config.ts";
 import { affectsChallenges, collectChallenges } from "../../l7lb/acme/manager.ts";
 import type { Balancer } from "../../l7lb/balancer.ts";
+import type { PortClaims } from "../../l7lb/listeners.ts";
 import type { SharedPorts } from "../../l7lb/marathon-lb/assemble.ts";
 import type { Marathon } from "../../l7lb/marathon-lb/marathon.ts";
 import { findUnservedPods } from "../../l7lb/marathon-lb/pods.ts";
@@ -29,6 +30,7 @@ export interface LabelPoolDependencies {
   readonly log: Log;
   readonly source: ClusterSource;
   readonly certificateStore: CertificateStore;
+  readonly claims: PortClaims;
   /** Set if Marathon is the only task source. */
   readonly standalone?: StandaloneOptions | undefined;
   /** Adapts the pool's listeners to this node. */
@@ -71,12 +73,18 @@ export class RunningLabelPool {
     });
   }
 
+  /** True until this node's task sources have responded or timed out. */
+  get isWaitingForTasks(): boolean {
+    const { hasReadTasks } = this.#dependencies.source;
+    return hasReadTasks === false && systemClock.monotonic() - this.#createdAt < SOURCE_TIMEOUT_MS;
+  }
+
   /** True if the applications and tasks are known well enough to configure HAProxy. */
   get canStart(): boolean {
-    const { source, standalone } = this.#dependencies;
+    const { standalone } = this.#dependencies;
     const marathon = this.#marathon;
     if (standalone !== undefined) return marathon?.hasRead === true;
-    if (source.hasReadTasks === false && systemClock.monotonic() - this.#createdAt < SOURCE_TIMEOUT_MS) return false;
+    if (this.isWaitingForTasks) return false;
     if (marathon === undefined || marathon.hasRead) return true;
     return marathon.problem !== undefined && (marathon.isKnown || !this.#wouldLoseServicePorts());
   }

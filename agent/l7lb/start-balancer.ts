@@ -6,7 +6,7 @@ import { createSocketSender } from "../../l7lb/control-socket.ts";
 import type { PoolSource } from "../../l7lb/desired.ts";
 import type { HaproxyEnvironment } from "../../l7lb/environment.ts";
 import { copyErrorPages } from "../../l7lb/error-pages.ts";
-import { PortClaims } from "../../l7lb/listeners.ts";
+import type { PortClaims } from "../../l7lb/listeners.ts";
 import type { Pool } from "../../l7lb/pool.ts";
 import { ResolvedSource } from "../../l7lb/targets.ts";
 import { ProcessCertificates } from "../../l7lb/tls/process.ts";
@@ -33,14 +33,14 @@ export interface StartBalancerOptions extends EnvironmentOptions {
   readonly source: Pick<PoolSource, "pool" | "backend">;
   readonly certificateStore: CertificateStore;
   /** The ports of all pools on this node. */
-  readonly claims?: PortClaims;
+  readonly claims: PortClaims;
   /** Called when the load balancer's status may have changed. */
   readonly onChange?: () => void;
 }
 
 /** Starts the reconciler for one pool's HAProxy. */
 export function startBalancer(options: StartBalancerOptions): Balancer {
-  const { config, files, log, name, certificateStore, claims = new PortClaims(), onChange = () => {} } = options;
+  const { config, files, log, name, certificateStore, claims, onChange = () => {} } = options;
   const environment = buildEnvironment(options);
   // The systemd unit hard-codes the default paths, so it is usable only if these settings have their defaults.
   const hasUnit = (["run_dir", "state_dir", "l7_haproxy"] as const).every(

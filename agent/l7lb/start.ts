@@ -4,7 +4,7 @@ import { type LocalAgent, localFrameworkId, nodePorts, publishedPorts } from "..
 import type { Task, TaskPort } from "../../facts/task.ts";
 import type { Config } from "../../host/config.ts";
 import { ADMIN_ROUTER } from "../../l7lb/admin-router.ts";
-import { listListeners } from "../../l7lb/listeners.ts";
+import { listListeners, PortClaims } from "../../l7lb/listeners.ts";
 import type { StandaloneOptions } from "../../l7lb/marathon-lb/standalone-options.ts";
 import type { ManagementListener, Pool } from "../../l7lb/pool.ts";
 import type { L7State, PoolReport } from "../../l7lb/report.ts";
@@ -50,6 +50,7 @@ export class RunningL7 implements L7State {
   #documents: RunningDocuments | undefined;
   readonly #taskSink: PublishingSink;
   readonly #adminRouter: RunningAdminRouter | undefined;
+  readonly #claims = new PortClaims();
   readonly #stopWaiting: Cancel;
   #removing: Promise<void> | undefined;
   #arePortsReleased = false;
@@ -84,6 +85,7 @@ export class RunningL7 implements L7State {
       this.labelPool = new RunningLabelPool({
         ...dependencies,
         certificateStore,
+        claims: this.#claims,
         adapt: (pool) => this.#adaptLabelPool(pool, management),
         onChange: () => {
           this.#updateAcmeHostnames();
@@ -96,6 +98,7 @@ export class RunningL7 implements L7State {
       this.#adminRouter = new RunningAdminRouter({
         ...dependencies,
         certificateStore,
+        claims: this.#claims,
         canStart: () => this.#arePortsReleased,
       });
     this.#stopWaiting = every(systemClock, POLL_INTERVAL_MS, () => this.#startIfReady());
@@ -133,12 +136,13 @@ export class RunningL7 implements L7State {
   #startIfReady(): void {
     const { config, source } = this.#dependencies;
     if (source.isSettled) this.#removing ??= this.#removeObsolete();
-    if (!this.#arePortsReleased || !this.#certificates.isReady) return;
+    if (!this.#arePortsReleased || !this.#certificates.isReady || this.labelPool?.isWaitingForTasks) return;
     if (this.labelPool !== undefined && this.#documents === undefined) {
       // The pools start first, because their ports determine the label pool's listeners.
       this.#documents = new RunningDocuments({
         ...this.#dependencies,
         certificateStore: this.#certificates.certificateStore,
+        claims: this.#claims,
         reservedNames: [labelPoolName(config), ADMIN_ROUTER],
         onChange: () => {
           this.labelPool?.report().balancer()?.change([], true);

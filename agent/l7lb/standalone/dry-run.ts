@@ -3,6 +3,7 @@ import { tmpdir } from "node:os";
 import type { Config, Settings } from "../../../host/config.ts";
 import { buildConfig, renderConfigFile } from "../../../l7lb/config.ts";
 import { planHandover } from "../../../l7lb/handover.ts";
+import { PortClaims } from "../../../l7lb/listeners.ts";
 import type { PoolReport } from "../../../l7lb/report.ts";
 import { adaptSharedListeners } from "../../../l7lb/shared-listeners.ts";
 import { computeSlotCount } from "../../../l7lb/slots.ts";
@@ -74,6 +75,7 @@ async function readAndRender({ settings, options, files, log }: DryRunDependenci
       source: createStandaloneSource(log),
       certificateStore: certificates.certificateStore,
       adapt: (pool) => adaptSharedListeners(pool, { management, proxyProtocol, others: [] }),
+      claims: new PortClaims(),
       onChange() {},
     });
     await waitForInput(labelPool, certificates);

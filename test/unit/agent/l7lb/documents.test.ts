@@ -5,6 +5,7 @@ import { expect } from "chai";
 import { RunningDocuments } from "../../../../agent/l7lb/documents.ts";
 import { type Config, SCHEMA } from "../../../../host/config.ts";
 import { linuxFiles } from "../../../../kernel/file.ts";
+import { PortClaims } from "../../../../l7lb/listeners.ts";
 import type { CertificateStore } from "../../../../l7lb/tls/store.ts";
 import type { Log } from "../../../../lib/log.ts";
 import { localFacts, sourceOf } from "../../../support/l7-source.ts";
@@ -27,6 +28,7 @@ describe("a pool definition with a reserved name", () => {
       source,
       certificateStore: {} as CertificateStore,
       reservedNames: ["external"],
+      claims: new PortClaims(),
       onChange() {},
       config: { ...defaults, run_dir: `${directory}/run`, state_dir: `${directory}/state` },
     });

@@ -5,6 +5,7 @@ import { RunningLabelPool } from "../../../../agent/l7lb/label-pool.ts";
 import { tasksOfApp } from "../../../../facts/sources/marathon-apps.ts";
 import { type Config, readConfig } from "../../../../host/config.ts";
 import { linuxFiles } from "../../../../kernel/file.ts";
+import { PortClaims } from "../../../../l7lb/listeners.ts";
 import type { MarathonLogin } from "../../../../l7lb/marathon-lb/standalone-options.ts";
 import { createSelfSigned } from "../../../../l7lb/tls/make.ts";
 import type { CertificateStore } from "../../../../l7lb/tls/store.ts";
@@ -49,6 +50,7 @@ describe("the label pool's start", () => {
       certificateStore: { list: "/list", revision: "" } as CertificateStore,
       standalone: login && { ...options, login },
       adapt: (each) => each,
+      claims: new PortClaims(),
       onChange() {},
     });
     pools.push(pool);
