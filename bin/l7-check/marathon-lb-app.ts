@@ -121,7 +121,11 @@ async function checkTemplates({ templates, ...options }: MarathonLbOptions, targ
   };
   const sample: FoundDefinition = { kind: "app", id: "/sample", source: "", value: { id: "/sample", labels } };
   const { results, findings: global } = await checkApps([sample], { ...target, standalone });
-  return [...findings, ...global, ...results.flatMap(({ differences }) => differences)];
+  // HAProxy's errors name the sample's backend, which means nothing to the user.
+  const differences = results
+    .flatMap((result) => result.differences)
+    .map((each) => (each.at?.startsWith("HAPROXY_") ? each : { ...each, at: "env", remedy: "correct the templates" }));
+  return [...findings, ...global, ...differences];
 }
 
 function findFetchedTemplates(app: JsonObject): Finding[] {

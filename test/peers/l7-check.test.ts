@@ -44,6 +44,18 @@ describePeer("layer 7: the dry run, with a real HAProxy", { programs: ["haproxy"
     });
   }
 
+  it("validates the templates in marathon-lb's own environment", async () => {
+    directory.settings = { l7_haproxy: HAPROXIES[0] };
+    const path = directory.write("marathon-lb.json", {
+      id: "/marathon-lb",
+      container: { docker: { image: "mesosphere/marathon-lb" } },
+      args: ["sse", "--group", "external"],
+      env: { HAPROXY_BACKEND_HTTP_OPTIONS: `  ${INVALID_LINE}\n` },
+    });
+    const report = await directory.report([path, "--standalone"]);
+    expect(listVerdicts(report)).to.deep.equal({ "/marathon-lb": "differs HAPROXY_BACKEND_HTTP_OPTIONS env" });
+  });
+
   it("logs in to Marathon and reads standard input, without root and while the service port is busy", async () => {
     const requests: string[] = [];
     const marathon = createServer(({ method, url = "", headers }, response) => {
