@@ -2,6 +2,7 @@ import type { Cancel } from "../lib/clock.ts";
 import { messageOf } from "../lib/error.ts";
 import type { Log } from "../lib/log.ts";
 import { type Loop, startLoop } from "../lib/loop.ts";
+import type { Config } from "./config.ts";
 import type { Worker } from "./control.ts";
 import { DesiredState, type PoolSource } from "./desired.ts";
 import { planHandover } from "./handover.ts";
@@ -11,7 +12,8 @@ import type { Listener, Pool } from "./pool.ts";
 import { HaproxyProcess, type ProcessOptions } from "./process.ts";
 import type { Refusal } from "./refusal.ts";
 import { ReloadLimiter } from "./reload-limiter.ts";
-import { type Validation, validatePool } from "./validate.ts";
+import { buildMaps } from "./routes.ts";
+import { validatePool } from "./validate.ts";
 import { type Drift, RunningWorker } from "./worker.ts";
 import type { ObservedServer } from "./worker-servers.ts";
 
@@ -28,6 +30,10 @@ const RELOAD_RECHECK_MS = 250;
 const PORT_RETRY_MS = 500;
 /** HAProxy can accept a rejected definition later, for example after a missing file appears. */
 const REJECTION_RETRY_MS = 30_000;
+/** A restart closes all connections, so a process that exists has this long to respond. */
+const UNRESPONSIVE_MS = 15_000;
+/** Maximum time that task changes stay unsaved. */
+const SAVE_INTERVAL_MS = 5000;
 const FIRST_RETRY_MS = 250;
 const MAX_RETRY_MS = 5000;
 
@@ -65,7 +71,10 @@ export class Balancer {
   #isPoolNew = true;
   #needsReload = false;
   #isReloadForced = false;
-  #isSaved = true;
+  /** The time at which the installed files must be updated, or undefined if they are current. */
+  #saveAt: number | undefined;
+  #saveFailure: string | undefined;
+  #unresponsiveSince: number | undefined;
   #pendingSince: number | undefined;
   #newestAt: number | undefined;
   #timer: Cancel | undefined;
@@ -94,9 +103,9 @@ export class Balancer {
     });
   }
 
-  /** The error from the last reconciliation or reload, if it failed. */
+  /** The error from the last reconciliation, reload or file update, if it failed. */
   get failure(): string | undefined {
-    return this.#failure ?? this.#reloadFailure?.message;
+    return this.#failure ?? this.#reloadFailure?.message ?? this.#saveFailure;
   }
 
   /** Unix time of the last change notification in milliseconds, or undefined if none has arrived. */
@@ -135,7 +144,7 @@ export class Balancer {
 
   /** Returns the installed configuration file, which can contain password hashes. */
   configText(): string | undefined {
-    if (!this.#isSaved) this.#save();
+    if (this.#saveAt !== undefined) this.#save();
     return this.#process.readText();
   }
 
@@ -175,7 +184,7 @@ export class Balancer {
     this.#timer?.();
     this.#options.source.stop?.();
     this.#options.claims.set(this.#options.name, []);
-    if (!this.#isSaved) this.#save();
+    if (this.#saveAt !== undefined) this.#save();
   }
 
   async #runPass(): Promise<void> {
@@ -189,9 +198,7 @@ export class Balancer {
   }
 
   async #reconcile(): Promise<void> {
-    const { clock, source, onChange } = this.#options;
-    const isIdle = this.#pendingSince === undefined;
-    if (this.#isPoolNew) await source.prepare?.();
+    const { clock, onChange } = this.#options;
     if (this.#worker !== undefined && this.#isDriftCheckDue()) await this.#detectDrift(this.#worker);
     if (this.#worker === undefined) await this.#attachOrStart();
     await this.#retryRefusals();
@@ -204,7 +211,7 @@ export class Balancer {
       this.metrics.longestDelayMs = Math.max(this.metrics.longestDelayMs, this.metrics.lastDelayMs);
       this.#pendingSince = undefined;
     }
-    if (isIdle && !this.#isSaved) this.#save();
+    if (clock.monotonic() >= (this.#saveAt ?? Number.POSITIVE_INFINITY)) this.#save();
     this.#scheduleNextPass();
     onChange();
   }
@@ -237,9 +244,10 @@ export class Balancer {
 
   /** Reads the state of the running HAProxy, or starts HAProxy if it does not respond. */
   async #attachOrStart(): Promise<void> {
-    const { control, host, log, name } = this.#options;
-    const found = await control.identify().catch(() => undefined);
-    if (found === undefined || host.runsOtherProgram()) {
+    const { source, host, log, name } = this.#options;
+    await source.prepare?.();
+    const found = await this.#findWorker();
+    if (found === undefined || (host.runsOtherProgram() && (await this.#canSwitchProgram()))) {
       // A process that does not respond can still hold the ports.
       await host.stop();
       await this.#loadPool(undefined);
@@ -250,12 +258,31 @@ export class Balancer {
     // If the file does not describe the worker, its listeners are unknown until the forced reload.
     const config = installed?.structure === found.structure ? installed : { structure: found.structure, sections: [] };
     const worker = await this.#adopt(found.pid, config);
-    this.#isSaved = false;
+    this.#saveAt = 0;
     log.info("balancer met", { pool: name, backends: worker.servers.backends.size });
   }
 
-  async #adopt(pid: number, config: RunningWorker["config"]): Promise<RunningWorker> {
-    const worker = new RunningWorker(pid, config, { ...this.#options, probe: this.#options.host.probe });
+  /** Returns undefined if HAProxy must be started. Throws while a running HAProxy may still recover. */
+  async #findWorker(): Promise<(Pick<RunningWorker, "pid"> & Pick<Config, "structure">) | undefined> {
+    const { control, host, clock } = this.#options;
+    const found = await control.identify().catch(async (error: unknown) => {
+      this.#unresponsiveSince ??= clock.monotonic();
+      if (clock.monotonic() - this.#unresponsiveSince < UNRESPONSIVE_MS && (await host.isRunning())) throw error;
+      return undefined;
+    });
+    this.#unresponsiveSince = undefined;
+    return found;
+  }
+
+  /** If the new executable does not work, the old process keeps serving, and a forced reload reports the error. */
+  async #canSwitchProgram(): Promise<boolean> {
+    const error = await this.#validate(false).then(() => undefined, messageOf);
+    this.#isReloadForced ||= error !== undefined;
+    return error === undefined;
+  }
+
+  async #adopt(pid: number, config: Config): Promise<RunningWorker> {
+    const worker = new RunningWorker(pid, config, { control: this.#options.control, probe: this.#options.host.probe });
     await this.#readState(worker);
     this.#options.runtimeSync?.reset();
     this.#worker = worker;
@@ -297,7 +324,8 @@ export class Balancer {
     if (this.#desired.hasFreedPort(this.#worker)) this.#isPoolNew = true;
     if (!this.#desired.hasRejections || this.#options.clock.monotonic() - this.#validatedAt < REJECTION_RETRY_MS)
       return;
-    this.#desired.setRejections((await this.#validate(this.#desired.unvalidatedPool(this.#worker))).rejections);
+    // The rejections stay in effect if the check cannot run.
+    await this.#validate(true).catch(() => {});
     this.#isPoolNew = true;
   }
 
@@ -307,14 +335,18 @@ export class Balancer {
     if (worker === undefined) return;
     if (!this.#isPoolNew) return this.#syncServers(worker);
     this.#isPoolNew = false;
+    await this.#options.source.prepare?.();
     const pool = this.#desired.update(worker);
-    this.#needsReload = this.#isReloadForced || !this.#desired.isLoaded(worker);
+    const { needsReload, pendingBackends } = this.#desired.compare(worker);
+    this.#needsReload = needsReload || this.#isReloadForced;
     if (!this.#needsReload) this.#reloadFailure = undefined;
     const { backends } = worker.servers;
     // Fill a backend before routing to it, and empty a backend after its last route is gone.
     for (const backend of backends.keys()) if (pool.backends.has(backend)) this.#changedBackends.add(backend);
     await this.#syncServers(worker);
-    this.metrics.routeChanges += await worker.routes.sync(pool, (name) => backends.has(name));
+    const routeChanges = await worker.routes.sync(pool, (name) => backends.has(name) && !pendingBackends.has(name));
+    this.metrics.routeChanges += routeChanges;
+    if (routeChanges > 0) this.#saveAt = 0;
     await worker.closeUnused(pool);
     for (const backend of backends.keys()) if (!pool.backends.has(backend)) this.#changedBackends.add(backend);
     await this.#syncServers(worker);
@@ -329,7 +361,7 @@ export class Balancer {
       if (!isComplete && !this.#needsReload) this.#isPoolNew = true;
       if (changes === 0) continue;
       this.metrics.changes += changes;
-      this.#isSaved = false;
+      this.#saveAt ??= this.#options.clock.monotonic() + SAVE_INTERVAL_MS;
     }
   }
 
@@ -360,18 +392,18 @@ export class Balancer {
     const { control, clock, log, name } = this.#options;
     const startedAt = clock.monotonic();
     const isForced = this.#isReloadForced;
-    const { pool: valid, rejections } = await this.#validate(this.#desired.update(old));
-    this.#desired.addRejections(rejections);
+    this.#desired.update(old);
+    const valid = await this.#validate(false);
     // The held and failed servers of the next worker depend on current check results.
     await old?.servers.read();
     this.#desired.update(old);
     this.#isPoolNew = true;
-    if (old !== undefined && !isForced && this.#desired.isLoaded(old)) return;
+    if (old !== undefined && !isForced && !this.#desired.compare(old).needsReload) return;
     const { pool, config } = this.#desired.prepareLoad(valid, old);
     const handover = planHandover(config, old && { config: old.config, backends: old.servers.backends }, (backend) => {
       return this.#desired.serversToLoad(pool, backend);
     });
-    const files = { pool, config, layout: handover.layout };
+    const files = { config, layout: handover.layout, maps: buildMaps(pool) };
     if (old !== undefined) {
       this.#reloadLimiter.take();
       this.metrics.reloads += 1;
@@ -391,11 +423,13 @@ export class Balancer {
   }
 
   /** Keeps applying changes during validation, which takes seconds for a large pool. */
-  async #validate(pool: Pool): Promise<Validation> {
+  async #validate(retriesRejected: boolean): Promise<Pool> {
     const { host, clock } = this.#options;
     this.#validatedAt = clock.monotonic();
     let isDone = false;
-    const result = validatePool(pool, { ...this.#options, check: host.check });
+    const result = this.#desired.validate(this.#worker, retriesRejected, (pool) =>
+      validatePool(pool, { ...this.#options, check: host.check }),
+    );
     const finished = Promise.allSettled([result]).then(() => {
       isDone = true;
     });
@@ -413,10 +447,16 @@ export class Balancer {
     return result;
   }
 
+  /** Writes the worker's state, so that HAProxy can restart without the agent. A full disk must not stop updates. */
   #save(): void {
     const worker = this.#worker;
     if (worker === undefined || worker.config.sections.length === 0) return;
-    this.#process.save(worker.config, worker.servers.layout);
-    this.#isSaved = true;
+    try {
+      this.#process.install({ config: worker.config, layout: worker.servers.layout, maps: worker.routes.maps });
+      [this.#saveAt, this.#saveFailure] = [undefined, undefined];
+    } catch (error) {
+      this.#saveAt = this.#options.clock.monotonic() + SAVE_INTERVAL_MS;
+      this.#saveFailure = this.#logOnce(error, this.#saveFailure);
+    }
   }
 }

@@ -20,7 +20,7 @@ export function renderBackend(
   { forwarding }: Pick<HaproxyEnvironment, "forwarding"> = {},
 ): Directive[] {
   const { name, mode, balance, check, http, http2, sticky, serverTls, allowed = [], extra = [] } = backend;
-  return [
+  const lines = [
     directive`backend ${word(name)}`,
     mode === "http" ? directive`  mode http` : directive`  mode tcp`,
     directive`  balance ${balance}`,
@@ -33,6 +33,16 @@ export function renderBackend(
     ...(http2 === true ? [directive`  default-server proto h2`, directive`  timeout server 1h`] : []),
     ...extra.map((line) => directive`  ${line}`),
   ];
+  return [...lines, ...renderDynamicBalance(lines.join("\n"))];
+}
+
+/** With a static algorithm, HAProxy refuses to change weights at runtime. Overrides it with its dynamic equivalent. */
+function renderDynamicBalance(section: string): Directive[] {
+  const findLast = (pattern: RegExp): string | undefined => [...section.matchAll(pattern)].at(-1)?.[1];
+  const algorithm = findLast(/^ {2}balance ([\w-]+)/gm) ?? "";
+  if (algorithm === "static-rr") return [directive`  balance roundrobin`];
+  const isHashed = /^(?:source|uri|url_param|hdr|rdp-cookie|hash)$/.test(algorithm);
+  return isHashed && findLast(/^ {2}hash-type (\S+)/gm) !== "consistent" ? [directive`  hash-type consistent`] : [];
 }
 
 /** Renders the `userlist` section for a backend with basic authentication. */

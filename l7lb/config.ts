@@ -18,6 +18,8 @@ export interface Config {
 export interface LoadedGroup extends Pick<SlotGroup, "name" | "options"> {
   readonly backend: string;
   readonly count: number;
+  /** The health check port of servers that have none of their own. */
+  readonly checkPort: number | undefined;
 }
 
 /** The placeholder for a free, disabled slot. No real server uses loopback port 1. */
@@ -61,13 +63,21 @@ function renderGroupComment({ options }: SlotGroup, count: number): Directive {
   return options === undefined ? directive`  # ${count} slots` : directive`  # ${count} slots with ${options}`;
 }
 
+/** Lists the backends that a section defines or has rules for. */
+export function listSectionBackends(section: string): string[] {
+  return Array.from(section.matchAll(/^(?:backend|userlist| {2}# rules of) (\S+)/gm), ([, name = ""]) => name);
+}
+
 /** Lists the slot groups of a section. Only backend sections have any. */
 export function readSlotGroups(section: string): LoadedGroup[] {
   const backend = /^backend (\S+)/.exec(section)?.[1];
   if (backend === undefined) return [];
   return Array.from(section.matchAll(/^ {2}# (\d+) slots(?: with (.+))?$/gm), ([, count, text]) => {
     const options = text === undefined ? undefined : trustRawLine(text);
-    return { backend, name: groupName(backend, options), options, count: Number(count) };
+    const lines = [...(section.match(/^ {2}default-server .*/gm) ?? []), text ?? ""];
+    const port = [...` ${lines.join(" ")}`.matchAll(/ port (\d+)/g)].at(-1)?.[1];
+    const checkPort = port === undefined ? undefined : Number(port);
+    return { backend, name: groupName(backend, options), options, count: Number(count), checkPort };
   });
 }
 

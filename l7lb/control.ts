@@ -144,7 +144,8 @@ export function buildSlotCommands(group: string, { index, to, weight, mustProve 
   // Disable the server while its address changes, so that no request uses a partly updated address.
   const stop = `${set} state maint`;
   const move = to === undefined ? [] : [stop, `${set} addr ${to.ip} port ${to.port}`];
-  const check = to?.checkPort === undefined ? [] : [`${set} check-port ${to.checkPort}`];
+  // Port 0 clears the check port of the slot's previous server.
+  const check = to === undefined ? [] : [`${set} check-port ${to.checkPort ?? 0}`];
   const [ready, setWeight] = [`${set} state ready`, `${set} weight ${weight}`];
   if (weight === 0) return [...move, ...check, stop];
   if (mustProve !== true) return [...move, ...check, setWeight, ready];

@@ -1,4 +1,4 @@
-import { buildConfig, type Config } from "./config.ts";
+import { buildConfig, type Config, listSectionBackends } from "./config.ts";
 import type { HaproxyEnvironment } from "./environment.ts";
 import {
   findObstacle,
@@ -10,8 +10,9 @@ import {
 } from "./listeners.ts";
 import { type Backend, endpointOf, type Listener, type Pool, type Server } from "./pool.ts";
 import type { Refusal } from "./refusal.ts";
-import { filterCurrent, type Rejection, withoutParts } from "./rejection.ts";
+import { describePart, type Rejection, withoutParts } from "./rejection.ts";
 import { computeSlotCount, type SlotGroup } from "./slots.ts";
+import type { Validation } from "./validate.ts";
 import type { RunningWorker } from "./worker.ts";
 import type { ServerSource } from "./worker-servers.ts";
 
@@ -34,13 +35,20 @@ export interface DesiredOptions {
   readonly probe: ProbeListener;
 }
 
+export interface Comparison {
+  readonly needsReload: boolean;
+  /** The backends whose current rules the worker does not have yet. */
+  readonly pendingBackends: ReadonlySet<string>;
+}
+
 const EMPTY_POOL: Pool = { frontends: [], backends: new Map(), routes: [], applications: new Map() };
 
 /** The part of a pool that HAProxy can serve: the pool without its rejected parts and its blocked ports. */
 export class DesiredState {
   readonly #options: DesiredOptions;
   #pool = EMPTY_POOL;
-  #rejections: readonly Rejection[] = [];
+  /** Each rejection with the rejected definition. A changed definition needs another validation. */
+  #rejections: readonly (Rejection & { readonly definition: string })[] = [];
   #blocked: ReadonlyMap<Listener, Refusal> = new Map();
 
   constructor(options: DesiredOptions) {
@@ -66,24 +74,32 @@ export class DesiredState {
     return [...this.#blocked].some(([listener, { problem }]) => findObstacle(listener, context)?.problem !== problem);
   }
 
-  setRejections(rejections: readonly Rejection[]): void {
-    this.#rejections = rejections;
+  /** Validates the pool and records the rejections. With `retriesRejected`, also validates the rejected parts again. */
+  async validate(
+    worker: RunningWorker | undefined,
+    retriesRejected: boolean,
+    check: (pool: Pool) => Promise<Validation>,
+  ): Promise<Pool> {
+    const requested = this.#options.source.pool();
+    const known = retriesRejected ? [] : this.#listCurrentRejections(requested);
+    const context = this.#buildPortContext(worker);
+    const { pool, rejections } = await check(withAvailablePorts(withoutParts(requested, known), context).pool);
+    this.#rejections = [
+      ...known,
+      ...rejections.map((each) => ({ ...each, definition: describePart(requested, each) })),
+    ];
+    return pool;
   }
 
-  addRejections(rejections: readonly Rejection[]): void {
-    this.#rejections = [...this.#rejections, ...rejections];
-  }
-
-  /** Returns the pool with its rejected parts, for another validation. */
-  unvalidatedPool(worker: RunningWorker | undefined): Pool {
-    return withAvailablePorts(this.#options.source.pool(), this.#buildPortContext(worker)).pool;
+  #listCurrentRejections(requested: Pool) {
+    return this.#rejections.filter((each) => describePart(requested, each) === each.definition);
   }
 
   /** Reads the source, claims the pool's ports and returns the part that can be served. */
   update(worker: RunningWorker | undefined): Pool {
     const { source, claims, name } = this.#options;
     const requested = source.pool();
-    this.#rejections = filterCurrent(this.#rejections, requested);
+    this.#rejections = this.#listCurrentRejections(requested);
     const { pool, blocked } = withAvailablePorts(
       withoutParts(requested, this.#rejections),
       this.#buildPortContext(worker),
@@ -95,12 +111,16 @@ export class DesiredState {
     return this.#pool;
   }
 
-  /** Returns true if the worker needs no reload. A slot group that has become empty does not justify one. */
-  isLoaded(worker: RunningWorker): boolean {
-    if (!worker.isIntact || worker.config.sections.length === 0) return false;
+  /** Compares the pool with the worker's configuration. A slot group that has become empty needs no reload. */
+  compare(worker: RunningWorker): Comparison {
     const retained = (backend: string) => worker.serverOptionsOf(backend);
-    const { structure } = buildConfig(this.#pool, this.#options.environment, countSlots(worker), retained);
-    return structure === worker.config.structure;
+    const { structure, sections } = buildConfig(this.#pool, this.#options.environment, countSlots(worker), retained);
+    const loaded = new Set(worker.config.sections);
+    const changed = sections.filter((section) => !loaded.has(section));
+    return {
+      needsReload: !worker.isIntact || loaded.size === 0 || structure !== worker.config.structure,
+      pendingBackends: new Set(changed.flatMap(listSectionBackends)),
+    };
   }
 
   /** Renders a validated pool for a new worker. Tests the ports again, because validation takes time. */

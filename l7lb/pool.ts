@@ -131,6 +131,8 @@ export interface Backend {
   readonly serverTls?: { readonly authorities?: string; readonly name?: string };
   readonly extra?: readonly Directive[];
   readonly servers: readonly Server[];
+  /** The settings to use instead if HAProxy rejects the backend. Without them, a rejected backend is omitted. */
+  readonly defaults?: Omit<Backend, "name" | "servers" | "targets" | "defaults">;
   /** Fixed destinations. Each address of a target becomes a server. */
   readonly targets?: readonly Target[];
 }

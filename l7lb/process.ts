@@ -5,9 +5,8 @@ import { type Config, readConfig, renderConfigFile } from "./config.ts";
 import type { Control } from "./control.ts";
 import type { HaproxyEnvironment } from "./environment.ts";
 import type { ProbeListener } from "./listeners.ts";
-import type { Pool } from "./pool.ts";
+import { type Maps, writeMaps } from "./routes.ts";
 import type { Layout } from "./slots.ts";
-import { writeMaps } from "./worker-routes.ts";
 
 /** A reload fails if the new worker has not taken over within this time. */
 const RELOAD_TIMEOUT_MS = 30_000;
@@ -21,6 +20,8 @@ export interface PoolHost {
   readonly start: () => Promise<void>;
   /** Stops the pool's HAProxy if it is running. */
   readonly stop: () => Promise<void>;
+  /** Returns true if the master process exists, even if it does not respond. */
+  readonly isRunning: () => Promise<boolean>;
   /** Returns true if the pool's HAProxy was started from an executable that is no longer configured. */
   readonly runsOtherProgram: () => boolean;
   readonly probe: ProbeListener;
@@ -37,7 +38,7 @@ export interface ProcessOptions {
 
 /** The files that a new worker loads. */
 export interface WorkerFiles {
-  readonly pool: Pool;
+  readonly maps: Partial<Maps>;
   readonly config: Config;
   readonly layout: Layout;
 }
@@ -62,16 +63,15 @@ export class HaproxyProcess {
     return readConfig(this.readText() ?? "");
   }
 
-  /** Writes the configuration file, so that HAProxy can restart correctly without the agent. */
-  save(config: Config, layout: Layout): void {
+  install({ config, layout, maps }: WorkerFiles): void {
     const { files, environment } = this.#options;
-    files.makeDirectory(environment.maps, 0o755);
+    writeMaps(files, environment, maps);
     files.replace(environment.config, renderConfigFile(config, layout), 0o600);
   }
 
   /** Starts HAProxy and returns the worker's PID. */
   async start(next: WorkerFiles): Promise<number> {
-    this.#install(next);
+    this.install(next);
     await this.#options.host.start();
     return this.#waitForWorker(next.config, undefined, Number.POSITIVE_INFINITY);
   }
@@ -80,14 +80,9 @@ export class HaproxyProcess {
   async reload(next: WorkerFiles, pid: number): Promise<number> {
     const { control } = this.#options;
     const { failedReloads } = await control.processes();
-    this.#install(next);
+    this.install(next);
     await control.reload();
     return this.#waitForWorker(next.config, pid, failedReloads);
-  }
-
-  #install({ pool, config, layout }: WorkerFiles): void {
-    writeMaps(this.#options.files, this.#options.environment, pool);
-    this.save(config, layout);
   }
 
   async #waitForWorker({ structure }: Config, oldPid: number | undefined, failedBefore: number): Promise<number> {

@@ -1,42 +1,41 @@
 import { proxyName } from "./config-frontend.ts";
 import { listListeners } from "./listeners.ts";
-import type { Pool } from "./pool.ts";
+import type { Backend, Pool } from "./pool.ts";
 import type { Refusal } from "./refusal.ts";
 import { listSlotGroups } from "./slots.ts";
 
-/** A part of a pool that can be omitted without affecting the rest. A `line` is a global or default line. */
+/**
+ * A part of a pool that can be omitted without affecting the rest. A `line` is a global or default line. `settings` are
+ * the settings of a backend that has `defaults`.
+ */
 export interface Part {
-  readonly kind: "backend" | "listener" | "line";
+  readonly kind: "backend" | "settings" | "listener" | "line";
   readonly name: string;
 }
 
 /** A part that HAProxy does not accept. */
 export interface Rejection extends Part {
-  /** The rejected definition. A changed definition needs another validation. */
-  readonly definition: string;
   readonly refusal: Refusal;
 }
 
-const REMEDIES: Readonly<Record<Part["kind"], string>> = {
-  backend: "check the backend's labels or pool definition",
-  listener: "check the frontend's labels or pool definition",
-  line: "correct or remove that line of the template",
+const MESSAGES: Readonly<Record<Part["kind"], readonly [problem: string, remedy: string]>> = {
+  backend: ["HAProxy rejected the backend", "check the backend's labels or pool definition"],
+  settings: ["HAProxy rejected the backend's templates, so the default lines are used", "correct the template labels"],
+  listener: ["HAProxy rejected the listener", "check the frontend's labels or pool definition"],
+  line: ["HAProxy rejected a line", "correct or remove that line of the template"],
 };
 
-export function reject(pool: Pool, part: Part, error: string): Rejection {
-  const [subject, noun] = part.kind === "line" ? ["global configuration", "a line"] : [part.name, `the ${part.kind}`];
+export function reject(pool: Pool, { kind: found, name }: Part, error: string): Rejection {
+  const kind = found === "backend" && pool.backends.get(name)?.defaults !== undefined ? "settings" : found;
+  const [problem, remedy] = MESSAGES[kind];
   // The file is temporary, so its name and line numbers would not help.
   const reason = error.replace(/(?:config ?: )?(?:parsing )?\[[^\]\s]+:\d+\] ?:? ?/g, "").slice(0, 300);
-  const refusal = { backend: subject, problem: `HAProxy rejected ${noun}: ${reason}`, remedy: REMEDIES[part.kind] };
-  return { ...part, definition: describePart(pool, part), refusal };
+  const backend = kind === "line" ? "global configuration" : name;
+  return { kind, name, refusal: { backend, problem: `${problem}: ${reason}`, remedy } };
 }
 
-/** Returns the rejections whose part is still in the pool, unchanged. */
-export function filterCurrent(rejections: readonly Rejection[], pool: Pool): Rejection[] {
-  return rejections.filter((rejection) => describePart(pool, rejection) === rejection.definition);
-}
-
-function describePart(pool: Pool, { kind, name }: Part): string {
+/** Returns text that changes if the part's definition changes. */
+export function describePart(pool: Pool, { kind, name }: Part): string {
   if (kind === "line") return String(listCustomLines(pool).includes(name));
   if (kind === "listener") return JSON.stringify(listListeners(pool).filter((each) => each.name === name));
   const backend = pool.backends.get(name);
@@ -85,14 +84,22 @@ export function withoutParts(pool: Pool, parts: readonly Part[]): Pool {
       ...(backendRules && { backendRules: backendRules.filter(keepsBackend) }),
     };
   });
+  const backends = [...pool.backends.values()].filter(({ name }) => keepsBackend({ backend: name }));
   return {
     ...pool,
     frontends,
     management: (pool.management ?? []).filter(keepsListener),
-    backends: new Map([...pool.backends].filter(([backend]) => keepsBackend({ backend }))),
+    backends: new Map(
+      backends.map((each) => [each.name, omitted.has(`settings ${each.name}`) ? withDefaults(each) : each]),
+    ),
     routes: pool.routes.filter(keepsBackend),
     applications: new Map([...pool.applications].filter(([, backend]) => keepsBackend({ backend }))),
     globalLines: (pool.globalLines ?? []).filter(keepsLine),
     defaultLines: (pool.defaultLines ?? []).filter(keepsLine),
   };
+}
+
+function withDefaults(backend: Backend): Backend {
+  const { name, servers, targets, defaults } = backend;
+  return defaults === undefined ? backend : { ...defaults, name, servers, ...(targets && { targets }) };
 }

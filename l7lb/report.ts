@@ -83,14 +83,15 @@ function buildServerEntry(server: Server, observed: ReadonlyMap<string, Observed
   return { ...entry, haproxy: actual === weight ? "ok" : "differs", ...health };
 }
 
-/** Returns true if the server should receive traffic and HAProxy has not marked it down. */
-export function isInService({ weight, health }: ServerEntry): boolean {
-  return weight > 0 && health !== "down" && health !== "starting";
+/** Returns true if the server should receive traffic, and HAProxy neither lacks it nor has marked it down. */
+export function isInService({ weight, health, haproxy }: ServerEntry): boolean {
+  return weight > 0 && !["missing", "differs"].includes(haproxy) && health !== "down" && health !== "starting";
 }
 
 /** Explains why a server receives no traffic. */
-export function explainServer({ weight, health, lastCheck, reason }: ServerEntry): string {
+export function explainServer({ weight, health, haproxy, lastCheck, reason }: ServerEntry): string {
   if (weight === 0) return reason ?? "terminating, unhealthy or drained";
+  if (haproxy !== "ok") return "not yet updated in HAProxy";
   if (lastCheck !== undefined)
     return `${health === "starting" ? "no check passed yet" : "down"}, last check: ${lastCheck}`;
   return health === "starting" ? "waiting for its first health check" : "down";

@@ -1,4 +1,5 @@
-import type { MapName } from "./environment.ts";
+import type { Files } from "../lib/files.ts";
+import { type HaproxyEnvironment, MAPS, type MapName, mapFile } from "./environment.ts";
 import type { Pool, Route } from "./pool.ts";
 
 /** The ordered entries of each HAProxy map file. */
@@ -49,4 +50,10 @@ function shadows(other: Route, route: Route): boolean {
 
 export function renderMap(lines: Maps[MapName]): string {
   return lines.map(([key, value]) => `${key} ${value}\n`).join("");
+}
+
+/** Writes all map files. An absent map is written empty. */
+export function writeMaps(files: Files, environment: Pick<HaproxyEnvironment, "maps">, maps: Partial<Maps>): void {
+  files.makeDirectory(environment.maps, 0o755);
+  for (const name of MAPS) files.replace(mapFile(environment, name), renderMap(maps[name] ?? []), 0o644);
 }

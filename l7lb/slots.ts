@@ -113,9 +113,7 @@ export function planSlots(slots: readonly (Slot | undefined)[], servers: Backend
 
 /** Returns undefined if the slot is already up to date. */
 function planSlotStep({ weight, ...to }: Slot, index: number, before: Slot | undefined): SlotStep | undefined {
-  // HAProxy reports a check port that the slot inherits from its backend, so an absent port matches any.
-  if (before === undefined || (to.checkPort !== undefined && before.checkPort !== to.checkPort))
-    return { index, to, weight };
+  if (before === undefined || before.checkPort !== to.checkPort) return { index, to, weight };
   return before.weight === weight ? undefined : { index, weight };
 }
 

@@ -6,7 +6,7 @@ import { listListeners } from "./listeners.ts";
 import type { Pool } from "./pool.ts";
 import type { Refusal } from "./refusal.ts";
 import { findPartAt, type Part, type Rejection, reject, withoutParts } from "./rejection.ts";
-import { writeMaps } from "./worker-routes.ts";
+import { buildMaps, writeMaps } from "./routes.ts";
 
 export interface ValidationOptions {
   readonly environment: HaproxyEnvironment;
@@ -30,7 +30,7 @@ let validations = 0;
 
 /**
  * Finds the parts of a pool that HAProxy rejects, so that invalid input affects only its own backend or frontend. Does
- * not change the installed files. Throws a NetError `invalid` if no part is responsible.
+ * not change the installed files. Throws a NetError `invalid` if no part is reproducibly responsible.
  */
 export async function validatePool(pool: Pool, { environment, files, check }: ValidationOptions): Promise<Validation> {
   const parent = environment.config.replace(/[^/]*$/, "candidates");
@@ -47,7 +47,7 @@ export async function validatePool(pool: Pool, { environment, files, check }: Va
     return errors === undefined ? undefined : { errors, lines: text.split("\n") };
   };
   try {
-    writeMaps(files, scratch, pool);
+    writeMaps(files, scratch, buildMaps(pool));
     const rejections: Rejection[] = [];
     for (;;) {
       const rest = withoutParts(pool, rejections);
@@ -55,7 +55,7 @@ export async function validatePool(pool: Pool, { environment, files, check }: Va
       if (failure === undefined) return { pool: rest, rejections, refusals: rejections.map(({ refusal }) => refusal) };
       const located = locateErrors(rest, failure.errors, failure.lines);
       const culprits = located.length > 0 ? located : [await searchCulprit(rest, failure.errors, checkPool)];
-      rejections.push(...culprits.map(({ part, error }) => reject(pool, part, error)));
+      rejections.push(...culprits.map(({ part, error }) => reject(rest, part, error)));
     }
   } finally {
     for (const path of [file, ...MAPS.map((name) => mapFile(scratch, name))]) files.remove(path);
@@ -100,6 +100,10 @@ async function searchCulprit(pool: Pool, errors: string, checkPool: Check): Prom
     else [invalid, error] = [count, failure.errors];
   }
   const part = parts[invalid - 1];
-  if (part !== undefined) return { part, error };
-  throw new NetError("invalid", { tried: "validate the HAProxy configuration", said: error.slice(0, 500) });
+  // A check can fail by accident, for example if it is killed. That must not take a valid part out of service.
+  if (part !== undefined && (await checkPool(withoutParts(pool, parts.slice(invalid))))) return { part, error };
+  throw new NetError("invalid", {
+    tried: "validate the HAProxy configuration",
+    said: error.slice(0, 500) || "the check failed without a message",
+  });
 }

@@ -32,13 +32,16 @@ export interface SyncResult {
 /** Reconciles the servers of one HAProxy worker. All state comes from the worker, except for `waiting`. */
 export class WorkerServers {
   readonly #control: Control;
+  readonly #checkPorts: ReadonlyMap<string, number>;
   #backends = new Map<string, BackendState>();
   /** The servers that were marked down until their first passed check, keyed by `backend endpoint`. */
   readonly #waiting = new Set<string>();
   #checkResults = new Map<string, string>();
 
-  constructor(control: Control) {
+  /** `checkPorts` has the default health check port of each group that has one. */
+  constructor(control: Control, checkPorts: ReadonlyMap<string, number>) {
     this.#control = control;
+    this.#checkPorts = checkPorts;
   }
 
   get backends(): ReadonlyMap<string, BackendState> {
@@ -101,7 +104,8 @@ export class WorkerServers {
     const [enabling, disabling]: [string[], string[]] = [[], []];
     let [changes, left] = [0, unplaced.length];
     for (const [name, group] of groups) {
-      const members = byGroup.get(name) ?? [];
+      const checkPort = this.#checkPorts.get(name);
+      const members = (byGroup.get(name) ?? []).map((each) => ({ ...(checkPort && { checkPort }), ...each }));
       const recovering = members.map((each) =>
         mustRecover?.has(endpointOf(each)) ? { ...each, mustProve: true } : each,
       );

@@ -1,8 +1,6 @@
-import type { Files } from "../lib/files.ts";
 import { type Config, readSlotGroups } from "./config.ts";
 import type { Control } from "./control.ts";
 import type { Directive } from "./directive.ts";
-import type { HaproxyEnvironment } from "./environment.ts";
 import { listListeners, overlaps, type ProbeListener, readListeners } from "./listeners.ts";
 import type { Listener, Pool } from "./pool.ts";
 import { WorkerRoutes } from "./worker-routes.ts";
@@ -10,8 +8,6 @@ import { WorkerServers } from "./worker-servers.ts";
 
 export interface WorkerOptions {
   readonly control: Control;
-  readonly files: Files;
-  readonly environment: HaproxyEnvironment;
   readonly probe: ProbeListener;
 }
 
@@ -39,12 +35,14 @@ export class RunningWorker {
     this.pid = pid;
     this.config = config;
     this.#options = options;
-    this.servers = new WorkerServers(options.control);
-    this.routes = new WorkerRoutes(options.control, options.files, options.environment);
+    const groups = config.sections.flatMap(readSlotGroups);
+    const checkPorts = groups.flatMap(({ name, checkPort }) => (checkPort ? [[name, checkPort] as const] : []));
+    this.servers = new WorkerServers(options.control, new Map(checkPorts));
+    this.routes = new WorkerRoutes(options.control);
     this.#listeners = readListeners(config);
     this.#bound = this.#listeners;
     this.#open = this.#listeners;
-    for (const { backend, options: text } of config.sections.flatMap(readSlotGroups)) {
+    for (const { backend, options: text } of groups) {
       if (text !== undefined) this.#serverOptions.set(backend, [...this.serverOptionsOf(backend), text]);
     }
   }

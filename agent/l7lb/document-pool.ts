@@ -39,6 +39,8 @@ export interface DocumentDependencies {
   readonly source: ClusterSource;
   readonly certificateStore: CertificateStore;
   readonly claims: PortClaims;
+  /** Called when HAProxy opens or closes a port. */
+  readonly onListeners?: () => void;
   /**
    * The names of this node's built-in pools. A pool definition cannot use these names, because a pool's name identifies
    * its HAProxy process and files.
@@ -275,12 +277,10 @@ export class DocumentPool {
 
   #serve(version: Version): void {
     const { log, source } = this.#dependencies;
-    // The pool's ports change only in this class, so the reconciler does not need the callback.
-    const { onChange: _, ...shared } = this.#dependencies;
     version.table.begin(source.facts.view.snapshot());
     const oldBackends = [...this.report.pool().backends.keys()];
     this.#balancer ??= startBalancer({
-      ...shared,
+      ...this.#dependencies,
       name: this.#name,
       source: { pool: this.report.pool, backend: (backend) => this.#serving?.table.backend(backend) },
     });

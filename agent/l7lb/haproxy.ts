@@ -36,6 +36,10 @@ export function createHaproxyHost(
     check: (file) => checkConfigFile(program, file),
     // systemd starts the unit at boot without writing the file. The unit always runs the default program.
     runsOtherProgram: () => (readText(programFile, 4096) ?? program) !== program,
+    async isRunning() {
+      if (findMaster(`${directory}/haproxy.pid`).length > 0) return true;
+      return unit !== undefined && existsSync(SYSTEMD) && (await run(["systemctl", "is-active", unit])).status === 0;
+    },
     stop: () => stopHaproxy(directory),
     async start() {
       mkdirSync(directory, { recursive: true, mode: 0o700 });

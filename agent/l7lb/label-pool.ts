@@ -31,6 +31,8 @@ export interface LabelPoolDependencies {
   readonly source: ClusterSource;
   readonly certificateStore: CertificateStore;
   readonly claims: PortClaims;
+  /** Called when HAProxy opens or closes a port. */
+  readonly onListeners?: () => void;
   /** Set if Marathon is the only task source. */
   readonly standalone?: StandaloneOptions | undefined;
   /** Adapts the pool's listeners to this node. */
@@ -104,13 +106,11 @@ export class RunningLabelPool {
   }
 
   start(): void {
-    // The pool's `onChange` reports structural changes, not each status change of the reconciler.
-    const { onChange: _, ...dependencies } = this.#dependencies;
-    const { config, source, standalone } = dependencies;
+    const { config, source, standalone } = this.#dependencies;
     const { view } = source.facts;
     this.begin();
     this.#balancer = startBalancer({
-      ...dependencies,
+      ...this.#dependencies,
       name: labelPoolName(config),
       keepsForwardedProto: standalone !== undefined,
       source: {

@@ -34,13 +34,13 @@ export interface StartBalancerOptions extends EnvironmentOptions {
   readonly certificateStore: CertificateStore;
   /** The ports of all pools on this node. */
   readonly claims: PortClaims;
-  /** Called when the load balancer's status may have changed. */
-  readonly onChange?: () => void;
+  /** Called when HAProxy opens or closes a port, or when its state becomes unknown. */
+  readonly onListeners?: () => void;
 }
 
 /** Starts the reconciler for one pool's HAProxy. */
 export function startBalancer(options: StartBalancerOptions): Balancer {
-  const { config, files, log, name, certificateStore, claims, onChange = () => {} } = options;
+  const { config, files, log, name, certificateStore, claims, onListeners } = options;
   const environment = buildEnvironment(options);
   // The systemd unit hard-codes the default paths, so it is usable only if these settings have their defaults.
   const hasUnit = (["run_dir", "state_dir", "l7_haproxy"] as const).every(
@@ -59,6 +59,7 @@ export function startBalancer(options: StartBalancerOptions): Balancer {
     },
     onChange: (backends) => balancer.change(backends, false),
   });
+  let reportedPorts: string | undefined;
   const balancer: Balancer = new Balancer({
     name,
     environment,
@@ -66,7 +67,11 @@ export function startBalancer(options: StartBalancerOptions): Balancer {
     log,
     source,
     claims,
-    onChange,
+    onChange() {
+      const ports = balancer.listeners?.map(({ port }) => port).join() ?? "unknown";
+      if (ports !== reportedPorts) onListeners?.();
+      reportedPorts = ports;
+    },
     clock: systemClock,
     random: Math.random,
     control: new Control(environment, sendCommand),

@@ -86,6 +86,7 @@ export class RunningL7 implements L7State {
         ...dependencies,
         certificateStore,
         claims: this.#claims,
+        onListeners: () => this.#publish(),
         adapt: (pool) => this.#adaptLabelPool(pool, management),
         onChange: () => {
           this.#updateAcmeHostnames();
@@ -143,6 +144,7 @@ export class RunningL7 implements L7State {
         ...this.#dependencies,
         certificateStore: this.#certificates.certificateStore,
         claims: this.#claims,
+        onListeners: () => this.#publish(),
         reservedNames: [labelPoolName(config), ADMIN_ROUTER],
         onChange: () => {
           this.labelPool?.report().balancer()?.change([], true);
@@ -182,7 +184,9 @@ export class RunningL7 implements L7State {
     if (!this.#hasStarted) return;
     const { id, addresses } = this.#dependencies.source.self;
     const agent = { id, addresses: [...addresses] };
-    this.#taskSink.replace([...this.pools()].map(({ name, pool }) => buildPoolTask(name, pool(), agent)));
+    this.#taskSink.replace(
+      [...this.pools()].map((report) => buildPoolTask(report.name, listServedPorts(report), agent)),
+    );
   }
 
   /**
@@ -207,9 +211,21 @@ export class RunningL7 implements L7State {
   }
 }
 
-/** Describes a pool as a task with the virtual IP `<pool>.dcos-net` on each frontend port. */
-function buildPoolTask(name: string, { frontends }: Pool, agent: LocalAgent): Task {
-  const ports = frontends.map(({ port }): TaskPort => {
+/**
+ * Lists the frontend ports on which a pool listens. Until the reconciler has attached, it assumes that HAProxy still
+ * serves all of them, so that an agent restart does not withdraw the virtual IP.
+ */
+function listServedPorts({ pool, balancer }: PoolReport): number[] {
+  const { listeners, failure } = balancer() ?? {};
+  const ports = pool().frontends.map(({ port }) => port);
+  if (listeners === undefined) return failure === undefined ? ports : [];
+  const open = new Set(listeners.map(({ port }) => port));
+  return ports.filter((port) => open.has(port));
+}
+
+/** Describes a pool as a task with the virtual IP `<pool>.dcos-net` on each port. */
+function buildPoolTask(name: string, numbers: readonly number[], agent: LocalAgent): Task {
+  const ports = numbers.map((port): TaskPort => {
     return { protocol: "tcp", container: port, vips: [`/${name}:${port}`] };
   });
   return {

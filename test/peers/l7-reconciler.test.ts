@@ -182,6 +182,74 @@ for (const program of HAPROXIES) {
       expect([await get(one), lb.balancer.refusals]).to.deep.equal(["a", []]);
     });
 
+    it("settles if a rejected backend has rules on a blocked port, and falls back to a backend's defaults", async () => {
+      await occupy(http);
+      const bad = { extra: [trustRawLine("timeout nonsense 1s")] };
+      const backendRules = [{ backend: "bad", lines: [directive`http-request deny if { path /x }`] }];
+      await lb.apply(
+        buildPool(
+          [{ ...shared, backendRules }, serviceFrontend("shop", one)],
+          [
+            httpBackend("bad", [b.server()], bad),
+            httpBackend("shop", [a.server()], { ...bad, defaults: httpBackend("", []) }),
+          ],
+        ),
+      );
+      expect(lb.balancer.refusals.map(({ backend }) => backend).sort()).to.deep.equal(["bad", "http", "shop"]);
+      expect([await get(one), lb.balancer.metrics.reloads]).to.deep.equal(["a", 0]);
+    });
+
+    it("blames no backend for a check that fails once", async () => {
+      await lb.apply(shop(httpBackend("shop", [a.server()])));
+      let checks = 0;
+      lb.overrides = { check: async (file) => (checks++ === 0 ? "" : lb.host.check(file)) };
+      lb.set(shop(httpBackend("shop", [a.server()], { sticky: "id" })));
+      await lb.until(() => lb.balancer.failure !== undefined || lb.balancer.isApplied);
+      expect([await get(one), lb.balancer.refusals]).to.deep.equal(["a", []]);
+    });
+
+    it("adds a route only together with its access rule", async () => {
+      await lb.apply({ ...shop(httpBackend("shop", [a.server()])), routes: [] });
+      const release = holdReloads();
+      lb.set(shop(httpBackend("shop", [b.server()], { allowed: ["192.0.2.0/24"] })));
+      await until(async () => (await get(one)) === "b", "the server is updated");
+      await lb.balancer.refresh();
+      expect(await get(http, { host: "shop.example" })).to.equal("503");
+      release();
+      await lb.until(() => lb.balancer.isApplied);
+      expect(await get(http, { host: "shop.example" })).to.equal("403");
+    });
+
+    it("admits held servers with static balancing algorithms", async () => {
+      const backends = ["static-rr", "uri whole"].map((text, index) =>
+        httpBackend(`b${index}`, [a.server({ mustProve: true })], {
+          check: CHECK,
+          extra: [trustRawLine(`balance ${text}`)],
+        }),
+      );
+      await lb.apply(buildPool([shared], backends));
+      for (const { name } of backends)
+        await lb.until(async () => (await get(http, { host: `${name}.example` })) === "a");
+    });
+
+    it("does not check a server on the check port of its slot's previous server", async () => {
+      b.health = 500;
+      await lb.apply(shop(httpBackend("shop", [a.server({ checkPort: b.port })], { check: CHECK })));
+      await lb.until(() => lb.servers("shop")[0]?.health === "down");
+      await lb.apply(shop(httpBackend("shop", [a.server({ mustProve: true })], { check: CHECK })));
+      await lb.until(() => lb.servers("shop")[0]?.health === "up" && a.checks > 0);
+      expect(lb.balancer.metrics.reloads).to.equal(0);
+    });
+
+    it("keeps the running process if the new executable does not work", async () => {
+      await lb.apply(shop(httpBackend("shop", [a.server()])));
+      await lb.leave();
+      lb.overrides = { check: () => Promise.reject(new Error("no executable")), runsOtherProgram: () => true };
+      lb.set(shop(httpBackend("shop", [b.server()])));
+      await lb.until(() => lb.balancer.failure === "no executable");
+      expect(await get(one)).to.equal("b");
+    });
+
     it("follows tasks while validation is broken, and reports the failure", async () => {
       await lb.apply(shop(httpBackend("shop", [a.server()])));
       lb.overrides = { check: () => Promise.reject(new Error("no executable")) };

@@ -123,7 +123,7 @@ export class Reconciler {
       host: {
         ...this.host,
         check: (file) => (this.overrides.check ?? this.host.check)(file),
-        probe: (listener, isShared) => (this.overrides.probe ?? this.host.probe)(listener, isShared),
+        runsOtherProgram: () => (this.overrides.runsOtherProgram ?? this.host.runsOtherProgram)(),
       },
       source: { pool: () => this.#pool, backend: (name) => this.#pool.backends.get(name) },
       files: linuxFiles,
