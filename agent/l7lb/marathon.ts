@@ -81,6 +81,7 @@ export function createMarathonApi({ config, files, login }: MarathonAccess): Mar
   };
   return new MarathonApi({
     urls: parseMarathonUrls(config.l7_marathon),
+    clock: systemClock,
     get: (url, headers, signal) => http({ method: "GET", url, headers, signal }),
     credentials: createCredentials({ readSecret, remedy: remedies.login, http, clock: systemClock }),
   });

@@ -2,6 +2,7 @@ import { messageOf, NetError } from "../../lib/error.ts";
 import { parseLargeJson } from "../../lib/large-json.ts";
 import { readField } from "../../lib/shape.ts";
 import { readWhole } from "../../lib/stream.ts";
+import { MarathonUrls, type MarathonUrlsOptions } from "./marathon-urls.ts";
 
 /** All applications with their tasks, health results and readiness results. */
 export const APPS_PATH = "/v2/apps?embed=apps.tasks&embed=apps.readiness&embed=apps.deployments";
@@ -26,9 +27,7 @@ export interface MarathonCredentials {
   readonly remedy: string;
 }
 
-export interface MarathonApiOptions {
-  /** One or more URLs of the same Marathon cluster, such as `http://marathon.mesos:8080`. */
-  readonly urls: readonly string[];
+export interface MarathonApiOptions extends Pick<MarathonUrlsOptions, "urls" | "clock"> {
   /** Sends a GET request without following redirects. */
   readonly get: (
     url: string,
@@ -41,40 +40,37 @@ export interface MarathonApiOptions {
 /** An HTTP client for Marathon. Its methods reject with a NetError. */
 export class MarathonApi {
   readonly #options: MarathonApiOptions;
-  #urlIndex = 0;
+  readonly #urls: MarathonUrls;
 
   constructor(options: MarathonApiOptions) {
     this.#options = options;
+    // Any status proves that the server is reachable, so a probe needs no credentials.
+    this.#urls = new MarathonUrls({ ...options, probe: (base, signal) => options.get(`${base}/ping`, {}, signal) });
   }
 
   /** Reads a JSON document from the first URL that responds, starting with the URL that responded last. */
-  async readJson(path: string, stop?: AbortSignal): Promise<unknown> {
-    for (let attempt = 1; ; attempt++) {
-      const url = this.#resolve(path);
-      const signal = AbortSignal.any([...(stop ? [stop] : []), AbortSignal.timeout(REQUEST_TIMEOUT_MS)]);
+  readJson(path: string, stop?: AbortSignal): Promise<unknown> {
+    return this.#urls.tryEach(async (base, abort) => {
+      const url = `${base}${path}`;
+      const signal = AbortSignal.any([abort, AbortSignal.timeout(REQUEST_TIMEOUT_MS)]);
       try {
-        return await parseBody(await this.#request(url, "application/json", signal), url);
+        return await parseBody(await this.#request(base, path, "application/json", signal), url);
       } catch (error) {
-        this.#urlIndex += 1;
-        if (attempt < this.#options.urls.length && stop?.aborted !== true) continue;
         if (error instanceof NetError) throw error;
         throw new NetError("unavailable", { tried: `GET ${url}`, said: messageOf(error), cause: error });
       }
-    }
+    }, stop);
   }
 
-  async openStream(path: string, signal: AbortSignal): Promise<AsyncIterable<Uint8Array>> {
-    return (await this.#request(this.#resolve(path), "text/event-stream", signal)).body;
-  }
-
-  #resolve(path: string): string {
-    const { urls } = this.#options;
-    return `${(urls[this.#urlIndex % urls.length] ?? "").replace(/\/+$/, "")}${path}`;
+  /** The stream fails if a later request finds that its URL is down. */
+  async openStream(path: string, stop: AbortSignal): Promise<AsyncIterable<Uint8Array>> {
+    const open = (base: string, signal: AbortSignal) => this.#request(base, path, "text/event-stream", signal);
+    return (await this.#urls.tryCurrent(open, stop)).body;
   }
 
   /** Follows redirects. After a redirect to an untrusted server, no further request carries credentials. */
-  async #request(first: string, accept: string, signal: AbortSignal): Promise<MarathonResponse> {
-    let url = new URL(first);
+  async #request(base: string, path: string, accept: string, signal: AbortSignal): Promise<MarathonResponse> {
+    let url = new URL(`${base}${path}`);
     let isTrusted = true;
     for (let count = 0; ; count++) {
       const response = await this.#send(url.href, accept, isTrusted, signal);
@@ -84,7 +80,7 @@ export class MarathonApi {
       const location = response.status >= 300 && response.status < 400 ? response.header("location") : undefined;
       if (location === undefined || count === MAX_REDIRECTS) throw this.#statusError(url, response.status, isTrusted);
       const target = parseRedirect(url, location);
-      isTrusted &&= await this.#isTrusted(url, target, signal);
+      isTrusted &&= await this.#isTrusted(base, url, target, signal);
       url = target;
     }
   }
@@ -96,11 +92,11 @@ export class MarathonApi {
   }
 
   /** Trusts the configured URLs, an upgrade to HTTPS on the same host, and the leader that Marathon itself names. */
-  async #isTrusted(from: URL, target: URL, signal: AbortSignal): Promise<boolean> {
+  async #isTrusted(base: string, from: URL, target: URL, signal: AbortSignal): Promise<boolean> {
     const origins = [from.origin, ...this.#options.urls.map((url) => new URL(url).origin)];
     if (origins.includes(target.origin)) return true;
     if (from.protocol !== target.protocol && from.hostname === target.hostname) return true;
-    const url = this.#resolve("/v2/leader");
+    const url = `${base}/v2/leader`;
     try {
       const response = await this.#send(url, "application/json", true, signal);
       const leader = readField(await parseBody(response, url), "leader");

@@ -1,12 +1,14 @@
 import { expect } from "chai";
 import { MarathonApi } from "../../../../l7lb/marathon-lb/marathon-api.ts";
 import { messageOf } from "../../../../lib/error.ts";
+import { fakeClock } from "../../../support/fake-clock.ts";
 
 /** Follows `redirects`, and returns the URLs that received the credentials or else the error message. */
 async function follow(urls: readonly string[], redirects: Readonly<Record<string, string>>, leader = "leader:8080") {
   const authorized: string[] = [];
   const api = new MarathonApi({
     urls,
+    clock: fakeClock(),
     credentials: { authorization: async () => "Basic c2VjcmV0", remedy: "log in" },
     async get(url, { authorization }) {
       const { origin, pathname } = new URL(url);
@@ -51,5 +53,74 @@ describe("a redirect from Marathon", () => {
 
   it("is not followed forever", async () => {
     expect((await follow([ONE], { [ONE]: ONE })).error).to.contain("status 302");
+  });
+});
+
+describe("failover between Marathon URLs", () => {
+  /** `delayOf` returns the time until a response's headers. Infinity means that the packets are dropped. */
+  function create(delayOf: (host: string, path: string) => number) {
+    const clock = fakeClock();
+    const signals = new Map<string, AbortSignal>();
+    const api = new MarathonApi({
+      urls: ["http://one", "http://two", "http://three"],
+      clock,
+      credentials: { authorization: async () => undefined, remedy: "log in" },
+      get: (url, _, signal) =>
+        new Promise((resolve, reject) => {
+          const { host, pathname } = new URL(url);
+          const delayMs = delayOf(host, pathname);
+          signals.set(`${host}${pathname}`, signal);
+          signal.addEventListener("abort", () => reject(signal.reason));
+          if (delayMs === Number.POSITIVE_INFINITY) return;
+          const status = pathname === "/v2/pods" ? 404 : 200;
+          clock.schedule(delayMs, () => resolve({ status, header: () => undefined, body: bodyOf(`"${host}"`) }));
+        }),
+    });
+    /** Returns the host that responded or else "error", and the duration in whole seconds. */
+    async function read(path = "/v2/apps"): Promise<[unknown, number]> {
+      const startedAt = clock.monotonic();
+      let result: unknown;
+      void api.readJson(path).then(
+        (host) => (result = host),
+        () => (result = "error"),
+      );
+      for (let step = 0; result === undefined && step < 400; step++) {
+        await clock.advance(100);
+        await new Promise(setImmediate);
+      }
+      return [result, Math.floor((clock.monotonic() - startedAt) / 1000)];
+    }
+    return { api, read, signals };
+  }
+
+  async function* bodyOf(text: string): AsyncGenerator<Uint8Array> {
+    yield new TextEncoder().encode(text);
+  }
+
+  it("skips all URLs that drop packets after 3 seconds, and does not return to them", async () => {
+    const { read } = create((host) => (host === "three" ? 10 : Number.POSITIVE_INFINITY));
+    expect(await read()).to.deep.equal(["three", 3]);
+    expect((await read("/v2/pods"))[0]).to.equal("error");
+    expect(await read()).to.deep.equal(["three", 0]);
+  });
+
+  it("ends the event stream of a URL that starts to drop packets", async () => {
+    let isDown = false;
+    const { api, read, signals } = create((host) => (isDown && host === "one" ? Number.POSITIVE_INFINITY : 10));
+    void api.openStream("/v2/events", new AbortController().signal);
+    expect(await read()).to.deep.equal(["one", 0]);
+    expect([...signals.keys()]).to.deep.equal(["one/v2/events", "one/v2/apps"]);
+    isDown = true;
+    expect(await read()).to.deep.equal(["two", 3]);
+    expect(signals.get("one/v2/events")?.aborted).to.equal(true);
+  });
+
+  it("waits for a slow application list", async () => {
+    expect(await create((_, path) => (path === "/ping" ? 10 : 30_000)).read()).to.deep.equal(["one", 30]);
+  });
+
+  it("waits for an overloaded Marathon if no other URL responds", async () => {
+    const { read } = create((host) => (host === "one" ? 20_000 : Number.POSITIVE_INFINITY));
+    expect(await read()).to.deep.equal(["one", 20]);
   });
 });

@@ -62,7 +62,7 @@ function start(fake: Fake, clock: FakeClock, saved?: string, more: Partial<Marat
   const changes: (readonly string[] | "all")[] = [];
   const credentials = { authorization: async () => undefined, remedy: "log in" };
   const marathon = new Marathon({
-    api: new MarathonApi({ urls: ["http://one:8080", "http://two:8080/"], get: fake.get, credentials }),
+    api: new MarathonApi({ urls: ["http://one:8080", "http://two:8080/"], get: fake.get, credentials, clock }),
     clock,
     random: () => 0.5,
     log: SILENT,
