@@ -101,7 +101,7 @@ function listProblems(table: LabelTable, refusals: Validation["refusals"]): Unit
   const ownerOf = (name: string): string =>
     services.find(({ backend, frontend }) => backend.name === name || frontend?.name === name)?.application.id ?? name;
   return [
-    ...[...table.problems()].map(({ application, label, isNote, changesTraffic, ...rest }) => {
+    ...[...table.detailedProblems()].map(({ application, label, isNote, changesTraffic, ...rest }) => {
       // Such a note needs no attention once the load balancer runs, but clients notice the change.
       return { ...rest, unit: application, at: label, isNote: isNote === true && changesTraffic !== true };
     }),

@@ -1,5 +1,5 @@
 import type { Backend, Frontend, FrontendTls, Pool, Route } from "../pool.ts";
-import type { LabelProblem, Labels } from "./port.ts";
+import type { ApplicationProblem, LabelProblem, Labels } from "./port.ts";
 import { describeRouteOverlaps } from "./route-overlaps.ts";
 import type { Service } from "./service.ts";
 import { withSharedTls } from "./service-tls.ts";
@@ -23,26 +23,22 @@ export interface SharedPorts {
   readonly tls: FrontendTls | undefined;
 }
 
-/** A label that conflicts with another service or with a setting, or a problem with a global template. */
-export interface AssemblyProblem extends Omit<LabelProblem, "closes"> {
-  readonly application: string;
-}
-
 export interface Assembled {
   readonly pool: Pool;
   /** A mutable reference to the pool's backends, for in-place server updates. */
   readonly backends: Map<string, Backend>;
-  readonly problems: readonly AssemblyProblem[];
+  /** Conflicts between services or with a setting, and problems with the global templates. */
+  readonly problems: readonly ApplicationProblem[];
 }
 
-type Report = (problem: AssemblyProblem) => void;
+type Report = (problem: ApplicationProblem) => void;
 
 /**
  * Combines services into one pool. If two applications request the same service port, the first application gets the
  * port. Both applications remain reachable by hostname. `templates` holds the operator's global templates.
  */
 export function assemble(all: readonly Service[], shared: SharedPorts, templates: Labels = {}): Assembled {
-  const problems = new Map<string, AssemblyProblem>();
+  const problems = new Map<string, ApplicationProblem>();
   const report: Report = (problem) => void problems.set(JSON.stringify(problem), problem);
   const reportGlobal = (problem: Omit<LabelProblem, "closes">): void => report({ application: GLOBAL, ...problem });
   const backends = new Map<string, Backend>();
@@ -61,8 +57,11 @@ export function assemble(all: readonly Service[], shared: SharedPorts, templates
     return true;
   });
   const plain = services.flatMap(({ hostRules, routes }) => (hostRules === undefined ? routes : []));
+  const plainByHost = Map.groupBy(plain, ({ host }) => host);
+  const hidesPlain = (route: Route): boolean =>
+    (plainByHost.get(route.host) ?? []).some((other) => hidesRoute(route, other));
   const routes = services.flatMap(({ hostRules, routes: own }) =>
-    hostRules === undefined ? own : own.filter((route) => !plain.some((other) => hidesRoute(route, other))),
+    hostRules === undefined ? own : own.filter((route) => !hidesPlain(route)),
   );
   for (const problem of describeRouteOverlaps(services)) report(problem);
   const fallback = services.find((service) => canBeDefaultBackend(service, shared));
@@ -84,10 +83,15 @@ export function assemble(all: readonly Service[], shared: SharedPorts, templates
   return { pool: { frontends, backends, routes, applications, ...head }, backends, problems: [...problems.values()] };
 }
 
-/** A service that requests the shared HTTP port becomes its default backend, unless it needs its own listener. */
-function canBeDefaultBackend({ frontend }: Service, { http }: SharedPorts): boolean {
-  if (frontend?.port !== http || frontend.mode !== "http") return false;
-  return frontend.address === "" && frontend.tls === undefined && frontend.backendRules === undefined;
+/**
+ * A service that requests the shared HTTP port becomes the default backend, unless it needs its own listener. A service
+ * with routing rules cannot, because it would receive the requests that its rules decline.
+ */
+function canBeDefaultBackend({ frontend, hostRules, applicationRules }: Service, { http }: SharedPorts): boolean {
+  if (frontend?.port !== http || frontend.mode !== "http" || frontend.by !== "fallback") return false;
+  const { address, tls, bindOptions, redirectUnless, backendRules } = frontend;
+  const restrictions = [tls, bindOptions, redirectUnless, backendRules, hostRules, applicationRules];
+  return address === "" && restrictions.every((each) => each === undefined);
 }
 
 function buildSharedFrontends(
@@ -100,7 +104,7 @@ function buildSharedFrontends(
   const buildHostRules = (scheme: "http" | "https"): NonNullable<Frontend["backendRules"]> =>
     buildHostScopes(
       services.flatMap(({ backend, routes, hostRules }) =>
-        hostRules === undefined ? [] : { backend: backend.name, routes, lines: hostRules[scheme] },
+        hostRules === undefined ? [] : { backend: backend.name, routes, ...hostRules[scheme] },
       ),
       plain,
     );
@@ -126,9 +130,7 @@ function allocateServicePorts(
     const { frontend, backend, application, index } = service;
     if (frontend === undefined) return [];
     const portHolders = holders.get(frontend.port) ?? [];
-    const holder = portHolders.find(
-      ({ address }) => address === "" || frontend.address === "" || address === frontend.address,
-    );
+    const holder = portHolders.find(({ address }) => overlaps(address, frontend.address));
     if (holder !== undefined) {
       reportPortConflict(service, holder.name, report);
       return [];
@@ -140,6 +142,14 @@ function allocateServicePorts(
     report({ application: application.id, label: `HAPROXY_${index}_SSL_CERT`, problem, remedy });
     return [];
   });
+}
+
+/** Returns true if two listen addresses can accept the same connection. */
+function overlaps(a: string, b: string): boolean {
+  // A socket for `::` can also accept IPv4 connections.
+  const covers = (wide: string, other: string): boolean =>
+    wide === "" || wide === "::" || (wide === "0.0.0.0" && !other.includes(":"));
+  return a === b || covers(a, b) || covers(b, a);
 }
 
 function reportPortConflict(

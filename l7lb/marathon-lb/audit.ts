@@ -84,7 +84,7 @@ export function findOverflow(labels: Labels): LabelProblem[] {
   ];
 }
 
-/** Explains why a port in a served group has no service. It is only a note unless a label asks for a route. */
+/** Explains why a port in a served group has no service. It is only a note unless a label requests a route. */
 export function describeUnreachablePort(
   labels: Labels,
   index: number,

@@ -20,7 +20,11 @@ export const LABELS: readonly CompatibilityEntry[] = [
   differs("HAPROXY_{n}_VHOST", "`*.example.com` matches all subdomains, and `*` matches any hostname."),
   differs("HAPROXY_{n}_PATH", "Among routes of equal weight, the longest path wins, not the first application."),
   applied("HAPROXY_{n}_BACKEND_WEIGHT"),
-  differs("HAPROXY_{n}_PORT", "An HTTP application on port 80 receives only the requests that match no hostname."),
+  differs(
+    "HAPROXY_{n}_PORT",
+    "An HTTP application on port 80 receives only the requests that match no hostname. " +
+      "If it has bind options or frontend templates, the port is reported as a conflict.",
+  ),
   applied("HAPROXY_{n}_BIND_ADDR"),
   differs("HAPROXY_{n}_BIND_OPTIONS", "Options that affect other ports or read files are reported and close the port."),
   differs("HAPROXY_{n}_MODE", "The mode `health` is reported. `AUTH` implies `http`."),
@@ -69,9 +73,11 @@ const TEMPLATE_NOTES: Readonly<Record<string, string>> = {
   HTTP_FRONTEND_APPID_ACL: "The rules see only requests for the application's own ID.",
 };
 
+const HOST_RULE_NOTE = "The rules do not see other applications' hostnames, except for rules for ACME challenges.";
+
 function describeTemplate(name: string, label: string): CompatibilityEntry {
   const isHostRule = /^HTTPS?_FRONTEND_|^BACKEND_REDIRECT/.test(name);
-  const note = TEMPLATE_NOTES[name] ?? (isHostRule ? "The rules do not see other applications' hostnames." : undefined);
+  const note = TEMPLATE_NOTES[name] ?? (isHostRule ? HOST_RULE_NOTE : undefined);
   return note === undefined ? applied(label) : differs(label, note);
 }
 
@@ -92,6 +98,12 @@ export const TEMPLATES: readonly CompatibilityEntry[] = [
 /** The differences that belong to no label. */
 export const BEHAVIORS: readonly CompatibilityEntry[] = [
   differs("Hostname matching", "Routing uses the `Host` header without its port or trailing dot, also for HTTPS."),
+  differs(
+    "Rules for ACME challenges",
+    "With `l7 marathon-lb`, a template rule for paths below `/.well-known/acme-challenge/` applies to all hostnames, " +
+      "so marathon-acme works unchanged. The rule precedes the routes, redirects and authentication of other " +
+      "applications, regardless of their weight. The agent confines the rule to its application and reports it.",
+  ),
   differs("Shared hostnames", "If two applications have the same route, the first by ID wins, even with maps."),
   differs("Invalid labels", "The label is reported and affects only its own port."),
   differs(

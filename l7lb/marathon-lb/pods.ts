@@ -1,7 +1,6 @@
 import type { PoolProblem } from "../report.ts";
 import { readArray, readLabels, readString } from "./json-fields.ts";
-
-type Labels = Readonly<Record<string, string>>;
+import { type Labels, parseGroups } from "./port.ts";
 
 /**
  * Reports the pods in `GET /v2/pods` whose labels select one of `groups` but have no effect. Marathon puts a pod's
@@ -26,6 +25,6 @@ export function findUnservedPods(pods: unknown, groups: readonly string[], isSta
 function selectsGroup(labels: Labels, groups: readonly string[]): boolean {
   return Object.entries(labels).some(([name, value]) => {
     if (!/^HAPROXY_(?:\d+_)?GROUP$/.test(name)) return false;
-    return groups.includes("*") || value.split(",").some((group) => groups.includes(group.trim()));
+    return groups.includes("*") || parseGroups(value).some((group) => groups.includes(group));
   });
 }

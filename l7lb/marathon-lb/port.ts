@@ -1,4 +1,4 @@
-import { tryParseIp } from "../../lib/address.ts";
+import { formatIp, tryParseIp } from "../../lib/address.ts";
 import { type Directive, directive } from "../directive.ts";
 import type { HttpOptions, Mode } from "../pool.ts";
 import * as values from "./values.ts";
@@ -52,6 +52,11 @@ export interface LabelProblem {
   readonly conflictsWith?: string;
 }
 
+/** A problem and the application that it belongs to. */
+export interface ApplicationProblem extends Omit<LabelProblem, "closes"> {
+  readonly application: string;
+}
+
 export type Labels = Readonly<Record<string, string>>;
 
 /** Placeholder for a label value that does not fit in a task fact. */
@@ -60,8 +65,8 @@ export const UNREADABLE = "\0";
 /** An empty value is an error for these labels. Otherwise an unset template variable would disable access control. */
 const NEVER_EMPTY: ReadonlySet<string> = new Set(["ENABLED", "AUTH", "CLIENT_CERTIFICATE"]);
 
-/** Parses the labels for port `index`. Invalid labels are reported to `refuse` and treated as absent. */
-export function readPort(labels: Labels, index: number, refuse: (problem: LabelProblem) => void): PortLabels {
+/** Parses the labels for port `index`. Invalid labels are reported to `report` and treated as absent. */
+export function readPort(labels: Labels, index: number, report: (problem: LabelProblem) => void): PortLabels {
   const read = <T>(
     name: string,
     parse: (text: string) => T,
@@ -73,14 +78,14 @@ export function readPort(labels: Labels, index: number, refuse: (problem: LabelP
     const text = Object.hasOwn(labels, label) ? labels[label] : undefined;
     if (text === undefined || (text.trim() === "" && !NEVER_EMPTY.has(name))) return fallback;
     if (text === UNREADABLE) {
-      refuse({ label, problem: "is too long or is not plain text", remedy: "use a shorter, plain text value", closes });
+      report({ label, problem: "is too long or is not plain text", remedy: "use a shorter, plain text value", closes });
       return valueIfInvalid;
     }
     try {
       return parse(text);
     } catch (error) {
       if (!(error instanceof values.BadValue)) throw error;
-      refuse({ label, problem: error.message, remedy: error.remedy, closes });
+      report({ label, problem: error.message, remedy: error.remedy, closes });
       return valueIfInvalid;
     }
   };
@@ -147,7 +152,8 @@ function parseMode(text: string): Mode {
 function parseBindAddress(text: string): string {
   const trimmed = text.trim();
   if (trimmed === "*") return "";
-  if (tryParseIp(trimmed) !== undefined) return trimmed;
+  const ip = tryParseIp(trimmed);
+  if (ip !== undefined) return formatIp(ip);
   throw new values.BadValue(
     `${values.quoteValue(text)} is not an IP address`,
     "use an IP address of the load balancer, or *",

@@ -1,20 +1,18 @@
 import type { Route } from "../pool.ts";
-import type { LabelProblem } from "./port.ts";
+import type { ApplicationProblem } from "./port.ts";
 import type { Service } from "./service.ts";
-
-type Overlap = Omit<LabelProblem, "closes"> & { readonly application: string };
 
 /** Bounds the comparison for a hostname that has thousands of paths. */
 const MAX_COMPARED_ROUTES = 200;
 
 /** Returns notes for routes that another application hides, or that marathon-lb would never select. */
-export function describeRouteOverlaps(services: readonly Service[]): Overlap[] {
+export function describeRouteOverlaps(services: readonly Service[]): ApplicationProblem[] {
   const entries = services.flatMap((service) =>
     service.hostRules === undefined ? service.routes.map((route) => ({ service, route })) : [],
   );
   return [...Map.groupBy(entries, ({ route }) => route.host).values()].flatMap((all) => {
     const sharing = all.slice(0, MAX_COMPARED_ROUTES);
-    return sharing.flatMap(({ service, route }, position): Overlap[] => {
+    return sharing.flatMap(({ service, route }, position): ApplicationProblem[] => {
       // marathon-lb selects the first matching route, ordered by weight and then by application.
       const winner = sharing.find(
         (each, index) => each.route.backend !== route.backend && precedes(each.route, route, index < position),

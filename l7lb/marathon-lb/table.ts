@@ -5,7 +5,7 @@ import { messageOf } from "../../lib/error.ts";
 import type { Backend } from "../pool.ts";
 import { type Application, applicationOf, type Definition } from "./application.ts";
 import { type Assembled, assemble, type SharedPorts } from "./assemble.ts";
-import type { LabelProblem } from "./port.ts";
+import type { ApplicationProblem } from "./port.ts";
 import { type ApplicationState, buildServices, type Service, type ServiceOptions, type Services } from "./service.ts";
 import { buildUnitState, resolveBalancedApplication, type UnitContext } from "./unit-state.ts";
 
@@ -30,10 +30,8 @@ export interface TableChange {
   readonly pool: boolean;
 }
 
-/** A label problem and the application that it belongs to. */
-export interface TableProblem extends Omit<LabelProblem, "closes"> {
-  readonly application: string;
-}
+/** A problem without the fields that only a comparison with marathon-lb needs. */
+export type TableProblem = Omit<ApplicationProblem, "changesTraffic" | "conflictsWith">;
 
 type Configuration = Pick<ApplicationState, "labels" | "definition">;
 
@@ -117,6 +115,10 @@ export class LabelTable {
   }
 
   *problems(): Generator<TableProblem> {
+    for (const { changesTraffic: _, conflictsWith: __, ...problem } of this.detailedProblems()) yield problem;
+  }
+
+  *detailedProblems(): Generator<ApplicationProblem> {
     for (const [name, { built }] of [...this.#units].sort(([a], [b]) => (a < b ? -1 : 1))) {
       for (const { closes, problem, ...rest } of built.problems) {
         const cause = closes ? `${problem}; the port is disabled to prevent unintended access` : problem;

@@ -4,7 +4,7 @@ import { HAPROXIES, L7Balancer } from "../support/l7-balancer.ts";
 import type { L7Result } from "../support/l7-case.ts";
 import { listMismatches, listProblems } from "../support/l7-questions.ts";
 import { HAPROXY, runL7Cases } from "../support/l7-run-cases.ts";
-import { LABEL_TEMPLATES, OPERATOR_TEMPLATES } from "../support/l7-template-cases.ts";
+import { ACME_TEMPLATES, LABEL_TEMPLATES, OPERATOR_TEMPLATES } from "../support/l7-template-cases.ts";
 import { describePeer } from "../support/peer-needs.ts";
 import { until } from "../support/wait.ts";
 
@@ -19,11 +19,16 @@ const HEADS = {
 describePeer("layer 7: templates, through a real HAProxy", HAPROXY, () => {
   let labels: L7Result;
   let operator: L7Result;
+  let acme: L7Result;
 
   before(async () => {
-    const [first, second] = await runL7Cases([LABEL_TEMPLATES, OPERATOR_TEMPLATES]);
-    if (first === undefined || second === undefined) throw new Error("no result");
-    [labels, operator] = [first, second];
+    const [first, second, third] = await runL7Cases([LABEL_TEMPLATES, OPERATOR_TEMPLATES, ACME_TEMPLATES]);
+    if (first === undefined || second === undefined || third === undefined) throw new Error("no result");
+    [labels, operator, acme] = [first, second, third];
+  });
+
+  it("for ACME challenges apply to all hostnames in the standalone load balancer", () => {
+    expect([listMismatches(ACME_TEMPLATES, acme), listProblems(acme)]).to.deep.equal([[], []]);
   });
 
   it("in labels replace the default lines and stay within their application", () => {

@@ -78,6 +78,8 @@ const APPS: Apps = {
     REDIRECT_TO_HTTPS: "true",
     BACKEND_REDIRECT_HTTP_TO_HTTPS: "redirect scheme https code 302 if !{{ ssl_fc }} host_{cleanedUpHostname}",
   },
+  "/overlay": { VHOST: "mixed.example", BACKEND_WEIGHT: "5", HTTP_FRONTEND_ACL: `${HOST_ACL}${ROUTE} METH_POST\n` },
+  "/overlay/api": { VHOST: "mixed.example", PATH: "/api" },
   "/hidden": { VHOST: "hidden.example", HTTP_FRONTEND_APPID_ACL: "" },
 };
 
@@ -114,6 +116,8 @@ const QUESTIONS: Questions = [
   ["site.example", { path: "/", from: INSIDE, app: "/site" }],
   ["site.example", { path: "/inside", status: 503 }],
   ["site.example", { path: "/api", app: "/site/api" }],
+  ["mixed.example", { path: "/api", app: "/overlay/api" }],
+  ["mixed.example", { path: "/public", status: 503 }],
   ["real.example", { path: "/", app: "/real" }],
   ["real.example", { path: "/", headers: { "X-Canary": "1" }, app: "/canary" }],
   ["real.example", { path: "/", tls: true, app: "/real" }],
@@ -160,4 +164,51 @@ export const OPERATOR_TEMPLATES = buildCase(
       HAPROXY_HTTP_FRONTEND_APPID_HEAD: "frontend marathon_http_appid_in\n  bind *:9091\n  mode http\n  reqideny ^x\n",
     },
   },
+);
+
+const CHALLENGE = "/.well-known/acme-challenge/token";
+const ACME = { VHOST: "acme.example", BACKEND_WEIGHT: "1", PATH: "/.well-known/acme-challenge/" };
+const TO_ACME = { status: 302, location: `http://acme.example${CHALLENGE}` };
+const NEIGHBORS: Apps = {
+  "/plain": { VHOST: "plain.example", BACKEND_WEIGHT: "9" },
+  "/secure": { VHOST: "secure.example", REDIRECT_TO_HTTPS: "true", AUTH: `Staff:ann:${HASH}` },
+  "/ruled": {
+    VHOST: "ruled.example",
+    BACKEND_WEIGHT: "9",
+    HTTP_FRONTEND_ACL: `${HOST_ACL}http-request auth if host_{cleanedUpHostname}\n${ROUTE}\n`,
+    HTTPS_FRONTEND_ACL: "redirect location /login if {{ ssl_fc_sni {hostname} }}",
+  },
+};
+const NEIGHBOR_HOSTS = ["plain.example", "secure.example", "ruled.example", "unknown.example"];
+
+/** An ACME client that redirects all challenges on the HTTP port and routes them on the HTTPS port. */
+export const ACME_TEMPLATES = buildCase(
+  "template-acme",
+  {
+    ...NEIGHBORS,
+    "/zacme": {
+      ...ACME,
+      HTTP_FRONTEND_ACL_WITH_PATH: [
+        `${HOST_ACL}  acl path_{backend} path_beg {path}`,
+        "  redirect prefix http://{hostname} code 302 if !host_{cleanedUpHostname} path_{backend}",
+        `${ROUTE} path_{backend}\n`,
+      ].join("\n"),
+      HTTPS_FRONTEND_ACL_WITH_PATH: "  use_backend {backend} if path_{backend}\n",
+    },
+  },
+  [
+    ...NEIGHBOR_HOSTS.flatMap(
+      (host): Questions => [
+        [host, { path: CHALLENGE, ...TO_ACME }],
+        [host, { path: CHALLENGE, tls: true, app: "/zacme" }],
+      ],
+    ),
+    ["acme.example", { path: CHALLENGE, app: "/zacme" }],
+    ["plain.example", { path: "/.well-known/other", app: "/plain" }],
+    ["secure.example", { path: "/", status: 301, location: "https://secure.example/" }],
+    ["secure.example", { path: "/", tls: true, status: 401 }],
+    ["ruled.example", { path: "/", status: 401 }],
+    ["ruled.example", { path: "/", tls: true, status: 302, location: "/login" }],
+  ],
+  { templates: {} },
 );

@@ -67,7 +67,7 @@ function applyOverrides(
     ...(paths.some((path) => path !== "/") && { paths }),
   };
   const values = listPlaceholders(service.backend, portLabels, options);
-  const hostRules = compileHostRules(portLabels, name, overrides, values);
+  const hostRules = compileHostRules(portLabels, name, overrides, values, options.isStandalone);
   const applicationRules = mode === "http" ? compileApplicationRules(name, overrides, values) : undefined;
   const frontend = service.frontend && applyToFrontend(service.frontend, service.backend, overrides, values, options);
   const backend = applyBackendTemplates(withoutReplacedRedirect(service.backend, hostRules), overrides, values);

@@ -1,5 +1,6 @@
 import { type Directive, directive, word } from "../../directive.ts";
 import { BadValue } from "../values.ts";
+import { parseCondition, requiresAcl, type Term, type Test } from "./condition.ts";
 import { translateLine, translateLines } from "./legacy.ts";
 import { type Line, renderLine, splitCondition, unsupportedKeyword } from "./line.ts";
 
@@ -9,16 +10,6 @@ import { type Line, renderLine, splitCondition, unsupportedKeyword } from "./lin
 /** Lines with other keywords take no condition, or run before the request's hostname is known. */
 const KEYWORDS: ReadonlySet<string> = new Set(["acl", "use_backend", "redirect", "http-request", "http-response"]);
 const HOST_FETCH = /^(?:ssl_fc_sni(?:_(end|reg))?|(?:req\.)?hdr(?:_(beg|end|dom|sub|reg))?\(host\))$/i;
-const MAX_TERMS = 16;
-
-/** A named or anonymous ACL in a condition. */
-interface Test {
-  readonly isNegated: boolean;
-  readonly words: Line;
-}
-
-/** A condition holds if all tests of one term hold. */
-type Terms = readonly (readonly Test[])[];
 
 /** Returns the lines unchanged, or throws a BadValue if one of them cannot be confined. */
 export function checkSharedLines(lines: readonly Line[], backend: string): readonly Line[] {
@@ -26,7 +17,7 @@ export function checkSharedLines(lines: readonly Line[], backend: string): reado
     if (!KEYWORDS.has(line[0] ?? "")) throw unsupportedKeyword(line);
     if (line[0] === "use_backend" && line[1] !== backend)
       throw new BadValue("selects another backend", "use {backend}");
-    if (line[0] !== "acl") parseCondition(splitCondition(line).condition);
+    if (line[0] !== "acl") parseCondition(line);
   }
   return lines;
 }
@@ -37,40 +28,46 @@ export function scopeVariable(backend: string): Directive {
 }
 
 /** Variable names allow fewer characters than backend names. */
-function scopeName(backend: string): string {
+export function scopeName(backend: string): string {
   return `scope_${new Bun.CryptoHasher("sha256").update(backend).digest("hex").slice(0, 16)}`;
 }
 
 /** Confines lines that {@link checkSharedLines} has accepted. */
 export function confineLines(lines: readonly Line[], backend: string): Directive[] {
   const scope = scopeName(backend);
-  const names = new Set(lines.flatMap(([keyword, name]) => (keyword === "acl" ? [name] : [])));
-  const renderTest = ({ isNegated, words: [first = "", ...rest] }: Test): Line => {
-    const sign = isNegated ? "!" : "";
-    if (first === "{") return [`${sign}{`, ...useRoutedHost(rest.slice(0, -1)), "}"];
-    return [`${sign}${names.has(first) ? `${scope}.${first}` : first}`];
-  };
+  const names = listAclNames(lines);
   const confined = translateLines(lines).map((line): Line => {
-    if (line[0] === "acl") return ["acl", `${scope}.${line[1]}`, ...useRoutedHost(line.slice(2))];
-    const { action, condition } = splitCondition(line);
-    const terms = parseCondition(condition).map((term) => [scope, ...term.flatMap(renderTest)]);
-    return [...action, ...terms.flatMap((term, index) => [index === 0 ? "if" : "||", ...term])];
+    if (line[0] === "acl") return renameAcl(line, scope);
+    const terms = parseCondition(line).map((term) => [scope, ...renameTerm(term, names, scope)]);
+    return [...splitCondition(line).action, ...terms.flatMap((term, index) => [index === 0 ? "if" : "||", ...term])];
   });
   return [["acl", scope, `var(txn.${scope})`, "-m", "bool"], ...confined].map(renderLine);
 }
 
-/** Returns the rules that marathon-lb would apply to every hostname. */
-export function findRulesForAllHosts(lines: readonly Line[]): Line[] {
-  const isHostFetch = (fetch = ""): boolean => /host|sni|^base/i.test(fetch);
-  const names = new Set(
-    lines.flatMap(([keyword, name, fetch]) => (keyword === "acl" && isHostFetch(fetch) ? name : [])),
-  );
-  const isHostTest = ({ isNegated, words: [first, fetch] }: Test): boolean =>
-    !isNegated && (first === "{" ? isHostFetch(fetch) : names.has(first));
-  return lines.filter(
-    (line) =>
-      line[0] !== "acl" && !parseCondition(splitCondition(line).condition).every((term) => term.some(isHostTest)),
-  );
+export function listAclNames(lines: readonly Line[]): Set<string> {
+  return new Set(lines.flatMap(([keyword, name = ""]) => (keyword === "acl" ? name : [])));
+}
+
+/** Makes the name in an `acl` line private. */
+export function renameAcl([, name, ...definition]: Line, prefix: string): Line {
+  return ["acl", `${prefix}.${name}`, ...useRoutedHost(definition)];
+}
+
+/** Renders a term with the private form of each ACL name in `names`. */
+export function renameTerm(term: Term, names: ReadonlySet<string>, prefix: string): Line {
+  return term.flatMap(({ isNegated, words: [first = "", ...rest] }: Test): Line => {
+    const sign = isNegated ? "!" : "";
+    if (first === "{") return [`${sign}{`, ...useRoutedHost(rest.slice(0, -1)), "}"];
+    return [`${sign}${names.has(first) ? `${prefix}.${first}` : first}`];
+  });
+}
+
+/** Returns the rules that marathon-lb would apply to every hostname, ignoring the terms that `isExempt` accepts. */
+export function findRulesForAllHosts(lines: readonly Line[], isExempt: (rule: Line, term: Term) => boolean): Set<Line> {
+  const requiresHost = requiresAcl(lines, ([fetch = ""]) => /host|sni|^base/i.test(fetch));
+  const isConfined = (rule: Line): boolean =>
+    parseCondition(rule).every((term) => requiresHost(term) || isExempt(rule, term));
+  return new Set(lines.filter((line) => line[0] !== "acl" && !isConfined(line)));
 }
 
 /**
@@ -86,35 +83,4 @@ function useRoutedHost(test: Line): Line {
   if (last === "*") return ["always_true"];
   if (last.startsWith("*.") && rest.length <= 2) return ["var(txn.host)", "-m", "end", last.slice(1)];
   return ["var(txn.host)", ...(rest.includes("-m") ? [] : ["-m", found[1] ?? found[2] ?? "str"]), "-i", ...rest];
-}
-
-/** Parses a condition, and converts `unless` to `if`. An empty condition has one empty term. */
-function parseCondition([keyword, ...words]: Line): Terms {
-  const terms: Test[][] = [[]];
-  let isNegated = false;
-  for (let at = 0; at < words.length; at++) {
-    const [, signs = "", text = ""] = /^(!*)(.*)$/.exec(words[at] ?? "") ?? [];
-    if (signs.length % 2 === 1) isNegated = !isNegated;
-    if (/^(?:or|\|\|)$/i.test(text)) terms.push([]);
-    else if (text !== "") {
-      const end = text === "{" ? words.indexOf("}", at) : at;
-      if (end < 0) throw new BadValue("has a condition with an unmatched brace", "put spaces around {{ and }}");
-      terms.at(-1)?.push({ isNegated, words: [text, ...words.slice(at + 1, end + 1)] });
-      [at, isNegated] = [end, false];
-    }
-  }
-  if (keyword !== undefined && terms.some((term) => term.length === 0))
-    throw new BadValue("has an incomplete condition", "complete the condition");
-  return keyword === "unless" ? negate(terms) : terms;
-}
-
-/** Applies De Morgan's laws, because HAProxy conditions have no parentheses. */
-function negate(terms: Terms): Terms {
-  if (terms.reduce((count, term) => count * term.length, 1) > MAX_TERMS)
-    throw new BadValue("has an unless condition that is too complex", "write the condition with if");
-  return terms.reduce<Terms>(
-    (products, term) =>
-      products.flatMap((product) => term.map((test) => [...product, { ...test, isNegated: !test.isNegated }])),
-    [[]],
-  );
 }

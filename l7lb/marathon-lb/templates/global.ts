@@ -2,7 +2,7 @@ import { findClosestMatch } from "../../../lib/nearest.ts";
 import type { Directive } from "../../directive.ts";
 import type { Frontend } from "../../pool.ts";
 import type { LabelProblem, Labels } from "../port.ts";
-import { BadValue } from "../values.ts";
+import { BadValue, quoteValue } from "../values.ts";
 import { hasAccessRule } from "./access.ts";
 import { TEMPLATE_NAMES, UNSUPPORTED_TEMPLATES, UNUSED_TEMPLATES } from "./catalog.ts";
 import { checkFrontendLine, isSelection, parseBind } from "./frontend-lines.ts";
@@ -93,6 +93,8 @@ export function applyFrontendHead(
     const apply = (): true => {
       const line = parseLine(expandPlaceholders(text, { sslCerts: "" }, true));
       if (line[0] === "bind") bound = applyBind(frontend, bound, line, label, report);
+      else if (closes && !divertsRequests && line[0] === "use_backend" && !backends.has(line[1] ?? ""))
+        lines.push(denyInstead(line, label, report));
       else if (line.join(" ") !== "mode http") lines.push(checkSharedLine(line, backends));
       return true;
     };
@@ -120,6 +122,16 @@ function applyBind(
   const { tls, ...plain } = frontend;
   const bindOptions = options.length > 0 && { bindOptions: renderLine(options) };
   return { ...plain, address, port, ...(isTls && tls && { tls }), ...bindOptions };
+}
+
+/** Replaces an access rule whose backend is missing, so that one stopped application cannot close a shared port. */
+function denyInstead([, backend = "", ...condition]: Line, label: string, report: Report): Line {
+  report({
+    label,
+    problem: `selects the missing backend ${quoteValue(backend)}, so the requests that match the rule get status 503`,
+    remedy: "start the application, or use a backend name from dcos-net l7 ls",
+  });
+  return ["http-request", "deny", "deny_status", "503", ...condition];
 }
 
 function checkSharedLine(line: Line, backends: ReadonlySet<string>): Line {

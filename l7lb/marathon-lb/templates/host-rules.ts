@@ -1,15 +1,23 @@
 import type { Directive } from "../../directive.ts";
 import type { PortLabels } from "../port.ts";
-import { restrictsRouting } from "./access.ts";
-import type { TemplateName } from "./catalog.ts";
+import { removesRoute, restrictsRouting } from "./access.ts";
+import { DEFAULT_TEXT, type TemplateName } from "./catalog.ts";
+import { detectChallengeTerms, renderClaims } from "./challenges.ts";
 import { checkSharedLines, confineLines, findRulesForAllHosts } from "./confine.ts";
 import type { Line, Placeholders } from "./line.ts";
 import type { Overrides } from "./overrides.ts";
 
+/** A service's rules on the HTTP port or on the HTTPS port. */
+export interface SchemeRules {
+  readonly lines: readonly Directive[];
+  /** The lines that claim ACME challenge requests. They run before the rules of any service. */
+  readonly claims: readonly Directive[];
+}
+
 /** The rules that replace a service's routes on the shared ports. */
 export interface HostRules {
-  readonly http: readonly Directive[];
-  readonly https: readonly Directive[];
+  readonly http: SchemeRules;
+  readonly https: SchemeRules;
   /** True if a template replaces the redirect to HTTPS. */
   readonly replacesRedirect: boolean;
 }
@@ -20,34 +28,38 @@ interface Part {
   readonly hostname?: string;
 }
 
+const NO_RULES: SchemeRules = { lines: [], claims: [] };
+
 /** Returns undefined if the port uses marathon-lb's default rules, which the routing table implements. */
 export function compileHostRules(
   labels: PortLabels,
   backend: string,
   overrides: Overrides,
   common: Placeholders,
+  isStandalone: boolean,
 ): HostRules | undefined {
   const schemes = [selectHttpParts(labels), selectHttpsParts(labels)];
   if (labels.hosts.length === 0 || !schemes.flat().some(({ name }) => overrides.has(name))) return undefined;
   const compiled = schemes.map((parts) =>
     parts.map(({ name, hostname = labels.hosts[0] }) => {
       const values = { ...common, hostname };
-      const restricts = (text: string): boolean => name.includes("AUTH") || restrictsRouting(text);
+      const restricts = (text: string): boolean =>
+        name.includes("AUTH") || restrictsRouting(text) || (providesRoute(name, labels) && removesRoute(text));
       const lines = overrides.compile(name, { values, restricts, compile: (all) => checkSharedLines(all, backend) });
       return { name, values, lines };
     }),
   );
   const custom = compiled.flat().filter(({ lines }) => lines !== undefined);
   if (custom.length === 0) return undefined;
-  const [http = [], https = []] = compiled.map((parts) => {
+  const [http = NO_RULES, https = NO_RULES] = compiled.map((parts): SchemeRules => {
     const all = parts.flatMap(({ name, values, lines }) => lines ?? overrides.expandDefault(name, values));
-    const unconfined = findRulesForAllHosts(all);
+    const unconfined = findRulesForAllHosts(all, isStandalone ? detectChallengeTerms(all) : () => false);
     for (const { name, values, lines } of parts) {
       if (lines === undefined) continue;
-      for (const line of lines.filter((each) => unconfined.includes(each))) reportConfinement(overrides, name, line);
+      for (const line of lines.filter((each) => unconfined.has(each))) reportConfinement(overrides, name, line);
       if (listLogins(lines) !== listLogins(overrides.expandDefault(name, values))) reportLogin(overrides, name, labels);
     }
-    return confineLines(all, backend);
+    return { lines: confineLines(all, backend), claims: isStandalone ? renderClaims(all, backend) : [] };
   });
   return { http, https, replacesRedirect: custom.some(({ name }) => name.startsWith("BACKEND_REDIRECT")) };
 }
@@ -64,6 +76,11 @@ export function compileApplicationRules(
     restricts: () => true,
     compile: (lines) => confineLines(checkSharedLines(lines, backend), backend),
   });
+}
+
+/** Returns true if the default template routes requests. A redirect to HTTPS hides the route on the HTTP port. */
+function providesRoute(name: TemplateName, { redirectToHttps }: PortLabels): boolean {
+  return !(redirectToHttps && name.startsWith("HTTP_")) && !removesRoute(DEFAULT_TEXT[name].join("\n"));
 }
 
 function listLogins(lines: readonly Line[]): string {

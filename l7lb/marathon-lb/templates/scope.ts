@@ -1,18 +1,19 @@
 import { type Directive, directive, word } from "../../directive.ts";
 import type { Frontend, Route } from "../../pool.ts";
 import { scopeVariable } from "./confine.ts";
+import type { SchemeRules } from "./host-rules.ts";
 
 // Decides which requests an application's own rules can see on a shared port. The routing table runs first and stores
 // its result in `txn.to`. A request is in scope if one of these conditions holds:
 // - The table selects the application.
 // - The application lists the hostname, and no route with a higher priority matches.
-// - No application lists the hostname.
+// - No application lists the hostname, and it is not a subdomain of another rule owner's hostname.
+// An ACME challenge that an application has claimed is only in the scope of that application.
 
 /** A service whose templates replace its routes. */
-export interface RuleOwner {
+export interface RuleOwner extends SchemeRules {
   readonly backend: string;
   readonly routes: readonly Route[];
-  readonly lines: readonly Directive[];
 }
 
 type BackendRules = NonNullable<Frontend["backendRules"]>;
@@ -21,22 +22,58 @@ type BackendRules = NonNullable<Frontend["backendRules"]>;
 export function buildHostScopes(owners: readonly RuleOwner[], plain: readonly Route[]): BackendRules {
   if (owners.length === 0) return [];
   const byHost = Map.groupBy(plain, ({ host }) => host);
+  const owned = owners.flatMap(({ routes }) => routes);
   // The table has no result for the other paths of these hostnames.
-  const all = Map.groupBy([...plain, ...owners.flatMap(({ routes }) => routes)], ({ host }) => host);
-  const partial = [...all].flatMap(([host, routes]) => (routes.some(({ path }) => path === "/") ? [] : [host]));
+  const partial = [...byHost.values()].flatMap((routes) => (routes.some(({ path }) => path === "/") ? [] : routes));
+  const domains = new Set(owned.map(({ host }) => stripWildcard(host)));
   const sorted = owners.toSorted((a, b) => comparePriority(b.routes[0], a.routes[0]));
+  const claims = sorted.flatMap(({ backend, claims: lines }) => (lines.length === 0 ? [] : { backend, lines }));
   const rules = sorted.map(({ backend, routes, lines }) => {
     const hosts = [...new Set(routes.map(({ host }) => host))];
     const rivals = hosts
       .flatMap((host) => byHost.get(host) ?? [])
       .filter((rival) => (comparePriority(rival, routes[0]) || Number(rival.backend < backend)) > 0);
-    const subdomains = owners
-      .flatMap((other) => (other.backend === backend ? [] : other.routes.map(({ host }) => host.replace(/^\*\./, ""))))
-      .filter((domain) => !hosts.some((host) => `.${host}`.endsWith(`.${domain}`)))
-      .map((domain) => `*.${domain}`);
-    return { backend, lines: [...renderScope(backend, hosts, rivals, [...partial, ...subdomains]), ...lines] };
+    const ownDomains = hosts.flatMap(listDomains).filter((domain) => domains.has(domain));
+    const scope = renderScope(backend, hosts, rivals, ownDomains);
+    return { backend, lines: [...scope, ...(claims.length === 0 ? [] : renderChallengeScope(backend)), ...lines] };
   });
-  return [...owners.map(suspendRoute), ...rules];
+  const marks = [...markListedHosts([...partial, ...owned]), ...markDomains(owned)];
+  return [...owners.map(suspendRoute), ...marks, ...claims, ...rules];
+}
+
+/** Sets `txn.listed` for the routes' hostnames. All scopes share the result, which keeps the file linear in size. */
+function markListedHosts(routes: readonly Route[]): BackendRules {
+  return listBackendHosts(routes).map(({ backend, host }) => ({
+    backend,
+    lines: [directive`http-request set-var(txn.listed) bool(true) if ${matchHost(host)}`],
+  }));
+}
+
+/** Sets `txn.domain` to the longest of the routes' hostnames that is a parent domain of the requested hostname. */
+function markDomains(routes: readonly Route[]): BackendRules {
+  return listBackendHosts(routes)
+    .map(({ backend, host }) => ({ backend, domain: stripWildcard(host) }))
+    .sort((a, b) => a.domain.length - b.domain.length)
+    .map(({ backend, domain }) => ({
+      backend,
+      lines: [directive`http-request set-var(txn.domain) str(${word(domain)}) if ${matchHost(`*.${domain}`)}`],
+    }));
+}
+
+/** Returns one route for each pair of backend and hostname. `*` is not a hostname. */
+function listBackendHosts(routes: readonly Route[]): Route[] {
+  const named = routes.filter(({ host }) => host !== "*");
+  return [...new Map(named.map((route) => [`${route.backend} ${route.host}`, route])).values()];
+}
+
+function stripWildcard(host: string): string {
+  return host.replace(/^\*\./, "");
+}
+
+/** Returns a hostname and its parent domains. */
+function listDomains(host: string): string[] {
+  const labels = host === "*" ? [] : stripWildcard(host).split(".");
+  return labels.map((_, index) => labels.slice(index).join("."));
 }
 
 /**
@@ -49,7 +86,7 @@ export function hidesRoute(own: Route, plain: Route): boolean {
 }
 
 /** Builds the rules of the application ID frontend, where only the application's own ID is in scope. */
-export function buildApplicationScopes(owners: readonly Omit<RuleOwner, "routes">[]): BackendRules {
+export function buildApplicationScopes(owners: BackendRules): BackendRules {
   const rules = owners.map(({ backend, lines }) => ({ backend, lines: [renderOwnScope(backend), ...lines] }));
   return [...owners.map(suspendRoute), ...rules];
 }
@@ -63,33 +100,43 @@ function suspendRoute({ backend }: { readonly backend: string }): BackendRules[n
   return { backend, lines: [directive`http-request set-var(txn.to) str(${word(`${backend}::`)}) if ${isSelected}`] };
 }
 
+function setScope(backend: string, isInScope: boolean, condition: Directive): Directive {
+  return directive`http-request set-var(${scopeVariable(backend)}) bool(${Number(isInScope)}) if ${condition}`;
+}
+
 function renderOwnScope(backend: string): Directive {
-  const isSelected = directive`{ var(txn.to) -m str -- ${word(`${backend}::`)} }`;
-  return directive`http-request set-var(${scopeVariable(backend)}) bool(true) if ${isSelected}`;
+  return setScope(backend, true, directive`{ var(txn.to) -m str -- ${word(`${backend}::`)} }`);
 }
 
 function renderScope(
   backend: string,
   hosts: readonly string[],
   rivals: readonly Route[],
-  foreignHosts: readonly string[],
+  ownDomains: readonly string[],
 ): Directive[] {
-  const set = (isInScope: boolean, condition: Directive): Directive =>
-    directive`http-request set-var(${scopeVariable(backend)}) bool(${Number(isInScope)}) if ${condition}`;
+  const isUnlisted = directive`!{ var(txn.to) -m found } !{ var(txn.listed) -m found }`;
   return [
-    set(true, directive`!{ var(txn.to) -m found }`),
-    ...[...new Set(foreignHosts)].map((host) => set(false, matchHost(host))),
+    setScope(backend, true, directive`${isUnlisted} !{ var(txn.domain) -m found }`),
+    ...[...new Set(ownDomains)].map((domain) =>
+      setScope(backend, true, directive`${isUnlisted} { var(txn.domain) -m str -- ${word(domain)} }`),
+    ),
     // For a wildcard, the table knows whether another application has a more specific name.
-    ...hosts.filter((host) => !host.startsWith("*")).map((host) => set(true, matchHost(host))),
+    ...hosts.filter((host) => !host.startsWith("*")).map((host) => setScope(backend, true, matchHost(host))),
     ...[...new Set(rivals.map((rival) => rival.backend))].map((rival) =>
-      set(false, directive`{ var(txn.to) -m str -- ${word(rival)} }`),
+      setScope(backend, false, directive`{ var(txn.to) -m str -- ${word(rival)} }`),
     ),
     renderOwnScope(backend),
   ];
 }
 
+function renderChallengeScope(backend: string): Directive[] {
+  return [
+    setScope(backend, false, directive`{ var(txn.challenge) -m found }`),
+    setScope(backend, true, directive`{ var(txn.challenge) -m str -- ${word(backend)} }`),
+  ];
+}
+
 function matchHost(host: string): Directive {
-  if (host === "*") return directive`FALSE`;
   return host.startsWith("*.")
     ? directive`{ var(txn.host) -m end -- ${word(host.slice(1))} }`
     : directive`{ var(txn.host) -m str -- ${word(host)} }`;

@@ -56,7 +56,7 @@ function parseServerLine([, , address = "", ...words]: Line): ServerLine {
   const options: string[] = [];
   let weight = 1;
   for (let at = 0; at < words.length; at++) {
-    const [option = "", value = ""] = words.slice(at);
+    const [option = "", value = ""] = words.slice(at, at + 2);
     if (option === "weight") weight = parseInteger(value, 0, 256);
     if (MANAGED_OPTIONS.has(option) || (option === "port" && value === "{port}")) at += 1;
     else if (option !== "{check}") options.push(option);

@@ -2,7 +2,7 @@ import type { Directive } from "../../directive.ts";
 import type { Mode } from "../../pool.ts";
 import { parseCertificateNames } from "../port.ts";
 import { BadValue } from "../values.ts";
-import { hasAccessRule, restrictsRouting } from "./access.ts";
+import { hasAccessRule, removesRoute, restrictsRouting } from "./access.ts";
 import { type Bind, checkFrontendLine, isSelection, parseBind } from "./frontend-lines.ts";
 import { translateLines } from "./legacy.ts";
 import { type Line, type Placeholders, renderLine } from "./line.ts";
@@ -49,7 +49,7 @@ export function applyServicePortTemplates(
   const glue = overrides.compile("FRONTEND_BACKEND_GLUE", {
     values,
     compile: (lines) => checkLines(lines, name),
-    restricts: restrictsRouting,
+    restricts: (text) => restrictsRouting(text) || removesRoute(text),
   });
   const bind = head === undefined ? listener : head.bind;
   if (bind === undefined) return undefined;

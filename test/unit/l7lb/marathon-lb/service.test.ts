@@ -92,6 +92,36 @@ describe("label reports", () => {
     });
   }
 
+  it("describe a port conflict between different forms of an address, without internal fields", () => {
+    for (const addresses of [
+      ["::1", "0:0::1"],
+      ["0.0.0.0", "192.0.2.1"],
+      ["192.0.2.1", "::"],
+    ]) {
+      const { problems } = build(addresses.map((BIND_ADDR) => ({ PORT: "1", BIND_ADDR })));
+      expect(problems.map(Object.keys), addresses.join()).to.deep.equal([
+        ["application", "label", "problem", "remedy"],
+      ]);
+    }
+    expect(build(["0.0.0.0", "::1"].map((BIND_ADDR) => ({ PORT: "1", BIND_ADDR }))).problems).to.deep.equal([]);
+    expect(build({ ...WEB, PORT: "80" }).problems[0]).to.have.keys(
+      "application",
+      "label",
+      "problem",
+      "remedy",
+      "isNote",
+    );
+  });
+
+  it("describe a restricted application that cannot be the default backend", () => {
+    const HTTPS_FRONTEND_ACL = "use_backend {backend} if {{ ssl_fc_sni {hostname} }} {{ src 10.0.0.0/8 }}";
+    for (const labels of [{ HTTPS_FRONTEND_ACL }, { HTTP_FRONTEND_APPID_ACL: "" }, { BIND_OPTIONS: "accept-proxy" }]) {
+      const { pool, reports } = build({ ...WEB, PORT: "80", ...labels }, { templates: true });
+      expect(pool.frontends.flatMap(({ fallback }) => fallback ?? [])).to.deep.equal([]);
+      expect(reports).to.deep.equal(["problem HAPROXY_0_PORT"]);
+    }
+  });
+
   it("cover an application whose only port is closed", () => {
     expect(build({ ...WEB, AUTH: "x", STIKY: "y" }).reports).to.deep.equal([
       "problem HAPROXY_0_AUTH",
@@ -133,6 +163,14 @@ describe("disabled template labels", () => {
     ["BACKEND_HEAD", "tcp-request content reject unless { src 10.0.0.0/8 }", true],
     ["BACKEND_SERVER_OPTIONS", "reqideny ^x", true],
     ["HTTP_FRONTEND_ACL", "use_backend {backend} if {{ hdr(x-key) abc }}", true],
+    ["BACKEND_HTTP_OPTIONS", "redirect   scheme https unless { ssl_fc }", false],
+    ["FRONTEND_HEAD", "frontend {backend}\n bind   *:{servicePort}\n timeout client 1h", false],
+    ["HTTPS_FRONTEND_ACL", "use_backend {backend} if {{ ssl_fc_sni -i {hostname} }} # any case", false],
+    ["HTTP_FRONTEND_ACL", "use_backend {backend} if LOCALHOST", true],
+    ["HTTP_FRONTEND_ACL", "use_backend {backend} if METH_GET", true],
+    ["HTTPS_FRONTEND_ACL", "use_backend {backend} if {{ ssl_fc_sni {hostname} }} defined_elsewhere", true],
+    ["HTTP_FRONTEND_ACL", "acl host_{cleanedUpHostname} hdr(host) -i {hostname}", true],
+    ["FRONTEND_BACKEND_GLUE", "timeout client 1h", true],
     ["FRONTEND_BACKEND_GLUE", "acl in src 10.0.0.0/8\nuse_backend {backend} if in", true],
     ["FRONTEND_HEAD", "frontend {backend}\n bind 127.0.0.1:{servicePort}", true],
     ["FRONTEND_HEAD", "frontend {backend}\n bind *:{servicePort} ssl crt own.pem", true],
@@ -204,6 +242,27 @@ describe("template labels", () => {
     expect(pool.frontends[0]?.backendRules?.at(-1)?.lines.at(-1)).to.match(/^http-request deny if scope_\w+$/);
   });
 
+  it("apply to all hostnames only for ACME challenges in the standalone load balancer", () => {
+    const ACME = "/.well-known/acme-challenge";
+    const claims = (HTTP_FRONTEND_ACL: string, options: Options = { ...on, defaults: {} }): boolean[] => {
+      const { pool, problems } = build({ ...WEB, HTTP_FRONTEND_ACL }, options);
+      return [JSON.stringify(pool.frontends).includes("txn.challenge"), problems.length === 0];
+    };
+    const route = (condition: string): string => `use_backend {backend} if ${condition}`;
+    for (const test of [`path_beg ${ACME}/`, `path_beg -i ${ACME}`, `path -m beg ${ACME}/a`])
+      expect(claims(route(`{ ${test} }`)), test).to.deep.equal([true, true]);
+    expect(claims(route(`{ path_beg ${ACME}/ }`), on)).to.deep.equal([false, false]);
+    expect(claims(route(`{ path_beg ${ACME}/ } || { path /a }`))).to.deep.equal([true, false]);
+    for (const text of [
+      route(`!{ path_beg ${ACME}/ }`),
+      route("{ path_beg /.well-known/ }"),
+      route(`{ path_beg ${ACME}/ /a }`),
+      `acl a path_beg /a\nacl a path_beg ${ACME}/\n${route("a")}`,
+      `http-request set-path /admin if { path_beg ${ACME}/ }`,
+    ])
+      expect(claims(text), text).to.deep.equal([false, false]);
+  });
+
   for (const [before, after] of [
     ["rspidel ^Server:.*", "http-response del-header Server"],
     [
@@ -243,6 +302,22 @@ describe("global templates", () => {
     expect(ports({ HAPROXY_HTTPS_GROUPED_FRONTEND_HEAD: "tcp-request content reject" })).to.deep.equal([80, 9091]);
     const diverting = "frontend in\n bind :80\n use_backend no if { path /a }\nbackend no\n http-request deny\n";
     expect(ports({ HAPROXY_HTTP_FRONTEND_HEAD: diverting })).to.deep.equal([443, 9091]);
+  });
+
+  it("keep a shared port open if an access rule selects a stopped application", () => {
+    const template = "frontend in\n bind :80\n use_backend gone_1 if { src 10.0.0.0/8 }\n";
+    const { pool, problems } = assemble([], SHARED, { HAPROXY_HTTP_FRONTEND_HEAD: template });
+    expect(pool.frontends[0]?.extra).to.deep.equal(["http-request deny deny_status 503 if { src 10.0.0.0/8 }"]);
+    expect(problems[0]?.problem).to.include("gone_1");
+  });
+
+  it("add a constant number of lines for each application", () => {
+    const defaults = { HAPROXY_HTTPS_FRONTEND_ACL: "use_backend {backend} if {{ ssl_fc_sni -i {hostname} }}" };
+    const countLines = (length: number): number | undefined => {
+      const apps = Array.from({ length }, (_, index) => ({ VHOST: `app${index}.example` }));
+      return build(apps, { defaults }).pool.frontends[1]?.backendRules?.flatMap(({ lines }) => lines).length;
+    };
+    expect(countLines(40)).to.equal(20 * (countLines(2) ?? Number.NaN));
   });
 
   it("detect a protected statistics page without quoting its password", () => {
