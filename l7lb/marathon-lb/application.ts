@@ -59,6 +59,9 @@ const MARATHON_TASK = new RegExp(`^(.+?)\\.(?:instance-|marathon-)?(${UUID})(?:\
 /** Matches the task IDs of pod containers: `shop.instance-<uuid>.web`, optionally followed by an incarnation. */
 const POD_TASK = new RegExp(`\\.instance-${UUID}\\.(?<container>[a-z0-9][a-z0-9-]*)(?:\\.\\d+)?$`);
 
+/** Each task update reads the ports of all the application's tasks once per port, and ordering them is quadratic. */
+const portsByTask = new WeakMap<Task, readonly (TaskPort | undefined)[]>();
+
 /**
  * A Marathon task ID contains the application ID with slashes replaced by underscores. The replacement is reversible
  * because application IDs cannot contain underscores. Tasks from other frameworks are grouped by name.
@@ -89,9 +92,15 @@ export function estimateStartTime({ id, at = 0 }: Task): number {
  * Returns a task's ports in definition order. The index in a label such as `HAPROXY_0_PORT` refers to this order. A
  * port with two protocols counts once.
  */
-export function listTaskPorts(task: Task): (TaskPort | undefined)[] {
+export function listTaskPorts(task: Task): readonly (TaskPort | undefined)[] {
+  const ports = portsByTask.get(task) ?? orderTaskPorts(task);
+  portsByTask.set(task, ports);
+  return ports;
+}
+
+function orderTaskPorts(task: Task): readonly (TaskPort | undefined)[] {
   const published = task.discovery?.ports ?? [];
-  if (published.length === 0) return [...task.ports];
+  if (published.length === 0) return task.ports;
   const distinct = published.filter((port, index) => {
     const before = published[index - 1];
     return before === undefined || before.number !== port.number || before.name !== port.name;

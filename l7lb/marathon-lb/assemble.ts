@@ -53,7 +53,8 @@ export function assemble(all: readonly Service[], shared: SharedPorts, templates
     backends.set(backend.name, backend);
     checkClientCa(service, shared, report);
     const id = application.id.toLowerCase();
-    if (backend.mode === "http" && !applications.has(id)) applications.set(id, backend.name);
+    if (backend.mode === "http" && !service.followsClosedPort && !applications.has(id))
+      applications.set(id, backend.name);
     return true;
   });
   const plain = services.flatMap(({ hostRules, routes }) => (hostRules === undefined ? routes : []));

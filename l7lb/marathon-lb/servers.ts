@@ -1,5 +1,4 @@
 import type { TaskFact } from "../../facts/fact.ts";
-import type { TaskPort } from "../../facts/task.ts";
 import { directive } from "../directive.ts";
 import type { Server } from "../pool.ts";
 import type { Admission } from "./admission.ts";
@@ -23,7 +22,7 @@ export function buildServers(
   check: DefinedCheck | undefined,
 ): Server[] | undefined {
   const found = instances.flatMap((instance) => {
-    const ports: readonly (TaskPort | undefined)[] = listTaskPorts(instance.fact.body);
+    const ports = listTaskPorts(instance.fact.body);
     const port = ports[index];
     const checked = check === undefined || checkIndex === index ? undefined : ports[checkIndex];
     return port?.protocol === "tcp" ? [{ instance, port, checked }] : [];

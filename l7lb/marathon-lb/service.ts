@@ -42,6 +42,8 @@ export interface Service extends TemplateRules {
   /** The frontend that listens on the service port. Absent if there is no service port. */
   readonly frontend?: Frontend;
   readonly routes: readonly Route[];
+  /** True if an earlier port is closed. This port must not replace it on the application ID port. */
+  readonly followsClosedPort?: boolean;
   /** The labels that define the service port and the hostnames, for problem reports. */
   readonly labelNames: { readonly port: string; readonly hosts: string };
 }
@@ -65,6 +67,7 @@ export function buildServices(appState: ApplicationState, options: ServiceOption
   );
   const services: Service[] = [];
   const problems: LabelProblem[] = [];
+  let followsClosedPort = false;
   for (const plan of planPorts(labels, names, count, options.certificate)) {
     const portProblems = [...plan.problems, ...findOverflow(labels)];
     const report = (problem: LabelProblem): void => void portProblems.push(problem);
@@ -72,7 +75,8 @@ export function buildServices(appState: ApplicationState, options: ServiceOption
     if (!isServed(portLabels, options)) continue;
     const isClosed = (): boolean => portProblems.some(({ closes }) => closes);
     const service = isClosed() ? undefined : buildPlannedService(appState, plan, portLabels, options, report);
-    if (service !== undefined && !isClosed()) services.push(service);
+    if (isClosed()) followsClosedPort = true;
+    else if (service !== undefined) services.push({ ...service, ...(followsClosedPort && { followsClosedPort }) });
     problems.push(...portProblems.map(plan.rename));
   }
   const hasNoGroup = listGroups(labels).length === 0;

@@ -108,6 +108,12 @@ function applyToFrontend(
   const before = { address: frontend.address, port: frontend.port, certificates, bindOptions };
   const after = applyServicePortTemplates({ ...before, lines: [], isConditional: false }, backend, overrides, values);
   if (after === undefined) return undefined;
+  if (after.isConditional && frontend.by === "rules") {
+    // The auto pool rules would route the requests that the template declines.
+    const problem = "has routing conditions, which cannot be combined with the rules of an auto pool frontend";
+    overrides.report("FRONTEND_BACKEND_GLUE", { problem, remedy: "remove the template or the rules", closes: true });
+    return undefined;
+  }
   const tls = resolveCertificates(after.certificates, source, `HAPROXY_${index}_FRONTEND_HEAD`, report);
   return {
     ...rest,

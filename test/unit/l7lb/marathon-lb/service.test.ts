@@ -21,13 +21,13 @@ interface Options {
   readonly protocol?: string;
 }
 
-/** Passes each application's labels through a task fact. Names without `HAPROXY` get the prefix `HAPROXY_0_`. */
+/** Passes each application's labels through a task fact. Short names get the prefix `HAPROXY_0_`. */
 function build(apps: Labels | readonly Labels[], { templates = false, defaults, protocol }: Options = {}) {
   const view = new FactView();
   let labelsOfFirst: Labels = {};
   for (const [index, labels] of [apps].flat().entries()) {
     const named = Object.entries(labels).map(([name, text]) => {
-      return [name.startsWith("HAPROXY") ? name : `HAPROXY_0_${name}`, text] as const;
+      return [/^(?:HAPROXY|edgelb)/.test(name) ? name : `HAPROXY_0_${name}`, text] as const;
     });
     const l7 = extractL7Labels([["HAPROXY_GROUP", "external"], ...named]);
     if (index === 0) labelsOfFirst = l7?.values ?? {};
@@ -240,6 +240,19 @@ describe("template labels", () => {
     expect(build({ ...WEB, HTTP_FRONTEND_ACL: "use_backend other" }, on).problems[0]?.problem).to.include("another");
     const { pool } = build({ ...WEB, HTTP_FRONTEND_ACL: "http-request deny # all" }, on);
     expect(pool.frontends[0]?.backendRules?.at(-1)?.lines.at(-1)).to.match(/^http-request deny if scope_\w+$/);
+  });
+
+  it("close a service port if auto pool rules would bypass their condition", () => {
+    const { backend, reports } = build(
+      {
+        "edgelb.expose": "true",
+        "edgelb.web.frontend.port": "8080",
+        "edgelb.web.frontend.rules": "hostEq:shop.example",
+        FRONTEND_BACKEND_GLUE: "use_backend {backend} if {{ src 10.0.0.0/8 }}",
+      },
+      on,
+    );
+    expect([backend, reports]).to.deep.equal([undefined, ["problem HAPROXY_0_FRONTEND_BACKEND_GLUE"]]);
   });
 
   it("apply to all hostnames only for ACME challenges in the standalone load balancer", () => {

@@ -58,6 +58,19 @@ class Node {
 }
 
 describe("LabelTable", () => {
+  it("does not send the application ID port's requests to another port while the first port is closed", () => {
+    const ports = [8000, 8001].map((container) => ({ protocol: "tcp" as const, container, vips: [] }));
+    const route = (labels: Readonly<Record<string, string>>): unknown => {
+      const node = new Node();
+      node.put("shop", 1, { HAPROXY_0_MODE: "http", HAPROXY_1_MODE: "http", ...labels }, { ports });
+      const { applications, backends } = node.table.assembled().pool;
+      return [applications.get("/shop"), backends.has("shop.1")];
+    };
+    expect(route({})).to.deep.equal(["shop.0", true]);
+    expect(route({ HAPROXY_0_ENABLED: "false" })).to.deep.equal(["shop.1", true]);
+    expect(route({ HAPROXY_0_AUTH: "invalid" })).to.deep.equal([undefined, true]);
+  });
+
   it("distinguishes server changes from structural changes", () => {
     const node = new Node();
     const labels = { HAPROXY_0_VHOST: "shop.example", HAPROXY_0_PORT: "10001" };
