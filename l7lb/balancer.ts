@@ -5,14 +5,12 @@ import { type Loop, startLoop } from "../lib/loop.ts";
 import type { Config } from "./config.ts";
 import type { Worker } from "./control.ts";
 import { DesiredState, type PoolSource } from "./desired.ts";
-import { planHandover } from "./handover.ts";
 import type { PortClaims } from "./listeners.ts";
 import { type BalancerMetrics, newBalancerMetrics } from "./metric.ts";
 import type { Listener, Pool } from "./pool.ts";
 import { HaproxyProcess, type ProcessOptions } from "./process.ts";
 import type { Refusal } from "./refusal.ts";
 import { ReloadLimiter } from "./reload-limiter.ts";
-import { buildMaps } from "./routes.ts";
 import { validatePool } from "./validate.ts";
 import { type Drift, RunningWorker } from "./worker.ts";
 import type { ObservedServer } from "./worker-servers.ts";
@@ -65,6 +63,9 @@ export class Balancer {
   readonly #process: HaproxyProcess;
   readonly #desired: DesiredState;
   readonly #reloadLimiter: ReloadLimiter;
+  /** New access rules have their own budget, so that other changes cannot delay them. */
+  readonly #accessReloadLimiter: ReloadLimiter;
+  #restricted: ReadonlySet<string> = new Set();
   /** Undefined until the reconciler has attached to HAProxy, and after an error. */
   #worker: RunningWorker | undefined;
   readonly #changedBackends = new Set<string>();
@@ -91,6 +92,7 @@ export class Balancer {
     this.#process = new HaproxyProcess(options);
     this.#desired = new DesiredState({ ...options, probe: options.host.probe });
     this.#reloadLimiter = new ReloadLimiter(clock);
+    this.#accessReloadLimiter = new ReloadLimiter(clock);
     this.#loop = startLoop({
       run: () => this.#runPass(),
       clock,
@@ -337,14 +339,15 @@ export class Balancer {
     this.#isPoolNew = false;
     await this.#options.source.prepare?.();
     const pool = this.#desired.update(worker);
-    const { needsReload, pendingBackends } = this.#desired.compare(worker);
+    const { needsReload, pending, restricted } = this.#desired.compare(worker);
+    this.#restricted = restricted;
     this.#needsReload = needsReload || this.#isReloadForced;
     if (!this.#needsReload) this.#reloadFailure = undefined;
     const { backends } = worker.servers;
     // Fill a backend before routing to it, and empty a backend after its last route is gone.
     for (const backend of backends.keys()) if (pool.backends.has(backend)) this.#changedBackends.add(backend);
     await this.#syncServers(worker);
-    const routeChanges = await worker.routes.sync(pool, (name) => backends.has(name) && !pendingBackends.has(name));
+    const routeChanges = await worker.routes.sync(pool, (name) => backends.has(name) && !pending.has(name));
     this.metrics.routeChanges += routeChanges;
     if (routeChanges > 0) this.#saveAt = 0;
     await worker.closeUnused(pool);
@@ -353,20 +356,32 @@ export class Balancer {
   }
 
   async #syncServers(worker: RunningWorker): Promise<void> {
-    const source = this.#desired.serverSource(worker);
+    const source = this.#desired.serverSource(worker, this.#restricted);
+    let needsSlots = false;
     for (const name of this.#changedBackends) {
+      // A newer pool may have access rules for these servers, so compare that pool first.
+      if (this.#isPoolNew) break;
       // Remove the backend from the set first, so that a change during the update is not lost.
       this.#changedBackends.delete(name);
       const { changes, isComplete } = await worker.servers.sync(name, source);
-      if (!isComplete && !this.#needsReload) this.#isPoolNew = true;
+      needsSlots ||= !isComplete;
       if (changes === 0) continue;
       this.metrics.changes += changes;
       this.#saveAt ??= this.#options.clock.monotonic() + SAVE_INTERVAL_MS;
     }
+    this.#isPoolNew ||= needsSlots && !this.#needsReload;
+  }
+
+  #selectLimiter(): ReloadLimiter {
+    const isUrgent = this.#restricted.size > 0 && this.#accessReloadLimiter.wait() < this.#reloadLimiter.wait();
+    return isUrgent ? this.#accessReloadLimiter : this.#reloadLimiter;
   }
 
   #getReloadDelay(): number {
-    return Math.max(this.#reloadLimiter.wait(), (this.#reloadFailure?.retryAt ?? 0) - this.#options.clock.monotonic());
+    return Math.max(
+      this.#selectLimiter().wait(),
+      (this.#reloadFailure?.retryAt ?? 0) - this.#options.clock.monotonic(),
+    );
   }
 
   /** Reports a failed reload instead of throwing, so that the current worker keeps following its tasks. */
@@ -399,22 +414,20 @@ export class Balancer {
     this.#desired.update(old);
     this.#isPoolNew = true;
     if (old !== undefined && !isForced && !this.#desired.compare(old).needsReload) return;
-    const { pool, config } = this.#desired.prepareLoad(valid, old);
-    const handover = planHandover(config, old && { config: old.config, backends: old.servers.backends }, (backend) => {
-      return this.#desired.serversToLoad(pool, backend);
-    });
-    const files = { config, layout: handover.layout, maps: buildMaps(pool) };
+    const next = this.#desired.planWorker(valid, old);
     if (old !== undefined) {
-      this.#reloadLimiter.take();
+      this.#selectLimiter().take();
       this.metrics.reloads += 1;
     }
-    const pid = await (old === undefined ? this.#process.start(files) : this.#process.reload(files, old.pid));
+    const pid = await (old === undefined ? this.#process.start(next) : this.#process.reload(next, old.pid));
     if (isForced) this.#isReloadForced = false;
     this.#worker = undefined;
-    await control.run(handover.commands);
-    const worker = await this.#adopt(pid, config);
-    const source = this.#desired.serverSource(worker);
-    for (const backend of pool.backends.keys()) await worker.servers.sync(backend, source, handover.down.get(backend));
+    await control.run(next.commands);
+    const worker = await this.#adopt(pid, next.config);
+    this.#desired.update(worker);
+    const source = this.#desired.serverSource(worker, this.#desired.compare(worker).restricted);
+    for (const backend of worker.servers.backends.keys())
+      await worker.servers.sync(backend, source, next.down.get(backend));
     // The installed file has held servers, which would get no traffic if HAProxy restarted without the agent.
     this.#save();
     if (old === undefined) return;

@@ -63,11 +63,6 @@ function renderGroupComment({ options }: SlotGroup, count: number): Directive {
   return options === undefined ? directive`  # ${count} slots` : directive`  # ${count} slots with ${options}`;
 }
 
-/** Lists the backends that a section defines or has rules for. */
-export function listSectionBackends(section: string): string[] {
-  return Array.from(section.matchAll(/^(?:backend|userlist| {2}# rules of) (\S+)/gm), ([, name = ""]) => name);
-}
-
 /** Lists the slot groups of a section. Only backend sections have any. */
 export function readSlotGroups(section: string): LoadedGroup[] {
   const backend = /^backend (\S+)/.exec(section)?.[1];

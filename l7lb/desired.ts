@@ -1,5 +1,7 @@
-import { buildConfig, type Config, listSectionBackends } from "./config.ts";
+import { buildConfig } from "./config.ts";
+import { type ConfigDifference, compareConfigs } from "./config-difference.ts";
 import type { HaproxyEnvironment } from "./environment.ts";
+import { type Handover, planHandover } from "./handover.ts";
 import {
   findObstacle,
   listListeners,
@@ -9,8 +11,10 @@ import {
   withAvailablePorts,
 } from "./listeners.ts";
 import { type Backend, endpointOf, type Listener, type Pool, type Server } from "./pool.ts";
+import type { WorkerFiles } from "./process.ts";
 import type { Refusal } from "./refusal.ts";
 import { describePart, type Rejection, withoutParts } from "./rejection.ts";
+import { buildMaps } from "./routes.ts";
 import { computeSlotCount, type SlotGroup } from "./slots.ts";
 import type { Validation } from "./validate.ts";
 import type { RunningWorker } from "./worker.ts";
@@ -35,10 +39,8 @@ export interface DesiredOptions {
   readonly probe: ProbeListener;
 }
 
-export interface Comparison {
+export interface Comparison extends ConfigDifference {
   readonly needsReload: boolean;
-  /** The backends whose current rules the worker does not have yet. */
-  readonly pendingBackends: ReadonlySet<string>;
 }
 
 const EMPTY_POOL: Pool = { frontends: [], backends: new Map(), routes: [], applications: new Map() };
@@ -114,28 +116,27 @@ export class DesiredState {
   /** Compares the pool with the worker's configuration. A slot group that has become empty needs no reload. */
   compare(worker: RunningWorker): Comparison {
     const retained = (backend: string) => worker.serverOptionsOf(backend);
-    const { structure, sections } = buildConfig(this.#pool, this.#options.environment, countSlots(worker), retained);
-    const loaded = new Set(worker.config.sections);
-    const changed = sections.filter((section) => !loaded.has(section));
-    return {
-      needsReload: !worker.isIntact || loaded.size === 0 || structure !== worker.config.structure,
-      pendingBackends: new Set(changed.flatMap(listSectionBackends)),
-    };
+    const config = buildConfig(this.#pool, this.#options.environment, countSlots(worker), retained);
+    const isLoaded = worker.config.sections.length > 0 && config.structure === worker.config.structure;
+    return { needsReload: !isLoaded || !worker.isIntact, ...compareConfigs(worker.config, config) };
   }
 
-  /** Renders a validated pool for a new worker. Tests the ports again, because validation takes time. */
-  prepareLoad(validated: Pool, worker: RunningWorker | undefined): { readonly pool: Pool; readonly config: Config } {
-    const { pool } = withAvailablePorts(validated, this.#buildPortContext(worker));
-    this.#options.claims.set(this.#options.name, [...listListeners(this.#pool), ...listListeners(pool)]);
-    return { pool, config: buildConfig(pool, this.#options.environment, countSlots(worker)) };
+  /** Plans the worker that replaces `old`. Tests the ports again, because validation takes time. */
+  planWorker(validated: Pool, old: RunningWorker | undefined): WorkerFiles & Handover {
+    const { source, environment, claims, name } = this.#options;
+    const { pool } = withAvailablePorts(validated, this.#buildPortContext(old));
+    claims.set(name, [...listListeners(this.#pool), ...listListeners(pool)]);
+    const config = buildConfig(pool, environment, countSlots(old));
+    const { restricted } = compareConfigs(config, buildConfig(this.#pool, environment, countSlots(old)));
+    // Use the latest tasks, unless the backend was removed or gained an access rule during validation.
+    const serversOf = (backend: string): readonly Server[] =>
+      ((restricted.has(backend) ? undefined : source.backend(backend)) ?? pool.backends.get(backend))?.servers ?? [];
+    const current = old && { config: old.config, backends: old.servers.backends };
+    return { config, maps: buildMaps(pool), ...planHandover(config, current, serversOf) };
   }
 
-  /** Returns a backend's current servers, or its servers in `pool` if the backend was removed during validation. */
-  serversToLoad(pool: Pool, backend: string): readonly Server[] {
-    return (this.#options.source.backend(backend) ?? pool.backends.get(backend))?.servers ?? [];
-  }
-
-  serverSource(worker: RunningWorker): ServerSource {
+  /** A backend in `restricted` gets no new servers, because they may rely on access rules that are not loaded yet. */
+  serverSource(worker: RunningWorker, restricted: ReadonlySet<string>): ServerSource {
     const { source } = this.#options;
     const { backends } = this.#pool;
     let moving: ReadonlySet<string> | undefined;
@@ -147,7 +148,11 @@ export class DesiredState {
       return unloaded.flatMap(({ servers }) => servers.filter(({ weight }) => weight > 0).map(endpointOf));
     };
     return {
-      serversOf: (backend) => (backends.has(backend) ? source.backend(backend)?.servers : undefined),
+      serversOf(backend) {
+        const servers = backends.has(backend) ? source.backend(backend)?.servers : undefined;
+        const observed = restricted.has(backend) ? worker.servers.observe(backend) : undefined;
+        return observed ? servers?.filter((each) => (observed.get(endpointOf(each))?.weight ?? 0) > 0) : servers;
+      },
       isMoving(endpoint) {
         moving ??= new Set(listMoving());
         return moving.has(endpoint);

@@ -208,16 +208,18 @@ for (const program of HAPROXIES) {
       expect([await get(one), lb.balancer.refusals]).to.deep.equal(["a", []]);
     });
 
-    it("adds a route only together with its access rule", async () => {
+    it("adds routes and servers only together with their access rule", async () => {
       await lb.apply({ ...shop(httpBackend("shop", [a.server()])), routes: [] });
       const release = holdReloads();
       lb.set(shop(httpBackend("shop", [b.server()], { allowed: ["192.0.2.0/24"] })));
-      await until(async () => (await get(one)) === "b", "the server is updated");
+      await until(async () => (await get(one)) !== "a", "the old server is removed");
       await lb.balancer.refresh();
-      expect(await get(http, { host: "shop.example" })).to.equal("503");
+      expect(await get(one)).to.equal("503");
+      expect(await lb.control.readMap("routes")).to.deep.equal([]);
       release();
       await lb.until(() => lb.balancer.isApplied);
       expect(await get(http, { host: "shop.example" })).to.equal("403");
+      expect(lb.servers("shop")[0]?.haproxy).to.equal("ok");
     });
 
     it("admits held servers with static balancing algorithms", async () => {
