@@ -31,7 +31,7 @@ export function edgeLbRoutes(state: WriteState): Route[] {
     route("POST", "/v2/pools", ({ body }) => write(state, "create", body)),
     route("GET", "/v2/pools/{name}", ({ name }) => ok(buildContainer(state, name).pool)),
     route("PUT", "/v2/pools/{name}", ({ name, body }) => {
-      getDefinition(state, name);
+      getDefinition(state, name, "update");
       if (readField(body, "name") === name) return write(state, "update", body);
       const reason = "the name in the definition differs from the name in the path";
       throw new NetError("invalid", {
@@ -41,7 +41,7 @@ export function edgeLbRoutes(state: WriteState): Route[] {
       });
     }),
     route("DELETE", "/v2/pools/{name}", async ({ name }) => {
-      getDefinition(state, name);
+      getDefinition(state, name, "delete");
       await writePool(state, { action: "delete", name });
       return { status: 204, body: "" };
     }),

@@ -13,9 +13,11 @@ export interface PoolNodeEntry {
   readonly id: string;
   readonly name: string;
   readonly address: string;
-  /** `waiting` means that the node has not opened any port of the pool. */
-  readonly state: "serving" | "waiting" | "unreachable";
+  /** `waiting` means that the node has not opened any port of the pool, and `partial` that it has opened only some. */
+  readonly state: "serving" | "partial" | "waiting" | "unreachable";
   readonly ports: readonly number[];
+  /** The expected ports that a reachable node has not opened. */
+  readonly closedPorts: readonly number[];
 }
 
 export interface PlacementProblem {
@@ -28,8 +30,12 @@ export function toPoolNode({ fact: { key: id, body } }: NodeView): PoolNode | un
   return body.l7 && { id, name: body.name, addresses: body.addresses, ...body.l7 };
 }
 
-/** Returns the ports that a node publishes for a pool, or undefined if the node does not run the pool. */
-export function findPublishedPorts({ tasks }: Snapshot, node: string, pool: string): number[] | undefined {
+/**
+ * Returns the ports that a node publishes for a pool, or undefined if the node does not run the pool. Ignores the
+ * node's label pool, so that its ports are not attributed to a definition with the same name.
+ */
+export function findPublishedPorts({ tasks, nodes }: Snapshot, node: string, pool: string): number[] | undefined {
+  if (nodes.get(node)?.fact.body.l7?.labelPool === pool) return undefined;
   const frameworkId = localFrameworkId("balancer", { id: node, addresses: [] }, "dcos-net");
   const task = tasks.get(taskKey({ frameworkId, taskId: `pool.${pool}` }));
   return task?.body.ports.flatMap(({ container }) => container ?? []);
@@ -51,13 +57,21 @@ export function isAssigned(stored: StoredDefinition, node: PoolNode | undefined)
 }
 
 /** Lists the nodes that a pool is placed on, and any other nodes that run the pool, sorted by name. */
-export function listPoolNodes(facts: Snapshot, pool: string, stored: StoredDefinition): PoolNodeEntry[] {
+export function listPoolNodes(
+  facts: Snapshot,
+  pool: string,
+  stored: StoredDefinition,
+  expectedPorts: readonly number[] = [],
+): PoolNodeEntry[] {
   const entries = [...facts.nodes].flatMap(([id, node]): PoolNodeEntry[] => {
     const ports = findPublishedPorts(facts, id, pool);
     if (ports === undefined && !isAssigned(stored, toPoolNode(node))) return [];
     const { name, addresses } = node.fact.body;
-    const state = node.liveness !== "alive" ? "unreachable" : ports?.length ? "serving" : "waiting";
-    return [{ id, name, address: addresses[0] ?? "", state, ports: ports ?? [] }];
+    const entry = { id, name, address: addresses[0] ?? "", ports: ports ?? [] };
+    if (node.liveness !== "alive") return [{ ...entry, state: "unreachable", closedPorts: [] }];
+    const closedPorts = [...new Set(expectedPorts)].filter((port) => !entry.ports.includes(port));
+    const state = entry.ports.length === 0 ? "waiting" : closedPorts.length > 0 ? "partial" : "serving";
+    return [{ ...entry, state, closedPorts }];
   });
   return entries.sort((a, b) => (a.name < b.name ? -1 : 1));
 }

@@ -1,4 +1,5 @@
 import type { Snapshot } from "../facts/view.ts";
+import { ADMIN_ROUTER } from "../l7lb/admin-router.ts";
 import { type CompiledPool, compile, NODE_INDEPENDENT_OPTIONS } from "../l7lb/edge-lb/compile.ts";
 import { readDocument } from "../l7lb/edge-lb/document.ts";
 import {
@@ -154,10 +155,31 @@ export function findSharedPorts(listeners: readonly Listener[], others: readonly
   return [...new Set(listeners.filter((own) => others.some((other) => overlaps(own, other))).map(({ port }) => port))];
 }
 
-/** Checks the label pools. This node knows which of its ports labels use; other nodes publish only their open ports. */
+/** Explains why a definition cannot have this name. Returns undefined if the name is allowed. */
+export function explainReservedName(state: PlanState, name: string): string | undefined {
+  if (name === ADMIN_ROUTER) return `the name ${name} is reserved for the Admin Router pool`;
+  const isLabelPool =
+    [...(state.l7()?.pools() ?? [])].some((report) => report.name === name && !isDocumentReport(report)) ||
+    [...state.facts().nodes.values()].some(({ fact }) => fact.body.l7?.labelPool === name) ||
+    listLegacyLabelPools(state).some(({ pool }) => pool === name);
+  return isLabelPool ? `the name ${name} is reserved for the pool that serves task labels (l7_groups)` : undefined;
+}
+
+/** An older release does not name its label pool, which is the load balancer that has never had a definition. */
+function listLegacyLabelPools({ facts, pools }: PlanState): ReturnType<typeof listBalancers> {
+  const snapshot = facts();
+  return listBalancers(snapshot).filter(
+    ({ node, pool }) => snapshot.nodes.get(node)?.fact.body.l7 === undefined && !pools().has(pool),
+  );
+}
+
+/**
+ * Checks the label pools of this node and of older releases, which never release a port. The other nodes report a
+ * conflict in their results, because only they know which of their open ports labels use.
+ */
 function findLabelConflicts(state: PlanState, listeners: readonly Listener[], targets: readonly PoolNode[]): string[] {
   const facts = state.facts();
-  const labelPools = listBalancers(facts).filter(({ pool }) => state.pools().get(pool)?.document === undefined);
+  const labelPools = listLegacyLabelPools(state);
   const found = targets.flatMap((node) => {
     if (node.id === state.self.id) {
       const local = [...(state.l7()?.pools() ?? [])].filter((report) => !isDocumentReport(report));
@@ -168,7 +190,7 @@ function findLabelConflicts(state: PlanState, listeners: readonly Listener[], ta
       ({ node: id, pool }) => (id === node.id && findPublishedPorts(facts, id, pool)) || [],
     );
     const shared = open.filter((port) => listeners.some((listener) => listener.port === port));
-    return shared.map((port) => ({ node, text: `the label pool keeps port ${port} if task labels use it` }));
+    return shared.map((port) => ({ node, text: `the label pool uses port ${port}` }));
   });
   return [...Map.groupBy(found, ({ text }) => text)].map(
     ([text, entries]) => `${text} on ${formatNames(entries.map(({ node }) => node))}`,

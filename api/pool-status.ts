@@ -1,6 +1,8 @@
 import { formatRemark } from "../l7lb/edge-lb/remark.ts";
 import { type DefinitionResult, findDocumentReport } from "../l7lb/edge-lb/report.ts";
 import { reviewDefinition } from "../l7lb/edge-lb/review.ts";
+import { listListeners as listPoolListeners } from "../l7lb/listeners.ts";
+import { explainOutage, type L7State, listBackendEntries } from "../l7lb/report.ts";
 import type { Clock } from "../lib/clock.ts";
 import { NetError } from "../lib/error.ts";
 import {
@@ -13,12 +15,14 @@ import {
   type StoredDefinition,
   toPoolNode,
 } from "./pool-nodes.ts";
-import type { PlanState } from "./pool-plan.ts";
+import { explainReservedName, listListeners, type PlanState } from "./pool-plan.ts";
 import { poolNotFoundError } from "./pools.ts";
 import type { ApiState } from "./state.ts";
 
 /** Maximum time that a write waits for a node to apply the change. */
 export const APPLY_TIMEOUT_MS = 10_000;
+/** Time that a write waits for a closed port, which the label pool or a deleted pool may be about to release. */
+const HANDOVER_MS = 2500;
 const POLL_INTERVAL_MS = 25;
 const MAX_QUERIED_NODES = 32;
 
@@ -50,15 +54,18 @@ type LocalState = Omit<PlanState, "self"> & { readonly self: { readonly id: stri
 export function getDefinition(
   { pools }: Pick<PlanState, "pools">,
   name: string,
+  action: "show" | "update" | "delete" = "show",
 ): StoredDefinition & { document: string } {
   const stored = pools().get(name);
-  if (stored?.document === undefined) throw poolNotFoundError(`show pool ${name.slice(0, 100)}`);
+  if (stored?.document === undefined) throw poolNotFoundError(`${action} pool ${name.slice(0, 100)}`);
   return { ...stored, document: stored.document };
 }
 
 export async function buildPoolStatus(state: StatusState, name: string): Promise<PoolStatus> {
   const stored = getDefinition(state, name);
-  const nodes = listPoolNodes(state.facts(), name, stored);
+  const ports = listListeners(stored.document).map(({ port }) => port);
+  const nodes = listPoolNodes(state.facts(), name, stored, ports);
+  const reserved = explainReservedName(state, name);
   const placement = findPlacementProblem(stored, countReachable(nodes));
   const { errors, warnings } = reviewDefinition(JSON.parse(stored.document), { templates: true });
   return {
@@ -66,7 +73,10 @@ export async function buildPoolStatus(state: StatusState, name: string): Promise
     written: new Date(stored.at).toISOString(),
     nodes,
     ...(placement && { placement }),
-    warnings: [...errors, ...warnings].map(formatRemark),
+    warnings: [
+      ...(reserved ? [`${reserved}; delete this definition`] : []),
+      ...[...errors, ...warnings].map(formatRemark),
+    ],
     results: await collectResults(state, name),
   };
 }
@@ -104,7 +114,7 @@ export async function collectResults(state: StatusState, name: string, clock?: C
     );
   };
   const [local, ...remote] = await Promise.all([
-    clock === undefined ? getLocalResult(state, name, at) : awaitLocalResult(state, name, at, clock),
+    clock === undefined ? inspectLocalResult(state, name, at) : awaitLocalResult(state, name, at, clock),
     ...others.map(queryOther),
   ]);
   return [...(local === undefined ? [] : [{ node: self.name, ...local }]), ...remote.flat()];
@@ -118,20 +128,57 @@ export async function awaitLocalResult(
   clock: Clock,
 ): Promise<DefinitionResult | undefined> {
   const deadline = clock.monotonic() + APPLY_TIMEOUT_MS;
+  let closedSince: number | undefined;
   for (;;) {
     const result = getLocalResult(state, name, at);
-    // A port can be in use briefly, while the label pool or a deleted pool releases it.
-    const isBlocked = findDocumentReport(state.l7(), name)
-      ?.balancer()
-      ?.refusals.some(({ isNote }) => !isNote);
-    const isFinal = result === undefined || result.state === "rejected" || (result.state === "applied" && !isBlocked);
-    if (isFinal || clock.monotonic() >= deadline) return result;
+    const now = clock.monotonic();
+    if (result === undefined || result.state === "rejected" || now >= deadline) return result;
+    if (result.state === "applied") {
+      const closed = listClosedPorts(state.l7(), name);
+      if (closedSince === undefined || isBeingReleased(state.l7(), closed)) closedSince = now;
+      if (closed.length === 0 || now - closedSince >= HANDOVER_MS) return result;
+    }
     await new Promise<void>((resolve) => clock.schedule(POLL_INTERVAL_MS, resolve));
   }
 }
 
+/** Lists the required ports that the pool's HAProxy could not open. */
+function listClosedPorts(l7: L7State | undefined, name: string): number[] {
+  const report = findDocumentReport(l7, name);
+  if (report === undefined) return [];
+  const { frontends, management = [] } = report.pool();
+  const open = new Set(report.balancer()?.listeners?.map(({ port }) => port));
+  const required = [...frontends, ...management.filter(({ isOptional }) => isOptional !== true)];
+  return required.map(({ port }) => port).filter((port) => !open.has(port));
+}
+
+/** Returns true if a pool on this node still holds one of the ports, but no longer needs it. */
+function isBeingReleased(l7: L7State | undefined, ports: readonly number[]): boolean {
+  return [...(l7?.pools() ?? [])].some(({ pool, balancer }) => {
+    const held = balancer()?.listeners?.filter(({ port }) => ports.includes(port)) ?? [];
+    return held.some(({ port }) => !listPoolListeners(pool()).some((needed) => needed.port === port));
+  });
+}
+
+/** Reads HAProxy's state, which takes at most one second, and returns this node's result with its outages. */
+export async function inspectLocalResult(
+  state: LocalState,
+  name: string,
+  at: number,
+): Promise<DefinitionResult | undefined> {
+  const report = findDocumentReport(state.l7(), name);
+  await report?.balancer()?.refresh();
+  const result = getLocalResult(state, name, at);
+  if (result === undefined || report === undefined) return result;
+  const outages = listBackendEntries(report).flatMap((backend) => {
+    const cause = explainOutage(backend);
+    return cause === undefined ? [] : [{ backend: backend.name, cause }];
+  });
+  return { ...result, outages };
+}
+
 /** Returns undefined if this node has the change with the timestamp `at` and does not serve the pool. */
-export function getLocalResult(state: LocalState, name: string, at: number): DefinitionResult | undefined {
+function getLocalResult(state: LocalState, name: string, at: number): DefinitionResult | undefined {
   const { l7, pools, facts, self } = state;
   const stored = pools().get(name);
   const pending = { state: "pending", problems: [] } as const;

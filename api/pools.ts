@@ -7,7 +7,7 @@ import { NetError } from "../lib/error.ts";
 import { jsonObject, strictObject } from "../lib/schema.ts";
 import { ShapeError } from "../lib/shape.ts";
 import { validateBody } from "./body.ts";
-import { type PlanState, type PoolPlan, planPool } from "./pool-plan.ts";
+import { explainReservedName, type PlanState, type PoolPlan, planPool } from "./pool-plan.ts";
 import type { ApiState } from "./state.ts";
 
 /** An entry of `GET /v1/pools`. */
@@ -49,6 +49,7 @@ const poolRequest = v.variant("action", [
 ]);
 const EXAMPLE = '{"action": "create" or "update", "pool": {...}} or {"action": "delete", "name": "..."}';
 const FIELD_REMEDY = "correct the field; see docs/l7-pool-format.md";
+const PLACEMENT_REMEDY = "correct the field; see docs/l7-pools.md#placement";
 
 /**
  * Creates, updates or deletes a pool. A dry run only reports the changes. Throws a NetError `invalid` (with the field's
@@ -59,7 +60,7 @@ export async function writePool(state: WriteState, body: unknown): Promise<Writt
   const { action, dryRun } = request;
   const did = dryRun ? "nothing" : ({ create: "created", update: "updated", delete: "deleted" } as const)[action];
   if (request.action === "delete") {
-    const name = wrapShapeErrors("delete a pool", () => poolName(request.name, "name"));
+    const name = wrapShapeErrors("delete a pool", "see `dcos-net pool list`", () => poolName(request.name, "name"));
     const difference = diffDocuments(readPrevious(state, action, name), undefined);
     if (!dryRun) await state.writePool(name, undefined);
     return { name, did, ...difference, nodes: [], warnings: [], notes: [] };
@@ -67,9 +68,11 @@ export async function writePool(state: WriteState, body: unknown): Promise<Writt
   const { document, warnings, notes } = review(state, request.pool);
   const { name } = document;
   const tried = `${action} pool ${name}`;
+  const reserved = explainReservedName(state, name);
+  if (reserved !== undefined) throw new NetError("invalid", { tried, said: reserved, remedy: "choose another name" });
   const difference = diffDocuments(readPrevious(state, action, name), document);
   const text = serializePool(request.pool);
-  const plan = wrapShapeErrors(tried, () => planPool(state, name, text));
+  const plan = wrapShapeErrors(tried, PLACEMENT_REMEDY, () => planPool(state, name, text));
   if (!request.force) rejectConflicts(tried, plan);
   if (!dryRun) await state.writePool(name, text, plan.selected);
   const allWarnings = [...warnings, ...plan.conflicts, ...plan.warnings];
@@ -121,11 +124,11 @@ export function serializePool(pool: unknown): string {
   });
 }
 
-function wrapShapeErrors<T>(tried: string, action: () => T): T {
+function wrapShapeErrors<T>(tried: string, remedy: string, action: () => T): T {
   try {
     return action();
   } catch (error) {
     if (!(error instanceof ShapeError)) throw error;
-    throw new NetError("invalid", { tried, said: error.message, remedy: FIELD_REMEDY });
+    throw new NetError("invalid", { tried, said: error.message, remedy });
   }
 }

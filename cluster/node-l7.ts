@@ -12,5 +12,19 @@ export function readNodeL7(config: L7Settings): NodeL7 {
     roles: split(config.l7_pool_roles),
     attributes: Object.fromEntries(split(config.l7_pool_attributes).map((pair) => pair.split(":"))),
     templates: config.l7_templates === "on",
+    labelPool: labelPoolName(config),
   };
+}
+
+/**
+ * Returns the name of the pool that serves task labels: the first entry of `l7_groups`, or `all` if that entry is not a
+ * valid pool name.
+ */
+export function labelPoolName({ l7_groups: groups }: Pick<L7Settings, "l7_groups">): string {
+  const first =
+    groups
+      .split(",")
+      .find((group) => group.trim() !== "")
+      ?.trim() ?? "";
+  return /^[a-z0-9][a-z0-9-]{0,62}$/.test(first) ? first : "all";
 }

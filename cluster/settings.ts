@@ -16,6 +16,7 @@ export interface TaskSettings {
 /** The settings that determine which layer 7 pools the node serves. */
 export interface L7Settings {
   readonly l7: "on" | "off";
+  readonly l7_groups: string;
   readonly l7_templates: "on" | "off";
   readonly l7_pool_roles: string;
   readonly l7_pool_attributes: string;

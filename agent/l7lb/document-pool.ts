@@ -366,7 +366,9 @@ export class DocumentPool {
     for (const { at, problem, remedy = DEFINITION_REMEDY } of this.#serving?.table.problems() ?? []) {
       yield { object, at, problem, remedy };
     }
-    for (const { backend, ...refusal } of this.#balancer?.refusals ?? []) yield { object: backend, ...refusal };
+    for (const { backend, ...refusal } of this.#balancer?.refusals ?? []) {
+      yield { object: `${backend} in ${object}`, ...refusal };
+    }
   }
 }
 

@@ -1,5 +1,5 @@
 import * as v from "valibot";
-import { APPLY_TIMEOUT_MS, awaitLocalResult, getLocalResult } from "../../api/pool-status.ts";
+import { APPLY_TIMEOUT_MS, awaitLocalResult, inspectLocalResult } from "../../api/pool-status.ts";
 import type { ApiState } from "../../api/state.ts";
 import { defineMethod } from "../../cluster/rpc/rpc.ts";
 import type { ClusterSource } from "../../cluster/source.ts";
@@ -17,12 +17,14 @@ const problem = v.object({
   problem: v.string(),
   remedy: v.string(),
 });
+const outage = v.object({ backend: v.string(), cause: v.string() });
 const response = v.object({
   result: v.exactOptional(
     v.object({
       state: v.picklist(["applied", "pending", "rejected"]),
       failure: v.exactOptional(v.string()),
       problems: v.pipe(v.array(problem), v.maxLength(MAX_PROBLEMS)),
+      outages: v.exactOptional(v.pipe(v.array(outage), v.maxLength(MAX_PROBLEMS))),
     }),
   ),
 });
@@ -46,7 +48,7 @@ export function servePoolResults(source: ClusterSource, l7: L7State): Cancel {
     facts: () => source.facts.view.snapshot(),
   };
   const cancels = [
-    source.rpc.handle(GET_RESULT, ({ name, at }) => toResponse(getLocalResult(state, name, at))),
+    source.rpc.handle(GET_RESULT, ({ name, at }) => inspectLocalResult(state, name, at).then(toResponse)),
     source.rpc.handle(AWAIT_RESULT, ({ name, at }) => awaitLocalResult(state, name, at, systemClock).then(toResponse)),
   ];
   return () => {
@@ -60,5 +62,7 @@ export function createPoolQuery(source: () => ClusterSource): ApiState["queryPoo
 
 function toResponse(result: DefinitionResult | undefined): v.InferOutput<typeof response> {
   if (result === undefined) return {};
-  return { result: { ...result, problems: result.problems.filter(({ isNote }) => !isNote).slice(0, MAX_PROBLEMS) } };
+  const { outages, ...rest } = result;
+  const problems = result.problems.filter(({ isNote }) => !isNote).slice(0, MAX_PROBLEMS);
+  return { result: { ...rest, problems, ...(outages && { outages: outages.slice(0, MAX_PROBLEMS) }) } };
 }

@@ -1,5 +1,4 @@
 import type { Config } from "../../host/config.ts";
-import { parseGroups } from "../../l7lb/marathon-lb/port.ts";
 import type { Listener, ManagementListener } from "../../l7lb/pool.ts";
 import { formatIp, formatPrefix, hostPrefix, networkPrefix, tryParseIp, tryParsePrefix } from "../../lib/address.ts";
 import { NetError } from "../../lib/error.ts";
@@ -7,14 +6,7 @@ import { splitWords } from "../../lib/words.ts";
 
 // Parsers for the layer 7 settings. Each throws a NetError `invalid` if a setting is invalid.
 
-/**
- * Returns the name of the pool that serves task labels: the first entry of `l7_groups`, or `all` if that entry is not a
- * valid pool name.
- */
-export function labelPoolName({ l7_groups: groups }: Config): string {
-  const [first = ""] = parseGroups(groups);
-  return /^[a-z0-9][a-z0-9-]{0,62}$/.test(first) ? first : "all";
-}
+export { labelPoolName } from "../../cluster/node-l7.ts";
 
 /** Returns the label pool's listeners for statistics and for the health check. */
 export function listManagementListeners(config: Config): ManagementListener[] {

@@ -13,6 +13,11 @@ export function isFailing({ state, failure, problems }: NodeResult): boolean {
   return state !== "applied" || failure !== undefined || problems.some(({ isNote }) => !isNote);
 }
 
+/** Returns true if the node is failing, or if one of its backends cannot serve requests. */
+export function isUnhealthy(result: NodeResult): boolean {
+  return isFailing(result) || (result.outages ?? []).length > 0;
+}
+
 /** Formats each distinct result once, with the nodes that reported it. */
 export function formatNodeResults(results: readonly NodeResult[]): string[] {
   const described = results.map((result) => ({ node: result.node, lines: describeResult(result) }));
@@ -23,12 +28,13 @@ export function formatNodeResults(results: readonly NodeResult[]): string[] {
 }
 
 function describeResult(result: NodeResult): string[] {
-  const { state, failure, problems } = result;
+  const { state, failure, problems, outages = [] } = result;
   return [
     state === "applied" && isFailing(result) ? "applied in part" : OUTCOMES[state],
     ...(failure === undefined ? [] : [`! ${failure}`]),
     ...problems.flatMap(({ object, at, problem, remedy, isNote }) =>
       isNote ? [] : `! ${object}${at ? `, ${at}` : ""}: ${problem}; ${remedy}`,
     ),
+    ...outages.map(({ backend, cause }) => `! backend ${backend}: ${cause}`),
   ];
 }

@@ -10,7 +10,7 @@ import { NetError } from "../../lib/error.ts";
 import { type App, EXIT } from "../app.ts";
 import { type ApiOptions, queryAgent, queryAgentPages, withApi } from "./api-option.ts";
 import { formatPools, isServed } from "./l7.ts";
-import { formatNodeResults, isFailing } from "./pool-results.ts";
+import { formatNodeResults, isUnhealthy } from "./pool-results.ts";
 import { addPoolWrites } from "./pool-write.ts";
 
 export function addPool(program: Command, app: App): void {
@@ -79,11 +79,21 @@ async function showStatus(app: App, options: ApiOptions, name: string): Promise<
     ...(status === undefined ? [] : formatStatus(status)),
   ]);
   const hasProblems = local.some((pool) => !isServed(pool) || pool.problems.some(({ isNote }) => !isNote));
-  if (hasProblems || status?.placement !== undefined || status?.results.some(isFailing)) app.exitCode = EXIT.bad;
+  if (hasProblems || (status !== undefined && !isHealthy(status))) app.exitCode = EXIT.bad;
+}
+
+/** A node's published ports can lag behind its result, so they count only if the result is unknown. */
+function isHealthy({ placement, nodes, results }: PoolStatus): boolean {
+  const unknown = new Set(results.flatMap(({ node, state }) => (state === "unknown" ? node : [])));
+  const hasClosedPorts = nodes.some(({ name, closedPorts }) => unknown.has(name) && closedPorts.length > 0);
+  return placement === undefined && !hasClosedPorts && !results.some(isUnhealthy);
 }
 
 function formatStatus({ nodes, placement, warnings, results }: PoolStatus): string[] {
-  const rows = nodes.map(({ name, address, state, ports }) => [name, address, state, ports.join(" ")]);
+  const rows = nodes.map(({ name, address, state, ports, closedPorts }) => {
+    const closed = closedPorts.length === 0 ? [] : [`(closed: ${closedPorts.join(" ")})`];
+    return [name, address, state, [...ports, ...closed].join(" ")];
+  });
   return [
     ...(rows.length === 0 ? [] : ["", ...table(["NODE", "ADDRESS", "STATE", "PORTS"], rows)]),
     ...formatNodeResults(results),
@@ -99,6 +109,7 @@ async function showEndpoints(app: App, options: ApiOptions, name: string): Promi
   const tried = `show the endpoints of pool ${name}`;
   if (status === undefined && local.length + tasks.length === 0) throw poolNotFoundError(tried);
   const listeners = tasks.flatMap(({ agent, ports }) => ports.map(({ container: port = 0 }) => ({ port, agent })));
+  for (const line of formatNodeResults(status?.results.filter(isUnhealthy) ?? [])) app.out.note(line);
   if (listeners.length === 0) {
     const remedy = `run \`dcos-net pool status ${name}\``;
     throw new NetError("unavailable", { tried, said: "no node has opened a port of the pool", remedy });

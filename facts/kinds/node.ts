@@ -58,6 +58,8 @@ export interface NodeL7 {
   readonly attributes: Readonly<Record<string, string>>;
   /** True if the node accepts raw HAProxy lines. */
   readonly templates: boolean;
+  /** The name of the pool that serves task labels. A pool definition cannot use this name. */
+  readonly labelPool?: string;
 }
 
 /** A human-readable description of a problem on a node. */
@@ -124,6 +126,7 @@ const nodeBody = object<NodeBody>({
       roles: textSet(label, LIMIT.poolNodes),
       attributes: textRecord(label, LIMIT.poolNodes),
       templates: flag,
+      labelPool: maybe(label),
     }),
   ),
   speaks: object<NodeAuthority>({

@@ -8,6 +8,8 @@ export interface DefinitionResult {
   /** The HAProxy reconciliation error, if any. */
   readonly failure?: string;
   readonly problems: readonly PoolProblem[];
+  /** The backends that have tasks but cannot serve requests. Omitted from the result of a write. */
+  readonly outages?: readonly { readonly backend: string; readonly cause: string }[];
 }
 
 /** The status of a load balancer that a pool definition configures. */

@@ -108,6 +108,22 @@ describeLab("layer 7 load balancers on three hosts", function () {
     await lab.tryCommand(1, "pool", "delete", "inner");
   });
 
+  it("report their outages to a node that does not serve the pool", async () => {
+    const definition = buildDefinition("dead", [8001]);
+    const services = [{ endpoint: { type: "ADDRESS", address: "127.0.0.1", port: 8002 } }];
+    Object.assign(definition.haproxy.backends[0] ?? {}, { services });
+    writeFileSync(lab.path(3, "pool.json"), JSON.stringify(definition));
+    await lab.tryCommand(3, "pool", "create", lab.path(3, "pool.json"));
+    const { status, stdout } = await eventually(
+      HANG_MS,
+      () => lab.tryCommand(3, "pool", "status", "dead"),
+      (result) => /! backend main: the only task is not in service .*last check/.test(result.stdout),
+    );
+    expect(stdout).to.include("not served by this node");
+    expect(status).to.equal(1);
+    await lab.tryCommand(3, "pool", "delete", "dead");
+  });
+
   it("follow a deployment while the only master and its load balancer are down", async () => {
     await lab.signal(1, "SIGKILL");
     killBalancer(1);

@@ -1,8 +1,10 @@
 import { existsSync, mkdirSync, rmSync, writeFileSync } from "node:fs";
 import { expect } from "chai";
+import { APPLY_TIMEOUT_MS, awaitLocalResult } from "../../api/pool-status.ts";
 import { findDocumentReport } from "../../l7lb/edge-lb/report.ts";
 import { DocumentTable } from "../../l7lb/edge-lb/table.ts";
 import { createSelfSigned } from "../../l7lb/tls/make.ts";
+import { type Clock, systemClock } from "../../lib/clock.ts";
 import { printsLogsOfFailures } from "../support/failure-logs.ts";
 import { freePort } from "../support/free-port.ts";
 import { endPrograms, L7Balancer } from "../support/l7-balancer.ts";
@@ -66,6 +68,41 @@ describePeer("layer 7: the life cycle of a pool", { programs: ["haproxy"] }, () 
     expect(endpoints).to.deep.equal([{ port, addresses: ["127.0.0.1"], name: "web.dcos-net.l4lb.thisdcos.directory" }]);
     const metadata = await (await fetch(`${api.url}/v2/pools/web/metadata`)).json();
     expect(metadata).to.nested.include({ "frontends[0].endpoints[0].port": port });
+  });
+
+  it("takes over the label pool's unused port, and reports dead servers only in its status", async () => {
+    const definition = buildDefinition("dead", [node.http]);
+    const services = [{ endpoint: { type: "ADDRESS", address: "127.0.0.1", port: await freePort() } }];
+    Object.assign(definition.haproxy.backends[0] ?? {}, { services });
+    await store(definition);
+    await until(() => findDocumentReport(l7, "dead")?.balancer()?.listeners?.length === 1, "the port is handed over");
+    await until(async () => {
+      const { status, output } = await api.run("status", "dead");
+      return status === 1 && /! backend main: the only task is not in service .*last check/.test(output);
+    }, "the outage is reported");
+    expect((await api.write(node.directory, "update", definition)).status).to.equal(0);
+    await api.run("delete", "dead");
+  });
+
+  it("has a result before the time limit if a port is busy", async () => {
+    const busy = Number(new URL(api.url).port);
+    await store(buildDefinition("busy", [busy]));
+    await until(() => findDocumentReport(l7, "busy")?.state() === "applied", "the pool is applied");
+    // Each poll advances this clock, so the machine's speed does not matter.
+    let now = 0;
+    const clock: Clock = {
+      ...systemClock,
+      monotonic: () => now,
+      schedule(delay, action) {
+        now += delay;
+        return systemClock.schedule(0, action);
+      },
+    };
+    const state = createPoolState(node.source, () => l7);
+    const result = await awaitLocalResult(state, "busy", 0, clock);
+    expect(result?.problems.map(({ object }) => object)).to.deep.equal(["main in pool busy"]);
+    expect(now).to.be.within(2000, APPLY_TIMEOUT_MS / 2);
+    await api.run("delete", "busy");
   });
 
   it("keeps the previous definition if the parser or HAProxy rejects an update", async () => {

@@ -1,12 +1,14 @@
 import { expect } from "chai";
 import { listPoolNodes, listUnplacedPools } from "../../../api/pool-nodes.ts";
-import { collectResults, getDefinition } from "../../../api/pool-status.ts";
+import { buildPoolStatus, collectResults, getDefinition } from "../../../api/pool-status.ts";
 import { writePool } from "../../../api/pools.ts";
+import type { ApiState } from "../../../api/state.ts";
 import { recordsFromPoolFacts } from "../../../cluster/pool-documents.ts";
+import { localFrameworkId } from "../../../facts/sources/agent.ts";
 import { memoryDefinition } from "../../support/definition.ts";
 import { nodeFact, sampleTask, taskFact } from "../../support/facts.ts";
 import { localFacts, sourceOf } from "../../support/l7-source.ts";
-import { buildDefinition, createPoolState } from "../../support/pool-api.ts";
+import { buildDefinition, createPoolState, startPoolApi } from "../../support/pool-api.ts";
 import { rejectionOf } from "../overlay/leader/fixture.ts";
 
 const SILENT = { debug() {}, info() {}, warn() {}, error() {} };
@@ -18,7 +20,11 @@ function setUp(nodes: Readonly<Record<string, readonly string[]>>) {
   const { view } = source.facts;
   const join = (name: string, roles?: readonly string[]): void => {
     const fact = nodeFact(name);
-    const body = { ...fact.body, name, ...(roles && { l7: { roles, attributes: {}, templates: false } }) };
+    const body = {
+      ...fact.body,
+      name,
+      ...(roles && { l7: { roles, attributes: {}, templates: false, labelPool: "external" } }),
+    };
     view.apply([{ type: "put", fact: { ...fact, body } }]);
   };
   for (const [name, roles] of Object.entries(nodes)) join(name, roles);
@@ -27,6 +33,12 @@ function setUp(nodes: Readonly<Record<string, readonly string[]>>) {
     state,
     view,
     join,
+    /** Publishes the open ports of a node's load balancer. */
+    publish(node: string, name: string, open: readonly number[]): void {
+      const framework = { id: localFrameworkId("balancer", { id: node, addresses: [] }, "dcos-net"), name: "dcos-net" };
+      const ports = open.map((container) => ({ protocol: "tcp", container, vips: [] }) as const);
+      view.apply([{ type: "put", fact: taskFact(node, sampleTask({ id: `pool.${name}`, name, framework, ports })) }]);
+    },
     write: (action: string, pool: object, more: object = {}) => writePool(state, { action, pool, ...more }),
     nodesOf: (pool: string) => listPoolNodes(state.facts(), pool, getDefinition(state, pool)).map(({ name }) => name),
     unplaced: () => listUnplacedPools(state.facts(), state.pools()).map(({ pool, problem }) => `${pool}: ${problem}`),
@@ -87,12 +99,9 @@ describe("the nodes of a pool", () => {
   });
 
   it("include a load balancer of an older release, whose label ports are reported", async () => {
-    const { write, view, join } = setUp({ a: ["*"] });
+    const { write, publish, join } = setUp({ a: ["*"] });
     join("old");
-    const framework = { id: "balancer.old.dcos-net", name: "dcos-net" };
-    const ports = [{ protocol: "tcp", container: 80, vips: [] }] as const;
-    const task = sampleTask({ id: "pool.external", name: "external", framework, ports });
-    view.apply([{ type: "put", fact: taskFact("old", task) }]);
+    publish("old", "external", [80]);
     const { nodes, warnings } = await write("create", buildDefinition("web", [80], { role: "*" }));
     expect(nodes).to.deep.equal(["a", "old"]);
     expect(warnings.join()).to.include("without l7_pool_roles: old").and.include("port 80");
@@ -101,7 +110,8 @@ describe("the nodes of a pool", () => {
   it("need valid constraints only if a node applies them", async () => {
     const pool = buildDefinition("web", [80], { constraints: "zone:NEAR:east" });
     expect((await setUp({ a: [] }).write("create", pool)).warnings.join()).to.include("zone:NEAR:east");
-    expect(await rejectionOf(setUp({ a: PUBLIC }).write("create", pool))).to.include({ code: "invalid" });
+    const error = await rejectionOf(setUp({ a: PUBLIC }).write("create", pool));
+    expect(error).to.include({ code: "invalid", remedy: "correct the field; see docs/l7-pools.md#placement" });
   });
 });
 
@@ -116,6 +126,88 @@ describe("the results of a pool", () => {
       { node: "a", ...rejected },
       { node: "b", state: "unknown", problems: [] },
     ]);
+  });
+});
+
+describe("the status of a pool on a node that does not serve it", () => {
+  async function run(queryPool: ApiState["queryPool"], open: readonly number[], command: string) {
+    const { state, write, publish } = setUp({ a: [] });
+    await write("create", buildDefinition("web", [80, 81]));
+    publish("a", "web", open);
+    const api = await startPoolApi({ ...state, queryPool });
+    return api.run(command, "web").finally(() => api.stop());
+  }
+
+  it("includes another node's outages", async () => {
+    const outages = [{ backend: "main", cause: "the only task is not in service" }];
+    const queryPool = async () => ({ state: "applied", problems: [], outages }) as const;
+    const expected = "! backend main: the only task is not in service";
+    const { status, output } = await run(queryPool, [80, 81], "status");
+    expect([status, output.includes(`applied on a\n${expected}`)]).to.deep.equal([1, true]);
+    expect(JSON.stringify(await run(queryPool, [80, 81], "endpoints"))).to.include(expected);
+  });
+
+  it("shows closed ports even if the node does not respond", async () => {
+    const queryPool = () => Promise.reject(new Error("timeout"));
+    const { status, output } = await run(queryPool, [80], "status");
+    expect(output).to.match(/partial +80 \(closed: 81\)/);
+    expect([status, (await run(queryPool, [80, 81], "status")).status]).to.deep.equal([1, 0]);
+  });
+});
+
+describe("a reserved pool name", () => {
+  it("is rejected on any node, even with force", async () => {
+    const { state, write, join, publish } = setUp({ a: PUBLIC });
+    join("old");
+    publish("old", "internal", [80]);
+    for (const name of ["admin-router", "external", "internal"]) {
+      const error = await rejectionOf(write("create", buildDefinition(name, [81]), { force: true }));
+      expect(error).to.include({ code: "invalid", remedy: "choose another name" });
+    }
+    expect(state.pools().size).to.equal(0);
+  });
+
+  it("is reported if it is already stored, and can be deleted", async () => {
+    const { state, publish } = setUp({ a: PUBLIC });
+    publish("a", "external", [80]);
+    await state.writePool("external", JSON.stringify(buildDefinition("external", [81])));
+    const { nodes, warnings } = await buildPoolStatus(state, "external");
+    expect(nodes.map(({ ports }) => ports)).to.deep.equal([[]]);
+    expect(warnings.join()).to.include("reserved");
+    expect(await writePool(state, { action: "delete", name: "external" })).to.include({ did: "deleted" });
+  });
+
+  it("does not include a deleted pool that is still stopping", async () => {
+    const { state, write, join, publish } = setUp({});
+    join("old");
+    await write("create", buildDefinition("web", [81]));
+    publish("old", "web", [81]);
+    await writePool(state, { action: "delete", name: "web" });
+    expect(await write("create", buildDefinition("web", [81]))).to.include({ did: "created" });
+  });
+});
+
+describe("a missing pool", () => {
+  it("is reported with the action that failed", async () => {
+    const api = await startPoolApi(setUp({}).state);
+    try {
+      const put = { method: "PUT", headers: { "content-type": "application/json" }, body: "{}" };
+      for (const [action, request] of Object.entries({ update: put, delete: { method: "DELETE" } })) {
+        const response = await fetch(`${api.url}/v2/pools/web`, request);
+        expect(response.status).to.equal(404);
+        expect(await response.text()).to.include(`cannot ${action} pool web`);
+      }
+    } finally {
+      await api.stop();
+    }
+  });
+});
+
+describe("an open port of another node's label pool", () => {
+  it("causes no warning, because the node releases it or reports the conflict", async () => {
+    const { write, publish } = setUp({ a: [] });
+    publish("a", "external", [80]);
+    expect((await write("create", buildDefinition("web", [80]))).warnings).to.deep.equal([]);
   });
 });
 
