@@ -193,8 +193,10 @@ export class DocumentPool {
 
   #handleFailure(error: unknown): void {
     const problem = messageOf(error);
-    const event = this.#isPlaced ? "pool not served" : "balancer of a deleted pool not ended";
-    if (problem !== this.#failure) this.#dependencies.log.error(event, { name: this.#name, problem });
+    if (problem !== this.#failure) {
+      const fields = { name: this.#name, problem };
+      this.#dependencies.log.error(this.#isPlaced ? "pool not served" : "balancer of a deleted pool not ended", fields);
+    }
     this.#failure = problem;
   }
 
@@ -258,8 +260,8 @@ export class DocumentPool {
 
   #setRejection(problem: string | undefined): void {
     if (problem !== undefined && problem !== this.#rejection) {
-      const event = this.#serving === undefined ? "pool not served" : "pool update rejected";
-      this.#dependencies.log.error(event, { name: this.#name, problem });
+      const fields = { name: this.#name, problem };
+      this.#dependencies.log.error(this.#serving === undefined ? "pool not served" : "pool update rejected", fields);
     }
     this.#rejection = problem;
   }
