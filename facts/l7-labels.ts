@@ -54,6 +54,11 @@ export function extractL7Labels(labels: Iterable<readonly [name: string, value: 
   return omitted.length === 0 ? { values: sorted } : { values: sorted, omitted: omitted.sort() };
 }
 
+/** Returns true if the label can contain line breaks and tabs. */
+export function isTemplateLabel(label: string): boolean {
+  return TEMPLATE.test(label);
+}
+
 function rank(label: string): number {
   return GROUP.test(label) ? 0 : TEMPLATE.test(label) ? 2 : 1;
 }

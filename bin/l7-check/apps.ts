@@ -11,13 +11,14 @@ import { readDefinitions } from "../../l7lb/marathon-lb/definitions.ts";
 import { readLabels } from "../../l7lb/marathon-lb/json-fields.ts";
 import { findUnservedPods } from "../../l7lb/marathon-lb/pods.ts";
 import { parseGroups } from "../../l7lb/marathon-lb/port.ts";
-import { listGroups, selectsGroups } from "../../l7lb/marathon-lb/service.ts";
+import { listGroups, type Service, selectsGroups } from "../../l7lb/marathon-lb/service.ts";
 import type { LabelTable } from "../../l7lb/marathon-lb/table.ts";
 import { resolveBalancedApplication } from "../../l7lb/marathon-lb/unit-state.ts";
-import type { Pool } from "../../l7lb/pool.ts";
+import type { Frontend, Pool } from "../../l7lb/pool.ts";
 import { adaptSharedListeners } from "../../l7lb/shared-listeners.ts";
 import type { Validation } from "../../l7lb/validate.ts";
 import { messageOf } from "../../lib/error.ts";
+import { asRecord } from "../../lib/object.ts";
 import { SILENT_LOG, type Target, validateWithHaproxy } from "./target.ts";
 
 export interface CheckedApps {
@@ -98,6 +99,7 @@ function listConflicts(problems: readonly UnitProblem[]): CheckConflict[] {
 
 function listProblems(table: LabelTable, refusals: Validation["refusals"]): UnitProblem[] {
   const services = table.services();
+  const { closedFrontends } = table.assembled();
   const ownerOf = (name: string): string =>
     services.find(({ backend, frontend }) => backend.name === name || frontend?.name === name)?.application.id ?? name;
   return [
@@ -105,8 +107,22 @@ function listProblems(table: LabelTable, refusals: Validation["refusals"]): Unit
       // Such a note needs no attention once the load balancer runs, but clients notice the change.
       return { ...rest, unit: application, at: label, isNote: isNote === true && changesTraffic !== true };
     }),
+    ...services.flatMap((service) => describeClosedPorts(service, closedFrontends)),
     ...refusals.map(({ backend, ...rest }) => ({ ...rest, unit: ownerOf(backend), at: backend })),
   ];
+}
+
+function describeClosedPorts(
+  { application, backend, frontend, routes }: Service,
+  closed: readonly Frontend[],
+): UnitProblem[] {
+  const serves = ({ name, by }: Frontend): boolean =>
+    by === "routes" ? routes.length > 0 : by === "application" ? backend.mode === "http" : name === frontend?.name;
+  return closed.filter(serves).map(({ port }) => ({
+    unit: application.id,
+    problem: `port ${port} is closed, because a global template cannot be applied`,
+    remedy: "correct the template that is listed under settings",
+  }));
 }
 
 /** Passes the tasks through the same publisher and view as the tasks of a running load balancer. */
@@ -115,7 +131,9 @@ function loadTable(apps: readonly JsonObject[], { config, certificateStore, stan
   const failures = new Map<string, string>();
   const appByTask = new Map<string, string>();
   const tasks = apps.flatMap((app): Task[] => {
+    const [invalid] = Object.entries(asRecord(app["labels"])).find(([, value]) => typeof value !== "string") ?? [];
     try {
+      if (invalid !== undefined) throw new Error(`the value of the label ${invalid} is not text; put it in quotes`);
       const converted = tasksOfApp(app as unknown as MarathonApp);
       for (const { id } of converted) appByTask.set(id, String(app["id"]));
       return converted;

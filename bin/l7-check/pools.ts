@@ -10,6 +10,7 @@ import { reviewDefinition } from "../../l7lb/edge-lb/review.ts";
 import { DocumentTable } from "../../l7lb/edge-lb/table.ts";
 import type { Listener, Pool } from "../../l7lb/pool.ts";
 import { asNetError } from "../../lib/error.ts";
+import { asRecord } from "../../lib/object.ts";
 import { ShapeError } from "../../lib/shape.ts";
 import { type Target, validateWithHaproxy } from "./target.ts";
 
@@ -23,7 +24,12 @@ export async function checkPool(definition: FoundDefinition, target: Target): Pr
   const options = buildCompileOptions(config, certificateStore);
   const { document, errors, warnings, notes } = reviewDefinition(definition.value, options);
   const placement = checkPlacement(definition, target);
-  const findings = [...errors, ...warnings, ...placement.findings, ...notes.map((note) => ({ ...note, isNote: true }))];
+  const findings = [
+    ...errors,
+    ...excuseSecrets(warnings, definition),
+    ...placement.findings,
+    ...notes.map((note) => ({ ...note, isNote: true })),
+  ];
   if (document === undefined || !placement.isValid) return judge(definition, false, findings);
   const obstacle = findObstacle(definition, target);
   if (obstacle !== undefined) return judge(definition, false, [obstacle, ...findings]);
@@ -33,6 +39,16 @@ export async function checkPool(definition: FoundDefinition, target: Target): Pr
   const rejected = refusals.map(({ backend, ...refusal }) => ({ at: backend, ...refusal }));
   const isServed = pool.frontends.length > 0 || document.haproxy.frontends.length === 0;
   return judge(definition, isServed, [...rejected, ...findings]);
+}
+
+/** Secrets and variables that hold files make no difference, because a missing file has its own warning. */
+function excuseSecrets(warnings: readonly Finding[], { value }: FoundDefinition): Finding[] {
+  const text = JSON.stringify(value["haproxy"] ?? {});
+  const holdsFiles = Object.keys(asRecord(value["environmentVariables"])).every((name) =>
+    text.includes(`"$ENVFILE/${name}"`),
+  );
+  const isHarmless = ({ at }: Finding): boolean => at === "secrets" || (at === "environmentVariables" && holdsFiles);
+  return warnings.map((warning) => (isHarmless(warning) ? { ...warning, isNote: true } : warning));
 }
 
 /** Returns the reason why a valid definition cannot be stored or served, if any. */

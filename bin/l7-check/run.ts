@@ -62,13 +62,27 @@ export async function runCheck(request: CheckRequest): Promise<CheckReport> {
     mode: isStandalone ? "standalone" : "agent",
     groups: parseGroups(base.config.l7_groups),
     haproxy: target.hasHaproxy ? base.config.l7_haproxy : null,
-    settings: splitFindings([...optionFindings, ...certificateFindings, ...apps.findings, ...assumptions]),
+    settings: splitFindings([
+      ...optionFindings,
+      ...certificateFindings,
+      ...apps.findings,
+      ...assumptions,
+      ...requireResult(results, isStandalone),
+    ]),
     results: results.sort((a, b) => (a.id < b.id ? -1 : 1)),
     conflicts: [...apps.conflicts, ...findPoolConflicts(pools, apps.pool, target)],
     errors: inputs.errors,
     ignored: inputs.ignored,
     summary: summarize(results),
   };
+}
+
+/** A check that skips everything has verified nothing, usually because of a wrong group. */
+function requireResult(results: readonly CheckResult[], isStandalone: boolean): Finding[] {
+  const others = results.filter(({ kind }) => kind !== "marathon-lb");
+  if (others.length === 0 || others.some(({ verdict }) => verdict !== "skipped")) return [];
+  const at = isStandalone ? "--group" : "l7_groups";
+  return [{ at, problem: "every application is skipped", remedy: "pass the applications' HAPROXY_GROUP with --group" }];
 }
 
 type Configured = Pick<Target, "config" | "standalone"> & { readonly findings: readonly Finding[] };

@@ -12,7 +12,7 @@ import {
   textRecord,
   textSet,
 } from "../../lib/shape.ts";
-import { extractL7Labels } from "../l7-labels.ts";
+import { extractL7Labels, isTemplateLabel } from "../l7-labels.ts";
 import { LIMIT } from "../limit.ts";
 import {
   buildTaskPort,
@@ -84,6 +84,14 @@ const addressObject = object<TaskAddress>({ address: ipText, network: maybe(labe
 const address: Parser<TaskAddress> = (value, at) =>
   typeof value === "string" ? { address: ipText(value, at) } : addressObject(value, at);
 
+/** Also accepts line breaks and tabs in a template label, whose name is the last part of `at`. */
+const labelText: Parser<string> = (value, at) => {
+  const parse = text(LIMIT.l7Value, 0);
+  if (typeof value !== "string" || !isTemplateLabel(at.slice(at.lastIndexOf(".") + 1))) return parse(value, at);
+  parse(value.replace(/\r?\n|\t/g, " "), at);
+  return value;
+};
+
 const port = object<PortDefinition>(
   {
     name: maybe(label),
@@ -108,7 +116,7 @@ const task = object<TaskDefinition>(
     ports: maybe(list(port, LIMIT.ports)),
     state: maybe(oneOf("preparing", "running", "killing", "terminal")),
     health: maybe(oneOf("healthy", "unhealthy", "unknown")),
-    labels: maybe(textRecord(text(LIMIT.l7Value, 0), LIMIT.l7Labels)),
+    labels: maybe(textRecord(labelText, LIMIT.l7Labels)),
   },
   "strict",
 );

@@ -55,10 +55,10 @@ function withServicePorts(app: JsonObject, assign: (port: unknown) => unknown): 
 }
 
 function withDefaults(app: JsonObject): JsonObject {
-  // YAML turns unquoted label values such as 10001 and true into numbers and Booleans.
+  // YAML turns unquoted label values such as 10001 and true into numbers and Booleans, and empty values into null.
   const labels = Object.entries(asRecord(app["labels"])).map(([name, value]) => [
     name,
-    typeof value === "number" || typeof value === "boolean" ? String(value) : value,
+    typeof value === "number" || typeof value === "boolean" ? String(value) : (value ?? ""),
   ]);
   const healthChecks = asObjects(app["healthChecks"]).map((check) => {
     const protocol = check["protocol"] ?? "HTTP";

@@ -3,7 +3,7 @@ import type { ApplicationProblem, LabelProblem, Labels } from "./port.ts";
 import { describeRouteOverlaps } from "./route-overlaps.ts";
 import type { Service } from "./service.ts";
 import { withSharedTls } from "./service-tls.ts";
-import { applyFrontendHead, compileHead, restrictsAllPorts } from "./templates/global.ts";
+import { applyFrontendHead, compileHead, hasEmptyHead, restrictsAllPorts } from "./templates/global.ts";
 import { buildApplicationScopes, buildHostScopes, hidesRoute } from "./templates/scope.ts";
 
 /** The name under which problems with the operator's global templates are reported. */
@@ -27,6 +27,8 @@ export interface Assembled {
   readonly pool: Pool;
   /** A mutable reference to the pool's backends, for in-place server updates. */
   readonly backends: Map<string, Backend>;
+  /** The frontends that are omitted because a global template cannot be applied. */
+  readonly closedFrontends: readonly Frontend[];
   /** Conflicts between services or with a setting, and problems with the global templates. */
   readonly problems: readonly ApplicationProblem[];
 }
@@ -68,9 +70,12 @@ export function assemble(all: readonly Service[], shared: SharedPorts, templates
   const fallback = services.find((service) => canBeDefaultBackend(service, shared));
   if (fallback !== undefined) reportDefaultBackend(fallback, report);
   const names = new Set(backends.keys());
-  const common = buildSharedFrontends(services, plain, shared, fallback).flatMap(
-    (frontend) => applyFrontendHead(frontend, templates, names, reportGlobal) ?? [],
-  );
+  const closed: Frontend[] = [];
+  const common = buildSharedFrontends(services, plain, shared, fallback).flatMap((frontend) => {
+    const applied = applyFrontendHead(frontend, templates, names, reportGlobal);
+    if (applied === undefined && !hasEmptyHead(frontend, templates)) closed.push(frontend);
+    return applied ?? [];
+  });
   // The port of a closed shared frontend stays reserved, so that no application can take its requests.
   const reserved = [shared.http, shared.https, shared.application, ...shared.reservedPorts];
   const dedicated = allocateServicePorts(
@@ -79,9 +84,15 @@ export function assemble(all: readonly Service[], shared: SharedPorts, templates
     shared,
     report,
   );
-  const frontends = restrictsAllPorts(templates) ? [] : [...common, ...dedicated];
+  const frontends = [...common, ...dedicated];
+  if (restrictsAllPorts(templates)) closed.push(...frontends.splice(0));
   const head = Object.keys(templates).length > 0 && compileHead(templates, reportGlobal);
-  return { pool: { frontends, backends, routes, applications, ...head }, backends, problems: [...problems.values()] };
+  return {
+    pool: { frontends, backends, routes, applications, ...head },
+    backends,
+    closedFrontends: closed,
+    problems: [...problems.values()],
+  };
 }
 
 /**

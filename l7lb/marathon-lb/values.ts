@@ -109,7 +109,7 @@ export function parseCredentials(text: string): NonNullable<HttpOptions["auth"]>
 }
 
 const NAME = "[A-Za-z0-9_.-]{1,64}";
-/** Hash-based algorithms. Consistent hashing keeps most clients on their server when the server set changes. */
+/** Hash-based algorithms. */
 const HASHED = new RegExp(`^(?:source|uri|url_param ${NAME}|hdr\\(${NAME}\\))$`);
 
 /** Parses the name of an HAProxy load balancing algorithm. */
@@ -123,10 +123,8 @@ export function parseBalance(text: string): Directive {
   if (HASHED.test(canonical)) {
     const [name = "", argument] = canonical.split(" ");
     const header = /^hdr\((.*)\)$/.exec(name)?.[1];
-    if (header !== undefined) return directive`hdr(${word(header)})${CONSISTENT}`;
-    return argument === undefined
-      ? directive`${word(name)}${CONSISTENT}`
-      : directive`${word(name)} ${word(argument)}${CONSISTENT}`;
+    if (header !== undefined) return directive`hdr(${word(header)})`;
+    return argument === undefined ? directive`${word(name)}` : directive`${word(name)} ${word(argument)}`;
   }
   const remedy = "use roundrobin, leastconn, first, random, source, uri, url_param NAME or hdr(NAME)";
   throw new BadValue(`${quoteValue(text)} is not a supported load balancing algorithm`, remedy);
@@ -173,8 +171,6 @@ export function parseBindOptions(text: string): Directive {
   }
   return joinDirectives(options);
 }
-
-const CONSISTENT = directive`\n  hash-type consistent`;
 
 export function quoteValue(text: string): string {
   return JSON.stringify(text.length > 60 ? `${text.slice(0, 60)}…` : text);

@@ -26,13 +26,18 @@ describePeer("layer 7: the dry run, with a real HAProxy", { programs: ["haproxy"
       directory.write("certificates/shop.pem", createSelfSigned("shop.example", Date.now()));
       const path = directory.write("all.json", [
         sampleApp("/bad", { HAPROXY_0_VHOST: "bad.example", HAPROXY_0_BACKEND_HTTP_OPTIONS: `  ${INVALID_LINE}\n` }),
+        sampleApp("/guarded", {
+          HAPROXY_0_VHOST: "guarded.example",
+          HAPROXY_0_BACKEND_HTTP_OPTIONS: `  ${INVALID_LINE}\n  http-request deny\n`,
+        }),
         sampleApp("/shop", { HAPROXY_0_VHOST: "shop.example", HAPROXY_0_SSL_CERT: "/etc/ssl/shop.pem" }),
         samplePool("bad", 8080, { miscStrs: [INVALID_LINE] }),
         samplePool("good", 8081),
       ]);
       const report = await directory.report([path]);
       expect(listVerdicts(report)).to.deep.equal({
-        "/bad": "not-served bad_10000",
+        "/bad": "differs bad_10000",
+        "/guarded": "not-served guarded_10001",
         "/shop": "equivalent",
         bad: "not-served web",
         good: "equivalent",

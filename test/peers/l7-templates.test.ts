@@ -14,6 +14,7 @@ const HEADS = {
   section: `${MARK}listen other\n  bind :1\n`,
   unknown: `${MARK}  timeout server {constructor}`,
   refused: "  timeout server never",
+  guarded: "  timeout server never\n  http-request deny if {{ path /admin }}",
 };
 
 describePeer("layer 7: templates, through a real HAProxy", HAPROXY, () => {
@@ -46,6 +47,7 @@ describePeer("layer 7: templates, through a real HAProxy", HAPROXY, () => {
     expect(listMismatches(OPERATOR_TEMPLATES, operator)).to.deep.equal([]);
     expect(listProblems(operator)).to.deep.equal([
       "global templates HAPROXY_HEAD",
+      "global templates HAPROXY_HTTPS_FRONTEND_HEAD",
       "global templates HAPROXY_HTTP_FRONTEND_APPID_HEAD",
     ]);
   });
@@ -84,13 +86,17 @@ for (const program of HAPROXIES) {
       await balancer.leave();
       await balancer.start({ l7_haproxy: program, l7_templates: "on" });
       await until(
-        async () => (await markOf("good")) === "good.0" && (await request("refused")).status === 503,
+        async () => (await markOf("good")) === "good.0" && (await request("guarded")).status === 503,
         problems,
       );
-      for (const app of ["section", "unknown"]) {
+      for (const app of ["section", "unknown", "refused"]) {
         expect([await (await request(app)).text(), await markOf(app)]).to.deep.equal([app, null]);
       }
-      expect(problems()).to.include("listen").and.include("{constructor}").and.include("HAProxy rejected the backend");
+      expect(problems())
+        .to.include("listen")
+        .and.include("{constructor}")
+        .and.include("HAProxy rejected the backend:")
+        .and.include("so the default lines are used");
     });
   });
 }

@@ -5,6 +5,9 @@ const ACCESS_RULES: readonly RegExp[] = [
   /^http-(?:request|response) (?:deny|reject|tarpit|auth|silent-drop|return|use-service|lua\.|send-spoe)/,
   /^tcp-(?:request|response) \w+ (?:reject|silent-drop|close|lua\.)/,
   /^(?:block|re?[qs]p?i?(?:deny|tarpit)|reqi?del|stats (?:auth|http-request)|filter spoe)\b/,
+  // Without its line breaks, a template has rules in the middle of a line.
+  /http-request (?:deny|reject|tarpit|auth|silent-drop)|tcp-request \w+ reject|stats auth|reqi?deny/,
+  /^(?:default-)?server (?:.* )?disabled(?: |$)/,
   // A redirect can hide a path or demand a login. A redirect to HTTPS only changes the scheme.
   /^(?:http-request )?redirect (?!(?:code \d+ )?scheme )/,
   // An application can trust a header because the load balancer removes it from requests.

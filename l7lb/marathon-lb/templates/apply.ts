@@ -135,8 +135,7 @@ function listPlaceholders(
   return {
     backend: name,
     mode,
-    // Hash algorithms add a second line, which the backend already has.
-    balance: balance.split("\n")[0],
+    balance,
     bindAddr: address === "" ? "*" : address,
     hostname: hosts[0],
     cleanedUpHostname: `${clean(hosts[0] ?? "")}_${clean(applicationId.slice(1))}`,

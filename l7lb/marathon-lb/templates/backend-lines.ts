@@ -1,3 +1,4 @@
+import { BadValue } from "../values.ts";
 import { rankLine, translateLine } from "./legacy.ts";
 import { type Line, splitCondition, unsupportedKeyword } from "./line.ts";
 
@@ -14,6 +15,8 @@ const KEYWORDS: ReadonlySet<string> = new Set([
 export function checkBackendLines(lines: readonly Line[]): readonly Line[] {
   for (const line of lines) {
     if (!translateLine(line).every(([keyword = ""]) => KEYWORDS.has(keyword))) throw unsupportedKeyword(line);
+    if (line[0] === "default-server" && line.includes("disabled"))
+      throw new BadValue("disables servers in a default-server line", "add disabled to the server line instead");
   }
   return lines;
 }

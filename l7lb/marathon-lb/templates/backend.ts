@@ -11,6 +11,7 @@ import { applyServerTemplate, compileServerTemplate, SERVER_PLACEHOLDERS, withou
 interface Draft {
   readonly backend: Backend;
   readonly lines: readonly Line[];
+  readonly replacesServers?: boolean;
 }
 
 interface Context {
@@ -39,10 +40,13 @@ export function applyBackendTemplates(
   if (head === "empty") return undefined;
   const steps = [applyHttpTemplates, applyUserList, applyAllowList, applySticky, applyCheck, applyServers];
   const initial: Draft = { backend, lines: head ?? [] };
-  return finish(
-    steps.reduce((draft, step) => step(draft, { overrides, values }), initial),
-    overrides,
-  );
+  const draft = steps.reduce((previous, step) => step(previous, { overrides, values }), initial);
+  const templated = finish(draft, overrides);
+  // Frontend rules stay in effect with the default backend lines.
+  const restricts = [...overrides.restricting].some((name) => !/FRONTEND|REDIRECT/.test(name));
+  if (draft.lines.length === 0 || draft.replacesServers === true || restricts) return templated;
+  const { name: _, servers: __, targets: ___, ...defaults } = backend;
+  return { ...templated, defaults };
 }
 
 function compileHead(lines: readonly Line[], { name, mode }: Backend, values: Placeholders): readonly Line[] | "empty" {
@@ -133,7 +137,7 @@ function applyServers(draft: Draft, { overrides, values }: Context): Draft {
   });
   if (template === undefined) return draft;
   const { backend, lines } = applyServerTemplate(draft.backend, template);
-  return { backend, lines: [...draft.lines, ...lines] };
+  return { backend, lines: [...draft.lines, ...lines], replacesServers: true };
 }
 
 function finish({ backend, lines: collected }: Draft, overrides: Overrides): Backend {

@@ -27,6 +27,9 @@ const FRONTEND_TEMPLATES: Readonly<Record<string, readonly string[]>> = {
   https: ["HTTPS_FRONTEND_HEAD", ...UNSUPPORTED_TEMPLATES.filter((name) => name.includes("HTTPS"))],
   application: ["HTTP_FRONTEND_APPID_HEAD", "MAP_HTTP_FRONTEND_APPID_ACL"],
 };
+/** The fetches that count something in a backend. */
+const BACKEND_FETCH = /\b(?:nbsrv|connslots|be_conn|be_conn_free|be_sess_rate|queue|avg_queue)\(([\w.:-]+)\)/g;
+const BACKEND_REMEDY = "start the application, or use its backend name, such as shop_web_10101";
 const CLOSED = "the port is disabled to prevent unintended access";
 
 /** Applies `HAPROXY_HEAD`, or else `HAPROXY_GLOBAL_DEFAULT_OPTIONS`. */
@@ -40,34 +43,63 @@ export function compileHead(
   const lines = splitSections(head ?? ["defaults", ...names.map((name) => `option ${name}`), ""].join("\n"));
   const compile = (section: string, compileLine: (line: Line) => Outcome): Directive[] =>
     lines.flatMap(({ section: opening, text }) => {
-      if (opening.split(" ")[0] !== section) return [];
+      if (opening.split(" ")[0] !== section || isStatisticsDefault({ section: opening, text })) return [];
       const closes = section === "defaults" && hasAccessRule(text);
       const outcome = attempt(label, text, report, () => compileLine(parseLine(text)), closes);
       if (outcome?.note !== undefined)
         report({ label, problem: `${describe(text)} ${outcome.note}`, remedy: "no action is needed", isNote: true });
       return outcome?.lines.map(renderLine) ?? [];
     });
-  for (const { section, text } of lines) {
-    if (/^(?:global|defaults)\b/.test(section) || (section === "listen stats" && isStockStatisticsLine(text))) continue;
-    const consequence =
-      section === "listen stats" && hasAccessRule(text) ? "; by default, the port then listens only on loopback" : "";
+  const protections = new Set(findStatisticsProtections(lines));
+  for (const line of lines) {
+    const { section, text } = line;
+    if (/^(?:global|defaults)\b/.test(section) && !isStatisticsDefault(line)) continue;
+    if (section === "listen stats" && isStockStatisticsLine(text)) continue;
+    const consequence = protections.has(line) ? "; by default, the statistics are then served only on loopback" : "";
     reportOtherSection(label, text, consequence, report);
   }
   reportIgnoredTemplates(templates, report);
   return { globalLines: compile("global", compileGlobalLine), defaultLines: compile("defaults", compileDefaultLine) };
 }
 
-/** Returns true if `HAPROXY_HEAD` restricts access to the statistics port. Such rules are not applied. */
+/** Returns true if a section that is left out restricts access to the statistics. */
 export function restrictsStatistics(templates: Labels): boolean {
-  return splitSections(templates["HAPROXY_HEAD"] ?? "").some(
-    ({ section, text }) => section === "listen stats" && !isStockStatisticsLine(text) && hasAccessRule(text),
+  const additional = Object.values(FRONTEND_TEMPLATES).map(([name]) => {
+    const all = splitSections(templates[`HAPROXY_${name}`] ?? "");
+    return all.filter(({ section }) => section !== all[0]?.section);
+  });
+  const head = splitSections(templates["HAPROXY_HEAD"] ?? "");
+  return [head, ...additional].some((lines) => findStatisticsProtections(lines).length > 0);
+}
+
+/** Returns the access rules of the sections that bind port 9090 or serve statistics, whatever their names. */
+function findStatisticsProtections(lines: readonly SectionLine[]): SectionLine[] {
+  const servesStatistics = ({ section, text }: SectionLine): boolean =>
+    !/^(?:global|defaults)\b/.test(section) && /\bstats\b|:9090\b|prometheus-exporter/.test(`${section} ${text}`);
+  const sections = new Set(lines.filter(servesStatistics).map(({ section }) => section));
+  return lines.filter(
+    (line) =>
+      (sections.has(line.section) || isStatisticsDefault(line)) &&
+      !isStockStatisticsLine(line.text) &&
+      hasAccessRule(line.text),
   );
+}
+
+function isStatisticsDefault({ section, text }: SectionLine): boolean {
+  return section.startsWith("defaults") && text.startsWith("stats ");
 }
 
 /** Returns true if the `defaults` section has an access rule. Such a rule affects every port, and is not applied. */
 export function restrictsAllPorts(templates: Labels): boolean {
-  const lines = splitSections(templates["HAPROXY_HEAD"] ?? "");
-  return lines.some(({ section, text }) => section.startsWith("defaults") && hasAccessRule(text));
+  return splitSections(templates["HAPROXY_HEAD"] ?? "").some(
+    (line) => line.section.startsWith("defaults") && !isStatisticsDefault(line) && hasAccessRule(line.text),
+  );
+}
+
+/** Returns true if the operator removes a shared frontend with an empty template. */
+export function hasEmptyHead({ name }: Frontend, templates: Labels): boolean {
+  const template = templates[`HAPROXY_${FRONTEND_TEMPLATES[name]?.[0]}`];
+  return template !== undefined && splitLines(template).length === 0;
 }
 
 /** Applies a shared frontend's template. Returns undefined if the port must stay closed. */
@@ -91,7 +123,9 @@ export function applyFrontendHead(
     const divertsRequests = all.some(({ section }) => section === `backend ${/^use_backend +(\S+)/.exec(text)?.[1]}`);
     const closes = hasAccessRule(text) || divertsRequests || text.startsWith("mode ");
     const apply = (): true => {
-      const line = parseLine(expandPlaceholders(text, { sslCerts: "" }, true));
+      const line = parseLine(
+        zeroMissingBackends(expandPlaceholders(text, { sslCerts: "" }, true), backends, label, report),
+      );
       if (line[0] === "bind") bound = applyBind(frontend, bound, line, label, report);
       else if (closes && !divertsRequests && line[0] === "use_backend" && !backends.has(line[1] ?? ""))
         lines.push(denyInstead(line, label, report));
@@ -101,7 +135,8 @@ export function applyFrontendHead(
     if (attempt(label, text, report, apply, closes) === undefined && closes) return undefined;
   }
   if (bound !== undefined) return withLines(bound, translateLines(lines));
-  report({ label, problem: "has no usable bind line, so the port is closed", remedy: "add a bind line", isNote: true });
+  const [problem, remedy] = ["has no usable bind line, so the port is closed", "add a bind line, on a separate line"];
+  report({ label, problem, remedy, isNote: hasEmptyHead(frontend, templates) });
   return undefined;
 }
 
@@ -124,12 +159,22 @@ function applyBind(
   return { ...plain, address, port, ...(isTls && tls && { tls }), ...bindOptions };
 }
 
+/** HAProxy rejects a frontend that names a missing backend. A stopped application has no servers and no connections. */
+function zeroMissingBackends(text: string, backends: ReadonlySet<string>, label: string, report: Report): string {
+  return text.replace(BACKEND_FETCH, (fetch, backend: string) => {
+    if (backends.has(backend)) return fetch;
+    const problem = `refers to the missing backend ${quoteValue(backend)}, whose counters are treated as 0`;
+    report({ label, problem, remedy: BACKEND_REMEDY });
+    return "int(0)";
+  });
+}
+
 /** Replaces an access rule whose backend is missing, so that one stopped application cannot close a shared port. */
 function denyInstead([, backend = "", ...condition]: Line, label: string, report: Report): Line {
   report({
     label,
     problem: `selects the missing backend ${quoteValue(backend)}, so the requests that match the rule get status 503`,
-    remedy: "start the application, or use a backend name from dcos-net l7 ls",
+    remedy: BACKEND_REMEDY,
   });
   return ["http-request", "deny", "deny_status", "503", ...condition];
 }
@@ -137,7 +182,7 @@ function denyInstead([, backend = "", ...condition]: Line, label: string, report
 function checkSharedLine(line: Line, backends: ReadonlySet<string>): Line {
   if (!isSelection(line)) checkFrontendLine(line);
   else if (!backends.has(line[1] ?? ""))
-    throw new BadValue("selects a backend that no application defines", "use a backend name from dcos-net l7 ls");
+    throw new BadValue("selects a backend that no application defines", BACKEND_REMEDY);
   return line;
 }
 
@@ -158,7 +203,8 @@ function splitSections(template: string): SectionLine[] {
   return splitLines(template).flatMap((text) => {
     if (!SECTION.test(text)) return [{ section, text }];
     section = text.replace(/ +/g, " ");
-    return [];
+    // More words than a name mean that line breaks are missing. The line is then reported like any unsupported line.
+    return /^\S+ [^ #]+ [^ #]/.test(section) ? [{ section, text }] : [];
   });
 }
 
@@ -183,7 +229,7 @@ function describe(text: string): string {
 
 function reportOtherSection(label: string, text: string, consequence: string, report: Report): void {
   const problem = `${describe(text)} is in a section that cannot be customized, and is left out${consequence}`;
-  report({ label, problem, remedy: "remove the line, or define the section in a pool" });
+  report({ label, problem, remedy: "remove the line, or serve the section with a separate HAProxy" });
 }
 
 function reportIgnoredTemplates(templates: Labels, report: Report): void {

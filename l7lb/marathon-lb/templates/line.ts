@@ -9,6 +9,8 @@ export type Line = readonly string[];
 export type Placeholders = Readonly<Record<string, string | number | undefined>>;
 
 const WORD = /(?:[^ \\'"#]|\\.|'[^']*'|"(?:[^"\\]|\\.)*")+/y;
+/** The directives whose arguments can end with an escaped line break. */
+const TAKES_TEXT = /^(?:option httpchk|tcp-check|http-check|http-(?:request|response) return) /;
 const ESCAPES: Readonly<Record<string, string>> = { r: "\r", n: "\n", t: "\t" };
 
 /**
@@ -36,7 +38,23 @@ export function parseLine(text: string): Line {
     words.push(found);
     at += found.length;
   }
+  checkLineBreaks(words);
   return words;
+}
+
+/** Throws a BadValue if the line is really several lines. HAProxy ignores the extra words of some directives. */
+function checkLineBreaks(words: Line): void {
+  const isBreak = (word: string, index: number): boolean =>
+    /(?<!\\)\\(?:r|n|x0a)$/.test(word) || (index < 2 && /^[\w.:-]+\\r\\n/.test(word));
+  if (!TAKES_TEXT.test(words.join(" ")) && words.some(isBreak))
+    throw new BadValue(
+      "has the characters \\r or \\n in place of a line break",
+      "separate all lines with line breaks, or all lines with \\n",
+    );
+  const startsRule = (word: string, index: number): boolean =>
+    index > 0 && word === "http-request" && /^(?:deny|reject|tarpit|auth|silent-drop)$/.test(words[index + 1] ?? "");
+  if (words[0] !== "stats" && words.some(startsRule))
+    throw new BadValue("has several directives on one line", "put each directive on its own line");
 }
 
 /** Returns the value that HAProxy reads from a word. */

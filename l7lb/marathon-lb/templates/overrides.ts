@@ -26,6 +26,7 @@ export interface TemplateUse<T> {
 export class Overrides {
   readonly #options: OverrideOptions;
   readonly #usedLabels = new Set<string>();
+  readonly #restricting = new Set<TemplateName>();
 
   constructor(options: OverrideOptions) {
     this.#options = options;
@@ -45,7 +46,9 @@ export class Overrides {
             "contains raw HAProxy configuration, but template labels are disabled",
             "use the standard labels, or enable the l7_templates setting",
           );
-        return compile(parseTemplate(lines, values, allowsLabels));
+        const compiled = compile(parseTemplate(lines, values, allowsLabels));
+        if (restricts(text)) this.#restricting.add(name);
+        return compiled;
       } catch (error) {
         if (!(error instanceof BadValue)) throw error;
         report({ label, problem: error.message, remedy: error.remedy, closes: restricts(text) });
@@ -57,6 +60,11 @@ export class Overrides {
   /** Returns marathon-lb's default lines. Throws a BadValue if a value cannot be inserted. */
   expandDefault(name: TemplateName, values: Placeholders): Line[] {
     return parseTemplate(DEFAULT_TEXT[name], values, this.#options.allowsLabels);
+  }
+
+  /** The applied templates that could restrict access. */
+  get restricting(): ReadonlySet<TemplateName> {
+    return this.#restricting;
   }
 
   has(name: TemplateName): boolean {

@@ -3,6 +3,11 @@ import type { Backend } from "../../pool.ts";
 
 /** Limits the root redirect to the application's hostnames, as marathon-lb's `HTTP_BACKEND_REDIR` template does. */
 export function redirectRootOfHosts(backend: Backend, hosts: readonly string[]): Backend {
+  const { defaults } = backend;
+  return { ...limitRedirect(backend, hosts), ...(defaults && { defaults: limitRedirect(defaults, hosts) }) };
+}
+
+function limitRedirect<B extends Pick<Backend, "http">>(backend: B, hosts: readonly string[]): B {
   if (backend.http?.rootRedirect === undefined || hosts.length === 0 || hosts.some((host) => host.startsWith("*")))
     return backend;
   const { rootRedirect, rules = [], ...http } = backend.http;

@@ -38,7 +38,11 @@ export interface ServerTemplate {
 }
 
 export function compileServerTemplate(lines: readonly Line[]): ServerTemplate {
-  const servers = lines.filter(([keyword]) => keyword === "server").map(parseServerLine);
+  // The reconciler would enable a disabled server, and a weight of 0 would still admit sticky sessions.
+  const servers = lines
+    .filter(([keyword]) => keyword === "server")
+    .map(parseServerLine)
+    .filter(({ options }) => !options.includes("disabled"));
   const others = lines.filter(([keyword]) => keyword !== "server");
   if (servers.filter(({ host }) => host === undefined).length > 1)
     throw new BadValue("has several server lines for each task", "keep one line with {host_ipv4}");

@@ -3,6 +3,7 @@ import type { Mode } from "../../pool.ts";
 import { parseCertificateNames } from "../port.ts";
 import { BadValue } from "../values.ts";
 import { hasAccessRule, removesRoute, restrictsRouting } from "./access.ts";
+import type { TemplateName } from "./catalog.ts";
 import { type Bind, checkFrontendLine, isSelection, parseBind } from "./frontend-lines.ts";
 import { translateLines } from "./legacy.ts";
 import { type Line, type Placeholders, renderLine } from "./line.ts";
@@ -23,6 +24,7 @@ export interface ServicePort {
 interface Head {
   readonly bind: Omit<ServicePort, "lines" | "isConditional"> | undefined;
   readonly lines: readonly Line[];
+  readonly isEmpty: boolean;
 }
 
 /** Applies `FRONTEND_HEAD` and `FRONTEND_BACKEND_GLUE`. Returns undefined if they close the service port. */
@@ -52,15 +54,26 @@ export function applyServicePortTemplates(
     restricts: (text) => restrictsRouting(text) || removesRoute(text),
   });
   const bind = head === undefined ? listener : head.bind;
-  if (bind === undefined) return undefined;
+  if (bind === undefined) return reportClosedPort(overrides, "FRONTEND_HEAD", "bind", head?.isEmpty === true);
   const lines = translateLines([...(head?.lines ?? []), ...(glue ?? [["use_backend", name]])]);
-  if (!lines.some(isSelection)) return undefined;
+  if (!lines.some(isSelection))
+    return reportClosedPort(overrides, "FRONTEND_BACKEND_GLUE", "use_backend", glue?.length === 0);
   const isUnconditional = (line: Line): boolean => isSelection(line) && line.length === 2;
   return {
     ...bind,
     lines: lines.filter((line) => !isUnconditional(line)).map(renderLine),
     isConditional: !lines.some(isUnconditional),
   };
+}
+
+/** An empty template is the usual way to close a service port, so only other templates are reported. */
+function reportClosedPort(overrides: Overrides, name: TemplateName, keyword: string, isEmpty: boolean): undefined {
+  if (isEmpty) return;
+  overrides.report(name, {
+    problem: `has no ${keyword} line, so the service port is closed`,
+    remedy: "add the default lines, which the template replaces; to close the port, use an empty value",
+    closes: false,
+  });
 }
 
 function compileHead(lines: readonly Line[], backend: string, mode: Mode): Head {
@@ -73,7 +86,7 @@ function compileHead(lines: readonly Line[], backend: string, mode: Mode): Head 
     added.filter((line) => !/^mode (?:http|tcp)$/.test(line.join(" "))),
     backend,
   );
-  return { bind: first && toListener(parseBind(first)), lines: added };
+  return { bind: first && toListener(parseBind(first)), lines: added, isEmpty: lines.length === 0 };
 }
 
 function toListener({ address, port, isTls, certificates, options }: Bind): Head["bind"] {

@@ -1,5 +1,6 @@
 import { existsSync } from "node:fs";
 import { expect } from "chai";
+import { createSelfSigned } from "../../../../l7lb/tls/make.ts";
 import { CheckDirectory, listVerdicts, sampleApp, samplePool } from "../../../support/l7-check.ts";
 
 const HASH = "$6$salt$SecretHashValue";
@@ -131,6 +132,53 @@ describe("dcos-net l7 check", () => {
     const placed = await check(pools);
     expect(conflicts(placed)).to.deep.equal(["pool first, pool second"]);
     expect(listVerdicts(placed)).to.include({ private: "equivalent" });
+  });
+
+  it("reports the applications whose ports a global template closes", async () => {
+    const path = directory.write("apps.json", [SHOP, sampleApp("/tcp")]);
+    const run = async (env: Readonly<Record<string, string>>) => {
+      const { status, output } = await directory.run([path, "--standalone", "--json"], env);
+      return { status, ...listVerdicts(JSON.parse(output)) };
+    };
+    const oneLine = { HAPROXY_HTTP_FRONTEND_HEAD: "frontend in bind *:80 mode http" };
+    expect(await run(oneLine)).to.deep.equal({ status: 1, "/shop": "differs", "/tcp": "equivalent" });
+    const denied = { HAPROXY_HEAD: "defaults\n http-request deny" };
+    expect(await run(denied)).to.deep.equal({ status: 1, "/shop": "differs", "/tcp": "differs" });
+  });
+
+  it("fails if every application is skipped", async () => {
+    const { status, settings } = await check(SHOP, "--group", "typo");
+    expect([status, settings.differences.map(({ at }) => at)]).to.deep.equal([1, ["l7_groups"]]);
+  });
+
+  it("treats a null label as empty, and names a label that is not text", async () => {
+    const report = await check([sampleApp("/a", { HAPROXY_0_VHOST: null }), sampleApp("/b", { HAPROXY_0_PATH: [] })]);
+    expect(listVerdicts(report)).to.deep.equal({ "/a": "equivalent", "/b": "not-served" });
+    expect(report.results[1]?.differences[0]?.problem).to.include("label HAPROXY_0_PATH is not text");
+  });
+
+  it("accepts a pool's secrets and variables if its certificates exist", async () => {
+    const pool = (name: string, bindPort: number, certificate: string, fields: object) => {
+      const frontends = [
+        { bindPort, protocol: "HTTPS", certificates: [certificate], linkBackend: { defaultBackend: "web" } },
+      ];
+      const plain = samplePool(name, bindPort);
+      return { ...plain, ...fields, haproxy: { ...(plain["haproxy"] as object), frontends } };
+    };
+    directory.write("certificates/SHOP.pem", createSelfSigned("shop.example", Date.now()));
+    const secrets = [{ secret: "shop", file: "SHOP" }];
+    const report = await check([
+      pool("secret", 8081, "$SECRETS/SHOP", { secrets }),
+      pool("missing", 8082, "$SECRETS/other", { secrets }),
+      pool("file", 8083, "$ENVFILE/SHOP", { environmentVariables: { SHOP: "x" } }),
+      pool("variable", 8084, "$ENVFILE/SHOP", { environmentVariables: { SHOP: "x", LEVEL: "debug" } }),
+    ]);
+    expect(listVerdicts(report)).to.deep.equal({
+      file: "equivalent",
+      missing: "not-served haproxy.frontends[0].certificates[0]",
+      secret: "equivalent",
+      variable: "differs environmentVariables",
+    });
   });
 
   it("reports pods whose labels have no effect", async () => {

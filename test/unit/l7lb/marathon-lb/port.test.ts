@@ -29,7 +29,7 @@ describe("readPort", () => {
       sticky: true,
       hsts: false,
       mode: "http",
-      balance: "url_param user\n  hash-type consistent",
+      balance: "url_param user",
       allowed: ["10.0.0.0/8", "192.168.1.7"],
     });
   });

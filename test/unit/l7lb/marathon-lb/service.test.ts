@@ -255,6 +255,42 @@ describe("template labels", () => {
     expect([backend, reports]).to.deep.equal([undefined, ["problem HAPROXY_0_FRONTEND_BACKEND_GLUE"]]);
   });
 
+  it("report a service port template that lacks its essential line", () => {
+    for (const name of ["FRONTEND_HEAD", "FRONTEND_BACKEND_GLUE"]) {
+      expect(build({ ...WEB, [name]: "timeout client 30m" }, on).reports).to.deep.equal([`problem HAPROXY_0_${name}`]);
+      expect(build({ ...WEB, [name]: "" }, on).reports).to.deep.equal([]);
+    }
+  });
+
+  it("add no server for a disabled server line", () => {
+    const labels = { ...WEB, BACKEND_SERVER_OPTIONS: "server {serverName} {host_ipv4}:{port} disabled" };
+    expect(build(labels, on).backend?.servers).to.deep.equal([]);
+    expect(build(labels).backend).to.equal(undefined);
+    expect(build({ ...WEB, BACKEND_HEAD: "default-server disabled" }, on).backend).to.equal(undefined);
+  });
+
+  for (const [text, problem, closes] of [
+    ["backend {backend}\\r\\n timeout server 5m", "in place of a line break", false],
+    ["option forwardfor\\r\\nhttp-request deny", "in place of a line break", true],
+    ["option forwardfor\\n http-request deny\n", "in place of a line break", true],
+    ["backend {backend} mode http http-request deny", "several directives", true],
+    ["balance first http-request deny", "several directives", true],
+  ] as const) {
+    it(`report the missing line break in ${JSON.stringify(text)}`, () => {
+      const { backend, problems } = build({ ...WEB, BACKEND_HEAD: text }, on);
+      expect(problems[0]?.problem).to.include(problem);
+      expect(backend === undefined).to.equal(closes);
+    });
+  }
+
+  it("fall back to the default lines only if they neither restrict access nor replace servers", () => {
+    const hasDefaults = (labels: Labels) => build({ ...WEB, ...labels }, on).backend?.defaults !== undefined;
+    const BACKEND_HEAD = "timeout server 5m";
+    expect(hasDefaults({ BACKEND_HEAD })).to.equal(true);
+    expect(hasDefaults({ BACKEND_HEAD, BACKEND_HTTP_OPTIONS: "http-request deny" })).to.equal(false);
+    expect(hasDefaults({ BACKEND_HEAD, BACKEND_SERVER_OPTIONS: "server a a.example:1" })).to.equal(false);
+  });
+
   it("apply to all hostnames only for ACME challenges in the standalone load balancer", () => {
     const ACME = "/.well-known/acme-challenge";
     const claims = (HTTP_FRONTEND_ACL: string, options: Options = { ...on, defaults: {} }): boolean[] => {
@@ -332,6 +368,20 @@ describe("global templates", () => {
     };
     expect(countLines(40)).to.equal(20 * (countLines(2) ?? Number.NaN));
   });
+
+  for (const head of [
+    "listen admin\n bind 127.0.0.1:9090\n stats enable\n",
+    "frontend page\n bind :9090\n http-request deny unless { src 10.0.0.0/8 }\n",
+    "listen other\n bind :8404\n stats enable\n stats auth a:b\n",
+    "listen stats bind :9090 stats enable stats auth a:b",
+    "defaults\n stats auth a:b\nlisten stats\n bind :9090\n stats enable\n",
+  ]) {
+    it(`protect only the statistics for ${JSON.stringify(head)}`, () => {
+      const { pool, problems } = assemble([], SHARED, { HAPROXY_HEAD: head });
+      expect([restrictsStatistics({ HAPROXY_HEAD: head }), pool.frontends.length]).to.deep.equal([true, 3]);
+      expect(JSON.stringify(problems)).to.include("only on loopback");
+    });
+  }
 
   it("detect a protected statistics page without quoting its password", () => {
     const templates = { HAPROXY_HEAD: "listen stats\n bind 0.0.0.0:9090\n stats auth ann:sesame\n" };
