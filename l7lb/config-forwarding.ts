@@ -18,24 +18,18 @@ export function renderSourceAcl(name: string, prefixes: readonly string[]): Dire
   });
 }
 
-/**
- * Replaces the address of a trusted proxy with the client's address. A PROXY protocol header replaces the source
- * address before the HTTP rules run, so the clients of a TCP proxy are not trusted.
- */
-export function renderTrustedProxies(
-  { mode, proxyProtocol }: Frontend,
-  forwarding: Forwarding | undefined,
-): Directive[] {
-  if (!hasTrustedProxies(forwarding) || (mode === "tcp" && proxyProtocol !== true)) return [];
-  const httpRules = [
+/** Replaces the address of a trusted proxy with the client's address. */
+export function renderTrustedProxies({ mode, port }: Frontend, forwarding: Forwarding | undefined): Directive[] {
+  const acl = renderSourceAcl("trusted_proxy", forwarding?.trustedProxies ?? []);
+  if (forwarding?.proxyProtocolPorts?.includes(port)) {
+    return [...acl, directive`  tcp-request connection expect-proxy layer4 if trusted_proxy`];
+  }
+  if (mode === "tcp" || !trustsHeaders(forwarding)) return [];
+  return [
+    ...acl,
     directive`  http-request set-var(txn.proxied) bool(true) if trusted_proxy`,
     directive`  http-request set-var(txn.forwarded_tls) bool(true) if ${IS_PROXIED} { req.hdr(x-forwarded-proto,-1) -i https }`,
     directive`  http-request set-src req.hdr_ip(x-forwarded-for,-1) if ${IS_PROXIED}`,
-  ];
-  return [
-    ...renderSourceAcl("trusted_proxy", forwarding?.trustedProxies ?? []),
-    ...(proxyProtocol === true ? [directive`  tcp-request connection expect-proxy layer4 if trusted_proxy`] : []),
-    ...(mode === "http" ? httpRules : []),
   ];
 }
 
@@ -44,7 +38,7 @@ export function renderForwardedHeaders(
   headers: HttpOptions["forwarded"],
   forwarding: Forwarding | undefined,
 ): Directive[] {
-  const isTrusting = hasTrustedProxies(forwarding);
+  const isTrusting = trustsHeaders(forwarding);
   const lines: Directive[] = [];
   if (headers.for) lines.push(directive`  option forwardfor`);
   if (headers.port) {
@@ -64,14 +58,17 @@ export function renderForwardedHeaders(
 
 /** Returns a condition that is true if the client uses HTTPS, either directly or through a trusted proxy. */
 export function renderTlsCondition(forwarding: Forwarding | undefined): Directive {
-  return hasTrustedProxies(forwarding) ? directive`{ ssl_fc } || ${IS_FORWARDED_TLS}` : directive`{ ssl_fc }`;
+  return trustsHeaders(forwarding) ? directive`{ ssl_fc } || ${IS_FORWARDED_TLS}` : directive`{ ssl_fc }`;
 }
 
 /** Returns an additional term that excludes requests that a trusted proxy received over HTTPS. */
 export function unlessForwardedTls(forwarding: Forwarding | undefined): Directive {
-  return hasTrustedProxies(forwarding) ? directive` !${IS_FORWARDED_TLS}` : directive``;
+  return trustsHeaders(forwarding) ? directive` !${IS_FORWARDED_TLS}` : directive``;
 }
 
-function hasTrustedProxies(forwarding: Forwarding | undefined): boolean {
-  return forwarding !== undefined && forwarding.trustedProxies.length > 0;
+/** A proxy that uses the PROXY protocol forwards the client's own headers, so no port may trust them. */
+function trustsHeaders(forwarding: Forwarding | undefined): boolean {
+  return (
+    forwarding !== undefined && forwarding.trustedProxies.length > 0 && forwarding.proxyProtocolPorts === undefined
+  );
 }

@@ -9,6 +9,7 @@ import {
   type PortContext,
   type ProbeListener,
   withAvailablePorts,
+  withoutDuplicates,
 } from "./listeners.ts";
 import { type Backend, endpointOf, type Listener, type Pool, type Server } from "./pool.ts";
 import type { WorkerFiles } from "./process.ts";
@@ -51,6 +52,7 @@ export class DesiredState {
   #pool = EMPTY_POOL;
   /** Each rejection with the rejected definition. A changed definition needs another validation. */
   #rejections: readonly (Rejection & { readonly definition: string })[] = [];
+  #duplicates: readonly Refusal[] = [];
   #blocked: ReadonlyMap<Listener, Refusal> = new Map();
 
   constructor(options: DesiredOptions) {
@@ -59,7 +61,7 @@ export class DesiredState {
 
   get refusals(): Refusal[] {
     const own = [...this.#rejections.map(({ refusal }) => refusal), ...this.#blocked.values()];
-    return [...own, ...(this.#options.source.refusals?.() ?? [])];
+    return [...own, ...this.#duplicates, ...(this.#options.source.refusals?.() ?? [])];
   }
 
   get hasRejections(): boolean {
@@ -82,7 +84,7 @@ export class DesiredState {
     retriesRejected: boolean,
     check: (pool: Pool) => Promise<Validation>,
   ): Promise<Pool> {
-    const requested = this.#options.source.pool();
+    const { pool: requested } = withoutDuplicates(this.#options.source.pool());
     const known = retriesRejected ? [] : this.#listCurrentRejections(requested);
     const context = this.#buildPortContext(worker);
     const { pool, rejections } = await check(withAvailablePorts(withoutParts(requested, known), context).pool);
@@ -100,7 +102,8 @@ export class DesiredState {
   /** Reads the source, claims the pool's ports and returns the part that can be served. */
   update(worker: RunningWorker | undefined): Pool {
     const { source, claims, name } = this.#options;
-    const requested = source.pool();
+    const { pool: requested, duplicates } = withoutDuplicates(source.pool());
+    this.#duplicates = duplicates;
     this.#rejections = this.#listCurrentRejections(requested);
     const { pool, blocked } = withAvailablePorts(
       withoutParts(requested, this.#rejections),

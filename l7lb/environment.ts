@@ -20,8 +20,10 @@ export interface HaproxyEnvironment {
 
 /** The handling of requests that have passed through another proxy. */
 export interface Forwarding {
-  /** The prefixes of proxies whose `X-Forwarded-*` headers describe the client. */
+  /** The prefixes of proxies that report the client's address. */
   readonly trustedProxies: readonly string[];
+  /** If set, the proxies use the PROXY protocol on these ports. Otherwise they use `X-Forwarded-*` headers. */
+  readonly proxyProtocolPorts?: readonly number[];
   /** Keeps any client's `X-Forwarded-Proto` header, as marathon-lb does. */
   readonly keepsProto: boolean;
 }

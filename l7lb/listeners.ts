@@ -1,6 +1,6 @@
 import { formatIp, tryParseIp } from "../lib/address.ts";
 import type { Config } from "./config.ts";
-import type { Listener, Pool } from "./pool.ts";
+import type { Listener, ManagementListener, Pool } from "./pool.ts";
 import type { Refusal } from "./refusal.ts";
 
 /**
@@ -48,8 +48,34 @@ export function readListeners({ sections }: Config): Listener[] {
   });
 }
 
+function isWildcard({ address }: Listener): boolean {
+  return ["", "0.0.0.0", "::"].includes(address);
+}
+
+/**
+ * Omits listeners that repeat another listener of the pool, because HAProxy would split the connections between them.
+ * Frontends take precedence. A specific address does not repeat a wildcard, because the kernel prefers it.
+ */
+export function withoutDuplicates(pool: Pool): { pool: Pool; duplicates: Refusal[] } {
+  const holders = new Map<string, string>();
+  const duplicates: Refusal[] = [];
+  const isFirst = (listener: Listener & Pick<ManagementListener, "isOptional">): boolean => {
+    const { name, address, port, isOptional } = listener;
+    const ipv4 = isWildcard(listener) && address !== "::" ? ["0.0.0.0"] : [];
+    const keys = [...ipv4, address === "" ? "::" : address].map((each) => `${each} ${port}`);
+    const holder = keys.map((key) => holders.get(key)).find((each) => each !== undefined);
+    if (holder === undefined) for (const key of keys) holders.set(key, name);
+    else if (isOptional !== true) {
+      const problem = `port ${port} is already used by the listener ${holder} of the same pool`;
+      duplicates.push({ backend: name, problem, remedy: "give each listener its own port" });
+    }
+    return holder === undefined;
+  };
+  const frontends = pool.frontends.filter(isFirst);
+  return { pool: { ...pool, frontends, management: (pool.management ?? []).filter(isFirst) }, duplicates };
+}
+
 export function overlaps(a: Listener, b: Listener): boolean {
-  const isWildcard = ({ address }: Listener): boolean => ["", "0.0.0.0", "::"].includes(address);
   return a.port === b.port && (isWildcard(a) || isWildcard(b) || a.address === b.address);
 }
 

@@ -68,8 +68,6 @@ export interface Frontend extends Listener {
   readonly backendRules?: readonly { readonly backend: string; readonly lines: readonly Directive[] }[];
   /** Validated options for the bind line. */
   readonly bindOptions?: Directive;
-  /** Requires the PROXY protocol on connections from trusted proxies. */
-  readonly proxyProtocol?: boolean;
 }
 
 /** A frontend's TLS configuration. At least one of `certificates` and `list` must be set. */

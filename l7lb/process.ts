@@ -11,6 +11,8 @@ import type { Layout } from "./slots.ts";
 /** A reload fails if the new worker has not taken over within this time. */
 const RELOAD_TIMEOUT_MS = 30_000;
 const WORKER_POLL_MS = 20;
+/** Slightly more than `max-spread-checks`. */
+const FIRST_CHECK_MS = 120;
 const MAX_CONFIG_BYTES = 256 << 20;
 
 /** The host operations that a load balancer needs. */
@@ -73,7 +75,7 @@ export class HaproxyProcess {
   async start(next: WorkerFiles): Promise<number> {
     this.install(next);
     await this.#options.host.start();
-    return this.#waitForWorker(next.config, undefined, Number.POSITIVE_INFINITY);
+    return this.#waitForWorker(next, undefined, Number.POSITIVE_INFINITY);
   }
 
   /** Replaces the worker `pid` with one that inherits its listening sockets. Returns the new worker's PID. */
@@ -82,17 +84,26 @@ export class HaproxyProcess {
     const { failedReloads } = await control.processes();
     this.install(next);
     await control.reload();
-    return this.#waitForWorker(next.config, pid, failedReloads);
+    return this.#waitForWorker(next, pid, failedReloads);
   }
 
-  async #waitForWorker({ structure }: Config, oldPid: number | undefined, failedBefore: number): Promise<number> {
+  async #waitForWorker(
+    { config: { structure }, layout }: WorkerFiles,
+    oldPid: number | undefined,
+    failedBefore: number,
+  ): Promise<number> {
     const { control, clock, name } = this.#options;
     const deadline = clock.monotonic() + RELOAD_TIMEOUT_MS;
     for (;;) {
       const worker = await control.identify().catch(() => undefined);
       const processes = await control.processes().catch(() => undefined);
       const isCurrent = processes?.workers.some(({ pid, reloads }) => pid === worker?.pid && reloads === 0) === true;
-      if (isCurrent && worker?.structure === structure && worker.pid !== oldPid) return worker.pid;
+      if (isCurrent && worker?.structure === structure && worker.pid !== oldPid) {
+        // Let the first checks finish, so that healthy held servers can be admitted without waiting for another check.
+        if ([...layout.values()].some((slots) => slots.some((slot) => slot?.isHeld)))
+          await sleep(clock, FIRST_CHECK_MS);
+        return worker.pid;
+      }
       const hasFailed = (processes?.failedReloads ?? 0) > failedBefore;
       if (hasFailed || clock.monotonic() > deadline) {
         throw new NetError(hasFailed ? "unavailable" : "timeout", {
@@ -101,9 +112,11 @@ export class HaproxyProcess {
           remedy: "check the HAProxy log with `journalctl -t haproxy`",
         });
       }
-      const { promise, resolve } = Promise.withResolvers<void>();
-      clock.schedule(WORKER_POLL_MS, resolve);
-      await promise;
+      await sleep(clock, WORKER_POLL_MS);
     }
   }
+}
+
+function sleep(clock: Clock, ms: number): Promise<void> {
+  return new Promise((resolve) => clock.schedule(ms, resolve));
 }

@@ -2,8 +2,6 @@ import type { Frontend, Listener, ManagementListener, Pool } from "./pool.ts";
 
 export interface SharedListenerOptions {
   readonly management: readonly ManagementListener[];
-  /** Requires the PROXY protocol from trusted proxies on the HTTP and HTTPS ports. */
-  readonly proxyProtocol: boolean;
   /** The listeners of the other pools on this node. */
   readonly others: readonly Listener[];
 }
@@ -12,11 +10,9 @@ export interface SharedListenerOptions {
  * Adapts the label pool's shared ports to this node. A shared port that no label uses is left to a pool that requests
  * it. Otherwise the port stays open, so that the first application needs no new listener.
  */
-export function adaptSharedListeners(pool: Pool, { management, proxyProtocol, others }: SharedListenerOptions): Pool {
+export function adaptSharedListeners(pool: Pool, { management, others }: SharedListenerOptions): Pool {
   const isRequested = ({ port }: Listener): boolean => others.some((other) => other.port === port);
-  const frontends = pool.frontends
-    .filter((frontend) => !isUnused(frontend, pool) || !isRequested(frontend))
-    .map((frontend) => (proxyProtocol && frontend.by === "routes" ? { ...frontend, proxyProtocol } : frontend));
+  const frontends = pool.frontends.filter((frontend) => !isUnused(frontend, pool) || !isRequested(frontend));
   return {
     ...pool,
     frontends,

@@ -1,7 +1,7 @@
 import { existsSync, mkdirSync, readFileSync, writeFileSync } from "node:fs";
 import { basename, dirname } from "node:path";
 import { SCHEMA } from "../../host/config.ts";
-import { identifyProcess, type ProcessId, terminateProcesses } from "../../host/process.ts";
+import { identifyProcess, isAlive, type ProcessId, terminateProcesses } from "../../host/process.ts";
 import { runProgram } from "../../host/run-program.ts";
 import { childEnvironment } from "../../host/systemd.ts";
 import { probeBind } from "../../kernel/bind-probe.ts";
@@ -10,6 +10,7 @@ import type { PoolHost } from "../../l7lb/process.ts";
 import { parseIp } from "../../lib/address.ts";
 import { NetError } from "../../lib/error.ts";
 import { readText } from "../../lib/text-file.ts";
+import { splitWords } from "../../lib/words.ts";
 
 /** Exists only if systemd is the init process. See sd_booted(3). */
 const SYSTEMD = "/run/systemd/system";
@@ -73,8 +74,15 @@ export function createHaproxyHost(
 export async function stopHaproxy(directory: string): Promise<void> {
   const pool = basename(directory);
   if (directory === `${SCHEMA.run_dir.fallback}/l7/${pool}`) await disableUnit(`dcos-net-l7@${pool}`);
-  if (await terminateProcesses(() => findMaster(`${directory}/haproxy.pid`), GRACE_MS)) return;
+  // A hung worker would outlive its master and keep the ports.
+  const processes = findMaster(`${directory}/haproxy.pid`).flatMap((master) => [master, ...listChildren(master)]);
+  if (await terminateProcesses(() => processes.filter(isAlive), GRACE_MS)) return;
   throw new NetError("busy", { tried: `stop the HAProxy of pool ${pool}`, said: "the process did not exit" });
+}
+
+function listChildren({ pid }: ProcessId): ProcessId[] {
+  const pids = splitWords(readText(`/proc/${pid}/task/${pid}/children`, 1 << 20) ?? "");
+  return pids.flatMap((child) => identifyProcess(Number(child)) ?? []);
 }
 
 /** Finds the HAProxy master process. Verifies its arguments, because a stale PID can belong to another program. */

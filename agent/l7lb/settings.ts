@@ -65,3 +65,17 @@ export function parseTrustedProxies({ l7_trusted_proxies: text, l7_proxy_protoco
     });
   });
 }
+
+/** Describes the settings that select the same port on all addresses. Only the first of them takes effect. */
+export function findPortConflicts(config: Config): string[] {
+  const wildcards = listManagementListeners(config).filter(
+    (each) => !each.isOptional && ["0.0.0.0", "::"].includes(each.address),
+  );
+  const ports = [
+    ...(["l7_http_port", "l7_https_port", "l7_application_port"] as const).map((key) => ({ key, port: config[key] })),
+    ...wildcards.map(({ statistics, port }) => ({ key: statistics ? "l7_statistics" : "l7_health_check", port })),
+  ];
+  return [...Map.groupBy(ports, ({ port }) => port)].flatMap(([port, users]) =>
+    port === 0 || users.length < 2 ? [] : `${users.map(({ key }) => key).join(" and ")} use the same port, ${port}`,
+  );
+}

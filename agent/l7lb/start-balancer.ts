@@ -92,7 +92,11 @@ export function buildEnvironment(options: EnvironmentOptions): HaproxyEnvironmen
     masterSocket: `${run}/master.sock`,
     user: findWorkerUser(),
     ipv6: hasIpv6(),
-    forwarding: { trustedProxies: parseTrustedProxies(config), keepsProto: keepsForwardedProto },
+    forwarding: {
+      trustedProxies: parseTrustedProxies(config),
+      keepsProto: keepsForwardedProto,
+      ...(config.l7_proxy_protocol === "on" && { proxyProtocolPorts: [config.l7_http_port, config.l7_https_port] }),
+    },
     oldWorkers: { drainMs: config.l7_drain_ms, count: config.l7_max_old_workers },
     errorPages: copyErrorPages(files, config.l7_error_pages, `${state}/error-pages`, (problem) =>
       log.error("error page not used", { pool: name, problem }),

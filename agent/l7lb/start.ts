@@ -175,8 +175,7 @@ export class RunningL7 implements L7State {
 
   #adaptLabelPool(pool: Pool, management: readonly ManagementListener[]): Pool {
     const others = [...(this.#documents?.reports() ?? [])].flatMap((report) => listListeners(report.pool()));
-    const proxyProtocol = this.#dependencies.config.l7_proxy_protocol === "on";
-    return adaptSharedListeners(pool, { management, proxyProtocol, others });
+    return adaptSharedListeners(pool, { management, others });
   }
 
   /** Publishes each load balancer as a task, which gives its pool a cluster-wide virtual IP and DNS name. */

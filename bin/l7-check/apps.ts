@@ -53,7 +53,6 @@ export async function checkApps(apps: readonly FoundDefinition[], target: Target
     labelPoolName(config),
     adaptSharedListeners(table.assembled().pool, {
       management: listManagementListeners(config),
-      proxyProtocol: config.l7_proxy_protocol === "on",
       others: [],
     }),
   );

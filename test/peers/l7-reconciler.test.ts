@@ -335,34 +335,50 @@ for (const program of HAPROXIES) {
       await lb.until(async () => (await get(one)) === "a");
     });
 
+    /** Sends a request that claims to come from `client` over HTTPS. Returns the status and the forwarded scheme. */
+    const sendForwarded = async (port: number, from: string, client: string, prefix = "") => {
+      const socket = connect({ port, host: "127.0.0.1", localAddress: from });
+      const headers = `Host: shop.example\r\nX-Forwarded-For: ${client}\r\nX-Forwarded-Proto: https`;
+      socket.write(`${prefix}GET /headers HTTP/1.0\r\n${headers}\r\n\r\n`);
+      const response = (await socket.toArray().catch(() => [])).join("");
+      return `${response.slice(9, 12)} ${/"x-forwarded-proto":"(\w+)"/.exec(response)?.[1] ?? "-"}`;
+    };
+    const allowed = ["127.0.0.1/32", "203.0.113.7/32"];
+    const trustedProxies = ["127.0.0.2/32"];
+
     it("takes the client's address and scheme only from trusted proxies", async () => {
-      lb = create({ environment: { forwarding: { trustedProxies: ["127.0.0.2/32"], keepsProto: false } } });
-      const { http: options } = httpBackend("shop", []);
-      const secure = {
-        allowed: ["127.0.0.1/32", "203.0.113.7/32"],
-        http: options && { ...options, redirectToHttps: true },
-      };
-      await lb.apply(
-        buildPool(
-          [shared, serviceFrontend("shop", one, { proxyProtocol: true })],
-          [httpBackend("shop", [a.server()], secure as Partial<Backend>)],
-        ),
-      );
-      const send = async (port: number, from: string, client: string, prefix = "") => {
-        const socket = connect({ port, host: "127.0.0.1", localAddress: from });
-        const headers = `Host: shop.example\r\nX-Forwarded-For: ${client}\r\nX-Forwarded-Proto: https`;
-        socket.write(`${prefix}GET /headers HTTP/1.0\r\n${headers}\r\n\r\n`);
-        const response = (await socket.toArray().catch(() => [])).join("");
-        return `${response.slice(9, 12)} ${/"x-forwarded-proto":"(\w+)"/.exec(response)?.[1] ?? "-"}`;
-      };
-      expect(await send(http, "127.0.0.2", "203.0.113.7")).to.equal("200 https");
-      expect(await send(http, "127.0.0.2", "203.0.113.7, 203.0.113.8")).to.equal("403 -");
-      expect(await send(http, "127.0.0.3", "203.0.113.7")).to.equal("403 -");
-      expect(await send(http, "127.0.0.1", "203.0.113.7")).to.equal("301 -");
+      lb = create({ environment: { forwarding: { trustedProxies, keepsProto: false } } });
+      const options = { forwarded: { for: true, port: true, proto: true }, redirectToHttps: true };
+      await lb.apply(shop(httpBackend("shop", [a.server()], { allowed, http: options })));
+      expect(await sendForwarded(http, "127.0.0.2", "203.0.113.7")).to.equal("200 https");
+      expect(await sendForwarded(http, "127.0.0.2", "203.0.113.7, 203.0.113.8")).to.equal("403 -");
+      expect(await sendForwarded(http, "127.0.0.3", "203.0.113.7")).to.equal("403 -");
+      expect(await sendForwarded(http, "127.0.0.1", "203.0.113.7")).to.equal("301 -");
+    });
+
+    it("trusts no headers on any port if the proxies use the PROXY protocol", async () => {
+      lb = create({ environment: { forwarding: { trustedProxies, keepsProto: false, proxyProtocolPorts: [http] } } });
+      await lb.apply(shop(httpBackend("shop", [a.server()], { allowed })));
       const header = (client: string) => `PROXY TCP4 ${client} 127.0.0.1 1234 80\r\n`;
-      expect(await send(one, "127.0.0.2", "203.0.113.8", header("203.0.113.7"))).to.equal("200 -");
-      expect(await send(one, "127.0.0.2", "203.0.113.7", header("203.0.113.8"))).to.equal("403 -");
-      expect(await send(one, "127.0.0.1", "203.0.113.8")).to.equal("200 -");
+      expect(await sendForwarded(http, "127.0.0.2", "203.0.113.8", header("203.0.113.7"))).to.equal("200 -");
+      expect(await sendForwarded(http, "127.0.0.2", "203.0.113.7", header("203.0.113.8"))).to.equal("403 -");
+      expect(await sendForwarded(http, "127.0.0.1", "203.0.113.8")).to.equal("200 -");
+      expect(await sendForwarded(one, "127.0.0.2", "203.0.113.7")).to.equal("403 -");
+    });
+
+    it("opens only the first of a pool's listeners on one port", async () => {
+      const management = [{ name: "health", address: "0.0.0.0", port: one, statistics: false }];
+      await lb.apply({ ...shop(httpBackend("shop", [a.server()])), management });
+      expect(await getAll(one, 20)).to.deep.equal(["a"]);
+      expect(lb.balancer.refusals.map(({ backend }) => backend)).to.deep.equal(["health"]);
+    });
+
+    it("frees the ports of a hung worker when it stops HAProxy", async () => {
+      await lb.apply(shop(httpBackend("shop", [a.server()])));
+      await lb.leave();
+      process.kill((await lb.control.identify()).pid, "SIGSTOP");
+      await lb.host.stop();
+      expect(await get(one)).to.equal("ECONNREFUSED");
     });
 
     it("rewrites only the application's own redirects", async () => {

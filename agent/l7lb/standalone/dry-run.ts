@@ -54,7 +54,6 @@ async function readAndRender({ settings, options, files, log }: DryRunDependenci
   logNotices(log, notices);
   const forward = describeForwarding(config);
   const management = listManagementListeners(config).map((each) => (each.statistics ? { ...each, forward } : each));
-  const proxyProtocol = config.l7_proxy_protocol === "on";
   const certificates = new RunningCertificates({
     directory: config.l7_certificates,
     acmeDirectory: undefined,
@@ -74,7 +73,7 @@ async function readAndRender({ settings, options, files, log }: DryRunDependenci
       standalone,
       source: createStandaloneSource(log),
       certificateStore: certificates.certificateStore,
-      adapt: (pool) => adaptSharedListeners(pool, { management, proxyProtocol, others: [] }),
+      adapt: (pool) => adaptSharedListeners(pool, { management, others: [] }),
       claims: new PortClaims(),
       onChange() {},
     });
