@@ -19,9 +19,9 @@ export interface Rejection extends Part {
 }
 
 const MESSAGES: Readonly<Record<Part["kind"], readonly [problem: string, remedy: string]>> = {
-  backend: ["HAProxy rejected the backend", "check the backend's labels or pool definition"],
+  backend: ["HAProxy rejected the backend", "check the backend's labels, templates or definition"],
   settings: ["HAProxy rejected the backend's templates, so the default lines are used", "correct the template labels"],
-  listener: ["HAProxy rejected the listener", "check the frontend's labels or pool definition"],
+  listener: ["HAProxy rejected the listener", "check the frontend's labels, templates or definition"],
   line: ["HAProxy rejected a line", "correct or remove that line of the template"],
 };
 

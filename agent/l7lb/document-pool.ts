@@ -87,6 +87,7 @@ export class DocumentPool {
   /** The reason why the latest definition is not in effect. */
   #rejection: string | undefined;
   #certificateProblem: string | undefined;
+  #refreshes = 0;
   /** The error of the last pass, which the loop retries. */
   #failure: string | undefined;
 
@@ -145,6 +146,7 @@ export class DocumentPool {
 
   /** Applies changed certificates, and retries a rejected definition. */
   refresh(): void {
+    this.#refreshes += 1;
     try {
       this.#serving?.table.refresh();
       this.#certificateProblem = undefined;
@@ -176,9 +178,11 @@ export class DocumentPool {
 
   async #reconcile(): Promise<void> {
     if (this.#wasDeleted) await this.#close();
-    const stored = this.#latest;
+    const [stored, refreshes] = [this.#latest, this.#refreshes];
     if (stored?.document === undefined) await this.#close();
     else await this.#place(stored.document, stored.nodes);
+    // A definition that was being validated has missed the certificate change.
+    if (this.#refreshes !== refreshes) this.refresh();
     if (this.#isStale && this.#serving !== undefined) {
       this.#serve({ ...this.#serving, table: this.#compile(this.#serving.document) });
     }

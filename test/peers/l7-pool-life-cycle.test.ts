@@ -201,3 +201,26 @@ describePeer("layer 7: the life cycle of a pool", { programs: ["haproxy"] }, () 
     await until(() => !existsSync(`${node.directory}/state/l7/other`), "the pool's files are removed");
   });
 });
+
+describePeer("layer 7: a certificate that appears while a pool is being validated", { programs: ["haproxy"] }, () => {
+  const node = new L7Balancer();
+  after(() => node.stop());
+
+  it("opens the frontend", async () => {
+    const { directory } = node;
+    const [program, waiting, gate] = [`${directory}/haproxy`, `${directory}/waiting`, `${directory}/gate`];
+    const pause = `touch ${waiting}; until [ -e ${gate} ]; do sleep 0.05; done`;
+    writeFileSync(program, `#!/bin/sh\ncase "$*" in */late/*) ${pause};; esac\nexec haproxy "$@"\n`, { mode: 0o755 });
+    await node.start({ l7_haproxy: program });
+    const definition = buildDefinition("late", [await freePort()]);
+    Object.assign(definition.haproxy.frontends[0] ?? {}, { protocol: "HTTPS", certificates: ["$SECRETS/late.pem"] });
+    await node.source.pools.write("late", JSON.stringify(definition));
+    await until(() => existsSync(waiting), "the validation starts");
+    writeFileSync(`${node.certificates}/late.pem`, createSelfSigned("late.example", Date.now()), { mode: 0o600 });
+    await until(() => node.logged(/certificate taken.*late\.pem/), "the label pool loads the certificate");
+    writeFileSync(gate, "");
+    const balancer = () => node.pools.find(({ name }) => name === "late")?.balancer();
+    await until(() => balancer()?.isApplied === true, "the pool is applied");
+    expect(balancer()?.listeners).to.have.length(1);
+  });
+});
