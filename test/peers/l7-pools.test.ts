@@ -99,11 +99,14 @@ for (const program of HAPROXIES) {
         { marathon: { serviceID: "/canary" }, endpoint: { miscStr: "weight 10" } },
       ];
       const change = { action: "update", pool: document(services) };
-      expect(await writePool(state, { ...change, dryRun: true })).to.deep.include({
+      expect(await writePool(state, { ...change, dryRun: true })).to.deep.equal({
         name: "web",
         did: "nothing",
         live: ["~ services of shop"],
         reload: [],
+        nodes: ["balancer.example"],
+        warnings: ["role, constraints and count have no effect on nodes without l7_pool_roles: balancer.example"],
+        notes: ["cpus: is not needed. A pool is a process that the agent supervises, not a Mesos task."],
       });
       await writePool(state, change);
       await eventually(async () => ({ status: (await get("x")).text.startsWith("canary") ? 200 : 503 }));
