@@ -11,7 +11,7 @@ import {
   withAvailablePorts,
   withoutDuplicates,
 } from "./listeners.ts";
-import { type Backend, endpointOf, type Listener, type Pool, type Server } from "./pool.ts";
+import { type Backend, EMPTY_POOL, endpointOf, type Listener, type Pool, type Server } from "./pool.ts";
 import type { WorkerFiles } from "./process.ts";
 import type { Refusal } from "./refusal.ts";
 import { describePart, type Rejection, withoutParts } from "./rejection.ts";
@@ -43,8 +43,6 @@ export interface DesiredOptions {
 export interface Comparison extends ConfigDifference {
   readonly needsReload: boolean;
 }
-
-const EMPTY_POOL: Pool = { frontends: [], backends: new Map(), routes: [], applications: new Map() };
 
 /** The part of a pool that HAProxy can serve: the pool without its rejected parts and its blocked ports. */
 export class DesiredState {

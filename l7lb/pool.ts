@@ -23,6 +23,8 @@ export interface Pool {
   readonly defaultLines?: readonly Directive[];
 }
 
+export const EMPTY_POOL: Pool = { frontends: [], backends: new Map(), routes: [], applications: new Map() };
+
 /** A TCP port that HAProxy listens on. */
 export interface Listener {
   /** Unique among the pool's listeners: letters, digits, `.`, `-`, `_`, `:`. */

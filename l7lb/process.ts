@@ -13,7 +13,7 @@ const RELOAD_TIMEOUT_MS = 30_000;
 const WORKER_POLL_MS = 20;
 /** Slightly more than `max-spread-checks`. */
 const FIRST_CHECK_MS = 120;
-const MAX_CONFIG_BYTES = 256 << 20;
+export const MAX_CONFIG_BYTES = 256 << 20;
 
 /** The host operations that a load balancer needs. */
 export interface PoolHost {

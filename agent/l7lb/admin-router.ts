@@ -1,6 +1,4 @@
-import type { ClusterSource } from "../../cluster/source.ts";
 import type { Snapshot } from "../../facts/view.ts";
-import type { Config } from "../../host/config.ts";
 import { affectsChallenges, collectChallenges } from "../../l7lb/acme/manager.ts";
 import {
   ADMIN_ROUTER,
@@ -10,26 +8,16 @@ import {
   type Master,
 } from "../../l7lb/admin-router.ts";
 import type { Balancer } from "../../l7lb/balancer.ts";
-import type { PortClaims } from "../../l7lb/listeners.ts";
 import { isCertificate, parsePemBlocks } from "../../l7lb/tls/pem.ts";
-import type { CertificateStore } from "../../l7lb/tls/store.ts";
 import { tryParseIp } from "../../lib/address.ts";
 import { type Cancel, systemClock } from "../../lib/clock.ts";
 import { NetError } from "../../lib/error.ts";
 import { every } from "../../lib/every.ts";
-import type { Files } from "../../lib/files.ts";
-import type { Log } from "../../lib/log.ts";
-import { startBalancer } from "./start-balancer.ts";
+import { type PoolDependencies, startBalancer } from "./start-balancer.ts";
 
 const POLL_INTERVAL_MS = 500;
 
-export interface AdminRouterDependencies {
-  readonly config: Config;
-  readonly files: Files;
-  readonly log: Log;
-  readonly source: ClusterSource;
-  readonly certificateStore: CertificateStore;
-  readonly claims: PortClaims;
+export interface AdminRouterDependencies extends PoolDependencies {
   /** True once the cluster view is complete and obsolete load balancers have released their ports. */
   readonly canStart: () => boolean;
 }

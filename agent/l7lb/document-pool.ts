@@ -1,6 +1,5 @@
 import type { StoredPool } from "../../cluster/definition/kinds/pool.ts";
 import { readNodeL7 } from "../../cluster/node-l7.ts";
-import type { ClusterSource } from "../../cluster/source.ts";
 import type { ViewDelta } from "../../facts/view.ts";
 import type { Config } from "../../host/config.ts";
 import type { Balancer } from "../../l7lb/balancer.ts";
@@ -10,37 +9,25 @@ import { isPlacedOn, readPlacement } from "../../l7lb/edge-lb/placement.ts";
 import { formatRemark, selectRemarks } from "../../l7lb/edge-lb/remark.ts";
 import { type DefinitionState, type DocumentReport, hideSecrets } from "../../l7lb/edge-lb/report.ts";
 import { DocumentTable } from "../../l7lb/edge-lb/table.ts";
-import type { PortClaims } from "../../l7lb/listeners.ts";
-import type { Pool } from "../../l7lb/pool.ts";
+import { EMPTY_POOL } from "../../l7lb/pool.ts";
 import type { PoolProblem } from "../../l7lb/report.ts";
 import type { CertificateStore } from "../../l7lb/tls/store.ts";
 import { systemClock } from "../../lib/clock.ts";
 import { replaceDurably } from "../../lib/durable.ts";
 import { messageOf } from "../../lib/error.ts";
-import type { Files } from "../../lib/files.ts";
-import type { Log } from "../../lib/log.ts";
 import { type Loop, startLoop } from "../../lib/loop.ts";
 import { removeObsoleteBalancers } from "./resources.ts";
 import { listManagementListeners } from "./settings.ts";
 import { isStandalone } from "./standalone/lock.ts";
-import { checkPool, startBalancer } from "./start-balancer.ts";
+import { checkPool, type PoolDependencies, startBalancer } from "./start-balancer.ts";
 
 /** Interval between attempts to apply a rejected definition. A certificate change starts an attempt immediately. */
 const RECHECK_INTERVAL_MS = 10_000;
 const FIRST_RETRY_MS = 250;
 const MAX_RETRY_MS = 5000;
-const EMPTY_POOL: Pool = { frontends: [], backends: new Map(), routes: [], applications: new Map() };
 const DEFINITION_REMEDY = "correct the pool definition with `dcos-net pool update`";
 
-export interface DocumentDependencies {
-  readonly config: Config;
-  readonly files: Files;
-  readonly log: Log;
-  readonly source: ClusterSource;
-  readonly certificateStore: CertificateStore;
-  readonly claims: PortClaims;
-  /** Called when HAProxy opens or closes a port. */
-  readonly onListeners?: () => void;
+export interface DocumentDependencies extends PoolDependencies {
   /**
    * The names of this node's built-in pools. A pool definition cannot use these names, because a pool's name identifies
    * its HAProxy process and files.

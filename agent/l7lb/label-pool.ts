@@ -1,8 +1,6 @@
-import type { ClusterSource } from "../../cluster/source.ts";
 import type { Config } from "../../host/config.ts";
 import { affectsChallenges, collectChallenges } from "../../l7lb/acme/manager.ts";
 import type { Balancer } from "../../l7lb/balancer.ts";
-import type { PortClaims } from "../../l7lb/listeners.ts";
 import type { SharedPorts } from "../../l7lb/marathon-lb/assemble.ts";
 import type { Marathon } from "../../l7lb/marathon-lb/marathon.ts";
 import { findUnservedPods } from "../../l7lb/marathon-lb/pods.ts";
@@ -10,29 +8,20 @@ import { parseGroups } from "../../l7lb/marathon-lb/port.ts";
 import type { StandaloneOptions } from "../../l7lb/marathon-lb/standalone-options.ts";
 import { LabelTable, type LabelTableOptions, type TableChange } from "../../l7lb/marathon-lb/table.ts";
 import type { Pool } from "../../l7lb/pool.ts";
+import { MAX_CONFIG_BYTES } from "../../l7lb/process.ts";
 import type { PoolProblem, PoolReport } from "../../l7lb/report.ts";
 import type { CertificateStore } from "../../l7lb/tls/store.ts";
 import { systemClock } from "../../lib/clock.ts";
 import type { Files } from "../../lib/files.ts";
-import type { Log } from "../../lib/log.ts";
 import { startMarathonClient } from "./marathon.ts";
 import { MarathonTasks } from "./marathon-tasks.ts";
 import { labelPoolName, listManagementListeners } from "./settings.ts";
-import { startBalancer } from "./start-balancer.ts";
+import { type PoolDependencies, startBalancer } from "./start-balancer.ts";
 
 /** Maximum wait for this node's task sources. Afterward, the tasks saved by the previous run are used. */
 const SOURCE_TIMEOUT_MS = 5000;
-const MAX_CONFIG_BYTES = 256 << 20;
 
-export interface LabelPoolDependencies {
-  readonly config: Config;
-  readonly files: Files;
-  readonly log: Log;
-  readonly source: ClusterSource;
-  readonly certificateStore: CertificateStore;
-  readonly claims: PortClaims;
-  /** Called when HAProxy opens or closes a port. */
-  readonly onListeners?: () => void;
+export interface LabelPoolDependencies extends PoolDependencies {
   /** Set if Marathon is the only task source. */
   readonly standalone?: StandaloneOptions | undefined;
   /** Adapts the pool's listeners to this node. */

@@ -1,4 +1,5 @@
 import { readdirSync } from "node:fs";
+import type { ClusterSource } from "../../cluster/source.ts";
 import { type Config, SCHEMA } from "../../host/config.ts";
 import { Balancer } from "../../l7lb/balancer.ts";
 import { Control } from "../../l7lb/control.ts";
@@ -36,6 +37,12 @@ export interface StartBalancerOptions extends EnvironmentOptions {
   readonly claims: PortClaims;
   /** Called when HAProxy opens or closes a port, or when its state becomes unknown. */
   readonly onListeners?: () => void;
+}
+
+/** The dependencies that all pools on a node share. */
+export interface PoolDependencies
+  extends Pick<StartBalancerOptions, "config" | "files" | "log" | "certificateStore" | "claims" | "onListeners"> {
+  readonly source: ClusterSource;
 }
 
 /** Starts the reconciler for one pool's HAProxy. */
