@@ -4,6 +4,7 @@ import { NetError } from "../lib/error.ts";
 import { findClosestMatch } from "../lib/nearest.ts";
 import { isObject } from "../lib/object.ts";
 import { CLUSTER_SETTINGS } from "./settings/cluster.ts";
+import { DCOS_SETTINGS } from "./settings/dcos.ts";
 import { DNS_SETTINGS } from "./settings/dns.ts";
 import { DOCKER_SETTINGS } from "./settings/docker.ts";
 import type { Setting } from "./settings/kinds.ts";
@@ -28,6 +29,7 @@ export const SCHEMA = {
   ...VIPS_SETTINGS,
   ...L7_SETTINGS,
   ...DNS_SETTINGS,
+  ...DCOS_SETTINGS,
 } as const satisfies Readonly<Record<string, Setting>>;
 
 export type Key = keyof typeof SCHEMA;

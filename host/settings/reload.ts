@@ -113,6 +113,11 @@ export const RELOAD_CLASSES: Readonly<Record<Key, ReloadClass>> = {
   mesos_dns: "restart",
   mesos_dns_file: "restart",
   dns_notrack: "restart",
+  migration_mode: "restart",
+  dcos_masters: "live",
+  dcos_exhibitor: "live",
+  dcos_publisher: "live",
+  dcos_plugin_dir: "restart",
 };
 
 function listReverseZones(forwardZones: string): string {
