@@ -9,6 +9,8 @@ export const DNS_SETTINGS = {
   ),
   dns_device: text("spartan", "Interface for dns_addresses. If empty, you must assign the addresses yourself.", 15),
   dns_listen: list("", "Additional local addresses for the DNS server, such as 127.0.0.1.", 1000),
+  dns_listen_interface: text("", "Also listen on all current and future addresses of this interface; * means all.", 15),
+  dns_listen_exclude: list("", "Addresses on which the DNS server never listens.", 4000),
   dns_port: integer(53, "port", 1, 65_535, "DNS server port (UDP and TCP)."),
   dns_workers: integer(0, "number", 0, 64, "Number of UDP worker threads. 0 uses the CPU count minus one, up to 8."),
   dns_upstreams: list(
@@ -35,6 +37,9 @@ export const DNS_SETTINGS = {
   dns_resolved: choice(["on", "off"], "on", "Register the cluster's zones with systemd-resolved if it is running."),
   dns_aliases: list("", "Custom CNAME records under thisdcos.directory, as NAME=TARGET,....", 4000),
   dns_public_addresses: list("", "This node's public addresses, served as public.thisnode.thisdcos.directory.", 1000),
+  dns_public_command: optionalPath(
+    "Program that prints this node's public addresses, one per line. Used if dns_public_addresses is empty.",
+  ),
   dns_cluster_id: text("", "DC/OS cluster public key in z-base-32. Enables names under <id>.dcos.directory.", 63),
   dns_search: list("", "Domains to prepend to the search list in dns_resolv_conf.", 1000),
   mesos_dns: choice(
