@@ -119,7 +119,11 @@ const EXAMPLES: Readonly<Record<string, readonly string[]>> = {
     "dcos-net cni config podman --name web >/etc/cni/net.d/87-web.conflist",
     "dcos-net cni config mesos --name web --subnet 10.9.0.0/24 --subnet fd00:9::/64",
   ],
-  preflight: ["dcos-net preflight", "dcos-net preflight --json | jq '.[] | select(.works | not)'"],
+  preflight: [
+    "dcos-net preflight",
+    "dcos-net preflight --mode dcos",
+    "dcos-net preflight --json | jq '.[] | select(.works | not)'",
+  ],
   "config show": ["dcos-net config show", "dcos-net --config config.json config show --json"],
   "config get": ["dcos-net config get vxlan_port"],
   "config set": ["dcos-net config set vxlan_port 4789", "dcos-net config set dns_upstreams 10.0.0.53 --dry-run"],

@@ -3,24 +3,17 @@ import { buildAddCommands } from "../firewall/commands.ts";
 import { buildAllowCommands, findBlockingChains, type RequiredPorts } from "../firewall/host/closed.ts";
 import { buildMasqueradeEntries } from "../firewall/masquerade.ts";
 import { buildHostPortEntries, DEFAULT_NAT_OPTIONS, type HostPortsRequest } from "../firewall/portmap-rules.ts";
-import { CLIENT, GATEWAY, ScratchNamespaces, SERVER, SERVER_PORT, TrialNetwork } from "../host/trial-network.ts";
+import type { MigrationMode } from "../host/settings/dcos.ts";
+import { CLIENT, GATEWAY, ScratchNamespaces, SERVER, SERVER_PORT, type TrialNetwork } from "../host/trial-network.ts";
 import type { Kernel } from "../kernel/kernel.ts";
 import { openIpvsDataplane } from "../l4lb/dataplanes/ipvs.ts";
 import { openNftablesDataplane } from "../l4lb/dataplanes/nftables.ts";
 import { parseIp, parsePrefix } from "../lib/address.ts";
 import { systemClock } from "../lib/clock.ts";
 import { messageOf } from "../lib/error.ts";
-
-/** A test of one system feature. */
-interface Check {
-  readonly name: string;
-  /** The functionality that depends on the feature. */
-  readonly needed: string;
-  readonly required: boolean;
-  readonly remedy: string;
-  /** Exercises the feature in a temporary namespace. Throws on failure. */
-  readonly attempt: (kernel: Kernel) => void;
-}
+import { isReleaseAtLeast, type KernelVersion } from "../lib/kernel-release.ts";
+import { type Check, withPackets } from "./preflight-check.ts";
+import { listDcosVipChecks } from "./preflight-dcos.ts";
 
 export interface CheckResult extends Omit<Check, "attempt"> {
   readonly works: boolean;
@@ -43,7 +36,12 @@ function buildHostPortCommands(number: number, address: string, overrides: Parti
 /** Containers on DC/OS bridges cannot start unless this check passes. */
 export const CONDITIONS_OF_HOST_PORTS = "conditions of host ports";
 
-const CHECKS: readonly Check[] = [
+const MIN_KERNEL: Readonly<Record<MigrationMode, KernelVersion>> = { dcos: [3, 10], full: [5, 2] };
+/** Red Hat's 4.18 kernels contain later nftables versions, so only the feature checks can judge them. */
+const BACKPORTED_RELEASE = /^4\.18\..*\.el8/;
+
+/** Both modes need these features. */
+const OVERLAY_CHECKS: readonly Check[] = [
   {
     name: "veth pairs",
     needed: "links between containers and their host",
@@ -81,6 +79,16 @@ const CHECKS: readonly Check[] = [
     remedy: "allow writing net.ipv4.ip_forward; if dcos-net runs in a container, make the container privileged",
     attempt: (kernel) => kernel.setSysctl("net/ipv4/ip_forward", "1"),
   },
+  {
+    name: "IPv6",
+    needed: "overlays with IPv6 addresses",
+    required: false,
+    remedy: "start the kernel without ipv6.disable=1",
+    attempt: (kernel) => kernel.setSysctl("net/ipv6/conf/all/forwarding", "1"),
+  },
+];
+
+const FULL_MODE_CHECKS: readonly Check[] = [
   {
     name: "nftables",
     needed: "host ports, masquerade, isolated overlays",
@@ -125,13 +133,6 @@ const CHECKS: readonly Check[] = [
     attempt: (kernel) => void kernel.conntrack.list(4),
   },
   {
-    name: "IPv6",
-    needed: "overlays with IPv6 addresses",
-    required: false,
-    remedy: "start the kernel without ipv6.disable=1",
-    attempt: (kernel) => kernel.setSysctl("net/ipv6/conf/all/forwarding", "1"),
-  },
-  {
     name: "virtual IPs by nftables",
     needed: "the nftables data plane of the layer 4 load balancer",
     required: false,
@@ -173,27 +174,23 @@ const CHECKS: readonly Check[] = [
   },
 ];
 
-/** Wraps a check that needs real traffic, because the kernel may accept a configuration that does not work. */
-function withPackets(attempt: (network: TrialNetwork) => void): Check["attempt"] {
-  return (kernel) => {
-    using scratch = new ScratchNamespaces(kernel);
-    attempt(new TrialNetwork(scratch));
-  };
-}
-
+/** Uses static neighbor and forwarding entries, as the overlay does. */
 function tryTunnel(network: TrialNetwork): void {
   const dev = "pf-vxlan";
-  for (const [kernel, own, peer] of [
-    [network.client, "203.0.113.1", SERVER],
-    [network.server, "203.0.113.2", CLIENT],
+  const client = { kernel: network.client, underlay: CLIENT, ip: "203.0.113.1", mac: "02:00:00:00:00:01" };
+  const server = { kernel: network.server, underlay: SERVER, ip: "203.0.113.2", mac: "02:00:00:00:00:02" };
+  for (const [{ kernel, ip, mac }, peer] of [
+    [client, server],
+    [server, client],
   ] as const) {
     kernel.apply([
-      { do: "link.add", link: { kind: "vxlan", name: dev, vni: 1024, port: 64_000, learning: false, up: true } },
-      { do: "address.add", address: { dev, address: parsePrefix(`${own}/24`) } },
-      { do: "fdb.add", entry: { dev, mac: "00:00:00:00:00:00", remote: parseIp(peer) } },
+      { do: "link.add", link: { kind: "vxlan", name: dev, mac, vni: 1024, port: 64_000, learning: false, up: true } },
+      { do: "address.add", address: { dev, address: parsePrefix(`${ip}/24`) } },
+      { do: "neighbor.add", neighbor: { dev, ip: parseIp(peer.ip), mac: peer.mac, permanent: true } },
+      { do: "fdb.add", entry: { dev, mac: peer.mac, remote: parseIp(peer.underlay) } },
     ]);
   }
-  network.connect("203.0.113.2", SERVER_PORT);
+  network.connect(server.ip, SERVER_PORT);
 }
 
 function tryMasquerade(network: TrialNetwork): void {
@@ -210,23 +207,62 @@ function tryHostPort(network: TrialNetwork, overrides: Partial<HostPortsRequest>
   network.connect(GATEWAY, 8080);
 }
 
+export interface PreflightOptions {
+  /** False if the layer 4 load balancer is disabled. The DC/OS mode then does not require IPVS or ipset. */
+  readonly hasVips?: boolean;
+  /** Defaults to the release of the running kernel. */
+  readonly kernelRelease?: string;
+}
+
 /**
- * Runs all checks in temporary namespaces without changing the host. Throws a NetError if a namespace cannot be
- * created.
+ * Runs the checks of a mode in temporary namespaces without changing the host. Hosts without DC/OS need the full mode's
+ * features. Throws a NetError if a namespace cannot be created.
+ *
+ * If the kernel is too old for the mode, that is the only result. The other checks would bury the cause under its
+ * consequences, and would load nftables modules that the host cannot use.
  */
-export function preflight(kernel: Kernel): CheckResult[] {
+export function preflight(
+  kernel: Kernel,
+  mode: MigrationMode = "full",
+  { hasVips = true, kernelRelease = release() }: PreflightOptions = {},
+): CheckResult[] {
+  const version = runCheck(buildReleaseCheck(mode, kernelRelease), kernel);
+  if (!version.works) return [version];
   using scratch = new ScratchNamespaces(kernel);
   const inside = scratch.namespace().kernel;
-  return CHECKS.map((check) => runCheck(check, inside));
+  const checks = [...OVERLAY_CHECKS, ...(mode === "dcos" ? listDcosVipChecks(hasVips) : FULL_MODE_CHECKS)];
+  return [version, ...checks.map((check) => runCheck(check, inside))];
+}
+
+function buildReleaseCheck(mode: MigrationMode, kernelRelease: string): Check {
+  const minimum = MIN_KERNEL[mode].join(".");
+  return {
+    name: `Linux ${minimum} or later`,
+    needed: mode === "dcos" ? "the DC/OS mode" : "NAT with nftables",
+    required: true,
+    remedy: `upgrade the kernel${mode === "dcos" ? "" : "; on a DC/OS host, you can use the DC/OS mode instead"}`,
+    attempt() {
+      if (isReleaseAtLeast(kernelRelease, MIN_KERNEL[mode]) || BACKPORTED_RELEASE.test(kernelRelease)) return;
+      throw new Error(`this host runs Linux ${kernelRelease}`);
+    },
+  };
 }
 
 /** Checks whether the host firewall blocks container traffic. Does not modify the firewall. */
 export function checkFirewall(kernel: Kernel, isAgentOpening: boolean, ports: RequiredPorts): CheckResult {
-  const blockingChains = findBlockingChains(kernel, isAgentOpening);
-  return {
+  const check = {
     name: "this host's firewall",
     needed: "container traffic to this host, its other bridges and other hosts",
     required: true,
+  };
+  let blockingChains: ReturnType<typeof findBlockingChains>;
+  try {
+    blockingChains = findBlockingChains(kernel, isAgentOpening);
+  } catch (error) {
+    return { ...check, works: false, problem: messageOf(error), remedy: "load or build the kernel module nf_tables" };
+  }
+  return {
+    ...check,
     works: blockingChains.length === 0,
     problem:
       blockingChains.length === 0

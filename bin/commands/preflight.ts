@@ -1,28 +1,49 @@
 import { hostname } from "node:os";
-import type { Command } from "commander";
+import { type Command, Option } from "commander";
 import { readCluster } from "../../cluster/nodes.ts";
 import type { RequiredPorts } from "../../firewall/host/closed.ts";
 import type { Config } from "../../host/config.ts";
 import { readEffectiveSettings } from "../../host/effective-settings.ts";
 import { show } from "../../host/output.ts";
 import { requireRoot } from "../../host/self.ts";
+import type { MigrationMode } from "../../host/settings/dcos.ts";
 import { messageOf } from "../../lib/error.ts";
 import { type App, EXIT } from "../app.ts";
 import { type CheckResult, checkFirewall, preflight } from "../preflight.ts";
+
+/** Exists on every DC/OS host. */
+const DCOS_ROLES = "/etc/mesosphere/roles";
 
 export function addPreflight(program: Command, app: App): void {
   program
     .command("preflight")
     .description("test this machine's kernel features; exits 1 if a required feature is missing")
+    .addOption(
+      new Option("--mode <mode>", "migration mode to test; defaults to dcos on an unmigrated DC/OS host").choices([
+        "dcos",
+        "full",
+      ]),
+    )
     .option("--json", "print JSON")
-    .action(({ json = false }: { json?: boolean }) => {
+    .action(({ json = false, mode: chosenMode }: { json?: boolean; mode?: MigrationMode }) => {
       requireRoot("test the kernel's features");
       const { config } = readEffectiveSettings(app.files, app.inspectSettings());
-      const firewall = checkFirewall(app.kernel, config.host_firewall === "on", readRequiredPorts(app, config));
-      const results = [...preflight(app.kernel), firewall];
+      const mode = chosenMode ?? selectDefaultMode(app, config);
+      if (chosenMode === undefined && mode === "dcos")
+        app.out.note("Testing the DC/OS mode. To test the full mode, add --mode full.");
+      const results = preflight(app.kernel, mode, { hasVips: config.l4lb !== "off" });
+      // The DC/OS mode does not use nftables. DC/OS opens the FORWARD chain itself.
+      if (mode === "full")
+        results.push(checkFirewall(app.kernel, config.host_firewall === "on", readRequiredPorts(app, config)));
       show(app.out, json, results, formatResults);
       if (results.some(({ works, required }) => required && !works)) app.exitCode = EXIT.bad;
     });
+}
+
+function selectDefaultMode({ files }: App, config: Config): MigrationMode {
+  if (config.migration_mode !== "none") return config.migration_mode;
+  // Hosts that earlier releases migrated have a cluster secret but no migration_mode, and run the full mode.
+  return files.stat(DCOS_ROLES) !== undefined && config.cluster_secret_file === "" ? "dcos" : "full";
 }
 
 /** In a static cluster, the nodes file sets the tunnel port. */

@@ -1,3 +1,5 @@
+import { isReleaseAtLeast } from "../../lib/kernel-release.ts";
+
 /** A sysctl that the IPVS data plane requires. */
 export interface IpvsSetting {
   /** Relative to /proc/sys. */
@@ -37,7 +39,7 @@ export function getRequiredSysctls(release: string): readonly IpvsSetting[] {
 
 function selectReuseMode(release: string): IpvsSetting {
   const path = "net/ipv4/vs/conn_reuse_mode";
-  if (isAtLeast(release, REUSE_FIXED_IN)) {
+  if (isReleaseAtLeast(release, REUSE_FIXED_IN)) {
     return { path, value: "1", reason: "a client that reuses a port is rescheduled to an active backend" };
   }
   return {
@@ -46,10 +48,4 @@ function selectReuseMode(release: string): IpvsSetting {
     reason:
       "before Linux 5.9, rescheduling a reused port drops the first packet and delays the client by one second; with rescheduling disabled, the client keeps its backend even at weight 0",
   };
-}
-
-function isAtLeast(release: string, [major, minor]: readonly [number, number]): boolean {
-  const [, first, second] = /^(\d+)\.(\d+)/.exec(release) ?? [];
-  if (first === undefined || second === undefined) return true;
-  return Number(first) > major || (Number(first) === major && Number(second) >= minor);
 }

@@ -16,6 +16,34 @@ describe("probes with real packets", () => {
     expect(preflight(openLinux()).filter(({ required, works }) => required && !works)).to.deep.equal([]);
   });
 
+  it("test the DC/OS mode without nftables, and require IPVS only for virtual IPs", () => {
+    const required = (hasVips: boolean) =>
+      preflight(openLinux(), "dcos", { hasVips, kernelRelease: "3.10.0-1160.el7.x86_64" }).filter(
+        (each) => each.required,
+      );
+    const withoutVips = required(false);
+    expect(withoutVips.filter(({ works }) => !works)).to.deep.equal([]);
+    const common = ["Linux 3.10 or later", "veth pairs", "bridges", "VXLAN", "policy routing", "IPv4 forwarding"];
+    expect(withoutVips.map(({ name }) => name)).to.deep.equal([...common, "iptables"]);
+    const forVips = ["modprobe", "IPVS", "iptables", "iptables match ipvs", "ipset"];
+    expect(required(true).map(({ name }) => name)).to.deep.equal([...common, ...forVips]);
+  });
+
+  it("report only the kernel release if it is too old for the mode", () => {
+    for (const [mode, kernelRelease] of [
+      ["full", "3.10.0-1160.el7.x86_64"],
+      ["full", "4.19.106-flatcar"],
+      ["full", "5.1.21"],
+      ["dcos", "2.6.32-754.el6.x86_64"],
+    ] as const) {
+      const results = preflight(openLinux(), mode, { kernelRelease });
+      expect(results.map(({ works, required, problem }) => ({ works, required, problem }))).to.deep.equal([
+        { works: false, required: true, problem: `this host runs Linux ${kernelRelease}` },
+      ]);
+    }
+    expect(preflight(openLinux(), "full", { kernelRelease: "4.18.0-193.el8.x86_64" })[0]?.works).to.equal(true);
+  });
+
   it("make `auto` skip a data plane that installs but forwards no traffic", () => {
     const openWorkingDataplane = (kernel: Kernel) => openNftablesDataplane(kernel, systemClock);
     const idle = (kernel: Kernel) => Object.assign(openWorkingDataplane(kernel), { apply: () => [undefined] });
