@@ -2,6 +2,7 @@ import { apiFeature } from "./api/feature.ts";
 import { clusterFeature } from "./cluster/feature.ts";
 import { cniServerFeature } from "./cni-server/feature.ts";
 import { containerFirewallFeature } from "./container-firewall/feature.ts";
+import { dcosRulesFeature } from "./dcos-rules/feature.ts";
 import { definitionFeature } from "./definition/feature.ts";
 import { diagnosisFeature } from "./diagnosis/feature.ts";
 import { dnsFeature } from "./dns/feature.ts";
@@ -28,6 +29,7 @@ export const FEATURES: readonly Feature[] = [
   containerFirewallFeature,
   hostFirewallFeature,
   dnsFeature,
+  dcosRulesFeature,
   l4lbFeature,
   l7lbFeature,
   overlayFeature,

@@ -6,6 +6,7 @@ import { IPVS_TABLE } from "../../l4lb/dataplanes/ipvs-firewall.ts";
 import { L4LB_TABLE } from "../../l4lb/dataplanes/nftables-table.ts";
 import { createDataplaneFactories } from "../../l4lb/dataplanes/openers.ts";
 import { UsedDataplanes } from "../../l4lb/used-dataplanes.ts";
+import { vipSetResources } from "../dcos-rules/resources.ts";
 import { removeDataplane } from "./remove-dataplane.ts";
 
 /** Lists each data plane that this node has recorded as used or that has objects in the kernel. */
@@ -15,13 +16,13 @@ export function vipResources({
   files,
 }: Host): (ManagedResource & { readonly dataplane: DataplaneKind })[] {
   const used = new UsedDataplanes(files, config.state_dir);
-  const hasKernelObjects: Readonly<Record<DataplaneKind, boolean>> = {
-    nftables: readTableOutline(kernel, "inet", L4LB_TABLE) !== undefined,
-    ipvs: readTableOutline(kernel, "inet", IPVS_TABLE) !== undefined,
-    socket: files.stat(config.l4lb_bpf_dir) !== undefined,
+  const hasKernelObjects: Readonly<Record<DataplaneKind, () => boolean>> = {
+    nftables: () => readTableOutline(kernel, "inet", L4LB_TABLE) !== undefined,
+    ipvs: () => config.migration_mode !== "dcos" && readTableOutline(kernel, "inet", IPVS_TABLE) !== undefined,
+    socket: () => files.stat(config.l4lb_bpf_dir) !== undefined,
   };
-  return [...createDataplaneFactories(config).keys()]
-    .filter((kind) => hasKernelObjects[kind] || used.others(undefined).includes(kind))
+  const dataplanes = [...createDataplaneFactories(config).keys()]
+    .filter((kind) => hasKernelObjects[kind]() || used.others(undefined).includes(kind))
     .map((kind) => ({
       dataplane: kind,
       what: `virtual IPs in data plane ${kind}`,
@@ -30,4 +31,6 @@ export function vipResources({
         used.delete(kind);
       },
     }));
+  const sets = vipSetResources({ config, kernel, files }).map((set) => ({ ...set, dataplane: "ipvs" as const }));
+  return [...dataplanes, ...sets];
 }

@@ -111,7 +111,10 @@ export class RunningVips implements VipState {
     const { config, kernel, log, source, dns, retries } = this.#dependencies;
     // Skip the self-test if nftables has worked on this node before. The test would delay every restart.
     const needsSelfTest = config.l4lb === "auto" && !this.#usedDataplanes.others(undefined).includes("nftables");
-    const factories = needsSelfTest ? withSelfTest(createDataplaneFactories(config)) : createDataplaneFactories(config);
+    const allowed = createDataplaneFactories(config, (problem) =>
+      retries.note("update the IP sets of virtual IPs", problem, "a host port may capture connections to a virtual IP"),
+    );
+    const factories = needsSelfTest ? withSelfTest(allowed) : allowed;
     const chosen = chooseDataplane(factories, kernel, config.l4lb === "off" ? "auto" : config.l4lb, (dataplane) => {
       if (dataplane.kind === "socket") {
         void retries.attempt("record l4lb_bpf_dir", () => bpfDirHistory(this.#dependencies).add(config.l4lb_bpf_dir));
@@ -156,8 +159,10 @@ function removeOtherDataplanes(
   used: UsedDataplanes,
   activeKind: DataplaneKind | undefined,
 ): boolean {
-  const { log, retries } = dependencies;
-  const obsoleteKinds = used.others(activeKind);
+  const { config, log, retries } = dependencies;
+  // The DC/OS mode cannot open the other data planes. Their records stay for a later cleanup.
+  const allowed = createDataplaneFactories(config);
+  const obsoleteKinds = used.others(activeKind).filter((kind) => allowed.has(kind));
   for (const kind of obsoleteKinds) {
     void retries.attempt(`remove the previous virtual IP data plane (${kind})`, () => {
       removeDataplane(dependencies, kind);

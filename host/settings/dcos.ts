@@ -24,5 +24,10 @@ export const DCOS_SETTINGS = {
     "on",
     "Keep the DC/OS daemon running as a publisher for unmigrated hosts. dcos-net migrate finish turns it off.",
   ),
+  dcos_ipset: choice(
+    ["on", "off"],
+    "on",
+    "In the DC/OS mode, use IP sets to exempt virtual IPs from host ports that have the same port number.",
+  ),
   dcos_plugin_dir: optionalPath("Directory in which the agent keeps its CNI plugins installed in the full mode."),
 } as const satisfies Readonly<Record<string, Setting>>;

@@ -120,6 +120,7 @@ export const RELOAD_CLASSES: Readonly<Record<Key, ReloadClass>> = {
   dcos_masters: "live",
   dcos_exhibitor: "live",
   dcos_publisher: "live",
+  dcos_ipset: "restart",
   dcos_plugin_dir: "restart",
 };
 

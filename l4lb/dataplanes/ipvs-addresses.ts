@@ -5,6 +5,9 @@ import { hasErrno } from "../../lib/error.ts";
 import { prepareVipDevice, removeVipDevice, VIP_ROUTE_PROTOCOL } from "./vip-device.ts";
 
 const TABLE_LOCAL = 255;
+const TABLE_MAIN = 254;
+/** RTPROT_BOOT. */
+const DCOS_ROUTE_PROTOCOL = 3;
 
 /**
  * Makes virtual IPs local to the node, because IPVS only sees packets for local addresses. Uses local routes instead of
@@ -13,6 +16,11 @@ const TABLE_LOCAL = 255;
 export class IpvsAddresses {
   /** Routes by formatted address. */
   readonly #routes = new Map<string, Route>();
+  /**
+   * The DC/OS daemon's routes that `#routes` does not cover, by formatted address. For IPv6, the daemon adds a route
+   * through the device to the main table and a local route through `lo`. In containers, its routes are not local.
+   */
+  readonly #dcosRoutes = new Map<string, Route>();
   /**
    * Addresses that had no service at the last `prepare`. These addresses stay local until the next `prepare`, so that
    * clients with open connections receive a reset.
@@ -39,6 +47,7 @@ export class IpvsAddresses {
     this.#readHostAddresses();
     const missing = wanted.filter((ip) => !this.#hasCorrectRoute(ip));
     this.#throwFirst(this.add(missing));
+    this.#removeDcosRoutes();
     this.#throwFirst(
       this.#deleteRoutes([...this.#routes.keys()].filter((text) => !addressKeys.has(text) && this.#idle.has(text))),
     );
@@ -53,6 +62,15 @@ export class IpvsAddresses {
     for (const route of this.kernel.routes({ table: TABLE_LOCAL, dev: VIP_DEVICE, local: true })) {
       this.#routes.set(formatIp(route.dst.ip), route);
     }
+    this.#dcosRoutes.clear();
+    for (const table of [TABLE_LOCAL, TABLE_MAIN]) {
+      for (const route of this.kernel.routes({ table, dev: VIP_DEVICE })) {
+        const { dst, protocol } = route;
+        const isDcosForm =
+          protocol === DCOS_ROUTE_PROTOCOL && table === (dst.ip.family === 4 ? TABLE_LOCAL : TABLE_MAIN);
+        if (isDcosForm && dst.length === hostPrefix(dst.ip).length) this.#dcosRoutes.set(formatIp(dst.ip), route);
+      }
+    }
   }
 
   has(ip: Ip): boolean {
@@ -62,7 +80,11 @@ export class IpvsAddresses {
   /** Returns true if DC/OS created the route, and therefore also the IPVS services on this address. */
   isInherited(ip: Ip): boolean {
     const route = this.#routes.get(formatIp(ip));
-    return route !== undefined && route.protocol !== VIP_ROUTE_PROTOCOL;
+    return this.#dcosRoutes.has(formatIp(ip)) || (route !== undefined && route.protocol !== VIP_ROUTE_PROTOCOL);
+  }
+
+  hasInherited(): boolean {
+    return this.#dcosRoutes.size > 0 || this.all().some((ip) => this.isInherited(ip));
   }
 
   all(): Ip[] {
@@ -92,6 +114,20 @@ export class IpvsAddresses {
     this.#throwFirst(this.#deleteRoutes([...this.#routes.keys()]));
     removeVipDevice(this.kernel);
     this.#idle.clear();
+  }
+
+  /** Call after adding the replacements, so that no packet finds the address without a route. */
+  #removeDcosRoutes(): void {
+    const routes = [...this.#dcosRoutes.values()].flatMap((route): Route[] => {
+      const { dst } = route;
+      // A replacement has overwritten the local route, unless the address has no service.
+      const isStale = dst.ip.family === 6 && !this.has(dst.ip) && !this.#hostAddresses.has(formatIp(dst.ip));
+      return isStale ? [buildDcosLocalRoute(dst.ip), route] : [route];
+    });
+    this.#dcosRoutes.clear();
+    if (routes.length === 0) return;
+    const outcome = this.kernel.attempt(routes.map((route): Operation => ({ do: "route.delete", route })));
+    this.#throwFirst(outcome.map((error) => (hasErrno(error, "ESRCH") ? undefined : error)));
   }
 
   #deleteRoutes(addressKeys: readonly string[]): (Error | undefined)[] {
@@ -132,4 +168,9 @@ export class IpvsAddresses {
   #throwFirst(outcome: readonly (Error | undefined)[]): void {
     for (const error of outcome) if (error !== undefined) throw error;
   }
+}
+
+function buildDcosLocalRoute(ip: Ip): Route {
+  const dev = ip.family === 4 ? VIP_DEVICE : "lo";
+  return { dst: hostPrefix(ip), dev, table: TABLE_LOCAL, local: true, protocol: DCOS_ROUTE_PROTOCOL };
 }

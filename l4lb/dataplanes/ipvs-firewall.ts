@@ -98,8 +98,8 @@ export function createIpvsFirewall(kernel: Kernel): IpvsFirewall {
 }
 
 /**
- * A no-op firewall for container namespaces. These namespaces forward no traffic, and their routes already select a
- * source address that backends can reach.
+ * A no-op firewall for the DC/OS mode and for container namespaces. These namespaces forward no traffic, and their
+ * routes already select a source address that backends can reach.
  */
 export const NO_FIREWALL: IpvsFirewall = {
   unavailableReason: undefined,

@@ -14,9 +14,10 @@ const REUSE_FIXED_IN = [5, 9] as const;
 
 /**
  * Returns the sysctls for a kernel release such as `6.1.0-30-amd64`. An unparsable release is treated as recent. See
- * Documentation/networking/ipvs-sysctl.rst in the kernel.
+ * Documentation/networking/ipvs-sysctl.rst in the kernel. The DC/OS mode keeps the host's handling of reused ports, as
+ * DC/OS does.
  */
-export function getRequiredSysctls(release: string): readonly IpvsSetting[] {
+export function getRequiredSysctls(release: string, isDcosMode = false): readonly IpvsSetting[] {
   return [
     {
       path: "net/ipv4/vs/conntrack",
@@ -33,7 +34,7 @@ export function getRequiredSysctls(release: string): readonly IpvsSetting[] {
       value: "1",
       reason: "prevents session affinity from sending new connections to a backend with weight 0",
     },
-    selectReuseMode(release),
+    ...(isDcosMode ? [] : [selectReuseMode(release)]),
   ];
 }
 

@@ -20,6 +20,7 @@ import {
   toServiceKey,
   withOwnershipMark,
 } from "./ipvs-service.ts";
+import { IpvsSets } from "./ipvs-sets.ts";
 import { getRequiredSysctls } from "./ipvs-settings.ts";
 import { IpvsUdpCleanup } from "./ipvs-udp-cleanup.ts";
 
@@ -33,6 +34,12 @@ export interface IpvsOptions {
   readonly random: () => number;
   /** The directory in which the `dcos-l4lb` CNI plugin registers containers that need a copy of the virtual IPs. */
   readonly namespaces?: { readonly files: Pick<Files, "list" | "read">; readonly directory: string };
+  /** Selects the DC/OS mode, in which iptables rules replace the nftables table. The caller maintains those rules. */
+  readonly dcos?: {
+    readonly hasSets: boolean;
+    /** Receives the current IP set error, or undefined if the sets are in sync. */
+    readonly onSetProblem: (problem: string | undefined) => void;
+  };
 }
 
 /** Opens the IPVS data plane in the namespace of `kernel`, which the caller must close. See README.md. */
@@ -57,6 +64,7 @@ class IpvsDataplane implements Dataplane {
   readonly kind = "ipvs";
   readonly #addresses: IpvsAddresses;
   readonly #firewall: IpvsFirewall;
+  readonly #sets: IpvsSets | undefined;
   /** The names of managed services. Undefined before the first read. */
   #managedNames: Set<string> | undefined;
 
@@ -66,7 +74,9 @@ class IpvsDataplane implements Dataplane {
     isContainer: boolean,
   ) {
     this.#addresses = new IpvsAddresses(kernel);
-    this.#firewall = isContainer ? NO_FIREWALL : createIpvsFirewall(kernel);
+    const { dcos } = options;
+    this.#firewall = isContainer || dcos !== undefined ? NO_FIREWALL : createIpvsFirewall(kernel);
+    this.#sets = !isContainer && dcos?.hasSets === true ? new IpvsSets(kernel, dcos.onSetProblem) : undefined;
   }
 
   prepare(): PrepareResult {
@@ -75,6 +85,7 @@ class IpvsDataplane implements Dataplane {
     const own = this.#readManagedServices();
     // The sysctls exist only after the IPVS module is loaded. Listing the services above has loaded the module.
     const created = [...this.#applySysctls(), ...inherited];
+    created.push(...(this.#sets?.prepare(own.map(({ key }) => key)) ?? []));
     created.push(...this.#addresses.prepare(unique(own.map(({ key }) => key.ip))));
     created.push(...this.#firewall.prepare(this.#addresses.all()));
     const { unavailableReason } = this.#firewall;
@@ -109,6 +120,9 @@ class IpvsDataplane implements Dataplane {
       if (change.do === "delete" && error === undefined) own.delete(serviceName(key));
       if (change.do === "put" && !isConflict(error)) own.add(serviceName(key));
     }
+    const keys = pendingChanges.map(({ key }) => key);
+    this.#sets?.add(keys.filter((key) => own.has(serviceName(key))));
+    this.#sets?.delete(keys.filter((key) => !own.has(serviceName(key))));
     this.#addLocalAddresses(pendingChanges);
     return pendingChanges.map(({ error }) => error);
   }
@@ -127,11 +141,13 @@ class IpvsDataplane implements Dataplane {
     const outcome = this.kernel.ipvs.attempt(deletions);
     this.#addresses.remove();
     this.#firewall.remove();
+    this.#sets?.prepare([]);
     this.#managedNames = undefined;
     for (const error of outcome) if (error !== undefined && !hasErrno(error, "ESRCH")) throw error;
   }
 
   close(): void {
+    this.#sets?.close();
     this.#managedNames = undefined;
   }
 
@@ -163,7 +179,7 @@ class IpvsDataplane implements Dataplane {
    * services.
    */
   #adoptDcosServices(): string[] {
-    if (!this.#addresses.all().some((ip) => this.#addresses.isInherited(ip))) return [];
+    if (!this.#addresses.hasInherited()) return [];
     const inherited = this.kernel.ipvs.services().flatMap((state) => {
       const key = toServiceKey(state);
       return key !== undefined && !isMarked(state) && this.#addresses.isInherited(key.ip) ? [{ key, state }] : [];
@@ -177,7 +193,8 @@ class IpvsDataplane implements Dataplane {
   }
 
   #applySysctls(): string[] {
-    return getRequiredSysctls(this.options.release).flatMap(({ path, value }) => {
+    const { release, dcos } = this.options;
+    return getRequiredSysctls(release, dcos !== undefined).flatMap(({ path, value }) => {
       const present = this.kernel.sysctl(path);
       if (present === undefined || present === value) return [];
       this.kernel.setSysctl(path, value);

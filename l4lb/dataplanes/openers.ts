@@ -14,17 +14,29 @@ interface DataplaneSettings {
   readonly l4lb_cgroup: string;
   readonly l4lb_bpf_dir: string;
   readonly l4lb_cni_dir: string;
+  readonly migration_mode: string;
+  readonly dcos_ipset: string;
 }
 
-/** Returns all data planes in order of preference. See docs/decisions/007-choice-of-dataplane.md. */
-export function createDataplaneFactories(settings: DataplaneSettings): DataplaneFactories {
+/**
+ * Returns the data planes that the settings allow, in order of preference. See
+ * docs/decisions/007-choice-of-dataplane.md. `onSetProblem` receives IP set errors in the DC/OS mode.
+ */
+export function createDataplaneFactories(
+  settings: DataplaneSettings,
+  onSetProblem: (problem: string | undefined) => void = () => {},
+): DataplaneFactories {
   const { l4lb_cgroup: cgroup, l4lb_bpf_dir: pins, l4lb_cni_dir: directory } = settings;
   const socket = () => {
     const paths = { bpffs: dirname(pins), directory: basename(pins) };
     return openSocketDataplane({ ...paths, cgroup: cgroup === "" ? ensureRootCgroup() : cgroup });
   };
-  const namespaces = { files: linuxFiles, directory };
-  const ipvs = (kernel: Kernel) => openIpvsDataplane(kernel, { release: release(), random: Math.random, namespaces });
+  const options = { release: release(), random: Math.random, namespaces: { files: linuxFiles, directory } };
+  if (settings.migration_mode === "dcos") {
+    const dcos = { hasSets: settings.dcos_ipset === "on", onSetProblem };
+    return new Map([["ipvs", (kernel: Kernel) => openIpvsDataplane(kernel, { ...options, dcos })]]);
+  }
+  const ipvs = (kernel: Kernel) => openIpvsDataplane(kernel, options);
   return new Map([
     ["nftables", (kernel: Kernel) => openNftablesDataplane(kernel, systemClock)],
     ["socket", socket],

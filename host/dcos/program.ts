@@ -1,0 +1,51 @@
+import { systemClock } from "../../lib/clock.ts";
+import { messageOf, NetError } from "../../lib/error.ts";
+import { readStart } from "../../lib/stream.ts";
+import { withTimeLimit } from "../../lib/time-limit.ts";
+
+/** Searched after the PATH, because a unit's PATH may omit them. */
+const SYSTEM_DIRECTORIES = "/usr/local/sbin:/usr/sbin:/sbin:/usr/bin:/bin";
+/** Also limits the wait for the xtables lock, because iptables 1.4.21 has no option for that. */
+const TIMEOUT_MS = 15_000;
+
+export interface ProgramResult {
+  readonly status: number;
+  readonly stdout: string;
+  readonly stderr: string;
+}
+
+/** Runs a system program, given by name. Rejects with a NetError if the program is missing or does not finish. */
+export type SystemProgramRunner = (name: string, args: readonly string[]) => Promise<ProgramResult>;
+
+export const runSystemProgram: SystemProgramRunner = async (name, args) => {
+  const tried = `run ${name}`;
+  const path = [process.env["PATH"], SYSTEM_DIRECTORIES].filter(Boolean).join(":");
+  const program = Bun.which(name, { PATH: path });
+  if (program === null) {
+    throw new NetError("not-found", { tried, said: "the program is not installed", remedy: `install ${name}` });
+  }
+  const child = spawn([program, ...args], path, tried);
+  const result = Promise.all([child.exited, readStart(child.stdout), readStart(child.stderr, 4096)]).then(
+    ([status, stdout, stderr]) => ({ status, stdout, stderr }),
+  );
+  return withTimeLimit(TIMEOUT_MS, result, systemClock, () => {
+    child.kill("SIGKILL");
+    child.unref();
+    return Promise.reject(new NetError("timeout", { tried, said: `timed out after ${TIMEOUT_MS / 1000} s` }));
+  });
+};
+
+/** Passes on none of the agent's variables: DC/OS sets LD_LIBRARY_PATH to libraries that break system programs. */
+function spawn(command: string[], path: string, tried: string): Bun.Subprocess<"ignore", "pipe", "pipe"> {
+  try {
+    return Bun.spawn(command, { cwd: "/", env: { PATH: path, LC_ALL: "C" }, stdio: ["ignore", "pipe", "pipe"] });
+  } catch (error) {
+    throw new NetError("io", { tried, said: messageOf(error), cause: error });
+  }
+}
+
+/** Returns the error output of a failed program as one line. */
+export function describeFailure({ status, stderr }: ProgramResult): string {
+  const lines = stderr.split("\n").filter((line) => line.trim() !== "" && !line.startsWith("Try `"));
+  return lines.length === 0 ? `exit status ${status}` : lines.join(" ").slice(0, 400);
+}
