@@ -9,6 +9,7 @@ import { dnsFeature } from "./dns/feature.ts";
 import { dockerFeature } from "./docker/feature.ts";
 import type { Feature } from "./feature.ts";
 import { hostFirewallFeature } from "./host-firewall/feature.ts";
+import { hostMetadataFeature } from "./host-metadata/feature.ts";
 import { l4lbFeature } from "./l4lb/feature.ts";
 import { l7lbFeature } from "./l7lb/feature.ts";
 import { listenersFeature } from "./listeners/feature.ts";
@@ -30,6 +31,7 @@ export const FEATURES: readonly Feature[] = [
   hostFirewallFeature,
   dnsFeature,
   dcosRulesFeature,
+  hostMetadataFeature,
   l4lbFeature,
   l7lbFeature,
   overlayFeature,

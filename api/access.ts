@@ -19,12 +19,18 @@ export interface Access {
   readonly users: ReadonlySet<number>;
   /** Whether to accept write requests from proxies and other hosts. */
   readonly remoteChanges: boolean;
+  /** Set on a host migrated from DC/OS, where Admin Router forwards requests with hostnames that are not configured. */
+  readonly adminRouter?: { readonly apiPort: number };
   /** Looks up the socket's owner in the kernel. */
   readonly ownerOf: (peer: Peer) => Owner;
 }
 
-/** Headers that indicate a proxy. Any client can forge these headers, so they are used only to deny access. */
+/** Headers that indicate a proxy. Any client can forge these headers, so they are never sufficient for access. */
 const FORWARDED = ["forwarded", "via", "x-forwarded-for", "x-forwarded-host", "x-real-ip"];
+
+export function isForwarded(headers: Headers): boolean {
+  return FORWARDED.some((name) => headers.has(name));
+}
 
 /** Throws an HttpError 403 unless the client has write access. */
 export function authorizeWrite({ headers }: HttpRequest, peer: Peer | undefined, access: Access, tried: string): void {
@@ -34,7 +40,7 @@ export function authorizeWrite({ headers }: HttpRequest, peer: Peer | undefined,
   const host = headers.get("host") ?? "";
   // Prevent cross-site request forgery.
   if (!isSameOrigin(headers, host)) refuse("cross-origin requests cannot make changes", "run the command on the node");
-  const proxied = FORWARDED.some((name) => headers.has(name)) || access.names.has(hostName(host));
+  const proxied = isForwarded(headers) || access.names.has(hostName(host));
   const remedy = "send the request directly from the node, or set api_remote_changes to yes";
   if (proxied && !access.remoteChanges) refuse("the request came through a proxy", remedy);
   const owner = peer === undefined ? "gone" : access.ownerOf(peer);

@@ -4,10 +4,10 @@ import type { HttpRequest, HttpResponse } from "../lib/listeners/http-server.ts"
 import type { Log } from "../lib/log.ts";
 import { withTimeLimit } from "../lib/time-limit.ts";
 import { type Access, authorizeWrite, type Owner, type Peer } from "./access.ts";
+import { authorizeHost, normalizeDaemonTarget } from "./admin-router.ts";
 import { readJson } from "./body.ts";
 import { TokenBucket } from "./bucket.ts";
 import { ERROR_CAUSES } from "./error-cause.ts";
-import { checkHost } from "./host.ts";
 import { type ErrorResponse, HttpError, internalErrorResponse, toErrorResponse } from "./http-error.ts";
 import { JSON_TYPE, matchesPath, type Route, type RouteResponse, readPathParameter, splitTarget } from "./route.ts";
 import type { RequestCounter } from "./traffic.ts";
@@ -69,7 +69,7 @@ export function createApplication({ routes, traffic, access, clock, log }: Appli
       exchange.owner = access.ownerOf(client);
       return exchange.owner;
     };
-    checkHost(request.headers.get("host") ?? undefined, access.names);
+    authorizeHost(request, exchange.path, peer, access);
     admit(tried, running);
     const route = findRoute(routes, exchange);
     // Authorize before reading the body, while the client socket still exists.
@@ -88,7 +88,7 @@ export function createApplication({ routes, traffic, access, clock, log }: Appli
   }
 
   return async (request, peer) => {
-    const exchange = createExchange(request);
+    const exchange = createExchange(request, access);
     const matched = routes.find((route) => matchesPath(route, exchange.path));
     running += 1;
     const response = await dispatch(exchange, peer)
@@ -113,9 +113,10 @@ export function createApplication({ routes, traffic, access, clock, log }: Appli
 }
 
 /** Extracts the raw path and query. The request target may be an absolute URL. */
-function createExchange(request: HttpRequest): Exchange {
+function createExchange(request: HttpRequest, { adminRouter }: Access): Exchange {
   const [, target = ""] = /^(?:[a-z]+:\/\/[^/?#]*)?(.*)$/s.exec(request.url) ?? [];
-  const { path, query } = splitTarget(target);
+  const parts = splitTarget(target);
+  const { path, query } = adminRouter === undefined ? parts : normalizeDaemonTarget(parts);
   return { request, path, query, tried: `${request.method} ${path.slice(0, 100)}` };
 }
 

@@ -28,6 +28,8 @@ export async function requestApi(at: ApiAddress, path: string, body?: object): P
   if (isLegacyDaemon(headers)) throw legacyDaemonError(tried);
   // All agent releases send this header in every response.
   if (headers["x-content-type-options"] !== "nosniff") throw notAnAgentError(tried, "unexpected response headers");
+  // Commands act on nodes. The agent lists unmigrated hosts only for DC/OS's clients.
+  if (path === "/v1/nodes" && Array.isArray(answer)) return answer.filter((entry) => entry?.unmigrated !== true);
   return answer;
 }
 

@@ -1,4 +1,5 @@
 import { forEachSliced } from "../lib/time-slice.ts";
+import { listRegistryMetrics, type Registry } from "./dcos-metrics.ts";
 import type { Metric, MetricSources, Sample } from "./metric.ts";
 
 /** The content type of the Prometheus text format. */
@@ -6,15 +7,16 @@ export const METRICS_TYPE = "text/plain; version=0.0.4; charset=utf-8";
 
 /** Produces the response of `GET /metrics`. */
 export interface MetricsPage {
-  /** Reads and formats all current values, yielding to the event loop periodically. */
-  readonly render: () => Promise<string>;
+  /** Reads and formats all current values, or those of one DC/OS registry. Yields to the event loop periodically. */
+  readonly render: (registry?: Registry) => Promise<string>;
 }
 
 export function createMetricsPage(metrics: readonly Metric[], sources: MetricSources): MetricsPage {
   return {
-    async render() {
+    async render(registry) {
+      const selected = registry === undefined ? metrics : listRegistryMetrics(metrics, registry);
       const sections: string[] = [];
-      await forEachSliced(metrics, (metric) => sections.push(formatMetric(metric, sources)));
+      await forEachSliced(selected, (metric) => sections.push(formatMetric(metric, sources)));
       return sections.join("\n");
     },
   };

@@ -5,13 +5,13 @@ import type { Snapshot } from "../facts/view.ts";
 import { parseEndpoint } from "../gossip/endpoint.ts";
 import type { MemberStatus } from "../gossip/membership.ts";
 import { formatIp, tryParseIp } from "../lib/address.ts";
-import type { ApiState, MemberState } from "./state.ts";
+import type { ApiState, DaemonHost, MemberState } from "./state.ts";
 
 /** An entry of `GET /v1/nodes`. `private_ip`, `public_ips`, `hostname` and `updated` are compatible with DC/OS. */
 export interface NodeEntry {
   /** The node's first address, or "" if unknown. */
   readonly private_ip: string;
-  /** Always empty, because the agent does not discover public addresses. */
+  /** The addresses from the node's `dns_public_addresses` or `dns_public_command`. */
   readonly public_ips: readonly string[];
   /** Empty until the node's fact arrives. */
   readonly hostname: string;
@@ -46,6 +46,30 @@ export interface NodeEntry {
   readonly self?: true;
   /** Set for the overlay leader. */
   readonly leader?: true;
+  /** Set for a DC/OS host that runs no agent. Its `id` is empty. */
+  readonly unmigrated?: true;
+}
+
+/** Returns all known nodes, followed by the unmigrated hosts that only the publisher knows. */
+export async function listClusterHosts(state: ApiState): Promise<NodeEntry[]> {
+  const hosts = new Map((await state.hostMetadata?.daemonHosts())?.map((host) => [host.private_ip, host]));
+  const entries = listNodeEntries(state).map((entry) => addDaemonMetadata(entry, hosts.get(entry.private_ip)));
+  for (const { addresses } of entries) for (const address of addresses) hosts.delete(address);
+  const unmigrated = [...hosts.values()].map((host): NodeEntry => {
+    return { ...host, id: "", status: "unknown", addresses: [host.private_ip], unmigrated: true };
+  });
+  return [...entries, ...unmigrated.sort((a, b) => compareText(a.hostname, b.hostname))];
+}
+
+/**
+ * Only the daemon describes a host that has an allocation but no agent, or whose migration was undone. Older releases
+ * publish no public addresses.
+ */
+function addDaemonMetadata(entry: NodeEntry, host: DaemonHost | undefined): NodeEntry {
+  if (host === undefined) return entry;
+  if (entry.updated === undefined || (entry.status !== "alive" && entry.updated < host.updated))
+    return { ...entry, ...host };
+  return entry.public_ips.length === 0 ? { ...entry, public_ips: host.public_ips } : entry;
 }
 
 /** Returns all known nodes, sorted by hostname and ID. */
@@ -117,9 +141,9 @@ function factFields(fact: NodeFact | undefined, known: string | undefined) {
     const addresses = known === undefined ? [] : [endpointHost(known)];
     return { private_ip: addresses[0] ?? "", public_ips: [], hostname: "", addresses };
   }
-  const { name, role, addresses, versions } = fact.body;
+  const { name, role, addresses, versions, publicAddresses: public_ips = [] } = fact.body;
   const updated = new Date(fact.observedAt).toISOString();
-  return { private_ip: addresses[0] ?? "", public_ips: [], hostname: name, updated, role, addresses, versions };
+  return { private_ip: addresses[0] ?? "", public_ips, hostname: name, updated, role, addresses, versions };
 }
 
 function statusFields(member: MemberState | undefined, now: number) {

@@ -1,4 +1,5 @@
 import { VERSION } from "../lib/version.ts";
+import { dcosRoutes } from "./dcos-routes.ts";
 import type { Events } from "./events.ts";
 import type { Metric } from "./metric.ts";
 import { METRICS_TYPE, type MetricsPage } from "./metrics.ts";
@@ -32,6 +33,7 @@ export function routes(
       readQuery(query, []);
       return { status: 200, body: await metrics.render(), contentType: METRICS_TYPE };
     }),
+    ...dcosRoutes(state, metrics),
   ];
   const page = pageRoutes(state);
   const watched = [...all, ...page];

@@ -91,6 +91,8 @@ export interface FeatureState {
   readonly networks: () => NetworksState;
   /** Undefined if DNS is disabled. */
   readonly dns: () => DnsState | undefined;
+  /** Absent unless the host was migrated from DC/OS or has a public address or cluster ID setting. */
+  readonly hostMetadata?: HostMetadataState | undefined;
   /** Undefined if layer 4 load balancing is disabled. */
   readonly vips: () => VipState | undefined;
   /** Undefined if layer 7 load balancing is disabled. */
@@ -130,6 +132,21 @@ export const INITIAL_FEATURE_STATE: FeatureState = {
 
 function notStarted(feature: string): never {
   throw new Error(`feature ${feature} has not started`);
+}
+
+export interface HostMetadataState {
+  /** The DC/OS cluster's public key in z-base-32, if known. */
+  readonly clusterId: () => string | undefined;
+  /** The hosts that the publisher knows, migrated or not. Never rejects. */
+  readonly daemonHosts: () => Promise<readonly DaemonHost[]>;
+}
+
+/** An entry of the DC/OS daemon's `GET /v1/nodes`. */
+export interface DaemonHost {
+  readonly private_ip: string;
+  readonly public_ips: readonly string[];
+  readonly hostname: string;
+  readonly updated: string;
 }
 
 /** This node. */

@@ -1,5 +1,5 @@
 import type { NodeBody, NodeProblem, OverlayRequest, StatusBody } from "../facts/fact.ts";
-import type { NodeKeys, NodeL7 } from "../facts/kinds/node.ts";
+import type { NodeKeys, NodeL7, NodeMetadata } from "../facts/kinds/node.ts";
 import type { ContainerCounter } from "./containers.ts";
 import type { NodeFacts } from "./node-facts.ts";
 import type { PassOutcome } from "./source.ts";
@@ -28,6 +28,7 @@ export class OwnFacts {
   #overlayEpoch: number | undefined;
   #tasks: TaskAuthority = { agents: [] };
   #problems: readonly NodeProblem[] = [];
+  #metadata: NodeMetadata = {};
   #statuses: readonly StatusBody[] = [];
   /** Overlays that have a published status. */
   #publishedOverlays: readonly string[] = [];
@@ -81,6 +82,12 @@ export class OwnFacts {
     this.#publishNode();
   }
 
+  publishMetadata(metadata: NodeMetadata): void {
+    if (Bun.deepEquals(this.#metadata, metadata)) return;
+    this.#metadata = metadata;
+    this.#publishNode();
+  }
+
   /** Publishes the result of a reconciliation pass. */
   recordPass({ cluster, failure }: PassOutcome): void {
     const own = cluster.nodes.find(({ name }) => name === this.#facts.id);
@@ -116,7 +123,7 @@ export class OwnFacts {
     this.#facts.publisher.put({
       kind: "node",
       key: this.#facts.id,
-      body: { ...this.#info, speaks: authority, ...problems },
+      body: { ...this.#info, ...this.#metadata, speaks: authority, ...problems },
     });
     this.#facts.publisher.flush();
   }

@@ -1,4 +1,5 @@
 import type { NodeProblem } from "../facts/fact.ts";
+import type { NodeMetadata } from "../facts/kinds/node.ts";
 import type { TransportCounts } from "../gossip/transport.ts";
 import type { Cluster } from "../overlay/cluster.ts";
 import type { Tunnel } from "../overlay/leader/fact-body.ts";
@@ -126,6 +127,8 @@ export interface ClusterSource {
   watch(onChange: () => void): void;
   /** Publishes the local problems that affect other nodes, most severe first. */
   publishProblems(problems: readonly NodeProblem[]): void;
+  /** Replaces the metadata in this node's fact. */
+  publishMetadata(metadata: NodeMetadata): void;
   /** Reloads the source's configuration files. */
   reload(): void;
   /** Called after each reconciliation pass. */

@@ -1,4 +1,5 @@
 import type { Fact } from "../facts/fact.ts";
+import type { NodeMetadata } from "../facts/kinds/node.ts";
 import type { Cancel, Clock } from "../lib/clock.ts";
 import { NetError } from "../lib/error.ts";
 import { every } from "../lib/every.ts";
@@ -185,6 +186,10 @@ export class StaticCluster implements ClusterSource {
 
   /** A static cluster has no peers to notify. */
   publishProblems(): void {}
+
+  publishMetadata(metadata: NodeMetadata): void {
+    this.#ownFacts.publishMetadata(metadata);
+  }
 
   watch(onChange: () => void): void {
     this.#file.watch(() => {

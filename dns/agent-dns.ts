@@ -1,6 +1,6 @@
 import type { FactView, Snapshot } from "../facts/view.ts";
 import type { Kernel } from "../kernel/kernel.ts";
-import { type Prefix, parseIp } from "../lib/address.ts";
+import { equalIp, type Prefix, parseIp } from "../lib/address.ts";
 import { systemClock } from "../lib/clock.ts";
 import { messageOf } from "../lib/error.ts";
 import type { Log } from "../lib/log.ts";
@@ -10,8 +10,9 @@ import { type Alias, resolveLocalRecords } from "./answer.ts";
 import { DnsReconciler } from "./apply.ts";
 import { type Endpoint, formatEndpoint } from "./endpoint.ts";
 import type { Forwarder } from "./forward/forwarder.ts";
-import type { ForwardZone } from "./forward/route.ts";
+import { type ForwardZone, rejectSelfForwarding } from "./forward/route.ts";
 import { startForwarder } from "./forwarding.ts";
+import { InterfaceEndpoints } from "./interface-endpoints.ts";
 import { withoutWildcards } from "./mesos/zone.ts";
 import type { Query } from "./message.ts";
 import { isUnder, type Name } from "./name.ts";
@@ -83,7 +84,9 @@ export class AgentDns {
   readonly #view: FactView;
   readonly #mesosListen: readonly Endpoint[];
   readonly #mesosZone: Zone | undefined;
-  readonly #namesOptions: NamesOptions;
+  readonly #namesOptions: NamesOptions & { publicAddresses: readonly string[] };
+  readonly #interfaceEndpoints: InterfaceEndpoints;
+  /** The server shares this list, so `setClusterId` changes it in place. */
   readonly #aliases: ReturnType<typeof buildDomainAliases>;
   readonly #loop: Loop;
   readonly #unsubscribe: () => void;
@@ -106,6 +109,7 @@ export class AgentDns {
     this.#view = view;
     this.#aliases = buildDomainAliases(settings.clusterId);
     this.#reconciler = new DnsReconciler({ kernel, device, addresses, untracked, port });
+    this.#interfaceEndpoints = new InterfaceEndpoints(kernel, settings);
     this.#namesOptions = {
       node,
       publicAddresses: settings.publicAddresses,
@@ -119,6 +123,7 @@ export class AgentDns {
     if (mesos !== undefined) this.names.zones.prepare(mesos.zone);
     this.names.begin(view.snapshot());
     this.forwarder = startForwarder({ zones: [], listen, cacheBytes, log });
+    this.#attempt("listen addresses", () => this.#findInterfaceEndpoints());
     this.#attempt("upstreams", () => this.#syncUpstreams());
     // Add the addresses first so that the server can bind them on its first attempt.
     this.#attempt("kernel", () => this.#syncKernel());
@@ -143,7 +148,11 @@ export class AgentDns {
 
   /** The listen endpoints. The Mesos-DNS endpoints are included only after the Mesos-DNS records have loaded. */
   get #listen(): readonly Endpoint[] {
-    return [...this.#settings.listen, ...(this.#hasMesosNames ? this.#mesosListen : [])];
+    return [
+      ...this.#settings.listen,
+      ...this.#interfaceEndpoints.current,
+      ...(this.#hasMesosNames ? this.#mesosListen : []),
+    ];
   }
 
   /** Returns the read-only view used by the HTTP API and the CLI. */
@@ -184,6 +193,23 @@ export class AgentDns {
     this.server.publish();
   }
 
+  /** Returns the addresses of the masters. */
+  masters(): readonly string[] {
+    return deriveClusterAddresses(this.#view.snapshot(), this.#namesOptions).masters;
+  }
+
+  /** Sets the addresses of `public.thisnode.thisdcos.directory`, in canonical form. */
+  setPublicAddresses(addresses: readonly string[]): void {
+    this.#namesOptions.publicAddresses = addresses;
+    this.names.refreshCluster(this.#view.snapshot());
+    this.server.publish();
+  }
+
+  /** Serves the cluster's names under `<clusterId>.dcos.directory` too. */
+  setClusterId(clusterId: string): void {
+    this.#aliases.splice(0, this.#aliases.length, ...buildDomainAliases(clusterId));
+  }
+
   /** Records a DNS problem, or clears it if `problem` is undefined. */
   noteProblem(operation: string, problem: string | undefined): void {
     if (problem === undefined) this.#problems.delete(operation);
@@ -217,12 +243,13 @@ export class AgentDns {
   /** Starts answering queries. */
   listen(): void {
     this.#isAnswering = true;
-    this.server.listen(this.#listen);
+    this.server.listen([...this.#settings.listen, ...(this.#hasMesosNames ? this.#mesosListen : [])]);
+    this.#attempt("listen addresses", () => this.#syncInterfaceEndpoints());
   }
 
   /** Returns true once every listen address is bound. */
   isListening(): boolean {
-    return this.server.bound().length === this.#listen.length;
+    return this.#listUnbound().length === 0;
   }
 
   /** Returns the configuration for the standby responder. */
@@ -230,7 +257,8 @@ export class AgentDns {
     return {
       zones: this.names.zones.zones(),
       aliases: this.#aliases,
-      listen: this.#listen,
+      // The standby responder cannot bind a discovered address that another program uses.
+      listen: this.#listen.filter((each) => !this.#interfaceEndpoints.current.includes(each) || this.#isBound(each)),
       forwardZones: this.#buildForwardZones(),
       cacheBytes: this.#settings.cacheBytes,
       workers: this.#settings.workers,
@@ -265,13 +293,21 @@ export class AgentDns {
     return zone !== undefined && isUnder(query.name, zone) ? withoutWildcards(query) : query;
   }
 
+  #isBound({ ip, port }: Endpoint): boolean {
+    return this.server.bound().some((bound) => bound.udpPort === port && equalIp(bound.ip, ip));
+  }
+
+  #listUnbound(): Endpoint[] {
+    return this.#listen.filter((endpoint) => !this.#isBound(endpoint));
+  }
+
   #buildReport(): DnsReport {
     const { workers } = this.#settings;
     const bound = this.server.bound().map(({ ip, udpPort }) => formatEndpoint({ ip, port: udpPort }));
     const { names, bytes, answered } = this.server.fastPath();
     return {
       listening: bound,
-      waiting: this.#listen.map(formatEndpoint).filter((text) => !bound.includes(text)),
+      waiting: this.#listUnbound().map(formatEndpoint),
       problems: [...this.#problems.values()],
       workers,
       fastNames: names,
@@ -285,6 +321,7 @@ export class AgentDns {
   #reconcile(): void {
     const results = [
       this.#attempt("kernel", () => this.#syncKernel()),
+      this.#attempt("listen addresses", () => this.#syncInterfaceEndpoints()),
       this.#attempt("upstreams", () => this.#syncUpstreams()),
     ];
     if (results.includes(false)) throw new Error("DNS reconciliation failed");
@@ -297,8 +334,23 @@ export class AgentDns {
     this.#hasReconciled = true;
   }
 
+  #findInterfaceEndpoints(): void {
+    const { upstreams = [], forwardZones } = this.#settings;
+    this.#interfaceEndpoints.update([...upstreams, ...forwardZones.flatMap((zone) => zone.upstreams)]);
+  }
+
+  #syncInterfaceEndpoints(): void {
+    try {
+      this.#findInterfaceEndpoints();
+    } finally {
+      if (this.#isAnswering) this.server.listen(this.#interfaceEndpoints.takeNew());
+    }
+  }
+
   #syncUpstreams(): void {
-    this.forwarder.setZones(this.#buildForwardZones());
+    const zones = this.#buildForwardZones();
+    rejectSelfForwarding(zones, this.#interfaceEndpoints.all);
+    this.forwarder.setZones(zones);
   }
 
   /**
@@ -309,7 +361,7 @@ export class AgentDns {
     const { upstreams, forwardZones } = this.#settings;
     const { masters: all, node } = this.#clusterAddresses(this.#view.snapshot().nodes);
     const masters = this.#mesosZone === undefined ? all : all.filter((address) => !node.includes(address));
-    const defaultUpstreams = upstreams ?? readOriginalServers(this.#settings);
+    const defaultUpstreams = upstreams ?? readOriginalServers(this.#settings, this.#interfaceEndpoints.all);
     const mesos = masters
       .slice(0, MESOS_DNS.maxMasters)
       .map((address) => ({ ip: parseIp(address), port: MESOS_DNS.port }));
@@ -335,7 +387,7 @@ export class AgentDns {
   }
 }
 
-function readOriginalServers({ listen, resolvConf }: DnsSettings): Endpoint[] {
-  const own = listen.map(({ ip }) => ip);
+function readOriginalServers({ addresses, listen, resolvConf }: DnsSettings, found: readonly Endpoint[]): Endpoint[] {
+  const own = [...addresses, ...[...listen, ...found].map(({ ip }) => ip)];
   return selectUpstreams(new ResolvConfFile(resolvConf).before(), own).map((ip) => ({ ip, port: DNS_PORT }));
 }

@@ -93,6 +93,11 @@ export class Names {
     if (keys.length > 0) this.#updateClusterRecords(keys, snapshot);
   }
 
+  /** Updates the cluster-wide records after a change of an input other than the facts. */
+  refreshCluster(snapshot: Snapshot): void {
+    this.#updateClusterRecords([], snapshot);
+  }
+
   /** Updates virtual IPs by key. An undefined `vip` removes the entry. */
   vips(changed: readonly { readonly key: string; readonly vip: NamedVip | undefined }[]): void {
     for (const { key, vip } of changed) {

@@ -1,4 +1,4 @@
-import { formatIp, type Ip, tryParseIp } from "../lib/address.ts";
+import { equalIp, formatIp, type Ip, tryParseIp } from "../lib/address.ts";
 import { NetError } from "../lib/error.ts";
 import { splitWords } from "../lib/words.ts";
 import { type Endpoint, tryParseUpstream } from "./endpoint.ts";
@@ -17,6 +17,8 @@ const RESERVED_ZONES = ["l4lb", "mesos", "dcos", "thisnode"].map((label) => `${l
 interface RawSettings {
   readonly dns_addresses: string;
   readonly dns_listen: string;
+  readonly dns_listen_interface: string;
+  readonly dns_listen_exclude: string;
   readonly dns_device: string;
   readonly dns_port: number;
   readonly dns_workers: number;
@@ -40,8 +42,12 @@ export interface DnsSettings {
   readonly port: number;
   /** Addresses that the agent puts on the device. */
   readonly addresses: readonly Ip[];
-  /** All listen endpoints. */
+  /** The configured listen endpoints. */
   readonly listen: readonly Endpoint[];
+  /** The interface on whose addresses the server also listens: a name, `*` for all, or empty for none. */
+  readonly listenInterface: string;
+  /** Addresses on which the server never listens. */
+  readonly excluded: readonly Ip[];
   /** Addresses exempt from connection tracking. */
   readonly untracked: readonly Ip[];
   readonly workers: number;
@@ -67,9 +73,12 @@ export interface DnsSettings {
 export function parseDnsSettings(config: RawSettings): DnsSettings {
   const addresses = parseAddressList(config, "dns_addresses");
   const extraAddresses = parseAddressList(config, "dns_listen");
-  const listen = distinct([...addresses, ...extraAddresses]).map((ip) => ({ ip, port: config.dns_port }));
+  const excluded = parseAddressList(config, "dns_listen_exclude");
+  const listen = distinct([...addresses, ...extraAddresses])
+    .filter((ip) => !excluded.some((each) => equalIp(each, ip)))
+    .map((ip) => ({ ip, port: config.dns_port }));
   if (listen.length === 0 || listen.length > MAX_ADDRESSES) {
-    const reason = `dns_addresses and dns_listen contain ${listen.length} addresses`;
+    const reason = `dns_addresses and dns_listen contain ${listen.length} addresses${excluded.length > 0 ? " that are not excluded" : ""}`;
     const remedy = `specify 1 to ${MAX_ADDRESSES} addresses in total`;
     throw new NetError("invalid", { tried: "start the DNS server", said: reason, remedy });
   }
@@ -79,6 +88,8 @@ export function parseDnsSettings(config: RawSettings): DnsSettings {
     port: config.dns_port,
     addresses,
     listen,
+    listenInterface: config.dns_listen_interface,
+    excluded,
     untracked: config.dns_notrack === "on" ? addresses : [],
     workers: config.dns_workers === 0 ? defaultWorkers() : config.dns_workers,
     cacheBytes: config.dns_cache_bytes,

@@ -328,6 +328,25 @@ paths:
     get: { operationId: health, summary: Check node health, responses: { "200": { $ref: "#/components/responses/Health" }, "503": { $ref: "#/components/responses/Health" } } }
   /metrics:
     get: { operationId: metrics, summary: Get Prometheus metrics, responses: { "200": { description: Metrics in the Prometheus text format, content: { text/plain: { schema: { type: string } } } } } }
+  /v1/metrics:
+    get: { operationId: defaultRegistry, summary: Get the default DC/OS metric registry, responses: { "200": { description: Metrics in the Prometheus text format, content: { text/plain: { schema: { type: string } } } } } }
+  /v1/metrics/{name}:
+    get:
+      operationId: registry
+      summary: Get a DC/OS metric registry
+      parameters: [{ name: name, in: path, required: true, schema: { enum: [default, dns, lashup, mesos_listener, l4lb, overlay] }, example: dns }]
+      responses: { "200": { description: Metrics in the Prometheus text format, content: { text/plain: { schema: { type: string } } } }, default: { $ref: "#/components/responses/Error" } }
+  /lashup/key:
+    get:
+      operationId: clusterKey
+      summary: Get the DC/OS cluster ID
+      responses: { "200": { description: The cluster's public key, content: { application/json: { schema: { type: object, required: [zbase32_public_key], properties: { zbase32_public_key: { type: string } } } } } }, default: { $ref: "#/components/responses/Error" } }
+  /status:
+    get:
+      operationId: componentStatus
+      summary: Check a component, as in DC/OS 1.11
+      parameters: [{ name: application, in: query, required: true, schema: { enum: [dcos_net, dcos_rest, dcos_overlay, dcos_dns, dcos_l4lb, lashup] }, example: dcos_net }]
+      responses: { "200": { description: The component is enabled }, default: { $ref: "#/components/responses/Error" } }
   /ui/:
     get: { operationId: ui, summary: Open the web UI, responses: { "200": { description: The HTML page, content: { text/html: { schema: { type: string } } } } } }
 components:
@@ -369,6 +388,7 @@ components:
         self: { const: true }
         leader: { const: true }
         restored: { const: true }
+        unmigrated: { const: true }
     Vip:
       type: object
       required: [vip, protocol, backend, addresses, scheduler, affinity, problems]

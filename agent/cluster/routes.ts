@@ -1,7 +1,7 @@
 import { changeDrain, listDrainEntries } from "../../api/drains.ts";
 import { buildFactPage } from "../../api/facts.ts";
 import { changeNode, moveStore, showStore } from "../../api/masters.ts";
-import { listNodeEntries } from "../../api/nodes.ts";
+import { listClusterHosts } from "../../api/nodes.ts";
 import { forgetNodes } from "../../api/overlay.ts";
 import { readQuery } from "../../api/query.ts";
 import type { Route } from "../../api/route.ts";
@@ -12,11 +12,11 @@ import { buildTaskPage } from "../../api/tasks.ts";
 
 export function clusterRoutes(state: ApiState): Route[] {
   return [
-    watchable("/v1/nodes", ({ query }) => {
+    watchable("/v1/nodes", async ({ query }) => {
       // In DC/OS, the `force` parameter polls the nodes again. dcos-net accepts the parameter but does not need to
       // poll, because nodes push their changes.
       readQuery(query, ["force"]);
-      return ok(listNodeEntries(state));
+      return ok(await listClusterHosts(state));
     }),
     post("/v1/nodes/forget", (body) => forgetNodes(state, body)),
     post("/v1/nodes/promote", (body) => changeNode(state, "promote", body)),

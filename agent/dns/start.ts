@@ -20,6 +20,7 @@ import { loadEmbeddedMesosDnsConfig } from "./agent-mesos-dns.ts";
 import { startStandby } from "./handover.ts";
 import { HostResolver } from "./host-resolver.ts";
 import { MesosDns } from "./mesos-dns.ts";
+import { MesosMirror } from "./mesos-mirror.ts";
 import { createEmbeddedCaller } from "./mesos-state.ts";
 import { releasePreviousResolvConf } from "./resolv-conf.ts";
 
@@ -42,6 +43,7 @@ export class RunningDns implements RunningFeature {
   readonly state: Pick<FeatureState, "dns">;
   readonly #dependencies: DnsDependencies;
   readonly #mesosDns: MesosDns | undefined;
+  readonly #mesosMirror: MesosMirror | undefined;
   readonly #mesosNamesLoaded = Promise.withResolvers<void>();
   readonly #expectedNames: Promise<unknown>[] = [this.#mesosNamesLoaded.promise];
   readonly #unsubscribe: () => void;
@@ -81,6 +83,8 @@ export class RunningDns implements RunningFeature {
     const known = source.current()?.cluster;
     if (known !== undefined) this.overlayApplied({ cluster: known });
     mesosDns?.start();
+    const mirrorsMesosDns = mesosDns === undefined && config.migration_mode !== "none";
+    this.#mesosMirror = mirrorsMesosDns ? this.#startMesosMirror() : undefined;
     if (mesosDns === undefined) this.#mesosNamesLoaded.resolve();
     // Refresh ahead of the polling interval when gossip reports a leader or task change.
     this.#unsubscribe = view.subscribe(({ tasks, nodes }) => {
@@ -150,6 +154,7 @@ export class RunningDns implements RunningFeature {
     this.#isStopped = true;
     this.#stopRequested.resolve();
     this.#unsubscribe();
+    this.#mesosMirror?.stop();
     await this.#mesosDns?.stop();
     // If a standby responder is still running and this agent never started listening, leave that standby in place.
     const isAnswering = findStandby(files, runDir) === undefined || this.dns.isListening();
@@ -159,6 +164,29 @@ export class RunningDns implements RunningFeature {
       await startStandby({ handover: this.dns.handover(), zones, config, files, log });
     await this.#hostResolver.stop();
     await this.dns.stop();
+  }
+
+  #startMesosMirror(): MesosMirror {
+    const { source, log } = this.#dependencies;
+    const firstAttempt = Promise.withResolvers<void>();
+    // Unreachable masters must not delay the agent's readiness.
+    this.expectNames(
+      waitAtMost(TAKEOVER_TIMEOUT_MS, Promise.race([firstAttempt.promise, this.#stopRequested.promise])),
+    );
+    return new MesosMirror({
+      masters: () => this.dns.masters(),
+      nodeCount: () => source.facts.view.snapshot().nodes.size,
+      clock: systemClock,
+      random: Math.random,
+      log,
+      onName: (name, records, domain) => this.dns.names.mesos(name, records, domain),
+      onAttempt: (problem) => {
+        this.dns.server.publish();
+        if (problem === undefined) this.dns.noteProblem("Mesos-DNS", undefined);
+        else this.dns.noteFailure("Mesos-DNS", new Error(problem));
+        firstAttempt.resolve();
+      },
+    });
   }
 
   #makeMesosDns(config: MesosDnsConfig): MesosDns {

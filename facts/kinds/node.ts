@@ -10,7 +10,15 @@ export interface NodeFact extends FactHead {
   readonly body: NodeBody;
 }
 
-export interface NodeBody {
+/** Optional fields of a node fact that replace the DC/OS daemon's metadata. Older releases omit them. */
+export interface NodeMetadata {
+  /** Public addresses in canonical form. */
+  readonly publicAddresses?: readonly string[];
+  /** The DC/OS cluster's public key in z-base-32. Nodes that have no publisher learn the key from this field. */
+  readonly dcosClusterId?: string;
+}
+
+export interface NodeBody extends NodeMetadata {
   /** Host name, for display. */
   readonly name: string;
   readonly role: "master" | "agent";
@@ -112,6 +120,8 @@ const nodeBody = object<NodeBody>({
   allocated: maybe(flag),
   versions: textRecord(label, LIMIT.versions),
   bootId: maybe(label),
+  publicAddresses: maybe(list(ipText, LIMIT.addresses)),
+  dcosClusterId: maybe(label),
   features: maybe(textSet(label, LIMIT.features)),
   keys: maybe(
     object<NodeKeys>({

@@ -112,12 +112,17 @@ describe("the HTTP API on a loopback port", () => {
       allocatedNodes: () => new Map(),
     };
     Object.assign(sample.state, { masters: () => masters });
+    Object.assign(sample.state, { hostMetadata: { clusterId: () => "abc", daemonHosts: async () => [] } });
     // edge-lb.test.ts requests the routes that need a running pool or belong to Edge-LB's API.
     const isPoolRoute = (route: string) =>
       route.includes("/v1/pools/") || EDGE_LB_ENDPOINTS.some(({ name }) => name === route);
     for (const route of routes.filter((each) => !isPoolRoute(each))) {
       const [method = "", shape = ""] = route.split(" ");
-      const path = shape.replace("{name}", "ready.spartan").replace("query", "query?name=ready.spartan");
+      const path = shape
+        .replace("metrics/{name}", "metrics/dns")
+        .replace(/^\/status$/, "/status?application=dcos_dns")
+        .replace("{name}", "ready.spartan")
+        .replace("query", "query?name=ready.spartan");
       const drain = '{"target": "node", "id": "m1", "drain": true}';
       const web = '{"action": "create", "pool": {"name": "web", "haproxy": {"frontends": [], "backends": []}}}';
       const bodies = {

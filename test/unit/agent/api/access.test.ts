@@ -10,12 +10,13 @@ describe("API access settings", () => {
     files.makeDirectory("/etc");
     files.write("/etc/passwd", "root:x:0:0:root:/root:/bin/sh\nops:x:1000:1000::/home/ops:/bin/sh\n");
     const logged: string[] = [];
-    const { names, users, remoteChanges } = buildAccessPolicy({
+    const { names, users, remoteChanges, adminRouter } = buildAccessPolicy({
       config: {
         api_names: "DCOS.example.com, net.example.com:443 https://other.example.com",
         api_users: "ops, 1001, nobody-here",
         api_remote_changes: "no",
         api_port: 62_080,
+        migration_mode: "none",
       },
       kernel: { addresses: () => [] },
       files,
@@ -28,7 +29,7 @@ describe("API access settings", () => {
     });
     expect([...names]).to.deep.equal(["dcos.example.com", "net.example.com"]);
     expect([...users]).to.deep.equal([1000, 1001]);
-    expect(remoteChanges).to.equal(false);
+    expect([remoteChanges, adminRouter]).to.deep.equal([false, undefined]);
     const reported = logged.map((line) => JSON.parse(line));
     expect(reported.map(({ user, name }) => user ?? name)).to.deep.equal(["nobody-here", "https://other.example.com"]);
     for (const { level, remedy } of reported)

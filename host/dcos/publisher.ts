@@ -1,0 +1,5 @@
+// While a cluster has unmigrated hosts, each migrated host runs the DC/OS daemon as a publisher: the daemon shares the
+// host's tasks with the unmigrated hosts, but serves no DNS and programs no virtual IPs.
+
+/** The publisher's HTTP port on loopback. The agent takes over the daemon's usual port. */
+export const PUBLISHER_API_PORT = 62_081;
