@@ -1,43 +1,38 @@
+import * as v from "valibot";
 import type { Role } from "../host/settings/node.ts";
 import { tryParseIp } from "../lib/address.ts";
 import { NetError } from "../lib/error.ts";
 import type { Files } from "../lib/files.ts";
-import { isObject } from "../lib/object.ts";
+import {
+  type DcosConfig,
+  ETC,
+  readDcosConfig,
+  readEnvironmentFile,
+  readJsonFile,
+  readTextFile,
+  TLS_CONFIG,
+} from "./dcos-files.ts";
+import { address as ipAddress } from "./dcos-keys.ts";
 
-/** The DC/OS host configuration directory. */
-const ETC = "/opt/mesosphere/etc";
 const ROLES = "/etc/mesosphere/roles";
 const OWN_ADDRESS = "/var/lib/dcos/navstar/ip";
-const TOKEN = "/run/dcos/etc/dcos-net_auth.env";
+const MASTER_LIST = `${ETC}/master_list`;
+/** A preparation step of the DC/OS unit writes a new Mesos token here before each start. */
+export const TOKEN_FILE = "/run/dcos/etc/dcos-net_auth.env";
 /** The CA certificates that DC/OS components use to authenticate each other. */
 const CA_BUNDLE = "/run/dcos/pki/CA/ca-bundle.crt";
-const DAEMON_CONFIG = `${ETC}/dcos-net.config.d`;
+
+/** A static list of addresses, or the URL of Exhibitor's cluster status. */
+export type MasterSource = { readonly list: readonly string[] } | { readonly exhibitor: string };
 
 /** A host's network configuration, read from the DC/OS files. */
 export interface DcosNode {
   readonly role: Role;
   /** The IPv4 address that identifies the host to the masters. */
   readonly address: string;
-  readonly masters: readonly string[];
-  readonly overlay: {
-    /** The directory in which the Mesos overlay module writes CNI configurations. */
-    readonly cniDir: string;
-    readonly leases: string;
-    /** MTU of bridges and containers. */
-    readonly mtu: number;
-  };
-  readonly dns: {
-    readonly upstreams: readonly string[];
-    readonly forwardZones: Readonly<Record<string, readonly string[]>>;
-    /**
-     * True if the DNS server listens on all host addresses, as it does on masters, and not only on its dedicated
-     * addresses.
-     */
-    readonly listensOnAllAddresses: boolean;
-  };
-  /** The address range for named virtual IPs. Undefined for the DC/OS default. */
-  readonly vipPool: string | undefined;
-  /** The `Authorization` header for Mesos, if required. */
+  readonly masters: MasterSource;
+  readonly config: DcosConfig;
+  /** The token for Mesos, if Mesos requires one. */
   readonly token: string | undefined;
   /** True if Mesos uses TLS. */
   readonly tls: boolean;
@@ -49,32 +44,21 @@ export interface DcosNode {
 export function readDcosNode(files: Files): DcosNode {
   const role = readRole(files);
   const address = readTextFile(files, OWN_ADDRESS)?.trim() ?? "";
-  if (tryParseIp(address)?.family !== 4) throw missingValueError(OWN_ADDRESS, "this host's address");
-  const masters = asStringList(readJsonFile(files, `${ETC}/master_list`));
-  if (masters.length === 0) throw missingValueError(`${ETC}/master_list`, "the addresses of the masters");
-  const name = role === "master" ? "agent-master.json" : "agent.json";
-  const module = asObject(readJsonFile(files, `${ETC}/overlay/config/${name}`));
-  const dns = asObject(readJsonFile(files, `${ETC}/dcos-dns.json`));
-  const token = /^SERVICE_AUTH_TOKEN=["']?([^"'\n]+)/m.exec(readTextFile(files, TOKEN) ?? "")?.[1];
+  if (tryParseIp(address)?.family !== 4) {
+    throw new NetError("not-found", {
+      tried: `read ${OWN_ADDRESS}`,
+      said: "the file does not contain this host's address",
+      remedy: "the DC/OS daemon writes the file at its first start; run `systemctl start dcos-net`, then try again",
+    });
+  }
+  const config = readDcosConfig(files, role === "master");
   return {
     role,
     address,
-    masters,
-    overlay: {
-      cniDir: nonEmptyString(module["cni_dir"]) ?? `${ETC}/dcos/network/cni`,
-      leases: nonEmptyString(module["cni_data_dir"]) ?? "/var/run/dcos/cni/networks",
-      mtu: Number(asObject(module["network_config"])["overlay_mtu"] ?? 1420),
-    },
-    dns: {
-      upstreams: asStringList(dns["upstream_resolvers"]),
-      forwardZones: Object.fromEntries(
-        Object.entries(asObject(dns["forward_zones"])).map(([zone, servers]) => [zone, asStringList(servers)]),
-      ),
-      listensOnAllAddresses: role === "master" && dns["bind_interface"] === undefined,
-    },
-    vipPool: readVipPool(files),
-    token: token === undefined ? undefined : `token=${token}`,
-    tls: files.stat(`${DAEMON_CONFIG}/tls.config`) !== undefined,
+    masters: readMasterSource(files, config),
+    config,
+    token: new Map(readEnvironmentFile(files, TOKEN_FILE)).get("SERVICE_AUTH_TOKEN") || undefined,
+    tls: files.stat(TLS_CONFIG) !== undefined,
     caFile: files.stat(CA_BUNDLE) === undefined ? undefined : CA_BUNDLE,
   };
 }
@@ -90,52 +74,22 @@ function readRole(files: Files): Role {
   });
 }
 
-/** Extracts the two pool boundaries from configuration files in Erlang term syntax. */
-function readVipPool(files: Files): string | undefined {
-  const text = files
-    .list(DAEMON_CONFIG)
-    .sort()
-    .map((name) => readTextFile(files, `${DAEMON_CONFIG}/${name}`) ?? "")
-    .join("\n");
-  const [min, max] = ["min_named_ip", "max_named_ip"].map((key) =>
-    new RegExp(`\\{\\s*${key}\\s*,\\s*\\{([\\d,\\s]+)\\}`)
-      .exec(text)?.[1]
-      ?.split(",")
-      .map((part) => part.trim())
-      .join("."),
-  );
-  return min === undefined || max === undefined ? undefined : `${min}-${max}`;
-}
-
-/** Returns undefined if the file does not exist. */
-export function readTextFile(files: Files, path: string): string | undefined {
-  const bytes = files.read(path);
-  return bytes === undefined ? undefined : new TextDecoder().decode(bytes);
-}
-
-function readJsonFile(files: Files, path: string): unknown {
-  const text = readTextFile(files, path);
-  try {
-    return text === undefined ? undefined : JSON.parse(text);
-  } catch {
-    throw new NetError("invalid", {
-      tried: `read ${path}`,
-      said: "the file is not valid JSON",
-      remedy: "repair or restore the file",
-    });
+function readMasterSource(files: Files, config: DcosConfig): MasterSource {
+  const variable = (name: string): string => String(config.get(name)?.value ?? "");
+  const source = variable("MASTER_SOURCE") || "master_list";
+  if (source === "master_list") {
+    const path = variable("MASTER_LIST_FILE") || MASTER_LIST;
+    const list = v.safeParse(v.pipe(v.array(ipAddress), v.nonEmpty()), readJsonFile(files, path));
+    if (!list.success) throw missingValueError(path, "the addresses of the masters");
+    return { list: list.output };
   }
-}
-
-function asObject(value: unknown): Readonly<Record<string, unknown>> {
-  return isObject(value) ? value : {};
-}
-
-function asStringList(value: unknown): string[] {
-  return Array.isArray(value) ? value.filter((each) => typeof each === "string") : [];
-}
-
-function nonEmptyString(value: unknown): string | undefined {
-  return typeof value === "string" && value !== "" ? value : undefined;
+  const urls: Readonly<Record<string, string>> = {
+    exhibitor_uri: variable("EXHIBITOR_URI"),
+    exhibitor: `http://${variable("EXHIBITOR_ADDRESS")}:8181/exhibitor/v1/cluster/status`,
+  };
+  const exhibitor = urls[source] ?? "";
+  if (URL.canParse(exhibitor)) return { exhibitor };
+  throw missingValueError(config.get("MASTER_SOURCE")?.file ?? ETC, "a valid MASTER_SOURCE and Exhibitor address");
 }
 
 function missingValueError(path: string, what: string): NetError {

@@ -1,9 +1,10 @@
+import type { Config } from "../host/config.ts";
 import type { Kernel } from "../kernel/kernel.ts";
 import { formatPrefix, tryParseIp } from "../lib/address.ts";
 import type { Files } from "../lib/files.ts";
 import type { OverlayNetwork } from "../overlay/leader/network.ts";
 import { bridgeName } from "../overlay/subnet.ts";
-import { type DcosNode, readTextFile } from "./dcos-node.ts";
+import { readTextFile } from "./dcos-files.ts";
 
 const TUNNEL = "vtep1024";
 const RESOLV_CONF = "/etc/resolv.conf";
@@ -33,13 +34,18 @@ export interface LiveState {
   readonly legacyTables: readonly string[];
 }
 
-export function readLiveState(kernel: Kernel, files: Files, node: DcosNode, { overlays }: OverlayNetwork): LiveState {
+export function readLiveState(
+  kernel: Kernel,
+  files: Files,
+  { data_dir: leaseDir }: Pick<Config, "data_dir">,
+  { overlays }: OverlayNetwork,
+): LiveState {
   const names = [TUNNEL, ...overlays.flatMap(({ name }) => [bridgeName("m", name), bridgeName("d", name)])];
   return {
     links: readLinks(kernel, names),
     leases: Object.fromEntries(
-      files.list(node.overlay.leases).map((network) => {
-        const leases = files.list(`${node.overlay.leases}/${network}`);
+      files.list(leaseDir).map((network) => {
+        const leases = files.list(`${leaseDir}/${network}`);
         return [network, leases.filter((name) => tryParseIp(name) !== undefined).length];
       }),
     ),

@@ -1,9 +1,13 @@
 import http from "node:http";
 import https from "node:https";
+import type { Config } from "../host/config.ts";
 import { messageOf, NetError } from "../lib/error.ts";
+import type { Files } from "../lib/files.ts";
 import { isObject } from "../lib/object.ts";
+import { readTextFile } from "./dcos-files.ts";
 import type { DcosNode } from "./dcos-node.ts";
 
+export const STATE_PATH = "/overlay-master/state";
 const LIMIT_MS = 10_000;
 /** The maximum response size in characters. The state of 65,536 nodes is about half this size. */
 const MAX_BODY = 128 * 1024 * 1024;
@@ -12,12 +16,12 @@ const MAX_BODY = 128 * 1024 * 1024;
  * Fetches `/overlay-master/state` from the leading Mesos master, because the other masters do not list nodes. If all
  * masters fail, throws a NetError `unavailable` that lists their errors.
  */
-export async function readMasterState(node: DcosNode, ca: string | undefined): Promise<unknown> {
+export async function readMasterState(files: Files, node: DcosNode, config: Config): Promise<unknown> {
   const errors: string[] = [];
-  for (const master of node.masters) {
-    const url = `${node.tls ? "https" : "http"}://${master}:5050/overlay-master/state`;
+  const masters = "list" in node.masters ? node.masters.list : [];
+  for (const master of masters) {
     try {
-      const state = await fetchJson(url, node, ca);
+      const state = await fetchJson(`${config.mesos_scheme}://${master}:5050${STATE_PATH}`, files, node, config);
       if (isObject(state) && Array.isArray(state["agents"])) return state;
       errors.push(`${master} reports no nodes`);
     } catch (error) {
@@ -34,15 +38,19 @@ export async function readMasterState(node: DcosNode, ca: string | undefined): P
 }
 
 /** Uses node:http because Bun's `fetch` honors proxy variables, and a proxy cannot reach cluster hosts. */
-async function fetchJson(url: string, { token, tls }: DcosNode, ca: string | undefined): Promise<unknown> {
+async function fetchJson(url: string, files: Files, { token }: DcosNode, config: Config): Promise<unknown> {
   const { promise, resolve, reject } = Promise.withResolvers<string>();
+  const read = (path: string) => (path === "" ? undefined : readTextFile(files, path));
   const options = {
     agent: false,
     signal: AbortSignal.timeout(LIMIT_MS),
-    headers: token === undefined ? {} : { authorization: token },
-    ...(ca === undefined ? {} : { ca }),
+    headers: token === undefined ? {} : { authorization: `token=${token}` },
+    ca: read(config.mesos_ca_file),
+    cert: read(config.mesos_cert_file),
+    key: read(config.mesos_key_file),
+    rejectUnauthorized: config.mesos_verify === "yes",
   };
-  const request = (tls ? https : http).get(url, options, (response) => {
+  const request = (config.mesos_scheme === "https" ? https : http).get(url, options, (response) => {
     let body = "";
     response.setEncoding("utf8");
     response.on("data", (part: string) => {

@@ -1,22 +1,21 @@
 import { OWN_PLUGINS } from "../host/cni-install.ts";
 import { formatCount } from "../host/output.ts";
+import type { MigrationMode } from "../host/settings/dcos.ts";
 import type { Role } from "../host/settings/node.ts";
 import { formatIp, formatPrefix } from "../lib/address.ts";
-import { isObject } from "../lib/object.ts";
-import { AGENT_PATHS, type GivenSettings } from "./settings.ts";
+import type { KeyOutcome } from "./dcos-keys.ts";
+import { MODE_NAMES, type PlanIssue } from "./mode.ts";
+import { AGENT_PATHS, type GivenSettings, hasOverlay } from "./settings.ts";
 import { AGENT_UNIT, DCOS_UNIT, isComplete, RESOLV_CONF_UNITS, WATCHDOG } from "./steps.ts";
 import { findOwnRecord, type MigrationHost, type Survey } from "./survey.ts";
-
-/** A blocker or limitation with its suggested fix. */
-export interface PlanIssue {
-  readonly what: string;
-  readonly remedy: string;
-}
 
 /** The effects of migrating this host. */
 export interface MigrationPlan {
   readonly role: Role;
   readonly address: string;
+  readonly mode: MigrationMode;
+  /** Why the mode was chosen. */
+  readonly modeReason: string;
   /** Resources that the agent adopts unchanged. */
   readonly keeps: readonly string[];
   readonly changes: readonly string[];
@@ -24,30 +23,35 @@ export interface MigrationPlan {
   readonly limits: readonly PlanIssue[];
   /** Problems that prevent the migration from starting. */
   readonly obstacles: readonly PlanIssue[];
+  /** What becomes of each key in the DC/OS network configuration. */
+  readonly configuration: readonly KeyOutcome[];
   readonly settings: GivenSettings;
   readonly stage: "not begun" | "begun" | "done";
 }
 
 export function planMigration(
   found: Survey,
-  host: Pick<MigrationHost, "files" | "units" | "configFile" | "plugins" | "findUnmetRequirements">,
+  host: Pick<MigrationHost, "files" | "units" | "configFile" | "plugins">,
 ): MigrationPlan {
-  const { node, settings, journal } = found;
+  const { node, mode, modeReason, keys, settings, journal } = found;
   const stage = journal === undefined ? "not begun" : isComplete(journal) ? "done" : "begun";
   return {
     role: node.role,
     address: node.address,
+    mode,
+    modeReason,
     keeps: listKeptResources(found),
     changes: stage === "done" ? [] : listChanges(found, host),
     limits: listLimitations(found),
     obstacles: obstacles(found, host),
+    configuration: keys,
     settings,
     stage,
   };
 }
 
 function listKeptResources(found: Survey): string[] {
-  const { liveState, node, allocations } = found;
+  const { liveState, node, mode, allocations } = found;
   const record = findOwnRecord(found);
   const subnets = [...(record?.subnets ?? [])].flatMap(([name, { v4, v6 }]) =>
     [v4, v6].flatMap((subnet) => (subnet === undefined ? [] : `subnet ${formatPrefix(subnet)} of overlay ${name}`)),
@@ -63,16 +67,20 @@ function listKeptResources(found: Survey): string[] {
     ...(liveState.virtualIps === 0
       ? []
       : [`${formatCount(liveState.virtualIps, "virtual IP")} in IPVS, with their connections`]),
-    `tunnels to ${formatCount(Math.max(0, allocations.records.length - 1), "other node")}, migrated or not`,
+    ...(record === undefined
+      ? []
+      : [`tunnels to ${formatCount(allocations.records.length - 1, "other node")}, migrated or not`]),
+    ...(mode === "dcos" ? ["the bridges, Docker networks, CNI plugins and host ports that Mesos manages"] : []),
     ...(liveState.hostPorts === 0
       ? []
       : [`${formatCount(liveState.hostPorts, "host port")}, until their containers exit`]),
     ...(liveState.resolvers.length === 0
       ? []
       : [`resolv.conf with ${liveState.resolvers.join(", ")}, served by the dcos-net agent`]),
-    ...(node.role === "master"
-      ? ["Admin Router's route from /net/ to 127.0.0.1:62080: the API has the same routes"]
-      : []),
+    "the DC/OS watchdog, resolv.conf generator and health checks",
+    node.role === "master"
+      ? "the daemon's HTTP routes for Admin Router, the DC/OS UI, Telegraf and diagnostics bundles"
+      : "the daemon's HTTP routes for Telegraf and diagnostics bundles",
   ];
 }
 
@@ -80,11 +88,7 @@ function listChanges(
   { node }: Survey,
   { configFile, plugins }: Pick<MigrationHost, "configFile" | "plugins">,
 ): string[] {
-  const files = [
-    configFile,
-    ...(node.role === "master" ? [AGENT_PATHS.network] : []),
-    ...(node.token ? [AGENT_PATHS.token] : []),
-  ];
+  const files = [configFile, ...(node.role === "master" ? [AGENT_PATHS.network] : [])];
   return [
     `write ${files.join(", ")}`,
     ...(node.role === "master"
@@ -95,39 +99,32 @@ function listChanges(
   ];
 }
 
-function listLimitations({ liveState, dockerNetworks, node, awaited, settings }: Survey): PlanIssue[] {
-  const found: PlanIssue[] = [
-    {
-      what: "unmigrated hosts do not discover tasks that start on migrated hosts",
-      remedy: "migrate all hosts in quick succession, and do not start new services until you finish",
-    },
-  ];
-  if (dockerNetworks.length > 0) {
+function listLimitations({ dockerNetworks, node, mode, masterError, config, keys, overridden }: Survey): PlanIssue[] {
+  const found: PlanIssue[] = keys
+    .filter(({ status }) => status === "lost")
+    .map(({ key, file, detail }) => ({
+      what: `${key} in ${file} is not carried over (${detail})`,
+      remedy: "check that you do not depend on it",
+    }));
+  if (overridden.length > 0) {
+    found.push({
+      what: `your settings override the values derived from DC/OS for ${overridden.join(", ")}`,
+      remedy: "remove a setting to follow the DC/OS configuration",
+    });
+  }
+  if (mode === "full" && dockerNetworks.length > 0) {
     found.push({
       what: `Docker continues to manage network ${dockerNetworks.join(", ")} and its containers`,
       remedy: "no action is required; to use the dcos driver, enable the docker setting once the network is empty",
     });
   }
-  if (liveState.legacyTables.length > 0) {
+  if (masterError !== undefined) {
     found.push({
-      what: `iptables-legacy has rules in ${liveState.legacyTables.join(", ")}, which are not removed with their containers`,
-      remedy: "reboot to release the host ports of containers that started before the migration",
-    });
-  }
-  if (typeof awaited === "string") {
-    found.push({
-      what: `cannot determine whether a master has been migrated (${awaited})`,
+      what: `cannot determine whether a master has been migrated (${masterError})`,
       remedy: "verify that at least one master is migrated",
     });
   }
-  const expiry = node.token === undefined ? undefined : tokenExpiry(node.token);
-  if (expiry !== undefined) {
-    found.push({
-      what: `this host's Mesos token expires at ${expiry} and is not renewed without the DC/OS daemon`,
-      remedy: `write SERVICE_AUTH_TOKEN= followed by a new token to ${AGENT_PATHS.token} before the token expires`,
-    });
-  }
-  if (node.tls && !settings.mesos_ca_file) {
+  if (node.tls && config.mesos_ca_file === "") {
     found.push({
       what: "Mesos uses TLS, but no CA certificates are configured",
       remedy: "set mesos_ca_file to the path of the CA bundle before you migrate",
@@ -136,34 +133,13 @@ function listLimitations({ liveState, dockerNetworks, node, awaited, settings }:
   return found;
 }
 
-/** Returns a JSON Web Token's expiry (RFC 7519, claim `exp`), or undefined if it has none or is not a JWT. */
-function tokenExpiry(token: string): string | undefined {
-  try {
-    const claims: unknown = JSON.parse(Buffer.from(token.split(".")[1] ?? "", "base64url").toString());
-    const expiry = isObject(claims) ? claims["exp"] : undefined;
-    return typeof expiry === "number" && expiry > 0 ? new Date(expiry * 1000).toISOString() : undefined;
-  } catch {
-    return undefined;
-  }
-}
-
-function obstacles(
-  found: Survey,
-  { files, units, findUnmetRequirements }: Pick<MigrationHost, "files" | "units" | "findUnmetRequirements">,
-): PlanIssue[] {
-  const { node, config, journal } = found;
-  // Skip the preflight checks once the migration has started, so that it can always be resumed.
-  const obstacles: PlanIssue[] = journal === undefined ? [...findUnmetRequirements()] : [];
-  if (findOwnRecord(found) === undefined) {
+function obstacles(found: Survey, { files, units }: Pick<MigrationHost, "files" | "units">): PlanIssue[] {
+  const { node, config } = found;
+  const obstacles = [...found.obstacles];
+  if (hasOverlay(node) && findOwnRecord(found) === undefined) {
     obstacles.push({
       what: `DC/OS has no allocation for node ${node.address}`,
-      remedy: "wait for the host to register with Mesos, or join it as a new host after the migration",
-    });
-  }
-  if (found.awaited === false) {
-    obstacles.push({
-      what: "no migrated master is running",
-      remedy: "migrate the masters first, and check `systemctl status dcos-net-agent` on each master",
+      remedy: "wait for the host to register with Mesos, then rerun this command",
     });
   }
   if (files.stat(config.cluster_secret_file) === undefined) {
@@ -186,11 +162,23 @@ export function formatPlan(plan: MigrationPlan): string[] {
     list.length === 0 ? [] : [title, ...list.map(({ what, remedy }) => `  ! ${what}: ${remedy}`)];
   return [
     `${plan.role} ${plan.address}, migration ${plan.stage}`,
+    `${MODE_NAMES[plan.mode]}, because ${plan.modeReason}`,
     "unchanged:",
     ...plan.keeps.map((line) => `  ${line}`),
     ...(plan.changes.length === 0 ? [] : ["changes:", ...plan.changes.map((line) => `  ${line}`)]),
+    ...formatConfiguration(plan.configuration),
     ...formatIssues("warnings:", plan.limits),
     ...formatIssues("blockers:", plan.obstacles),
     ...(plan.stage === "done" ? [] : [plan.obstacles.length === 0 ? "ready: dcos-net migrate apply" : "not ready"]),
   ];
+}
+
+/** Lists keys with the same outcome on one line. Keys that are not carried over appear among the warnings. */
+function formatConfiguration(keys: readonly KeyOutcome[]): string[] {
+  const groups = Map.groupBy(
+    keys.filter(({ status }) => status !== "lost"),
+    ({ status, detail }) => (status === "carried" ? `carried over to ${detail}` : detail),
+  );
+  const lines = [...groups].map(([outcome, group]) => `  ${group.map(({ key }) => key).join(", ")}: ${outcome}`);
+  return lines.length === 0 ? [] : ["DC/OS configuration:", ...lines];
 }

@@ -97,7 +97,6 @@ async function writeSettings({ host, found, journal }: StepContext): Promise<voi
   const write = (path: string, value: object, mode: number) =>
     journal.replace(path, `${JSON.stringify(value, null, 2)}\n`, mode);
   if (node.role === "master") await write(AGENT_PATHS.network, serializeNetwork(allocations.network), 0o644);
-  if (node.token !== undefined) await journal.replace(AGENT_PATHS.token, `${node.token}\n`, 0o600);
   // Imported allocations use this ID, so the node keeps its subnets.
   await journal.replace(`${config.state_dir}/node-id`, `${dcosNodeId(node.address)}\n`, 0o644);
   for (const name of host.files.list(config.cni_dir)) await journal.save(`${config.cni_dir}/${name}`);
@@ -196,7 +195,7 @@ async function checkHost({ host, found, journal }: StepContext): Promise<void> {
     if (performance.now() > deadline) throw notReadyError(health, node.role);
     await Bun.sleep(POLL_INTERVAL_MS);
   }
-  const liveState = readLiveState(host.kernel, host.files, node, allocations.network);
+  const liveState = readLiveState(host.kernel, host.files, config, allocations.network);
   const lost = describeLinkChanges(journal.before.links, liveState.links);
   if (lost.length === 0) return;
   throw new NetError("conflict", {

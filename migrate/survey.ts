@@ -1,16 +1,23 @@
 import { createDockerEngine } from "../cnm-driver/engine.ts";
-import { type Config, readConfig } from "../host/config.ts";
+import { type Config, inspectConfig, readConfig } from "../host/config.ts";
+import type { MigrationMode } from "../host/settings/dcos.ts";
 import type { Kernel } from "../kernel/kernel.ts";
+import { readDocument, syntaxForPath } from "../lib/document.ts";
 import { messageOf, NetError } from "../lib/error.ts";
 import type { Files } from "../lib/files.ts";
 import { dcosNodeId } from "../overlay/leader/dcos-id.ts";
 import { type DcosAllocations, parseDcosState } from "../overlay/leader/dcos-state.ts";
+import { DEFAULT_NETWORK, parseOverlayNetwork } from "../overlay/leader/network.ts";
+import type { NodeRecord } from "../overlay/leader/registry.ts";
 import { isMasterReadyFor } from "./allocations.ts";
-import { type DcosNode, readDcosNode, readTextFile } from "./dcos-node.ts";
+import { readTextFile } from "./dcos-files.ts";
+import type { KeyOutcome } from "./dcos-keys.ts";
+import { type DcosNode, readDcosNode } from "./dcos-node.ts";
 import { Journal } from "./journal.ts";
 import { type LiveState, readLiveState } from "./live-state.ts";
-import { readMasterState } from "./mesos-api.ts";
-import { buildMigratedSettings, type GivenSettings } from "./settings.ts";
+import { readMasterState, STATE_PATH } from "./mesos-api.ts";
+import { chooseMode, type ModeChoice, type PlanIssue } from "./mode.ts";
+import { deriveSettings, type GivenSettings, hasOverlay, hasVips } from "./settings.ts";
 import type { Units } from "./units.ts";
 
 const ENGINE_LIMIT_MS = 5000;
@@ -27,67 +34,128 @@ export interface MigrationHost {
   readonly plugins: string;
   /** Path of a saved `/overlay-master/state` response to use instead of querying the masters. */
   readonly state: string | undefined;
-  /** Returns the agent requirements that this host does not meet. */
-  readonly findUnmetRequirements: () => readonly { readonly what: string; readonly remedy: string }[];
+  /** The value of `--mode`. */
+  readonly mode: MigrationMode | "auto";
+  /** Returns the requirements of a mode that this host does not meet. */
+  readonly findUnmetRequirements: (mode: MigrationMode, options: { hasVips: boolean }) => readonly PlanIssue[];
 }
 
 /** Host and cluster state, collected before any change. */
 export interface Survey {
   readonly node: DcosNode;
+  readonly mode: MigrationMode;
+  /** Why the mode was chosen. */
+  readonly modeReason: string;
   readonly allocations: DcosAllocations;
-  /** The response that `allocations` was parsed from. */
+  /** The response that `allocations` was parsed from. Undefined if DC/OS has no overlay network. */
   readonly state: unknown;
   readonly liveState: LiveState;
   /** Docker bridge networks that are named after an overlay. */
   readonly dockerNetworks: readonly string[];
-  /**
-   * True if a migrated master is running and has this node's allocation, or if the check is unnecessary. If the check
-   * failed, this is the error message.
-   */
-  readonly awaited: boolean | string;
+  /** Unmet requirements of the mode, invalid settings and missing masters. */
+  readonly obstacles: readonly PlanIssue[];
+  /** The error message if the masters could not be checked. */
+  readonly masterError: string | undefined;
+  /** The derived settings, overridden by the operator's settings. */
   readonly settings: GivenSettings;
+  /** The part of `settings` that the operator did not set. */
+  readonly derived: GivenSettings;
+  /** The operator's settings that differ from the derived values. */
+  readonly overridden: readonly string[];
+  readonly keys: readonly KeyOutcome[];
   readonly config: Config;
   /** Present once the migration has started. */
   readonly journal: Journal | undefined;
 }
 
-/** Reads host and cluster state. Unless `refreshState` is set, reuses the overlay state saved in the journal. */
-export async function survey(host: MigrationHost, refreshState: boolean): Promise<Survey> {
+/**
+ * Reads host and cluster state. If a migration has started and `isOnline` is false, uses the overlay state saved in the
+ * journal and contacts no other program.
+ */
+export async function survey(host: MigrationHost, isOnline: boolean): Promise<Survey> {
   const { files, kernel, env, configFile } = host;
   const node = readDcosNode(files);
-  const given = readExistingSettings(files, configFile);
-  const journal = Journal.open(
-    files,
-    readConfig({ text: JSON.stringify(given), file: configFile, env }).config.state_dir,
-  );
-  const caFile = given["mesos_ca_file"] ?? node.caFile;
-  const ca = typeof caFile === "string" && caFile !== "" ? readTextFile(files, caFile) : undefined;
-  const read = () => (host.state === undefined ? readMasterState(node, ca) : readJsonFile(files, host.state));
-  const state = journal === undefined || refreshState ? await read() : journal.before.state;
-  const allocations = parseDcosState(state, host.state ?? "/overlay-master/state");
-  const liveState = readLiveState(kernel, files, node, allocations.network);
-  const settings = buildMigratedSettings(node, liveState.virtualIps > 0, given);
-  const { config } = readConfig({ text: JSON.stringify(settings), file: configFile, env });
+  const current = readCurrentSettings(files, configFile);
+  const sources = (settings: GivenSettings) => ({ text: JSON.stringify(settings), file: configFile, env });
+  const currentConfig = readConfig(sources(current)).config;
+  const journal = Journal.open(files, currentConfig.state_dir);
+  const given = current;
+  const { mode, reason, unmet } = decideMode(host, node, currentConfig, journal);
+  // Choices that depend on the daemon's state at the time of the migration must not change afterward.
+  const isSettled = journal?.isDone("settings") === true;
+  const derive = (liveState?: LiveState) =>
+    deriveSettings(node, {
+      mode,
+      plugins: (isSettled && currentConfig.dcos_plugin_dir) || host.plugins,
+      keepsIpvs: isSettled ? current.l4lb === "ipvs" : (liveState?.virtualIps ?? 0) > 0,
+      keepsGossipPort: isSettled && current.gossip_port === undefined,
+    });
+  const mesosConfig = inspectConfig(sources({ ...derive().settings, ...given })).config;
+  const state = journal === undefined || isOnline ? await readState(host, node, mesosConfig) : journal.before.state;
+  const allocations = state === undefined ? noAllocations() : parseDcosState(state, host.state ?? STATE_PATH);
+  const liveState = readLiveState(kernel, files, mesosConfig, allocations.network);
+  const { settings: defaults, keys } = derive(liveState);
+  const settings = { ...defaults, ...given };
+  const { config, problems } = inspectConfig(sources(settings));
   const overlays = allocations.network.overlays.map(({ name }) => name);
-  const dockerNetworks = await listDockerNetworks(config.docker_socket, overlays);
-  const awaited = node.role === "master" || journal !== undefined || (await checkMasterReady(config, node.address));
-  return { awaited, node, allocations, state, liveState, dockerNetworks, settings, config, journal };
+  const masters = node.role === "master" || journal !== undefined ? {} : await checkMigratedMasters(config, node);
+  const invalid = problems.map((what) => ({ what, remedy: `set a valid value in ${configFile}` }));
+  const isGiven = (key: string): boolean => Object.hasOwn(given, key);
+  return {
+    node,
+    mode,
+    modeReason: reason,
+    allocations,
+    state,
+    liveState,
+    dockerNetworks: isOnline ? await listDockerNetworks(config.docker_socket, overlays) : [],
+    obstacles: [...unmet, ...invalid, ...(masters.obstacle === undefined ? [] : [masters.obstacle])],
+    masterError: masters.error,
+    settings,
+    derived: Object.fromEntries(Object.entries(defaults).filter(([key]) => !isGiven(key))),
+    overridden: Object.entries(defaults).flatMap(([key, value]) =>
+      isGiven(key) && config[key as keyof Config] !== value ? key : [],
+    ),
+    keys,
+    config,
+    journal,
+  };
 }
 
-async function checkMasterReady(config: Config, address: string): Promise<boolean | string> {
+/** A started migration skips the requirement checks, so that it can always be resumed. */
+function decideMode(host: MigrationHost, node: DcosNode, config: Config, journal: Journal | undefined): ModeChoice {
+  if (journal !== undefined) {
+    const mode = config.migration_mode === "dcos" ? "dcos" : "full";
+    return { mode, reason: "the migration started in this mode", unmet: [] };
+  }
+  const findUnmet = (mode: MigrationMode) => host.findUnmetRequirements(mode, { hasVips: hasVips(node) });
+  return chooseMode({ requested: host.mode, config, findUnmet });
+}
+
+async function readState({ files, state }: MigrationHost, node: DcosNode, config: Config): Promise<unknown> {
+  if (!hasOverlay(node)) return undefined;
+  return state === undefined ? await readMasterState(files, node, config) : readSavedState(files, state);
+}
+
+function noAllocations(): DcosAllocations {
+  return { network: { ...parseOverlayNetwork(DEFAULT_NETWORK, "the defaults"), overlays: [] }, records: [] };
+}
+
+async function checkMigratedMasters(config: Config, node: DcosNode): Promise<{ obstacle?: PlanIssue; error?: string }> {
   try {
-    return await isMasterReadyFor(config, dcosNodeId(address));
+    if (await isMasterReadyFor(config, dcosNodeId(node.address))) return {};
+    return { obstacle: { what: "no migrated master is running", remedy: "migrate a master first" } };
   } catch (error) {
-    return messageOf(error);
+    return { error: messageOf(error) };
   }
 }
 
-function readExistingSettings(files: Files, path: string): GivenSettings {
-  const text = readTextFile(files, path);
+function readCurrentSettings(files: Files, path: string): GivenSettings {
+  const text = files.read(path);
   if (text === undefined) return {};
-  // Validate the file so that the parsed JSON contains only known settings.
+  // Validate the file so that the parsed document contains only known settings.
   readConfig({ text, file: path, env: {} });
-  return JSON.parse(text);
+  return readDocument(text, syntaxForPath(path)).value as GivenSettings;
 }
 
 /** Returns an empty list if Docker is unavailable. */
@@ -102,7 +170,7 @@ async function listDockerNetworks(socket: string, overlays: readonly string[]): 
   }
 }
 
-function readJsonFile(files: Files, path: string): unknown {
+function readSavedState(files: Files, path: string): unknown {
   const text = readTextFile(files, path);
   try {
     if (text !== undefined) return JSON.parse(text);
@@ -117,6 +185,9 @@ function readJsonFile(files: Files, path: string): unknown {
 }
 
 /** Returns this host's DC/OS allocation record, if any. */
-export function findOwnRecord({ allocations: { records }, node }: Pick<Survey, "allocations" | "node">) {
+export function findOwnRecord({
+  allocations: { records },
+  node,
+}: Pick<Survey, "allocations" | "node">): NodeRecord | undefined {
   return records.find(({ id }) => id === dcosNodeId(node.address));
 }

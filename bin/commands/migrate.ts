@@ -141,7 +141,9 @@ async function surveyHost(
     configFile: app.configFile ?? DEFAULT_CONFIG_FILE,
     plugins: resolve(cniBinDir),
     state: state === undefined ? undefined : resolve(state),
-    findUnmetRequirements: () => listMissingFeatures(preflight(app.kernel), CONDITIONS_OF_HOST_PORTS),
+    mode: "full",
+    findUnmetRequirements: (mode, options) =>
+      listMissingFeatures(preflight(app.kernel, mode, options), CONDITIONS_OF_HOST_PORTS),
   };
   return { host, found: await survey(host, refreshState) };
 }

@@ -1,10 +1,12 @@
 import { expect } from "chai";
 import { readConfig } from "../../../host/config.ts";
+import { readDcosNode } from "../../../migrate/dcos-node.ts";
 import { formatPlan, planMigration } from "../../../migrate/plan.ts";
 import type { Survey } from "../../../migrate/survey.ts";
 import { parseDcosState } from "../../../overlay/leader/dcos-state.ts";
 import { DEFAULT_NETWORK } from "../../../overlay/leader/network.ts";
 import { appendOnlyFiles } from "../../support/cni-host.ts";
+import { AGENT_FILES, filesWith } from "../../support/dcos-files.ts";
 
 const vxlan = { vtep_ip: "44.128.0.9/20", vtep_mac: "70:b3:d5:80:00:09" };
 const STATE = {
@@ -12,17 +14,9 @@ const STATE = {
   agents: [{ ip: "10.0.0.5", overlays: [{ backend: { vxlan }, info: { name: "dcos" }, subnet: "9.0.7.0/24" }] }],
 };
 const FOUND: Survey = {
-  node: {
-    role: "agent",
-    address: "10.0.0.5",
-    masters: ["10.0.0.1"],
-    overlay: { cniDir: "/cni", leases: "/leases", mtu: 1420 },
-    dns: { upstreams: [], forwardZones: {}, listensOnAllAddresses: false },
-    vipPool: undefined,
-    token: undefined,
-    tls: false,
-    caFile: undefined,
-  },
+  node: readDcosNode(filesWith(AGENT_FILES)),
+  mode: "full",
+  modeReason: "--mode selects it",
   allocations: parseDcosState(STATE, "state"),
   state: STATE,
   liveState: {
@@ -34,7 +28,11 @@ const FOUND: Survey = {
     legacyTables: [],
   },
   dockerNetworks: [],
-  awaited: true,
+  obstacles: [],
+  masterError: undefined,
+  derived: {},
+  overridden: [],
+  keys: [],
   settings: {},
   config: readConfig({ text: '{"cluster_secret_file": "/secret"}', file: "config.json", env: {} }).config,
   journal: undefined,
@@ -42,22 +40,14 @@ const FOUND: Survey = {
 
 const UNMET_REQUIREMENT = { what: "no nftables here", remedy: "install them" };
 
-function plan(
-  changes: Partial<Survey> = {},
-  hasSecret = true,
-  hasUnit = true,
-  unmet: readonly (typeof UNMET_REQUIREMENT)[] = [],
-) {
+function plan(changes: Partial<Survey> = {}, hasSecret = true, hasUnit = true) {
   const files = { ...appendOnlyFiles().files, stat: () => (hasSecret ? ({} as never) : undefined) };
   const units = { exists: () => hasUnit } as never;
-  const host = { files, units, configFile: "/config.json", plugins: "/plugins", findUnmetRequirements: () => unmet };
+  const host = { files, units, configFile: "/config.json", plugins: "/plugins" };
   return planMigration({ ...FOUND, ...changes }, host);
 }
 
-function tokenUntil(exp: number): string {
-  const part = (value: object) => Buffer.from(JSON.stringify(value)).toString("base64url");
-  return `token=${part({ alg: "RS256" })}.${part({ uid: "dcos_net", exp })}.signature`;
-}
+const LOST_KEY = { key: "dcos_net.plugins", file: "/a.config", status: "lost", detail: "no equivalent" } as const;
 
 describe("the migration plan", () => {
   it("lists preserved resources and is ready if there are no blockers", () => {
@@ -70,8 +60,8 @@ describe("the migration plan", () => {
       "3 virtual IPs in IPVS, with their connections",
       "1 host port, until their containers exit",
     ]);
-    expect([obstacles, limits.length]).to.deep.equal([[], 1]);
-    expect(plan({ node: { ...FOUND.node, token: "token=abc" } }).limits, "a token without end").to.have.length(1);
+    expect([obstacles, limits]).to.deep.equal([[], []]);
+    expect(formatPlan(plan())[1]).to.equal("full mode, because --mode selects it");
     expect(formatPlan(plan()).at(-1)).to.equal("ready: dcos-net migrate apply");
   });
 
@@ -82,15 +72,14 @@ describe("the migration plan", () => {
       "obstacles",
       "no allocation",
     ],
-    ["an agent before the masters", plan({ awaited: false }), "obstacles", "no migrated master is running"],
     ["a missing secret", plan({}, false), "obstacles", "/secret does not exist"],
     ["a missing unit", plan({}, true, false), "obstacles", "dcos-net-agent.service"],
-    ["a machine without what we need", plan({}, true, true, [UNMET_REQUIREMENT]), "obstacles", "no nftables here"],
-    ["unreachable masters", plan({ awaited: "no answer" }), "limits", "no answer"],
+    ["a machine without what we need", plan({ obstacles: [UNMET_REQUIREMENT] }), "obstacles", "no nftables here"],
+    ["unreachable masters", plan({ masterError: "no answer" }), "limits", "no answer"],
     ["Docker's own networks", plan({ dockerNetworks: ["dcos"] }), "limits", "Docker continues to manage"],
-    ["an expiring token", plan({ node: { ...FOUND.node, token: tokenUntil(1_800_000_000) } }), "limits", "2027-01-15"],
+    ["a key that is not carried over", plan({ keys: [LOST_KEY] }), "limits", "dcos_net.plugins in /a.config"],
+    ["an overridden value", plan({ overridden: ["l4lb_pool"] }), "limits", "l4lb_pool"],
     ["TLS", plan({ node: { ...FOUND.node, tls: true } }), "limits", "TLS"],
-    ["legacy rules", plan({ liveState: { ...FOUND.liveState, legacyTables: ["nat"] } }), "limits", "iptables-legacy"],
   ];
   for (const [what, migrationPlan, where, words] of cases) {
     it(`reports ${what}, with a remedy`, () => {

@@ -1,0 +1,68 @@
+import type { Config } from "../host/config.ts";
+import type { MigrationMode } from "../host/settings/dcos.ts";
+
+/** A blocker or limitation with its suggested fix. */
+export interface PlanIssue {
+  readonly what: string;
+  readonly remedy: string;
+}
+
+export interface ModeChoice {
+  readonly mode: MigrationMode;
+  readonly reason: string;
+  /** The chosen mode's requirements that the host does not meet. */
+  readonly unmet: readonly PlanIssue[];
+}
+
+export interface ModeRequest {
+  /** The value of `--mode`. */
+  readonly requested: MigrationMode | "auto";
+  /** The operator's own settings. */
+  readonly config: Pick<Config, "migration_mode" | "docker" | "l4lb">;
+  /** Tests the host, which takes about a second. */
+  readonly findUnmet: (mode: MigrationMode) => readonly PlanIssue[];
+}
+
+export const MODE_NAMES: Readonly<Record<MigrationMode, string>> = { dcos: "DC/OS mode", full: "full mode" };
+
+/** Prefers the DC/OS mode, because it changes less. */
+export function chooseMode({ requested, config, findUnmet }: ModeRequest): ModeChoice {
+  const check = (mode: MigrationMode): PlanIssue[] => [
+    ...(mode === "dcos" ? findFullModeSettings(config) : []),
+    ...findUnmet(mode),
+  ];
+  const configured = config.migration_mode;
+  if (requested !== "auto") {
+    const conflict = {
+      what: `migration_mode is set to ${configured}`,
+      remedy: "remove the setting or the --mode option",
+    };
+    const conflicts = configured === "none" || configured === requested ? [] : [conflict];
+    return { mode: requested, reason: "--mode selects it", unmet: [...conflicts, ...check(requested)] };
+  }
+  if (configured !== "none") return { mode: configured, reason: "migration_mode selects it", unmet: check(configured) };
+  const dcos = check("dcos");
+  if (dcos.length === 0) {
+    return { mode: "dcos", reason: "this host supports it, and it replaces only the DC/OS daemon", unmet: [] };
+  }
+  const full = check("full");
+  const summarize = (issues: readonly PlanIssue[]): string => issues.map(({ what }) => what).join("; ");
+  if (full.length === 0)
+    return { mode: "full", reason: `the DC/OS mode is not possible: ${summarize(dcos)}`, unmet: [] };
+  return {
+    mode: "dcos",
+    reason: `the full mode is not possible either: ${summarize(full)}`,
+    unmet: dcos,
+  };
+}
+
+function findFullModeSettings({ docker, l4lb }: ModeRequest["config"]): PlanIssue[] {
+  const settings = [
+    ...(docker === "on" ? ["docker=on"] : []),
+    ...(l4lb === "nftables" || l4lb === "socket" ? [`l4lb=${l4lb}`] : []),
+  ];
+  return settings.map((setting) => ({
+    what: `the setting ${setting} requires the full mode`,
+    remedy: "remove the setting, or pass --mode full",
+  }));
+}
