@@ -3,3 +3,5 @@
 
 /** The publisher's HTTP port on loopback. The agent takes over the daemon's usual port. */
 export const PUBLISHER_API_PORT = 62_081;
+/** The agent's gossip port on migrated hosts. The publisher needs the default port for Erlang distribution. */
+export const MIGRATED_GOSSIP_PORT = 62_502;
