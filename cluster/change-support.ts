@@ -7,7 +7,7 @@ import type { ClusterSource } from "./source.ts";
 /** The parts of a cluster source that the commands for settings and networks use. */
 export type ChangeSource = Pick<
   ClusterSource,
-  "self" | "definition" | "rpc" | "isSettled" | "master" | "members" | "trust"
+  "self" | "definition" | "rpc" | "isSettled" | "master" | "members" | "trust" | "dcos"
 > & {
   readonly facts: { readonly view: { snapshot(): Snapshot } };
 };

@@ -10,6 +10,9 @@ import type { Retries } from "../lib/retries.ts";
 import { VERSION } from "../lib/version.ts";
 import type { Cluster } from "../overlay/cluster.ts";
 import { ContainerCounter } from "./containers.ts";
+import { DcosCluster } from "./dcos/dcos-cluster.ts";
+import { isDiscovered } from "./dcos/discovery.ts";
+import { DcosMasterList, hasDcosMasters, type MasterListOptions } from "./dcos/master-list.ts";
 import { hasLeft } from "./definition/contacts.ts";
 import { ClusterDefinition } from "./definition/definition.ts";
 import { contactKind } from "./definition/kinds/contact.ts";
@@ -70,6 +73,7 @@ export interface ClusterModeOptions {
   readonly log: Log;
   readonly retries: Retries;
   readonly lookUpHost: HostLookup;
+  readonly readExhibitor: MasterListOptions["readExhibitor"];
   /** Tests whether another host accepts a TCP connection at one of these endpoints. */
   readonly reachesAny: (endpoints: readonly string[]) => Promise<boolean>;
 }
@@ -78,6 +82,7 @@ interface ClusterModeDependencies extends ClusterModeOptions {
   readonly prepared: StartupParameters;
   readonly previousBoot: PreviousBoot | undefined;
   readonly seedWatch: SeedWatch;
+  readonly masterList: DcosMasterList | undefined;
   readonly member: ClusterMember;
   readonly rpc: Rpc;
   readonly definition: ClusterDefinition;
@@ -92,11 +97,14 @@ interface ClusterModeDependencies extends ClusterModeOptions {
  */
 export async function startClusterMode(options: ClusterModeOptions): Promise<ClusterMode> {
   const { name, config, kernel, files, log } = options;
+  const masterList = hasDcosMasters(config) ? new DcosMasterList({ ...options, clock: systemClock }) : undefined;
   const lock = lockStateDir(config, files);
   try {
     const saved = loadPreviousState(files, snapshotPath(config.state_dir), log);
-    const seedWatch = new SeedWatch(parseSeeds(config.join, config.gossip_port), { ...options, clock: systemClock });
-    await seedWatch.resolveAtStartup();
+    const isExcluded = (seed: string): boolean => isDiscovered(seed, masterList?.addresses ?? []);
+    const seedOptions = { ...options, isExcluded, clock: systemClock };
+    const seedWatch = new SeedWatch(parseSeeds(config.join, config.gossip_port), seedOptions);
+    await Promise.all([seedWatch.resolveAtStartup(), masterList?.start()]);
     const prepared = await prepare({
       name,
       config,
@@ -153,6 +161,7 @@ export async function startClusterMode(options: ClusterModeOptions): Promise<Clu
         prepared,
         previousBoot,
         seedWatch,
+        masterList,
         member,
         definition,
         rpc,
@@ -167,6 +176,7 @@ export async function startClusterMode(options: ClusterModeOptions): Promise<Clu
       throw error;
     }
   } catch (error) {
+    await masterList?.stop();
     lock.release();
     throw error;
   }
@@ -195,6 +205,7 @@ export class ClusterMode implements ClusterSource {
   readonly #cancels: Cancel[] = [];
   readonly #unsubscribe: () => void;
   readonly masters: Masters;
+  readonly dcos: DcosCluster | undefined;
   /** The member list at the last refresh, for change detection. */
   #members: Iterable<KnownMember> | undefined;
   #currentCluster: KnownCluster | undefined;
@@ -231,8 +242,19 @@ export class ClusterMode implements ClusterSource {
       new ContainerCounter(files, config.data_dir),
     );
     const times = { clock: this.#clock, random: Math.random };
-    const { definition, rpc } = options;
-    const context = { config, member, definition, rpc, files, log, ownFacts: this.#ownFacts, ...times };
+    const { definition, rpc, masterList } = options;
+    this.dcos = masterList && new DcosCluster({ ...options, ...times, masters: masterList });
+    const context = {
+      config,
+      member,
+      definition,
+      rpc,
+      dcos: this.dcos,
+      files,
+      log,
+      ownFacts: this.#ownFacts,
+      ...times,
+    };
     this.masters = new Masters({ ...context, initialNetwork: prepared.network }, () => this.#refresh());
     this.#self.role = this.masters.role;
     const restoredCluster = this.#computeCluster();
@@ -269,6 +291,7 @@ export class ClusterMode implements ClusterSource {
       options.seedWatch.watch(member),
     );
     this.trust.start();
+    this.dcos?.start();
     this.#awaitInitialSync();
     log.info("member of a cluster", { id: member.id, role: this.#self.role, address: prepared.endpoint });
   }
@@ -411,6 +434,7 @@ export class ClusterMode implements ClusterSource {
     await this.#restarted;
     await this.#sources.stop();
     await this.masters.stop();
+    await this.dcos?.stop();
     await this.#options.peers.stop();
     await this.#snapshots.stop();
     this.pools.stop();
@@ -438,6 +462,7 @@ export class ClusterMode implements ClusterSource {
       log,
       claim,
       onProblem,
+      dcosMasters: () => this.dcos?.masters.addresses ?? [],
     });
   }
 
@@ -468,7 +493,8 @@ export class ClusterMode implements ClusterSource {
   #awaitInitialSync(): void {
     const cancel = every(this.#clock, SETTLE_POLL_MS, () => {
       const member = this.facts;
-      const expectsOthers = member.expectsOthers() || this.#options.seedWatch.hasUnresolved;
+      const hasOtherMasters = this.dcos?.masters.addresses.some((master) => !this.#self.addresses.includes(master));
+      const expectsOthers = member.expectsOthers() || this.#options.seedWatch.hasUnresolved || hasOtherMasters === true;
       const progress = { hasHadContact: member.hasHadContact(), expectsOthers };
       const { hasCaughtUp, isCatchingUp } = member.gossip;
       if (!this.#initialSync.update({ ...progress, hasCaughtUp, isCatchingUp })) return;

@@ -112,7 +112,7 @@ export class ClusterMember {
       decoded: (owner, name) => this.view.getFact(owner, name),
       ...(state === undefined
         ? {}
-        : { state: withAbsentMembers(state, id, parseEndpoint(address).port, options.hasLeft) }),
+        : { state: withAbsentMembers(state, id, parseEndpoint(address).port, options.hasLeft, options.contacts?.()) }),
     });
     this.#paced.flush();
   }
@@ -181,6 +181,11 @@ export class ClusterMember {
   setSeeds(seeds: readonly string[]): void {
     this.#seeds = seeds;
     this.gossip.setSeeds(seeds);
+  }
+
+  /** Searches for nodes at these endpoints, by UDP only. */
+  ping(endpoints: readonly string[]): void {
+    if (endpoints.length > 0) this.transport.send(this.gossip.ping(endpoints));
   }
 
   /** Returns true if this node has had contact with another node since startup. */

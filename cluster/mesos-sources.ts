@@ -18,6 +18,7 @@ import type { SourceOptions } from "./task-sources.ts";
 
 /** Maximum token file size in bytes. A DC/OS service token takes about 1,000 bytes. */
 const TOKEN_LIMIT = 16 << 10;
+const ALL_MASTERS = "master.dcos.thisdcos.directory";
 
 /** Returns a source for the local Mesos agent's tasks, if `mesos_agent` is set. */
 export function createMesosAgentSource(options: SourceOptions): Source | undefined {
@@ -35,10 +36,16 @@ export function createMesosAgentSource(options: SourceOptions): Source | undefin
 }
 
 /** Returns a source for all tasks known to the leading Mesos master, if `mesos_master` is set. */
-export function createMesosMasterSource({ config, files, clock, random }: SourceOptions): Source | undefined {
+export function createMesosMasterSource({
+  config,
+  files,
+  clock,
+  random,
+  dcosMasters,
+}: SourceOptions): Source | undefined {
   if (config.mesos_master === "") return undefined;
   const caller = createMesosCaller(config, files, clock);
-  return new MesosMasterSource({ caller, leader: createLeaderFinder(config, caller), resolve, random });
+  return new MesosMasterSource({ caller, leader: createLeaderFinder(config, caller, dcosMasters), resolve, random });
 }
 
 /** Throws a NetError `invalid` if a Mesos URL is malformed. Opens no connection. */
@@ -48,15 +55,38 @@ export function checkMesosUrls({ mesos_agent: agent, mesos_master: masters }: Ta
   else for (const base of splitWords(masters)) parseOrigin("mesos_master", base);
 }
 
-function createLeaderFinder(config: TaskSettings, caller: Caller): LeaderFinder {
+/**
+ * Returns the base URLs of the Mesos masters. In `mesos_master`, the DC/OS name for all masters is replaced with each
+ * address in `dcosMasters`, so that Mesos is reachable without DNS. If the setting has no URLs, the DC/OS masters are
+ * used with the default port.
+ */
+export function listMesosMasterUrls(
+  config: Pick<TaskSettings, "mesos_master" | "mesos_scheme">,
+  dcosMasters: readonly string[],
+): string[] {
+  const hasUrls = config.mesos_master !== "" && !config.mesos_master.startsWith("zk://");
+  return splitWords(hasUrls ? config.mesos_master : defaultMesosMaster(config)).flatMap((text) => {
+    const origin = parseOrigin("mesos_master", text);
+    if (new URL(origin).hostname !== ALL_MASTERS || dcosMasters.length === 0) return origin;
+    return dcosMasters.map((address) => origin.replace(ALL_MASTERS, address));
+  });
+}
+
+/** Returns the value of `mesos_master` that stands for all masters of a DC/OS cluster. */
+function defaultMesosMaster({ mesos_scheme: scheme }: Pick<TaskSettings, "mesos_scheme">): string {
+  return `${scheme}://${ALL_MASTERS}:5050`;
+}
+
+function createLeaderFinder(
+  config: TaskSettings,
+  caller: Caller,
+  dcosMasters: SourceOptions["dcosMasters"],
+): LeaderFinder {
   const { mesos_master: masterUrls, mesos_scheme: scheme } = config;
   if (masterUrls.startsWith("zk://"))
     return createZooKeeperLeaderFinder({ url: parseZooKeeperUrl(masterUrls), scheme, clock: caller.clock });
-  const bases = masterUrls.split(/[\s,]+/).filter((base) => base !== "");
-  return createRedirectLeaderFinder(
-    bases.map((base) => parseOrigin("mesos_master", base)),
-    caller,
-  );
+  checkMesosUrls(config);
+  return createRedirectLeaderFinder(() => listMesosMasterUrls(config, dcosMasters?.() ?? []), caller);
 }
 
 /** Returns a URL's origin. Throws a NetError `invalid` that names the setting. */

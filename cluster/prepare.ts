@@ -29,6 +29,16 @@ import type { Keyring } from "./trust/keyring.ts";
  */
 const MAX_SAVED_PEERS = 8;
 
+/**
+ * The configuration of a DC/OS cluster without an overlay. Its addresses are never used, but they must not contain a
+ * host's address, so they come from the benchmarking range (RFC 2544).
+ */
+const DISABLED_NETWORK = {
+  vtep_subnet: "198.19.0.0/16",
+  vtep_mac_oui: DEFAULT_NETWORK.vtep_mac_oui,
+  overlays: [{ name: "dcos", subnet: "198.18.0.0/16", prefix: 24, enabled: false }],
+};
+
 /** Validated startup parameters for a cluster member. */
 export interface StartupParameters {
   readonly id: string;
@@ -137,7 +147,9 @@ function isWildcard(address: string): boolean {
 }
 
 /** Loads a master's overlay configuration. Throws a NetError that lists every problem in the file. */
-export function loadOverlayNetwork({ overlay_network_file: path }: MemberSettings, log: Log): OverlayNetwork {
+export function loadOverlayNetwork(config: MemberSettings, log: Log): OverlayNetwork {
+  const { overlay_network_file: path } = config;
+  if (config.dcos_overlay === "off") return parseOverlayNetwork(DISABLED_NETWORK);
   if (path === "") return parseOverlayNetwork(DEFAULT_NETWORK);
   const content = readTextFile(path);
   if (content !== undefined) {

@@ -24,6 +24,8 @@ export interface SeedWatchOptions {
   readonly clock: Clock;
   readonly log: Log;
   readonly retries: Retries;
+  /** Returns true for a seed that is contacted by other means. */
+  readonly isExcluded?: (endpoint: string) => boolean;
 }
 
 type Member = Pick<ClusterMember, "members" | "hasLivePeer" | "setSeeds">;
@@ -84,7 +86,8 @@ export class SeedWatch {
   }
 
   #listEndpoints(seed: string): readonly string[] {
-    return isNamedSeed(seed) ? (this.#resolved.get(seed) ?? []) : [seed];
+    const endpoints = isNamedSeed(seed) ? (this.#resolved.get(seed) ?? []) : [seed];
+    return endpoints.filter((endpoint) => this.#options.isExcluded?.(endpoint) !== true);
   }
 
   async #resolveAll(): Promise<void> {

@@ -30,8 +30,15 @@ export interface StaticSettings extends TaskSettings, L7Settings {
   readonly data_dir: string;
 }
 
+/** Settings of a host that was migrated from DC/OS. */
+export interface DcosSettings {
+  readonly dcos_masters: string;
+  readonly dcos_exhibitor: string;
+  readonly dcos_overlay: "on" | "off";
+}
+
 /** Settings for a node that uses gossip. */
-export interface MemberSettings extends TaskSettings, L7Settings {
+export interface MemberSettings extends TaskSettings, L7Settings, DcosSettings {
   readonly role: "master" | "agent";
   readonly state_dir: string;
   readonly data_dir: string;

@@ -6,6 +6,7 @@ import type { Tunnel } from "../overlay/leader/fact-body.ts";
 import type { OverlayNetwork } from "../overlay/leader/network.ts";
 import type { MasterControl } from "../overlay/leader/operations.ts";
 import type { Registry } from "../overlay/leader/registry.ts";
+import type { DcosCluster } from "./dcos/dcos-cluster.ts";
 import type { ClusterDefinition } from "./definition/definition.ts";
 import type { Drains } from "./drains.ts";
 import type { KnownMember, MemberCounts } from "./member.ts";
@@ -87,6 +88,8 @@ export interface ClusterSource {
   readonly drains: Drains;
   /** Undefined for a static cluster. */
   readonly masters?: MasterControl;
+  /** Set on a host that was migrated from DC/OS. */
+  readonly dcos?: DcosCluster | undefined;
   /** Layer 7 pool definitions. */
   readonly pools: PoolDocuments;
   /** Authenticated requests between nodes. In a static cluster, a node can call only itself. */

@@ -4,7 +4,7 @@ import type { Files } from "../lib/files.ts";
 import { createFileStore } from "../overlay/leader/file-store.ts";
 import type { LeaderStore } from "../overlay/leader/store.ts";
 import { createZooKeeperStore } from "../overlay/leader/zookeeper-store.ts";
-import { parseZooKeeperUrl } from "../overlay/leader/zookeeper-url.ts";
+import { parseZooKeeperUrl, withDcosMasters } from "../overlay/leader/zookeeper-url.ts";
 
 /** ZooKeeper session timeout, after which another master can become the leader. */
 const SESSION_MS = 6000;
@@ -17,6 +17,7 @@ export interface UncheckedStoreOptions {
   readonly self: string;
   readonly files: Files;
   readonly clock: Clock;
+  readonly dcosMasters?: readonly string[] | undefined;
 }
 
 /** Throws a NetError `invalid` unless `store` is `file` or a ZooKeeper URL. */
@@ -29,10 +30,12 @@ export function validateStore(store: string): void {
 }
 
 /** Opens the store without checking it against the view. */
-export function openUncheckedStore({ store, path, self, files, clock }: UncheckedStoreOptions): LeaderStore {
+export function openUncheckedStore(options: UncheckedStoreOptions): LeaderStore {
+  const { store, path, self, files, clock, dcosMasters = [] } = options;
   if (store === "file") return createFileStore(files, path);
   validateStore(store);
-  return createZooKeeperStore({ url: parseZooKeeperUrl(store), clock, sessionMs: SESSION_MS, name: self });
+  const url = withDcosMasters(parseZooKeeperUrl(store), dcosMasters);
+  return createZooKeeperStore({ url, clock, sessionMs: SESSION_MS, name: self });
 }
 
 export function storePath(stateDir: string): string {

@@ -27,6 +27,8 @@ export interface SourceOptions {
   readonly random: () => number;
   /** Returns true while any node in the cluster receives updates from a Mesos master. */
   readonly hasMasterStream: () => boolean;
+  /** Returns the addresses of all DC/OS masters. Absent unless the host was migrated from DC/OS. */
+  readonly dcosMasters?: (() => readonly string[]) | undefined;
 }
 
 export interface TaskSourcesOptions {

@@ -65,6 +65,7 @@ export interface AgentDnsOptions {
   /** The key of the fact that describes this node. */
   readonly node: string;
   readonly view: FactView;
+  readonly dcosMasters?: NamesOptions["dcosMasters"];
   /** Set if this node runs Mesos-DNS: the zone to serve locally and its additional listen endpoints. */
   readonly mesos?: { readonly zone: Zone; readonly listen: readonly Endpoint[] };
 }
@@ -92,14 +93,14 @@ export class AgentDns {
   readonly #unsubscribe: () => void;
   /** Current errors by operation. */
   readonly #problems = new Map<string, string>();
-  readonly #clusterAddresses = memoLast((nodes: Snapshot["nodes"]) =>
+  readonly #clusterAddresses = memoLast((nodes: Snapshot["nodes"], _dcosMasters: unknown) =>
     deriveClusterAddresses({ nodes }, this.#namesOptions),
   );
   #hasReconciled = false;
   #hasMesosNames = false;
   #isAnswering = false;
 
-  constructor({ settings, vipRanges, kernel, log, node, view, mesos }: AgentDnsOptions) {
+  constructor({ settings, vipRanges, kernel, log, node, view, mesos, dcosMasters }: AgentDnsOptions) {
     const { device, port, addresses, untracked, workers, cacheBytes, custom } = settings;
     const listen = [...settings.listen, ...(mesos?.listen ?? [])];
     this.#mesosListen = mesos?.listen ?? [];
@@ -114,6 +115,7 @@ export class AgentDns {
       node,
       publicAddresses: settings.publicAddresses,
       custom,
+      dcosMasters,
       ranges: vipRanges,
       forwarded: settings.forwardZones.map(({ zone }) => zone),
       zones: [],
@@ -208,6 +210,13 @@ export class AgentDns {
   /** Serves the cluster's names under `<clusterId>.dcos.directory` too. */
   setClusterId(clusterId: string): void {
     this.#aliases.splice(0, this.#aliases.length, ...buildDomainAliases(clusterId));
+  }
+
+  /** Applies a changed list of DC/OS masters. */
+  updateMasters(): void {
+    this.names.refreshCluster(this.#view.snapshot());
+    this.server.publish();
+    this.#loop.request();
   }
 
   /** Records a DNS problem, or clears it if `problem` is undefined. */
@@ -359,7 +368,10 @@ export class AgentDns {
    */
   #buildForwardZones(): ForwardZone[] {
     const { upstreams, forwardZones } = this.#settings;
-    const { masters: all, node } = this.#clusterAddresses(this.#view.snapshot().nodes);
+    const { masters: all, node } = this.#clusterAddresses(
+      this.#view.snapshot().nodes,
+      this.#namesOptions.dcosMasters?.(),
+    );
     const masters = this.#mesosZone === undefined ? all : all.filter((address) => !node.includes(address));
     const defaultUpstreams = upstreams ?? readOriginalServers(this.#settings, this.#interfaceEndpoints.all);
     const mesos = masters

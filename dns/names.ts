@@ -28,6 +28,8 @@ export interface NamesOptions {
   /** This node's public addresses, in canonical form. */
   readonly publicAddresses: readonly string[];
   readonly custom: readonly CustomAlias[];
+  /** Returns all DC/OS masters, migrated or not. If the list is empty, the masters are taken from the node facts. */
+  readonly dcosMasters?: (() => readonly string[]) | undefined;
   /** Initial ranges for reverse zones. {@link Names.ranges} replaces them. */
   readonly ranges: readonly Prefix[];
   /** Configured forward zones; see {@link ReverseClaims}. */
@@ -129,6 +131,11 @@ export class Names {
   /** Attributes each cluster-wide record to the node fact that produced it. */
   *#clusterSources(snapshot: Snapshot): Generator<RecordSource> {
     const allAddresses = deriveClusterAddresses(snapshot, this.#options);
+    const isForeign = (address: string) =>
+      !snapshot.nodes.values().some(({ fact }) => fact.body.addresses.includes(address));
+    const [masters, leader] = [allAddresses.masters.filter(isForeign), allAddresses.leader.filter(isForeign)];
+    if (masters.length + leader.length > 0)
+      yield { subject: { kind: "cluster", cluster: { masters, leader, node: [], publicNode: [] } }, fact: undefined };
     for (const { fact } of snapshot.nodes.values()) {
       const filterToNode = (list: readonly string[]) => list.filter((address) => fact.body.addresses.includes(address));
       const [node, publicNode] =
@@ -203,12 +210,13 @@ function newestBy(facts: readonly NodeFact[], since: (fact: NodeFact) => number 
 /** Derives the master, leader and local addresses from node facts. */
 export function deriveClusterAddresses(
   snapshot: Pick<Snapshot, "nodes">,
-  { node, publicAddresses }: Pick<NamesOptions, "node" | "publicAddresses">,
+  { node, publicAddresses, dcosMasters }: Pick<NamesOptions, "node" | "publicAddresses" | "dcosMasters">,
 ): Cluster {
   const facts = [...snapshot.nodes.values()].map(({ fact }) => fact);
   const masters = facts.filter(({ body }) => body.role === "master").sort((a, b) => (a.key < b.key ? -1 : 1));
+  const listed = dcosMasters?.() ?? [];
   return {
-    masters: masters.flatMap(({ body }) => body.addresses[0] ?? []),
+    masters: listed.length > 0 ? listed : masters.flatMap(({ body }) => body.addresses[0] ?? []),
     leader: findLeaderAddresses(snapshot),
     node: facts.find(({ key }) => key === node)?.body.addresses ?? [],
     publicNode: publicAddresses,

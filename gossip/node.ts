@@ -259,10 +259,15 @@ export class GossipNode {
     this.#seeds = new Seeds(addresses, this.#members);
   }
 
+  /** Sends one datagram to each address. A node that receives it becomes a member. */
+  ping(addresses: readonly string[]): Outgoing[] {
+    for (const address of addresses) this.#detector.ping(address, "");
+    return this.#drainQueues();
+  }
+
   /** Announces a graceful leave. Do not use the node afterwards. */
   leave(): Outgoing[] {
     const record = this.#membership.leave();
-    const outgoing: Outgoing[] = [];
     const selected = new Set([this.self.name]);
     for (let count = 0; count < timesToSend(this.#members.present); count++) {
       const member = this.#members.pick(this.#options.random, ({ name }) => !selected.has(name));
@@ -270,8 +275,7 @@ export class GossipNode {
       selected.add(member.name);
       this.#send("datagram", member.address, { type: "member", record, by: "" });
     }
-    outgoing.push(...this.#drainQueues());
-    return outgoing;
+    return this.#drainQueues();
   }
 
   /** Removes a departed node from the whole cluster. Throws a NetError if the node may be alive. */

@@ -1,14 +1,18 @@
 import type { Config } from "../host/config.ts";
+import { readExhibitorMasters } from "../host/dcos/exhibitor.ts";
 import { systemClock } from "../lib/clock.ts";
 import { NetError } from "../lib/error.ts";
 import type { Files } from "../lib/files.ts";
+import { splitWords } from "../lib/words.ts";
 import { ZooKeeperSession } from "../lib/zookeeper-session.ts";
+import type { ZooKeeperUrl } from "../lib/zookeeper-url.ts";
+import { adopt } from "../overlay/leader/adopt.ts";
 import type { DcosAllocations } from "../overlay/leader/dcos-state.ts";
 import { createFileStore } from "../overlay/leader/file-store.ts";
-import { buildRegistry, type Change, type NodeRecord } from "../overlay/leader/registry.ts";
+import { buildRegistry, createDraft, type NodeRecord } from "../overlay/leader/registry.ts";
 import type { LeaderStore, Term } from "../overlay/leader/store.ts";
 import { createZooKeeperStore } from "../overlay/leader/zookeeper-store.ts";
-import { parseZooKeeperUrl } from "../overlay/leader/zookeeper-url.ts";
+import { parseZooKeeperUrl, withDcosMasters } from "../overlay/leader/zookeeper-url.ts";
 
 /** ZooKeeper removes an election candidate after this session timeout. */
 const SESSION_MS = 6000;
@@ -18,13 +22,16 @@ const SESSION_MS = 6000;
  */
 const LEADER_WAIT_MS = 2 * SESSION_MS;
 const LIMIT_MS = 30_000;
+/** How long to wait for the leader to import a new host. The leader polls DC/OS every five seconds. */
+const IMPORT_WAIT_MS = 15_000;
+const POLL_MS = 250;
 
-type StoreConfig = Pick<Config, "overlay_store" | "state_dir">;
+type StoreConfig = Pick<Config, "overlay_store" | "state_dir" | "dcos_masters" | "dcos_exhibitor" | "dcos_overlay">;
 
 /**
- * Imports DC/OS allocations into the overlay store before a leader is elected. Nodes that are already in the store keep
- * their records. Returns the number of nodes added. Throws `conflict` if the stored data is incompatible, or `busy` if
- * nodes are missing but a leader already controls the store.
+ * Imports DC/OS allocations into the overlay store before the first leader is elected, and returns the number of nodes
+ * added. Stored records take precedence, because a leader follows DC/OS and corrects them. If a leader is running, it
+ * imports the allocations itself.
  */
 export async function importAllocations(
   config: StoreConfig,
@@ -32,55 +39,83 @@ export async function importAllocations(
   allocations: DcosAllocations,
 ): Promise<number> {
   const { network, records } = allocations;
-  if (await isStored(config, records)) return 0;
-  const term = await acquireLeadership(openLeaderStore(config, files));
+  // Without an overlay, DC/OS has no allocations, and the first leader stores its own configuration.
+  if (config.dcos_overlay === "off") return 0;
+  const url = await locateStore(config);
+  if (url !== undefined && (await isStored(url, records))) return 0;
+  const term = await acquireLeadership(openLeaderStore(url, files, config.state_dir));
+  if (term === undefined) return 0;
   try {
-    const known = new Set(term.stored.records.map(({ id }) => id));
-    const missing = records.filter(({ id }) => !known.has(id));
-    buildRegistry(term.stored.network ?? network, [...term.stored.records, ...missing]);
-    const changes: Change[] = missing.map((record) => ({ do: "put", record }));
-    if (term.stored.network === undefined) changes.unshift({ do: "network", network });
-    if (changes.length > 0) await term.commit(changes);
-    return missing.length;
+    const draft = createDraft(buildRegistry(term.stored.network ?? network, term.stored.records));
+    if (term.stored.network === undefined) draft.changes.push({ do: "network", network });
+    for (const record of records) if (!draft.records.has(record.id)) adopt(draft, record);
+    if (draft.changes.length > 0) await term.commit(draft.changes);
+    return draft.records.size - term.stored.records.length;
   } finally {
     await term.resign();
   }
 }
 
-/** Returns true if a migrated master is running and has this node's allocation. Throws if ZooKeeper is unavailable. */
-export async function isMasterReadyFor({ overlay_store: store }: StoreConfig, id: string): Promise<boolean> {
-  if (store === "file") return true;
-  return await withSession(store, async (session, path) => {
-    if (!(await session.exists(`${path}/nodes/${id}`))) return false;
-    return (await session.children(`${path}/election`)).length > 0;
+/**
+ * Checks that a migrated master is running and has this node's allocation. Returns the obstacle, if there is one.
+ * Throws if ZooKeeper is unavailable.
+ */
+export async function checkMasters(
+  config: StoreConfig,
+  id: string,
+): Promise<{ readonly what: string; readonly remedy: string } | undefined> {
+  const url = await locateStore(config);
+  if (url === undefined) return undefined;
+  return await withSession(url, async (session) => {
+    const election = `${url.path}/election`;
+    if (!(await session.exists(election)) || (await session.children(election)).length === 0) {
+      const remedy = "migrate a master first, or start the dcos-net agent on a migrated master";
+      return { what: "no migrated master is running", remedy };
+    }
+    if (config.dcos_overlay === "off") return undefined;
+    const deadline = systemClock.monotonic() + IMPORT_WAIT_MS;
+    while (!(await session.exists(`${url.path}/nodes/${id}`))) {
+      if (systemClock.monotonic() >= deadline) {
+        return {
+          what: "the migrated masters have not imported this host's DC/OS allocation",
+          remedy: "run `dcos-net migrate status` on a migrated master; upgrade masters that run an older release",
+        };
+      }
+      await Bun.sleep(POLL_MS);
+    }
+    return undefined;
   });
 }
 
+/** Returns the ZooKeeper URL with the addresses of the current masters, or undefined for a file store. */
+async function locateStore(config: StoreConfig): Promise<ZooKeeperUrl | undefined> {
+  const { overlay_store: store, dcos_masters: listed, dcos_exhibitor: exhibitor } = config;
+  if (store === "file") return undefined;
+  const masters = listed === "" && exhibitor !== "" ? await readExhibitorMasters(exhibitor) : splitWords(listed);
+  return withDcosMasters(parseZooKeeperUrl(store), masters);
+}
+
 /** Returns true if another master has already imported all records. This check does not join the leader election. */
-async function isStored({ overlay_store: store }: StoreConfig, records: readonly NodeRecord[]): Promise<boolean> {
-  if (store === "file") return false;
-  return await withSession(store, async (session, path) => {
-    if (!(await session.exists(`${path}/nodes`))) return false;
-    const stored = new Set(await session.children(`${path}/nodes`));
+function isStored(url: ZooKeeperUrl, records: readonly NodeRecord[]): Promise<boolean> {
+  return withSession(url, async (session) => {
+    if (!(await session.exists(`${url.path}/nodes`))) return false;
+    const stored = new Set(await session.children(`${url.path}/nodes`));
     return records.every(({ id }) => stored.has(id));
   });
 }
 
-async function withSession<T>(
-  store: string,
-  query: (session: ZooKeeperSession, path: string) => Promise<T>,
-): Promise<T> {
-  const url = parseZooKeeperUrl(store);
+async function withSession<T>(url: ZooKeeperUrl, query: (session: ZooKeeperSession) => Promise<T>): Promise<T> {
   const options = { url, clock: systemClock, sessionMs: SESSION_MS };
   const session = await ZooKeeperSession.open(options, AbortSignal.timeout(LIMIT_MS));
   try {
-    return await query(session, url.path);
+    return await query(session);
   } finally {
     await session.close();
   }
 }
 
-async function acquireLeadership(store: LeaderStore): Promise<Term> {
+/** Returns undefined if a running master is the leader. */
+async function acquireLeadership(store: LeaderStore): Promise<Term | undefined> {
   const otherLeader = new AbortController();
   const limit = AbortSignal.timeout(LIMIT_MS);
   let timer: ReturnType<typeof setTimeout> | undefined;
@@ -89,7 +124,7 @@ async function acquireLeadership(store: LeaderStore): Promise<Term> {
       timer ??= setTimeout(() => otherLeader.abort(), LEADER_WAIT_MS);
     });
   } catch (error) {
-    if (otherLeader.signal.aborted) throw leaderExistsError(error);
+    if (otherLeader.signal.aborted) return undefined;
     if (!limit.aborted) throw error;
     throw new NetError("timeout", {
       tried: "open the allocation store",
@@ -102,23 +137,7 @@ async function acquireLeadership(store: LeaderStore): Promise<Term> {
   }
 }
 
-function leaderExistsError(cause: unknown): NetError {
-  return new NetError("busy", {
-    tried: "import nodes that joined DC/OS after the first master was migrated",
-    said: "a migrated master is the leader, and only the leader can write allocations",
-    remedy:
-      "stop dcos-net-agent on the migrated masters (containers are not affected), rerun this command, and " +
-      "start the agents again",
-    cause,
-  });
-}
-
-function openLeaderStore({ overlay_store: store, state_dir: dir }: StoreConfig, files: Files): LeaderStore {
-  if (store === "file") return createFileStore(files, `${dir}/overlay.store`);
-  return createZooKeeperStore({
-    url: parseZooKeeperUrl(store),
-    clock: systemClock,
-    sessionMs: SESSION_MS,
-    name: "dcos-net migrate",
-  });
+function openLeaderStore(url: ZooKeeperUrl | undefined, files: Files, stateDir: string): LeaderStore {
+  if (url === undefined) return createFileStore(files, `${stateDir}/overlay.store`);
+  return createZooKeeperStore({ url, clock: systemClock, sessionMs: SESSION_MS, name: "dcos-net migrate" });
 }

@@ -9,7 +9,7 @@ import { dcosNodeId } from "../overlay/leader/dcos-id.ts";
 import { type DcosAllocations, parseDcosState } from "../overlay/leader/dcos-state.ts";
 import { DEFAULT_NETWORK, parseOverlayNetwork } from "../overlay/leader/network.ts";
 import type { NodeRecord } from "../overlay/leader/registry.ts";
-import { isMasterReadyFor } from "./allocations.ts";
+import { checkMasters } from "./allocations.ts";
 import { readTextFile } from "./dcos-files.ts";
 import type { KeyOutcome } from "./dcos-keys.ts";
 import { type DcosNode, readDcosNode } from "./dcos-node.ts";
@@ -143,8 +143,8 @@ function noAllocations(): DcosAllocations {
 
 async function checkMigratedMasters(config: Config, node: DcosNode): Promise<{ obstacle?: PlanIssue; error?: string }> {
   try {
-    if (await isMasterReadyFor(config, dcosNodeId(node.address))) return {};
-    return { obstacle: { what: "no migrated master is running", remedy: "migrate a master first" } };
+    const obstacle = await checkMasters(config, dcosNodeId(node.address));
+    return obstacle === undefined ? {} : { obstacle };
   } catch (error) {
     return { error: messageOf(error) };
   }

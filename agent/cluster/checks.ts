@@ -1,5 +1,6 @@
 import { statSync } from "node:fs";
 import { hostname } from "node:os";
+import { parseMasterAddresses } from "../../cluster/dcos/master-list.ts";
 import { checkMesosUrls } from "../../cluster/mesos-sources.ts";
 import { readCluster } from "../../cluster/nodes.ts";
 import { selectOwnAddresses } from "../../cluster/own-address.ts";
@@ -8,11 +9,13 @@ import { openKeyring } from "../../cluster/secret.ts";
 import { parseSeeds } from "../../cluster/seeds.ts";
 import { validateStore } from "../../cluster/store.ts";
 import { type Config, type Key, SCHEMA } from "../../host/config.ts";
+import { parseExhibitorUrl } from "../../host/dcos/exhibitor.ts";
 import { isAlive } from "../../host/process.ts";
 import { listBoundSockets } from "../../host/socket-table.ts";
 import { readStatus } from "../../host/status-file.ts";
 import { equalIp, tryParseIp } from "../../lib/address.ts";
 import { NetError } from "../../lib/error.ts";
+import { splitWords } from "../../lib/words.ts";
 import { warnAboutMissingFiles } from "../check.ts";
 import type { CheckContext } from "../feature.ts";
 
@@ -30,6 +33,8 @@ export function listClusterChecks(context: CheckContext): (() => unknown)[] {
     ...common,
     () => openKeyring(config, files, log),
     () => parseSeeds(config.join, config.gossip_port),
+    () => parseMasterAddresses(splitWords(config.dcos_masters)),
+    () => config.dcos_exhibitor !== "" && parseExhibitorUrl(config.dcos_exhibitor),
     () => validateStore(config.overlay_store),
     () => isMaster(context) && loadOverlayNetwork(config, log),
     () => advertise !== "" && selectOwnAddresses(kernel, { advertise, peerAddresses: [] }),

@@ -49,5 +49,7 @@ async function openSource(context: FeatureContext): Promise<ClusterSource> {
   const { startClusterMode } = await import("../../cluster/cluster-mode.ts");
   const lookUpHost = async (host: string) => (await import("../../host/host-lookup.ts")).lookUpHost(config, host);
   const reachesAny = (endpoints: readonly string[]) => probePeers(kernel, clock, endpoints);
-  return startClusterMode({ ...options, reachesAny, lookUpHost, kernel });
+  const readExhibitor = async (url: string) =>
+    (await import("../../host/dcos/exhibitor.ts")).readExhibitorMasters(url, lookUpHost);
+  return startClusterMode({ ...options, reachesAny, lookUpHost, readExhibitor, kernel });
 }

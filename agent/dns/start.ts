@@ -47,6 +47,7 @@ export class RunningDns implements RunningFeature {
   readonly #mesosNamesLoaded = Promise.withResolvers<void>();
   readonly #expectedNames: Promise<unknown>[] = [this.#mesosNamesLoaded.promise];
   readonly #unsubscribe: () => void;
+  readonly #unsubscribeMasters: (() => void) | undefined;
   readonly #stopRequested = Promise.withResolvers<void>();
   readonly #hostResolver: HostResolver;
   #isServing = false;
@@ -58,6 +59,7 @@ export class RunningDns implements RunningFeature {
   constructor(dependencies: DnsDependencies) {
     const { config, kernel, files, log, retries, source } = dependencies;
     const { view } = source.facts;
+    const masters = source.dcos?.masters;
     this.#dependencies = dependencies;
     const mesosConfig =
       config.mesos_dns === "on" ? loadEmbeddedMesosDnsConfig(config, Math.floor(systemClock.now() / 1000)) : undefined;
@@ -72,6 +74,7 @@ export class RunningDns implements RunningFeature {
       log,
       node: source.self.id,
       view,
+      dcosMasters: masters && (() => masters.addresses),
       ...(mesosDns &&
         mesosConfig && {
           mesos: { zone: mesosDns.zone, listen: mesosConfig.DnsOn ? getListenEndpoints(mesosConfig) : [] },
@@ -82,6 +85,7 @@ export class RunningDns implements RunningFeature {
     this.state = { dns: () => state };
     const known = source.current()?.cluster;
     if (known !== undefined) this.overlayApplied({ cluster: known });
+    this.#unsubscribeMasters = masters?.subscribe(() => this.dns.updateMasters());
     mesosDns?.start();
     const mirrorsMesosDns = mesosDns === undefined && config.migration_mode !== "none";
     this.#mesosMirror = mirrorsMesosDns ? this.#startMesosMirror() : undefined;
@@ -155,6 +159,7 @@ export class RunningDns implements RunningFeature {
     this.#stopRequested.resolve();
     this.#unsubscribe();
     this.#mesosMirror?.stop();
+    this.#unsubscribeMasters?.();
     await this.#mesosDns?.stop();
     // If a standby responder is still running and this agent never started listening, leave that standby in place.
     const isAnswering = findStandby(files, runDir) === undefined || this.dns.isListening();

@@ -1,5 +1,6 @@
 import type { NetworkRequest, NetworkResult } from "../../api/networks.ts";
 import { type ChangeSource, nodeName, noLeaderError, queryLiveNodes } from "../../cluster/change-support.ts";
+import { isDcosOverlay } from "../../cluster/definition/kinds/dcos.ts";
 import { type OverlaySpec, overlayKind } from "../../cluster/definition/kinds/overlay.ts";
 import { changeNetwork, desiredNetwork, storeNetworkChange, toSpecs } from "../../cluster/desired-network.ts";
 import { parseVipSettings, vipRanges } from "../../l4lb/settings.ts";
@@ -24,6 +25,8 @@ const STEP_TIMEOUT_MS = 6000;
 /** A request that has waited this long is rejected, so that it cannot take effect after its client has given up. */
 const MAX_QUEUE_MS = 12_000;
 const MAX_NODES_SHOWN = 10;
+const DCOS_REMEDY =
+  "change dcos_overlay_network in the DC/OS config.yaml; the cluster applies the change automatically";
 
 export type NetworkChangesOptions = Pick<FeatureContext, "config" | "clock" | "log"> & {
   readonly source: ChangeSource;
@@ -36,6 +39,16 @@ export function describeRequest({ action, name }: NetworkRequest): string {
 /** Returns the number of containers that a node last published for an overlay. */
 export function publishedCount({ facts }: ChangeSource, node: string, overlay: string): number | undefined {
   return facts.view.snapshot().statuses.get(`${node}/${overlay}`)?.body.containers;
+}
+
+/** Throws a NetError `conflict` if DC/OS defines the overlay, because the leader would revert any change. */
+function rejectDcosOverlay({ dcos, definition }: ChangeSource, name: string, tried: string): void {
+  if (dcos?.follower === undefined || !isDcosOverlay(definition, name)) return;
+  throw new NetError("conflict", {
+    tried,
+    said: `DC/OS defines the overlay ${name}`,
+    remedy: DCOS_REMEDY,
+  });
 }
 
 /** Executes requests on the leader, one at a time, so that concurrent requests cannot take the same name or range. */
@@ -54,9 +67,16 @@ export class NetworkChanges {
   }
 
   async run(request: NetworkRequest): Promise<NetworkResult> {
-    const { source, log } = this.#options;
+    const { source, config, log } = this.#options;
     const { action, name, dryRun = false } = request;
     const tried = describeRequest(request);
+    if (action === "create" && config.migration_mode === "dcos") {
+      throw new NetError("unsupported", {
+        tried,
+        said: "in the DC/OS mode, Mesos creates the networks",
+        remedy: DCOS_REMEDY,
+      });
+    }
     const hostRanges = action === "delete" ? [] : await this.#listHostRanges();
     const spec = await this.#enqueue(tried, () =>
       request.action === "delete" ? this.#remove(name, dryRun, tried) : this.#write(request, hostRanges, tried),
@@ -113,6 +133,9 @@ export class NetworkChanges {
       nodes,
       tried,
     });
+    const inEffect = toSpecs(network).overlays.get(name);
+    if (exists && !Bun.deepEquals({ ...inEffect, isolated: false }, { ...spec, isolated: false }))
+      rejectDcosOverlay(source, name, tried);
     requireNoObstacles(registry, withOverlay(network, name, spec), (node, overlay) =>
       publishedCount(source, node, overlay),
     );
@@ -130,6 +153,7 @@ export class NetworkChanges {
     const applied = toSpecs(network).overlays.get(name);
     const spec = applied ?? source.definition.get(overlayKind, name)?.spec;
     if (spec === undefined) throw networkNotFoundError(tried);
+    rejectDcosOverlay(source, name, tried);
     if (applied !== undefined && network.overlays.length === 1) {
       const remedy = "create another network first";
       throw new NetError("conflict", { tried, said: "a cluster needs at least one network", remedy });

@@ -1,4 +1,5 @@
 import { type ChangeSource, isSynced } from "../../cluster/change-support.ts";
+import { isDcosOverlay } from "../../cluster/definition/kinds/dcos.ts";
 import { overlayKind } from "../../cluster/definition/kinds/overlay.ts";
 import { changeNetwork, desiredNetwork, storeNetworkChange, toSpecs } from "../../cluster/desired-network.ts";
 import { LocalEdits } from "../../cluster/local-edits.ts";
@@ -20,6 +21,8 @@ const POLL_MS = 500;
  * endpoint (VTEP) keys. No overlay can have this name.
  */
 const VTEP_ENTRY = "the vtep keys";
+const DCOS_PROBLEM =
+  "DC/OS defines its overlays and the vtep keys; change dcos_overlay_network in the DC/OS config.yaml";
 
 export type NetworkFileOptions = Pick<FeatureContext, "config" | "files" | "clock" | "log" | "retries"> & {
   readonly source: ChangeSource;
@@ -90,9 +93,19 @@ export class NetworkFile {
       problem = messageOf(error);
       if (problem !== this.#unapplied?.problem) log.error("overlay configuration refused", { problem });
     }
-    const entries = [...this.#edits.compare(toEntries(desiredNetwork(source.definition, inEffect))).keys()];
+    const differing = [...this.#edits.compare(toEntries(desiredNetwork(source.definition, inEffect)))];
+    // The file is expected to fall behind DC/OS, so only edits of the DC/OS entries are reported.
+    const entries = differing.flatMap(([name, { state }]) =>
+      state === "edited" || !this.#isDcosEntry(name) ? name : [],
+    );
+    if (entries.some((name) => this.#isDcosEntry(name))) problem ??= DCOS_PROBLEM;
     if (entries.length === 0) this.#pending = undefined;
     this.#unapplied = this.#pending && { path: config.overlay_network_file, entries, ...(problem && { problem }) };
+  }
+
+  #isDcosEntry(name: string): boolean {
+    const { dcos, definition } = this.#options.source;
+    return dcos?.follower !== undefined && (name === VTEP_ENTRY || isDcosOverlay(definition, name));
   }
 
   /** Imports the file's edits together. If any edit is rejected, none is imported. */
@@ -104,7 +117,7 @@ export class NetworkFile {
     // It is safe to add an overlay that the cluster has never had, even if the edit history does not list it as edited.
     const isNew = (name: string) => !current.has(name) && definition.get(overlayKind, name) === undefined;
     const entries = [...this.#edits.compare(current)].flatMap(([name, { state }]) =>
-      state === "edited" || isNew(name) ? name : [],
+      (state === "edited" || isNew(name)) && !this.#isDcosEntry(name) ? name : [],
     );
     if (entries.length === 0) return;
     const { vtep, overlays } = toSpecs(content);

@@ -22,8 +22,9 @@ import { activeNetwork, allocationsFromDefinition, type StoredAllocations, sortR
 const EXISTING_CLUSTER_POLL_MS = 1000;
 const MAX_NAMES_SHOWN = 10;
 
-export function openStoreAt({ config, member, files, clock }: StoreContext, store: string): LeaderStore {
-  return openUncheckedStore({ store, path: storePath(config.state_dir), self: member.id, files, clock });
+export function openStoreAt({ config, member, files, clock, dcos }: StoreContext, store: string): LeaderStore {
+  const dcosMasters = dcos?.masters.addresses;
+  return openUncheckedStore({ store, path: storePath(config.state_dir), self: member.id, files, clock, dcosMasters });
 }
 
 /**

@@ -2,8 +2,10 @@ import { formatPrefix } from "../../lib/address.ts";
 import type { Cancel } from "../../lib/clock.ts";
 import { NetError } from "../../lib/error.ts";
 import { redactPasswords } from "../../lib/zookeeper-url.ts";
+import { isDcosNodeId } from "../../overlay/leader/dcos-id.ts";
 import { aliveError, type OverlayLeader } from "../../overlay/leader/leader.ts";
 import type { MasterOperations, StoreStatus } from "../../overlay/leader/operations.ts";
+import { contactKind } from "../definition/kinds/contact.ts";
 import { roleKind } from "../definition/kinds/leadership.ts";
 import { olderReleaseError, supportsDefinition } from "../definition/support.ts";
 import { validateStore } from "../store.ts";
@@ -207,7 +209,11 @@ export class MasterCommands implements MasterOperations {
       this.#requireUpgraded(running, "forget the last leader", "run `dcos-net node promote` first");
     }
     recordAssignments(this.#context);
-    for (const id of nodes) storeRelease(definition, id);
+    for (const id of nodes) {
+      // A DC/OS host may still run the DC/OS daemon. The leader releases its allocation when Mesos does.
+      if (this.#context.dcos?.follower !== undefined && isDcosNodeId(id)) definition.delete(contactKind, id);
+      else storeRelease(definition, id);
+    }
     await this.#candidacy.leader()?.forget(nodes.filter((id) => isReleased(definition, id)));
     await definition.replicate();
     for (const id of nodes) member.forget(id);
@@ -223,6 +229,10 @@ export class MasterCommands implements MasterOperations {
         said: "the cluster has no leader",
         remedy: "start a master, or run `dcos-net node promote`",
       });
+    }
+    if (isDcosNodeId(node)) {
+      const remedy = "renumber the other node in the conflict";
+      throw new NetError("conflict", { tried, said: "DC/OS allocates the addresses of this node", remedy });
     }
     if (!member.isAlive(node)) {
       throw new NetError("unavailable", {

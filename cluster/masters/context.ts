@@ -3,6 +3,7 @@ import type { Clock } from "../../lib/clock.ts";
 import type { Files } from "../../lib/files.ts";
 import type { Log } from "../../lib/log.ts";
 import type { OverlayNetwork } from "../../overlay/leader/network.ts";
+import type { AllocationFollower } from "../dcos/follower.ts";
 import type { ClusterDefinition } from "../definition/definition.ts";
 import type { NodeFacts } from "../node-facts.ts";
 import type { OwnFacts } from "../own-facts.ts";
@@ -18,6 +19,12 @@ export interface MastersMember extends NodeFacts {
   forget(id: string): void;
 }
 
+interface DcosContext {
+  readonly masters: { readonly addresses: readonly string[] };
+  /** Undefined if DC/OS has no overlay. */
+  readonly follower: AllocationFollower | undefined;
+}
+
 /** The dependencies of the classes in this directory. */
 export interface MastersContext {
   readonly config: Pick<
@@ -30,6 +37,8 @@ export interface MastersContext {
   readonly ownFacts: Pick<OwnFacts, "claimOverlay" | "publishRole">;
   readonly definition: ClusterDefinition;
   readonly rpc: Rpc;
+  /** Set on a host that was migrated from DC/OS. */
+  readonly dcos?: DcosContext | undefined;
   readonly files: Files;
   readonly clock: Clock;
   readonly random: () => number;
@@ -37,7 +46,7 @@ export interface MastersContext {
 }
 
 /** The dependencies for opening and filling a store. */
-export interface StoreContext extends Pick<MastersContext, "definition" | "files" | "clock"> {
+export interface StoreContext extends Pick<MastersContext, "definition" | "files" | "clock" | "dcos"> {
   readonly config: Pick<MemberSettings, "state_dir">;
   readonly member: Pick<NodeFacts, "id" | "view">;
 }

@@ -2,13 +2,16 @@ import type { NodeView } from "../../facts/view.ts";
 import { parseIp } from "../../lib/address.ts";
 import { NetError } from "../../lib/error.ts";
 import { type Campaign, startCampaign } from "../../overlay/leader/campaign.ts";
+import { isDcosNodeId } from "../../overlay/leader/dcos-id.ts";
 import type { Tunnel } from "../../overlay/leader/fact-body.ts";
 import type { OverlayLeader } from "../../overlay/leader/leader.ts";
 import type { OverlayNetwork } from "../../overlay/leader/network.ts";
 import type { LeaderStore } from "../../overlay/leader/store.ts";
 import { serializeNetwork } from "../../overlay/leader/stored.ts";
 import type { NodeRequest } from "../../overlay/leader/types.ts";
+import type { AllocationFollower } from "../dcos/follower.ts";
 import { ACTIVE_NETWORK_KEY, activeNetworkKind, allocationKind } from "../definition/kinds/allocation.ts";
+import { isDcosOverlay } from "../definition/kinds/dcos.ts";
 import { desiredNetwork, desiredTunnel } from "../desired-network.ts";
 import { underlayAddresses } from "../facts-cluster.ts";
 import type { AssignmentPublisher } from "./assignment-publisher.ts";
@@ -42,20 +45,25 @@ export class Leadership {
   readonly #campaign: Campaign;
   /** The last request that was registered for each node in this term. */
   readonly #registered = new Map<string, NodeRequest>();
+  readonly #following: ReturnType<AllocationFollower["watch"]> | undefined;
   #publishedTunnel: Tunnel | undefined;
 
   constructor(options: LeadershipOptions) {
     const { member, definition, store, publisher, clock, random, log, onChange } = options;
     this.#options = options;
+    const follower = options.dcos?.follower;
+    this.#following = follower?.watch(() => this.leader(), onChange);
     this.#campaign = startCampaign({
       store,
       network: (inForce) => this.#desiredNetwork(inForce),
       live: (id) => this.#liveNode(member.view.snapshot().nodes.get(id)),
       isSameHost: (previousId, id) => haveSameHostname(member, previousId, id),
+      isDcosOverlay: follower && ((name) => isDcosOverlay(definition, name)),
       containers: (node, overlay) => member.view.snapshot().statuses.get(`${node}/${overlay}`)?.body.containers,
       existing: { get: (id) => heldAllocation(definition, id), values: () => heldAllocations(definition) },
       nodes: () => {
         this.#registered.clear();
+        this.#following?.request();
         return this.#takeChangedRequests();
       },
       publish: (publication) => {
@@ -94,16 +102,21 @@ export class Leadership {
 
   /** Applies the cluster definition and the nodes' requests, and stores the resulting allocations on all nodes. */
   async reconcile(): Promise<void> {
-    const { member, publisher } = this.#options;
+    const { member, publisher, dcos } = this.#options;
     const leader = this.leader();
     if (leader === undefined || this.competingLeader() !== undefined) return;
     recordAssignments(this.#options, member.id);
+    if (dcos?.follower !== undefined) await dcos.follower.applyNetwork(leader);
     await this.#campaign.reconfigure();
+    if (dcos?.follower !== undefined) await dcos.follower.applyAllocations(leader);
     const { records, refusals } = leader.registry;
     const forgotten = [...records.keys(), ...refusals.keys()].filter((id) => this.#isForgotten(id));
     // The leader processes these requests in order and stores them together.
     const stored = Promise.all([leader.forget(forgotten), leader.adoptExisting()]);
-    for (const request of this.#takeChangedRequests()) this.#campaign.observe(request);
+    for (const request of this.#takeChangedRequests()) {
+      if (isDcosNodeId(request.id) && !records.has(request.id)) this.#following?.request();
+      this.#campaign.observe(request);
+    }
     await stored;
     if (this.leader() !== leader || this.competingLeader() !== undefined) return;
     if (!Bun.deepEquals(this.tunnel, this.#desiredTunnel())) {
@@ -118,6 +131,7 @@ export class Leadership {
   }
 
   stop(): Promise<void> {
+    this.#following?.stop();
     return this.#campaign.stop();
   }
 

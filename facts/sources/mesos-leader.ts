@@ -16,7 +16,7 @@ export interface LeaderFinder {
 const REDIRECT_TIMEOUT_MS = 5_000;
 
 /** Queries `/redirect` on each base URL in turn. One shared URL, such as `http://leader.mesos:5050`, also works. */
-export function createRedirectLeaderFinder(bases: readonly string[], caller: Caller): LeaderFinder {
+export function createRedirectLeaderFinder(bases: () => readonly string[], caller: Caller): LeaderFinder {
   const next = roundRobin(bases);
   return {
     async find(signal) {
@@ -50,12 +50,14 @@ export function redirectTarget(url: string, status: number, location: string | u
   return target.href;
 }
 
-function roundRobin(bases: readonly string[]): () => string {
+function roundRobin(listBases: () => readonly string[]): () => string {
   let index = -1;
   return () => {
-    index = (index + 1) % bases.length;
+    const bases = listBases();
+    index = (index + 1) % Math.max(1, bases.length);
     const base = bases[index];
-    if (base === undefined) throw new Error("a list of masters must not be empty");
+    if (base === undefined)
+      throw new NetError("unavailable", { tried: "find the leading Mesos master", said: "no master is known yet" });
     return base.replace(/\/+$/, "");
   };
 }

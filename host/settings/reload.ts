@@ -121,6 +121,7 @@ export const RELOAD_CLASSES: Readonly<Record<Key, ReloadClass>> = {
   dcos_exhibitor: "live",
   dcos_publisher: "live",
   dcos_ipset: "restart",
+  dcos_overlay: "restart",
   dcos_plugin_dir: "restart",
 };
 

@@ -16,3 +16,7 @@ export function dcosNodeAddress(id: string): NodeAddresses | undefined {
   const address = id.startsWith(PREFIX) ? tryParseIp(id.slice(PREFIX.length)) : undefined;
   return address?.family === 4 ? { address, address6: undefined } : undefined;
 }
+
+export function isDcosNodeId(id: string): boolean {
+  return dcosNodeAddress(id) !== undefined;
+}

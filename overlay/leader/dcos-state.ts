@@ -4,6 +4,7 @@ import type { NodeSubnets } from "../cluster.ts";
 import { invalidConfigError, type Problem, Section } from "../section.ts";
 import { dcosNodeId } from "./dcos-id.ts";
 import { type OverlayNetwork, parseOverlayNetwork } from "./network.ts";
+import { dropObsoleteAllocations } from "./reconfigure.ts";
 import { buildRegistry, type NodeRecord } from "./registry.ts";
 
 const MAX_NODES = 65_536;
@@ -25,7 +26,10 @@ export function parseDcosState(value: unknown, source: string): DcosAllocations 
   const network = parseOverlayNetwork(value["network"], `network in ${source}`);
   const problems: Problem[] = [];
   const agents = new Section("", value, problems).sections("agents", MAX_NODES) ?? [];
-  const records = agents.flatMap((agent) => readAgentRecord(agent) ?? []);
+  // The module keeps listing a host's subnets in an overlay that was removed from the configuration.
+  const records = agents
+    .flatMap((agent) => readAgentRecord(agent) ?? [])
+    .map((record) => dropObsoleteAllocations(record, network));
   if (problems.length > 0) throw invalidConfigError(source, problems);
   buildRegistry(network, records);
   return { network, records };

@@ -20,6 +20,13 @@ export function lowestFree(taken: TakenNumbers, min: bigint, max: bigint): bigin
   return free <= max ? free : undefined;
 }
 
+/** Like {@link lowestFree}, but returns the highest free number. */
+export function highestFree(taken: TakenNumbers, min: bigint, max: bigint): bigint | undefined {
+  const tail = taken.at(-1);
+  const free = tail === undefined || tail.end <= max ? max : tail.first - 1n;
+  return free >= min ? free : undefined;
+}
+
 /** Returns true if `number` is allocated. Uses binary search. */
 export function isTaken(taken: TakenNumbers, number: bigint): boolean {
   const range = taken[lastStartingAtOrBelow(taken, number)];

@@ -5,7 +5,7 @@ import { buildAssignment } from "./assignment.ts";
 import { forget } from "./forget.ts";
 import type { OverlayNetwork } from "./network.ts";
 import { type ContainerCount, reconfigure } from "./reconfigure.ts";
-import { type LiveNodes, register, type SameHost } from "./register.ts";
+import { type LiveNodes, type RegisterRules, register } from "./register.ts";
 import { buildRegistry, type Change, createDraft, type Draft, type NodeRecord, type Registry } from "./registry.ts";
 import type { Term } from "./store.ts";
 import { type Assignment, isNodeId, type LeaderNetwork, type NodeRequest } from "./types.ts";
@@ -20,13 +20,11 @@ export interface Publication {
   readonly network: LeaderNetwork | undefined;
 }
 
-export interface LeaderOptions {
+export interface LeaderOptions extends RegisterRules {
   readonly term: Term;
   /** The desired configuration. */
   readonly network: OverlayNetwork;
   readonly live: LiveNodes;
-  /** If omitted, a new node inherits only a record that was restored from a backup. */
-  readonly isSameHost?: SameHost;
   readonly containers: ContainerCount;
   /**
    * The allocations that are in use in the cluster. If the store lacks one of these allocations, the leader adopts the
@@ -136,7 +134,17 @@ export class OverlayLeader {
       if (node === undefined) return;
       forget(draft, id);
       this.#adoptAll(draft, id);
-      register(draft, node, this.#options.live);
+      register(draft, node, this.#options.live, { isDcosOverlay: this.#options.isDcosOverlay });
+    });
+  }
+
+  /** Applies the decisions of another allocator: releases the `dropped` nodes, and adds or replaces `records`. */
+  replace(dropped: readonly string[], records: readonly NodeRecord[]): Promise<void> {
+    return this.#enqueue((draft) => {
+      const ids = records.map(({ id }) => id);
+      for (const id of [...dropped, ...ids]) forget(draft, id);
+      for (const record of records) adopt(draft, record);
+      this.#registerAll(draft, [...ids, ...draft.refusals.keys()]);
     });
   }
 
@@ -268,7 +276,7 @@ export class OverlayLeader {
   #register(draft: Draft, node: NodeRequest): void {
     const existing = this.#options.existing?.get(node.id);
     const refusal = existing && adopt(draft, existing);
-    if (refusal === undefined) register(draft, node, this.#options.live, this.#options.isSameHost);
+    if (refusal === undefined) register(draft, node, this.#options.live, this.#options);
     else draft.refusals.set(node.id, [refusal]);
   }
 

@@ -9,7 +9,7 @@ import {
 } from "../../lib/address.ts";
 import type { Overlay } from "../cluster.ts";
 import { blockCount, overlayRange } from "../subnet.ts";
-import { countTaken, isTaken, lowestFree, release, type TakenNumbers, take } from "./interval.ts";
+import { countTaken, highestFree, isTaken, lowestFree, release, type TakenNumbers, take } from "./interval.ts";
 import type { OverlayNetwork } from "./network.ts";
 
 /**
@@ -51,9 +51,12 @@ export function createEmptyPools(network: OverlayNetwork): Map<string, Pool> {
   return new Map(pools.map((pool) => [pool.key, pool]));
 }
 
-/** Allocates the lowest free block and returns it with the updated pool. Returns undefined if the pool is exhausted. */
-export function allocateBlock(pool: Pool): { readonly block: Prefix; readonly rest: Pool } | undefined {
-  const number = lowestFree(pool.taken, pool.min, pool.max);
+/** Allocates a free block and returns it with the updated pool. Returns undefined if the pool is exhausted. */
+export function allocateBlock(
+  pool: Pool,
+  from: "bottom" | "top" = "bottom",
+): { readonly block: Prefix; readonly rest: Pool } | undefined {
+  const number = (from === "top" ? highestFree : lowestFree)(pool.taken, pool.min, pool.max);
   if (number === undefined) return undefined;
   return { block: blockAt(pool, number), rest: { ...pool, taken: take(pool.taken, number) } };
 }

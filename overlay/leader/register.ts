@@ -1,6 +1,7 @@
 import { contains, equalIp, type Family, formatIp, formatPrefix, type Ip, type Prefix } from "../../lib/address.ts";
 import type { NodeSubnets, Overlay } from "../cluster.ts";
 import { findOverlayContaining, overlayRange, vtepMac } from "../subnet.ts";
+import { isDcosNodeId } from "./dcos-id.ts";
 import { allocateBlock, type Pool, poolKey } from "./pool.ts";
 import { type Draft, freeAddress, type NodeRecord, putRecord } from "./registry.ts";
 import type { NodeRequest, Refusal } from "./types.ts";
@@ -12,23 +13,51 @@ import type { NodeRequest, Refusal } from "./types.ts";
 export type LiveNodes = (id: string) => NodeRequest | undefined;
 
 /** Returns true if two node IDs that share an address belong to one host, which lost its state between them. */
-export type SameHost = (previousId: string, id: string) => boolean;
+type SameHost = (previousId: string, id: string) => boolean;
+
+const NOT_IMPORTED: Refusal = {
+  code: "invalid",
+  key: "allocation",
+  overlay: undefined,
+  reason: "the leader has not imported a DC/OS allocation for this host",
+  remedy: "check that the host has registered with Mesos, and run `dcos-net migrate status`",
+};
+
+/** Optional rules for {@link register}. */
+export interface RegisterRules {
+  /** If omitted, a new node inherits only a record that was restored from a backup. */
+  readonly isSameHost?: SameHost | undefined;
+  /**
+   * Set while the Mesos overlay module also allocates. A DC/OS host then gets no subnets in these overlays. Other
+   * allocations start at the top of each range, because the module starts at the bottom.
+   */
+  readonly isDcosOverlay?: ((name: string) => boolean) | undefined;
+}
+
+/** The working state of one registration. */
+interface Allocation {
+  readonly draft: Draft;
+  /** The modified pools. */
+  readonly pools: Map<string, Pool>;
+  readonly refusals: Refusal[];
+  readonly rules: RegisterRules;
+}
 
 /**
  * Allocates a node's missing resources and records its current address and request. Idempotent: existing allocations
  * are kept. An endpoint or overlay is allocated in all of its address families or in none. Failures are recorded in the
  * draft's `refusals`.
  */
-export function register(draft: Draft, node: NodeRequest, live: LiveNodes, isSameHost?: SameHost): void {
+export function register(draft: Draft, node: NodeRequest, live: LiveNodes, rules: RegisterRules = {}): void {
   const problem = addressProblem(draft, node, live);
-  if (problem === undefined) claimRecord(draft, node, live, isSameHost);
+  if (problem === undefined) claimRecord(draft, node, live, rules.isSameHost);
   const known = draft.records.get(node.id);
   const refusals = problem === undefined ? [] : [problem];
   if (problem === undefined || known !== undefined) {
     const pools = new Map<string, Pool>();
-    const withEndpoint = problem === undefined ? allocateEndpoint(draft, pools, node, known, refusals) : known;
-    if (withEndpoint !== undefined)
-      saveRecord(draft, pools, known, addSubnets(draft, pools, withEndpoint, node, refusals), node);
+    const allocation = { draft, pools, refusals, rules };
+    const withEndpoint = problem === undefined ? allocateEndpoint(allocation, node, known) : known;
+    if (withEndpoint !== undefined) saveRecord(draft, pools, known, addSubnets(allocation, withEndpoint, node), node);
   }
   if (refusals.length === 0) draft.refusals.delete(node.id);
   else draft.refusals.set(node.id, refusals);
@@ -86,20 +115,24 @@ function describeAddressOverlap(
 
 /**
  * Returns the updated record with an endpoint in each configured family, or undefined if no endpoint is available for a
- * new node. Collects modified pools in `pools`.
+ * new node.
  */
 function allocateEndpoint(
-  draft: Draft,
-  pools: Map<string, Pool>,
+  allocation: Allocation,
   node: NodeRequest,
   known: NodeRecord | undefined,
-  refusals: Refusal[],
 ): NodeRecord | undefined {
+  const { draft, refusals } = allocation;
   const { id, address, address6, allocationRequest } = node;
   const present = { id, address, address6, allocationRequest, superseded: false };
+  // Unmigrated hosts route by the allocations of the Mesos overlay module, so they could not reach another endpoint.
+  if (isDcosNodeId(id) && draft.network.overlays.some(({ enabled }) => enabled)) {
+    if (known === undefined) refusals.push(NOT_IMPORTED);
+    return known && { ...known, ...present };
+  }
   const families: Family[] = known === undefined ? [4] : [];
   if (known?.vtep.ip6 === undefined && draft.network.vtepSubnet6 !== undefined) families.push(6);
-  const blocks = allocateBlocks(draft, pools, families, undefined, refusals);
+  const blocks = allocateBlocks(allocation, families, undefined);
   if (known !== undefined) {
     const ip6 = known.vtep.ip6 ?? blocks?.get(6)?.ip;
     return { ...known, ...present, vtep: { ...known.vtep, ip6 } };
@@ -110,19 +143,14 @@ function allocateEndpoint(
   return { ...present, vtep, subnets: new Map() };
 }
 
-function addSubnets(
-  draft: Draft,
-  pools: Map<string, Pool>,
-  record: NodeRecord,
-  { allocationRequest }: NodeRequest,
-  refusals: Refusal[],
-): NodeRecord {
+function addSubnets(allocation: Allocation, record: NodeRecord, { id, allocationRequest }: NodeRequest): NodeRecord {
   if (!allocationRequest.allocateSubnet) return record;
   const subnets = new Map(record.subnets);
-  for (const overlay of draft.network.overlays) {
+  for (const overlay of allocation.draft.network.overlays) {
+    if (allocation.rules.isDcosOverlay?.(overlay.name) === true && isDcosNodeId(id)) continue;
     const held = subnets.get(overlay.name);
     const missing = overlay.enabled ? missingFamilies(overlay, held) : [];
-    const blocks = missing.length === 0 ? undefined : allocateBlocks(draft, pools, missing, overlay.name, refusals);
+    const blocks = missing.length === 0 ? undefined : allocateBlocks(allocation, missing, overlay.name);
     if (blocks === undefined) continue;
     subnets.set(overlay.name, { v4: held?.v4 ?? blocks.get(4), v6: held?.v6 ?? blocks.get(6) });
   }
@@ -138,18 +166,17 @@ function missingFamilies(overlay: Overlay, held: NodeSubnets | undefined): Famil
 
 /** Allocates one block per family. Updates `pools` only if all allocations succeed. */
 function allocateBlocks(
-  draft: Draft,
-  pools: Map<string, Pool>,
+  { draft, pools, refusals, rules }: Allocation,
   families: readonly Family[],
   overlay: string | undefined,
-  refusals: Refusal[],
 ): Map<Family, Prefix> | undefined {
   const blocks = new Map<Family, Prefix>();
+  const from = rules.isDcosOverlay === undefined ? "bottom" : "top";
   const updatedPools = new Map<string, Pool>();
   for (const family of families) {
     const key = poolKey(family, overlay);
     const pool = pools.get(key) ?? draft.pools.get(key);
-    const allocation = pool === undefined ? undefined : allocateBlock(pool);
+    const allocation = pool === undefined ? undefined : allocateBlock(pool, from);
     if (pool !== undefined && allocation === undefined) {
       refusals.push(poolExhaustedRefusal(pool, overlay));
       return undefined;

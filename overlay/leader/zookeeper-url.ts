@@ -14,3 +14,15 @@ export function parseZooKeeperUrl(text: string): ZooKeeperUrl {
     host: /^[A-Za-z0-9](?:[A-Za-z0-9.-]*[A-Za-z0-9])?$/,
   });
 }
+
+/**
+ * Replaces the DC/OS names `zk-1.zk` to `zk-5.zk` with the addresses of all masters, so that the store follows replaced
+ * masters and is reachable without DNS.
+ */
+export function withDcosMasters(url: ZooKeeperUrl, masters: readonly string[]): ZooKeeperUrl {
+  const servers = url.servers.flatMap((server) => {
+    const port = /^zk-[1-5]\.zk:(\d+)$/.exec(server)?.[1];
+    return port === undefined || masters.length === 0 ? server : masters.map((master) => `${master}:${port}`);
+  });
+  return { ...url, servers: [...new Set(servers)] };
+}

@@ -28,7 +28,7 @@ function listen(mesos: FakeMesos, token: string) {
   const common = { caller, resolve: async () => [], random: () => 0 };
   const sources = new TaskSources({
     sources: [
-      new MesosMasterSource({ ...common, leader: createRedirectLeaderFinder([mesos.master.url], caller) }),
+      new MesosMasterSource({ ...common, leader: createRedirectLeaderFinder(() => [mesos.master.url], caller) }),
       new MesosAgentSource({ ...common, base: mesos.agent.url, nodeAddress: "10.0.0.9", hasMasterStream: () => true }),
     ],
     member: { id: "node", view, publisher, withdrawStale: () => {} },

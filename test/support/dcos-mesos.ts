@@ -62,6 +62,9 @@ function serve(spec: MesosSpec): void {
   setInterval(() => {
     for (const stream of streams) stream.record({ type: "HEARTBEAT" });
   }, 5000);
+  const zone = { Domain: "mesos", Records: { As: { "leader.mesos.": [spec.leader] } } };
+  // The HTTP API of Mesos-DNS.
+  if (spec.role === "master") Bun.serve({ hostname: "0.0.0.0", port: 8123, fetch: () => Response.json(zone) });
   Bun.serve({
     hostname: spec.address,
     port: spec.role === "master" ? 5050 : 5051,

@@ -132,7 +132,7 @@ describe("MesosMasterSource", () => {
     const direct = follow(listedMasters([follower.url]));
     await until(() => direct.sink.ids().length === 2, "the tasks by redirect of the call");
     const caller = { http: createHttpClient(), clock };
-    const tracked = follow(createRedirectLeaderFinder([follower.url], caller));
+    const tracked = follow(createRedirectLeaderFinder(() => [follower.url], caller));
     await until(() => tracked.sink.ids().length === 2, "the tasks by /redirect");
     expect(leader.subscriptions).to.equal(2);
   });

@@ -1,0 +1,72 @@
+import { formatEndpoint, parseEndpoint } from "../../gossip/endpoint.ts";
+import type { Cancel, Clock } from "../../lib/clock.ts";
+import { DCOS_GOSSIP_PORTS } from "../../lib/dcos-ports.ts";
+import { every } from "../../lib/every.ts";
+import type { Retries } from "../../lib/retries.ts";
+import type { ClusterMember } from "../member.ts";
+
+const POLL_MS = 1000;
+/** Interval between rounds while another node is alive. An isolated node sends a round at every poll. */
+const CONNECTED_INTERVAL_MS = 10_000;
+const HOSTS_PER_ROUND = 32;
+const REPORT_AFTER_MS = 10_000;
+
+export interface DiscoveryOptions {
+  readonly member: Pick<ClusterMember, "members" | "hasLivePeer" | "ping">;
+  readonly masters: () => readonly string[];
+  /** Returns the addresses of the other DC/OS hosts to search. */
+  readonly otherHosts: () => readonly string[];
+  /** True on a master. The first migrated master has no peers, which is not a problem. */
+  readonly mayBeFirst: boolean;
+  readonly clock: Clock;
+  readonly retries: Retries;
+}
+
+/** Returns true if {@link startDiscovery} covers this seed, so that gossip must not open a TCP connection to it. */
+export function isDiscovered(seed: string, masters: readonly string[]): boolean {
+  const { host, port } = parseEndpoint(seed);
+  return masters.includes(host) && DCOS_GOSSIP_PORTS.includes(port);
+}
+
+/**
+ * Finds the migrated hosts of a DC/OS cluster. A host's gossip port depends on the release that migrated it, so both
+ * ports are tried. Only UDP is used, because the DC/OS daemon listens on one of these TCP ports.
+ */
+export function startDiscovery({ member, masters, otherHosts, mayBeFirst, clock, retries }: DiscoveryOptions): Cancel {
+  let position = 0;
+  let sentAt = Number.NEGATIVE_INFINITY;
+  let connectedAt = clock.monotonic();
+  const sendRound = (): void => {
+    const alive = [...member.members()].filter(({ status }) => status === "alive");
+    const found = new Set(alive.map(({ address }) => parseEndpoint(address).host));
+    const others = otherHosts().filter((host) => !found.has(host));
+    if (position >= others.length) position = 0;
+    const hosts = [
+      ...masters().filter((host) => !found.has(host)),
+      ...others.slice(position, position + HOSTS_PER_ROUND),
+    ];
+    position += HOSTS_PER_ROUND;
+    member.ping([...new Set(hosts)].flatMap((host) => DCOS_GOSSIP_PORTS.map((port) => formatEndpoint(host, port))));
+  };
+  const poll = (): void => {
+    const now = clock.monotonic();
+    const isConnected = member.hasLivePeer();
+    if (isConnected) connectedAt = now;
+    if (!isConnected || now - sentAt >= CONNECTED_INTERVAL_MS) {
+      sentAt = now;
+      sendRound();
+    }
+    const isOverdue = !mayBeFirst && now - connectedAt >= REPORT_AFTER_MS;
+    retries.note("reach a migrated DC/OS master", isOverdue ? describeSilence(masters()) : undefined);
+  };
+  poll();
+  return every(clock, POLL_MS, poll);
+}
+
+function describeSilence(masters: readonly string[]): string {
+  const ports = DCOS_GOSSIP_PORTS.join(" or ");
+  return (
+    `no response from ${masters.join(", ") || "any master"} on port ${ports}; check that a migrated master is ` +
+    "running, and check the firewall (TCP and UDP) and the cluster secret"
+  );
+}

@@ -1,0 +1,141 @@
+import * as v from "valibot";
+import { formatIp, tryParseIp } from "../../lib/address.ts";
+import type { Cancel, Clock } from "../../lib/clock.ts";
+import { replaceDurably } from "../../lib/durable.ts";
+import { messageOf, NetError } from "../../lib/error.ts";
+import type { Files } from "../../lib/files.ts";
+import type { Log } from "../../lib/log.ts";
+import type { Retries } from "../../lib/retries.ts";
+import { validateJson } from "../../lib/schema.ts";
+import { withTimeLimit } from "../../lib/time-limit.ts";
+import { splitWords } from "../../lib/words.ts";
+import type { DcosSettings } from "../settings.ts";
+
+const MAX_MASTERS = 32;
+const MAX_FILE_BYTES = 1 << 16;
+const POLL_MS = 30_000;
+const RETRY_MS = 3000;
+/** Without a saved list, Exhibitor delays the agent's start by at most this time. */
+const STARTUP_WAIT_MS = 2000;
+/** Exhibitor restarts whenever a master is replaced, so a shorter outage is not reported. */
+const REPORT_AFTER_MS = 60_000;
+const OPERATION = "read the list of DC/OS masters";
+
+export interface MasterListOptions {
+  readonly config: Pick<DcosSettings, "dcos_masters" | "dcos_exhibitor"> & { readonly state_dir: string };
+  /** Returns a non-empty list of masters, or rejects. */
+  readonly readExhibitor: (url: string) => Promise<readonly string[]>;
+  readonly files: Files;
+  readonly clock: Clock;
+  readonly log: Log;
+  readonly retries: Retries;
+}
+
+/** Returns true if the settings name the masters of a DC/OS cluster. */
+export function hasDcosMasters(config: Pick<DcosSettings, "dcos_masters" | "dcos_exhibitor">): boolean {
+  return config.dcos_masters !== "" || config.dcos_exhibitor !== "";
+}
+
+/** Removes duplicates and keeps the order, which determines `zk-1.zk` to `zk-5.zk`. Throws a NetError `invalid`. */
+export function parseMasterAddresses(entries: readonly string[]): string[] {
+  const invalid = (said: string) =>
+    new NetError("invalid", { tried: OPERATION, said, remedy: "set dcos_masters to a list such as 10.0.0.1,10.0.0.2" });
+  if (entries.length > MAX_MASTERS) throw invalid(`the list has more than ${MAX_MASTERS} masters`);
+  const addresses = entries.map((entry) => {
+    const ip = tryParseIp(entry);
+    if (ip?.family !== 4) throw invalid(`${JSON.stringify(entry.slice(0, 60))} is not an IPv4 address`);
+    return formatIp(ip);
+  });
+  return [...new Set(addresses)];
+}
+
+/**
+ * The addresses of all DC/OS masters, migrated or not. ZooKeeper clients and Mesos cannot start without the DNS names
+ * of the masters, so the list never depends on gossip, ZooKeeper or Mesos. Exhibitor's last answer is saved, and stays
+ * in effect during an outage.
+ */
+export class DcosMasterList {
+  readonly #options: MasterListOptions;
+  readonly #listeners = new Set<() => void>();
+  #addresses: readonly string[];
+  #polledAt: number;
+  #cancelPoll: Cancel | undefined;
+  #saved: Promise<void> = Promise.resolve();
+  #isStopped = false;
+
+  /** Throws a NetError `invalid` if `dcos_masters` is malformed. */
+  constructor(options: MasterListOptions) {
+    this.#options = options;
+    this.#polledAt = options.clock.monotonic();
+    this.#addresses = this.#isPolled ? this.#load() : parseMasterAddresses(splitWords(options.config.dcos_masters));
+  }
+
+  /** The same array is returned until the list changes. Empty if Exhibitor has never responded. */
+  get addresses(): readonly string[] {
+    return this.#addresses;
+  }
+
+  subscribe(listener: () => void): Cancel {
+    this.#listeners.add(listener);
+    return () => this.#listeners.delete(listener);
+  }
+
+  /** Starts polling Exhibitor. Waits briefly for the first response only if no list is known. */
+  async start(): Promise<void> {
+    if (!this.#isPolled) return;
+    const poll = this.#poll();
+    if (this.#addresses.length === 0) await withTimeLimit(STARTUP_WAIT_MS, poll, this.#options.clock, async () => {});
+  }
+
+  stop(): Promise<void> {
+    this.#isStopped = true;
+    this.#cancelPoll?.();
+    return this.#saved;
+  }
+
+  get #isPolled(): boolean {
+    const { dcos_masters: masters, dcos_exhibitor: exhibitor } = this.#options.config;
+    return masters === "" && exhibitor !== "";
+  }
+
+  get #path(): string {
+    return `${this.#options.config.state_dir}/dcos-masters.json`;
+  }
+
+  #load(): string[] {
+    const { files, log } = this.#options;
+    try {
+      const bytes = files.read(this.#path, MAX_FILE_BYTES);
+      if (bytes === undefined) return [];
+      return parseMasterAddresses(validateJson(v.array(v.string()), bytes, (reason) => new Error(reason)));
+    } catch (error) {
+      log.warn("saved DC/OS masters unreadable", { path: this.#path, problem: messageOf(error) });
+      return [];
+    }
+  }
+
+  async #poll(): Promise<void> {
+    const { config, readExhibitor, clock, retries } = this.#options;
+    const result = await readExhibitor(config.dcos_exhibitor).catch(messageOf);
+    if (this.#isStopped) return;
+    const hasFailed = typeof result === "string";
+    this.#cancelPoll = clock.schedule(hasFailed ? RETRY_MS : POLL_MS, () => void this.#poll());
+    if (!hasFailed) {
+      this.#polledAt = clock.monotonic();
+      retries.note(OPERATION, undefined);
+      this.#update(result);
+    } else if (this.#addresses.length === 0) {
+      retries.note(OPERATION, result, "zk-1.zk to zk-5.zk and the .mesos zone may not resolve on this host");
+    } else if (clock.monotonic() - this.#polledAt >= REPORT_AFTER_MS) retries.note(OPERATION, result);
+  }
+
+  #update(addresses: readonly string[]): void {
+    const { files, log, retries } = this.#options;
+    if (Bun.deepEquals(addresses, this.#addresses)) return;
+    this.#addresses = addresses;
+    log.info("DC/OS masters changed", { masters: addresses });
+    const save = () => replaceDurably(files, this.#path, JSON.stringify(this.#addresses), 0o644);
+    this.#saved = this.#saved.then(() => retries.attempt(`write ${this.#path}`, save));
+    for (const listener of this.#listeners) listener();
+  }
+}

@@ -1,0 +1,19 @@
+import * as v from "valibot";
+import type { RecordKind } from "../record.ts";
+import type { DefinitionReader } from "../record-set.ts";
+
+export const DCOS_OVERLAYS_KEY = "mesos";
+
+/** The names of the overlays that the Mesos overlay module manages. Its only key is {@link DCOS_OVERLAYS_KEY}. */
+export const dcosOverlaysKind: RecordKind<readonly string[]> = {
+  name: "dcos-overlays",
+  schema: v.array(v.pipe(v.string(), v.maxLength(64))),
+};
+
+/**
+ * Returns true if DC/OS defines the overlay and allocates its subnets. Until a leader has read the state of the Mesos
+ * overlay module, every overlay is assumed to belong to DC/OS.
+ */
+export function isDcosOverlay(definition: DefinitionReader, name: string): boolean {
+  return definition.get(dcosOverlaysKind, DCOS_OVERLAYS_KEY)?.includes(name) ?? true;
+}

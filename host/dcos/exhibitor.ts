@@ -1,0 +1,82 @@
+import http from "node:http";
+import https from "node:https";
+import * as v from "valibot";
+import { parseMasterAddresses } from "../../cluster/dcos/master-list.ts";
+import { tryParseIp } from "../../lib/address.ts";
+import { messageOf, NetError } from "../../lib/error.ts";
+import { validateJson } from "../../lib/schema.ts";
+import { readWhole } from "../../lib/stream.ts";
+
+const TIMEOUT_MS = 5000;
+const MAX_BODY_BYTES = 1 << 20;
+
+const statusSchema = v.array(v.object({ hostname: v.string() }));
+
+/** Throws a NetError `invalid` unless `text` is an HTTP or HTTPS URL. */
+export function parseExhibitorUrl(text: string): URL {
+  const url = URL.parse(text);
+  if (url !== null && (url.protocol === "http:" || url.protocol === "https:")) return url;
+  throw new NetError("invalid", {
+    tried: "use the setting dcos_exhibitor",
+    said: "the value is not an HTTP or HTTPS URL",
+    remedy: "use a URL such as http://10.0.0.1:8181/exhibitor/v1/cluster/status",
+  });
+}
+
+/**
+ * Returns the addresses of all DC/OS masters in Exhibitor's order, including masters that are down. Rejects with a
+ * NetError if the request fails or the list is empty or invalid. `lookUpHost` replaces the system resolver, which may
+ * depend on the caller's own DNS server.
+ */
+export async function readExhibitorMasters(
+  statusUrl: string,
+  lookUpHost?: (hostname: string) => Promise<readonly string[]>,
+): Promise<string[]> {
+  const url = parseExhibitorUrl(statusUrl);
+  try {
+    const isNamed = tryParseIp(url.hostname) === undefined && !url.hostname.startsWith("[");
+    const addresses = isNamed ? ((await lookUpHost?.(url.hostname)) ?? []) : [];
+    const body = await fetchFromAny(url, addresses);
+    const servers = validateJson(statusSchema, body, (reason) => new Error(`invalid response: ${reason}`));
+    if (servers.length === 0) throw new Error("the response lists no masters");
+    return parseMasterAddresses(servers.map(({ hostname }) => hostname));
+  } catch (cause) {
+    throw new NetError("unavailable", {
+      tried: `read the DC/OS masters from ${url.origin}${url.pathname}`,
+      said: (cause instanceof NetError && cause.said) || messageOf(cause),
+      remedy: "check that Exhibitor is running on the masters and that this host can reach the URL",
+      cause,
+    });
+  }
+}
+
+/** Tries each address of a load balancer in turn. */
+async function fetchFromAny(url: URL, [address, ...others]: readonly string[]): Promise<Uint8Array> {
+  try {
+    return await fetchBody(url, address);
+  } catch (error) {
+    if (others.length === 0) throw error;
+    return fetchFromAny(url, others);
+  }
+}
+
+/** Uses node:http because Bun's `fetch` honors proxy variables, and a proxy cannot reach cluster hosts. */
+async function fetchBody(url: URL, address: string | undefined): Promise<Uint8Array> {
+  const target = new URL(url);
+  if (address !== undefined) target.hostname = address.includes(":") ? `[${address}]` : address;
+  const signal = AbortSignal.timeout(TIMEOUT_MS);
+  const options = { agent: false, signal, headers: { host: url.host }, ...(address && { servername: url.hostname }) };
+  const { promise, resolve, reject } = Promise.withResolvers<http.IncomingMessage>();
+  const request = (url.protocol === "https:" ? https : http).get(target, options, resolve).on("error", reject);
+  try {
+    const response = await promise;
+    if (response.statusCode !== 200) throw new Error(`HTTP status ${response.statusCode}`);
+    const body = await readWhole(response, MAX_BODY_BYTES);
+    if (body === undefined) throw new Error(`the response is larger than ${MAX_BODY_BYTES} bytes`);
+    return body;
+  } catch (error) {
+    throw signal.aborted ? new Error(`no response within ${TIMEOUT_MS / 1000} s`) : error;
+  } finally {
+    request.destroy();
+  }
+}
