@@ -1,10 +1,11 @@
+import { findSystemProgram } from "../host/dcos/program.ts";
 import { GATEWAY, SERVER, SERVER_PORT, type TrialNetwork } from "../host/trial-network.ts";
 import { linuxFiles } from "../kernel/file.ts";
+import { Ipsets } from "../kernel/ipset.ts";
 import type { Kernel } from "../kernel/kernel.ts";
 import { parseIp } from "../lib/address.ts";
 import { type Check, withPackets } from "./preflight-check.ts";
 
-const SYSTEM_PATH = "/usr/sbin:/usr/bin:/sbin:/bin";
 const PROGRAM_TIMEOUT_MS = 20_000;
 const MAX_OUTPUT_BYTES = 64 << 10;
 const TCP = 6;
@@ -51,7 +52,7 @@ export function listDcosVipChecks(required: boolean): Check[] {
       needed: "virtual IPs whose port is also a host port",
       required,
       remedy: "install the kernel modules ip_set, ip_set_hash_ipport and xt_set for the running kernel",
-      attempt: (kernel) => runTool(kernel, "iptables", "-m", "set", "--help"),
+      attempt: tryIpset,
     },
     {
       name: "ip6tables",
@@ -78,6 +79,15 @@ function tryIpvs(network: TrialNetwork): void {
   network.connect(GATEWAY, key.port);
 }
 
+function tryIpset(kernel: Kernel): void {
+  const name = "dcos-net-preflight";
+  using sets = new Ipsets((action) => kernel.enter(action));
+  sets.create(name, 4);
+  // Before Linux 3.13, sets do not disappear with the namespace.
+  sets.destroy(name);
+  runTool(kernel, "iptables", "-m", "set", "--help");
+}
+
 function requireModule(kernel: Kernel, name: string): void {
   runTool(kernel, "modprobe", "--dry-run", name);
 }
@@ -88,10 +98,9 @@ function appendNatRule(kernel: Kernel, ...rule: string[]): void {
 
 /** Runs a program in the namespace of `kernel`. Throws if the program is missing or fails. */
 function runTool(kernel: Kernel, name: string, ...words: string[]): void {
-  const program = Bun.which(name) ?? Bun.which(name, { PATH: SYSTEM_PATH });
-  if (program === null) throw new Error(`the program ${name} is not installed`);
+  const { program, env } = findSystemProgram(name);
   const { success, exitCode, exitedDueToTimeout, stderr } = kernel.enter(() =>
-    Bun.spawnSync([program, ...words], { cwd: "/", timeout: PROGRAM_TIMEOUT_MS, maxBuffer: MAX_OUTPUT_BYTES }),
+    Bun.spawnSync([program, ...words], { cwd: "/", env, timeout: PROGRAM_TIMEOUT_MS, maxBuffer: MAX_OUTPUT_BYTES }),
   );
   if (success) return;
   const [message = ""] = stderr.toString().trim().split("\n");

@@ -37,13 +37,13 @@ export function encodeAddressMessage(verb: "add" | "replace" | "delete", index: 
   writer
     .u8(AF[ip.family])
     .u8(length)
-    .u8(0)
+    // Kernels before 3.14 ignore IFA_FLAGS, so the flag is sent in the header.
+    .u8(spec.noDad === true ? IFA_F_NODAD : 0)
     .u8(SCOPE_NUMBER[spec.scope ?? "global"])
     .u32(index)
     .attribute(IFA_LOCAL, bytes)
     .attribute(IFA_ADDRESS, bytes);
   if (spec.broadcast !== undefined) writer.attribute(IFA_BROADCAST, ipBytes(spec.broadcast));
-  if (spec.noDad === true) writer.attributeU32(IFA_FLAGS, IFA_F_NODAD);
   return writer.finish();
 }
 

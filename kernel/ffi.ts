@@ -7,7 +7,7 @@ export type Argument = number | Uint8Array | null;
 
 /**
  * System call numbers for [x86-64 (asm/unistd_64.h), arm64 (asm-generic/unistd.h)]. Each call must exist on both
- * architectures, which rules out `open`, `unlink` and `poll`.
+ * architectures, which rules out `open`, `unlink` and `poll`. All but `bpf` exist in Linux 3.10.
  */
 const SYSCALL_NUMBERS = {
   read: [0, 63],
@@ -32,9 +32,11 @@ const SYSCALL_NUMBERS = {
   umount2: [166, 39],
   exit_group: [231, 94],
   mount: [165, 40],
+  gettid: [186, 178],
   getdents64: [217, 61],
   openat: [257, 56],
   mkdirat: [258, 34],
+  newfstatat: [262, 79],
   unlinkat: [263, 35],
   renameat: [264, 38],
   ppoll: [271, 73],
@@ -45,7 +47,6 @@ const SYSCALL_NUMBERS = {
   prlimit64: [302, 261],
   setns: [308, 268],
   bpf: [321, 280],
-  statx: [332, 291],
 } as const;
 
 export type SystemCall = keyof typeof SYSCALL_NUMBERS;

@@ -1,8 +1,9 @@
 import { cString, fromCString } from "../lib/bytes.ts";
-import { NetError } from "../lib/error.ts";
+import { hasErrno, NetError } from "../lib/error.ts";
 import type { FileLock, FileStat, Files } from "../lib/files.ts";
 import { errnoError, namedErrnoError } from "./errno.ts";
 import { systemCall, trySystemCall } from "./ffi.ts";
+import { statAt } from "./stat.ts";
 
 /** AT_FDCWD is −100 (linux/fcntl.h). The kernel reads only the low 32 bits. */
 const AT_FDCWD = 0xffffff9c;
@@ -198,24 +199,11 @@ function makeDirectory(path: string, mode = 0o755): void {
   makeDirectory(path, mode);
 }
 
-const STATX_SIZE = 256;
-const STATX_BASIC_STATS = 0x7ff;
-const FILE_TYPE: Readonly<Record<number, FileStat["type"]>> = { 4: "directory", 8: "file", 10: "symlink" };
-
-/** The offsets follow struct statx (linux/stat.h), which is identical on all architectures. */
 function stat(path: string): FileStat | undefined {
-  const buffer = new Uint8Array(STATX_SIZE);
-  const result = trySystemCall("statx", AT_FDCWD, cString(path), AT_SYMLINK_NOFOLLOW, STATX_BASIC_STATS, buffer);
+  const result = statAt(AT_FDCWD, path, AT_SYMLINK_NOFOLLOW);
+  if (typeof result !== "number") return result;
   if (result === -ENOENT || result === -ENOTDIR) return undefined;
-  if (result < 0) throw errnoError(-result, { tried: `stat ${path}` });
-  const view = new DataView(buffer.buffer);
-  return {
-    device: (BigInt(view.getUint32(136, true)) << 32n) | BigInt(view.getUint32(140, true)),
-    inode: view.getBigUint64(32, true),
-    size: Number(view.getBigUint64(40, true)),
-    modifiedNs: view.getBigInt64(112, true) * 1_000_000_000n + BigInt(view.getUint32(120, true)),
-    type: FILE_TYPE[view.getUint16(28, true) >> 12] ?? "other",
-  };
+  throw errnoError(-result, { tried: `stat ${path}` });
 }
 
 /** As a tv_nsec value, leaves the timestamp unchanged (linux/stat.h). */
@@ -243,11 +231,20 @@ function lock(path: string, waitMs: number): FileLock {
   return pollForLock(path, waitMs, (descriptor) => trySystemCall("flock", descriptor, LOCK_EX | LOCK_NB));
 }
 
+/** Before Linux 3.15, which has no OFD locks, offsets share this many lock files. */
+const FALLBACK_LOCK_FILES = 1024;
+
 /** Builds a struct flock (asm-generic/fcntl.h): type, whence, start, length and PID. OFD locks require PID 0. */
 function lockByte(path: string, offset: number, waitMs: number): FileLock {
   const range = new BigInt64Array([BigInt(F_WRLCK), BigInt(offset), 1n, 0n]);
   const request = new Uint8Array(range.buffer);
-  return pollForLock(path, waitMs, (descriptor) => trySystemCall("fcntl", descriptor, F_OFD_SETLK, request));
+  try {
+    return pollForLock(path, waitMs, (descriptor) => trySystemCall("fcntl", descriptor, F_OFD_SETLK, request));
+  } catch (error) {
+    if (!hasErrno(error, "EINVAL")) throw error;
+    // POSIX record locks are no substitute: closing any descriptor of the file releases all locks of the process.
+    return lock(`${path}.${offset % FALLBACK_LOCK_FILES}`, waitMs);
+  }
 }
 
 /**

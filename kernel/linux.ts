@@ -140,8 +140,10 @@ class LinuxKernel implements Kernel {
         tried: () => `list IPv${each} ${local ? "local " : ""}routes of table ${table}`,
       };
       const found = this.listOrEmpty(() => this.routeSocket.dump(request, decodeRoutes).flat());
+      // Kernels before 4.20 ignore the filters. A kernel without IPv6 answers an IPv6 dump with its IPv4 routes.
       return found.flatMap(({ index, ...route }) => {
         if (
+          route.dst.ip.family !== each ||
           route.table !== table ||
           (route.local ?? false) !== local ||
           (selectedLink !== undefined && index !== selectedLink.index)
@@ -175,7 +177,10 @@ class LinuxKernel implements Kernel {
     const link = this.link(dev);
     if (link === undefined) return [];
     return this.routeSocket.dump(
-      { message: encodeFdbDump(link.index), tried: () => `list forwarding entries of ${dev}` },
+      {
+        message: encodeFdbDump(link.index, this.routeSocket.isStrict),
+        tried: () => `list forwarding entries of ${dev}`,
+      },
       (message) => {
         const entry = decodeFdb(message, link.index);
         return entry && { dev, ...entry };

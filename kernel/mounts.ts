@@ -2,6 +2,7 @@ import { cString } from "../lib/bytes.ts";
 import { errnoError } from "./errno.ts";
 import { trySystemCall } from "./ffi.ts";
 import { linuxFiles } from "./file.ts";
+import { threadPath } from "./thread.ts";
 
 /** A mounted file system (proc(5), /proc/pid/mountinfo). */
 export interface Mount {
@@ -13,7 +14,7 @@ export interface Mount {
 
 /** Lists the mounts visible to the calling thread, oldest first. */
 export function listMounts(): Mount[] {
-  const text = new TextDecoder().decode(linuxFiles.read("/proc/thread-self/mountinfo") ?? new Uint8Array());
+  const text = new TextDecoder().decode(linuxFiles.read(threadPath("mountinfo")) ?? new Uint8Array());
   return parseMountinfo(text);
 }
 

@@ -57,9 +57,13 @@ export function encodeNeighborDump(index: number): Uint8Array {
   return encodeDump(0, index);
 }
 
-/** Encodes `bridge fdb show dev …`. */
-export function encodeFdbDump(index: number): Uint8Array {
-  return encodeDump(AF_BRIDGE, index);
+/**
+ * Encodes `bridge fdb show dev …`. Without strict checking, the kernel expects struct ifinfomsg instead of struct ndmsg,
+ * and may log a warning for each request in the other format.
+ */
+export function encodeFdbDump(index: number, isStrict: boolean): Uint8Array {
+  if (isStrict) return encodeDump(AF_BRIDGE, index);
+  return new MessageWriter(RTM_GETNEIGH, NLM_F_REQUEST).u8(AF_BRIDGE).u8(0).u16(0).u32(index).u32(0).u32(0).finish();
 }
 
 function encodeDump(family: number, index: number): Uint8Array {

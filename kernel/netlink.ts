@@ -110,15 +110,22 @@ export class Netlink {
   /** Size of the largest datagram that fits in the send buffer. */
   private maxDatagramBytes = SEND_BYTES;
 
-  private constructor(private readonly descriptor: number) {}
+  private constructor(
+    private readonly descriptor: number,
+    /** True if the kernel validates dump requests and applies their filters (Linux 4.20). */
+    readonly isStrict: boolean,
+  ) {}
 
   /** Opens a socket in the current namespace and subscribes to the multicast `groups` bit mask. */
   static open(family: number, groups = 0): Netlink {
     const descriptor = systemCall("open a netlink socket", "socket", AF_NETLINK, SOCK_RAW | SOCK_CLOEXEC, family);
-    const socket = new Netlink(descriptor);
-    socket.setOption(NETLINK_EXT_ACK, 1);
-    socket.setOption(NETLINK_CAP_ACK, 1);
-    if (family === NETLINK_ROUTE) socket.setOption(NETLINK_GET_STRICT_CHK, 1);
+    // Older kernels reject these options. Their errors then have no text, and echo the whole request.
+    enableOption(descriptor, NETLINK_EXT_ACK);
+    enableOption(descriptor, NETLINK_CAP_ACK);
+    const socket = new Netlink(
+      descriptor,
+      family === NETLINK_ROUTE && enableOption(descriptor, NETLINK_GET_STRICT_CHK),
+    );
     trySystemCall(
       "setsockopt",
       descriptor,
@@ -262,10 +269,6 @@ export class Netlink {
     trySystemCall("close", this.descriptor);
   }
 
-  private setOption(name: number, value: number): void {
-    trySystemCall("setsockopt", this.descriptor, SOL_NETLINK, name, new Uint8Array([value, 0, 0, 0]), 4);
-  }
-
   /** Numbers and sends the messages, adding `flags` to the last message. Returns the first sequence number. */
   private send(messages: readonly Uint8Array[], flags: number): number {
     const { datagram, first } = this.buildDatagram(messages, flags);
@@ -334,6 +337,10 @@ export class Netlink {
     if (length > this.buffer.length) throw malformedReplyError(`the datagram is too large (${length} bytes)`);
     return decodeMessages(this.buffer.subarray(0, length));
   }
+}
+
+function enableOption(descriptor: number, name: number): boolean {
+  return trySystemCall("setsockopt", descriptor, SOL_NETLINK, name, Uint8Array.of(1, 0, 0, 0), 4) === 0;
 }
 
 /** Collects the results of a dump. Even an interrupted dump is read to its end, to leave the socket empty. */

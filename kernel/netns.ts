@@ -4,8 +4,10 @@ import { errnoError } from "./errno.ts";
 import { systemCall, trySystemCall } from "./ffi.ts";
 import { linuxFiles, writeAll } from "./file.ts";
 import type { OpenNetns } from "./link.ts";
+import { statAt } from "./stat.ts";
+import { threadPath } from "./thread.ts";
 
-/** Constants from linux/sched.h, linux/fcntl.h, linux/mount.h, linux/nsfs.h and linux/stat.h. */
+/** Constants from linux/sched.h, linux/fcntl.h, linux/mount.h and linux/nsfs.h. */
 const CLONE_NEWNET = 0x40000000;
 const AT_FDCWD = 0xffffff9c;
 const AT_EMPTY_PATH = 0x1000;
@@ -14,23 +16,35 @@ const O_CLOEXEC = 0o2000000;
 const MS_BIND = 0x1000;
 const MNT_DETACH = 2;
 const NS_GET_NSTYPE = 0xb703;
-const STATX_BASIC_STATS = 0x7ff;
 const ENOENT = 2;
 const ENOTDIR = 20;
 const EINVAL = 22;
-
-/** Each thread has its own namespace. /proc/self would refer to the main thread, so this path uses thread-self. */
-const OWN_NETNS = "/proc/thread-self/ns/net";
+const ENOTTY = 25;
 
 /**
  * Opens a namespace. Returns undefined if the path is missing or is not a network namespace. O_NONBLOCK prevents a hang
  * if the path is a named pipe.
  */
 export function openNetns(path: string): OpenNetns | undefined {
+  return openIf(path, isNetns);
+}
+
+function isNetns(descriptor: number): boolean {
+  const type = trySystemCall("ioctl", descriptor, NS_GET_NSTYPE, 0);
+  if (type !== -ENOTTY) return type === CLONE_NEWNET;
+  // Before Linux 4.11, only setns reveals the type. The kernel checks the type before the caller's permission.
+  const original = openCurrentNetns();
+  const result = trySystemCall("setns", descriptor, CLONE_NEWNET);
+  if (result === 0) enterOrAbort(original);
+  original.close();
+  return result !== -EINVAL;
+}
+
+function openIf(path: string, isAccepted: (descriptor: number) => boolean): OpenNetns | undefined {
   const descriptor = trySystemCall("openat", AT_FDCWD, cString(path), O_CLOEXEC | O_NONBLOCK, 0);
   if (descriptor === -ENOENT || descriptor === -ENOTDIR) return undefined;
   if (descriptor < 0) throw errnoError(-descriptor, { tried: `open network namespace ${path}` });
-  if (trySystemCall("ioctl", descriptor, NS_GET_NSTYPE, 0) !== CLONE_NEWNET) {
+  if (!isAccepted(descriptor)) {
     trySystemCall("close", descriptor);
     return undefined;
   }
@@ -48,10 +62,11 @@ export function openNetns(path: string): OpenNetns | undefined {
 
 /** Opens the calling thread's namespace. */
 export function openCurrentNetns(): OpenNetns {
-  const netns = openNetns(OWN_NETNS);
+  const path = threadPath("ns/net");
+  const netns = openIf(path, () => true);
   if (netns === undefined) {
     throw new NetError("unavailable", {
-      tried: `open ${OWN_NETNS}`,
+      tried: `open ${path}`,
       said: "the file does not exist",
       remedy: "mount /proc",
     });
@@ -60,18 +75,9 @@ export function openCurrentNetns(): OpenNetns {
 }
 
 function readNetnsId(descriptor: number, path: string): string {
-  const buffer = new Uint8Array(256);
-  systemCall(
-    `identify network namespace ${path}`,
-    "statx",
-    descriptor,
-    cString(""),
-    AT_EMPTY_PATH,
-    STATX_BASIC_STATS,
-    buffer,
-  );
-  const view = new DataView(buffer.buffer);
-  return `${view.getUint32(136, true)}:${view.getUint32(140, true)}:${view.getBigUint64(32, true)}`;
+  const status = statAt(descriptor, "", AT_EMPTY_PATH);
+  if (typeof status === "number") throw errnoError(-status, { tried: `identify network namespace ${path}` });
+  return `${status.device >> 32n}:${status.device & 0xffffffffn}:${status.inode}`;
 }
 
 /** The thread's current namespace. It is cached because every namespace switch must restore it afterwards. */
@@ -94,13 +100,17 @@ export function inNetns<T>(netns: OpenNetns, action: () => T): T {
   }
 }
 
+function restoreNetns(original: OpenNetns): void {
+  enterOrAbort(original);
+  current = original;
+}
+
 /**
  * Returns the thread to `original`. Aborts the process on failure, because continuing would configure the wrong
  * namespace.
  */
-function restoreNetns(original: OpenNetns): void {
+function enterOrAbort(original: OpenNetns): void {
   const result = trySystemCall("setns", original.descriptor, CLONE_NEWNET);
-  current = original;
   if (result < 0) {
     const { message } = errnoError(-result, { tried: `return to network namespace ${original.path}` });
     writeAll(2, "standard error", `${message}\n`);
@@ -134,7 +144,7 @@ export function createNetns(path: string): void {
       systemCall(
         `mount the namespace at ${path}`,
         "mount",
-        cString(OWN_NETNS),
+        cString(threadPath("ns/net")),
         cString(path),
         cString("none"),
         MS_BIND,

@@ -35,6 +35,14 @@ const NONE = -1;
 const PEER_WORDS = { 4: 2, 6: 7 } as const;
 
 /**
+ * Kernels before 4.18 ignore the control message without an error, and would send the combined replies as one datagram.
+ * Only the socket option reveals whether the kernel supports segmentation.
+ */
+function supportsSegmentation(fd: number): boolean {
+  return trySystemCall("getsockopt", fd, SOL_UDP, UDP_SEGMENT, new Uint8Array(4), Uint8Array.of(4, 0, 0, 0)) === 0;
+}
+
+/**
  * Sends replies with one sendmmsg(2) call. Replies with the same peer and length are combined into one message that the
  * kernel segments as late as possible (UDP_SEGMENT, udp(7), Linux 4.18). The combined replies traverse the network
  * stack only once, which saves most of their cost.
@@ -66,6 +74,8 @@ export class ReplyBatch {
   /** The index of the most recently started message in each hash bucket. */
   readonly #recent = new Int32Array(2 ** BUCKETS_LOG2);
   #replies = 0;
+  /** Undefined until the first send. */
+  #hasSegmentation: boolean | undefined;
 
   /** Allocates `count` slots of `slot` bytes each. `sources` holds sockaddr structs, SOURCE_BYTES apart. */
   constructor(count: number, slot: number, sources: Uint8Array) {
@@ -105,6 +115,7 @@ export class ReplyBatch {
 
   /** Sends the queued replies, dropping any that the kernel rejects. Returns the number of combined messages. */
   send(fd: number): number {
+    this.#hasSegmentation ??= supportsSegmentation(fd);
     const messages = this.#groupReplies();
     this.#write(messages);
     for (let done = 0; done < messages; ) {
@@ -147,7 +158,7 @@ export class ReplyBatch {
 
   #canCombine(reply: number, first: number): boolean {
     const length = this.#length[reply] ?? 0;
-    if (length > MAX_SEGMENT || length !== this.#length[first]) return false;
+    if (this.#hasSegmentation !== true || length > MAX_SEGMENT || length !== this.#length[first]) return false;
     return this.#isSamePeer(this.#peer[first] ?? 0, this.#peer[reply] ?? 0);
   }
 

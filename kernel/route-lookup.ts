@@ -2,7 +2,7 @@ import { type Ip, ipBytes } from "../lib/address.ts";
 import { hasErrno } from "../lib/error.ts";
 import { AF } from "./address.ts";
 import { MessageWriter, readAttributes, readU8, readU32 } from "./attribute.ts";
-import { NETLINK_ROUTE, Netlink, NLM_F_REQUEST } from "./netlink.ts";
+import { type Message, NETLINK_ROUTE, Netlink, NLM_F_REQUEST } from "./netlink.ts";
 
 /** Constants from linux/rtnetlink.h. */
 const RTM_GETROUTE = 26;
@@ -12,6 +12,8 @@ const RTA_IIF = 3;
 const RTA_OIF = 4;
 const RTA_TABLE = 15;
 const RTM_F_LOOKUP_TABLE = 0x1000;
+/** RTN_BLACKHOLE, RTN_UNREACHABLE, RTN_PROHIBIT and RTN_THROW. */
+const REJECTING_TYPES = [6, 7, 8, 9];
 const HEADER = 12;
 
 /** The packet fields used in a route lookup. */
@@ -26,7 +28,7 @@ export interface RoutedPacket {
 export interface RouteLookupResult {
   /** Egress link index. */
   readonly link: number;
-  /** ID of the table that contains the route. */
+  /** ID of the table that contains the route. Kernels before 4.4 report the main table for every IPv4 route. */
   readonly table: number;
 }
 
@@ -59,14 +61,18 @@ function lookUp(socket: Netlink, { to, from, incoming }: RoutedPacket): RouteLoo
   if (from !== undefined) writer.attribute(RTA_SRC, ipBytes(from));
   if (incoming !== undefined) writer.attributeU32(RTA_IIF, incoming);
   try {
-    return socket.get({ message: writer.finish(), tried: () => "look up a route" }, ({ payload }) => {
-      const attributes = readAttributes(payload, HEADER);
-      const [link, table] = [attributes.get(RTA_OIF), attributes.get(RTA_TABLE)];
-      return { link: link === undefined ? 0 : readU32(link), table: table ? readU32(table) : readU8(payload, 4) };
-    });
+    return socket.get({ message: writer.finish(), tried: () => "look up a route" }, decodeRouteLookup);
   } catch (error) {
     // These errors indicate a missing route, or an unreachable, blackhole or prohibit rule or route.
     if (["ENETUNREACH", "EHOSTUNREACH", "EINVAL", "EACCES"].some((errno) => hasErrno(error, errno))) return undefined;
     throw error;
   }
+}
+
+/** Older kernels answer an unroutable IPv6 lookup with the rejecting route instead of an error. Exported for tests. */
+export function decodeRouteLookup({ payload }: Message): RouteLookupResult | undefined {
+  if (REJECTING_TYPES.includes(readU8(payload, 7))) return undefined;
+  const attributes = readAttributes(payload, HEADER);
+  const [link, table] = [attributes.get(RTA_OIF), attributes.get(RTA_TABLE)];
+  return { link: link === undefined ? 0 : readU32(link), table: table ? readU32(table) : readU8(payload, 4) };
 }

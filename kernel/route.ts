@@ -29,6 +29,8 @@ const RTAX_MTU = 2;
 const RTAX_ADVMSS = 8;
 const RTN_UNICAST = 1;
 const RTN_LOCAL = 2;
+const RTM_F_CLONED = 0x200;
+const RTPROT_UNSPEC = 0;
 const RTPROT_KERNEL = 2;
 const RTPROT_BOOT = 3;
 /** The default routing table (linux/rtnetlink.h). */
@@ -114,8 +116,10 @@ type NextHop = Pick<Route, "gateway" | "onlink"> & { readonly index: number | un
 export function decodeRoutes({ payload }: Message): (Omit<Route, "dev"> & NextHop)[] {
   const family = readU8(payload, 0);
   if (family !== AF[4] && family !== AF[6]) return [];
+  // Without strict checking, dumps include cached routes, which copy the protocol and link of their parent route.
+  if ((readU32(payload, 8) & RTM_F_CLONED) !== 0) return [];
   const local = readU8(payload, 7) === RTN_LOCAL;
-  if (local ? readU8(payload, 5) === RTPROT_KERNEL : readU8(payload, 7) !== RTN_UNICAST) return [];
+  if (local ? isKernelRoute(family, readU8(payload, 5)) : readU8(payload, 7) !== RTN_UNICAST) return [];
   const attributes = readAttributes(payload, RTMSG_LENGTH);
   const addressBytes = family === AF[4] ? 4 : 16;
   const dst = ipFromBytes(attributes.get(RTA_DST) ?? new Uint8Array(addressBytes));
@@ -139,6 +143,11 @@ export function decodeRoutes({ payload }: Message): (Omit<Route, "dev"> & NextHo
   const multipath = attributes.get(RTA_MULTIPATH);
   const single = () => [decodeNextHop(numberAt(attributes, RTA_OIF), readU32(payload, 8), attributes)];
   return (multipath === undefined ? single() : decodeMultipath(multipath)).map((hop) => ({ ...common, ...hop }));
+}
+
+/** Older kernels set no protocol on the local routes of IPv6 addresses. An added IPv6 route always has a protocol. */
+function isKernelRoute(family: number, protocol: number): boolean {
+  return protocol === RTPROT_KERNEL || (family === AF[6] && protocol === RTPROT_UNSPEC);
 }
 
 function decodeNextHop(index: number | undefined, flags: number, attributes: Attributes): NextHop {

@@ -1,9 +1,10 @@
-import { readFileSync } from "node:fs";
 import type { ClusterSummary } from "../cluster/source.ts";
 import { formatAge, table } from "../host/output.ts";
 import { isAlive } from "../host/process.ts";
 import { assessHealth, readStatus } from "../host/status-file.ts";
+import { linuxFiles } from "../kernel/file.ts";
 import type { Kernel } from "../kernel/kernel.ts";
+import { threadPath } from "../kernel/thread.ts";
 import { listContainers } from "./container.ts";
 import { inNamespace, type Lab, type LabContext } from "./lab.ts";
 import type { NodeLayout } from "./layout.ts";
@@ -93,7 +94,7 @@ function readTunnelCounters(host: Kernel): LinkCounters | undefined {
   const device = host.links().find(({ kind }) => kind === "vxlan");
   if (device === undefined) return undefined;
   return parseLinkCounters(
-    host.enter(() => readFileSync("/proc/thread-self/net/dev", "utf8")),
+    host.enter(() => new TextDecoder().decode(linuxFiles.read(threadPath("net/dev")))),
     device.name,
   );
 }

@@ -32,8 +32,8 @@ export function addPreflight(program: Command, app: App): void {
       if (chosenMode === undefined && mode === "dcos")
         app.out.note("Testing the DC/OS mode. To test the full mode, add --mode full.");
       const results = preflight(app.kernel, mode, { hasVips: config.l4lb !== "off" });
-      // The DC/OS mode does not use nftables. DC/OS opens the FORWARD chain itself.
-      if (mode === "full")
+      // The firewall check uses nftables, so it needs the full mode and a recent kernel (the first result).
+      if (mode === "full" && results[0]?.works === true)
         results.push(checkFirewall(app.kernel, config.host_firewall === "on", readRequiredPorts(app, config)));
       show(app.out, json, results, formatResults);
       if (results.some(({ works, required }) => required && !works)) app.exitCode = EXIT.bad;

@@ -17,14 +17,22 @@ export interface ProgramResult {
 /** Runs a system program, given by name. Rejects with a NetError if the program is missing or does not finish. */
 export type SystemProgramRunner = (name: string, args: readonly string[]) => Promise<ProgramResult>;
 
-export const runSystemProgram: SystemProgramRunner = async (name, args) => {
-  const tried = `run ${name}`;
+/**
+ * Returns a program's path and environment, or throws a `not-found` NetError. The environment has none of the agent's
+ * variables: DC/OS sets LD_LIBRARY_PATH to libraries that break system programs.
+ */
+export function findSystemProgram(name: string): { readonly program: string; readonly env: Record<string, string> } {
   const path = [process.env["PATH"], SYSTEM_DIRECTORIES].filter(Boolean).join(":");
   const program = Bun.which(name, { PATH: path });
-  if (program === null) {
-    throw new NetError("not-found", { tried, said: "the program is not installed", remedy: `install ${name}` });
-  }
-  const child = spawn([program, ...args], path, tried);
+  if (program !== null) return { program, env: { PATH: path, LC_ALL: "C" } };
+  const remedy = `install ${name}`;
+  throw new NetError("not-found", { tried: `run ${name}`, said: "the program is not installed", remedy });
+}
+
+export const runSystemProgram: SystemProgramRunner = async (name, args) => {
+  const tried = `run ${name}`;
+  const { program, env } = findSystemProgram(name);
+  const child = spawn([program, ...args], env, tried);
   const result = Promise.all([child.exited, readStart(child.stdout), readStart(child.stderr, 4096)]).then(
     ([status, stdout, stderr]) => ({ status, stdout, stderr }),
   );
@@ -35,10 +43,13 @@ export const runSystemProgram: SystemProgramRunner = async (name, args) => {
   });
 };
 
-/** Passes on none of the agent's variables: DC/OS sets LD_LIBRARY_PATH to libraries that break system programs. */
-function spawn(command: string[], path: string, tried: string): Bun.Subprocess<"ignore", "pipe", "pipe"> {
+function spawn(
+  command: string[],
+  env: Record<string, string>,
+  tried: string,
+): Bun.Subprocess<"ignore", "pipe", "pipe"> {
   try {
-    return Bun.spawn(command, { cwd: "/", env: { PATH: path, LC_ALL: "C" }, stdio: ["ignore", "pipe", "pipe"] });
+    return Bun.spawn(command, { cwd: "/", env, stdio: ["ignore", "pipe", "pipe"] });
   } catch (error) {
     throw new NetError("io", { tried, said: messageOf(error), cause: error });
   }

@@ -77,12 +77,6 @@ const INTENDED: readonly Difference[] = [
     reference: /^18\/1 = 6272696467655f736c617665$/,
   },
   {
-    reason: "flags go in IFA_FLAGS, which has room for all of them, instead of the header's one byte",
-    command: /nodad/,
-    encoded: /^type 20 flags 0x600 0a40000003000000$|^8 = 02000000$/,
-    reference: /^type 20 flags 0x600 0a40020003000000$/,
-  },
-  {
     reason: "only unicast routes are ours to delete, so the type is given",
     command: /^ip (-6 )?route delete/,
     encoded: /^type 25 flags 0x0 \w{8}fe00ff0100000000$/,
