@@ -68,6 +68,7 @@ RUN_TESTS = $(BUN) test/runner/test.ts $(if $(TIER),--tier '$(TIER)') $(if $(TES
 test-setup: npm
 	@$(call install,test)
 	@for name in podman firewalls; do scripts/install-beside $$name || [ $$? -eq 3 ] || exit 1; done
+	@scripts/install-old-glibc || [ $$? -eq 3 ]
 	@$(MAKE) --no-print-directory build
 
 .PHONY: test-quick
