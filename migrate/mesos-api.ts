@@ -1,6 +1,7 @@
 import http from "node:http";
 import https from "node:https";
 import type { Config } from "../host/config.ts";
+import { readExhibitorMasters } from "../host/dcos/exhibitor.ts";
 import { messageOf, NetError } from "../lib/error.ts";
 import type { Files } from "../lib/files.ts";
 import { isObject } from "../lib/object.ts";
@@ -18,7 +19,7 @@ const MAX_BODY = 128 * 1024 * 1024;
  */
 export async function readMasterState(files: Files, node: DcosNode, config: Config): Promise<unknown> {
   const errors: string[] = [];
-  const masters = "list" in node.masters ? node.masters.list : [];
+  const masters = "list" in node.masters ? node.masters.list : await readExhibitorMasters(node.masters.exhibitor);
   for (const master of masters) {
     try {
       const state = await fetchJson(`${config.mesos_scheme}://${master}:5050${STATE_PATH}`, files, node, config);

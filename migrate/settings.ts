@@ -13,6 +13,10 @@ export const AGENT_PATHS = {
   network: "/etc/dcos-net/overlay-network.json",
 } as const;
 
+// The agent replaces these DC/OS names with the addresses of the current masters, so the settings outlive any master.
+const ALL_MASTERS = "master.dcos.thisdcos.directory";
+const STORE_URL = `zk://${[1, 2, 3, 4, 5].map((number) => `zk-${number}.zk:2181`).join(",")}/dcos-net`;
+
 export type GivenSettings = Partial<Readonly<Record<Key, string | number>>>;
 
 /** The inputs of {@link deriveSettings} that are not in the DC/OS files. */
@@ -62,7 +66,7 @@ export function deriveSettings(node: DcosNode, choices: MigrationChoices): Deriv
 
 /** Returns true if the Mesos overlay module allocates subnets and the daemon connects them. */
 export function hasOverlay({ config }: DcosNode): boolean {
-  return new DcosKeys(config).carry("dcos_overlay.enable_overlay", flag, "") !== false;
+  return isOverlayEnabled(new DcosKeys(config));
 }
 
 /** Returns true if the daemon provides virtual IPs. */
@@ -75,29 +79,36 @@ function deriveMembership(keys: DcosKeys, node: DcosNode, choices: MigrationChoi
   keys.mark("dcos_net.is_master", "carried", "role");
   const source = "list" in masters ? "dcos_masters" : "dcos_exhibitor";
   keys.markOthers(/^(MASTER_SOURCE|MASTER_LIST_FILE|EXHIBITOR_URI|EXHIBITOR_ADDRESS)$/, "carried", source);
-  const list = "list" in masters ? masters.list : [];
   return {
     role,
     cluster_secret_file: AGENT_PATHS.secret,
     advertise_address: address,
     ...(!choices.keepsGossipPort && { gossip_port: MIGRATED_GOSSIP_PORT }),
     ...("list" in masters ? { dcos_masters: masters.list.join(",") } : { dcos_exhibitor: masters.exhibitor }),
-    join: list.filter((master) => master !== address).join(","),
-    overlay_store: `zk://${list.map((master) => `${master}:2181`).join(",")}/dcos-net`,
-    ...(role === "master" && { mesos_master: list.map((master) => `http://${master}:5050`).join(",") }),
+    overlay_store: STORE_URL,
   };
+}
+
+function isOverlayEnabled(keys: DcosKeys): boolean {
+  return keys.carry("dcos_overlay.enable_overlay", flag, "dcos_overlay") !== false;
 }
 
 function deriveOverlay(keys: DcosKeys, { role }: DcosNode, { mode, plugins }: MigrationChoices): Partial<Config> {
   const path = (key: string, setting: string) => keys.carry(`overlay.${key}`, v.string(), setting) || undefined;
+  const isEnabled = isOverlayEnabled(keys);
+  if (keys.carry("dcos_overlay.enable_ipv6", flag, "the overlay definitions") === false) {
+    const detail = "IPv6 overlays stay disabled, but the tunnel gets an IPv6 address if the kernel supports IPv6";
+    keys.mark("dcos_overlay.enable_ipv6", "lost", detail);
+  }
   return {
+    ...(!isEnabled && { dcos_overlay: "off" }),
     cni_dir: path("cni_dir", "cni_dir") ?? `${ETC}/dcos/network/cni`,
     // DC/OS 1.11.0 to 1.11.3 do not set this key, so host-local uses its default directory.
     data_dir: path("cni_data_dir", "data_dir") ?? SCHEMA.data_dir.fallback,
     overlay_mtu: keys.carry("overlay.overlay_mtu", port, "overlay_mtu") ?? 1420,
     // Docker already has its own network for each overlay, with containers attached.
     docker: "off",
-    ...(role === "master" && { overlay_network_file: AGENT_PATHS.network }),
+    ...(role === "master" && isEnabled && { overlay_network_file: AGENT_PATHS.network }),
     ...(role === "agent" && mode === "full" && { dcos_plugin_dir: plugins }),
   };
 }
@@ -110,9 +121,12 @@ function deriveMesos(keys: DcosKeys, { role, address, token, tls, caFile }: Dcos
   }
   const file = (key: string, setting: string) => keys.carry(`client.${key}`, v.string(), setting);
   const [ca = caFile, cert] = [file("cacertfile", "mesos_ca_file"), file("certfile", "mesos_cert_file")];
+  const scheme = tls ? "https" : "http";
   const key = file("keyfile", "mesos_key_file") ?? cert;
   return {
-    ...(role === "agent" && { mesos_agent: `${tls ? "https" : "http"}://${address}:${mesosPort ?? 5051}` }),
+    ...(role === "master"
+      ? { mesos_master: `${scheme}://${ALL_MASTERS}:${mesosPort ?? 5050}` }
+      : { mesos_agent: `${scheme}://${address}:${mesosPort ?? 5051}` }),
     ...(token !== undefined && { mesos_token_file: TOKEN_FILE }),
     ...(tls && { mesos_scheme: "https" }),
     ...(tls && ca !== undefined && { mesos_ca_file: ca }),
