@@ -5,6 +5,7 @@ import { ISOLATION_TABLE } from "../overlay/isolation.ts";
 import { fdbKey, neighborKey, routeKey } from "../overlay/key.ts";
 import { observe, readHostNetwork } from "../overlay/observe.ts";
 import { type Plan, planOverlay } from "../overlay/plan.ts";
+import type { OverlayScope } from "../overlay/scope.ts";
 import { computeDesiredState, type DesiredState } from "../overlay/table.ts";
 import { collectDesiredStateInput } from "../overlay/table-input.ts";
 
@@ -18,10 +19,10 @@ export interface OverlayView {
 }
 
 /** Compares the desired state of `node` with the kernel. Throws a NetError if the node is not in the cluster. */
-export function buildOverlayView(kernel: Kernel, cluster: Cluster, node: string): OverlayView {
+export function buildOverlayView(kernel: Kernel, cluster: Cluster, node: string, scope: OverlayScope): OverlayView {
   const hostNetwork = readHostNetwork(kernel);
   const input = collectDesiredStateInput(cluster, node, hostNetwork);
-  const desired = computeDesiredState(input);
+  const desired = computeDesiredState({ ...input, scope });
   const plan = planOverlay(desired, observe(kernel, hostNetwork, desired, isolationState(kernel, desired)));
   return { cluster, self: input.self, desired, plan };
 }

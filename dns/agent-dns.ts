@@ -101,7 +101,7 @@ export class AgentDns {
   #isAnswering = false;
 
   constructor({ settings, vipRanges, kernel, log, node, view, mesos, dcosMasters }: AgentDnsOptions) {
-    const { device, port, addresses, untracked, workers, cacheBytes, custom } = settings;
+    const { workers, cacheBytes, custom } = settings;
     const listen = [...settings.listen, ...(mesos?.listen ?? [])];
     this.#mesosListen = mesos?.listen ?? [];
     this.#settings = settings;
@@ -109,7 +109,7 @@ export class AgentDns {
     this.#log = log;
     this.#view = view;
     this.#aliases = buildDomainAliases(settings.clusterId);
-    this.#reconciler = new DnsReconciler({ kernel, device, addresses, untracked, port });
+    this.#reconciler = new DnsReconciler({ ...settings, kernel });
     this.#interfaceEndpoints = new InterfaceEndpoints(kernel, settings);
     this.#namesOptions = {
       node,

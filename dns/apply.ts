@@ -14,6 +14,8 @@ export interface DnsReconcilerOptions {
   /** Addresses exempt from connection tracking. If empty, no rules are installed. */
   readonly untracked: readonly Ip[];
   readonly port: number;
+  /** If true, the reconciler never accesses nftables, not even to remove the rules of a previous run. */
+  readonly avoidsNftables?: boolean;
 }
 
 /** Reconciles the DNS server's link, addresses and notrack rules with the kernel. */
@@ -60,7 +62,7 @@ export class DnsReconciler {
   /** Describes the existing managed resources, including any from a previous run. */
   listResources(): readonly string[] {
     const links = listManagedDevices(this.#options.kernel.links()).map((name) => `link ${name}`);
-    return hasTable(this.#options.kernel, NOTRACK_TABLE) ? [...links, `table inet ${NOTRACK_TABLE}`] : links;
+    return this.#hasTable() ? [...links, `table inet ${NOTRACK_TABLE}`] : links;
   }
 
   /** Removes all managed resources, including any from a previous run, and describes the changes. */
@@ -86,8 +88,12 @@ export class DnsReconciler {
     this.#mayHaveStaleDevices = false;
   }
 
+  #hasTable(): boolean {
+    return this.#options.avoidsNftables !== true && hasTable(this.#options.kernel, NOTRACK_TABLE);
+  }
+
   #removeTable(): string[] {
-    if (!hasTable(this.#options.kernel, NOTRACK_TABLE)) return [];
+    if (!this.#hasTable()) return [];
     this.#options.kernel.nftables.run(buildNotrackRemoval());
     return [`remove table inet ${NOTRACK_TABLE}`];
   }

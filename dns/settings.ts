@@ -31,6 +31,7 @@ interface RawSettings {
   readonly dns_cluster_id: string;
   readonly dns_search: string;
   readonly dns_notrack: "on" | "off";
+  readonly migration_mode?: string;
   readonly state_dir: string;
 }
 type Key = keyof RawSettings;
@@ -50,6 +51,8 @@ export interface DnsSettings {
   readonly excluded: readonly Ip[];
   /** Addresses exempt from connection tracking. */
   readonly untracked: readonly Ip[];
+  /** True if the server must not access nftables. */
+  readonly avoidsNftables?: boolean;
   readonly workers: number;
   /** Capacity of the response cache. */
   readonly cacheBytes: number;
@@ -91,6 +94,7 @@ export function parseDnsSettings(config: RawSettings): DnsSettings {
     listenInterface: config.dns_listen_interface,
     excluded,
     untracked: config.dns_notrack === "on" ? addresses : [],
+    ...(config.migration_mode === "dcos" && { avoidsNftables: true }),
     workers: config.dns_workers === 0 ? defaultWorkers() : config.dns_workers,
     cacheBytes: config.dns_cache_bytes,
     upstreams: upstreams.length === 0 ? undefined : upstreams,

@@ -5,6 +5,7 @@ import { findClosestMatch } from "../lib/nearest.ts";
 import { isObject } from "../lib/object.ts";
 import { CLUSTER_SETTINGS } from "./settings/cluster.ts";
 import { DCOS_SETTINGS } from "./settings/dcos.ts";
+import { findDcosModeConflict } from "./settings/dcos-mode.ts";
 import { DNS_SETTINGS } from "./settings/dns.ts";
 import { DOCKER_SETTINGS } from "./settings/docker.ts";
 import type { Setting } from "./settings/kinds.ts";
@@ -103,15 +104,20 @@ export function inspectConfig({ text, file, env }: ConfigSources): Settings {
   }
   const values: Partial<Record<Key, string | number>> = {};
   const origins: Partial<Record<Key, string>> = {};
+  const isDcosMode = SCHEMA.migration_mode.accept(findRawValue("migration_mode", given, file, env)[0]) === "dcos";
   for (const key of KEYS) {
     const [value, origin] = findRawValue(key, given, file, env);
+    const locate = (): string => (origin.startsWith(ENVIRONMENT_PREFIX) ? origin : `${positionOf(key)}: ${key}`);
     const accepted = value === undefined ? SCHEMA[key].fallback : SCHEMA[key].accept(value);
     if (accepted === undefined) {
-      const where = origin.startsWith(ENVIRONMENT_PREFIX) ? origin : `${positionOf(key)}: ${key}`;
-      problems.push(`${where} must be ${describeType(SCHEMA[key])}, not ${JSON.stringify(value).slice(0, 80)}`);
+      problems.push(`${locate()} must be ${describeType(SCHEMA[key])}, not ${JSON.stringify(value).slice(0, 80)}`);
     }
-    values[key] = accepted ?? SCHEMA[key].fallback;
-    origins[key] = value === undefined || accepted === undefined ? "default" : origin;
+    const wanted = accepted ?? SCHEMA[key].fallback;
+    const isGiven = value !== undefined && accepted !== undefined;
+    const conflict = isDcosMode ? findDcosModeConflict(key, wanted) : undefined;
+    if (conflict !== undefined && isGiven) problems.push(`${locate()} ${conflict.problem}`);
+    values[key] = conflict?.replacement ?? wanted;
+    origins[key] = isGiven && conflict === undefined ? origin : "default";
   }
   return { config: values as Config, origins: origins as Origins, problems, warnings };
 }

@@ -6,12 +6,13 @@ import { memoLast } from "../lib/memo.ts";
 import type { Cluster } from "./cluster.ts";
 import { generateCniFiles } from "./cni-config.ts";
 import { type CniFileChanges, planCniFileChanges, removeCniFiles, writeCniFiles } from "./cni-files.ts";
-import { findForeignLeases, findLinkConflicts, foreignNetworkError } from "./foreign.ts";
+import { findForeignLeases, findLinkConflicts, findMisplacedBridges, foreignNetworkError } from "./foreign.ts";
 import { occupiedRouteConflict } from "./host-routes.ts";
 import { ISOLATION_TABLE } from "./isolation.ts";
 import type { OverlayMetrics } from "./metric.ts";
 import { type HostNetworkState, observe, readHostNetwork } from "./observe.ts";
 import { type KernelState, type Plan, planOverlay } from "./plan.ts";
+import { EXCLUSIVE_SCOPE, type OverlayScope } from "./scope.ts";
 import { computeDesiredState, type DesiredState } from "./table.ts";
 import { collectDesiredStateInput } from "./table-input.ts";
 import { guardTunnelSwap } from "./tunnel-swap.ts";
@@ -24,6 +25,8 @@ export interface OverlayOptions {
   readonly cni: { readonly dir: string; readonly dataDir: string | undefined } | undefined;
   /** Returns the current reduced path MTUs. See {@link DesiredStateInput.narrow}. */
   readonly narrow?: () => ReadonlyMap<string, number>;
+  /** Returns the current scope. By default, no other program manages a part of the overlay. */
+  readonly scope?: () => OverlayScope;
 }
 
 /** The result of one reconciliation pass. */
@@ -36,6 +39,8 @@ export interface OverlayReport {
   readonly filesRemoved: readonly string[];
   /** Messages about conflicting resources that were left unchanged. */
   readonly conflicts: readonly string[];
+  /** Messages about bridges of other programs whose addresses are outside this node's subnets. */
+  readonly misplacedBridges: readonly string[];
 }
 
 /** Keeps a node's kernel state and CNI configuration in sync with the cluster. */
@@ -122,9 +127,10 @@ class Reconciler implements OverlayReconciler {
     const failedSteps: FailedStep[] = [];
     const changes = attempt(failedSteps, "read CNI configuration", () => this.#planFileChanges(desired));
     const files = changes === undefined || removing ? changes : { ...changes, remove: [] };
-    guardTunnelSwap(kernel, cluster, hostNetwork.links, intended, () =>
-      this.#applyPlan(intended, desired, files, failedSteps, removing),
-    );
+    const apply = (): void => this.#applyPlan(intended, desired, files, failedSteps, removing);
+    // The guard creates a bridge.
+    if (desired.scope.isTunnelOnly) apply();
+    else guardTunnelSwap(kernel, cluster, hostNetwork.links, intended, apply);
     const { plan, failures } = separateOccupiedRoutes(intended, failedSteps);
     this.#updateMetrics(cluster, desired, plan, failures);
     const conflicts = [...plan.conflicts, ...(files?.conflicts ?? [])];
@@ -138,15 +144,17 @@ class Reconciler implements OverlayReconciler {
       filesWritten,
       filesRemoved: [...(files?.remove ?? []), ...(files?.superseded ?? [])],
       conflicts,
+      misplacedBridges: desired.scope.isTunnelOnly ? findMisplacedBridges(cluster, self, hostNetwork) : [],
     };
   }
 
   #getDesiredState(cluster: Cluster, name: string, hostNetwork: HostNetworkState): DesiredState {
     const input = collectDesiredStateInput(cluster, name, hostNetwork);
     const { nodes: narrow, text } = this.#readPathMtus();
-    const key = JSON.stringify([name, input.underlay, input.ipv6, text]);
+    const scope = this.#options.scope?.() ?? EXCLUSIVE_SCOPE;
+    const key = JSON.stringify([name, input.underlay, input.ipv6, text, scope]);
     if (this.#desiredCache?.cluster !== cluster || this.#desiredCache.key !== key) {
-      this.#desiredCache = { key, narrow: text, cluster, desired: computeDesiredState({ ...input, narrow }) };
+      this.#desiredCache = { key, narrow: text, cluster, desired: computeDesiredState({ ...input, narrow, scope }) };
     }
     return this.#desiredCache.desired;
   }
@@ -166,6 +174,7 @@ class Reconciler implements OverlayReconciler {
    * checks only whether the table exists, because restoring a saved ruleset can recreate the table.
    */
   #isolationState(desired: DesiredState): KernelState["isolation"] {
+    if (desired.scope.isTunnelOnly) return "absent";
     const wanted = desired.isolation.join("\n");
     if (wanted === "") return hasTable(this.#options.kernel, ISOLATION_TABLE) ? "differs" : "absent";
     try {

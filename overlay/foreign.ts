@@ -40,7 +40,7 @@ export function findLinkConflicts(
       ? []
       : [`${conflictingLink.name} is a ${conflictingLink.kind ?? "hardware"} link, not a vxlan`]),
     ...(tunnel === undefined ? [] : findTunnelConflicts(tunnel, desired, observed)),
-    ...cluster.overlays.flatMap((overlay) => {
+    ...(desired.scope.isTunnelOnly ? [] : cluster.overlays).flatMap((overlay) => {
       const cni = link(bridgeName("m", overlay.name), "bridge");
       const docker = link(bridgeName("d", overlay.name), "bridge");
       return [
@@ -51,6 +51,16 @@ export function findLinkConflicts(
       ];
     }),
   ];
+}
+
+/** Describes the addresses of the Mesos and Docker bridges that the other nodes do not route to this node. */
+export function findMisplacedBridges({ overlays, nodes }: Cluster, self: string, observed: HostLinks): string[] {
+  const subnets = nodes.find(({ name }) => name === self)?.subnets;
+  return overlays.flatMap((overlay) =>
+    observed.links
+      .filter(({ name }) => name === bridgeName("m", overlay.name) || name === bridgeName("d", overlay.name))
+      .flatMap((link) => findAddressesOutsideSubnet(link, overlay, subnets?.get(overlay.name), observed)),
+  );
 }
 
 /**
@@ -91,15 +101,17 @@ function findTunnelConflicts(link: Link, desired: DesiredState, observed: HostLi
 }
 
 /** Describes addresses on the link that are not in the desired state. */
-function findUnexpectedAddresses({ name }: Link, { addresses }: DesiredState, observed: HostLinks): string[] {
+function findUnexpectedAddresses({ name }: Link, desired: DesiredState, observed: HostLinks): string[] {
+  const { addresses, optionalAddress } = desired;
   const wanted = [...addresses.values()].filter(({ dev }) => dev === name).map(({ address }) => formatPrefix(address));
   const instead = wanted.length === 0 ? "but should have no address" : `not ${wanted.join(" and ")}`;
   return observed.addresses
     .filter((entry) => entry.dev === name && entry.scope !== "link" && !addresses.has(addressKey(entry)))
+    .filter((entry) => addressKey(entry) !== optionalAddress)
     .map(({ address }) => `${name} has ${formatPrefix(address)}, ${instead}`);
 }
 
-/** Docker manages its own bridge, so only check that its addresses are in this node's subnet. */
+/** Another program manages the bridge, so only check that its addresses are in this node's subnet. */
 function findAddressesOutsideSubnet(
   { name }: Link,
   overlay: Overlay,

@@ -5,6 +5,7 @@ import { planCniFileChanges } from "./cni-files.ts";
 import { ISOLATION_TABLE } from "./isolation.ts";
 import { observe, readHostNetwork } from "./observe.ts";
 import { isOwnLink, planOverlay } from "./plan.ts";
+import { EXCLUSIVE_SCOPE } from "./scope.ts";
 import type { DesiredState } from "./table.ts";
 
 /** Overlay resources left on a node that should have none. */
@@ -33,6 +34,7 @@ const EMPTY_STATE: DesiredState = {
   networks: [],
   mtu: { mtu: 0, reason: "no overlay" },
   omitted: [],
+  scope: EXCLUSIVE_SCOPE,
 };
 
 /** Finds leftover resources by their ownership markers. Read-only, and needs no cluster data. */

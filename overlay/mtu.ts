@@ -3,7 +3,9 @@ const OVERHEAD_IPV4 = 50;
 /** Overhead with a 40-byte outer IPv6 header. */
 const OVERHEAD_IPV6 = 70;
 /** The DC/OS container MTU: 1500 minus headroom for VXLAN and cloud provider encapsulation. */
-const DEFAULT_MTU = 1420;
+export const DEFAULT_MTU = 1420;
+/** The MTU of the DC/OS tunnel device without `vtep_mtu`. It is independent of the containers' MTU. */
+export const DCOS_TUNNEL_MTU = 1500;
 /** RFC 8200 section 5. The kernel disables IPv6 on a link with a lower MTU. */
 export const MIN_MTU_IPV6 = 1280;
 /** Minimum overlay MTU in bytes, as in DC/OS. */

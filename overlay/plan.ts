@@ -17,7 +17,16 @@ import { findRouteConflicts, isOwnRoute, type RouteConflict } from "./host-route
 import { buildIsolationRemoval } from "./isolation.ts";
 import { AGENT_TABLE, addressKey, fdbKey, neighborKey, routeKey, ruleKey } from "./key.ts";
 import { planPorts } from "./ports.ts";
-import { type DesiredState, KERNEL_PROTOCOL, OVER_IPV6, OWNER_ALIAS, RULE_PRIORITY, type Sysctl } from "./table.ts";
+import {
+  DCOS_ROUTE_PROTOCOL,
+  type DesiredState,
+  KERNEL_PROTOCOL,
+  OVER_IPV6,
+  OWNER_ALIAS,
+  ROUTE_PROTOCOL,
+  RULE_PRIORITY,
+  type Sysctl,
+} from "./table.ts";
 
 /** The metric that the kernel gives the connected route of an IPv6 address. */
 const IPV6_CONNECTED_METRIC = 256;
@@ -69,6 +78,7 @@ export interface Plan {
  * - rules for table 42 at RULE_PRIORITY;
  * - VXLAN devices and empty bridges that have OWNER_ALIAS;
  * - the isolation table.
+ * The scope of the desired state can exclude bridges and the entries of unknown peers.
  */
 export function planOverlay(desired: DesiredState, observed: KernelState): Plan {
   const links = planLinks(desired, observed);
@@ -78,7 +88,8 @@ export function planOverlay(desired: DesiredState, observed: KernelState): Plan 
     ...planConnectedRoutes(desired, retained),
     ...planRules(desired, observed),
   ];
-  const peers = [...planNeighbors(desired, retained), ...planFdb(desired, retained), ...planRoutes(desired, retained)];
+  const managed = desired.scope.isShared ? withoutUnknownPeers(desired, retained) : retained;
+  const peers = [...planNeighbors(desired, managed), ...planFdb(desired, managed), ...planRoutes(desired, managed)];
   return {
     isolation: planIsolation(desired, observed),
     links: links.operations,
@@ -109,6 +120,7 @@ function planLinks(desired: DesiredState, observed: KernelState): LinkPlan {
   const names = new Set(wanted.map((spec) => spec.name));
   for (const link of observed.links) {
     if (names.has(link.name) || !isOwnLink(link)) continue;
+    if (link.kind === "bridge" && desired.scope.isTunnelOnly) continue;
     if (link.kind === "bridge" && hasPort(link, observed))
       conflicts.push(`${link.name} was not removed: containers are still attached`);
     else operations.push({ do: "link.delete", dev: link.name });
@@ -122,7 +134,7 @@ function planLinks(desired: DesiredState, observed: KernelState): LinkPlan {
       operations.push({ do: "link.delete", dev: spec.name }, ...planLinkCreation(spec));
     } else operations.push(...adjustLink(spec, link));
   }
-  operations.push(...planPorts(desired.networks, observed.links));
+  if (!desired.scope.isTunnelOnly) operations.push(...planPorts(desired.networks, observed.links));
   return { operations, replaced: findReplacedLinks(operations), conflicts };
 }
 
@@ -188,6 +200,16 @@ function withoutLinks(observed: KernelState, replaced: ReadonlySet<string>): Ker
   };
 }
 
+/** Drops the entries that the DC/OS daemon may have written for hosts that are not in the desired state. */
+function withoutUnknownPeers({ routes, neighbors, fdb }: DesiredState, observed: KernelState): KernelState {
+  return {
+    ...observed,
+    routes: observed.routes.filter((route) => route.protocol === ROUTE_PROTOCOL || routes.has(routeKey(route))),
+    neighbors: observed.neighbors.filter((entry) => neighbors.has(neighborKey(entry))),
+    fdb: observed.fdb.filter((entry) => fdb.has(fdbKey(entry))),
+  };
+}
+
 function planSysctls(desired: DesiredState, observed: KernelState, replaced: ReadonlySet<string>): Sysctl[] {
   const changes = desired.sysctls.filter(({ path, value, dev }) => {
     if (dev !== undefined && replaced.has(dev)) return true;
@@ -215,6 +237,7 @@ function planAddresses(desired: DesiredState, observed: KernelState, replaced: R
   const managedLinks = ownLinks(desired, observed);
   for (const [key, entry] of present) {
     if (desired.addresses.has(key) || !managedLinks.has(entry.dev) || entry.scope === "link") continue;
+    if (key === desired.optionalAddress) continue;
     operations.push({ do: "address.delete", address: { dev: entry.dev, address: entry.address } });
   }
   for (const [key, address] of desired.addresses) {
@@ -364,7 +387,7 @@ function planRouteChanges(route: Route, present: readonly Route[], desired: Desi
   // Add the route instead of replacing it. If a route that was not observed, such as a blackhole route, has the same
   // key, the addition fails and leaves that route intact.
   if (present.length === 0) return [{ do: "route.add", route }];
-  const mismatched = present.filter((other) => !sameRoute(route, other));
+  const mismatched = present.filter((other) => !sameRoute(route, other, desired));
   const mismatchedOwnRoutes = mismatched.filter((other) => isOwnRoute(other, desired));
   if (mismatchedOwnRoutes.length < mismatched.length)
     return mismatchedOwnRoutes.map((other) => ({ do: "route.delete", route: other }));
@@ -373,9 +396,13 @@ function planRouteChanges(route: Route, present: readonly Route[], desired: Desi
   return mismatched.length < present.length ? operations : [...operations, { do: "route.replace", route }];
 }
 
-/** Also compares the protocol, so that DC/OS routes (proto boot) are adopted and can be removed later. */
-function sameRoute(wanted: Route, found: Route): boolean {
-  const isSame = wanted.dev === found.dev && found.protocol === wanted.protocol && found.mtu === wanted.mtu;
+/**
+ * Also compares the protocol, so that DC/OS routes (proto boot) are adopted and can be removed later. While the DC/OS
+ * daemon still writes its routes, they keep their protocol.
+ */
+function sameRoute(wanted: Route, found: Route, { scope }: DesiredState): boolean {
+  const hasProtocol = found.protocol === wanted.protocol || (scope.isShared && found.protocol === DCOS_ROUTE_PROTOCOL);
+  const isSame = wanted.dev === found.dev && hasProtocol && found.mtu === wanted.mtu;
   return isSame && sameGateway(wanted.gateway, found.gateway);
 }
 

@@ -14,7 +14,8 @@ import type { Cluster, ClusterNode, NodeSubnets, Overlay } from "./cluster.ts";
 import type { LocalNetwork } from "./cni-config.ts";
 import { buildIsolationCommands } from "./isolation.ts";
 import { AGENT_TABLE, addressKey, fdbKey, neighborKey, routeKey, ruleKey } from "./key.ts";
-import { MIN_MTU_IPV6, type MtuChoice, overlayMtu } from "./mtu.ts";
+import { DCOS_TUNNEL_MTU, DEFAULT_MTU, MIN_MTU_IPV6, type MtuChoice, overlayMtu } from "./mtu.ts";
+import { EXCLUSIVE_SCOPE, type OverlayScope } from "./scope.ts";
 import { bridgeName, overlayRange } from "./subnet.ts";
 import type { Underlay } from "./underlay.ts";
 
@@ -23,6 +24,8 @@ import type { Underlay } from "./underlay.ts";
  * routing daemons ignore unknown protocols.
  */
 export const ROUTE_PROTOCOL = 171;
+/** RTPROT_BOOT, the protocol of the DC/OS daemon's routes. */
+export const DCOS_ROUTE_PROTOCOL = 3;
 /** RTPROT_KERNEL, used for connected routes and policy rules. */
 export const KERNEL_PROTOCOL = 2;
 /** The priority that marks managed policy rules. Precedes the main table's rule (32766). */
@@ -55,6 +58,9 @@ export interface DesiredState {
   readonly mtu: MtuChoice;
   /** Messages about parts of the configuration that this node cannot apply. */
   readonly omitted: readonly string[];
+  readonly scope: OverlayScope;
+  /** The key of an address that is neither added nor removed: the IPv6 endpoint, which DC/OS sets even if unused. */
+  readonly optionalAddress?: string;
 }
 
 export interface DesiredStateInput {
@@ -65,6 +71,7 @@ export interface DesiredStateInput {
   readonly ipv6: boolean;
   /** Maximum packet size in bytes, for each node whose path supports less than the link MTU. */
   readonly narrow?: ReadonlyMap<string, number>;
+  readonly scope?: OverlayScope;
 }
 
 /** Mutable maps used to build the desired state. */
@@ -96,9 +103,11 @@ export function subnetGateway(subnet: Prefix): Prefix {
 }
 
 /** Computes the desired state. Pure. A cluster without overlays yields an empty state, which tears down the overlay. */
-export function computeDesiredState({ cluster, self, underlay, ipv6, narrow }: DesiredStateInput): DesiredState {
+export function computeDesiredState(input: DesiredStateInput): DesiredState {
+  const { cluster, self, underlay, ipv6, narrow, scope = EXCLUSIVE_SCOPE } = input;
+  const { isTunnelOnly, isShared } = scope;
   const mtu = overlayMtu({
-    override: cluster.overlayMtu,
+    override: cluster.overlayMtu ?? (isTunnelOnly ? DEFAULT_MTU : undefined),
     link: underlay.linkMtu,
     path: underlay.pathMtu,
     underlay: self.address.family,
@@ -116,7 +125,7 @@ export function computeDesiredState({ cluster, self, underlay, ipv6, narrow }: D
   const v6 = overlays.some((overlay) => overlay.v6 !== undefined);
   if (overlays.length > 0) {
     addVtepAddresses(draft, self, dev, v6);
-    for (const overlay of overlays) addRules(draft, overlay);
+    for (const overlay of overlays) addRules(draft, overlay, scope);
     for (const peer of cluster.nodes) {
       if (peer.name !== self.name)
         addPeer(draft, peer, overlays, {
@@ -124,23 +133,28 @@ export function computeDesiredState({ cluster, self, underlay, ipv6, narrow }: D
           v6,
           pathMtu: narrow?.get(peer.name),
           remote: remoteEndpoint(self, peer),
+          scope,
         });
     }
   }
   // A node without a subnet, such as a master, gets routes to the overlay but no bridge.
   const own = overlays.filter((overlay) => listSubnets(subnetsOf(self, overlay)).length > 0);
-  const bridges = own.map((overlay) => addBridge(draft, overlay, self, mtu.mtu));
+  const bridged = isTunnelOnly ? [] : own;
+  const bridges = bridged.map((overlay) => addBridge(draft, overlay, self, mtu.mtu));
+  const { ip6 } = self.vtep;
   return {
     ...draft,
-    vtep: overlays.length > 0 ? buildVtepLink(cluster, self, mtu.mtu) : undefined,
+    vtep: overlays.length > 0 ? buildVtepLink(cluster, self, isTunnelOnly ? DCOS_TUNNEL_MTU : mtu.mtu) : undefined,
     bridges,
-    sysctls: overlays.length > 0 ? buildSysctls(dev, own, v6) : [],
-    isolation: buildIsolationCommands(overlays),
+    sysctls: overlays.length > 0 ? buildSysctls(dev, bridged, v6) : [],
+    isolation: isTunnelOnly ? [] : buildIsolationCommands(overlays),
     networks: own
       .filter(({ enabled }) => enabled)
       .map((overlay) => buildLocalNetwork(overlay, overlays, self, mtu.mtu)),
     mtu,
     omitted: [...(v6Problem === undefined ? [] : [v6Problem]), ...unreachablePeerWarnings(cluster, self)],
+    scope,
+    ...((isTunnelOnly || isShared) && ip6 !== undefined && { optionalAddress: addressKey({ dev, address: ip6 }) }),
   };
 }
 
@@ -210,8 +224,9 @@ function addBridge(draft: StateMaps, overlay: Overlay, self: ClusterNode, mtu: n
   return { kind: "bridge", name, ...mac, mtu, up: true, alias: `${OWNER_ALIAS} ${overlay.name}` };
 }
 
-function addRules(draft: StateMaps, overlay: Overlay): void {
-  for (const family of [4, 6] as const) {
+/** DC/OS has only IPv4 rules, and lets the kernel choose their priority. */
+function addRules(draft: StateMaps, overlay: Overlay, { isTunnelOnly }: OverlayScope): void {
+  for (const family of isTunnelOnly ? ([4] as const) : ([4, 6] as const)) {
     const range = overlayRange(overlay, family);
     if (range === undefined) continue;
     // systemd-networkd deletes the rules that it did not create, unless their protocol is `kernel`.
@@ -219,7 +234,7 @@ function addRules(draft: StateMaps, overlay: Overlay): void {
       family,
       from: range.subnet,
       table: AGENT_TABLE,
-      priority: RULE_PRIORITY,
+      ...(isTunnelOnly ? {} : { priority: RULE_PRIORITY }),
       protocol: KERNEL_PROTOCOL,
     };
     draft.rules.set(ruleKey(rule), rule);
@@ -233,8 +248,12 @@ function addRules(draft: StateMaps, overlay: Overlay): void {
 const PEERS_PER_METRIC = 256n;
 
 /** Derives the route metric from the peer's endpoint number. The metric serves only to speed up insertion. */
-export function routeMetric({ vtep: { ip } }: ClusterNode, family: Family): Pick<Route, "priority"> {
-  if (family === 6) return {};
+export function routeMetric(
+  { vtep: { ip } }: ClusterNode,
+  family: Family,
+  { isTunnelOnly }: OverlayScope,
+): Pick<Route, "priority"> {
+  if (family === 6 || isTunnelOnly) return {};
   const priority = Number((ip.ip.value - firstAddress(ip).value) / PEERS_PER_METRIC);
   return priority === 0 ? {} : { priority };
 }
@@ -246,6 +265,7 @@ interface Tunnel {
   readonly pathMtu: number | undefined;
   /** The peer's underlay address in this node's family, if it has one. */
   readonly remote: Ip | undefined;
+  readonly scope: OverlayScope;
 }
 
 export function remoteEndpoint({ address }: ClusterNode, peer: ClusterNode): Ip | undefined {
@@ -260,11 +280,13 @@ function addPeer(
   draft: StateMaps,
   peer: ClusterNode,
   overlays: readonly Overlay[],
-  { dev, v6, pathMtu, remote }: Tunnel,
+  { dev, v6, pathMtu, remote, scope }: Tunnel,
 ): void {
-  const egress = { dev, ...(pathMtu === undefined ? {} : { mtu: pathMtu, lockedMtu: true }) };
+  // With `onlink`, a route stays valid while the device's address is being restored. Linux 3.10 lacks it for IPv6.
+  const form = scope.isTunnelOnly ? { protocol: DCOS_ROUTE_PROTOCOL } : { onlink: true, protocol: ROUTE_PROTOCOL };
+  const egress = { dev, ...form, ...(pathMtu === undefined ? {} : { mtu: pathMtu, lockedMtu: true }) };
   const { ip, ip6, mac } = peer.vtep;
-  const metric = routeMetric(peer, 4);
+  const metric = routeMetric(peer, 4, scope);
   if (remote !== undefined) draft.fdb.set(fdbKey({ dev, mac }), { dev, mac, remote });
   addNeighbor(draft, dev, ip.ip, mac);
   const [address4, address6] = peer.address.family === 4 ? [peer.address, peer.address6] : [undefined, peer.address];
@@ -274,7 +296,7 @@ function addPeer(
   const gateway6 = v6 ? ip6?.ip : undefined;
   if (gateway6 !== undefined) {
     addNeighbor(draft, dev, gateway6, mac);
-    if (address6 !== undefined) {
+    if (address6 !== undefined && !scope.isTunnelOnly) {
       addRoute(draft, { dst: hostPrefix(address6), gateway: gateway6, ...egress, table: AGENT_TABLE });
     }
   }
@@ -291,10 +313,8 @@ function addNeighbor(draft: StateMaps, dev: string, ip: Ip, mac: string): void {
   draft.neighbors.set(neighborKey(neighbor), neighbor);
 }
 
-/** Uses `onlink` so that the route stays valid while the device's address is being restored. */
 function addRoute(draft: StateMaps, route: Route): void {
-  const own: Route = { ...route, onlink: true, protocol: ROUTE_PROTOCOL };
-  draft.routes.set(routeKey(own), own);
+  draft.routes.set(routeKey(route), route);
 }
 
 /** Returns a node's subnets in the families that are usable locally. */

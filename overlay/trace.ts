@@ -93,11 +93,12 @@ function explainOverlayAddress(ip: Ip, overlay: Overlay, input: TraceInput): Exp
   const where = `${formatIp(ip)} is in overlay ${overlay.name} on`;
   if (node === self && contains(halves(subnet)[1], ip))
     return { about: `${where} this node, in Docker's half`, objects: [] };
+  if (node === self && desired.scope.isTunnelOnly) return { about: `${where} this node, in Mesos's half`, objects: [] };
   if (node === self) return { about: `${where} this node`, objects: buildBridgeSteps(overlay, subnet) };
   const gateway = vtepAddress(node, ip);
   const dev = desired.vtep?.name;
   if (gateway === undefined || dev === undefined) return { about: `${where} node ${node.name}`, objects: [] };
-  const route = { dst: subnet, gateway, dev, ...routeMetric(node, ip.family) };
+  const route = { dst: subnet, gateway, dev, ...routeMetric(node, ip.family, desired.scope) };
   const object = `route ${formatPrefix(subnet)} via ${formatIp(gateway)} dev ${dev}`;
   return {
     about: `${where} node ${node.name}`,
@@ -137,14 +138,15 @@ function buildTunnelSteps(node: ClusterNode, endpoint: Ip, { desired, self }: Tr
 function buildNodeAddressSteps(node: ClusterNode, ip: Ip, input: TraceInput): Step[] {
   const dev = input.desired.vtep?.name;
   const gateway = vtepAddress(node, ip);
-  if (dev === undefined || gateway === undefined) return [];
+  if (dev === undefined || gateway === undefined || (ip.family === 6 && input.desired.scope.isTunnelOnly)) return [];
   const rules = input.cluster.overlays.flatMap((overlay): Step[] => {
     const from = overlayRange(overlay, ip.family)?.subnet;
     if (from === undefined) return [];
     const key = ruleKey({ family: ip.family, from, table: AGENT_TABLE });
     return [{ id: { kind: "rule", key }, object: `rule from ${formatPrefix(from)} lookup ${AGENT_TABLE}` }];
   });
-  const route = { dst: hostPrefix(ip), gateway, dev, table: AGENT_TABLE, ...routeMetric(node, ip.family) };
+  const metric = routeMetric(node, ip.family, input.desired.scope);
+  const route = { dst: hostPrefix(ip), gateway, dev, table: AGENT_TABLE, ...metric };
   const object = `route ${formatIp(ip)} via ${formatIp(gateway)} dev ${dev} table ${AGENT_TABLE}`;
   return [...rules, { id: { kind: "route", key: routeKey(route) }, object }, ...buildTunnelSteps(node, gateway, input)];
 }

@@ -1,7 +1,9 @@
+import { isDcosMode } from "../../host/settings/dcos-mode.ts";
 import type { Feature } from "../feature.ts";
 
 /** Restores the host ports, masquerading and MAC spoofing protection of containers if another program removes them. */
 export const containerFirewallFeature: Feature = {
   name: "container_firewall",
+  isEnabled: (config) => !isDcosMode(config),
   start: async (context) => new (await import("./reconciler.ts")).ContainerFirewallReconciler(context),
 };

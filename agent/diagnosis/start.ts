@@ -15,6 +15,7 @@ import type { NodeProblem } from "../../facts/fact.ts";
 import type { Snapshot } from "../../facts/view.ts";
 import { parseEndpoint } from "../../gossip/endpoint.ts";
 import type { Config } from "../../host/config.ts";
+import { isDcosMode } from "../../host/settings/dcos-mode.ts";
 import type { Kernel } from "../../kernel/kernel.ts";
 import { lookUpRoutes } from "../../kernel/route-lookup.ts";
 import { formatIp, type Ip, parseIp, tryParseIp } from "../../lib/address.ts";
@@ -32,7 +33,7 @@ import { findMisroutedSubnets } from "./misrouted-subnets.ts";
 import { collectDiagnosisRules, isCurrentMember, type Observed, observe } from "./observe.ts";
 import { PathMtuTracker } from "./path-mtu.ts";
 import { findPortHolder } from "./port-holder.ts";
-import { ConnectionProbes, classifyPaths, Probes } from "./tunnel-probes.ts";
+import { ConnectionProbes, classifyPaths, limitProbeSize, Probes } from "./tunnel-probes.ts";
 
 /** Interval between kernel and host checks. */
 const POLL_INTERVAL_MS = 2000;
@@ -178,6 +179,7 @@ export class RunningDiagnosis {
         this.#record({ misroutedSubnets: this.#filterPersistentMisroutes(misrouted) });
       });
       this.#runCheck("firewall", () => {
+        if (isDcosMode(config)) return;
         const gossip = isGossiping ? config.gossip_port : undefined;
         this.#record({ droppers: this.#foreignRules.droppers(cluster, source.self.id, gossip) });
         if (config.dns === "off") return;
@@ -236,12 +238,13 @@ export class RunningDiagnosis {
   }
 
   #updateTunnelProbes(cluster: Cluster, state: Observed): void {
-    const { kernel, source } = this.#dependencies;
+    const { kernel, source, config } = this.#dependencies;
     const members = state.gossip() === undefined ? undefined : state.members();
     const { own, peers } = this.#listTunnelEndpoints(cluster, source.self.id, state.facts().nodes, members);
     this.#pathMtus.retain(cluster.nodes);
     const link = kernel.link(`vtep${cluster.vni}`);
-    if (own !== undefined && link !== undefined) this.#tunnelPings.follow(own, link.mtu, peers);
+    if (own === undefined || link === undefined) return;
+    this.#tunnelPings.follow(own, limitProbeSize(config, link.mtu), peers);
   }
 
   /** Pings unreachable nodes to distinguish a failed host from a stopped agent or a firewall. */
@@ -260,18 +263,17 @@ export class RunningDiagnosis {
   }
 
   #describeUnreachableNodes(state: Observed): UnreachableNode[] {
-    const { gossip_port: gossipPort } = this.#dependencies.config;
     const pinged = new Map(this.#underlayPings.report().map((path) => [path.node, path]));
     const nameOf = createNameLookup(state.facts());
     const missing = listMissingMembers(state);
     const alive = missing.length === 0 ? [] : [...state.members()].filter(({ status }) => status === "alive");
     const liveIds = new Map(alive.map(({ id, address }) => [parseEndpoint(address).host, id]));
-    return missing.map(({ id, ip, since }) => {
+    return missing.map(({ id, ip, since, gossipPort }) => {
       const address = ip === undefined ? "" : formatIp(ip);
       const successor = liveIds.get(address);
       const path = pinged.get(id);
       const hasPingResult = path !== undefined && (path.silentMs !== undefined || path.lost < path.sent);
-      const port = path === undefined ? undefined : this.#underlayTcpProbes.resultOf(address);
+      const port = path === undefined ? undefined : this.#underlayTcpProbes.resultOf(address, gossipPort);
       return {
         node: id,
         name: nameOf(id),
@@ -305,6 +307,8 @@ export class RunningDiagnosis {
 
 interface MissingMember extends Pick<MemberState, "id" | "since"> {
   readonly ip: Ip | undefined;
+  /** The member's own gossip port, which can differ from this node's port. */
+  readonly gossipPort: number;
 }
 
 function listMissingMembers({ members, self, isSettled }: Observed): readonly MissingMember[] {
@@ -314,7 +318,8 @@ function listMissingMembers({ members, self, isSettled }: Observed): readonly Mi
 const filterMissingMembers = memoLast((members: Iterable<MemberState>, self: string) =>
   [...members].flatMap(({ id, status, since, address }) => {
     if (id === self || !isCurrentMember(status) || status === "alive") return [];
-    return [{ id, since, ip: tryParseIp(parseEndpoint(address).host) }];
+    const { host, port } = parseEndpoint(address);
+    return [{ id, since, ip: tryParseIp(host), gossipPort: port }];
   }),
 );
 

@@ -1,15 +1,26 @@
 import type { PathObservation } from "../../diagnosis/observations.ts";
 import { PathProber, type Peer } from "../../diagnosis/paths/prober.ts";
+import type { Config } from "../../host/config.ts";
+import { isDcosMode } from "../../host/settings/dcos-mode.ts";
 import { EchoSocket } from "../../kernel/echo.ts";
 import type { Kernel } from "../../kernel/kernel.ts";
 import { isNoRoute, probe } from "../../l4lb/probe.ts";
 import { formatIp, type Ip, parseIp } from "../../lib/address.ts";
 import { systemClock } from "../../lib/clock.ts";
+import { DEFAULT_MTU } from "../../overlay/mtu.ts";
 
 /** Timeout for a connection probe. */
 const CONNECT_TIMEOUT_MS = 1000;
 /** How long a connection probe result stays valid. */
 const RESULT_TTL_MS = 10_000;
+
+/**
+ * Returns the size of the largest packet that must pass through the tunnel, in bytes. The MTU of the DC/OS tunnel device
+ * leaves no room for encapsulation, so the containers' MTU is the limit in the DC/OS mode.
+ */
+export function limitProbeSize(config: Pick<Config, "migration_mode" | "overlay_mtu">, linkMtu: number): number {
+  return isDcosMode(config) ? Math.min(linkMtu, config.overlay_mtu || DEFAULT_MTU) : linkMtu;
+}
 
 /** Pings a set of peers from one local address. */
 export class Probes {
@@ -71,9 +82,9 @@ export class ConnectionProbes {
    * Returns the latest probe result, if any: `connected`, `no answer` or an errno name. If the result is missing or
    * stale, starts a new probe in the background.
    */
-  resultOf(address: string): string | undefined {
+  resultOf(address: string, port = this.#port): string | undefined {
     const cached = this.#results.get(address);
-    if (cached === undefined || systemClock.monotonic() - cached.at > RESULT_TTL_MS) void this.#runProbe(address);
+    if (cached === undefined || systemClock.monotonic() - cached.at > RESULT_TTL_MS) void this.#runProbe(address, port);
     return cached?.result;
   }
 
@@ -82,12 +93,12 @@ export class ConnectionProbes {
     for (const address of this.#results.keys()) if (!addresses.has(address)) this.#results.delete(address);
   }
 
-  async #runProbe(address: string): Promise<void> {
+  async #runProbe(address: string, port: number): Promise<void> {
     if (this.#running.has(address)) return;
     this.#running.add(address);
     try {
       const from = { kernel: this.#kernel, clock: systemClock };
-      const { result } = await probe(from, parseIp(address), this.#port, CONNECT_TIMEOUT_MS);
+      const { result } = await probe(from, parseIp(address), port, CONNECT_TIMEOUT_MS);
       this.#results.set(address, { at: systemClock.monotonic(), result: isNoRoute(result) ? "no answer" : result });
     } catch {
       // The socket could not be created. Another check reports the cause.

@@ -16,8 +16,7 @@ const GRACE_MS = 5000;
  */
 export function dnsResources(host: Host): ManagedResource[] {
   const { config, kernel } = host;
-  const { device, port, addresses, untracked } = parseDnsSettings(config);
-  const reconciler = new DnsReconciler({ kernel, device, addresses, untracked, port });
+  const reconciler = new DnsReconciler({ ...parseDnsSettings(config), kernel });
   const kernelResources = reconciler.listResources();
   return [
     ...resolvConfResources(config, host.files),

@@ -1,5 +1,6 @@
 import { removeUnused } from "../../host/cleanup/resource.ts";
 import { bootId } from "../../host/process.ts";
+import { isDcosMode } from "../../host/settings/dcos-mode.ts";
 import type { Feature } from "../feature.ts";
 import { isOwner, recordOwnership, releaseOwnership } from "./ownership.ts";
 import type { DockerService } from "./start.ts";
@@ -15,7 +16,7 @@ export const dockerFeature: Feature<DockerService> = {
   },
   async disable(context) {
     const { log } = context;
-    if (!isOwner(context)) return;
+    if (isDcosMode(context.config) || !isOwner(context)) return;
     const { dockerResources } = await import("./resources.ts");
     // Keep user-created networks, because the agent could not recreate them if the driver is enabled again.
     await removeUnused(await dockerResources(context, log, { keepUserNetworks: true }), log);

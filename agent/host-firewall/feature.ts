@@ -1,3 +1,4 @@
+import { isDcosMode } from "../../host/settings/dcos-mode.ts";
 import { clusterFeature } from "../cluster/feature.ts";
 import { dockerFeature } from "../docker/feature.ts";
 import type { Feature } from "../feature.ts";
@@ -21,5 +22,5 @@ export const hostFirewallFeature: Feature = {
       stop: () => firewall.stop(),
     };
   },
-  resources: async (host) => (await import("./resources.ts")).firewallResources(host),
+  resources: async (host) => (isDcosMode(host.config) ? [] : (await import("./resources.ts")).firewallResources(host)),
 };

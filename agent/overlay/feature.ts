@@ -1,3 +1,4 @@
+import { isDcosMode } from "../../host/settings/dcos-mode.ts";
 import { clusterFeature } from "../cluster/feature.ts";
 import type { Feature } from "../feature.ts";
 import { releasePreviousCniDirs } from "./cni-dir.ts";
@@ -10,7 +11,9 @@ export const overlayFeature: Feature<RunningOverlay> = {
   name: "overlay",
   async start(context) {
     const { config, files, retries } = context;
-    await retries.attempt("clean up the previous cni_dir", () => releasePreviousCniDirs(config, files));
+    if (!isDcosMode(config)) {
+      await retries.attempt("clean up the previous cni_dir", () => releasePreviousCniDirs(config, files));
+    }
     return new RunningOverlay({ ...context, source: context.get(clusterFeature).source });
   },
   resources: async (host) => (await import("./resources.ts")).overlayResources(host),

@@ -1,6 +1,7 @@
 import type { FeatureState, OwnOverlayState } from "../../api/state.ts";
 import type { ClusterSource, KnownCluster } from "../../cluster/source.ts";
 import { type ErrorSummary, summarizeError } from "../../diagnosis/error-summary.ts";
+import { isDcosMode } from "../../host/settings/dcos-mode.ts";
 import type { AgentStatus } from "../../host/status-file.ts";
 import { describeOperation } from "../../kernel/encode.ts";
 import type { Cancel } from "../../lib/clock.ts";
@@ -10,6 +11,7 @@ import { truncateList } from "../../lib/log.ts";
 import { type Loop, type LoopStatus, startLoop } from "../../lib/loop.ts";
 import { createOverlayReconciler, type OverlayReconciler, type OverlayReport } from "../../overlay/apply.ts";
 import { newOverlayMetrics, type OverlayMetrics } from "../../overlay/metric.ts";
+import { overlayScopeOf } from "../../overlay/scope.ts";
 import type { FeatureContext, RunningFeature } from "../feature.ts";
 
 /**
@@ -85,13 +87,14 @@ export class RunningOverlay implements RunningFeature {
   constructor(dependencies: OverlayOptions) {
     const { config, kernel, files, clock } = dependencies;
     this.#dependencies = dependencies;
-    const cni = { dir: config.cni_dir, dataDir: config.data_dir };
+    const cni = isDcosMode(config) ? undefined : { dir: config.cni_dir, dataDir: config.data_dir };
     this.#reconciler = createOverlayReconciler({
       kernel,
       files,
       metrics: this.#metrics,
       cni,
       narrow: () => this.#pathMtus(),
+      scope: () => overlayScopeOf(config),
     });
     this.#stopPolling = every(clock, config.kernel_poll_ms, () => this.#pollKernel());
     this.stateChanged();
@@ -184,7 +187,8 @@ export class RunningOverlay implements RunningFeature {
     if (objects.length > 0)
       log.info("overlay changed", { count: objects.length, objects: truncateList(objects, MAX_LISTED_OBJECTS) });
     // The desired state is unchanged since the last successful pass, so any change is a drift repair.
-    if (this.#appliedCluster === known && this.#report?.desired === report.desired && objects.length > 0) {
+    const isUnchanged = this.#appliedCluster === known && this.#report?.desired === report.desired;
+    if (isUnchanged && objects.length > countRestoredPathMtus(report)) {
       const repair = { at: this.#now(), objects: truncateList(objects, MAX_LISTED_OBJECTS) };
       for (const sysctl of report.plan.sysctls) this.#repairedSysctls.set(describeSysctl(sysctl), sysctl.path);
       this.#repairs += objects.length;
@@ -193,6 +197,7 @@ export class RunningOverlay implements RunningFeature {
     }
     const blocking = truncateList(listRouteConflicts(report, true), MAX_LISTED_OBJECTS);
     this.#dependencies.retries.note("route overlay traffic", blocking.join("; ") || undefined, BLOCKED_ROUTE_IMPACT);
+    if (report.desired.scope.isTunnelOnly) this.#reportDcosModeProblems(known, report);
     this.#appliedCluster = known;
     this.#report = report;
     this.#failure = undefined;
@@ -200,6 +205,21 @@ export class RunningOverlay implements RunningFeature {
     this.#lastSuccess = this.#now();
     source.recordPass({ cluster, failure: undefined });
     this.#dependencies.notifyOverlayApplied({ cluster, node: source.self.id, networks: report.desired.networks });
+  }
+
+  #reportDcosModeProblems({ cluster }: KnownCluster, { misplacedBridges }: OverlayReport): void {
+    const { retries } = this.#dependencies;
+    const isolated = cluster.overlays.flatMap(({ name, isolated }) => (isolated ? name : [])).join(", ");
+    retries.note(
+      "isolate overlays",
+      isolated === "" ? undefined : `the DC/OS mode cannot isolate overlay ${isolated}: remove the isolated key`,
+      "containers on this node can reach the containers of isolated overlays",
+    );
+    retries.note(
+      "route traffic to the bridges of Mesos and Docker",
+      misplacedBridges.join("; ") || undefined,
+      "other nodes cannot reach the containers on these bridges",
+    );
   }
 
   #handleFailure(error: unknown, retryMs: number): void {
@@ -236,6 +256,12 @@ function listRouteConflicts(report: OverlayReport | undefined, blocking: boolean
   return (report?.plan.routeConflicts ?? [])
     .filter(({ blockedRoute }) => (blockedRoute !== undefined) === blocking)
     .map(({ message }) => message);
+}
+
+/** The DC/OS daemon drops a route's path MTU whenever it rewrites the route. This is expected, and is not drift. */
+function countRestoredPathMtus({ desired, plan }: OverlayReport): number {
+  if (!desired.scope.isShared) return 0;
+  return plan.peers.filter((step) => step.do === "route.replace" && step.route.mtu !== undefined).length;
 }
 
 function describeSysctl({ path, value }: OverlayReport["plan"]["sysctls"][number]): string {

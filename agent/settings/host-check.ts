@@ -4,6 +4,7 @@ import { defineMethod } from "../../cluster/rpc/rpc.ts";
 import { systemNetwork } from "../../dns/forward/network.ts";
 import { parseDnsSettings } from "../../dns/settings.ts";
 import { type Config, isKey, type Key, SCHEMA } from "../../host/config.ts";
+import { findDcosModeConflict } from "../../host/settings/dcos-mode.ts";
 import { needsRestart } from "../../host/settings/reload.ts";
 import { isSetLocally, settingScope } from "../../host/settings/scope.ts";
 import { listBoundSockets } from "../../host/socket-table.ts";
@@ -11,6 +12,7 @@ import { parseVipSettings, vipRanges } from "../../l4lb/settings.ts";
 import { contains, formatIp, overlaps, type Prefix } from "../../lib/address.ts";
 import { listUsedRanges } from "../../overlay/free-range.ts";
 import { overlayMtu } from "../../overlay/mtu.ts";
+import { overlayScopeOf } from "../../overlay/scope.ts";
 import type { FeatureContext } from "../feature.ts";
 import { findUpstreamProblem } from "./upstream-check.ts";
 
@@ -54,6 +56,8 @@ export function listPoolRanges(key: Key, config: Config): Prefix[] {
 }
 
 async function findProblem(context: HostContext, key: Key, next: Config): Promise<string | undefined> {
+  const unsupported = findMigrationProblem(key, next);
+  if (unsupported !== undefined) return unsupported;
   if (key === "dns_upstreams" || key === "dns_forward_zones") {
     return findUpstreamProblem({ network: systemNetwork, clock: context.clock }, context.settings.config, next);
   }
@@ -70,6 +74,18 @@ async function findProblem(context: HostContext, key: Key, next: Config): Promis
     return !isVip && ranges.some((range) => overlaps(range, prefix));
   });
   return conflict && `the virtual IP pool overlaps ${conflict.by}`;
+}
+
+function findMigrationProblem(key: Key, next: Config): string | undefined {
+  const { isTunnelOnly, isShared } = overlayScopeOf(next);
+  if (isTunnelOnly && key === "overlay_mtu") return "Mesos sets the containers' MTU in the DC/OS mode";
+  if (key !== "vxlan_vni" && key !== "vxlan_port") return undefined;
+  const conflict = findDcosModeConflict(key, next[key]);
+  if (conflict === undefined) return undefined;
+  if (isTunnelOnly) return `${key} ${conflict.problem}`;
+  return isShared
+    ? `the DC/OS daemon needs ${key} ${conflict.replacement} until \`dcos-net migrate finish\``
+    : undefined;
 }
 
 function findPortProblem({ files }: HostContext, port: number): string | undefined {

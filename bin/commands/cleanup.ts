@@ -2,6 +2,7 @@ import { resolve } from "node:path";
 import type { Command } from "commander";
 import { holdRunDir } from "../../agent/run-dir.ts";
 import { storePath } from "../../cluster/store.ts";
+import { rejectInDcosMode } from "../../host/cleanup/dcos-mode.ts";
 import { formatCleanupSteps, isClean } from "../../host/cleanup/resource.ts";
 import { DEFAULT_PLUGIN_DIR } from "../../host/cni-install.ts";
 import { show } from "../../host/output.ts";
@@ -43,6 +44,8 @@ Docker networks, CNI configurations and plugins. It also restores resolv.conf.
 The command does not remove logs, leases, labs, the settings in /etc/dcos-net, or bridges that belong
 to other CNI networks. It does not reset sysctls such as ip_forward.
 
+On a DC/OS host that was migrated in the DC/OS mode, use \`dcos-net migrate undo\` instead.
+
 If a resource cannot be removed, fix the reported cause and run the command again.`,
     )
     .action((options: Options) => cleanup(app, options));
@@ -52,6 +55,7 @@ async function cleanup(app: App, options: Options): Promise<void> {
   requireRoot("clean up this host");
   const { kernel, files } = app;
   const config = readTolerantConfig(app);
+  rejectInDcosMode(config, "clean up this host");
   const lock = holdRunDir(files, config.run_dir, process.pid, {
     tried: "clean up this host",
     remedy: "stop the agent first, or it will recreate the resources",

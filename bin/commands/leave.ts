@@ -1,6 +1,7 @@
 import type { Command } from "commander";
 import { holdRunDir } from "../../agent/run-dir.ts";
 import type { NodeEntry } from "../../api/nodes.ts";
+import { rejectInDcosMode } from "../../host/cleanup/dcos-mode.ts";
 import { stateResources } from "../../host/cleanup/files.ts";
 import { type CleanupStep, cleanUp, formatCleanupSteps, isClean } from "../../host/cleanup/resource.ts";
 import { DEFAULT_PLUGIN_DIR } from "../../host/cni-install.ts";
@@ -44,6 +45,7 @@ async function leave(app: App, { force = false, json = false }: Options): Promis
   requireRoot(tried);
   const { kernel, files } = app;
   const { config } = app.settings();
+  rejectInDcosMode(config, tried);
   const membership = readMembership(files, config);
   if (membership === undefined) throw noMembershipError(config, tried);
   const { cleanHost } = await import("../../agent/clean-host.ts");

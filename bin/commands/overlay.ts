@@ -11,6 +11,7 @@ import { describeOperation } from "../../kernel/encode.ts";
 import { formatIp, formatPrefix, type Ip, parseIp } from "../../lib/address.ts";
 import type { ClusterNode, Overlay } from "../../overlay/cluster.ts";
 import { isEmpty, type Plan } from "../../overlay/plan.ts";
+import { overlayScopeOf } from "../../overlay/scope.ts";
 import { bridgeName, overlayRange } from "../../overlay/subnet.ts";
 import { subnetGateway } from "../../overlay/table.ts";
 import { traceAddress } from "../../overlay/trace.ts";
@@ -55,11 +56,11 @@ async function loadView(app: App, options: Options): Promise<OverlayView> {
     const facts = await fetchFacts(app);
     const live = facts && clusterFromAgentFacts(app.files, config, facts);
     const { cluster, node } = live ?? loadSavedCluster(app.files, config);
-    return buildOverlayView(app.kernel, cluster, options.node ?? node);
+    return buildOverlayView(app.kernel, cluster, options.node ?? node, overlayScopeOf(config));
   }
   const nodesFile = options.nodes === undefined ? config.nodes_file : resolve(options.nodes);
   const node = options.node ?? (config.node === "" ? hostname() : config.node);
-  return buildOverlayView(app.kernel, readCluster(nodesFile, node), node);
+  return buildOverlayView(app.kernel, readCluster(nodesFile, node), node, overlayScopeOf(config));
 }
 
 /** Fetches the current facts. Returns undefined if the agent is unreachable; the caller then uses the saved view. */

@@ -1,6 +1,7 @@
 import { readlinkSync } from "node:fs";
 import { type ApiAddress, exchange } from "../../api/client.ts";
 import type { Config } from "../../host/config.ts";
+import { agentUnitName, isDcosMode } from "../../host/settings/dcos-mode.ts";
 import { type AgentStatus, statusPath } from "../../host/status-file.ts";
 import type { Kernel } from "../../kernel/kernel.ts";
 import { NftListing } from "../../kernel/nft/listing.ts";
@@ -11,8 +12,8 @@ import { readLastLines, readText } from "../../lib/text-file.ts";
 /** Only the end of each log is collected, because it is the most relevant to a current problem. */
 const LOG_LINES = 3000;
 const MISSING = "(the file does not exist)";
+const NO_RULESET = "(not collected in the DC/OS mode: attach the output of iptables-save)";
 const TIMEOUT_MS = 10_000;
-const UNIT = "dcos-net-agent";
 const CNI_LOG = "/var/log/dcos-net/cni.log";
 
 const API_PATHS = ["findings", "nodes", "vips", "drains", "dns/zones", "facts?kind=node", "facts?kind=assignment"];
@@ -30,10 +31,10 @@ export interface Sources {
 export async function collect({ kernel, config, api, status }: Sources): Promise<Record<string, string>> {
   const files: Record<string, string> = {
     "agent/status.json": collectFile(statusPath(config.run_dir)),
-    "agent/log.txt": await collectAgentLog(status?.process.pid),
+    "agent/log.txt": await collectAgentLog(status?.process.pid, agentUnitName(config)),
     "agent/cni-log.txt": collectLogTail(CNI_LOG),
     "system/resolv.conf": collectFile("/etc/resolv.conf"),
-    "kernel/firewall.txt": readOrExplain(() => kernel.enter(dumpRuleset)),
+    "kernel/firewall.txt": isDcosMode(config) ? NO_RULESET : readOrExplain(() => kernel.enter(dumpRuleset)),
     ...collectKernelState(kernel),
   };
   for (const path of SYSTEM_FILES) files[`system/${path.split("/").at(-1)}`] = collectFile(path);
@@ -83,11 +84,11 @@ function dumpRuleset(): string {
 }
 
 /** Reads the agent's log from its output file or from the systemd journal. */
-async function collectAgentLog(pid: number | undefined): Promise<string> {
+async function collectAgentLog(pid: number | undefined, unit: string): Promise<string> {
   const output = readOrExplain(() => readlinkSync(`/proc/${pid}/fd/1`));
   if (output.startsWith("/") && !output.startsWith("/dev/")) return collectLogTail(output);
   if (Bun.which("journalctl") === null) return "(no log file or journal found)";
-  const child = Bun.spawn(["journalctl", "-u", UNIT, "-n", String(LOG_LINES), "-o", "cat", "--no-pager"], {
+  const child = Bun.spawn(["journalctl", "-u", unit, "-n", String(LOG_LINES), "-o", "cat", "--no-pager"], {
     stdio: ["ignore", "pipe", "ignore"],
     timeout: TIMEOUT_MS,
     killSignal: "SIGKILL",

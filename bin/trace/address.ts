@@ -1,9 +1,11 @@
+import { limitProbeSize } from "../../agent/diagnosis/tunnel-probes.ts";
 import type { TaskEntry } from "../../api/tasks.ts";
 import { readForeignRules } from "../../diagnosis/firewall/read.ts";
 import type { Flow } from "../../diagnosis/firewall/ruleset.ts";
 import { evaluateRuleset } from "../../diagnosis/firewall/verdict.ts";
 import { foreignNetworkOf } from "../../diagnosis/foreign-networks.ts";
 import { formatEndpoint } from "../../dns/endpoint.ts";
+import { isDcosMode } from "../../host/settings/dcos-mode.ts";
 import { lookUpRoutes, type RouteLookupResult } from "../../kernel/route-lookup.ts";
 import { probe } from "../../l4lb/probe.ts";
 import { formatIp, type Ip } from "../../lib/address.ts";
@@ -35,8 +37,9 @@ export async function traceTarget(context: TraceContext, origin: TraceOrigin, ta
   const route = origin.kernel.enter(() => lookUpRoutes([{ to: target.ip }]))[0];
   hops.push(buildRouteHop(context, origin, address, route));
   if (route === undefined) return hops;
-  hops.push(...buildFirewallHops(context, origin, target));
-  const full = origin.kernel.linkAt(route.link)?.mtu ?? 1280;
+  if (!isDcosMode(context.config)) hops.push(...buildFirewallHops(context, origin, target));
+  const link = origin.kernel.linkAt(route.link);
+  const full = link?.kind === "vxlan" ? limitProbeSize(context.config, link.mtu) : (link?.mtu ?? 1280);
   const connected = await Promise.all(target.ports.map((port) => connect(context, origin, target.ip, port)));
   const isReached = connected.some(({ ok }) => ok);
   if (target.ip.family === 4) {

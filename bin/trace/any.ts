@@ -33,7 +33,12 @@ export async function fetchTraceContext(app: App, options: ApiOptions): Promise<
   const [nodes, findings] = await Promise.all(
     ["/v1/nodes", "/v1/findings"].map((path) => queryAgent(app, options, path)),
   );
-  return { kernel: app.kernel, nodes: nodes as readonly NodeEntry[], findings: findings as readonly Finding[] };
+  return {
+    kernel: app.kernel,
+    config: app.inspectSettings().config,
+    nodes: nodes as readonly NodeEntry[],
+    findings: findings as readonly Finding[],
+  };
 }
 
 /** Traces the path to a node, a task or an external destination. */

@@ -3,12 +3,14 @@ import { type ContainerInspection, inspectContainers } from "../../agent/diagnos
 import type { NodeEntry } from "../../api/nodes.ts";
 import type { Finding } from "../../diagnosis/finding.ts";
 import { diagnoseListener } from "../../diagnosis/listening.ts";
+import type { Config } from "../../host/config.ts";
 import type { Kernel } from "../../kernel/kernel.ts";
 import { contains, parseIp, tryParsePrefix } from "../../lib/address.ts";
 
 /** The cluster state available to a trace. */
 export interface TraceContext {
   readonly kernel: Kernel;
+  readonly config: Config;
   readonly nodes: readonly NodeEntry[];
   /** The agent's findings, including reports from other nodes. */
   readonly findings: readonly Finding[];

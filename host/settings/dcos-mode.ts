@@ -1,0 +1,41 @@
+import type { Config, Key } from "../config.ts";
+
+/** Returns true if the agent replaces only the DC/OS daemon. It then must not use nftables or touch any bridge. */
+export function isDcosMode({ migration_mode }: Pick<Config, "migration_mode">): boolean {
+  return migration_mode === "dcos";
+}
+
+/** Returns the name of the systemd unit in which the agent runs. */
+export function agentUnitName(config: Pick<Config, "migration_mode">): string {
+  return isDcosMode(config) ? "dcos-net" : "dcos-net-agent";
+}
+
+interface Restriction {
+  /** The supported values. The first one replaces an unsupported default. */
+  readonly values: readonly [string | number, ...(string | number)[]];
+  readonly reason: string;
+}
+
+const SAME_TUNNEL = "DC/OS supports no other value";
+
+const RESTRICTIONS: Partial<Readonly<Record<Key, Restriction>>> = {
+  cni_server: { values: ["off"], reason: "Mesos uses the CNI plugins of DC/OS" },
+  docker: { values: ["off"], reason: "Mesos manages the Docker networks" },
+  host_firewall: { values: ["off"], reason: "the feature needs nftables" },
+  dns_notrack: { values: ["off"], reason: "the feature needs nftables" },
+  l4lb: { values: ["auto", "ipvs", "off"], reason: "the other data planes need nftables or eBPF" },
+  vxlan_vni: { values: [1024], reason: SAME_TUNNEL },
+  vxlan_port: { values: [64_000], reason: SAME_TUNNEL },
+};
+
+/** If the DC/OS mode does not support the value, returns the requirement and the value to use instead. */
+export function findDcosModeConflict(
+  key: Key,
+  value: string | number | undefined,
+): { readonly problem: string; readonly replacement: string | number } | undefined {
+  const restriction = RESTRICTIONS[key];
+  if (restriction === undefined || value === undefined || restriction.values.includes(value)) return undefined;
+  const { values, reason } = restriction;
+  const problem = `must be ${values.join(" or ")} if migration_mode is dcos, not ${JSON.stringify(value)}: ${reason}`;
+  return { problem, replacement: values[0] };
+}
