@@ -118,9 +118,8 @@ function planLinks(desired: DesiredState, observed: KernelState): LinkPlan {
   const conflicts: string[] = [];
   const wanted: readonly LinkSpec[] = desired.vtep === undefined ? desired.bridges : [desired.vtep, ...desired.bridges];
   const names = new Set(wanted.map((spec) => spec.name));
-  for (const link of observed.links) {
-    if (names.has(link.name) || !isOwnLink(link)) continue;
-    if (link.kind === "bridge" && desired.scope.isTunnelOnly) continue;
+  const isManaged = (link: Link): boolean => isOwnLink(link) && (link.kind === "vxlan" || !desired.scope.isTunnelOnly);
+  for (const link of observed.links.filter((each) => !names.has(each.name) && isManaged(each))) {
     if (link.kind === "bridge" && hasPort(link, observed))
       conflicts.push(`${link.name} was not removed: containers are still attached`);
     else operations.push({ do: "link.delete", dev: link.name });
