@@ -15,8 +15,8 @@ const CONNECT_TIMEOUT_MS = 1000;
 const RESULT_TTL_MS = 10_000;
 
 /**
- * Returns the size of the largest packet that must pass through the tunnel, in bytes. The MTU of the DC/OS tunnel device
- * leaves no room for encapsulation, so the containers' MTU is the limit in the DC/OS mode.
+ * Returns the size of the largest packet that must pass through the tunnel, in bytes. The MTU of the DC/OS tunnel
+ * device leaves no room for encapsulation, so the containers' MTU is the limit in the DC/OS mode.
  */
 export function limitProbeSize(config: Pick<Config, "migration_mode" | "overlay_mtu">, linkMtu: number): number {
   return isDcosMode(config) ? Math.min(linkMtu, config.overlay_mtu || DEFAULT_MTU) : linkMtu;

@@ -1,8 +1,10 @@
 import type { Host } from "../../host/cleanup/host.ts";
 import type { ManagedResource } from "../../host/cleanup/resource.ts";
+import { isDcosMode } from "../../host/settings/dcos-mode.ts";
 import { describeOperation } from "../../kernel/encode.ts";
 import { buildIsolationRemoval, ISOLATION_TABLE } from "../../overlay/isolation.ts";
 import { findOverlayLeftovers } from "../../overlay/leftovers.ts";
+import { releaseTunnel } from "../../overlay/release.ts";
 import { listPreviousCniFiles } from "./cni-dir.ts";
 
 /**
@@ -10,6 +12,7 @@ import { listPreviousCniFiles } from "./cni-dir.ts";
  * the other resources are being removed.
  */
 export function overlayResources({ config, kernel, files }: Host): ManagedResource[] {
+  if (isDcosMode(config)) return [{ what: "changes to the DC/OS tunnel", remove: () => releaseTunnel(kernel) }];
   const { files: current, inUse, operations, isolation } = findOverlayLeftovers(kernel, files, config.cni_dir);
   const paths = [...current, ...listPreviousCniFiles(config, files)];
   return [

@@ -1,12 +1,14 @@
-import type { Config, Key } from "../config.ts";
+interface ModeSetting {
+  readonly migration_mode: string;
+}
 
 /** Returns true if the agent replaces only the DC/OS daemon. It then must not use nftables or touch any bridge. */
-export function isDcosMode({ migration_mode }: Pick<Config, "migration_mode">): boolean {
+export function isDcosMode({ migration_mode }: ModeSetting): boolean {
   return migration_mode === "dcos";
 }
 
 /** Returns the name of the systemd unit in which the agent runs. */
-export function agentUnitName(config: Pick<Config, "migration_mode">): string {
+export function agentUnitName(config: ModeSetting): string {
   return isDcosMode(config) ? "dcos-net" : "dcos-net-agent";
 }
 
@@ -18,7 +20,7 @@ interface Restriction {
 
 const SAME_TUNNEL = "DC/OS supports no other value";
 
-const RESTRICTIONS: Partial<Readonly<Record<Key, Restriction>>> = {
+const RESTRICTIONS: Readonly<Record<string, Restriction>> = {
   cni_server: { values: ["off"], reason: "Mesos uses the CNI plugins of DC/OS" },
   docker: { values: ["off"], reason: "Mesos manages the Docker networks" },
   host_firewall: { values: ["off"], reason: "the feature needs nftables" },
@@ -30,7 +32,7 @@ const RESTRICTIONS: Partial<Readonly<Record<Key, Restriction>>> = {
 
 /** If the DC/OS mode does not support the value, returns the requirement and the value to use instead. */
 export function findDcosModeConflict(
-  key: Key,
+  key: string,
   value: string | number | undefined,
 ): { readonly problem: string; readonly replacement: string | number } | undefined {
   const restriction = RESTRICTIONS[key];

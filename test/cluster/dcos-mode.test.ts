@@ -75,7 +75,7 @@ describe("the agent in the DC/OS mode", () => {
       kill $pid; while test -e /proc/$pid; do sleep 0.1; done`);
     await configure({ l4lb: "off", cni_server: "off" });
     await startAgent("other");
-    await machine.script(`until grep -q '${LIBRARY.source}' /run/other.trace && grep -Eq '${MESSAGE.source}' /run/other.trace
-      do sleep 0.2; done`);
+    await machine.script(`for pattern in '${LIBRARY.source}' '${MESSAGE.source}'
+      do until grep -Eq "$pattern" /run/other.trace; do sleep 0.2; done; done`);
   });
 });
