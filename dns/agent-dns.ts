@@ -117,7 +117,7 @@ export class AgentDns {
       custom,
       dcosMasters,
       ranges: vipRanges,
-      forwarded: settings.forwardZones.map(({ zone }) => zone),
+      forwarded: settings.forwardedNodeZones,
       zones: [],
     };
     this.#mesosZone = mesos?.zone;

@@ -59,6 +59,8 @@ export interface DnsSettings {
   /** Default upstreams. If undefined, they come from the original resolv.conf. */
   readonly upstreams: readonly Endpoint[] | undefined;
   readonly forwardZones: readonly ForwardZone[];
+  /** Zones in which the reverse names of nodes are forwarded instead of served. */
+  readonly forwardedNodeZones: readonly Name[];
   readonly custom: readonly CustomAlias[];
   /** This node's public addresses, in canonical form. */
   readonly publicAddresses: readonly string[];
@@ -86,6 +88,7 @@ export function parseDnsSettings(config: RawSettings): DnsSettings {
     throw new NetError("invalid", { tried: "start the DNS server", said: reason, remedy });
   }
   const upstreams = splitWords(config.dns_upstreams).map((word) => parseUpstream("dns_upstreams", word));
+  const forwardZones = config.dns_forward_zones.split(/\s+/).filter(Boolean).map(parseForwardZone);
   return {
     device: config.dns_device,
     port: config.dns_port,
@@ -98,7 +101,9 @@ export function parseDnsSettings(config: RawSettings): DnsSettings {
     workers: config.dns_workers === 0 ? defaultWorkers() : config.dns_workers,
     cacheBytes: config.dns_cache_bytes,
     upstreams: upstreams.length === 0 ? undefined : upstreams,
-    forwardZones: config.dns_forward_zones.split(/\s+/).filter(Boolean).map(parseForwardZone),
+    forwardZones,
+    // DC/OS forwarded these queries, and services such as HDFS and Kerberos depend on the site's names for the hosts.
+    forwardedNodeZones: (config.migration_mode ?? "none") === "none" ? forwardZones.map(({ zone }) => zone) : ["arpa"],
     custom: splitWords(config.dns_aliases).map(parseCustomAlias),
     publicAddresses: parseAddressList(config, "dns_public_addresses").map(formatIp),
     clusterId: config.dns_cluster_id === "" ? undefined : parseDomainName("dns_cluster_id", config.dns_cluster_id),

@@ -10,6 +10,7 @@ import { type Config, readConfig } from "../../../host/config.ts";
 import { parseIp, parsePrefix } from "../../../lib/address.ts";
 import { type FakeKernel, openFake } from "../../fake-kernel/kernel.ts";
 import { decoded, queryBytes } from "../../support/dns.ts";
+import { nodeFact } from "../../support/facts.ts";
 import { freePort } from "../../support/free-port.ts";
 import { until } from "../../support/wait.ts";
 import { silentLog } from "../overlay/leader/fixture.ts";
@@ -72,9 +73,12 @@ describe("the DNS server of a DC/OS master", () => {
       dns_notrack: "off",
       dns_port: await freePort(),
       dns_workers: 1,
+      migration_mode: "full",
       state_dir: directory,
     });
-    dns = new AgentDns({ settings, vipRanges: [], kernel, log: silentLog, node: "m1", view: new FactView() });
+    const view = new FactView();
+    view.apply([{ type: "put", fact: nodeFact("m1") }]);
+    dns = new AgentDns({ settings, vipRanges: [parsePrefix("11.0.0.0/8")], kernel, log: silentLog, node: "m1", view });
     dns.listen();
   });
 
@@ -110,6 +114,12 @@ describe("the DNS server of a DC/OS master", () => {
     dns.setClusterId("abc");
     expect(await query("127.0.0.2", "public.thisnode.abc.dcos.directory")).to.deep.equal(["203.0.113.7"]);
     expect((await query("127.0.0.2", "registry.component.thisdcos.directory")).at(-1)).to.equal("203.0.113.7");
+  });
+
+  it("forwards reverse lookups of nodes, but not of virtual IPs", () => {
+    expect(dns.names.zones.zoneOf("1.0.0.10.in-addr.arpa")).to.equal(undefined);
+    expect(dns.names.zones.zoneOf("1.0.0.11.in-addr.arpa")?.name).to.equal("11.in-addr.arpa");
+    expect(settingsWith({}).forwardedNodeZones).to.deep.equal([]);
   });
 
   it("never forwards to itself", () => {
