@@ -39,21 +39,22 @@ export function reachFromRemote(task: Task): Reach {
  * Returns the backend endpoints for a task port, like dcos_l4lb_mesos_poller:backends/3. `isOwn` marks a local task.
  * - A remote mapped port uses the node address, because the container address may not be routable.
  * - A local mapped port uses the container address, because DNAT applies only once.
- * - A Docker mapping always uses the node address, so that a container can reach itself through the mapping.
+ * - A Docker mapping uses the node address, so that a container can reach itself through the mapping, unless
+ *   `bypassesDocker` is set.
  * - A host-mode port uses the node address.
  * - Any other port uses all container addresses.
  *
  * The result has at most one node address per family. Unlike DC/OS, mapped ports also use IPv6 if both the node and the
  * container have an IPv6 address.
  */
-export function taskEndpoints(task: Task, port: TaskPort, isOwn: boolean): TaskEndpoint[] {
+export function taskEndpoints(task: Task, port: TaskPort, isOwn: boolean, bypassesDocker = false): TaskEndpoint[] {
   const { host, container } = port;
   const containers = reachViaContainer(task).addresses;
   const nodes = reachViaNode(task).addresses;
   const own = oneOfEachFamily(containers);
   if (task.mode === "host") return toEndpoints(own.length > 0 ? own : nodes, container ?? host);
   if (host === undefined) return toEndpoints(containers, container);
-  if (isOwn && task.runtime !== "docker" && container !== undefined && own.length > 0)
+  if (isOwn && (bypassesDocker || task.runtime !== "docker") && container !== undefined && own.length > 0)
     return toEndpoints(own, container);
   return toEndpoints(
     nodes.filter((address) => !isV6(address) || own.some(isV6)),

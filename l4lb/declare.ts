@@ -27,7 +27,12 @@ export interface TaskVips {
  * Parses the VIP labels on a task's ports. Invalid labels are reported and skipped. `families` lists the address
  * families that have a pool.
  */
-export function parseTaskVips(task: Task, isOwn: boolean, families: ReadonlySet<Family>): TaskVips {
+export function parseTaskVips(
+  task: Task,
+  isOwn: boolean,
+  families: ReadonlySet<Family>,
+  bypassesDocker = false,
+): TaskVips {
   const memberships = new Map<string, Membership>();
   const problems: string[] = [];
   for (const port of task.ports) {
@@ -38,7 +43,7 @@ export function parseTaskVips(task: Task, isOwn: boolean, families: ReadonlySet<
       continue;
     }
     const balance = readBalance(port.balance, (label, problem) => problems.push(`label ${label}: ${problem}`));
-    const endpoints = taskEndpoints(task, port, isOwn);
+    const endpoints = taskEndpoints(task, port, isOwn, bypassesDocker);
     for (const label of port.vips) {
       const parsed = parseVip(label, protocol, task.framework.name);
       if ("problem" in parsed) problems.push(`VIP label ${JSON.stringify(label.slice(0, 100))} ${parsed.problem}`);

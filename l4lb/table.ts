@@ -26,6 +26,8 @@ export interface VipTableOptions {
   readonly drainMs: number;
   /** Unix time in milliseconds. */
   readonly now: () => number;
+  /** Returns true if a local Docker task's backend must be its container address instead of its host port. */
+  readonly bypassesDocker?: () => boolean;
 }
 
 export interface VipChanges {
@@ -170,7 +172,8 @@ export class VipTable {
       return;
     }
     const isOwn = fact.body.agent.addresses.some((address) => this.#localAddresses.includes(address));
-    const { memberships, problems } = parseTaskVips(fact.body, isOwn, this.#names.families);
+    const bypassesDocker = isOwn && fact.body.runtime === "docker" && this.#options.bypassesDocker?.() === true;
+    const { memberships, problems } = parseTaskVips(fact.body, isOwn, this.#names.families, bypassesDocker);
     if (problems.length > 0) this.#labelProblems.set(key, { fact, problems });
     else this.#labelProblems.delete(key);
     const drain = this.#updateDrain(key, fact, now);

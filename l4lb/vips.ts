@@ -49,6 +49,8 @@ export interface VipsOptions {
   readonly node: string;
   readonly addresses: readonly string[];
   readonly view: FactView;
+  /** Returns true if a local Docker task's backend must be its container address instead of its host port. */
+  readonly bypassesDocker?: () => boolean;
   /** Returns true after the initial sync. Until then, nothing is removed or newly claimed. */
   readonly isComplete: () => boolean;
   /** Publishes this node's claims. */
@@ -229,8 +231,8 @@ export class Vips implements VipReport {
   }
 
   #createTable(pools: VipPools): VipTable {
-    const { node, addresses, settings, clock } = this.#options;
-    return new VipTable({ node, addresses, pools, drainMs: settings.drainMs, now: () => clock.now() });
+    const { node, addresses, settings, clock, bypassesDocker = () => false } = this.#options;
+    return new VipTable({ node, addresses, pools, drainMs: settings.drainMs, now: () => clock.now(), bypassesDocker });
   }
 
   /** While a previous pool is still served, a name moves to its new address without a gap in DNS. */

@@ -78,7 +78,8 @@ export class DcosRules {
 
   #buildForwardDuty(): Duty {
     const { migration_mode: mode, host_firewall: hostFirewall } = this.#options.config;
-    const isWanted = hostFirewall === "on";
+    // The DC/OS mode has no host firewall feature, and always keeps the rule, as the unit does.
+    const isWanted = mode === "dcos" || hostFirewall === "on";
     return {
       what: `${isWanted ? "keep" : "remove"} the iptables rule that accepts forwarded traffic`,
       impact: isWanted ? "containers may be unreachable from other nodes" : undefined,

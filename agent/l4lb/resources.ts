@@ -2,10 +2,12 @@ import type { Host } from "../../host/cleanup/host.ts";
 import type { ManagedResource } from "../../host/cleanup/resource.ts";
 import { readTableOutline } from "../../host/cleanup/tables.ts";
 import type { DataplaneKind } from "../../l4lb/dataplane.ts";
-import { IPVS_TABLE } from "../../l4lb/dataplanes/ipvs-firewall.ts";
+import { createIpvsFirewall, IPVS_TABLE } from "../../l4lb/dataplanes/ipvs-firewall.ts";
+import { releaseIpvsToDcos } from "../../l4lb/dataplanes/ipvs-release.ts";
 import { L4LB_TABLE } from "../../l4lb/dataplanes/nftables-table.ts";
 import { createDataplaneFactories } from "../../l4lb/dataplanes/openers.ts";
 import { UsedDataplanes } from "../../l4lb/used-dataplanes.ts";
+import { NetError } from "../../lib/error.ts";
 import { vipSetResources } from "../dcos-rules/resources.ts";
 import { removeDataplane } from "./remove-dataplane.ts";
 
@@ -33,4 +35,18 @@ export function vipResources({
     }));
   const sets = vipSetResources({ config, kernel, files }).map((set) => ({ ...set, dataplane: "ipvs" as const }));
   return [...dataplanes, ...sets];
+}
+
+/** Hands the IPVS data plane to the DC/OS daemon. Call after the agent has stopped and before the daemon starts. */
+export function releaseVipsToDcos({ config, kernel, files }: Host): void {
+  const used = new UsedDataplanes(files, config.state_dir);
+  if (!used.others(undefined).includes("ipvs")) return;
+  try {
+    releaseIpvsToDcos(kernel);
+  } catch (error) {
+    // Without the module, for example after a reboot, there are no services.
+    if (!(error instanceof NetError && error.code === "unsupported")) throw error;
+  }
+  if (config.migration_mode !== "dcos") createIpvsFirewall(kernel).remove();
+  used.delete("ipvs");
 }

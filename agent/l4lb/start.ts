@@ -135,6 +135,7 @@ export class RunningVips implements VipState {
       node: source.self.id,
       addresses: source.self.addresses,
       view: source.facts.view,
+      bypassesDocker: () => kind === "ipvs" && isDockerProxyDisabled(kernel),
       log,
       isComplete: () => source.isSettled,
       publish: (updates) => publishClaims(source.facts, updates, log),
@@ -151,6 +152,14 @@ export class RunningVips implements VipState {
       random: Math.random,
     });
   }
+}
+
+/**
+ * Packets from IPVS skip DNAT, so only Docker's userland proxy can forward them from a local host port. If the proxy is
+ * disabled, Docker sets route_localnet on its bridges, and enables hairpin mode so that a container can reach itself.
+ */
+function isDockerProxyDisabled(kernel: Kernel): boolean {
+  return kernel.sysctl("net/ipv4/conf/docker0/route_localnet") === "1";
 }
 
 /** Removes all recorded data planes except `activeKind`. Returns true if there were any. */

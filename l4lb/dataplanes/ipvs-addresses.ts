@@ -116,6 +116,19 @@ export class IpvsAddresses {
     this.#idle.clear();
   }
 
+  /** Replaces the routes with those that the DC/OS daemon recognizes and removes. */
+  release(): void {
+    this.load();
+    this.#readHostAddresses();
+    // A replacement would overwrite the kernel's local route for one of the host's own addresses.
+    const addresses = this.all().filter((ip) => !this.#hostAddresses.has(formatIp(ip)));
+    const routes = addresses.flatMap((ip): Route[] => {
+      const main = { dst: hostPrefix(ip), dev: VIP_DEVICE, protocol: DCOS_ROUTE_PROTOCOL };
+      return ip.family === 4 ? [buildDcosLocalRoute(ip)] : [main, buildDcosLocalRoute(ip)];
+    });
+    this.#throwFirst(this.kernel.attempt(routes.map((route): Operation => ({ do: "route.replace", route }))));
+  }
+
   /** Call after adding the replacements, so that no packet finds the address without a route. */
   #removeDcosRoutes(): void {
     const routes = [...this.#dcosRoutes.values()].flatMap((route): Route[] => {

@@ -1,5 +1,6 @@
 import type { Kernel, Netns } from "../../kernel/kernel.ts";
 import { fromCString } from "../../lib/bytes.ts";
+import { VIP_DEVICE } from "../../lib/dcos-names.ts";
 import { messageOf, NetError } from "../../lib/error.ts";
 import type { Files } from "../../lib/files.ts";
 import type { Change, Dataplane } from "../dataplane.ts";
@@ -24,6 +25,11 @@ export interface IpvsNamespacesOptions {
   readonly directory: string;
   /** Opens a data plane that serves only the namespace's own processes. */
   readonly open: (kernel: Kernel) => Dataplane;
+  /**
+   * Skips a namespace until it has the virtual IP device. DC/OS's plugin registers the container first, and then fails
+   * if the device already exists.
+   */
+  readonly waitsForDevice?: boolean;
 }
 
 /** Mirrors virtual IPs into containers whose traffic does not pass through the node's namespace. */
@@ -98,7 +104,10 @@ export class IpvsNamespaces {
 
   #addNamespace(netns: Netns): void {
     const kernel = this.options.kernel.within(netns);
-    this.#namespaces.set(netns.id, { netns, kernel, plane: this.options.open(kernel) });
+    if (this.options.waitsForDevice === true && kernel.link(VIP_DEVICE) === undefined) {
+      kernel.close();
+      netns.close();
+    } else this.#namespaces.set(netns.id, { netns, kernel, plane: this.options.open(kernel) });
   }
 
   #closeNamespace(id: string, removing: boolean): void {

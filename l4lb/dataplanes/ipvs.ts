@@ -48,7 +48,8 @@ export function openIpvsDataplane(kernel: Kernel, options: IpvsOptions): Datapla
   const own = new IpvsDataplane(kernel, options, false);
   if (namespaces === undefined) return own;
   const open = (inner: Kernel) => new IpvsDataplane(inner, options, true);
-  return new MirroredIpvsDataplane(own, new IpvsNamespaces({ kernel, ...namespaces, open }));
+  const waitsForDevice = options.dcos !== undefined;
+  return new MirroredIpvsDataplane(own, new IpvsNamespaces({ kernel, ...namespaces, open, waitsForDevice }));
 }
 
 /** A change in progress. */

@@ -1,15 +1,19 @@
 import { release } from "node:os";
+import { expect } from "chai";
 import { openIpvsDataplane } from "../../l4lb/dataplanes/ipvs.ts";
 import { MAX_BACKENDS_BY_SCHEDULER } from "../../l4lb/dataplanes/ipvs-service.ts";
+import { UNIT_MASQUERADE } from "../support/dcos-rules.ts";
+import { byLevel } from "../support/level.ts";
 import { seededRandom } from "../support/random.ts";
 import { SEED } from "../support/seed.ts";
 import { withSyncConntrack } from "../support/sync-conntrack.ts";
 import { masqueradeByIptables, runIn as run } from "../support/uml-masquerade.ts";
 import { vipBehaviour } from "../support/vip-behaviour.ts";
+import type { VipHarness } from "../support/vip-harness.ts";
 
 const random = seededRandom(SEED);
 
-vipBehaviour({
+const harness: VipHarness = {
   name: "IPVS",
   unavailable: () => undefined,
   open(node) {
@@ -50,4 +54,22 @@ vipBehaviour({
         .join("\n"),
   },
   left: (node) => run(node, "ipvsadm --save -n").split("\n").sort().join("\n"),
-});
+};
+
+vipBehaviour(harness);
+
+// The modes share all code but the host rules, which dcos-mode.test.ts covers at every level.
+if (byLevel(false, true)) {
+  vipBehaviour({
+    ...harness,
+    name: "IPVS in the DC/OS mode",
+    masqueradesAll: true,
+    open(node) {
+      for (const tool of ["iptables-legacy", "ip6tables-legacy"]) {
+        if (!run(node, `${tool} -t nat -S`).includes("MASQUERADE")) run(node, `${tool} ${UNIT_MASQUERADE}`);
+      }
+      const dcos = { hasSets: true, onSetProblem: (problem?: string) => void expect(problem).to.equal(undefined) };
+      return openIpvsDataplane(withSyncConntrack(node), { release: release(), random, dcos });
+    },
+  });
+}

@@ -55,7 +55,7 @@ export const TIERS: readonly Tier[] = [
     runner: "mocha",
     files: ["test/kernel/!(fake)*.test.ts"],
     needsRoot: true,
-    programs: ["ip", "bridge", "nft", "conntrack"],
+    programs: ["ip", "bridge", "nft", "conntrack", "iptables-legacy", "ipset"],
     shards: 3,
   },
   {
@@ -63,7 +63,7 @@ export const TIERS: readonly Tier[] = [
     runner: "uml",
     files: ["test/ipvs/**/*.test.ts"],
     needsRoot: false,
-    programs: [...UML_PROGRAMS, "ipvsadm", "iptables-legacy"],
+    programs: [...UML_PROGRAMS, "ipvsadm", "iptables-legacy", "ipset"],
     shards: 1,
     cpuBound: true,
   },

@@ -15,6 +15,8 @@ export interface VipHarness {
   readonly connections?: number;
   /** False if the counters can miss a connection that immediately reuses a source port. */
   readonly countsReused?: false;
+  /** True if backends see the node's address instead of a container's. */
+  readonly masqueradesAll?: true;
   /** Creates the cgroup for test processes. Only socket-level data planes need one. */
   openCgroup?(): { readonly path: string; close(): void };
   /**

@@ -39,10 +39,10 @@ export function reachCases(current: () => VipFixture): void {
     });
 
     it(`a remote backend sees the source address of the container or node (IPv${family})`, async () => {
-      const { peers, want } = current();
+      const { peers, want, harness } = current();
       want(service(name("tcp"), [far[0]]));
       const seen = async (peer: Peer) => (await peer.greeting({ address, port: 80 })).split(" ")[1];
-      expect(await seen(peers.client)).to.equal(ADDRESS[family].client);
+      expect(await seen(peers.client)).to.equal(ADDRESS[family][harness.masqueradesAll ? "gateway" : "client"]);
       expect(await seen(peers.node)).to.equal(ADDRESS[family].gateway);
     });
 

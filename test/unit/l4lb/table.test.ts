@@ -324,3 +324,26 @@ describe("VipTable consistency", () => {
     );
   });
 });
+
+describe("a local Docker task behind a host port", () => {
+  it("is a backend at its container address only while Docker's proxy must be bypassed", () => {
+    const task = sampleTask({
+      mode: "bridge",
+      runtime: "docker",
+      agent: { id: "n1", addresses: ["10.0.0.1"] },
+      addresses: [{ address: "172.17.0.5" }],
+      ports: [{ protocol: "tcp", host: 31000, container: 80, vips: ["11.0.0.1:80"] }],
+    });
+    const view = new FactView();
+    view.apply([put(taskFact("n1", task))]);
+    const backends = (address: string, isBypassed: boolean): string[] => {
+      const options = { node: "n1", addresses: [address], pools: POOLS, drainMs: 0, now: () => 0 };
+      const table = new VipTable({ ...options, bypassesDocker: () => isBypassed });
+      table.begin(view.snapshot());
+      return [...table.rows].flatMap(({ service }) => service.backends.map(backendName));
+    };
+    expect(backends("10.0.0.1", true)).to.deep.equal(["172.17.0.5:80"]);
+    expect(backends("10.0.0.1", false)).to.deep.equal(["10.0.0.1:31000"]);
+    expect(backends("10.0.0.2", true)).to.deep.equal(["10.0.0.1:31000"]);
+  });
+});
