@@ -11,7 +11,7 @@ import type { Log } from "../../lib/log.ts";
 import type { Retries } from "../../lib/retries.ts";
 import {
   buildExemptionRules,
-  buildMasqueradeRule,
+  buildMasqueradeRules,
   describeRule,
   ensureRule,
   type FixedRule,
@@ -102,7 +102,9 @@ export class DcosRules {
         what: `${hasVips ? "keep" : "remove"} the masquerade rule for IPv${family} virtual IPs`,
         impact: hasVips ? `connections to IPv${family} virtual IPs may time out` : undefined,
         isRequired,
-        work: () => this.#apply(buildMasqueradeRule(family), hasVips),
+        work: async () => {
+          for (const rule of buildMasqueradeRules(family)) await this.#apply(rule, hasVips);
+        },
       },
       {
         what: `${hasSets ? "keep" : "remove"} the rules that exempt IPv${family} virtual IPs from host ports`,

@@ -8,7 +8,7 @@ import { asNetError } from "../../lib/error.ts";
 import { hasSet } from "./reconciler.ts";
 import {
   buildExemptionRules,
-  buildMasqueradeRule,
+  buildMasqueradeRules,
   describeRule,
   type FixedRule,
   FORWARD_RULE,
@@ -20,7 +20,10 @@ const FAMILIES = [4, 6] as const;
 
 /** Lists the rules that the agent added in place of the rules of DC/OS's unit. */
 export async function dcosRuleResources({ config }: Host, iptables = new Iptables()): Promise<ManagedResource[]> {
-  const candidates = [FORWARD_RULE, ...(config.migration_mode === "dcos" ? FAMILIES.map(buildMasqueradeRule) : [])];
+  const candidates = [
+    FORWARD_RULE,
+    ...(config.migration_mode === "dcos" ? FAMILIES.flatMap(buildMasqueradeRules) : []),
+  ];
   const resources: ManagedResource[] = [];
   for (const rule of candidates) {
     if (!(await mayHaveRule(iptables, rule))) continue;

@@ -28,14 +28,19 @@ export const FORWARD_RULE: FixedRule = {
 };
 
 /** Makes replies from backends pass through this host, which restores the virtual IP as their source. */
-export function buildMasqueradeRule(family: Family): FixedRule {
+export function buildMasqueradeRules(family: Family): FixedRule[] {
   const matches = ["-m", "ipvs", "--ipvs", "--vdir", "ORIGINAL", "--vmethod", "MASQ"];
   const rule = { family, table: "nat", chain: "POSTROUTING", matches, target: "MASQUERADE" } as const;
-  return {
-    rule: { ...rule, comment: OWN_COMMENT },
-    original: { ...rule, comment: "Minuteman-IPVS-IPTables-masquerade-rule" },
+  if (family === 4) {
+    const original = { ...rule, comment: "Minuteman-IPVS-IPTables-masquerade-rule" };
+    return [{ rule: { ...rule, comment: OWN_COMMENT }, original, position: "first" }];
+  }
+  // DC/OS does not masquerade IPv6, so its connections may be untracked. Without --syn, the rule would change their
+  // source address at their next packet.
+  return [["tcp", "--syn"], ["udp"]].map((protocol) => ({
+    rule: { ...rule, matches: ["-p", ...protocol, ...matches], comment: `${OWN_COMMENT}-${protocol[0]}` },
     position: "first",
-  };
+  }));
 }
 
 /**
@@ -52,8 +57,8 @@ export function buildExemptionRules(family: Family): FixedRule[] {
   }));
 }
 
-export function describeRule({ rule: { family, table, chain, target } }: FixedRule): string {
-  return `${family === 4 ? "iptables" : "ip6tables"} rule ${target} in ${table} ${chain}`;
+export function describeRule({ rule: { family, table, chain, target, comment } }: FixedRule): string {
+  return `${family === 4 ? "iptables" : "ip6tables"} rule ${target} in ${table} ${chain} (${comment})`;
 }
 
 /** Leaves one effective copy of the rule in its chain. Returns true if it changed the chain. */

@@ -147,7 +147,7 @@ describe("virtual IPs in the DC/OS mode", () => {
     sh("iptables-legacy -t nat -F; ip6tables-legacy -t nat -F; ipset destroy");
     expect(plane.prepare().created).to.include("11.0.0.2,6:81 in IP set dcos-l4lb");
     expect(await openDcosRules(node, config).rules.reconcile()).to.equal(true);
-    expect(sh("iptables-legacy -t nat -S; ip6tables-legacy -t nat -S").match(/RETURN|MASQUERADE/g)).to.have.length(6);
+    expect(sh("iptables-legacy -t nat -S; ip6tables-legacy -t nat -S").match(/RETURN|MASQUERADE/g)).to.have.length(7);
     expect(await peers.job.probe({ address: "11.0.0.2", port: 81 }, 2)).to.deep.equal({ [JOB]: 2 });
   });
 
