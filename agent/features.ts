@@ -3,6 +3,7 @@ import { clusterFeature } from "./cluster/feature.ts";
 import { cniServerFeature } from "./cni-server/feature.ts";
 import { containerFirewallFeature } from "./container-firewall/feature.ts";
 import { dcosRulesFeature } from "./dcos-rules/feature.ts";
+import { dcosUnitsFeature } from "./dcos-units/feature.ts";
 import { definitionFeature } from "./definition/feature.ts";
 import { diagnosisFeature } from "./diagnosis/feature.ts";
 import { dnsFeature } from "./dns/feature.ts";
@@ -36,6 +37,7 @@ export const FEATURES: readonly Feature[] = [
   l7lbFeature,
   overlayFeature,
   cniServerFeature,
+  dcosUnitsFeature,
   // These features report on the features above.
   listenersFeature,
   diagnosisFeature,

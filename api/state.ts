@@ -2,6 +2,7 @@ import type { Finding } from "../diagnosis/finding.ts";
 import type { PathObservation } from "../diagnosis/observations.ts";
 import type { CniServerReport } from "../diagnosis/rules/cni-server.ts";
 import type { ObservedDefinition } from "../diagnosis/rules/definition.ts";
+import type { MigrationReport, PublisherReport } from "../diagnosis/rules/migration.ts";
 import type { DnsState } from "../dns/report.ts";
 import type { DrainFact } from "../facts/fact.ts";
 import type { PoolBody } from "../facts/kinds/pool.ts";
@@ -101,6 +102,10 @@ export interface FeatureState {
   readonly tls: () => TlsReport | undefined;
   /** Undefined if the CNI server is disabled. */
   readonly cniServer: () => CniServerReport | undefined;
+  /** The DC/OS daemon that publishes this host's tasks. Undefined unless the host was migrated from DC/OS. */
+  readonly publisher: () => PublisherReport | undefined;
+  /** Undefined unless the host was migrated from DC/OS. */
+  readonly migration: () => MigrationReport | undefined;
   /** Connection counts for the listeners of the agent process. */
   readonly listeners: () => readonly ListenerReport[];
   /** Tunnel probe results for each peer. */
@@ -124,6 +129,8 @@ export const INITIAL_FEATURE_STATE: FeatureState = {
   l7: () => undefined,
   tls: () => undefined,
   cniServer: () => undefined,
+  publisher: () => undefined,
+  migration: () => undefined,
   listeners: () => [],
   paths: () => [],
   findings: () => [],

@@ -113,6 +113,7 @@ const EXAMPLES: Readonly<Record<string, readonly string[]>> = {
   "cni uninstall": ["dcos-net cni uninstall", "dcos-net cni uninstall --dir /usr/lib/cni"],
   "migrate plan": ["dcos-net migrate plan", "dcos-net migrate plan --json | jq .obstacles"],
   "migrate apply": ["dcos-net migrate apply"],
+  "migrate refresh": ["dcos-net migrate refresh"],
   "migrate undo": ["dcos-net migrate undo"],
   cleanup: ["dcos-net cleanup --dry-run", "dcos-net cleanup", "dcos-net cleanup --state --force"],
   "cni config": [

@@ -56,17 +56,19 @@ export async function moveToScope(pid: number, name: string, description: string
   const properties = [
     ["Description", ["s", description]],
     ["PIDs", ["au", [pid]]],
-    ["CollectMode", ["s", "inactive-or-failed"]],
   ];
-  try {
-    await bus?.call({
+  const start = (given: typeof properties) =>
+    bus?.call({
       destination: "org.freedesktop.systemd1",
       path: "/org/freedesktop/systemd1",
       interface: "org.freedesktop.systemd1.Manager",
       member: "StartTransientUnit",
       signature: "ssa(sv)a(sa(sv))",
-      arguments: [`${name}-${pid}.scope`, "fail", properties, []],
+      arguments: [`${name}-${pid}.scope`, "fail", given, []],
     });
+  try {
+    // systemd rejects CollectMode before version 236.
+    await start([...properties, ["CollectMode", ["s", "inactive-or-failed"]]])?.catch(() => start(properties));
   } finally {
     bus?.close();
   }

@@ -1,108 +1,153 @@
-import { readFileSync } from "node:fs";
-import { requestAnyDaemon } from "../api/client.ts";
+import type { Endpoint } from "../dns/endpoint.ts";
+import { expandWildcardEndpoint } from "../dns/own-endpoints.ts";
 import { parseResolvConf } from "../dns/resolv-conf.ts";
+import { parseDnsSettings } from "../dns/settings.ts";
 import type { Config } from "../host/config.ts";
-import { parseSocketTable } from "../host/socket-table.ts";
-import type { Kernel } from "../kernel/kernel.ts";
-import { equalIp, formatIp, type Ip, parseIp } from "../lib/address.ts";
-import { isObject } from "../lib/object.ts";
+import { dnsBridgeLockPath } from "../host/dcos/migration.ts";
+import { listBoundSockets, type SocketRow } from "../host/socket-table.ts";
+import { equalIp, type Ip, tryParseIp } from "../lib/address.ts";
+import type { FileLock, Files } from "../lib/files.ts";
+import { DnsBridge } from "./dns-bridge.ts";
+import { type DnsSnapshot, fetchSnapshot, hasCaughtUp } from "./dns-snapshot.ts";
 
-// The migration pauses DNS while it replaces the DNS server. Without a listening server, the kernel rejects queries,
-// and a lookup fails as soon as all name servers have rejected it. The pause drops queries instead, which makes clients
-// retry. With the DC/OS resolv.conf, a client tries nine times in nine seconds.
+// Without a listening server, the kernel rejects queries, and a lookup fails as soon as all name servers have rejected
+// it. The command therefore answers queries itself while it replaces the DNS server. It uses only sockets and a file
+// lock, so nothing stays behind if it is killed.
 
-const TABLE = "inet dcos_net_migration";
 const RESOLV_CONF = "/etc/resolv.conf";
-/** Maximum pause as a fraction of the resolver timeout, so that a final retry still succeeds. */
+/** Without records, the wait for names is this fraction of the resolver timeout, so that a final retry succeeds. */
 const MAX_PAUSE_FRACTION = 0.8;
-const POLL_INTERVAL_MS = 50;
+/** With records, the wait for the next server's names is limited only because the records become stale. */
+const MAX_CATCH_UP_MS = 30_000;
+/** The maximum wait for the next server to listen. It includes the DC/OS unit's preparation steps. */
+const MAX_HANDOVER_MS = 90_000;
+const SOCKET_POLL_MS = 10;
+const API_POLL_MS = 200;
+/** Time for the next server to bind its remaining addresses after the first one. */
+const BIND_GRACE_MS = 200;
+const LOCK_WAIT_MS = 1000;
+
 /**
- * The maximum number of virtual IPs to wait for. Once that many are in DNS, the remaining virtual IPs are assumed to be
- * ready too.
+ * Runs `replaceServer`, and answers DNS queries until the next server listens and has the cluster's names. Returns
+ * false if the next server did not listen in time. If no server is listening at the start, only runs `replaceServer`.
  */
-const MAX_VIPS = 1000;
-
-type ApiConfig = Pick<Config, "api_address" | "api_port">;
-type DnsConfig = Pick<Config, "dns" | "dns_addresses" | "dns_port">;
-
-/** Lists named virtual IPs and ports from the DC/OS daemon or the agent. Returns an empty list if neither responds. */
-export async function fetchNamedVips({ api_address: address, api_port: port }: ApiConfig): Promise<string[]> {
-  try {
-    const { answer: vips } = await requestAnyDaemon({ address, port }, "/v1/vips");
-    if (!Array.isArray(vips)) return [];
-    return vips.flatMap((entry) => (isObject(entry) && isInDns(entry) ? String(entry["vip"]) : [])).slice(0, MAX_VIPS);
-  } catch {
-    // The daemon is still starting or has no virtual IPs.
-    return [];
+export async function handOverDns(
+  files: Files,
+  config: Config,
+  next: "agent" | "daemon",
+  replaceServer: () => Promise<void>,
+): Promise<boolean> {
+  const settings = parseDnsSettings(config);
+  const previous = listBoundSockets(files, "udp");
+  const listen = config.dns === "on" ? settings.listen.flatMap(expandWildcardEndpoint) : [];
+  const endpoints = listen.filter((endpoint) => previous.some((row) => isAt(row, endpoint)));
+  if (endpoints.length === 0) {
+    await replaceServer();
+    return true;
   }
-}
-
-/**
- * Returns true if a `/v1/vips` entry is a named virtual IP that resolves in DNS. The agent reports `inDns` for each
- * address. The DC/OS daemon does not, so all of its named entries count as resolving.
- */
-function isInDns({ vip, addresses }: Readonly<Record<string, unknown>>): boolean {
-  if (typeof vip !== "string" || !/^[^:]*[a-z][^:]*:\d+$/i.test(vip)) return false;
-  return !Array.isArray(addresses) || addresses.some((each) => isObject(each) && each["inDns"] === true);
-}
-
-/**
- * Waits until a DNS server is listening and serves the given virtual IPs, and then unblocks DNS queries. If the server
- * is not ready in time, unblocks the queries just before clients would time out.
- */
-export async function waitForDns(
-  kernel: Kernel,
-  config: ApiConfig & DnsConfig,
-  vips: readonly string[],
-): Promise<void> {
-  const [address] = dnsAddresses(config);
-  const deadline = performance.now() + MAX_PAUSE_FRACTION * hostResolverTimeoutMs();
+  const snapshot = await fetchSnapshot(config);
+  const bridge = new DnsBridge(snapshot, settings, listMasters(config, snapshot));
+  const sockets = new SocketWatch({ files, bridge, endpoints, previous, next });
+  const lock = next === "agent" ? delayAgent(files, config.run_dir) : undefined;
+  // A suspended command would keep its sockets without answering.
+  const ignore = (): void => {};
+  process.on("SIGTSTP", ignore);
   try {
-    while (address !== undefined && performance.now() < deadline) {
-      if (isUdpBound(address, config.dns_port)) {
-        const known = new Set(await fetchNamedVips(config));
-        if (vips.every((vip) => known.has(vip))) return;
-      }
-      await Bun.sleep(POLL_INTERVAL_MS);
-    }
+    await sockets.start();
+    await replaceServer();
+    const start = performance.now();
+    const elapsed = (): number => performance.now() - start;
+    const pauseMs = MAX_PAUSE_FRACTION * resolverTimeoutMs(new TextDecoder().decode(files.read(RESOLV_CONF)));
+    const catchUpMs = snapshot.records.size > 0 ? MAX_CATCH_UP_MS : Math.min(pauseMs, MAX_CATCH_UP_MS);
+    while (elapsed() < catchUpMs && !(await hasCaughtUp(config, snapshot))) await Bun.sleep(API_POLL_MS);
+    lock?.release();
+    while (elapsed() < MAX_HANDOVER_MS && !sockets.hasSuccessor) await Bun.sleep(SOCKET_POLL_MS);
+    await Bun.sleep(BIND_GRACE_MS);
+    return sockets.hasSuccessor;
   } finally {
-    resumeDns(kernel);
+    lock?.release();
+    await sockets.stop();
+    bridge.stop();
+    process.off("SIGTSTP", ignore);
   }
 }
 
-/** Returns the agent's DNS listen addresses. */
-export function dnsAddresses({ dns, dns_addresses: list }: DnsConfig): Ip[] {
-  return dns === "off"
-    ? []
-    : list
-        .split(/[\s,]+/)
-        .filter(Boolean)
-        .map(parseIp);
+/** Keeps a starting agent from listening, so that it does not answer before it has the names. */
+function delayAgent(files: Files, runDir: string): FileLock {
+  const path = dnsBridgeLockPath(runDir);
+  files.makeDirectory(runDir);
+  const lock = files.lock(path, LOCK_WAIT_MS);
+  return {
+    release() {
+      files.remove(path);
+      lock.release();
+    },
+  };
 }
 
-/** Drops DNS queries to these addresses. The block expires before clients time out, even if this process is killed. */
-export function pauseDns(kernel: Kernel, addresses: readonly Ip[]): void {
-  const timeout = Math.round(MAX_PAUSE_FRACTION * hostResolverTimeoutMs());
-  const commands = ([4, 6] as const).flatMap((family) => {
-    const own = addresses.filter((ip) => ip.family === family).map(formatIp);
-    if (own.length === 0) return [];
-    const key = family === 4 ? "ip" : "ip6";
-    const elements = own.map((address) => `${address} timeout ${timeout}ms`).join(", ");
-    return [
-      `add set ${TABLE} waiting${family} { type ipv${family}_addr ; flags timeout ; elements = { ${elements} } ; }`,
-      `add rule ${TABLE} input ${key} daddr @waiting${family} meta l4proto { tcp, udp } th dport 53 drop`,
-    ];
-  });
-  kernel.nftables.run([
-    ...buildDeleteTableCommands(),
-    `add table ${TABLE}`,
-    `add chain ${TABLE} input { type filter hook input priority -200 ; }`,
-    ...commands,
-  ]);
+interface SocketWatchOptions {
+  readonly files: Files;
+  readonly bridge: DnsBridge;
+  readonly endpoints: readonly Endpoint[];
+  /** The sockets that existed before the handover. */
+  readonly previous: readonly SocketRow[];
+  readonly next: "agent" | "daemon";
 }
 
-function hostResolverTimeoutMs(): number {
-  return resolverTimeoutMs(readFileSync(RESOLV_CONF, "utf8"));
+/** Keeps the bridge bound, and detects the next server's sockets. */
+class SocketWatch {
+  readonly #options: SocketWatchOptions;
+  readonly #taken = new Set<Endpoint>();
+  #isStopped = false;
+  #loop: Promise<void> | undefined;
+
+  constructor(options: SocketWatchOptions) {
+    this.#options = options;
+  }
+
+  get hasSuccessor(): boolean {
+    return this.#taken.size > 0;
+  }
+
+  async start(): Promise<void> {
+    await this.#poll();
+    this.#loop = (async () => {
+      while (!this.#isStopped) {
+        await Bun.sleep(SOCKET_POLL_MS);
+        await this.#poll();
+      }
+    })();
+  }
+
+  async stop(): Promise<void> {
+    this.#isStopped = true;
+    await this.#loop;
+  }
+
+  async #poll(): Promise<void> {
+    const { files, bridge, endpoints, previous, next } = this.#options;
+    const known = new Set(previous.map(({ inode }) => inode));
+    const added = listBoundSockets(files, "udp").filter(({ inode }) => !known.has(inode));
+    for (const endpoint of endpoints.filter((each) => !this.#taken.has(each))) {
+      const isBound = bridge.isBound(endpoint);
+      const isTaken = added.filter((row) => isAt(row, endpoint)).length > (isBound ? 1 : 0);
+      if (isTaken) this.#taken.add(endpoint);
+      // The DC/OS daemon listens before it has the names. Binding again takes the queries back.
+      if (isTaken ? next === "daemon" : !isBound) await bridge.bind(endpoint);
+      if (next === "agent") bridge.listenTcp(endpoint);
+    }
+  }
+}
+
+function isAt(row: SocketRow, { ip, port }: Endpoint): boolean {
+  return row.port === port && equalIp(row.ip, ip);
+}
+
+/** The ZooKeeper names identify the masters even if Exhibitor lists them. */
+function listMasters(config: Config, { records }: DnsSnapshot): Ip[] {
+  const zooKeepers = [1, 2, 3, 4, 5].flatMap((number) => records.get(`zk-${number}.zk`) ?? []);
+  const addresses = zooKeepers.flatMap(({ data }) => (data.type === "A" ? data.address : []));
+  return [...new Set([...config.dcos_masters.split(/[\s,]+/), ...addresses])].flatMap((text) => tryParseIp(text) ?? []);
 }
 
 /** Returns the total resolver timeout for a resolv.conf, using glibc's algorithm (res_send.c). */
@@ -116,20 +161,4 @@ export function resolverTimeoutMs(resolvConf: string): number {
     index === 0 ? seconds : Math.max(1, Math.floor((seconds * 2 ** index) / count)),
   );
   return 1000 * option("attempts", 2) * round.reduce((sum, each) => sum + each, 0);
-}
-
-/** Unblocks DNS queries. Does nothing if they are not blocked. */
-function resumeDns(kernel: Kernel): void {
-  kernel.nftables.run(buildDeleteTableCommands());
-}
-
-/** Returns true if a UDP socket is bound to the address and port, according to /proc/net/udp (proc(5)). */
-function isUdpBound(ip: Ip, port: number): boolean {
-  const lines = readFileSync(ip.family === 4 ? "/proc/net/udp" : "/proc/net/udp6", "latin1").split("\n");
-  return parseSocketTable(lines).some((row) => row.port === port && equalIp(row.ip, ip));
-}
-
-/** Adds the table before deleting it, because `delete` fails if the table does not exist. */
-function buildDeleteTableCommands(): string[] {
-  return [`add table ${TABLE}`, `delete table ${TABLE}`];
 }

@@ -1,12 +1,12 @@
-import { OWN_PLUGINS } from "../host/cni-install.ts";
 import { formatCount } from "../host/output.ts";
 import type { MigrationMode } from "../host/settings/dcos.ts";
 import type { Role } from "../host/settings/node.ts";
 import { formatIp, formatPrefix } from "../lib/address.ts";
 import type { KeyOutcome } from "./dcos-keys.ts";
 import { MODE_NAMES, type PlanIssue } from "./mode.ts";
-import { AGENT_PATHS, type GivenSettings, hasOverlay } from "./settings.ts";
-import { AGENT_UNIT, DCOS_UNIT, isComplete, RESOLV_CONF_UNITS, WATCHDOG } from "./steps.ts";
+import { type GivenSettings, hasOverlay } from "./settings.ts";
+import { describeChanges, findStepLimits, findStepObstacles } from "./step-plan.ts";
+import { isComplete } from "./steps.ts";
 import { findOwnRecord, type MigrationHost, type Survey } from "./survey.ts";
 
 /** The effects of migrating this host. */
@@ -41,9 +41,9 @@ export function planMigration(
     mode,
     modeReason,
     keeps: listKeptResources(found),
-    changes: stage === "done" ? [] : listChanges(found, host),
-    limits: listLimitations(found),
-    obstacles: obstacles(found, host),
+    changes: stage === "done" ? [] : describeChanges(found, host),
+    limits: [...listLimitations(found), ...findStepLimits(found, host)],
+    obstacles: [...obstacles(found, host), ...findStepObstacles(found, host)],
     configuration: keys,
     settings,
     stage,
@@ -84,21 +84,6 @@ function listKeptResources(found: Survey): string[] {
   ];
 }
 
-function listChanges(
-  { node }: Survey,
-  { configFile, plugins }: Pick<MigrationHost, "configFile" | "plugins">,
-): string[] {
-  const files = [configFile, ...(node.role === "master" ? [AGENT_PATHS.network] : [])];
-  return [
-    `write ${files.join(", ")}`,
-    ...(node.role === "master"
-      ? ["import any missing DC/OS allocations into the overlay store"]
-      : [`install ${OWN_PLUGINS.join(", ")} into ${plugins}`]),
-    `stop ${[WATCHDOG, ...RESOLV_CONF_UNITS, DCOS_UNIT].join(", ")}, and prevent them from starting`,
-    `start ${AGENT_UNIT}`,
-  ];
-}
-
 function listLimitations({ dockerNetworks, node, mode, masterError, config, keys, overridden }: Survey): PlanIssue[] {
   const found: PlanIssue[] = keys
     .filter(({ status }) => status === "lost")
@@ -133,7 +118,7 @@ function listLimitations({ dockerNetworks, node, mode, masterError, config, keys
   return found;
 }
 
-function obstacles(found: Survey, { files, units }: Pick<MigrationHost, "files" | "units">): PlanIssue[] {
+function obstacles(found: Survey, { files }: Pick<MigrationHost, "files">): PlanIssue[] {
   const { node, config } = found;
   const obstacles = [...found.obstacles];
   if (hasOverlay(node) && findOwnRecord(found) === undefined) {
@@ -149,9 +134,6 @@ function obstacles(found: Survey, { files, units }: Pick<MigrationHost, "files" 
         "generate the secret once with `mkdir -p /etc/dcos-net; (umask 077; head -c 32 /dev/urandom | base64 " +
         `>${config.cluster_secret_file})\` and copy it to every host`,
     });
-  }
-  if (!units.exists(AGENT_UNIT)) {
-    obstacles.push({ what: `${AGENT_UNIT} is not installed`, remedy: "install dcos-net with its systemd unit" });
   }
   return obstacles;
 }

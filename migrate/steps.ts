@@ -1,107 +1,131 @@
-import { dnsResources } from "../agent/dns/resources.ts";
-import { vipResources } from "../agent/l4lb/resources.ts";
+import { existsSync, realpathSync } from "node:fs";
+import { findAgent } from "../agent/run-dir.ts";
 import { listContainerLinks } from "../host/cleanup/containers.ts";
 import { installPlugins, isInstalled, OWN_PLUGINS, uninstallPlugins } from "../host/cni-install.ts";
+import { AGENT_UNIT } from "../host/dcos/migration.ts";
 import { executable } from "../host/self.ts";
 import type { Role } from "../host/settings/node.ts";
 import { type AgentHealth, assessHealth, readStatus } from "../host/status-file.ts";
-import type { Kernel, Operation } from "../kernel/kernel.ts";
 import { messageOf, NetError } from "../lib/error.ts";
 import { isReplaceableCniFile } from "../overlay/cni-files.ts";
 import { dcosNodeId } from "../overlay/leader/dcos-id.ts";
 import { serializeNetwork } from "../overlay/leader/stored.ts";
-import { findOverlayLeftovers } from "../overlay/leftovers.ts";
-import { isOwnLink } from "../overlay/plan.ts";
 import { importAllocations } from "./allocations.ts";
-import { dnsAddresses, pauseDns, waitForDns } from "./dns-handover.ts";
+import {
+  INSTALLED_EXECUTABLE,
+  installExecutable,
+  isSameExecutable,
+  linkCommand,
+  removeExecutable,
+} from "./executable.ts";
 import type { ChangedFile, Journal } from "./journal.ts";
-import { describeLinkChanges, type LinkState, readLiveState } from "./live-state.ts";
-import { AGENT_PATHS, type GivenSettings } from "./settings.ts";
-import type { MigrationHost, Survey } from "./survey.ts";
-
-export const AGENT_UNIT = "dcos-net-agent.service";
-export const DCOS_UNIT = "dcos-net.service";
-/** The DC/OS unit that kills the DC/OS daemon if DNS queries fail. */
-export const WATCHDOG = "dcos-net-watchdog.service";
-export const RESOLV_CONF_UNITS = ["dcos-gen-resolvconf.timer", "dcos-gen-resolvconf.service"] as const;
+import { describeLinkChanges, readLiveState } from "./live-state.ts";
+import { AGENT_PATHS, hasOverlay } from "./settings.ts";
+import { differsFromFile, findLegacySettings, followLink, restoreSettings, writeSettings } from "./settings-file.ts";
+import type { Report, Step, StepContext, UndoContext } from "./step.ts";
+import {
+  hasOutdatedUnitFiles,
+  isUnitFile,
+  LEGACY_DIRECTORIES,
+  releaseWatchers,
+  switchToAgent,
+  switchToDaemon,
+} from "./switch.ts";
 
 /** How long to wait for the agent to become ready. This includes the 15 s that a master waits for missing peers. */
 const READY_MS = 90_000;
 const POLL_INTERVAL_MS = 50;
-
-export interface StepContext {
-  readonly host: MigrationHost;
-  readonly found: Survey;
-  readonly journal: Journal;
-}
-
-/** A migration step. Both `apply` and `undo` must be safe to repeat after an interruption at any point. */
-export interface Step {
-  /** Stored in the journal, so it must never change. */
-  readonly name: string;
-  /** The message to print on completion. */
-  readonly message: string;
-  /** Restricts the step to hosts with this role. */
-  readonly role?: Role;
-  /** If true, the step runs again even if it has completed, because new work may have appeared since then. */
-  readonly repeats?: boolean;
-  readonly apply: (context: StepContext) => unknown;
-  /** Omitted if the step needs no rollback. */
-  readonly undo?: (context: StepContext, report: (text: string) => void) => void | Promise<void>;
-}
+/** Release a5a9f4e copied the Mesos token to this file. */
+const LEGACY_TOKEN_FILE = "/etc/dcos-net/mesos-token";
+/** The step that starts or restarts the agent. */
+const SWITCH_STEP = "daemon";
+const CHECK_STEP = "check";
 
 /** Steps are applied in this order and undone in reverse. */
 export const STEPS: readonly Step[] = [
   {
+    name: "executable",
+    message: `executable installed as ${INSTALLED_EXECUTABLE}`,
+    isNeeded: ({ mode }) => mode === "dcos",
+    isOutdated: ({ host }) => !isSameExecutable(host.files, executable()),
+    restartsAgent: true,
+    apply: placeExecutable,
+    undo: ({ host, journal }) => removeExecutable(host.files, journal),
+  },
+  {
     name: "settings",
     message: "agent settings written",
-    apply: writeSettings,
-    undo: ({ journal, found }, report) =>
-      journal.restore((file) => isThirdPartyChange(file, found.config.cni_dir), report),
+    isOutdated: ({ host, found }) => differsFromFile(host.files, host.configFile, found.settings),
+    restartsAgent: true,
+    apply: writeAgentFiles,
+    undo: restoreAgentFiles,
   },
   {
     name: "allocations",
     message: "DC/OS allocations imported",
-    role: "master",
-    repeats: true,
+    isNeeded: ({ node }) => node.role === "master" && hasOverlay(node),
+    // Once the agent runs, it follows the DC/OS allocations itself.
+    isOutdated: ({ journal }) => journal.notes.switched !== true,
     apply: ({ host, found }) => importAllocations(found.config, host.files, found.allocations),
   },
-  { name: "plugins", message: "CNI plugins installed", role: "agent", apply: placePlugins, undo: removePlugins },
+  {
+    name: "plugins",
+    message: "CNI plugins installed",
+    isNeeded: ({ mode, node }) => mode === "full" && node.role === "agent",
+    apply: placePlugins,
+    undo: removePlugins,
+  },
   {
     name: "watchers",
-    message: "DC/OS watchdog and resolv.conf generator stopped",
-    apply: (context) => stopUnits(context, [WATCHDOG, ...RESOLV_CONF_UNITS]),
-    undo: (context) => startUnits(context, [...RESOLV_CONF_UNITS, WATCHDOG]),
+    message: "DC/OS watchdog and resolv.conf generator started",
+    isNeeded: ({ journal }) => journal?.notes.wasLegacy === true,
+    apply: releaseWatchers,
+    undo: releaseWatchers,
   },
   {
-    name: "daemon",
-    message: "DC/OS daemon stopped; DNS queries paused",
-    apply(context) {
-      pauseDns(context.host.kernel, dnsAddresses(context.found.config));
-      stopUnits(context, [DCOS_UNIT]);
-    },
-    async undo(context) {
-      startUnits(context, [DCOS_UNIT]);
-      await waitForDns(context.host.kernel, context.found.config, context.journal.before.vips);
-      await removeVips(context);
-    },
+    name: SWITCH_STEP,
+    message: "dcos-net agent started in place of the DC/OS daemon",
+    isOutdated: (context) =>
+      hasOutdatedUnitFiles(context) || findAgent(context.host.files, context.config.run_dir) === undefined,
+    apply: switchToAgent,
+    undo: switchToDaemon,
   },
-  { name: "agent", message: "dcos-net agent started", apply: startAgent, undo: stopAgent },
-  { name: "check", message: "network state verified", apply: checkHost },
+  { name: CHECK_STEP, message: "network state verified", apply: checkHost },
 ];
 
-async function writeSettings({ host, found, journal }: StepContext): Promise<void> {
-  const { node, allocations, settings, config } = found;
+async function placeExecutable({ host: { files }, journal }: StepContext, report: Report): Promise<void> {
+  if (!isSameExecutable(files, executable())) await installExecutable(files, journal, executable());
+  if (Bun.which("dcos-net") !== null) return;
+  const link = await linkCommand(files, journal);
+  report(link === undefined ? `run later commands as ${INSTALLED_EXECUTABLE}` : `command linked as ${link}`);
+}
+
+async function writeAgentFiles({ host, found, journal }: StepContext): Promise<void> {
+  const { node, allocations, config } = found;
   // An agent left over from an earlier attempt would keep its old settings.
-  if (host.units.isActive(AGENT_UNIT)) host.units.stop(AGENT_UNIT);
-  const write = (path: string, value: object, mode: number) =>
-    journal.replace(path, `${JSON.stringify(value, null, 2)}\n`, mode);
-  if (node.role === "master") await write(AGENT_PATHS.network, serializeNetwork(allocations.network), 0o644);
+  if (journal.notes.switched !== true && host.units.isActive(AGENT_UNIT)) await host.units.stop(AGENT_UNIT);
+  // Once the agent has run, the operator may have changed the overlays.
+  if (
+    node.role === "master" &&
+    hasOverlay(node) &&
+    (journal.notes.switched !== true || !existsSync(AGENT_PATHS.network))
+  ) {
+    const network = serializeNetwork(allocations.network);
+    await journal.replace(AGENT_PATHS.network, `${JSON.stringify(network, null, 2)}\n`, 0o644);
+  }
   // Imported allocations use this ID, so the node keeps its subnets.
   await journal.replace(`${config.state_dir}/node-id`, `${dcosNodeId(node.address)}\n`, 0o644);
-  for (const name of host.files.list(config.cni_dir)) await journal.save(`${config.cni_dir}/${name}`);
+  if (journal.mode === "full" && journal.notes.switched !== true)
+    for (const name of host.files.list(config.cni_dir)) await journal.save(`${config.cni_dir}/${name}`);
   // Write this file last, because the agent's unit can start as soon as it exists.
-  await write(host.configFile, settings, hasPassword(settings) ? 0o600 : 0o644);
+  await writeSettings(host.files, journal, host.configFile, found);
+}
+
+async function restoreAgentFiles({ host, config, journal }: UndoContext, report: Report): Promise<void> {
+  const settingsFile = followLink(host.configFile);
+  const shouldKeep = (file: ChangedFile): boolean => isThirdPartyChange(file, config.cni_dir);
+  await journal.restore(shouldKeep, report, (path) => path !== settingsFile && !isUnitFile(path));
+  await restoreSettings(host.files, journal, host.configFile, report);
 }
 
 /**
@@ -113,15 +137,11 @@ function isThirdPartyChange({ path, original, current }: ChangedFile, cniDir: st
   return path.startsWith(`${cniDir}/`) && (current !== null || !isReplaceableCniFile(original ?? ""));
 }
 
-/**
- * Returns true if a setting contains a URL with credentials. Without credentials, the settings file stays
- * world-readable, so that any user can run `dcos-net status`.
- */
-function hasPassword(settings: GivenSettings): boolean {
-  return Object.values(settings).some((value) => /^\w+:\/\/.*@/.test(String(value)));
-}
-
-function placePlugins({ host }: StepContext): void {
+async function placePlugins({ host, journal }: StepContext): Promise<void> {
+  await journal.makeDirectory(host.plugins);
+  // A DC/OS upgrade points the link to another package, and the plugins then exist in both.
+  const plugins = new Set([...(journal.notes.plugins ?? []), host.plugins, realpathSync(host.plugins)]);
+  await journal.note({ plugins: [...plugins] });
   installPlugins(host.files, executable(), host.plugins, OWN_PLUGINS);
 }
 
@@ -129,61 +149,13 @@ function placePlugins({ host }: StepContext): void {
  * Uninstalls the plugins, unless attached containers still need them for DEL. Leaving the plugins in place is safe,
  * because they are compatible with the DC/OS plugins.
  */
-function removePlugins({ host }: StepContext): void {
-  if (listContainerLinks(host).length === 0 && isInstalled(host.plugins)) uninstallPlugins(host.plugins);
-}
-
-function stopUnits({ host: { units }, journal }: StepContext, names: readonly string[]): void {
-  for (const unit of names) {
-    if (!units.exists(unit)) continue;
-    units.hold(unit, journal.path);
-    units.stop(unit);
+function removePlugins({ host, journal }: UndoContext, report: Report): void {
+  const directories = (journal.notes.plugins ?? []).filter(isInstalled).map((path) => realpathSync(path));
+  for (const directory of new Set(directories)) {
+    if (listContainerLinks(host).length === 0) uninstallPlugins(directory);
+    else
+      report(`containers still use the CNI plugins; after they exit, run: dcos-net cni uninstall --dir ${directory}`);
   }
-}
-
-function startUnits({ host: { units } }: StepContext, names: readonly string[]): void {
-  for (const unit of names) {
-    if (!units.exists(unit)) continue;
-    units.release(unit);
-    units.start(unit);
-  }
-}
-
-async function startAgent({ host: { units, kernel }, found: { config }, journal }: StepContext): Promise<void> {
-  units.enable(AGENT_UNIT, true);
-  // Do not wait for the unit to become ready. DNS queries are paused, and they must resume as soon as the agent can
-  // answer them, which happens earlier.
-  units.startInBackground(AGENT_UNIT);
-  await waitForDns(kernel, config, journal.before.vips);
-}
-
-/** Stops the agent. Its virtual IPs stay in the kernel until the DC/OS daemon has programmed its own virtual IPs. */
-async function stopAgent({ host: { units, kernel, files }, found: { config }, journal }: StepContext): Promise<void> {
-  pauseDns(kernel, dnsAddresses(config));
-  units.stop(AGENT_UNIT);
-  units.enable(AGENT_UNIT, false);
-  for (const path of findOverlayLeftovers(kernel, files, config.cni_dir).files) files.remove(path);
-  for (const { remove } of dnsResources({ config, kernel, files })) await remove();
-  releaseLinks(kernel, journal.before.links);
-}
-
-/**
- * Clears the ownership alias from pre-existing links so that `dcos-net cleanup` does not delete links that DC/OS needs.
- * Deletes links that the agent created, unless containers are attached.
- */
-function releaseLinks(kernel: Kernel, before: readonly LinkState[]): void {
-  const links = kernel.links();
-  const operations = links.filter(isOwnLink).flatMap(({ name, index }): Operation[] => {
-    if (before.some((link) => link.name === name)) return [{ do: "link.set", dev: name, set: { alias: "" } }];
-    return links.some(({ master }) => master === index) ? [] : [{ do: "link.delete", dev: name }];
-  });
-  kernel.apply(operations);
-}
-
-/** Removes the agent's virtual IPs, except for IPVS services, which the DC/OS daemon adopts. */
-async function removeVips({ host: { kernel, files }, found: { config } }: StepContext): Promise<void> {
-  const vips = vipResources({ config, kernel, files }).filter(({ dataplane }) => dataplane !== "ipvs");
-  for (const { remove } of vips) await remove();
 }
 
 async function checkHost({ host, found, journal }: StepContext): Promise<void> {
@@ -220,21 +192,53 @@ export function isComplete(journal: Journal): boolean {
   return STEPS.every(({ name }) => journal.isDone(name));
 }
 
-/** Runs the remaining steps. */
-export async function applySteps(context: StepContext, report: (text: string) => void, steps = STEPS): Promise<void> {
-  for (const { name, message, apply, role, repeats = false } of steps) {
-    const isNeeded = role === undefined || role === context.found.node.role;
-    if (context.journal.isDone(name) && !(repeats && isNeeded)) continue;
-    if (isNeeded) await apply(context);
-    await context.journal.recordStep(name, true);
-    if (isNeeded) report(message);
+/** Converts the journal of release a5a9f4e, and records the changes that the release made without recording them. */
+async function upgradeJournal({ host, config, journal }: UndoContext): Promise<void> {
+  if (!journal.isLegacy) return;
+  const notes = {
+    ...findLegacySettings(host.files, host.configFile, journal),
+    mode: "full",
+    configFile: host.configFile,
+    switched: journal.isDone("watchers"),
+    wasAgentEnabled: false,
+    plugins: isInstalled(host.plugins) ? [host.plugins, realpathSync(host.plugins)] : [],
+    directories: LEGACY_DIRECTORIES,
+  } as const;
+  await journal.upgrade(notes, [
+    host.configFile,
+    AGENT_PATHS.network,
+    LEGACY_TOKEN_FILE,
+    `${config.state_dir}/node-id`,
+  ]);
+}
+
+/** Runs before the change that needs the restart, so that a resumed command does not skip the restart. */
+async function scheduleRestart(journal: Journal): Promise<void> {
+  for (const name of [CHECK_STEP, SWITCH_STEP]) if (journal.isDone(name)) await journal.recordStep(name, false);
+}
+
+/** Runs the remaining and the outdated steps. */
+export async function applySteps(context: StepContext, report: Report, steps = STEPS): Promise<void> {
+  const { journal, found } = context;
+  await upgradeJournal(context);
+  for (const { name, message, apply, isNeeded, isOutdated, restartsAgent } of steps) {
+    const shouldRun = isNeeded?.(found) !== false && (!journal.isDone(name) || isOutdated?.(context) === true);
+    if (shouldRun) {
+      if (restartsAgent || name === SWITCH_STEP) await scheduleRestart(journal);
+      await apply(context, report);
+    }
+    if (!journal.isDone(name)) await journal.recordStep(name, true);
+    if (shouldRun) report(message);
   }
 }
 
-/** Undoes all completed steps, and the following step, which may have been interrupted. */
-export async function undoSteps(context: StepContext, report: (text: string) => void, steps = STEPS): Promise<void> {
-  const nextStepIndex = steps.findLastIndex(({ name }) => context.journal.isDone(name)) + 1;
-  for (const { name, undo } of steps.slice(0, nextStepIndex + 1).toReversed()) {
+/** Undoes all steps, because any of them may have started before an interruption. */
+export async function undoSteps(context: UndoContext, report: Report, steps = STEPS): Promise<void> {
+  const { journal } = context;
+  await upgradeJournal(context);
+  for (const { name, undo } of steps.toReversed()) {
+    // Record this first, so that `apply` repeats a step that was only partly undone.
+    await journal.recordStep(name, false);
     try {
       await undo?.(context, report);
     } catch (error) {
@@ -245,8 +249,9 @@ export async function undoSteps(context: StepContext, report: (text: string) => 
         cause: error,
       });
     }
-    await context.journal.recordStep(name, false);
     if (undo !== undefined) report(`undone: ${name}`);
   }
-  context.journal.remove();
+  journal.removeDirectories();
+  journal.remove();
+  report(`kept ${context.config.state_dir}, because the host needs its identity key to join again`);
 }

@@ -18,9 +18,15 @@ import { type LiveState, readLiveState } from "./live-state.ts";
 import { readMasterState, STATE_PATH } from "./mesos-api.ts";
 import { chooseMode, type ModeChoice, type PlanIssue } from "./mode.ts";
 import { deriveSettings, type GivenSettings, hasOverlay, hasVips } from "./settings.ts";
+import { readOperatorSettings } from "./settings-file.ts";
+import { canReplaceDaemon } from "./unit-files.ts";
 import type { Units } from "./units.ts";
 
 const ENGINE_LIMIT_MS = 5000;
+const UNREADABLE_UNIT: PlanIssue = {
+  what: "the definition of dcos-net.service is unreadable, so the agent cannot run in that unit",
+  remedy: "make sure that `systemctl cat dcos-net.service` shows its ExecStart line",
+};
 
 /** The host facilities and paths that a migration uses. */
 export interface MigrationHost {
@@ -79,7 +85,7 @@ export async function survey(host: MigrationHost, isOnline: boolean): Promise<Su
   const sources = (settings: GivenSettings) => ({ text: JSON.stringify(settings), file: configFile, env });
   const currentConfig = readConfig(sources(current)).config;
   const journal = Journal.open(files, currentConfig.state_dir);
-  const given = current;
+  const given = readOperatorSettings(files, configFile, journal);
   const { mode, reason, unmet } = decideMode(host, node, currentConfig, journal);
   // Choices that depend on the daemon's state at the time of the migration must not change afterward.
   const isSettled = journal?.isDone("settings") === true;
@@ -124,11 +130,11 @@ export async function survey(host: MigrationHost, isOnline: boolean): Promise<Su
 
 /** A started migration skips the requirement checks, so that it can always be resumed. */
 function decideMode(host: MigrationHost, node: DcosNode, config: Config, journal: Journal | undefined): ModeChoice {
-  if (journal !== undefined) {
-    const mode = config.migration_mode === "dcos" ? "dcos" : "full";
-    return { mode, reason: "the migration started in this mode", unmet: [] };
-  }
-  const findUnmet = (mode: MigrationMode) => host.findUnmetRequirements(mode, { hasVips: hasVips(node) });
+  if (journal !== undefined) return { mode: journal.mode, reason: "the migration started in this mode", unmet: [] };
+  const findUnmet = (mode: MigrationMode) => [
+    ...host.findUnmetRequirements(mode, { hasVips: hasVips(node) }),
+    ...(mode === "dcos" && !canReplaceDaemon(host) ? [UNREADABLE_UNIT] : []),
+  ];
   return chooseMode({ requested: host.mode, config, findUnmet });
 }
 

@@ -1,84 +1,85 @@
-import { PROGRAM_TIMEOUT_MS } from "../host/run-program.ts";
+import { PROGRAM_TIMEOUT_MS, runProgram } from "../host/run-program.ts";
 import { NetError } from "../lib/error.ts";
-import type { Files } from "../lib/files.ts";
 
-/** Controls the host's services. */
+/** Controls the host's services. Changes are asynchronous, because the command answers DNS queries meanwhile. */
 export interface Units {
   exists(unit: string): boolean;
   isActive(unit: string): boolean;
-  start(unit: string): void;
-  /** Starts the unit without waiting until it is ready. */
-  startInBackground(unit: string): void;
-  /** Succeeds if the unit is not running. */
-  stop(unit: string): void;
-  /** Enables or disables starting at boot. */
-  enable(unit: string, isOn: boolean): void;
-  /** Prevents the unit from starting while the file `path` exists. */
-  hold(unit: string, path: string): void;
-  release(unit: string): void;
+  isEnabled(unit: string): boolean;
+  isMasked(unit: string): boolean;
+  /** Returns the unit file and its drop-ins as `systemctl cat` prints them, or an empty string. */
+  read(unit: string): string;
+  /** Runs a systemctl command for one unit. With `--no-block`, does not wait for the result. */
+  control(verb: UnitVerb, unit: string, option?: "--no-block"): Promise<void>;
+  /** Kills all processes of the unit. Succeeds if the unit is not running. */
+  kill(unit: string): Promise<void>;
+  /** Stops the unit and clears its failed state. Succeeds if the unit is not running or does not exist. */
+  stop(unit: string): Promise<void>;
+  /** Makes changed unit files take effect. */
+  reload(): Promise<void>;
 }
 
-const DROP_INS = "/etc/systemd/system";
+type UnitVerb = "start" | "restart" | "try-restart" | "enable" | "disable";
+
+const MAX_OUTPUT_BYTES = 1 << 20;
 
 /** Controls systemd units through systemctl. */
-export function systemdUnits(files: Files): Units {
-  const directory = (unit: string) => `${DROP_INS}/${unit}.d`;
-  const dropIn = (unit: string) => `${directory(unit)}/dcos-net-migrated.conf`;
+export function systemdUnits(): Units {
+  const exists = (unit: string): boolean => query("cat", unit).exitCode === 0;
   return {
-    exists: (unit) => systemctl("cat", unit) === 0,
-    isActive: (unit) => systemctl("is-active", unit) === 0,
-    start: (unit) => runChecked("start", unit),
-    startInBackground: (unit) => runChecked("start", unit, "--no-block"),
-    stop(unit) {
-      if (systemctl("cat", unit) === 0) runChecked("stop", unit);
+    exists,
+    isActive: (unit) => query("is-active", unit).exitCode === 0,
+    isEnabled: (unit) => query("is-enabled", unit).exitCode === 0,
+    isMasked: (unit) => query("is-enabled", unit).stdout.toString().startsWith("masked"),
+    read: (unit) => query("cat", unit).stdout.toString(),
+    control: (verb, unit, option) => runChecked(verb, unit, ...(option === undefined ? [] : [option])),
+    kill: async (unit) => void (await run("kill", unit, "--signal=SIGKILL")),
+    async stop(unit) {
+      if (!exists(unit)) return;
+      await runChecked("stop", unit);
+      // This fails if systemd has already unloaded the stopped unit.
+      await run("reset-failed", unit);
     },
-    enable: (unit, isOn) => runChecked(isOn ? "enable" : "disable", unit),
-    hold(unit, path) {
-      files.makeDirectory(directory(unit));
-      files.replace(dropIn(unit), `[Unit]\nConditionPathExists=!${path}\n`, 0o644);
-      runChecked("daemon-reload");
-    },
-    release(unit) {
-      if (!files.remove(dropIn(unit))) return;
-      if (files.list(directory(unit)).length === 0) files.removeDirectory(directory(unit));
-      runChecked("daemon-reload");
-    },
+    reload: () => runChecked("daemon-reload"),
   };
 }
 
-function runChecked(verb: string, ...units: readonly string[]): void {
-  const { exitCode, stderr } = run(verb, units);
-  if (exitCode === 0) return;
+async function runChecked(...words: readonly string[]): Promise<void> {
+  const { status, stderr } = await run(...words);
+  if (status === 0) return;
   throw new NetError("unavailable", {
-    tried: `run systemctl ${[verb, ...units].join(" ")}`,
-    said: stderr.toString().trim().slice(0, 500) || `exit status ${exitCode}`,
-    remedy: `see journalctl -u ${units[0] ?? "systemd"}, then rerun this command to resume`,
+    tried: `run systemctl ${words.join(" ")}`,
+    said: stderr.trim().slice(0, 500) || `exit status ${status}`,
+    remedy: `see journalctl -u ${words[1] ?? "systemd"} and systemctl list-jobs, then rerun this command to resume`,
   });
 }
 
-function systemctl(verb: string, ...units: readonly string[]): number {
-  return run(verb, units).exitCode;
+function run(...words: readonly string[]): ReturnType<typeof runProgram> {
+  return withSystemctl(() => runProgram(["systemctl", ...words]));
 }
 
-function run(verb: string, units: readonly string[]) {
-  const result = spawnSystemctl(verb, units);
+function query(verb: string, unit: string) {
+  const result = withSystemctl(() =>
+    Bun.spawnSync(["systemctl", verb, unit], {
+      stdin: "ignore",
+      stdout: "pipe",
+      stderr: "ignore",
+      maxBuffer: MAX_OUTPUT_BYTES,
+      timeout: PROGRAM_TIMEOUT_MS,
+      killSignal: "SIGKILL",
+    }),
+  );
   if (!result.exitedDueToTimeout) return result;
   throw new NetError("timeout", {
-    tried: `run systemctl ${[verb, ...units].join(" ")}`,
+    tried: `run systemctl ${verb} ${unit}`,
     said: `the command did not finish within ${PROGRAM_TIMEOUT_MS / 1000} s`,
     remedy: "check `systemctl list-jobs`, then rerun this command to resume",
   });
 }
 
-function spawnSystemctl(verb: string, units: readonly string[]) {
+function withSystemctl<T>(spawn: () => T): T {
   try {
-    return Bun.spawnSync(["systemctl", verb, ...units], {
-      stdin: "ignore",
-      stdout: "ignore",
-      stderr: "pipe",
-      timeout: PROGRAM_TIMEOUT_MS,
-      killSignal: "SIGKILL",
-    });
+    return spawn();
   } catch (cause) {
     const remedy = "run this command directly on a DC/OS host with systemd, not in a container";
     throw new NetError("unsupported", { tried: "run systemctl", said: "the command is unavailable", remedy, cause });

@@ -12,7 +12,7 @@ control_unit() { deb-systemd-invoke "$1" "$unit" || true; }
 register_unit() { deb-systemd-helper update-state "$unit" >/dev/null || true; }
 
 start_if_enabled() {
-  if with_systemd && deb-systemd-helper --quiet is-enabled "$unit"; then control_unit start; fi
+  if with_systemd && ! runs_in_dcos_unit && deb-systemd-helper --quiet is-enabled "$unit"; then control_unit start; fi
 }
 
 resume_after_reinstall() {

@@ -21,8 +21,9 @@ Version: ${manifest.version}
 Release: ${revision}
 Summary: ${manifest.description}
 License: ${manifest.license}
-# Depend on the soname, because the package name differs between distributions.
-Requires: libnftables.so.1()(64bit)
+# Depend on the soname, because the package name differs between distributions. The dependency is weak, because
+# the DC/OS mode runs on systems that do not have the library.
+Recommends: libnftables.so.1()(64bit)
 
 %description
 ${DESCRIPTION}

@@ -5,6 +5,12 @@ local_units=/etc/systemd/system
 # A copy of the executable, kept after removal if containers still use its network resources.
 cleanup_program=/var/lib/dcos-net/cleanup
 
+# On a host that was migrated from DC/OS in the DC/OS mode, the agent runs from this copy of the executable. The package
+# must then leave the agent, its settings and its state alone.
+migrated_program=/opt/dcos-net/bin/dcos-net
+
+runs_in_dcos_unit() { grep -qs "^ExecStart=.* $migrated_program " "$local_units"/dcos-net.service.d/*.conf; }
+
 with_systemd() { [ -d /run/systemd/system ]; }
 
 # Adopts an installation from the archive. Its unit file becomes a local override, so the package does not overwrite it.
@@ -49,7 +55,10 @@ after_install() {
   if [ -e "$plugin_dir/.dcos-net.json" ]; then
     dcos-net cni install >/dev/null || echo "cannot update the plugins in $plugin_dir; run: dcos-net cni install"
   fi
-  if with_systemd; then
+  if runs_in_dcos_unit; then
+    if with_systemd; then systemctl daemon-reload || true; fi
+    echo "the agent still runs from $migrated_program; to upgrade it, run: /usr/bin/dcos-net migrate apply"
+  elif with_systemd; then
     systemctl daemon-reload || true
     if systemctl --quiet is-active "$unit"; then control_unit restart; fi
   elif agent=$(running_agent); then
@@ -79,10 +88,17 @@ stop_agent() {
 
 # Removes the kernel resources that no container uses. State and settings are kept.
 before_removal() {
-  stop_agent
+  runs_in_dcos_unit || stop_agent
   for lab in $(dcos-net lab list --json 2>/dev/null | grep -o '"[^"]*"' | tr -d '"'); do
     dcos-net lab down --lab "$lab" || true
   done
+  if runs_in_dcos_unit; then
+    echo "the agent keeps running in dcos-net.service; to roll back, run: $migrated_program migrate undo"
+    return 0
+  fi
+  if [ -e /var/lib/dcos-net/migration.json ]; then
+    echo "this DC/OS host now has no cluster DNS; reinstall the package, then run: dcos-net migrate undo"
+  fi
   dcos-net cleanup && return 0
   # The cleanup may have failed early, and the host must still resolve names without the agent.
   dcos-net dns resolvconf --restore >/dev/null || true
@@ -131,6 +147,10 @@ remove_local_unit() {
 # Removes all state, settings and logs. If resources are still in use, keeps the cleanup program and the Docker records,
 # because Docker cannot remove a network without its driver.
 after_purge() {
+  if runs_in_dcos_unit || [ -e /var/lib/dcos-net/migration.json ]; then
+    echo "kept the settings and the state, because \`dcos-net migrate undo\` needs them"
+    return 0
+  fi
   if [ -x "$cleanup_program" ] && ! "$cleanup_program" cleanup; then
     find /var/lib/dcos-net/ -mindepth 1 -maxdepth 1 ! -name cleanup ! -name docker -exec rm -rf {} +
     echo "to finish the purge, stop all containers and run: $cleanup_program cleanup --state"

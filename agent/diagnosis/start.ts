@@ -15,6 +15,7 @@ import type { NodeProblem } from "../../facts/fact.ts";
 import type { Snapshot } from "../../facts/view.ts";
 import { parseEndpoint } from "../../gossip/endpoint.ts";
 import type { Config } from "../../host/config.ts";
+import { withAgentUnit } from "../../host/dcos/migration.ts";
 import { isDcosMode } from "../../host/settings/dcos-mode.ts";
 import type { Kernel } from "../../kernel/kernel.ts";
 import { lookUpRoutes } from "../../kernel/route-lookup.ts";
@@ -113,7 +114,7 @@ export class RunningDiagnosis {
 
   /** Returns the current findings, most severe first. */
   findings(): readonly Finding[] {
-    return this.#findingTracker.findings();
+    return withAgentUnit(this.#findingTracker.findings(), this.#dependencies.config);
   }
 
   /** Invalidates cached findings, for example after an overlay reconciliation pass. */

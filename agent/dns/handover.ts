@@ -3,10 +3,11 @@ import { formatEndpoint, tryParseUpstream } from "../../dns/endpoint.ts";
 import type { DnsRecord } from "../../dns/record.ts";
 import type { Zones } from "../../dns/zones.ts";
 import type { Config } from "../../host/config.ts";
+import { dnsBridgeLockPath } from "../../host/dcos/migration.ts";
 import { executable } from "../../host/self.ts";
 import { findStandby } from "../../host/standby.ts";
 import { findNotifySocket, moveToScope } from "../../host/systemd.ts";
-import { messageOf } from "../../lib/error.ts";
+import { messageOf, NetError } from "../../lib/error.ts";
 import type { Files } from "../../lib/files.ts";
 import type { Log } from "../../lib/log.ts";
 import { failoverEnvironment } from "./failover.ts";
@@ -17,6 +18,9 @@ import { failoverEnvironment } from "./failover.ts";
  */
 const READY_TIMEOUT_MS = 15_000;
 const POLL_INTERVAL_MS = 5;
+/** Longer than `migrate` holds its lock, so that only a hung command reaches this limit. */
+const MAX_BRIDGE_WAIT_MS = 40_000;
+const BRIDGE_POLL_MS = 20;
 /** Number of records per write. */
 const RECORDS_PER_WRITE = 2000;
 
@@ -82,6 +86,22 @@ async function detachFromUnit(pid: number, log: Log): Promise<void> {
     await moveToScope(pid, "dcos-net-dns-standby", "dcos-net standby DNS responder");
   } catch (error) {
     log.debug("standby responder stays in the agent's unit", { problem: messageOf(error) });
+  }
+}
+
+/** Waits while `dcos-net migrate` answers DNS queries. That command decides when the agent has enough names. */
+export async function waitForDnsBridge(files: Files, runDir: string, isStopped: () => boolean): Promise<void> {
+  const deadline = performance.now() + MAX_BRIDGE_WAIT_MS;
+  while (isLocked(files, dnsBridgeLockPath(runDir)) && !isStopped() && performance.now() < deadline)
+    await Bun.sleep(BRIDGE_POLL_MS);
+}
+
+function isLocked(files: Files, path: string): boolean {
+  try {
+    if (files.stat(path) !== undefined) files.lock(path, 0).release();
+    return false;
+  } catch (error) {
+    return error instanceof NetError && error.code === "busy";
   }
 }
 

@@ -17,7 +17,7 @@ import type { Retries } from "../../lib/retries.ts";
 import { waitAtMost } from "../../lib/time-limit.ts";
 import type { AppliedOverlay, RunningFeature, StopReason } from "../feature.ts";
 import { loadEmbeddedMesosDnsConfig } from "./agent-mesos-dns.ts";
-import { startStandby } from "./handover.ts";
+import { startStandby, waitForDnsBridge } from "./handover.ts";
 import { HostResolver } from "./host-resolver.ts";
 import { MesosDns } from "./mesos-dns.ts";
 import { MesosMirror } from "./mesos-mirror.ts";
@@ -135,6 +135,7 @@ export class RunningDns implements RunningFeature {
    */
   async #takeOver(): Promise<void> {
     const { files, config } = this.#dependencies;
+    await waitForDnsBridge(files, config.run_dir, () => this.#isStopped);
     const hasStandby = findStandby(files, config.run_dir) !== undefined;
     const allNamesLoaded = Promise.all(this.#expectedNames);
     if (hasStandby) await waitAtMost(TAKEOVER_TIMEOUT_MS, Promise.race([allNamesLoaded, this.#stopRequested.promise]));

@@ -1,21 +1,26 @@
 import { resolve } from "node:path";
-import type { Command } from "commander";
+import { type Command, Option } from "commander";
 import { DEFAULT_CONFIG_FILE } from "../../host/config.ts";
 import { show } from "../../host/output.ts";
-import { requireRoot } from "../../host/self.ts";
+import { executable, requireRoot } from "../../host/self.ts";
 import { withoutPassword } from "../../host/settings-status.ts";
 import { NetError } from "../../lib/error.ts";
+import type { UndoContext } from "../../migrate/step.ts";
 import type { MigrationHost, Survey } from "../../migrate/survey.ts";
-import { type App, EXIT } from "../app.ts";
+import { type App, CONFIG_VARIABLE, EXIT } from "../app.ts";
 import type { CheckResult } from "../preflight.ts";
 
 interface Options {
   readonly cniBinDir: string;
   readonly state?: string;
   readonly json?: boolean;
+  readonly mode?: MigrationHost["mode"];
 }
 
 const DCOS_PLUGINS = "/opt/mesosphere/active/cni";
+const LOCK_FILE = "/run/dcos-net-migrate.lock";
+/** Long enough for a killed command to release the lock. */
+const LOCK_WAIT_MS = 200;
 
 export function addMigrate(program: Command, app: App): void {
   const migrate = program
@@ -30,19 +35,25 @@ Migrate one host at a time, masters first. The node, its containers and virtual 
 addresses, and connections stay open. Migrated and unmigrated hosts can reach each other.
 If a command is interrupted, run it again to resume.`,
     );
-  const add = (name: string, description: string, run: (options: Options) => Promise<void>) =>
+  const add = (name: string, description: string, run: (app: App, options: Options) => Promise<void>) =>
     migrate
       .command(name)
       .description(description)
       .option("--cni-bin-dir <dir>", "first directory in the Mesos CNI plugin path", DCOS_PLUGINS)
       .option("--state <file>", "saved /overlay-master/state response to use instead of querying the masters")
       .option("--json", "print JSON")
-      .action(run);
-  add("plan", "preview the migration and list any obstacles, without changing the host", (options) =>
-    plan(app, options),
-  );
-  add("apply", "migrate this host", (options) => apply(app, options));
-  add("undo", "roll back to the original DC/OS daemon", (options) => undo(app, options));
+      .action((options: Options) => run(app, options));
+  const modeOption = () =>
+    new Option("--mode <mode>", "dcos replaces only the DC/OS daemon, full also its bridges and CNI plugins")
+      .choices(["auto", "dcos", "full"])
+      .default("auto");
+  add("plan", "preview the migration and list any obstacles, without changing the host", plan).addOption(modeOption());
+  add("apply", "migrate this host, or upgrade a migrated host to this executable", apply).addOption(modeOption());
+  add("undo", "roll back to the original DC/OS daemon", undo);
+  migrate
+    .command("refresh")
+    .description("derive the settings from the DC/OS files again; runs before each start of dcos-net.service")
+    .action(() => refresh(app));
 }
 
 async function plan(app: App, options: Options): Promise<void> {
@@ -58,41 +69,92 @@ async function plan(app: App, options: Options): Promise<void> {
 }
 
 async function apply(app: App, options: Options): Promise<void> {
-  requireRoot("migrate this host");
+  const tried = "migrate this host";
+  requireRoot(tried);
+  using _ = lockHost(app, tried);
   const { host, found } = await surveyHost(app, options);
   const { planMigration } = await import("../../migrate/plan.ts");
   const { obstacles } = planMigration(found, host);
   const [first] = obstacles;
   if (first !== undefined) {
     throw new NetError("conflict", {
-      tried: "migrate this host",
+      tried,
       said: first.what,
       remedy: `${first.remedy}; nothing was changed, and \`dcos-net migrate plan\` lists all obstacles`,
     });
   }
   const { Journal } = await import("../../migrate/journal.ts");
-  const { fetchNamedVips: namedVips } = await import("../../migrate/dns-handover.ts");
+  const { fetchNamedVips } = await import("../../migrate/dns-snapshot.ts");
   const { applySteps } = await import("../../migrate/steps.ts");
-  const { liveState, config, state } = found;
-  const begin = async () =>
-    Journal.begin(app.files, config.state_dir, { links: liveState.links, vips: await namedVips(config), state });
+  const { liveState, config, state, mode } = found;
+  // Several steps need the executable, so fail before the first change if there is none.
+  executable();
+  const begin = async () => {
+    const before = { links: liveState.links, vips: await fetchNamedVips(config), state };
+    return Journal.begin(app.files, config.state_dir, { ...before, mode, configFile: host.configFile });
+  };
   const journal = found.journal ?? (await begin());
-  await report(app, options, (onStep) => applySteps({ host, found, journal }, onStep));
+  await report(app, options, (onStep) => applySteps({ host, found, config, journal }, onStep));
 }
 
 async function undo(app: App, options: Options): Promise<void> {
-  requireRoot("undo the migration");
-  const { host, found } = await surveyHost(app, options, false);
+  const tried = "undo the migration";
+  requireRoot(tried);
+  using _ = lockHost(app, tried);
+  const context = await requireMigration(app, await createHost(app, options), tried);
   const { undoSteps } = await import("../../migrate/steps.ts");
-  const { journal } = found;
-  if (journal === undefined) {
-    throw new NetError("not-found", {
-      tried: "undo the migration",
-      said: "this host has not been migrated",
-      remedy: "no action is needed",
-    });
+  await report(app, options, (onStep) => undoSteps(context, onStep));
+}
+
+async function refresh(app: App): Promise<void> {
+  const tried = "refresh the migration";
+  requireRoot(tried);
+  using lock = tryLockHost(app);
+  if (lock === undefined) {
+    // This is normal, because `apply` restarts the unit that runs this command.
+    app.out.line("nothing was refreshed, because another `dcos-net migrate` command is running");
+    return;
   }
-  await report(app, options, (onStep) => undoSteps({ host, found, journal }, onStep));
+  const options = { cniBinDir: DCOS_PLUGINS };
+  const open = async () => requireMigration(app, await createHost(app, options), tried);
+  if ((await open()).journal.isLegacy) {
+    const said = "an earlier release migrated this host";
+    throw new NetError("conflict", { tried, said, remedy: "run `dcos-net migrate apply` first" });
+  }
+  const { refreshPublisher, refreshSettings } = await import("../../migrate/refresh.ts");
+  const print = (text: string): void => app.out.line(text);
+  try {
+    const { host, found } = await surveyHost(app, options, false);
+    await refreshSettings({ ...(await open()), host, found }, print);
+  } finally {
+    // The publisher must start even if the settings cannot be derived.
+    await refreshPublisher(await open(), print);
+  }
+}
+
+async function requireMigration(app: App, host: MigrationHost, tried: string): Promise<UndoContext> {
+  const { openMigration } = await import("../../migrate/open.ts");
+  const context = openMigration(host, app.env);
+  if (context !== undefined) return context;
+  throw new NetError("not-found", { tried, said: "this host has not been migrated", remedy: "no action is needed" });
+}
+
+/** Keeps other `migrate` commands from changing the host. */
+function lockHost(app: App, tried: string): Disposable {
+  const lock = tryLockHost(app);
+  if (lock !== undefined) return lock;
+  const said = "another `dcos-net migrate` command is running";
+  throw new NetError("busy", { tried, said, remedy: "wait until it has finished, then rerun this command" });
+}
+
+function tryLockHost({ files }: App): Disposable | undefined {
+  try {
+    const lock = files.lock(LOCK_FILE, LOCK_WAIT_MS);
+    return { [Symbol.dispose]: () => lock.release() };
+  } catch (error) {
+    if (error instanceof NetError && error.code === "busy") return undefined;
+    throw error;
+  }
 }
 
 /** Prints each step as it completes. In JSON mode, prints all steps at the end. */
@@ -127,23 +189,29 @@ function listMissingFeatures(results: readonly CheckResult[], alsoNeeded: string
 
 async function surveyHost(
   app: App,
-  { cniBinDir, state }: Options,
+  options: Options,
   refreshState = true,
 ): Promise<{ host: MigrationHost; found: Survey }> {
+  const { survey } = await import("../../migrate/survey.ts");
+  const { rejectChangedChoices } = await import("../../migrate/open.ts");
+  const host = await createHost(app, options);
+  rejectChangedChoices(host);
+  return { host, found: await survey(host, refreshState) };
+}
+
+async function createHost(app: App, { cniBinDir, state, mode = "auto" }: Options): Promise<MigrationHost> {
   const { preflight, CONDITIONS_OF_HOST_PORTS } = await import("../preflight.ts");
   const { systemdUnits } = await import("../../migrate/units.ts");
-  const { survey } = await import("../../migrate/survey.ts");
-  const host: MigrationHost = {
+  return {
     files: app.files,
     kernel: app.kernel,
-    units: systemdUnits(app.files),
+    units: systemdUnits(),
     env: app.env,
-    configFile: app.configFile ?? DEFAULT_CONFIG_FILE,
+    configFile: resolve(app.configFile ?? app.env[CONFIG_VARIABLE] ?? DEFAULT_CONFIG_FILE),
     plugins: resolve(cniBinDir),
     state: state === undefined ? undefined : resolve(state),
-    mode: "full",
-    findUnmetRequirements: (mode, options) =>
-      listMissingFeatures(preflight(app.kernel, mode, options), CONDITIONS_OF_HOST_PORTS),
+    mode,
+    findUnmetRequirements: (candidate, needs) =>
+      listMissingFeatures(preflight(app.kernel, candidate, needs), CONDITIONS_OF_HOST_PORTS),
   };
-  return { host, found: await survey(host, refreshState) };
 }

@@ -4,6 +4,7 @@ import { findUnwritableDirectories, readDescriptorUsage } from "../../agent/diag
 import type { ClusterSummary } from "../../cluster/source.ts";
 import { type Finding, formatFinding } from "../../diagnosis/finding.ts";
 import { foreignNetworkOf } from "../../diagnosis/foreign-networks.ts";
+import { withAgentUnit } from "../../host/dcos/migration.ts";
 import { hasUnfinishedLeave } from "../../host/membership-files.ts";
 import { formatAge, formatCount, show } from "../../host/output.ts";
 import { findStandby } from "../../host/standby.ts";
@@ -49,7 +50,8 @@ export function addStatus(program: Command, app: App): void {
       const isLeaving =
         settings !== undefined && process.getuid?.() === 0 && hasUnfinishedLeave(app.files, settings.config.state_dir);
       const observed = { host, dnsNeedsAgent, isLeaving, invalidSettings: settings?.problems ?? [] };
-      const { isReady: _, ...health } = assessHealth(agent, directory, Date.now(), observed);
+      const { isReady: _, ...assessed } = assessHealth(agent, directory, Date.now(), observed);
+      const health = { ...assessed, ...(settings && { findings: withAgentUnit(assessed.findings, settings.config) }) };
       const beside = [...new Set(app.kernel.links().flatMap(({ name }) => foreignNetworkOf(name) ?? []))];
       show(app.out, json, { ...health, agent, beside }, (output) => formatStatus(output, Date.now()));
       if (!health.healthy) app.exitCode = EXIT.bad;

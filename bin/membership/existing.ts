@@ -27,6 +27,7 @@ export interface ExistingSetup {
 export function findExistingSetup({ files }: App, host: NewHost): ExistingSetup | undefined {
   const { config, configFile } = host;
   rejectIfLeaving(files, config);
+  rejectIfMigrated(config);
   const membership = readMembership(files, config);
   if (config.cluster_secret_file !== "") {
     // Report a missing secret now, instead of starting an agent that fails.
@@ -42,6 +43,16 @@ export function findExistingSetup({ files }: App, host: NewHost): ExistingSetup 
   if (required.some((path) => files.stat(path) === undefined)) return undefined;
   const remaining = { settings: planSettings(files, configFile, settings, {}), others: [], record };
   return { host: { ...host, config: planned }, record, remaining };
+}
+
+/** In the DC/OS mode, the agent runs in DC/OS's unit, which `init` and `join` do not manage. */
+function rejectIfMigrated({ migration_mode: mode }: Config): void {
+  if (mode !== "dcos") return;
+  throw new NetError("conflict", {
+    tried: "set up this host",
+    said: "the host was migrated from DC/OS and already belongs to a cluster",
+    remedy: "to start its agent, run `systemctl start dcos-net`; to roll back, run `dcos-net migrate undo`",
+  });
 }
 
 /**

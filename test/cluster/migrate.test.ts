@@ -6,6 +6,7 @@ import { eventually } from "../support/lab.ts";
 import { byLevel } from "../support/level.ts";
 import { describePeer, REFERENCE } from "../support/peer-needs.ts";
 import { seededRandom } from "../support/random.ts";
+import { releasedExecutable, requireRelease } from "../support/released.ts";
 import { SEED } from "../support/seed.ts";
 import { HANG_MS, REPLY_SECONDS, TEST_LIMIT_MS } from "../support/wait.ts";
 import { zooKeeperProblem } from "../support/zookeeper-server.ts";
@@ -17,6 +18,14 @@ const NEEDS = {
 };
 const CNI_DIR = "/opt/mesosphere/etc/dcos/network/cni";
 const PLUGINS = "/opt/mesosphere/active/cni";
+const SETTINGS = "/etc/dcos-net/config.json";
+/** The units besides the agent's that run on a migrated host. */
+const RUNNING_UNITS = [
+  "dcos-net.service",
+  "dcos-net-publisher.service",
+  "dcos-net-watchdog.service",
+  "dcos-gen-resolvconf.timer",
+];
 /** Number of times that a migration or undo is killed at a random point and rerun. */
 const KILLS = Number(process.env["MIGRATE_KILLS"] ?? byLevel(2, 10));
 /** Maximum delay before the kill, in seconds. Most migrations finish sooner. */
@@ -30,6 +39,8 @@ describePeer("migrating a live DC/OS cluster", NEEDS, function () {
   this.timeout(TEST_LIMIT_MS + KILLS * HANG_MS);
   let cluster: DcosCluster;
   let addresses: readonly string[];
+
+  let originalFiles: readonly string[];
 
   const tried = new Set<string>();
 
@@ -64,6 +75,12 @@ describePeer("migrating a live DC/OS cluster", NEEDS, function () {
       })
       .sort()
       .join("; ");
+  }
+
+  /** Lists the files that a migration may touch, with their modes, owners, link targets and hashes. */
+  function listFiles(host: Host): Promise<string> {
+    const find = "find /etc/dcos-net /etc/systemd/system /etc/modules-load.d /opt /run/test/units/*.enabled";
+    return run(host, `(${find} -printf '%p %y %m %U:%G %l\\n' -type f -exec md5sum {} + 2>/dev/null || true) | sort`);
   }
 
   /** Asserts that every target responds again and that no request has failed. */
@@ -109,8 +126,10 @@ describePeer("migrating a live DC/OS cluster", NEEDS, function () {
   });
 
   it("proceeds host by host without losing requests or changing addresses", async () => {
+    originalFiles = await onAllHosts(listFiles);
     for (const host of cluster.hosts) {
       expect(await manual(host, "dcos-net migrate apply")).to.include("network state verified");
+      await run(host, `for unit in ${RUNNING_UNITS.join(" ")}; do systemctl is-active $unit; done`);
       expect(await onAllHosts(addressesOf)).to.deep.equal(addresses);
       await expectTraffic();
     }
@@ -228,7 +247,75 @@ describePeer("migrating a live DC/OS cluster", NEEDS, function () {
       run(host, `ip link show | grep -E 'alias|m-dcos6' || ls -A ${PLUGINS} || true`),
     );
     expect(left.join(""), "marks, links and plugins of ours").to.equal("");
+    expect(await onAllHosts(listFiles)).to.deep.equal(originalFiles);
     tried.add("dcos-net migrate undo");
     expect([...tried], "commands of the manual").to.have.members(COMMANDS);
   });
+
+  it("runs the agent in the DC/OS unit, follows DC/OS changes and restores the host exactly", async () => {
+    // The test kernel may lack IPVS. This master runs no client that needs virtual IPs.
+    const host = cluster.hosts[1] as Host;
+    const pidOf = (unit: string) => run(host, `systemctl is-active ${unit} && cat /run/test/units/${unit}.pid`);
+    await run(host, `echo '{ "l4lb":"off" }' >${SETTINGS}; chmod 640 ${SETTINGS}; mv /etc/resolv.conf /run`);
+    const before = await listFiles(host);
+    const both = ["dcos", "dcos"].map((mode) =>
+      cluster.machine(host).run(["dcos-net", "migrate", "apply", "--mode", mode]),
+    );
+    const errors = (await Promise.all(both)).map(({ stderr }) => stderr).sort();
+    expect(errors[0]).to.equal("");
+    expect(errors[1]).to.include("another `dcos-net migrate` command is running");
+    expect(await run(host, "readlink /proc/$(cat /run/dcos-net/agent.pid)/exe")).to.equal(
+      "/opt/dcos-net/bin/dcos-net\n",
+    );
+    expect(await run(host, "cat /run/dcos-net/agent.pid")).to.equal(await pidOf("dcos-net.service"));
+    expect(await run(host, "systemctl start dcos-net-agent.service 2>&1 || true")).to.include("Assertion failed");
+    expect(await run(host, "dcos-net migrate apply --mode full 2>&1 || true")).to.include("migrate undo` first");
+    const publisher = await pidOf("dcos-net-publisher.service");
+    await run(
+      host,
+      "sed -i s/192.0.2.53/192.0.2.55/ /opt/mesosphere/etc/dcos-dns.json; systemctl restart dcos-net.service",
+    );
+    const isRefreshed = (text: string) => text.includes("192.0.2.55");
+    await eventually(HANG_MS, () => run(host, "cat /run/dcos-net/status.json"), isRefreshed);
+    expect(await pidOf("dcos-net-publisher.service")).to.equal(publisher);
+    await run(host, "sed -i s/192.0.2.55/192.0.2.53/ /opt/mesosphere/etc/dcos-dns.json");
+    await run(host, "systemctl stop dcos-mesos-master.service; /opt/dcos-net/bin/dcos-net migrate undo");
+    expect(await listFiles(host)).to.equal(before);
+    await run(host, `mv /run/resolv.conf /etc; rm ${SETTINGS}; getent ahostsv4 ready.spartan`);
+    await run(host, "systemctl start dcos-mesos-master.service");
+  });
+
+  it("finds the file systems on which a step would fail", async () => {
+    const host = cluster.hosts[1] as Host;
+    for (const [options, problem] of [
+      ["ro", "cannot write to /opt/dcos-net/bin"],
+      ["noexec", "is mounted with noexec"],
+      ["size=4m", "/opt/dcos-net/bin is full"],
+    ]) {
+      const mount = `mkdir /opt/dcos-net; mount -t tmpfs -o ${options} none /opt/dcos-net`;
+      const plan = "dcos-net migrate plan --mode dcos || true";
+      expect(await run(host, `${mount}; ${plan}; umount /opt/dcos-net; rmdir /opt/dcos-net`)).to.include(problem);
+    }
+  });
+
+  for (const isUpgraded of byLevel([true], [true, false])) {
+    it(`undoes a migration by release a5a9f4e exactly, ${isUpgraded ? "after" : "without"} an upgrade`, async function () {
+      requireRelease(this, "a5a9f4e");
+      const host = cluster.hosts[2] as Host;
+      const watchers = "systemctl is-active dcos-net-watchdog.service; systemctl is-active dcos-gen-resolvconf.timer";
+      // The release reads only its own format of the allocations.
+      await run(host, `rm -rf /var/lib/dcos-net; echo '{"overlay_store": "file"}' >${SETTINGS}`);
+      const before = await listFiles(host);
+      await run(host, `${await releasedExecutable("a5a9f4e")} migrate apply`);
+      if (isUpgraded) {
+        const status = () => run(host, "dcos-net status --json || true");
+        await eventually(HANG_MS, status, (text) => text.includes("migration-outdated"));
+        expect(await run(host, "dcos-net migrate apply")).to.include("network state verified");
+        await run(host, `${watchers}; systemctl is-active dcos-net.service`);
+        expect(await status()).to.not.include("migration-outdated");
+      }
+      await run(host, `dcos-net migrate undo; ${watchers}; getent ahostsv4 ready.spartan`);
+      expect(await listFiles(host)).to.equal(before);
+    });
+  }
 });

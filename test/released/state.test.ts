@@ -18,7 +18,6 @@ import { readDocument } from "../../l7lb/edge-lb/document.ts";
 import { findIdentities } from "../../l7lb/tls/identities.ts";
 import { createJsonLog } from "../../lib/log.ts";
 import { Journal } from "../../migrate/journal.ts";
-import { isComplete } from "../../migrate/steps.ts";
 import { parseBackup, serializeBackup } from "../../overlay/leader/backup.ts";
 import { createFileStore } from "../../overlay/leader/file-store.ts";
 import { serializeNetwork, serializeRecord } from "../../overlay/leader/stored.ts";
@@ -136,7 +135,7 @@ describe("stored state of earlier releases", () => {
   itReads("the migration journals", "*/migration.json", async (path) => {
     const stored = readJson(path);
     const journal = Journal.open(files, dirname(path));
-    expect(journal && isComplete(journal)).to.equal(true);
+    expect(stored.done.filter((step: string) => journal?.isDone(step))).to.deep.equal(stored.done);
     // Rewriting the journal reveals any field that was dropped while reading it.
     await journal?.recordStep(stored.done.at(-1), true);
     expect(readJson(path)).to.deep.include(stored);

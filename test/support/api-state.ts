@@ -153,6 +153,8 @@ export function sampleState(): SampleState {
       history: () => sample.history,
       unfinished: () => sample.unfinished,
       sources: () => sample.sources,
+      publisher: () => undefined,
+      migration: () => undefined,
       cniServer: () => undefined,
       listeners: () => [],
       paths: () => [],

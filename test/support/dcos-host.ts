@@ -20,6 +20,13 @@ const DCOS_NET = file("../../dist/dcos-net");
 const PROGRAMS = "/run/test/bin";
 const REPORT = "/run/test/traffic.json";
 const OUR_UNIT = "dcos-net-agent.service";
+const DAEMON = "/opt/mesosphere/bin/dcos-net-env";
+/** The preparation step logs each start of the unit. */
+const DAEMON_UNIT = `[Service]
+KillSignal=SIGKILL
+ExecStartPre=/bin/sh -c 'echo prepared >>/run/test/prepared'
+ExecStart=${DAEMON} foreground
+`;
 const CNI_DIR = "/opt/mesosphere/etc/dcos/network/cni";
 const LEASES = "/var/run/dcos/cni/networks";
 const VIP = formatIp(
@@ -191,7 +198,8 @@ export class DcosCluster {
     for (const [path, content] of filesOf(host)) await machine.write(path, content);
     if (host.role === "agent") await this.#runContainer(host);
     for (const [unit, script] of unitsOf(host)) await machine.write(`/run/test/units/${unit}`, script);
-    const former = unitsOf(host).flatMap(([unit]) => (unit === OUR_UNIT ? [] : unit));
+    await machine.script(`chmod +x ${DAEMON}`);
+    const former = ["dcos-net.service", ...unitsOf(host).flatMap(([unit]) => (unit === OUR_UNIT ? [] : unit))];
     await machine.script(former.map((unit) => `systemctl enable ${unit}; systemctl start ${unit}`).join("\n"));
   }
 
@@ -297,13 +305,29 @@ function filesOf(host: Host): [string, string][] {
     ["/var/lib/dcos/navstar/ip", `${host.address}\n`],
     ["/var/lib/dcos/cluster-id", "0f5aa12b-0a28-4b8c-9c64-1a7f1a9cf4a1\n"],
     ["/etc/resolv.conf", resolvConf],
+    ["/etc/systemd/system/dcos-net.service", DAEMON_UNIT],
+    [DAEMON, daemonScript()],
     ...(host.role === "agent"
       ? ([[`${CNI_DIR}/dcos.conf`, JSON.stringify(moduleConfig(host))]] satisfies [string, string][])
       : []),
   ];
 }
 
-/** Returns a script for each systemd unit. `dcos-net-agent.service` is this project's unit and starts out stopped. */
+/** Emulates the DC/OS daemon. As a publisher, it has no DNS listeners and no data plane. */
+function daemonScript(): string {
+  const names = `--address=/ready.spartan/127.0.0.1 --address=/${VIP_NAME}/${VIP}`;
+  const listen = [1, 2, 3].map((last) => `--listen-address=198.51.100.${last}`).join(" ");
+  return `#!/bin/bash
+    [[ $ERL_FLAGS != *"udp_server_enabled false"* ]] || exec sleep 1000000
+    ${balancing()}
+    mkdir -p /run/test/api/v1
+    echo '${JSON.stringify(VIPS)}' >/run/test/api/v1/vips
+    busybox httpd -f -p 127.0.0.1:62080 -h /run/test/api &
+    exec dnsmasq --keep-in-foreground --conf-file=/dev/null --pid-file= --user=root --no-resolv --no-hosts \
+      --bind-interfaces ${listen} ${names}\n`;
+}
+
+/** Returns a script for each other systemd unit. `dcos-net-agent.service` is this project's unit and starts out stopped. */
 function unitsOf(host: Host): [string, string][] {
   const agents = HOSTS.filter(({ role }) => role === "agent");
   const tasks: MesosTask[] = agents.map((agent) => ({ agent: agent.address, address: containerOf(agent) }));
@@ -316,22 +340,11 @@ function unitsOf(host: Host): [string, string][] {
     state: { network: NETWORK, ...(host.address === LEADER ? { agents: HOSTS.map(record) } : {}) },
     own: { configuration_attempts: 1, ...record(host) },
   };
-  const names = `--address=/ready.spartan/127.0.0.1 --address=/${VIP_NAME}/${VIP}`;
-  const listen = [1, 2, 3].map((last) => `--listen-address=198.51.100.${last}`).join(" ");
   const idle = "exec sleep 1000000\n";
   return [
     [
       host.role === "master" ? "dcos-mesos-master.service" : "dcos-mesos-slave.service",
       `exec ${BUN} ${file("dcos-mesos.ts")} <(cat <<'SPEC'\n${JSON.stringify(spec)}\nSPEC\n)\n`,
-    ],
-    [
-      "dcos-net.service",
-      `${balancing()}
-      mkdir -p /run/test/api/v1
-      echo '${JSON.stringify(VIPS)}' >/run/test/api/v1/vips
-      busybox httpd -f -p 127.0.0.1:62080 -h /run/test/api &
-      exec dnsmasq --keep-in-foreground --conf-file=/dev/null --pid-file= --user=root --no-resolv --no-hosts \
-        --bind-interfaces ${listen} ${names}\n`,
     ],
     ...(host === HOSTS[0] ? ([["dcos-exhibitor.service", zooKeeperScript(host)]] satisfies [string, string][]) : []),
     ["dcos-net-watchdog.service", idle],

@@ -6,11 +6,13 @@ import type { CniServerObservations } from "../../diagnosis/rules/cni-server.ts"
 import type { DefinitionObservations } from "../../diagnosis/rules/definition.ts";
 import type { DnsObservations } from "../../diagnosis/rules/dns.ts";
 import type { ListenerObservations } from "../../diagnosis/rules/listeners.ts";
+import type { MigrationObservations } from "../../diagnosis/rules/migration.ts";
 import type { PoolObservations } from "../../diagnosis/rules/pools.ts";
 import type { NetworkObservations, SettingsObservations } from "../../diagnosis/rules/settings.ts";
 import type { VipObservations } from "../../diagnosis/rules/vips.ts";
 
 type Example = SettingsObservations &
+  MigrationObservations &
   NetworkObservations &
   Observations &
   DefinitionObservations &
@@ -303,6 +305,8 @@ export const EXAMPLES: Readonly<Record<string, readonly Example[]>> = {
   "vip-label": [{ vips: { labels: ['task web.1: VIP label "web" is not <name or address>:<port>'], idle: [] } }],
   "source-failing": [{ sources: [{ name: "docker", problem: "no answer in 10 s" }] }],
   "connections-rejected": [{ listeners: [{ listener: "gossip", overload: { client: "192.168.7.50" } }] }],
+  "publisher-down": [{ publisher: { state: "stopped", problem: "the unit is not running" } }],
+  "migration-outdated": [{ migration: { isOutdated: true } }],
   "cni-server-replaced": [{ cniServer: { restarts: 1, recentFailure: "the process did not respond for 10 s" } }],
   "cni-server-bypassed": [{ cniServer: { restarts: 0, recentIsolatedCaller: "/system.slice/shop.service" } }],
   "dns-address": [

@@ -120,7 +120,6 @@ const OTHER_READERS: Readonly<Record<string, string>> = {
   "agent/l7lb/haproxy.ts": "the user list and HAProxy's configuration check output",
   "bin/report/collect.ts": "the last lines of the journal",
   "facts/sources/mesos-http.ts": "certificates and keys that the operator names",
-  "migrate/dns-handover.ts": "resolv.conf, read once by a manual command",
 };
 const UNBOUNDED = new RegExp(
   [

@@ -1,5 +1,120 @@
+import { createSocket, type Socket } from "node:dgram";
+import { mkdtempSync, readdirSync, rmSync } from "node:fs";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
 import { expect } from "chai";
-import { resolverTimeoutMs } from "../../../migrate/dns-handover.ts";
+import { waitForDnsBridge } from "../../../agent/dns/handover.ts";
+import { type Config, readConfig } from "../../../host/config.ts";
+import { linuxFiles } from "../../../kernel/file.ts";
+import { handOverDns, resolverTimeoutMs } from "../../../migrate/dns-handover.ts";
+import { decoded, queryBytes } from "../../support/dns.ts";
+import { a, answerTo } from "../../support/dns-upstream.ts";
+
+const TASK = "web.marathon.autoip.dcos.thisdcos.directory";
+const RECORDS = [
+  { name: TASK, rtype: "A", host: "9.0.7.2" },
+  { name: `_http._tcp.${TASK}`, rtype: "SRV", host: `${TASK}:80` },
+  { name: "damaged.zk", rtype: "A", host: "no address" },
+];
+
+describe("the DNS handover", () => {
+  let sockets: Socket[];
+  let records: readonly object[];
+  let api: Bun.Server<undefined>;
+  let config: Config;
+  let previous: Socket;
+
+  /** Starts a server that answers every query with one address. Like the DC/OS daemon, it sets SO_REUSEADDR. */
+  async function serve(port: number, address: string): Promise<Socket> {
+    const socket = createSocket({ type: "udp4", reuseAddr: true });
+    sockets.push(socket);
+    socket.on("close", () => sockets.splice(sockets.indexOf(socket), 1));
+    socket.on("message", (query, from) => {
+      const answers = [a(decoded(query).questions?.[0]?.name ?? "", address)];
+      socket.send(answerTo(query, { answers }), from.port, from.address);
+    });
+    await new Promise<void>((resolve) => socket.bind(port, "127.0.0.1", resolve));
+    return socket;
+  }
+
+  /** Sends the queries in order, and returns the record data of the first reply. */
+  async function resolveFirst(...queries: readonly (readonly [name: string, type: string])[]): Promise<unknown[]> {
+    const { promise, resolve } = Promise.withResolvers<Uint8Array>();
+    const client = await Bun.udpSocket({ hostname: "127.0.0.1", socket: { data: (_, data) => resolve(data) } });
+    for (const [name, type] of queries) client.send(queryBytes(name, type), config.dns_port, "127.0.0.1");
+    const { rcode, answers = [] } = decoded(await promise.finally(() => client.close()));
+    expect(rcode).to.equal("NOERROR");
+    return answers.map((answer) => ("data" in answer ? answer.data : undefined));
+  }
+
+  beforeEach(async () => {
+    [sockets, records] = [[], RECORDS];
+    api = Bun.serve({
+      hostname: "127.0.0.1",
+      port: 0,
+      fetch: ({ url }) => Response.json(url.endsWith("/v1/records") ? records : []),
+    });
+    previous = await serve(0, "192.0.2.1");
+    const settings = {
+      dns_addresses: "127.0.0.1",
+      dns_port: previous.address().port,
+      dns_upstreams: `127.0.0.1:${(await serve(0, "192.0.2.53")).address().port}`,
+      api_port: api.port,
+      run_dir: mkdtempSync(join(tmpdir(), "handover-")),
+    };
+    config = readConfig({ text: JSON.stringify(settings), file: "config.json", env: {} }).config;
+  });
+  afterEach(async () => {
+    for (const socket of [...sockets]) socket.close();
+    await api.stop(true);
+    rmSync(config.run_dir, { recursive: true });
+  });
+
+  it("answers while no server runs, and delays the agent until it has the names", async () => {
+    let agent: Promise<unknown> | undefined;
+    const isServed = await handOverDns(linuxFiles, config, "agent", async () => {
+      previous.close();
+      records = [];
+      agent = waitForDnsBridge(linuxFiles, config.run_dir, () => false).then(() => {
+        expect(records).to.deep.equal(RECORDS);
+        return serve(config.dns_port, "192.0.2.2");
+      });
+      expect(await resolveFirst([TASK, "A"])).to.deep.equal(["9.0.7.2"]);
+      expect(await resolveFirst([TASK, "AAAA"])).to.deep.equal([]);
+      expect((await resolveFirst([`_http._tcp.${TASK}`, "SRV"]))[0]).to.include({ target: TASK, port: 80 });
+      expect(await resolveFirst(["example.com", "A"])).to.deep.equal(["192.0.2.53"]);
+      // An unknown cluster name gets no reply, so that the client retries.
+      expect(await resolveFirst([`new.${TASK}`, "A"], ["ready.spartan", "ANY"])).to.deep.equal(["127.0.0.1"]);
+      setTimeout(() => {
+        records = RECORDS;
+      }, 50);
+    });
+    await agent;
+    expect([isServed, await resolveFirst([TASK, "A"])]).to.deep.equal([true, ["192.0.2.2"]]);
+    expect(readdirSync(config.run_dir)).to.deep.equal([]);
+  });
+
+  it("takes the queries back from a DC/OS daemon that has no names yet", async () => {
+    await handOverDns(linuxFiles, config, "daemon", async () => {
+      previous.close();
+      await serve(config.dns_port, "192.0.2.2");
+      while ((await resolveFirst([TASK, "A"]))[0] !== "9.0.7.2") await Bun.sleep(5);
+    });
+    expect(await resolveFirst([TASK, "A"])).to.deep.equal(["192.0.2.2"]);
+  });
+
+  it("returns the queries to the previous server if the replacement fails", async () => {
+    const failure = new Error("systemctl failed");
+    const result = await handOverDns(linuxFiles, config, "agent", () => Promise.reject(failure)).catch((e) => e);
+    expect([result, await resolveFirst([TASK, "A"])]).to.deep.equal([failure, ["192.0.2.1"]]);
+  });
+
+  it("does not wait if no server is listening", async () => {
+    await new Promise<void>((resolve) => previous.close(resolve));
+    const replace = async () => void expect(readdirSync(config.run_dir)).to.deep.equal([]);
+    expect(await handOverDns(linuxFiles, config, "agent", replace)).to.equal(true);
+  });
+});
 
 describe("the resolver timeout", () => {
   const three = "nameserver 198.51.100.1\nnameserver 198.51.100.2\nnameserver 198.51.100.3\n";

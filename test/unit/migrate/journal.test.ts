@@ -1,4 +1,16 @@
-import { chmodSync, existsSync, mkdtempSync, readFileSync, rmSync, statSync, writeFileSync } from "node:fs";
+import {
+  chmodSync,
+  existsSync,
+  mkdirSync,
+  mkdtempSync,
+  readdirSync,
+  readFileSync,
+  readlinkSync,
+  rmSync,
+  statSync,
+  symlinkSync,
+  writeFileSync,
+} from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { expect } from "chai";
@@ -61,6 +73,33 @@ describe("the migration journal", () => {
     }
     const backup = reports[1]?.split("saved as ")[1] ?? "";
     for (const path of [at("foreign"), backup]) expect(readFileSync(path, "utf8")).to.equal("edited");
+  });
+
+  it("restores symbolic links, unless a DC/OS upgrade has removed their targets", async () => {
+    const at = (name: string) => join(directory, name);
+    const journal = await Journal.begin(linuxFiles, directory, BEFORE);
+    for (const name of ["kept", "same", "upgraded"]) {
+      writeFileSync(at(`${name}.target`), "original");
+      symlinkSync(`${name}.target`, at(name));
+      await journal.save(at(name));
+      rmSync(at(name));
+    }
+    writeFileSync(at("same"), "original");
+    rmSync(at("upgraded.target"));
+    await journal.restore(() => false, expect.fail);
+    expect([readlinkSync(at("kept")), readlinkSync(at("same"))]).to.deep.equal(["kept.target", "same.target"]);
+    expect(readFileSync(at("upgraded"), "utf8")).to.equal("original");
+  });
+
+  it("removes the directories that it created, unless others have put files there", async () => {
+    const at = (name: string) => join(directory, "root", name);
+    mkdirSync(at("old"), { recursive: true });
+    const journal = await Journal.begin(linuxFiles, directory, BEFORE);
+    for (const path of ["old/file", "new/deep/file", "shared/file"]) await journal.replace(at(path), "text", 0o644);
+    writeFileSync(at("shared/other"), "");
+    await journal.restore(() => false, expect.fail);
+    journal.removeDirectories();
+    expect(readdirSync(at(""), { recursive: true })).to.have.members(["old", "shared", "shared/other"]);
   });
 
   const stored = {

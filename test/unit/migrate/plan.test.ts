@@ -3,9 +3,9 @@ import { readConfig } from "../../../host/config.ts";
 import { readDcosNode } from "../../../migrate/dcos-node.ts";
 import { formatPlan, planMigration } from "../../../migrate/plan.ts";
 import type { Survey } from "../../../migrate/survey.ts";
+import type { Units } from "../../../migrate/units.ts";
 import { parseDcosState } from "../../../overlay/leader/dcos-state.ts";
 import { DEFAULT_NETWORK } from "../../../overlay/leader/network.ts";
-import { appendOnlyFiles } from "../../support/cni-host.ts";
 import { AGENT_FILES, filesWith } from "../../support/dcos-files.ts";
 
 const vxlan = { vtep_ip: "44.128.0.9/20", vtep_mac: "70:b3:d5:80:00:09" };
@@ -34,15 +34,21 @@ const FOUND: Survey = {
   overridden: [],
   keys: [],
   settings: {},
-  config: readConfig({ text: '{"cluster_secret_file": "/secret"}', file: "config.json", env: {} }).config,
+  config: readConfig({ text: '{"cluster_secret_file": "/secret", "gossip_port": 62502}', file: "config.json", env: {} })
+    .config,
   journal: undefined,
 };
 
 const UNMET_REQUIREMENT = { what: "no nftables here", remedy: "install them" };
 
-function plan(changes: Partial<Survey> = {}, hasSecret = true, hasUnit = true) {
-  const files = { ...appendOnlyFiles().files, stat: () => (hasSecret ? ({} as never) : undefined) };
-  const units = { exists: () => hasUnit } as never;
+const DAEMON_UNIT = "[Service]\nExecStart=/opt/mesosphere/bin/dcos-net-env foreground\n";
+const OVERRIDE = `${DAEMON_UNIT}# /etc/systemd/system/dcos-net.service.d/zzz.conf\n[Service]\nExecStart=\nExecStart=/a\n`;
+/** A listener on port 62081 in the format of /proc/net/tcp. */
+const LISTENER = "0: 0100007F:F281 00000000:0000 0A 00000000:00000000 00:00000000 00000000 0 0 1234";
+
+function plan(changes: Partial<Survey> = {}, hasSecret = true, overrides: Partial<Units> = {}, sockets = "") {
+  const files = filesWith({ ...(hasSecret && { "/secret": "" }), "/proc/self/net/tcp": sockets });
+  const units = { exists: () => true, isMasked: () => false, read: () => DAEMON_UNIT, ...overrides } as Units;
   const host = { files, units, configFile: "/config.json", plugins: "/plugins" };
   return planMigration({ ...FOUND, ...changes }, host);
 }
@@ -73,7 +79,11 @@ describe("the migration plan", () => {
       "no allocation",
     ],
     ["a missing secret", plan({}, false), "obstacles", "/secret does not exist"],
-    ["a missing unit", plan({}, true, false), "obstacles", "dcos-net-agent.service"],
+    ["a missing unit", plan({}, true, { exists: () => false }), "obstacles", "dcos-net-agent.service"],
+    ["a masked unit", plan({}, true, { isMasked: () => true }), "obstacles", "dcos-net.service is masked"],
+    ["a later drop-in", plan({}, true, { read: () => OVERRIDE }), "obstacles", "zzz.conf would override"],
+    ["an occupied port", plan({}, true, {}, LISTENER), "obstacles", "TCP port 62081 is in use"],
+    ["an unreadable unit", plan({}, true, { read: () => "" }), "limits", "gets no publisher"],
     ["a machine without what we need", plan({ obstacles: [UNMET_REQUIREMENT] }), "obstacles", "no nftables here"],
     ["unreachable masters", plan({ masterError: "no answer" }), "limits", "no answer"],
     ["Docker's own networks", plan({ dockerNetworks: ["dcos"] }), "limits", "Docker continues to manage"],

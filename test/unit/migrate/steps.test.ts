@@ -2,19 +2,12 @@ import { expect } from "chai";
 import type { Finding } from "../../../diagnosis/finding.ts";
 import { messageOf } from "../../../lib/error.ts";
 import { Journal } from "../../../migrate/journal.ts";
-import {
-  applySteps,
-  isComplete,
-  notReadyError,
-  STEPS,
-  type Step,
-  type StepContext,
-  undoSteps,
-} from "../../../migrate/steps.ts";
+import type { Step, StepContext } from "../../../migrate/step.ts";
+import { applySteps, isComplete, notReadyError, STEPS, undoSteps } from "../../../migrate/steps.ts";
 import { FakeDisk } from "../../fake-kernel/files.ts";
 
-/** Released versions store these names in the journal. Do not reword them. */
-const NAMES = ["settings", "allocations", "plugins", "watchers", "daemon", "agent", "check"];
+/** Journals store these names. Do not reword them. */
+const NAMES = ["executable", "settings", "allocations", "plugins", "watchers", "daemon", "check"];
 const BEFORE = { links: [], vips: [], state: {} };
 
 /** A migration whose steps only record that they ran. Each run reopens the journal, as a new process would. */
@@ -22,19 +15,17 @@ async function beginMigration() {
   const files = new FakeDisk().files();
   await Journal.begin(files, "/state", BEFORE);
   const journal = (): Journal | undefined => Journal.open(files, "/state");
-  const run = async (direction: typeof applySteps, failAt?: string): Promise<string[]> => {
+  const run = async (direction: typeof applySteps, failAt?: string, outdated?: string): Promise<string[]> => {
     const started: string[] = [];
-    const steps = NAMES.map((name): Step => {
+    const steps = STEPS.map(({ name, restartsAgent = false }): Step => {
       const action = async (): Promise<void> => {
         started.push(name);
         if (name === failAt) throw new Error("interrupted");
       };
-      return { name, message: name, apply: action, undo: action };
+      return { name, message: name, restartsAgent, isOutdated: () => name === outdated, apply: action, undo: action };
     });
-    const outcome = await direction({ journal: journal() } as StepContext, () => {}, steps).then(
-      () => "completed",
-      messageOf,
-    );
+    const context = { journal: journal(), config: { state_dir: "/state" } } as StepContext;
+    const outcome = await direction(context, () => {}, steps).then(() => "completed", messageOf);
     expect(outcome).to.include(failAt === undefined ? "completed" : "interrupted");
     return started;
   };
@@ -42,31 +33,43 @@ async function beginMigration() {
 }
 
 describe("migration steps", () => {
-  it("match the journal of a released version", () => {
+  it("keep their stored names", () => expect(STEPS.map(({ name }) => name)).to.deep.equal(NAMES));
+
+  it("are incomplete on a host that release a5a9f4e migrated", () => {
     const files = new FakeDisk().files();
+    const done = ["settings", "allocations", "plugins", "watchers", "daemon", "agent", "check"];
     files.makeDirectory("/state", 0o700);
-    files.replace("/state/migration.json", JSON.stringify({ version: 1, done: NAMES, saved: {}, ...BEFORE }));
+    files.replace("/state/migration.json", JSON.stringify({ version: 1, done, saved: {}, ...BEFORE }));
     const journal = Journal.open(files, "/state");
-    expect(journal && isComplete(journal)).to.equal(true);
-    expect(STEPS.map(({ name }) => name)).to.deep.equal(NAMES);
+    expect([journal?.isLegacy, journal?.mode, journal && isComplete(journal)]).to.deep.equal([true, "full", false]);
   });
 
   for (const [index, name] of NAMES.entries()) {
-    it(`are undone in reverse order, starting with the interrupted step ${name}`, async () => {
+    it(`are all undone in reverse order after an interruption at ${name}`, async () => {
       const { journal, run } = await beginMigration();
-      const started = await run(applySteps, name);
-      expect(await run(undoSteps)).to.deep.equal(started.toReversed());
+      await run(applySteps, name);
+      expect(await run(undoSteps)).to.deep.equal(NAMES.toReversed());
       expect(journal()).to.equal(undefined);
     });
 
-    it(`resume in both directions after an interruption at ${name}`, async () => {
+    it(`resume an apply or reverse an undo that was interrupted at ${name}`, async () => {
       const { run } = await beginMigration();
       await run(applySteps, name);
       expect(await run(applySteps)).to.deep.equal(NAMES.slice(index));
       await run(undoSteps, name);
-      expect((await run(undoSteps)).toReversed()).to.include.ordered.members(NAMES.slice(0, index + 1));
+      expect(await run(applySteps)).to.deep.equal(NAMES.slice(index));
     });
   }
+
+  it("restart the agent after a new executable, even if the upgrade is interrupted", async () => {
+    const { run } = await beginMigration();
+    await run(applySteps);
+    expect(await run(applySteps)).to.deep.equal([]);
+    expect(await run(applySteps, undefined, "allocations")).to.deep.equal(["allocations"]);
+    expect(await run(applySteps, undefined, "executable")).to.deep.equal(["executable", "daemon", "check"]);
+    await run(applySteps, "executable", "executable");
+    expect(await run(applySteps)).to.deep.equal(["daemon", "check"]);
+  });
 });
 
 describe("the error for an agent that is not ready", () => {

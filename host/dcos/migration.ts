@@ -1,0 +1,46 @@
+import type { Finding } from "../../diagnosis/finding.ts";
+import type { Files } from "../../lib/files.ts";
+import { isObject } from "../../lib/object.ts";
+import type { Config } from "../config.ts";
+
+export const AGENT_UNIT = "dcos-net-agent.service";
+/** The unit of the DC/OS daemon. In the DC/OS mode, the agent runs in this unit. */
+export const DCOS_UNIT = "dcos-net.service";
+export const UNIT_DIRECTORY = "/etc/systemd/system";
+/** The journal format of release a5a9f4e. */
+export const LEGACY_JOURNAL_VERSION = 1;
+
+export function journalPath(stateDir: string): string {
+  return `${stateDir}/migration.json`;
+}
+
+/** Returns true if release a5a9f4e migrated this host, and `migrate apply` has not upgraded it. */
+export function hasLegacyJournal(files: Files, stateDir: string): boolean {
+  try {
+    const bytes = files.read(journalPath(stateDir));
+    const content: unknown = bytes && JSON.parse(new TextDecoder().decode(bytes));
+    return isObject(content) && content["version"] === LEGACY_JOURNAL_VERSION;
+  } catch {
+    // A damaged journal must not stop the agent. `migrate` reports the damage.
+    return false;
+  }
+}
+
+/** Adapts the commands in the suggested fixes to the unit that runs the agent on this host. */
+export function withAgentUnit(
+  findings: readonly Finding[],
+  config: Pick<Config, "migration_mode">,
+): readonly Finding[] {
+  if (config.migration_mode !== "dcos") return findings;
+  return findings.map((finding) => ({
+    ...finding,
+    remedy: finding.remedy
+      .replaceAll("systemctl enable --now dcos-net-agent", "systemctl start dcos-net")
+      .replaceAll(/(?<=(?:systemctl|journalctl) [\w -]*)dcos-net-agent/g, "dcos-net"),
+  }));
+}
+
+/** Returns the file that `migrate` locks while it answers DNS queries in place of a starting agent. */
+export function dnsBridgeLockPath(runDir: string): string {
+  return `${runDir}/dns-bridge.lock`;
+}
