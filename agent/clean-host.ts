@@ -33,7 +33,9 @@ export async function cleanHost(host: Host, { state, plugins, log, ...options }:
   // The CNI plugins work without an agent, so their resources belong to no feature. List these resources after the
   // features' resources are removed, because removing a Docker network also deletes that network's stale entries from
   // the shared nftables tables.
-  const shared = [...containerResources(host), ...tableResources(host), ...pluginResources(host, plugins)];
+  const pluginDirs = [...new Set([plugins, host.config.dcos_plugin_dir])].filter((dir) => dir !== "");
+  const installed = pluginDirs.flatMap((dir) => pluginResources(host, dir));
+  const shared = [...containerResources(host), ...tableResources(host), ...installed];
   steps.push(...(await cleanUp(shared, options)), ...listLostRoutes());
   if (!state || !(options.dryRun || isClean(steps))) return steps;
   return [...steps, ...(await cleanUp(stateResources(host.config), options))];

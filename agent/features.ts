@@ -1,5 +1,6 @@
 import { apiFeature } from "./api/feature.ts";
 import { clusterFeature } from "./cluster/feature.ts";
+import { cniPluginsFeature } from "./cni-plugins/feature.ts";
 import { cniServerFeature } from "./cni-server/feature.ts";
 import { containerFirewallFeature } from "./container-firewall/feature.ts";
 import { dcosRulesFeature } from "./dcos-rules/feature.ts";
@@ -36,6 +37,7 @@ export const FEATURES: readonly Feature[] = [
   l4lbFeature,
   l7lbFeature,
   overlayFeature,
+  cniPluginsFeature,
   cniServerFeature,
   dcosUnitsFeature,
   // These features report on the features above.

@@ -239,7 +239,7 @@ export class ClusterMode implements ClusterSource {
     this.#ownFacts = new OwnFacts(
       member,
       { ...info, keys: this.trust.advertisement() },
-      new ContainerCounter(files, config.data_dir),
+      new ContainerCounter(files, config.data_dir, (config.migration_mode ?? "none") !== "none"),
     );
     const times = { clock: this.#clock, random: Math.random };
     const { definition, rpc, masterList } = options;

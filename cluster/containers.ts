@@ -1,6 +1,7 @@
 import { leaseNetwork } from "../cnm-driver/lease.ts";
 import { NetworkDirectory } from "../ipam/directory.ts";
 import type { Files } from "../lib/files.ts";
+import { bridgeName } from "../overlay/subnet.ts";
 
 /**
  * Counts the local CNI and Docker containers on an overlay. It reads the leases on disk, because the CNI plugins
@@ -9,9 +10,12 @@ import type { Files } from "../lib/files.ts";
 export class ContainerCounter {
   readonly #files: Files;
   readonly #dataDir: string;
+  readonly #isMigrated: boolean;
   readonly #cache = new Map<string, { readonly modifiedNs: bigint; readonly count: number }>();
 
-  constructor(files: Files, dataDir: string) {
+  /** Set `isMigrated` on a host migrated from DC/OS, where Docker's own bridge driver writes no leases. */
+  constructor(files: Files, dataDir: string, isMigrated = false) {
+    this.#isMigrated = isMigrated;
     this.#files = files;
     this.#dataDir = dataDir;
   }
@@ -23,7 +27,8 @@ export class ContainerCounter {
   countDocker(overlay: string): number {
     // Docker stores IPv4 and IPv6 leases separately, and a container has at most one of each.
     const docker = ([4, 6] as const).map((family) => this.#countHolders(leaseNetwork(overlay, family)));
-    return Math.max(...docker);
+    const ports = this.#isMigrated ? this.#files.list(`/sys/class/net/${bridgeName("d", overlay)}/brif`) : [];
+    return Math.max(...docker, ports.length);
   }
 
   /** Counts lease holders. Rescans the directory only if its modification time changed. */

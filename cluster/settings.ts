@@ -32,6 +32,7 @@ export interface StaticSettings extends TaskSettings, L7Settings {
 
 /** Settings of a host that was migrated from DC/OS. */
 export interface DcosSettings {
+  readonly migration_mode?: string;
   readonly dcos_masters: string;
   readonly dcos_exhibitor: string;
   readonly dcos_overlay: "on" | "off";

@@ -15,6 +15,7 @@ import {
   gatewayFor,
   gatewayPrefixes,
   joinBridge,
+  mayPredateMigration,
   notifyNeighbors,
 } from "./container-link.ts";
 import { ipamAdd, ipamDel, ipamStatus, isExternalIpam } from "./ipam.ts";
@@ -35,7 +36,7 @@ export function createBridgePlugin(name: string, about: string, isAllInOne: bool
     name,
     about,
     add: (call, host) => add(call, host, isAllInOne),
-    del: (call, host) => del(call, host),
+    del: (call, host) => del(call, host, isAllInOne),
     check: (call, host) => loadRare().checkBridge(call, host, isAllInOne ? readPortMappings(call) : []),
     gc: (call, host) => loadRare().gcBridge(call, host),
     status,
@@ -174,7 +175,7 @@ function rollBack(undo: RollbackSteps, call: Call): void {
  * Removes the interface and firewall entries before releasing built-in IPAM leases, so that an address is never
  * reallocated while in use. Every step runs even if an earlier one fails.
  */
-function del(call: Call, host: Host): void {
+function del(call: Call, host: Host, isAllInOne: boolean): void {
   const config = readConfig(call);
   const lock = lockAttachment(host.files, call);
   const container = call.netns && host.kernel().within(call.netns);
@@ -183,6 +184,7 @@ function del(call: Call, host: Host): void {
   const releasesBeforeLink = ipam !== undefined && isExternalIpam(ipam.type);
   try {
     runAllSteps([
+      () => (isAllInOne && mayPredateMigration(call, host) ? removeMesosHostPorts(call, host, config) : undefined),
       ...(releasesBeforeLink ? [release] : []),
       () => deleteVethPair(host, container, call),
       () => (wasFirewallUsed(host.files) ? loadRare().removeAttachmentFirewall(host, call) : undefined),
@@ -194,6 +196,13 @@ function del(call: Call, host: Host): void {
     container?.close();
     lock.release();
   }
+}
+
+/** The Mesos overlay module names the port mapper's chain after the bridge. */
+function removeMesosHostPorts(call: Call, host: Host, { bridge }: BridgeConfig): void {
+  const { removeIptablesMappings, removeNftMappings } = loadRare();
+  const chain = bridge.toUpperCase();
+  runAllSteps([() => removeNftMappings(call, host, chain), () => removeIptablesMappings(call, host, chain, false)]);
 }
 
 function status(call: Call, host: Host): void {

@@ -4,7 +4,7 @@ import { broadcastAddress, contains, type Family, formatPrefix, type Ip, type Pr
 import { hasErrno, NetError } from "../lib/error.ts";
 import type { Attachment } from "./attachment.ts";
 import type { BridgeConfig } from "./bridge-config.ts";
-import type { Host } from "./protocol.ts";
+import type { Call, Host } from "./protocol.ts";
 import type { Result, ResultRoute } from "./result.ts";
 
 /** One interface of one container on one network. */
@@ -285,6 +285,15 @@ export function deleteVethPair(host: Host, container: Kernel | undefined, attach
   } catch (error) {
     if (!hasErrno(error, "ENODEV")) throw error;
   }
+}
+
+/**
+ * Returns true if the call comes from DC/OS's Mesos and another plugin may have connected the container. Calls from
+ * other runtimes cost no system call.
+ */
+export function mayPredateMigration(call: Call, host: Host): boolean {
+  if (!call.path.some((directory) => directory.startsWith("/opt/mesosphere/"))) return false;
+  return findHostVeth(host.kernel(), call) === undefined;
 }
 
 function findHostVeth(host: Kernel, attachment: NetworkAttachment): string | undefined {

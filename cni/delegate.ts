@@ -88,7 +88,7 @@ export function findPlugin(files: Files, type: string, path: readonly string[]):
  */
 function run(program: string, verb: Verb, call: Call, host: Host, options: DelegateOptions): string {
   const { stdin = call.stdin, timeLimitMs = TIME_LIMIT_MS } = options;
-  const child = spawn(program, { ...host.env, CNI_COMMAND: verb }, stdin, timeLimitMs);
+  const child = spawn([program], { ...host.env, CNI_COMMAND: verb }, stdin, timeLimitMs);
   const stdout = utf8.decode(child.stdout);
   const stderr = utf8.decode(child.stderr);
   if (stderr !== "") host.writeStderr(stderr);
@@ -108,14 +108,23 @@ function run(program: string, verb: Verb, call: Call, host: Host, options: Deleg
   throw new NetError("io", { tried, said: `the plugin was killed by ${child.signalCode}` });
 }
 
+/** Runs a system program with an empty environment. The status is null if the program was killed. */
+export function runTool(
+  command: readonly string[],
+  timeLimitMs: number,
+): { readonly status: number | null; readonly stdout: string; readonly stderr: string } {
+  const { exitCode, stdout, stderr } = spawn(command, {}, "", timeLimitMs);
+  return { status: exitCode, stdout: utf8.decode(stdout), stderr: utf8.decode(stderr) };
+}
+
 function spawn(
-  program: string,
+  command: readonly string[],
   env: Readonly<Record<string, string | undefined>>,
   stdin: string,
   timeLimitMs: number,
 ): Bun.SyncSubprocess<"pipe", "pipe"> {
   try {
-    return Bun.spawnSync([program], {
+    return Bun.spawnSync([...command], {
       env,
       stdin: new TextEncoder().encode(stdin),
       stdout: "pipe",
@@ -126,7 +135,7 @@ function spawn(
       killSignal: "SIGKILL",
     });
   } catch (error) {
-    throw new NetError("io", { tried: `run the plugin ${program}`, said: messageOf(error), cause: error });
+    throw new NetError("io", { tried: `run the plugin ${command[0]}`, said: messageOf(error), cause: error });
   }
 }
 

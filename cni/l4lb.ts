@@ -10,6 +10,7 @@ import type { Result } from "./result.ts";
 import { readPrevResult } from "./result-reader.ts";
 import { runAllSteps } from "./run-all-steps.ts";
 import { inSandbox, requireNetns } from "./sandbox.ts";
+import { addDnsLink, checkDnsLink, readDnsLinkSettings, removeDnsLink } from "./spartan.ts";
 
 const DEFAULT_DIRECTORY = "/var/run/dcos/cni/l4lb";
 const TEMPORARY = /\.tmp$/;
@@ -22,31 +23,32 @@ interface Settings {
 }
 
 /**
- * Provides virtual IPs inside a container that has no route to its node. The plugin registers the namespace with the
- * agent, which then programs IPVS in that namespace. The plugin accepts the DC/OS plugin's configuration and works
- * either with a `delegate` or in a chain. `inProcess` looks up built-in delegates by type.
+ * Provides DNS and virtual IPs inside a container that has no route to its node. The plugin adds a link to the DNS
+ * server and registers the namespace with the agent, which then programs IPVS in that namespace. It accepts the DC/OS
+ * plugin's configuration and works either with a `delegate` or in a chain.
+ * `inProcess` looks up built-in delegates by type.
  *
  * This plugin differs from the DC/OS plugin as follows:
  * - It creates the device for virtual IPs before it registers the namespace.
  * - It brings up the loopback interface, because IPVS rejects backends otherwise.
  * - It rolls back a failed ADD and supports GC.
- * - It rejects the `spartan` option, which requests a dedicated DNS interface.
  */
 export function createL4lbPlugin(inProcess: (type: string) => Plugin | undefined): Plugin {
   const readOptionalDelegate = (call: Call): MapperDelegate | undefined =>
     field(call.config, "delegate") === undefined ? undefined : readDelegate(call, inProcess);
   return {
     name: "dcos-l4lb",
-    about: "dcos-net l4lb plugin: provides virtual IPs inside a container that has no route to its node",
+    about: "dcos-net l4lb plugin: provides DNS and virtual IPs inside a container that has no route to its node",
 
     add(call, host) {
-      rejectSpartan(call.config);
+      const dnsLink = readDnsLinkSettings(call.config);
       const settings = readSettings(call.config);
       const delegate = readOptionalDelegate(call);
       const result = delegate === undefined ? requirePrevResult(call) : delegate.add(host);
-      if (!settings.enabled) return result;
       try {
-        register(call, host, settings);
+        if (delegate !== undefined) host.kernel().setSysctl("net/ipv4/ip_forward", "1");
+        if (dnsLink !== undefined) addDnsLink(call, host, dnsLink);
+        if (settings.enabled) register(call, host, settings);
       } catch (error) {
         rollBack(call, host, settings, delegate);
         throw error;
@@ -56,6 +58,7 @@ export function createL4lbPlugin(inProcess: (type: string) => Plugin | undefined
 
     del(call, host) {
       runAllSteps([
+        () => disconnectDns(call, host),
         () => unregister(call, host, readSettings(call.config)),
         () => readOptionalDelegate(call)?.run("DEL", host),
       ]);
@@ -64,6 +67,7 @@ export function createL4lbPlugin(inProcess: (type: string) => Plugin | undefined
     check(call, host) {
       readOptionalDelegate(call)?.run("CHECK", host);
       const settings = readSettings(call.config);
+      if (readDnsLinkSettings(call.config) !== undefined) checkDnsLink(call, host);
       if (settings.enabled) checkRegistration(call, host, settings);
     },
 
@@ -75,7 +79,7 @@ export function createL4lbPlugin(inProcess: (type: string) => Plugin | undefined
     },
 
     status(call, host) {
-      rejectSpartan(call.config);
+      readDnsLinkSettings(call.config);
       readSettings(call.config);
       readOptionalDelegate(call)?.run("STATUS", host);
     },
@@ -92,17 +96,6 @@ function requirePrevResult(call: Call): Result {
   );
 }
 
-/** Rejects the `spartan` option. DEL skips this check, because DEL must also succeed after a rejected ADD. */
-function rejectSpartan(config: ConfigObject): void {
-  if (optional(config, "spartan", asFlag) === true) {
-    throw new CniError(
-      CNI_ERROR.unsupportedField,
-      "unsupported spartan true",
-      "a dedicated DNS interface is not supported; omit spartan or set it to false, and give the container a route to the node for DNS",
-    );
-  }
-}
-
 function readSettings(config: ConfigObject): Settings {
   const section = optional(config, "minuteman", asObject);
   if (section === undefined) return { enabled: true, directory: DEFAULT_DIRECTORY };
@@ -113,7 +106,7 @@ function readSettings(config: ConfigObject): Settings {
 }
 
 function asDirectory(value: unknown, at: string): string {
-  const path = asText(value, at);
+  const path = asText(value, at) || DEFAULT_DIRECTORY;
   if (!path.startsWith("/") || path.includes("\0")) throw unexpectedValueError(value, at, "an absolute path");
   return path.replace(/\/+$/, "");
 }
@@ -156,9 +149,18 @@ function unregister(call: Call, host: Host, settings: Settings): void {
   });
 }
 
+function disconnectDns(call: Call, host: Host): void {
+  const dnsLink = readDnsLinkSettings(call.config);
+  if (dnsLink !== undefined) removeDnsLink(call, host, dnsLink);
+}
+
 function rollBack(call: Call, host: Host, settings: Settings, delegate: MapperDelegate | undefined): void {
   try {
-    runAllSteps([() => unregister(call, host, settings), () => delegate?.run("DEL", host)]);
+    runAllSteps([
+      () => disconnectDns(call, host),
+      () => unregister(call, host, settings),
+      () => delegate?.run("DEL", host),
+    ]);
   } catch (error) {
     call.note(`rollback failed: ${messageOf(error)}`);
   }

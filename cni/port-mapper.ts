@@ -1,14 +1,15 @@
 import type { FirewallEntry } from "../firewall/commands.ts";
 import { checkFirewall } from "../firewall/firewall.ts";
 import { closeHostPorts, gcHostPorts, openHostPorts } from "../firewall/host-ports.ts";
-import { removeLegacyMappings } from "../firewall/legacy-rules.ts";
 import type { Owner } from "../firewall/owner.ts";
 import { buildHostPortEntries, DEFAULT_NAT_OPTIONS, type HostPortsRequest } from "../firewall/portmap-rules.ts";
 import { messageOf } from "../lib/error.ts";
 import type { Parser } from "../lib/shape.ts";
 import { asText, field, readList, required, unexpectedValueError } from "./config.ts";
+import { mayPredateMigration } from "./container-link.ts";
 import { checkInterfaceName } from "./environment.ts";
 import { CniError, toCniError } from "./error.ts";
+import { removeIptablesMappings, removeNftMappings } from "./mesos-host-ports.ts";
 import { type MapperDelegate, readDelegate } from "./port-mapper-delegate.ts";
 import type { Call, Host, Plugin } from "./protocol.ts";
 import { readMesosNetworkInfo } from "./request.ts";
@@ -97,11 +98,10 @@ function readOptions(call: Call): MapperOptions {
 }
 
 /** Removes the iptables rules that the original Mesos port mapper created for this container. */
-function removeLegacyRules({ config, containerId }: Call, host: Host): void {
-  const chain = field(config, "chain");
-  if (typeof chain === "string" && /^[\w.-]{1,28}$/.test(chain)) {
-    removeLegacyMappings(host.kernel(), chain, containerId);
-  }
+function removeLegacyRules(call: Call, host: Host): void {
+  const chain = field(call.config, "chain");
+  removeNftMappings(call, host, chain);
+  if (mayPredateMigration(call, host)) removeIptablesMappings(call, host, chain, true);
 }
 
 /** Decodes an interface name that is safe to quote in nft syntax and contains no wildcard. */

@@ -13,5 +13,6 @@ export { ensureVlanGateway } from "./bridge-vlan.ts";
 export { delegate, delegateAdd } from "./delegate.ts";
 export { createL4lbPlugin } from "./l4lb.ts";
 export { loopback } from "./loopback.ts";
+export { removeIptablesMappings, removeNftMappings } from "./mesos-host-ports.ts";
 export { createPortMapperPlugin } from "./port-mapper.ts";
 export { createPortmapPlugin } from "./portmap.ts";

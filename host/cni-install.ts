@@ -99,6 +99,15 @@ export function listForeignPlugins(dir: string, names: readonly string[]): strin
   });
 }
 
+/** Returns the files of a complete installation that are missing, were replaced or are not executable. */
+export function listMissingPlugins(dir: string): string[] {
+  const ownInode = readManifest(dir)?.inode;
+  return [...OWN_PLUGINS, ...(builtInRelay() === undefined ? [] : [PROGRAM])].filter((name) => {
+    const file = statSync(join(dir, name), { throwIfNoEntry: false });
+    return file === undefined || (file.mode & 0o100) === 0 || (name !== PROGRAM && file.ino !== ownInode);
+  });
+}
+
 export function isInstalled(dir: string): boolean {
   return existsSync(join(dir, MANIFEST));
 }

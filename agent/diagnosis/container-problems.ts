@@ -6,6 +6,7 @@ import type {
   Observations,
 } from "../../diagnosis/observations.ts";
 import type { Task } from "../../facts/task.ts";
+import type { Config } from "../../host/config.ts";
 import type { Kernel } from "../../kernel/kernel.ts";
 import { contains, formatIp, parseIp, tryParseIp } from "../../lib/address.ts";
 import { readText } from "../../lib/text-file.ts";
@@ -23,11 +24,13 @@ export async function findContainerProblems(
   kernel: Kernel,
   cluster: Cluster,
   state: Observed,
-  leaseDir: string,
+  { data_dir: leaseDir, migration_mode }: Pick<Config, "data_dir" | "migration_mode">,
 ): Promise<Pick<Observations, "missingListeners" | "duplicateAddresses" | "outdatedAddresses">> {
   const networks = cluster.overlays.map(({ name }) => name);
   const inspections: ContainerInspection[] = [];
-  const bridges = networks.map((name) => bridgeName("m", name));
+  // On a migrated host, Mesos also runs tasks on Docker's own bridges.
+  const kinds = migration_mode === "none" ? (["m"] as const) : (["m", "d"] as const);
+  const bridges = networks.flatMap((name) => kinds.map((kind) => bridgeName(kind, name)));
   await forEachSliced(inspectContainers(kernel, bridges), (batch) => inspections.push(...batch));
   return {
     missingListeners: findMissingListeners(inspections, state),

@@ -228,9 +228,7 @@ export class RunningDiagnosis {
     if (this.#isInspectingContainers) return;
     this.#isInspectingContainers = true;
     try {
-      this.#record(
-        await findContainerProblems(this.#dependencies.kernel, cluster, state, this.#dependencies.config.data_dir),
-      );
+      this.#record(await findContainerProblems(this.#dependencies.kernel, cluster, state, this.#dependencies.config));
     } catch (error) {
       this.#logFailure("containers", error);
     } finally {

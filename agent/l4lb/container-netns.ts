@@ -3,6 +3,9 @@ import type { Kernel } from "../../kernel/kernel.ts";
 import { isPeerInNetns } from "../../kernel/link-netns.ts";
 import { NetError } from "../../lib/error.ts";
 
+/** The directory in which Mesos mounts the namespaces of its containers, whichever plugin connected them. */
+const MESOS_CONTAINERS = "/var/run/mesos/isolators/network/cni";
+
 /**
  * Opens a container's network namespace by path, process ID or CNI container ID. The caller must close the result.
  * Throws a `not-found` NetError if nothing matches.
@@ -12,7 +15,7 @@ export function openContainerKernel(kernel: Kernel, container: string): Kernel {
     ? container
     : /^\d+$/.test(container)
       ? `/proc/${container}/ns/net`
-      : findAttachedNetns(kernel, container);
+      : (findAttachedNetns(kernel, container) ?? `${MESOS_CONTAINERS}/${container}/ns`);
   const netns = path === undefined ? undefined : kernel.openNetns(path);
   if (netns !== undefined) return kernel.within(netns);
   throw new NetError("not-found", {

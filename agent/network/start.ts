@@ -34,7 +34,7 @@ export function startNetworks(options: NetworksOptions): RunningFeature {
   const cancels = [
     source.rpc.handle(CHANGE_NETWORK, (request) => changes.run(request)),
     source.rpc.handle(COUNT_CONTAINERS, ({ name }) => {
-      const counter = new ContainerCounter(files, config.data_dir);
+      const counter = new ContainerCounter(files, config.data_dir, config.migration_mode !== "none");
       return { containers: counter.count(name), docker: counter.countDocker(name) };
     }),
     source.rpc.handle(FIND_DELAY, (query) => {

@@ -42,7 +42,8 @@ export function pluginResources(host: Host, dir: string): ManagedResource[] {
     {
       what: `CNI plugins in ${dir}`,
       ...(links === 0 ? {} : { inUse: `needed to disconnect ${formatCount(links, "container")}` }),
-      remove: () => void uninstallPlugins(dir),
+      // Another path may lead to the same directory.
+      remove: () => void (isInstalled(dir) && uninstallPlugins(dir)),
     },
   ];
 }

@@ -22,6 +22,7 @@ const SAME_TUNNEL = "DC/OS supports no other value";
 
 const RESTRICTIONS: Readonly<Record<string, Restriction>> = {
   cni_server: { values: ["off"], reason: "Mesos uses the CNI plugins of DC/OS" },
+  dcos_plugin_dir: { values: [""], reason: "Mesos uses the CNI plugins of DC/OS" },
   docker: { values: ["off"], reason: "Mesos manages the Docker networks" },
   host_firewall: { values: ["off"], reason: "the feature needs nftables" },
   dns_notrack: { values: ["off"], reason: "the feature needs nftables" },
@@ -38,6 +39,7 @@ export function findDcosModeConflict(
   const restriction = RESTRICTIONS[key];
   if (restriction === undefined || value === undefined || restriction.values.includes(value)) return undefined;
   const { values, reason } = restriction;
-  const problem = `must be ${values.join(" or ")} if migration_mode is dcos, not ${JSON.stringify(value)}: ${reason}`;
+  const expected = values.join(" or ") || "empty";
+  const problem = `must be ${expected} if migration_mode is dcos, not ${JSON.stringify(value)}: ${reason}`;
   return { problem, replacement: values[0] };
 }

@@ -23,13 +23,19 @@ describe("the agent in the DC/OS mode", () => {
   const configure = (settings: object) =>
     machine.write(CONFIG, JSON.stringify({ node: "n1", state_dir: "/run/state", ...settings }));
   const startAgent = (name: string) => machine.script(`${traced(name)} agent >/run/${name}.log 2>&1 &`);
+  const stopAgent = () =>
+    machine.script(`pid=$(${DCOS_NET} status --json | jq .agent.process.pid)
+      kill $pid; while test -e /proc/$pid; do sleep 0.1; done`);
   const waitForStatus = (pattern: string) =>
     machine.script(`until ${DCOS_NET} status | grep -q '${pattern}'; do sleep 0.2; done`);
 
   before(async function () {
     needsRoot.call(this);
     machine = await Machine.start(PLUGINS, [], false);
-    await machine.script(`for link in eth0 m-dcos d-dcos; do ip link add $link up type bridge; done
+    // The agent runs the host's iptables, which must not add nf_tables messages to the trace.
+    await machine.script(`for name in iptables ip6tables
+      do ln -sf /usr/sbin/xtables-legacy-multi /etc/alternatives/$name; done
+      for link in eth0 m-dcos d-dcos; do ip link add $link up type bridge; done
       ip link add cable up master eth0 type veth peer name switch; ip link set switch up
       ip address add 10.0.0.1/24 dev eth0
       ip address add 9.0.0.1/25 dev m-dcos; ip address add 9.0.0.129/25 dev d-dcos
@@ -68,11 +74,14 @@ describe("the agent in the DC/OS mode", () => {
   });
 
   it("has neither loaded libnftables nor sent an nf_tables message, unlike an agent in another mode", async () => {
+    await stopAgent();
+    await configure({ migration_mode: "dcos" });
+    await startAgent("dcos");
+    await waitForStatus("^virtual IPs");
+    await stopAgent();
     const trace = await machine.read("/run/dcos.trace");
     expect(trace).to.include("RTM_NEWLINK");
     expect(trace?.split("\n").filter((line) => LIBRARY.test(line) || MESSAGE.test(line))).to.deep.equal([]);
-    await machine.script(`pid=$(${DCOS_NET} status --json | jq .agent.process.pid)
-      kill $pid; while test -e /proc/$pid; do sleep 0.1; done`);
     await configure({ l4lb: "off", cni_server: "off" });
     await startAgent("other");
     await machine.script(`for pattern in '${LIBRARY.source}' '${MESSAGE.source}'

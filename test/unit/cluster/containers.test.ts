@@ -38,6 +38,13 @@ describe("ContainerCounter", () => {
     expect(counter.count("dcos")).to.equal(3);
   });
 
+  it("counts the ports of Docker's own bridge on a migrated host", () => {
+    const list = (path: string) => (path === "/sys/class/net/d-dcos/brif" ? ["veth1", "veth2"] : linuxFiles.list(path));
+    lease("9.0.0.2", "a");
+    expect(new ContainerCounter({ ...linuxFiles, list }, directory, true).count("dcos")).to.equal(3);
+    expect(new ContainerCounter({ ...linuxFiles, list }, directory).count("dcos")).to.equal(1);
+  });
+
   it("returns 0 for an unused overlay", () => {
     expect(new ContainerCounter(linuxFiles, directory).count("other")).to.equal(0);
   });

@@ -5,6 +5,7 @@ import { expect } from "chai";
 import { createL4lbPlugin } from "../../../cni/l4lb.ts";
 import type { Plugin } from "../../../cni/protocol.ts";
 import { linuxFiles } from "../../../kernel/file.ts";
+import { formatPrefix } from "../../../lib/address.ts";
 import type { FakeKernel } from "../../fake-kernel/kernel.ts";
 import { callPlugin, cniMachine, errorOf, NETNS, recordingPlugin } from "../../support/cni-host.ts";
 
@@ -59,7 +60,7 @@ describe("the l4lb plugin", () => {
       expect(existsSync(join(directory, "c1"))).to.equal(false);
     }
     expect(run(kernel, "DEL", chained(), undefined, { CNI_NETNS: "" })).to.include({ exitCode: 0 });
-    expect(run(kernel, "DEL", chained({ spartan: true }))).to.include({ exitCode: 0 });
+    expect(run(kernel, "DEL", chained({ spartan: { dataDir: directory } }))).to.include({ exitCode: 0 });
   });
 
   it("connects the container through a delegate with the DC/OS configuration format", () => {
@@ -77,11 +78,50 @@ describe("the l4lb plugin", () => {
     expect(existsSync(join(directory, "c1"))).to.equal(false);
   });
 
+  describe("with the DNS link", () => {
+    const config = () => ({
+      ...chained({ prevResult: undefined, spartan: { dataDir: join(directory, "..") } }),
+      delegate: { type: "recorder" },
+    });
+    const listLeases = () => readdirSync(join(directory, "../spartan-network")).filter((name) => /^\d/.test(name));
+    const listRoutes = (kernel: FakeKernel) => kernel.routes({ family: 4 }).map(({ dst }) => formatPrefix(dst));
+    const { plugin } = recordingPlugin();
+
+    it("routes between the container and the DNS addresses until DEL, even without a namespace", () => {
+      for (const env of [{}, { CNI_NETNS: "" }]) {
+        const kernel = cniMachine();
+        expect(run(kernel, "ADD", config(), plugin)).to.include({ exitCode: 0 });
+        expect(listRoutes(container(kernel))).to.have.members([1, 2, 3, 4].map((last) => `198.51.100.${last}/32`));
+        expect(listLeases()).to.have.length(1);
+        expect(listRoutes(kernel)).to.deep.equal([`${listLeases()[0]}/32`]);
+        for (let times = 0; times < 2; times++) expect(run(kernel, "DEL", config(), plugin, env).exitCode).to.equal(0);
+        expect([listLeases(), listRoutes(kernel), listRoutes(container(kernel))].flat()).to.deep.equal([]);
+      }
+    });
+
+    it("detects a missing link on CHECK", () => {
+      const kernel = cniMachine();
+      const stdin = chained({ spartan: { dataDir: join(directory, "..") } });
+      run(kernel, "ADD", stdin);
+      expect(run(kernel, "CHECK", stdin)).to.include({ exitCode: 0 });
+      container(kernel).apply([{ do: "link.delete", dev: "spartan" }]);
+      expect(errorOf(run(kernel, "CHECK", stdin)).code).to.equal(114);
+    });
+
+    it("releases the link and its address if ADD fails", () => {
+      const kernel = cniMachine();
+      kernel.failNext("EPERM", "address.add");
+      expect(run(kernel, "ADD", config(), plugin)).to.not.include({ exitCode: 0 });
+      expect(container(kernel).link("spartan")).to.equal(undefined);
+      expect(listLeases()).to.deep.equal([]);
+    });
+  });
+
   it("rolls back completely, including the delegate, if ADD fails", () => {
     const kernel = cniMachine();
     const { plugin, reached } = recordingPlugin();
     for (const errno of ["EPERM", "EPERM"]) kernel.failNext(errno, "link.add");
-    const stdin = { ...chained({ prevResult: undefined }), delegate: { type: "recorder" } };
+    const stdin = { ...chained({ prevResult: undefined, spartan: false }), delegate: { type: "recorder" } };
     expect(errorOf(run(kernel, "ADD", stdin, plugin)).code).to.equal(116);
     expect(reached).to.deep.equal(["ADD", "DEL"]);
     expect(existsSync(join(directory, "c1"))).to.equal(false);
@@ -121,7 +161,7 @@ describe("the l4lb plugin", () => {
 
   it("rejects unsupported and invalid configurations before making changes", () => {
     const invalid: readonly [object, number][] = [
-      [chained({ spartan: true }), 2],
+      [chained({ spartan: "yes" }), 7],
       [chained({ prevResult: undefined }), 7],
       [chained({ minuteman: { path: "relative" } }), 7],
       [chained({ minuteman: { enable: "yes" } }), 7],
