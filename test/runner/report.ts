@@ -46,7 +46,7 @@ export function formatReport(results: readonly JobResult[]): string {
     section("Tiers (sum of job durations)", formatTiers(results)),
     section("Skipped", formatSkips(withOutcome(results, "skipped"))),
     section("Failure details", detailed.map(formatDetails).join("\n\n")),
-    section("Failed", bounded(failures.map(formatTitle).join("\n"), MAX_LISTED_FAILURES)),
+    section("Failed", bounded(failures.map(formatSummary).join("\n"), MAX_LISTED_FAILURES)),
   ].join("");
 }
 
@@ -79,6 +79,12 @@ function formatSkips(skips: readonly Entry[]): string {
 
 function formatTitle({ record, result }: Entry): string {
   return `${record.file ?? result.job.name}: ${record.name}`;
+}
+
+/** Repeats the first line of the error, because CI systems often keep only the end of the output. */
+function formatSummary(entry: Entry): string {
+  const [error] = (entry.record.reason ?? entry.record.detail ?? "").split("\n");
+  return error ? `${formatTitle(entry)} (${error})` : formatTitle(entry);
 }
 
 function formatDetails(entry: Entry): string {

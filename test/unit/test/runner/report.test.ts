@@ -26,6 +26,10 @@ describe("the test report", () => {
       .and.match(/port in use\n +Full log: b\.log/);
   });
 
+  it("ends with the error of each failed test", () => {
+    expect(formatReport([result("a", failed("expected 1 to equal 2\nlog"))])).to.match(/a: test \(.+ 2\)\n$/);
+  });
+
   it("fails a tier without tests", () => {
     const passed = result("b", { outcome: "passed", name: "test" });
     expect(formatCounts(failEmptyTiers([result("a")]))).to.equal("0 passed, 1 failed, 0 skipped");
