@@ -1,5 +1,7 @@
-import type { Config } from "../host/config.ts";
+import { KEYS, type Settings } from "../host/config.ts";
 import type { MigrationMode } from "../host/settings/dcos.ts";
+import { findDcosModeConflict } from "../host/settings/dcos-mode.ts";
+import { isSetLocally } from "../host/settings/scope.ts";
 
 /** A blocker or limitation with its suggested fix. */
 export interface PlanIssue {
@@ -18,7 +20,7 @@ export interface ModeRequest {
   /** The value of `--mode`. */
   readonly requested: MigrationMode | "auto";
   /** The operator's own settings. */
-  readonly config: Pick<Config, "migration_mode" | "docker" | "l4lb">;
+  readonly settings: Settings;
   /** Tests the host, which takes about a second. */
   readonly findUnmet: (mode: MigrationMode) => readonly PlanIssue[];
 }
@@ -26,12 +28,12 @@ export interface ModeRequest {
 export const MODE_NAMES: Readonly<Record<MigrationMode, string>> = { dcos: "DC/OS mode", full: "full mode" };
 
 /** Prefers the DC/OS mode, because it changes less. */
-export function chooseMode({ requested, config, findUnmet }: ModeRequest): ModeChoice {
+export function chooseMode({ requested, settings, findUnmet }: ModeRequest): ModeChoice {
   const check = (mode: MigrationMode): PlanIssue[] => [
-    ...(mode === "dcos" ? findFullModeSettings(config) : []),
+    ...(mode === "dcos" ? findFullModeSettings(settings) : []),
     ...findUnmet(mode),
   ];
-  const configured = config.migration_mode;
+  const configured = settings.config.migration_mode;
   if (requested !== "auto") {
     const conflict = {
       what: `migration_mode is set to ${configured}`,
@@ -56,13 +58,10 @@ export function chooseMode({ requested, config, findUnmet }: ModeRequest): ModeC
   };
 }
 
-function findFullModeSettings({ docker, l4lb }: ModeRequest["config"]): PlanIssue[] {
-  const settings = [
-    ...(docker === "on" ? ["docker=on"] : []),
-    ...(l4lb === "nftables" || l4lb === "socket" ? [`l4lb=${l4lb}`] : []),
-  ];
-  return settings.map((setting) => ({
-    what: `the setting ${setting} requires the full mode`,
+function findFullModeSettings(settings: Settings): PlanIssue[] {
+  const { config } = settings;
+  return KEYS.filter((key) => isSetLocally(settings, key) && findDcosModeConflict(key, config[key])).map((key) => ({
+    what: `the setting ${key}=${config[key]} requires the full mode`,
     remedy: "remove the setting, or pass --mode full",
   }));
 }

@@ -1,5 +1,5 @@
 import { createDockerEngine } from "../cnm-driver/engine.ts";
-import { type Config, inspectConfig, readConfig } from "../host/config.ts";
+import { type Config, inspectConfig, readConfig, type Settings } from "../host/config.ts";
 import type { MigrationMode } from "../host/settings/dcos.ts";
 import type { Kernel } from "../kernel/kernel.ts";
 import { readDocument, syntaxForPath } from "../lib/document.ts";
@@ -83,10 +83,11 @@ export async function survey(host: MigrationHost, isOnline: boolean): Promise<Su
   const node = readDcosNode(files);
   const current = readCurrentSettings(files, configFile);
   const sources = (settings: GivenSettings) => ({ text: JSON.stringify(settings), file: configFile, env });
-  const currentConfig = readConfig(sources(current)).config;
+  const currentSettings = readConfig(sources(current));
+  const currentConfig = currentSettings.config;
   const journal = Journal.open(files, currentConfig.state_dir);
   const given = readOperatorSettings(files, configFile, journal);
-  const { mode, reason, unmet } = decideMode(host, node, currentConfig, journal);
+  const { mode, reason, unmet } = decideMode(host, node, currentSettings, journal);
   // Choices that depend on the daemon's state at the time of the migration must not change afterward.
   const isSettled = journal?.isDone("settings") === true;
   const derive = (liveState?: LiveState) =>
@@ -129,13 +130,13 @@ export async function survey(host: MigrationHost, isOnline: boolean): Promise<Su
 }
 
 /** A started migration skips the requirement checks, so that it can always be resumed. */
-function decideMode(host: MigrationHost, node: DcosNode, config: Config, journal: Journal | undefined): ModeChoice {
+function decideMode(host: MigrationHost, node: DcosNode, settings: Settings, journal: Journal | undefined): ModeChoice {
   if (journal !== undefined) return { mode: journal.mode, reason: "the migration started in this mode", unmet: [] };
   const findUnmet = (mode: MigrationMode) => [
-    ...host.findUnmetRequirements(mode, { hasVips: hasVips(node) }),
+    ...host.findUnmetRequirements(mode, { hasVips: hasVips(node) && settings.config.l4lb !== "off" }),
     ...(mode === "dcos" && !canReplaceDaemon(host) ? [UNREADABLE_UNIT] : []),
   ];
-  return chooseMode({ requested: host.mode, config, findUnmet });
+  return chooseMode({ requested: host.mode, settings, findUnmet });
 }
 
 async function readState({ files, state }: MigrationHost, node: DcosNode, config: Config): Promise<unknown> {

@@ -1,12 +1,13 @@
 import { expect } from "chai";
-import { readConfigFromEnv } from "../../../host/config.ts";
+import { readConfig } from "../../../host/config.ts";
 import { chooseMode, type ModeRequest } from "../../../migrate/mode.ts";
 
 const issue = (what: string) => ({ what, remedy: "fix it" });
 
 function choose(missing: { dcos?: string; full?: string }, requested: ModeRequest["requested"] = "auto", given = {}) {
   const findUnmet = (mode: "dcos" | "full") => (missing[mode] === undefined ? [] : [issue(missing[mode])]);
-  return chooseMode({ requested, config: { ...readConfigFromEnv({}), ...given }, findUnmet });
+  const settings = readConfig({ text: JSON.stringify(given), file: "config.json", env: {} });
+  return chooseMode({ requested, settings, findUnmet });
 }
 
 describe("the choice of the migration mode", () => {
@@ -37,6 +38,7 @@ describe("the choice of the migration mode", () => {
     expect(choose({ dcos: "no IPVS" }, "dcos")).to.deep.include({ mode: "dcos", unmet: [issue("no IPVS")] });
     expect(choose({}, "full")).to.include({ mode: "full" });
     expect(choose({}, "auto", { migration_mode: "full" })).to.include({ mode: "full" });
+    expect(choose({}, "dcos", { dns_notrack: "on", l4lb: "off" }).unmet).to.have.length(1);
     expect(choose({}, "dcos", { docker: "on" }).unmet).to.have.length(1);
     expect(choose({}, "dcos", { migration_mode: "full" }).unmet[0]?.what).to.contain("migration_mode");
   });
