@@ -128,7 +128,7 @@ function listRequiredFlows(kernel: Kernel, cluster: Cluster, self: string, gossi
   const buildFlowPair = (traffic: RequiredFlow["traffic"], protocol: "tcp" | "udp", port: number): RequiredFlow[] =>
     directions.map((direction) => ({ traffic, port, flow: { ...direction, protocol, port } }));
   return [
-    ...buildFlowPair("tunnel", "udp", cluster.port),
+    ...(cluster.overlays.length === 0 ? [] : buildFlowPair("tunnel", "udp", cluster.port)),
     ...(gossip === undefined
       ? []
       : [...buildFlowPair("gossip", "udp", gossip), ...buildFlowPair("gossip", "tcp", gossip)]),

@@ -124,7 +124,7 @@ export class RunningDiagnosis {
 
   /** Returns the tunnel probe results for each node. */
   paths(): readonly PathObservation[] {
-    return classifyPaths(this.#tunnelPings.report(), this.#tunnelTcpProbes);
+    return this.#classify(this.#tunnelPings.report());
   }
 
   /** Returns the path MTUs that are below the link MTU, in bytes, keyed by node. */
@@ -132,11 +132,17 @@ export class RunningDiagnosis {
     return this.#pathMtus.mtus;
   }
 
+  #classify(paths: readonly PathObservation[]): PathObservation[] {
+    const { state } = this.#dependencies;
+    if (state.gossip() === undefined) return classifyPaths(paths, this.#tunnelTcpProbes);
+    return classifyPaths(paths, this.#tunnelTcpProbes, (node) => listGossipPorts(state.members()).get(node));
+  }
+
   #collectObservations(state: ApiState): Observations {
     const { source, features } = this.#dependencies;
     // If all paths are healthy, skip the per-node ping report, which is expensive to build in a large cluster.
     const allPathsHealthy = this.#tunnelPings.areAllHealthy && this.#pathMtus.mtus.size === 0;
-    const paths = classifyPaths(allPathsHealthy ? [] : this.#tunnelPings.report(), this.#tunnelTcpProbes);
+    const paths = this.#classify(allPathsHealthy ? [] : this.#tunnelPings.report());
     this.#pathMtus.update(paths);
     const host: HostObservations = {
       hasDefaultRoute: this.#hasDefaultRoute,
@@ -320,6 +326,10 @@ const filterMissingMembers = memoLast((members: Iterable<MemberState>, self: str
     const { host, port } = parseEndpoint(address);
     return [{ id, since, ip: tryParseIp(host), gossipPort: port }];
   }),
+);
+
+const listGossipPorts = memoLast(
+  (members: Iterable<MemberState>) => new Map([...members].map(({ id, address }) => [id, parseEndpoint(address).port])),
 );
 
 /** Returns the tunnel endpoints of this node and its live peers. In a static cluster, all peers count as live. */

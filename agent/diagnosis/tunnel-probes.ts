@@ -108,13 +108,20 @@ export class ConnectionProbes {
   }
 }
 
-/** Combines ping and TCP results so that a host that drops pings is not reported as unreachable. */
-export function classifyPaths(paths: readonly PathObservation[], connections: ConnectionProbes): PathObservation[] {
+/**
+ * Combines ping and TCP results so that a host that drops pings is not reported as unreachable. `portOf` returns a
+ * node's gossip port, which can differ from this node's port.
+ */
+export function classifyPaths(
+  paths: readonly PathObservation[],
+  connections: ConnectionProbes,
+  portOf?: (node: string) => number | undefined,
+): PathObservation[] {
   const silent = paths.filter(({ silentMs }) => silentMs !== undefined);
   connections.keep(new Set(silent.map(({ endpoint }) => endpoint)));
   return paths.map((path) => {
     if (path.silentMs === undefined) return path;
-    const result = connections.resultOf(path.endpoint);
+    const result = connections.resultOf(path.endpoint, portOf?.(path.node));
     // A TCP reset also proves that the tunnel works.
     if (result === "connected" || result === "ECONNREFUSED") return { ...path, dropsPings: true };
     if (result !== undefined) return path;

@@ -87,4 +87,15 @@ describe("the agent in the DC/OS mode", () => {
     await machine.script(`for pattern in '${LIBRARY.source}' '${MESSAGE.source}'
       do until grep -Eq "$pattern" /run/other.trace; do sleep 0.2; done; done`);
   });
+
+  it("is healthy without a tunnel if DC/OS has no overlay", async () => {
+    await stopAgent();
+    await machine.script(`ip link delete vtep1024; umask 077; head -c 32 /dev/zero | base64 >/run/secret`);
+    const cluster = { role: "master", cluster_secret_file: "/run/secret", advertise_address: "10.0.0.1" };
+    await configure({ ...cluster, state_dir: "/run/master", migration_mode: "dcos", dcos_overlay: "off", l4lb: "off" });
+    await machine.script(`${DCOS_NET} agent >/run/master.log 2>&1 &`);
+    await waitForStatus("^healthy");
+    expect(await machine.script(`${DCOS_NET} status`)).to.include("overlays none");
+    expect(await machine.script("ip link show type vxlan")).to.equal("");
+  });
 });
