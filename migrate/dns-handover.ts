@@ -19,9 +19,12 @@ const RESOLV_CONF = "/etc/resolv.conf";
 const MAX_PAUSE_FRACTION = 0.8;
 /** With records, the wait for the next server's names is limited only because the records become stale. */
 const MAX_CATCH_UP_MS = 30_000;
-/** The maximum wait for the next server to listen. It includes the DC/OS unit's preparation steps. */
-const MAX_HANDOVER_MS = 90_000;
+/** The maximum wait for the next server to listen. It matches the start timeout of the DC/OS unit. */
+const MAX_HANDOVER_MS = 180_000;
 const SOCKET_POLL_MS = 10;
+const MAX_SOCKET_POLL_MS = 200;
+/** The minimum pause between polls, as a multiple of a poll's duration. It leaves the CPU to the starting server. */
+const POLL_BACKOFF = 10;
 const API_POLL_MS = 200;
 /** Time for the next server to bind its remaining addresses after the first one. */
 const BIND_GRACE_MS = 200;
@@ -112,9 +115,12 @@ class SocketWatch {
   async start(): Promise<void> {
     await this.#poll();
     this.#loop = (async () => {
+      let pollMs = 0;
       while (!this.#isStopped) {
-        await Bun.sleep(SOCKET_POLL_MS);
+        await Bun.sleep(Math.min(MAX_SOCKET_POLL_MS, Math.max(SOCKET_POLL_MS, POLL_BACKOFF * pollMs)));
+        const start = performance.now();
         await this.#poll();
+        pollMs = performance.now() - start;
       }
     })();
   }

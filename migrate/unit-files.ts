@@ -16,10 +16,12 @@ const DAEMON_PACKAGE = "/opt/mesosphere/active/dcos-net";
 const DAEMON_CONFIG = "/opt/mesosphere/etc/dcos-net.config.d/common.config";
 /**
  * Starts a program without DC/OS's libraries and programs, and without the variables that change Bun's behavior.
- * `Environment=` cannot do this, because the unit's `EnvironmentFile=` overrides it.
+ * `Environment=` cannot do this, because the unit's `EnvironmentFile=` overrides it. DC/OS's
+ * DCOS_NET_CLUSTER_IDENTITY, which is `true` or `false`, would set `cluster_identity` and change the cluster key.
  */
 const CLEAN_ENVIRONMENT =
-  "/usr/bin/env -u LD_LIBRARY_PATH -u BUN_BE_BUN -u BUN_OPTIONS PATH=/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin";
+  "/usr/bin/env -u DCOS_NET_CLUSTER_IDENTITY -u LD_LIBRARY_PATH -u BUN_BE_BUN -u BUN_OPTIONS " +
+  "PATH=/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin";
 /** The supervisor and the name of the Erlang process that writes the routes to other hosts. */
 const ROUTE_WRITER = "dcos_overlay_sup,dcos_overlay_lashup_kv_listener";
 /** Turns off the daemon's DNS listeners and its programming of virtual IPs and routes, and moves its API. */

@@ -51,7 +51,11 @@ const SYSTEMD_219 = [
 
 describe("the units of a migrated host", () => {
   for (const [mode, dropIn, command] of [
-    ["DC/OS", renderAgentDropIn(INVOCATION), /-u LD_LIBRARY_PATH -u BUN_BE_BUN -u BUN_OPTIONS .*dcos-net agent$/],
+    [
+      "DC/OS",
+      renderAgentDropIn(INVOCATION),
+      /-u DCOS_NET_CLUSTER_IDENTITY -u LD_LIBRARY_PATH -u BUN_BE_BUN -u BUN_OPTIONS .*dcos-net agent$/,
+    ],
     ["full", renderIdleDropIn(INVOCATION), /^\/bin\/sleep infinity$/],
   ] as const) {
     it(`replace the daemon and keep its preparation steps in the ${mode} mode`, () => {
