@@ -1,4 +1,4 @@
-import { cpSync, existsSync, mkdirSync } from "node:fs";
+import { cpSync, existsSync, mkdirSync, symlinkSync } from "node:fs";
 import { join } from "node:path";
 import { EXECUTABLE } from "./lab.ts";
 import type { Needs } from "./peer-needs.ts";
@@ -13,7 +13,7 @@ const LIBRARY = "libold-linux.so";
 export const HAS_OLD_GLIBC: boolean = existsSync(GLIBC);
 
 export const OLD_LINUX_NEEDS: Needs = {
-  programs: ["cc", "patchelf"],
+  programs: ["cc", "patchelf", "iptables-legacy"],
   unavailable: process.arch === "x64" ? undefined : "the system call filter is written for x86-64",
 };
 
@@ -38,6 +38,8 @@ export function buildOldLinuxLibrary(directory: string): string {
  * {@link buildOldLinuxLibrary}, with glibc 2.17 if {@link HAS_OLD_GLIBC}, and without libnftables. The copy needs no
  * wrapper or variables, so the processes that it starts from itself are restricted too.
  *
+ * The directory also gets `iptables` and `ip6tables` links to the legacy programs, for use in a PATH.
+ *
  * The copy can be moved, but loads its libraries from `directory`/lib. If the directory has another path on the host that
  * runs the copy, pass that path as `runsAt`.
  */
@@ -53,6 +55,7 @@ export function buildOldLinuxExecutable(directory: string, runsAt: string = dire
   run("patchelf", ...loader, ...search, "--output", executable, EXECUTABLE);
   run("patchelf", "--add-needed", LIBRARY, executable);
   run("chmod", "755", executable);
+  for (const name of ["iptables", "ip6tables"]) symlinkSync(Bun.which(`${name}-legacy`) ?? name, join(directory, name));
   return executable;
 }
 
