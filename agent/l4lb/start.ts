@@ -1,5 +1,6 @@
 import type { NodeFacts } from "../../cluster/node-facts.ts";
 import type { ClusterSource } from "../../cluster/source.ts";
+import { watchDirectory } from "../../facts/sources/file-watch.ts";
 import { vipKey } from "../../facts/vip-key.ts";
 import type { Config } from "../../host/config.ts";
 import type { Kernel } from "../../kernel/kernel.ts";
@@ -19,6 +20,7 @@ import type { Files } from "../../lib/files.ts";
 import { type Log, truncateList } from "../../lib/log.ts";
 import type { Retries } from "../../lib/retries.ts";
 import type { RunningDns } from "../dns/start.ts";
+import { watchRegistrations } from "./registrations.ts";
 import { bpfDirHistory, releaseBpfDirs, removeDataplane } from "./remove-dataplane.ts";
 import { withSelfTest } from "./trial.ts";
 
@@ -52,6 +54,7 @@ export class RunningVips implements VipState {
   #vips: Vips | undefined;
   #problem: string | undefined;
   #cancelRetry: Cancel | undefined;
+  readonly #cancelWatch: Cancel | undefined;
   readonly #namesPublished = Promise.withResolvers<void>();
   #onChange = () => {};
 
@@ -61,6 +64,10 @@ export class RunningVips implements VipState {
     this.#settings = parseVipSettings(dependencies.config);
     this.#usedDataplanes = new UsedDataplanes(dependencies.files, dependencies.config.state_dir);
     this.#tryStart();
+    const { migration_mode: mode, l4lb_cni_dir: directory } = dependencies.config;
+    if (mode === "dcos") {
+      this.#cancelWatch = watchRegistrations(directory, watchDirectory, systemClock, () => this.#vips?.request());
+    }
   }
 
   /** Resolves once all virtual IP names are published, or when startup fails. */
@@ -89,6 +96,7 @@ export class RunningVips implements VipState {
 
   async stop(): Promise<void> {
     this.#cancelRetry?.();
+    this.#cancelWatch?.();
     await this.#vips?.stop();
   }
 
