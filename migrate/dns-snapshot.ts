@@ -33,12 +33,12 @@ export interface DnsSnapshot {
 /** Reads the names from the API. Any part that the API does not provide is empty. */
 export async function fetchSnapshot(config: ApiConfig): Promise<DnsSnapshot> {
   const [records, vips] = await Promise.all([fetchList(config, "/v1/records"), fetchNamedVips(config)]);
-  return { records: parseRecords(records), vips };
+  return { records: parseRecords(records ?? []), vips };
 }
 
 /** Lists named virtual IPs and ports from the DC/OS daemon or the agent. Returns an empty list if neither responds. */
 export async function fetchNamedVips(config: ApiConfig): Promise<string[]> {
-  const vips = await fetchList(config, "/v1/vips");
+  const vips = (await fetchList(config, "/v1/vips")) ?? [];
   return vips.flatMap((entry) => (isObject(entry) && isInDns(entry) ? String(entry["vip"]) : [])).slice(0, MAX_VIPS);
 }
 
@@ -48,7 +48,10 @@ export async function hasCaughtUp(config: ApiConfig, { records, vips }: DnsSnaps
   if (!vips.every((vip) => knownVips.has(vip))) return false;
   const names = [...records.keys()].filter((name) => isUnder(name, TASK_ZONE));
   if (names.length === 0) return true;
-  const known = parseRecords(await fetchList(config, "/v1/records"));
+  const entries = await fetchList(config, "/v1/records");
+  // A server that lists its virtual IPs but not its records offers nothing more to wait for.
+  if (entries === undefined) return knownVips.size > 0;
+  const known = parseRecords(entries);
   return names.filter((name) => known.has(name)).length >= MIN_KNOWN_SHARE * names.length;
 }
 
@@ -82,13 +85,16 @@ function parseRecordData(type: string, host: string): RecordData | undefined {
   return target === undefined ? undefined : { type: "SRV", priority: 0, weight: 0, port: Number(port), target };
 }
 
-async function fetchList({ api_address: address, api_port: port }: ApiConfig, path: string): Promise<unknown[]> {
+async function fetchList(
+  { api_address: address, api_port: port }: ApiConfig,
+  path: string,
+): Promise<unknown[] | undefined> {
   try {
     const { answer } = await requestAnyDaemon({ address, port }, path);
-    return Array.isArray(answer) ? answer : [];
+    return Array.isArray(answer) ? answer : undefined;
   } catch {
     // The server is still starting, or has no such route.
-    return [];
+    return undefined;
   }
 }
 

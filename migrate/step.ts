@@ -1,5 +1,5 @@
 import type { Config } from "../host/config.ts";
-import type { Journal } from "./journal.ts";
+import type { Journal, JournalNotes } from "./journal.ts";
 import type { MigrationHost, Survey } from "./survey.ts";
 
 export type Report = (text: string) => void;
@@ -18,8 +18,7 @@ export interface StepContext extends UndoContext {
 }
 
 /**
- * A migration step. Both `apply` and `undo` must be safe to repeat after an interruption at any point, and `undo` must
- * change nothing if the step never started.
+ * A migration step. Both `apply` and `undo` must be safe to repeat after an interruption at any point.
  */
 export interface Step {
   /** Stored in the journal, so it must never change. */
@@ -33,6 +32,8 @@ export interface Step {
   /** True if a running agent must restart to use the step's result. */
   readonly restartsAgent?: boolean;
   readonly apply: (context: StepContext, report: Report) => unknown;
+  /** Returns false if the step has not changed the host, so that `undo` must not run. */
+  readonly hasChanges?: (notes: JournalNotes) => boolean;
   /** Omitted if the step needs no rollback. */
   readonly undo?: (context: UndoContext, report: Report) => void | Promise<void>;
 }

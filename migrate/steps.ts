@@ -50,6 +50,7 @@ export const STEPS: readonly Step[] = [
     isOutdated: ({ host }) => !isSameExecutable(host.files, executable()),
     restartsAgent: true,
     apply: placeExecutable,
+    hasChanges: ({ mode }) => mode === "dcos",
     undo: ({ host, journal }) => removeExecutable(host.files, journal),
   },
   {
@@ -73,6 +74,7 @@ export const STEPS: readonly Step[] = [
     message: "CNI plugins installed",
     isNeeded: ({ mode, node }) => mode === "full" && node.role === "agent",
     apply: placePlugins,
+    hasChanges: ({ plugins = [] }) => plugins.length > 0,
     undo: removePlugins,
   },
   {
@@ -80,6 +82,7 @@ export const STEPS: readonly Step[] = [
     message: "DC/OS watchdog and resolv.conf generator started",
     isNeeded: ({ journal }) => journal?.notes.wasLegacy === true,
     apply: releaseWatchers,
+    hasChanges: ({ wasLegacy }) => wasLegacy === true,
     undo: releaseWatchers,
   },
   {
@@ -88,6 +91,7 @@ export const STEPS: readonly Step[] = [
     isOutdated: (context) =>
       hasOutdatedUnitFiles(context) || findAgent(context.host.files, context.config.run_dir) === undefined,
     apply: switchToAgent,
+    hasChanges: ({ switched }) => switched === true,
     undo: switchToDaemon,
   },
   { name: CHECK_STEP, message: "network state verified", apply: checkHost },
@@ -115,8 +119,11 @@ async function writeAgentFiles({ host, found, journal }: StepContext): Promise<v
   }
   // Imported allocations use this ID, so the node keeps its subnets.
   await journal.replace(`${config.state_dir}/node-id`, `${dcosNodeId(node.address)}\n`, 0o644);
-  if (journal.mode === "full" && journal.notes.switched !== true)
+  if (journal.mode === "full" && journal.notes.switched !== true) {
+    // Otherwise, the agent would create the directory without a record.
+    await journal.makeDirectory(config.cni_dir);
     for (const name of host.files.list(config.cni_dir)) await journal.save(`${config.cni_dir}/${name}`);
+  }
   // Write this file last, because the agent's unit can start as soon as it exists.
   await writeSettings(host.files, journal, host.configFile, found);
 }
@@ -236,11 +243,12 @@ export async function applySteps(context: StepContext, report: Report, steps = S
 export async function undoSteps(context: UndoContext, report: Report, steps = STEPS): Promise<void> {
   const { journal } = context;
   await upgradeJournal(context);
-  for (const { name, undo } of steps.toReversed()) {
+  for (const { name, undo, hasChanges } of steps.toReversed()) {
     // Record this first, so that `apply` repeats a step that was only partly undone.
     await journal.recordStep(name, false);
+    if (undo === undefined || hasChanges?.(journal.notes) === false) continue;
     try {
-      await undo?.(context, report);
+      await undo(context, report);
     } catch (error) {
       throw new NetError("unavailable", {
         tried: `undo step ${name}`,
@@ -249,7 +257,7 @@ export async function undoSteps(context: UndoContext, report: Report, steps = ST
         cause: error,
       });
     }
-    if (undo !== undefined) report(`undone: ${name}`);
+    report(`undone: ${name}`);
   }
   journal.removeDirectories();
   journal.remove();

@@ -84,7 +84,6 @@ export function hasOutdatedUnitFiles(context: UndoContext): boolean {
 
 /** Starts the watchdog and the resolv.conf generator if release a5a9f4e stopped them. */
 export async function releaseWatchers({ host: { files, units }, journal }: UndoContext): Promise<void> {
-  if (journal.notes.wasLegacy !== true) return;
   for (const unit of WATCHERS) files.remove(holdPath(unit));
   journal.removeDirectories();
   await units.reload();
@@ -146,7 +145,6 @@ export async function switchToDaemon(context: UndoContext, report: Report): Prom
     await units.reload();
     if (journal.notes.wasAgentEnabled === false && units.exists(AGENT_UNIT)) await units.control("disable", AGENT_UNIT);
   };
-  if (journal.notes.switched !== true) return;
   const wasAgentDown = isSwitched(files) && findAgent(files, config.run_dir) === undefined;
   await resetWatchdog(context);
   const isServed = await handOverDns(files, config, "daemon", async () => {
