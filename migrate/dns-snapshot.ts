@@ -15,7 +15,7 @@ import { isObject } from "../lib/object.ts";
 const MAX_VIPS = 1000;
 /** The share of task names that the next server must have. Some tasks end during the handover. */
 const MIN_KNOWN_SHARE = 0.9;
-const TASK_ZONE = "dcos.thisdcos.directory";
+const TASK_ZONE = "autoip.dcos.thisdcos.directory";
 /** The TTL of cluster records in DC/OS, in seconds. */
 const TTL = 5;
 /** DC/OS's watchdog and resolv.conf generator query this name. */

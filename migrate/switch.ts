@@ -6,11 +6,13 @@ import { identifyProcess, isAlive, terminateProcesses } from "../host/process.ts
 import { executable } from "../host/self.ts";
 import type { Files } from "../lib/files.ts";
 import { dcosNodeId } from "../overlay/leader/dcos-id.ts";
+import { prepareConversion, removeConversion } from "./daemon-conversion.ts";
 import { handOverDns } from "./dns-handover.ts";
 import { INSTALLED_EXECUTABLE } from "./executable.ts";
 import { releaseNetwork, removeAgentResources } from "./release.ts";
 import type { Report, StepContext, UndoContext } from "./step.ts";
 import {
+  CONVERTED_PID_FILE,
   canReplaceDaemon,
   dropInPath,
   findDaemonCommand,
@@ -107,30 +109,34 @@ export async function switchToAgent(context: StepContext, report: Report): Promi
   if (isFull) await units.control("enable", AGENT_UNIT);
   for (const [path, text] of planned) await journal.replace(path, text, 0o644);
   if (!isHeld) files.remove(holdPath(DCOS_UNIT));
+  const conversion = hasPublisher && config.dcos_publisher === "on" ? prepareConversion(host) : undefined;
   await units.reload();
   await resetWatchdog(context);
   const stopDaemon = async (): Promise<void> => {
     if (isHeld) return units.stop(DCOS_UNIT);
     // The daemon must not shut down gracefully: DC/OS never lets it, and its kernel state must stay. If this command is
     // killed now, systemd restarts the unit with the new command.
-    await units.kill(DCOS_UNIT);
+    if (conversion === undefined) await units.kill(DCOS_UNIT);
     await units.control("restart", DCOS_UNIT, "--no-block");
   };
   const startPublisher = async (): Promise<void> => {
-    const verb = previousPublisher === planned.get(PUBLISHER_UNIT_FILE) ? "start" : "restart";
-    if (hasPublisher) await units.control(verb, PUBLISHER_UNIT, "--no-block");
+    const hasChanged = previousPublisher !== "" && previousPublisher !== planned.get(PUBLISHER_UNIT_FILE);
+    if (hasPublisher) await units.control(hasChanged ? "restart" : "start", PUBLISHER_UNIT, "--no-block");
   };
   if (isAgentRunning) {
     // A restarting agent hands DNS over to its standby responder.
     if (isFull) await stopDaemon();
     await units.control("restart", isFull ? AGENT_UNIT : DCOS_UNIT);
-    return startPublisher();
-  }
-  await handOverDns(files, config, "agent", async () => {
-    await stopDaemon();
-    if (isFull) await units.control("start", AGENT_UNIT, "--no-block");
     await startPublisher();
-  });
+  } else {
+    await handOverDns(files, config, "agent", async () => {
+      await stopDaemon();
+      if (isFull) await units.control("start", AGENT_UNIT, "--no-block");
+      await startPublisher();
+      await conversion?.finished();
+    });
+  }
+  if (removeConversion(files)) await units.reload();
 }
 
 /** Replaces the agent with the DC/OS daemon. */
@@ -142,6 +148,7 @@ export async function switchToDaemon(context: UndoContext, report: Report): Prom
     await removePublisher(context, report);
     await journal.restore(() => false, report, isUnitFile);
     files.remove(holdPath(DCOS_UNIT));
+    removeConversion(files);
     await units.reload();
     if (journal.notes.wasAgentEnabled === false && units.exists(AGENT_UNIT)) await units.control("disable", AGENT_UNIT);
   };
@@ -171,7 +178,7 @@ async function removePublisher({ host, config, journal }: UndoContext, report: R
     report,
     (path) => path === PUBLISHER_UNIT_FILE,
   );
-  host.files.remove(publisherOffPath(config.state_dir));
+  for (const path of [publisherOffPath(config.state_dir), CONVERTED_PID_FILE]) host.files.remove(path);
 }
 
 /** Makes the watchdog forget an earlier failed check, so that it cannot kill the next server while that one starts. */

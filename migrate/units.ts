@@ -9,9 +9,11 @@ export interface Units {
   isMasked(unit: string): boolean;
   /** Returns the unit file and its drop-ins as `systemctl cat` prints them, or an empty string. */
   read(unit: string): string;
+  /** Returns undefined if the unit has no main process. */
+  mainPid(unit: string): number | undefined;
   /** Runs a systemctl command for one unit. With `--no-block`, does not wait for the result. */
   control(verb: UnitVerb, unit: string, option?: "--no-block"): Promise<void>;
-  /** Kills all processes of the unit. Succeeds if the unit is not running. */
+  /** Kills the unit's main process. Succeeds if the unit is not running. */
   kill(unit: string): Promise<void>;
   /** Stops the unit and clears its failed state. Succeeds if the unit is not running or does not exist. */
   stop(unit: string): Promise<void>;
@@ -32,8 +34,10 @@ export function systemdUnits(): Units {
     isEnabled: (unit) => query("is-enabled", unit).exitCode === 0,
     isMasked: (unit) => query("is-enabled", unit).stdout.toString().startsWith("masked"),
     read: (unit) => query("cat", unit).stdout.toString(),
+    mainPid: (unit) =>
+      Number(/^MainPID=(\d+)/.exec(query("show", unit, "--property=MainPID").stdout.toString())?.[1]) || undefined,
     control: (verb, unit, option) => runChecked(verb, unit, ...(option === undefined ? [] : [option])),
-    kill: async (unit) => void (await run("kill", unit, "--signal=SIGKILL")),
+    kill: async (unit) => void (await run("kill", unit, "--signal=SIGKILL", "--kill-who=main")),
     async stop(unit) {
       if (!exists(unit)) return;
       await runChecked("stop", unit);
@@ -58,9 +62,9 @@ function run(...words: readonly string[]): ReturnType<typeof runProgram> {
   return withSystemctl(() => runProgram(["systemctl", ...words]));
 }
 
-function query(verb: string, unit: string) {
+function query(verb: string, unit: string, ...options: readonly string[]) {
   const result = withSystemctl(() =>
-    Bun.spawnSync(["systemctl", verb, unit], {
+    Bun.spawnSync(["systemctl", verb, unit, ...options], {
       stdin: "ignore",
       stdout: "pipe",
       stderr: "ignore",

@@ -12,7 +12,7 @@ import { HANG_MS, REPLY_SECONDS, TEST_LIMIT_MS } from "../support/wait.ts";
 import { zooKeeperProblem } from "../support/zookeeper-server.ts";
 
 const NEEDS = {
-  programs: ["dnsmasq", "iptables", "busybox", "getent"],
+  programs: ["dnsmasq", "iptables", "curl", "busybox", "getent"],
   files: [`${REFERENCE}/bridge`],
   unavailable: zooKeeperProblem(),
 };
@@ -136,6 +136,9 @@ describePeer("migrating a live DC/OS cluster", NEEDS, function () {
     expect(await manual(cluster.hosts[4] as Host, "dcos-net node ls")).to.match(/(\balive\b[\s\S]*){5}/);
     expect(await manual(cluster.hosts[4] as Host, "dcos-net status")).to.match(/^healthy/);
     expect(await manual(cluster.hosts[0] as Host, "dcos-net vip ls")).to.include("2/2");
+    const proxied = "curl -so /dev/null -w '%{http_code} ' -H 'Host: dcos.example.com' -H 'X-Real-IP: 10.0.0.9'";
+    const requests = ["nodes", "facts"].map((path) => `${proxied} 127.0.0.1:62080/v1/${path}`);
+    expect(await run(cluster.hosts[0] as Host, requests.join("; "))).to.equal("200 403 ");
     await cluster.forgetFormerVips();
     await expectTraffic();
   });

@@ -26,7 +26,7 @@ exists() {
 script() {
   [ -f "$file" ] || { cat "$units/$unit"; return; }
   values ExecStartPre | sed 's/^[^-].*/& || exit/; s/^-//'
-  echo "exec $(values ExecStart)"
+  echo "exec $(values ExecStart | sed 's/[$][$]/$/g')"
 }
 start() {
   running || exists ConditionPathExists && return

@@ -41,8 +41,6 @@ const SYSTEMD_219 = [
   "ExecReload",
   "Type",
   "TimeoutStartSec",
-  "WatchdogSec",
-  "LimitCORE",
   "RestartSec",
   "SyslogIdentifier",
   "KillSignal",
@@ -77,7 +75,7 @@ describe("the units of a migrated host", () => {
     const definition = readDaemonDefinition(unitsWith(withDropIn(renderAgentDropIn(INVOCATION))));
     const text = renderPublisherUnit(definition, findDaemonCommand(definition) ?? "", "/state");
     const values = (key: string) => listValues(parseServiceDirectives(text), key);
-    expect(values("ExecStart")).to.deep.equal([
+    expect(values("ExecStart").map((command) => command.split("' sh ")[1])).to.deep.equal([
       // biome-ignore lint/suspicious/noTemplateCurlyInString: systemd expands the variable.
       '/usr/bin/env "ERL_FLAGS=${ERL_FLAGS} -dcos_dns udp_server_enabled false -dcos_dns tcp_server_enabled false ' +
         "-dcos_l4lb enable_networking false -dcos_rest port 62081 -eval " +
