@@ -53,7 +53,10 @@ If a command is interrupted, run it again to resume.`,
   migrate
     .command("refresh")
     .description("derive the settings from the DC/OS files again; runs before each start of dcos-net.service")
-    .action(() => refresh(app));
+    .option("--json", "print JSON")
+    .action(({ json = false }: Pick<Options, "json">) =>
+      report(app, { json }, (print) => refresh(app, print), "nothing has changed"),
+    );
 }
 
 async function plan(app: App, options: Options): Promise<void> {
@@ -106,13 +109,13 @@ async function undo(app: App, options: Options): Promise<void> {
   await report(app, options, (onStep) => undoSteps(context, onStep));
 }
 
-async function refresh(app: App): Promise<void> {
+async function refresh(app: App, print: (text: string) => void): Promise<void> {
   const tried = "refresh the migration";
   requireRoot(tried);
   using lock = tryLockHost(app);
   if (lock === undefined) {
     // This is normal, because `apply` restarts the unit that runs this command.
-    app.out.line("nothing was refreshed, because another `dcos-net migrate` command is running");
+    print("nothing was refreshed, because another `dcos-net migrate` command is running");
     return;
   }
   const options = { cniBinDir: DCOS_PLUGINS };
@@ -122,7 +125,6 @@ async function refresh(app: App): Promise<void> {
     throw new NetError("conflict", { tried, said, remedy: "run `dcos-net migrate apply` first" });
   }
   const { refreshPublisher, refreshSettings } = await import("../../migrate/refresh.ts");
-  const print = (text: string): void => app.out.line(text);
   try {
     const { host, found } = await surveyHost(app, options, false);
     await refreshSettings({ ...(await open()), host, found }, print);
@@ -160,8 +162,9 @@ function tryLockHost({ files }: App): Disposable | undefined {
 /** Prints each step as it completes. In JSON mode, prints all steps at the end. */
 async function report(
   { out }: App,
-  { json = false }: Options,
+  { json = false }: Pick<Options, "json">,
   run: (onStep: (text: string) => void) => Promise<void>,
+  idleMessage = "all steps are already complete",
 ): Promise<void> {
   const done: string[] = [];
   await run((text) => {
@@ -169,7 +172,7 @@ async function report(
     if (!json) out.line(text);
   });
   if (json) out.line(JSON.stringify({ done }, null, 2));
-  else if (done.length === 0) out.line("all steps are already complete");
+  else if (done.length === 0) out.line(idleMessage);
 }
 
 /**
