@@ -22,8 +22,9 @@ export function planServices(have: Iterable<Service>, want: Iterable<Service>): 
  */
 export function mergeWithExisting(have: Service | undefined, want: Service | undefined): Service | undefined {
   if (have === undefined || want === undefined) return want ?? have;
-  const wanted = new Set(want.backends.map(backendName));
-  const others = have.backends.filter((backend) => !wanted.has(backendName(backend)));
+  // A data plane can report a damaged service with itself as a backend. Keeping that backend would block the repair.
+  const skipped = new Set([...want.backends, { ip: want.ip, port: want.port, weight: 0 }].map(backendName));
+  const others = have.backends.filter((backend) => !skipped.has(backendName(backend)));
   return { ...want, backends: [...want.backends, ...others].sort(compareBackends) };
 }
 

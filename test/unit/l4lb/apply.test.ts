@@ -110,6 +110,18 @@ describe("VipReconciler", () => {
     expect([dataplane.content().length, reconciler.refusals().size, metrics.pending]).to.deep.equal([2, 0, 0]);
   });
 
+  it("repairs a damaged service during the initial sync", () => {
+    const { dataplane, reconciler } = bench();
+    reconciler.reconcile(wanted(ONE), false);
+    // The nftables data plane reports a damaged service with itself as the only backend.
+    dataplane.hold({ ...ONE, backends: [{ ip: ONE.ip, port: ONE.port, weight: 0 }] });
+    expect(reconciler.reconcile(wanted(ONE), false)).to.deep.equal({
+      repaired: ["service tcp 11.0.0.1:80"],
+      refused: [],
+    });
+    expect(dataplane.content()).to.deep.equal(["tcp 11.0.0.1:80 → 9.0.0.1:80*1"]);
+  });
+
   it("deletes before adding so that freed resources can be reused", () => {
     const { dataplane, reconciler } = bench();
     reconciler.reconcile(wanted(ONE), true);
