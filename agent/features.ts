@@ -3,6 +3,7 @@ import { clusterFeature } from "./cluster/feature.ts";
 import { cniPluginsFeature } from "./cni-plugins/feature.ts";
 import { cniServerFeature } from "./cni-server/feature.ts";
 import { containerFirewallFeature } from "./container-firewall/feature.ts";
+import { dcosClusterFeature } from "./dcos-cluster/feature.ts";
 import { dcosRulesFeature } from "./dcos-rules/feature.ts";
 import { dcosUnitsFeature } from "./dcos-units/feature.ts";
 import { definitionFeature } from "./definition/feature.ts";
@@ -29,6 +30,7 @@ export const FEATURES: readonly Feature[] = [
   settingsFeature,
   networkFeature,
   definitionFeature,
+  dcosClusterFeature,
   containerFirewallFeature,
   hostFirewallFeature,
   dnsFeature,

@@ -22,6 +22,7 @@ import type { Registry } from "../overlay/leader/registry.ts";
 import type { StatusOf } from "../overlay/leader/state-json.ts";
 import type { OverlayMetrics } from "../overlay/metric.ts";
 import type { History } from "./history.ts";
+import type { MigrationOperations } from "./migration.ts";
 import type { NetworksState } from "./networks.ts";
 import type { SettingsState } from "./settings.ts";
 
@@ -90,6 +91,7 @@ export interface FeatureState {
   readonly overlay: () => OwnOverlayState;
   readonly settings: () => SettingsState;
   readonly networks: () => NetworksState;
+  readonly dcosCluster: () => MigrationOperations;
   /** Undefined if DNS is disabled. */
   readonly dns: () => DnsState | undefined;
   /** Absent unless the host was migrated from DC/OS or has a public address or cluster ID setting. */
@@ -124,6 +126,7 @@ export const INITIAL_FEATURE_STATE: FeatureState = {
   overlay: () => notStarted("overlay"),
   settings: () => notStarted("settings"),
   networks: () => notStarted("network"),
+  dcosCluster: () => notStarted("dcos-cluster"),
   dns: () => undefined,
   vips: () => undefined,
   l7: () => undefined,

@@ -19,6 +19,7 @@ import { addLab } from "./commands/lab.ts";
 import { addLeave } from "./commands/leave.ts";
 import { addMesosDns } from "./commands/mesos-dns.ts";
 import { addMigrate } from "./commands/migrate.ts";
+import { addMigrateCluster } from "./commands/migrate-cluster.ts";
 import { addNetwork } from "./commands/network.ts";
 import { addNode } from "./commands/node.ts";
 import { addNodeIdentity } from "./commands/node-identity.ts";
@@ -108,6 +109,7 @@ export function buildCommandTree(app: App, args: readonly string[] = []): Comman
   addIpam(program, app);
   addCni(program, app);
   addMigrate(program, app);
+  addMigrateCluster(program, app);
   addCleanup(program, app);
   addPreflight(program, app);
   addConfig(program, app);

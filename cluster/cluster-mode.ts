@@ -10,12 +10,14 @@ import type { Retries } from "../lib/retries.ts";
 import { VERSION } from "../lib/version.ts";
 import type { Cluster } from "../overlay/cluster.ts";
 import { ContainerCounter } from "./containers.ts";
-import { DcosCluster } from "./dcos/dcos-cluster.ts";
+import { needsStandby } from "./dcos/coordinator.ts";
+import { DcosCluster, type DcosClusterOptions } from "./dcos/dcos-cluster.ts";
 import { isDiscovered } from "./dcos/discovery.ts";
-import { DcosMasterList, hasDcosMasters, type MasterListOptions } from "./dcos/master-list.ts";
+import { DcosMasterList, type MasterListOptions } from "./dcos/master-list.ts";
 import { hasLeft } from "./definition/contacts.ts";
 import { ClusterDefinition } from "./definition/definition.ts";
 import { contactKind } from "./definition/kinds/contact.ts";
+import { lateHostKind } from "./definition/kinds/dcos.ts";
 import { Replicator } from "./definition/replicator.ts";
 import { DEFINITION_FEATURE } from "./definition/support.ts";
 import { Drains } from "./drains.ts";
@@ -36,7 +38,7 @@ import type { LegacyRpc } from "./rpc/legacy.ts";
 import type { Rpc } from "./rpc/rpc.ts";
 import { type HostLookup, SeedWatch } from "./seed-watch.ts";
 import { parseSeeds } from "./seeds.ts";
-import type { MemberSettings } from "./settings.ts";
+import { hasDcosMasters, type MemberSettings } from "./settings.ts";
 import { loadPreviousState, SnapshotWriter } from "./snapshot-writer.ts";
 import type {
   ClusterSource,
@@ -73,6 +75,7 @@ export interface ClusterModeOptions {
   readonly log: Log;
   readonly retries: Retries;
   readonly lookUpHost: HostLookup;
+  readonly probeHost: DcosClusterOptions["probeHost"];
   readonly readExhibitor: MasterListOptions["readExhibitor"];
   /** Tests whether another host accepts a TCP connection at one of these endpoints. */
   readonly reachesAny: (endpoints: readonly string[]) => Promise<boolean>;
@@ -239,11 +242,11 @@ export class ClusterMode implements ClusterSource {
     this.#ownFacts = new OwnFacts(
       member,
       { ...info, keys: this.trust.advertisement() },
-      new ContainerCounter(files, config.data_dir, (config.migration_mode ?? "none") !== "none"),
+      new ContainerCounter(files, config.data_dir, config.migration_mode !== "none"),
     );
     const times = { clock: this.#clock, random: Math.random };
     const { definition, rpc, masterList } = options;
-    this.dcos = masterList && new DcosCluster({ ...options, ...times, masters: masterList });
+    this.dcos = masterList && new DcosCluster({ ...options, ...times, masters: masterList, ownFacts: this.#ownFacts });
     const context = {
       config,
       member,
@@ -289,6 +292,7 @@ export class ClusterMode implements ClusterSource {
       every(this.#clock, CONTAINERS_POLL_MS, () => this.#ownFacts.publishStatuses()),
       every(this.#clock, HOST_POLL_MS, () => void this.#host.poll()),
       options.seedWatch.watch(member),
+      definition.subscribe(lateHostKind, () => this.onChange()),
     );
     this.trust.start();
     this.dcos?.start();
@@ -407,8 +411,8 @@ export class ClusterMode implements ClusterSource {
   }
 
   /**
-   * Reloads the `join` setting and the cluster secrets. If a secret file is invalid, the current secrets stay in
-   * effect, and the reload is retried until the file is fixed.
+   * Reloads the `join` setting, the DC/OS masters and the cluster secrets. If a secret file is invalid, the current
+   * secrets stay in effect, and the reload is retried until the file is fixed.
    */
   reload(): void {
     const { config, retries } = this.#options;
@@ -418,6 +422,7 @@ export class ClusterMode implements ClusterSource {
     void retries.attempt("reload the join setting", () => {
       this.#options.seedWatch.reconfigure(parseSeeds(config.join, config.gossip_port));
     });
+    void retries.attempt("reload the list of DC/OS masters", () => this.dcos?.masters.reload());
     void retries.attempt("reload the cluster secrets", () => this.trust.reload());
   }
 
@@ -462,6 +467,8 @@ export class ClusterMode implements ClusterSource {
       log,
       claim,
       onProblem,
+      needsStandby:
+        this.dcos && ((isSubscribed) => this.isSettled && needsStandby(member.view.snapshot(), member, isSubscribed)),
       dcosMasters: () => this.dcos?.masters.addresses ?? [],
     });
   }
@@ -523,6 +530,7 @@ export class ClusterMode implements ClusterSource {
     if (this.#members !== this.members()) this.masters.schedule();
     this.#members = this.members();
     this.#replicator.update();
+    this.dcos?.update();
     const view = this.facts.view.snapshot();
     if (this.isSettled && this.#isStale && hasCompleteAssignments(view)) {
       this.#isStale = false;

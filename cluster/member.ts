@@ -13,6 +13,7 @@ import { limitSegmentSize } from "../kernel/tcp.ts";
 import type { Clock } from "../lib/clock.ts";
 import type { NetError } from "../lib/error.ts";
 import type { Log } from "../lib/log.ts";
+import { isDcosNodeId } from "../overlay/leader/dcos-id.ts";
 import { PacedView } from "./paced-view.ts";
 import { withAbsentMembers } from "./saved-members.ts";
 
@@ -84,6 +85,7 @@ export class ClusterMember {
   readonly #paced: PacedView;
   #seeds: readonly string[];
   #transport: Transport | undefined;
+  #isStopped = false;
   /** The current ID conflict and its expiry, in monotonic milliseconds. */
   #conflict: { readonly problem: string; readonly until: number } | undefined;
 
@@ -222,6 +224,7 @@ export class ClusterMember {
 
   /** Stops gossip. If `announceLeave` is set, the other nodes immediately mark this node as left. */
   stop(announceLeave: boolean): void {
+    this.#isStopped = true;
     this.transport.stop(announceLeave);
     this.#paced.flush();
   }
@@ -282,12 +285,25 @@ export class ClusterMember {
     else this.#members.set(id, { id, address, status, since });
     this.#memberList = undefined;
     if (status !== before) log.info("member", { node: id, address: parseEndpoint(address).host, status });
+    if (status === "left" && this.#transport !== undefined && this.#isRolledBack(id)) {
+      // The member's tasks stay visible until it is forgotten. From then on, the reports of the Mesos master apply.
+      clock.schedule(0, () => {
+        if (!this.#isStopped && this.#members.get(id)?.status === "left") this.forget(id);
+      });
+      return;
+    }
     // A member is alive again before its new facts arrive. If it has rebooted, the tasks in its old facts have ended.
     const wasHidden = this.#returning.delete(id) || before === "unreachable" || before === "left";
     if (wasHidden && status === "alive" && this.gossip.replica.shown(id).generation < generation) {
       this.#returning.set(id, generation);
       this.#paced.enqueue([{ type: "owner", owner: id, liveness: "returning" }]);
     } else this.#paced.enqueue(livenessChanges(id, status));
+  }
+
+  /** A DC/OS agent host that leaves has returned to the DC/OS daemon, and its tasks keep running. */
+  #isRolledBack(id: string): boolean {
+    const node = this.view.getFact(id, factName({ kind: "node", key: id }));
+    return id !== this.id && isDcosNodeId(id) && node?.kind === "node" && node.body.role === "agent";
   }
 
   #onConflict(address: string, remedy: string, durationMs = CONFLICT_MS): void {

@@ -8,6 +8,7 @@ import { MesosMasterSource } from "../facts/sources/mesos-master.ts";
 import { createZooKeeperLeaderFinder } from "../facts/sources/mesos-zookeeper.ts";
 import { parseZooKeeperUrl } from "../facts/sources/mesos-zookeeper-url.ts";
 import type { Source } from "../facts/sources/source.ts";
+import { StandbySource } from "../facts/sources/standby.ts";
 import type { Clock } from "../lib/clock.ts";
 import { NetError } from "../lib/error.ts";
 import type { Files } from "../lib/files.ts";
@@ -35,17 +36,18 @@ export function createMesosAgentSource(options: SourceOptions): Source | undefin
   });
 }
 
-/** Returns a source for all tasks known to the leading Mesos master, if `mesos_master` is set. */
-export function createMesosMasterSource({
-  config,
-  files,
-  clock,
-  random,
-  dcosMasters,
-}: SourceOptions): Source | undefined {
-  if (config.mesos_master === "") return undefined;
-  const caller = createMesosCaller(config, files, clock);
-  return new MesosMasterSource({ caller, leader: createLeaderFinder(config, caller, dcosMasters), resolve, random });
+/**
+ * Returns a source for all tasks known to the leading Mesos master, if `mesos_master` is set. Other migrated hosts keep
+ * this source on standby, because it is the only source for the tasks on unmigrated hosts.
+ */
+export function createMesosMasterSource(options: SourceOptions): Source | undefined {
+  const { config, files, clock, random, dcosMasters, needsStandby: isNeeded } = options;
+  const create = (): Source => {
+    const caller = createMesosCaller(config, files, clock);
+    return new MesosMasterSource({ caller, leader: createLeaderFinder(config, caller, dcosMasters), resolve, random });
+  };
+  if (config.mesos_master !== "") return create();
+  return isNeeded && new StandbySource({ name: "mesos-master", create, isNeeded, clock });
 }
 
 /** Throws a NetError `invalid` if a Mesos URL is malformed. Opens no connection. */
@@ -65,16 +67,11 @@ export function listMesosMasterUrls(
   dcosMasters: readonly string[],
 ): string[] {
   const hasUrls = config.mesos_master !== "" && !config.mesos_master.startsWith("zk://");
-  return splitWords(hasUrls ? config.mesos_master : defaultMesosMaster(config)).flatMap((text) => {
+  return splitWords(hasUrls ? config.mesos_master : `${config.mesos_scheme}://${ALL_MASTERS}:5050`).flatMap((text) => {
     const origin = parseOrigin("mesos_master", text);
     if (new URL(origin).hostname !== ALL_MASTERS || dcosMasters.length === 0) return origin;
     return dcosMasters.map((address) => origin.replace(ALL_MASTERS, address));
   });
-}
-
-/** Returns the value of `mesos_master` that stands for all masters of a DC/OS cluster. */
-function defaultMesosMaster({ mesos_scheme: scheme }: Pick<TaskSettings, "mesos_scheme">): string {
-  return `${scheme}://${ALL_MASTERS}:5050`;
 }
 
 function createLeaderFinder(

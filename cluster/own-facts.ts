@@ -1,5 +1,5 @@
 import type { NodeBody, NodeProblem, OverlayRequest, StatusBody } from "../facts/fact.ts";
-import type { NodeKeys, NodeL7, NodeMetadata } from "../facts/kinds/node.ts";
+import type { NodeDcos, NodeKeys, NodeL7, NodeMetadata } from "../facts/kinds/node.ts";
 import type { ContainerCounter } from "./containers.ts";
 import type { NodeFacts } from "./node-facts.ts";
 import type { PassOutcome } from "./source.ts";
@@ -18,6 +18,7 @@ export interface NodeInfo {
   readonly keys?: NodeKeys;
   readonly features?: readonly string[];
   readonly l7?: NodeL7;
+  readonly dcos?: NodeDcos;
 }
 
 /** Publishes this node's node fact and the local status of each overlay. */
@@ -50,6 +51,12 @@ export class OwnFacts {
 
   publishKeys(keys: NodeKeys): void {
     this.#info = { ...this.#info, keys };
+    this.#publishNode();
+  }
+
+  publishDcos(dcos: NodeDcos): void {
+    if (Bun.deepEquals(this.#info.dcos, dcos)) return;
+    this.#info = { ...this.#info, dcos };
     this.#publishNode();
   }
 

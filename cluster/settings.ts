@@ -32,7 +32,8 @@ export interface StaticSettings extends TaskSettings, L7Settings {
 
 /** Settings of a host that was migrated from DC/OS. */
 export interface DcosSettings {
-  readonly migration_mode?: string;
+  readonly migration_mode: string;
+  readonly dcos_publisher: "on" | "off";
   readonly dcos_masters: string;
   readonly dcos_exhibitor: string;
   readonly dcos_overlay: "on" | "off";
@@ -59,4 +60,9 @@ export interface MemberSettings extends TaskSettings, L7Settings, DcosSettings {
   /** Used here only in join responses, because the pools must match on all nodes. */
   readonly l4lb_pool: string;
   readonly l4lb_pool6: string;
+}
+
+/** Returns true if the settings name the masters of a DC/OS cluster. */
+export function hasDcosMasters(config: Pick<DcosSettings, "dcos_masters" | "dcos_exhibitor">): boolean {
+  return config.dcos_masters !== "" || config.dcos_exhibitor !== "";
 }

@@ -29,6 +29,8 @@ export interface SourceOptions {
   readonly hasMasterStream: () => boolean;
   /** Returns the addresses of all DC/OS masters. Absent unless the host was migrated from DC/OS. */
   readonly dcosMasters?: (() => readonly string[]) | undefined;
+  /** Set if this node can subscribe to the Mesos master in place of the masters. See `needsStandby`. */
+  readonly needsStandby?: ((isSubscribed: boolean) => boolean) | undefined;
 }
 
 export interface TaskSourcesOptions {
@@ -107,10 +109,12 @@ export class TaskSources {
 
   reports(): SourceReport[] {
     const refused = this.#options.member.publisher.problem?.message;
-    return this.#running.map((running) => {
-      const report = running.report();
-      return report.tasks === 0 || refused === undefined ? report : { ...report, problem: report.problem ?? refused };
-    });
+    return this.#running
+      .filter(({ source }) => source.isIdle !== true)
+      .map((running) => {
+        const report = running.report();
+        return report.tasks === 0 || refused === undefined ? report : { ...report, problem: report.problem ?? refused };
+      });
   }
 
   async stop(): Promise<void> {

@@ -237,6 +237,13 @@ paths:
       summary: Show an overlay network and each node's subnets
       parameters: [{ name: name, in: path, required: true, schema: { type: string } }]
       responses: { "200": { $ref: "#/components/responses/Object" }, default: { $ref: "#/components/responses/Error" } }
+  /v1/migration:
+    get: { operationId: migration, summary: Show the migration state of every DC/OS host, responses: { "200": { $ref: "#/components/responses/Object" }, default: { $ref: "#/components/responses/Error" } } }
+    post:
+      operationId: changePublishers
+      summary: Start or stop the DC/OS publishers on all hosts
+      requestBody: { required: true, content: { application/json: { schema: { type: object, additionalProperties: false, required: [publishers], properties: { publishers: { enum: ["on", "off"] }, force: { type: boolean } } } } } }
+      responses: { "200": { $ref: "#/components/responses/Object" }, default: { $ref: "#/components/responses/Error" } }
   /v1/drains:
     get:
       operationId: drains

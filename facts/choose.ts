@@ -31,12 +31,12 @@ export function chooseLostTask(candidates: Iterable<TaskFact>, context: ChoiceCo
 }
 
 function classifyReport(fact: TaskFact, context: ChoiceContext): "backed" | "lost" | "outdated" {
-  const { observer, agent } = fact.body;
+  const { observer } = fact.body;
   if (observer === "node") return context.livenessOf(fact.owner) === "alive" ? "backed" : "lost";
   const { master } = context;
   if (master !== undefined && master.owner !== fact.owner && stateTimestamp(fact) <= master.since * 1000)
     return "outdated";
-  return context.isLost(agent) ? "lost" : "backed";
+  return context.isLost(fact.body) ? "lost" : "backed";
 }
 
 /** Returns when the reported state began, as Unix time in microseconds. Falls back to the observation time. */

@@ -1,5 +1,5 @@
 import type { Parser } from "../lib/shape.ts";
-import type { TaskAgent } from "./task.ts";
+import type { Task } from "./task.ts";
 
 /** Fields common to all facts. Only the owner writes a fact. */
 export interface FactHead {
@@ -42,8 +42,8 @@ export type Liveness = "alive" | "unreachable";
 /** Cluster state available to merge rules. */
 export interface ChoiceContext {
   livenessOf(owner: string): Liveness;
-  /** Returns true if the agent's node is known but unreachable. */
-  isLost(agent: TaskAgent): boolean;
+  /** Returns true if the task's node is unreachable, or if its host is not a node and the task is cut off. */
+  isLost(task: Task): boolean;
   /** Returns true if a live node is authoritative for the agent. */
   hasAuthority(agent: string): boolean;
   readonly master: MasterAuthority | undefined;

@@ -42,6 +42,8 @@ export const LIMIT = {
   features: 64,
   /** Cluster secret fingerprints per node. */
   secrets: 16,
+  /** Failed DC/OS hosts listed in a node fact. */
+  silentHosts: 512,
   /** Problems listed in a node fact. */
   troubles: 4,
 } as const;

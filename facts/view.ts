@@ -14,7 +14,7 @@ import {
 } from "./fact.ts";
 import type { ChoiceContext, Liveness } from "./kind.ts";
 import { Table } from "./table.ts";
-import type { TaskAgent } from "./task.ts";
+import type { Task, TaskAgent } from "./task.ts";
 import type { TrieMap } from "./trie.ts";
 
 /** A node and its liveness. An unreachable node and its assignment remain until the node is forgotten. */
@@ -86,6 +86,7 @@ export class FactView {
   readonly #noChanges: object;
   #snapshot: Snapshot;
   #isNotifying = false;
+  #isCutOff: (task: Task) => boolean = () => false;
 
   constructor() {
     const context = this.#context;
@@ -150,6 +151,18 @@ export class FactView {
     return this.#fromMasters.at(agent);
   }
 
+  /** IDs and addresses of the agents on which masters report tasks. */
+  agentsReportedByMasters(): Iterable<string> {
+    return this.#fromMasters.buckets();
+  }
+
+  /** Hides the matching tasks on hosts that are not nodes. Gossip cannot detect that such tasks are unreachable. */
+  setCutOff(matches: (task: Task) => boolean): void {
+    this.#isCutOff = matches;
+    for (const agentKey of this.#fromMasters.buckets()) this.#touchAgent(agentKey);
+    this.apply([]);
+  }
+
   /** Stages changes that become visible with the next `apply`. */
   stage(batch: Iterable<FactChange>): void {
     if (this.#isNotifying) throw new Error("a view subscriber must not modify the view");
@@ -201,12 +214,13 @@ export class FactView {
     const isAlive = (owner: string): boolean => livenessOf(owner) === "alive";
     return {
       livenessOf,
-      isLost({ id, addresses }) {
+      isLost: (task) => {
+        const { id, addresses } = task.agent;
         const nodes = [
           ...authorities.authoritiesFor(id),
           ...addresses.flatMap((address) => [...authorities.hostsAt(address)]),
         ];
-        return nodes.length > 0 && !nodes.some(isAlive);
+        return nodes.length > 0 ? !nodes.some(isAlive) : this.#isCutOff(task);
       },
       hasAuthority: (agent) => authorities.authoritiesFor(agent).some(isAlive),
       get master() {

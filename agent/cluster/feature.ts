@@ -4,7 +4,7 @@ import { hasUnfinishedLeave, leaveMarkerPath } from "../../host/membership-files
 import { bootId } from "../../host/process.ts";
 import type { Feature, FeatureContext, RunningFeature } from "../feature.ts";
 import { FACT_METRICS, GOSSIP_METRICS } from "./metrics.ts";
-import { probePeers } from "./peer-probe.ts";
+import { probeMesosHost, probePeers } from "./peer-probe.ts";
 import { clusterRoutes } from "./routes.ts";
 
 interface RunningCluster extends RunningFeature {
@@ -51,5 +51,6 @@ async function openSource(context: FeatureContext): Promise<ClusterSource> {
   const reachesAny = (endpoints: readonly string[]) => probePeers(kernel, clock, endpoints);
   const readExhibitor = async (url: string) =>
     (await import("../../host/dcos/exhibitor.ts")).readExhibitorMasters(url, lookUpHost);
-  return startClusterMode({ ...options, reachesAny, lookUpHost, readExhibitor, kernel });
+  const probeHost = (address: string) => probeMesosHost(kernel, clock, address);
+  return startClusterMode({ ...options, probeHost, reachesAny, lookUpHost, readExhibitor, kernel });
 }

@@ -1,29 +1,40 @@
-import { formatIp } from "../../lib/address.ts";
+import type { NodeDcos } from "../../facts/kinds/node.ts";
+import type { Snapshot } from "../../facts/view.ts";
+import { formatIp, tryParseIp } from "../../lib/address.ts";
 import type { Cancel, Clock } from "../../lib/clock.ts";
 import type { Files } from "../../lib/files.ts";
 import type { Log } from "../../lib/log.ts";
+import { memoLast } from "../../lib/memo.ts";
 import type { Retries } from "../../lib/retries.ts";
 import { isDcosNodeId } from "../../overlay/leader/dcos-id.ts";
 import type { ClusterDefinition } from "../definition/definition.ts";
+import { lateHostKind } from "../definition/kinds/dcos.ts";
+import { hasCompleteAssignments } from "../facts-cluster.ts";
 import { heldAllocations } from "../masters/records.ts";
 import type { ClusterMember } from "../member.ts";
 import { createMesosCaller } from "../mesos-sources.ts";
 import type { MemberSettings } from "../settings.ts";
+import { findCoordinator } from "./coordinator.ts";
 import { startDiscovery } from "./discovery.ts";
 import { AllocationFollower } from "./follower.ts";
+import { type HostProbesOptions, startHostProbes } from "./host-probes.ts";
 import type { DcosMasterList } from "./master-list.ts";
 import { MesosLeaderClient } from "./mesos-client.ts";
+import { assessReachability, isCutOff, type Reachability } from "./reachability.ts";
 
-export interface DcosClusterOptions {
+export interface DcosClusterOptions extends Pick<HostProbesOptions, "probeHost"> {
   readonly config: MemberSettings;
   readonly masters: DcosMasterList;
   readonly member: ClusterMember;
+  readonly ownFacts: { publishDcos(state: NodeDcos): void };
   readonly definition: ClusterDefinition;
   readonly files: Files;
   readonly clock: Clock;
   readonly log: Log;
   readonly retries: Retries;
 }
+
+const NO_HOSTS: ReadonlySet<string> = new Set();
 
 /** Connects a migrated host to the rest of its DC/OS cluster, in which other hosts may still run the DC/OS daemon. */
 export class DcosCluster {
@@ -33,11 +44,24 @@ export class DcosCluster {
   readonly follower: AllocationFollower | undefined;
   readonly #options: DcosClusterOptions;
   readonly #cancels: Cancel[] = [];
+  readonly #coordinator = memoLast((nodes: Snapshot["nodes"], _members: unknown) =>
+    findCoordinator({ nodes }, (id) => this.#options.member.isAlive(id)),
+  );
+  readonly #assess = memoLast(
+    (
+      assignments: Snapshot["assignments"],
+      silent: readonly string[] | undefined,
+      late: Pick<ReadonlySet<string>, "has">,
+    ) => assessReachability({ assignments }, this.#options.member.id, silent ?? [], late),
+  );
+  #reachability: Reachability | undefined;
+  #state: NodeDcos;
 
   /** Starts no background work. */
   constructor(options: DcosClusterOptions) {
     const { config, masters, files, clock } = options;
     this.#options = options;
+    this.#state = { mode: config.migration_mode };
     this.masters = masters;
     this.mesos = new MesosLeaderClient(config, createMesosCaller(config, files, clock), () => masters.addresses);
     this.follower =
@@ -45,20 +69,69 @@ export class DcosCluster {
   }
 
   start(): void {
-    const { config, member, definition, masters, clock, retries } = this.#options;
+    const { config, member, definition, masters } = this.#options;
     const isMaster = config.role === "master";
-    // Masters also search for agents, because an agent of an older release looks for the masters on only one port.
-    const otherHosts = (): string[] =>
-      isMaster
-        ? heldAllocations(definition).flatMap(({ id, address }) => (isDcosNodeId(id) ? formatIp(address) : []))
-        : [];
+    const listHosts = (): string[] =>
+      heldAllocations(definition).flatMap(({ id, address }) => (isDcosNodeId(id) ? formatIp(address) : []));
+    this.#publish({});
     this.#cancels.push(
-      startDiscovery({ member, masters: () => masters.addresses, otherHosts, mayBeFirst: isMaster, clock, retries }),
+      startDiscovery({
+        ...this.#options,
+        masters: () => masters.addresses,
+        // Masters also search for agents, because an agent of an older release tries only one port of each master.
+        otherHosts: () => (isMaster ? listHosts() : []),
+        mayBeFirst: isMaster,
+      }),
+      startHostProbes({
+        ...this.#options,
+        hosts: () => (this.#findCoordinator()?.key === member.id ? this.#listUnmigratedAgents() : []),
+        report: (silentHosts) => this.#publish({ silentHosts }),
+      }),
     );
+  }
+
+  /** Hides the tasks on unmigrated hosts that cannot reply. Call after facts or the cluster definition change. */
+  update(): void {
+    const { config, member, definition } = this.#options;
+    const late = config.dcos_publisher === "off" ? definition.list(lateHostKind) : NO_HOSTS;
+    const silent = this.#findCoordinator()?.body.dcos?.silentHosts;
+    const view = member.view.snapshot();
+    const [before, after] = [this.#reachability, this.#assess(view.assignments, silent, late)];
+    if (before === after || !hasCompleteAssignments(view)) return;
+    this.#reachability = after;
+    if (Bun.deepEquals(before, after)) return;
+    member.view.setCutOff((task) => isCutOff(after, task));
+  }
+
+  /** Shares the state of the publisher unit, for `migrate status` on other nodes. */
+  publishPublisherState(publisher: string): void {
+    this.#publish({ publisher });
   }
 
   async stop(): Promise<void> {
     for (const cancel of this.#cancels) cancel();
     await this.masters.stop();
+  }
+
+  #publish(fields: Partial<NodeDcos>): void {
+    this.#state = { ...this.#state, ...fields };
+    this.#options.ownFacts.publishDcos(this.#state);
+  }
+
+  #findCoordinator(): ReturnType<typeof findCoordinator> {
+    const { member } = this.#options;
+    return this.#coordinator(member.view.snapshot().nodes, member.members());
+  }
+
+  /** Returns the addresses of the Mesos agents that run tasks and are not nodes. */
+  #listUnmigratedAgents(): string[] {
+    const { view } = this.#options.member;
+    const nodes = new Set(
+      view
+        .snapshot()
+        .nodes.values()
+        .flatMap(({ fact }) => fact.body.addresses),
+    );
+    return [...view.agentsReportedByMasters()].filter((key) => tryParseIp(key)?.family === 4 && !nodes.has(key));
   }
 }

@@ -31,11 +31,6 @@ export interface MasterListOptions {
   readonly retries: Retries;
 }
 
-/** Returns true if the settings name the masters of a DC/OS cluster. */
-export function hasDcosMasters(config: Pick<DcosSettings, "dcos_masters" | "dcos_exhibitor">): boolean {
-  return config.dcos_masters !== "" || config.dcos_exhibitor !== "";
-}
-
 /** Removes duplicates and keeps the order, which determines `zk-1.zk` to `zk-5.zk`. Throws a NetError `invalid`. */
 export function parseMasterAddresses(entries: readonly string[]): string[] {
   const invalid = (said: string) =>
@@ -61,7 +56,8 @@ export class DcosMasterList {
   #polledAt: number;
   #cancelPoll: Cancel | undefined;
   #saved: Promise<void> = Promise.resolve();
-  #isStopped = false;
+  /** Incremented to discard the response to a request that is in progress. */
+  #generation = 0;
 
   /** Throws a NetError `invalid` if `dcos_masters` is malformed. */
   constructor(options: MasterListOptions) {
@@ -87,8 +83,18 @@ export class DcosMasterList {
     if (this.#addresses.length === 0) await withTimeLimit(STARTUP_WAIT_MS, poll, this.#options.clock, async () => {});
   }
 
+  /** Applies changed settings. The current list stays in effect until a new Exhibitor responds. */
+  reload(): void {
+    const { config, retries } = this.#options;
+    const listed = parseMasterAddresses(splitWords(config.dcos_masters));
+    void this.stop();
+    if (this.#isPolled) return void this.#poll();
+    retries.note(OPERATION, undefined);
+    this.#update(listed);
+  }
+
   stop(): Promise<void> {
-    this.#isStopped = true;
+    this.#generation += 1;
     this.#cancelPoll?.();
     return this.#saved;
   }
@@ -116,8 +122,9 @@ export class DcosMasterList {
 
   async #poll(): Promise<void> {
     const { config, readExhibitor, clock, retries } = this.#options;
+    const generation = this.#generation;
     const result = await readExhibitor(config.dcos_exhibitor).catch(messageOf);
-    if (this.#isStopped) return;
+    if (generation !== this.#generation) return;
     const hasFailed = typeof result === "string";
     this.#cancelPoll = clock.schedule(hasFailed ? RETRY_MS : POLL_MS, () => void this.#poll());
     if (!hasFailed) {

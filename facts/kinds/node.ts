@@ -38,6 +38,8 @@ export interface NodeBody extends NodeMetadata {
   readonly keys?: NodeKeys;
   /** Absent if the node has the layer 7 load balancer disabled, and in older releases. */
   readonly l7?: NodeL7;
+  /** Set if the node follows a DC/OS cluster. Older releases omit this field. */
+  readonly dcos?: NodeDcos;
   /** The data for which this node is authoritative. The name is part of the released format. */
   readonly speaks: NodeAuthority;
   /** Problems that affect other nodes, most severe first. Absent if none. The name is part of the released format. */
@@ -57,6 +59,16 @@ export interface NodeKeys {
   readonly primary: string;
   /** Fingerprints of the cluster secrets that the node accepts, newest first. */
   readonly accepted: readonly string[];
+}
+
+/** The state of a host that was migrated from DC/OS. Values are plain text, so that later releases can add more. */
+export interface NodeDcos {
+  /** The setting `migration_mode`. */
+  readonly mode: string;
+  /** The state of the publisher unit: `running`, `stopped` or `absent`. */
+  readonly publisher?: string;
+  /** Addresses of the unmigrated hosts that no longer respond to this node's probes. */
+  readonly silentHosts?: readonly string[];
 }
 
 /** The settings that determine which pools a node serves. */
@@ -138,6 +150,9 @@ const nodeBody = object<NodeBody>({
       templates: flag,
       labelPool: maybe(label),
     }),
+  ),
+  dcos: maybe(
+    object<NodeDcos>({ mode: label, publisher: maybe(label), silentHosts: maybe(list(ipText, LIMIT.silentHosts)) }),
   ),
   speaks: object<NodeAuthority>({
     agents: textSet(label, LIMIT.agents),

@@ -45,6 +45,8 @@ export interface SourceAuthority {
 export interface Source {
   /** For messages and metrics: `docker`, `file`, `mesos-agent`, `mesos-master`. */
   readonly name: string;
+  /** True while a standby source is not running. Status reports omit such a source. */
+  readonly isIdle?: boolean;
   /** Returns the task sets that were reported completely. A source without this method claims no authority. */
   authority?(): SourceAuthority;
   /** Returns true while the source receives immediate updates for all tasks of this agent. */

@@ -1,3 +1,4 @@
+import { hasDcosMasters } from "../../cluster/settings.ts";
 import type { Config, Key } from "../config.ts";
 
 export type ReloadClass = "live" | "restart";
@@ -140,6 +141,8 @@ function listReverseZones(forwardZones: string): string {
 export function needsRestart(key: Key, running: Config, next: Config): boolean {
   // Adding or removing the secret switches between gossip and a static cluster.
   if (key === "cluster_secret_file") return (running[key] === "") !== (next[key] === "");
+  // The list of masters can change, but a running agent cannot start or stop following DC/OS.
+  if (key === "dcos_masters" || key === "dcos_exhibitor") return hasDcosMasters(running) !== hasDcosMasters(next);
   // Forwarded reverse zones determine which zones the DNS server creates when it starts.
   if (key === "dns_forward_zones") return listReverseZones(running[key]) !== listReverseZones(next[key]);
   return RELOAD_CLASSES[key] === "restart";

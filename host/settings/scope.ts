@@ -10,6 +10,9 @@ const CLUSTER_DEFAULT_KEYS: readonly Key[] = ["overlay_mtu", "dns_upstreams", "d
 
 export const CLUSTER_KEYS: readonly Key[] = [...UNIFORM_KEYS, ...CLUSTER_DEFAULT_KEYS];
 
+/** Only `migrate finish` changes this cluster-wide setting, because the change requires checks of all DC/OS hosts. */
+const PUBLISHER_KEY: Key = "dcos_publisher";
+
 /** The origin of a value that comes from the cluster definition. */
 export const CLUSTER_ORIGIN = "cluster";
 
@@ -20,11 +23,15 @@ export type ClusterValues = ReadonlyMap<string, SettingValue>;
 
 export function settingScope(key: Key): Scope {
   if (CLUSTER_DEFAULT_KEYS.includes(key)) return "cluster-default";
-  return CLUSTER_KEYS.includes(key) ? "cluster" : "node";
+  return CLUSTER_KEYS.includes(key) || key === PUBLISHER_KEY ? "cluster" : "node";
 }
 
 /** Throws a NetError `invalid` unless `key` is a cluster-wide setting. */
 export function requireClusterKey(key: string, tried: string): Key {
+  if (key === PUBLISHER_KEY) {
+    const remedy = "run `dcos-net migrate finish` or `dcos-net migrate finish --undo`";
+    throw new NetError("invalid", { tried, said: `${key} is managed by the migration`, remedy });
+  }
   if (isKey(key) && settingScope(key) !== "node") return key;
   const reason = isKey(key)
     ? `${key} is a per-node setting, so you must change it in each node's configuration file`
@@ -45,7 +52,7 @@ export function isSetLocally({ origins }: Pick<Settings, "origins">, key: Key): 
 export function withClusterValues(local: Settings, values: ClusterValues): Settings {
   const config = { ...local.config };
   const origins = { ...local.origins };
-  for (const key of CLUSTER_KEYS) {
+  for (const key of [...CLUSTER_KEYS, PUBLISHER_KEY]) {
     const value = SCHEMA[key].accept(values.get(key));
     if (value === undefined || (settingScope(key) === "cluster-default" && isSetLocally(local, key))) continue;
     Object.assign(config, { [key]: value });

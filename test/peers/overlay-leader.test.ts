@@ -4,13 +4,16 @@ import { expect } from "chai";
 import { storeAllocation } from "../../cluster/masters/records.ts";
 import { prepareZooKeeper } from "../../cluster/masters/store-probe.ts";
 import { FactView } from "../../facts/view.ts";
+import { readConfigFromEnv } from "../../host/config.ts";
 import { parseIp } from "../../lib/address.ts";
 import { systemClock } from "../../lib/clock.ts";
 import { NetError } from "../../lib/error.ts";
 import type { Log } from "../../lib/log.ts";
 import { ZooKeeperSession } from "../../lib/zookeeper-session.ts";
 import type { ZooKeeperUrl } from "../../lib/zookeeper-url.ts";
+import { checkMasters, importAllocations } from "../../migrate/allocations.ts";
 import { type Campaign, startCampaign } from "../../overlay/leader/campaign.ts";
+import { parseDcosState } from "../../overlay/leader/dcos-state.ts";
 import type { Publication } from "../../overlay/leader/leader.ts";
 import { DEFAULT_NETWORK, parseOverlayNetwork } from "../../overlay/leader/network.ts";
 import type { Change, NodeRecord } from "../../overlay/leader/registry.ts";
@@ -19,6 +22,7 @@ import { defaultAllocationRequest, type NodeRequest } from "../../overlay/leader
 import { createZooKeeperStore } from "../../overlay/leader/zookeeper-store.ts";
 import { parseZooKeeperUrl } from "../../overlay/leader/zookeeper-url.ts";
 import { FakeDisk } from "../fake-kernel/files.ts";
+import { overlayState } from "../support/dcos-overlay-state.ts";
 import { memoryDefinition } from "../support/definition.ts";
 import { InterruptibleProxy } from "../support/interruptible-proxy.ts";
 import { skipBecause } from "../support/needs-root.ts";
@@ -138,6 +142,21 @@ describe("leader election with a real ZooKeeper", () => {
     cleanups.push(() => running.stop());
     return { running, publications };
   }
+
+  it("imports DC/OS allocations through zk-1.zk, and distinguishes a missing leader from a new host", async () => {
+    const settings = { overlay_store: `zk://zk-1.zk:${server.port}${url.path}`, dcos_masters: "127.0.0.1" };
+    const config = { ...readConfigFromEnv({}), ...settings };
+    const importHosts = (hosts: Record<string, number>) =>
+      importAllocations(config, new FakeDisk().files(), parseDcosState(overlayState(hosts), "state"));
+    expect((await checkMasters(config, "dcos-10.0.0.1"))?.what).to.equal("no migrated master is running");
+    expect(await importHosts({ "10.0.0.1": 0, "10.0.0.2": 1 })).to.equal(2);
+    // The leader resolves the reuse of a subnet.
+    expect(await importHosts({ "10.0.0.1": 0, "10.0.0.3": 1, "10.0.0.4": 2 })).to.equal(1);
+    const term = await lead("a");
+    const checked = checkMasters(config, "dcos-10.0.0.9");
+    await term.commit([put("dcos-10.0.0.9", 9)]);
+    expect(await checked).to.equal(undefined);
+  });
 
   it("refuses to move a store to a path that another cluster uses or has used", async () => {
     const definition = memoryDefinition("m1");

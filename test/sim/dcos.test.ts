@@ -1,14 +1,17 @@
 import { expect } from "chai";
 import { startDiscovery } from "../../cluster/dcos/discovery.ts";
 import { AllocationFollower } from "../../cluster/dcos/follower.ts";
+import { lateHostKind } from "../../cluster/definition/kinds/dcos.ts";
 import { overlayKind } from "../../cluster/definition/kinds/overlay.ts";
 import { Masters } from "../../cluster/masters/masters.ts";
+import { keyOfTask } from "../../facts/task.ts";
 import type { NodeState } from "../../gossip/state.ts";
 import { Retries } from "../../lib/retries.ts";
 import { dcosNodeId } from "../../overlay/leader/dcos-id.ts";
 import { parseDcosState } from "../../overlay/leader/dcos-state.ts";
 import { overlayState } from "../support/dcos-overlay-state.ts";
 import { SILENT_LOG } from "../support/definition.ts";
+import { sampleTask } from "../support/facts.ts";
 import { SEED } from "../support/seed.ts";
 import { type Host, Network } from "./operations/network.ts";
 import { type Replica, STATE_DIR, startReplica } from "./operations/replica.ts";
@@ -25,6 +28,7 @@ describe("a cluster that is being migrated from DC/OS", () => {
   let network: Network;
   let response: string | Error;
   let masterList: string[];
+  let settings: { dcos_publisher: "on" | "off" };
   let master: Node;
   let agent: Node;
 
@@ -47,7 +51,10 @@ describe("a cluster that is being migrated from DC/OS", () => {
       config: { role, overlay_store: "file", overlay_subnets: "by-role", state_dir: STATE_DIR, ...tunnel },
       initialNetwork: role === "master" ? parseDcosState(overlayState(HOSTS), "state").network : undefined,
       files: host.disk.files(),
-      dcos: { masters: { addresses: masterList }, follower: new AllocationFollower({ ...context, mesos: { get } }) },
+      dcos: {
+        masters: { addresses: masterList },
+        follower: new AllocationFollower({ ...context, config: settings, mesos: { get } }),
+      },
     });
     startDiscovery({ ...context, masters: () => masterList, otherHosts: () => [], mayBeFirst: role === "master" });
     listeners.push(() => (initialSync.isSettled && !masters.isReady ? masters.start() : masters.schedule()));
@@ -81,6 +88,7 @@ describe("a cluster that is being migrated from DC/OS", () => {
     network = new Network(SEED);
     response = JSON.stringify(overlayState(HOSTS));
     masterList = ["10.0.0.8", MASTER];
+    settings = { dcos_publisher: "on" };
     master = await start(addHost(62_502));
     agent = await start(addHost(62_501));
   });
@@ -170,6 +178,34 @@ describe("a cluster that is being migrated from DC/OS", () => {
     await serve(state, 30_000);
     agent = master;
     expect([subnets()["10.0.0.10"], subnets()[AGENT], problems(master)]).to.deep.equal(["9.0.1.0/24", undefined, ""]);
+  });
+
+  it("uses the tasks and the allocation of a host that was rolled back, and lets it migrate again", async () => {
+    const task = sampleTask({ observer: "master", agent: { id: "S1", addresses: [AGENT] } });
+    master.member.publisher.put({ kind: "task", key: keyOfTask(task), body: task });
+    master.member.publisher.flush();
+    const counts = new Set<number>();
+    master.member.view.subscribe((_delta, { tasks }) => counts.add(tasks.size));
+    const { host, member } = agent;
+    member.stop(true);
+    agent = master;
+    await network.time.run(60_000);
+    expect([[...counts], [...master.member.members()].length, subnets()]).to.deep.equal([[1], 1, INITIAL]);
+    agent = await start(host, member.gossip.state());
+    await network.time.run(5000);
+    expect([master.member.view.snapshot().nodes.get(host.id)?.liveness, subnets()]).to.deep.equal(["alive", INITIAL]);
+  });
+
+  it("marks only the hosts that DC/OS adds while the publishers are off", async () => {
+    const lateHosts = () => [...agent.definition.list(lateHostKind).keys()];
+    await serve(overlayState({ ...HOSTS, "10.0.0.10": 3 }));
+    settings.dcos_publisher = "off";
+    await serve(overlayState({ ...HOSTS, "10.0.0.10": 3, "10.0.0.11": 4 }));
+    expect(lateHosts()).to.deep.equal(["dcos-10.0.0.11"]);
+    settings.dcos_publisher = "on";
+    master.masters.schedule();
+    await network.time.run(8000);
+    expect(lateHosts()).to.deep.equal([]);
   });
 
   it("keeps the allocation of a forgotten host that Mesos still lists", async () => {

@@ -89,6 +89,10 @@ export function sampleState(): SampleState {
         inspect: async (name) => ({ name, state: "active", nodeCount: 0, containers: 0, nodes: [] }),
         change: async ({ name }) => ({ network: { name }, dryRun: false, pendingOn: [] }),
       }),
+      dcosCluster: () => ({
+        status: async () => ({ publishers: "on", hosts: [], problems: [] }),
+        change: async ({ publishers }) => ({ publishers, hosts: [], problems: [] }),
+      }),
       isSettled: () => sample.settled,
       members: () => sample.members,
       facts: () => view.snapshot(),

@@ -53,6 +53,7 @@ function serve(spec: MesosSpec): void {
   const call = (type: string): Response => {
     if (type === "GET_AGENT") return Response.json(agent.getAgent());
     if (spec.role === "agent") return Response.json(agent.getState());
+    if (type === "GET_AGENTS") return Response.json({ type, get_agents: state.getState()["get_agents"] });
     if (type !== "SUBSCRIBE") return Response.json({ type, get_state: state.getState() });
     const stream = new OpenStream(() => streams.delete(stream));
     streams.add(stream);

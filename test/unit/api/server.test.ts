@@ -136,6 +136,7 @@ describe("the HTTP API on a loopback port", () => {
         "/v1/nodes/trust": JSON.stringify({ node: "m1", publicKey: "ab".repeat(32) }),
         "/v1/secrets/rotate": "{}",
         "/v1/drains": drain,
+        "/v1/migration": '{"publishers": "off"}',
         "/v1/pools": web,
         "/v1/settings": '{"action": "unset", "key": "overlay_mtu"}',
         "/v1/networks": '{"action": "create", "name": "red"}',

@@ -16,7 +16,7 @@ function create(readExhibitor: () => Promise<string[]>, files = new FakeDisk().f
   const retries = new Retries(clock, SILENT_LOG);
   const config = { dcos_masters: masters, dcos_exhibitor: "http://exhibitor/status", state_dir: "/state" };
   const list = new DcosMasterList({ config, readExhibitor, files, clock, retries, log: SILENT_LOG });
-  return { list, clock, files, retries };
+  return { list, clock, files, retries, config };
 }
 
 const outage = (): Promise<string[]> => Promise.reject(new Error("refused"));
@@ -54,6 +54,17 @@ describe("DcosMasterList", () => {
     const restarted = create(() => new Promise(() => {}), files).list;
     await restarted.start();
     expect(restarted.addresses).to.deep.equal(["10.0.0.5", "10.0.0.4"]);
+  });
+
+  it("applies a reloaded static list, and discards a late response from Exhibitor", async () => {
+    const response = Promise.withResolvers<string[]>();
+    const { list, clock, config } = create(() => response.promise);
+    void list.start();
+    config.dcos_masters = "10.0.0.7";
+    list.reload();
+    response.resolve(["10.0.0.1"]);
+    await clock.advance(60_000);
+    expect(list.addresses).to.deep.equal(["10.0.0.7"]);
   });
 
   it("reports at once if no list is known, and ignores a damaged file", async () => {

@@ -1,0 +1,27 @@
+import { validateBody } from "../../api/body.ts";
+import { migrationRequest } from "../../api/migration.ts";
+import { readQuery } from "../../api/query.ts";
+import { get, ok, post } from "../../api/route-builders.ts";
+import { clusterFeature } from "../cluster/feature.ts";
+import type { Feature } from "../feature.ts";
+
+const EXAMPLE = '{"publishers": "on" or "off"}';
+
+/** The cluster-wide state of a migration from DC/OS. */
+export const dcosClusterFeature: Feature = {
+  name: "dcos-cluster",
+  async start(context) {
+    const { Migration } = await import("./start.ts");
+    return new Migration({ ...context, source: context.get(clusterFeature).source });
+  },
+  routes: (state) => [
+    get("/v1/migration", async ({ query }) => {
+      readQuery(query, []);
+      return ok(await state.dcosCluster().status());
+    }),
+    post("/v1/migration", async (body) => {
+      const request = validateBody(migrationRequest, body, "start or stop the publishers", EXAMPLE);
+      return state.dcosCluster().change(request);
+    }),
+  ],
+};

@@ -1,0 +1,130 @@
+import type { MigrationHost, MigrationStatus } from "../../api/migration.ts";
+import type { NodeBody } from "../../facts/fact.ts";
+import type { MemberStatus } from "../../gossip/membership.ts";
+import { formatCount } from "../../lib/count.ts";
+import { dcosNodeId } from "../../overlay/leader/dcos-id.ts";
+import type { Inventory } from "./inventory.ts";
+
+export interface StatusInput {
+  readonly inventory: Inventory;
+  readonly publishers: "on" | "off";
+  /** Addresses of the hosts whose DC/OS allocations the leader has imported. Undefined if DC/OS has no overlay. */
+  readonly allocated: readonly string[] | undefined;
+  /** The gossip members by address. */
+  readonly nodes: ReadonlyMap<string, { readonly id: string; readonly status: MemberStatus; readonly body: NodeBody }>;
+  /** IDs of the hosts that DC/OS added after the publishers were stopped. */
+  readonly lateHosts: Pick<ReadonlySet<string>, "has">;
+  /** Addresses of the unmigrated hosts that do not respond. */
+  readonly silentHosts: readonly string[];
+}
+
+type Verdict = Pick<MigrationHost, "state" | "blocksFinish" | "problems" | "next">;
+
+const APPLY = "run `dcos-net migrate apply` on this host";
+
+/** Combines the hosts that DC/OS lists with the state of the migrated nodes. */
+export function buildMigrationStatus(input: StatusInput): MigrationStatus {
+  const { inventory, publishers, allocated, nodes } = input;
+  const migrated = [...nodes].flatMap(([address, { id }]) => (id === dcosNodeId(address) ? address : []));
+  const [agents, imported] = [inventory.agents && new Set(inventory.agents), allocated && new Set(allocated)];
+  const addresses = new Set([...inventory.masters, ...(agents ?? []), ...(imported ?? []), ...migrated]);
+  const described = [...addresses]
+    .map((address) => describeHost(input, address, agents?.has(address), imported?.has(address)))
+    .sort((a, b) => b.role.localeCompare(a.role) || a.address.localeCompare(b.address, "en", { numeric: true }));
+  const needsPublishers = publishers === "on" && described.some(({ state }) => state === "unmigrated");
+  const hosts = needsPublishers ? described.map(requirePublisher) : described;
+  const problems = inventory.problem === undefined ? [] : [inventory.problem];
+  if (inventory.masters.length === 0) problems.push("the DC/OS masters are unknown");
+  const next = describeNextStep(hosts, publishers, problems);
+  return { publishers, hosts, problems, ...(next && { next }) };
+}
+
+/** An older release reports no mode, and migrates a host without a publisher. */
+function requirePublisher(host: MigrationHost): MigrationHost {
+  if (host.state !== "migrated" || (host.mode !== undefined && host.publisher !== "absent")) return host;
+  return {
+    ...host,
+    problems: [...host.problems, "the host has no publisher, so unmigrated hosts do not use its tasks"],
+  };
+}
+
+/** `isRegistered` and `isImported` are undefined if the corresponding list is unavailable. */
+function describeHost(
+  input: StatusInput,
+  address: string,
+  isRegistered: boolean | undefined,
+  isImported: boolean | undefined,
+): MigrationHost {
+  const node = input.nodes.get(address);
+  const isMaster = input.inventory.masters.includes(address);
+  const role = isMaster || (node?.body.role === "master" && isRegistered !== true) ? "master" : "agent";
+  // `migrate undo` announces a departure.
+  if (node === undefined || node.status === "left") {
+    if (!isMaster && isRegistered === false)
+      return { address, role, state: "decommissioned", blocksFinish: false, problems: [] };
+    return { address, role, ...assessUnmigrated(input, address, isImported) };
+  }
+  const { name, versions, dcos } = node.body;
+  const verdict = node.status === "alive" ? assessMigrated(input, node.body) : assessUnreachable(node.id, isRegistered);
+  return {
+    address,
+    name,
+    role,
+    ...(dcos && { mode: dcos.mode }),
+    ...(versions["dcos-net"] && { release: versions["dcos-net"] }),
+    ...(dcos?.publisher && { publisher: dcos.publisher }),
+    ...verdict,
+  };
+}
+
+function assessUnmigrated(
+  { publishers, lateHosts, silentHosts }: StatusInput,
+  address: string,
+  isImported?: boolean,
+): Verdict {
+  const problems: string[] = [];
+  if (silentHosts.includes(address)) problems.push("the host does not respond, so migrated hosts do not use its tasks");
+  if (isImported === false) problems.push("the overlay leader has not imported an allocation for the host");
+  if (publishers === "off") {
+    problems.push(
+      lateHosts.has(dcosNodeId(address))
+        ? "the host has no overlay routes or task names, and migrated hosts do not use its overlay tasks"
+        : "the host receives no task updates, because the publishers are off",
+    );
+  }
+  return { state: "unmigrated", blocksFinish: true, problems, next: APPLY };
+}
+
+function assessMigrated({ publishers }: StatusInput, { dcos, troubles = [] }: NodeBody): Verdict {
+  const problems = troubles.map(({ object, cause }) => `${object}: ${cause}`);
+  const verdict = { state: "migrated", blocksFinish: false, problems } as const;
+  if (dcos === undefined) return { ...verdict, next: `upgrade dcos-net, and then ${APPLY}` };
+  if (dcos.publisher === "stopped" && publishers === "on")
+    problems.push("the publisher is stopped, so unmigrated hosts do not use the tasks of this host");
+  if (dcos.publisher === "running" && publishers === "off") problems.push("the publisher is still running");
+  return problems.length === 0 ? verdict : { ...verdict, next: "run `dcos-net status` on this host" };
+}
+
+/** If Mesos still lists the host, the host may have returned to the DC/OS daemon without announcing it. */
+function assessUnreachable(id: string, isRegistered: boolean | undefined): Verdict {
+  return {
+    state: "unreachable",
+    blocksFinish: isRegistered === true,
+    problems: ["the dcos-net agent does not respond, so migrated hosts do not use the tasks of this host"],
+    next: `start the agent; if the host is gone or was rolled back, run \`dcos-net node forget ${id}\``,
+  };
+}
+
+function describeNextStep(
+  hosts: readonly MigrationHost[],
+  publishers: string,
+  problems: readonly string[],
+): string | undefined {
+  const unmigrated = hosts.filter(({ state }) => state === "unmigrated");
+  if (unmigrated.length > 0) {
+    const order = unmigrated.some(({ role }) => role === "master") ? ", masters first" : "";
+    return `run \`dcos-net migrate apply\` on ${formatCount(unmigrated.length, "unmigrated host")}${order}`;
+  }
+  if (problems.length > 0 || hosts.some(({ blocksFinish }) => blocksFinish)) return "resolve the reported problems";
+  return publishers === "on" ? "run `dcos-net migrate finish`" : undefined;
+}

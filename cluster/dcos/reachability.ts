@@ -1,0 +1,36 @@
+import type { Task } from "../../facts/task.ts";
+import type { Snapshot } from "../../facts/view.ts";
+import { dcosNodeId } from "../../overlay/leader/dcos-id.ts";
+
+/** Describes which tasks on unmigrated hosts this node can reach. */
+export interface Reachability {
+  /** Addresses of the hosts that have failed. */
+  readonly silentHosts: ReadonlySet<string>;
+  /** Names of the overlays. Empty while this node has no assignment. */
+  readonly overlays: ReadonlySet<string>;
+  /** IDs of the hosts that have overlay routes to and from this node. */
+  readonly routedNodes: ReadonlySet<string>;
+}
+
+/** `lateHosts` has the IDs of the hosts whose DC/OS daemon has never learned the routes to the migrated hosts. */
+export function assessReachability(
+  { assignments }: Pick<Snapshot, "assignments">,
+  self: string,
+  silentHosts: readonly string[],
+  lateHosts: Pick<ReadonlySet<string>, "has">,
+): Reachability {
+  const routed = [...assignments].flatMap(([id, { body }]) => (body.vtep === undefined || lateHosts.has(id) ? [] : id));
+  return {
+    silentHosts: new Set(silentHosts),
+    overlays: new Set(assignments.get(self)?.body.overlays.map(({ name }) => name)),
+    routedNodes: new Set(routed),
+  };
+}
+
+/** Returns true if a task on an unmigrated host cannot reply to this node. */
+export function isCutOff({ silentHosts, overlays, routedNodes }: Reachability, task: Task): boolean {
+  const hosts = task.agent.addresses;
+  if (hosts.some((host) => silentHosts.has(host))) return true;
+  const needsOverlay = task.mode === "container" && task.addresses.some(({ network = "" }) => overlays.has(network));
+  return needsOverlay && !hosts.some((host) => routedNodes.has(dcosNodeId(host)));
+}

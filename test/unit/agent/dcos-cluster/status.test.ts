@@ -1,0 +1,95 @@
+import { expect } from "chai";
+import { readInventory } from "../../../../agent/dcos-cluster/inventory.ts";
+import { buildMigrationStatus, type StatusInput } from "../../../../agent/dcos-cluster/status.ts";
+import type { NodeDcos } from "../../../../facts/kinds/node.ts";
+import type { MemberStatus } from "../../../../gossip/membership.ts";
+import { readConfig } from "../../../../host/config.ts";
+import { requireClusterKey, withClusterValues } from "../../../../host/settings/scope.ts";
+import { nodeFact } from "../../../support/facts.ts";
+
+const address = (number: number): string => `10.0.0.${number}`;
+
+function node(number: number, status: MemberStatus, dcos?: NodeDcos) {
+  const body = { ...nodeFact("n").body, role: "agent", ...(dcos && { dcos }) } as const;
+  return [address(number), { id: `dcos-${address(number)}`, status, body }] as const;
+}
+
+function build(changes: Partial<StatusInput>) {
+  return buildMigrationStatus({
+    inventory: { masters: [address(1)], agents: [] },
+    publishers: "on",
+    allocated: [address(1)],
+    nodes: new Map([node(1, "alive", { mode: "dcos", publisher: "running" })]),
+    lateHosts: new Set(),
+    silentHosts: [],
+    ...changes,
+  });
+}
+
+describe("the status of a migration", () => {
+  it("classifies every host that DC/OS or gossip knows", () => {
+    const dcos = { mode: "full", publisher: "running" };
+    const { hosts, next } = build({
+      inventory: { masters: [20, 1].map(address), agents: [2, 3, 4, 5, 10].map(address) },
+      allocated: [1, 2, 3, 4, 5, 6, 7, 20].map(address),
+      nodes: new Map([
+        node(1, "alive", dcos),
+        node(2, "alive"),
+        node(4, "left", dcos),
+        node(5, "unreachable", dcos),
+        node(7, "unreachable", dcos),
+      ]),
+    });
+    expect(
+      hosts.map((host) => [host.address, host.role, host.state, host.blocksFinish, host.problems.length].join(" ")),
+    ).to.deep.equal([
+      "10.0.0.1 master migrated false 0",
+      "10.0.0.20 master unmigrated true 0",
+      "10.0.0.2 agent migrated false 1",
+      "10.0.0.3 agent unmigrated true 0",
+      "10.0.0.4 agent unmigrated true 0",
+      "10.0.0.5 agent unreachable true 1",
+      "10.0.0.6 agent decommissioned false 0",
+      "10.0.0.7 agent unreachable false 1",
+      "10.0.0.10 agent unmigrated true 1",
+    ]);
+    expect(hosts[2]?.next).to.contain("upgrade");
+    expect(next).to.contain("4 unmigrated hosts, masters first");
+  });
+
+  it("counts no host as decommissioned while Mesos is unavailable", () => {
+    const { hosts, problems } = build({
+      inventory: { masters: [address(1)], problem: "down" },
+      allocated: [address(2)],
+    });
+    expect([hosts[1]?.state, problems]).to.deep.equal(["unmigrated", ["down"]]);
+  });
+
+  it("suggests the finish, and afterward reports running publishers and added hosts", () => {
+    expect(build({}).next).to.contain("migrate finish");
+    const inventory = { masters: [address(1)], agents: [address(2)] };
+    const lateHosts = new Set(["dcos-10.0.0.2"]);
+    const { hosts } = build({ publishers: "off", inventory, allocated: [1, 2].map(address), lateHosts });
+    expect(hosts[0]?.problems).to.deep.equal(["the publisher is still running"]);
+    expect(hosts[1]?.problems.join()).to.contain("no overlay routes");
+  });
+
+  it("reads the agents' addresses from Mesos, and rejects an incomplete list", async () => {
+    const read = (body: object) =>
+      readInventory({ masters: { addresses: [] }, mesos: { call: async () => Buffer.from(JSON.stringify(body)) } });
+    const agents = [
+      { pid: "slave(1)@10.0.0.2:5051", agent_info: { hostname: "a" } },
+      { agent_info: { hostname: "10.0.0.3" } },
+    ];
+    expect((await read({ get_agents: { agents } })).agents).to.deep.equal(["10.0.0.2", "10.0.0.3"]);
+    expect((await read({ get_agents: {} })).agents).to.deep.equal([]);
+    for (const body of [{}, { get_agents: { agents, recovered_agents: [{}] } }])
+      expect(await read(body)).to.have.keys("masters", "problem");
+  });
+
+  it("takes dcos_publisher from the cluster, and reserves it for `migrate finish`", () => {
+    const local = readConfig({ text: '{"dcos_publisher": "on"}', file: "config.json", env: {} });
+    expect(withClusterValues(local, new Map([["dcos_publisher", "off"]])).config.dcos_publisher).to.equal("off");
+    expect(() => requireClusterKey("dcos_publisher", "set")).to.throw("managed by the migration");
+  });
+});
