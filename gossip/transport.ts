@@ -265,10 +265,14 @@ class SocketTransport implements Transport {
     const { host, port } = parseEndpoint(to);
     this.#counts.sentDatagrams++;
     this.#counts.sentBytes += bytes.length;
-    try {
-      this.#udp?.send(bytes, port, host);
-    } catch {
-      // Treat a send error as packet loss.
+    // After an ICMP error, the next send fails with that error, even if it goes to another peer. So try twice.
+    for (let attempt = 0; attempt < 2; attempt++) {
+      try {
+        this.#udp?.send(bytes, port, host);
+        return;
+      } catch {
+        // Treat a repeated error as packet loss.
+      }
     }
   }
 
