@@ -6,9 +6,12 @@ type StateHost = { readonly config: Pick<Host["config"], "state_dir"> } & Pick<H
 
 const MAX_FILE_BYTES = 4096;
 
-/** Returns true for a z-base-32 string that fits in a DNS label. A DC/OS cluster's ID has 52 characters. */
+/**
+ * Returns true for a z-base-32 string that fits in a DNS label. A DC/OS cluster's ID has 52 characters. The DC/OS
+ * daemon writes the letter `l` where the standard alphabet has the digit `1`.
+ */
 export function isClusterId(text: string | undefined): text is string {
-  return /^[13-9a-km-uw-z]{1,63}$/.test(text ?? "");
+  return /^[13-9a-uw-z]{1,63}$/.test(text ?? "");
 }
 
 /** Returns undefined if the file is missing or invalid. The agent then learns the ID again. */

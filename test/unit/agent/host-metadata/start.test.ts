@@ -14,7 +14,8 @@ import { nodeFact } from "../../../support/facts.ts";
 import { type FakeClock, fakeClock } from "../../../support/fake-clock.ts";
 import { until } from "../../../support/wait.ts";
 
-const ID = "ybndrfg8ejkmcpqxot1uwisza345h769ybndrfg8ejkmcpqxot1y";
+/** Contains every character that the DC/OS daemon uses. Its alphabet differs from z-base-32 in the letter `l`. */
+const ID = "ybndrfg8ejkmcpqxotluwisza345h769ybndrfg8ejkmcpqxotly";
 const SECRET = "theSecretKey";
 const HOST = { private_ip: "10.0.0.3", public_ips: [], hostname: "host3", updated: "2027-01-01T00:00:00.000Z" };
 
