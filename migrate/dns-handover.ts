@@ -7,8 +7,9 @@ import { dnsBridgeLockPath } from "../host/dcos/migration.ts";
 import { listBoundSockets, type SocketRow } from "../host/socket-table.ts";
 import { equalIp, type Ip, tryParseIp } from "../lib/address.ts";
 import type { FileLock, Files } from "../lib/files.ts";
+import { CatchUp, MAX_CATCH_UP_MS } from "./catch-up.ts";
 import { DnsBridge } from "./dns-bridge.ts";
-import { type DnsSnapshot, fetchSnapshot, hasCaughtUp } from "./dns-snapshot.ts";
+import { type DnsSnapshot, fetchSnapshot } from "./dns-snapshot.ts";
 
 // Without a listening server, the kernel rejects queries, and a lookup fails as soon as all name servers have rejected
 // it. The command therefore answers queries itself while it replaces the DNS server. It uses only sockets and a file
@@ -17,8 +18,6 @@ import { type DnsSnapshot, fetchSnapshot, hasCaughtUp } from "./dns-snapshot.ts"
 const RESOLV_CONF = "/etc/resolv.conf";
 /** Without records, the wait for names is this fraction of the resolver timeout, so that a final retry succeeds. */
 const MAX_PAUSE_FRACTION = 0.8;
-/** With records, the wait for the next server's names is limited only because the records become stale. */
-const MAX_CATCH_UP_MS = 30_000;
 /** The maximum wait for the next server to listen. It matches the start timeout of the DC/OS unit. */
 const MAX_HANDOVER_MS = 180_000;
 const SOCKET_POLL_MS = 10;
@@ -62,7 +61,9 @@ export async function handOverDns(
     const elapsed = (): number => performance.now() - start;
     const pauseMs = MAX_PAUSE_FRACTION * resolverTimeoutMs(new TextDecoder().decode(files.read(RESOLV_CONF)));
     const catchUpMs = snapshot.records.size > 0 ? MAX_CATCH_UP_MS : Math.min(pauseMs, MAX_CATCH_UP_MS);
-    while (elapsed() < catchUpMs && !(await hasCaughtUp(config, snapshot))) await Bun.sleep(API_POLL_MS);
+    const catchUp = new CatchUp(config.l4lb === "off" ? { ...snapshot, vips: [] } : snapshot);
+    while (elapsed() < catchUpMs && !catchUp.isComplete(await fetchSnapshot(config), elapsed()))
+      await Bun.sleep(API_POLL_MS);
     lock?.release();
     while (elapsed() < MAX_HANDOVER_MS && !sockets.hasSuccessor) await Bun.sleep(SOCKET_POLL_MS);
     await Bun.sleep(BIND_GRACE_MS);

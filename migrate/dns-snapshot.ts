@@ -1,7 +1,7 @@
 import { requestAnyDaemon } from "../api/client.ts";
 import { RCODE, TYPE } from "../dns/codes.ts";
 import type { Query } from "../dns/message.ts";
-import { isUnder, type Name, parseName } from "../dns/name.ts";
+import { type Name, parseName } from "../dns/name.ts";
 import { addressData, type DnsRecord, isSendable, type RecordData, recordType } from "../dns/record.ts";
 import { emptyReply, type Reply } from "../dns/reply.ts";
 import type { Config } from "../host/config.ts";
@@ -13,9 +13,6 @@ import { isObject } from "../lib/object.ts";
  * ready too.
  */
 const MAX_VIPS = 1000;
-/** The share of task names that the next server must have. Some tasks end during the handover. */
-const MIN_KNOWN_SHARE = 0.9;
-const TASK_ZONE = "autoip.dcos.thisdcos.directory";
 /** The TTL of cluster records in DC/OS, in seconds. */
 const TTL = 5;
 /** DC/OS's watchdog and resolv.conf generator query this name. */
@@ -40,19 +37,6 @@ export async function fetchSnapshot(config: ApiConfig): Promise<DnsSnapshot> {
 export async function fetchNamedVips(config: ApiConfig): Promise<string[]> {
   const vips = (await fetchList(config, "/v1/vips")) ?? [];
   return vips.flatMap((entry) => (isObject(entry) && isInDns(entry) ? String(entry["vip"]) : [])).slice(0, MAX_VIPS);
-}
-
-/** Returns true if the server behind the API now has the snapshot's virtual IPs and nearly all of its task names. */
-export async function hasCaughtUp(config: ApiConfig, { records, vips }: DnsSnapshot): Promise<boolean> {
-  const knownVips = new Set(await fetchNamedVips(config));
-  if (!vips.every((vip) => knownVips.has(vip))) return false;
-  const names = [...records.keys()].filter((name) => isUnder(name, TASK_ZONE));
-  if (names.length === 0) return true;
-  const entries = await fetchList(config, "/v1/records");
-  // A server that lists its virtual IPs but not its records offers nothing more to wait for.
-  if (entries === undefined) return knownVips.size > 0;
-  const known = parseRecords(entries);
-  return names.filter((name) => known.has(name)).length >= MIN_KNOWN_SHARE * names.length;
 }
 
 /** Parses a `/v1/records` response, and skips the entries that it does not understand. */

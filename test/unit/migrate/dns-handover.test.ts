@@ -20,6 +20,7 @@ const RECORDS = [
 describe("the DNS handover", () => {
   let sockets: Socket[];
   let records: readonly object[];
+  let vips: readonly object[];
   let api: Bun.Server<undefined>;
   let config: Config;
   let previous: Socket;
@@ -48,11 +49,11 @@ describe("the DNS handover", () => {
   }
 
   beforeEach(async () => {
-    [sockets, records] = [[], RECORDS];
+    [sockets, records, vips] = [[], RECORDS, []];
     api = Bun.serve({
       hostname: "127.0.0.1",
       port: 0,
-      fetch: ({ url }) => Response.json(url.endsWith("/v1/records") ? records : []),
+      fetch: ({ url }) => Response.json(url.endsWith("/v1/records") ? records : vips),
     });
     previous = await serve(0, "192.0.2.1");
     const settings = {
@@ -92,6 +93,24 @@ describe("the DNS handover", () => {
     await agent;
     expect([isServed, await resolveFirst([TASK, "A"])]).to.deep.equal([true, ["192.0.2.2"]]);
     expect(readdirSync(config.run_dir)).to.deep.equal([]);
+  });
+
+  it("does not wait for virtual IPs if the agent serves none", async () => {
+    vips = [
+      { backend: [{ ip: "9.0.7.2", port: 80 }], protocol: "tcp", vip: "web.marathon.l4lb.thisdcos.directory:80" },
+    ];
+    let polls = 0;
+    await handOverDns(linuxFiles, { ...config, l4lb: "off" }, "agent", async () => {
+      previous.close();
+      const fetch = ({ url }: Request): Response => {
+        if (url.endsWith("/v1/records")) return Response.json(records);
+        polls++;
+        return new Response(null, { status: 404 });
+      };
+      api.reload({ fetch });
+      await serve(config.dns_port, "192.0.2.2");
+    });
+    expect(polls).to.equal(1);
   });
 
   it("takes the queries back from a DC/OS daemon that has no names yet", async () => {
