@@ -7,11 +7,13 @@ import { statusPath } from "../host/status-file.ts";
 import type { Kernel, Operation } from "../kernel/kernel.ts";
 import { formatPrefix } from "../lib/address.ts";
 import { NetError } from "../lib/error.ts";
+import type { Files } from "../lib/files.ts";
 import { createJsonLog } from "../lib/log.ts";
 import { planCniFileChanges } from "../overlay/cni-files.ts";
 import { ISOLATION_TABLE } from "../overlay/isolation.ts";
 import { isOwnLink } from "../overlay/plan.ts";
 import { releaseTunnel } from "../overlay/release.ts";
+import type { Journal } from "./journal.ts";
 import type { LinkState } from "./live-state.ts";
 import type { Report, UndoContext } from "./step.ts";
 
@@ -27,8 +29,7 @@ export async function releaseNetwork(context: UndoContext, hasStaleVips: boolean
     config,
     journal,
   } = context;
-  if (journal.mode === "full")
-    for (const path of planCniFileChanges(files, config.cni_dir, new Map()).remove) files.remove(path);
+  if (journal.mode === "full") await releaseCniFiles(files, config.cni_dir, journal);
   for (const { remove } of dnsResources({ config, kernel, files })) await remove();
   // The daemon adds to the IPVS table without reading it, so it would keep dead backends forever.
   if (hasStaleVips)
@@ -40,6 +41,13 @@ export async function releaseNetwork(context: UndoContext, hasStaleVips: boolean
   // Without this file, `dcos-net status` no longer reports a failed agent.
   files.remove(statusPath(config.run_dir));
   files.remove(`${config.state_dir}/dcos-masters.json`);
+}
+
+/** Replaces the agent's CNI files with DC/OS's files atomically, because Mesos reads them for every new container. */
+export async function releaseCniFiles(files: Files, directory: string, journal: Journal): Promise<void> {
+  const listManaged = (): readonly string[] => planCniFileChanges(files, directory, new Map()).remove;
+  for (const path of listManaged()) await journal.revert(path);
+  for (const path of listManaged()) files.remove(path);
 }
 
 /**

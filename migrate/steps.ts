@@ -136,7 +136,7 @@ async function restoreAgentFiles({ host, config, journal }: UndoContext, report:
 }
 
 /**
- * Returns true if undo must keep a change in the CNI directory. Undo has already removed the agent's CNI files at this
+ * Returns true if undo must keep a change in the CNI directory. Undo has already released the agent's CNI files at this
  * point, so a changed file that remains there belongs to a third party. A deleted file is restored only if it is a file
  * that the agent would have replaced.
  */
