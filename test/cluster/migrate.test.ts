@@ -301,13 +301,13 @@ describePeer("migrating a live DC/OS cluster", NEEDS, function () {
     }
   });
 
-  for (const isUpgraded of byLevel([true], [true, false])) {
+  for (const isUpgraded of byLevel([], [true, false])) {
     it(`undoes a migration by release a5a9f4e exactly, ${isUpgraded ? "after" : "without"} an upgrade`, async function () {
       requireRelease(this, "a5a9f4e");
       const host = cluster.hosts[2] as Host;
       const watchers = "systemctl is-active dcos-net-watchdog.service; systemctl is-active dcos-gen-resolvconf.timer";
-      // The release reads only its own format of the allocations.
-      await run(host, `rm -rf /var/lib/dcos-net; echo '{"overlay_store": "file"}' >${SETTINGS}`);
+      // The release did not record whether it created the CNI directory, and reads only its own allocation format.
+      await run(host, `mkdir -p ${CNI_DIR}; rm -rf /var/lib/dcos-net; echo '{"overlay_store": "file"}' >${SETTINGS}`);
       const before = await listFiles(host);
       await run(host, `${await releasedExecutable("a5a9f4e")} migrate apply`);
       if (isUpgraded) {
