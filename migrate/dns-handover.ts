@@ -31,13 +31,15 @@ const LOCK_WAIT_MS = 1000;
 
 /**
  * Runs `replaceServer`, and answers DNS queries until the next server listens and has the cluster's names. Returns
- * false if the next server did not listen in time. If no server is listening at the start, only runs `replaceServer`.
+ * false if the next server did not listen in time, or if `hasFailed` returned true first. If no server is listening at
+ * the start, only runs `replaceServer`.
  */
 export async function handOverDns(
   files: Files,
   config: Config,
   next: "agent" | "daemon",
   replaceServer: () => Promise<void>,
+  hasFailed: () => boolean = () => false,
 ): Promise<boolean> {
   const settings = parseDnsSettings(config);
   const previous = listBoundSockets(files, "udp");
@@ -65,7 +67,7 @@ export async function handOverDns(
     while (elapsed() < catchUpMs && !catchUp.isComplete(await fetchSnapshot(config), elapsed()))
       await Bun.sleep(API_POLL_MS);
     lock?.release();
-    while (elapsed() < MAX_HANDOVER_MS && !sockets.hasSuccessor) await Bun.sleep(SOCKET_POLL_MS);
+    while (elapsed() < MAX_HANDOVER_MS && !sockets.hasSuccessor && !hasFailed()) await Bun.sleep(SOCKET_POLL_MS);
     await Bun.sleep(BIND_GRACE_MS);
     return sockets.hasSuccessor;
   } finally {

@@ -27,6 +27,7 @@ import {
   renderPublisherUnit,
   renderRefusingDropIn,
 } from "./unit-files.ts";
+import type { Units } from "./units.ts";
 
 /** The DC/OS unit that kills the main process of the DC/OS unit if DNS queries fail twice, a minute apart. */
 const WATCHDOG = "dcos-net-watchdog.service";
@@ -35,6 +36,9 @@ const WATCHERS = ["dcos-gen-resolvconf.timer", "dcos-gen-resolvconf.service", WA
 const LEAVE_TIMEOUT_MS = 20_000;
 const KILL_GRACE_MS = 5000;
 const POLL_INTERVAL_MS = 20;
+const UNIT_POLL_MS = 1000;
+/** The DC/OS unit restarts after 5 s, and then runs its preparation steps. */
+const MAX_FAILED_POLLS = 12;
 
 /** Returns the drop-in that prevents a unit from starting while the journal exists. */
 function holdPath(unit: string): string {
@@ -154,14 +158,15 @@ export async function switchToDaemon(context: UndoContext, report: Report): Prom
   };
   const wasAgentDown = isSwitched(files) && findAgent(files, config.run_dir) === undefined;
   await resetWatchdog(context);
-  const isServed = await handOverDns(files, config, "daemon", async () => {
+  const startDaemon = async (): Promise<void> => {
     // From here on, any restart of the DC/OS unit starts the daemon, even if this command is killed.
     await restoreUnits();
     await stopAgent(context);
     if (isFull) await units.stop(AGENT_UNIT);
     await releaseNetwork(context, wasAgentDown);
     await units.control("restart", DCOS_UNIT);
-  });
+  };
+  const isServed = await handOverDns(files, config, "daemon", startDaemon, watchForFailure(units, DCOS_UNIT));
   if (!isServed) report(`the DC/OS daemon does not answer DNS queries yet; see journalctl -u ${DCOS_UNIT}`);
   if (wasAgentDown) {
     const command = `dcos-net node forget ${dcosNodeId(config.advertise_address)}`;
@@ -169,6 +174,18 @@ export async function switchToDaemon(context: UndoContext, report: Report): Prom
   }
   await removeAgentResources(context, report);
   await journal.note({ switched: false });
+}
+
+/** Returns a function for frequent calls that returns true once the unit has been down for longer than a restart. */
+function watchForFailure(units: Units, unit: string): () => boolean {
+  let [nextCheck, failures] = [0, 0];
+  return () => {
+    if (performance.now() >= nextCheck) {
+      failures = units.isActive(unit) ? 0 : failures + 1;
+      nextCheck = performance.now() + UNIT_POLL_MS;
+    }
+    return failures >= MAX_FAILED_POLLS;
+  };
 }
 
 async function removePublisher({ host, config, journal }: UndoContext, report: Report): Promise<void> {

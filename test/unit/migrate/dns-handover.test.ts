@@ -128,6 +128,11 @@ describe("the DNS handover", () => {
     expect([result, await resolveFirst([TASK, "A"])]).to.deep.equal([failure, ["192.0.2.1"]]);
   });
 
+  it("stops waiting for a server that has failed", async () => {
+    const replace = async () => void previous.close();
+    expect(await handOverDns(linuxFiles, config, "daemon", replace, () => true)).to.equal(false);
+  });
+
   it("does not wait if no server is listening", async () => {
     await new Promise<void>((resolve) => previous.close(resolve));
     const replace = async () => void expect(readdirSync(config.run_dir)).to.deep.equal([]);
