@@ -37,6 +37,12 @@ export class Members {
     return index === undefined ? undefined : this.#records[index];
   }
 
+  /** A forgotten member's record stays, but its facts must not return from a peer that still has them. */
+  mayOwnFacts(name: string): boolean {
+    const state = this.get(name)?.state;
+    return state !== undefined && state !== "forgotten";
+  }
+
   at(index: number): MemberRecord | undefined {
     return this.#records[index];
   }

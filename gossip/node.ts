@@ -398,7 +398,7 @@ export class GossipNode {
   }
 
   #onDelta(via: Via, from: string, delta: Delta): void {
-    if (delta.owner === this.self.name || this.#members.get(delta.owner) === undefined) return;
+    if (delta.owner === this.self.name || !this.#members.mayOwnFacts(delta.owner)) return;
     const { owner, generation, latest: version } = delta;
     const isNewGeneration = this.#replica.shown(owner).generation < generation;
     const outcome = this.#replica.apply(delta);

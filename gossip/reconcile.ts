@@ -121,7 +121,6 @@ export class Reconciler {
 
   /** Fetches an update that was too large to push or that follows a gap. */
   onAnnouncement(via: Via, peer: string, announcement: Position, wasAnnounced: boolean): void {
-    if (this.#options.members.get(announcement.owner) === undefined) return;
     const missingRange = this.#missingRange(announcement);
     if (missingRange !== undefined) this.#request(via, peer, [missingRange], wasAnnounced);
   }
@@ -184,7 +183,8 @@ export class Reconciler {
 
   /** Returns the range that this node is missing up to a peer's position, if any. */
   #missingRange(remote: Position): MissingRange | undefined {
-    const { replica, self, onPreviousRun } = this.#options;
+    const { members, replica, self, onPreviousRun } = this.#options;
+    if (!members.mayOwnFacts(remote.owner)) return undefined;
     const local = replica.position(remote.owner);
     // An empty new generation matters only if it removes facts from the previous generation.
     if (remote.version === 0 && local.version === 0) return undefined;

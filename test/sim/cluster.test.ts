@@ -188,6 +188,17 @@ describe("a simulated cluster", () => {
     agree(run, 10_000);
   });
 
+  it("does not fetch a forgotten node's facts from a peer that still considers it alive", () => {
+    const run = cluster(10, { seed: 10 });
+    run.world.pause(host(run.world, 7), 15_000);
+    run.world.kill(host(run.world, 6));
+    run.world.run(10_000);
+    run.world.forget(host(run.world, 1), "node-6");
+    run.world.run(60_000);
+    const holders = run.world.up().filter(({ node }) => node?.replica.get("node-6", "task") !== undefined);
+    expect(holders.map(({ name }) => name)).to.deep.equal([]);
+  });
+
   it("propagates deletions to a node that was away longer than the tombstone lifetime", () => {
     const settings = { ...DEFAULT_SETTINGS, tombstoneLifetimeMs: 30_000 };
     const run = cluster(8, { seed: 11, settings });
