@@ -24,6 +24,11 @@ const CONFLICT_MS = 30_000;
  * because a node needs peer RPC to detect such paths.
  */
 const MAX_SEGMENT_BYTES = 1220;
+/**
+ * Time for a leave announcement to reach every node. Forgetting the member replaces that update, and a node that has
+ * missed it would first detect the member as unreachable and hide its tasks.
+ */
+const LEAVE_SPREAD_MS = 2000;
 const DISPLACED_REMEDY = "that node had the ID first: restart the agent on this node to generate a new ID";
 
 export interface MemberOptions {
@@ -287,7 +292,7 @@ export class ClusterMember {
     if (status !== before) log.info("member", { node: id, address: parseEndpoint(address).host, status });
     if (status === "left" && this.#transport !== undefined && this.#isRolledBack(id)) {
       // The member's tasks stay visible until it is forgotten. From then on, the reports of the Mesos master apply.
-      clock.schedule(0, () => {
+      clock.schedule(LEAVE_SPREAD_MS, () => {
         if (!this.#isStopped && this.#members.get(id)?.status === "left") this.forget(id);
       });
       return;

@@ -196,6 +196,19 @@ describe("a cluster that is being migrated from DC/OS", () => {
     expect([master.member.view.snapshot().nodes.get(host.id)?.liveness, subnets()]).to.deep.equal(["alive", INITIAL]);
   });
 
+  it("never treats a host that was rolled back as unreachable, even on nodes that hear of it indirectly", async () => {
+    const others = [master];
+    for (let count = 0; count < 9; count++) others.push(await start(addHost(62_502)));
+    const { id } = agent.host;
+    const seen = new Set<string | undefined>();
+    const liveness = ({ member }: Node) => member.view.snapshot().nodes.get(id)?.liveness;
+    for (const node of others) node.member.view.subscribe(() => seen.add(liveness(node)));
+    agent.member.stop(true);
+    await network.time.run(4000);
+    expect(others.map(liveness)).to.deep.equal(others.map(() => undefined));
+    expect([...seen]).not.to.include("unreachable");
+  });
+
   it("marks only the hosts that DC/OS adds while the publishers are off", async () => {
     const lateHosts = () => [...agent.definition.list(lateHostKind).keys()];
     await serve(overlayState({ ...HOSTS, "10.0.0.10": 3 }));
