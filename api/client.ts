@@ -137,7 +137,7 @@ function connectionError(tried: string, cause: unknown): NetError {
   });
 }
 
-function isLegacyDaemon({ server }: IncomingHttpHeaders): boolean {
+export function isLegacyDaemon({ server }: IncomingHttpHeaders): boolean {
   return server === "Cowboy";
 }
 

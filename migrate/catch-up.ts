@@ -1,40 +1,31 @@
-import { isUnder, type Name } from "../dns/name.ts";
-import type { DnsSnapshot } from "./dns-snapshot.ts";
+import { type DnsSnapshot, listTaskNames } from "./dns-snapshot.ts";
 
-/** The wait for the next server's names is limited, because the snapshot becomes stale. */
+/** The wait for the next server's names is limited, because the snapshot can become stale. */
 export const MAX_CATCH_UP_MS = 30_000;
 /** The share of task names that may be missing from the start. Some tasks end during every handover. */
 const MAX_ENDED_SHARE = 0.1;
-const TASK_ZONE = "dcos.thisdcos.directory";
 
 /**
  * Decides when the next DNS server has the names of the previous server. A missing name either has not arrived yet or
  * belongs to a task that has ended. The longer no name arrives, the larger the share of names that count as ended.
  */
 export class CatchUp {
-  readonly #names: readonly Name[];
-  readonly #vips: readonly string[];
   #minMissing = Number.POSITIVE_INFINITY;
   #lastProgressMs = 0;
 
-  constructor({ records, vips }: DnsSnapshot) {
-    this.#names = [...records.keys()].filter((name) => isUnder(name, TASK_ZONE));
-    this.#vips = vips;
-  }
-
   /** `next` is the next server's current state, which is empty while that server is starting. */
-  isComplete(next: DnsSnapshot, nowMs: number): boolean {
-    const knownVips = new Set(next.vips);
-    const missingVips = this.#vips.filter((vip) => !knownVips.has(vip)).length;
-    const missingNames = this.#names.filter((name) => !next.records.has(name)).length;
+  isComplete(previous: DnsSnapshot, next: DnsSnapshot, nowMs: number): boolean {
+    const [names, knownVips] = [listTaskNames(previous), new Set(next.vips)];
+    const missingVips = previous.vips.filter((vip) => !knownVips.has(vip)).length;
+    const missingNames = names.filter((name) => !next.records.has(name)).length;
     if (missingVips + missingNames < this.#minMissing) {
       this.#minMissing = missingVips + missingNames;
       this.#lastProgressMs = nowMs;
     }
     const endedShare = (nowMs - this.#lastProgressMs) / MAX_CATCH_UP_MS;
     return (
-      missingVips <= endedShare * this.#vips.length &&
-      missingNames <= Math.max(endedShare, MAX_ENDED_SHARE) * this.#names.length
+      missingVips <= endedShare * previous.vips.length &&
+      missingNames <= Math.max(endedShare, MAX_ENDED_SHARE) * names.length
     );
   }
 }

@@ -22,13 +22,13 @@ const CACHE_BYTES = 1 << 20;
  * forwards other names. It drops any query that it cannot answer, so that the client retries instead of failing.
  */
 export class DnsBridge {
-  readonly #snapshot: DnsSnapshot;
+  readonly #snapshot: () => DnsSnapshot;
   readonly #forwarder: Forwarder;
   readonly #localZones: readonly Name[];
   readonly #udp = new Map<string, Socket>();
   readonly #tcp = new Map<string, TcpServer>();
 
-  constructor(snapshot: DnsSnapshot, settings: DnsSettings, masters: readonly Ip[]) {
+  constructor(snapshot: () => DnsSnapshot, settings: DnsSettings, masters: readonly Ip[]) {
     const { listen, upstreams = [], forwardZones, custom } = settings;
     const mesos = { zone: "mesos", upstreams: masters.map((ip) => ({ ip, port: MESOS_DNS_PORT })) };
     const zones = [{ ...mesos, assumed: true }, { zone: "", upstreams }, ...forwardZones];
@@ -91,7 +91,7 @@ export class DnsBridge {
     const decoded = decodeQuery(message);
     if (decoded.outcome !== "query") return undefined;
     const { query } = decoded;
-    const reply = answerFromSnapshot(this.#snapshot, query);
+    const reply = answerFromSnapshot(this.#snapshot(), query);
     if (reply !== undefined)
       return encodeReply(query, reply, { limit: maxResponseBytes(query, transport), recursion: true });
     if (this.#localZones.some((zone) => isUnder(query.name, zone))) return undefined;

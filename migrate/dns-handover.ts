@@ -4,12 +4,14 @@ import { parseResolvConf } from "../dns/resolv-conf.ts";
 import { parseDnsSettings } from "../dns/settings.ts";
 import type { Config } from "../host/config.ts";
 import { dnsBridgeLockPath } from "../host/dcos/migration.ts";
+import { PUBLISHER_API_PORT } from "../host/dcos/publisher.ts";
 import { listBoundSockets, type SocketRow } from "../host/socket-table.ts";
 import { equalIp, type Ip, tryParseIp } from "../lib/address.ts";
 import type { FileLock, Files } from "../lib/files.ts";
 import { CatchUp, MAX_CATCH_UP_MS } from "./catch-up.ts";
 import { DnsBridge } from "./dns-bridge.ts";
 import { type DnsSnapshot, fetchSnapshot } from "./dns-snapshot.ts";
+import { SnapshotFollower } from "./snapshot-follower.ts";
 
 // Without a listening server, the kernel rejects queries, and a lookup fails as soon as all name servers have rejected
 // it. The command therefore answers queries itself while it replaces the DNS server. It uses only sockets and a file
@@ -50,7 +52,8 @@ export async function handOverDns(
     return true;
   }
   const snapshot = await fetchSnapshot(config);
-  const bridge = new DnsBridge(snapshot, settings, listMasters(config, snapshot));
+  const follower = new SnapshotFollower(snapshot);
+  const bridge = new DnsBridge(() => follower.snapshot, settings, listMasters(config, snapshot));
   const sockets = new SocketWatch({ files, bridge, endpoints, previous, next });
   const lock = next === "agent" ? delayAgent(files, config.run_dir) : undefined;
   // A suspended command would keep its sockets without answering.
@@ -58,20 +61,29 @@ export async function handOverDns(
   process.on("SIGTSTP", ignore);
   try {
     await sockets.start();
+    if (next === "agent") follower.start(config.api_address, [PUBLISHER_API_PORT, config.api_port]);
     await replaceServer();
     const start = performance.now();
     const elapsed = (): number => performance.now() - start;
     const pauseMs = MAX_PAUSE_FRACTION * resolverTimeoutMs(new TextDecoder().decode(files.read(RESOLV_CONF)));
     const catchUpMs = snapshot.records.size > 0 ? MAX_CATCH_UP_MS : Math.min(pauseMs, MAX_CATCH_UP_MS);
-    const catchUp = new CatchUp(config.l4lb === "off" ? { ...snapshot, vips: [] } : snapshot);
-    while (elapsed() < catchUpMs && !catchUp.isComplete(await fetchSnapshot(config), elapsed()))
+    const catchUp = new CatchUp();
+    // While the snapshot is current, slow preparation steps do not use up the time for catching up.
+    let excludedMs = 0;
+    while (elapsed() - excludedMs < catchUpMs && elapsed() < MAX_HANDOVER_MS) {
+      const current = await fetchSnapshot(config);
+      const expected = config.l4lb === "off" ? { ...follower.snapshot, vips: [] } : follower.snapshot;
+      if (current.records.size === 0 && follower.isCurrent && !sockets.hasSuccessor) excludedMs = elapsed();
+      if (catchUp.isComplete(expected, current, elapsed() - excludedMs)) break;
       await Bun.sleep(API_POLL_MS);
+    }
     lock?.release();
     while (elapsed() < MAX_HANDOVER_MS && !sockets.hasSuccessor && !hasFailed()) await Bun.sleep(SOCKET_POLL_MS);
     await Bun.sleep(BIND_GRACE_MS);
     return sockets.hasSuccessor;
   } finally {
     lock?.release();
+    follower.stop();
     await sockets.stop();
     bridge.stop();
     process.off("SIGTSTP", ignore);

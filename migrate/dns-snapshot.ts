@@ -1,7 +1,7 @@
-import { requestAnyDaemon } from "../api/client.ts";
+import { isLegacyDaemon, requestAnyDaemon } from "../api/client.ts";
 import { RCODE, TYPE } from "../dns/codes.ts";
 import type { Query } from "../dns/message.ts";
-import { type Name, parseName } from "../dns/name.ts";
+import { isUnder, type Name, parseName } from "../dns/name.ts";
 import { addressData, type DnsRecord, isSendable, type RecordData, recordType } from "../dns/record.ts";
 import { emptyReply, type Reply } from "../dns/reply.ts";
 import type { Config } from "../host/config.ts";
@@ -13,6 +13,7 @@ import { isObject } from "../lib/object.ts";
  * ready too.
  */
 const MAX_VIPS = 1000;
+const TASK_ZONE = "dcos.thisdcos.directory";
 /** The TTL of cluster records in DC/OS, in seconds. */
 const TTL = 5;
 /** DC/OS's watchdog and resolv.conf generator query this name. */
@@ -33,10 +34,25 @@ export async function fetchSnapshot(config: ApiConfig): Promise<DnsSnapshot> {
   return { records: parseRecords(records ?? []), vips };
 }
 
+/** Reads the names from the DC/OS daemon. Returns undefined if the daemon does not respond, or if the agent does. */
+export async function fetchDaemonSnapshot(config: ApiConfig): Promise<Partial<DnsSnapshot> | undefined> {
+  const records = await fetchList(config, "/v1/records", true);
+  if (records === undefined) return undefined;
+  const vips = await fetchList(config, "/v1/vips", true);
+  return { records: parseRecords(records), ...(vips !== undefined && { vips: listNamedVips(vips) }) };
+}
+
 /** Lists named virtual IPs and ports from the DC/OS daemon or the agent. Returns an empty list if neither responds. */
 export async function fetchNamedVips(config: ApiConfig): Promise<string[]> {
-  const vips = (await fetchList(config, "/v1/vips")) ?? [];
+  return listNamedVips((await fetchList(config, "/v1/vips")) ?? []);
+}
+
+function listNamedVips(vips: readonly unknown[]): string[] {
   return vips.flatMap((entry) => (isObject(entry) && isInDns(entry) ? String(entry["vip"]) : [])).slice(0, MAX_VIPS);
+}
+
+export function listTaskNames({ records }: DnsSnapshot): Name[] {
+  return [...records.keys()].filter((name) => isUnder(name, TASK_ZONE));
 }
 
 /** Parses a `/v1/records` response, and skips the entries that it does not understand. */
@@ -72,9 +88,11 @@ function parseRecordData(type: string, host: string): RecordData | undefined {
 async function fetchList(
   { api_address: address, api_port: port }: ApiConfig,
   path: string,
+  needsDaemon = false,
 ): Promise<unknown[] | undefined> {
   try {
-    const { answer } = await requestAnyDaemon({ address, port }, path);
+    const { answer, headers } = await requestAnyDaemon({ address, port }, path);
+    if (needsDaemon && !isLegacyDaemon(headers)) return undefined;
     return Array.isArray(answer) ? answer : undefined;
   } catch {
     // The server is still starting, or has no such route.

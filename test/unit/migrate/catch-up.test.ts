@@ -19,9 +19,9 @@ function createState(tasks: number, vips: number): DnsSnapshot {
 
 /** Returns the time of the first poll at which a server has caught up with 20 tasks and 8 virtual IPs. */
 function measure(stateAt: (ms: number) => DnsSnapshot): number {
-  const catchUp = new CatchUp(createState(20, 8));
+  const catchUp = new CatchUp();
   let ms = 0;
-  while (!catchUp.isComplete(stateAt(ms), ms)) ms += POLL_MS;
+  while (!catchUp.isComplete(createState(20, 8), stateAt(ms), ms)) ms += POLL_MS;
   return ms;
 }
 

@@ -30,6 +30,8 @@ describe("the DNS handover", () => {
     const socket = createSocket({ type: "udp4", reuseAddr: true });
     sockets.push(socket);
     socket.on("close", () => sockets.splice(sockets.indexOf(socket), 1));
+    // The reply to a probe is rejected if the temporary server has stopped in the meantime.
+    socket.on("error", (error: NodeJS.ErrnoException) => expect(error.code).to.equal("ECONNREFUSED"));
     socket.on("message", (query, from) => {
       const answers = [a(decoded(query).questions?.[0]?.name ?? "", address)];
       socket.send(answerTo(query, { answers }), from.port, from.address);
@@ -93,6 +95,24 @@ describe("the DNS handover", () => {
     await agent;
     expect([isServed, await resolveFirst([TASK, "A"])]).to.deep.equal([true, ["192.0.2.2"]]);
     expect(readdirSync(config.run_dir)).to.deep.equal([]);
+  });
+
+  it("serves the DC/OS daemon's changes during the switch, but not the names of a starting agent", async () => {
+    const served = { server: "Cowboy", host: "9.0.7.3", requests: 0 };
+    const fetch = ({ url }: Request): Response => {
+      const body = url.endsWith("/v1/records") ? [{ host: served.host, name: TASK, rtype: "A" }, RECORDS[1]] : [];
+      served.requests++;
+      return Response.json(body, { headers: { server: served.server } });
+    };
+    await handOverDns(linuxFiles, config, "agent", async () => {
+      previous.close();
+      api.reload({ fetch });
+      while ((await resolveFirst([TASK, "A"]))[0] !== "9.0.7.3") await Bun.sleep(5);
+      Object.assign(served, { server: "dcos-net", host: "9.0.7.4", requests: 0 });
+      while (served.requests < 2) await Bun.sleep(5);
+      expect(await resolveFirst([TASK, "A"])).to.deep.equal(["9.0.7.3"]);
+      await serve(config.dns_port, "192.0.2.2");
+    });
   });
 
   it("does not wait for virtual IPs if the agent serves none", async () => {
