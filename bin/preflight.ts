@@ -33,8 +33,10 @@ function buildHostPortCommands(number: number, address: string, overrides: Parti
   return entries.flatMap((entry) => buildAddCommands(entry, undefined));
 }
 
-/** Containers on DC/OS bridges cannot start unless this check passes. */
-export const CONDITIONS_OF_HOST_PORTS = "conditions of host ports";
+const CONDITIONS_OF_HOST_PORTS = "conditions of host ports";
+const LIBNFTABLES = "libnftables";
+/** Optional checks that a DC/OS host must pass in the full mode, or its containers and virtual IPs stop working. */
+export const NEEDED_FOR_MIGRATION: readonly string[] = [CONDITIONS_OF_HOST_PORTS, LIBNFTABLES];
 
 const MIN_KERNEL: Readonly<Record<MigrationMode, KernelVersion>> = { dcos: [3, 10], full: [5, 2] };
 /** Red Hat's 4.18 kernels contain later nftables versions, so only the feature checks can judge them. */
@@ -95,6 +97,14 @@ const FULL_MODE_CHECKS: readonly Check[] = [
     required: true,
     remedy: "install the package libnftables1; load or build the kernel module nf_tables",
     attempt: (kernel) => kernel.nftables.run(["add table inet pf_table"]),
+  },
+  {
+    name: LIBNFTABLES,
+    needed: "isolated overlays, the nftables data plane and source NAT for IPVS",
+    required: false,
+    remedy: "install the package libnftables1 or nftables",
+    // Only the library can parse this command. Simpler commands are sent directly over netlink.
+    attempt: (kernel) => kernel.nftables.run(["add table inet pf_library { flags dormant ; }"]),
   },
   {
     name: "masquerade",

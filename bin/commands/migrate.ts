@@ -179,9 +179,12 @@ async function report(
  * Lists the features that this host lacks. DC/OS supports older systems than dcos-net does, and migrating such a system
  * would break its DNS and virtual IPs.
  */
-function listMissingFeatures(results: readonly CheckResult[], alsoNeeded: string): { what: string; remedy: string }[] {
+function listMissingFeatures(
+  results: readonly CheckResult[],
+  alsoNeeded: readonly string[],
+): { what: string; remedy: string }[] {
   return results
-    .filter(({ works, required, name }) => !works && (required || name === alsoNeeded))
+    .filter(({ works, required, name }) => !works && (required || alsoNeeded.includes(name)))
     .map(({ name, needed, problem = "", remedy }) => {
       return {
         what: `this machine lacks a feature required for ${needed}: ${name} (${problem.slice(0, 300)})`,
@@ -203,7 +206,7 @@ async function surveyHost(
 }
 
 async function createHost(app: App, { cniBinDir, state, mode = "auto" }: Options): Promise<MigrationHost> {
-  const { preflight, CONDITIONS_OF_HOST_PORTS } = await import("../preflight.ts");
+  const { preflight, NEEDED_FOR_MIGRATION } = await import("../preflight.ts");
   const { systemdUnits } = await import("../../migrate/units.ts");
   return {
     files: app.files,
@@ -215,6 +218,6 @@ async function createHost(app: App, { cniBinDir, state, mode = "auto" }: Options
     state: state === undefined ? undefined : resolve(state),
     mode,
     findUnmetRequirements: (candidate, needs) =>
-      listMissingFeatures(preflight(app.kernel, candidate, needs), CONDITIONS_OF_HOST_PORTS),
+      listMissingFeatures(preflight(app.kernel, candidate, needs), NEEDED_FOR_MIGRATION),
   };
 }

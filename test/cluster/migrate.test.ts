@@ -301,6 +301,12 @@ describePeer("migrating a live DC/OS cluster", NEEDS, function () {
     }
   });
 
+  it("refuses the full mode without libnftables", async () => {
+    const hide = "for library in /usr/lib/*/libnftables.so.1; do mount --bind /dev/null $library; done";
+    const plan = `unshare --mount sh -c '${hide}; dcos-net migrate plan --mode full' || true`;
+    expect(await run(cluster.hosts[1] as Host, plan)).to.match(/blockers:\n.*: libnftables .*\nnot ready/);
+  });
+
   for (const isUpgraded of byLevel([], [true, false])) {
     it(`undoes a migration by release a5a9f4e exactly, ${isUpgraded ? "after" : "without"} an upgrade`, async function () {
       requireRelease(this, "a5a9f4e");
