@@ -1,5 +1,6 @@
 import { readFileSync } from "node:fs";
 import { expect } from "chai";
+import { PUBLISHER_UNIT } from "../../host/dcos/publisher.ts";
 import type { MigrationPlan } from "../../migrate/plan.ts";
 import { containerOf, DcosCluster, HOST_PORT, type Host, moduleConfig } from "../support/dcos-host.ts";
 import { eventually } from "../support/lab.ts";
@@ -8,7 +9,7 @@ import { describePeer, REFERENCE } from "../support/peer-needs.ts";
 import { seededRandom } from "../support/random.ts";
 import { releasedExecutable, requireRelease } from "../support/released.ts";
 import { SEED } from "../support/seed.ts";
-import { HANG_MS, REPLY_SECONDS, TEST_LIMIT_MS } from "../support/wait.ts";
+import { HANG_MS, REPLY_SECONDS, retry, TEST_LIMIT_MS } from "../support/wait.ts";
 import { zooKeeperProblem } from "../support/zookeeper-server.ts";
 
 const NEEDS = {
@@ -133,14 +134,29 @@ describePeer("migrating a live DC/OS cluster", NEEDS, function () {
       expect(await onAllHosts(addressesOf)).to.deep.equal(addresses);
       await expectTraffic();
     }
-    expect(await manual(cluster.hosts[4] as Host, "dcos-net node ls")).to.match(/(\balive\b[\s\S]*){5}/);
+    expect(await run(cluster.hosts[4] as Host, "dcos-net node ls")).to.match(/(\balive\b[\s\S]*){5}/);
     expect(await manual(cluster.hosts[4] as Host, "dcos-net status")).to.match(/^healthy/);
-    expect(await manual(cluster.hosts[0] as Host, "dcos-net vip ls")).to.include("2/2");
+    expect(await run(cluster.hosts[0] as Host, "dcos-net vip ls")).to.include("2/2");
     const proxied = "curl -so /dev/null -w '%{http_code} ' -H 'Host: dcos.example.com' -H 'X-Real-IP: 10.0.0.9'";
     const requests = ["nodes", "facts"].map((path) => `${proxied} 127.0.0.1:62080/v1/${path}`);
     expect(await run(cluster.hosts[0] as Host, requests.join("; "))).to.equal("200 403 ");
     await cluster.forgetFormerVips();
     await expectTraffic();
+  });
+
+  it("stops the publishers on all hosts when it finishes, and can start them again", async () => {
+    const host = cluster.hosts[4] as Host;
+    const publishers = () =>
+      onAllHosts((each) => run(each, `systemctl is-active ${PUBLISHER_UNIT} >/dev/null && echo on || echo off`));
+    const expectPublishers = async (state: string) =>
+      expect((await publishers()).map((text) => text.trim())).to.deep.equal(cluster.hosts.map(() => state));
+    expect(await retry(() => manual(host, "dcos-net migrate status"))).to.include("Migrated: 5 of 5 hosts");
+    await expectPublishers("on");
+    await manual(host, "dcos-net migrate finish");
+    await expectPublishers("off");
+    await expectTraffic();
+    await run(host, "dcos-net migrate finish --undo");
+    await expectPublishers("on");
   });
 
   it("keeps working with the Mesos overlay module and with old and new containers", async () => {
