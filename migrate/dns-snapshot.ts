@@ -1,7 +1,7 @@
 import { isLegacyDaemon, requestAnyDaemon } from "../api/client.ts";
 import { RCODE, TYPE } from "../dns/codes.ts";
 import type { Query } from "../dns/message.ts";
-import { isUnder, type Name, parseName } from "../dns/name.ts";
+import { type Name, parseName } from "../dns/name.ts";
 import { addressData, type DnsRecord, isSendable, type RecordData, recordType } from "../dns/record.ts";
 import { emptyReply, type Reply } from "../dns/reply.ts";
 import type { Config } from "../host/config.ts";
@@ -13,7 +13,9 @@ import { isObject } from "../lib/object.ts";
  * ready too.
  */
 const MAX_VIPS = 1000;
-const TASK_ZONE = "dcos.thisdcos.directory";
+const TASK_NAME = /\.(agentip|autoip|containerip)\.dcos\.thisdcos\.directory$/;
+/** Service names and the names of single instances, such as `web-14zg4-s1`. The DC/OS daemon has neither. */
+const AGENT_ONLY_NAME = /^_|^[^.]*-[a-z\d]{5}-/;
 /** The TTL of cluster records in DC/OS, in seconds. */
 const TTL = 5;
 /** DC/OS's watchdog and resolv.conf generator query this name. */
@@ -51,8 +53,9 @@ function listNamedVips(vips: readonly unknown[]): string[] {
   return vips.flatMap((entry) => (isObject(entry) && isInDns(entry) ? String(entry["vip"]) : [])).slice(0, MAX_VIPS);
 }
 
+/** Returns the task names that both the DC/OS daemon and the agent serve. */
 export function listTaskNames({ records }: DnsSnapshot): Name[] {
-  return [...records.keys()].filter((name) => isUnder(name, TASK_ZONE));
+  return [...records.keys()].filter((name) => TASK_NAME.test(name) && !AGENT_ONLY_NAME.test(name));
 }
 
 /** Parses a `/v1/records` response, and skips the entries that it does not understand. */

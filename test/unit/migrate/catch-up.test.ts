@@ -38,6 +38,29 @@ describe("the wait for the next DNS server's names", () => {
     expect(measure(startsAt(5000, 17, 8))).to.equal(9600);
   });
 
+  it("does not wait for names that the DC/OS daemon never serves", () => {
+    const toState = (entries: readonly (readonly [name: string, host: string])[]): DnsSnapshot => ({
+      records: parseRecords(
+        entries.map(([name, host]) => ({
+          name: `${name}.dcos.thisdcos.directory`,
+          host,
+          rtype: host.includes(":") ? "SRV" : "A",
+        })),
+      ),
+      vips: [],
+    });
+    const shared = [["web.marathon.autoip", "9.0.2.2"]] as const;
+    const agent = toState([
+      ...shared,
+      ["_http._web._tcp.marathon.autoip", "web-14zg4-s1.marathon.autoip.dcos.thisdcos.directory:80"],
+      ["web-14zg4-s1.marathon.autoip", "9.0.2.2"],
+      ["host1.node", "10.0.0.1"],
+    ]);
+    expect(agent.records.size).to.equal(4);
+    expect(new CatchUp().isComplete(agent, toState(shared), 0)).to.equal(true);
+    expect(new CatchUp().isComplete(agent, toState([]), 0)).to.equal(false);
+  });
+
   it("continues while names are arriving", () => {
     expect(measure((ms) => createState(20, Math.floor(ms / 3000)))).to.equal(24_000);
   });
