@@ -70,7 +70,8 @@ async function sendByName(request: HttpRequest, options: TlsContent, names: read
 }
 
 async function send({ method, url, headers, body, signal }: HttpRequest, tls?: TlsContent): Promise<HttpResponse> {
-  const options = { method, headers, signal, redirect: "manual" as const };
+  // A proxy from the environment cannot reach cluster hosts, and must not receive the token.
+  const options = { method, headers, signal, redirect: "manual", proxy: false } as const;
   const response = await fetch(url, { ...options, ...(body !== undefined && { body }), ...(tls && { tls }) });
   return {
     status: response.status,
