@@ -54,6 +54,8 @@ export class StandbySource implements Source {
       }
       this.#stopSource();
       sink.problemResolved?.(undefined);
+      // An empty update withdraws the authority claim first. The claim hides older reports of the same tasks.
+      sink.change({ put: [], removed: [] });
       sink.replace([]);
     });
   }

@@ -1,9 +1,12 @@
 import { expect } from "chai";
 import { needsStandby } from "../../../../cluster/dcos/coordinator.ts";
+import { TaskSources } from "../../../../cluster/task-sources.ts";
 import type { NodeBody } from "../../../../facts/fact.ts";
+import { Publisher } from "../../../../facts/publisher.ts";
 import type { Source } from "../../../../facts/sources/source.ts";
 import { StandbySource } from "../../../../facts/sources/standby.ts";
 import { FactView } from "../../../../facts/view.ts";
+import { SILENT_LOG } from "../../../support/definition.ts";
 import { nodeFact, sampleTask } from "../../../support/facts.ts";
 import { fakeClock } from "../../../support/fake-clock.ts";
 
@@ -34,5 +37,36 @@ describe("the standby subscription to Mesos", () => {
       await clock.advance(6000);
       expect(counts).to.deep.equal(expected);
     }
+  });
+
+  it("withdraws its claim before its tasks, because the claim hides a master's older reports", async () => {
+    const clock = fakeClock();
+    let [isNeeded, isClaimed] = [true, false];
+    const claimAtRemoval: boolean[] = [];
+    const publisher = new Publisher({
+      owner: "a",
+      now: () => clock.now(),
+      write: (values) => void (values.some(({ value }) => value === undefined) && claimAtRemoval.push(isClaimed)),
+    });
+    const create = (): Source => ({
+      name: "",
+      authority: () => ({ masterSince: 1 }),
+      start: (sink) => sink.replace([sampleTask({ observer: "master" })]),
+      async stop() {},
+    });
+    new TaskSources({
+      sources: [new StandbySource({ name: "", create, isNeeded: () => isNeeded, clock })],
+      member: { id: "a", view: new FactView(), publisher, withdrawStale() {} },
+      clock,
+      log: SILENT_LOG,
+      claim: ({ masterSince }) => {
+        isClaimed = masterSince !== undefined;
+      },
+    }).start();
+    await clock.advance(6000);
+    expect(isClaimed).to.equal(true);
+    isNeeded = false;
+    await clock.advance(6000);
+    expect(claimAtRemoval).to.deep.equal([false]);
   });
 });
