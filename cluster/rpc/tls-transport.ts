@@ -68,7 +68,7 @@ export class TlsTransport {
   /** Serves a connection that started with {@link TLS_MARKER}. The slot enforces the handshake and idle deadlines. */
   accept(from: string, wire: Wire, slot: ConnectionSlot): RpcHandler {
     const channel = this.#openChannel("server", wire);
-    this.#serve(channel, slot).catch((error: unknown) => {
+    this.#serve(channel, slot, from).catch((error: unknown) => {
       this.#options.log.debug("peer RPC connection failed", { address: from, problem: messageOf(error) });
       channel.close();
     });
@@ -81,11 +81,11 @@ export class TlsTransport {
     for (const call of this.#calls) call.abort(new Error("the agent is stopping"));
   }
 
-  async #serve(channel: TlsChannel, slot: ConnectionSlot): Promise<void> {
+  async #serve(channel: TlsChannel, slot: ConnectionSlot, from: string): Promise<void> {
     const { self, keyring, clock } = this.#options;
     const session = await channel.handshake();
     const hello = await readMessage(channel, clientHelloSchema, MAX_HELLO_BYTES);
-    const { verdict, sharedKeys } = this.#authenticate("client", session, hello);
+    const { verdict, sharedKeys } = this.#authenticate("client", session, hello, from);
     // Send proofs only for the keys that the client has proved to know. Proofs for other keys would let any client test
     // guesses of the secret offline.
     const proofs = createProofs(sharedKeys, "server", session.binding);
@@ -93,7 +93,7 @@ export class TlsTransport {
     if (verdict !== "trusted") return;
     slot.touch();
     const { method, body } = await readMessage(channel, requestSchema, MAX_MESSAGE_BYTES);
-    if (this.#authenticate("client", session, hello).verdict !== "trusted")
+    if (this.#authenticate("client", session, hello, from).verdict !== "trusted")
       throw new Error("the caller is no longer trusted");
     const tried = `serve ${method} on node ${self}`;
     const result = withTimeLimit(MAX_HANDLER_MS, this.rpc.dispatch(method, body, hello.node), clock, () =>
@@ -117,7 +117,7 @@ export class TlsTransport {
     this.#calls.add(call);
     try {
       const channel = await this.#connect(endpoint, call.signal);
-      await this.#greet(channel, node, tried);
+      await this.#greet(channel, node, endpoint, tried);
       channel.send(request);
       const reply = await readMessage(channel, replySchema, MAX_MESSAGE_BYTES);
       if (reply.error !== undefined) throw new NetError(reply.error.code, reply.error);
@@ -170,23 +170,38 @@ export class TlsTransport {
   }
 
   /** Exchanges hellos. Throws unless the server is the expected node and both sides trust each other. */
-  async #greet(channel: TlsChannel, node: string, tried: string): Promise<void> {
+  async #greet(channel: TlsChannel, node: string, endpoint: string, tried: string): Promise<void> {
     const { self, identities } = this.#options;
     const session = await channel.handshake();
     channel.send(JSON.stringify({ node: self, proofs: createProofs(this.#clusterKeys(), "client", session.binding) }));
     const hello = await readMessage(channel, serverHelloSchema, MAX_HELLO_BYTES);
     if (hello.node !== node) throw new Error(`the address now belongs to node ${hello.node}`);
-    const { verdict } = this.#authenticate("server", session, hello);
-    if (verdict !== "trusted") throw new NetError("permission", { tried, said: `that node ${REJECTIONS[verdict]}` });
+    const { verdict } = this.#authenticate("server", session, hello, endpoint);
+    if (verdict !== "trusted")
+      throw new NetError("permission", {
+        tried,
+        said: `that node ${REJECTIONS[verdict]}`,
+        remedy: "run `dcos-net status` on that node",
+      });
     identities().recordVerdict(hello.verdict, hello.generation);
     if (hello.verdict !== "trusted")
-      throw new NetError("permission", { tried, said: `this node ${REJECTIONS[hello.verdict]}` });
+      throw new NetError("permission", {
+        tried,
+        said: `this node ${REJECTIONS[hello.verdict]}`,
+        remedy: "run `dcos-net status` on this node",
+      });
   }
 
-  #authenticate(peer: Side, { peerKey, binding }: TlsSession, { node, proofs }: { node: string; proofs: string[] }) {
+  #authenticate(
+    peer: Side,
+    { peerKey, binding }: TlsSession,
+    { node, proofs }: { node: string; proofs: string[] },
+    endpoint: string,
+  ) {
     const sharedKeys = verifyProofs(this.#clusterKeys(), peer, binding, proofs);
     const secrets = sharedKeys.map(({ fingerprint }) => fingerprint.toHex());
-    return { sharedKeys, verdict: this.#options.identities().admit({ node, publicKey: peerKey, secrets }) };
+    const host = parseEndpoint(endpoint).host.replace(/^::ffff:/, "");
+    return { sharedKeys, verdict: this.#options.identities().admit({ node, publicKey: peerKey, secrets, host }) };
   }
 
   #clusterKeys(): ClusterKey[] {

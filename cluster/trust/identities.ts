@@ -1,5 +1,6 @@
 import { LIMIT } from "../../facts/limit.ts";
 import type { Clock } from "../../lib/clock.ts";
+import { dcosNodeId } from "../../overlay/leader/dcos-id.ts";
 import type { ClusterDefinition } from "../definition/definition.ts";
 import { identityKind, type Pin } from "../definition/kinds/identity.ts";
 import type { Keyring } from "./keyring.ts";
@@ -18,6 +19,8 @@ export interface PeerCredentials {
   readonly publicKey: string;
   /** Fingerprints of this node's secrets that the peer has proved to have. */
   readonly secrets: readonly string[];
+  /** The remote address of the connection. */
+  readonly host?: string;
 }
 
 export interface IdentitiesOptions {
@@ -39,14 +42,20 @@ export class Identities {
     this.#options = options;
   }
 
-  /** Decides whether to exchange requests with a peer. Pins the key of a new peer that has the current secret. */
-  admit({ node, publicKey, secrets }: PeerCredentials): Verdict {
-    const verdict = this.check(node, publicKey);
-    if (verdict !== "unknown") return verdict;
+  /**
+   * Decides whether to exchange requests with a peer. Pins the key of a new peer that has the current secret. The ID of
+   * a DC/OS host is derived from its address, so a new host at that address also counts as a new peer.
+   */
+  admit({ node, publicKey, secrets, host }: PeerCredentials): Verdict {
     const { definition, keyring } = this.#options;
+    const verdict = this.check(node, publicKey);
+    const isSuccessor =
+      verdict === "mismatch" && host !== undefined && node === dcosNodeId(host) && node !== definition.self;
+    if (verdict !== "unknown" && !isSuccessor) return verdict;
     const admittedWith = secrets.find((secret) => !keyring.rotation.exposed.includes(secret));
-    if (admittedWith === undefined) return "unknown";
-    definition.put(identityKind, node, { ...(this.pin(node) ?? this.#createPin(node, publicKey)), admittedWith });
+    if (admittedWith === undefined) return verdict;
+    if (isSuccessor) this.replace(node, publicKey, admittedWith);
+    else definition.put(identityKind, node, { ...(this.pin(node) ?? this.#createPin(node, publicKey)), admittedWith });
     return "trusted";
   }
 
@@ -85,15 +94,15 @@ export class Identities {
     if (pin?.publicKey === publicKey) definition.put(identityKind, node, { ...pin, ...describe(node) });
   }
 
-  /** Pins a key on an operator's authority, replacing any earlier pin. */
-  replace(node: string, publicKey: string): void {
+  /** Pins a key, replacing any earlier pin. An operator's approval counts as proof of the newest secret. */
+  replace(node: string, publicKey: string, admittedWith?: string): void {
     const { definition, keyring } = this.#options;
     const earlier = this.pin(node);
     definition.put(identityKind, node, {
       ...(earlier ?? this.#createPin(node, publicKey)),
       publicKey,
       replacements: (earlier?.replacements ?? 0) + 1,
-      admittedWith: keyring.fingerprint(keyring.newest),
+      admittedWith: admittedWith ?? keyring.fingerprint(keyring.newest),
     });
   }
 

@@ -14,7 +14,7 @@ const pinned = v.object({
    * node ID.
    */
   pinnedAt: v.number(),
-  /** Number of times that an operator has replaced the key. */
+  /** Number of times that the key was replaced. */
   replacements: v.number(),
   /** Fingerprint of the cluster secret that admitted the node. */
   admittedWith: text,
@@ -35,7 +35,7 @@ export type IdentityRecord = Pin | v.InferOutput<typeof revoked>;
 
 /**
  * Binds a node ID (the record key) to an identity key. This binding is called a pin. The earliest pin wins unless an
- * operator replaces it. A revocation is permanent.
+ * operator or a new DC/OS host replaces it. A revocation is permanent.
  */
 export const identityKind: RecordKind<IdentityRecord> = {
   name: "identity",

@@ -57,6 +57,19 @@ describe("peer RPC over TLS", () => {
     expect(served).to.equal(1);
   });
 
+  it("pins the key of a replaced DC/OS host only if it has the secret and the address in its ID", async () => {
+    const [own, other] = ["dcos-127.0.0.1", "dcos-127.0.0.9"];
+    for (const id of [own, other]) await echo(await start(id));
+    for (const impostor of [await start(other), await start(own, { secret: "the secret of another cluster" })])
+      expect((await failureOf(echo(impostor))).code).to.equal("permission");
+    const successor = await start(own);
+    expect(await echo(successor)).to.equal(`${own}: hello`);
+    successor.definition.merge(server.definition.records());
+    expect(successor.peers.trust.problem()).to.equal(undefined);
+    server.peers.trust.identities.revoke(own);
+    expect((await failureOf(echo(await start(own)))).code).to.equal("permission");
+  });
+
   it("admits a caller without the secret only if the caller is pinned", async () => {
     const outdated = await start("outdated", { secret: "an earlier secret of this cluster" });
     expect((await failureOf(echo(outdated))).code).to.equal("permission");
