@@ -17,7 +17,7 @@ import { DcosMasterList, type MasterListOptions } from "./dcos/master-list.ts";
 import { hasLeft } from "./definition/contacts.ts";
 import { ClusterDefinition } from "./definition/definition.ts";
 import { contactKind } from "./definition/kinds/contact.ts";
-import { lateHostKind } from "./definition/kinds/dcos.ts";
+import { earlyHostKind } from "./definition/kinds/dcos.ts";
 import { Replicator } from "./definition/replicator.ts";
 import { DEFINITION_FEATURE } from "./definition/support.ts";
 import { Drains } from "./drains.ts";
@@ -292,7 +292,7 @@ export class ClusterMode implements ClusterSource {
       every(this.#clock, CONTAINERS_POLL_MS, () => this.#ownFacts.publishStatuses()),
       every(this.#clock, HOST_POLL_MS, () => void this.#host.poll()),
       options.seedWatch.watch(member),
-      definition.subscribe(lateHostKind, () => this.onChange()),
+      definition.subscribe(earlyHostKind, () => this.onChange()),
     );
     this.trust.start();
     this.dcos?.start();

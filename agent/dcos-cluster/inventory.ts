@@ -26,15 +26,33 @@ export const LIST_HOSTS = defineMethod({
   timeoutMs: MESOS_TIMEOUT_MS + 3000,
 });
 
+const agentInfoSchema = v.object({ hostname: address, id: v.optional(v.object({ value: v.string() })) });
 const agentsSchema = v.object({
   get_agents: v.object({
-    agents: v.optional(
-      v.array(v.object({ pid: v.optional(v.string()), agent_info: v.object({ hostname: address }) })),
-      [],
-    ),
+    agents: v.optional(v.array(v.object({ pid: v.optional(v.string()), agent_info: agentInfoSchema })), []),
     recovered_agents: v.optional(v.array(v.unknown()), []),
   }),
 });
+
+/** A registered Mesos agent. */
+export interface MesosAgent {
+  readonly id: string | undefined;
+  readonly address: string;
+}
+
+/** Rejects unless Mesos returns a complete list. */
+export async function readAgents(mesos: Pick<DcosCluster["mesos"], "call">): Promise<MesosAgent[]> {
+  const body = await parseLargeJson(await mesos.call("GET_AGENTS", AbortSignal.timeout(MESOS_TIMEOUT_MS)));
+  const parsed = v.safeParse(agentsSchema, body);
+  if (!parsed.success) throw new Error("invalid response to GET_AGENTS");
+  const { agents, recovered_agents: recovered } = parsed.output.get_agents;
+  if (recovered.length > 0) throw new Error("agents are still registering with a new Mesos leader");
+  return agents.map(({ pid = "", agent_info: { hostname, id } }) => {
+    // The process ID has the form slave(1)@10.0.0.5:5051.
+    const host = /@(.*):\d+$/.exec(pid)?.[1] ?? "";
+    return { id: id?.value, address: tryParseIp(host) === undefined ? hostname : host };
+  });
+}
 
 export async function readInventory({
   masters,
@@ -45,17 +63,7 @@ export async function readInventory({
 }): Promise<Inventory> {
   const known = { masters: [...masters.addresses] };
   try {
-    const body = await parseLargeJson(await mesos.call("GET_AGENTS", AbortSignal.timeout(MESOS_TIMEOUT_MS)));
-    const parsed = v.safeParse(agentsSchema, body);
-    if (!parsed.success) throw new Error("invalid response to GET_AGENTS");
-    const { agents, recovered_agents: recovered } = parsed.output.get_agents;
-    if (recovered.length > 0) throw new Error("agents are still registering with a new Mesos leader");
-    // The process ID has the form slave(1)@10.0.0.5:5051.
-    const addresses = agents.map(({ pid = "", agent_info: { hostname } }) => {
-      const host = /@(.*):\d+$/.exec(pid)?.[1] ?? "";
-      return tryParseIp(host) === undefined ? hostname : host;
-    });
-    return { ...known, agents: addresses };
+    return { ...known, agents: (await readAgents(mesos)).map((agent) => agent.address) };
   } catch (error) {
     return { ...known, problem: `cannot list the Mesos agents: ${messageOf(error)}` };
   }

@@ -2,7 +2,8 @@ import type { MigrationRequest, MigrationStatus } from "../../api/migration.ts";
 import type { FeatureState } from "../../api/state.ts";
 import { requireSynced } from "../../cluster/change-support.ts";
 import { findCoordinator } from "../../cluster/dcos/coordinator.ts";
-import { lateHostKind } from "../../cluster/definition/kinds/dcos.ts";
+import type { ClusterDefinition } from "../../cluster/definition/definition.ts";
+import { earlyHostKind } from "../../cluster/definition/kinds/dcos.ts";
 import { settingKind } from "../../cluster/definition/kinds/setting.ts";
 import type { ClusterSource } from "../../cluster/source.ts";
 import type { NodeFact } from "../../facts/fact.ts";
@@ -15,7 +16,8 @@ import { truncateList } from "../../lib/log.ts";
 import { memoLast } from "../../lib/memo.ts";
 import { dcosNodeId, isDcosNodeId } from "../../overlay/leader/dcos-id.ts";
 import type { FeatureContext, RunningFeature } from "../feature.ts";
-import { LIST_HOSTS, readInventory } from "./inventory.ts";
+import { watchDepartures } from "./departures.ts";
+import { LIST_HOSTS, readAgents, readInventory } from "./inventory.ts";
 import { buildMigrationStatus } from "./status.ts";
 
 const POLL_MS = 2000;
@@ -31,15 +33,27 @@ export class Migration implements RunningFeature {
   readonly #options: MigrationOptions;
   readonly #cancels: Cancel[] = [];
   readonly #hostsWithLostTasks = memoLast(
-    (tasks: Snapshot["lostTasks"]) => new Set(tasks.values().flatMap(({ body }) => body.agent.addresses)),
+    (tasks: Snapshot["lostTasks"]) =>
+      new Set(tasks.values().flatMap(({ body }) => (body.state === "running" ? body.agent.addresses : []))),
   );
 
   constructor(options: MigrationOptions) {
-    const { source, clock } = options;
+    const { source, clock, log } = options;
     const { dcos, rpc } = source;
     this.#options = options;
     if (dcos === undefined) return;
+    const departures = watchDepartures({
+      coordinatorRole: () => (source.isSettled && dcos.isCoordinator ? source.self.role : undefined),
+      members: () => source.members(),
+      nodeOf: (id) => source.facts.view.snapshot().nodes.get(id)?.fact.body,
+      masters: () => dcos.masters.addresses,
+      readAgents: () => readAgents(dcos.mesos),
+      forget: (ids) => source.forget(ids),
+      clock,
+      log,
+    });
     this.#cancels.push(
+      () => void departures.stop(),
       rpc.handle(LIST_HOSTS, () => readInventory(dcos)),
       every(clock, POLL_MS, () => this.#poll()),
     );
@@ -63,18 +77,22 @@ export class Migration implements RunningFeature {
       publishers: config.dcos_publisher,
       allocated: config.dcos_overlay === "on" ? records.map(({ address }) => formatIp(address)) : undefined,
       nodes: new Map(byAddress),
-      lateHosts: source.definition.list(lateHostKind),
+      earlyHosts: source.definition.list(earlyHostKind),
       silentHosts: coordinator.body.dcos?.silentHosts ?? [],
     });
   }
 
   /** Stores the setting in the cluster definition, which also reaches the nodes that are down now. */
   async change({ publishers, force }: MigrationRequest): Promise<MigrationStatus> {
-    const { source, log } = this.#options;
+    const { config, source, log } = this.#options;
     const tried = publishers === "off" ? "finish the migration" : "restart the publishers";
     requireSynced(source, tried);
     this.#findCoordinator(tried);
-    if (publishers === "off" && !force) requireMigrated(await this.status(tried), tried);
+    if (publishers === "off") {
+      const status = await this.status(tried);
+      if (!force) requireMigrated(status, tried);
+      if (config.dcos_publisher === "on") storeEarlyHosts(source.definition, status);
+    }
     source.definition.put(settingKind, "dcos_publisher", { value: publishers });
     log.info("cluster-wide setting changed", { key: "dcos_publisher", value: publishers, by: "migrate finish" });
     await source.definition.replicate();
@@ -103,7 +121,7 @@ export class Migration implements RunningFeature {
     if (publisher !== undefined) source.dcos?.publishPublisherState(publisher.state);
     const hosts = truncateList(this.#listCutOffHosts(), MAX_HOSTS_SHOWN).join(", ");
     const problem =
-      `DC/OS added ${hosts} after \`dcos-net migrate finish\`, so these hosts have no overlay routes and their ` +
+      `the DC/OS daemon started on ${hosts} after \`dcos-net migrate finish\`, so these hosts have no overlay routes and their ` +
       "overlay tasks are not used; run `dcos-net migrate apply` on each of them";
     retries.note("reach the containers on unmigrated hosts", hosts === "" ? undefined : problem);
   }
@@ -113,10 +131,17 @@ export class Migration implements RunningFeature {
     const { config, source } = this.#options;
     if (config.dcos_publisher === "on" || source.self.role !== "master") return [];
     const { lostTasks, nodes } = source.facts.view.snapshot();
-    const late = source.definition.list(lateHostKind);
-    const isCutOff = (id: string): boolean => late.has(id) && !nodes.has(id);
+    const early = source.definition.list(earlyHostKind);
+    const isCutOff = (id: string): boolean => !early.has(id) && !nodes.has(id);
     return [...this.#hostsWithLostTasks(lostTasks)].filter((address) => isCutOff(dcosNodeId(address))).sort();
   }
+}
+
+/** Records the hosts that have learned their routes from the publishers, replacing the list of an earlier finish. */
+export function storeEarlyHosts(definition: ClusterDefinition, { hosts }: Pick<MigrationStatus, "hosts">): void {
+  const ids = new Set(hosts.flatMap(({ address, blocksFinish }) => (blocksFinish ? dcosNodeId(address) : [])));
+  for (const id of [...definition.list(earlyHostKind).keys()]) if (!ids.has(id)) definition.delete(earlyHostKind, id);
+  for (const id of ids) definition.put(earlyHostKind, id, true as const);
 }
 
 function requireMigrated({ hosts, problems }: MigrationStatus, tried: string): void {

@@ -12,8 +12,8 @@ export interface StatusInput {
   readonly allocated: readonly string[] | undefined;
   /** The gossip members by address. */
   readonly nodes: ReadonlyMap<string, { readonly id: string; readonly status: MemberStatus; readonly body: NodeBody }>;
-  /** IDs of the hosts that DC/OS added after the publishers were stopped. */
-  readonly lateHosts: Pick<ReadonlySet<string>, "has">;
+  /** IDs of the hosts that were unmigrated when the publishers were stopped. */
+  readonly earlyHosts: Pick<ReadonlySet<string>, "has">;
   /** Addresses of the unmigrated hosts that do not respond. */
   readonly silentHosts: readonly string[];
 }
@@ -35,6 +35,13 @@ export function buildMigrationStatus(input: StatusInput): MigrationStatus {
   const hosts = needsPublishers ? described.map(requirePublisher) : described;
   const problems = inventory.problem === undefined ? [] : [inventory.problem];
   if (inventory.masters.length === 0) problems.push("the DC/OS masters are unknown");
+  const alive = [...nodes].flatMap(([address, { status }]) => (status === "alive" ? address : []));
+  // An isolated agent host cannot determine which hosts are migrated or down, so its advice for them would be wrong.
+  if (alive.length === 1 && hosts.some(({ address, role }) => address === alive[0] && role === "agent")) {
+    problems.push("this host reaches no other migrated host, so the states of the other hosts may be wrong");
+    const next = "check that a migrated master is running, and check this host's firewall and cluster secret";
+    return { publishers, hosts: hosts.map(({ next: _next, ...host }) => host), problems, next };
+  }
   const next = describeNextStep(hosts, publishers, problems);
   return { publishers, hosts, problems, ...(next && { next }) };
 }
@@ -65,7 +72,10 @@ function describeHost(
     return { address, role, ...assessUnmigrated(input, address, isImported) };
   }
   const { name, versions, dcos } = node.body;
-  const verdict = node.status === "alive" ? assessMigrated(input, node.body) : assessUnreachable(node.id, isRegistered);
+  const verdict =
+    node.status === "alive"
+      ? assessMigrated(input, node.body)
+      : assessUnreachable(node.id, isMaster || isRegistered === true);
   return {
     address,
     name,
@@ -78,7 +88,7 @@ function describeHost(
 }
 
 function assessUnmigrated(
-  { publishers, lateHosts, silentHosts }: StatusInput,
+  { publishers, earlyHosts, silentHosts }: StatusInput,
   address: string,
   isImported?: boolean,
 ): Verdict {
@@ -87,9 +97,9 @@ function assessUnmigrated(
   if (isImported === false) problems.push("the overlay leader has not imported an allocation for the host");
   if (publishers === "off") {
     problems.push(
-      lateHosts.has(dcosNodeId(address))
-        ? "the host has no overlay routes or task names, and migrated hosts do not use its overlay tasks"
-        : "the host receives no task updates, because the publishers are off",
+      earlyHosts.has(dcosNodeId(address))
+        ? "the host receives no task updates, because the publishers are off"
+        : "the host has no overlay routes or task names, and migrated hosts do not use its overlay tasks",
     );
   }
   return { state: "unmigrated", blocksFinish: true, problems, next: APPLY };
@@ -105,13 +115,13 @@ function assessMigrated({ publishers }: StatusInput, { dcos, troubles = [] }: No
   return problems.length === 0 ? verdict : { ...verdict, next: "run `dcos-net status` on this host" };
 }
 
-/** If Mesos still lists the host, the host may have returned to the DC/OS daemon without announcing it. */
-function assessUnreachable(id: string, isRegistered: boolean | undefined): Verdict {
+/** If DC/OS still lists the address, the DC/OS daemon may be running there, after a rollback or on a new host. */
+function assessUnreachable(id: string, isListed: boolean): Verdict {
   return {
     state: "unreachable",
-    blocksFinish: isRegistered === true,
+    blocksFinish: isListed,
     problems: ["the dcos-net agent does not respond, so migrated hosts do not use the tasks of this host"],
-    next: `start the agent; if the host is gone or was rolled back, run \`dcos-net node forget ${id}\``,
+    next: `start the agent; if the host is gone, replaced or rolled back, run \`dcos-net node forget ${id}\``,
   };
 }
 

@@ -8,7 +8,7 @@ import { memoLast } from "../../lib/memo.ts";
 import type { Retries } from "../../lib/retries.ts";
 import { isDcosNodeId } from "../../overlay/leader/dcos-id.ts";
 import type { ClusterDefinition } from "../definition/definition.ts";
-import { lateHostKind } from "../definition/kinds/dcos.ts";
+import { earlyHostKind } from "../definition/kinds/dcos.ts";
 import { hasCompleteAssignments } from "../facts-cluster.ts";
 import { heldAllocations } from "../masters/records.ts";
 import type { ClusterMember } from "../member.ts";
@@ -34,8 +34,6 @@ export interface DcosClusterOptions extends Pick<HostProbesOptions, "probeHost">
   readonly retries: Retries;
 }
 
-const NO_HOSTS: ReadonlySet<string> = new Set();
-
 /** Connects a migrated host to the rest of its DC/OS cluster, in which other hosts may still run the DC/OS daemon. */
 export class DcosCluster {
   readonly masters: DcosMasterList;
@@ -51,8 +49,8 @@ export class DcosCluster {
     (
       assignments: Snapshot["assignments"],
       silent: readonly string[] | undefined,
-      late: Pick<ReadonlySet<string>, "has">,
-    ) => assessReachability({ assignments }, this.#options.member.id, silent ?? [], late),
+      early: Pick<ReadonlySet<string>, "has"> | undefined,
+    ) => assessReachability({ assignments }, this.#options.member.id, silent ?? [], early),
   );
   #reachability: Reachability | undefined;
   #state: NodeDcos;
@@ -69,7 +67,7 @@ export class DcosCluster {
   }
 
   start(): void {
-    const { config, member, definition, masters } = this.#options;
+    const { config, definition, masters } = this.#options;
     const isMaster = config.role === "master";
     const listHosts = (): string[] =>
       heldAllocations(definition).flatMap(({ id, address }) => (isDcosNodeId(id) ? formatIp(address) : []));
@@ -84,7 +82,7 @@ export class DcosCluster {
       }),
       startHostProbes({
         ...this.#options,
-        hosts: () => (this.#findCoordinator()?.key === member.id ? this.#listUnmigratedAgents() : []),
+        hosts: () => (this.isCoordinator ? this.#listUnmigratedAgents() : []),
         report: (silentHosts) => this.#publish({ silentHosts }),
       }),
     );
@@ -93,14 +91,19 @@ export class DcosCluster {
   /** Hides the tasks on unmigrated hosts that cannot reply. Call after facts or the cluster definition change. */
   update(): void {
     const { config, member, definition } = this.#options;
-    const late = config.dcos_publisher === "off" ? definition.list(lateHostKind) : NO_HOSTS;
+    const early = config.dcos_publisher === "off" ? definition.list(earlyHostKind) : undefined;
     const silent = this.#findCoordinator()?.body.dcos?.silentHosts;
     const view = member.view.snapshot();
-    const [before, after] = [this.#reachability, this.#assess(view.assignments, silent, late)];
+    const [before, after] = [this.#reachability, this.#assess(view.assignments, silent, early)];
     if (before === after || !hasCompleteAssignments(view)) return;
     this.#reachability = after;
     if (Bun.deepEquals(before, after)) return;
     member.view.setCutOff((task) => isCutOff(after, task));
+  }
+
+  /** True on the node that watches the DC/OS hosts for the whole cluster. */
+  get isCoordinator(): boolean {
+    return this.#findCoordinator()?.key === this.#options.member.id;
   }
 
   /** Shares the state of the publisher unit, for `migrate status` on other nodes. */

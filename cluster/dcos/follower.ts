@@ -5,17 +5,16 @@ import { type Log, truncateList } from "../../lib/log.ts";
 import { startLoop } from "../../lib/loop.ts";
 import { isObject } from "../../lib/object.ts";
 import type { Retries } from "../../lib/retries.ts";
-import { type FollowPlan, planFollow } from "../../overlay/leader/dcos-follow.ts";
+import { planFollow } from "../../overlay/leader/dcos-follow.ts";
 import { isDcosNodeId } from "../../overlay/leader/dcos-id.ts";
 import { type DcosAllocations, parseDcosState } from "../../overlay/leader/dcos-state.ts";
 import type { OverlayLeader } from "../../overlay/leader/leader.ts";
 import type { OverlayNetwork } from "../../overlay/leader/network.ts";
 import { findObstacles } from "../../overlay/leader/reconfigure.ts";
 import type { ClusterDefinition } from "../definition/definition.ts";
-import { DCOS_OVERLAYS_KEY, dcosOverlaysKind, lateHostKind } from "../definition/kinds/dcos.ts";
+import { DCOS_OVERLAYS_KEY, dcosOverlaysKind } from "../definition/kinds/dcos.ts";
 import { desiredNetwork, storeNetworkChange, toSpecs } from "../desired-network.ts";
-import { heldAllocation, storeAllocation, storeRelease } from "../masters/records.ts";
-import type { DcosSettings } from "../settings.ts";
+import { storeAllocation, storeRelease } from "../masters/records.ts";
 import type { MesosLeaderClient } from "./mesos-client.ts";
 
 const STATE_PATH = "/overlay-master/state";
@@ -28,7 +27,6 @@ const READ_OPERATION = "follow the DC/OS overlay allocations";
 const IMPORT_OPERATION = "import the allocations of DC/OS hosts";
 
 export interface FollowerOptions {
-  readonly config: Pick<DcosSettings, "dcos_publisher">;
   readonly mesos: Pick<MesosLeaderClient, "get">;
   readonly member: { isAlive(id: string): boolean; forget(id: string): void };
   readonly definition: ClusterDefinition;
@@ -115,14 +113,12 @@ export class AllocationFollower {
   async applyAllocations(leader: OverlayLeader): Promise<void> {
     const { member, definition, log, retries } = this.#options;
     if (this.#latest?.leader !== leader) return;
-    const plan = planFollow(leader.registry, this.#latest.state, (id) => member.isAlive(id));
-    const { records, dropped, problems } = plan;
+    const { records, dropped, problems } = planFollow(leader.registry, this.#latest.state, (id) => member.isAlive(id));
     retries.note(
       IMPORT_OPERATION,
       truncateList(problems, MAX_PROBLEMS_SHOWN).join("; ") || undefined,
       "migrated hosts cannot reach the containers on these hosts",
     );
-    this.#markLateHosts(plan);
     if (records.length + dropped.length === 0) return;
     // Update the cluster definition first. Otherwise, the leader would restore the previous allocations from it.
     for (const id of dropped) storeRelease(definition, id);
@@ -134,16 +130,6 @@ export class AllocationFollower {
       imported: summarize(records.map(({ id }) => id)),
       dropped: summarize(dropped),
     });
-  }
-
-  #markLateHosts({ records, dropped }: FollowPlan): void {
-    const { config, definition } = this.#options;
-    const isFinished = config.dcos_publisher === "off";
-    for (const id of isFinished ? dropped : [...definition.list(lateHostKind).keys()])
-      definition.delete(lateHostKind, id);
-    for (const { id, vtep } of isFinished ? records : []) {
-      if (heldAllocation(definition, id)?.vtep.mac !== vtep.mac) definition.put(lateHostKind, id, true as const);
-    }
   }
 
   /** Returns true if the state has changed. */

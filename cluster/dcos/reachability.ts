@@ -12,14 +12,16 @@ export interface Reachability {
   readonly routedNodes: ReadonlySet<string>;
 }
 
-/** `lateHosts` has the IDs of the hosts whose DC/OS daemon has never learned the routes to the migrated hosts. */
+/** If the publishers are off, `earlyHosts` has the IDs of the only unmigrated hosts that have routes to this node. */
 export function assessReachability(
   { assignments }: Pick<Snapshot, "assignments">,
   self: string,
   silentHosts: readonly string[],
-  lateHosts: Pick<ReadonlySet<string>, "has">,
+  earlyHosts: Pick<ReadonlySet<string>, "has"> | undefined,
 ): Reachability {
-  const routed = [...assignments].flatMap(([id, { body }]) => (body.vtep === undefined || lateHosts.has(id) ? [] : id));
+  const routed = [...assignments].flatMap(([id, { body }]) =>
+    body.vtep === undefined || earlyHosts?.has(id) === false ? [] : id,
+  );
   return {
     silentHosts: new Set(silentHosts),
     overlays: new Set(assignments.get(self)?.body.overlays.map(({ name }) => name)),

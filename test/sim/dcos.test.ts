@@ -1,7 +1,6 @@
 import { expect } from "chai";
 import { startDiscovery } from "../../cluster/dcos/discovery.ts";
 import { AllocationFollower } from "../../cluster/dcos/follower.ts";
-import { lateHostKind } from "../../cluster/definition/kinds/dcos.ts";
 import { overlayKind } from "../../cluster/definition/kinds/overlay.ts";
 import { Masters } from "../../cluster/masters/masters.ts";
 import { keyOfTask } from "../../facts/task.ts";
@@ -28,7 +27,6 @@ describe("a cluster that is being migrated from DC/OS", () => {
   let network: Network;
   let response: string | Error;
   let masterList: string[];
-  let settings: { dcos_publisher: "on" | "off" };
   let master: Node;
   let agent: Node;
 
@@ -53,7 +51,7 @@ describe("a cluster that is being migrated from DC/OS", () => {
       files: host.disk.files(),
       dcos: {
         masters: { addresses: masterList },
-        follower: new AllocationFollower({ ...context, config: settings, mesos: { get } }),
+        follower: new AllocationFollower({ ...context, mesos: { get } }),
       },
     });
     startDiscovery({ ...context, masters: () => masterList, otherHosts: () => [], mayBeFirst: role === "master" });
@@ -88,7 +86,6 @@ describe("a cluster that is being migrated from DC/OS", () => {
     network = new Network(SEED);
     response = JSON.stringify(overlayState(HOSTS));
     masterList = ["10.0.0.8", MASTER];
-    settings = { dcos_publisher: "on" };
     master = await start(addHost(62_502));
     agent = await start(addHost(62_501));
   });
@@ -207,18 +204,6 @@ describe("a cluster that is being migrated from DC/OS", () => {
     await network.time.run(4000);
     expect(others.map(liveness)).to.deep.equal(others.map(() => undefined));
     expect([...seen]).not.to.include("unreachable");
-  });
-
-  it("marks only the hosts that DC/OS adds while the publishers are off", async () => {
-    const lateHosts = () => [...agent.definition.list(lateHostKind).keys()];
-    await serve(overlayState({ ...HOSTS, "10.0.0.10": 3 }));
-    settings.dcos_publisher = "off";
-    await serve(overlayState({ ...HOSTS, "10.0.0.10": 3, "10.0.0.11": 4 }));
-    expect(lateHosts()).to.deep.equal(["dcos-10.0.0.11"]);
-    settings.dcos_publisher = "on";
-    master.masters.schedule();
-    await network.time.run(8000);
-    expect(lateHosts()).to.deep.equal([]);
   });
 
   it("keeps the allocation of a forgotten host that Mesos still lists", async () => {

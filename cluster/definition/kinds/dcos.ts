@@ -11,10 +11,10 @@ export const dcosOverlaysKind: RecordKind<readonly string[]> = {
 };
 
 /**
- * Marks a host that got its allocation while the publishers were off. Its DC/OS daemon has no routes to the migrated
- * hosts. Key: the node ID.
+ * Marks a host that was unmigrated when the publishers were stopped. The DC/OS daemon on any other host has started
+ * later, and has no routes to the migrated hosts. Key: the node ID.
  */
-export const lateHostKind: RecordKind<true> = { name: "dcos-late-host", schema: v.literal(true) };
+export const earlyHostKind: RecordKind<true> = { name: "dcos-early-host", schema: v.literal(true) };
 
 /**
  * Returns true if DC/OS defines the overlay and allocates its subnets. Until a leader has read the state of the Mesos

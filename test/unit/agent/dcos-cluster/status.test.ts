@@ -1,10 +1,13 @@
 import { expect } from "chai";
 import { readInventory } from "../../../../agent/dcos-cluster/inventory.ts";
+import { storeEarlyHosts } from "../../../../agent/dcos-cluster/start.ts";
 import { buildMigrationStatus, type StatusInput } from "../../../../agent/dcos-cluster/status.ts";
+import { earlyHostKind } from "../../../../cluster/definition/kinds/dcos.ts";
 import type { NodeDcos } from "../../../../facts/kinds/node.ts";
 import type { MemberStatus } from "../../../../gossip/membership.ts";
 import { readConfig } from "../../../../host/config.ts";
 import { requireClusterKey, withClusterValues } from "../../../../host/settings/scope.ts";
+import { memoryDefinition } from "../../../support/definition.ts";
 import { nodeFact } from "../../../support/facts.ts";
 
 const address = (number: number): string => `10.0.0.${number}`;
@@ -20,7 +23,7 @@ function build(changes: Partial<StatusInput>) {
     publishers: "on",
     allocated: [address(1)],
     nodes: new Map([node(1, "alive", { mode: "dcos", publisher: "running" })]),
-    lateHosts: new Set(),
+    earlyHosts: new Set(),
     silentHosts: [],
     ...changes,
   });
@@ -68,10 +71,35 @@ describe("the status of a migration", () => {
   it("suggests the finish, and afterward reports running publishers and added hosts", () => {
     expect(build({}).next).to.contain("migrate finish");
     const inventory = { masters: [address(1)], agents: [address(2)] };
-    const lateHosts = new Set(["dcos-10.0.0.2"]);
-    const { hosts } = build({ publishers: "off", inventory, allocated: [1, 2].map(address), lateHosts });
+    const { hosts } = build({ publishers: "off", inventory, allocated: [1, 2].map(address) });
     expect(hosts[0]?.problems).to.deep.equal(["the publisher is still running"]);
     expect(hosts[1]?.problems.join()).to.contain("no overlay routes");
+  });
+
+  it("blocks the finish while a listed master is unreachable, because a new host may have its address", () => {
+    const { hosts } = build({ nodes: new Map([node(1, "unreachable", { mode: "dcos" })]) });
+    expect(hosts[0]).to.include({ state: "unreachable", blocksFinish: true });
+  });
+
+  it("gives no advice for other hosts on an agent host that reaches none of them", () => {
+    const nodes = new Map([node(1, "unreachable", { mode: "dcos" }), node(2, "alive", { mode: "dcos" })]);
+    const { hosts, problems, next } = build({ nodes });
+    expect(hosts.flatMap((host) => host.next ?? [])).to.deep.equal([]);
+    expect(problems.join()).to.contain("reaches no other migrated host");
+    expect(next).to.contain("cluster secret");
+  });
+
+  it("treats a host that reuses an allocated address after the finish as an added host", () => {
+    const [definition, allocated] = [memoryDefinition("self"), [1, 2, 3].map(address)];
+    const listing = (...agents: number[]) => ({ masters: [address(1)], agents: agents.map(address) });
+    for (const agent of [3, 2]) storeEarlyHosts(definition, build({ inventory: listing(agent), allocated }));
+    const earlyHosts = definition.list(earlyHostKind);
+    const { hosts } = build({ publishers: "off", inventory: listing(2, 3), allocated, earlyHosts });
+    expect(hosts.map(({ problems }) => problems.join().includes("no overlay routes"))).to.deep.equal([
+      false,
+      false,
+      true,
+    ]);
   });
 
   it("reads the agents' addresses from Mesos, and rejects an incomplete list", async () => {

@@ -4,7 +4,7 @@ import { FactView } from "../../../../facts/view.ts";
 import { assignmentFact, nodeFact, sampleTask, taskFact } from "../../../support/facts.ts";
 
 /** Returns the visible tasks. Each host runs an overlay task, a host network task and a task on another network. */
-function visibleTasks(host: string, silent: readonly string[] = [], late: readonly string[] = []): string[] {
+function visibleTasks(host: string, silent: readonly string[] = [], early?: readonly string[]): string[] {
   const view = new FactView();
   const node = nodeFact("dcos-10.0.0.1");
   const common = { observer: "master", agent: { id: "S", addresses: [host] } } as const;
@@ -19,7 +19,7 @@ function visibleTasks(host: string, silent: readonly string[] = [], late: readon
     ...tasks.map((task) => taskFact(node.key, task)),
   ];
   view.apply(facts.map((fact) => ({ type: "put", fact })));
-  const reachability = assessReachability(view.snapshot(), node.key, silent, new Set(late));
+  const reachability = assessReachability(view.snapshot(), node.key, silent, early && new Set(early));
   view.setCutOff((task) => isCutOff(reachability, task));
   return [...view.snapshot().tasks.values()].map(({ body }) => body.id).sort();
 }
@@ -27,6 +27,7 @@ function visibleTasks(host: string, silent: readonly string[] = [], late: readon
 describe("tasks on unmigrated hosts", () => {
   it("are used while the host responds and has routes", () => {
     expect(visibleTasks("10.0.0.2")).to.deep.equal(["calico", "host", "overlay"]);
+    expect(visibleTasks("10.0.0.2", [], ["dcos-10.0.0.2"])).to.deep.equal(["calico", "host", "overlay"]);
   });
 
   it("are hidden while the host is silent", () => {
@@ -35,10 +36,10 @@ describe("tasks on unmigrated hosts", () => {
 
   it("are hidden on the overlay if the host has no imported allocation, or was added after the finish", () => {
     expect(visibleTasks("10.0.0.3")).to.deep.equal(["calico", "host"]);
-    expect(visibleTasks("10.0.0.2", [], ["dcos-10.0.0.2"])).to.deep.equal(["calico", "host"]);
+    expect(visibleTasks("10.0.0.2", [], [])).to.deep.equal(["calico", "host"]);
   });
 
   it("are used as soon as the host is migrated", () => {
-    expect(visibleTasks("10.0.0.1", ["10.0.0.1"], ["dcos-10.0.0.1"])).to.deep.equal(["calico", "host", "overlay"]);
+    expect(visibleTasks("10.0.0.1", ["10.0.0.1"], [])).to.deep.equal(["calico", "host", "overlay"]);
   });
 });
