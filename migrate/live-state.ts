@@ -41,6 +41,7 @@ export function readLiveState(
   { overlays }: OverlayNetwork,
 ): LiveState {
   const names = [TUNNEL, ...overlays.flatMap(({ name }) => [bridgeName("m", name), bridgeName("d", name)])];
+  const legacyTables = (readTextFile(files, LEGACY_TABLES) ?? "").split("\n").filter(Boolean);
   return {
     links: readLinks(kernel, names),
     leases: Object.fromEntries(
@@ -49,10 +50,11 @@ export function readLiveState(
         return [network, leases.filter((name) => tryParseIp(name) !== undefined).length];
       }),
     ),
-    hostPorts: countHostPorts(kernel, names),
+    // With iptables-legacy, the query would find no rules and only make the kernel load nf_tables.
+    hostPorts: legacyTables.includes("nat") ? 0 : countHostPorts(kernel, names),
     resolvers: (readTextFile(files, RESOLV_CONF) ?? "").match(/(?<=^nameserver\s+)198\.51\.100\.\d+/gm) ?? [],
     virtualIps: countServices(kernel),
-    legacyTables: (readTextFile(files, LEGACY_TABLES) ?? "").split("\n").filter(Boolean),
+    legacyTables,
   };
 }
 
