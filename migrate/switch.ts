@@ -120,7 +120,9 @@ export async function switchToAgent(context: StepContext, report: Report): Promi
     if (isHeld) return units.stop(DCOS_UNIT);
     // The daemon must not shut down gracefully: DC/OS never lets it, and its kernel state must stay. If this command is
     // killed now, systemd restarts the unit with the new command.
-    if (conversion === undefined) await units.kill(DCOS_UNIT);
+    // With the drop-in, systemd leaves the daemon's other processes running. Only a converted daemon must survive.
+    const target = files.stat(CONVERTED_PID_FILE) === undefined ? "all" : "main";
+    if (conversion === undefined) await units.kill(DCOS_UNIT, target);
     await units.control("restart", DCOS_UNIT, "--no-block");
   };
   const startPublisher = async (): Promise<void> => {

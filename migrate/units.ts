@@ -13,8 +13,8 @@ export interface Units {
   mainPid(unit: string): number | undefined;
   /** Runs a systemctl command for one unit. With `--no-block`, does not wait for the result. */
   control(verb: UnitVerb, unit: string, option?: "--no-block"): Promise<void>;
-  /** Kills the unit's main process. Succeeds if the unit is not running. */
-  kill(unit: string): Promise<void>;
+  /** Kills the unit's main process, or all of its processes. Succeeds if the unit is not running. */
+  kill(unit: string, target: "main" | "all"): Promise<void>;
   /** Stops the unit and clears its failed state. Succeeds if the unit is not running or does not exist. */
   stop(unit: string): Promise<void>;
   /** Makes changed unit files take effect. */
@@ -37,7 +37,7 @@ export function systemdUnits(): Units {
     mainPid: (unit) =>
       Number(/^MainPID=(\d+)/.exec(query("show", unit, "--property=MainPID").stdout.toString())?.[1]) || undefined,
     control: (verb, unit, option) => runChecked(verb, unit, ...(option === undefined ? [] : [option])),
-    kill: async (unit) => void (await run("kill", unit, "--signal=SIGKILL", "--kill-who=main")),
+    kill: async (unit, target) => void (await run("kill", unit, "--signal=SIGKILL", `--kill-who=${target}`)),
     async stop(unit) {
       if (!exists(unit)) return;
       await runChecked("stop", unit);
