@@ -1,10 +1,13 @@
 # Replaces the root of a test machine with a writable in-memory copy of an image. Afterwards, /image is the read-only
 # image, /disks is an empty tmpfs, and /sys/fs/cgroup is the cgroup v2 hierarchy.
 #
-#   sandbox.sh IMAGE
+#   sandbox.sh IMAGE [NAME PATH]...
+#
+# Each additional image is mounted read-only at /images/NAME.
 set -eu
 
 image=$1
+shift
 mkdir -p /run/sandbox/{image,upper,work,root}
 cd /run/sandbox
 mount --bind -o ro "$image" image
@@ -12,6 +15,11 @@ mount -t overlay -o lowerdir=image,upperdir=upper,workdir=work sandbox root
 cd root
 mkdir image disks old
 mount --bind ../image image
+while [ $# -gt 0 ]; do
+  mkdir -p "images/$1"
+  mount --bind -o ro "$2" "images/$1"
+  shift 2
+done
 mount -t tmpfs -o mode=755 disks disks
 mount -t tmpfs -o mode=755 run run
 mkdir run/tmp

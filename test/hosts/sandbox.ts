@@ -7,11 +7,13 @@ const NO_PLUGINS = "/nonexistent";
 
 /** Starts the machine that runs systemd-nspawn or QEMU. Its root is the image, its only link is loopback, and it ends
  *  with the test process. `sandbox.sh` describes the mounts. */
-export async function startSandbox(name: ImageName): Promise<Machine> {
+export async function startSandbox(name: ImageName, additional: readonly ImageName[] = []): Promise<Machine> {
   const image = await ensureImage(name);
+  const mounts: string[] = [];
+  for (const each of additional) mounts.push(each, await ensureImage(each));
   const machine = await Machine.start(NO_PLUGINS, [], false);
   try {
-    await machine.must(["bash", join(import.meta.dir, "sandbox.sh"), image], { timeoutMs: HANG_MS });
+    await machine.must(["bash", join(import.meta.dir, "sandbox.sh"), image, ...mounts], { timeoutMs: HANG_MS });
     return machine;
   } catch (error) {
     await machine.stop();

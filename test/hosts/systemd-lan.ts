@@ -2,19 +2,25 @@ import { readFileSync } from "node:fs";
 import { join } from "node:path";
 import type { Machine } from "../support/peer-machine.ts";
 import { HANG_MS } from "../support/wait.ts";
+import { QemuSystemdHost } from "./qemu-systemd-host.ts";
 import { startSandbox } from "./sandbox.ts";
 import { SystemdHost } from "./systemd-host.ts";
 
 const BRIDGE = "lan";
 const NETWORK = "192.168.7";
 const GATEWAY = `${NETWORK}.1`;
+/** The DHCP reservation of the virtual machine. */
+const VM = { name: "vm", address: `${NETWORK}.10`, mac: "02:00:00:00:07:10", bridge: BRIDGE } as const;
 
 /** The only name that the DNS server on the gateway resolves. */
 export const EXTERNAL_RECORD = { name: "gateway.example", address: GATEWAY } as const;
 
+/** Changes the disk of a host before its first boot. `root` is the path of the disk in the gateway. */
+export type PrepareDisk = (root: string) => Promise<void>;
+
 /** An isolated network of systemd hosts. */
 export class SystemdLan {
-  /** The hosts' default gateway and DNS server. It has no other link, and can act as an external client. */
+  /** The hosts' default gateway and DNS and DHCP server. It has no other link, and can act as an external client. */
   readonly gateway: Machine;
   readonly #hosts: SystemdHost[] = [];
 
@@ -22,13 +28,15 @@ export class SystemdLan {
     this.gateway = gateway;
   }
 
-  static async start(): Promise<SystemdLan> {
-    const gateway = await startSandbox("systemd");
+  /** With `withVm`, also provides the images that `addVm` needs. */
+  static async start(withVm = false): Promise<SystemdLan> {
+    const gateway = await startSandbox("systemd", withVm ? ["qemu", "debian11"] : []);
     // Without a fixed MAC address, the bridge would change its address whenever a host reboots.
     const setup = `
       ip link add ${BRIDGE} up address 02:00:00:00:07:01 type bridge
       ip address add ${GATEWAY}/24 dev ${BRIDGE}
-      dnsmasq --no-resolv --no-hosts --local=/#/ --host-record=${EXTERNAL_RECORD.name},${EXTERNAL_RECORD.address}`;
+      dnsmasq --no-resolv --no-hosts --local=/#/ --host-record=${EXTERNAL_RECORD.name},${EXTERNAL_RECORD.address} \
+        --dhcp-range=${NETWORK}.0,static,infinite --dhcp-host=${VM.mac},${VM.address} --leasefile-ro`;
     try {
       await gateway.script(setup, { timeoutMs: HANG_MS });
       return new SystemdLan(gateway);
@@ -43,7 +51,7 @@ export class SystemdLan {
   }
 
   /** Boots a new host: node-1 at 192.168.7.11, then node-2 at 192.168.7.12, and so on. */
-  async addHost(): Promise<SystemdHost> {
+  async addHost(prepare?: PrepareDisk): Promise<SystemdHost> {
     const number = this.#hosts.length + 1;
     const name = `node-${number}`;
     const address = `${NETWORK}.${10 + number}`;
@@ -52,8 +60,16 @@ export class SystemdLan {
     this.#hosts.push(host);
     const stdin = readFileSync(join(import.meta.dir, "systemd-disk.sh"), "utf8");
     await this.gateway.must(["bash", "-s", name, address, GATEWAY], { stdin, timeoutMs: HANG_MS });
+    await prepare?.(`/disks/${name}/root`);
     await host.boot();
     return host;
+  }
+
+  /** Boots the Debian 11 virtual machine at 192.168.7.10. It stops with the network. */
+  async addVm(prepare: PrepareDisk): Promise<QemuSystemdHost> {
+    const vm = await QemuSystemdHost.create(this.gateway, VM, prepare);
+    await vm.boot();
+    return vm;
   }
 
   /** Returns the end of each host's journal, by host name. */

@@ -1,0 +1,77 @@
+import { readFileSync } from "node:fs";
+import { connect, type Socket } from "node:net";
+import { join } from "node:path";
+import { createInterface } from "node:readline";
+import { eventually } from "../support/lab.ts";
+import type { Machine, RunResult } from "../support/peer-machine.ts";
+import { HANG_MS } from "../support/wait.ts";
+
+const CONSOLE = "/run/console.log";
+const CONTROL = "/run/control.sock";
+/** Emulation is an order of magnitude slower than the test machine. */
+export const EMULATED_HANG_MS = 3 * HANG_MS;
+
+/** The guest's end of the connection, as a Bash script. */
+export const SERIAL_SHELL_SCRIPT: string = readFileSync(join(import.meta.dir, "serial-shell.sh"), "utf8");
+
+/** Returns the shell command that runs QEMU until the guest powers off or reboots. */
+export function formatQemuCommand(options: string, kernelOptions: string): string {
+  // Nehalem is the oldest CPU that Bun supports, and emulating newer vector instructions is slow.
+  return `qemu-system-x86_64 -accel tcg -cpu Nehalem -m 1536 -nodefaults -display none -no-reboot ${options} \
+    -append 'root=/dev/vda rootfstype=ext4 rw console=ttyS0 quiet panic=-1 mitigations=off cryptomgr.notests \
+      no_timer_check ${kernelOptions}' \
+    -serial stdio -serial unix:${CONTROL},server=on,wait=on >${CONSOLE} 2>&1`;
+}
+
+/** Returns the output of QEMU and of the guest's /dev/console. */
+export function readConsole(sandbox: Machine): string {
+  return readFileSync(sandbox.path(CONSOLE), "utf8");
+}
+
+/** Runs scripts in a virtual machine over its second serial port. */
+export class SerialShell {
+  readonly #sandbox: Machine;
+  readonly #socket: Socket;
+  readonly #replies: AsyncIterator<string>;
+
+  private constructor(sandbox: Machine) {
+    this.#sandbox = sandbox;
+    this.#socket = connect(sandbox.path(CONTROL));
+    this.#replies = createInterface({ input: this.#socket })[Symbol.asyncIterator]();
+  }
+
+  /** Connects to the QEMU that is starting in the sandbox, and waits until the guest accepts scripts. */
+  static async connect(sandbox: Machine): Promise<SerialShell> {
+    const probe = () => sandbox.run(["bash", "-c", `cat ${CONSOLE}; ss --unix --listening | grep ${CONTROL}`]);
+    await eventually(HANG_MS, probe, ({ code }) => code === 0);
+    const shell = new SerialShell(sandbox);
+    await shell.#nextReply();
+    return shell;
+  }
+
+  /** Scripts run one at a time, in the order of the calls. */
+  async run(script: string): Promise<RunResult> {
+    this.#socket.write(`${Buffer.from(script).toString("base64")}\n`);
+    const [code, stdout, stderr] = (await this.#nextReply()).split(",");
+    const decode = (text = ""): string => Buffer.from(text, "base64").toString();
+    return { code: Number(code), stdout: decode(stdout), stderr: decode(stderr) };
+  }
+
+  close(): void {
+    this.#socket.destroy();
+  }
+
+  async #nextReply(): Promise<string> {
+    const timer = setTimeout(
+      () => this.#socket.destroy(new Error("the virtual machine is not responding")),
+      EMULATED_HANG_MS,
+    );
+    try {
+      const { done, value } = await this.#replies.next();
+      if (done) throw new Error(`the virtual machine has stopped:\n${readConsole(this.#sandbox)}`);
+      return value;
+    } finally {
+      clearTimeout(timer);
+    }
+  }
+}
