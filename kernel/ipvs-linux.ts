@@ -11,7 +11,7 @@ import {
 import { NETLINK_GENERIC, Netlink } from "./netlink.ts";
 
 const FAMILY = "IPVS";
-const REMEDY = "load the IPVS module (modprobe ip_vs), or choose another data plane for virtual IPs";
+const REMEDY = "load the IPVS module (modprobe ip_vs); outside the DC/OS mode, you can also choose another data plane";
 
 interface IpvsConnection {
   readonly socket: Netlink;

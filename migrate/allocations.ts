@@ -1,7 +1,7 @@
 import type { Config } from "../host/config.ts";
 import { readExhibitorMasters } from "../host/dcos/exhibitor.ts";
 import { systemClock } from "../lib/clock.ts";
-import { NetError } from "../lib/error.ts";
+import { messageOf, NetError } from "../lib/error.ts";
 import type { Files } from "../lib/files.ts";
 import { splitWords } from "../lib/words.ts";
 import { ZooKeeperSession } from "../lib/zookeeper-session.ts";
@@ -85,6 +85,20 @@ export async function checkMasters(
     }
     return undefined;
   });
+}
+
+/** Checks that a master can reach the overlay store. Returns the obstacle, if there is one. */
+export async function checkStore(
+  config: StoreConfig,
+): Promise<{ readonly what: string; readonly remedy: string } | undefined> {
+  try {
+    const url = await locateStore(config);
+    if (url !== undefined) await withSession(url, (session) => session.exists(url.path));
+    return undefined;
+  } catch (error) {
+    const remedy = "make sure that ZooKeeper is running on the masters, and check the setting overlay_store";
+    return { what: `the overlay store is unavailable (${messageOf(error)})`, remedy };
+  }
 }
 
 /** Returns the ZooKeeper URL with the addresses of the current masters, or undefined for a file store. */

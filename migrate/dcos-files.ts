@@ -59,7 +59,7 @@ export function readEnvironmentFile(files: Files, path: string): [string, string
   return [...assignments].map(([, name = "", value = ""]) => [name, value.trim().replace(/^(["'])(.*)\1$/, "$2")]);
 }
 
-function readJsonEntries(files: Files, path: string): [string, unknown][] {
+export function readJsonEntries(files: Files, path: string): [string, unknown][] {
   const value = readJsonFile(files, path) ?? {};
   if (!isObject(value)) throw malformedError(path, "the file must contain a JSON object");
   return Object.entries(value);

@@ -38,6 +38,7 @@ const journalFile = v.looseObject({
   wasAgentEnabled: v.optional(v.boolean()),
   switched: v.optional(v.boolean()),
   wasLegacy: v.optional(v.boolean()),
+  sysctls: v.optional(v.record(v.string(), v.string())),
 });
 
 /** The state that the migration must preserve. */
@@ -69,6 +70,8 @@ export interface JournalNotes {
   readonly switched?: boolean | undefined;
   /** True if release a5a9f4e started the migration. */
   readonly wasLegacy?: boolean | undefined;
+  /** The original values of the IPVS sysctls that the agent changes, by path. */
+  readonly sysctls?: Readonly<Record<string, string>> | undefined;
   /** The directories that the migration created. */
   readonly directories?: readonly string[] | undefined;
 }

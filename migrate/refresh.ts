@@ -1,14 +1,23 @@
 import { AGENT_UNIT } from "../host/dcos/migration.ts";
 import { PUBLISHER_UNIT, PUBLISHER_UNIT_FILE } from "../host/dcos/publisher.ts";
+import { NetError } from "../lib/error.ts";
 import { differsFromFile, writeSettings } from "./settings-file.ts";
 import type { Report, StepContext, UndoContext } from "./step.ts";
 import { isSwitched, planPublisher } from "./switch.ts";
 
 // These functions run while systemd is starting the DC/OS unit, so they must never wait for another unit.
 
-/** Rewrites the derived settings. In the DC/OS mode, the agent reads them when it starts next. */
+/**
+ * Rewrites the derived settings. In the DC/OS mode, the agent reads them when it starts next. If the agent would reject
+ * the new settings, keeps the previous ones and throws a NetError `invalid`, so that the host keeps its DNS.
+ */
 export async function refreshSettings({ host, found, journal }: StepContext, report: Report): Promise<void> {
   const hasChanged = differsFromFile(host.files, host.configFile, found.settings);
+  const [obstacle] = found.obstacles;
+  if (hasChanged && obstacle !== undefined) {
+    const remedy = `${obstacle.remedy}; until then, the agent keeps its previous settings`;
+    throw new NetError("invalid", { tried: "apply the DC/OS configuration", said: obstacle.what, remedy });
+  }
   await writeSettings(host.files, journal, host.configFile, found);
   if (!hasChanged) return;
   report("agent settings updated");

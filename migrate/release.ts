@@ -13,6 +13,7 @@ import { planCniFileChanges } from "../overlay/cni-files.ts";
 import { ISOLATION_TABLE } from "../overlay/isolation.ts";
 import { isOwnLink } from "../overlay/plan.ts";
 import { releaseTunnel } from "../overlay/release.ts";
+import { restoreIpvsSysctls } from "./ipvs-sysctls.ts";
 import type { Journal } from "./journal.ts";
 import type { LinkState } from "./live-state.ts";
 import type { Report, UndoContext } from "./step.ts";
@@ -36,6 +37,7 @@ export async function releaseNetwork(context: UndoContext, hasStaleVips: boolean
     for (const { dataplane, remove } of vipResources({ config, kernel, files }))
       if (dataplane === "ipvs") await remove();
   releaseVipsToDcos({ config, kernel, files });
+  restoreIpvsSysctls(kernel, journal.notes.sysctls ?? {});
   if (journal.mode === "dcos") releaseTunnel(kernel);
   else kernel.apply(planLinkRelease(kernel, journal.before.links));
   // Without this file, `dcos-net status` no longer reports a failed agent.

@@ -3,6 +3,7 @@ import { parseDocument } from "yaml";
 import { readConfig } from "../host/config.ts";
 import { readDocument, syntaxForPath } from "../lib/document.ts";
 import type { Files } from "../lib/files.ts";
+import { readTextFile } from "./dcos-files.ts";
 import { type Journal, type JournalNotes, readPermissions, type SettingValues, writeFile } from "./journal.ts";
 import type { GivenSettings } from "./settings.ts";
 
@@ -15,7 +16,7 @@ const LEGACY_KEYS: readonly string[] = [
 
 /** Returns the settings in a JSON or YAML file, except those that the migration wrote. Throws if any is invalid. */
 export function readOperatorSettings(files: Files, path: string, journal: Journal | undefined): GivenSettings {
-  const text = readText(files, path);
+  const text = readTextFile(files, path);
   // Validate the file so that the result contains only known settings.
   readConfig({ text, file: path, env: {} });
   const notes = journal?.isLegacy ? findLegacySettings(files, path, journal) : journal?.notes;
@@ -24,7 +25,7 @@ export function readOperatorSettings(files: Files, path: string, journal: Journa
 
 /** Returns the file's settings without validating them. Throws if the file cannot be parsed. */
 export function readSettingValues(files: Files, path: string): SettingValues {
-  return parseSettings(readText(files, path), path);
+  return parseSettings(readTextFile(files, path), path);
 }
 
 /** Determines the settings that release a5a9f4e wrote, which its journal does not list. */
@@ -59,7 +60,7 @@ export async function writeSettings(
     // Until the file is written, a changed setting has its previous value, which must still count as derived.
     await journal.note({ derived: { ...derived, ...previous } });
     const { mode = 0o644 } = readPermissions(target) ?? {};
-    const text = formatSettings(readText(files, path), path, settings);
+    const text = formatSettings(readTextFile(files, path), path, settings);
     await journal.replace(target, text, hasPassword(settings) ? mode & 0o700 : mode);
   }
   if (!Bun.deepEquals(previous, derived)) await journal.note({ derived });
@@ -73,7 +74,7 @@ export async function restoreSettings(
   report: (text: string) => void,
 ): Promise<void> {
   const target = followLink(path);
-  const [original, current] = [journal.original(target), readText(files, target)];
+  const [original, current] = [journal.original(target), readTextFile(files, target)];
   if (original === undefined || current === undefined || current === original) return;
   const { derived = {}, unverified = {} } = journal.notes;
   const present = tryParseSettings(current, path);
@@ -128,9 +129,4 @@ function tryParseSettings(text: string, path: string): SettingValues | undefined
   } catch {
     return undefined;
   }
-}
-
-function readText(files: Files, path: string): string | undefined {
-  const bytes = files.read(path);
-  return bytes && new TextDecoder().decode(bytes);
 }

@@ -1,7 +1,7 @@
 import * as v from "valibot";
 import { type Config, type Key, SCHEMA } from "../host/config.ts";
-import { MIGRATED_GOSSIP_PORT } from "../host/dcos/publisher.ts";
 import type { MigrationMode } from "../host/settings/dcos.ts";
+import { MIGRATED_GOSSIP_PORT } from "../lib/dcos-ports.ts";
 import { ETC } from "./dcos-files.ts";
 import { address, DcosKeys, flag, type KeyOutcome, port } from "./dcos-keys.ts";
 import { type DcosNode, TOKEN_FILE } from "./dcos-node.ts";

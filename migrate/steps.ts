@@ -169,8 +169,11 @@ async function checkHost({ host, found, journal }: StepContext): Promise<void> {
   const { config, node, allocations } = found;
   const deadline = performance.now() + READY_MS;
   for (;;) {
-    const health = assessHealth(readStatus(host.files, config.run_dir), config.run_dir);
-    if (health.isReady) break;
+    const status = readStatus(host.files, config.run_dir);
+    const health = assessHealth(status, config.run_dir);
+    // A host with the wrong secret finds no other node, but can be ready with the subnets that it saved earlier.
+    const isAlone = node.role === "agent" && config.overlay_store !== "file" && (status?.cluster?.alive ?? 0) < 2;
+    if (health.isReady && !isAlone) break;
     if (performance.now() > deadline) throw notReadyError(health, node.role);
     await Bun.sleep(POLL_INTERVAL_MS);
   }
@@ -187,7 +190,8 @@ async function checkHost({ host, found, journal }: StepContext): Promise<void> {
 /** Reports why the agent is not ready. Suggests migrating a master only if this host is waiting for one. */
 export function notReadyError({ news, findings }: Pick<AgentHealth, "news" | "findings">, role: Role): NetError {
   const needsMaster = role === "agent" && findings.some(({ kind }) => kind === "unassigned" || kind === "no-master");
-  const fix = needsMaster ? "make sure that a migrated master is running and reachable" : "fix the reported problem";
+  const masterFix = "make sure that a migrated master with the same secret is running and reachable";
+  const fix = needsMaster ? masterFix : "fix the reported problem";
   return new NetError("timeout", {
     tried: "wait for the dcos-net agent to become ready",
     said: news.join("; ").slice(0, 1000),

@@ -9,16 +9,18 @@ import { dcosNodeId } from "../overlay/leader/dcos-id.ts";
 import { type DcosAllocations, parseDcosState } from "../overlay/leader/dcos-state.ts";
 import { DEFAULT_NETWORK, parseOverlayNetwork } from "../overlay/leader/network.ts";
 import type { NodeRecord } from "../overlay/leader/registry.ts";
-import { checkMasters } from "./allocations.ts";
+import { checkMasters, checkStore } from "./allocations.ts";
 import { readTextFile } from "./dcos-files.ts";
 import type { KeyOutcome } from "./dcos-keys.ts";
 import { type DcosNode, readDcosNode } from "./dcos-node.ts";
 import { Journal } from "./journal.ts";
 import { type LiveState, readLiveState } from "./live-state.ts";
 import { readMasterState, STATE_PATH } from "./mesos-api.ts";
+import { findPluginPathProblem, listMesosKeys } from "./mesos-files.ts";
 import { chooseMode, type ModeChoice, type PlanIssue } from "./mode.ts";
 import { deriveSettings, type GivenSettings, hasOverlay, hasVips } from "./settings.ts";
 import { readOperatorSettings } from "./settings-file.ts";
+import { findStartProblems } from "./start-check.ts";
 import { canReplaceDaemon } from "./unit-files.ts";
 import type { Units } from "./units.ts";
 
@@ -90,12 +92,13 @@ export async function survey(host: MigrationHost, isOnline: boolean): Promise<Su
   const { mode, reason, unmet } = decideMode(host, node, currentSettings, journal);
   // Choices that depend on the daemon's state at the time of the migration must not change afterward.
   const isSettled = journal?.isDone("settings") === true;
+  const isLegacy = journal?.isLegacy === true || journal?.notes.wasLegacy === true;
   const derive = (liveState?: LiveState) =>
     deriveSettings(node, {
       mode,
       plugins: (isSettled && currentConfig.dcos_plugin_dir) || host.plugins,
       keepsIpvs: isSettled ? current.l4lb === "ipvs" : (liveState?.virtualIps ?? 0) > 0,
-      keepsGossipPort: isSettled && current.gossip_port === undefined,
+      keepsGossipPort: isLegacy && isSettled && current.gossip_port === undefined,
     });
   const mesosConfig = inspectConfig(sources({ ...derive().settings, ...given })).config;
   const state = journal === undefined || isOnline ? await readState(host, node, mesosConfig) : journal.before.state;
@@ -106,7 +109,9 @@ export async function survey(host: MigrationHost, isOnline: boolean): Promise<Su
   const { config, problems } = inspectConfig(sources(settings));
   const overlays = allocations.network.overlays.map(({ name }) => name);
   const masters = node.role === "master" || journal !== undefined ? {} : await checkMigratedMasters(config, node);
-  const invalid = problems.map((what) => ({ what, remedy: `set a valid value in ${configFile}` }));
+  const needsStore = isOnline && node.role === "master" && journal?.notes.switched !== true;
+  const store = needsStore ? await checkStore(config) : undefined;
+  const invalid = await listInvalidSettings(host, { config, problems });
   const isGiven = (key: string): boolean => Object.hasOwn(given, key);
   return {
     node,
@@ -116,17 +121,29 @@ export async function survey(host: MigrationHost, isOnline: boolean): Promise<Su
     state,
     liveState,
     dockerNetworks: isOnline ? await listDockerNetworks(config.docker_socket, overlays) : [],
-    obstacles: [...unmet, ...invalid, ...(masters.obstacle === undefined ? [] : [masters.obstacle])],
+    obstacles: [...unmet, ...invalid, ...[masters.obstacle ?? [], store ?? []].flat()],
     masterError: masters.error,
     settings,
     derived: Object.fromEntries(Object.entries(defaults).filter(([key]) => !isGiven(key))),
     overridden: Object.entries(defaults).flatMap(([key, value]) =>
       isGiven(key) && config[key as keyof Config] !== value ? key : [],
     ),
-    keys,
+    keys: [...keys, ...listMesosKeys(files, node.role)],
     config,
     journal,
   };
+}
+
+/** Invalid values have been replaced with defaults, so the agent's own checks run only if there are none. */
+async function listInvalidSettings(
+  host: MigrationHost,
+  { config, problems }: Pick<Settings, "config" | "problems">,
+): Promise<PlanIssue[]> {
+  if (problems.length > 0) return problems.map((what) => ({ what, remedy: `set a valid value in ${host.configFile}` }));
+  return (await findStartProblems(host, config)).map((problem) => ({
+    what: `the agent would not start (${problem})`,
+    remedy: `fix the cause, or override the setting in ${host.configFile}`,
+  }));
 }
 
 /** A started migration skips the requirement checks, so that it can always be resumed. */
@@ -135,6 +152,7 @@ function decideMode(host: MigrationHost, node: DcosNode, settings: Settings, jou
   const findUnmet = (mode: MigrationMode) => [
     ...host.findUnmetRequirements(mode, { hasVips: hasVips(node) && settings.config.l4lb !== "off" }),
     ...(mode === "dcos" && !canReplaceDaemon(host) ? [UNREADABLE_UNIT] : []),
+    ...(mode === "full" && node.role === "agent" ? [findPluginPathProblem(host.files, host.plugins) ?? []].flat() : []),
   ];
   return chooseMode({ requested: host.mode, settings, findUnmet });
 }

@@ -9,7 +9,14 @@ import { dcosNodeId } from "../overlay/leader/dcos-id.ts";
 import { prepareConversion, removeConversion } from "./daemon-conversion.ts";
 import { handOverDns } from "./dns-handover.ts";
 import { INSTALLED_EXECUTABLE } from "./executable.ts";
+import { readIpvsSysctls } from "./ipvs-sysctls.ts";
 import { releaseNetwork, removeAgentResources } from "./release.ts";
+import {
+  fetchListedVips,
+  type InheritedService,
+  listInheritedServices,
+  pruneInheritedServices,
+} from "./stale-backends.ts";
 import type { Report, StepContext, UndoContext } from "./step.ts";
 import {
   CONVERTED_PID_FILE,
@@ -105,7 +112,8 @@ export async function switchToAgent(context: StepContext, report: Report): Promi
   const isHeld = planned.has(holdPath(DCOS_UNIT));
   const isAgentRunning = findAgent(files, config.run_dir) !== undefined;
   const wasAgentEnabled = isFull ? (journal.notes.wasAgentEnabled ?? units.isEnabled(AGENT_UNIT)) : undefined;
-  await journal.note({ switched: true, wasAgentEnabled });
+  const sysctls = journal.notes.sysctls ?? readIpvsSysctls(host.kernel, !isFull);
+  await journal.note({ switched: true, wasAgentEnabled, sysctls });
   const hasPublisher = planned.has(PUBLISHER_UNIT_FILE);
   if (!hasPublisher && files.stat(PUBLISHER_UNIT_FILE) !== undefined) await removePublisher(context, report);
   const previousPublisher = new TextDecoder().decode(files.read(PUBLISHER_UNIT_FILE));
@@ -158,14 +166,20 @@ export async function switchToDaemon(context: UndoContext, report: Report): Prom
     await units.reload();
     if (journal.notes.wasAgentEnabled === false && units.exists(AGENT_UNIT)) await units.control("disable", AGENT_UNIT);
   };
+  if (files.stat(publisherOffPath(config.state_dir)) !== undefined) {
+    report("warning: the publishers are off, so the DC/OS daemon will get no updates about other hosts' tasks");
+    report("to start the publishers, run `dcos-net migrate finish --undo` on a migrated host");
+  }
   const wasAgentDown = isSwitched(files) && findAgent(files, config.run_dir) === undefined;
   await resetWatchdog(context);
+  let inherited: readonly InheritedService[] = [];
   const startDaemon = async (): Promise<void> => {
     // From here on, any restart of the DC/OS unit starts the daemon, even if this command is killed.
     await restoreUnits();
     await stopAgent(context);
     if (isFull) await units.stop(AGENT_UNIT);
     await releaseNetwork(context, wasAgentDown);
+    inherited = listInheritedServices(host.kernel);
     await units.control("restart", DCOS_UNIT);
   };
   const isServed = await handOverDns(files, config, "daemon", startDaemon, watchForFailure(units, DCOS_UNIT));
@@ -175,6 +189,13 @@ export async function switchToDaemon(context: UndoContext, report: Report): Prom
     report(`the agent was not running and could not announce its departure; run \`${command}\` on a migrated host`);
   }
   await removeAgentResources(context, report);
+  const fetchVips = () => fetchListedVips(config);
+  await pruneInheritedServices(inherited, {
+    kernel: host.kernel,
+    address: config.advertise_address,
+    fetchVips,
+    report,
+  });
   await journal.note({ switched: false });
 }
 

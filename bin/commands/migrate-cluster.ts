@@ -70,7 +70,8 @@ async function request(app: App, options: ApiOptions, body?: object): Promise<Mi
     throw new NetError("unavailable", {
       tried: "query the state of the migration",
       said: "this DC/OS host is not migrated",
-      remedy: "run this command on a migrated host, or start with `dcos-net migrate plan` on this host",
+      remedy:
+        "run this command on a migrated host, or run `dcos-net migrate plan` to start or resume this host's migration",
     });
   }
   return (await queryAgent(app, options, PATH, body)) as MigrationStatus;

@@ -124,7 +124,7 @@ export const PATH_RULES: readonly DiagnosisRule[] = [
             {
               cause: `${bytes}-byte packets are dropped but small packets are not: the path MTU is below the interface MTU`,
               remedy:
-                "run `dcos-net config set overlay_mtu 1280`, or set overlay_mtu in the nodes file of a static cluster; then restart the containers to apply the new MTU",
+                "run `dcos-net config set overlay_mtu 1280`, or set overlay_mtu in the nodes file of a static cluster, or dcos_overlay_mtu in DC/OS's config.yaml in the DC/OS mode; then restart the containers to apply the new MTU",
             },
             droppers,
           ),

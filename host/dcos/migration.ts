@@ -31,8 +31,17 @@ export function withAgentUnit(
   findings: readonly Finding[],
   config: Pick<Config, "migration_mode">,
 ): readonly Finding[] {
-  if (config.migration_mode !== "dcos") return findings;
-  return findings.map((finding) => ({
+  if (config.migration_mode === "none") return findings;
+  // The migration writes its settings before it starts the agent for the first time.
+  const adapted = findings.map((finding) => ({
+    ...finding,
+    remedy: finding.remedy.replace(
+      /^run `dcos-net init` or `dcos-net join ADDRESS`/,
+      "if the migration is incomplete, run `dcos-net migrate apply` or `dcos-net migrate undo`",
+    ),
+  }));
+  if (config.migration_mode === "full") return adapted;
+  return adapted.map((finding) => ({
     ...finding,
     remedy: finding.remedy
       .replaceAll("systemctl enable --now dcos-net-agent", "systemctl start dcos-net")

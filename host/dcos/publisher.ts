@@ -7,8 +7,6 @@ export const PUBLISHER_UNIT = "dcos-net-publisher.service";
 export const PUBLISHER_UNIT_FILE = `${UNIT_DIRECTORY}/${PUBLISHER_UNIT}`;
 /** The publisher's HTTP port on loopback. The agent takes over the daemon's usual port. */
 export const PUBLISHER_API_PORT = 62_081;
-/** The agent's gossip port on migrated hosts. The publisher needs the default port for Erlang distribution. */
-export const MIGRATED_GOSSIP_PORT = 62_502;
 
 /** Returns the file whose existence prevents the publisher from starting. */
 export function publisherOffPath(stateDir: string): string {

@@ -118,6 +118,10 @@ describePeer("migrating a live DC/OS cluster", NEEDS, function () {
     await onAllHosts((each) => run(each, `mkdir -p /etc/dcos-net; umask 077; echo '${secret}' >/etc/dcos-net/secret`));
     const [master] = cluster.hosts;
     if (master !== undefined) {
+      const readable = "chmod 644 /etc/dcos-net/secret; dcos-net migrate plan || chmod 600 /etc/dcos-net/secret";
+      expect(await run(master, readable))
+        .to.include("the agent would not start")
+        .and.include("not ready");
       expect(await manual(master, "dcos-net migrate plan")).to.include("ready: dcos-net migrate apply");
     }
     expect(await run(host, "ls /etc/dcos-net /var/lib/dcos-net 2>/dev/null || true"))

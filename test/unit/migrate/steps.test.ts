@@ -74,7 +74,7 @@ describe("migration steps", () => {
 
 describe("the error for an agent that is not ready", () => {
   for (const [kind, role, fix] of [
-    ["unassigned", "agent", "make sure that a migrated master is running and reachable"],
+    ["unassigned", "agent", "make sure that a migrated master with the same secret is running and reachable"],
     ["unassigned", "master", "fix the reported problem"],
     ["overlay-missing", "agent", "fix the reported problem"],
   ] as const) {

@@ -1,6 +1,7 @@
 import { expect } from "chai";
 import type { Finding } from "../../../diagnosis/finding.ts";
 import { withAgentUnit } from "../../../host/dcos/migration.ts";
+import { assessHealth } from "../../../host/status-file.ts";
 import { listValues, parseServiceDirectives } from "../../../migrate/unit-definition.ts";
 import {
   canReplaceDaemon,
@@ -100,6 +101,14 @@ describe("the units of a migrated host", () => {
       true,
       undefined,
     ]);
+  });
+
+  it("lead from an incomplete migration to migrate, and not to init", () => {
+    const absent = assessHealth(undefined, "/run/dcos-net").findings;
+    for (const mode of ["dcos", "full"] as const) {
+      const [finding] = withAgentUnit(absent, { migration_mode: mode });
+      expect(finding?.remedy).to.include("migrate apply").and.not.include("dcos-net init");
+    }
   });
 
   it("are named in the suggested fixes", () => {

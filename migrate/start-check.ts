@@ -1,0 +1,25 @@
+import { checkFeatures } from "../agent/check.ts";
+import { FEATURES } from "../agent/features.ts";
+import type { Config } from "../host/config.ts";
+import type { Log } from "../lib/log.ts";
+import { AGENT_PATHS } from "./settings.ts";
+import type { MigrationHost } from "./survey.ts";
+
+const ignore = (): void => {};
+const SILENT: Log = { debug: ignore, info: ignore, warn: ignore, error: ignore };
+
+/**
+ * Returns the errors with which the agent would refuse to start, such as a secret file that other users can read. After
+ * the switch, each of these errors would leave the host without DNS.
+ */
+export async function findStartProblems(
+  { files, kernel }: Pick<MigrationHost, "files" | "kernel">,
+  settings: Config,
+): Promise<string[]> {
+  const { cluster_secret_file: secret, overlay_network_file: network } = settings;
+  // The plan checks the ports itself, and a later step writes the overlay definitions.
+  const config = { ...settings, gossip_port: 0, overlay_network_file: network === AGENT_PATHS.network ? "" : network };
+  const problems = await checkFeatures(FEATURES, { config, files, kernel, log: SILENT, isStatic: false });
+  // The plan reports a missing secret with its own instructions.
+  return files.stat(secret) === undefined ? problems.filter((problem) => !problem.includes(secret)) : problems;
+}
