@@ -1,9 +1,9 @@
 import { checkFeatures } from "../agent/check.ts";
+import type { CheckContext } from "../agent/feature.ts";
 import { FEATURES } from "../agent/features.ts";
 import type { Config } from "../host/config.ts";
 import type { Log } from "../lib/log.ts";
 import { AGENT_PATHS } from "./settings.ts";
-import type { MigrationHost } from "./survey.ts";
 
 const ignore = (): void => {};
 const SILENT: Log = { debug: ignore, info: ignore, warn: ignore, error: ignore };
@@ -13,7 +13,7 @@ const SILENT: Log = { debug: ignore, info: ignore, warn: ignore, error: ignore }
  * the switch, each of these errors would leave the host without DNS.
  */
 export async function findStartProblems(
-  { files, kernel }: Pick<MigrationHost, "files" | "kernel">,
+  { files, kernel }: Pick<CheckContext, "files" | "kernel">,
   settings: Config,
 ): Promise<string[]> {
   const { cluster_secret_file: secret, overlay_network_file: network } = settings;

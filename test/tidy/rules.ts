@@ -45,7 +45,7 @@ const MAY_IMPORT: Readonly<Record<string, readonly string[]>> = {
     "host",
   ],
   lab: ["lib", "kernel", "overlay", "cluster", "host"],
-  migrate: ["lib", "kernel", "cnm-driver", "overlay", "dns", "api", "host", "agent"],
+  migrate: ["lib", "kernel", "cnm-driver", "overlay", "l4lb", "dns", "api", "host", "agent"],
 };
 const SHIPPED = new Set(["bin", ...Object.keys(MAY_IMPORT)]);
 /** The web UI is compiled for browsers, so it shares only these types with the agent. */
