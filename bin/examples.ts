@@ -104,6 +104,7 @@ const EXAMPLES: Readonly<Record<string, readonly string[]>> = {
   "dns resolvconf": ["dcos-net dns resolvconf", "dcos-net dns resolvconf --apply", "dcos-net dns resolvconf --restore"],
   "dns remove": ["dcos-net dns remove"],
   "dns failover": ["dcos-net dns failover"],
+  "dns bridge": ["dcos-net dns bridge <state"],
   "dns linger": ["dcos-net dns linger --run-dir /run/dcos-net <records"],
   "mesos-dns": ["dcos-net mesos-dns --config /etc/mesos-dns/config.json"],
   "ipam show": ["dcos-net ipam show", "dcos-net ipam show --network dcos --json"],

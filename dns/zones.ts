@@ -64,6 +64,7 @@ export class Zones implements ZoneLookup {
   /** Nodes changed in this round. Each node stays referenced until `settle` yields its name. */
   #touched: number[] = [];
   #round = 1;
+  #revision = 0;
 
   constructor(zones: readonly Zone[]) {
     for (const zone of zones) this.prepare(zone);
@@ -183,6 +184,11 @@ export class Zones implements ZoneLookup {
     return node !== NULL && this.#arena.get(node + NODE.namesWithRecords) > 0;
   }
 
+  /** Changes whenever a record is added or removed. */
+  get revision(): number {
+    return this.#revision;
+  }
+
   /** Memory used by names, records and origins. */
   get bytes(): number {
     return this.#arena.used * Int32Array.BYTES_PER_ELEMENT;
@@ -252,6 +258,7 @@ export class Zones implements ZoneLookup {
       this.#arena.set(node + NODE.touched, this.#round);
       this.#touched.push(this.#tree.hold(node));
     }
+    this.#revision++;
     count.records += change;
     if (this.#lists.length(node + NODE.records) > 0) return;
     count.names += change;

@@ -9,12 +9,12 @@ const COMPILED_ROOT = "/$bunfs/";
  * `unsupported` when running from source, where the executable is Bun itself.
  */
 export function executable(): string {
-  if (Bun.main.startsWith(COMPILED_ROOT) && existsSync(process.execPath)) return process.execPath;
+  // Bun reads /proc/self/exe on first use. If an upgrade has replaced the file by then, the kernel adds this suffix.
+  const path = process.execPath.replace(/ \(deleted\)$/, "");
+  if (Bun.main.startsWith(COMPILED_ROOT) && existsSync(path)) return path;
   throw new NetError("unsupported", {
     tried: "find the dcos-net executable",
-    said: Bun.main.startsWith(COMPILED_ROOT)
-      ? `${process.execPath} no longer exists`
-      : "dcos-net is running from source",
+    said: Bun.main.startsWith(COMPILED_ROOT) ? `${path} no longer exists` : "dcos-net is running from source",
     remedy: "build it with `make build` and run dist/dcos-net",
   });
 }

@@ -6,6 +6,11 @@ export function standbyPath(runDir: string): string {
   return `${runDir}/dns-linger.json`;
 }
 
+/** Returns the path of the records that the standby responder serves if the agent dies. */
+export function crashRecordsPath(runDir: string): string {
+  return `${runDir}/dns-records.jsonl`;
+}
+
 /** Returns the standby responder, which answers DNS queries while the agent restarts, if it is running. */
 export function findStandby(files: Files, runDir: string): ProcessId | undefined {
   const bytes = files.read(standbyPath(runDir));

@@ -5,17 +5,26 @@ import { parseDnsSettings } from "../dns/settings.ts";
 import type { Config } from "../host/config.ts";
 import { dnsBridgeLockPath } from "../host/dcos/migration.ts";
 import { PUBLISHER_API_PORT } from "../host/dcos/publisher.ts";
+import { findOwnSockets, type SocketGuard } from "../host/socket-guard.ts";
 import { listBoundSockets, type SocketRow } from "../host/socket-table.ts";
+import { findStandby } from "../host/standby.ts";
 import { equalIp, type Ip, tryParseIp } from "../lib/address.ts";
 import type { FileLock, Files } from "../lib/files.ts";
 import { CatchUp, MAX_CATCH_UP_MS } from "./catch-up.ts";
 import { DnsBridge } from "./dns-bridge.ts";
+import {
+  findInterruptedHandover,
+  guardHandover,
+  type HandoverState,
+  listPorts,
+  readCrashSnapshot,
+} from "./dns-recovery.ts";
 import { type DnsSnapshot, fetchSnapshot } from "./dns-snapshot.ts";
 import { SnapshotFollower } from "./snapshot-follower.ts";
 
 // Without a listening server, the kernel rejects queries, and a lookup fails as soon as all name servers have rejected
-// it. The command therefore answers queries itself while it replaces the DNS server. It uses only sockets and a file
-// lock, so nothing stays behind if it is killed.
+// it. The command therefore answers queries itself while it replaces the DNS server. If it is killed, a guard
+// continues the handover.
 
 const RESOLV_CONF = "/etc/resolv.conf";
 /** Without records, the wait for names is this fraction of the resolver timeout, so that a final retry succeeds. */
@@ -33,8 +42,8 @@ const LOCK_WAIT_MS = 1000;
 
 /**
  * Runs `replaceServer`, and answers DNS queries until the next server listens and has the cluster's names. Returns
- * false if the next server did not listen in time, or if `hasFailed` returned true first. If no server is listening at
- * the start, only runs `replaceServer`.
+ * false if the next server did not listen in time, or if `hasFailed` returned true first. If the next server is the
+ * agent and no server is listening at the start, only runs `replaceServer`.
  */
 export async function handOverDns(
   files: Files,
@@ -43,24 +52,65 @@ export async function handOverDns(
   replaceServer: () => Promise<void>,
   hasFailed: () => boolean = () => false,
 ): Promise<boolean> {
-  const settings = parseDnsSettings(config);
   const previous = listBoundSockets(files, "udp");
-  const listen = config.dns === "on" ? settings.listen.flatMap(expandWildcardEndpoint) : [];
-  const endpoints = listen.filter((endpoint) => previous.some((row) => isAt(row, endpoint)));
-  if (endpoints.length === 0) {
+  const listen = config.dns === "on" ? parseDnsSettings(config).listen.flatMap(expandWildcardEndpoint) : [];
+  const served = listen.filter((endpoint) => previous.some((row) => isAt(row, endpoint)));
+  // The caller waits for the agent, but nothing else waits for the DC/OS daemon.
+  const endpoints = served.length === 0 && next === "daemon" ? listen : served;
+  const interrupted = findInterruptedHandover(files, config.run_dir);
+  // The agent takes over from a standby responder without help.
+  if (endpoints.length === 0 || (next === "agent" && findStandby(files, config.run_dir) !== undefined)) {
+    await interrupted?.stop();
     await replaceServer();
     return true;
   }
-  const snapshot = await fetchSnapshot(config);
+  const snapshot =
+    interrupted?.snapshot ?? (await readCrashSnapshot(files, config.run_dir)) ?? (await fetchSnapshot(config));
+  const state = { config, next, endpoints, previous: previous.map(({ inode }) => inode), snapshot };
+  const onListening = async () => {
+    await interrupted?.stop();
+    return guardHandover(files, state);
+  };
+  return runBridge(files, state, { onListening, replaceServer, hasFailed });
+}
+
+/** Continues the handover of a killed command until the next server takes over. */
+export async function continueHandover(files: Files, state: HandoverState): Promise<void> {
+  const inherited = findOwnSockets(files, listPorts(state));
+  const onListening = async () => {
+    inherited.close();
+    return undefined;
+  };
+  const previous = [...state.previous, ...inherited.inodes];
+  const hooks = { onListening, replaceServer: async () => {}, hasFailed: () => false };
+  await runBridge(files, { ...state, previous }, hooks);
+}
+
+interface BridgeHooks {
+  /** The result is released before the bridge stops listening. */
+  onListening(): Promise<Pick<SocketGuard, "release"> | undefined>;
+  replaceServer(): Promise<void>;
+  hasFailed(): boolean;
+}
+
+async function runBridge(
+  files: Files,
+  { config, next, endpoints, previous, snapshot }: HandoverState,
+  { onListening, replaceServer, hasFailed }: BridgeHooks,
+): Promise<boolean> {
+  const settings = parseDnsSettings(config);
   const follower = new SnapshotFollower(snapshot);
   const bridge = new DnsBridge(() => follower.snapshot, settings, listMasters(config, snapshot));
   const sockets = new SocketWatch({ files, bridge, endpoints, previous, next });
-  const lock = next === "agent" ? delayAgent(files, config.run_dir) : undefined;
+  let lock: FileLock | undefined;
+  let guard: Pick<SocketGuard, "release"> | undefined;
   // A suspended command would keep its sockets without answering.
   const ignore = (): void => {};
   process.on("SIGTSTP", ignore);
   try {
     await sockets.start();
+    guard = await onListening();
+    if (next === "agent") lock = delayAgent(files, config.run_dir);
     if (next === "agent") follower.start(config.api_address, [PUBLISHER_API_PORT, config.api_port]);
     await replaceServer();
     const start = performance.now();
@@ -84,6 +134,7 @@ export async function handOverDns(
   } finally {
     lock?.release();
     follower.stop();
+    await guard?.release();
     await sockets.stop();
     bridge.stop();
     process.off("SIGTSTP", ignore);
@@ -107,8 +158,8 @@ interface SocketWatchOptions {
   readonly files: Files;
   readonly bridge: DnsBridge;
   readonly endpoints: readonly Endpoint[];
-  /** The sockets that existed before the handover. */
-  readonly previous: readonly SocketRow[];
+  /** The inodes of the sockets that existed before the handover. */
+  readonly previous: readonly string[];
   readonly next: "agent" | "daemon";
 }
 
@@ -147,7 +198,7 @@ class SocketWatch {
 
   async #poll(): Promise<void> {
     const { files, bridge, endpoints, previous, next } = this.#options;
-    const known = new Set(previous.map(({ inode }) => inode));
+    const known = new Set(previous);
     const added = listBoundSockets(files, "udp").filter(({ inode }) => !known.has(inode));
     for (const endpoint of endpoints.filter((each) => !this.#taken.has(each))) {
       const isBound = bridge.isBound(endpoint);

@@ -3,6 +3,7 @@ import { FEATURES } from "../agent/features.ts";
 import { releaseVipsToDcos, vipResources } from "../agent/l4lb/resources.ts";
 import { cleanUp, formatCleanupSteps, type ManagedResource } from "../host/cleanup/resource.ts";
 import { readTableOutline, tableResources } from "../host/cleanup/tables.ts";
+import { crashRecordsPath } from "../host/standby.ts";
 import { statusPath } from "../host/status-file.ts";
 import type { Kernel, Operation } from "../kernel/kernel.ts";
 import { formatPrefix } from "../lib/address.ts";
@@ -42,6 +43,7 @@ export async function releaseNetwork(context: UndoContext, hasStaleVips: boolean
   else kernel.apply(planLinkRelease(kernel, journal.before.links));
   // Without this file, `dcos-net status` no longer reports a failed agent.
   files.remove(statusPath(config.run_dir));
+  files.remove(crashRecordsPath(config.run_dir));
   files.remove(`${config.state_dir}/dcos-masters.json`);
 }
 

@@ -17,6 +17,7 @@ import type { Retries } from "../../lib/retries.ts";
 import { waitAtMost } from "../../lib/time-limit.ts";
 import type { AppliedOverlay, RunningFeature, StopReason } from "../feature.ts";
 import { loadEmbeddedMesosDnsConfig } from "./agent-mesos-dns.ts";
+import { CrashStandby } from "./crash-standby.ts";
 import { startStandby, waitForDnsBridge } from "./handover.ts";
 import { HostResolver } from "./host-resolver.ts";
 import { MesosDns } from "./mesos-dns.ts";
@@ -31,6 +32,7 @@ export interface DnsDependencies {
   readonly log: Log;
   readonly retries: Retries;
   readonly source: ClusterSource;
+  readonly notifyStateChanged: () => void;
 }
 
 /** Timeout for each step of the takeover from the standby responder. */
@@ -50,6 +52,7 @@ export class RunningDns implements RunningFeature {
   readonly #unsubscribeMasters: (() => void) | undefined;
   readonly #stopRequested = Promise.withResolvers<void>();
   readonly #hostResolver: HostResolver;
+  #crashStandby: CrashStandby | undefined;
   #isServing = false;
   #isStopped = false;
   /** The overlay ranges last passed to the server. */
@@ -144,11 +147,15 @@ export class RunningDns implements RunningFeature {
     const deadline = systemClock.monotonic() + TAKEOVER_TIMEOUT_MS;
     while (!this.#isStopped && !this.dns.isListening() && systemClock.monotonic() < deadline)
       await Bun.sleep(POLL_INTERVAL_MS);
+    // The status file lists the addresses as unbound until it is rewritten.
+    this.#dependencies.notifyStateChanged();
     // Configure the host's resolver before stopping the standby responder. Otherwise, the exiting standby would switch
     // the host back to its original name servers.
     await this.#hostResolver.start();
     if (hasStandby && !this.#isStopped) stopStandby(files, config.run_dir);
     await allNamesLoaded;
+    if (config.migration_mode !== "none" && !this.#isStopped)
+      this.#crashStandby = new CrashStandby({ ...this.#dependencies, dns: this.dns });
     this.#isServing = true;
   }
 
@@ -162,6 +169,7 @@ export class RunningDns implements RunningFeature {
     this.#mesosMirror?.stop();
     this.#unsubscribeMasters?.();
     await this.#mesosDns?.stop();
+    await this.#crashStandby?.stop();
     // If a standby responder is still running and this agent never started listening, leave that standby in place.
     const isAnswering = findStandby(files, runDir) === undefined || this.dns.isListening();
     const { zones } = this.dns.names;

@@ -1,12 +1,14 @@
 import { resolve } from "node:path";
 import type { Command } from "commander";
 import { readHandover } from "../../agent/dns/handover.ts";
+import { findAgent } from "../../agent/run-dir.ts";
 import { TABLE_BYTES } from "../../dns/agent-dns.ts";
 import { startForwarder } from "../../dns/forwarding.ts";
 import { DnsServer } from "../../dns/server.ts";
 import { Zones } from "../../dns/zones.ts";
 import { readConfigFromEnv } from "../../host/config.ts";
 import { identifyProcess } from "../../host/process.ts";
+import { findOwnSockets } from "../../host/socket-guard.ts";
 import { findStandby, standbyPath } from "../../host/standby.ts";
 import { systemClock } from "../../lib/clock.ts";
 import { waitAtMost } from "../../lib/time-limit.ts";
@@ -16,6 +18,9 @@ import { failOverHost } from "./dns-failover.ts";
 
 /** How long to serve without an agent. After that, the records are too stale. */
 const LINGER_MS = 30_000;
+/** The additional time to serve while an agent is starting. It may be waiting for other nodes. */
+const MAX_START_MS = 60_000;
+const START_POLL_MS = 200;
 const POLL_INTERVAL_MS = 5;
 /**
  * How long to wait for all listen addresses to be bound. After that, the responder starts with the addresses it has.
@@ -41,6 +46,11 @@ async function runStandby(app: App, runDir: string): Promise<void> {
   const log = createDaemonLog(config, "dns-linger");
   const { handover, records } = await readHandover(Bun.stdin.stream());
   const { listen, aliases, workers, cacheBytes, forwardZones } = handover;
+  // After a crash, this process inherits the agent's sockets.
+  const inherited = findOwnSockets(
+    app.files,
+    listen.map(({ port }) => port),
+  );
   const zones = new Zones(handover.zones);
   zones.put("handed over", records);
   const forwarder = startForwarder({ zones: forwardZones, listen, cacheBytes, log });
@@ -54,12 +64,22 @@ async function runStandby(app: App, runDir: string): Promise<void> {
     clock: systemClock,
     log,
   });
+  inherited.close();
   const deadline = performance.now() + BIND_TIMEOUT_MS;
   while (server.bound().length < listen.length && performance.now() < deadline) await Bun.sleep(POLL_INTERVAL_MS);
   const path = standbyPath(runDir);
   const shutdown = waitForShutdownSignal();
+  // A repeated signal must not end the process before it has answered its pending queries.
+  process.on("SIGTERM", () => {});
   app.files.replace(path, `${JSON.stringify(identifyProcess(process.pid))}\n`, 0o644);
+  let isStopped = false;
+  void shutdown.then(() => {
+    isStopped = true;
+  });
   await waitAtMost(LINGER_MS, shutdown);
+  const startDeadline = performance.now() + MAX_START_MS;
+  while (!isStopped && findAgent(app.files, runDir) !== undefined && performance.now() < startDeadline)
+    await waitAtMost(START_POLL_MS, shutdown);
   // Remove the file only if it still names this process, because a newer standby responder may have replaced it.
   if (findStandby(app.files, runDir)?.pid === process.pid) app.files.remove(path);
   await failOverHost(app, config);

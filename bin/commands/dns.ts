@@ -19,6 +19,7 @@ import type { Log } from "../../lib/log.ts";
 import type { App } from "../app.ts";
 import { integerInRange, repeatable, withUsageErrors } from "../checked.ts";
 import { createDaemonLog, waitForShutdownSignal } from "./daemon.ts";
+import { addDnsBridge } from "./dns-bridge.ts";
 import { addDnsFailover } from "./dns-failover.ts";
 import { addDnsLinger } from "./dns-linger.ts";
 import { addDnsQueries } from "./dns-query.ts";
@@ -65,6 +66,7 @@ The server logs JSON lines to standard output and stops on SIGTERM or SIGINT.`,
   addDnsQueries(dns, app);
   addDnsHost(dns, app);
   addDnsLinger(dns, app);
+  addDnsBridge(dns, app);
   addDnsFailover(dns, app);
 }
 

@@ -174,7 +174,17 @@ describe("the command line", () => {
 
   it("supports --json in every command that prints a result", () => {
     const shows = buildCommandTree(createApp(silent, {}));
-    const without = new Set(["agent", "completion", "exec", "serve", "mesos-dns", "linger", "failover", "marathon-lb"]);
+    const without = new Set([
+      "agent",
+      "completion",
+      "exec",
+      "serve",
+      "mesos-dns",
+      "linger",
+      "bridge",
+      "failover",
+      "marathon-lb",
+    ]);
     const leaves = shows.commands.flatMap((command) => (command.commands.length > 0 ? command.commands : [command]));
     for (const command of leaves.filter((each) => !without.has(each.name()))) {
       expect(

@@ -4,7 +4,9 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { expect } from "chai";
 import { waitForDnsBridge } from "../../../agent/dns/handover.ts";
+import { addressData } from "../../../dns/record.ts";
 import { type Config, readConfig } from "../../../host/config.ts";
+import { identifyProcess } from "../../../host/process.ts";
 import { linuxFiles } from "../../../kernel/file.ts";
 import { handOverDns, resolverTimeoutMs } from "../../../migrate/dns-handover.ts";
 import { decoded, queryBytes } from "../../support/dns.ts";
@@ -153,7 +155,36 @@ describe("the DNS handover", () => {
     expect(await handOverDns(linuxFiles, config, "daemon", replace, () => true)).to.equal(false);
   });
 
-  it("does not wait if no server is listening", async () => {
+  it("answers and waits for the DC/OS daemon if no server is listening", async () => {
+    await new Promise<void>((resolve) => previous.close(resolve));
+    let polls = 0;
+    const replace = async () => void expect(await resolveFirst(["example.com", "A"])).to.deep.equal(["192.0.2.53"]);
+    const startLate = (): boolean => {
+      if (++polls === 3) void serve(config.dns_port, "192.0.2.2");
+      return false;
+    };
+    expect(await handOverDns(linuxFiles, config, "daemon", replace, startLate)).to.equal(true);
+    expect(await resolveFirst([TASK, "A"])).to.deep.equal(["192.0.2.2"]);
+  });
+
+  it("takes over the names of an interrupted handover, and stops its process", async () => {
+    const child = Bun.spawn(["sleep", "600"]);
+    try {
+      const saved = [{ name: TASK, ttl: 5, data: addressData("9.0.7.9") }];
+      const state = { guard: identifyProcess(child.pid), endpoints: [], records: saved, vips: [] };
+      linuxFiles.write(join(config.run_dir, "dns-bridge.json"), JSON.stringify(state));
+      await handOverDns(linuxFiles, config, "daemon", async () => {
+        expect(await resolveFirst([TASK, "A"])).to.deep.equal(["9.0.7.9"]);
+        await child.exited;
+        await serve(config.dns_port, "192.0.2.2");
+      });
+      expect(child.signalCode).to.equal("SIGTERM");
+    } finally {
+      child.kill("SIGKILL");
+    }
+  });
+
+  it("does not wait for the agent if no server is listening", async () => {
     await new Promise<void>((resolve) => previous.close(resolve));
     const replace = async () => void expect(readdirSync(config.run_dir)).to.deep.equal([]);
     expect(await handOverDns(linuxFiles, config, "agent", replace)).to.equal(true);
