@@ -1,3 +1,4 @@
+import { discardSavedView } from "../agent/cluster/saved-view.ts";
 import { dnsResources } from "../agent/dns/resources.ts";
 import { FEATURES } from "../agent/features.ts";
 import { releaseVipsToDcos, vipResources } from "../agent/l4lb/resources.ts";
@@ -45,6 +46,8 @@ export async function releaseNetwork(context: UndoContext, hasStaleVips: boolean
   files.remove(statusPath(config.run_dir));
   files.remove(crashRecordsPath(config.run_dir));
   files.remove(`${config.state_dir}/dcos-masters.json`);
+  // After a later `apply`, the agent would publish and program the saved tasks, which may have ended long ago.
+  discardSavedView(files, config.state_dir);
 }
 
 /** Replaces the agent's CNI files with DC/OS's files atomically, because Mesos reads them for every new container. */

@@ -264,6 +264,7 @@ describePeer("migrating a live DC/OS cluster", NEEDS, function () {
       ).to.equal("secret\n");
       if (isAgent?.(host))
         expect(JSON.parse(await run(host, `cat ${CNI_DIR}/dcos.conf`))).to.deep.equal(moduleConfig(host));
+      expect((await run(host, "ls /var/lib/dcos-net")).split("\n")).not.to.include("facts.snapshot");
     }
     expect(await onAllHosts(addressesOf)).to.deep.equal(addresses);
     const left = await onAllHosts((host) =>

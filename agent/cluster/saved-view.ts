@@ -1,0 +1,7 @@
+import { snapshotPath } from "../../cluster/cluster-mode.ts";
+import type { Files } from "../../lib/files.ts";
+
+/** Makes the next agent start without the tasks and nodes that the stopped agent knew. */
+export function discardSavedView(files: Files, stateDir: string): void {
+  files.remove(snapshotPath(stateDir));
+}
