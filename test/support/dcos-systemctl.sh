@@ -2,6 +2,8 @@
 # Emulates the systemctl commands that `dcos-net migrate` uses. A unit is either a script in /run/test/units or a unit
 # file in /etc/systemd/system. Unit files and drop-ins support ExecStartPre, ExecStart, KillSignal and negated path
 # conditions. Changes take effect without a reload, starts do not wait, and units do not restart automatically.
+# systemd completes a job even if its client is killed.
+[ "$1" = --job ] || exec setsid --fork --wait "$0" --job "$@"
 units=/run/test/units
 words=()
 for word; do [[ $word = -* ]] || words+=("$word"); done
