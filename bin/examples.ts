@@ -115,6 +115,8 @@ const EXAMPLES: Readonly<Record<string, readonly string[]>> = {
   "migrate plan": ["dcos-net migrate plan", "dcos-net migrate plan --json | jq .obstacles"],
   "migrate apply": ["dcos-net migrate apply"],
   "migrate refresh": ["dcos-net migrate refresh"],
+  "migrate status": ["dcos-net migrate status", "dcos-net migrate status --json | jq .hosts"],
+  "migrate finish": ["dcos-net migrate finish", "dcos-net migrate finish --undo"],
   "migrate undo": ["dcos-net migrate undo"],
   cleanup: ["dcos-net cleanup --dry-run", "dcos-net cleanup", "dcos-net cleanup --state --force"],
   "cni config": [
