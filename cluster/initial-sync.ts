@@ -18,6 +18,8 @@ const NO_PEERS_TIMEOUT_MS = 3000;
 export const NO_RESPONSE_TIMEOUT_MS = 15_000;
 /** Timeout if peers respond, but continuous updates prevent this node's state from matching the state of any peer. */
 const NO_MATCH_TIMEOUT_MS = 30_000;
+/** A longer gap between updates means that the process was stalled. It received nothing, so the time does not count. */
+const MAX_GAP_MS = 1000;
 
 /**
  * Decides when the initial sync is complete. Until then, missing data may still be in transit, so the agent removes
@@ -25,12 +27,13 @@ const NO_MATCH_TIMEOUT_MS = 30_000;
  */
 export class InitialSync {
   readonly #clock: Pick<Clock, "monotonic">;
-  readonly #startedAt: number;
+  #updatedAt: number;
+  #waitedMs = 0;
   #isSettled = false;
 
   constructor(clock: Pick<Clock, "monotonic">) {
     this.#clock = clock;
-    this.#startedAt = clock.monotonic();
+    this.#updatedAt = clock.monotonic();
   }
 
   get isSettled(): boolean {
@@ -44,7 +47,10 @@ export class InitialSync {
       : expectsOthers
         ? NO_RESPONSE_TIMEOUT_MS
         : NO_PEERS_TIMEOUT_MS;
-    this.#isSettled ||= hasCaughtUp || (!isCatchingUp && this.#clock.monotonic() - this.#startedAt >= timeoutMs);
+    const now = this.#clock.monotonic();
+    this.#waitedMs += Math.min(now - this.#updatedAt, MAX_GAP_MS);
+    this.#updatedAt = now;
+    this.#isSettled ||= hasCaughtUp || (!isCatchingUp && this.#waitedMs >= timeoutMs);
     return this.#isSettled;
   }
 }

@@ -8,7 +8,10 @@ describe("the initial sync", () => {
   const settledIn = async (seconds: number, signs: typeof NO_CONTACT) => {
     const clock = fakeClock();
     const settling = new InitialSync(clock);
-    await clock.advance(seconds * 1000);
+    for (let poll = 0; poll < Math.round(seconds * 10); poll++) {
+      settling.update(signs);
+      await clock.advance(100);
+    }
     return settling.update(signs);
   };
 
@@ -34,6 +37,13 @@ describe("the initial sync", () => {
 
   it("does not time out while a backlog is arriving", async () => {
     expect(await settledIn(300, { ...NO_CONTACT, hasHadContact: true, isCatchingUp: true })).to.equal(false);
+  });
+
+  it("does not count the time for which the process was stalled", async () => {
+    const clock = fakeClock();
+    const settling = new InitialSync(clock);
+    await clock.advance(60_000);
+    expect(settling.update({ ...NO_CONTACT, hasHadContact: true, expectsOthers: true })).to.equal(false);
   });
 
   it("stays complete", () => {
