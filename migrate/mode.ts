@@ -29,10 +29,7 @@ export const MODE_NAMES: Readonly<Record<MigrationMode, string>> = { dcos: "DC/O
 
 /** Prefers the DC/OS mode, because it changes less. */
 export function chooseMode({ requested, settings, findUnmet }: ModeRequest): ModeChoice {
-  const check = (mode: MigrationMode): PlanIssue[] => [
-    ...(mode === "dcos" ? findFullModeSettings(settings) : []),
-    ...findUnmet(mode),
-  ];
+  const check = (mode: MigrationMode): PlanIssue[] => [...findUnsupportedSettings(settings, mode), ...findUnmet(mode)];
   const configured = settings.config.migration_mode;
   if (requested !== "auto") {
     const conflict = {
@@ -58,10 +55,14 @@ export function chooseMode({ requested, settings, findUnmet }: ModeRequest): Mod
   };
 }
 
-function findFullModeSettings(settings: Settings): PlanIssue[] {
+function findUnsupportedSettings(settings: Settings, mode: MigrationMode): PlanIssue[] {
   const { config } = settings;
-  return KEYS.filter((key) => isSetLocally(settings, key) && findDcosModeConflict(key, config[key])).map((key) => ({
-    what: `the setting ${key}=${config[key]} requires the full mode`,
-    remedy: "remove the setting, or pass --mode full",
-  }));
+  const keys = KEYS.filter((key) => isSetLocally(settings, key) && findDcosModeConflict(key, config[key]));
+  return keys.flatMap((key) => {
+    const setting = `the setting ${key}=${config[key]}`;
+    if (key === "vxlan_vni" || key === "vxlan_port")
+      return { what: `${setting} does not match the DC/OS tunnel`, remedy: "remove the setting" };
+    if (mode === "full") return [];
+    return { what: `${setting} requires the full mode`, remedy: "remove the setting, or pass --mode full" };
+  });
 }

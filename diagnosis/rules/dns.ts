@@ -120,8 +120,9 @@ function formatProcess({ program, pid }: BoundProcess): string {
   return `${program} (process ${pid})`;
 }
 
+/** Disabling the DC/OS unit would stop the agent itself on a migrated host. */
 function suggestStop({ unit, pid }: BoundProcess): string {
-  return unit === undefined
+  return unit === undefined || unit === "dcos-net.service"
     ? `stop the process: \`kill ${pid}\``
     : `disable the service: \`systemctl disable --now ${unit}\``;
 }

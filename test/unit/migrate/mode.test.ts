@@ -34,6 +34,13 @@ describe("the choice of the migration mode", () => {
     expect(choice.reason).to.contain("no nftables");
   });
 
+  it("rejects another tunnel port in both modes", () => {
+    for (const mode of ["auto", "dcos", "full"] as const) {
+      const [first] = choose({}, mode, { vxlan_port: 4789 }).unmet;
+      expect(first?.what).to.equal("the setting vxlan_port=4789 does not match the DC/OS tunnel");
+    }
+  });
+
   it("never replaces a mode that the operator selected", () => {
     expect(choose({ dcos: "no IPVS" }, "dcos")).to.deep.include({ mode: "dcos", unmet: [issue("no IPVS")] });
     expect(choose({}, "full")).to.include({ mode: "full" });
