@@ -17,7 +17,7 @@ export const SERIAL_SHELL_SCRIPT: string = readFileSync(join(import.meta.dir, "s
 /** Returns the shell command that runs QEMU until the guest powers off or reboots. */
 export function formatQemuCommand(options: string, kernelOptions: string): string {
   // Nehalem is the oldest CPU that Bun supports, and emulating newer vector instructions is slow.
-  return `qemu-system-x86_64 -accel tcg -cpu Nehalem -m 1536 -nodefaults -display none -no-reboot ${options} \
+  return `qemu-system-x86_64 -accel tcg -cpu Nehalem -smp 2 -m 1536 -nodefaults -display none -no-reboot ${options} \
     -append 'root=/dev/vda rootfstype=ext4 rw console=ttyS0 quiet panic=-1 mitigations=off cryptomgr.notests \
       no_timer_check ${kernelOptions}' \
     -serial stdio -serial unix:${CONTROL},server=on,wait=on >${CONSOLE} 2>&1`;
