@@ -20,7 +20,7 @@ describePeer("kernel access without the interfaces added after Linux 3.10", OLD_
       });
       const [output, status] = await Promise.all([child.stdout.text(), child.exited]);
       expect(status, output).to.equal(0);
-      expect(output).to.include("✔ is in effect");
+      expect(Bun.stripANSI(output)).to.include("✔ is in effect");
     } finally {
       rmSync(directory, { recursive: true });
     }
