@@ -10,6 +10,7 @@ import { parseZooKeeperUrl } from "../facts/sources/mesos-zookeeper-url.ts";
 import type { Source } from "../facts/sources/source.ts";
 import { StandbySource } from "../facts/sources/standby.ts";
 import type { Clock } from "../lib/clock.ts";
+import { ALL_MASTERS } from "../lib/dcos-names.ts";
 import { NetError } from "../lib/error.ts";
 import type { Files } from "../lib/files.ts";
 import { VERSION } from "../lib/version.ts";
@@ -19,7 +20,6 @@ import type { SourceOptions } from "./task-sources.ts";
 
 /** Maximum token file size in bytes. A DC/OS service token takes about 1,000 bytes. */
 const TOKEN_LIMIT = 16 << 10;
-const ALL_MASTERS = "master.dcos.thisdcos.directory";
 
 /** Returns a source for the local Mesos agent's tasks, if `mesos_agent` is set. */
 export function createMesosAgentSource(options: SourceOptions): Source | undefined {

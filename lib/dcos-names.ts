@@ -8,3 +8,9 @@ export const VIP_ZONE = "l4lb.thisdcos.directory";
 export const VIP_DEVICE = "minuteman";
 /** The alias that marks the interface as managed by the agent or the CNI plugin. */
 export const VIP_DEVICE_ALIAS = "dcos-net l4lb";
+
+/** The DNS name of all DC/OS masters. */
+export const ALL_MASTERS = "master.dcos.thisdcos.directory";
+
+/** Contains one empty file for each role of a DC/OS host. */
+export const DCOS_ROLES = "/etc/mesosphere/roles";

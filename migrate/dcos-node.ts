@@ -1,6 +1,7 @@
 import * as v from "valibot";
 import type { Role } from "../host/settings/node.ts";
 import { tryParseIp } from "../lib/address.ts";
+import { DCOS_ROLES } from "../lib/dcos-names.ts";
 import { NetError } from "../lib/error.ts";
 import type { Files } from "../lib/files.ts";
 import {
@@ -14,7 +15,6 @@ import {
 } from "./dcos-files.ts";
 import { address as ipAddress } from "./dcos-keys.ts";
 
-const ROLES = "/etc/mesosphere/roles";
 const OWN_ADDRESS = "/var/lib/dcos/navstar/ip";
 const MASTER_LIST = `${ETC}/master_list`;
 /** A preparation step of the DC/OS unit writes a new Mesos token here before each start. */
@@ -64,12 +64,12 @@ export function readDcosNode(files: Files): DcosNode {
 }
 
 function readRole(files: Files): Role {
-  const roles = files.list(ROLES);
+  const roles = files.list(DCOS_ROLES);
   if (roles.includes("master")) return "master";
   if (roles.some((role) => role.startsWith("slave"))) return "agent";
   throw new NetError("not-found", {
     tried: "find DC/OS on this host",
-    said: `${ROLES} contains no role`,
+    said: `${DCOS_ROLES} contains no role`,
     remedy: "run this command on a DC/OS 1.11 to 2.2 master or agent; on other hosts, use `dcos-net join`",
   });
 }

@@ -1,6 +1,7 @@
 import * as v from "valibot";
 import { type Config, type Key, SCHEMA } from "../host/config.ts";
 import type { MigrationMode } from "../host/settings/dcos.ts";
+import { ALL_MASTERS } from "../lib/dcos-names.ts";
 import { MIGRATED_GOSSIP_PORT } from "../lib/dcos-ports.ts";
 import { ETC } from "./dcos-files.ts";
 import { address, DcosKeys, flag, type KeyOutcome, port } from "./dcos-keys.ts";
@@ -13,8 +14,7 @@ export const AGENT_PATHS = {
   network: "/etc/dcos-net/overlay-network.json",
 } as const;
 
-// The agent replaces these DC/OS names with the addresses of the current masters, so the settings outlive any master.
-const ALL_MASTERS = "master.dcos.thisdcos.directory";
+// The agent replaces these names and ALL_MASTERS with the current masters, so the settings outlive any master.
 const STORE_URL = `zk://${[1, 2, 3, 4, 5].map((number) => `zk-${number}.zk:2181`).join(",")}/dcos-net`;
 
 export type GivenSettings = Partial<Readonly<Record<Key, string | number>>>;

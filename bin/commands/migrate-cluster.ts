@@ -1,6 +1,7 @@
 import type { Command } from "commander";
 import type { MigrationHost, MigrationStatus } from "../../api/migration.ts";
 import { formatCount, show, table } from "../../host/output.ts";
+import { DCOS_ROLES } from "../../lib/dcos-names.ts";
 import { NetError } from "../../lib/error.ts";
 import { truncateList } from "../../lib/log.ts";
 import { type App, EXIT } from "../app.ts";
@@ -8,7 +9,6 @@ import { readTolerantConfig } from "../tolerant-config.ts";
 import { type ApiOptions, queryAgent, withApi } from "./api-option.ts";
 
 const PATH = "/v1/migration";
-const DCOS_ROLES = "/etc/mesosphere/roles";
 /** Starting a publisher includes the DC/OS preparation steps. */
 const WAIT_MS = 90_000;
 const POLL_MS = 2000;

@@ -7,12 +7,10 @@ import { readEffectiveSettings } from "../../host/effective-settings.ts";
 import { show } from "../../host/output.ts";
 import { requireRoot } from "../../host/self.ts";
 import type { MigrationMode } from "../../host/settings/dcos.ts";
+import { DCOS_ROLES } from "../../lib/dcos-names.ts";
 import { messageOf } from "../../lib/error.ts";
 import { type App, EXIT } from "../app.ts";
 import { type CheckResult, checkFirewall, preflight } from "../preflight.ts";
-
-/** Exists on every DC/OS host. */
-const DCOS_ROLES = "/etc/mesosphere/roles";
 
 export function addPreflight(program: Command, app: App): void {
   program
