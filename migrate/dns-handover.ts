@@ -1,17 +1,18 @@
 import type { Endpoint } from "../dns/endpoint.ts";
-import { expandWildcardEndpoint } from "../dns/own-endpoints.ts";
 import { parseResolvConf } from "../dns/resolv-conf.ts";
 import { parseDnsSettings } from "../dns/settings.ts";
 import type { Config } from "../host/config.ts";
 import { dnsBridgeLockPath } from "../host/dcos/migration.ts";
 import { PUBLISHER_API_PORT } from "../host/dcos/publisher.ts";
 import { findOwnSockets, type SocketGuard } from "../host/socket-guard.ts";
-import { listBoundSockets, type SocketRow } from "../host/socket-table.ts";
+import { listBoundSockets } from "../host/socket-table.ts";
 import { findStandby } from "../host/standby.ts";
-import { equalIp, type Ip, tryParseIp } from "../lib/address.ts";
+import { openLinux } from "../kernel/linux.ts";
+import { type Ip, tryParseIp } from "../lib/address.ts";
 import type { FileLock, Files } from "../lib/files.ts";
 import { CatchUp, MAX_CATCH_UP_MS } from "./catch-up.ts";
 import { DnsBridge } from "./dns-bridge.ts";
+import { hasAddress, isAt, selectBridgeEndpoints } from "./dns-endpoints.ts";
 import {
   findInterruptedHandover,
   guardHandover,
@@ -36,7 +37,9 @@ const MAX_SOCKET_POLL_MS = 200;
 /** The minimum pause between polls, as a multiple of a poll's duration. It leaves the CPU to the starting server. */
 const POLL_BACKOFF = 10;
 const API_POLL_MS = 200;
-/** Time for the next server to bind its remaining addresses after the first one. */
+/** The maximum wait for the next server's remaining addresses after the first one. It may not listen on all of them. */
+const MAX_BIND_WAIT_MS = 3000;
+/** Time for the next server to open its TCP listeners after its UDP sockets. */
 const BIND_GRACE_MS = 200;
 const LOCK_WAIT_MS = 1000;
 
@@ -53,10 +56,13 @@ export async function handOverDns(
   hasFailed: () => boolean = () => false,
 ): Promise<boolean> {
   const previous = listBoundSockets(files, "udp");
-  const listen = config.dns === "on" ? parseDnsSettings(config).listen.flatMap(expandWildcardEndpoint) : [];
-  const served = listen.filter((endpoint) => previous.some((row) => isAt(row, endpoint)));
-  // The caller waits for the agent, but nothing else waits for the DC/OS daemon.
-  const endpoints = served.length === 0 && next === "daemon" ? listen : served;
+  const kernel = openLinux();
+  let endpoints: readonly Endpoint[];
+  try {
+    endpoints = selectBridgeEndpoints(kernel, config, previous, next);
+  } finally {
+    kernel.close();
+  }
   const interrupted = findInterruptedHandover(files, config.run_dir);
   // The agent takes over from a standby responder without help.
   if (endpoints.length === 0 || (next === "agent" && findStandby(files, config.run_dir) !== undefined)) {
@@ -129,6 +135,8 @@ async function runBridge(
     }
     lock?.release();
     while (elapsed() < MAX_HANDOVER_MS && !sockets.hasSuccessor && !hasFailed()) await Bun.sleep(SOCKET_POLL_MS);
+    const bindDeadline = elapsed() + MAX_BIND_WAIT_MS;
+    while (elapsed() < bindDeadline && sockets.hasSuccessor && !sockets.isComplete) await Bun.sleep(SOCKET_POLL_MS);
     await Bun.sleep(BIND_GRACE_MS);
     return sockets.hasSuccessor;
   } finally {
@@ -178,6 +186,11 @@ class SocketWatch {
     return this.#taken.size > 0;
   }
 
+  /** True if the next server listens on every endpoint whose address still exists. Undo can delete a bridge. */
+  get isComplete(): boolean {
+    return this.#options.endpoints.every((each) => this.#taken.has(each) || !hasAddress(each));
+  }
+
   async start(): Promise<void> {
     await this.#poll();
     this.#loop = (async () => {
@@ -209,10 +222,6 @@ class SocketWatch {
       if (next === "agent") bridge.listenTcp(endpoint);
     }
   }
-}
-
-function isAt(row: SocketRow, { ip, port }: Endpoint): boolean {
-  return row.port === port && equalIp(row.ip, ip);
 }
 
 /** The ZooKeeper names identify the masters even if Exhibitor lists them. */

@@ -28,7 +28,7 @@ describe("the DNS handover", () => {
   let previous: Socket;
 
   /** Starts a server that answers every query with one address. Like the DC/OS daemon, it sets SO_REUSEADDR. */
-  async function serve(port: number, address: string): Promise<Socket> {
+  async function serve(port: number, address: string, listen = "127.0.0.1"): Promise<Socket> {
     const socket = createSocket({ type: "udp4", reuseAddr: true });
     sockets.push(socket);
     socket.on("close", () => sockets.splice(sockets.indexOf(socket), 1));
@@ -38,7 +38,7 @@ describe("the DNS handover", () => {
       const answers = [a(decoded(query).questions?.[0]?.name ?? "", address)];
       socket.send(answerTo(query, { answers }), from.port, from.address);
     });
-    await new Promise<void>((resolve) => socket.bind(port, "127.0.0.1", resolve));
+    await new Promise<void>((resolve) => socket.bind(port, listen, resolve));
     return socket;
   }
 
@@ -142,6 +142,21 @@ describe("the DNS handover", () => {
       while ((await resolveFirst([TASK, "A"]))[0] !== "9.0.7.2") await Bun.sleep(5);
     });
     expect(await resolveFirst([TASK, "A"])).to.deep.equal(["192.0.2.2"]);
+  });
+
+  it("keeps answering until the next server listens on every address", async () => {
+    const port = config.dns_port;
+    const second = await serve(port, "192.0.2.1", "127.0.0.2");
+    const twoAddresses = { ...config, dns_addresses: "127.0.0.2", dns_listen_interface: "lo" };
+    let late: Promise<unknown> | undefined;
+    await handOverDns(linuxFiles, twoAddresses, "daemon", async () => {
+      for (const socket of [previous, second]) socket.close();
+      await serve(port, "192.0.2.2", "127.0.0.2");
+      expect(await resolveFirst([TASK, "A"])).to.deep.equal(["9.0.7.2"]);
+      late = Bun.sleep(400).then(() => serve(port, "192.0.2.2"));
+    });
+    expect(await resolveFirst([TASK, "A"])).to.deep.equal(["192.0.2.2"]);
+    await late;
   });
 
   it("returns the queries to the previous server if the replacement fails", async () => {
