@@ -1,3 +1,4 @@
+import * as v from "valibot";
 import { discardSavedView } from "../agent/cluster/saved-view.ts";
 import { dnsResources } from "../agent/dns/resources.ts";
 import { FEATURES } from "../agent/features.ts";
@@ -13,8 +14,9 @@ import type { Files } from "../lib/files.ts";
 import { createJsonLog } from "../lib/log.ts";
 import { planCniFileChanges } from "../overlay/cni-files.ts";
 import { ISOLATION_TABLE } from "../overlay/isolation.ts";
+import { DCOS_TUNNEL_MTU } from "../overlay/mtu.ts";
 import { isOwnLink } from "../overlay/plan.ts";
-import { releaseTunnel } from "../overlay/release.ts";
+import { releaseTunnel, restoreTunnel } from "../overlay/release.ts";
 import { restoreIpvsSysctls } from "./ipvs-sysctls.ts";
 import type { Journal } from "./journal.ts";
 import type { LinkState } from "./live-state.ts";
@@ -24,6 +26,8 @@ import type { Report, UndoContext } from "./step.ts";
 const SHARED_FEATURES = new Set(["dns", "l4lb", "overlay"]);
 /** Release a5a9f4e paused DNS with the last table, and left it behind if it was killed. */
 const OTHER_TABLES = [ISOLATION_TABLE, "dcos_net_migration"];
+
+const overlayState = v.object({ network: v.object({ vtep_mtu: v.optional(v.number(), DCOS_TUNNEL_MTU) }) });
 
 /** Returns the DNS addresses, CNI files, virtual IPs and links to DC/OS. Runs before the daemon starts. */
 export async function releaseNetwork(context: UndoContext, hasStaleVips: boolean): Promise<void> {
@@ -41,13 +45,25 @@ export async function releaseNetwork(context: UndoContext, hasStaleVips: boolean
   releaseVipsToDcos({ config, kernel, files });
   restoreIpvsSysctls(kernel, journal.notes.sysctls ?? {});
   if (journal.mode === "dcos") releaseTunnel(kernel);
-  else kernel.apply(planLinkRelease(kernel, journal.before.links));
+  else {
+    restoreTunnel(kernel, findTunnelMtu(journal.before.state));
+    kernel.apply(planLinkRelease(kernel, journal.before.links));
+  }
   // Without this file, `dcos-net status` no longer reports a failed agent.
   files.remove(statusPath(config.run_dir));
   files.remove(crashRecordsPath(config.run_dir));
   files.remove(`${config.state_dir}/dcos-masters.json`);
   // After a later `apply`, the agent would publish and program the saved tasks, which may have ended long ago.
   discardSavedView(files, config.state_dir);
+}
+
+/**
+ * Returns the MTU that the daemon gives its tunnel, from the `/overlay-master/state` response. Returns undefined if the
+ * response is missing, because the daemon recreates a tunnel whose MTU differs from `vtep_mtu`.
+ */
+export function findTunnelMtu(state: unknown): number | undefined {
+  const parsed = v.safeParse(overlayState, state);
+  return parsed.success ? parsed.output.network.vtep_mtu : undefined;
 }
 
 /** Replaces the agent's CNI files with DC/OS's files atomically, because Mesos reads them for every new container. */

@@ -1,6 +1,10 @@
-import type { Kernel, Operation } from "../kernel/kernel.ts";
-import { AGENT_TABLE, MAIN_TABLE } from "./key.ts";
+import type { Kernel, Operation, Rule } from "../kernel/kernel.ts";
+import { AGENT_TABLE, MAIN_TABLE, ruleKey } from "./key.ts";
 import { isOwnLink } from "./plan.ts";
+import { KERNEL_PROTOCOL, RULE_PRIORITY } from "./table.ts";
+
+/** The priority of the kernel's rule for the main table. */
+const MAIN_RULE_PRIORITY = 32_766;
 
 /**
  * Returns a tunnel that the agent managed in the DC/OS mode to the DC/OS daemon, without interrupting traffic. Removes
@@ -8,14 +12,53 @@ import { isOwnLink } from "./plan.ts";
  * creates. IP forwarding stays enabled, because the containers need it. Idempotent.
  */
 export function releaseTunnel(kernel: Kernel): void {
-  for (const { name: dev } of kernel.links().filter((link) => link.kind === "vxlan" && isOwnLink(link))) {
-    const narrowed = [MAIN_TABLE, AGENT_TABLE]
-      .flatMap((table) => kernel.routes({ table }))
-      .filter((route) => route.dev === dev && route.mtu !== undefined);
-    kernel.apply(narrowed.map(({ mtu: _, ...route }): Operation => ({ do: "route.replace", route })));
-    const filter = kernel.sysctl("net/ipv4/conf/default/rp_filter");
-    if (filter !== undefined) kernel.setSysctl(`net/ipv4/conf/${dev}/rp_filter`, filter);
+  for (const dev of listOwnTunnels(kernel)) {
+    resetTunnel(kernel, dev);
     // The alias goes last, so that an interrupted call can be repeated.
     kernel.apply([{ do: "link.set", dev, set: { alias: "" } }]);
   }
+}
+
+/**
+ * Gives a tunnel that the agent managed in the full mode the DC/OS daemon's MTU, routing rules and reverse path filter,
+ * without interrupting traffic. If `mtu` is undefined, the MTU stays. The ownership alias always stays. Idempotent.
+ */
+export function restoreTunnel(kernel: Kernel, mtu: number | undefined): void {
+  for (const dev of listOwnTunnels(kernel)) {
+    resetTunnel(kernel, dev);
+    if (mtu !== undefined) kernel.apply([{ do: "link.set", dev, set: { mtu } }]);
+  }
+  const hasIpv6 = kernel.sysctl("net/ipv6/conf/all/forwarding") !== undefined;
+  for (const rule of [...kernel.rules(4), ...(hasIpv6 ? kernel.rules(6) : [])].filter(isOwnRule)) {
+    // DC/OS has only IPv4 rules. Adding the replacement first keeps the containers' traffic in the tunnel.
+    if (rule.family === 4) addDcosRule(kernel, rule);
+    kernel.apply([{ do: "rule.delete", rule }]);
+  }
+}
+
+function listOwnTunnels(kernel: Kernel): string[] {
+  return kernel.links().flatMap((link) => (link.kind === "vxlan" && isOwnLink(link) ? link.name : []));
+}
+
+function resetTunnel(kernel: Kernel, dev: string): void {
+  const narrowed = [MAIN_TABLE, AGENT_TABLE]
+    .flatMap((table) => kernel.routes({ table }))
+    .filter((route) => route.dev === dev && route.mtu !== undefined);
+  kernel.apply(narrowed.map(({ mtu: _, ...route }): Operation => ({ do: "route.replace", route })));
+  const filter = kernel.sysctl("net/ipv4/conf/default/rp_filter");
+  if (filter !== undefined) kernel.setSysctl(`net/ipv4/conf/${dev}/rp_filter`, filter);
+}
+
+function isOwnRule({ table, priority }: Rule): boolean {
+  return table === AGENT_TABLE && priority === RULE_PRIORITY;
+}
+
+/** Adds a copy of the rule at the priority that the kernel would choose if the agent's rules did not exist. */
+function addDcosRule(kernel: Kernel, rule: Rule): void {
+  const others = kernel.rules(4).filter((each) => !isOwnRule(each));
+  if (others.some((each) => ruleKey(each) === ruleKey(rule))) return;
+  const next = Math.min(MAIN_RULE_PRIORITY, ...others.flatMap(({ priority }) => priority || [])) - 1;
+  // The copy must not look like one of the agent's rules.
+  const priority = next === RULE_PRIORITY ? next - 1 : next;
+  kernel.apply([{ do: "rule.add", rule: { ...rule, priority, protocol: KERNEL_PROTOCOL } }]);
 }

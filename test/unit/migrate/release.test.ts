@@ -4,7 +4,7 @@ import { join } from "node:path";
 import { expect } from "chai";
 import { linuxFiles } from "../../../kernel/file.ts";
 import { Journal } from "../../../migrate/journal.ts";
-import { releaseCniFiles } from "../../../migrate/release.ts";
+import { findTunnelMtu, releaseCniFiles } from "../../../migrate/release.ts";
 
 const DCOS_FILE = JSON.stringify({ name: "dcos", type: "mesos-cni-port-mapper" });
 const AGENT_FILE = JSON.stringify({ name: "dcos", dcosNet: { managed: true } });
@@ -30,5 +30,12 @@ describe("releasing the CNI files", () => {
     await releaseCniFiles(linuxFiles, directory, journal);
     const contents = readdirSync(directory).map((name) => [name, readFileSync(join(directory, name), "utf8")]);
     expect(Object.fromEntries(contents)).to.deep.equal({ "dcos.conf": DCOS_FILE, "edited.conf": "{}" });
+  });
+});
+
+describe("the MTU of the DC/OS tunnel", () => {
+  it("is Mesos's value or the daemon's default, and is unknown without the overlay state", () => {
+    const states = [{ network: { vtep_mtu: 8950 } }, { network: {} }, undefined, { network: { vtep_mtu: "x" } }];
+    expect(states.map(findTunnelMtu)).to.deep.equal([8950, 1500, undefined, undefined]);
   });
 });
