@@ -2,7 +2,7 @@ import { readFileSync } from "node:fs";
 import { expect } from "chai";
 import { PUBLISHER_UNIT } from "../../host/dcos/publisher.ts";
 import type { MigrationPlan } from "../../migrate/plan.ts";
-import { containerOf, DcosCluster, HOST_PORT, type Host, moduleConfig } from "../support/dcos-host.ts";
+import { containerOf, DcosCluster, HOST_PORT, type Host, moduleConfig, withDnsProbe } from "../support/dcos-host.ts";
 import { eventually } from "../support/lab.ts";
 import { byLevel } from "../support/level.ts";
 import { describePeer, REFERENCE } from "../support/peer-needs.ts";
@@ -42,23 +42,25 @@ describePeer("migrating a live DC/OS cluster", NEEDS, function () {
   let addresses: readonly string[];
 
   let originalFiles: readonly string[];
+  let originalTunnels: readonly string[];
 
   const tried = new Set<string>();
 
   before(async () => {
     cluster = await DcosCluster.start();
     addresses = await onAllHosts(addressesOf);
+    originalTunnels = await onAllHosts(describeTunnel);
     await cluster.startTraffic();
   });
   after(() => cluster?.stop());
 
   const onAllHosts = <T>(action: (host: Host) => Promise<T>) => Promise.all(cluster.hosts.map(action));
   const run = (host: Host, script: string) => cluster.machine(host).script(script);
-  /** Runs a command exactly as the manual shows it. */
+  /** Runs a command exactly as the manual shows it. The host must not reject DNS queries in the meantime. */
   const manual = (host: Host, command: string) => {
     expect(COMMANDS).to.include(command);
     tried.add(command);
-    return run(host, command);
+    return run(host, command.startsWith("dcos-net migrate") ? withDnsProbe(host, command) : command);
   };
   const [isAgent, isMaster] = (["agent", "master"] as const).map((role) => (host: Host) => host.role === role);
 
@@ -76,6 +78,12 @@ describePeer("migrating a live DC/OS cluster", NEEDS, function () {
       })
       .sort()
       .join("; ");
+  }
+
+  /** Returns the tunnel's MTU and reverse path filter, and the routing rules. */
+  function describeTunnel(host: Host): Promise<string> {
+    const rules = "(ip -4 rule; ip -6 rule) | sed 's/ proto kernel//'";
+    return run(host, `ip link show vtep1024 | grep -o 'mtu [0-9]*'; sysctl net.ipv4.conf.vtep1024.rp_filter; ${rules}`);
   }
 
   /** Lists the files that a migration may touch, with their modes, owners, link targets and hashes. */
@@ -254,7 +262,8 @@ describePeer("migrating a live DC/OS cluster", NEEDS, function () {
 
   it("can be undone on every host", async () => {
     for (const host of cluster.hosts) {
-      const { code, stderr } = await cluster.machine(host).run(["dcos-net", "migrate", "undo"]);
+      const undo = withDnsProbe(host, "dcos-net migrate undo");
+      const { code, stderr } = await cluster.machine(host).run(["sh", "-c", undo]);
       if (code !== 0) expect(stderr).to.include("this host has not been migrated");
       expect(
         await run(
@@ -267,6 +276,7 @@ describePeer("migrating a live DC/OS cluster", NEEDS, function () {
       expect((await run(host, "ls /var/lib/dcos-net")).split("\n")).not.to.include("facts.snapshot");
     }
     expect(await onAllHosts(addressesOf)).to.deep.equal(addresses);
+    expect(await onAllHosts(describeTunnel)).to.deep.equal(originalTunnels);
     const left = await onAllHosts((host) =>
       run(host, `ip link show | grep -E 'alias|m-dcos6' || ls -A ${PLUGINS} || true`),
     );
@@ -309,6 +319,11 @@ describePeer("migrating a live DC/OS cluster", NEEDS, function () {
     const check = () => cluster.machine(host).run(["sh", "-c", isGuarded]);
     const waitForTakeover = () => eventually(HANG_MS, check, ({ code }) => code === 0);
     await waitForTakeover();
+    // Another executable makes `apply` upgrade the agent.
+    const upgrade = withDnsProbe(host, "/run/test/newer/dcos-net migrate apply");
+    const copy = "mkdir /run/test/newer; cd /run/test/newer; cp /opt/dcos-net/bin/dcos-net .; echo >>dcos-net";
+    expect(await run(host, `${copy}; ${upgrade}; rm -r /run/test/newer`)).to.include("agent started");
+    await waitForTakeover();
     for (const end of ["kill -KILL $(cat /run/dcos-net/agent.pid)", replace]) {
       // Rejected queries use up all tries at once, whereas each unanswered query waits for its timeout.
       const lookUp = `dig +short +tries=${REPLY_SECONDS} +timeout=${PROBE_SECONDS} @198.51.100.1 ready.spartan`;
@@ -316,7 +331,8 @@ describePeer("migrating a live DC/OS cluster", NEEDS, function () {
       await run(host, "systemctl restart dcos-net.service");
       await waitForTakeover();
     }
-    await run(host, "systemctl stop dcos-mesos-master.service; /opt/dcos-net/bin/dcos-net migrate undo");
+    const undo = withDnsProbe(host, "/opt/dcos-net/bin/dcos-net migrate undo");
+    await run(host, `systemctl stop dcos-mesos-master.service; ${undo}`);
     expect(await listFiles(host)).to.equal(before);
     expect(await run(host, "ls /run/dcos-net")).to.not.match(/^dns-/m);
     await run(host, `mv /run/resolv.conf /etc; rm ${SETTINGS}; getent ahostsv4 ready.spartan`);
@@ -360,6 +376,7 @@ describePeer("migrating a live DC/OS cluster", NEEDS, function () {
       }
       await run(host, `dcos-net migrate undo; ${watchers}; getent ahostsv4 ready.spartan`);
       expect(await listFiles(host)).to.equal(before);
+      expect(await describeTunnel(host)).to.equal(originalTunnels[2]);
     });
   }
 });

@@ -1,5 +1,6 @@
 import { existsSync, readFileSync } from "node:fs";
 import { fileURLToPath } from "node:url";
+import { PUBLISHER_API_PORT } from "../../host/dcos/publisher.ts";
 import { computePreferredAddress } from "../../l4lb/address.ts";
 import { formatIp, parseIp } from "../../lib/address.ts";
 import type { MesosSpec, MesosTask } from "./dcos-mesos.ts";
@@ -57,6 +58,9 @@ const HOSTS: readonly Host[] = [
 const LEADER = "10.0.0.2";
 
 export const containerOf = ({ subnet }: Host) => `9.0.${subnet}.2`;
+/** Returns a command that runs `command`, and fails if the host rejects a DNS query in the meantime. */
+export const withDnsProbe = ({ role, address }: Host, command: string) =>
+  `${BUN} ${file("dcos-dns-probe.ts")} ${role === "master" ? address : "198.51.100.1"} ${command}`;
 const vtepOf = ({ vtep }: Host) => `44.128.0.${vtep}`;
 const vtep6Of = ({ vtep }: Host) => `fd01:a::${vtep.toString(16)}`;
 const macOf = ({ vtep }: Host) => `70:b3:d5:80:00:0${vtep.toString(16)}`;
@@ -306,25 +310,48 @@ function filesOf(host: Host): [string, string][] {
     ["/var/lib/dcos/cluster-id", "0f5aa12b-0a28-4b8c-9c64-1a7f1a9cf4a1\n"],
     ["/etc/resolv.conf", resolvConf],
     ["/etc/systemd/system/dcos-net.service", DAEMON_UNIT],
-    [DAEMON, daemonScript()],
+    [DAEMON, daemonScript(host)],
     ...(host.role === "agent"
       ? ([[`${CNI_DIR}/dcos.conf`, JSON.stringify(moduleConfig(host))]] satisfies [string, string][])
       : []),
   ];
 }
 
-/** Emulates the DC/OS daemon. As a publisher, it has no DNS listeners and no data plane. */
-function daemonScript(): string {
-  const names = `--address=/ready.spartan/127.0.0.1 --address=/${VIP_NAME}/${VIP}`;
-  const listen = [1, 2, 3].map((last) => `--listen-address=198.51.100.${last}`).join(" ");
+/** Emulates the DC/OS daemon. As a publisher, it has no DNS listeners and no data plane, and its API moves. */
+function daemonScript(host: Host): string {
+  const records = listRecords(host);
+  const routes = JSON.stringify({ "/v1/records": records, "/v1/vips": VIPS });
+  const api = (port: number) => `${BUN} ${file("dcos-daemon-api.ts")} ${port} '${routes}'`;
+  const names = records.map(({ name, host: address }) => `--address=/${name}/${address}`).join(" ");
+  // On a master, the daemon listens on every address that exists when it starts, except for link-local addresses.
+  const listen = `ip -oneline address show ${host.role === "master" ? "" : "dev spartan"} |
+    awk '!/scope link|tentative/ { sub("/.*", "", $4); print "--listen-address=" $4 }'`;
   return `#!/bin/bash
-    [[ $ERL_FLAGS != *"udp_server_enabled false"* ]] || exec sleep 1000000
+    [[ $ERL_FLAGS != *"udp_server_enabled false"* ]] || exec ${api(PUBLISHER_API_PORT)}
     ${balancing()}
-    mkdir -p /run/test/api/v1
-    echo '${JSON.stringify(VIPS)}' >/run/test/api/v1/vips
-    busybox httpd -f -p 127.0.0.1:62080 -h /run/test/api &
+    ${api(62_080)} &
     exec dnsmasq --keep-in-foreground --conf-file=/dev/null --pid-file= --user=root --no-resolv --no-hosts \
-      --bind-interfaces ${listen} ${names}\n`;
+      --bind-interfaces $(${listen}) ${names}\n`;
+}
+
+/** Returns the daemon's `/v1/records` response. */
+function listRecords({ address }: Host): { host: string; name: string; rtype: "A" }[] {
+  const agents = HOSTS.filter(({ role }) => role === "agent");
+  const masters = HOSTS.filter(({ role }) => role === "master").map((master) => master.address);
+  const addressesByName = {
+    "ns.spartan": ["198.51.100.1"],
+    "ready.spartan": ["127.0.0.1"],
+    "leader.dcos.thisdcos.directory": [LEADER],
+    "master.dcos.thisdcos.directory": masters,
+    "web.marathon.agentip.dcos.thisdcos.directory": agents.map((agent) => agent.address),
+    "web.marathon.autoip.dcos.thisdcos.directory": agents.map(containerOf),
+    "web.marathon.containerip.dcos.thisdcos.directory": agents.map(containerOf),
+    ...Object.fromEntries([...masters, ...masters].slice(0, 5).map((ip, index) => [`zk-${index + 1}.zk`, [ip]])),
+    "leader.mesos.thisdcos.directory": [LEADER],
+    [VIP_NAME]: [VIP],
+    "thisnode.thisdcos.directory": [address],
+  };
+  return Object.entries(addressesByName).flatMap(([name, ips]) => ips.map((host) => ({ host, name, rtype: "A" })));
 }
 
 /** Returns a script for each other systemd unit. `dcos-net-agent.service` is this project's unit and starts out stopped. */
