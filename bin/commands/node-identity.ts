@@ -5,6 +5,7 @@ import type { SecretReport } from "../../cluster/trust/commands.ts";
 import { show } from "../../host/output.ts";
 import { NetError } from "../../lib/error.ts";
 import { validate } from "../../lib/schema.ts";
+import { isDcosNodeId } from "../../overlay/leader/dcos-id.ts";
 import type { App } from "../app.ts";
 import { withUsageErrors } from "../checked.ts";
 import { describeAbsentNodes, describePendingRotation, followProgress, querySecrets } from "../secret-progress.ts";
@@ -49,7 +50,8 @@ async function remove(app: App, selector: string, options: RemoveOptions): Promi
   show(app.out, options.json === true, { removed: node, ...report }, () => [
     isRepeated
       ? `The earlier removal of ${node} is complete.`
-      : `Removed ${node}, released its subnets and revoked all join tokens.`,
+      : `Removed ${node}${isDcosNodeId(node) ? "" : ", released its subnets"} and revoked all join tokens.`,
+    ...(isDcosNodeId(node) ? ["Mesos manages the host's subnets. A new host can reuse its address."] : []),
     `The cluster secret is ${report.newest}. Update your backup of the secret file.`,
     "Replace any TLS certificates and passwords that were stored on that host.",
     ...describeAbsentNodes(report),
@@ -68,7 +70,8 @@ export function describeMissingMaster(nodes: readonly NodeEntry[], removed: stri
 
 function describePendingRemoval({ nodes }: SecretReport, node: string): string | undefined {
   const entry = nodes.find(({ id }) => id === node);
-  if (entry === undefined || (entry.status === "forgotten" && !entry.allocated)) return undefined;
+  if (entry === undefined || (entry.status === "forgotten" && (!entry.allocated || isDcosNodeId(node))))
+    return undefined;
   return entry.status === "alive" ? `waiting for ${node} to be disconnected` : `releasing the subnets of ${node}`;
 }
 

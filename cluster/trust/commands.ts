@@ -1,6 +1,7 @@
 import type { MemberStatus } from "../../gossip/membership.ts";
 import { NetError } from "../../lib/error.ts";
 import { truncateList } from "../../lib/log.ts";
+import { isDcosNodeId } from "../../overlay/leader/dcos-id.ts";
 import type { ClusterDefinition } from "../definition/definition.ts";
 import { identityKind } from "../definition/kinds/identity.ts";
 import { olderReleaseError } from "../definition/support.ts";
@@ -8,7 +9,7 @@ import { heldAllocation, heldAllocations } from "../masters/records.ts";
 import type { Identities, Verdict } from "./identities.ts";
 import type { Keyring } from "./keyring.ts";
 import { findNodeBody, type Roster, runsOlderRelease } from "./roster.ts";
-import { union } from "./rotation.ts";
+import { subjectOf, union } from "./rotation.ts";
 import type { SecretRotator } from "./rotator.ts";
 
 const MAX_NAMES_SHOWN = 10;
@@ -97,7 +98,9 @@ export class TrustCommands {
       throw new NetError("busy", { tried, said: "the node is alive", remedy });
     }
     await this.#prepareRotation(tried, node);
-    await rotator.exclude([node]);
+    // A new DC/OS host may be running with a key that this node has not pinned yet.
+    const advertised = findNodeBody(member, node)?.keys?.identity;
+    await rotator.exclude(union([identities.subject(node)], advertised ? [subjectOf(node, advertised)] : []));
     identities.revoke(node);
     await definition.flush();
   }
@@ -108,7 +111,11 @@ export class TrustCommands {
     const tried = `trust the key of node ${node}`;
     this.#requireTrusted(tried);
     if (this.#findNode(node, tried).identity === "removed") {
-      throw new NetError("conflict", { tried, said: "the node was removed", remedy: `on that host, ${REJOIN}` });
+      throw new NetError("conflict", {
+        tried,
+        said: "the node was removed",
+        remedy: `on that host, ${describeRejoin(node)}`,
+      });
     }
     if (member.isAlive(node) && findNodeBody(member, node)?.keys?.identity !== publicKey) {
       const remedy = "copy the command from the output of `dcos-net status` on that node";
@@ -132,11 +139,13 @@ export class TrustCommands {
     throw new NetError("unavailable", { tried, said: "the cluster secret is being rotated", remedy });
   }
 
-  /** Returns the nodes that are still gossip members or still have an allocation. */
+  /** Returns the nodes that are still gossip members or still have an allocation that the cluster can release. */
   filterPresent(nodes: readonly string[]): string[] {
     const { member, definition } = this.#options;
     const members = new Set([...member.members()].map(({ id }) => id));
-    return nodes.filter((node) => members.has(node) || heldAllocation(definition, node) !== undefined);
+    // Mesos decides when the allocation of a DC/OS host ends.
+    const isAllocated = (node: string) => !isDcosNodeId(node) && heldAllocation(definition, node) !== undefined;
+    return nodes.filter((node) => members.has(node) || isAllocated(node));
   }
 
   /** Throws a NetError if a rotation would cut off any node other than `excluded`. */
@@ -210,6 +219,13 @@ export class TrustCommands {
 }
 
 const REJOIN = "run `dcos-net leave --force`, then `dcos-net join` with a new token";
+const REJOIN_DCOS =
+  "run `dcos-net migrate undo`, delete the state directory, copy the current secret file, and run `dcos-net migrate apply`";
+
+function describeRejoin(node: string): string {
+  return isDcosNodeId(node) ? REJOIN_DCOS : REJOIN;
+}
+
 export const REMOVAL_NOTICE = {
   said: "this node was removed from the cluster with `dcos-net node remove`",
   remedy: `to rejoin, ${REJOIN}`,
@@ -221,11 +237,11 @@ function describeRejection(verdict: Verdict, node: string, publicKey: string) {
     case "trusted":
       return undefined;
     case "removed":
-      return REMOVAL_NOTICE;
+      return { ...REMOVAL_NOTICE, remedy: `to rejoin, ${describeRejoin(node)}` };
     case "unknown":
       return {
         said: "the cluster has rotated its secret and does not trust this node: the host was removed, or it joined with an outdated secret",
-        remedy: `to rejoin, ${REJOIN}`,
+        remedy: `to rejoin, ${describeRejoin(node)}`,
       };
     case "mismatch":
       return {

@@ -1,10 +1,10 @@
 import { LIMIT } from "../../facts/limit.ts";
 import type { Clock } from "../../lib/clock.ts";
-import { dcosNodeId } from "../../overlay/leader/dcos-id.ts";
+import { dcosNodeId, isDcosNodeId } from "../../overlay/leader/dcos-id.ts";
 import type { ClusterDefinition } from "../definition/definition.ts";
 import { identityKind, type Pin } from "../definition/kinds/identity.ts";
 import type { Keyring } from "./keyring.ts";
-import { type Rotation, union } from "./rotation.ts";
+import { type Rotation, subjectOf, union } from "./rotation.ts";
 
 /** How long this node reports that a peer has rejected it. A rejected node retries within this time. */
 const REJECTION_MS = 180_000;
@@ -44,7 +44,8 @@ export class Identities {
 
   /**
    * Decides whether to exchange requests with a peer. Pins the key of a new peer that has the current secret. The ID of
-   * a DC/OS host is derived from its address, so a new host at that address also counts as a new peer.
+   * a DC/OS host is derived from its address, so a new host at that address also counts as a new peer, even if
+   * its predecessor was removed.
    */
   admit({ node, publicKey, secrets, host }: PeerCredentials): Verdict {
     const { definition, keyring } = this.#options;
@@ -52,7 +53,10 @@ export class Identities {
     const isSuccessor =
       verdict === "mismatch" && host !== undefined && node === dcosNodeId(host) && node !== definition.self;
     if (verdict !== "unknown" && !isSuccessor) return verdict;
-    const admittedWith = secrets.find((secret) => !keyring.rotation.exposed.includes(secret));
+    const record = definition.get(identityKind, node);
+    // A revocation can arrive before its rotation.
+    const exposed = [...keyring.rotation.exposed, ...(record?.state === "revoked" ? record.exposed : [])];
+    const admittedWith = secrets.find((secret) => !exposed.includes(secret));
     if (admittedWith === undefined) return verdict;
     if (isSuccessor) this.replace(node, publicKey, admittedWith);
     else definition.put(identityKind, node, { ...(this.pin(node) ?? this.#createPin(node, publicKey)), admittedWith });
@@ -63,12 +67,20 @@ export class Identities {
   check(node: string, publicKey?: string): Verdict {
     const record = this.#options.definition.get(identityKind, node);
     const { rotation, removed, retained } = this.#indexRotation();
-    if (record?.state === "revoked" || removed.has(node)) return "removed";
+    const subject = subjectOf(node, publicKey ?? this.#recordedPin(node)?.publicKey);
+    if (removed.has(subject)) return "removed";
     if (record === undefined) return "unknown";
+    if (record.state === "revoked")
+      return record.pin === undefined || subject === this.subject(node) ? "removed" : "mismatch";
     if (publicKey !== undefined && publicKey !== record.publicKey) return "mismatch";
     // Distrust a pin that was made with a secret that a removed host knows, unless the node was trusted at the time of
     // the removal. A node that missed the removal may have pinned the removed host again, under a new ID.
-    return rotation.exposed.includes(record.admittedWith) && !retained.has(node) ? "unknown" : "trusted";
+    return rotation.exposed.includes(record.admittedWith) && !retained.has(subject) ? "unknown" : "trusted";
+  }
+
+  /** Returns the name under which a rotation lists the recorded host of a node. */
+  subject(node: string): string {
+    return subjectOf(node, this.#recordedPin(node)?.publicKey);
   }
 
   pin(node: string): Pin | undefined {
@@ -101,7 +113,7 @@ export class Identities {
     definition.put(identityKind, node, {
       ...(earlier ?? this.#createPin(node, publicKey)),
       publicKey,
-      replacements: (earlier?.replacements ?? 0) + 1,
+      replacements: (this.#recordedPin(node)?.replacements ?? 0) + 1,
       admittedWith: admittedWith ?? keyring.fingerprint(keyring.newest),
     });
   }
@@ -113,8 +125,11 @@ export class Identities {
     // A removed node never receives the rotation that lists its secrets as exposed. Its record can replace the original
     // revocation on other nodes, so it must list these secrets too.
     const ownSecrets = node === definition.self ? keyring.fingerprints() : [];
+    const { publicKey = "", replacements = 0 } = this.#recordedPin(node) ?? {};
+    const pin = { publicKey: node === definition.self ? this.#options.publicKey : publicKey, replacements };
     definition.put(identityKind, node, {
       state: "revoked",
+      ...(isDcosNodeId(node) && { pin }),
       name: record?.name || describe(node).name,
       exposed: union(keyring.rotation.exposed, ownSecrets).slice(-LIMIT.secrets),
     });
@@ -142,6 +157,12 @@ export class Identities {
   /** Call when this node's pin changes, because earlier rejections were based on the previous pin. */
   clearRejection(): void {
     this.#rejection = undefined;
+  }
+
+  /** Returns the current or the revoked pin. */
+  #recordedPin(node: string): Pick<Pin, "publicKey" | "replacements"> | undefined {
+    const record = this.#options.definition.get(identityKind, node);
+    return record?.state === "revoked" ? record.pin : record;
   }
 
   #createPin(node: string, publicKey: string): Omit<Pin, "admittedWith"> {

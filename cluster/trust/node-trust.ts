@@ -14,7 +14,7 @@ import { CatchUp } from "./catch-up.ts";
 import { TrustCommands } from "./commands.ts";
 import { Identities } from "./identities.ts";
 import { findMember, findNodeBody, type Roster, runsOlderRelease } from "./roster.ts";
-import { excludesAll } from "./rotation.ts";
+import { excludesAll, nodeOfSubject, union } from "./rotation.ts";
 import { type LivePeer, type RotatorOptions, SecretRotator } from "./rotator.ts";
 
 const POLL_INTERVAL_MS = 1000;
@@ -198,7 +198,13 @@ export class NodeTrust {
   /** Advances the pending node removals. Returns a description of the remaining work, or undefined if there is none. */
   async #completeRemovals(): Promise<string | undefined> {
     const { member, definition, keyring, isSettled, forget } = this.#options;
-    const removed = [...new Set([...keyring.rotation.removed, ...this.identities.list("removed")])];
+    const { identities } = this;
+    const subjects = union(
+      keyring.rotation.removed,
+      identities.list("removed").map((node) => identities.subject(node)),
+    );
+    // A new DC/OS host may have taken over the ID of a removed host.
+    const removed = union(subjects.map(nodeOfSubject)).filter((node) => identities.check(node) === "removed");
     // Any node could do this work. The trusted live node with the lowest ID does it, only to avoid duplicate work.
     const precedesSelf = ({ id, keys }: LivePeer) =>
       id < member.id && keys !== undefined && this.identities.check(id, keys.identity) === "trusted";
@@ -208,8 +214,8 @@ export class NodeTrust {
       this.identities.revoke(node);
       definition.delete(contactKind, node);
     }
-    if (this.#mayHaveSecret(removed)) {
-      if (this.#pendingMs() >= LOST_ROTATION_MS) await this.#rotator.exclude(removed);
+    if (this.#mayHaveSecret(subjects)) {
+      if (this.#pendingMs() >= LOST_ROTATION_MS) await this.#rotator.exclude(subjects);
       return "a removed node may still have the current secret";
     }
     const remaining = this.commands.filterPresent(removed);
@@ -218,9 +224,9 @@ export class NodeTrust {
     return remaining.length === 0 ? undefined : `waiting to release the addresses of ${remaining.join(", ")}`;
   }
 
-  #mayHaveSecret(removed: readonly string[]): boolean {
+  #mayHaveSecret(subjects: readonly string[]): boolean {
     const { keyring, definition } = this.#options;
-    if (keyring.rotation.generation > 0) return !excludesAll(keyring.rotation, removed);
+    if (keyring.rotation.generation > 0) return !excludesAll(keyring.rotation, subjects);
     // A node that was restored from a backup knows old revocations, but not the rotations that followed them.
     const current = keyring.fingerprint(keyring.newest);
     return [...definition.list(identityKind).values()].some(

@@ -1,4 +1,5 @@
 import * as v from "valibot";
+import { isDcosNodeId } from "../../overlay/leader/dcos-id.ts";
 
 const names = v.pipe(v.array(v.pipe(v.string(), v.maxLength(256))), v.maxLength(100_000));
 
@@ -25,13 +26,13 @@ export const rotationSchema = v.object({
   ...versionSchema.entries,
   /** Fingerprints of all earlier secrets. */
   retired: names,
-  /** IDs of all removed nodes. */
+  /** The {@link subjectOf | subjects} of all removed nodes. */
   removed: names,
   /** Fingerprints of the secrets that a removed node may have. These secrets no longer admit a node. */
   exposed: names,
   /**
-   * IDs of the nodes that were trusted at the last removal. If any other node was admitted with an exposed secret, its
-   * pinned key is invalid.
+   * The subjects of the nodes that were trusted at the last removal. If any other node was admitted with an exposed
+   * secret, its pinned key is invalid.
    */
   retained: names,
 });
@@ -48,6 +49,19 @@ export const NO_ROTATION: Rotation = {
   retained: [],
 };
 
+/**
+ * Returns the name under which a rotation lists a host. This is the node ID, and for a DC/OS host also its key, because
+ * every host at one address has the same ID.
+ */
+export function subjectOf(node: string, publicKey = ""): string {
+  return isDcosNodeId(node) ? `${node}/${publicKey}` : node;
+}
+
+export function nodeOfSubject(subject: string): string {
+  const [node = ""] = subject.split("/");
+  return isDcosNodeId(node) ? node : subject;
+}
+
 export function isNewer(a: RotationVersion, b: RotationVersion): boolean {
   return a.generation === b.generation ? a.id > b.id : a.generation > b.generation;
 }
@@ -56,7 +70,7 @@ export function union(...lists: readonly (readonly string[])[]): string[] {
   return [...new Set(lists.flat())];
 }
 
-/** Returns true if the rotation's secret is withheld from all of these nodes. */
-export function excludesAll({ removed }: Rotation, nodes: readonly string[]): boolean {
-  return new Set(nodes).isSubsetOf(new Set(removed));
+/** Returns true if the rotation's secret is withheld from all of these subjects. */
+export function excludesAll({ removed }: Rotation, subjects: readonly string[]): boolean {
+  return new Set(subjects).isSubsetOf(new Set(removed));
 }

@@ -86,11 +86,11 @@ export class SecretRotator {
     });
   }
 
-  /** Starts a rotation that withholds the secret from these nodes, unless the latest rotation already does. */
-  exclude(nodes: readonly string[]): Promise<void> {
+  /** Starts a rotation that withholds the secret from these subjects, unless the latest rotation already does. */
+  exclude(subjects: readonly string[]): Promise<void> {
     const { keyring } = this.#options;
     return this.#serialize(async () => {
-      if (!excludesAll(keyring.rotation, nodes)) await this.#generate(keyring.rotation, nodes);
+      if (!excludesAll(keyring.rotation, subjects)) await this.#generate(keyring.rotation, subjects);
     });
   }
 
@@ -194,9 +194,10 @@ export class SecretRotator {
     if (excluded.length === 0) return this.#install(next, secret);
     const removed = union(base.removed, excluded);
     const retainedByBase = new Set(base.retained);
-    const retained = identities.list("trusted").filter((node) => {
-      const isVoid = base.exposed.includes(identities.pin(node)?.admittedWith ?? "") && !retainedByBase.has(node);
-      return !isVoid && !removed.includes(node);
+    const retained = identities.list("trusted").flatMap((node) => {
+      const subject = identities.subject(node);
+      const isVoid = base.exposed.includes(identities.pin(node)?.admittedWith ?? "") && !retainedByBase.has(subject);
+      return isVoid || removed.includes(subject) ? [] : subject;
     });
     return this.#install({ ...next, removed, exposed: retired, retained }, secret);
   }

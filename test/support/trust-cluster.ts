@@ -128,9 +128,14 @@ export class TrustHost {
   authenticates(server: TrustHost): boolean {
     if (!this.reaches(server)) return false;
     const secrets = this.keyring.fingerprints().filter((each) => server.keyring.fingerprints().includes(each));
-    const verdict = server.trust.identities.admit({ node: this.id, publicKey: this.publicKey, secrets });
-    if (this.trust.identities.admit({ node: server.id, publicKey: server.publicKey, secrets }) !== "trusted")
-      return false;
+    const credentialsOf = ({ id, publicKey }: TrustHost) => ({
+      node: id,
+      publicKey,
+      secrets,
+      host: id.replace("dcos-", ""),
+    });
+    const verdict = server.trust.identities.admit(credentialsOf(this));
+    if (this.trust.identities.admit(credentialsOf(server)) !== "trusted") return false;
     this.trust.identities.recordVerdict(verdict, server.keyring.rotation.generation);
     return verdict === "trusted";
   }

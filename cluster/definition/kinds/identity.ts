@@ -28,6 +28,11 @@ const revoked = v.object({
   name: text,
   /** Fingerprints of the last secrets that the node may have. */
   exposed: v.array(text),
+  /**
+   * Limits the revocation to one pin. Set for a DC/OS host, whose ID passes to the next host at its address.
+   * `publicKey` is empty if no key was pinned.
+   */
+  pin: v.exactOptional(v.object({ publicKey: text, replacements: v.number() })),
 });
 
 export type Pin = v.InferOutput<typeof pinned>;
@@ -35,10 +40,14 @@ export type IdentityRecord = Pin | v.InferOutput<typeof revoked>;
 
 /**
  * Binds a node ID (the record key) to an identity key. This binding is called a pin. The earliest pin wins unless an
- * operator or a new DC/OS host replaces it. A revocation is permanent.
+ * operator or a new DC/OS host replaces it. A revocation is permanent, but a new DC/OS host supersedes the
+ * revocation of its predecessor's pin.
  */
 export const identityKind: RecordKind<IdentityRecord> = {
   name: "identity",
   schema: v.variant("state", [pinned, revoked]),
-  rank: (record) => (record.state === "revoked" ? [1] : [0, record.replacements, -record.pinnedAt]),
+  rank(record) {
+    if (record.state === "pinned") return [0, record.replacements, -record.pinnedAt];
+    return record.pin === undefined ? [1] : [0, record.pin.replacements, 1];
+  },
 };

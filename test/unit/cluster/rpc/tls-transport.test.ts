@@ -67,7 +67,8 @@ describe("peer RPC over TLS", () => {
     successor.definition.merge(server.definition.records());
     expect(successor.peers.trust.problem()).to.equal(undefined);
     server.peers.trust.identities.revoke(own);
-    expect((await failureOf(echo(await start(own)))).code).to.equal("permission");
+    expect((await failureOf(echo(successor))).code).to.equal("permission");
+    expect(await echo(await start(own))).to.equal(`${own}: hello`);
   });
 
   it("admits a caller without the secret only if the caller is pinned", async () => {

@@ -189,6 +189,68 @@ describe("secret rotation and node removal", () => {
     expectAgreement(a, restored);
   });
 
+  describe("with a DC/OS host, whose ID passes to the next host at its address", () => {
+    const ID = "dcos-10.0.0.5";
+    let first: TrustHost;
+
+    async function replace(previous: TrustHost, secret: string): Promise<TrustHost> {
+      await previous.stop();
+      cluster.hosts.splice(cluster.hosts.indexOf(previous), 1);
+      const next = cluster.add(ID, secret);
+      await cluster.run(3 * SETTLE_MS);
+      return next;
+    }
+    beforeEach(async () => {
+      first = cluster.add(ID);
+      await cluster.run(SETTLE_MS);
+    });
+
+    it("admits a new host with the current secret, keeps it through other removals, and can remove it", async () => {
+      await complete(a.trust.commands.remove(ID, true));
+      expect(first.trust.problem()).to.include("was removed").and.include("migrate undo");
+      const second = await replace(first, a.keyring.primary);
+      expectAgreement(a, b, c, d, second);
+      await complete(a.trust.commands.remove("d", true));
+      expectAgreement(a, b, c, second);
+      await complete(b.trust.commands.remove(ID, true));
+      expectAgreement(a, b, c);
+      expect([second.decrypts(a), second.authenticates(a)]).to.deep.equal([false, false]);
+      expectAgreement(a, b, c, await replace(second, a.keyring.primary));
+    });
+
+    it("rejects the removed key with the current secret, also after a new host was admitted", async () => {
+      await complete(a.trust.commands.remove(ID, true));
+      const secrets = a.keyring.fingerprints();
+      const admit = () => b.trust.identities.admit({ node: ID, publicKey: first.publicKey, secrets, host: "10.0.0.5" });
+      expect(admit()).to.equal("removed");
+      await replace(first, a.keyring.primary);
+      expect(admit()).to.equal("removed");
+    });
+
+    it("rejects a new key with the old secret, even if a node that missed the removal has pinned it", async () => {
+      c.partition = 1;
+      await complete(a.trust.commands.remove(ID, true));
+      const returned = await replace(first, FIRST_SECRET);
+      expect(returned.authenticates(a)).to.equal(false);
+      returned.partition = 1;
+      expect(returned.authenticates(c)).to.equal(true);
+      c.partition = returned.partition = 0;
+      await cluster.run(3 * SETTLE_MS);
+      await complete(a.trust.commands.remove("d", true));
+      expectAgreement(a, b, c);
+      expect(returned.keyring.newest).to.equal(FIRST_SECRET);
+    });
+
+    it("rotates if only the revocation arrives and the host returns with a new key", async () => {
+      await b.trust.commands.remove(ID, true);
+      await b.stop();
+      for (const host of [a, c, d]) host.definition.merge(b.definition.records());
+      const returned = await replace(first, FIRST_SECRET);
+      expectAgreement(a, c, d);
+      expect(returned.decrypts(a)).to.equal(false);
+    });
+  });
+
   async function disturb(host: TrustHost): Promise<void> {
     const choice = cluster.random();
     if (!host.isRunning) host.start();
