@@ -9,6 +9,7 @@ import type { OverlayNetwork } from "../../overlay/leader/network.ts";
 import type { LeaderStore } from "../../overlay/leader/store.ts";
 import { serializeNetwork } from "../../overlay/leader/stored.ts";
 import type { NodeRequest } from "../../overlay/leader/types.ts";
+import { disableDcosOverlays } from "../dcos/disabled-overlay.ts";
 import type { AllocationFollower } from "../dcos/follower.ts";
 import { ACTIVE_NETWORK_KEY, activeNetworkKind, allocationKind } from "../definition/kinds/allocation.ts";
 import { isDcosOverlay } from "../definition/kinds/dcos.ts";
@@ -58,7 +59,7 @@ export class Leadership {
       network: (inForce) => this.#desiredNetwork(inForce),
       live: (id) => this.#liveNode(member.view.snapshot().nodes.get(id)),
       isSameHost: (previousId, id) => haveSameHostname(member, previousId, id),
-      isDcosOverlay: follower && ((name) => isDcosOverlay(definition, name)),
+      isDcosOverlay: options.dcos && ((name) => follower !== undefined && isDcosOverlay(definition, name)),
       containers: (node, overlay) => member.view.snapshot().statuses.get(`${node}/${overlay}`)?.body.containers,
       existing: { get: (id) => heldAllocation(definition, id), values: () => heldAllocations(definition) },
       nodes: () => {
@@ -102,11 +103,12 @@ export class Leadership {
 
   /** Applies the cluster definition and the nodes' requests, and stores the resulting allocations on all nodes. */
   async reconcile(): Promise<void> {
-    const { member, publisher, dcos } = this.#options;
+    const { member, definition, publisher, dcos, log } = this.#options;
     const leader = this.leader();
     if (leader === undefined || this.competingLeader() !== undefined) return;
     recordAssignments(this.#options, member.id);
     if (dcos?.follower !== undefined) await dcos.follower.applyNetwork(leader);
+    else if (dcos !== undefined) disableDcosOverlays(definition, leader.registry.network, log);
     await this.#campaign.reconfigure();
     if (dcos?.follower !== undefined) await dcos.follower.applyAllocations(leader);
     const { records, refusals } = leader.registry;

@@ -29,6 +29,6 @@ export const DCOS_SETTINGS = {
     "on",
     "In the DC/OS mode, use IP sets to exempt virtual IPs from host ports that have the same port number.",
   ),
-  dcos_overlay: choice(["on", "off"], "on", "Whether DC/OS has an overlay network. If off, the nodes have no tunnel."),
+  dcos_overlay: choice(["on", "off"], "on", "Whether DC/OS has an overlay network. If off, its overlays are disabled."),
   dcos_plugin_dir: optionalPath("Directory in which the agent keeps its CNI plugins installed in the full mode."),
 } as const satisfies Readonly<Record<string, Setting>>;

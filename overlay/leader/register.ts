@@ -28,8 +28,8 @@ export interface RegisterRules {
   /** If omitted, a new node inherits only a record that was restored from a backup. */
   readonly isSameHost?: SameHost | undefined;
   /**
-   * Set while the Mesos overlay module also allocates. A DC/OS host then gets no subnets in these overlays. Other
-   * allocations start at the top of each range, because the module starts at the bottom.
+   * Set in a DC/OS cluster, where the Mesos overlay module also allocates. A DC/OS host gets no subnets in these
+   * overlays. Other allocations start at the top of each range, because the module starts at the bottom.
    */
   readonly isDcosOverlay?: ((name: string) => boolean) | undefined;
 }
@@ -122,11 +122,14 @@ function allocateEndpoint(
   node: NodeRequest,
   known: NodeRecord | undefined,
 ): NodeRecord | undefined {
-  const { draft, refusals } = allocation;
+  const { draft, refusals, rules } = allocation;
   const { id, address, address6, allocationRequest } = node;
   const present = { id, address, address6, allocationRequest, superseded: false };
   // Unmigrated hosts route by the allocations of the Mesos overlay module, so they could not reach another endpoint.
-  if (isDcosNodeId(id) && draft.network.overlays.some(({ enabled }) => enabled)) {
+  if (
+    isDcosNodeId(id) &&
+    draft.network.overlays.some(({ name, enabled }) => enabled && rules.isDcosOverlay?.(name) !== false)
+  ) {
     if (known === undefined) refusals.push(NOT_IMPORTED);
     return known && { ...known, ...present };
   }

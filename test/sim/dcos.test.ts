@@ -27,6 +27,7 @@ describe("a cluster that is being migrated from DC/OS", () => {
   let network: Network;
   let response: string | Error;
   let masterList: string[];
+  let hasOverlay: boolean;
   let master: Node;
   let agent: Node;
 
@@ -51,7 +52,7 @@ describe("a cluster that is being migrated from DC/OS", () => {
       files: host.disk.files(),
       dcos: {
         masters: { addresses: masterList },
-        follower: new AllocationFollower({ ...context, mesos: { get } }),
+        follower: hasOverlay ? new AllocationFollower({ ...context, mesos: { get } }) : undefined,
       },
     });
     startDiscovery({ ...context, masters: () => masterList, otherHosts: () => [], mayBeFirst: role === "master" });
@@ -86,6 +87,7 @@ describe("a cluster that is being migrated from DC/OS", () => {
     network = new Network(SEED);
     response = JSON.stringify(overlayState(HOSTS));
     masterList = ["10.0.0.8", MASTER];
+    hasOverlay = true;
     master = await start(addHost(62_502));
     agent = await start(addHost(62_501));
   });
@@ -159,6 +161,24 @@ describe("a cluster that is being migrated from DC/OS", () => {
     await serve(overlayState(HOSTS, [{ name: "dcos", subnet: "14.0.0.0/8" }, added]));
     expect(subnets()[AGENT]).to.equal("14.0.1.0/24 12.0.1.0/24 13.255.254.0/24");
     expect([subnets()[UNMIGRATED], master.masters.problem()]).to.deep.equal(["14.0.2.0/24 12.0.2.0/24", undefined]);
+  });
+
+  it("disables only the DC/OS overlays while DC/OS has no overlay, and keeps the subnets", async () => {
+    const restartMaster = async (isOn: boolean) => {
+      hasOverlay = isOn;
+      network.cutPower(master.host);
+      master = await start(master.host, master.member.gossip.state());
+      await network.time.run(8000);
+      const { overlays = [] } = agent.member.view.snapshot().assignments.get(agent.host.id)?.body ?? {};
+      return overlays.map(({ name, enabled, subnet }) => [name, enabled, subnet]);
+    };
+    master.definition.put(overlayKind, "own", { spec: { subnet: "13.0.0.0/8", prefix: 24, enabled: true } });
+    await network.time.run(5000);
+    const own = ["own", true, "13.255.254.0/24"];
+    expect(await restartMaster(false)).to.deep.equal([["dcos", false, "9.0.1.0/24"], own]);
+    const { ip } = (await start(addHost(62_502))).host;
+    expect(subnets()).to.have.property(ip);
+    expect(await restartMaster(true)).to.deep.equal([["dcos", true, "9.0.1.0/24"], own]);
   });
 
   it("allocates from the top for a host that joins without DC/OS", async () => {
