@@ -42,7 +42,7 @@ export function planMigration(
     modeReason,
     keeps: listKeptResources(found),
     changes: stage === "done" ? [] : describeChanges(found, host),
-    limits: [...listLimitations(found), ...findStepLimits(found, host)],
+    limits: [...listLimitations(found), ...[found.secretWarning ?? []].flat(), ...findStepLimits(found, host)],
     obstacles: [...obstacles(found, host), ...findStepObstacles(found, host)],
     configuration: keys,
     settings,

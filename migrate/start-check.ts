@@ -6,7 +6,7 @@ import type { Log } from "../lib/log.ts";
 import { AGENT_PATHS } from "./settings.ts";
 
 const ignore = (): void => {};
-const SILENT: Log = { debug: ignore, info: ignore, warn: ignore, error: ignore };
+export const SILENT_LOG: Log = { debug: ignore, info: ignore, warn: ignore, error: ignore };
 
 /**
  * Returns the errors with which the agent would refuse to start, such as a secret file that other users can read. After
@@ -19,7 +19,7 @@ export async function findStartProblems(
   const { cluster_secret_file: secret, overlay_network_file: network } = settings;
   // The plan checks the ports itself, and a later step writes the overlay definitions.
   const config = { ...settings, gossip_port: 0, overlay_network_file: network === AGENT_PATHS.network ? "" : network };
-  const problems = await checkFeatures(FEATURES, { config, files, kernel, log: SILENT, isStatic: false });
+  const problems = await checkFeatures(FEATURES, { config, files, kernel, log: SILENT_LOG, isStatic: false });
   // The plan reports a missing secret with its own instructions.
   return files.stat(secret) === undefined ? problems.filter((problem) => !problem.includes(secret)) : problems;
 }

@@ -1,7 +1,11 @@
+import { STATE_PATH } from "../cluster/dcos/follower.ts";
 import { createDockerEngine } from "../cnm-driver/engine.ts";
 import { type Config, inspectConfig, readConfig, type Settings } from "../host/config.ts";
+import { readExhibitorMasters } from "../host/dcos/exhibitor.ts";
 import type { MigrationMode } from "../host/settings/dcos.ts";
 import type { Kernel } from "../kernel/kernel.ts";
+import { formatIp } from "../lib/address.ts";
+import { DCOS_GOSSIP_PORTS } from "../lib/dcos-ports.ts";
 import { readDocument, syntaxForPath } from "../lib/document.ts";
 import { messageOf, NetError } from "../lib/error.ts";
 import type { Files } from "../lib/files.ts";
@@ -15,9 +19,10 @@ import type { KeyOutcome } from "./dcos-keys.ts";
 import { type DcosNode, readDcosNode } from "./dcos-node.ts";
 import { Journal } from "./journal.ts";
 import { type LiveState, readLiveState } from "./live-state.ts";
-import { readMasterState, STATE_PATH } from "./mesos-api.ts";
 import { findPluginPathProblem, listMesosKeys } from "./mesos-files.ts";
 import { chooseMode, type ModeChoice, type PlanIssue } from "./mode.ts";
+import { readOverlayState } from "./overlay-state.ts";
+import { checkSecret, type SecretCheck } from "./secret-check.ts";
 import { deriveSettings, type GivenSettings, hasOverlay, hasVips } from "./settings.ts";
 import { readOperatorSettings } from "./settings-file.ts";
 import { findStartProblems } from "./start-check.ts";
@@ -60,8 +65,10 @@ export interface Survey {
   readonly liveState: LiveState;
   /** Docker bridge networks that are named after an overlay. */
   readonly dockerNetworks: readonly string[];
-  /** Unmet requirements of the mode, invalid settings and missing masters. */
+  /** Unmet requirements of the mode, invalid settings, missing masters and a refused secret. */
   readonly obstacles: readonly PlanIssue[];
+  /** Set if the secret could not be compared with the cluster's secret, or if the migrated hosts disagree. */
+  readonly secretWarning?: PlanIssue | undefined;
   /** The error message if the masters could not be checked. */
   readonly masterError: string | undefined;
   /** The derived settings, overridden by the operator's settings. */
@@ -108,7 +115,12 @@ export async function survey(host: MigrationHost, isOnline: boolean): Promise<Su
   const settings = { ...defaults, ...given };
   const { config, problems } = inspectConfig(sources(settings));
   const overlays = allocations.network.overlays.map(({ name }) => name);
-  const masters = node.role === "master" || journal !== undefined ? {} : await checkMigratedMasters(config, node);
+  const needsMaster = node.role === "agent" && journal === undefined;
+  const masters = needsMaster ? await checkMigratedMasters(config, node) : {};
+  const hasMaster = needsMaster && config.overlay_store !== "file" && (masters.obstacle ?? masters.error) === undefined;
+  // With `join`, the operator has named endpoints that may use other ports.
+  const needsPeer = hasMaster && config.join === "";
+  const secret = isOnline ? await checkClusterSecret(host, { node, config, allocations }, needsPeer) : {};
   const needsStore = isOnline && node.role === "master" && journal?.notes.switched !== true;
   const store = needsStore ? await checkStore(config) : undefined;
   const invalid = await listInvalidSettings(host, { config, problems });
@@ -121,7 +133,8 @@ export async function survey(host: MigrationHost, isOnline: boolean): Promise<Su
     state,
     liveState,
     dockerNetworks: isOnline ? await listDockerNetworks(config.docker_socket, overlays) : [],
-    obstacles: [...unmet, ...invalid, ...[masters.obstacle ?? [], store ?? []].flat()],
+    obstacles: [...unmet, ...invalid, ...[masters.obstacle ?? [], store ?? [], secret.obstacle ?? []].flat()],
+    secretWarning: secret.warning,
     masterError: masters.error,
     settings,
     derived: Object.fromEntries(Object.entries(defaults).filter(([key]) => !isGiven(key))),
@@ -159,7 +172,26 @@ function decideMode(host: MigrationHost, node: DcosNode, settings: Settings, jou
 
 async function readState({ files, state }: MigrationHost, node: DcosNode, config: Config): Promise<unknown> {
   if (!hasOverlay(node)) return undefined;
-  return state === undefined ? await readMasterState(files, node, config) : readSavedState(files, state);
+  if (state !== undefined) return readSavedState(files, state);
+  return await readOverlayState(files, config, await listMasters(node));
+}
+
+async function listMasters({ masters }: DcosNode): Promise<readonly string[]> {
+  return "list" in masters ? masters.list : await readExhibitorMasters(masters.exhibitor);
+}
+
+async function checkClusterSecret(
+  { files }: MigrationHost,
+  { node, config, allocations }: Pick<Survey, "node" | "config" | "allocations">,
+  needsPeer: boolean,
+): Promise<SecretCheck> {
+  // Without Exhibitor, the allocations still list the hosts.
+  const masters = (await listMasters(node).catch((): string[] => [])).filter((address) => address !== node.address);
+  const agents = allocations.records
+    .map(({ address }) => formatIp(address))
+    .filter((address) => address !== node.address && !masters.includes(address));
+  const ports = [...new Set([...DCOS_GOSSIP_PORTS, config.gossip_port])];
+  return await checkSecret({ files, config, masters, agents, ports, needsPeer });
 }
 
 function noAllocations(): DcosAllocations {

@@ -6,6 +6,7 @@ import type { ClusterDefinition } from "../../cluster/definition/definition.ts";
 import { earlyHostKind } from "../../cluster/definition/kinds/dcos.ts";
 import { settingKind } from "../../cluster/definition/kinds/setting.ts";
 import type { ClusterSource } from "../../cluster/source.ts";
+import { describeRefreshFailure } from "../../diagnosis/rules/migration.ts";
 import type { NodeFact } from "../../facts/fact.ts";
 import type { Snapshot } from "../../facts/view.ts";
 import { formatIp } from "../../lib/address.ts";
@@ -119,6 +120,8 @@ export class Migration implements RunningFeature {
     const { state, source, retries } = this.#options;
     const publisher = state.publisher();
     if (publisher !== undefined) source.dcos?.publishPublisherState(publisher.state);
+    const failure = state.migration()?.refreshFailure;
+    source.dcos?.publishRefreshFailure(failure && describeRefreshFailure(failure));
     const hosts = truncateList(this.#listCutOffHosts(), MAX_HOSTS_SHOWN).join(", ");
     const problem =
       `the DC/OS daemon started on ${hosts} after \`dcos-net migrate finish\`, so these hosts have no overlay routes and their ` +

@@ -112,6 +112,10 @@ function assessMigrated({ publishers }: StatusInput, { dcos, troubles = [] }: No
   if (dcos.publisher === "stopped" && publishers === "on")
     problems.push("the publisher is stopped, so unmigrated hosts do not use the tasks of this host");
   if (dcos.publisher === "running" && publishers === "off") problems.push("the publisher is still running");
+  if (dcos.refreshFailure !== undefined) {
+    const { cause, remedy } = dcos.refreshFailure;
+    return { ...verdict, problems: [...problems, cause], next: `on this host, ${remedy}` };
+  }
   return problems.length === 0 ? verdict : { ...verdict, next: "run `dcos-net status` on this host" };
 }
 

@@ -1,5 +1,6 @@
 import { MIGRATION_RULES, type MigrationObservations } from "../../diagnosis/rules/migration.ts";
 import { hasLegacyJournal } from "../../host/dcos/migration.ts";
+import { readRefreshFailure } from "../../host/dcos/refresh-failure.ts";
 import type { Feature, FeatureFindings } from "../feature.ts";
 
 const FINDINGS: FeatureFindings<MigrationObservations> = {
@@ -19,7 +20,10 @@ export const dcosUnitsFeature: Feature = {
     const { PublisherSupervisor, runSystemctl } = await import("./publisher.ts");
     const supervisor = new PublisherSupervisor({ config, files, clock, retries, systemctl: runSystemctl });
     return {
-      state: { publisher: () => supervisor.report(), migration: () => migration },
+      state: {
+        publisher: () => supervisor.report(),
+        migration: () => ({ ...migration, refreshFailure: readRefreshFailure(files) }),
+      },
       reload: () => supervisor.reload(),
       stop: () => supervisor.stop(),
     };

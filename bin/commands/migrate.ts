@@ -1,6 +1,7 @@
 import { resolve } from "node:path";
 import { type Command, Option } from "commander";
 import { DEFAULT_CONFIG_FILE } from "../../host/config.ts";
+import { clearRefreshFailure, recordRefresh } from "../../host/dcos/refresh-failure.ts";
 import { show } from "../../host/output.ts";
 import { executable, requireRoot } from "../../host/self.ts";
 import { withoutPassword } from "../../host/settings-status.ts";
@@ -98,6 +99,8 @@ async function apply(app: App, options: Options): Promise<void> {
   };
   const journal = found.journal ?? (await begin());
   await report(app, options, (onStep) => applySteps({ host, found, config, journal }, onStep));
+  // The steps have derived the settings and the units again.
+  clearRefreshFailure(app.files);
 }
 
 async function undo(app: App, options: Options): Promise<void> {
@@ -107,6 +110,7 @@ async function undo(app: App, options: Options): Promise<void> {
   const context = await requireMigration(app, await createHost(app, options), tried);
   const { undoSteps } = await import("../../migrate/steps.ts");
   await report(app, options, (onStep) => undoSteps(context, onStep));
+  clearRefreshFailure(app.files);
 }
 
 async function refresh(app: App, print: (text: string) => void): Promise<void> {
@@ -120,18 +124,20 @@ async function refresh(app: App, print: (text: string) => void): Promise<void> {
   }
   const options = { cniBinDir: DCOS_PLUGINS };
   const open = async () => requireMigration(app, await createHost(app, options), tried);
-  if ((await open()).journal.isLegacy) {
-    const said = "an earlier release migrated this host";
-    throw new NetError("conflict", { tried, said, remedy: "run `dcos-net migrate apply` first" });
-  }
   const { refreshPublisher, refreshSettings } = await import("../../migrate/refresh.ts");
-  try {
-    const { host, found } = await surveyHost(app, options, false);
-    await refreshSettings({ ...(await open()), host, found }, print);
-  } finally {
-    // The publisher must start even if the settings cannot be derived.
-    await refreshPublisher(await open(), print);
-  }
+  await recordRefresh(app.files, async () => {
+    if ((await open()).journal.isLegacy) {
+      const said = "an earlier release migrated this host";
+      throw new NetError("conflict", { tried, said, remedy: "run `dcos-net migrate apply` first" });
+    }
+    try {
+      const { host, found } = await surveyHost(app, options, false);
+      await refreshSettings({ ...(await open()), host, found }, print);
+    } finally {
+      // The publisher must start even if the settings cannot be derived.
+      await refreshPublisher(await open(), print);
+    }
+  });
 }
 
 async function requireMigration(app: App, host: MigrationHost, tried: string): Promise<UndoContext> {

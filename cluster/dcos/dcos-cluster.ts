@@ -111,6 +111,13 @@ export class DcosCluster {
     this.#publish({ publisher });
   }
 
+  /** Shares the error of the last `migrate refresh`, for `migrate status` on other nodes. */
+  publishRefreshFailure(refreshFailure: NodeDcos["refreshFailure"]): void {
+    const { refreshFailure: _previous, ...state } = this.#state;
+    this.#state = state;
+    this.#publish(refreshFailure === undefined ? {} : { refreshFailure });
+  }
+
   async stop(): Promise<void> {
     for (const cancel of this.#cancels) cancel();
     await this.masters.stop();

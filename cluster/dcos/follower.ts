@@ -17,7 +17,7 @@ import { desiredNetwork, storeNetworkChange, toSpecs } from "../desired-network.
 import { storeAllocation, storeRelease } from "../masters/records.ts";
 import type { MesosLeaderClient } from "./mesos-client.ts";
 
-const STATE_PATH = "/overlay-master/state";
+export const STATE_PATH = "/overlay-master/state";
 const POLL_MS = 5000;
 const FIRST_RETRY_MS = 1000;
 /** A Mesos failover takes less time than this, and is therefore not reported. */

@@ -1,6 +1,6 @@
 import { parseEndpoint } from "../../gossip/endpoint.ts";
 import { ECHO } from "../../gossip/transport.ts";
-import { equalBytes } from "../../lib/bytes.ts";
+import { toHex } from "../../lib/bytes.ts";
 import { waitAtMost } from "../../lib/time-limit.ts";
 
 const NONCE_BYTES = 8;
@@ -13,30 +13,50 @@ const RETRY_INTERVAL_MS = 300;
  * if that port is in use.
  */
 export async function checkUdpConnectivity(endpoint: string, ownPort: number): Promise<boolean> {
-  const { host, port } = parseEndpoint(endpoint);
-  const nonce = crypto.getRandomValues(new Uint8Array(NONCE_BYTES));
-  const expectedReply = Buffer.concat([ECHO.reply, nonce]);
-  const { promise, resolve } = Promise.withResolvers<void>();
-  let isAnswered = false;
+  return (await findEchoingEndpoints([endpoint], ownPort)).length > 0;
+}
+
+/**
+ * Returns the endpoints, all of one address family, at which an agent answers an echo request. Stops after the first
+ * round with an answer. Pass 0 as `ownPort` to use any port.
+ */
+export async function findEchoingEndpoints(endpoints: readonly string[], ownPort: number): Promise<string[]> {
+  const targets = endpoints.map((endpoint) => {
+    const nonce = crypto.getRandomValues(new Uint8Array(NONCE_BYTES));
+    return { endpoint, ...parseEndpoint(endpoint), request: Buffer.concat([ECHO.request, nonce]), nonce };
+  });
+  if (targets.length === 0) return [];
+  const byReply = new Map(targets.map(({ endpoint, nonce }) => [toHex(Buffer.concat([ECHO.reply, nonce])), endpoint]));
+  const answered = new Set<string>();
+  const { promise: allAnswered, resolve } = Promise.withResolvers<void>();
   const socket = await Bun.udpSocket({
-    hostname: host.includes(":") ? "::" : "0.0.0.0",
+    hostname: targets.some(({ host }) => host.includes(":")) ? "::" : "0.0.0.0",
     port: ownPort,
     binaryType: "uint8array",
     socket: {
       data(_socket, bytes) {
-        isAnswered ||= equalBytes(new Uint8Array(bytes), new Uint8Array(expectedReply));
-        if (isAnswered) resolve();
+        const endpoint = byReply.get(toHex(bytes));
+        if (endpoint !== undefined) answered.add(endpoint);
+        if (answered.size === targets.length) resolve();
       },
       // Treat an ICMP error like a missing reply.
       error: () => {},
     },
   });
-  try {
-    for (let tries = 0; tries < MAX_ATTEMPTS && !isAnswered; tries++) {
-      socket.send(Buffer.concat([ECHO.request, nonce]), port, host);
-      await waitAtMost(RETRY_INTERVAL_MS, promise);
+  const trySend = ({ request, port, host }: (typeof targets)[number]): boolean => {
+    try {
+      return socket.send(request, port, host);
+    } catch {
+      return false;
     }
-    return isAnswered;
+  };
+  try {
+    for (let tries = 0; tries < MAX_ATTEMPTS && answered.size === 0; tries++) {
+      // After an ICMP error, the next send fails with that error, even if it goes to another host.
+      for (const target of targets) if (!trySend(target)) trySend(target);
+      await waitAtMost(RETRY_INTERVAL_MS, allAnswered);
+    }
+    return [...answered];
   } finally {
     socket.close();
   }

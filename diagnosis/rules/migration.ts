@@ -8,14 +8,30 @@ export interface PublisherReport {
   readonly problem?: string;
 }
 
+/** The error of the last `migrate refresh`. */
+export interface RefreshFailure {
+  readonly cause: string;
+  readonly remedy: string;
+  /** Time of the first consecutive failure in Unix milliseconds. */
+  readonly since?: number;
+}
+
 export interface MigrationReport {
   /** True if an earlier release migrated the host, and `migrate apply` has not run since. */
   readonly isOutdated: boolean;
+  readonly refreshFailure?: RefreshFailure | undefined;
 }
 
 export interface MigrationObservations {
   readonly publisher?: PublisherReport | undefined;
   readonly migration?: MigrationReport | undefined;
+}
+
+export function describeRefreshFailure(failure: RefreshFailure): Omit<RefreshFailure, "since"> {
+  return {
+    cause: `\`migrate refresh\` failed: ${failure.cause}`,
+    remedy: `${failure.remedy}; then run \`systemctl restart dcos-net\``,
+  };
 }
 
 export const MIGRATION_RULES: readonly DiagnosisRule<MigrationObservations>[] = [
@@ -32,6 +48,15 @@ export const MIGRATION_RULES: readonly DiagnosisRule<MigrationObservations>[] = 
           "if all hosts are migrated, run `dcos-net migrate finish`",
         impact: "unmigrated hosts drop this host's backends",
       };
+    },
+  },
+  {
+    kind: "migration-refresh-failed",
+    severity: "degraded",
+    *find({ migration }) {
+      const failure = migration?.refreshFailure;
+      if (failure !== undefined)
+        yield { object: "DC/OS configuration", ...failure, ...describeRefreshFailure(failure) };
     },
   },
   {

@@ -69,6 +69,8 @@ export interface NodeDcos {
   readonly publisher?: string;
   /** Addresses of the unmigrated hosts that no longer respond to this node's probes. */
   readonly silentHosts?: readonly string[];
+  /** Set if the last `migrate refresh` failed. */
+  readonly refreshFailure?: Pick<NodeProblem, "cause" | "remedy">;
 }
 
 /** The settings that determine which pools a node serves. */
@@ -152,7 +154,14 @@ const nodeBody = object<NodeBody>({
     }),
   ),
   dcos: maybe(
-    object<NodeDcos>({ mode: label, publisher: maybe(label), silentHosts: maybe(list(ipText, LIMIT.silentHosts)) }),
+    object<NodeDcos>({
+      mode: label,
+      publisher: maybe(label),
+      silentHosts: maybe(list(ipText, LIMIT.silentHosts)),
+      refreshFailure: maybe(
+        object<Pick<NodeProblem, "cause" | "remedy">>({ cause: text(LIMIT.sentence), remedy: text(LIMIT.sentence) }),
+      ),
+    }),
   ),
   speaks: object<NodeAuthority>({
     agents: textSet(label, LIMIT.agents),

@@ -31,6 +31,8 @@ export interface TlsOptions {
   readonly keyFile?: string;
   /** If false, the server is not authenticated. Default: true. */
   readonly verify?: boolean;
+  /** The name that the certificate must contain, if the URL contains an address that the caller has resolved. */
+  readonly serverName?: string;
   /**
    * Reverse lookup. Masters are discovered by address, but their certificates contain hostnames. If `caFile` is set, a
    * certificate may match any of the returned names.
@@ -46,7 +48,7 @@ export function createHttpClient(tls: TlsOptions = {}): HttpSend {
     if (!request.url.startsWith("https:")) return send(request);
     const host = new URL(request.url).hostname.replace(/^\[(.*)\]$/, "$1");
     const options = await loadTlsFiles(tls);
-    const serverName = names.get(host);
+    const serverName = names.get(host) ?? tls.serverName;
     try {
       return await send(request, { ...options, ...(serverName !== undefined && { serverName }) });
     } catch (error) {
@@ -223,7 +225,7 @@ function errorCode(error: unknown): string | undefined {
 }
 
 /** Returns the message without Bun's debugging hint. */
-function fetchErrorMessage(error: unknown): string {
+export function fetchErrorMessage(error: unknown): string {
   return messageOf(error).replace(/ For more information, pass `verbose: true`.*$/s, "");
 }
 

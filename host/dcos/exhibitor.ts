@@ -1,7 +1,6 @@
-import http from "node:http";
-import https from "node:https";
 import * as v from "valibot";
 import { parseMasterAddresses } from "../../cluster/dcos/master-list.ts";
+import { createHttpClient, fetchErrorMessage } from "../../facts/sources/mesos-http.ts";
 import { tryParseIp } from "../../lib/address.ts";
 import { messageOf, NetError } from "../../lib/error.ts";
 import { validateJson } from "../../lib/schema.ts";
@@ -60,23 +59,21 @@ async function fetchFromAny(url: URL, [address, ...others]: readonly string[]): 
   }
 }
 
-/** Uses node:http because Bun's `fetch` honors proxy variables, and a proxy cannot reach cluster hosts. */
 async function fetchBody(url: URL, address: string | undefined): Promise<Uint8Array> {
   const target = new URL(url);
   if (address !== undefined) target.hostname = address.includes(":") ? `[${address}]` : address;
-  const signal = AbortSignal.timeout(TIMEOUT_MS);
-  const options = { agent: false, signal, headers: { host: url.host }, ...(address && { servername: url.hostname }) };
-  const { promise, resolve, reject } = Promise.withResolvers<http.IncomingMessage>();
-  const request = (url.protocol === "https:" ? https : http).get(target, options, resolve).on("error", reject);
+  const send = createHttpClient(address === undefined ? {} : { serverName: url.hostname });
+  const [timeout, finished] = [AbortSignal.timeout(TIMEOUT_MS), new AbortController()];
+  const signal = AbortSignal.any([timeout, finished.signal]);
   try {
-    const response = await promise;
-    if (response.statusCode !== 200) throw new Error(`HTTP status ${response.statusCode}`);
-    const body = await readWhole(response, MAX_BODY_BYTES);
+    const response = await send({ method: "GET", url: target.href, headers: { host: url.host }, signal });
+    if (response.status !== 200) throw new Error(`HTTP status ${response.status}`);
+    const body = await readWhole(response.body, MAX_BODY_BYTES);
     if (body === undefined) throw new Error(`the response is larger than ${MAX_BODY_BYTES} bytes`);
     return body;
   } catch (error) {
-    throw signal.aborted ? new Error(`no response within ${TIMEOUT_MS / 1000} s`) : error;
+    throw new Error(timeout.aborted ? `no response within ${TIMEOUT_MS / 1000} s` : fetchErrorMessage(error));
   } finally {
-    request.destroy();
+    finished.abort();
   }
 }

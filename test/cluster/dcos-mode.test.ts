@@ -1,5 +1,6 @@
 import { fileURLToPath } from "node:url";
 import { expect } from "chai";
+import { REFRESH_FAILURE_FILE } from "../../host/dcos/refresh-failure.ts";
 import { needsRoot } from "../support/needs-root.ts";
 import { Machine } from "../support/peer-machine.ts";
 import { PLUGINS } from "../support/peer-needs.ts";
@@ -23,9 +24,10 @@ describe("the agent in the DC/OS mode", () => {
   const configure = (settings: object) =>
     machine.write(CONFIG, JSON.stringify({ node: "n1", state_dir: "/run/state", ...settings }));
   const startAgent = (name: string) => machine.script(`${traced(name)} agent >/run/${name}.log 2>&1 &`);
+  // Until a new agent has written its status, the status names the previous process.
   const stopAgent = () =>
-    machine.script(`pid=$(${DCOS_NET} status --json | jq .agent.process.pid)
-      kill $pid; while test -e /proc/$pid; do sleep 0.1; done`);
+    machine.script(`until pid=$(${DCOS_NET} status --json | jq .agent.process.pid) && kill $pid; do sleep 0.2; done
+      while test -e /proc/$pid; do sleep 0.1; done`);
   const waitForStatus = (pattern: string) =>
     machine.script(`until ${DCOS_NET} status | grep -q '${pattern}'; do sleep 0.2; done`);
 
@@ -65,6 +67,15 @@ describe("the agent in the DC/OS mode", () => {
       expect(code).to.not.equal(0);
       expect(stderr).to.include("dcos-net migrate undo");
     }
+  });
+
+  it("reports a failed refresh until its record is removed", async () => {
+    await machine.write(REFRESH_FAILURE_FILE, JSON.stringify({ cause: "bad MTU", remedy: "fix it" }));
+    await waitForStatus("failed: bad MTU");
+    expect((await machine.run([DCOS_NET, "status"])).stdout).to.include("fix it; then run");
+    await machine.script(
+      `rm ${REFRESH_FAILURE_FILE}; while ${DCOS_NET} status | grep -q 'bad MTU'; do sleep 0.2; done`,
+    );
   });
 
   it("reports an isolated overlay", async () => {

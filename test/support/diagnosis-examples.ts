@@ -306,6 +306,18 @@ export const EXAMPLES: Readonly<Record<string, readonly Example[]>> = {
   "source-failing": [{ sources: [{ name: "docker", problem: "no answer in 10 s" }] }],
   "connections-rejected": [{ listeners: [{ listener: "gossip", overload: { client: "192.168.7.50" } }] }],
   "publisher-down": [{ publisher: { state: "stopped", problem: "the unit is not running" } }],
+  "migration-refresh-failed": [
+    {
+      migration: {
+        isOutdated: false,
+        refreshFailure: {
+          cause:
+            "cannot apply the DC/OS configuration: overlay_mtu is too small; the agent keeps its previous settings",
+          remedy: "set a valid value in /etc/dcos-net/config.json",
+        },
+      },
+    },
+  ],
   "migration-outdated": [{ migration: { isOutdated: true } }],
   "cni-server-replaced": [{ cniServer: { restarts: 1, recentFailure: "the process did not respond for 10 s" } }],
   "cni-server-bypassed": [{ cniServer: { restarts: 0, recentIsolatedCaller: "/system.slice/shop.service" } }],

@@ -25,7 +25,7 @@ const MAY_IMPORT: Readonly<Record<string, readonly string[]>> = {
   diagnosis: ["lib", "kernel"],
   cluster: ["lib", "kernel", "ipam", "cnm-driver", "overlay", "facts", "gossip"],
   api: ["lib", "overlay", "facts", "gossip", "dns", "l4lb", "l7lb", "diagnosis"],
-  host: ["lib", "kernel", "ipam", "firewall", "cnm-driver", "overlay", "dns", "l4lb", "cluster", "diagnosis"],
+  host: ["lib", "kernel", "ipam", "firewall", "cnm-driver", "facts", "overlay", "dns", "l4lb", "cluster", "diagnosis"],
   agent: [
     "lib",
     "kernel",
@@ -45,7 +45,7 @@ const MAY_IMPORT: Readonly<Record<string, readonly string[]>> = {
     "host",
   ],
   lab: ["lib", "kernel", "overlay", "cluster", "host"],
-  migrate: ["lib", "kernel", "cnm-driver", "overlay", "l4lb", "dns", "api", "host", "agent"],
+  migrate: ["lib", "kernel", "cnm-driver", "overlay", "l4lb", "dns", "cluster", "api", "host", "agent"],
 };
 const SHIPPED = new Set(["bin", ...Object.keys(MAY_IMPORT)]);
 /** The web UI is compiled for browsers, so it shares only these types with the agent. */

@@ -85,6 +85,7 @@ describe("the migration plan", () => {
     ["an occupied port", plan({}, true, {}, LISTENER), "obstacles", "TCP port 62081 is in use"],
     ["an unreadable unit", plan({}, true, { read: () => "" }), "limits", "gets no publisher"],
     ["a machine without what we need", plan({ obstacles: [UNMET_REQUIREMENT] }), "obstacles", "no nftables here"],
+    ["an unchecked secret", plan({ secretWarning: UNMET_REQUIREMENT }), "limits", UNMET_REQUIREMENT.what],
     ["unreachable masters", plan({ masterError: "no answer" }), "limits", "no answer"],
     ["Docker's own networks", plan({ dockerNetworks: ["dcos"] }), "limits", "Docker continues to manage"],
     ["a key that is not carried over", plan({ keys: [LOST_KEY] }), "limits", "dcos_net.plugins in /a.config"],

@@ -30,6 +30,12 @@ function build(changes: Partial<StatusInput>) {
 }
 
 describe("the status of a migration", () => {
+  it("shows the cause and the fix of a failed refresh", () => {
+    const dcos = { mode: "dcos", publisher: "running", refreshFailure: { cause: "bad MTU", remedy: "fix it" } };
+    const [host] = build({ nodes: new Map([node(1, "alive", dcos)]) }).hosts;
+    expect(host).to.deep.include({ problems: ["bad MTU"], next: "on this host, fix it" });
+  });
+
   it("classifies every host that DC/OS or gossip knows", () => {
     const dcos = { mode: "full", publisher: "running" };
     const { hosts, next } = build({

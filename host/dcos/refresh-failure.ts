@@ -1,0 +1,63 @@
+import * as v from "valibot";
+import type { RefreshFailure } from "../../diagnosis/rules/migration.ts";
+import { replaceDurably } from "../../lib/durable.ts";
+import { messageOf, NetError } from "../../lib/error.ts";
+import type { Files } from "../../lib/files.ts";
+import { validateJson } from "../../lib/schema.ts";
+import { redactPasswords } from "../../lib/zookeeper-url.ts";
+
+/**
+ * The path is fixed and in memory, because invalid settings or a full disk can be the failure. Every boot runs
+ * `migrate refresh` again.
+ */
+export const REFRESH_FAILURE_FILE = "/run/dcos-net-refresh-failure.json";
+const MAX_TEXT = 600;
+const MAX_FILE_BYTES = 1 << 14;
+const DEFAULT_REMEDY = "run `dcos-net migrate plan`, and fix the reported problem";
+
+/** The texts become part of a node fact, which allows only short, single-line text. */
+function clean(text: string): string {
+  return redactPasswords(text)
+    .replace(/\p{Cc}+/gu, " ")
+    .slice(0, MAX_TEXT)
+    .toWellFormed();
+}
+
+const textSchema = v.pipe(v.string(), v.transform(clean));
+const failureSchema = v.object({ cause: textSchema, remedy: textSchema, since: v.exactOptional(v.number()) });
+
+/** Runs a refresh and records its outcome for the agent, because systemd ignores the command's exit status. */
+export async function recordRefresh(
+  files: Files,
+  refresh: () => Promise<void>,
+  path = REFRESH_FAILURE_FILE,
+): Promise<void> {
+  try {
+    await refresh();
+  } catch (error) {
+    const known = error instanceof NetError ? error : undefined;
+    const failure: RefreshFailure = {
+      cause: clean(known?.said === undefined ? messageOf(error) : `cannot ${known.tried}: ${known.said}`),
+      remedy: clean(known?.remedy ?? DEFAULT_REMEDY),
+      since: readRefreshFailure(files, path)?.since ?? Date.now(),
+    };
+    // A failure to write the record must not hide the original error.
+    await replaceDurably(files, path, `${JSON.stringify(failure)}\n`).catch(() => {});
+    throw error;
+  }
+  files.remove(path);
+}
+
+export function clearRefreshFailure(files: Files): void {
+  files.remove(REFRESH_FAILURE_FILE);
+}
+
+/** Returns undefined unless the last refresh failed. */
+export function readRefreshFailure(files: Files, path = REFRESH_FAILURE_FILE): RefreshFailure | undefined {
+  try {
+    const bytes = files.read(path, MAX_FILE_BYTES);
+    return bytes && validateJson(failureSchema, bytes, (problem) => new Error(problem));
+  } catch (error) {
+    return { cause: clean(`${path} is unreadable (${messageOf(error)})`), remedy: DEFAULT_REMEDY };
+  }
+}
