@@ -64,12 +64,17 @@ export class VipReconciler {
 
   /**
    * Applies table changes. While the table may be incomplete, set `allowRemoval` to false to keep existing services and
-   * backends. The next pass retries rejected changes.
+   * backends, and `allowCreation` to false to update only existing services. The next pass retries rejected changes.
    */
-  change(services: Iterable<readonly [string, ServiceChange]>, allowRemoval: boolean): readonly RejectedService[] {
+  change(
+    services: Iterable<readonly [string, ServiceChange]>,
+    allowRemoval: boolean,
+    allowCreation = true,
+  ): readonly RejectedService[] {
     const changes: Change[] = [];
     for (const [name, { after }] of services) {
       const have = this.#kernelServices.get(name);
+      if (have === undefined && !allowCreation) continue;
       const want = allowRemoval ? after : mergeWithExisting(have, after);
       if (want !== undefined && (have === undefined || !equalServices(have, want)))
         changes.push({ do: "put", service: want, before: have });
@@ -91,7 +96,7 @@ export class VipReconciler {
    * Prepares the data plane, reads the kernel and corrects all differences. Throws a NetError if the kernel cannot be
    * read or does not support virtual IPs.
    */
-  reconcile(wanted: ReadonlyMap<string, Service>, allowRemoval: boolean): PassResult {
+  reconcile(wanted: ReadonlyMap<string, Service>, allowRemoval: boolean, allowCreation = true): PassResult {
     const { dataplane, metrics, monotonic } = this.#options;
     const startedAt = monotonic();
     metrics.passes += 1;
@@ -101,7 +106,9 @@ export class VipReconciler {
       const previouslyRejected = new Set(this.#rejections.keys());
       this.#resetKnown(dataplane.read());
       const targetServices = allowRemoval ? wanted.values() : this.#mergeServices(wanted);
-      const changes = planServices(this.#kernelServices.values(), targetServices);
+      const changes = planServices(this.#kernelServices.values(), targetServices).filter(
+        ({ before }) => allowCreation || before !== undefined,
+      );
       const drifted = this.#hasReconciled
         ? changes.flatMap((change) => describeDrift(change, before, previouslyRejected))
         : [];

@@ -53,6 +53,8 @@ export interface VipsOptions {
   readonly bypassesDocker?: () => boolean;
   /** Returns true after the initial sync. Until then, nothing is removed or newly claimed. */
   readonly isComplete: () => boolean;
+  /** Returns false while a new service might lack backends. Must return true if `isComplete` does. */
+  readonly allowsCreation: () => boolean;
   /** Publishes this node's claims. */
   readonly publish: (updates: readonly ClaimUpdate[]) => void;
   /** Publishes names in DNS. */
@@ -88,6 +90,8 @@ export class Vips implements VipReport {
   #firstUpdateAt = 0;
   #wasComplete = false;
   #isSettled = false;
+  /** True if services may be waiting for `allowsCreation`. */
+  #hasDeferredCreation = false;
   #failure: string | undefined;
   #repairs: readonly VipRepair[] = [];
   #cancelNextPass: Cancel | undefined;
@@ -262,7 +266,7 @@ export class Vips implements VipReport {
     this.#changedNames.clear();
     this.#withdrawNames(names);
     const complete = isComplete();
-    const refused = this.#reconciler.change(this.#pendingChanges, complete);
+    const refused = this.#reconciler.change(this.#pendingChanges, complete, this.#checkCreation());
     const hasUpdates = this.#pendingChanges.size > 0;
     this.#pendingChanges.clear();
     name(this.#names.after(names));
@@ -271,6 +275,12 @@ export class Vips implements VipReport {
     if (refused.length > 0) this.request();
     if (hasUpdates) this.#recordDelay(clock.monotonic() - this.#firstUpdateAt);
     this.#options.onChange();
+  }
+
+  #checkCreation(): boolean {
+    const isAllowed = this.#options.allowsCreation();
+    this.#hasDeferredCreation ||= !isAllowed;
+    return isAllowed;
   }
 
   #recordDelay(delayMs: number): void {
@@ -297,7 +307,7 @@ export class Vips implements VipReport {
     const wanted = new Map<string, Service>();
     for (const service of this.#retired.services()) wanted.set(serviceName(service), service);
     for (const { service } of this.#table.rows) wanted.set(serviceName(service), service);
-    const { repaired, refused } = this.#reconciler.reconcile(wanted, complete);
+    const { repaired, refused } = this.#reconciler.reconcile(wanted, complete, this.#checkCreation());
     this.#pendingChanges.clear();
     name(this.#names.after(names));
     if (repaired.length > 0) {
@@ -347,6 +357,10 @@ export class Vips implements VipReport {
 
   #tick(): void {
     if (this.#table.draining > 0) this.#queueChanges(this.#table.tick());
+    if (this.#hasDeferredCreation && this.#options.allowsCreation()) {
+      this.#hasDeferredCreation = false;
+      this.request();
+    }
     const complete = this.#options.isComplete();
     if (complete && !this.#wasComplete) this.#handleInitialSync();
     else if (complete) this.#updateClaims(this.#claims.stale());

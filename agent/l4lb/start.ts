@@ -1,3 +1,4 @@
+import { snapshotPath } from "../../cluster/cluster-mode.ts";
 import type { NodeFacts } from "../../cluster/node-facts.ts";
 import type { ClusterSource } from "../../cluster/source.ts";
 import { watchDirectory } from "../../facts/sources/file-watch.ts";
@@ -12,6 +13,7 @@ import type { PublishedName } from "../../l4lb/published.ts";
 import type { VipState } from "../../l4lb/report.ts";
 import { parseVipSettings, type VipSettings } from "../../l4lb/settings.ts";
 import { UsedDataplanes } from "../../l4lb/used-dataplanes.ts";
+import { ViewReadiness } from "../../l4lb/view-readiness.ts";
 import { Vips } from "../../l4lb/vips.ts";
 import { formatIp } from "../../lib/address.ts";
 import { type Cancel, systemClock } from "../../lib/clock.ts";
@@ -51,6 +53,7 @@ export class RunningVips implements VipState {
   #settings: VipSettings;
   readonly #dependencies: VipDependencies;
   readonly #usedDataplanes: UsedDataplanes;
+  readonly #readiness: ViewReadiness;
   #vips: Vips | undefined;
   #problem: string | undefined;
   #cancelRetry: Cancel | undefined;
@@ -63,8 +66,17 @@ export class RunningVips implements VipState {
     this.#dependencies = dependencies;
     this.#settings = parseVipSettings(dependencies.config);
     this.#usedDataplanes = new UsedDataplanes(dependencies.files, dependencies.config.state_dir);
+    const { config, files, source } = dependencies;
+    const { migration_mode: mode, l4lb_cni_dir: directory } = config;
+    this.#readiness = new ViewReadiness({
+      node: source.self.id,
+      view: source.facts.view,
+      isSettled: () => source.isSettled,
+      hasSavedView: files.stat(snapshotPath(config.state_dir)) !== undefined,
+      needsMesosMaster: source.dcos !== undefined,
+      clock: systemClock,
+    });
     this.#tryStart();
-    const { migration_mode: mode, l4lb_cni_dir: directory } = dependencies.config;
     if (mode === "dcos") {
       this.#cancelWatch = watchRegistrations(directory, watchDirectory, systemClock, () => this.#vips?.request());
     }
@@ -145,7 +157,8 @@ export class RunningVips implements VipState {
       view: source.facts.view,
       bypassesDocker: () => kind === "ipvs" && isDockerProxyDisabled(kernel),
       log,
-      isComplete: () => source.isSettled,
+      isComplete: () => this.#readiness.isComplete(),
+      allowsCreation: () => this.#readiness.allowsCreation(),
       publish: (updates) => publishClaims(source.facts, updates, log),
       name: (names) => publishNames(dns, names),
       onSettled: () => {

@@ -81,6 +81,7 @@ export class PageCluster {
       clock: systemClock,
       random: seededRandom(SEED),
       isComplete: () => true,
+      allowsCreation: () => true,
       publish: () => {},
       name: () => {},
       onSettled: () => false,

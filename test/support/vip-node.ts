@@ -3,6 +3,7 @@ import { vipKey } from "../../facts/vip-key.ts";
 import type { ClaimUpdate } from "../../l4lb/own-claims.ts";
 import type { VipState } from "../../l4lb/report.ts";
 import type { VipSettings } from "../../l4lb/settings.ts";
+import type { ViewReadiness } from "../../l4lb/view-readiness.ts";
 import { Vips } from "../../l4lb/vips.ts";
 import { formatIp, parseIp } from "../../lib/address.ts";
 import { createJsonLog } from "../../lib/log.ts";
@@ -26,6 +27,8 @@ export class VipNode {
   /** Kernel and DNS changes, in order. */
   readonly events: string[] = [];
   isComplete = true;
+  /** Replaces `isComplete` if set. */
+  readiness: ViewReadiness | undefined;
   settled = 0;
   #version = 1;
 
@@ -44,7 +47,8 @@ export class VipNode {
       view: this.view,
       clock: this.clock,
       random: () => 0,
-      isComplete: () => this.isComplete,
+      isComplete: () => this.readiness?.isComplete() ?? this.isComplete,
+      allowsCreation: () => this.readiness?.allowsCreation() ?? true,
       publish: (words) => this.#publish(words),
       name: (names) => {
         for (const { name, addresses } of names) this.events.push(`name ${name} ${addresses.join(" ") || "gone"}`);

@@ -1,0 +1,56 @@
+import type { FactView } from "../facts/view.ts";
+import type { Clock } from "../lib/clock.ts";
+
+/** The maximum wait for missing tasks. After this time, some backends are better than none. */
+export const MAX_WAIT_MS = 30_000;
+
+export interface ViewReadinessOptions {
+  /** This node's ID. */
+  readonly node: string;
+  readonly view: Pick<FactView, "snapshot" | "hasLiveMaster">;
+  /** Returns true after the initial sync. */
+  readonly isSettled: () => boolean;
+  /** True if the view starts with the facts of the agent's previous run. */
+  readonly hasSavedView: boolean;
+  /** True on a host that was migrated from DC/OS. Only a Mesos master reports the tasks of unmigrated hosts. */
+  readonly needsMesosMaster: boolean;
+  readonly clock: Pick<Clock, "monotonic">;
+}
+
+/**
+ * Decides which kernel changes are safe after a start. Without a saved view, the local tasks arrive before the remote
+ * ones. A service created in between would send all connections to the local backends, and would override a previous
+ * data plane that still has all backends.
+ */
+export class ViewReadiness {
+  readonly #options: ViewReadinessOptions;
+  readonly #deadline: number;
+  #isComplete = false;
+
+  constructor(options: ViewReadinessOptions) {
+    this.#options = options;
+    this.#deadline = options.clock.monotonic() + MAX_WAIT_MS;
+  }
+
+  /** Returns true once a backend that is missing from the view can be removed. Never reverts to false. */
+  isComplete(): boolean {
+    const { view, isSettled, hasSavedView, needsMesosMaster } = this.#options;
+    this.#isComplete ||= isSettled() && (hasSavedView || !needsMesosMaster || view.hasLiveMaster() || this.#isOverdue);
+    return this.#isComplete;
+  }
+
+  /** Returns true if a new service would have all of its known backends. */
+  allowsCreation(): boolean {
+    return this.#options.hasSavedView || this.isComplete() || this.#isOverdue || this.#hasOwnMasterSnapshot;
+  }
+
+  get #isOverdue(): boolean {
+    return this.#options.clock.monotonic() >= this.#deadline;
+  }
+
+  /** The first migrated master has all tasks long before it stops waiting for peers. */
+  get #hasOwnMasterSnapshot(): boolean {
+    const { view, node } = this.#options;
+    return view.snapshot().nodes.get(node)?.fact.body.speaks.masterSince !== undefined;
+  }
+}
