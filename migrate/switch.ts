@@ -6,7 +6,7 @@ import { identifyProcess, isAlive, terminateProcesses } from "../host/process.ts
 import { executable } from "../host/self.ts";
 import type { Files } from "../lib/files.ts";
 import { dcosNodeId } from "../overlay/leader/dcos-id.ts";
-import { prepareConversion, removeConversion } from "./daemon-conversion.ts";
+import { findConvertedDaemon, prepareConversion, prepareReversal, removeConversion } from "./daemon-conversion.ts";
 import { handOverDns } from "./dns-handover.ts";
 import { INSTALLED_EXECUTABLE } from "./executable.ts";
 import { readIpvsSysctls } from "./ipvs-sysctls.ts";
@@ -121,6 +121,8 @@ export async function switchToAgent(context: StepContext, report: Report): Promi
   if (isFull) await units.control("enable", AGENT_UNIT);
   for (const [path, text] of planned) await journal.replace(path, text, 0o644);
   if (!isHeld) files.remove(holdPath(DCOS_UNIT));
+  // An interrupted `undo` may have left a drop-in that starts the daemon.
+  removeConversion(files);
   const conversion = hasPublisher && config.dcos_publisher === "on" ? prepareConversion(host) : undefined;
   await units.reload();
   await resetWatchdog(context);
@@ -159,10 +161,14 @@ export async function switchToDaemon(context: UndoContext, report: Report): Prom
   const { files, units } = host;
   const isFull = journal.mode === "full";
   const restoreUnits = async (): Promise<void> => {
+    const converted = findConvertedDaemon(files);
+    // Without this file, stopping the publisher's unit does not kill the converted daemon.
+    files.remove(CONVERTED_PID_FILE);
     await removePublisher(context, report);
     await journal.restore(() => false, report, isUnitFile);
     files.remove(holdPath(DCOS_UNIT));
     removeConversion(files);
+    if (converted !== undefined) prepareReversal(host, converted);
     await units.reload();
     if (journal.notes.wasAgentEnabled === false && units.exists(AGENT_UNIT)) await units.control("disable", AGENT_UNIT);
   };
@@ -181,6 +187,7 @@ export async function switchToDaemon(context: UndoContext, report: Report): Prom
     await releaseNetwork(context, wasAgentDown);
     inherited = listInheritedServices(host.kernel);
     await units.control("restart", DCOS_UNIT);
+    if (removeConversion(files)) await units.reload();
   };
   const isServed = await handOverDns(files, config, "daemon", startDaemon, watchForFailure(units, DCOS_UNIT));
   if (!isServed) report(`the DC/OS daemon does not answer DNS queries yet; see journalctl -u ${DCOS_UNIT}`);

@@ -1,8 +1,14 @@
-import { mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
+import { copyFileSync, existsSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { expect } from "chai";
-import { prepareConversion, removeConversion } from "../../../migrate/daemon-conversion.ts";
+import { identifyProcess } from "../../../host/process.ts";
+import {
+  findConvertedDaemon,
+  prepareConversion,
+  prepareReversal,
+  removeConversion,
+} from "../../../migrate/daemon-conversion.ts";
 import type { UndoContext } from "../../../migrate/step.ts";
 import { FakeDisk } from "../../fake-kernel/files.ts";
 
@@ -60,5 +66,63 @@ describe("converting the DC/OS daemon", () => {
 
   it("does nothing if the main process is not the Erlang daemon", () => {
     expect(prepare("", "dcos-net").conversion).to.equal(undefined);
+  });
+});
+
+describe("converting the publisher back", () => {
+  let directory = "";
+  let daemon: Bun.Subprocess;
+
+  beforeEach(() => {
+    directory = mkdtempSync(join(tmpdir(), "reversal-"));
+    // The script recognizes the daemon by its process name.
+    copyFileSync("/bin/sh", join(directory, "beam.smp"));
+    daemon = Bun.spawn([join(directory, "beam.smp"), "-c", "read line"], { stdin: "pipe" });
+  });
+  afterEach(() => {
+    daemon.kill("SIGKILL");
+    rmSync(directory, { recursive: true });
+  });
+
+  /** Prepares a reversal whose `eval` command prints `output`. */
+  function prepare(output: string) {
+    const program = join(directory, "dcos-net-env");
+    const source = `#!/bin/sh\nif [ "$1" = eval ]; then echo '${output}'; else echo "$1 $$"; fi\n`;
+    writeFileSync(program, source, { mode: 0o755 });
+    const files = new FakeDisk().files();
+    for (const path of ["/run", `/proc/${daemon.pid}`]) files.makeDirectory(path);
+    files.write(`/proc/${daemon.pid}/comm`, "beam.smp\n");
+    const units = { read: () => `[Service]\nExecStart=${program} foreground` };
+    prepareReversal({ files, units } as unknown as UndoContext["host"], identifyProcess(daemon.pid) ?? expect.fail());
+    const read = (path: string): string => new TextDecoder().decode(files.read(path));
+    writeFileSync(join(directory, "dcos-net-publisher.pid"), read("/run/dcos-net-publisher.pid"));
+    const script = read("/run/dcos-net-convert.sh").replaceAll("/run/", `${directory}/`);
+    /** Runs the unit's start command. Returns its output and the unit's main process. */
+    const start = async () => {
+      const printed = await new Response(Bun.spawn(["sh", "-c", script]).stdout).text();
+      return { printed, pid: Number(readFileSync(join(directory, "dcos-net-convert.pid"), "utf8")) };
+    };
+    return { files, start };
+  }
+
+  it("makes the running daemon the unit's main process", async () => {
+    const { files, start } = prepare("{dcos_net,converted}");
+    expect(findConvertedDaemon(files)?.pid, "for a repeated undo").to.equal(daemon.pid);
+    expect([(await start()).pid, daemon.signalCode]).to.deep.equal([daemon.pid, null]);
+    expect(existsSync(join(directory, "dcos-net-publisher.pid"))).to.equal(false);
+    expect([removeConversion(files), files.list("/run/systemd/system")]).to.deep.equal([true, []]);
+  });
+
+  it("replaces a daemon that cannot be converted", async () => {
+    const [{ printed, pid }] = await Promise.all([prepare("{badmatch,[]}").start(), daemon.exited]);
+    expect([printed, daemon.signalCode]).to.deep.equal([`foreground ${pid}\n`, "SIGKILL"]);
+  });
+
+  it("starts a new daemon if the converted one has exited", async () => {
+    const { files, start } = prepare("{dcos_net,converted}");
+    daemon.kill("SIGKILL");
+    await daemon.exited;
+    const { printed, pid } = await start();
+    expect([printed, findConvertedDaemon(files)]).to.deep.equal([`foreground ${pid}\n`, undefined]);
   });
 });
