@@ -17,6 +17,8 @@ import type { Report } from "./step.ts";
 
 /** A restarted daemon needs up to 70 s to learn about all backends. */
 export const CONVERGENCE_MS = 75_000;
+/** A daemon that has kept running needs only a moment to resolve the names of its virtual IPs. */
+const RESOLUTION_MS = 5000;
 const POLL_INTERVAL_MS = 1000;
 
 const vipsSchema = v.array(
@@ -52,6 +54,8 @@ export interface PruneOptions {
   readonly address: string;
   /** Returns undefined if the daemon does not respond. */
   readonly fetchVips: () => Promise<readonly ListedVip[] | undefined>;
+  /** True if the daemon has kept running as the publisher, and therefore knows all backends. */
+  readonly isConverged?: boolean;
   readonly report: Report;
   readonly clock?: Clock;
 }
@@ -110,13 +114,15 @@ export async function pruneInheritedServices(
   options: PruneOptions,
 ): Promise<void> {
   if (inherited.length === 0) return;
-  const { kernel, fetchVips, report, clock = systemClock } = options;
-  const deadline = clock.monotonic() + CONVERGENCE_MS;
+  const { kernel, fetchVips, report, isConverged = false, clock = systemClock } = options;
+  const deadline = clock.monotonic() + (isConverged ? RESOLUTION_MS : CONVERGENCE_MS);
   const check = async (): Promise<Comparison> => compare(inherited, await fetchVips(), options);
-  const isInSync = ({ deletions, uncertain }: Comparison): boolean => deletions.length + uncertain.length === 0;
+  const isFinal = ({ deletions, uncertain }: Comparison): boolean =>
+    uncertain.length === 0 && (isConverged || deletions.length === 0);
   let result = await check();
-  if (!isInSync(result)) report(`waiting up to ${CONVERGENCE_MS / 1000} s for the DC/OS daemon to adopt all backends`);
-  while (!isInSync(result) && clock.monotonic() < deadline) {
+  if (!isFinal(result) && !isConverged)
+    report(`waiting up to ${CONVERGENCE_MS / 1000} s for the DC/OS daemon to adopt all backends`);
+  while (!isFinal(result) && clock.monotonic() < deadline) {
     await new Promise<void>((resolve) => clock.schedule(POLL_INTERVAL_MS, resolve));
     result = await check();
   }

@@ -160,8 +160,8 @@ export async function switchToDaemon(context: UndoContext, report: Report): Prom
   const { host, config, journal } = context;
   const { files, units } = host;
   const isFull = journal.mode === "full";
+  const converted = findConvertedDaemon(files);
   const restoreUnits = async (): Promise<void> => {
-    const converted = findConvertedDaemon(files);
     // Without this file, stopping the publisher's unit does not kill the converted daemon.
     files.remove(CONVERTED_PID_FILE);
     await removePublisher(context, report);
@@ -178,7 +178,13 @@ export async function switchToDaemon(context: UndoContext, report: Report): Prom
   }
   const wasAgentDown = isSwitched(files) && findAgent(files, config.run_dir) === undefined;
   await resetWatchdog(context);
-  let inherited: readonly InheritedService[] = [];
+  /** The services that have not been pruned yet. */
+  let inherited: InheritedService[] = [];
+  const prune = (isConverged: boolean): Promise<void> => {
+    const fetchVips = () => fetchListedVips(config);
+    const options = { kernel: host.kernel, address: config.advertise_address, fetchVips, isConverged, report };
+    return pruneInheritedServices(inherited.splice(0), options);
+  };
   const startDaemon = async (): Promise<void> => {
     // From here on, any restart of the DC/OS unit starts the daemon, even if this command is killed.
     await restoreUnits();
@@ -187,6 +193,7 @@ export async function switchToDaemon(context: UndoContext, report: Report): Prom
     await releaseNetwork(context, wasAgentDown);
     inherited = listInheritedServices(host.kernel);
     await units.control("restart", DCOS_UNIT);
+    if (converted !== undefined && isAlive(converted)) await prune(true);
     if (removeConversion(files)) await units.reload();
   };
   const isServed = await handOverDns(files, config, "daemon", startDaemon, watchForFailure(units, DCOS_UNIT));
@@ -196,13 +203,7 @@ export async function switchToDaemon(context: UndoContext, report: Report): Prom
     report(`the agent was not running and could not announce its departure; run \`${command}\` on a migrated host`);
   }
   await removeAgentResources(context, report);
-  const fetchVips = () => fetchListedVips(config);
-  await pruneInheritedServices(inherited, {
-    kernel: host.kernel,
-    address: config.advertise_address,
-    fetchVips,
-    report,
-  });
+  await prune(false);
   await journal.note({ switched: false });
 }
 

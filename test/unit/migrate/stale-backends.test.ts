@@ -25,7 +25,7 @@ const vip = (address: string | undefined, ...backends: string[]): ListedVip => (
 type Table = Readonly<Record<string, readonly string[]>>;
 
 /** Runs a rollback on a host with this IPVS table. `list` returns the daemon's virtual IPs at a given time. */
-async function prune(table: Table, list: (elapsedMs: number) => ListedVip[] | undefined) {
+async function prune(table: Table, list: (elapsedMs: number) => ListedVip[] | undefined, isConverged = false) {
   const kernel = openFake();
   for (const name of ["eth0", "m-dcos", "minuteman"])
     kernel.apply([{ do: "link.add", link: { kind: "bridge", name, up: true } }]);
@@ -49,7 +49,7 @@ async function prune(table: Table, list: (elapsedMs: number) => ListedVip[] | un
   const start = clock.monotonic();
   const fetchVips = async () => list(clock.monotonic() - start);
   const options = { kernel, address: ADDRESS, fetchVips, report: (text: string) => reports.push(text), clock };
-  const done = pruneInheritedServices(listInheritedServices(kernel), options);
+  const done = pruneInheritedServices(listInheritedServices(kernel), { ...options, isConverged });
   await clock.advance(2 * CONVERGENCE_MS);
   await done;
   const entries = kernel.ipvs.services().map((service) => {
@@ -78,6 +78,17 @@ describe("the IPVS table after a rollback", () => {
   it("keeps a backend that the daemon learns about late", async () => {
     const list = (elapsedMs: number) => (elapsedMs < 70_000 ? [] : [vip("11.0.0.1", "9.0.1.2", "9.0.2.2")]);
     expect((await prune(TABLE, list)).table).to.deep.equal(TABLE);
+  });
+
+  it("loses dead backends at once if the daemon has kept running", async () => {
+    const polls: number[] = [];
+    const list = (elapsedMs: number) => {
+      polls.push(elapsedMs);
+      return [vip("11.0.0.1", "9.0.1.2")];
+    };
+    const { table, reports } = await prune(TABLE, list, true);
+    expect([table, polls]).to.deep.equal([{ "11.0.0.1": ["9.0.1.2"] }, [0]]);
+    expect(reports).to.not.include("waiting");
   });
 
   it("keeps the container behind a local host port", async () => {
