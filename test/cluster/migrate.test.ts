@@ -244,51 +244,11 @@ describePeer("migrating a live DC/OS cluster", NEEDS, function () {
     );
   });
 
-  it(`can be killed at any point and rerun, in both directions (seed ${SEED})`, async () => {
-    const next = seededRandom(SEED);
-    for (let kill = 0; kill < KILLS; kill++) {
-      const host = cluster.hosts[Math.floor(next() * cluster.hosts.length)] as Host;
-      const verb = (await run(host, "test -e /var/lib/dcos-net/migration.json && echo undo || echo apply")).trim();
-      const moment = (next() * KILLED_WITHIN).toFixed(2);
-      await cluster.machine(host).run(["timeout", "-s", "KILL", moment, "dcos-net", "migrate", verb]);
-      const { code, stderr } = await cluster.machine(host).run(["dcos-net", "migrate", verb]);
-      // Two errors are expected: the undo finished before the kill, or an agent is waiting for a master.
-      const refusals = /this host has not been migrated|no migrated master is running/;
-      if (code !== 0) expect(stderr, `${verb} on ${host.address} after ${moment} s`).to.match(refusals);
-      expect(await onAllHosts(addressesOf), `${verb} on ${host.address} after ${moment} s`).to.deep.equal(addresses);
-      await expectTraffic(true);
-    }
-  });
-
-  it("can be undone on every host", async () => {
-    for (const host of cluster.hosts) {
-      const undo = withDnsProbe(host, "dcos-net migrate undo");
-      const { code, stderr } = await cluster.machine(host).run(["sh", "-c", undo]);
-      if (code !== 0) expect(stderr).to.include("this host has not been migrated");
-      expect(
-        await run(
-          host,
-          "systemctl is-active dcos-net.service && systemctl is-active dcos-net-watchdog.service; ls /etc/dcos-net",
-        ),
-      ).to.equal("secret\n");
-      if (isAgent?.(host))
-        expect(JSON.parse(await run(host, `cat ${CNI_DIR}/dcos.conf`))).to.deep.equal(moduleConfig(host));
-      expect((await run(host, "ls /var/lib/dcos-net")).split("\n")).not.to.include("facts.snapshot");
-    }
-    expect(await onAllHosts(addressesOf)).to.deep.equal(addresses);
-    expect(await onAllHosts(describeTunnel)).to.deep.equal(originalTunnels);
-    const left = await onAllHosts((host) =>
-      run(host, `ip link show | grep -E 'alias|m-dcos6' || ls -A ${PLUGINS} || true`),
-    );
-    expect(left.join(""), "marks, links and plugins of ours").to.equal("");
-    expect(await onAllHosts(listFiles)).to.deep.equal(originalFiles);
-    tried.add("dcos-net migrate undo");
-    expect([...tried], "commands of the manual").to.have.members(COMMANDS);
-  });
-
   it("runs the agent in the DC/OS unit, follows DC/OS changes and restores the host exactly", async () => {
     // The test kernel may lack IPVS. This master runs no client that needs virtual IPs.
     const host = cluster.hosts[1] as Host;
+    // The other hosts stay migrated, because a master without peers waits 15 s for them at each start.
+    await run(host, withDnsProbe(host, "dcos-net migrate undo"));
     const pidOf = (unit: string) => run(host, `systemctl is-active ${unit} && cat /run/test/units/${unit}.pid`);
     await run(host, `echo '{ "l4lb":"off" }' >${SETTINGS}; chmod 640 ${SETTINGS}; mv /etc/resolv.conf /run`);
     const before = await listFiles(host);
@@ -337,6 +297,49 @@ describePeer("migrating a live DC/OS cluster", NEEDS, function () {
     expect(await run(host, "ls /run/dcos-net")).to.not.match(/^dns-/m);
     await run(host, `mv /run/resolv.conf /etc; rm ${SETTINGS}; getent ahostsv4 ready.spartan`);
     await run(host, "systemctl start dcos-mesos-master.service");
+    await expectTraffic();
+  });
+
+  it(`can be killed at any point and rerun, in both directions (seed ${SEED})`, async () => {
+    const next = seededRandom(SEED);
+    for (let kill = 0; kill < KILLS; kill++) {
+      const host = cluster.hosts[Math.floor(next() * cluster.hosts.length)] as Host;
+      const verb = (await run(host, "test -e /var/lib/dcos-net/migration.json && echo undo || echo apply")).trim();
+      const moment = (next() * KILLED_WITHIN).toFixed(2);
+      await cluster.machine(host).run(["timeout", "-s", "KILL", moment, "dcos-net", "migrate", verb]);
+      const { code, stderr } = await cluster.machine(host).run(["dcos-net", "migrate", verb]);
+      // Two errors are expected: the undo finished before the kill, or an agent is waiting for a master.
+      const refusals = /this host has not been migrated|no migrated master is running/;
+      if (code !== 0) expect(stderr, `${verb} on ${host.address} after ${moment} s`).to.match(refusals);
+      expect(await onAllHosts(addressesOf), `${verb} on ${host.address} after ${moment} s`).to.deep.equal(addresses);
+      await expectTraffic(true);
+    }
+  });
+
+  it("can be undone on every host", async () => {
+    for (const host of cluster.hosts) {
+      const undo = withDnsProbe(host, "dcos-net migrate undo");
+      const { code, stderr } = await cluster.machine(host).run(["sh", "-c", undo]);
+      if (code !== 0) expect(stderr).to.include("this host has not been migrated");
+      expect(
+        await run(
+          host,
+          "systemctl is-active dcos-net.service && systemctl is-active dcos-net-watchdog.service; ls /etc/dcos-net",
+        ),
+      ).to.equal("secret\n");
+      if (isAgent?.(host))
+        expect(JSON.parse(await run(host, `cat ${CNI_DIR}/dcos.conf`))).to.deep.equal(moduleConfig(host));
+      expect((await run(host, "ls /var/lib/dcos-net")).split("\n")).not.to.include("facts.snapshot");
+    }
+    expect(await onAllHosts(addressesOf)).to.deep.equal(addresses);
+    expect(await onAllHosts(describeTunnel)).to.deep.equal(originalTunnels);
+    const left = await onAllHosts((host) =>
+      run(host, `ip link show | grep -E 'alias|m-dcos6' || ls -A ${PLUGINS} || true`),
+    );
+    expect(left.join(""), "marks, links and plugins of ours").to.equal("");
+    expect(await onAllHosts(listFiles)).to.deep.equal(originalFiles);
+    tried.add("dcos-net migrate undo");
+    expect([...tried], "commands of the manual").to.have.members(COMMANDS);
   });
 
   it("finds the file systems on which a step would fail", async () => {
