@@ -13,8 +13,11 @@ export interface MigrationHost {
   readonly address: string;
   readonly name?: string;
   readonly role: "master" | "agent";
-  /** `decommissioned`: the host still has an allocation, but is neither a master nor a registered Mesos agent. */
-  readonly state: "unmigrated" | "migrated" | "unreachable" | "decommissioned";
+  /**
+   * `rejected`: the agent runs, but the cluster does not accept its identity key. `decommissioned`: the host still has
+   * an allocation, but is neither a master nor a registered Mesos agent.
+   */
+  readonly state: "unmigrated" | "migrated" | "rejected" | "unreachable" | "decommissioned";
   readonly mode?: string;
   readonly release?: string;
   /** `running`, `stopped` or `absent`. */

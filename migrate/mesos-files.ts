@@ -23,14 +23,14 @@ export function listMesosKeys(files: Files, role: Role): KeyOutcome[] {
   });
   const carried = (key: string, file: string, detail: string): KeyOutcome => ({ key, file, status: "carried", detail });
   const scripts = [
-    carried("detect_ip", `${SCRIPTS}/detect_ip`, "advertise_address"),
+    kept("detect_ip", `${SCRIPTS}/detect_ip`, "DC/OS; the agent uses the address that the daemon saved"),
     carried("detect_ip_public", `${SCRIPTS}/detect_ip_public`, "dns_public_command"),
     kept("detect_ip6", `${SCRIPTS}/detect_ip6`),
   ].filter(({ file }) => files.stat(file) !== undefined);
   if (role === "master") {
     const keys = readJsonEntries(files, MASTER_MODULE).map(([key]) =>
       key === "network"
-        ? carried(`overlay_master.${key}`, MASTER_MODULE, "the overlay definitions")
+        ? kept(`overlay_master.${key}`, MASTER_MODULE, "the Mesos overlay module; the agent uses its running overlays")
         : kept(`overlay_master.${key}`, MASTER_MODULE, "the Mesos overlay module"),
     );
     return [...scripts, ...keys];

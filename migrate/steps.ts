@@ -20,6 +20,7 @@ import {
 } from "./executable.ts";
 import type { ChangedFile, Journal } from "./journal.ts";
 import { describeLinkChanges, readLiveState } from "./live-state.ts";
+import { describeKeptState, hasRevokedKey } from "./revocation.ts";
 import { AGENT_PATHS, hasOverlay } from "./settings.ts";
 import { differsFromFile, findLegacySettings, followLink, restoreSettings, writeSettings } from "./settings-file.ts";
 import type { Report, Step, StepContext, UndoContext } from "./step.ts";
@@ -174,7 +175,9 @@ async function checkHost({ host, found, journal }: StepContext): Promise<void> {
     // A host with the wrong secret finds no other node, but can be ready with the subnets that it saved earlier.
     const isAlone = node.role === "agent" && config.overlay_store !== "file" && (status?.cluster?.alive ?? 0) < 2;
     if (health.isReady && !isAlone) break;
-    if (performance.now() > deadline) throw notReadyError(health, node.role);
+    // Waiting cannot help a host that has just learned of its removal.
+    const isRevoked = findRejection(health) !== undefined && hasRevokedKey(host.files, config.state_dir);
+    if (isRevoked || performance.now() > deadline) throw notReadyError(health, node.role);
     await Bun.sleep(POLL_INTERVAL_MS);
   }
   const liveState = readLiveState(host.kernel, host.files, config, allocations.network);
@@ -187,8 +190,15 @@ async function checkHost({ host, found, journal }: StepContext): Promise<void> {
   });
 }
 
+function findRejection({ findings }: Pick<AgentHealth, "findings">): AgentHealth["findings"][number] | undefined {
+  return findings.find(({ kind }) => kind === "node-untrusted");
+}
+
 /** Reports why the agent is not ready. Suggests migrating a master only if this host is waiting for one. */
 export function notReadyError({ news, findings }: Pick<AgentHealth, "news" | "findings">, role: Role): NetError {
+  const rejection = findRejection({ findings });
+  if (rejection !== undefined)
+    return new NetError("permission", { tried: "migrate this host", said: rejection.cause, remedy: rejection.remedy });
   const needsMaster = role === "agent" && findings.some(({ kind }) => kind === "unassigned" || kind === "no-master");
   const masterFix = "make sure that a migrated master with the same secret is running and reachable";
   const fix = needsMaster ? masterFix : "fix the reported problem";
@@ -265,5 +275,5 @@ export async function undoSteps(context: UndoContext, report: Report, steps = ST
   }
   journal.removeDirectories();
   journal.remove();
-  report(`kept ${context.config.state_dir}, because the host needs its identity key to join again`);
+  report(describeKeptState(context.host.files, context.config.state_dir));
 }

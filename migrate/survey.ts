@@ -22,6 +22,7 @@ import { type LiveState, readLiveState } from "./live-state.ts";
 import { findPluginPathProblem, listMesosKeys } from "./mesos-files.ts";
 import { chooseMode, type ModeChoice, type PlanIssue } from "./mode.ts";
 import { readOverlayState } from "./overlay-state.ts";
+import { findRevocation } from "./revocation.ts";
 import { checkSecret, type SecretCheck } from "./secret-check.ts";
 import { deriveSettings, type GivenSettings, hasOverlay, hasVips } from "./settings.ts";
 import { readOperatorSettings } from "./settings-file.ts";
@@ -65,7 +66,7 @@ export interface Survey {
   readonly liveState: LiveState;
   /** Docker bridge networks that are named after an overlay. */
   readonly dockerNetworks: readonly string[];
-  /** Unmet requirements of the mode, invalid settings, missing masters and a refused secret. */
+  /** A revoked key, unmet requirements of the mode, invalid settings, missing masters and a refused secret. */
   readonly obstacles: readonly PlanIssue[];
   /** Set if the secret could not be compared with the cluster's secret, or if the migrated hosts disagree. */
   readonly secretWarning?: PlanIssue | undefined;
@@ -124,6 +125,7 @@ export async function survey(host: MigrationHost, isOnline: boolean): Promise<Su
   const needsStore = isOnline && node.role === "master" && journal?.notes.switched !== true;
   const store = needsStore ? await checkStore(config) : undefined;
   const invalid = await listInvalidSettings(host, { config, problems });
+  const revocation = isOnline ? findRevocation(files, config.state_dir, journal !== undefined) : undefined;
   const isGiven = (key: string): boolean => Object.hasOwn(given, key);
   return {
     node,
@@ -133,7 +135,9 @@ export async function survey(host: MigrationHost, isOnline: boolean): Promise<Su
     state,
     liveState,
     dockerNetworks: isOnline ? await listDockerNetworks(config.docker_socket, overlays) : [],
-    obstacles: [...unmet, ...invalid, ...[masters.obstacle ?? [], store ?? [], secret.obstacle ?? []].flat()],
+    obstacles: [revocation, ...unmet, ...invalid, masters.obstacle, store, secret.obstacle].flatMap(
+      (each) => each ?? [],
+    ),
     secretWarning: secret.warning,
     masterError: masters.error,
     settings,

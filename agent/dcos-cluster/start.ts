@@ -78,6 +78,7 @@ export class Migration implements RunningFeature {
       publishers: config.dcos_publisher,
       allocated: config.dcos_overlay === "on" ? records.map(({ address }) => formatIp(address)) : undefined,
       nodes: new Map(byAddress),
+      secrets: source.trust?.commands.report(),
       earlyHosts: source.definition.list(earlyHostKind),
       silentHosts: coordinator.body.dcos?.silentHosts ?? [],
     });

@@ -1,4 +1,5 @@
 import type { MigrationHost, MigrationStatus } from "../../api/migration.ts";
+import { describeRejoin, type NodeSecrets } from "../../cluster/trust/commands.ts";
 import type { NodeBody } from "../../facts/fact.ts";
 import type { MemberStatus } from "../../gossip/membership.ts";
 import { formatCount } from "../../lib/count.ts";
@@ -12,6 +13,10 @@ export interface StatusInput {
   readonly allocated: readonly string[] | undefined;
   /** The gossip members by address. */
   readonly nodes: ReadonlyMap<string, { readonly id: string; readonly status: MemberStatus; readonly body: NodeBody }>;
+  /** The cluster's verdicts on the identity keys, and the number of the latest secret rotation. */
+  readonly secrets?:
+    | { readonly generation: number; readonly nodes: readonly Pick<NodeSecrets, "id" | "identity">[] }
+    | undefined;
   /** IDs of the hosts that were unmigrated when the publishers were stopped. */
   readonly earlyHosts: Pick<ReadonlySet<string>, "has">;
   /** Addresses of the unmigrated hosts that do not respond. */
@@ -28,8 +33,10 @@ export function buildMigrationStatus(input: StatusInput): MigrationStatus {
   const migrated = [...nodes].flatMap(([address, { id }]) => (id === dcosNodeId(address) ? address : []));
   const [agents, imported] = [inventory.agents && new Set(inventory.agents), allocated && new Set(allocated)];
   const addresses = new Set([...inventory.masters, ...(agents ?? []), ...(imported ?? []), ...migrated]);
+  const rejected = listRejected(input);
   const described = [...addresses]
     .map((address) => describeHost(input, address, agents?.has(address), imported?.has(address)))
+    .map((host) => withRejection(host, nodes.get(host.address)?.id ?? dcosNodeId(host.address), rejected))
     .sort((a, b) => b.role.localeCompare(a.role) || a.address.localeCompare(b.address, "en", { numeric: true }));
   const needsPublishers = publishers === "on" && described.some(({ state }) => state === "unmigrated");
   const hosts = needsPublishers ? described.map(requirePublisher) : described;
@@ -39,11 +46,40 @@ export function buildMigrationStatus(input: StatusInput): MigrationStatus {
   // An isolated agent host cannot determine which hosts are migrated or down, so its advice for them would be wrong.
   if (alive.length === 1 && hosts.some(({ address, role }) => address === alive[0] && role === "agent")) {
     problems.push("this host reaches no other migrated host, so the states of the other hosts may be wrong");
-    const next = "check that a migrated master is running, and check this host's firewall and cluster secret";
+    const hasMaster = hosts.some(({ role, state }) => role === "master" && state !== "unmigrated");
+    const next = hasMaster
+      ? "check that a migrated master is running, and check this host's firewall and cluster secret"
+      : "run `dcos-net migrate apply` on a master; if one is already migrated, check this host's firewall and cluster secret";
     return { publishers, hosts: hosts.map(({ next: _next, ...host }) => host), problems, next };
   }
   const next = describeNextStep(hosts, publishers, problems);
   return { publishers, hosts, problems, ...(next && { next }) };
+}
+
+/** Before the first rotation, a key that is not pinned belongs to a node that has just joined. */
+function listRejected({ secrets }: StatusInput): Map<string, NodeSecrets["identity"]> {
+  const verdicts = ["removed", "mismatch", ...(secrets?.generation ? ["unknown"] : [])];
+  return new Map(secrets?.nodes.flatMap(({ id, identity }) => (verdicts.includes(identity) ? [[id, identity]] : [])));
+}
+
+function withRejection(host: MigrationHost, id: string, rejected: ReturnType<typeof listRejected>): MigrationHost {
+  const identity = rejected.get(id);
+  const readmit = `decommission the host in DC/OS; to readmit it instead, ${describeRejoin(id)}`;
+  if (identity !== undefined && host.state === "migrated") {
+    const [problem, next] =
+      identity === "removed"
+        ? ["the host was removed with `dcos-net node remove`, and its agent still uses the revoked key", readmit]
+        : ["the cluster does not accept the host's identity key", "run `dcos-net status` on this host"];
+    return { ...host, state: "rejected", blocksFinish: true, problems: [problem], next };
+  }
+  if (identity !== "removed" || host.state === "decommissioned") return host;
+  // The address may already belong to a new host.
+  const problems = ["the last migrated host at this address was removed with `dcos-net node remove`", ...host.problems];
+  return {
+    ...host,
+    problems,
+    next: `if this is a new host, run \`dcos-net migrate apply\` there; otherwise, ${readmit}`,
+  };
 }
 
 /** An older release reports no mode, and migrates a host without a publisher. */
@@ -139,6 +175,7 @@ function describeNextStep(
     const order = unmigrated.some(({ role }) => role === "master") ? ", masters first" : "";
     return `run \`dcos-net migrate apply\` on ${formatCount(unmigrated.length, "unmigrated host")}${order}`;
   }
-  if (problems.length > 0 || hosts.some(({ blocksFinish }) => blocksFinish)) return "resolve the reported problems";
+  if (problems.length > 0 || hosts.some((host) => host.blocksFinish || host.problems.length > 0))
+    return "resolve the reported problems";
   return publishers === "on" ? "run `dcos-net migrate finish`" : undefined;
 }

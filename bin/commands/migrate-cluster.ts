@@ -94,7 +94,7 @@ function formatStatus({ publishers, hosts, problems, next }: MigrationStatus): s
     return [...host.problems, ...(hasOwnStep ? [`next: ${host.next}`] : [])].map((text) => `${host.address}: ${text}`);
   });
   const active = hosts.filter(({ state }) => state !== "decommissioned");
-  const migrated = active.filter(({ state }) => state !== "unmigrated");
+  const migrated = active.filter(({ state }) => state !== "unmigrated" && state !== "rejected");
   return [
     ...table(["ADDRESS", "NAME", "ROLE", "STATE", "MODE", "RELEASE", "PUBLISHER"], rows),
     "",

@@ -5,6 +5,7 @@ import { clearRefreshFailure, recordRefresh } from "../../host/dcos/refresh-fail
 import { show } from "../../host/output.ts";
 import { executable, requireRoot } from "../../host/self.ts";
 import { withoutPassword } from "../../host/settings-status.ts";
+import { type AgentStatus, readStatus } from "../../host/status-file.ts";
 import { NetError } from "../../lib/error.ts";
 import type { UndoContext } from "../../migrate/step.ts";
 import type { MigrationHost, Survey } from "../../migrate/survey.ts";
@@ -109,8 +110,24 @@ async function undo(app: App, options: Options): Promise<void> {
   using _ = lockHost(app, tried);
   const context = await requireMigration(app, await createHost(app, options), tried);
   const { undoSteps } = await import("../../migrate/steps.ts");
-  await report(app, options, (onStep) => undoSteps(context, onStep));
+  const { warnOfLastMaster } = await import("../../migrate/last-master.ts");
+  const { config, journal } = context;
+  const isSwitched = journal.notes.switched === true || journal.isLegacy;
+  const warnings = isSwitched ? await warnOfLastMaster(config, readMembers(app, config.run_dir)) : [];
+  await report(app, options, (onStep) => {
+    for (const line of warnings) onStep(line);
+    return undoSteps(context, onStep);
+  });
   clearRefreshFailure(app.files);
+}
+
+function readMembers({ files }: App, runDir: string): AgentStatus["cluster"] {
+  try {
+    return readStatus(files, runDir)?.cluster;
+  } catch {
+    // A damaged status file must not prevent a rollback.
+    return undefined;
+  }
 }
 
 async function refresh(app: App, print: (text: string) => void): Promise<void> {

@@ -1,6 +1,7 @@
 import type { Command } from "commander";
 import type { NodeSecrets, SecretReport } from "../../cluster/trust/commands.ts";
 import { show, table } from "../../host/output.ts";
+import { isDcosNodeId } from "../../overlay/leader/dcos-id.ts";
 import type { App } from "../app.ts";
 import { describeAbsentNodes, describePendingRotation, followProgress, querySecrets } from "../secret-progress.ts";
 import { type ApiOptions, queryAgent, withApi } from "./api-option.ts";
@@ -41,15 +42,13 @@ async function rotate(app: App, options: ApiOptions): Promise<void> {
   ]);
 }
 
-function formatReport(report: SecretReport): string[] {
-  const rows = report.nodes.map(({ id, hostname, status, identity, primary, accepted }) => [
-    hostname || "?",
-    id,
-    status,
-    IDENTITY_LABELS[identity],
-    primary ?? "-",
-    accepted.join(" ") || "-",
-  ]);
+export function formatReport(report: SecretReport): string[] {
+  const rows = report.nodes.map(({ id, hostname, status, identity, primary, accepted }) => {
+    // The cluster knows such a host only from its DC/OS allocation.
+    const isUnmigrated = isDcosNodeId(id) && status === "forgotten" && identity === "unknown";
+    const labels = isUnmigrated ? ["unmigrated", "-"] : [status, IDENTITY_LABELS[identity]];
+    return [hostname || "?", id, ...labels, primary ?? "-", accepted.join(" ") || "-"];
+  });
   return [
     ...table(["NODE", "ID", "STATUS", "IDENTITY", "PRIMARY", "ACCEPTED"], rows),
     ...(report.rotating ? [`A rotation is in progress: ${describePendingRotation(report)}.`] : []),

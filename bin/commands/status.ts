@@ -63,9 +63,8 @@ export function formatStatus(
   { healthy, findings, agent, beside = [] }: Omit<StatusOutput, "news">,
   now: number,
 ): string[] {
-  const [impact] = findings.flatMap((finding) => finding.impact ?? []);
   const lines = [
-    healthy ? "healthy" : ["NOT HEALTHY", ...(impact === undefined ? [] : [impact])].join(": "),
+    formatVerdict(healthy, findings),
     ...findings.flatMap((finding) => formatFindingWithFix(finding, now)),
   ];
   if (agent === undefined) return lines;
@@ -83,6 +82,14 @@ export function formatStatus(
     ...(agent.vips === undefined ? [] : formatVipStatus(agent.vips, ago)),
     ...repaired.slice(0, REPAIRS_SHOWN).map(({ at, objects }) => `repaired        ${ago(at)}: ${objects.join("; ")}`),
   ];
+}
+
+/** The line starts with "healthy" whenever the exit status is 0, because scripts may rely on that word. */
+function formatVerdict(healthy: boolean, findings: readonly Finding[]): string {
+  const [impact] = findings.flatMap((finding) => finding.impact ?? []);
+  if (!healthy) return impact === undefined ? "NOT HEALTHY" : `NOT HEALTHY: ${impact}`;
+  const degraded = findings.filter(({ severity }) => severity === "degraded").length;
+  return degraded === 0 ? "healthy" : `healthy, but DEGRADED: ${formatCount(degraded, "problem")} to fix`;
 }
 
 /** Formats `! object: cause`, then the suggested fix. Notices use `-` instead of `!`. */

@@ -94,8 +94,7 @@ export class TrustCommands {
     }
     const { identity, status } = this.#findNode(node, tried);
     if (status === "alive" && identity !== "removed" && !force) {
-      const remedy = "run `dcos-net leave` on that node first, or use --force to disconnect its containers";
-      throw new NetError("busy", { tried, said: "the node is alive", remedy });
+      throw new NetError("busy", { tried, said: "the node is alive", remedy: describeLiveRemoval(node) });
     }
     await this.#prepareRotation(tried, node);
     // A new DC/OS host may be running with a key that this node has not pinned yet.
@@ -222,8 +221,15 @@ const REJOIN = "run `dcos-net leave --force`, then `dcos-net join` with a new to
 const REJOIN_DCOS =
   "run `dcos-net migrate undo`, delete the state directory, copy the current secret file, and run `dcos-net migrate apply`";
 
-function describeRejoin(node: string): string {
+export function describeRejoin(node: string): string {
   return isDcosNodeId(node) ? REJOIN_DCOS : REJOIN;
+}
+
+/** Mesos manages the subnets of a DC/OS host, so a removal does not disconnect its containers. */
+export function describeLiveRemoval(node: string): string {
+  return isDcosNodeId(node)
+    ? "decommission the host in DC/OS and shut it down first, or use --force to revoke its key now"
+    : "run `dcos-net leave` on that node first, or use --force to disconnect its containers";
 }
 
 export const REMOVAL_NOTICE = {

@@ -21,7 +21,7 @@ export interface IdentityKey {
  * also stops using the original's key.
  */
 export async function loadIdentityKey(files: Files, stateDir: string, node: string, log: Log): Promise<IdentityKey> {
-  const path = `${stateDir}/identity.pem`;
+  const path = identityPath(stateDir);
   const bytes = files.read(path, MAX_FILE_BYTES);
   const stored = bytes && parseIdentityKey(new TextDecoder().decode(bytes), node);
   if (stored !== undefined) return stored;
@@ -31,6 +31,21 @@ export async function loadIdentityKey(files: Files, stateDir: string, node: stri
   const generated = generateIdentityKey(node);
   await replaceDurably(files, path, generated.pem);
   return generated;
+}
+
+/** Returns the stored public key and the node ID in its certificate, or undefined if the file is missing or damaged. */
+export function readStoredIdentity(files: Files, stateDir: string): { node: string; publicKey: string } | undefined {
+  try {
+    const pem = new TextDecoder().decode(files.read(identityPath(stateDir), MAX_FILE_BYTES));
+    const { subject, publicKey } = new X509Certificate(pem);
+    return { node: subject.replace(/^CN=/, ""), publicKey: encodePublicKey(publicKey) };
+  } catch {
+    return undefined;
+  }
+}
+
+function identityPath(stateDir: string): string {
+  return `${stateDir}/identity.pem`;
 }
 
 export function generateIdentityKey(node: string): IdentityKey {

@@ -221,7 +221,9 @@ export class NodeTrust {
     const remaining = this.commands.filterPresent(removed);
     const departed = remaining.filter((node) => !member.isAlive(node));
     if (departed.length > 0) await forget(departed);
-    return remaining.length === 0 ? undefined : `waiting to release the addresses of ${remaining.join(", ")}`;
+    if (remaining.length === 0) return undefined;
+    const advice = departed.length < remaining.length ? "; stop the agent on any removed host that still runs it" : "";
+    return `waiting to release the addresses of ${remaining.join(", ")}${advice}`;
   }
 
   #mayHaveSecret(subjects: readonly string[]): boolean {

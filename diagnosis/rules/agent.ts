@@ -29,7 +29,7 @@ export const AGENT_RULES: readonly DiagnosisRule[] = [
       if (agent === undefined || agent.pid !== undefined) return;
       yield {
         object: "agent",
-        cause: `no agent has run on this host (${agent.runDir})`,
+        cause: `the agent is not running (no status file in ${agent.runDir})`,
         remedy:
           "run `dcos-net init` or `dcos-net join ADDRESS`; if the host is already configured, start the agent: `systemctl enable --now dcos-net-agent`",
         impact: "this host is not participating in the cluster",

@@ -64,7 +64,8 @@ export const DEFINITION_RULES: readonly DiagnosisRule<DefinitionObservations>[] 
         yield {
           object: `node ${node}`,
           cause: `the node is alive, but this node cannot exchange the cluster definition with it: ${problem}`,
-          remedy: "allow TCP connections to the gossip port between the nodes, and run `dcos-net status` on that node",
+          remedy:
+            "run `dcos-net status` on that node; if the cluster accepts the node, allow TCP connections to the gossip port between the nodes",
           scope: node,
         };
       }

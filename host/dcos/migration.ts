@@ -10,6 +10,9 @@ export const UNIT_DIRECTORY = "/etc/systemd/system";
 /** The journal format of release a5a9f4e. */
 export const LEGACY_JOURNAL_VERSION = 1;
 
+const NO_MASTER_REMEDY =
+  "start or reconnect a migrated master; if none is left, run `dcos-net migrate apply` on a DC/OS master";
+
 export function journalPath(stateDir: string): string {
   return `${stateDir}/migration.json`;
 }
@@ -26,7 +29,7 @@ export function hasLegacyJournal(files: Files, stateDir: string): boolean {
   }
 }
 
-/** Adapts the commands in the suggested fixes to the unit that runs the agent on this host. */
+/** Adapts the suggested fixes to a migrated host, and to the unit that runs its agent. */
 export function withAgentUnit(
   findings: readonly Finding[],
   config: Pick<Config, "migration_mode">,
@@ -35,7 +38,7 @@ export function withAgentUnit(
   // The migration writes its settings before it starts the agent for the first time.
   const adapted = findings.map((finding) => ({
     ...finding,
-    remedy: finding.remedy.replace(
+    remedy: (finding.kind === "no-master" ? NO_MASTER_REMEDY : finding.remedy).replace(
       /^run `dcos-net init` or `dcos-net join ADDRESS`/,
       "if the migration is incomplete, run `dcos-net migrate apply` or `dcos-net migrate undo`",
     ),

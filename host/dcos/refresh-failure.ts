@@ -14,6 +14,8 @@ export const REFRESH_FAILURE_FILE = "/run/dcos-net-refresh-failure.json";
 const MAX_TEXT = 600;
 const MAX_FILE_BYTES = 1 << 14;
 const DEFAULT_REMEDY = "run `dcos-net migrate plan`, and fix the reported problem";
+/** `status` shows the remedy, so "this command" would name the wrong command. */
+const RERUN_ADVICE = /,? (?:and )?then (?:rerun this command(?: to resume)?|try again)/g;
 
 /** The texts become part of a node fact, which allows only short, single-line text. */
 function clean(text: string): string {
@@ -38,7 +40,7 @@ export async function recordRefresh(
     const known = error instanceof NetError ? error : undefined;
     const failure: RefreshFailure = {
       cause: clean(known?.said === undefined ? messageOf(error) : `cannot ${known.tried}: ${known.said}`),
-      remedy: clean(known?.remedy ?? DEFAULT_REMEDY),
+      remedy: clean(known?.remedy?.replace(RERUN_ADVICE, "") ?? DEFAULT_REMEDY),
       since: readRefreshFailure(files, path)?.since ?? Date.now(),
     };
     // A failure to write the record must not hide the original error.

@@ -235,7 +235,7 @@ describe("the command line", () => {
     const { status, output } = await run(["status", "--run-dir", directory]);
     expect(status).to.equal(1);
     expect(output).to.include("NOT HEALTHY");
-    expect(output).to.include("no agent has run on this host");
+    expect(output).to.include("the agent is not running (no status file in ");
   });
 
   it("prints sample CNI configurations in each runtime's format", async () => {

@@ -121,6 +121,14 @@ describe("the agent status", () => {
     ]);
   });
 
+  it("is printed as degraded in the first line, unless all findings are notices", () => {
+    const finding = { kind: "k", object: "o", cause: "c", remedy: "r", since: "2026-01-01T00:00:00.000Z" };
+    const firstLine = (severity: "degraded" | "notice") =>
+      formatStatus({ healthy: true, findings: [{ ...finding, severity }], agent: undefined }, now)[0];
+    expect(firstLine("degraded")).to.equal("healthy, but DEGRADED: 1 problem to fix");
+    expect(firstLine("notice")).to.equal("healthy");
+  });
+
   it("is printed with findings first and recent repairs last", () => {
     const agent = status({ repaired: [{ at: "2026-01-01T00:00:30.000Z", objects: ["add link vtep1024"] }] });
     const lines = formatStatus({ healthy: true, findings: [], agent }, Date.parse("2026-01-01T00:01:00.000Z"));

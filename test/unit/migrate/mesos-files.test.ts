@@ -6,6 +6,7 @@ const ETC = "/opt/mesosphere/etc";
 const PLUGINS = "/opt/mesosphere/active/cni";
 const OVERRIDE = "/var/lib/dcos/mesos-slave-common";
 const FILES = {
+  "/opt/mesosphere/bin/detect_ip": "",
   "/opt/mesosphere/bin/detect_ip6": "",
   [`${ETC}/mesos-slave-common`]: `MESOS_PORT=5051\nMESOS_NETWORK_CNI_PLUGINS_DIR=${PLUGINS}/:/opt/other/\n`,
   [`${ETC}/dcos/network/cni/calico.conf`]: "{}",
@@ -18,13 +19,15 @@ describe("the network configuration of Mesos", () => {
     const list = (role: "agent" | "master") =>
       listMesosKeys(filesWith(FILES), role).map(({ key, status }) => `${key} ${status}`);
     expect(list("agent")).to.deep.equal([
+      "detect_ip kept",
       "detect_ip6 kept",
       "calico.conf kept",
       "ucr-default-bridge.conf kept",
       "MESOS_NETWORK_CNI_PLUGINS_DIR kept",
     ]);
     expect(list("master")).to.include.members([
-      "overlay_master.network carried",
+      "detect_ip kept",
+      "overlay_master.network kept",
       "overlay_master.replicated_log_dir kept",
     ]);
   });

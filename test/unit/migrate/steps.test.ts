@@ -24,7 +24,7 @@ async function beginMigration() {
       };
       return { name, message: name, restartsAgent, isOutdated: () => name === outdated, apply: action, undo: action };
     });
-    const context = { journal: journal(), config: { state_dir: "/state" } } as StepContext;
+    const context = { host: { files }, journal: journal(), config: { state_dir: "/state" } } as StepContext;
     const outcome = await direction(context, () => {}, steps).then(() => "completed", messageOf);
     expect(outcome).to.include(failAt === undefined ? "completed" : "interrupted");
     return started;
@@ -73,6 +73,11 @@ describe("migration steps", () => {
 });
 
 describe("the error for an agent that is not ready", () => {
+  it("gives the remedy of a rejection, because another attempt cannot succeed", () => {
+    const findings = [{ kind: "node-untrusted", cause: "removed", remedy: "rejoin" } as Finding];
+    expect(notReadyError({ news: [], findings }, "agent")).to.include({ said: "removed", remedy: "rejoin" });
+  });
+
   for (const [kind, role, fix] of [
     ["unassigned", "agent", "make sure that a migrated master with the same secret is running and reachable"],
     ["unassigned", "master", "fix the reported problem"],

@@ -111,6 +111,13 @@ describe("the units of a migrated host", () => {
     }
   });
 
+  it("lead from a missing master to migrate, and not to a promotion", () => {
+    const findings = [{ kind: "no-master", remedy: "promote" } as Finding];
+    expect(withAgentUnit(findings, { migration_mode: "none" })[0]?.remedy).to.equal("promote");
+    for (const mode of ["dcos", "full"] as const)
+      expect(withAgentUnit(findings, { migration_mode: mode })[0]?.remedy).to.include("apply` on a DC/OS master");
+  });
+
   it("are named in the suggested fixes", () => {
     const remedy = "`systemctl restart dcos-net-agent`, `journalctl --unit dcos-net-agent`, rule dcos-net-agent";
     const fix = (mode: "dcos" | "full") => withAgentUnit([{ remedy } as Finding], { migration_mode: mode })[0]?.remedy;

@@ -34,6 +34,39 @@ describe("the status of a migration", () => {
     const dcos = { mode: "dcos", publisher: "running", refreshFailure: { cause: "bad MTU", remedy: "fix it" } };
     const [host] = build({ nodes: new Map([node(1, "alive", dcos)]) }).hosts;
     expect(host).to.deep.include({ problems: ["bad MTU"], next: "on this host, fix it" });
+    expect(build({ nodes: new Map([node(1, "alive", dcos)]) }).next).to.equal("resolve the reported problems");
+  });
+
+  for (const [identity, generation, state] of [
+    ["removed", 1, "rejected"],
+    ["mismatch", 0, "rejected"],
+    ["unknown", 1, "rejected"],
+    ["unknown", 0, "migrated"],
+    ["trusted", 1, "migrated"],
+  ] as const) {
+    it(`lists a running host as ${state} if its identity is ${identity} after ${generation} rotations`, () => {
+      const { hosts, next } = build({
+        publishers: "off",
+        nodes: new Map([1, 2].map((number) => node(number, "alive", { mode: "dcos", publisher: "stopped" }))),
+        secrets: { generation, nodes: [{ id: `dcos-${address(2)}`, identity }] },
+      });
+      const expected = state === "rejected" ? [1, "resolve the reported problems"] : [0, undefined];
+      expect([hosts[1]?.state, hosts[1]?.problems.length, next]).to.deep.equal([state, ...expected]);
+    });
+  }
+
+  it("reports the removal of a host until DC/OS no longer lists it", () => {
+    const secrets = { generation: 1, nodes: [{ id: `dcos-${address(2)}`, identity: "removed" }] } as const;
+    const describeWith = (agents: string[]) =>
+      build({ secrets, inventory: { masters: [address(1)], agents }, allocated: [1, 2].map(address) }).hosts[1];
+    expect(describeWith([address(2)])?.problems.join()).to.contain("node remove");
+    expect(describeWith([address(2)])?.next).to.contain("delete the state directory");
+    expect(describeWith([])).to.deep.include({ state: "decommissioned", problems: [] });
+  });
+
+  it("suggests migrating a master after the last one was rolled back", () => {
+    const nodes = new Map([node(1, "left", { mode: "dcos" }), node(2, "alive", { mode: "dcos" })]);
+    expect(build({ nodes }).next).to.match(/^run `dcos-net migrate apply` on a master/);
   });
 
   it("classifies every host that DC/OS or gossip knows", () => {

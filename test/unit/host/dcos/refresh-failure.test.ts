@@ -24,6 +24,13 @@ describe("the record of a failed refresh", () => {
     expect(readRefreshFailure(files, path)).to.equal(undefined);
   });
 
+  it("omits the advice to repeat the command", async () => {
+    for (const advice of [", then rerun this command", ", then rerun this command to resume", ", then try again"]) {
+      await fail(new NetError("invalid", { tried: "read a.json", said: "empty", remedy: `fix it${advice}` }));
+      expect(readRefreshFailure(files, path)?.remedy).to.equal("fix it");
+    }
+  });
+
   it("is one short line without passwords", async () => {
     await fail(new Error(`zk://user:hidden@a/b\n${"x".repeat(9000)}`));
     expect(readRefreshFailure(files, path)?.cause).to.match(/^zk:\/\/user:\*\*\*@a\/b x{1,600}$/);
