@@ -11,6 +11,7 @@ import { openLinux } from "../kernel/linux.ts";
 import { type Ip, tryParseIp } from "../lib/address.ts";
 import type { FileLock, Files } from "../lib/files.ts";
 import { CatchUp, MAX_CATCH_UP_MS } from "./catch-up.ts";
+import { findConvertedDaemon } from "./daemon-conversion.ts";
 import { DnsBridge } from "./dns-bridge.ts";
 import { hasAddress, isAt, selectBridgeEndpoints } from "./dns-endpoints.ts";
 import {
@@ -118,6 +119,8 @@ async function runBridge(
     guard = await onListening();
     if (next === "agent") lock = delayAgent(files, config.run_dir);
     if (next === "agent") follower.start(config.api_address, [PUBLISHER_API_PORT, config.api_port]);
+    // A converted daemon runs throughout an undo. A restarted one would report incomplete names.
+    else if (findConvertedDaemon(files) !== undefined) follower.start(config.api_address, [PUBLISHER_API_PORT]);
     await replaceServer();
     const start = performance.now();
     const elapsed = (): number => performance.now() - start;
