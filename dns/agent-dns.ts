@@ -54,6 +54,8 @@ export interface Handover {
   readonly forwardZones: readonly ForwardZone[];
   readonly cacheBytes: number;
   readonly workers: number;
+  /** True if the agent had not loaded all records. Older releases omit this field. */
+  readonly isPartial?: boolean;
 }
 
 export interface AgentDnsOptions {
@@ -66,6 +68,8 @@ export interface AgentDnsOptions {
   readonly node: string;
   readonly view: FactView;
   readonly dcosMasters?: NamesOptions["dcosMasters"];
+  /** Returns true while records may still be missing after the start. */
+  readonly isLoading?: () => boolean;
   /** Set if this node runs Mesos-DNS: the zone to serve locally and its additional listen endpoints. */
   readonly mesos?: { readonly zone: Zone; readonly listen: readonly Endpoint[] };
 }
@@ -83,6 +87,7 @@ export class AgentDns {
   readonly #reconciler: DnsReconciler;
   readonly #log: Log;
   readonly #view: FactView;
+  readonly #isLoading: () => boolean;
   readonly #mesosListen: readonly Endpoint[];
   readonly #mesosZone: Zone | undefined;
   readonly #namesOptions: NamesOptions & { publicAddresses: readonly string[] };
@@ -100,7 +105,7 @@ export class AgentDns {
   #hasMesosNames = false;
   #isAnswering = false;
 
-  constructor({ settings, vipRanges, kernel, log, node, view, mesos, dcosMasters }: AgentDnsOptions) {
+  constructor({ settings, vipRanges, kernel, log, node, view, mesos, dcosMasters, isLoading }: AgentDnsOptions) {
     const { workers, cacheBytes, custom } = settings;
     const listen = [...settings.listen, ...(mesos?.listen ?? [])];
     this.#mesosListen = mesos?.listen ?? [];
@@ -108,6 +113,7 @@ export class AgentDns {
     this.#vipRanges = vipRanges;
     this.#log = log;
     this.#view = view;
+    this.#isLoading = isLoading ?? (() => false);
     this.#aliases = buildDomainAliases(settings.clusterId);
     this.#reconciler = new DnsReconciler({ ...settings, kernel });
     this.#interfaceEndpoints = new InterfaceEndpoints(kernel, settings);
@@ -271,6 +277,7 @@ export class AgentDns {
       forwardZones: this.#buildForwardZones(),
       cacheBytes: this.#settings.cacheBytes,
       workers: this.#settings.workers,
+      ...(this.#isLoading() && { isPartial: true }),
     };
   }
 
@@ -287,7 +294,7 @@ export class AgentDns {
     return new DnsServer({
       listen: [],
       zones: this.names.zones,
-      authority: { aliases: this.#aliases, rewrite: (query) => this.#rewriteQuery(query) },
+      authority: { aliases: this.#aliases, rewrite: (query) => this.#rewriteQuery(query), isLoading: this.#isLoading },
       forward: this.forwarder,
       workers,
       tableBytes: TABLE_BYTES,

@@ -12,11 +12,16 @@ export interface Authority {
   readonly rewrite?: (query: Query) => Query;
   /** Whether external names are forwarded. Sets the RA flag. */
   readonly recursion: boolean;
+  /** Returns true while records may still be missing after a start. No name is denied during that time. */
+  readonly isLoading?: () => boolean;
 }
 
-/** The result of handling a message: a reply to send, a query to forward, or a drop. */
+/**
+ * The result of handling a message: a reply to send, a query to forward, or a drop. A provisional reply is a SERVFAIL
+ * for a name that may not have loaded yet.
+ */
 export type Outcome =
-  | { readonly outcome: "reply"; readonly query: Query; readonly message: Uint8Array }
+  | { readonly outcome: "reply"; readonly query: Query; readonly message: Uint8Array; readonly isProvisional?: true }
   | { readonly outcome: "foreign"; readonly query: Query }
   | { readonly outcome: "dropped" };
 
@@ -24,6 +29,11 @@ export type Transport = "udp" | "tcp";
 
 /** Builds the reply's cookie option, including its header, from the client's cookie. */
 export type MakeCookie = (cookie: Uint8Array) => Uint8Array;
+
+const LOADING_REPLY = emptyReply(RCODE.SERVFAIL, {
+  code: EXTENDED_ERROR.NOT_READY,
+  text: "the cluster's names are still loading",
+});
 
 /** Handles an untrusted message without side effects. */
 export function respond(
@@ -35,7 +45,7 @@ export function respond(
   const decoded = decodeQuery(message);
   if (decoded.outcome === "dropped") return decoded;
   const query = withCookie(decoded.query, makeCookie);
-  const send = (reply: Reply): Outcome => ({
+  const send = (reply: Reply): Outcome & { outcome: "reply" } => ({
     outcome: "reply",
     query,
     message: encode(query, reply, transport, authority),
@@ -43,6 +53,8 @@ export function respond(
   if (decoded.outcome === "refused") return send(emptyReply(decoded.rcode));
   const options = { aliases: authority.aliases, overUdp: transport === "udp" };
   const reply = answer(authority.rewrite?.(query) ?? query, authority.zones, options);
+  if (reply?.rcode === RCODE.NXDOMAIN && authority.isLoading?.() === true)
+    return { ...send(LOADING_REPLY), isProvisional: true };
   if (reply !== undefined) return send(reply);
   if (authority.recursion) return { outcome: "foreign", query };
   const text = "this server answers for its own zones only";

@@ -35,6 +35,12 @@ const TRUNCATED_REPLY: Reply = { ...emptyReply(RCODE.NOERROR), truncated: true }
 const DRAIN_TIMEOUT_MS = 2000;
 const DRAIN_POLL_MS = 10;
 
+/** How long a query for an unknown name waits while the records load. Resolvers time out after 5 s by default. */
+const MAX_HOLD_MS = 4000;
+const HOLD_POLL_MS = 25;
+/** Further queries fail immediately, so that held queries leave room for forwarded ones. */
+const MAX_HELD_QUERIES = 256;
+
 export interface DnsServerOptions {
   readonly listen: readonly Endpoint[];
   readonly zones: Zones;
@@ -70,6 +76,7 @@ export class DnsServer {
   /** A stack of name batches waiting to be published. */
   readonly #unpublished: Iterator<Name>[] = [];
   #publishing = false;
+  #heldQueries = 0;
   readonly #cookies: ServerCookies;
   readonly #rateLimit: RateLimit;
   /** While `ending`, the server completes pending queries but accepts no new ones. */
@@ -129,16 +136,20 @@ export class DnsServer {
     for (const cancel of this.#cancels) cancel();
     for (const tcp of this.#tcp) tcp.end();
     await this.#workers.end();
-    const { clock } = this.#options;
-    const deadline = clock.monotonic() + DRAIN_TIMEOUT_MS;
-    while (this.#workers.waiting() > 0 && clock.monotonic() < deadline) {
-      const { promise, resolve } = Promise.withResolvers<void>();
-      clock.schedule(DRAIN_POLL_MS, resolve);
-      await promise;
-    }
+    await this.#waitWhile(() => this.#workers.waiting() > 0, DRAIN_POLL_MS, DRAIN_TIMEOUT_MS);
     this.#state = "stopped";
     for (const tcp of this.#tcp) tcp.stop();
     this.#workers.close();
+  }
+
+  async #waitWhile(condition: () => boolean, pollMs: number, timeoutMs: number): Promise<void> {
+    const { clock } = this.#options;
+    const deadline = clock.monotonic() + timeoutMs;
+    while (condition() && clock.monotonic() < deadline) {
+      const { promise, resolve } = Promise.withResolvers<void>();
+      clock.schedule(pollMs, resolve);
+      await promise;
+    }
   }
 
   /** Keeps the workers' clock current so that they can age cached responses. */
@@ -258,6 +269,7 @@ export class DnsServer {
     message: Uint8Array,
     transport: Transport,
     source?: Uint8Array,
+    canHold = this.#heldQueries < MAX_HELD_QUERIES,
   ): Promise<Uint8Array | undefined> | Uint8Array | undefined {
     try {
       const makeCookie =
@@ -265,6 +277,8 @@ export class DnsServer {
       const outcome = respond(message, transport, this.#authority, makeCookie);
       if (outcome.outcome === "dropped") return undefined;
       const { query } = outcome;
+      if (outcome.outcome === "reply" && outcome.isProvisional && canHold)
+        return this.#hold(message, transport, source);
       if (outcome.outcome === "reply") return this.#applyRateLimit(outcome.message, query, source);
       const forwarded = this.#forwardAndEncode(query, transport).then((reply) =>
         this.#applyRateLimit(reply, query, source),
@@ -273,6 +287,15 @@ export class DnsServer {
     } catch (error) {
       return this.#handleFailure(error);
     }
+  }
+
+  /** Answers a query once the records have loaded, or when the wait ends. */
+  async #hold(message: Uint8Array, transport: Transport, source?: Uint8Array): Promise<Uint8Array | undefined> {
+    this.#heldQueries++;
+    const isLoading = (): boolean => this.#state === "serving" && this.#authority.isLoading?.() === true;
+    await this.#waitWhile(isLoading, HOLD_POLL_MS, MAX_HOLD_MS);
+    this.#heldQueries--;
+    return this.#answer(message, transport, source, false);
   }
 
   #handleFailure(error: unknown): undefined {

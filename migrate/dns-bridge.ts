@@ -1,4 +1,3 @@
-import { createSocket, type Socket } from "node:dgram";
 import { MESOS_DNS_PORT } from "../dns/agent-dns.ts";
 import { type Endpoint, formatEndpoint } from "../dns/endpoint.ts";
 import type { Forwarder } from "../dns/forward/forwarder.ts";
@@ -9,6 +8,7 @@ import { encodeReply } from "../dns/reply.ts";
 import { maxResponseBytes, type Transport } from "../dns/respond.ts";
 import type { DnsSettings } from "../dns/settings.ts";
 import { listenTcp, type TcpServer } from "../dns/tcp.ts";
+import { retireDatagram } from "../kernel/datagram.ts";
 import { formatIp, type Ip } from "../lib/address.ts";
 import { createJsonLog } from "../lib/log.ts";
 import { answerFromSnapshot, type DnsSnapshot } from "./dns-snapshot.ts";
@@ -16,6 +16,13 @@ import { answerFromSnapshot, type DnsSnapshot } from "./dns-snapshot.ts";
 /** Upstream servers do not know these zones. */
 const CLUSTER_ZONES = ["thisdcos.directory", "thisdcos.global", "dcos.directory", "spartan", "zk"];
 const CACHE_BYTES = 1 << 20;
+/** Bun's flag for SO_REUSEADDR. `node:dgram` has an option for it, but hides the file descriptor. */
+const REUSE_ADDRESS = 16;
+const DRAIN_TIMEOUT_MS = 2000;
+const DRAIN_POLL_MS = 10;
+
+/** Bun's type definitions omit `fd`. */
+type UdpSocket = Bun.udp.Socket<"buffer"> & { readonly fd: number };
 
 /**
  * A temporary DNS server for the time between two permanent servers. It answers cluster names from a snapshot and
@@ -25,8 +32,9 @@ export class DnsBridge {
   readonly #snapshot: () => DnsSnapshot;
   readonly #forwarder: Forwarder;
   readonly #localZones: readonly Name[];
-  readonly #udp = new Map<string, Socket>();
+  readonly #udp: { readonly endpoint: Endpoint; readonly socket: UdpSocket }[] = [];
   readonly #tcp = new Map<string, TcpServer>();
+  #pendingQueries = 0;
 
   constructor(snapshot: () => DnsSnapshot, settings: DnsSettings, masters: readonly Ip[]) {
     const { listen, upstreams = [], forwardZones, custom } = settings;
@@ -44,26 +52,34 @@ export class DnsBridge {
   }
 
   isBound(endpoint: Endpoint): boolean {
-    return this.#udp.has(formatEndpoint(endpoint));
+    return this.#udp.some((each) => formatEndpoint(each.endpoint) === formatEndpoint(endpoint));
   }
 
   /**
-   * Binds a UDP socket, and closes the previous one. Does nothing if another server has the address exclusively. Both
-   * the DC/OS daemon and the agent set SO_REUSEADDR, and Linux then delivers queries to the newest socket.
+   * Binds a UDP socket. Does nothing if another server has the address exclusively. Both the DC/OS daemon and the agent
+   * set SO_REUSEADDR, and Linux then delivers queries to the newest socket. An earlier socket stays open, because it
+   * may have queued queries.
    */
   async bind(endpoint: Endpoint): Promise<void> {
-    const socket = createSocket({ type: endpoint.ip.family === 4 ? "udp4" : "udp6", reuseAddr: true });
-    socket.on("message", async (message, { address, port }) => {
-      const reply = await this.#answer(message, "udp");
-      // The socket may have been replaced while the query was forwarded.
-      if (reply !== undefined) this.#udp.get(formatEndpoint(endpoint))?.send(reply, port, address, () => {});
-    });
-    const isBound = await new Promise<boolean>((resolve) => {
-      socket.on("error", () => resolve(false));
-      socket.bind(endpoint.port, formatIp(endpoint.ip), () => resolve(true));
-    });
-    (isBound ? this.#udp.get(formatEndpoint(endpoint)) : socket)?.close();
-    if (isBound) this.#udp.set(formatEndpoint(endpoint), socket);
+    const data = async (socket: Bun.udp.Socket<"buffer">, message: Uint8Array, port: number, address: string) => {
+      const reply = await this.#answerCounted(message, "udp");
+      try {
+        if (reply !== undefined) socket.send(reply, port, address);
+      } catch {
+        // The client is unreachable, or the server has stopped.
+      }
+    };
+    const options = {
+      hostname: formatIp(endpoint.ip),
+      port: endpoint.port,
+      flags: REUSE_ADDRESS,
+      socket: { data, error: () => {} },
+    };
+    try {
+      this.#udp.push({ endpoint, socket: (await Bun.udpSocket(options)) as UdpSocket });
+    } catch {
+      // The caller tries again.
+    }
   }
 
   /** Listens on TCP if the port is free. The agent can share the port with this listener; the DC/OS daemon cannot. */
@@ -73,18 +89,34 @@ export class DnsBridge {
     try {
       this.#tcp.set(
         key,
-        listenTcp(formatIp(endpoint.ip), endpoint.port, (message) => this.#answer(message, "tcp")),
+        listenTcp(formatIp(endpoint.ip), endpoint.port, (message) => this.#answerCounted(message, "tcp")),
       );
     } catch {
       // The previous server is still listening.
     }
   }
 
-  stop(): void {
-    for (const socket of this.#udp.values()) socket.close();
-    this.#udp.clear();
+  /** Leaves new queries to the next server, and answers the queued and forwarded ones before it closes the sockets. */
+  async stop(): Promise<void> {
+    for (const { endpoint, socket } of this.#udp) retireDatagram(socket.fd, endpoint.ip);
+    for (const server of this.#tcp.values()) server.end();
+    const deadline = performance.now() + DRAIN_TIMEOUT_MS;
+    // Timers can run before the sockets are read, so the first pause alone does not empty the queues.
+    await Bun.sleep(DRAIN_POLL_MS);
+    do await Bun.sleep(DRAIN_POLL_MS);
+    while (this.#pendingQueries > 0 && performance.now() < deadline);
+    for (const { socket } of this.#udp.splice(0)) socket.close();
     for (const server of this.#tcp.values()) server.stop();
     this.#forwarder.stop();
+  }
+
+  async #answerCounted(message: Uint8Array, transport: Transport): Promise<Uint8Array | undefined> {
+    this.#pendingQueries++;
+    try {
+      return await this.#answer(message, transport);
+    } finally {
+      this.#pendingQueries--;
+    }
   }
 
   async #answer(message: Uint8Array, transport: Transport): Promise<Uint8Array | undefined> {

@@ -147,7 +147,7 @@ async function runBridge(
     follower.stop();
     await guard?.release();
     await sockets.stop();
-    bridge.stop();
+    await bridge.stop();
     process.off("SIGTSTP", ignore);
   }
 }

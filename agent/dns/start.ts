@@ -1,4 +1,5 @@
 import type { FeatureState } from "../../api/state.ts";
+import { snapshotPath } from "../../cluster/cluster-mode.ts";
 import { createMesosCaller } from "../../cluster/mesos-sources.ts";
 import type { ClusterSource } from "../../cluster/source.ts";
 import { AgentDns } from "../../dns/agent-dns.ts";
@@ -9,6 +10,7 @@ import type { Config } from "../../host/config.ts";
 import { findStandby, stopStandby } from "../../host/standby.ts";
 import type { Kernel } from "../../kernel/kernel.ts";
 import { parseVipSettings, vipRanges } from "../../l4lb/settings.ts";
+import { ViewReadiness } from "../../l4lb/view-readiness.ts";
 import { formatPrefix } from "../../lib/address.ts";
 import { systemClock } from "../../lib/clock.ts";
 import type { Files } from "../../lib/files.ts";
@@ -20,6 +22,7 @@ import { loadEmbeddedMesosDnsConfig } from "./agent-mesos-dns.ts";
 import { CrashStandby } from "./crash-standby.ts";
 import { startStandby, waitForDnsBridge } from "./handover.ts";
 import { HostResolver } from "./host-resolver.ts";
+import { watchRecordLoading } from "./loading.ts";
 import { MesosDns } from "./mesos-dns.ts";
 import { MesosMirror } from "./mesos-mirror.ts";
 import { createEmbeddedCaller } from "./mesos-state.ts";
@@ -53,6 +56,7 @@ export class RunningDns implements RunningFeature {
   readonly #stopRequested = Promise.withResolvers<void>();
   readonly #hostResolver: HostResolver;
   #crashStandby: CrashStandby | undefined;
+  #hasFeatureNames = false;
   #isServing = false;
   #isStopped = false;
   /** The overlay ranges last passed to the server. */
@@ -77,6 +81,7 @@ export class RunningDns implements RunningFeature {
       log,
       node: source.self.id,
       view,
+      isLoading: this.#watchLoading(),
       dcosMasters: masters && (() => masters.addresses),
       ...(mesosDns &&
         mesosConfig && {
@@ -138,9 +143,11 @@ export class RunningDns implements RunningFeature {
    */
   async #takeOver(): Promise<void> {
     const { files, config } = this.#dependencies;
+    const allNamesLoaded = Promise.all(this.#expectedNames).then(() => {
+      this.#hasFeatureNames = true;
+    });
     await waitForDnsBridge(files, config.run_dir, () => this.#isStopped);
     const hasStandby = findStandby(files, config.run_dir) !== undefined;
-    const allNamesLoaded = Promise.all(this.#expectedNames);
     if (hasStandby) await waitAtMost(TAKEOVER_TIMEOUT_MS, Promise.race([allNamesLoaded, this.#stopRequested.promise]));
     if (this.#isStopped) return;
     this.dns.listen();
@@ -178,6 +185,24 @@ export class RunningDns implements RunningFeature {
       await startStandby({ handover: this.dns.handover(), zones, config, files, log });
     await this.#hostResolver.stop();
     await this.dns.stop();
+  }
+
+  #watchLoading(): () => boolean {
+    const { config, files, source } = this.#dependencies;
+    const readiness = new ViewReadiness({
+      node: source.self.id,
+      view: source.facts.view,
+      isSettled: () => source.isSettled,
+      hasSavedView: files.stat(snapshotPath(config.state_dir)) !== undefined,
+      needsMesosMaster: source.dcos !== undefined,
+      clock: systemClock,
+    });
+    return watchRecordLoading({
+      source,
+      isViewComplete: () => readiness.isComplete(),
+      hasFeatureNames: () => this.#hasFeatureNames,
+      clock: systemClock,
+    });
   }
 
   #startMesosMirror(): MesosMirror {

@@ -57,7 +57,7 @@ async function runStandby(app: App, runDir: string): Promise<void> {
   const server = new DnsServer({
     listen,
     zones,
-    authority: { aliases },
+    authority: { aliases, isLoading: () => handover.isPartial === true },
     forward: forwarder,
     workers,
     tableBytes: TABLE_BYTES,

@@ -1,5 +1,6 @@
 import { expect } from "chai";
 import { generateRecords } from "../../../dns/naming.ts";
+import { addressData } from "../../../dns/record.ts";
 import { DnsServer } from "../../../dns/server.ts";
 import { parseIp } from "../../../lib/address.ts";
 import { systemClock } from "../../../lib/clock.ts";
@@ -13,6 +14,8 @@ describe("the server", () => {
   const silentLog = { debug() {}, info() {}, warn: (event: string) => void warnings.push(event), error: console.error };
   let server: DnsServer;
   let port = 0;
+  let isLoading = (): boolean => false;
+  let skippedMs = 0;
 
   before(() => {
     zones.put("task", generateRecords({ kind: "task", task: taskWith() }));
@@ -20,11 +23,11 @@ describe("the server", () => {
       // The last address is reserved for documentation (RFC 5737), so it cannot be bound.
       listen: ["127.0.0.1", "127.0.0.2", "192.0.2.1"].map((text) => ({ ip: parseIp(text), port: 0 })),
       zones,
-      authority: { aliases: [] },
+      authority: { aliases: [], isLoading: () => isLoading() },
       forward: undefined,
       workers: 2,
       tableBytes: 1 << 22,
-      clock: systemClock,
+      clock: { ...systemClock, monotonic: () => systemClock.monotonic() + skippedMs },
       log: silentLog,
     });
     port = server.bound()[0]?.udpPort ?? 0;
@@ -112,4 +115,29 @@ describe("the server", () => {
     expect(warnings).to.deep.equal(["cannot listen yet"]);
     expect(server.bound().length).to.equal(2);
   });
+
+  for (const [transport, send] of [
+    ["UDP", (query: Uint8Array) => overUdp([query], 1)],
+    ["TCP", (query: Uint8Array) => overTcp([Uint8Array.of(0, query.length), query], 1)],
+  ] as const) {
+    it(`denies no name over ${transport} until its records have loaded`, async () => {
+      const name = `late-${transport.toLowerCase()}.marathon.containerip.dcos.thisdcos.directory`;
+      const rcodeOf = async (each: string) => decoded((await send(queryBytes(each, "A")))[0] ?? Buffer.alloc(0)).rcode;
+      try {
+        isLoading = () => {
+          skippedMs += 1000;
+          return true;
+        };
+        expect([await rcodeOf(NAME), await rcodeOf(name)]).to.deep.equal(["NOERROR", "SERVFAIL"]);
+        let polls = 0;
+        isLoading = () => {
+          if (++polls === 3) zones.put(name, [{ name, ttl: 5, data: addressData("9.0.0.9") }]);
+          return polls < 3;
+        };
+        expect([await rcodeOf(name), await rcodeOf(`no.${name}`)]).to.deep.equal(["NOERROR", "NXDOMAIN"]);
+      } finally {
+        isLoading = () => false;
+      }
+    });
+  }
 });

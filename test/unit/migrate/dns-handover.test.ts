@@ -5,12 +5,17 @@ import { join } from "node:path";
 import { expect } from "chai";
 import { waitForDnsBridge } from "../../../agent/dns/handover.ts";
 import { addressData } from "../../../dns/record.ts";
+import { parseDnsSettings } from "../../../dns/settings.ts";
 import { type Config, readConfig } from "../../../host/config.ts";
 import { identifyProcess } from "../../../host/process.ts";
 import { linuxFiles } from "../../../kernel/file.ts";
+import { parseIp } from "../../../lib/address.ts";
+import { DnsBridge } from "../../../migrate/dns-bridge.ts";
 import { handOverDns, resolverTimeoutMs } from "../../../migrate/dns-handover.ts";
+import { parseRecords } from "../../../migrate/dns-snapshot.ts";
 import { decoded, queryBytes } from "../../support/dns.ts";
 import { a, answerTo } from "../../support/dns-upstream.ts";
+import { until } from "../../support/wait.ts";
 
 const TASK = "web.marathon.autoip.dcos.thisdcos.directory";
 const RECORDS = [
@@ -163,6 +168,28 @@ describe("the DNS handover", () => {
     const failure = new Error("systemctl failed");
     const result = await handOverDns(linuxFiles, config, "agent", () => Promise.reject(failure)).catch((e) => e);
     expect([result, await resolveFirst([TASK, "A"])]).to.deep.equal([failure, ["192.0.2.1"]]);
+  });
+
+  it("answers the queued and forwarded queries before it stops", async () => {
+    const replies: string[] = [];
+    const data = (_: unknown, reply: Uint8Array) => void replies.push(decoded(reply).questions?.[0]?.name ?? "");
+    const client = await Bun.udpSocket({ hostname: "127.0.0.1", socket: { data } });
+    const bridge = new DnsBridge(() => ({ records: parseRecords(RECORDS), vips: [] }), parseDnsSettings(config), []);
+    try {
+      previous.close();
+      await bridge.bind({ ip: parseIp("127.0.0.1"), port: config.dns_port });
+      for (const name of [TASK, "example.com"]) client.send(queryBytes(name, "A"), config.dns_port, "127.0.0.1");
+      await bridge.bind({ ip: parseIp("127.0.0.1"), port: config.dns_port });
+      client.send(queryBytes("ready.spartan", "A"), config.dns_port, "127.0.0.1");
+      await bridge.stop();
+      await until(
+        () => replies.length === 3,
+        () => replies,
+      );
+      expect(replies).to.have.members([TASK, "example.com", "ready.spartan"]);
+    } finally {
+      client.close();
+    }
   });
 
   it("stops waiting for a server that has failed", async () => {
