@@ -1,5 +1,6 @@
 import { nameNodes, type SecretReport } from "../cluster/trust/commands.ts";
 import { NetError } from "../lib/error.ts";
+import { isDcosNodeId } from "../overlay/leader/dcos-id.ts";
 import type { App } from "./app.ts";
 import { type ApiOptions, queryAgent } from "./commands/api-option.ts";
 
@@ -58,6 +59,8 @@ export function describeAbsentNodes({ nodes }: SecretReport): string[] {
       "To prevent that, run `dcos-net node remove NODE`.",
     );
   }
+  if (pinned.some(({ id }) => isDcosNodeId(id)))
+    lines.push("If you rolled back such a DC/OS host, copy the secret file to the host before you migrate it again.");
   if (unpinned.length > 0) {
     lines.push(
       `These absent nodes have no pinned key and cannot fetch the secret: ${nameNodes(unpinned)}.`,

@@ -80,6 +80,29 @@ function defineTests(this: Mocha.Suite): void {
     await refreshWith("echo {");
     await run(agent, `test -e ${REFRESH_FAILURE_FILE}; dcos-net migrate undo; test ! -e ${REFRESH_FAILURE_FILE}`);
   });
+
+  it("blocks a removed host until its state is deleted, and warns when the last master is rolled back", async () => {
+    const waitFor = (host: Host, command: string, expected: string) =>
+      eventually(
+        HANG_MS,
+        () => output(host, command),
+        (text) => text.includes(expected),
+      );
+    await run(agent, "dcos-net migrate apply");
+    await waitFor(second, `node remove dcos-${agent.address} --force`, "Removed");
+    await waitFor(agent, "status", "this node was removed");
+    await waitFor(second, "migrate status", "was removed with `dcos-net node remove`");
+    expect(await run(agent, "dcos-net migrate undo")).to.include("identity key is revoked");
+    await setSecret(agent, (await run(second, `cat ${SECRET_FILE}`)).trim());
+    expect(await output(agent, "migrate apply"))
+      .to.include("revoked identity key")
+      .and.include("nothing was changed");
+    await run(agent, "rm -r /var/lib/dcos-net; dcos-net migrate apply");
+    await waitFor(second, "migrate status", "Migrated: 2 of");
+    await waitFor(second, "status", "2 alive");
+    expect(await run(second, "dcos-net migrate undo")).to.include("no other migrated master responds");
+    await waitFor(agent, "status", "`dcos-net migrate apply` on a DC/OS master");
+  });
 }
 
 if (IS_FULL) describePeer("the checks before and after a DC/OS migration", NEEDS, defineTests);

@@ -21,6 +21,13 @@ describe("the report after a secret rotation", () => {
     expect(text).to.include("if they return: down.").and.include("cannot fetch the secret: expired.");
   });
 
+  it("explains that a DC/OS host cannot fetch the secret after a rollback", () => {
+    const describeFor = (id: string) =>
+      describeAbsentNodes({ generation: 1, newest: "a", rotating: false, nodes: [node(id, "trusted", "left")] }).join();
+    expect(describeFor("dcos-10.0.0.2")).to.include("copy the secret file");
+    expect(describeFor("n2")).to.not.include("DC/OS");
+  });
+
   it("distinguishes a reinstalled host from its previous nodes", () => {
     const nodes = [
       node("web-new", "trusted", "alive"),
