@@ -1,3 +1,4 @@
+import { fstatSync } from "node:fs";
 import { MESOS_DNS_PORT } from "../dns/agent-dns.ts";
 import { type Endpoint, formatEndpoint } from "../dns/endpoint.ts";
 import type { Forwarder } from "../dns/forward/forwarder.ts";
@@ -49,6 +50,11 @@ export class DnsBridge {
     this.#snapshot = snapshot;
     this.#localZones = [...CLUSTER_ZONES, ...custom.map(({ name }) => name)];
     this.#forwarder = startForwarder({ zones, listen, cacheBytes: CACHE_BYTES, log });
+  }
+
+  /** The inodes of this server's UDP sockets. */
+  listInodes(): string[] {
+    return this.#udp.map(({ socket }) => String(fstatSync(socket.fd).ino));
   }
 
   isBound(endpoint: Endpoint): boolean {

@@ -178,11 +178,14 @@ interface SocketWatchOptions {
 class SocketWatch {
   readonly #options: SocketWatchOptions;
   readonly #taken = new Set<Endpoint>();
+  /** The inodes of all sockets seen so far, including those of the bridge. */
+  readonly #known: Set<string>;
   #isStopped = false;
   #loop: Promise<void> | undefined;
 
   constructor(options: SocketWatchOptions) {
     this.#options = options;
+    this.#known = new Set(options.previous);
   }
 
   get hasSuccessor(): boolean {
@@ -213,15 +216,16 @@ class SocketWatch {
   }
 
   async #poll(): Promise<void> {
-    const { files, bridge, endpoints, previous, next } = this.#options;
-    const known = new Set(previous);
-    const added = listBoundSockets(files, "udp").filter(({ inode }) => !known.has(inode));
-    for (const endpoint of endpoints.filter((each) => !this.#taken.has(each))) {
-      const isBound = bridge.isBound(endpoint);
-      const isTaken = added.filter((row) => isAt(row, endpoint)).length > (isBound ? 1 : 0);
-      if (isTaken) this.#taken.add(endpoint);
-      // The DC/OS daemon listens before it has the names. Binding again takes the queries back.
-      if (isTaken ? next === "daemon" : !isBound) await bridge.bind(endpoint);
+    const { files, bridge, endpoints, next } = this.#options;
+    for (const inode of bridge.listInodes()) this.#known.add(inode);
+    const added = listBoundSockets(files, "udp").filter(({ inode }) => !this.#known.has(inode));
+    for (const endpoint of endpoints) {
+      const successors = added.filter((row) => isAt(row, endpoint));
+      for (const { inode } of successors) this.#known.add(inode);
+      if (successors.length > 0) this.#taken.add(endpoint);
+      // The DC/OS daemon listens before it has the names, even after a restart. Binding again takes the queries back.
+      const isTaken = this.#taken.has(endpoint);
+      if (isTaken ? next === "daemon" && successors.length > 0 : !bridge.isBound(endpoint)) await bridge.bind(endpoint);
       if (next === "agent") bridge.listenTcp(endpoint);
     }
   }

@@ -140,9 +140,12 @@ describe("the DNS handover", () => {
     expect(polls).to.equal(1);
   });
 
-  it("takes the queries back from a DC/OS daemon that has no names yet", async () => {
+  it("takes the queries back from a DC/OS daemon that has no names yet, even after its restart", async () => {
     await handOverDns(linuxFiles, config, "daemon", async () => {
       previous.close();
+      const first = await serve(config.dns_port, "192.0.2.3");
+      while ((await resolveFirst([TASK, "A"]))[0] !== "9.0.7.2") await Bun.sleep(5);
+      first.close();
       await serve(config.dns_port, "192.0.2.2");
       while ((await resolveFirst([TASK, "A"]))[0] !== "9.0.7.2") await Bun.sleep(5);
     });
