@@ -6,7 +6,9 @@ const name = v.pipe(v.string(), v.maxLength(200));
 const subnet = v.optional(v.pipe(v.string(), v.maxLength(64)));
 const prefix = v.optional(v.pipe(v.number(), v.integer(), v.minValue(0), v.maxValue(128)));
 const flag = v.optional(v.boolean());
-const options = { subnet, prefix, subnet6: subnet, prefix6: prefix, ipv6: flag, isolated: flag, enabled: flag };
+const project = v.optional(name);
+const access = { isolated: flag, closed: flag, internal: flag, project };
+const options = { subnet, prefix, subnet6: subnet, prefix6: prefix, ipv6: flag, enabled: flag, ...access };
 
 /**
  * The body of `POST /v1/networks`, which is also forwarded to the leader. The leader rejects an option that its
@@ -15,9 +17,12 @@ const options = { subnet, prefix, subnet6: subnet, prefix6: prefix, ipv6: flag, 
 export const networkRequest = v.variant("action", [
   strictObject({ action: v.literal("create"), name, ...options, ipv4: flag, force: flag, dryRun: flag }),
   strictObject({ action: v.literal("update"), name, ...options, force: flag, dryRun: flag }),
-  strictObject({ action: v.literal("delete"), name, dryRun: flag }),
+  strictObject({ action: v.literal("delete"), name, force: flag, dryRun: flag }),
+  strictObject({ action: v.literal("ensure"), name, internal: flag, project, ipv6: flag, dryRun: flag }),
 ]);
 export type NetworkRequest = v.InferOutput<typeof networkRequest>;
+/** Creates a closed network unless the network exists. An existing network must match each option that is set. */
+export type EnsureRequest = Extract<NetworkRequest, { action: "ensure" }>;
 
 /** An overlay in `dcos_overlay_network` format. */
 export interface NetworkSpec {
@@ -28,6 +33,9 @@ export interface NetworkSpec {
   readonly prefix6?: number;
   readonly enabled?: boolean;
   readonly isolated?: boolean;
+  readonly closed?: boolean;
+  readonly internal?: boolean;
+  readonly project?: string;
 }
 
 /** An entry of `GET /v1/networks`. */
@@ -43,7 +51,8 @@ export interface NetworkNode {
   readonly name: string;
   readonly subnet: string | undefined;
   readonly subnet6: string | undefined;
-  readonly state: "ok" | "configuring" | "failed" | "unreachable" | "unknown";
+  /** `unsupported` means that the node runs an older release, which cannot use a closed network. */
+  readonly state: "ok" | "configuring" | "failed" | "unreachable" | "unknown" | "unsupported";
   readonly containers: number | undefined;
   readonly problem: string | undefined;
 }
@@ -57,6 +66,10 @@ export interface NetworkResult {
   readonly dryRun: boolean;
   /** Names of the nodes that have not confirmed the change. */
   readonly pendingOn: readonly string[];
+  /** Names of the nodes that run an older release and cannot use the closed network. Absent if there are none. */
+  readonly unsupportedOn?: readonly string[];
+  /** Set in the result of an `ensure` request. False if the network already existed. */
+  readonly created?: boolean;
 }
 
 export interface NetworksState {
@@ -64,5 +77,9 @@ export interface NetworksState {
   list(): readonly NetworkEntry[];
   /** Rejects with a NetError `not-found`. */
   inspect(name: string): Promise<NetworkDetails>;
+  /**
+   * Rejects with a NetError. An `ensure` request resolves once this node has applied its subnets, and needs no leader
+   * if the network exists.
+   */
   change(request: NetworkRequest): Promise<NetworkResult>;
 }

@@ -5,6 +5,7 @@ import type { Snapshot } from "../facts/view.ts";
 import { parseEndpoint } from "../gossip/endpoint.ts";
 import type { MemberStatus } from "../gossip/membership.ts";
 import { formatIp, tryParseIp } from "../lib/address.ts";
+import { listOverlayAssignments } from "../overlay/leader/overlay-entries.ts";
 import type { ApiState, DaemonHost, MemberState } from "./state.ts";
 
 /** An entry of `GET /v1/nodes`. `private_ip`, `public_ips`, `hostname` and `updated` are compatible with DC/OS. */
@@ -159,10 +160,10 @@ function toPathEntry(path: PathObservation): NonNullable<NodeEntry["path"]> {
 
 function assignmentFields(assignment: AssignmentFact | undefined) {
   if (assignment === undefined) return {};
-  const { vtep, overlays, refusal: requestRefusal } = assignment.body;
+  const { vtep, refusal: requestRefusal } = assignment.body;
   const subnets: Record<string, readonly string[]> = {};
   const refused: Record<string, string> = {};
-  for (const { name, subnet, subnet6, refusal } of overlays) {
+  for (const { name, subnet, subnet6, refusal } of listOverlayAssignments(assignment.body)) {
     const allocated = [subnet, subnet6].flatMap((each) => each ?? []);
     if (allocated.length > 0) subnets[name] = allocated;
     if (refusal !== undefined) refused[name] = refusal;

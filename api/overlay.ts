@@ -4,6 +4,7 @@ import { NetError } from "../lib/error.ts";
 import { strictObject } from "../lib/schema.ts";
 import { assignmentFromBody, networkFromBody } from "../overlay/leader/fact-body.ts";
 import { decideDelete } from "../overlay/leader/forget.ts";
+import { listOverlayAssignments } from "../overlay/leader/overlay-entries.ts";
 import type { Registry } from "../overlay/leader/registry.ts";
 import {
   buildAgentOverlay,
@@ -55,7 +56,7 @@ export function overlayAgentOverlay(state: ApiState): object {
     const refused = body?.refusal;
     return { configuration_attempts: attempts, ip: self.address, ...(refused !== undefined && { refused }) };
   }
-  const refusals = new Map(body.overlays.map(({ name, refusal }) => [name, refusal]));
+  const refusals = new Map(listOverlayAssignments(body).map(({ name, refusal }) => [name, refusal]));
   const statusOf: StatusOf = (node, overlay) => {
     const error = refusals.get(overlay);
     if (error === undefined) return state.statusOf(node, overlay);

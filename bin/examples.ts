@@ -135,7 +135,8 @@ const EXAMPLES: Readonly<Record<string, readonly string[]>> = {
   "config check": ["dcos-net config check", "dcos-net --config new.json config check --json"],
   "network create": [
     "dcos-net network create payments",
-    "dcos-net network create lab --subnet 10.64.0.0/16 --isolated",
+    "dcos-net network create lab --subnet 10.64.0.0/16 --internal",
+    "dcos-net network create shared --open",
   ],
   "network ls": ["dcos-net network ls"],
   "network inspect": ["dcos-net network inspect payments"],

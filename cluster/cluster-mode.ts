@@ -9,6 +9,7 @@ import type { Log } from "../lib/log.ts";
 import type { Retries } from "../lib/retries.ts";
 import { VERSION } from "../lib/version.ts";
 import type { Cluster } from "../overlay/cluster.ts";
+import { listOverlayAssignments } from "../overlay/leader/overlay-entries.ts";
 import { ContainerCounter } from "./containers.ts";
 import { needsStandby } from "./dcos/coordinator.ts";
 import { DcosCluster, type DcosClusterOptions } from "./dcos/dcos-cluster.ts";
@@ -569,7 +570,7 @@ function formatAddresses({ address, address6 }: OwnAddresses): string[] {
 }
 
 function listRejections({ body }: AssignmentFact): string[] {
-  const overlayRejections = body.overlays.flatMap(({ name, refusal }) =>
+  const overlayRejections = listOverlayAssignments(body).flatMap(({ name, refusal }) =>
     refusal === undefined ? [] : `${name}: ${refusal}`,
   );
   return body.refusal === undefined ? overlayRejections : [body.refusal, ...overlayRejections];

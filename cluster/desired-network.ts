@@ -2,7 +2,9 @@ import type { Cancel } from "../lib/clock.ts";
 import { messageOf, NetError } from "../lib/error.ts";
 import type { Tunnel } from "../overlay/leader/fact-body.ts";
 import { type OverlayNetwork, parseOverlayNetwork } from "../overlay/leader/network.ts";
+import { requireOverlaysFit } from "../overlay/leader/overlay-entries.ts";
 import { serializeNetwork } from "../overlay/leader/stored.ts";
+import { MAX_OVERLAYS } from "../overlay/network-keys.ts";
 import type { ClusterDefinition } from "./definition/definition.ts";
 import { type OverlaySpec, overlayKind, VTEP_KEY, type VtepSpec, vtepKind } from "./definition/kinds/overlay.ts";
 import { settingKind } from "./definition/kinds/setting.ts";
@@ -57,7 +59,8 @@ export function resolveNetwork(definition: DefinitionReader, inForce: OverlayNet
   for (const [name, { spec }] of [...definition.list(overlayKind)].sort(([a], [b]) => (a < b ? -1 : 1))) {
     const before = current.get(name);
     // The leader removes only overlays that are already disabled.
-    overlays.set(name, spec ?? (before?.enabled === true ? { ...before, enabled: false } : undefined));
+    const next = spec ?? (before?.enabled === true ? { ...before, enabled: false } : undefined);
+    if (!Bun.deepEquals(next, before)) overlays.set(name, next);
   }
   try {
     return { network: changeNetwork(inForce, { vtep, overlays }), conflicts: [] };
@@ -83,12 +86,22 @@ function applySeparately(inForce: OverlayNetwork, { vtep, overlays }: NetworkCha
   return { network, conflicts };
 }
 
-/** Throws a NetError `invalid` if the result is not a valid configuration. */
-export function changeNetwork(network: OverlayNetwork, change: NetworkChange): OverlayNetwork {
+/** Throws a NetError `invalid` if the result is not a valid configuration, or `exhausted` if it is too large. */
+export function changeNetwork(
+  network: OverlayNetwork,
+  change: NetworkChange,
+  tried = "change the overlays",
+): OverlayNetwork {
   const current = toSpecs(network);
   const specs = new Map([...current.overlays, ...change.overlays]);
   const overlays = [...specs].flatMap(([name, spec]) => (spec === undefined ? [] : { name, ...spec }));
-  return parseOverlayNetwork({ ...(change.vtep ?? current.vtep), overlays }, "the overlay configuration");
+  if (overlays.length > MAX_OVERLAYS) {
+    const said = `a cluster can have at most ${MAX_OVERLAYS} networks`;
+    throw new NetError("exhausted", { tried, said, remedy: "remove unused networks; see `dcos-net network ls`" });
+  }
+  const changed = parseOverlayNetwork({ ...(change.vtep ?? current.vtep), overlays }, "the overlay configuration");
+  requireOverlaysFit(changed.overlays, tried);
+  return changed;
 }
 
 /** Splits a configuration into the canonical values of its records. */

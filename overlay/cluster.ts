@@ -8,6 +8,12 @@ export interface Overlay {
   readonly v6: OverlayRange | undefined;
   /** Restricts container traffic to this overlay, the DNS addresses and DNAT flows. */
   readonly isolated: boolean;
+  /** Blocks direct traffic between this overlay's containers and those of other overlays. Never set with `isolated`. */
+  readonly closed?: boolean;
+  /** Also blocks external addresses and published ports. Set only together with `closed`. */
+  readonly internal?: boolean;
+  /** The Compose project that creates the Docker network on each host. Set only together with `closed`. */
+  readonly project?: string;
   /** If false, existing subnets and containers keep working, but no new subnets or containers are added. */
   readonly enabled: boolean;
 }

@@ -48,14 +48,17 @@ export function listUsedRanges(
 
 /**
  * Tries each prefix length in turn and returns the highest free range, because sites usually allocate from the bottom.
+ * If `pool` has ranges of the address family, only those ranges are searched.
  */
 export function findFreeRange(
   lengths: readonly number[],
   usedRanges: readonly UsedRange[],
   family: Family = 4,
+  pool: readonly Prefix[] = [],
 ): Prefix | undefined {
+  const spaces = pool.some(({ ip }) => ip.family === family) ? pool : SPACES;
   for (const length of lengths) {
-    for (const space of SPACES) {
+    for (const space of spaces) {
       const found = space.ip.family === family && length >= space.length && findHighestFree(space, length, usedRanges);
       if (found) return found;
     }

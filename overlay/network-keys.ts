@@ -3,8 +3,21 @@ import type { Overlay, OverlayRange } from "./cluster.ts";
 import type { Section } from "./section.ts";
 import { bridgeName, checkReservedOverlap, type NamedPrefix, overlayNameProblem, validateRange } from "./subnet.ts";
 
-const MAX_OVERLAYS = 64;
-const OVERLAY_KEYS = ["name", "subnet", "prefix", "subnet6", "prefix6", "enabled", "isolated"] as const;
+export const MAX_OVERLAYS = 256;
+/** Compose's rule for project names, limited to the length of a network name. */
+const PROJECT_NAME = /^[a-z0-9][a-z0-9_-]{0,62}$/;
+const OVERLAY_KEYS = [
+  "name",
+  "subnet",
+  "prefix",
+  "subnet6",
+  "prefix6",
+  "enabled",
+  "isolated",
+  "closed",
+  "internal",
+  "project",
+] as const;
 
 /** An overlay and its configuration key, such as `overlays[1]`. */
 export interface Definition {
@@ -23,9 +36,41 @@ export function readOverlays(file: Section): Definition[] | undefined {
     const v6 = readRange(section, "subnet6", "prefix6", 6);
     if (!section.has("subnet") && !section.has("subnet6")) section.problem("subnet", "or subnet6 is required");
     const enabled = section.flag("enabled") ?? true;
-    const isolated = section.flag("isolated") ?? false;
-    return name === undefined ? [] : [{ key: section.where, overlay: { name, v4, v6, isolated, enabled } }];
+    const access = readAccess(section);
+    return name === undefined ? [] : [{ key: section.where, overlay: { name, v4, v6, enabled, ...access } }];
   });
+}
+
+/** The properties that determine which containers and addresses an overlay's containers can reach. */
+export type Access = Pick<Overlay, "isolated" | "closed" | "internal" | "project">;
+
+/** Returns the keys that are set, without the optional keys that have their default value. */
+export function pickClosedKeys({
+  closed,
+  internal,
+  project,
+}: { readonly [K in keyof Access]?: Access[K] | undefined }): Omit<Access, "isolated"> {
+  return { ...(closed && { closed }), ...(internal && { internal }), ...(project !== undefined && { project }) };
+}
+
+/** Returns the key of an invalid combination, and a message that is worded to follow the key. */
+export function findAccessProblem({ isolated, closed, internal, project }: Access): [string, string] | undefined {
+  if (project !== undefined && !PROJECT_NAME.test(project)) {
+    return ["project", "must be 1 to 63 lowercase letters, digits, '_' or '-' and start with a letter or digit"];
+  }
+  if (isolated && closed) return ["isolated", "cannot be combined with closed, internal or project"];
+  if (internal && !closed) return ["internal", "requires a closed network"];
+  return project !== undefined && !closed ? ["project", "requires a closed network"] : undefined;
+}
+
+function readAccess(section: Section): Access {
+  const internal = section.flag("internal");
+  const project = section.text("project");
+  const closed = section.flag("closed") ?? (internal === true || project !== undefined);
+  const access = { isolated: section.flag("isolated") ?? false, ...pickClosedKeys({ closed, internal, project }) };
+  const problem = findAccessProblem(access);
+  if (problem !== undefined) section.problem(...problem);
+  return access;
 }
 
 /** Returns the overlays' address ranges with their configuration keys. */

@@ -72,7 +72,7 @@ export function blockCount(subnet: Prefix, length: number): bigint {
  * undefined if the index is out of range. For example, if 9.0.0.0/8 is divided into /24 blocks, index 256 is
  * 9.1.0.0/24. The prefix length need not be a multiple of 8.
  */
-export function nthBlock(subnet: Prefix, length: number, index: number): Prefix | undefined {
+export function nthBlock(subnet: Prefix, length: number, index: number | bigint): Prefix | undefined {
   if (BigInt(index) >= blockCount(subnet, length)) return undefined;
   const { ip } = networkPrefix(subnet);
   const hostBits = BigInt(addressBits(ip.family) - length);

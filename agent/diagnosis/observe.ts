@@ -9,6 +9,7 @@ import type { DiagnosisRule } from "../../diagnosis/rule.ts";
 import { CORE_RULES } from "../../diagnosis/table.ts";
 import type { Snapshot } from "../../facts/view.ts";
 import { memoLast } from "../../lib/memo.ts";
+import { listOverlayAssignments } from "../../overlay/leader/overlay-entries.ts";
 import type { Feature, HostObservations } from "../feature.ts";
 
 /** The agent's state, excluding diagnosis results. */
@@ -48,7 +49,9 @@ function observeCore(state: Observed, problem: string | undefined): Observations
 
 function observeOverlay({ overlay, facts, self, now }: Observed): OverlayObservation {
   const { loop, failure, warnings, repaired, repairedSysctls } = overlay();
-  const { refusal, overlays = [] } = facts().assignments.get(self.id)?.body ?? {};
+  const body = facts().assignments.get(self.id)?.body;
+  const refusal = body?.refusal;
+  const overlays = listOverlayAssignments(body);
   const repairCounts = new Map<string, number>();
   for (const { at, objects } of repaired) {
     if (now() - Date.parse(at) > REPAIR_WINDOW_MS) continue;

@@ -39,6 +39,8 @@ export interface DockerService extends RunningFeature {
   readonly bridges: () => readonly string[];
   /** Returns the reason why Docker containers cannot use an applied overlay yet, if there is one. */
   findDelay(overlay: string): NetworkDelay | undefined;
+  /** Returns the number of Docker networks on this node that use the overlay. */
+  countNetworks(overlay: string): number;
 }
 
 /**
@@ -119,7 +121,7 @@ class Service implements DockerService {
     if (key === this.#overlaysKey) return;
     this.#overlaysKey = key;
     this.#driver.overlays.set(overlays);
-    for (const loop of this.#loops) loop.request();
+    for (const loop of this.#loops) loop.requestUrgently();
   }
 
   readonly bridges: DockerService["bridges"] = () => this.#driver.store.networks().map(({ bridge }) => bridge);
@@ -127,6 +129,10 @@ class Service implements DockerService {
   findDelay(name: string): NetworkDelay | undefined {
     const overlay = this.#driver.overlays.current()?.find((each) => each.name === name);
     return overlay && this.#reconciler.findDelay(overlay);
+  }
+
+  countNetworks(overlay: string): number {
+    return this.#driver.store.networks().filter((network) => network.overlay === overlay).length;
   }
 
   async stop(): Promise<void> {

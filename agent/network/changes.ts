@@ -1,8 +1,10 @@
-import type { NetworkRequest, NetworkResult } from "../../api/networks.ts";
+import type { EnsureRequest, NetworkRequest, NetworkResult } from "../../api/networks.ts";
 import { type ChangeSource, nodeName, noLeaderError, queryLiveNodes } from "../../cluster/change-support.ts";
 import { isDcosOverlay } from "../../cluster/definition/kinds/dcos.ts";
 import { type OverlaySpec, overlayKind } from "../../cluster/definition/kinds/overlay.ts";
 import { changeNetwork, desiredNetwork, storeNetworkChange, toSpecs } from "../../cluster/desired-network.ts";
+import { ignoresOverlay, publishedContainers } from "../../cluster/published-containers.ts";
+import { parseNetworkPool } from "../../host/settings/overlay.ts";
 import { parseVipSettings, vipRanges } from "../../l4lb/settings.ts";
 import { type Family, formatPrefix, hostPrefix, parsePrefix, tryParseIp } from "../../lib/address.ts";
 import { formatCount } from "../../lib/count.ts";
@@ -10,35 +12,38 @@ import { NetError } from "../../lib/error.ts";
 import { truncateList } from "../../lib/log.ts";
 import { splitWords } from "../../lib/words.ts";
 import type { UsedRange } from "../../overlay/free-range.ts";
-import type { OverlayNetwork } from "../../overlay/leader/network.ts";
 import { requireNoObstacles } from "../../overlay/leader/reconfigure.ts";
 import type { Registry } from "../../overlay/leader/registry.ts";
 import type { FeatureContext } from "../feature.ts";
+import { requireMatchingNetwork } from "./ensure.ts";
 import { COUNT_CONTAINERS, LIST_USED_RANGES } from "./methods.ts";
-import { planOverlay, type WriteRequest } from "./plan.ts";
+import { changesAccess, planOverlay, type WriteRequest } from "./plan.ts";
+import { pollUntil } from "./poll.ts";
 import { waitUntilReady } from "./readiness.ts";
 import { networkNotFoundError } from "./report.ts";
 
-const POLL_MS = 50;
 /** The time allowed for the leader or the nodes to apply one step. */
 const STEP_TIMEOUT_MS = 6000;
 /** A request that has waited this long is rejected, so that it cannot take effect after its client has given up. */
 const MAX_QUEUE_MS = 12_000;
 const MAX_NODES_SHOWN = 10;
+const VERBS = { create: "create", ensure: "create", update: "update", delete: "remove" } as const;
 const DCOS_REMEDY =
   "change dcos_overlay_network in the DC/OS config.yaml; the cluster applies the change automatically";
+
+type NetworkChange = Exclude<NetworkRequest, EnsureRequest>;
 
 export type NetworkChangesOptions = Pick<FeatureContext, "config" | "clock" | "log"> & {
   readonly source: ChangeSource;
 };
 
 export function describeRequest({ action, name }: NetworkRequest): string {
-  return `${action === "delete" ? "remove" : action} network ${JSON.stringify(name)}`;
+  return `${VERBS[action]} network ${JSON.stringify(name)}`;
 }
 
 /** Returns the number of containers that a node last published for an overlay. */
 export function publishedCount({ facts }: ChangeSource, node: string, overlay: string): number | undefined {
-  return facts.view.snapshot().statuses.get(`${node}/${overlay}`)?.body.containers;
+  return publishedContainers(facts.view.snapshot(), node, overlay);
 }
 
 /** Throws a NetError `conflict` if DC/OS defines the overlay, because the leader would revert any change. */
@@ -67,32 +72,61 @@ export class NetworkChanges {
   }
 
   async run(request: NetworkRequest): Promise<NetworkResult> {
-    const { source, config, log } = this.#options;
+    if (request.action === "ensure") return this.#ensure(request);
+    const { source, log } = this.#options;
     const { action, name, dryRun = false } = request;
     const tried = describeRequest(request);
-    if (action === "create" && config.migration_mode === "dcos") {
-      throw new NetError("unsupported", {
-        tried,
-        said: "in the DC/OS mode, Mesos creates the networks",
-        remedy: DCOS_REMEDY,
-      });
-    }
     const hostRanges = action === "delete" ? [] : await this.#listHostRanges();
     const spec = await this.#enqueue(tried, () =>
-      request.action === "delete" ? this.#remove(name, dryRun, tried) : this.#write(request, hostRanges, tried),
+      request.action === "delete" ? this.#remove(request, tried) : this.#write(request, hostRanges, tried),
     );
     const network = { name, ...spec };
     if (dryRun) return { network, dryRun, pendingOn: [] };
     log.info("network changed", { action, ...network });
-    const isAlive = (id: string) => source.facts.view.snapshot().nodes.get(id)?.liveness === "alive";
-    await Promise.all([source.definition.replicate(), this.#waitFor(() => !this.#listPending(request).some(isAlive))]);
+    const isAwaited = (id: string): boolean => {
+      const view = source.facts.view.snapshot();
+      return view.nodes.get(id)?.liveness === "alive" && !ignoresOverlay(view, id, name);
+    };
+    await Promise.all([
+      source.definition.replicate(),
+      this.#waitFor(() => !this.#listPending(request).some(isAwaited)),
+    ]);
     const unready = action === "delete" ? [] : await this.#waitUntilReady(name, spec);
-    const pending = new Set([...this.#listPending(request), ...unready]);
-    return { network, dryRun, pendingOn: [...pending].map((id) => nodeName(source, id)).sort() };
+    const view = source.facts.view.snapshot();
+    const older = new Set(
+      [...view.nodes].flatMap(([id, { fact }]) =>
+        fact.body.wish.allocateSubnet && ignoresOverlay(view, id, name) ? id : [],
+      ),
+    );
+    const listNames = (ids: ReadonlySet<string>) => [...ids].map((id) => nodeName(source, id)).sort();
+    const unsupportedOn = listNames(older);
+    const pendingOn = listNames(new Set([...this.#listPending(request), ...unready]).difference(older));
+    return { network, dryRun, pendingOn, ...(unsupportedOn.length > 0 && { unsupportedOn }) };
   }
 
   stop(): void {
     this.#isStopped = true;
+  }
+
+  /** Does not wait for the other nodes, because a container start may be waiting for the result. */
+  async #ensure(request: EnsureRequest): Promise<NetworkResult> {
+    const { source, log } = this.#options;
+    const { name, dryRun = false } = request;
+    const tried = describeRequest(request);
+    const hostRanges = await this.#listHostRanges();
+    return this.#enqueue(tried, async () => {
+      const { network: inEffect } = this.#registry(tried);
+      const existing =
+        toSpecs(desiredNetwork(source.definition, inEffect)).overlays.get(name) ?? toSpecs(inEffect).overlays.get(name);
+      if (existing !== undefined) requireMatchingNetwork({ name, ...existing }, request);
+      const network = {
+        name,
+        ...(existing ?? (await this.#write({ ...request, action: "create" }, hostRanges, tried))),
+      };
+      const created = existing === undefined;
+      if (created && !dryRun) log.info("network changed", { action: "create", ...network });
+      return { network, dryRun, pendingOn: [], created };
+    });
   }
 
   #enqueue<T>(tried: string, work: () => Promise<T>): Promise<T> {
@@ -110,8 +144,12 @@ export class NetworkChanges {
   }
 
   async #write(request: WriteRequest, hostRanges: readonly UsedRange[], tried: string): Promise<OverlaySpec> {
-    const { source } = this.#options;
+    const { source, config } = this.#options;
     const { action, name } = request;
+    if (action === "create" && config.migration_mode === "dcos") {
+      const said = "in the DC/OS mode, Mesos creates the networks";
+      throw new NetError("unsupported", { tried, said, remedy: DCOS_REMEDY });
+    }
     const registry = this.#registry(tried);
     const network = desiredNetwork(source.definition, registry.network);
     const exists = [...network.overlays, ...registry.network.overlays].some((overlay) => overlay.name === name);
@@ -130,16 +168,20 @@ export class NetworkChanges {
       network: base,
       hostRanges,
       reserved: this.#listReservedRanges(registry),
+      pool: parseNetworkPool(config.network_pool) ?? [],
       nodes,
       tried,
     });
+    if (spec.closed && config.migration_mode === "dcos") {
+      throw new NetError("unsupported", { tried, said: "the DC/OS mode does not support closed networks" });
+    }
     const inEffect = toSpecs(network).overlays.get(name);
     if (exists && !Bun.deepEquals({ ...inEffect, isolated: false }, { ...spec, isolated: false }))
       rejectDcosOverlay(source, name, tried);
-    requireNoObstacles(registry, withOverlay(network, name, spec), (node, overlay) =>
-      publishedCount(source, node, overlay),
-    );
+    const next = changeNetwork(network, { overlays: new Map([[name, spec]]) }, tried);
+    requireNoObstacles(registry, next, (node, overlay) => publishedCount(source, node, overlay));
     const applied = toSpecs(registry.network).overlays.get(name);
+    if (changesAccess(applied, spec)) await this.#requireUnused(request, tried);
     const addsFamily =
       applied !== undefined && listFamilies(spec).some((each) => !listFamilies(applied).includes(each));
     if (addsFamily && request.force !== true) await this.#requireNoDockerContainers(name, tried);
@@ -147,8 +189,9 @@ export class NetworkChanges {
     return spec;
   }
 
-  async #remove(name: string, dryRun: boolean, tried: string): Promise<OverlaySpec> {
+  async #remove(request: NetworkChange, tried: string): Promise<OverlaySpec> {
     const { source } = this.#options;
+    const { name, dryRun } = request;
     const { network } = this.#registry(tried);
     const applied = toSpecs(network).overlays.get(name);
     const spec = applied ?? source.definition.get(overlayKind, name)?.spec;
@@ -158,7 +201,7 @@ export class NetworkChanges {
       const remedy = "create another network first";
       throw new NetError("conflict", { tried, said: "a cluster needs at least one network", remedy });
     }
-    const respondingNodes = await this.#requireUnused(name, tried);
+    const respondingNodes = await this.#requireUnused(request, tried);
     if (dryRun) return spec;
     if (applied === undefined) {
       await this.#apply(name, undefined, tried);
@@ -169,11 +212,14 @@ export class NetworkChanges {
       await this.#apply(name, { ...applied, enabled: false }, tried);
       const holders = this.#listHolders(name, tried);
       // A node with an older release does not answer container count requests, and its published count may be stale. If
-      // such a node is alive, wait for the full timeout so that it can publish a current count.
+      // such a node is alive, wait for the full timeout so that it can publish a current count. It has no
+      // containers on a closed network.
       const isCurrent = (id: string) =>
-        respondingNodes.has(id) || source.facts.view.snapshot().nodes.get(id)?.liveness !== "alive";
+        respondingNodes.has(id) ||
+        ignoresOverlay(source.facts.view.snapshot(), id, name) ||
+        source.facts.view.snapshot().nodes.get(id)?.liveness !== "alive";
       await this.#waitFor(() => holders.every((id) => isCurrent(id) && publishedCount(source, id, name) === 0));
-      await this.#requireUnused(name, tried);
+      await this.#requireUnused(request, tried);
     } catch (error) {
       if (!this.#isStopped) this.#store(name, applied);
       throw error;
@@ -186,7 +232,7 @@ export class NetworkChanges {
    * Throws if the network may still have containers. Queries each live node for its container count, and uses the last
    * published count of any node that does not respond. Returns the IDs of the nodes that responded.
    */
-  async #requireUnused(name: string, tried: string): Promise<ReadonlySet<string>> {
+  async #requireUnused({ name, force }: NetworkChange, tried: string): Promise<ReadonlySet<string>> {
     const { source } = this.#options;
     const counts = await queryLiveNodes(source, COUNT_CONTAINERS, { name });
     const obstacles = this.#listHolders(name, tried).flatMap((id) => {
@@ -196,9 +242,19 @@ export class NetworkChanges {
       if (count === undefined) return `${node} has not reported its containers`;
       return `${node} ${counts.has(id) ? "has" : "last reported"} ${formatCount(count, "container")} on the network`;
     });
-    if (obstacles.length === 0) return new Set(counts.keys());
-    const remedy = "remove the containers first; if a node is permanently gone, run `dcos-net node forget NODE`";
-    throw new NetError("busy", { tried, said: truncateList(obstacles.sort(), MAX_NODES_SHOWN).join(", "), remedy });
+    if (obstacles.length > 0) {
+      const remedy = "remove the containers first; if a node is permanently gone, run `dcos-net node forget NODE`";
+      throw new NetError("busy", { tried, said: truncateList(obstacles.sort(), MAX_NODES_SHOWN).join(", "), remedy });
+    }
+    // The agents do not manage a project's Docker networks, which may have stopped containers.
+    const project = this.#registry(tried).network.overlays.find((overlay) => overlay.name === name)?.project;
+    const hosts = [...counts].flatMap(([id, { dockerNetworks }]) => (dockerNetworks ? nodeName(source, id) : []));
+    if (project === undefined || hosts.length === 0 || force === true) return new Set(counts.keys());
+    throw new NetError("busy", {
+      tried,
+      said: `project ${project} still has its Docker network on ${truncateList(hosts.sort(), MAX_NODES_SHOWN).join(", ")}`,
+      remedy: "run `docker compose down` on these nodes first, or pass --force",
+    });
   }
 
   /** Docker cannot add a subnet to a network, and cannot recreate a network while containers are attached. */
@@ -297,20 +353,11 @@ export class NetworkChanges {
 
   /** Waits until the condition is true. Returns false on timeout or shutdown. */
   async #waitFor(condition: () => boolean): Promise<boolean> {
-    const { clock } = this.#options;
-    const deadline = clock.monotonic() + STEP_TIMEOUT_MS;
-    while (!condition()) {
-      if (this.#isStopped || clock.monotonic() >= deadline) return false;
-      await new Promise<void>((resolve) => clock.schedule(POLL_MS, resolve));
-    }
-    return true;
+    await pollUntil(this.#options.clock, STEP_TIMEOUT_MS, () => this.#isStopped || condition());
+    return condition();
   }
 }
 
 function listFamilies({ subnet, subnet6 }: OverlaySpec): Family[] {
   return ([4, 6] as const).filter((family) => (family === 4 ? subnet : subnet6) !== undefined);
-}
-
-function withOverlay(network: OverlayNetwork, name: string, spec: OverlaySpec): OverlayNetwork {
-  return changeNetwork(network, { overlays: new Map([[name, spec]]) });
 }

@@ -7,7 +7,7 @@ import { clusterFeature } from "../cluster/feature.ts";
 import { dockerFeature } from "../docker/feature.ts";
 import type { Feature, FeatureFindings } from "../feature.ts";
 
-const EXAMPLE = '{"action": "create", "update" or "delete", "name": "payments"}';
+const EXAMPLE = '{"action": "create", "ensure", "update" or "delete", "name": "payments"}';
 
 const findings: FeatureFindings<NetworkObservations> = {
   rules: NETWORK_RULES,

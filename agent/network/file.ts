@@ -1,18 +1,25 @@
-import { type ChangeSource, isSynced } from "../../cluster/change-support.ts";
+import { type ChangeSource, isSynced, requireLeader } from "../../cluster/change-support.ts";
 import { isDcosOverlay } from "../../cluster/definition/kinds/dcos.ts";
 import { overlayKind } from "../../cluster/definition/kinds/overlay.ts";
-import { changeNetwork, desiredNetwork, storeNetworkChange, toSpecs } from "../../cluster/desired-network.ts";
+import {
+  changeNetwork,
+  desiredNetwork,
+  type NetworkChange,
+  storeNetworkChange,
+  toSpecs,
+} from "../../cluster/desired-network.ts";
 import { LocalEdits } from "../../cluster/local-edits.ts";
 import { loadOverlayNetwork } from "../../cluster/prepare.ts";
 import type { NetworkObservation } from "../../diagnosis/rules/settings.ts";
 import type { Cancel } from "../../lib/clock.ts";
-import { messageOf } from "../../lib/error.ts";
+import { messageOf, NetError } from "../../lib/error.ts";
 import { every } from "../../lib/every.ts";
 import type { OverlayNetwork } from "../../overlay/leader/network.ts";
 import { requireNoObstacles } from "../../overlay/leader/reconfigure.ts";
 import type { Registry } from "../../overlay/leader/registry.ts";
 import type { FeatureContext } from "../feature.ts";
 import { publishedCount } from "./changes.ts";
+import { changesAccess } from "./plan.ts";
 import { networkInEffect } from "./report.ts";
 
 const POLL_MS = 500;
@@ -125,11 +132,28 @@ export class NetworkFile {
       vtep: entries.includes(VTEP_ENTRY) ? vtep : undefined,
       overlays: new Map(entries.filter((name) => name !== VTEP_ENTRY).map((name) => [name, overlays.get(name)])),
     };
+    this.#requireSafeAccess(change.overlays, registry);
     requireNoObstacles(registry, changeNetwork(desired, change), (node, overlay) =>
       publishedCount(source, node, overlay),
     );
     storeNetworkChange(definition, change);
     log.info("overlay configuration imported", { entries });
+  }
+
+  /** Applies the rules of the `network` commands for closed networks. */
+  #requireSafeAccess(overlays: NetworkChange["overlays"], { network, records }: Registry): void {
+    const { source } = this.#options;
+    const applied = toSpecs(network).overlays;
+    for (const [name, spec] of overlays) {
+      const tried = `change network ${name}`;
+      // A master with an older release could not read the allocation store.
+      if (spec?.closed) requireLeader(source, tried);
+      if (!changesAccess(applied.get(name), spec)) continue;
+      if (records.values().every(({ id, subnets }) => !subnets.has(name) || publishedCount(source, id, name) === 0))
+        continue;
+      const said = "closed, internal and project can change only while all nodes report no containers on the network";
+      throw new NetError("busy", { tried, said, remedy: "remove the containers" });
+    }
   }
 }
 

@@ -17,6 +17,8 @@ export const CHANGE_NETWORK = defineMethod({
     network: v.object({ name: text, ...OVERLAY_FIELDS }),
     dryRun: v.boolean(),
     pendingOn: v.pipe(v.array(text), v.readonly()),
+    unsupportedOn: v.exactOptional(v.pipe(v.array(text), v.readonly())),
+    created: v.exactOptional(v.boolean()),
   }),
   timeoutMs: 28_000,
 });
@@ -36,8 +38,12 @@ export const LIST_USED_RANGES = defineMethod({
 export const COUNT_CONTAINERS = defineMethod({
   name: "network.count-containers",
   request: v.object({ name: v.pipe(text, v.regex(/^[A-Za-z0-9][\w.-]*$/)) }),
-  // `docker` counts the Docker containers among `containers`.
-  response: v.object({ containers: v.number(), docker: v.optional(v.number()) }),
+  // `docker` counts the Docker containers among `containers`. `dockerNetworks` counts the Docker networks that use it.
+  response: v.object({
+    containers: v.number(),
+    docker: v.optional(v.number()),
+    dockerNetworks: v.optional(v.number()),
+  }),
   timeoutMs: QUERY_TIMEOUT_MS,
 });
 

@@ -11,18 +11,19 @@ import {
   tryParsePrefix,
 } from "../../lib/address.ts";
 import { NetError } from "../../lib/error.ts";
-import type { OverlayRange } from "../../overlay/cluster.ts";
+import type { Overlay, OverlayRange } from "../../overlay/cluster.ts";
 import { findFreeRange, type UsedRange } from "../../overlay/free-range.ts";
 import type { OverlayNetwork } from "../../overlay/leader/network.ts";
+import { type Access, findAccessProblem, pickClosedKeys } from "../../overlay/network-keys.ts";
 import { blockCount, overlayNameProblem, overlayRange, validateRange } from "../../overlay/subnet.ts";
 
 const DEFAULT_NODE_PREFIX = { 4: 24, 6: 80 } as const;
-/** An automatically chosen range preferably has subnets for at least 256 nodes (IPv4) or 65,536 nodes (IPv6). */
+/** An open network's automatic range preferably has subnets for at least 256 nodes (IPv4) or 65,536 nodes (IPv6). */
 const MIN_NODE_BITS = { 4: 8, 6: 16 } as const;
 /** Defaults leave room for the cluster to grow by this factor. */
 const GROWTH_FACTOR = 4;
 
-export type WriteRequest = Exclude<NetworkRequest, { action: "delete" }>;
+export type WriteRequest = Extract<NetworkRequest, { action: "create" | "update" }>;
 
 export interface PlanInput {
   readonly request: WriteRequest;
@@ -31,6 +32,8 @@ export interface PlanInput {
   readonly reserved: readonly UsedRange[];
   /** The addresses and routes of the hosts, which a forced request may overlap. */
   readonly hostRanges: readonly UsedRange[];
+  /** The `network_pool` setting, which confines automatically chosen ranges. */
+  readonly pool: readonly Prefix[];
   /** The number of nodes that need a subnet. */
   readonly nodes: number;
   readonly tried: string;
@@ -48,6 +51,11 @@ export function listNetworkRanges({ vtepSubnet, vtepSubnet6, overlays }: Overlay
   ];
 }
 
+/** Returns true if the change affects how Docker networks and containers on the overlay are set up. */
+export function changesAccess(before: OverlaySpec | undefined, after: OverlaySpec | undefined): boolean {
+  return before !== undefined && after !== undefined && !Bun.deepEquals(pickClosedKeys(before), pickClosedKeys(after));
+}
+
 /**
  * Builds an overlay's specification from a request. For each omitted option, uses the overlay's current value, a free
  * range or the default. Throws a NetError if the request cannot be satisfied.
@@ -57,7 +65,10 @@ export function planOverlay(input: PlanInput): OverlaySpec {
   const nameProblem = overlayNameProblem(request.name);
   if (nameProblem !== undefined) throw new NetError("invalid", { tried, said: `the name ${nameProblem}` });
   const before = network.overlays.find(({ name }) => name === request.name);
-  const [v4, v6] = ([4, 6] as const).map((family) => planRange(input, family, before && overlayRange(before, family)));
+  const access = planAccess(request, before, tried);
+  const [v4, v6] = ([4, 6] as const).map((family) =>
+    planRange(input, family, before && overlayRange(before, family), access.closed === true),
+  );
   if (v4 === undefined && v6 === undefined) {
     throw new NetError("invalid", {
       tried,
@@ -69,8 +80,26 @@ export function planOverlay(input: PlanInput): OverlaySpec {
     ...(v4 && { subnet: formatPrefix(v4.subnet), prefix: v4.nodeLength }),
     ...(v6 && { subnet6: formatPrefix(v6.subnet), prefix6: v6.nodeLength }),
     enabled: request.enabled ?? before?.enabled ?? true,
-    ...((request.isolated ?? before?.isolated) && { isolated: true }),
+    ...(access.isolated && { isolated: true }),
+    ...pickClosedKeys(access),
   };
+}
+
+/**
+ * A new network is closed unless the request makes it open or isolated. A request for one kind of network replaces the
+ * previous kind, but only an empty `project` removes the project.
+ */
+function planAccess(request: WriteRequest, before: Overlay | undefined, tried: string): Access {
+  const project = (request.project ?? before?.project) || undefined;
+  const requested = request.closed ?? (request.internal === true || request.project ? true : undefined);
+  const isolated = request.isolated ?? (requested === undefined && before?.isolated === true);
+  const closed = requested ?? (!isolated && (before === undefined || before.closed === true));
+  const internal = request.internal ?? (closed && before?.internal === true);
+  const access = { isolated, ...pickClosedKeys({ closed, internal, project }) };
+  const problem = findAccessProblem(access);
+  if (problem === undefined) return access;
+  const isInherited = problem[0] === "project" && request.project === undefined;
+  throw new NetError("invalid", { tried, said: problem.join(" "), ...(isInherited && { remedy: "add --no-project" }) });
 }
 
 function readFamilyOptions(request: WriteRequest, family: Family) {
@@ -79,7 +108,12 @@ function readFamilyOptions(request: WriteRequest, family: Family) {
   return { text: request.subnet, length: request.prefix, isWanted };
 }
 
-function planRange(input: PlanInput, family: Family, before: OverlayRange | undefined): OverlayRange | undefined {
+function planRange(
+  input: PlanInput,
+  family: Family,
+  before: OverlayRange | undefined,
+  isClosed: boolean,
+): OverlayRange | undefined {
   const { request, nodes, tried } = input;
   const { text, length, isWanted } = readFamilyOptions(request, family);
   const hasOptions = text !== undefined || length !== undefined;
@@ -92,9 +126,11 @@ function planRange(input: PlanInput, family: Family, before: OverlayRange | unde
   }
   if (!hasOptions && (before !== undefined || isWanted === undefined)) return before;
   const nodeBits = Math.ceil(Math.log2(Math.max(4, nodes) * GROWTH_FACTOR));
+  // A cluster can have hundreds of closed networks, so their IPv4 ranges are no larger than necessary.
+  const preferredBits = isClosed && family === 4 ? nodeBits : Math.max(MIN_NODE_BITS[family], nodeBits);
   const subnet =
     (text === undefined ? before?.subnet : parseSubnet(text, family, tried)) ??
-    chooseSubnet(input, family, length ?? DEFAULT_NODE_PREFIX[family], nodeBits);
+    chooseSubnet(input, family, length ?? DEFAULT_NODE_PREFIX[family], [preferredBits, nodeBits]);
   // If the range is small, give each node a smaller subnet than the default, but at least eight addresses.
   const prefixLength = Math.min(
     addressBits(family) - 3,
@@ -120,16 +156,21 @@ function parseSubnet(text: string, family: Family, tried: string): Prefix {
 }
 
 function chooseSubnet(
-  { network, reserved, hostRanges, tried }: PlanInput,
+  { network, reserved, hostRanges, pool, tried }: PlanInput,
   family: Family,
   nodeLength: number,
-  nodeBits: number,
+  nodeBits: readonly number[],
 ): Prefix {
-  const lengths = [Math.max(MIN_NODE_BITS[family], nodeBits), nodeBits].map(
-    (bits) => Math.min(nodeLength, addressBits(family)) - bits,
-  );
-  const subnet = findFreeRange(lengths, [...listNetworkRanges(network), ...reserved, ...hostRanges], family);
+  const lengths = nodeBits.map((bits) => Math.min(nodeLength, addressBits(family)) - bits);
+  const subnet = findFreeRange(lengths, [...listNetworkRanges(network), ...reserved, ...hostRanges], family, pool);
   if (subnet !== undefined) return subnet;
+  if (pool.some(({ ip }) => ip.family === family)) {
+    throw new NetError("exhausted", {
+      tried,
+      said: `the network_pool setting has no free IPv${family} range of size /${lengths.at(-1)}`,
+      remedy: "remove unused networks, extend the pool with `dcos-net config set network_pool`, or specify the subnet",
+    });
+  }
   const reason = `no free private IPv${family} range has room for a /${nodeLength} on each node`;
   throw new NetError("exhausted", { tried, said: reason, remedy: "specify the subnet, or a longer prefix" });
 }

@@ -6,11 +6,13 @@ import type { Family } from "../../lib/address.ts";
 import type { Clock } from "../../lib/clock.ts";
 import type { AppliedOverlay } from "../feature.ts";
 import { FIND_DELAY } from "./methods.ts";
+import { pollUntil } from "./poll.ts";
 
 // A node's published status covers only the kernel and the CNI files, and may predate an update of the network. These
 // functions query the nodes directly, so that the result includes the Docker network.
 
-const POLL_MS = 100;
+/** Each poll opens a TLS connection to each node that is not ready. */
+const MIN_POLL_MS = 20;
 
 type Caller = Pick<ChangeSource, "rpc" | "facts">;
 
@@ -37,16 +39,20 @@ export async function waitUntilReady(
   query: NetworkQuery,
   timeoutMs: number,
 ): Promise<string[]> {
-  const deadline = clock.monotonic() + timeoutMs;
   const blocked: string[] = [];
   let waiting = nodes;
-  for (;;) {
-    const delays = [...(await queryDelays(source, waiting, query))];
-    blocked.push(...delays.flatMap(([id, { isBlocked }]) => (isBlocked ? id : [])));
-    waiting = delays.flatMap(([id, { isBlocked }]) => (isBlocked ? [] : id));
-    if (waiting.length === 0 || clock.monotonic() >= deadline) return [...blocked, ...waiting];
-    await new Promise<void>((resolve) => clock.schedule(POLL_MS, resolve));
-  }
+  await pollUntil(
+    clock,
+    timeoutMs,
+    async () => {
+      const delays = [...(await queryDelays(source, waiting, query))];
+      blocked.push(...delays.flatMap(([id, { isBlocked }]) => (isBlocked ? id : [])));
+      waiting = delays.flatMap(([id, { isBlocked }]) => (isBlocked ? [] : id));
+      return waiting.length === 0;
+    },
+    MIN_POLL_MS,
+  );
+  return [...blocked, ...waiting];
 }
 
 /** Corrects the state of each node that has configured its subnet but whose Docker network is not ready. */

@@ -1,11 +1,14 @@
 import type { NetworkDetails, NetworkEntry, NetworkNode } from "../../api/networks.ts";
 import { type ChangeSource, nodeName } from "../../cluster/change-support.ts";
 import { type OverlaySpec, overlayKind, vtepKind } from "../../cluster/definition/kinds/overlay.ts";
+import { supportsDefinition } from "../../cluster/definition/support.ts";
 import { type ResolvedNetwork, resolveNetwork, toSpecs } from "../../cluster/desired-network.ts";
+import { ignoresOverlay } from "../../cluster/published-containers.ts";
 import { NetError } from "../../lib/error.ts";
 import { memoLast } from "../../lib/memo.ts";
 import { networkFromBody } from "../../overlay/leader/fact-body.ts";
 import type { OverlayNetwork } from "../../overlay/leader/network.ts";
+import { findOverlayAssignment } from "../../overlay/leader/overlay-entries.ts";
 
 const parseAssignment = memoLast(networkFromBody);
 
@@ -22,6 +25,7 @@ export function networkNotFoundError(tried: string): NetError {
 /** Describes the networks from this node's view, without contacting the leader. */
 export class NetworkReport {
   readonly #source: ChangeSource;
+  readonly #isStatic: boolean;
   /**
    * Memoized. The function does not read `_records`; that argument only invalidates the cache when a record changes.
    */
@@ -29,8 +33,19 @@ export class NetworkReport {
     resolveNetwork(this.#source.definition, network),
   );
 
-  constructor(source: ChangeSource) {
+  constructor(source: ChangeSource, isStatic: boolean) {
     this.#source = source;
+    this.#isStatic = isStatic;
+  }
+
+  /** Returns the names of the nodes that have a subnet in a closed network but run an older release. */
+  olderNodes(): string[] {
+    if (this.#isStatic) return [];
+    const { nodes, assignments } = this.#source.facts.view.snapshot();
+    if (assignments.get(this.#source.self.id)?.body.closed === undefined) return [];
+    return [...nodes.values()]
+      .flatMap(({ fact: { body } }) => (body.wish.allocateSubnet && !supportsDefinition(body) ? body.name : []))
+      .sort();
   }
 
   conflicts(): ResolvedNetwork["conflicts"] {
@@ -54,7 +69,8 @@ export class NetworkReport {
       const nodes = this.#listNodes(name);
       const containers = nodes.reduce((sum, node) => sum + (node.containers ?? 0), 0);
       const state = this.#stateOf(name, applied.get(name));
-      return { name, ...spec, isolated: spec.isolated === true, state, nodeCount: nodes.length, containers };
+      const defaults = { isolated: false, closed: false, internal: false };
+      return { name, ...defaults, ...spec, state, nodeCount: nodes.length, containers };
     });
   }
 
@@ -72,14 +88,20 @@ export class NetworkReport {
   }
 
   #listNodes(overlay: string): NetworkNode[] {
-    const { assignments, statuses, nodes } = this.#source.facts.view.snapshot();
-    return [...assignments].flatMap(([id, { body }]) => {
-      const { subnet, subnet6, refusal } = body.overlays.find(({ name }) => name === overlay) ?? {};
+    const view = this.#source.facts.view.snapshot();
+    const { assignments, statuses, nodes } = view;
+    return [...assignments].flatMap(([id, { body }]): NetworkNode | [] => {
+      const { subnet, subnet6, refusal } = findOverlayAssignment(body, overlay) ?? {};
       if ((subnet ?? subnet6 ?? refusal) === undefined) return [];
       const status = statuses.get(`${id}/${overlay}`)?.body;
       const reported = refusal === undefined ? (status?.state ?? "unknown") : "failed";
       const state = nodes.get(id)?.liveness === "alive" ? reported : "unreachable";
       const name = nodeName(this.#source, id);
+      // The node facts of a static cluster are synthesized, and do not show the release.
+      if (!this.#isStatic && ignoresOverlay(view, id, overlay)) {
+        const problem = "the node runs an older release, which cannot use closed networks";
+        return { id, name, subnet, subnet6, state: "unsupported", containers: 0, problem };
+      }
       return { id, name, subnet, subnet6, state, containers: status?.containers, problem: refusal ?? status?.error };
     });
   }

@@ -7,6 +7,7 @@ import { listUsedRanges } from "../../overlay/free-range.ts";
 import type { DockerService } from "../docker/start.ts";
 import type { AppliedOverlay, FeatureContext, RunningFeature } from "../feature.ts";
 import { describeRequest, NetworkChanges } from "./changes.ts";
+import { ensureNetwork } from "./ensure.ts";
 import { NetworkFile, type NetworkFileOptions } from "./file.ts";
 import {
   CHANGE_NETWORK,
@@ -22,23 +23,29 @@ import { NetworkReport } from "./report.ts";
 export type NetworksOptions = NetworkFileOptions &
   Pick<FeatureContext, "kernel" | "isStatic"> & {
     /** Undefined if the Docker driver is disabled. */
-    readonly docker: Pick<DockerService, "findDelay"> | undefined;
+    readonly docker: Pick<DockerService, "findDelay" | "countNetworks"> | undefined;
   };
 
 export function startNetworks(options: NetworksOptions): RunningFeature {
-  const { source, config, kernel, files, isStatic, docker } = options;
+  const { source, config, kernel, files, clock, isStatic, docker } = options;
   const changes = new NetworkChanges(options);
   const file = isStatic ? undefined : new NetworkFile(options, () => changes.isBusy);
-  const report = new NetworkReport(source);
+  const report = new NetworkReport(source, isStatic);
   let applied: AppliedOverlay | undefined;
   const cancels = [
     source.rpc.handle(CHANGE_NETWORK, (request) => changes.run(request)),
     source.rpc.handle(COUNT_CONTAINERS, ({ name }) => {
       const counter = new ContainerCounter(files, config.data_dir, config.migration_mode !== "none");
-      return { containers: counter.count(name), docker: counter.countDocker(name) };
+      return {
+        containers: counter.count(name),
+        docker: counter.countDocker(name),
+        dockerNetworks: docker?.countNetworks(name),
+      };
     }),
     source.rpc.handle(FIND_DELAY, (query) => {
-      const delay = findSubnetDelay(applied, query) ?? docker?.findDelay(query.name);
+      // Compose creates a project's Docker network when a container needs it.
+      const isManaged = applied?.cluster.overlays.find(({ name }) => name === query.name)?.project === undefined;
+      const delay = findSubnetDelay(applied, query) ?? (isManaged ? docker?.findDelay(query.name) : undefined);
       return { delay: delay && { ...delay, problem: delay.problem.slice(0, MAX_PROBLEM_LENGTH) } };
     }),
     source.rpc.handle(LIST_USED_RANGES, () =>
@@ -47,11 +54,13 @@ export function startNetworks(options: NetworksOptions): RunningFeature {
         .map(({ prefix, by }) => ({ prefix: formatPrefix(prefix), by })),
     ),
   ];
+  const forward = (request: NetworkRequest) => forwardToLeader(options, request);
+  const ensureContext = { source, clock, applied: () => applied, forwardToLeader: forward };
   const networks: NetworksState = {
-    observe: () => ({ file: file?.unapplied, conflicts: report.conflicts() }),
+    observe: () => ({ file: file?.unapplied, conflicts: report.conflicts(), olderNodes: report.olderNodes() }),
     list: () => report.list(),
     inspect: async (name) => addDelays(source, report.inspect(name)),
-    change: (request) => forwardToLeader(options, request),
+    change: (request) => (request.action === "ensure" ? ensureNetwork(ensureContext, request) : forward(request)),
   };
   return {
     state: { networks: () => networks },

@@ -36,6 +36,7 @@ function toOverlayRow({ name, any, parts }: Overlay, tasks: number, snapshot: Sn
     kind: "overlay",
     ranges: [any.range, any.range6].flatMap((range) => (range ? [range.subnet] : [])),
     isolated: any.isolated,
+    ...(any.closed && { closed: any.internal ? "internal" : "closed" }),
     nodes: allocated.length,
     ...(any.range && { capacity: 2 ** (any.range.prefix - parsePrefix(any.range.subnet).length) }),
     tasks,

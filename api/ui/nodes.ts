@@ -1,5 +1,6 @@
 import type { PathObservation } from "../../diagnosis/observations.ts";
 import type { Snapshot } from "../../facts/view.ts";
+import { listOverlayAssignments } from "../../overlay/leader/overlay-entries.ts";
 import { findLeader } from "../nodes.ts";
 import { readQuery } from "../query.ts";
 import type { ApiState, MemberState } from "../state.ts";
@@ -29,7 +30,8 @@ export function listNodes(state: ApiState): ListedNode[] {
   for (const { owner, body } of statuses.values())
     if (body.state === "failed") failures.set(owner, body.error ?? `${body.overlay} failed`);
   for (const [id, { body }] of assignments) {
-    const refusal = body.refusal ?? body.overlays.find((overlay) => overlay.refusal !== undefined)?.refusal;
+    const refusal =
+      body.refusal ?? listOverlayAssignments(body).find((overlay) => overlay.refusal !== undefined)?.refusal;
     if (refusal !== undefined) failures.set(id, refusal);
   }
   const members = indexMembers(state);
@@ -80,7 +82,7 @@ export function nodesView(state: ApiState, query: URLSearchParams): NodesView {
 /** Returns a node's search terms. */
 export function nodeSearchTerms({ id, name, state }: ListedNode, { nodes, assignments }: Snapshot): string[] {
   const body = nodes.get(id)?.fact.body;
-  const subnets = (assignments.get(id)?.body.overlays ?? []).flatMap(({ subnet }) => subnet ?? []);
+  const subnets = listOverlayAssignments(assignments.get(id)?.body).flatMap(({ subnet }) => subnet ?? []);
   return [name, id, state, body?.role ?? "", ...(body?.addresses ?? []), ...subnets];
 }
 
@@ -96,7 +98,7 @@ export function nodeView(state: ApiState, query: URLSearchParams): NodeView {
     ...(node && { node }),
     addresses: fact?.body.addresses ?? [],
     versions: fact?.body.versions ?? {},
-    overlays: (assignment?.body.overlays ?? []).map(({ name, subnet, subnet6, refusal }) => {
+    overlays: listOverlayAssignments(assignment?.body).map(({ name, subnet, subnet6, refusal }) => {
       const status = snapshot.statuses.get(`${id}/${name}`)?.body;
       const error = refusal ?? status?.error;
       return {
@@ -124,7 +126,8 @@ export function createRowBuilder(state: ApiState): (node: ListedNode) => NodeRow
     const member = members.get(id);
     const path = paths.get(id);
     const drained = findDrain(`node/${id}`, snapshot)?.body.since;
-    const { vtep, overlays = [] } = assignment?.body ?? {};
+    const vtep = assignment?.body.vtep;
+    const overlays = listOverlayAssignments(assignment?.body);
     return {
       id,
       name,

@@ -1,6 +1,7 @@
 import type { AssignmentFact, OverlayAssignment, TaskFact } from "../../facts/fact.ts";
 import type { Snapshot } from "../../facts/view.ts";
 import { contains, type Prefix, parsePrefix, tryParseIp } from "../../lib/address.ts";
+import { listOverlayAssignments, type OverlayEntry } from "../../overlay/leader/overlay-entries.ts";
 import { memoByObject } from "../page.ts";
 import { compareText } from "./window.ts";
 
@@ -9,7 +10,7 @@ export interface Overlay {
   readonly name: string;
   readonly ranges: readonly Prefix[];
   /** The assignment of an arbitrary node. Use it to read the properties that are the same on all nodes. */
-  readonly any: OverlayAssignment;
+  readonly any: OverlayEntry;
   /** Each node's assignment in this overlay, with the fact that contains it. */
   readonly parts: readonly { readonly fact: AssignmentFact; readonly overlay: OverlayAssignment }[];
 }
@@ -17,7 +18,7 @@ export interface Overlay {
 export const listOverlays = memoByObject((assignments: Snapshot["assignments"]): readonly Overlay[] => {
   const parts = new Map<string, Overlay["parts"][number][]>();
   for (const fact of assignments.values())
-    for (const overlay of fact.body.overlays) {
+    for (const overlay of listOverlayAssignments(fact.body)) {
       const list = parts.get(overlay.name);
       if (list === undefined) parts.set(overlay.name, [{ fact, overlay }]);
       else list.push({ fact, overlay });

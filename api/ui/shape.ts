@@ -159,6 +159,8 @@ export interface NetworkRow {
   readonly kind: "overlay" | "other";
   readonly ranges: readonly string[];
   readonly isolated: boolean;
+  /** Set if the network is closed. */
+  readonly closed?: "closed" | "internal";
   /** Number of nodes with a subnet. `capacity` is the maximum. */
   readonly nodes?: number;
   readonly capacity?: number;

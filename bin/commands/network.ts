@@ -1,5 +1,5 @@
-import type { Command } from "commander";
-import type { NetworkDetails, NetworkEntry, NetworkRequest, NetworkResult, NetworkSpec } from "../../api/networks.ts";
+import { type Command, Option } from "commander";
+import type { NetworkDetails, NetworkEntry, NetworkResult, NetworkSpec } from "../../api/networks.ts";
 import { fields, show, table } from "../../host/output.ts";
 import { truncateList } from "../../lib/log.ts";
 import { overlayNameProblem } from "../../overlay/subnet.ts";
@@ -8,19 +8,31 @@ import { integerInRange, UsageError } from "../checked.ts";
 import { type ApiOptions, queryAgent, withApi } from "./api-option.ts";
 
 const MAX_NODES_SHOWN = 10;
-const SPEC_OPTIONS = ["subnet", "prefix", "subnet6", "prefix6", "ipv4", "ipv6", "isolated", "enabled"] as const;
+const SPEC_OPTIONS = [
+  "subnet",
+  "prefix",
+  "subnet6",
+  "prefix6",
+  "ipv4",
+  "ipv6",
+  "isolated",
+  "closed",
+  "internal",
+  "project",
+  "enabled",
+] as const;
 const VERBS = {
   create: ["created", "would create"],
   update: ["updated", "would update"],
   delete: ["removed", "would remove"],
 } as const;
 
-type ChangeOptions = ApiOptions & Partial<Record<(typeof SPEC_OPTIONS)[number] | "force" | "dryRun", unknown>>;
+type ChangeOptions = ApiOptions & Partial<Record<(typeof SPEC_OPTIONS)[number] | "open" | "force" | "dryRun", unknown>>;
 
 export function addNetwork(program: Command, app: App): void {
   const network = program.command("network").description("create, list and remove cluster-wide overlay networks");
   withSpecOptions(network.command("create"))
-    .description("create an overlay network on all nodes")
+    .description("create an overlay network on all nodes; by default, the network is closed to other networks")
     .option("--no-ipv4", "create an IPv6-only network")
     .action((name: string, options: ChangeOptions) => change(app, "create", name, options));
   withApi(network.command("ls"))
@@ -42,8 +54,11 @@ export function addNetwork(program: Command, app: App): void {
   withSpecOptions(network.command("update"))
     .description("change a network; options that you omit keep their values")
     .option("--no-isolated", "remove the isolation")
+    .option("--no-internal", "allow external addresses and published ports")
+    .option("--no-project", "detach the network from its Compose project")
     .action((name: string, options: ChangeOptions) => {
-      if (SPEC_OPTIONS.some((key) => options[key] !== undefined)) return change(app, "update", name, options);
+      if ([...SPEC_OPTIONS, "open" as const].some((key) => options[key] !== undefined))
+        return change(app, "update", name, options);
       const remedy = "see `dcos-net network update --help`";
       throw new UsageError("invalid", { tried: "update the network", said: "no change was specified", remedy });
     });
@@ -51,6 +66,7 @@ export function addNetwork(program: Command, app: App): void {
     .alias("remove")
     .description("remove a network from all nodes; fails if containers are attached")
     .argument("<name>", "network name")
+    .option("--force", "remove a project's network even if nodes still have its Docker network")
     .option("--dry-run", "check the removal without applying it")
     .action((name: string, options: ChangeOptions) => change(app, "delete", name, options));
 }
@@ -71,18 +87,32 @@ function withSpecOptions(command: Command): Command {
       "prefix length of each node's IPv6 subnet (default for a new range: 80)",
       integerInRange(1, 125),
     )
-    .option("--isolated", "block traffic to other networks and to external addresses")
+    .option("--closed", "block direct traffic to and from other networks (the default for a new network)")
+    .addOption(new Option("--open", "allow traffic to and from other open networks").conflicts("closed"))
+    .option("--internal", "close the network, and also block external addresses and published ports")
+    .option("--isolated", "block traffic to other networks and to external addresses, but allow published ports")
+    .option("--project <name>", "Compose project that creates the Docker network on each node")
     .option("--enabled", "allocate a subnet to each node (the default for a new network)")
     .option("--no-enabled", "reserve the range, but allocate no further subnets")
-    .option("--force", "accept a range that overlaps a host route, or a new address family while Docker containers run")
+    .option(
+      "--force",
+      "accept a range that overlaps a host route, or a change that Docker networks in use cannot follow",
+    )
     .option("--dry-run", "check the change without applying it");
 }
 
-async function change(app: App, action: NetworkRequest["action"], name: string, options: ChangeOptions): Promise<void> {
+async function change(app: App, action: keyof typeof VERBS, name: string, options: ChangeOptions): Promise<void> {
   const given = Object.fromEntries(([...SPEC_OPTIONS, "force", "dryRun"] as const).map((key) => [key, options[key]]));
+  if (options.open === true) given["closed"] = false;
+  if (options.project === false) given["project"] = "";
   const result = (await queryAgent(app, options, "/v1/networks", { action, name, ...given })) as NetworkResult;
-  show(app.out, options.json === true, result, ({ network, dryRun, pendingOn }) => [
-    `${VERBS[action][dryRun ? 1 : 0]} network ${network.name}: ${formatRanges(network)}`,
+  show(app.out, options.json === true, result, ({ network, dryRun, pendingOn, unsupportedOn }) => [
+    `${VERBS[action][dryRun ? 1 : 0]} network ${network.name}: ${formatRanges(network)}, ${describeAccess(network)}`,
+    ...(unsupportedOn === undefined
+      ? []
+      : [
+          `These nodes run an older release, and cannot use the network until you upgrade them: ${truncateList(unsupportedOn, MAX_NODES_SHOWN).join(", ")}`,
+        ]),
     ...(pendingOn.length === 0
       ? []
       : [
@@ -97,15 +127,21 @@ function formatRanges({ subnet, prefix, subnet6, prefix6 }: NetworkSpec): string
   return ranges.filter(Boolean).join(", ");
 }
 
+function describeAccess({ isolated, closed, internal }: NetworkSpec): string {
+  if (closed) return internal ? "internal" : "closed";
+  return isolated ? "isolated" : "open";
+}
+
 function formatList(entries: readonly NetworkEntry[]): string[] {
-  const rows = entries.map(({ name, subnet = "-", subnet6 = "-", state, isolated, nodeCount, containers }) => {
-    return [name, subnet, subnet6, state, isolated ? "yes" : "no", String(nodeCount), String(containers)];
+  const rows = entries.map((entry) => {
+    const { name, subnet = "-", subnet6 = "-", state, project = "-", nodeCount, containers } = entry;
+    return [name, subnet, subnet6, state, describeAccess(entry), project, String(nodeCount), String(containers)];
   });
-  return table(["NAME", "IPV4", "IPV6", "STATE", "ISOLATED", "NODES", "CONTAINERS"], rows, [5, 6]);
+  return table(["NAME", "IPV4", "IPV6", "STATE", "ACCESS", "PROJECT", "NODES", "CONTAINERS"], rows, [6, 7]);
 }
 
 function formatDetails(details: NetworkDetails): string[] {
-  const { name, state, isolated, nodes } = details;
+  const { name, state, project, nodes } = details;
   const rows = nodes.map((node) => [
     node.name,
     node.subnet ?? "-",
@@ -114,7 +150,13 @@ function formatDetails(details: NetworkDetails): string[] {
     node.problem === undefined ? node.state : `${node.state}: ${node.problem}`,
   ]);
   return [
-    ...fields({ name, state, ranges: formatRanges(details), isolated: isolated ? "yes" : "no" }),
+    ...fields({
+      name,
+      state,
+      ranges: formatRanges(details),
+      access: describeAccess(details),
+      ...(project && { project }),
+    }),
     "",
     ...table(["NODE", "IPV4", "IPV6", "CONTAINERS", "STATE"], rows, [3]),
   ];

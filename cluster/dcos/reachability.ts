@@ -1,6 +1,7 @@
 import type { Task } from "../../facts/task.ts";
 import type { Snapshot } from "../../facts/view.ts";
 import { dcosNodeId } from "../../overlay/leader/dcos-id.ts";
+import { listOverlayAssignments } from "../../overlay/leader/overlay-entries.ts";
 
 /** Describes which tasks on unmigrated hosts this node can reach. */
 export interface Reachability {
@@ -24,7 +25,7 @@ export function assessReachability(
   );
   return {
     silentHosts: new Set(silentHosts),
-    overlays: new Set(assignments.get(self)?.body.overlays.map(({ name }) => name)),
+    overlays: new Set(listOverlayAssignments(assignments.get(self)?.body).map(({ name }) => name)),
     routedNodes: new Set(routed),
   };
 }

@@ -15,6 +15,7 @@ import { ACTIVE_NETWORK_KEY, activeNetworkKind, allocationKind } from "../defini
 import { isDcosOverlay } from "../definition/kinds/dcos.ts";
 import { desiredNetwork, desiredTunnel } from "../desired-network.ts";
 import { underlayAddresses } from "../facts-cluster.ts";
+import { publishedContainers } from "../published-containers.ts";
 import type { AssignmentPublisher } from "./assignment-publisher.ts";
 import { leadersWithAssignments, type MastersContext, nodeEpoch } from "./context.ts";
 import { recordAssignments } from "./recorder.ts";
@@ -60,7 +61,7 @@ export class Leadership {
       live: (id) => this.#liveNode(member.view.snapshot().nodes.get(id)),
       isSameHost: (previousId, id) => haveSameHostname(member, previousId, id),
       isDcosOverlay: options.dcos && ((name) => follower !== undefined && isDcosOverlay(definition, name)),
-      containers: (node, overlay) => member.view.snapshot().statuses.get(`${node}/${overlay}`)?.body.containers,
+      containers: (node, overlay) => publishedContainers(member.view.snapshot(), node, overlay),
       existing: { get: (id) => heldAllocation(definition, id), values: () => heldAllocations(definition) },
       nodes: () => {
         this.#registered.clear();

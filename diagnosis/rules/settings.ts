@@ -1,4 +1,7 @@
+import { truncateList } from "../../lib/log.ts";
 import type { DiagnosisRule } from "../rule.ts";
+
+const MAX_NODES_SHOWN = 10;
 
 export interface SettingsObservation {
   /** The reason that the last reload was rejected. */
@@ -14,6 +17,8 @@ export interface NetworkObservation {
   /** The entries of overlay_network_file that are not in effect. `problem` is set if the leader rejected them. */
   readonly file?: { readonly path: string; readonly entries: readonly string[]; readonly problem?: string } | undefined;
   readonly conflicts?: readonly { readonly overlay: string | undefined; readonly problem: string }[];
+  /** Names of the nodes that cannot use the cluster's closed networks. */
+  readonly olderNodes?: readonly string[];
 }
 
 export interface SettingsObservations {
@@ -100,6 +105,19 @@ export const NETWORK_RULES: readonly DiagnosisRule<NetworkObservations>[] = [
             remedy:
               "fix the reported problem, or undo your changes to the file and run `systemctl reload dcos-net-agent`",
           };
+    },
+  },
+  {
+    kind: "network-unsupported",
+    severity: "notice",
+    *find({ networks }) {
+      const names = networks?.olderNodes ?? [];
+      if (names.length === 0) return;
+      yield {
+        object: "closed networks",
+        cause: `these nodes run an older release and cannot use closed networks: ${truncateList(names, MAX_NODES_SHOWN).join(", ")}`,
+        remedy: "upgrade the nodes",
+      };
     },
   },
   {

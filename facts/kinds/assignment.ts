@@ -1,4 +1,15 @@
-import { flag, integer, list, matching, maybe, object, prefixText, ShapeError, text } from "../../lib/shape.ts";
+import {
+  flag,
+  integer,
+  list,
+  matching,
+  maybe,
+  object,
+  type Parser,
+  prefixText,
+  ShapeError,
+  text,
+} from "../../lib/shape.ts";
 import { nodeId, overlayName, positive } from "../fields.ts";
 import type { FactHead, KindDefinition } from "../kind.ts";
 import { LIMIT } from "../limit.ts";
@@ -17,8 +28,13 @@ export interface AssignmentBody {
   readonly epoch: number;
   /** Absent if the leader rejected the node. */
   readonly vtep?: VtepAssignment;
-  /** Sorted by name. Empty if the leader rejected the node. */
+  /** The overlays that are not closed, sorted by name. Empty if the leader rejected the node. */
   readonly overlays: readonly OverlayAssignment[];
+  /**
+   * Absent if there are no closed overlays. Older releases ignore this field, so they do not configure overlays whose
+   * traffic they cannot filter. To read all overlays, use `listOverlayAssignments`.
+   */
+  readonly closed?: ClosedOverlays;
   /** The reason for rejecting the node, with a suggested fix. */
   readonly refusal?: string;
 }
@@ -60,6 +76,28 @@ export interface OverlayRangeText {
   readonly prefix: number;
 }
 
+export interface ClosedOverlays {
+  /** These flags apply to each overlay in which the node has a subnet. */
+  readonly mesosBridge: boolean;
+  readonly dockerBridge: boolean;
+  /** Sorted by name. */
+  readonly overlays: readonly ClosedOverlay[];
+}
+
+/** A closed overlay and the node's subnets in it. The format is compact, so that 256 overlays fit in one fact. */
+export interface ClosedOverlay {
+  readonly name: string;
+  /**
+   * The range, the per-node prefix length and the index of the node's subnet: `10.255.240.0/20 24 3`. The index is
+   * `full` if no subnet was left, and is absent if the node has no subnet for another reason.
+   */
+  readonly v4?: string;
+  readonly v6?: string;
+  readonly internal?: boolean;
+  readonly project?: string;
+  readonly disabled?: boolean;
+}
+
 const mtu = integer(552, 65_535);
 
 const range = (family: 4 | 6) =>
@@ -78,6 +116,26 @@ const overlayAssignment = object<OverlayAssignment>({
   refusal: maybe(text(LIMIT.sentence)),
 });
 
+const compactRangeText = matching(/^\S+ \d{1,3}( \d{1,39}| full)?$/, "a range such as 10.64.0.0/20 24 3", 100);
+
+function compactRange(family: 4 | 6): Parser<string> {
+  const parseRange = range(family);
+  return (value, at) => {
+    const [subnet, prefix, ...index] = compactRangeText(value, at).split(" ");
+    const found = parseRange({ subnet, prefix: Number(prefix) }, at);
+    return [found.subnet, found.prefix, ...index].join(" ");
+  };
+}
+
+const closedOverlay = object<ClosedOverlay>({
+  name: overlayName,
+  v4: maybe(compactRange(4)),
+  v6: maybe(compactRange(6)),
+  internal: maybe(flag),
+  project: maybe(text(LIMIT.overlayName)),
+  disabled: maybe(flag),
+});
+
 const assignmentBody = object<AssignmentBody>({
   node: nodeId,
   epoch: positive,
@@ -91,23 +149,27 @@ const assignmentBody = object<AssignmentBody>({
       mtu: maybe(mtu),
     }),
   ),
-  overlays: overlaysByName,
+  overlays: byName(overlayAssignment),
+  closed: maybe(object<ClosedOverlays>({ mesosBridge: flag, dockerBridge: flag, overlays: byName(closedOverlay) })),
   refusal: maybe(text(LIMIT.sentence)),
 });
 
 export const assignments: KindDefinition<AssignmentFact> = {
   kind: "assignment",
   order: 2,
-  body: assignmentBody,
+  body(value, at) {
+    const body = assignmentBody(value, at);
+    const names = [...body.overlays, ...(body.closed?.overlays ?? [])].map(({ name }) => name);
+    if (new Set(names).size < names.length) throw new ShapeError(`${at}.overlays`, "names an overlay twice");
+    return body;
+  },
   keyOf: ({ node }) => node,
   choose: (candidates, { epoch }) => chooseAssignment(candidates, epoch),
 };
 
-function overlaysByName(value: unknown, at: string): readonly OverlayAssignment[] {
-  const overlays = list(overlayAssignment, LIMIT.overlays)(value, at);
-  const names = new Set(overlays.map(({ name }) => name));
-  if (names.size < overlays.length) throw new ShapeError(at, "names an overlay twice");
-  return [...overlays].sort((a, b) => (a.name < b.name ? -1 : 1));
+function byName<T extends { readonly name: string }>(item: Parser<T>): Parser<readonly T[]> {
+  const parseList = list(item, LIMIT.overlays);
+  return (value, at) => parseList(value, at).toSorted((a, b) => (a.name < b.name ? -1 : 1));
 }
 
 /**

@@ -1,4 +1,25 @@
-import { choice, integer, optionalPath, path, type Setting, text } from "./kinds.ts";
+import { isNetwork, type Prefix, tryParsePrefix } from "../../lib/address.ts";
+import { splitWords } from "../../lib/words.ts";
+import { choice, integer, list, optionalPath, path, type Setting, text } from "./kinds.ts";
+
+/** Parses the `network_pool` setting. Returns undefined if an entry is not a subnet. */
+export function parseNetworkPool(value: string): Prefix[] | undefined {
+  const ranges = splitWords(value).map(tryParsePrefix);
+  return ranges.every((range): range is Prefix => range !== undefined && isNetwork(range)) ? ranges : undefined;
+}
+
+function subnetList(doc: string): Setting<string> {
+  const setting = list("", doc, 1000);
+  return {
+    ...setting,
+    article: "a",
+    type: "list of subnets such as 10.64.0.0/12, or empty",
+    accept(value) {
+      const accepted = setting.accept(value);
+      return accepted === undefined || parseNetworkPool(accepted) === undefined ? undefined : accepted;
+    },
+  };
+}
 
 /** Overlay network and CNI settings. */
 export const OVERLAY_SETTINGS = {
@@ -17,6 +38,9 @@ export const OVERLAY_SETTINGS = {
   ),
   overlay_network_file: optionalPath(
     "Masters only. Overlay definitions in dcos_overlay_network JSON format. If empty, the DC/OS defaults apply.",
+  ),
+  network_pool: subnetList(
+    "Subnets from which new networks get their ranges. If empty, any free private range is used.",
   ),
   overlay_subnets: choice(
     ["by-role", "yes", "no"],

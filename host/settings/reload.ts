@@ -35,6 +35,7 @@ export const RELOAD_CLASSES: Readonly<Record<Key, ReloadClass>> = {
   cni_server: "restart",
   data_dir: "restart",
   overlay_network_file: "live",
+  network_pool: "live",
   overlay_subnets: "restart",
   overlay_store: "restart",
   overlay_mtu: "live",

@@ -6,7 +6,13 @@ export const UNIFORM_KEYS = ["vxlan_vni", "vxlan_port", "l4lb_pool", "l4lb_pool6
 export type UniformKey = (typeof UNIFORM_KEYS)[number];
 
 /** Settings for which the cluster can provide a default. A node's value overrides the cluster's value. */
-const CLUSTER_DEFAULT_KEYS: readonly Key[] = ["overlay_mtu", "dns_upstreams", "dns_forward_zones", "log_level"];
+const CLUSTER_DEFAULT_KEYS: readonly Key[] = [
+  "overlay_mtu",
+  "dns_upstreams",
+  "dns_forward_zones",
+  "log_level",
+  "network_pool",
+];
 
 export const CLUSTER_KEYS: readonly Key[] = [...UNIFORM_KEYS, ...CLUSTER_DEFAULT_KEYS];
 

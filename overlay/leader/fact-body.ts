@@ -1,7 +1,10 @@
-import type { AssignmentBody, OverlayAssignment } from "../../facts/fact.ts";
+import type { AssignmentBody, ClosedOverlay, OverlayAssignment } from "../../facts/fact.ts";
 import { formatPrefix, networkPrefix, type Prefix, parsePrefix } from "../../lib/address.ts";
 import type { NodeSubnets, Overlay, OverlayRange } from "../cluster.ts";
+import { pickClosedKeys } from "../network-keys.ts";
 import type { OverlayNetwork } from "./network.ts";
+import { encodeClosedOverlay, encodeOpenOverlay, listOverlayAssignments } from "./overlay-entries.ts";
+import { poolKey } from "./pool.ts";
 import type { Assignment, LeaderNetwork, Refusal } from "./types.ts";
 
 /** Cluster-wide tunnel settings that are not part of the overlay definition. */
@@ -36,7 +39,7 @@ export function toAssignmentBody(
       mac: vtep.mac,
       ...(network.vtepMtu !== undefined && { mtu: network.vtepMtu }),
     },
-    overlays: network.overlays.map((overlay) => buildOverlayAssignment(overlay, assignment)),
+    ...encodeOverlays(network.overlays, assignment),
     ...(nodeRejection && { refusal: formatRefusal(nodeRejection) }),
   };
 }
@@ -44,7 +47,9 @@ export function toAssignmentBody(
 /**
  * Converts a validated fact body to an assignment. Leaves the underlay addresses unset; the node fact supplies them.
  */
-export function assignmentFromBody({ node, epoch, vtep, overlays }: AssignmentBody): Assignment {
+export function assignmentFromBody(body: AssignmentBody): Assignment {
+  const { node, epoch, vtep } = body;
+  const overlays = listOverlayAssignments(body);
   const subnets = new Map<string, NodeSubnets>();
   for (const { name, subnet, subnet6 } of overlays) {
     if (subnet === undefined && subnet6 === undefined) continue;
@@ -67,7 +72,8 @@ export function assignmentFromBody({ node, epoch, vtep, overlays }: AssignmentBo
 }
 
 /** Derives the configuration from an assignment. Returns undefined if the node was rejected. */
-export function networkFromBody({ epoch, vtep, overlays }: AssignmentBody): LeaderNetwork | undefined {
+export function networkFromBody(body: AssignmentBody): LeaderNetwork | undefined {
+  const { epoch, vtep } = body;
   if (vtep === undefined) return undefined;
   const ip6 = parseOptionalPrefix(vtep.ip6);
   return {
@@ -77,40 +83,40 @@ export function networkFromBody({ epoch, vtep, overlays }: AssignmentBody): Lead
       vtepSubnet6: ip6 && networkPrefix(ip6),
       macOui: vtep.mac.slice(0, 8),
       vtepMtu: vtep.mtu,
-      overlays: overlays.map(({ name, range, range6, enabled, isolated }) => {
-        return { name, v4: parseRange(range), v6: parseRange(range6), enabled, isolated };
+      overlays: listOverlayAssignments(body).map(({ name, range, range6, enabled, isolated, ...rest }) => {
+        return { name, v4: parseRange(range), v6: parseRange(range6), enabled, isolated, ...pickClosedKeys(rest) };
       }),
     },
   };
 }
 
-function buildOverlayAssignment(
-  overlay: Overlay,
+function encodeOverlays(
+  overlays: readonly Overlay[],
   { subnets, allocationRequest, refused }: Assignment,
-): OverlayAssignment {
-  const { name, v4, v6, isolated, enabled } = overlay;
-  const held = subnets.get(name);
-  const refusal = refused.find((each) => each.overlay === name);
-  return {
-    name,
-    ...(v4 && { range: formatRange(v4) }),
-    ...(v6 && { range6: formatRange(v6) }),
-    ...(held?.v4 && { subnet: formatPrefix(held.v4) }),
-    ...(held?.v6 && { subnet6: formatPrefix(held.v6) }),
-    isolated,
-    enabled,
-    mesosBridge: held !== undefined && allocationRequest.mesosBridge,
-    dockerBridge: held !== undefined && allocationRequest.dockerBridge,
-    ...(refusal && { refusal: formatRefusal(refusal) }),
-  };
+): Pick<AssignmentBody, "overlays" | "closed"> {
+  const { mesosBridge, dockerBridge } = allocationRequest;
+  const refusals = new Map(refused.map((refusal) => [refusal.overlay, refusal]));
+  const open: OverlayAssignment[] = [];
+  const closed: ClosedOverlay[] = [];
+  for (const overlay of overlays) {
+    const held = subnets.get(overlay.name);
+    const refusal = refusals.get(overlay.name);
+    if (overlay.closed) {
+      // An exhausted range is the only reason to deny a single overlay.
+      closed.push(encodeClosedOverlay(overlay, held, refusal && (refusal.key === poolKey(6, overlay.name) ? 6 : 4)));
+    } else {
+      open.push({
+        ...encodeOpenOverlay(overlay, held, allocationRequest),
+        ...(refusal && { refusal: formatRefusal(refusal) }),
+      });
+    }
+  }
+  closed.sort((a, b) => (a.name < b.name ? -1 : 1));
+  return { overlays: open, ...(closed.length > 0 && { closed: { mesosBridge, dockerBridge, overlays: closed } }) };
 }
 
 function formatRefusal({ key, reason, remedy }: Refusal): string {
   return `${key}: ${reason}; ${remedy}`;
-}
-
-function formatRange({ subnet, nodeLength }: OverlayRange): { subnet: string; prefix: number } {
-  return { subnet: formatPrefix(subnet), prefix: nodeLength };
 }
 
 function parseRange(range: OverlayAssignment["range"]): OverlayRange | undefined {

@@ -5,6 +5,7 @@ import { MAX_MTU, MIN_MTU } from "../mtu.ts";
 import { listOverlayRanges, readOui, readOverlays, readPool } from "../network-keys.ts";
 import { invalidConfigError, type ObjectFile, type Problem, readObject, Section } from "../section.ts";
 import { findOverlaps } from "../subnet.ts";
+import { requireOverlaysFit } from "./overlay-entries.ts";
 
 /** The leader's configuration, called `dcos_overlay_network` in DC/OS. */
 export interface OverlayNetwork {
@@ -72,7 +73,9 @@ export function parseOverlayNetwork(
 /** Parses a configuration file. Throws like {@link parseOverlayNetwork}, adding line and column numbers. */
 export function parseOverlayNetworkText(content: Uint8Array | string, source: string): OverlayNetwork {
   const file = readObject(content, source);
-  return parseOverlayNetwork(file.values, source, file);
+  const network = parseOverlayNetwork(file.values, source, file);
+  requireOverlaysFit(network.overlays, `use ${source}`);
+  return network;
 }
 
 function requireVtepSubnet6(section: Section, overlays: readonly Overlay[]): void {

@@ -1,9 +1,10 @@
 import { contains, type Family, formatIp, formatPrefix, type Prefix } from "../../lib/address.ts";
 import { NetError } from "../../lib/error.ts";
+import { memoLast } from "../../lib/memo.ts";
 import type { NodeSubnets, Overlay, OverlayRange } from "../cluster.ts";
 import { findOverlayContaining, overlayRange } from "../subnet.ts";
 import type { OverlayNetwork } from "./network.ts";
-import { blockProblem, createEmptyPools, endpointBlock, poolKey } from "./pool.ts";
+import { blockProblem, createEmptyPools, endpointBlock, type Pool, poolKey } from "./pool.ts";
 import { buildRegistry, type Draft, type NodeRecord, putRecord, type Registry } from "./registry.ts";
 
 /** Returns a node's last reported container count for an overlay, if any. */
@@ -20,6 +21,7 @@ export interface Obstacle {
 }
 
 const NODES_SHOWN = 20;
+const indexOverlays = memoLast(({ overlays }: OverlayNetwork) => new Map(overlays.map((each) => [each.name, each])));
 
 /**
  * Returns the reasons to reject `next`. These changes are allowed:
@@ -32,6 +34,7 @@ const NODES_SHOWN = 20;
 export function findObstacles(registry: Registry, next: OverlayNetwork, containers: ContainerCount): Obstacle[] {
   const records = [...registry.records.values()].sort((a, b) => (a.id < b.id ? -1 : 1));
   const found = [...findEndpointObstacles(records, next), ...findAddressObstacles(records, next)];
+  const pools = createEmptyPools(next);
   for (const overlay of registry.network.overlays) {
     for (const family of [4, 6] as const) {
       const holders = records.filter((record) => subnetOf(record, overlay.name, family) !== undefined);
@@ -40,7 +43,7 @@ export function findObstacles(registry: Registry, next: OverlayNetwork, containe
       const more =
         range === undefined
           ? findRemovalObstacles(overlay, family, holders, containers)
-          : findResizeObstacles(overlay, family, range, holders, next);
+          : findResizeObstacles(overlay, family, range, holders, pools.get(poolKey(family, overlay.name)));
       found.push(...more);
     }
   }
@@ -143,9 +146,8 @@ function findResizeObstacles(
   family: Family,
   range: OverlayRange,
   holders: readonly NodeRecord[],
-  next: OverlayNetwork,
+  pool: Pool | undefined,
 ): Obstacle[] {
-  const pool = createEmptyPools(next).get(poolKey(family, overlay.name));
   const nodes = holders.filter((record) => {
     const held = subnetOf(record, overlay.name, family);
     return held !== undefined && (pool === undefined || blockProblem(pool, held) !== undefined);
@@ -174,7 +176,7 @@ export function dropObsoleteAllocations(record: NodeRecord, next: OverlayNetwork
 }
 
 function rangeAfter(next: OverlayNetwork, name: string, family: Family): OverlayRange | undefined {
-  const overlay = next.overlays.find((each) => each.name === name);
+  const overlay = indexOverlays(next).get(name);
   return overlay === undefined ? undefined : overlayRange(overlay, family);
 }
 

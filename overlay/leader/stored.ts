@@ -10,6 +10,7 @@ import {
 import { messageOf, NetError } from "../../lib/error.ts";
 import { isObject } from "../../lib/object.ts";
 import type { NodeSubnets } from "../cluster.ts";
+import { pickClosedKeys } from "../network-keys.ts";
 import { type OverlayNetwork, parseOverlayNetwork } from "./network.ts";
 import type { Change, NodeRecord } from "./registry.ts";
 import { type AllocationRequest, isNodeId } from "./types.ts";
@@ -89,12 +90,13 @@ export function serializeNetwork(network: OverlayNetwork): object {
     ...(vtepSubnet6 && { vtep_subnet6: formatPrefix(vtepSubnet6) }),
     vtep_mac_oui: `${macOui}:00:00:00`.toUpperCase(),
     ...(vtepMtu !== undefined && { vtep_mtu: vtepMtu }),
-    overlays: overlays.map(({ name, v4, v6, enabled, isolated }) => ({
+    overlays: overlays.map(({ name, v4, v6, enabled, isolated, ...rest }) => ({
       name,
       ...(v4 && { subnet: formatPrefix(v4.subnet), prefix: v4.nodeLength }),
       ...(v6 && { subnet6: formatPrefix(v6.subnet), prefix6: v6.nodeLength }),
       enabled,
       ...(isolated && { isolated }),
+      ...pickClosedKeys(rest),
     })),
   };
 }

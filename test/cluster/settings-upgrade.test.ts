@@ -49,7 +49,7 @@ for (const release of byLevel([], RELEASES)) {
       await prints(1, "status", "l4lb_pool on node n2");
       await prints(1, "config get vxlan_port --json", '"origin": "cluster"');
       expect(await run(1, "config set overlay_mtu 1400")).to.include("older release: n2");
-      expect(await run(1, "network create red")).to.match(/^created network red/);
+      expect(await run(1, "network create red --open")).to.match(/^created network red/);
       await eventually(
         HANG_MS,
         () => lab.status(2),
@@ -58,8 +58,22 @@ for (const release of byLevel([], RELEASES)) {
       expect(await run(1, "network rm red")).to.match(/^removed network red/);
     });
 
+    it("reports that the older node cannot use a closed network", async () => {
+      expect(await run(1, "network create blue")).to.include("cannot use the network until you upgrade them: n2");
+      await run(1, "network create kept");
+      await prints(1, "status", "cannot use closed networks: n2");
+      expect(await run(1, "network inspect blue")).to.match(/^n2 .* unsupported/m);
+      expect(await cluster.onHost(2, "sh", "-c", "ip link; ip route show table all")).not.to.match(/blue|10\.255\./);
+      expect(await run(1, "network rm blue")).to.match(/^removed network blue/);
+    });
+
     it("gives an upgraded node the values that were in effect", async () => {
       await lab.restart(2);
+      await eventually(
+        HANG_MS,
+        () => run(1, "network inspect kept"),
+        (output) => /^n2 .* ok$/m.test(output),
+      );
       await prints(2, "config get l4lb_pool", POOL);
       await prints(2, "config get vxlan_port", "4789");
       await eventually(

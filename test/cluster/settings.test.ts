@@ -110,7 +110,7 @@ describeLab("settings and networks in a running cluster", function () {
   it("gives concurrently created networks separate ranges", async () => {
     const created = await Promise.all([
       json(2, "network create red --isolated --ipv6"),
-      json(3, "network create blue"),
+      json(3, "network create blue --open"),
     ]);
     expect(created.map(({ network }) => network.subnet)).to.have.members(["10.255.0.0/16", "10.254.0.0/16"]);
     expect(await fails(1, "network create red")).to.include("already exists");
@@ -119,9 +119,24 @@ describeLab("settings and networks in a running cluster", function () {
     }
   });
 
+  it("creates one closed network if two nodes request it at once", async () => {
+    const body = JSON.stringify({ action: "ensure", name: "back", project: "shop" });
+    const post = ["curl", "-sS", "-H", "Content-Type: application/json", "-d", body, "127.0.0.1:62080/v1/networks"];
+    await ok(2, "config set network_pool 10.64.0.0/20");
+    const results = await Promise.all([2, 3].map(async (host) => JSON.parse(await cluster.onHost(host, ...post))));
+    expect(results.map(({ created }) => created)).to.have.members([true, false]);
+    for (const { network } of results) expect(network).to.include({ subnet: "10.64.0.0/20", closed: true });
+    expect(await fails(2, "network create front")).to.include("network_pool setting has no free IPv4 range");
+    await ok(3, "network update back --internal");
+    expect(await ok(1, "network ls")).to.match(/^back .* active +internal +shop /m);
+    await ok(2, "network rm back");
+    await ok(2, "config unset network_pool");
+  });
+
   it("removes a network only if it is unused, also from a node that was down", async () => {
     await cluster.labs.ok("lab", "run", "--node", "2", "--name", "user", "--overlay", "red", "--", "sleep", "1h");
     expect(await fails(3, "network rm red")).to.include("n2 has 1 container");
+    expect(await fails(3, "network update red --closed")).to.include("n2 has 1 container");
     const { state, subnet } = await json(3, "network inspect red");
     expect(state).to.equal("active");
     await cluster.labs.ok("lab", "stop", "--name", "user");

@@ -29,7 +29,7 @@ describeDocker("a host that was set up with init and runs Docker containers", []
 
   it("has the Docker network as soon as `network create` returns", async () => {
     await engine.machine.script(`
-      ${EXECUTABLE} network create red --subnet 10.64.0.0/16
+      ${EXECUTABLE} network create red --open --subnet 10.64.0.0/16
       docker --host unix:///run/docker.sock network inspect red`);
     await engine.run("red", "--network", "red", "--publish", "8080:80");
   });

@@ -417,6 +417,7 @@ export const EXAMPLES: Readonly<Record<string, readonly Example[]>> = {
       },
     },
   ],
+  "network-unsupported": [{ networks: { olderNodes: ["node-b"] } }],
   "network-conflict": [
     { networks: { conflicts: [{ overlay: "payments", problem: "10.64.0.0/16 overlaps 10.64.0.0/12" }] } },
   ],

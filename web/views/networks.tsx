@@ -41,7 +41,7 @@ const COLUMNS: readonly Column<NetworkRow>[] = [
   },
   {
     head: "Isolated",
-    cell: ({ isolated }) => (isolated ? "yes" : "no"),
+    cell: ({ isolated, closed }) => closed ?? (isolated ? "yes" : "no"),
     kind: "extra",
     meaning: "Whether traffic from containers on other networks is blocked.",
   },

@@ -12,6 +12,9 @@ export const OVERLAY_FIELDS = {
   prefix6: v.exactOptional(integer),
   enabled: v.exactOptional(v.boolean()),
   isolated: v.exactOptional(v.boolean()),
+  closed: v.exactOptional(v.boolean()),
+  internal: v.exactOptional(v.boolean()),
+  project: v.exactOptional(v.pipe(v.string(), v.maxLength(63))),
 };
 const overlaySpec = v.object(OVERLAY_FIELDS);
 export type OverlaySpec = v.InferOutput<typeof overlaySpec>;

@@ -3,12 +3,16 @@ import { planOverlay, type WriteRequest } from "../../../../agent/network/plan.t
 import { parsePrefix } from "../../../../lib/address.ts";
 import { DEFAULT_NETWORK, parseOverlayNetwork } from "../../../../overlay/leader/network.ts";
 
-function plan(options: Partial<WriteRequest>, routes: readonly string[] = [], nodes = 3) {
+const BACK = { name: "back", subnet: "172.31.0.0/20", prefix: 24, internal: true, project: "shop" };
+const NETWORK = parseOverlayNetwork({ ...DEFAULT_NETWORK, overlays: [...DEFAULT_NETWORK.overlays, BACK] });
+
+function plan(options: Partial<WriteRequest>, routes: readonly string[] = [], nodes = 3, pool: readonly string[] = []) {
   const hostRanges = routes.map((route) => ({ prefix: parsePrefix(route), by: `the route ${route}` }));
   const request = { action: "create", name: "red", ...options } as WriteRequest;
   return planOverlay({
     request,
-    network: parseOverlayNetwork(DEFAULT_NETWORK),
+    network: NETWORK,
+    pool: pool.map(parsePrefix),
     reserved: [],
     hostRanges,
     nodes,
@@ -18,9 +22,49 @@ function plan(options: Partial<WriteRequest>, routes: readonly string[] = [], no
 
 describe("planning a network", () => {
   it("selects a range that avoids the hosts' routes and has room for growth", () => {
-    expect(plan({}, ["10.0.0.0/8"])).to.deep.equal({ subnet: "100.127.0.0/16", prefix: 24, enabled: true });
-    expect(plan({}, [], 1000).subnet).to.equal("10.240.0.0/12");
-    expect(plan({ ipv4: false, ipv6: true })).to.have.keys("subnet6", "prefix6", "enabled");
+    expect(plan({ closed: false }, ["10.0.0.0/8"])).to.deep.equal({
+      subnet: "100.127.0.0/16",
+      prefix: 24,
+      enabled: true,
+    });
+    expect(plan({ closed: false }, [], 1000).subnet).to.equal("10.240.0.0/12");
+    expect(plan({ ipv4: false, ipv6: true })).to.have.keys("subnet6", "prefix6", "enabled", "closed");
+  });
+
+  it("makes a closed network with a small range by default", () => {
+    expect(plan({}, ["10.255.250.0/24"])).to.deep.equal({
+      subnet: "10.255.224.0/20",
+      prefix: 24,
+      enabled: true,
+      closed: true,
+    });
+    expect(plan({}, [], 5).subnet).to.equal("10.255.224.0/19");
+    expect(plan({ internal: true, project: "shop" })).to.include({ closed: true, internal: true, project: "shop" });
+    expect(plan({ isolated: true })).to.have.keys("subnet", "prefix", "enabled", "isolated");
+  });
+
+  it("selects ranges only from the pool", () => {
+    const pool = ["172.31.0.0/19"];
+    expect(plan({ ipv6: true }, [], 3, pool)).to.include({
+      subnet: "172.31.16.0/20",
+      subnet6: "fd01:e:ffff:ffff::/64",
+    });
+    expect(plan({ closed: false }, [], 3, pool).subnet).to.equal("172.31.16.0/20");
+    expect(() => plan({}, ["172.31.20.0/24"], 3, pool)).to.throw("network_pool setting has no free IPv4 range");
+    expect(plan({ subnet: "10.1.0.0/16" }, [], 3, pool).subnet).to.equal("10.1.0.0/16");
+  });
+
+  it("changes the kind of a network, but never drops its project silently", () => {
+    const update = (options: Partial<WriteRequest>) => {
+      const { subnet, prefix, enabled, ...access } = plan({ action: "update", name: "back", ...options });
+      return access;
+    };
+    expect(update({ enabled: false })).to.deep.equal({ closed: true, internal: true, project: "shop" });
+    expect(update({ internal: false })).to.deep.equal({ closed: true, project: "shop" });
+    expect(update({ closed: false, project: "" })).to.deep.equal({});
+    expect(update({ isolated: true, project: "" })).to.deep.equal({ isolated: true });
+    expect(update({ name: "dcos", internal: true })).to.deep.equal({ closed: true, internal: true });
+    expect(() => update({ closed: false })).to.throw("add --no-project");
   });
 
   it("divides a small range among the nodes", () => {
@@ -48,6 +92,9 @@ describe("planning a network", () => {
     expect(() => plan({ subnet: "fd02::/64" })).to.throw("not an IPv4 subnet");
     expect(() => plan({ subnet: "127.1.0.0/16" })).to.throw("loopback");
     expect(() => plan({ subnet: "10.1.0.0/23", prefix: 24 })).to.throw("only 2 of 3 nodes");
+    expect(() => plan({ isolated: true, internal: true })).to.throw("cannot be combined");
+    expect(() => plan({ closed: false, internal: true })).to.throw("requires a closed network");
+    expect(() => plan({ project: "My Shop" })).to.throw("project must be");
     expect(() => plan({ ipv4: false })).to.throw("no address family");
     expect(() => plan({ ipv6: true }, ["fd00::/8"])).to.throw("no free private IPv6 range");
   });
