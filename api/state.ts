@@ -196,6 +196,8 @@ export interface MasterState {
 
 /** The state of the overlay on this node. */
 export interface OwnOverlayState {
+  /** True if the cluster has a closed overlay. */
+  readonly hasClosedOverlay?: boolean;
   /** Number of times the assignment was applied to the kernel. */
   readonly attempts: number;
   readonly metrics: Readonly<OverlayMetrics>;

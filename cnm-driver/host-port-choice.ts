@@ -10,11 +10,17 @@ import type { PortRequest } from "./request.ts";
 const DEFAULT_RANGE = [32768, 60999] as const;
 const RANGE_SYSCTL = "net/ipv4/ip_local_port_range";
 
+/** A listening socket of the host. */
+export interface HostListener extends ListeningSocket {
+  /** True if the socket's traffic is exempt from NAT, so that a published port cannot divert its clients. */
+  readonly bypassesNat?: boolean;
+}
+
 /** Sources of information about host port usage. */
 export interface HostPortContext {
   readonly kernel: Kernel;
   /** Lists the host's listening sockets. If undefined, listeners are not checked. */
-  readonly listeners?: (() => readonly ListeningSocket[]) | undefined;
+  readonly listeners?: (() => readonly HostListener[]) | undefined;
   /** Describes the process that listens on an address and port. */
   readonly portHolder?: ((address: string, port: number) => string | undefined) | undefined;
 }
@@ -51,11 +57,12 @@ export function chooseHostPorts(
 function rejectListenerConflict(
   context: HostPortContext,
   request: PortRequest,
-  sockets: readonly ListeningSocket[],
+  sockets: readonly HostListener[],
 ): void {
   const { protocol, hostPort, hostIp } = request;
-  const listener = sockets.find(({ protocol: socketProtocol, port, ip }) => {
-    const addressesOverlap = hostIp === undefined || isWildcard(hostIp) || isWildcard(ip) || equalIp(hostIp, ip);
+  const listener = sockets.find(({ protocol: socketProtocol, port, ip, bypassesNat }) => {
+    const isOnAllAddresses = hostIp === undefined || isWildcard(hostIp);
+    const addressesOverlap = isOnAllAddresses ? bypassesNat !== true : isWildcard(ip) || equalIp(hostIp, ip);
     return socketProtocol === protocol && port === hostPort && addressesOverlap;
   });
   if (listener === undefined) return;
@@ -63,7 +70,7 @@ function rejectListenerConflict(
   throw new NetError("conflict", {
     tried: `publish ${protocol} port ${hostPort} on this host`,
     said: `address already in use: ${holder} listens on ${isWildcard(listener.ip) ? "this port" : formatIp(listener.ip)}`,
-    remedy: "publish another port, or stop that program",
+    remedy: "publish another port, publish the port on one specific host address, or stop that program",
   });
 }
 

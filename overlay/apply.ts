@@ -170,7 +170,7 @@ class Reconciler implements OverlayReconciler {
   }
 
   /**
-   * Compares the isolation table with the desired state. Loads libnftables only if an overlay is isolated. Otherwise
+   * Compares the isolation table with the desired state. Loads libnftables only if the table is needed. Otherwise
    * checks only whether the table exists, because restoring a saved ruleset can recreate the table.
    */
   #isolationState(desired: DesiredState): KernelState["isolation"] {
@@ -203,7 +203,7 @@ class Reconciler implements OverlayReconciler {
   ): void {
     const { kernel, files: disk, cni } = this.#options;
     if (files !== undefined) attempt(failures, "remove CNI configuration", () => removeCniFiles(disk, files));
-    // If the view is incomplete and no overlay is isolated, an existing table is kept. Skip this step in that case,
+    // If the view is incomplete and no table is needed, an existing table is kept. Skip this step in that case,
     // because it would record the kept table as matching the desired state.
     if (removing || desired.isolation.length > 0) {
       attempt(failures, "set up isolation", () => this.#isolate(plan, desired));
@@ -247,7 +247,7 @@ class Reconciler implements OverlayReconciler {
   }
 }
 
-/** Drops all deletions from a plan. `hasIsolation` is true if any overlay is isolated. */
+/** Drops all deletions from a plan. `hasIsolation` is true if the isolation table is needed. */
 function withoutRemovals(plan: Plan, hasIsolation: boolean): Plan {
   const retained = (operations: readonly Operation[]) =>
     operations.filter((operation) => !operation.do.endsWith(".delete"));

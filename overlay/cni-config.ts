@@ -8,8 +8,10 @@ export interface LocalNetwork {
   readonly mtu: number;
   /** The lower half of the node's subnet and its gateway, per address family. */
   readonly ranges: readonly { readonly subnet: Prefix; readonly gateway: Ip }[];
-  /** All overlay ranges. Traffic to these ranges is not masqueraded. */
+  /** The overlay ranges that the containers can reach directly. Traffic to these ranges is not masqueraded. */
   readonly overlayRanges: readonly Prefix[];
+  /** Set for the network of a Compose project, which has no CNI bridge and no CNI files. */
+  readonly isDockerOnly?: true;
 }
 
 /**
@@ -44,6 +46,7 @@ export const CAPABILITIES = { portMappings: true, ips: true, mac: true, bandwidt
 export function generateCniFiles(networks: readonly LocalNetwork[], dataDir: string | undefined): Map<string, string> {
   const files = new Map<string, string>();
   for (const network of networks) {
+    if (network.isDockerOnly) continue;
     const plugin = buildPluginConfig(network, dataDir);
     // Mesos accepts the file only if the IPAM plugin exists, and `dcos-ipam` is always installed with `dcos`.
     const mesosPlugin = { ...plugin, ipam: { ...plugin.ipam, type: "dcos-ipam" } };

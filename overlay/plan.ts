@@ -293,6 +293,7 @@ function ownLinks(desired: DesiredState, observed: KernelState): Set<string> {
   return new Set(desired.vtep === undefined ? names : [...names, desired.vtep.name]);
 }
 
+/** Deletions come last, so that a range always has a rule while it is merged with another range. */
 function planRules(desired: DesiredState, observed: KernelState): Operation[] {
   const present = new Set<string>();
   const operations: Operation[] = [];
@@ -303,10 +304,10 @@ function planRules(desired: DesiredState, observed: KernelState): Operation[] {
     if (needed || rule.table !== AGENT_TABLE || rule.priority !== RULE_PRIORITY) continue;
     operations.push({ do: "rule.delete", rule });
   }
-  for (const [key, rule] of desired.rules) {
-    if (!present.has(key)) operations.push({ do: "rule.add", rule });
-  }
-  return operations;
+  const additions = [...desired.rules].flatMap(([key, rule]): Operation[] =>
+    present.has(key) ? [] : [{ do: "rule.add", rule }],
+  );
+  return [...additions, ...operations];
 }
 
 /**

@@ -12,7 +12,7 @@ export function planPorts(networks: readonly LocalNetwork[], links: readonly Lin
   if (detached.length === 0) return [];
   const nonBridgeNames = new Set(links.filter(({ kind }) => kind !== "bridge").map(({ name }) => name));
   return networks
-    .filter(({ bridge }) => !nonBridgeNames.has(bridge))
+    .filter(({ bridge, isDockerOnly }) => !isDockerOnly && !nonBridgeNames.has(bridge))
     .flatMap(({ name, bridge }) =>
       detached
         .filter(({ alias }) => alias?.startsWith(`dcos-net ${name} `))

@@ -15,6 +15,7 @@ import type { LocalNetwork } from "./cni-config.ts";
 import { buildIsolationCommands } from "./isolation.ts";
 import { AGENT_TABLE, addressKey, fdbKey, neighborKey, routeKey, ruleKey } from "./key.ts";
 import { DCOS_TUNNEL_MTU, DEFAULT_MTU, MIN_MTU_IPV6, type MtuChoice, overlayMtu } from "./mtu.ts";
+import { createExclusionLister, listRuleSources } from "./ranges.ts";
 import { EXCLUSIVE_SCOPE, type OverlayScope } from "./scope.ts";
 import { bridgeName, overlayRange } from "./subnet.ts";
 import type { Underlay } from "./underlay.ts";
@@ -51,9 +52,9 @@ export interface DesiredState {
   readonly neighbors: ReadonlyMap<string, Neighbor>;
   readonly fdb: ReadonlyMap<string, FdbEntry>;
   readonly sysctls: readonly Sysctl[];
-  /** The nft commands that replace the isolation table. Empty if no overlay is isolated. */
+  /** The nft commands that replace the isolation table. Empty if no overlay is isolated or closed. */
   readonly isolation: readonly string[];
-  /** The local networks that get CNI configuration files. */
+  /** The enabled overlays in which this node has a subnet. */
   readonly networks: readonly LocalNetwork[];
   readonly mtu: MtuChoice;
   /** Messages about parts of the configuration that this node cannot apply. */
@@ -113,7 +114,11 @@ export function computeDesiredState(input: DesiredStateInput): DesiredState {
     underlay: self.address.family,
   });
   const v6Problem = ipv6Problem(cluster, mtu, ipv6);
-  const overlays = cluster.overlays.flatMap((overlay) => restrictToSupportedFamilies(overlay, v6Problem === undefined));
+  // Without nftables, this node could not keep its containers out of a closed overlay.
+  const unenforceable = cluster.overlays.filter(({ closed }) => isTunnelOnly && closed === true);
+  const overlays = cluster.overlays
+    .filter((overlay) => !unenforceable.includes(overlay))
+    .flatMap((overlay) => restrictToSupportedFamilies(overlay, v6Problem === undefined));
   const draft: StateMaps = {
     addresses: new Map(),
     rules: new Map(),
@@ -125,7 +130,7 @@ export function computeDesiredState(input: DesiredStateInput): DesiredState {
   const v6 = overlays.some((overlay) => overlay.v6 !== undefined);
   if (overlays.length > 0) {
     addVtepAddresses(draft, self, dev, v6);
-    for (const overlay of overlays) addRules(draft, overlay, scope);
+    for (const from of listRuleSources(overlays, scope)) addRule(draft, from, scope);
     for (const peer of cluster.nodes) {
       if (peer.name !== self.name)
         addPeer(draft, peer, overlays, {
@@ -139,23 +144,32 @@ export function computeDesiredState(input: DesiredStateInput): DesiredState {
   }
   // A node without a subnet, such as a master, gets routes to the overlay but no bridge.
   const own = overlays.filter((overlay) => listSubnets(subnetsOf(self, overlay)).length > 0);
-  const bridged = isTunnelOnly ? [] : own;
+  const bridged = isTunnelOnly ? [] : own.filter(({ project }) => project === undefined);
   const bridges = bridged.map((overlay) => addBridge(draft, overlay, self, mtu.mtu));
   const { ip6 } = self.vtep;
+  const listExclusions = createExclusionLister(overlays);
   return {
     ...draft,
     vtep: overlays.length > 0 ? buildVtepLink(cluster, self, isTunnelOnly ? DCOS_TUNNEL_MTU : mtu.mtu) : undefined,
     bridges,
     sysctls: overlays.length > 0 ? buildSysctls(dev, bridged, v6) : [],
-    isolation: isTunnelOnly ? [] : buildIsolationCommands(overlays),
+    isolation: isTunnelOnly ? [] : buildIsolationCommands(overlays, dev),
     networks: own
       .filter(({ enabled }) => enabled)
-      .map((overlay) => buildLocalNetwork(overlay, overlays, self, mtu.mtu)),
+      .map((overlay) => buildLocalNetwork(overlay, listExclusions(overlay), self, mtu.mtu)),
     mtu,
-    omitted: [...(v6Problem === undefined ? [] : [v6Problem]), ...unreachablePeerWarnings(cluster, self)],
+    omitted: [
+      ...[v6Problem, closedProblem(unenforceable)].flatMap((problem) => problem ?? []),
+      ...unreachablePeerWarnings(cluster, self),
+    ],
     scope,
     ...((isTunnelOnly || isShared) && ip6 !== undefined && { optionalAddress: addressKey({ dev, address: ip6 }) }),
   };
+}
+
+function closedProblem(overlays: readonly Overlay[]): string | undefined {
+  const names = overlays.map(({ name }) => name).join(", ");
+  return names === "" ? undefined : `no route to overlay ${names}: the DC/OS mode does not support closed networks`;
 }
 
 /** Reports peers that are unreachable because they have no address in this node's underlay family. */
@@ -224,21 +238,17 @@ function addBridge(draft: StateMaps, overlay: Overlay, self: ClusterNode, mtu: n
   return { kind: "bridge", name, ...mac, mtu, up: true, alias: `${OWNER_ALIAS} ${overlay.name}` };
 }
 
-/** DC/OS has only IPv4 rules, and lets the kernel choose their priority. */
-function addRules(draft: StateMaps, overlay: Overlay, { isTunnelOnly }: OverlayScope): void {
-  for (const family of isTunnelOnly ? ([4] as const) : ([4, 6] as const)) {
-    const range = overlayRange(overlay, family);
-    if (range === undefined) continue;
-    // systemd-networkd deletes the rules that it did not create, unless their protocol is `kernel`.
-    const rule: Rule = {
-      family,
-      from: range.subnet,
-      table: AGENT_TABLE,
-      ...(isTunnelOnly ? {} : { priority: RULE_PRIORITY }),
-      protocol: KERNEL_PROTOCOL,
-    };
-    draft.rules.set(ruleKey(rule), rule);
-  }
+/** DC/OS lets the kernel choose a rule's priority. */
+function addRule(draft: StateMaps, from: Prefix, { isTunnelOnly }: OverlayScope): void {
+  // systemd-networkd deletes the rules that it did not create, unless their protocol is `kernel`.
+  const rule: Rule = {
+    family: from.ip.family,
+    from,
+    table: AGENT_TABLE,
+    ...(isTunnelOnly ? {} : { priority: RULE_PRIORITY }),
+    protocol: KERNEL_PROTOCOL,
+  };
+  draft.rules.set(ruleKey(rule), rule);
 }
 
 /**
@@ -330,13 +340,19 @@ function listSubnets({ v4, v6 }: NodeSubnets): Prefix[] {
   return [v4, v6].flatMap((subnet) => subnet ?? []);
 }
 
-function buildLocalNetwork(overlay: Overlay, all: readonly Overlay[], self: ClusterNode, mtu: number): LocalNetwork {
+function buildLocalNetwork(
+  overlay: Overlay,
+  overlayRanges: readonly Prefix[],
+  self: ClusterNode,
+  mtu: number,
+): LocalNetwork {
   const ranges = listSubnets(subnetsOf(self, overlay)).map((subnet) => ({
     subnet: halves(subnet)[0],
     gateway: subnetGateway(subnet).ip,
   }));
-  const overlayRanges = all.flatMap(({ v4, v6 }) => [v4, v6].flatMap((range) => range?.subnet ?? []));
-  return { name: overlay.name, bridge: bridgeName("m", overlay.name), mtu, ranges, overlayRanges };
+  const { name, project } = overlay;
+  const network = { name, bridge: bridgeName("m", name), mtu, ranges, overlayRanges };
+  return project === undefined ? network : { ...network, isDockerOnly: true };
 }
 
 /** Returns the required sysctls. `own` lists the overlays that have a bridge on this node. */

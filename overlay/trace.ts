@@ -3,7 +3,7 @@ import { contains, equalIp, formatIp, formatPrefix, halves, hostPrefix, type Ip,
 import type { Cluster, ClusterNode, Overlay } from "./cluster.ts";
 import { AGENT_TABLE, addressKey, fdbKey, neighborKey, routeKey, ruleKey } from "./key.ts";
 import type { Plan } from "./plan.ts";
-import { bridgeName, findOverlayContaining, overlayRange } from "./subnet.ts";
+import { bridgeName, findOverlayContaining } from "./subnet.ts";
 import { type DesiredState, remoteEndpoint, routeMetric, subnetGateway } from "./table.ts";
 
 /** A kernel object on a packet's path. */
@@ -94,6 +94,7 @@ function explainOverlayAddress(ip: Ip, overlay: Overlay, input: TraceInput): Exp
   if (node === self && contains(halves(subnet)[1], ip))
     return { about: `${where} this node, in Docker's half`, objects: [] };
   if (node === self && desired.scope.isTunnelOnly) return { about: `${where} this node, in Mesos's half`, objects: [] };
+  if (node === self && overlay.project !== undefined) return { about: `${where} this node`, objects: [] };
   if (node === self) return { about: `${where} this node`, objects: buildBridgeSteps(overlay, subnet) };
   const gateway = vtepAddress(node, ip);
   const dev = desired.vtep?.name;
@@ -139,9 +140,8 @@ function buildNodeAddressSteps(node: ClusterNode, ip: Ip, input: TraceInput): St
   const dev = input.desired.vtep?.name;
   const gateway = vtepAddress(node, ip);
   if (dev === undefined || gateway === undefined || (ip.family === 6 && input.desired.scope.isTunnelOnly)) return [];
-  const rules = input.cluster.overlays.flatMap((overlay): Step[] => {
-    const from = overlayRange(overlay, ip.family)?.subnet;
-    if (from === undefined) return [];
+  const rules = [...input.desired.rules.values()].flatMap(({ family, from }): Step[] => {
+    if (from === undefined || family !== ip.family) return [];
     const key = ruleKey({ family: ip.family, from, table: AGENT_TABLE });
     return [{ id: { kind: "rule", key }, object: `rule from ${formatPrefix(from)} lookup ${AGENT_TABLE}` }];
   });

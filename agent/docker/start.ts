@@ -12,9 +12,9 @@ import type { Files } from "../../lib/files.ts";
 import type { Log } from "../../lib/log.ts";
 import { type Loop, startLoop } from "../../lib/loop.ts";
 import type { Retries } from "../../lib/retries.ts";
-import { listListeningSockets } from "../diagnosis/containers.ts";
 import { findPortHolder } from "../diagnosis/port-holder.ts";
 import type { AppliedOverlay, RunningFeature } from "../feature.ts";
+import { listHostListeners } from "./host-listeners.ts";
 import { buildDockerOverlays } from "./overlays.ts";
 import { removeAbandonedEndpoints } from "./uninstalled.ts";
 
@@ -41,6 +41,12 @@ export interface DockerService extends RunningFeature {
   findDelay(overlay: string): NetworkDelay | undefined;
   /** Returns the number of Docker networks on this node that use the overlay. */
   countNetworks(overlay: string): number;
+  /** Delays each container's start until `wait` resolves. `wait` must be bounded and must not reject. */
+  delayJoins(wait: () => Promise<void>): void;
+}
+
+interface JoinGate {
+  wait?: () => Promise<void>;
 }
 
 /**
@@ -59,13 +65,17 @@ export async function startDocker(dependencies: DockerDependencies): Promise<Doc
     stateDir,
     dataDir: config.data_dir,
     bootId,
-    listeners: () => kernel.enter(listListeningSockets),
+    listeners: () => listHostListeners(kernel, config),
     portHolder: describePortHolder,
   });
   files.makeDirectory(config.docker_plugin_socket.replace(/\/[^/]*$/, "") || "/");
-  const socket = openPluginSocket(config.docker_plugin_socket, (method, text) => driver.answer(method, text));
+  const gate: JoinGate = {};
+  const socket = openPluginSocket(config.docker_plugin_socket, async (method, text) => {
+    if (method.endsWith("NetworkDriver.Join")) await gate.wait?.();
+    return driver.answer(method, text);
+  });
   log.info("Docker plugin listens", { socket: config.docker_plugin_socket });
-  return new Service(dependencies, clock, driver, socket);
+  return new Service(dependencies, clock, driver, socket, gate);
 }
 
 function describePortHolder(address: string, port: number): string | undefined {
@@ -89,6 +99,7 @@ class Service implements DockerService {
     clock: Clock,
     driver: DockerDriver,
     socket: PluginSocket,
+    private readonly gate: JoinGate,
   ) {
     this.#driver = driver;
     this.#socket = socket;
@@ -133,6 +144,10 @@ class Service implements DockerService {
 
   countNetworks(overlay: string): number {
     return this.#driver.store.networks().filter((network) => network.overlay === overlay).length;
+  }
+
+  delayJoins(wait: () => Promise<void>): void {
+    this.gate.wait = wait;
   }
 
   async stop(): Promise<void> {

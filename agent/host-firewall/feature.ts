@@ -17,6 +17,7 @@ export const hostFirewallFeature: Feature = {
       ...context,
       otherBridges: () => [...(docker?.bridges() ?? []), ...listPortMapperBridges(files, config.cni_dir)],
     });
+    docker?.delayJoins(firewall.whenOpen);
     return {
       overlayApplied: ({ cluster, networks }) => firewall.update(cluster, networks, source.self.addresses),
       stop: () => firewall.stop(),

@@ -1,6 +1,7 @@
 import { firewalldMarkerDir, hasFirewalld, openFirewalld } from "../../firewall/host/firewalld.ts";
 import { openIptables } from "../../firewall/host/iptables.ts";
 import type { AllowedTraffic } from "../../firewall/host/opening.ts";
+import { replaceWithWildcards } from "../../firewall/host/wildcards.ts";
 import type { Config } from "../../host/config.ts";
 import type { Kernel } from "../../kernel/kernel.ts";
 import { formatIp } from "../../lib/address.ts";
@@ -20,6 +21,8 @@ const MIN_GAP_MS = 500;
 const MAX_GAP_MS = 5000;
 const FIRST_RETRY_MS = 1000;
 const MAX_RETRY_MS = 30_000;
+/** The longest time for which a slow firewalld delays a container's start. */
+const MAX_WAIT_MS = 5000;
 
 export interface HostFirewallOptions {
   readonly config: Config;
@@ -36,6 +39,8 @@ export interface HostFirewallOptions {
 export interface HostFirewall {
   /** Sets the currently applied overlays. `addresses` are this node's underlay addresses. */
   readonly update: (cluster: Cluster, networks: readonly LocalNetwork[], addresses: readonly string[]) => void;
+  /** Resolves when a pass has tried to allow the bridges of all applied overlays, or after a few seconds. */
+  readonly whenOpen: () => Promise<void>;
   /** Stops reconciling. The firewall rules stay in place, so that container traffic continues. */
   stop(): Promise<void>;
 }
@@ -46,6 +51,8 @@ export function startHostFirewall(options: HostFirewallOptions): HostFirewall {
   const bridges = new BridgesInUse(kernel);
   /** Ruleset generation and desired state after the last successful pass. A pass is skipped if neither has changed. */
   let appliedState = "";
+  /** Set from a change of the overlays until the end of the first pass that starts after the change. */
+  let pending: PromiseWithResolvers<void> | undefined;
   const runPass = async (): Promise<void> => {
     if (lastUpdate === undefined) return;
     const opening = buildOpening(config, kernel, lastUpdate, [...otherBridges(), ...bridges.scan()]);
@@ -56,7 +63,16 @@ export function startHostFirewall(options: HostFirewallOptions): HostFirewall {
     appliedState = state();
   };
   const loop = startLoop({
-    run: () => runPass().then(() => retries.note(OPERATION, undefined)),
+    async run() {
+      const served = pending;
+      try {
+        await runPass();
+        retries.note(OPERATION, undefined);
+      } finally {
+        served?.resolve();
+        if (pending === served) pending = undefined;
+      }
+    },
     clock,
     random: Math.random,
     minGapMs: MIN_GAP_MS,
@@ -73,11 +89,27 @@ export function startHostFirewall(options: HostFirewallOptions): HostFirewall {
   });
   return {
     update(...next) {
+      const hasChanged = listNames(next[1]) !== listNames(lastUpdate?.[1] ?? []);
       lastUpdate = next;
-      loop.request();
+      if (!hasChanged) return loop.request();
+      const previous = pending;
+      pending = Promise.withResolvers();
+      previous?.resolve(pending.promise);
+      loop.requestUrgently();
+    },
+    whenOpen() {
+      // A failing firewall is reported, and must not delay every container until the next retry.
+      if (pending === undefined || loop.status().failuresInARow > 0) return Promise.resolve();
+      const { promise, resolve } = Promise.withResolvers<void>();
+      const cancel = clock.schedule(MAX_WAIT_MS, resolve);
+      return Promise.race([pending.promise, promise]).finally(cancel);
     },
     stop: () => loop.stop(),
   };
+}
+
+function listNames(networks: readonly LocalNetwork[]): string {
+  return networks.map(({ name }) => name).join();
 }
 
 async function reconcileFirewalld(files: Files, log: Log, markerDir: string, opening: AllowedTraffic): Promise<void> {
@@ -98,7 +130,9 @@ function buildOpening(
   otherBridges: readonly string[],
 ): AllowedTraffic {
   const docker = config.docker === "on" ? networks.map(({ name }) => bridgeName("d", name)) : [];
-  const bridges = [...new Set([...networks.map(({ bridge }) => bridge), ...docker, ...otherBridges])].sort();
+  const cni = networks.flatMap(({ bridge, isDockerOnly }) => (isDockerOnly ? [] : bridge));
+  const existing = kernel.links().map(({ name }) => name);
+  const bridges = replaceWithWildcards([...new Set([...cni, ...docker, ...otherBridges])].sort(), existing);
   const underlayAddresses = kernel.addresses().filter(({ address }) => addresses.includes(formatIp(address.ip)));
   const isStaticCluster = config.cluster_secret_file === "";
   return {

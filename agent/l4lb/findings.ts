@@ -10,15 +10,16 @@ export const VIP_FINDINGS: FeatureFindings<VipObservations> = {
   rules: VIP_RULES,
   observe(state) {
     const vips = state.vips();
-    return vips === undefined ? {} : { vips: observeVips(vips) };
+    return vips === undefined ? {} : { vips: observeVips(vips, state.overlay().hasClosedOverlay === true) };
   },
 };
 
-function observeVips(vips: VipState): ObservedVips {
+function observeVips(vips: VipState, hasClosedOverlay: boolean): ObservedVips {
   const problem = vips.problem();
   const report = vips.current();
   return {
     ...(problem !== undefined && { problem }),
+    ...(hasClosedOverlay && report?.dataplane.kind === "socket" && { isBlockedByClosedNetworks: true }),
     labels: report === undefined ? [] : [...report.problems().take(MAX_LABEL_PROBLEMS)],
     idle: report?.isSettled === true ? [...findIdleVips(report.rows())].slice(0, MAX_IDLE_VIPS) : [],
   };

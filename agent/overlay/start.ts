@@ -20,6 +20,8 @@ import type { FeatureContext, RunningFeature } from "../feature.ts";
  * immediately. The agent must repair drift within 5 s, so this gap plus the poll interval must not exceed 5 s.
  */
 const MIN_GAP_MS = 2000;
+/** Up to this cluster size, a pass is cheap enough to run at once for every change of a peer's subnets. */
+const MAX_URGENT_NODES = 64;
 /** Poll interval for sysctls and files, which produce no netlink notifications. */
 const DRIFT_CHECK_INTERVAL_MS = 2000;
 const FIRST_RETRY_MS = 500;
@@ -118,9 +120,23 @@ export class RunningOverlay implements RunningFeature {
     // Nodes with different tunnel settings cannot reach each other, so all nodes must switch at the same time.
     const hasTunnelChanged = known?.cluster.port !== previous?.port || known?.cluster.vni !== previous?.vni;
     if (known !== undefined && this.#loop === undefined) this.#loop = this.#startLoop();
-    else if (hasTunnelChanged) this.#loop?.requestUrgently();
+    else if (hasTunnelChanged || this.#haveNetworksChanged(known)) this.#loop?.requestUrgently();
     else if (known !== this.#lastSeenCluster) this.#loop?.request();
     this.#lastSeenCluster = known;
+  }
+
+  /** Returns true if the overlays or their subnets have changed. Starting containers may be waiting for them. */
+  #haveNetworksChanged(known: KnownCluster | undefined): boolean {
+    const [next, previous] = [known?.cluster, this.#lastSeenCluster?.cluster];
+    if (next === previous) return false;
+    const { id } = this.#dependencies.source.self;
+    const [after, before] = [next, previous].map((cluster) => [
+      cluster?.overlays,
+      cluster?.nodes.flatMap(({ name, subnets }, _, { length }) =>
+        length <= MAX_URGENT_NODES || name === id ? [subnets] : [],
+      ),
+    ]);
+    return !Bun.deepEquals(after, before);
   }
 
   async stop(): Promise<void> {
@@ -155,6 +171,7 @@ export class RunningOverlay implements RunningFeature {
     const { desired, conflicts = [] } = this.#report ?? {};
     return {
       attempts: this.#dependencies.source.attempts,
+      hasClosedOverlay: this.#appliedCluster?.cluster.overlays.some(({ closed }) => closed === true) === true,
       metrics: this.#metrics,
       loop,
       repaired: this.#repaired,

@@ -10,6 +10,7 @@ import { lookUpRoutes, type RouteLookupResult } from "../../kernel/route-lookup.
 import { probe } from "../../l4lb/probe.ts";
 import { formatIp, type Ip } from "../../lib/address.ts";
 import { systemClock } from "../../lib/clock.ts";
+import { diagnoseClosedNetwork } from "./closed.ts";
 import type { Hop } from "./hop.ts";
 import { findGateway, type TraceOrigin } from "./origin.ts";
 import { type PingResult, pingAll } from "./ping.ts";
@@ -29,11 +30,20 @@ export interface Target {
 
 /**
  * Traces the path to an address: its owner, the route, other programs' firewall rules, small and full-size pings, and
- * TCP connections. Stops early if no route exists.
+ * TCP connections. Stops early if no route exists. If a closed or internal network explains a failure, that explanation
+ * replaces the failed hops.
  */
 export async function traceTarget(context: TraceContext, origin: TraceOrigin, target: Target): Promise<Hop[]> {
+  const owner = buildOwnerHop(context, target);
+  const hops = await tracePath(context, origin, target);
+  const block = hops.some(({ ok }) => !ok) ? diagnoseClosedNetwork(context, origin, target.ip) : undefined;
+  if (block === undefined || hops.some(({ hop, ok }) => hop === "connect" && ok)) return [owner, ...hops];
+  return [owner, ...hops.filter(({ ok }) => ok), { hop: "filter", ok: false, text: block.cause, remedy: block.remedy }];
+}
+
+async function tracePath(context: TraceContext, origin: TraceOrigin, target: Target): Promise<Hop[]> {
   const address = formatIp(target.ip);
-  const hops: Hop[] = [buildOwnerHop(context, target)];
+  const hops: Hop[] = [];
   const route = origin.kernel.enter(() => lookUpRoutes([{ to: target.ip }]))[0];
   hops.push(buildRouteHop(context, origin, address, route));
   if (route === undefined) return hops;

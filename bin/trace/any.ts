@@ -1,5 +1,6 @@
 import { Resolver } from "node:dns/promises";
 import type { QueryBody, ZonesBody } from "../../api/dns.ts";
+import type { NetworkSpec } from "../../api/networks.ts";
 import type { NodeEntry } from "../../api/nodes.ts";
 import type { TaskEntry, TaskPage } from "../../api/tasks.ts";
 import type { Finding } from "../../diagnosis/finding.ts";
@@ -28,15 +29,18 @@ export interface Destination {
   readonly url: string | undefined;
 }
 
-/** Fetches the nodes and findings from this node's agent. */
+/** Fetches the nodes, networks and findings from this node's agent. */
 export async function fetchTraceContext(app: App, options: ApiOptions): Promise<TraceContext> {
   const [nodes, findings] = await Promise.all(
     ["/v1/nodes", "/v1/findings"].map((path) => queryAgent(app, options, path)),
   );
+  // A node that has no assignment yet cannot list the networks.
+  const networks = await queryAgent(app, options, "/v1/networks").catch(() => []);
   return {
     kernel: app.kernel,
     config: app.inspectSettings().config,
     nodes: nodes as readonly NodeEntry[],
+    networks: networks as readonly NetworkSpec[],
     findings: findings as readonly Finding[],
   };
 }

@@ -1,5 +1,6 @@
 import { toListenerObservations } from "../../agent/diagnosis/container-problems.ts";
 import { type ContainerInspection, inspectContainers } from "../../agent/diagnosis/containers.ts";
+import type { NetworkSpec } from "../../api/networks.ts";
 import type { NodeEntry } from "../../api/nodes.ts";
 import type { Finding } from "../../diagnosis/finding.ts";
 import { diagnoseListener } from "../../diagnosis/listening.ts";
@@ -12,6 +13,7 @@ export interface TraceContext {
   readonly kernel: Kernel;
   readonly config: Config;
   readonly nodes: readonly NodeEntry[];
+  readonly networks: readonly NetworkSpec[];
   /** The agent's findings, including reports from other nodes. */
   readonly findings: readonly Finding[];
 }

@@ -7,6 +7,7 @@ import type { App } from "../app.ts";
 import type { ApiOptions } from "../commands/api-option.ts";
 import { isHttpPort, probeHttp } from "./answer.ts";
 import { fetchTraceContext } from "./any.ts";
+import { diagnoseClosedNetwork } from "./closed.ts";
 import type { Hop } from "./hop.ts";
 import type { TraceOrigin } from "./origin.ts";
 import { explainFailure, type TraceContext } from "./reasons.ts";
@@ -46,7 +47,7 @@ export async function traceVipBackends(
   if (answers.some(({ ok }) => !ok)) return [...all, ...answers];
   const served = new Set(results.flatMap(({ isConnected, family }) => (isConnected ? family : [])));
   const serviceHops = await Promise.all(
-    services.filter(({ family }) => served.has(family)).map((each) => probeService(origin, each)),
+    services.filter(({ family }) => served.has(family)).map((each) => probeService(context, origin, each)),
   );
   return [...all, ...answers, ...serviceHops.flat()];
 }
@@ -113,11 +114,14 @@ function describeProbe({ result, milliseconds }: ProbeResult, from: string): str
   }
 }
 
-async function probeService(origin: TraceOrigin, { protocol, ip, port }: TracedService): Promise<Hop[]> {
+async function probeService(context: TraceContext, origin: TraceOrigin, service: TracedService): Promise<Hop[]> {
+  const { protocol, ip, port } = service;
   const name = `${protocol} ${formatEndpoint(ip, port)}`;
   if (protocol === "udp") return [];
   const probed = await probe({ kernel: origin.kernel, clock: systemClock }, parseIp(ip), port, PROBE_MS);
   const { result } = probed;
+  const block = result === "connected" ? undefined : diagnoseSocketDataplane(context, origin, service);
+  if (block !== undefined) return [block];
   if (isNoRoute(result))
     return [{ hop: "route", ok: false, text: `${origin.name} has no route to ${name}: add a default route` }];
   if (result === "connected")
@@ -125,4 +129,14 @@ async function probeService(origin: TraceOrigin, { protocol, ip, port }: TracedS
   const outcome = result === "no answer" ? result : `refused with ${result}`;
   const text = `${name}, probed from ${origin.name}: ${outcome}, although this node can reach the backends`;
   return [{ hop: "backend", ok: false, text }];
+}
+
+/** The socket data plane connects clients directly to backends, so closed networks can block the connections. */
+function diagnoseSocketDataplane(context: TraceContext, origin: TraceOrigin, service: TracedService): Hop | undefined {
+  const finding = context.findings.find(({ kind, owner }) => kind === "vip-closed" && owner === undefined);
+  if (finding === undefined) return undefined;
+  const [block] = service.backends
+    .slice(0, MAX_PROBED_BACKENDS)
+    .flatMap(({ ip }) => diagnoseClosedNetwork(context, origin, parseIp(ip)) ?? []);
+  return block && { hop: "filter", ok: false, text: `${finding.cause}, and ${block.cause}`, remedy: finding.remedy };
 }

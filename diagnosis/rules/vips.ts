@@ -11,6 +11,8 @@ export interface ObservedVips {
   readonly labels: readonly string[];
   /** Virtual IPs with no available backend. */
   readonly idle: readonly IdleVip[];
+  /** True if the node uses the socket data plane and has a closed network. */
+  readonly isBlockedByClosedNetworks?: boolean;
 }
 
 export interface IdleVip {
@@ -50,6 +52,19 @@ export const VIP_RULES: readonly DiagnosisRule<VipObservations>[] = [
           scope: idle.vip,
         };
       }
+    },
+  },
+  {
+    kind: "vip-closed",
+    severity: "notice",
+    *find({ vips }) {
+      if (vips?.isBlockedByClosedNetworks !== true) return;
+      yield {
+        object: "virtual IPs",
+        cause: "the socket data plane connects containers directly to backends",
+        remedy: "set l4lb to nftables or ipvs on this node, then restart the agent",
+        impact: "containers on this node cannot use virtual IPs to enter or leave a closed network",
+      };
     },
   },
   {

@@ -58,7 +58,7 @@ export async function openFirewalld(
   if (zones === undefined) return [];
   const uplinkZones = new Set(opening.uplinks.map((link) => zones.of.get(link) ?? zones.fallback));
   const wanted: Entry[] = [
-    ...opening.links.map((what) => ({ zone: TRUSTED, what })),
+    ...opening.links.map((link) => ({ zone: TRUSTED, what: link.replace(/\*$/, "+") })),
     ...[...uplinkZones].flatMap((zone) => opening.ports.map((what) => ({ zone, what }))),
   ];
   const changes: string[] = [];

@@ -302,6 +302,7 @@ export const EXAMPLES: Readonly<Record<string, readonly Example[]>> = {
     { vips: { labels: [], idle: [{ ...IDLE, unhealthy: 0, lost: 2 }] } },
     { vips: { labels: [], idle: [{ ...IDLE, unhealthy: 1, drained: 1 }] } },
   ],
+  "vip-closed": [{ vips: { labels: [], idle: [], isBlockedByClosedNetworks: true } }],
   "vip-label": [{ vips: { labels: ['task web.1: VIP label "web" is not <name or address>:<port>'], idle: [] } }],
   "source-failing": [{ sources: [{ name: "docker", problem: "no answer in 10 s" }] }],
   "connections-rejected": [{ listeners: [{ listener: "gossip", overload: { client: "192.168.7.50" } }] }],

@@ -15,6 +15,7 @@ import { HANG_MS, REPLY_SECONDS } from "./wait.ts";
 /** A namespace in the test network, with connectivity probes. */
 export interface TestNamespace {
   readonly kernel: Kernel;
+  readonly netns: Netns;
   /** Sends one ping and returns true on a reply. `bytes` is the IP packet size; fragmentation is disabled. */
   ping(target: string, bytes?: number, seconds?: number): boolean;
   /**
@@ -35,20 +36,20 @@ export interface OverlayNetwork {
   node(number: number): TestNamespace;
   /** Creates a container on a node's overlay bridge, at the gateway address plus `index`. */
   container(node: number, overlay: string, index: number): Container;
+  /** Creates a namespace without links, such as a machine outside the cluster. */
+  namespace(name: string): TestNamespace;
+  /** The namespace with the underlay's bridge, `switch`. */
+  readonly fabric: TestNamespace;
   /** Runs one reconciliation pass on a node. */
   reconcile(number: number): void;
   close(): void;
-}
-
-interface Location extends TestNamespace {
-  readonly netns: Netns;
 }
 
 export function openOverlayNetwork(cluster: Cluster): OverlayNetwork {
   const directory = mkdtempSync(join(tmpdir(), "overlay-network-"));
   const machine = openLinux();
   const namespaces = new Namespaces(machine, directory);
-  const createLocation = (name: string): Location => {
+  const createLocation = (name: string): TestNamespace => {
     const { kernel, netns } = namespaces.open(name);
     kernel.apply([{ do: "link.set", dev: "lo", set: { up: true } }]);
     return { ...placeOf(kernel), netns };
@@ -59,21 +60,32 @@ export function openOverlayNetwork(cluster: Cluster): OverlayNetwork {
     rmSync(directory, { recursive: true });
   };
   try {
-    const nodes = buildNodes(cluster, createLocation);
+    const fabric = createLocation("fabric");
+    const nodes = buildNodes(cluster, fabric, createLocation);
     const node = (number: number) => nodes[number - 1] ?? missing(`node ${number}`);
     const container = (number: number, overlay: string, index: number) =>
       attach(node(number), createLocation(`c-${overlay}-${number}-${index}`), overlay, index);
-    return { node, container, reconcile: (number) => node(number).reconcile(), close };
+    return {
+      node,
+      container,
+      namespace: createLocation,
+      fabric,
+      reconcile: (number) => node(number).reconcile(),
+      close,
+    };
   } catch (error) {
     close();
     throw error;
   }
 }
 
-type NodeRoom = Location & { readonly desired: DesiredState; reconcile(): void };
+type NodeRoom = TestNamespace & { readonly desired: DesiredState; reconcile(): void };
 
-function buildNodes(cluster: Cluster, createLocation: (name: string) => Location): NodeRoom[] {
-  const fabric = createLocation("fabric");
+function buildNodes(
+  cluster: Cluster,
+  fabric: TestNamespace,
+  createLocation: (name: string) => TestNamespace,
+): NodeRoom[] {
   fabric.kernel.apply([{ do: "link.add", link: { kind: "bridge", name: "switch", up: true } }]);
   return cluster.nodes.map(({ name, address }) => {
     const location = createLocation(name);
@@ -92,7 +104,7 @@ function buildNodes(cluster: Cluster, createLocation: (name: string) => Location
 }
 
 /** Connects a bridge to a namespace with a veth pair and brings both ends up. */
-function plug(from: Location, port: string, to: Location, name: string, bridge: string): void {
+export function plug(from: TestNamespace, port: string, to: TestNamespace, name: string, bridge: string): void {
   from.kernel.apply([
     { do: "link.add", link: { kind: "veth", name: port, up: true, peer: { name, netns: to.netns } } },
     { do: "link.set", dev: port, set: { master: bridge } },
@@ -100,7 +112,7 @@ function plug(from: Location, port: string, to: Location, name: string, bridge: 
   to.kernel.apply([{ do: "link.set", dev: name, set: { up: true } }]);
 }
 
-function attach(node: NodeRoom, location: Location, overlay: string, index: number): Container {
+function attach(node: NodeRoom, location: TestNamespace, overlay: string, index: number): Container {
   const network = node.desired.networks.find(({ name }) => name === overlay) ?? missing(`overlay ${overlay}`);
   plug(
     node,
@@ -124,7 +136,7 @@ function attach(node: NodeRoom, location: Location, overlay: string, index: numb
   return { ...location, addresses: ips.map(formatIp) };
 }
 
-function placeOf(kernel: Kernel): TestNamespace {
+function placeOf(kernel: Kernel): Omit<TestNamespace, "netns"> {
   const run = (command: string[]) => kernel.enter(() => Bun.spawnSync(command, { timeout: HANG_MS }));
   return {
     kernel,

@@ -14,22 +14,36 @@ function overlay(index: number, isolated: boolean): Overlay {
   };
 }
 
+const TUNNEL = "vtep1024";
+
 const rules = (commands: readonly string[]) => commands.filter((command) => command.startsWith("add rule"));
 
 describe("isolation", () => {
   it("needs no table when no overlay is isolated", () => {
-    expect(buildIsolationCommands([overlay(1, false), overlay(2, false)])).to.deep.equal([]);
+    expect(buildIsolationCommands([overlay(1, false), overlay(2, false)], TUNNEL)).to.deep.equal([]);
   });
 
   it("has the same rules for two overlays and for sixty: only sets grow", () => {
     const many = Array.from({ length: 60 }, (_, index) => overlay(index, index % 3 === 0));
-    expect(rules(buildIsolationCommands(many))).to.deep.equal(
-      rules(buildIsolationCommands([overlay(1, true), overlay(2, false)])),
+    expect(rules(buildIsolationCommands(many, TUNNEL))).to.deep.equal(
+      rules(buildIsolationCommands([overlay(1, true), overlay(2, false)], TUNNEL)),
     );
   });
 
+  it("has the same rules for three closed or internal overlays and for 250", () => {
+    const build = (length: number) => {
+      const overlays = Array.from({ length }, (_, at) => ({
+        ...overlay(at, false),
+        closed: true,
+        internal: at % 2 === 1,
+      }));
+      return rules(buildIsolationCommands(overlays, TUNNEL));
+    };
+    expect(build(250)).to.deep.equal(build(3)).and.not.be.empty;
+  });
+
   it("covers both bridges of every overlay", () => {
-    const commands = buildIsolationCommands([overlay(1, true), overlay(2, false)]).join("\n");
+    const commands = buildIsolationCommands([overlay(1, true), overlay(2, false)], TUNNEL).join("\n");
     expect(commands).to.include('bridges { type ifname ; elements = { "m-o1", "d-o1", "m-o2", "d-o2" } ; }');
     expect(commands).to.include('isolated_bridges { type ifname ; elements = { "m-o1", "d-o1" } ; }');
     expect(commands).to.include('"d-o1" . 10.1.0.0/16');
@@ -37,7 +51,7 @@ describe("isolation", () => {
 
   it("replaces or removes the table whether or not it exists", () => {
     const { nftables } = openFake();
-    const commands = buildIsolationCommands([overlay(1, true)]);
+    const commands = buildIsolationCommands([overlay(1, true)], TUNNEL);
     nftables.run(commands);
     const first = nftables.table("inet", ISOLATION_TABLE);
     nftables.run(commands);

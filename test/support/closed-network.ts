@@ -1,0 +1,162 @@
+import { expect } from "chai";
+import type { Operation } from "../../kernel/kernel.ts";
+import { probe } from "../../l4lb/probe.ts";
+import { contains, formatIp, offsetIp, parseIp, parsePrefix } from "../../lib/address.ts";
+import { systemClock } from "../../lib/clock.ts";
+import type { Cluster } from "../../overlay/cluster.ts";
+import { overlayRange } from "../../overlay/subnet.ts";
+import {
+  type Container,
+  type OverlayNetwork,
+  openOverlayNetwork,
+  plug,
+  type TestNamespace,
+} from "./overlay-network.ts";
+import { testCluster } from "./overlay-suite.ts";
+import { setBridgedFirewall } from "./vip-network.ts";
+import { REPLY_MS, retry } from "./wait.ts";
+
+const RESTRICTIONS: Readonly<Record<string, object>> = {
+  dcos: {},
+  front: { closed: true },
+  back: { closed: true },
+  inner: { closed: true, internal: true },
+};
+
+/** Two nodes with the dual-stack overlays `dcos` (open), `front` and `back` (closed) and `inner` (internal). */
+function buildClosedCluster(): Cluster {
+  const overlays = Object.keys(RESTRICTIONS).map((name, at) => ({
+    name,
+    subnet: `10.${64 + at}.0.0/16`,
+    prefix: 24,
+    subnet6: `fd01:${at + 1}::/64`,
+    prefix6: 80,
+  }));
+  const cluster = testCluster(2, { overlays });
+  return { ...cluster, overlays: cluster.overlays.map((overlay) => ({ ...overlay, ...RESTRICTIONS[overlay.name] })) };
+}
+
+/** The hosts of {@link buildClosedCluster}. Every container has an IPv4 and an IPv6 address, in that order. */
+export class ClosedNetwork {
+  readonly cluster = buildClosedCluster();
+  readonly hosts: OverlayNetwork = openOverlayNetwork(this.cluster);
+  readonly #containers = new Map<string, Container>();
+
+  constructor() {
+    for (const number of [1, 2]) {
+      const { kernel } = this.hosts.node(number);
+      kernel.apply(addAddresses("eth0", [`fd00::${number}/64`]));
+      setBridgedFirewall(kernel, false);
+      kernel.setSysctl("net/ipv4/icmp_ratemask", "0");
+      kernel.setSysctl("net/ipv6/icmp/ratelimit", "0");
+      kernel.setSysctl("net/ipv4/conf/all/rp_filter", "1");
+    }
+  }
+
+  /** Returns a container, which is created on first use. */
+  container(node: number, overlay: string, index = 1): Container {
+    const key = `${node} ${overlay} ${index}`;
+    const existing = this.#containers.get(key);
+    if (existing !== undefined) return existing;
+    const container = this.hosts.container(node, overlay, index);
+    container.kernel.setSysctl("net/ipv4/conf/all/rp_filter", "1");
+    this.#containers.set(key, container);
+    return container;
+  }
+
+  /** Replaces the default routes with routes to `ranges`, as Docker has them on an internal network. */
+  restrictRoutes({ kernel }: Container, ranges: readonly string[]): void {
+    for (const { dst, gateway } of kernel.routes({}).filter((route) => route.dst.length === 0)) {
+      if (gateway === undefined) continue;
+      const own = ranges.map(parsePrefix).filter(({ ip }) => ip.family === gateway.family);
+      kernel.apply([
+        { do: "route.delete", route: { dst, gateway, dev: "eth0" } },
+        ...own.map((range): Operation => ({ do: "route.add", route: { dst: range, gateway, dev: "eth0" } })),
+      ]);
+    }
+  }
+
+  /** Adds `eth1` on a second overlay, with a route to that overlay only. Returns the container with its new addresses. */
+  connect(container: Container, node: number, name: string, index: number): Container {
+    const host = this.hosts.node(node);
+    const overlay = this.cluster.overlays.find((each) => each.name === name);
+    plug(host, `second-${index}`, container, "eth1", `m-${name}`);
+    const addresses = host.kernel
+      .addresses(`m-${name}`)
+      .filter(({ scope }) => scope === "global")
+      .map(({ address }) => {
+        const [ip, dst] = [offsetIp(address.ip, index), overlay && overlayRange(overlay, address.ip.family)?.subnet];
+        if (ip === undefined || dst === undefined || !contains(address, ip)) throw new Error(`no address in ${name}`);
+        container.kernel.apply([
+          ...addAddresses("eth1", [`${formatIp(ip)}/${address.length}`]),
+          { do: "route.add", route: { dst, gateway: address.ip, dev: "eth1" } },
+        ]);
+        return formatIp(ip);
+      });
+    return { ...container, addresses };
+  }
+
+  /** Creates a machine on the underlay that uses node 1 as its gateway. */
+  addMachine(): Container {
+    return this.#addOutsider("machine", this.hosts.fabric, "switch", ["10.0.0.", "fd00::"]);
+  }
+
+  /** Creates a container on a bridge `docker0` of node 1. */
+  addBridgeContainer(): Container {
+    const node = this.hosts.node(1);
+    node.kernel.setSysctl("net/ipv6/conf/default/accept_dad", "0");
+    node.kernel.apply([
+      { do: "link.add", link: { kind: "bridge", name: "docker0", up: true } },
+      ...addAddresses("docker0", ["172.17.0.1/24", "fd17::1/64"]),
+    ]);
+    return this.#addOutsider("bridged", node, "docker0", ["172.17.0.", "fd17::"]);
+  }
+
+  #addOutsider(name: string, at: TestNamespace, bridge: string, [v4, v6]: readonly [string, string]): Container {
+    const outsider = this.hosts.namespace(name);
+    plug(at, name, outsider, "eth0", bridge);
+    outsider.kernel.apply([
+      ...addAddresses("eth0", [`${v4}99/24`, `${v6}99/64`]),
+      { do: "route.add", route: { dst: parsePrefix("0.0.0.0/0"), gateway: parseIp(`${v4}1`) } },
+      { do: "route.add", route: { dst: parsePrefix("::/0"), gateway: parseIp(`${v6}1`) } },
+    ]);
+    return { ...outsider, addresses: [`${v4}99`, `${v6}99`] };
+  }
+}
+
+export function addAddresses(dev: string, texts: readonly string[]): Operation[] {
+  return texts.map((text) => ({
+    do: "address.add",
+    address: { dev, address: parsePrefix(text), ...(text.includes(":") && { noDad: true }) },
+  }));
+}
+
+/** A client, the addresses to which it connects, and the port. */
+export type Path = readonly [from: TestNamespace, to: { readonly addresses: readonly string[] }, port?: number];
+
+/** Expects each destination to answer. Nothing listens, so the answer is a reset. */
+export function expectReached(paths: Readonly<Record<string, Path>>): Promise<void> {
+  return expectResults(paths, () => "ECONNREFUSED");
+}
+
+/** Expects an ICMP "administratively prohibited" error on each path. */
+export function expectBlocked(paths: Readonly<Record<string, Path>>): Promise<void> {
+  return expectResults(paths, (address) => (address.includes(":") ? "EACCES" : "EHOSTUNREACH"));
+}
+
+async function expectResults(paths: Readonly<Record<string, Path>>, expected: (to: string) => string): Promise<void> {
+  const checks = Object.entries(paths).flatMap(([name, [{ kernel }, { addresses }, port = 80]]) =>
+    addresses.map(async (address) => {
+      const connect = async () =>
+        (await probe({ kernel, clock: systemClock }, parseIp(address), port, REPLY_MS)).result;
+      // Neighbor discovery can fail while the links are new.
+      const result = await retry(async () => {
+        const outcome = await connect();
+        if (outcome === "EHOSTUNREACH" && expected(address) !== outcome && address.includes(":")) throw new Error(name);
+        return outcome;
+      });
+      expect(result, `${name}, ${address}`).to.equal(expected(address));
+    }),
+  );
+  await Promise.all(checks);
+}

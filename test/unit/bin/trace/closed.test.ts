@@ -1,0 +1,35 @@
+import { expect } from "chai";
+import { explainBlock } from "../../../../bin/trace/closed.ts";
+import { parseIp } from "../../../../lib/address.ts";
+
+const NETWORKS = [
+  { name: "dcos", subnet: "9.0.0.0/8" },
+  { name: "front", subnet: "10.1.0.0/16", subnet6: "fd01::/64", closed: true },
+  { name: "inner", subnet: "10.2.0.0/16", closed: true, internal: true },
+];
+
+const explain = (from: string, to: string, isToHost = false) =>
+  explainBlock(NETWORKS, { from: parseIp(from), to: parseIp(to), isToHost })?.cause;
+
+describe("the explanation of a blocked connection", () => {
+  it("names the closed network on either side", () => {
+    expect(explain("9.0.0.2", "10.1.0.2")).to.equal(
+      "network front is closed, which blocks direct connections from network dcos to 10.1.0.2 on network front",
+    );
+    expect(explain("10.1.0.2", "9.0.0.2")).to.match(/^network front is closed, .* on network dcos$/);
+    expect(explain("fd17::2", "fd01::2")).to.match(/^network front is closed, .* from address fd17::2 /);
+  });
+
+  it("names an internal network that blocks the outside or the host", () => {
+    const cause = "network inner is internal, so its containers cannot connect to";
+    expect(explain("10.2.0.2", "192.0.2.1")).to.equal(`${cause} 192.0.2.1`);
+    expect(explain("10.2.0.2", "10.2.0.1", true)).to.equal(`${cause} 10.2.0.1`);
+  });
+
+  it("is absent for allowed connections", () => {
+    expect(explain("10.2.0.2", "10.2.1.2")).to.equal(undefined);
+    expect(explain("10.1.0.2", "192.0.2.1")).to.equal(undefined);
+    expect(explain("172.17.0.2", "9.0.0.2")).to.equal(undefined);
+    expect(explain("9.0.0.2", "10.1.0.1", true)).to.equal(undefined);
+  });
+});
