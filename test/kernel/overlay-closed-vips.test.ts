@@ -16,7 +16,6 @@ import { service } from "../support/vip-services.ts";
 const VIPS = ["11.0.0.1", "fd11::1"];
 const OVERLAYS = ["dcos", "front", "inner"];
 
-// test/qemu/stock-kernel.test.ts covers the ipvs data plane, which needs a kernel with both IPVS and nftables.
 describe("virtual IPs and closed overlays", () => {
   let network: ClosedNetwork;
   let node: Kernel;

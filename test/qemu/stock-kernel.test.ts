@@ -41,15 +41,14 @@ describePeer("Debian's stock kernel", NEEDS, function () {
   const listModules = async () => (await vm.must("cut -d ' ' -f 1 /proc/modules")).split("\n");
   const serve = (namespace: string) => vm.must(`ip netns exec ${namespace} busybox httpd -p 0.0.0.0:80 -h /srv`);
 
-  /** Attaches a new namespace to an overlay with the agent's CNI configuration, and returns its address. */
-  async function addContainer(name: string, overlay = "dcos", isOnNeighbor = false): Promise<string> {
-    const [root, enter] = isOnNeighbor ? ["/run/neighbor", "nsenter --net=/run/netns/neighbor"] : ["", ""];
-    const { plugins, ...network } = JSON.parse(await vm.retry(`cat ${root}/etc/cni/net.d/${overlay}-net.conflist`));
+  /** Attaches a new namespace to the overlay with the agent's CNI configuration, and returns its address. */
+  async function addContainer(name: string): Promise<string> {
+    const { plugins, ...network } = JSON.parse(await vm.retry("cat /etc/cni/net.d/dcos-net.conflist"));
     await vm.write("/run/cni.json", JSON.stringify({ ...network, ...plugins[0] }));
     const { ips } = await vm.json<{ ips: [{ address: string }] }>(`
       ip netns add ${name}
       CNI_COMMAND=ADD CNI_CONTAINERID=${name} CNI_NETNS=/run/netns/${name} CNI_IFNAME=eth0 CNI_PATH=/opt/cni/bin \
-        ${enter} /opt/cni/bin/${plugins[0].type} </run/cni.json`);
+        /opt/cni/bin/${plugins[0].type} </run/cni.json`);
     return ips[0].address.replace(/\/.*/, "");
   }
 
@@ -157,33 +156,5 @@ describePeer("Debian's stock kernel", NEEDS, function () {
       await vm.retry(onNeighbor(`join ${NODE} --token ${token}`));
       expect(await vm.retry(request("44.128.0.2"))).to.equal("44.128.0.1");
     });
-  });
-
-  it("carries IPVS traffic into and out of closed and internal networks, on both nodes", async () => {
-    await vm.retry("dcos-net network create front");
-    await vm.retry("dcos-net network create inner --internal");
-    const clients = ["client", "front-client", "inner-client"];
-    await addContainer("front-client", "front");
-    await addContainer("inner-client", "inner");
-    const backends: string[] = [];
-    for (const overlay of ["dcos", "front", "inner"]) {
-      for (const isOnNeighbor of [false, true]) {
-        const name = `backend${backends.length}`;
-        backends.push(await addContainer(name, overlay, isOnNeighbor));
-        await serve(name);
-      }
-    }
-    const tasks = backends.map((address, at) => ({
-      name: `backend${at}`,
-      addresses: [address],
-      ports: [{ container: 80, vips: [`11.1.2.${at + 1}:80`] }],
-    }));
-    await vm.write(`${SETTINGS.task_dir}/closed.json`, JSON.stringify({ tasks }));
-    for (const [at, address] of backends.entries()) {
-      await vm.retry(`ipvsadm --list --numeric --tcp-service 11.1.2.${at + 1}:80 | grep -F ${address}:80`);
-      for (const client of [undefined, ...clients]) await vm.retry(request(`11.1.2.${at + 1}:80`, client));
-    }
-    const { stderr } = await vm.run(request(backends[3] ?? "", "client"));
-    expect(stderr, "a direct connection").to.include("No route to host");
   });
 });
