@@ -1,14 +1,19 @@
-import { equalIp, type Ip, parseIp, parsePrefix } from "../lib/address.ts";
+import type { Kernel } from "../kernel/kernel.ts";
+import { equalIp, type Ip, type Prefix, parseIp, parsePrefix } from "../lib/address.ts";
 import type { Clock } from "../lib/clock.ts";
 import type { Files } from "../lib/files.ts";
 import type { Log } from "../lib/log.ts";
+import { AddressHistory } from "./address-history.ts";
 import { dispatchCall, type PluginResponse } from "./answer.ts";
+import type { ClusterNetworkRequest } from "./binding.ts";
+import { hasPair } from "./endpoint-link.ts";
 import type { HostPortContext } from "./host-port-choice.ts";
 import { IpamDriver } from "./ipam.ts";
 import { buildMethodTable, type Method } from "./method.ts";
 import { NetworkDriver } from "./network.ts";
 import type { DockerOverlay } from "./overlay.ts";
 import { createPendingValue, type PendingValue } from "./ready.ts";
+import { Sandboxes } from "./sandbox.ts";
 import { DockerStore } from "./store.ts";
 
 /** How long a call from Docker waits until this node's overlays are known. */
@@ -23,6 +28,10 @@ export interface DriverDependencies extends HostPortContext {
   /** Lease directory, shared with CNI. */
   readonly dataDir: string;
   readonly bootId: string;
+  /** Returns the DNS addresses and virtual IP pools, which containers on internal networks need routes to. */
+  readonly serviceRanges?: () => readonly Prefix[];
+  /** Creates a cluster network and resolves once this node has applied it. */
+  readonly createClusterNetwork?: ((request: ClusterNetworkRequest) => Promise<unknown>) | undefined;
 }
 
 /** The network driver, the IPAM driver and their shared state. Used by the plugin socket and the repair loop. */
@@ -30,13 +39,21 @@ export class DockerDriver {
   readonly store: DockerStore;
   readonly network: NetworkDriver;
   readonly ipam: IpamDriver;
+  readonly sandboxes: Sandboxes;
   readonly overlays: PendingValue<readonly DockerOverlay[]>;
   readonly #methods: ReadonlyMap<string, Method>;
 
-  constructor({ kernel, files, clock, log, stateDir, dataDir, bootId, listeners, portHolder }: DriverDependencies) {
+  constructor(dependencies: DriverDependencies) {
+    const { kernel, files, clock, log, stateDir, dataDir, bootId, listeners, portHolder } = dependencies;
+    const { serviceRanges = () => [], createClusterNetwork } = dependencies;
     this.store = new DockerStore(files, stateDir, log);
     this.overlays = createPendingValue(clock, "the overlays of this node", OVERLAY_WAIT_MS);
+    const history = new AddressHistory(files, stateDir, log);
+    const overlays = () => this.overlays.current() ?? [];
+    this.sandboxes = new Sandboxes({ kernel, clock, log, store: this.store, overlays, serviceRanges });
     this.ipam = new IpamDriver({
+      history,
+      removeDeadEndpoints: (overlay, addresses) => this.#removeDeadEndpoints(kernel, overlay, addresses),
       leaseLocation: { files, dataDir, bootId },
       clock,
       isInUse: (overlay, ip) => this.#isAddressInUse(overlay, ip),
@@ -48,6 +65,12 @@ export class DockerDriver {
       clock,
       store: this.store,
       leases: this.ipam,
+      history,
+      sandboxes: this.sandboxes,
+      async createOverlay(request) {
+        await createClusterNetwork?.(request);
+        return overlays();
+      },
       listeners,
       portHolder,
     });
@@ -57,6 +80,15 @@ export class DockerDriver {
   /** Handles one call from Docker. Never rejects. */
   answer(method: string, text: string): Promise<PluginResponse> {
     return dispatchCall(this.#methods, this.overlays, method, text);
+  }
+
+  /** An endpoint's link is created together with its record, so a missing link means that the container is gone. */
+  #removeDeadEndpoints(kernel: Kernel, overlay: string, addresses: readonly string[] | undefined): void {
+    const selected = addresses && new Set(addresses);
+    for (const endpoint of this.store.overlayEndpoints(overlay)) {
+      const isSelected = endpoint.addresses.some((address) => selected?.has(address.replace(/\/.*/, "")) ?? true);
+      if (isSelected && !hasPair(kernel, endpoint.id)) this.network.destroyEndpoint(endpoint);
+    }
   }
 
   #isAddressInUse(overlay: string, ip: Ip): boolean {

@@ -18,7 +18,7 @@ export interface VethSpec {
 }
 
 /** Derives the host-side veth name from the endpoint ID, so that cleanup needs no record. */
-function hostVethName(endpoint: string): string {
+export function hostVethName(endpoint: string): string {
   return `veth${endpoint.slice(0, ID_DIGITS)}`;
 }
 

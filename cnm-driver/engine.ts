@@ -1,6 +1,7 @@
 import type Docker from "dockerode";
 import { openDockerClient } from "../lib/docker-client.ts";
 import { messageOf, NetError } from "../lib/error.ts";
+import { NULL_IPAM } from "./binding.ts";
 
 /** A network as reported by Docker. */
 export interface EngineNetwork {
@@ -35,7 +36,9 @@ export interface IdleEndpoint {
 export interface NetworkSpec {
   readonly name: string;
   readonly overlay: string;
+  /** If empty, the network is bound to the overlay, and the driver allocates the addresses. */
   readonly pools: readonly { readonly subnet: string; readonly gateway: string }[];
+  readonly internal?: boolean;
   readonly ipv4: boolean;
   readonly ipv6: boolean;
 }
@@ -194,7 +197,7 @@ function decode(network: Docker.NetworkInspectInfo): EngineNetwork {
   };
 }
 
-function encode({ name, overlay, pools, ipv4, ipv6 }: NetworkSpec): Docker.NetworkCreateOptions {
+function encode({ name, overlay, pools, ipv4, ipv6, internal = false }: NetworkSpec): Docker.NetworkCreateOptions {
   return {
     Name: name,
     CheckDuplicate: true,
@@ -202,10 +205,11 @@ function encode({ name, overlay, pools, ipv4, ipv6 }: NetworkSpec): Docker.Netwo
     ...(ipv4 ? {} : { EnableIPv4: false }),
     EnableIPv6: ipv6,
     Attachable: true,
+    Internal: internal,
     // At startup, Docker waits 15 s per network for an unavailable IPAM plugin, but not for a network driver.
-    // Therefore, use Docker's built-in IPAM driver and let the network driver record the leases.
+    // Therefore, use one of Docker's built-in IPAM drivers and let the network driver record the leases.
     IPAM: {
-      Driver: "default",
+      Driver: pools.length === 0 ? NULL_IPAM : "default",
       Config: pools.map(({ subnet, gateway }) => ({ Subnet: subnet, Gateway: gateway })),
     },
     Options: { overlay },

@@ -1,8 +1,12 @@
 import type { ConfigObject } from "../cni/config.ts";
 import { allocate } from "../ipam/allocate.ts";
+import type { Owner } from "../ipam/lease.ts";
+import { isGateway, type RangeSet } from "../ipam/range.ts";
 import { equalIp, equalPrefix, type Family, formatIp, formatPrefix, type Ip, type Prefix } from "../lib/address.ts";
 import type { Clock } from "../lib/clock.ts";
 import { NetError } from "../lib/error.ts";
+import { type AddressHistory, buildHistoryKey } from "./address-history.ts";
+import { BINDING_OPTIONS } from "./binding.ts";
 import { buildRangeSets, type LeaseLocation, openLeaseStore } from "./lease.ts";
 import { type DockerOverlay, type DockerPool, describePools, requireOverlay } from "./overlay.ts";
 import { formatPoolId, type PoolName, parsePoolId } from "./pool-id.ts";
@@ -31,6 +35,9 @@ const ABANDONED_MS = 15_000;
 export interface IpamDependencies {
   readonly leaseLocation: LeaseLocation;
   readonly clock: Clock;
+  readonly history: AddressHistory;
+  /** Removes the overlay's endpoints that no longer have a link. `addresses` limits the check to their holders. */
+  readonly removeDeadEndpoints: (overlay: string, addresses?: readonly string[]) => void;
   /** Returns true if a running container uses the address or a network reserves it. */
   readonly isInUse: (overlay: string, ip: Ip) => boolean;
   /** Called for each address that Docker releases. */
@@ -77,15 +84,35 @@ export class IpamDriver {
     const name = parsePoolId(request.poolId);
     const pool = resolvePool(overlays, name);
     if (request.forGateway) return buildAddressResponse(resolveGateway(pool, request.address), pool.pool);
-    return buildAddressResponse(this.#allocateLease(name, pool, request), pool.pool);
+    return buildAddressResponse(
+      this.#allocateLease(requireOverlay(overlays, name.overlay), name, pool, request),
+      pool.pool,
+    );
   }
 
   releaseAddress(body: ConfigObject): object {
     const { poolId, address } = readReleaseAddress(body);
     const { overlay } = parsePoolId(poolId);
     this.#release(overlay, address);
+    this.#dependencies.history.recordRelease(overlay, address);
     this.#dependencies.onRelease(overlay, address);
     return {};
+  }
+
+  /** Allocates an address in each of the overlay's pools to an endpoint of a bound network, or none on failure. */
+  assign(overlay: DockerOverlay, endpoint: string, identity: string): Prefix[] {
+    const owner = { id: endpointOwnerId(endpoint), ifname: "docker" };
+    const assigned: Prefix[] = [];
+    try {
+      for (const pool of overlay.pools) {
+        const ip = this.#selectAddress(overlay, buildRangeSets(pool, undefined), owner, identity);
+        assigned.push({ ip, length: pool.pool.length });
+      }
+    } catch (error) {
+      for (const { ip } of assigned) this.drop(overlay.name, ip, endpoint);
+      throw error;
+    }
+    return assigned;
   }
 
   /** Restores the lease of a reserved address if it was lost, for example in a reboot. */
@@ -112,16 +139,17 @@ export class IpamDriver {
     throw new NetError("conflict", {
       tried: `assign ${formatIp(address)} of overlay ${overlay} to endpoint ${holder.slice(0, 12)}`,
       said: "another container has the address",
-      remedy: "start the container again, or remove the conflicting container",
+      remedy: `restart the container that has the address, or move it to a network created with ${BINDING_OPTIONS}`,
     });
   }
 
-  /** Releases the lease recorded by {@link hold}, if any. */
+  /** Releases the lease recorded by {@link hold} or {@link assign}, if any. */
   drop(overlay: string, address: Ip, holder: string): void {
     openLeaseStore(this.#dependencies.leaseLocation, overlay, address.family).lockedIfPresent((leases) => {
       const own = leases.of(endpointOwnerId(holder)).filter(({ ip }) => equalIp(ip, address));
       for (const lease of own) leases.release(lease);
     });
+    this.#dependencies.history.recordRelease(overlay, address);
   }
 
   /** Releases and returns unused leases that are too old to belong to a starting container. */
@@ -140,15 +168,44 @@ export class IpamDriver {
     });
   }
 
-  #allocateLease(name: PoolName, pool: DockerPool, { address, name: container }: RequestAddressRequest): Ip {
-    const family = pool.pool.ip.family;
-    const store = openLeaseStore(this.#dependencies.leaseLocation, name.overlay, family);
-    if (address !== undefined) this.#reclaimAbandoned(name.overlay, address);
+  #allocateLease(overlay: DockerOverlay, { sub }: PoolName, pool: DockerPool, request: RequestAddressRequest): Ip {
+    const { address, name: container } = request;
     const owner = { id: generateOwnerId(container), ifname: "docker" };
-    const sets = buildRangeSets(pool, address === undefined ? name.sub : undefined);
-    const [lease] = allocate(store, sets, owner, address === undefined ? [] : [address]);
-    if (lease === undefined) throw new Error("expected one lease per range set");
-    return lease.address.ip;
+    if (address === undefined) {
+      return this.#selectAddress(overlay, buildRangeSets(pool, sub), owner, `name ${container ?? ""}`);
+    }
+    this.#reclaimAbandoned(overlay.name, address);
+    const store = openLeaseStore(this.#dependencies.leaseLocation, overlay.name, pool.pool.ip.family);
+    allocate(store, buildRangeSets(pool, undefined), owner, [address]);
+    return address;
+  }
+
+  /** Leases the first free address in the order of {@link AddressHistory.candidates}. */
+  #selectAddress({ name, closed }: DockerOverlay, sets: readonly RangeSet[], owner: Owner, identity: string): Ip {
+    const { leaseLocation, history, isInUse, removeDeadEndpoints } = this.#dependencies;
+    const [set] = sets;
+    if (set === undefined) throw new Error("expected one range set");
+    const store = openLeaseStore(leaseLocation, name, set[0].start.family);
+    const key = buildHistoryKey(identity);
+    // After a crash of the host, the container's previous endpoint may still be recorded.
+    removeDeadEndpoints(name, history.addressesOf(name, key));
+    let ip = store.locked((leases) => {
+      // A lease of this owner is left over from an interrupted call.
+      for (const lease of leases.of(owner.id)) leases.release(lease);
+      for (const candidate of history.candidates(name, key, set[0], closed !== true)) {
+        if (isGateway(set, candidate) || leases.firstFree(candidate, candidate) === undefined) continue;
+        if (!isInUse(name, candidate) && leases.reserve(candidate, owner)) return candidate;
+      }
+      return undefined;
+    });
+    if (ip === undefined) {
+      removeDeadEndpoints(name);
+      // This call rebuilds a stale lease index, and otherwise reports the exhausted pool with its holders.
+      ip = allocate(store, sets, owner)[0]?.address.ip;
+    }
+    if (ip === undefined) throw new Error("expected one lease per range set");
+    history.recordAllocation(name, ip, key);
+    return ip;
   }
 
   /** Frees a requested address if an interrupted call left it leased. */
@@ -182,8 +239,11 @@ function selectOverlay(overlays: readonly DockerOverlay[], request: RequestPoolR
   const { overlay, pool, v6 } = request;
   if (overlay !== undefined) return requireOverlay(overlays, overlay);
   const family = v6 ? 6 : 4;
-  const matching = overlays.filter(({ pools }) =>
-    pools.some((own) => (pool === undefined ? own.pool.ip.family === family : equalPrefix(own.pool, pool))),
+  // A closed network is never the default, so that creating one does not change the meaning of other requests.
+  const matching = overlays.filter(({ pools, closed }) =>
+    pools.some((own) =>
+      pool === undefined ? closed !== true && own.pool.ip.family === family : equalPrefix(own.pool, pool),
+    ),
   );
   const [only, ...others] = matching;
   if (only !== undefined && others.length === 0) return only;
@@ -193,7 +253,9 @@ function selectOverlay(overlays: readonly DockerOverlay[], request: RequestPoolR
   throw new NetError("invalid", {
     tried: `allocate ${description} to a network`,
     said: known === "" ? "this node has no overlay" : `${cause}: this node has ${known}`,
-    remedy: "specify the overlay with --ipam-opt overlay=NAME, or one of these subnets with --subnet",
+    remedy:
+      "specify the overlay with --ipam-opt overlay=NAME or one of these subnets with --subnet, " +
+      `or create a separate cluster network with ${BINDING_OPTIONS}`,
   });
 }
 
@@ -207,7 +269,7 @@ function selectPool(overlay: DockerOverlay, { pool, v6 }: RequestPoolRequest): D
     remedy:
       own === undefined
         ? "create the network without this address family"
-        : `specify --subnet ${formatPrefix(own.pool)}`,
+        : `specify --subnet ${formatPrefix(own.pool)}, or omit the subnet and use ${BINDING_OPTIONS}`,
   });
 }
 

@@ -5,6 +5,10 @@ import { NetError } from "../lib/error.ts";
 /** The options of `docker network create -o key=value`. */
 export interface NetworkOptions {
   readonly overlay: string | undefined;
+  /** A cluster network, which is created if it does not exist. */
+  readonly network: string | undefined;
+  /** The Compose project that owns `network`. */
+  readonly project: string | undefined;
   /** Bytes. */
   readonly mtu: number | undefined;
   readonly bridge: string | undefined;
@@ -19,6 +23,8 @@ export interface NetworkOptions {
 /** The key under which Docker passes user options. */
 const GENERIC = "com.docker.network.generic";
 const OVERLAY = "overlay";
+const NETWORK = "network";
+const PROJECT = "project";
 const ISOLATED = "isolated";
 const MTU = "com.docker.network.driver.mtu";
 const BRIDGE = "com.docker.network.bridge.name";
@@ -26,7 +32,18 @@ const ICC = "com.docker.network.bridge.enable_icc";
 const MASQUERADE = "com.docker.network.bridge.enable_ip_masquerade";
 const IFACE_PREFIX = "com.docker.network.container_iface_prefix";
 const HOST_BINDING = "com.docker.network.bridge.host_binding_ipv4";
-const SUPPORTED_OPTIONS = [OVERLAY, ISOLATED, MTU, BRIDGE, ICC, MASQUERADE, IFACE_PREFIX, HOST_BINDING];
+const SUPPORTED_OPTIONS = [
+  NETWORK,
+  PROJECT,
+  OVERLAY,
+  ISOLATED,
+  MTU,
+  BRIDGE,
+  ICC,
+  MASQUERADE,
+  IFACE_PREFIX,
+  HOST_BINDING,
+];
 /**
  * Options that Docker's tools set. The driver ignores them, because the network's subnets already determine the address
  * families.
@@ -47,8 +64,16 @@ export function readNetworkOptions(options: ConfigObject): NetworkOptions {
     throw optionError(unknown, "this driver has no such option", `use one of ${SUPPORTED_OPTIONS.join(", ")}`);
   const read = (key: string) => (userOptions[key] === undefined ? undefined : asText(userOptions[key], key));
   const flag = (key: string) => readFlag(key, read(key));
+  const network = readName(NETWORK, read(NETWORK));
+  const project = readName(PROJECT, read(PROJECT));
+  if (network !== undefined && read(OVERLAY) !== undefined)
+    throw optionError(OVERLAY, `the option ${NETWORK} also selects an overlay`, "specify only one of the two options");
+  if (network === undefined && project !== undefined)
+    throw optionError(PROJECT, "no cluster network is specified", `add -o ${NETWORK}=NAME`);
   return {
     overlay: read(OVERLAY),
+    network,
+    project,
     mtu: readMtu(read(MTU)),
     bridge: readBridge(read(BRIDGE)),
     isolated: flag(ISOLATED) ?? flag(ICC) === false,
@@ -70,6 +95,12 @@ function readFlag(key: string, value: string | undefined): boolean | undefined {
   if (["1", "t", "T", "true", "TRUE", "True"].includes(value)) return true;
   if (["0", "f", "F", "false", "FALSE", "False"].includes(value)) return false;
   throw optionError(key, `${JSON.stringify(value.slice(0, 50))} is not a boolean`, "specify true or false");
+}
+
+/** Only makes the name safe for messages. The cluster applies its own rules when it creates a network. */
+function readName(key: string, value: string | undefined): string | undefined {
+  if (value === undefined || /^[\w.-]{1,255}$/.test(value)) return value;
+  throw optionError(key, `${JSON.stringify(value.slice(0, 50))} is not a valid name`, "use letters, digits, _ and -");
 }
 
 function readMtu(value: string | undefined): number | undefined {

@@ -10,6 +10,7 @@ import {
   parsePrefix,
 } from "../lib/address.ts";
 import { NetError } from "../lib/error.ts";
+import { BINDING_OPTIONS, checkBinding, readBinding, toBoundPools } from "./binding.ts";
 import { deriveMac } from "./endpoint-link.ts";
 import { ADDRESS_SPACE } from "./lease.ts";
 import { isInternal, readNetworkOptions } from "./network-options.ts";
@@ -23,15 +24,8 @@ export function buildNetworkRecord(
   overlays: readonly DockerOverlay[],
   now: number,
 ): NetworkRecord {
-  const {
-    overlay: overlayName,
-    bridge,
-    mtu,
-    isolated,
-    masquerade,
-    ifacePrefix,
-    hostBinding,
-  } = readNetworkOptions(options);
+  const parsed = readNetworkOptions(options);
+  const { overlay: overlayName, bridge, mtu, isolated, masquerade, ifacePrefix, hostBinding } = parsed;
   const common = {
     id,
     internal: isInternal(options),
@@ -42,6 +36,14 @@ export function buildNetworkRecord(
     ...(ifacePrefix === undefined ? {} : { ifacePrefix }),
     ...(hostBinding === undefined ? {} : { hostBinding }),
   };
+  const boundTo = readBinding(parsed, pools);
+  if (boundTo !== undefined) {
+    const overlay = requireOverlay(overlays, boundTo);
+    checkBinding(overlay, common.internal, parsed.project);
+    checkClosedBridge(overlay, bridge);
+    const boundFields = { overlay: overlay.name, isBound: true, bridge: bridge ?? overlay.bridge } as const;
+    return { ...common, ...boundFields, foreignIpam: true, pools: toBoundPools(overlay) };
+  }
   if (overlayName === undefined && isHostLocal(overlays, pools)) {
     const shortId = id.slice(0, 12);
     const localFields = { overlay: `host-${shortId}`, isLocal: true, bridge: bridge ?? `d-${shortId}` } as const;
@@ -58,7 +60,28 @@ export function buildNetworkRecord(
     });
   }
   const foreignIpam = pools.some(({ addressSpace }) => addressSpace !== ADDRESS_SPACE);
+  if (overlay.closed === true) {
+    if (foreignIpam) {
+      throw new NetError("invalid", {
+        tried: `create network ${id.slice(0, 12)} on overlay ${overlay.name}`,
+        said: "another IPAM driver cannot allocate the addresses of a closed network",
+        remedy: `create the network with ${BINDING_OPTIONS}`,
+      });
+    }
+    checkBinding(overlay, common.internal);
+    checkClosedBridge(overlay, bridge);
+  }
   return { ...common, overlay: overlay.name, bridge: bridge ?? overlay.bridge, foreignIpam, pools: own };
+}
+
+/** The packet filter recognizes a closed network by its bridge's name, so another bridge would not be filtered. */
+export function checkClosedBridge(overlay: DockerOverlay, bridge: string | undefined): void {
+  if (overlay.closed !== true || bridge === undefined || bridge === overlay.bridge) return;
+  throw new NetError("invalid", {
+    tried: `use bridge ${bridge} for overlay ${overlay.name}`,
+    said: `a closed network must use its own bridge, ${overlay.bridge}`,
+    remedy: "omit com.docker.network.bridge.name",
+  });
 }
 
 /**
@@ -89,7 +112,9 @@ function findOverlayByPools(overlays: readonly DockerOverlay[], pools: readonly 
   throw new NetError("invalid", {
     tried: `find the overlay of ${pools.map(({ pool }) => formatPrefix(pool)).join(" and ") || "a network"}`,
     said: known === "" ? "this node has no overlay" : `no overlay has a matching subnet: this node has ${known}`,
-    remedy: "create the network with --ipam-driver dcos, or specify the overlay with -o overlay=NAME",
+    remedy:
+      `omit --subnet, and create the network with ${BINDING_OPTIONS} for a separate cluster network, ` +
+      "or with --ipam-driver dcos to share an overlay",
   });
 }
 
@@ -99,7 +124,7 @@ function toRecordedPool(overlay: DockerOverlay, { pool, gateway, aux }: PoolData
     new NetError("invalid", {
       tried: `create a network with ${formatPrefix(pool)} on overlay ${overlay.name}`,
       said: reason,
-      remedy: "create the network with --ipam-driver dcos and without --subnet and --gateway",
+      remedy: `omit --subnet and --gateway, and create the network with --ipam-driver dcos or with ${BINDING_OPTIONS}`,
     });
   if (own === undefined) throw poolError(`this node's Docker containers must use ${describePools(overlay)}`);
   if (gateway !== undefined && !equalIp(gateway, own.gateway)) {
@@ -169,7 +194,8 @@ export function checkNetworkConflict(networks: readonly NetworkRecord[], desired
 /** Throws `conflict` if the existing endpoint differs from the request. */
 export function checkEndpointConflict(known: EndpointRecord, request: CreateEndpointRequest): void {
   const { network, addresses, mac } = request;
-  const same = known.addresses.join() === addresses.map(formatPrefix).join();
+  // A request for a bound network has no addresses.
+  const same = addresses.length === 0 || known.addresses.join() === addresses.map(formatPrefix).join();
   if (same && known.network === network && (mac === undefined || mac === known.mac)) return;
   throw new NetError("conflict", {
     tried: `create endpoint ${known.id.slice(0, 12)}`,

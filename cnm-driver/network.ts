@@ -1,37 +1,50 @@
 import type { ConfigObject } from "../cni/config.ts";
-import { contains, formatIp, formatPrefix, type Ip, type Prefix, parseIp, parsePrefix } from "../lib/address.ts";
+import { type Prefix, parseIp, parsePrefix } from "../lib/address.ts";
 import type { Clock } from "../lib/clock.ts";
 import { NetError } from "../lib/error.ts";
 import type { Files } from "../lib/files.ts";
+import type { AddressHistory } from "./address-history.ts";
+import { type ClusterNetworkRequest, checkBinding, hasCurrentPools, readBinding, toBoundPools } from "./binding.ts";
 import { ensureBridge, removeBridge } from "./bridge.ts";
 import { addEndpointFirewall, closePorts, removeEndpointFirewall } from "./endpoint-firewall.ts";
 import { containerVethName, ensurePair, hasPair, removePair } from "./endpoint-link.ts";
+import { buildRoutingFields } from "./endpoint-routes.ts";
 import { chooseHostPorts, type HostPortContext } from "./host-port-choice.ts";
 import type { IpamDriver } from "./ipam.ts";
+import { isInternal, readNetworkOptions } from "./network-options.ts";
 import {
   buildEndpointRecord,
   buildNetworkRecord,
+  checkClosedBridge,
   checkEndpointConflict,
   checkNetworkConflict,
 } from "./network-record.ts";
 import { type DockerOverlay, resolveOverlay } from "./overlay.ts";
 import type { EndpointRecord, NetworkRecord } from "./record.ts";
 import {
+  type CreateEndpointRequest,
   type EndpointRequest,
+  readContainerIdentity,
   readCreateEndpoint,
   readCreateNetwork,
   readEndpointRequest,
   readNetworkId,
   readPortRequests,
+  readSandbox,
 } from "./request.ts";
+import type { Sandboxes } from "./sandbox.ts";
 import type { DockerStore } from "./store.ts";
 
 export interface NetworkDependencies extends HostPortContext {
   readonly files: Files;
   readonly clock: Clock;
   readonly store: DockerStore;
-  /** Records leases for networks that use another IPAM driver. */
-  readonly leases: Pick<IpamDriver, "hold" | "drop">;
+  /** Manages the leases of networks that do not use the dcos IPAM driver. */
+  readonly leases: Pick<IpamDriver, "assign" | "hold" | "drop">;
+  readonly history: AddressHistory;
+  readonly sandboxes: Sandboxes;
+  /** Creates a cluster network and returns the node's overlays once they include it. */
+  readonly createOverlay: (request: ClusterNetworkRequest) => Promise<readonly DockerOverlay[]>;
 }
 
 /**
@@ -41,12 +54,43 @@ export interface NetworkDependencies extends HostPortContext {
  */
 export class NetworkDriver {
   readonly #dependencies: NetworkDependencies;
+  /** The requests that are waiting for their cluster network to be created. */
+  readonly #pending = new Set<ClusterNetworkRequest>();
 
   constructor(dependencies: NetworkDependencies) {
     this.#dependencies = dependencies;
   }
 
+  /** Returns the overlays for which a user's CreateNetwork call is in progress. */
+  pendingOverlays(): string[] {
+    return [...this.#pending].map(({ name }) => name);
+  }
+
+  /** Handles CreateNetwork. If the option `network` names a missing cluster network, creates that network first. */
   async createNetwork(body: ConfigObject, overlays: readonly DockerOverlay[]): Promise<object> {
+    const { options, pools } = readCreateNetwork(body);
+    const parsed = readNetworkOptions(options);
+    const { network, project } = parsed;
+    const name = readBinding(parsed, pools);
+    if (name === undefined || network === undefined || overlays.some((overlay) => overlay.name === name)) {
+      return this.recordNetwork(body, overlays);
+    }
+    const request = {
+      name,
+      internal: isInternal(options),
+      ...(project !== undefined && { project }),
+      ...(pools.some(({ pool }) => pool.ip.family === 6) && { ipv6: true }),
+    };
+    this.#pending.add(request);
+    try {
+      return await this.recordNetwork(body, await this.#dependencies.createOverlay(request));
+    } finally {
+      this.#pending.delete(request);
+    }
+  }
+
+  /** Saves the record of a network on an existing overlay and creates its bridge. */
+  async recordNetwork(body: ConfigObject, overlays: readonly DockerOverlay[]): Promise<object> {
     const { store, kernel, clock } = this.#dependencies;
     const request = readCreateNetwork(body);
     const record = buildNetworkRecord(request, overlays, clock.now());
@@ -63,27 +107,48 @@ export class NetworkDriver {
     return {};
   }
 
-  deleteNetwork(body: ConfigObject): object {
+  /**
+   * Updates the unused bound networks of an overlay that was deleted or has new subnets. Docker does not know their
+   * subnets, so they remain usable. The old bridge is removed, because another overlay may receive its subnet.
+   */
+  async rebind(name: string, overlays: readonly DockerOverlay[]): Promise<void> {
     const { store, kernel } = this.#dependencies;
+    const overlay = overlays.find((each) => each.name === name);
+    const networks = store.networks().filter((network) => network.overlay === name);
+    const outdated = networks.filter((network) => network.isBound === true && !hasCurrentPools(network, overlay));
+    if (outdated.length === 0 || store.overlayEndpoints(name).length > 0) return;
+    for (const network of outdated) removeBridge(kernel, buildBridgeSpec(network, 0));
+    if (overlay === undefined) return;
+    await Promise.all(outdated.map((network) => store.putNetwork({ ...network, pools: toBoundPools(overlay) })));
+  }
+
+  deleteNetwork(body: ConfigObject): object {
+    const { store, kernel, history } = this.#dependencies;
     const id = readNetworkId(body);
     for (const endpoint of store.endpoints(id)) this.destroyEndpoint(endpoint);
     const record = store.network(id);
     if (record === undefined) return {};
     const isShared = store.networks().some((other) => other.id !== id && other.bridge === record.bridge);
-    if (!isShared) removeBridge(kernel, buildBridgeSpec(record, 0));
+    if (!isShared) {
+      removeBridge(kernel, buildBridgeSpec(record, 0));
+      history.remove(record.overlay);
+    }
     // Remove the record last, so that a retry after a crash can finish the cleanup.
     store.removeNetwork(id);
     return {};
   }
 
-  createEndpoint(body: ConfigObject, overlays: readonly DockerOverlay[]): object {
-    const { store, clock } = this.#dependencies;
+  async createEndpoint(body: ConfigObject, overlays: readonly DockerOverlay[]): Promise<object> {
+    const { store } = this.#dependencies;
     const request = readCreateEndpoint(body);
+    const { overlay: name, isBound } = this.#requireNetwork(request);
+    if (isBound === true) await this.rebind(name, overlays);
     const network = this.#requireNetwork(request);
+    const overlay = resolveOverlay(overlays, network);
     const existing = store.endpoint(request.endpoint);
-    const record = existing ?? buildEndpointRecord(request, network, clock.now());
+    const record = existing ?? this.#buildEndpoint(body, request, network, overlay);
     checkEndpointConflict(record, request);
-    const mtu = network.mtu ?? resolveOverlay(overlays, network).mtu;
+    const mtu = network.mtu ?? overlay.mtu;
     try {
       // Record the lease before the endpoint. Otherwise the endpoint record would make an abandoned lease for the same
       // address appear to be in use.
@@ -96,7 +161,12 @@ export class NetworkDriver {
     }
     // Return only fields that Docker left unset. Docker rejects a response that repeats a field of the request, even
     // with the same value.
-    return request.mac === undefined ? { Interface: { MacAddress: record.mac } } : {};
+    const assigned = isBound === true ? record.addresses : [];
+    const fields = {
+      ...Object.fromEntries(assigned.map((address) => [address.includes(":") ? "AddressIPv6" : "Address", address])),
+      ...(request.mac === undefined && { MacAddress: record.mac }),
+    };
+    return Object.keys(fields).length === 0 ? {} : { Interface: fields };
   }
 
   deleteEndpoint(body: ConfigObject): object {
@@ -121,21 +191,27 @@ export class NetworkDriver {
     return { Value: { "dcos.overlay": overlay, "dcos.addresses": endpoint.addresses, "dcos.host_ports": ports } };
   }
 
-  join(body: ConfigObject, overlays: readonly DockerOverlay[]): object {
-    const { store, kernel, files } = this.#dependencies;
+  async join(body: ConfigObject, overlays: readonly DockerOverlay[]): Promise<object> {
+    const { store, kernel, files, sandboxes } = this.#dependencies;
     const request = readEndpointRequest(body);
     const network = this.#requireNetwork(request);
     const endpoint = this.#requireEndpoint(request);
     const overlay = resolveOverlay(overlays, network);
-    const joined = { ...endpoint, joined: true };
+    const sandbox = readSandbox(body);
+    const joining = { ...endpoint, joined: true, ...(sandbox !== undefined && { sandbox }) };
+    for (const sibling of sandboxes.listSiblings(joining)) {
+      // A container has one endpoint per network, so the driver has missed the removal of this one.
+      if (sibling.network === network.id) this.destroyEndpoint(sibling);
+    }
+    const routes = sandboxes.planRoutes(network, joining);
+    const joined = { ...joining, routes: routes.map(({ destination }) => destination) };
     if (!hasPair(kernel, endpoint.id)) this.#connect(joined, network, network.mtu ?? overlay.mtu);
     store.putEndpoint(joined);
     addEndpointFirewall(kernel, files, { network, endpoint: joined, overlayRanges: overlay.overlayRanges });
+    await sandboxes.joined(network, joined);
     return {
       InterfaceName: { SrcName: containerVethName(endpoint.id), DstPrefix: network.ifacePrefix ?? "eth" },
-      ...(network.internal
-        ? { StaticRoutes: buildOverlayRoutes(network, endpoint, overlay) }
-        : buildGatewayFields(network, endpoint)),
+      ...buildRoutingFields(network, endpoint, routes),
       // Prevent Docker from attaching the container to its own gateway bridge.
       DisableGatewayService: true,
     };
@@ -147,7 +223,10 @@ export class NetworkDriver {
     const overlay = store.network(network)?.overlay;
     if (overlay !== undefined) removeEndpointFirewall(kernel, files, overlay, endpoint);
     const existing = store.endpoint(endpoint);
-    if (existing !== undefined) store.putEndpoint({ ...existing, joined: false, ports: [] });
+    if (existing === undefined) return {};
+    const { sandbox: _sandbox, routes: _routes, ...rest } = existing;
+    store.putEndpoint({ ...rest, joined: false, ports: [] });
+    this.#dependencies.sandboxes.left(existing);
     return {};
   }
 
@@ -190,6 +269,30 @@ export class NetworkDriver {
     if (overlay !== undefined && endpoint.joined) removeEndpointFirewall(kernel, files, overlay, endpoint.id);
     this.#releaseLeases(store.network(endpoint.network), endpoint);
     store.removeEndpoint(endpoint.id);
+    if (endpoint.joined) this.#dependencies.sandboxes.left(endpoint);
+  }
+
+  /** Builds the record of a new endpoint. On a bound network, also allocates the endpoint's addresses. */
+  #buildEndpoint(
+    body: ConfigObject,
+    request: CreateEndpointRequest,
+    network: NetworkRecord,
+    overlay: DockerOverlay,
+  ): EndpointRecord {
+    const { clock, leases } = this.#dependencies;
+    // The overlay may have been closed since the Docker network was created.
+    checkClosedBridge(overlay, network.bridge);
+    if (network.isBound !== true) return buildEndpointRecord(request, network, clock.now());
+    checkBinding(overlay, network.internal);
+    if (!hasCurrentPools(network, overlay)) {
+      throw new NetError("conflict", {
+        tried: `start a container on cluster network ${overlay.name}`,
+        said: `the network's subnet has changed, and containers on this host still use ${network.pools[0]?.pool}`,
+        remedy: "stop all of the network's containers on this host, and start them again",
+      });
+    }
+    const addresses = leases.assign(overlay, request.endpoint, readContainerIdentity(body));
+    return buildEndpointRecord({ ...request, addresses }, network, clock.now());
   }
 
   /**
@@ -197,7 +300,7 @@ export class NetworkDriver {
    * the same address is left over from a Docker crash and is removed.
    */
   #recordLeases(network: NetworkRecord, { id, addresses }: EndpointRecord): void {
-    if (!network.foreignIpam) return;
+    if (!network.foreignIpam || network.isBound === true) return;
     const staleEndpoints = this.#dependencies.store
       .endpoints(network.id)
       .filter((endpoint) => endpoint.id !== id && endpoint.addresses.some((address) => addresses.includes(address)));
@@ -208,7 +311,7 @@ export class NetworkDriver {
   }
 
   /**
-   * Releases the leases that were recorded for another IPAM driver. Leases from the dcos IPAM driver are skipped,
+   * Releases the leases that the network driver recorded. Leases from the dcos IPAM driver are skipped,
    * because Docker releases them itself and their addresses may already be reallocated.
    */
   #releaseLeases(network: NetworkRecord | undefined, { id, addresses }: EndpointRecord): void {
@@ -260,38 +363,4 @@ export function buildBridgeSpec(network: NetworkRecord, overlayMtu: number): Par
 function masqueradeExclusions(overlays: readonly DockerOverlay[], network: NetworkRecord): readonly Prefix[] {
   if (network.isLocal === true) return resolveOverlay(overlays, network).overlayRanges;
   return overlays.find(({ name }) => name === network.overlay)?.overlayRanges ?? [];
-}
-
-function buildGatewayFields({ pools }: NetworkRecord, { addresses }: EndpointRecord): object {
-  const findGateway = (family: 4 | 6): Ip | undefined =>
-    findEndpointPools(pools, addresses)
-      .map(({ gateway }) => parseIp(gateway))
-      .find((ip) => ip.family === family);
-  const v4 = findGateway(4);
-  const v6 = findGateway(6);
-  return {
-    ...(v4 === undefined ? {} : { Gateway: formatIp(v4) }),
-    ...(v6 === undefined ? {} : { GatewayIPv6: formatIp(v6) }),
-  };
-}
-
-/** Docker's route type for a next hop. The hop must be in the container's subnet, as the bridge address is. */
-const NEXT_HOP = 0;
-
-/** Returns routes to the rest of the overlay for an internal network, which has no default route. */
-function buildOverlayRoutes(network: NetworkRecord, { addresses }: EndpointRecord, { pools }: DockerOverlay): object[] {
-  if (network.isLocal === true) return [];
-  const served = new Set(findEndpointPools(network.pools, addresses).map(({ pool }) => pool));
-  return pools
-    .filter(({ pool }) => served.has(formatPrefix(pool)))
-    .map(({ range, gateway }) => ({
-      Destination: formatPrefix(range),
-      RouteType: NEXT_HOP,
-      NextHop: formatIp(gateway),
-    }));
-}
-
-/** Returns the pools in which the endpoint has an address. */
-function findEndpointPools(pools: NetworkRecord["pools"], addresses: readonly string[]): NetworkRecord["pools"] {
-  return pools.filter(({ pool }) => addresses.some((address) => contains(parsePrefix(pool), parsePrefix(address).ip)));
 }

@@ -1,8 +1,9 @@
 import { equalPrefix, formatIp, formatPrefix, tryParsePrefix } from "../lib/address.ts";
+import { NULL_IPAM } from "./binding.ts";
 import { DRIVER, type EngineNetwork, MANAGED, type NetworkSpec } from "./engine.ts";
 import { type DockerOverlay, describePools } from "./overlay.ts";
 
-/** The changes needed to give every overlay a Docker network. */
+/** The changes needed to give every overlay a Docker network, unless a Compose project owns the overlay. */
 export interface NetworkPlan {
   /** IDs of the networks to remove. Remove these networks first, because a new network may reuse a name. */
   readonly remove: readonly string[];
@@ -18,18 +19,19 @@ export interface NetworkPlan {
 
 const DETACH = "stop or disconnect all of the network's Docker containers on this host";
 
-/** The first API version that supports IPv6-only networks (Docker 28). */
-const MIN_IPV6_ONLY_API = [1, 48] as const;
+/** The first API version that supports IPv6-only networks, and IPv6 with the `null` IPAM driver. */
+const DOCKER_28_API = [1, 48] as const;
 
 /**
  * Plans network changes without side effects. A network is removed only if it has the {@link MANAGED} label, has no
  * containers, and its overlay or subnets are no longer assigned to this node.
  */
 export function planNetworks(
-  overlays: readonly DockerOverlay[],
+  nodeOverlays: readonly DockerOverlay[],
   networks: readonly EngineNetwork[],
   apiVersion: string,
 ): NetworkPlan {
+  const overlays = nodeOverlays.filter(({ project }) => project === undefined);
   const remove: string[] = [];
   const create: NetworkSpec[] = [];
   const conflicts: string[] = [];
@@ -44,7 +46,7 @@ export function planNetworks(
     }
     if (present !== undefined) remove.push(present.id);
     const limitation = checkIpv6OnlySupport(overlay, apiVersion);
-    if (limitation === undefined) create.push(buildNetworkSpec(overlay));
+    if (limitation === undefined) create.push(buildNetworkSpec(overlay, apiVersion));
     else skipped.push(limitation);
   }
   for (const network of networks.filter(isManaged)) {
@@ -59,7 +61,14 @@ export function isManaged({ driver, labels }: EngineNetwork): boolean {
   return driver === DRIVER && labels[MANAGED] === "true";
 }
 
-function matchesOverlay({ driver, pools }: EngineNetwork, overlay: DockerOverlay): boolean {
+function matchesOverlay(network: EngineNetwork, overlay: DockerOverlay): boolean {
+  const { driver, ipamDriver, options, internal, pools } = network;
+  const hasSameAccess = internal === (overlay.internal === true);
+  if (ipamDriver === NULL_IPAM) {
+    const isBound = driver === DRIVER && (options["network"] ?? options["overlay"]) === overlay.name;
+    return isBound && hasSameAccess && (overlay.closed === true || !isManaged(network));
+  }
+  if (overlay.closed === true && (ipamDriver !== DRIVER || !hasSameAccess)) return false;
   const subnets = pools.map(({ subnet }) => tryParsePrefix(subnet));
   return (
     driver === DRIVER &&
@@ -71,7 +80,7 @@ function matchesOverlay({ driver, pools }: EngineNetwork, overlay: DockerOverlay
 /** Returns the reason why the overlay's Docker network cannot be created or recreated, if there is one. */
 export function findNetworkConflict(overlay: DockerOverlay, networks: readonly EngineNetwork[]): string | undefined {
   const network = networks.find(({ name }) => name === overlay.name);
-  if (network === undefined || matchesOverlay(network, overlay)) return undefined;
+  if (network === undefined || overlay.project !== undefined || matchesOverlay(network, overlay)) return undefined;
   const { name, driver, endpoints } = network;
   if (!isManaged(network)) {
     return `network ${name} (driver ${driver}) has the name of an overlay and was not created by this agent: remove the network`;
@@ -82,18 +91,26 @@ export function findNetworkConflict(overlay: DockerOverlay, networks: readonly E
 
 function checkIpv6OnlySupport({ name, pools }: DockerOverlay, apiVersion: string): string | undefined {
   if (pools.some(({ pool }) => pool.ip.family === 4)) return undefined;
-  const [major = 0, minor = 0] = apiVersion.split(".").map(Number);
-  const [minMajor, minMinor] = MIN_IPV6_ONLY_API;
-  if (major > minMajor || (major === minMajor && minor >= minMinor)) return undefined;
+  if (isDocker28(apiVersion)) return undefined;
   return `overlay ${name} is IPv6-only, which this Docker version (API ${apiVersion}) does not support: use Docker 28 or later`;
 }
 
-function buildNetworkSpec({ name, pools }: DockerOverlay): NetworkSpec {
+function isDocker28(apiVersion: string): boolean {
+  const [major = 0, minor = 0] = apiVersion.split(".").map(Number);
+  const [minMajor, minMinor] = DOCKER_28_API;
+  return major > minMajor || (major === minMajor && minor >= minMinor);
+}
+
+function buildNetworkSpec({ name, pools, closed, internal = false }: DockerOverlay, apiVersion: string): NetworkSpec {
+  const ipv4 = pools.some(({ pool }) => pool.ip.family === 4);
+  const ipv6 = pools.some(({ pool }) => pool.ip.family === 6);
+  // Older engines still configure the IPv6 address that the driver returns.
+  if (closed === true) return { name, overlay: name, pools: [], internal, ipv4, ipv6: ipv6 && isDocker28(apiVersion) };
   return {
     name,
     overlay: name,
     pools: pools.map(({ pool, gateway }) => ({ subnet: formatPrefix(pool), gateway: formatIp(gateway) })),
-    ipv4: pools.some(({ pool }) => pool.ip.family === 4),
-    ipv6: pools.some(({ pool }) => pool.ip.family === 6),
+    ipv4,
+    ipv6,
   };
 }

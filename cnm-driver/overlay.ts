@@ -18,6 +18,10 @@ export interface DockerOverlay {
   readonly pools: readonly DockerPool[];
   /** All overlay ranges. Traffic to them is not masqueraded. */
   readonly overlayRanges: readonly Prefix[];
+  readonly closed?: boolean;
+  readonly internal?: boolean;
+  /** The Compose project that creates the overlay's Docker networks instead of the agent. */
+  readonly project?: string;
 }
 
 /** The Docker address pool for one family: the upper half of the node's subnet. */
@@ -25,7 +29,7 @@ export interface DockerPool {
   readonly pool: Prefix;
   /** First address of the pool, on the bridge. */
   readonly gateway: Ip;
-  /** The overlay's entire range, which containers on an internal network can reach. */
+  /** The overlay's entire range. */
   readonly range: Prefix;
 }
 
@@ -37,7 +41,7 @@ export function requireOverlay(overlays: readonly DockerOverlay[], name: string)
   throw new NetError("not-found", {
     tried: `find overlay ${JSON.stringify(name)} on this node`,
     said: names === "" ? "this node has no overlay" : `this node has only these overlays: ${names}`,
-    remedy: "set the overlay option to an existing overlay, or add the overlay to the cluster",
+    remedy: "set the overlay option to an existing overlay, or add the overlay with `dcos-net network create`",
   });
 }
 

@@ -1,5 +1,6 @@
 import { messageOf, NetError } from "../lib/error.ts";
 import type { Log } from "../lib/log.ts";
+import { NULL_IPAM } from "./binding.ts";
 import type { DockerDriver } from "./driver.ts";
 import { DRIVER, type Engine, type EngineNetwork, type NetworkSpec } from "./engine.ts";
 import { ADDRESS_SPACE } from "./lease.ts";
@@ -90,10 +91,28 @@ export class Reconciler {
     const errors: unknown[] = [];
     for (const overlay of overlays) {
       const spec = plan.create.find(({ name }) => name === overlay.name);
-      if (spec !== undefined) await this.#create(overlay, spec).catch((error: unknown) => errors.push(error));
+      if (spec === undefined || this.#isBeingCreated(overlay, networks)) continue;
+      await this.#create(overlay, spec).catch((error: unknown) => errors.push(error));
     }
     if (this.#wasRecreated) await this.#reconnect();
     if (errors.length > 0) throw errors[0];
+  }
+
+  /**
+   * Returns true if a user is creating a network on the overlay that Docker has not listed yet. That network probably
+   * has the overlay's name, and Docker 20.10 would accept a second network with the same name.
+   */
+  #isBeingCreated({ name }: DockerOverlay, listed: readonly EngineNetwork[]): boolean {
+    const { network: driver, store } = this.#driver;
+    return (
+      driver.pendingOverlays().includes(name) ||
+      store
+        .networks()
+        .some(
+          ({ id, overlay, isBound }) =>
+            overlay === name && isBound === true && listed.every((network) => network.id !== id),
+        )
+    );
   }
 
   async #create(overlay: DockerOverlay, spec: NetworkSpec): Promise<void> {
@@ -151,7 +170,7 @@ export class Reconciler {
     for (const network of networks) {
       if (network.driver !== DRIVER || this.#driver.store.network(network.id) !== undefined) continue;
       try {
-        await this.#driver.network.createNetwork({ at: "", fields: buildCreateRequest(network) }, overlays);
+        await this.#driver.network.recordNetwork({ at: "", fields: buildCreateRequest(network) }, overlays);
         this.#log.warn("record of a Docker network restored", { network: network.name });
       } catch (error) {
         problems.push(`network ${network.name} cannot be restored: ${messageOf(error)}`);
@@ -224,7 +243,9 @@ function buildCreateRequest({
   pools,
   ipamDriver,
 }: EngineNetwork): Readonly<Record<string, unknown>> {
-  const data = pools.map(({ subnet, gateway, aux }) => {
+  // Docker does not always list the placeholder pool of the `null` IPAM driver.
+  const listed = ipamDriver === NULL_IPAM ? [{ subnet: "0.0.0.0/0", gateway: undefined, aux: {} }] : pools;
+  const data = listed.map(({ subnet, gateway, aux }) => {
     const length = subnet.slice(subnet.indexOf("/"));
     const prefix = (address: string) => (address.includes("/") ? address : `${address}${length}`);
     const reserved = Object.entries(aux).map(([name, address]) => [name, prefix(address)]);

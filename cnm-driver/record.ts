@@ -14,10 +14,12 @@ export interface NetworkRecord {
   readonly overlay: string;
   /** Marks a host-local network with addresses from Docker's IPAM. `overlay` is then a synthetic name. */
   readonly isLocal?: true;
+  /** Marks a network with Docker's `null` IPAM driver. The network driver allocates its addresses. */
+  readonly isBound?: true;
   readonly bridge: string;
   /** Defaults to the overlay's MTU. */
   readonly mtu?: number;
-  /** `--internal`: containers reach their overlay and nothing else. */
+  /** `--internal`: containers reach only their overlay, the DNS addresses and virtual IPs. */
   readonly internal: boolean;
   /** Blocks traffic between the network's containers on this node. */
   readonly isolated: boolean;
@@ -26,7 +28,7 @@ export interface NetworkRecord {
   readonly ifacePrefix?: string;
   /** Default host address for published ports. */
   readonly hostBinding?: string;
-  /** Another IPAM driver allocates the addresses. The network driver copies them into the shared lease store. */
+  /** The network does not use the dcos IPAM driver, so the network driver writes and releases the leases. */
   readonly foreignIpam: boolean;
   readonly pools: readonly RecordedPool[];
   /** Unix time in milliseconds. */
@@ -52,6 +54,10 @@ export interface EndpointRecord {
   readonly mac: string;
   /** True between Docker's Join and Leave calls. */
   readonly joined: boolean;
+  /** The path of the container's network namespace. Set only while the endpoint is joined. */
+  readonly sandbox?: string;
+  /** The destinations that the container routes through this endpoint, apart from the default route. */
+  readonly routes?: readonly string[];
   readonly ports: readonly RecordedPort[];
   /** Unix time in milliseconds. */
   readonly createdAt: number;

@@ -21,8 +21,8 @@ export interface RepairDependencies {
 /** Repairs drift in recorded networks and endpoints: bridges, addresses, bridge ports, masquerading and host ports. */
 export class Repairer {
   readonly #dependencies: RepairDependencies;
-  /** The overlay ranges that are currently exempt from masquerading. */
-  #exemptRanges = "";
+  /** The ranges that are currently exempt from masquerading, by network ID. */
+  #exemptRanges: ReadonlyMap<string, string> = new Map();
 
   constructor(dependencies: RepairDependencies) {
     this.#dependencies = dependencies;
@@ -39,11 +39,13 @@ export class Repairer {
         problems.push(`${what}: ${messageOf(error)}`);
       }
     };
-    const overlayRanges = overlays.flatMap((overlay) => overlay.overlayRanges.map(formatPrefix)).join();
-    const rangesChanged = overlayRanges !== this.#exemptRanges;
+    const exemptRanges = new Map<string, string>();
     for (const network of driver.store.networks()) {
       // The reconciler removes or reports such a network.
       if (hasLostOverlay(overlays, network)) continue;
+      const ranges = resolveOverlay(overlays, network).overlayRanges.map(formatPrefix).join();
+      const rangesChanged = ranges !== this.#exemptRanges.get(network.id);
+      exemptRanges.set(network.id, ranges);
       attempt(`network ${network.id.slice(0, 12)}`, () => this.#repairNetwork(network, overlays));
       for (const endpoint of driver.store.endpoints(network.id)) {
         attempt(`endpoint ${endpoint.id.slice(0, 12)}`, () =>
@@ -53,7 +55,7 @@ export class Repairer {
     }
     // Keep a range change pending until it has been applied to every endpoint.
     if (problems.length > 0) throw new Error(`${problems[0]}${formatRemainder(problems.length - 1)}`);
-    this.#exemptRanges = overlayRanges;
+    this.#exemptRanges = exemptRanges;
   }
 
   #repairNetwork(network: NetworkRecord, overlays: readonly DockerOverlay[]): void {

@@ -70,6 +70,7 @@ export interface RequestAddressRequest {
 }
 
 const PORT_MAP = "com.docker.network.portmap";
+const EXPOSED_PORTS = "com.docker.network.endpoint.exposedports";
 const ENDPOINT_NAME = "com.docker.network.endpoint.name";
 const PROTOCOLS: Readonly<Record<number, PortRequest["protocol"]>> = { 6: "tcp", 17: "udp", 132: "sctp" };
 /** Maximum pool ID length in characters. */
@@ -80,6 +81,16 @@ const asId: Parser<string> = (value, at) => {
   const id = asText(value, at);
   if (!/^[0-9a-f]{64}$/.test(id)) throw unexpectedValueError(value, at, "an id of 64 hexadecimal digits");
   return id;
+};
+const asIdentity: Parser<string> = (value, at) => {
+  const identity = asText(value, at);
+  if (/^[\w.:/@-]{1,128}$/.test(identity)) return identity;
+  throw unexpectedValueError(value, at, "1 to 128 letters, digits and characters from _.:/@-");
+};
+const asPath: Parser<string> = (value, at) => {
+  const path = asText(value, at);
+  if (!/^\/[^\0]{1,4095}$/.test(path)) throw unexpectedValueError(value, at, "an absolute path");
+  return path;
 };
 const asPort = asInteger(0, 65535);
 const asPoolId: Parser<string> = (value, at) => {
@@ -113,6 +124,25 @@ export function readCreateEndpoint(body: ConfigObject): CreateEndpointRequest {
     addresses: addresses.filter((address) => address !== undefined),
     mac: optional(link, "MacAddress", asMac),
   };
+}
+
+/**
+ * Returns the best available description of the container in CreateEndpoint that stays the same after a restart. Docker
+ * sends neither the container's ID nor its name, and on an internal network it also omits the ports.
+ */
+export function readContainerIdentity(body: ConfigObject): string {
+  const options = child(body, "Options");
+  const identity = optional(options, "identity", asIdentity);
+  if (identity !== undefined) return `identity ${identity}`;
+  const mac = optional(child(body, "Interface"), "MacAddress", asMac);
+  if (mac !== undefined) return `mac ${mac}`;
+  const ports = [EXPOSED_PORTS, PORT_MAP].flatMap((key) => readList(options, key, (port) => JSON.stringify(port)));
+  return `ports ${ports.sort().join()}`;
+}
+
+/** Returns the path of the container's network namespace from Join. */
+export function readSandbox(body: ConfigObject): string | undefined {
+  return optional(body, "SandboxKey", asPath);
 }
 
 /** The host ports among the options of CreateEndpoint, Join or ProgramExternalConnectivity. */

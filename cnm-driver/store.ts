@@ -8,7 +8,7 @@ const VERSION = 1;
 /** Maximum record size in bytes. */
 const RECORD_LIMIT = 1 << 20;
 const ID = /^[0-9a-f]{64}$/;
-const TEMPORARY_FILE = /^(?:network|endpoint)-[0-9a-f]{64}\.json\.(?:\d+\.tmp|part)$/;
+const TEMPORARY_FILE = /^(?:(?:network|endpoint)-[0-9a-f]{64}|addresses-[\w-]+)\.json\.(?:\d+\.tmp|part)$/;
 const decoder = new TextDecoder();
 
 /**
@@ -68,6 +68,11 @@ export class DockerStore {
   endpoints(network?: string): readonly EndpointRecord[] {
     const all = [...this.#endpoints.values()];
     return network === undefined ? all : all.filter((endpoint) => endpoint.network === network);
+  }
+
+  /** Returns the endpoints of all networks on an overlay. */
+  overlayEndpoints(overlay: string): readonly EndpointRecord[] {
+    return this.endpoints().filter(({ network }) => this.#networks.get(network)?.overlay === overlay);
   }
 
   putEndpoint(record: EndpointRecord): void {

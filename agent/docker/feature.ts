@@ -12,7 +12,11 @@ export const dockerFeature: Feature<DockerService> = {
   async start(context) {
     const { startDocker } = await import("./start.ts");
     await context.retries.attempt("record that the Docker driver is enabled", () => recordOwnership(context));
-    return startDocker({ ...context, bootId: bootId() });
+    return startDocker({
+      ...context,
+      bootId: bootId(),
+      createClusterNetwork: (request) => context.state.networks().change({ action: "ensure", ...request }),
+    });
   },
   async disable(context) {
     const { log } = context;

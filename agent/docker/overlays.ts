@@ -24,7 +24,13 @@ export function buildDockerOverlays(
     );
     if (pools.length === 0) return [];
     const { name, mtu, overlayRanges } = network;
-    return [{ name, bridge: bridgeName("d", name), cniBridge: network.bridge, mtu, pools, overlayRanges }];
+    const { closed, internal, project } = overlay;
+    const access = {
+      ...(closed === true && { closed }),
+      ...(internal === true && { internal }),
+      ...(project !== undefined && { project }),
+    };
+    return [{ name, bridge: bridgeName("d", name), cniBridge: network.bridge, mtu, pools, overlayRanges, ...access }];
   });
 }
 

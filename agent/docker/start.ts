@@ -1,4 +1,5 @@
-import { DockerDriver } from "../../cnm-driver/driver.ts";
+import type { Attachment, AttachmentObserver } from "../../cnm-driver/attachment.ts";
+import { DockerDriver, type DriverDependencies } from "../../cnm-driver/driver.ts";
 import { createDockerEngine } from "../../cnm-driver/engine.ts";
 import { type NetworkDelay, Reconciler } from "../../cnm-driver/reconcile.ts";
 import { Repairer } from "../../cnm-driver/repair.ts";
@@ -16,6 +17,7 @@ import { findPortHolder } from "../diagnosis/port-holder.ts";
 import type { AppliedOverlay, RunningFeature } from "../feature.ts";
 import { listHostListeners } from "./host-listeners.ts";
 import { buildDockerOverlays } from "./overlays.ts";
+import { listServiceRanges } from "./service-ranges.ts";
 import { removeAbandonedEndpoints } from "./uninstalled.ts";
 
 const MIN_GAP_MS = 500;
@@ -23,7 +25,7 @@ const MAX_GAP_MS = 5000;
 const FIRST_RETRY_MS = 1000;
 const MAX_RETRY_MS = 10_000;
 
-export interface DockerDependencies {
+export interface DockerDependencies extends Pick<DriverDependencies, "createClusterNetwork"> {
   readonly config: Config;
   readonly kernel: Kernel;
   readonly files: Files;
@@ -41,6 +43,10 @@ export interface DockerService extends RunningFeature {
   findDelay(overlay: string): NetworkDelay | undefined;
   /** Returns the number of Docker networks on this node that use the overlay. */
   countNetworks(overlay: string): number;
+  /** Lists the containers that are attached to overlays, including those from before the agent started. */
+  attachments(): readonly Attachment[];
+  /** Sets or removes the only observer. It receives only later changes, so call {@link attachments} afterwards. */
+  observe(observer: AttachmentObserver | undefined): void;
   /** Delays each container's start until `wait` resolves. `wait` must be bounded and must not reject. */
   delayJoins(wait: () => Promise<void>): void;
 }
@@ -67,6 +73,8 @@ export async function startDocker(dependencies: DockerDependencies): Promise<Doc
     bootId,
     listeners: () => listHostListeners(kernel, config),
     portHolder: describePortHolder,
+    serviceRanges: () => listServiceRanges(config),
+    createClusterNetwork: dependencies.createClusterNetwork,
   });
   files.makeDirectory(config.docker_plugin_socket.replace(/\/[^/]*$/, "") || "/");
   const gate: JoinGate = {};
@@ -110,7 +118,11 @@ class Service implements DockerService {
     this.#loops = [
       startReconcileLoop(clock, retries, "reconcile the kernel state of Docker networks", async () => {
         const overlays = driver.overlays.current();
-        if (overlays !== undefined) repairer.pass(overlays);
+        if (overlays === undefined) return undefined;
+        const bound = driver.store.networks().filter(({ isBound }) => isBound === true);
+        // The overlays may change during a write, so each call uses the current list.
+        for (const { overlay } of bound) await driver.network.rebind(overlay, driver.overlays.current() ?? overlays);
+        repairer.pass(driver.overlays.current() ?? overlays);
         return undefined;
       }),
       startReconcileLoop(clock, retries, "reconcile networks with Docker", async () => {
@@ -144,6 +156,14 @@ class Service implements DockerService {
 
   countNetworks(overlay: string): number {
     return this.#driver.store.networks().filter((network) => network.overlay === overlay).length;
+  }
+
+  attachments(): readonly Attachment[] {
+    return this.#driver.sandboxes.attachments();
+  }
+
+  observe(observer: AttachmentObserver | undefined): void {
+    this.#driver.sandboxes.observe(observer);
   }
 
   delayJoins(wait: () => Promise<void>): void {

@@ -16,8 +16,8 @@ const MAKE_NAMESPACE = "ip netns add box";
 /** Reproduces how Docker sets up the link that Join returns. */
 const MOVE_IN = `
   ip link set vconeeeeeeeeeee netns box name eth0
-  ip -n box address add 9.0.0.130/25 dev eth0
-  ip -n box address add fd01:b::8000:0:2/81 dev eth0 nodad
+  ip -n box address add 9.0.0.254/25 dev eth0
+  ip -n box address add fd01:b::ffff:ffff:ffff/81 dev eth0 nodad
   ip -n box link set eth0 up
   ip -n box route add default via 9.0.0.129
   ip -n box route add default via fd01:b::8000:0:1
@@ -54,7 +54,7 @@ describePeer("an agent that is killed while serving Docker", { programs: ["curl"
       ip -o -d link show vetheeeeeeeeeee | grep -oE 'mtu [0-9]+|master [^ ]+|hairpin o[nf]+|isolated o[nf]+|alias.*'
       ip -n box -o -d link show eth0 | grep -oE 'mtu [0-9]+|ether [^ ]+'
       nft list ruleset | grep -E 'comment "[^"]*docker' | tr -s ' \\t'
-      cat /var/lib/leases-n1/dcos.docker/9.0.0.130 | wc -l
+      cat /var/lib/leases-n1/dcos.docker/9.0.0.254 | wc -l
       ls /var/lib/leases-n1/dcos.docker /var/lib/leases-n1/dcos.docker6 /var/lib/dcos-net/docker
     `);
     const reached = await Promise.all(["9.0.1.1", "fd01:b::1:0:0:1"].map((peer) => ping(peer)));

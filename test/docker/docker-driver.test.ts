@@ -213,7 +213,7 @@ describeDockers("Docker with the dcos-net driver", ["curl", "ping", "iptables"],
       "two",
     );
     await node.run("web", "--network", "two");
-    expect(await node.address("web", "two")).to.match(/^9\.0\.0\.1\d\d$/);
+    expect(await node.address("web", "two")).to.equal("9.0.0.254");
     await node.stopEngine();
     await node.startEngine();
     await node.docker("start", "web");

@@ -1,3 +1,5 @@
+import { formatIp, lastAddress, parsePrefix } from "../../lib/address.ts";
+
 const GENERIC = "com.docker.network.generic";
 
 export const NETWORK = "1".repeat(64);
@@ -51,7 +53,7 @@ export function createNetworkCall(prefixes: SubnetPrefixes, release: Release) {
 export function createEndpointCall({ v4, v6 }: SubnetPrefixes) {
   return {
     ...BOTH,
-    Interface: { Address: `${v4}.130/25`, AddressIPv6: `${v6}:2/81`, MacAddress: "" },
+    Interface: { Address: `${v4}.254/25`, AddressIPv6: `${lastIpv6(v6)}/81`, MacAddress: "" },
     Options: PORT_OPTIONS,
   };
 }
@@ -106,7 +108,7 @@ function creation(prefixes: SubnetPrefixes, release: Release): LifecycleCall[] {
 function start(prefixes: SubnetPrefixes, release: Release): LifecycleCall[] {
   const { v4, v6 } = prefixes;
   const { pool4, pool6 } = poolIds(prefixes);
-  const bytes = [...v4.split(".").map(Number), 130];
+  const bytes = [...v4.split(".").map(Number), 254];
   const mac = `02:42:${bytes.map((byte) => byte.toString(16).padStart(2, "0")).join(":")}`;
   const joined = {
     InterfaceName: { SrcName: "vconeeeeeeeeeee", DstPrefix: "eth" },
@@ -116,14 +118,18 @@ function start(prefixes: SubnetPrefixes, release: Release): LifecycleCall[] {
   };
   const info = {
     "dcos.overlay": "dcos",
-    "dcos.addresses": [`${v4}.130/25`, `${v6}:2/81`],
+    "dcos.addresses": [`${v4}.254/25`, `${lastIpv6(v6)}/81`],
     "dcos.host_ports": ["8080->80/tcp"],
   };
   const infoCall: LifecycleCall = ["NetworkDriver.EndpointOperInfo", BOTH, { Value: info }];
   const proxy = release < 28 ? {} : { "com.docker.network.driver.private.no_proxy_6to4": false };
   return [
-    ["IpamDriver.RequestAddress", { PoolID: pool4, Address: "", Options: null }, { Address: `${v4}.130/25`, Data: {} }],
-    ["IpamDriver.RequestAddress", { PoolID: pool6, Address: "", Options: null }, { Address: `${v6}:2/81`, Data: {} }],
+    ["IpamDriver.RequestAddress", { PoolID: pool4, Address: "", Options: null }, { Address: `${v4}.254/25`, Data: {} }],
+    [
+      "IpamDriver.RequestAddress",
+      { PoolID: pool6, Address: "", Options: null },
+      { Address: `${lastIpv6(v6)}/81`, Data: {} },
+    ],
     ["NetworkDriver.CreateEndpoint", createEndpointCall(prefixes), { Interface: { MacAddress: mac } }],
     ["NetworkDriver.Join", JOIN, joined],
     ["NetworkDriver.ProgramExternalConnectivity", { ...PROGRAM, Options: { ...proxy, ...PORT_OPTIONS } }, {}],
@@ -139,8 +145,8 @@ function end(prefixes: SubnetPrefixes): LifecycleCall[] {
     ["NetworkDriver.RevokeExternalConnectivity", BOTH, {}],
     ["NetworkDriver.Leave", BOTH, {}],
     ["NetworkDriver.DeleteEndpoint", BOTH, {}],
-    ["IpamDriver.ReleaseAddress", { PoolID: pool4, Address: `${v4}.130` }, {}],
-    ["IpamDriver.ReleaseAddress", { PoolID: pool6, Address: `${v6}:2` }, {}],
+    ["IpamDriver.ReleaseAddress", { PoolID: pool4, Address: `${v4}.254` }, {}],
+    ["IpamDriver.ReleaseAddress", { PoolID: pool6, Address: `${lastIpv6(v6)}` }, {}],
     ["IpamDriver.ReleaseAddress", { PoolID: pool4, Address: `${v4}.129` }, {}],
     ["IpamDriver.ReleasePool", { PoolID: pool4 }, {}],
     ["IpamDriver.ReleaseAddress", { PoolID: pool6, Address: `${v6}:1` }, {}],
@@ -152,4 +158,9 @@ function end(prefixes: SubnetPrefixes): LifecycleCall[] {
 /** Returns the pool IDs that the IPAM driver assigns. */
 function poolIds({ v4, v6 }: SubnetPrefixes) {
   return { pool4: `dcos,${v4}.128/25`, pool6: `dcos,${v6}:0/81` };
+}
+
+/** Returns the highest address of the IPv6 pool, which the IPAM driver allocates first. */
+function lastIpv6(v6: string): string {
+  return formatIp(lastAddress(parsePrefix(`${v6}:0/81`)));
 }

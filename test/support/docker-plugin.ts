@@ -1,6 +1,7 @@
 import { mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
+import type { ClusterNetworkRequest } from "../../cnm-driver/binding.ts";
 import { DockerDriver } from "../../cnm-driver/driver.ts";
 import type { DockerOverlay } from "../../cnm-driver/overlay.ts";
 import { openPluginSocket, type PluginSocket } from "../../cnm-driver/socket.ts";
@@ -48,6 +49,8 @@ export class DockerPlugin {
   readonly kernel: FakeKernel = openFake();
   readonly directory = mkdtempSync(join(tmpdir(), "docker-plugin-"));
   readonly path = join(this.directory, "dcos.sock");
+  /** Called when the driver needs a cluster network that the node does not have. */
+  createClusterNetwork: ((request: ClusterNetworkRequest) => Promise<void>) | undefined;
   #driver: DockerDriver = this.#newDriver();
   #socket: PluginSocket | undefined;
 
@@ -122,6 +125,8 @@ export class DockerPlugin {
       stateDir: join(this.directory, "state"),
       dataDir: join(this.directory, "leases"),
       bootId: "boot",
+      serviceRanges: () => ["198.51.100.1/32", "11.0.0.0/8", "fd01:c::/64"].map(parsePrefix),
+      createClusterNetwork: async (request) => this.createClusterNetwork?.(request),
     });
   }
 }

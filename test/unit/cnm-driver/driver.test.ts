@@ -121,14 +121,14 @@ describe("the Docker drivers on their socket", () => {
     expect(bridge).to.include({ kind: "bridge", up: true, mtu: 1420, mac: "0a:58:09:00:01:81" });
     expect(kernel.link("vetheeeeeeeeeee")).to.include({ up: true, mtu: 1420, master: bridge?.index });
     expect(kernel.link("vetheeeeeeeeeee")?.bridgePort).to.include({ hairpin: true, isolated: false });
-    expect(kernel.link("vconeeeeeeeeeee")).to.include({ mac: "02:42:09:00:01:82", mtu: 1420 });
+    expect(kernel.link("vconeeeeeeeeeee")).to.include({ mac: "02:42:09:00:01:fe", mtu: 1420 });
     const [port] = kernel.nftables.elements("ip", "dcos_host_ports", "ports") ?? [];
-    expect(port).to.deep.include({ key: ["tcp", "8080"], data: ["9.0.1.130", "80"] });
+    expect(port).to.deep.include({ key: ["tcp", "8080"], data: ["9.0.1.254", "80"] });
     expect(kernel.nftables.elements("ip", "dcos_masquerade", "containers")).to.have.length(1);
     expect(kernel.nftables.elements("ip6", "dcos_masquerade", "containers")).to.have.length(1);
   });
 
-  it("add only overlay routes for an internal network", async () => {
+  it("add only routes to the overlay, DNS and virtual IPs for an internal network", async () => {
     await plugin.call("NetworkDriver.CreateNetwork", {
       ...CREATE_NETWORK,
       Options: { ...CREATE_NETWORK.Options, "com.docker.network.internal": true },
@@ -139,6 +139,9 @@ describe("the Docker drivers on their socket", () => {
       StaticRoutes: [
         { Destination: "9.0.0.0/8", RouteType: 0, NextHop: "9.0.1.129" },
         { Destination: "fd01:b::/64", RouteType: 0, NextHop: "fd01:b::1:8000:0:1" },
+        { Destination: "198.51.100.1/32", RouteType: 0, NextHop: "9.0.1.129" },
+        { Destination: "11.0.0.0/8", RouteType: 0, NextHop: "9.0.1.129" },
+        { Destination: "fd01:c::/64", RouteType: 0, NextHop: "fd01:b::1:8000:0:1" },
       ],
       DisableGatewayService: true,
     });
@@ -157,8 +160,8 @@ describe("the Docker drivers on their socket", () => {
     expect((await program([range, { ...range, Port: 54 }])).status).to.equal(200);
     const ports = plugin.kernel.nftables.elements("ip", "dcos_host_ports", "ports") ?? [];
     expect(ports.map(({ key, data }) => [...key, ...data].join(" ")).sort()).to.deep.equal([
-      "udp 9000 9.0.1.130 53",
-      "udp 9001 9.0.1.130 54",
+      "udp 9000 9.0.1.254 53",
+      "udp 9001 9.0.1.254 54",
     ]);
     expect((await program([0, 1, 2].map((more) => ({ ...range, Port: 53 + more })))).body["Err"]).to.include(
       "from 9000 to 9001",
@@ -170,7 +173,8 @@ describe("the Docker drivers on their socket", () => {
     const other = { NetworkID: NETWORK, EndpointID: "f".repeat(64) };
     const Interface = { Address: "9.0.1.131/25", AddressIPv6: "", MacAddress: "02:42:09:00:01:99" };
     expect((await plugin.call("NetworkDriver.CreateEndpoint", { ...other, Interface })).body).to.deep.equal({});
-    expect((await plugin.call("NetworkDriver.Join", { ...JOIN, ...other })).body).not.to.have.property("GatewayIPv6");
+    const join = { ...JOIN, ...other, SandboxKey: "/var/run/docker/netns/other" };
+    expect((await plugin.call("NetworkDriver.Join", join)).body).not.to.have.property("GatewayIPv6");
     const refused = await plugin.call("NetworkDriver.ProgramExternalConnectivity", { ...PROGRAM, ...other });
     expect(refused.status).to.equal(500);
     expect(refused.body["Err"]).to.include("host port 8080/tcp").and.to.include(ENDPOINT);
@@ -180,7 +184,7 @@ describe("the Docker drivers on their socket", () => {
 
   it("remove an endpoint if Docker releases its address without DeleteEndpoint", async () => {
     await live(BEFORE_LEAVE - 1);
-    await plugin.call("IpamDriver.ReleaseAddress", { PoolID: POOL4, Address: "9.0.1.130" });
+    await plugin.call("IpamDriver.ReleaseAddress", { PoolID: POOL4, Address: "9.0.1.254" });
     expect(plugin.driver.store.endpoints()).to.deep.equal([]);
     expect(names()).to.deep.equal(["lo", "d-dcos"]);
     expect(tableNames()).to.deep.equal([]);

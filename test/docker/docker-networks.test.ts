@@ -1,0 +1,108 @@
+import { expect } from "chai";
+import { describeDockers } from "../support/docker-engines.ts";
+import { CLUSTER, DockerNode } from "../support/docker-node.ts";
+import { IS_FULL } from "../support/level.ts";
+
+const OVERLAYS = [
+  ...CLUSTER.overlays,
+  { name: "front", subnet: "10.70.0.0/20", prefix: 24, subnet6: "fd07:b::/64", prefix6: 80, closed: true },
+  { name: "back", subnet: "10.71.0.0/20", prefix: 24, closed: true, internal: true },
+  { name: "shop_db", subnet: "10.72.0.0/20", prefix: 24, closed: true, internal: true, project: "shop" },
+];
+const CREATE = ["network", "create", "--driver", "dcos", "--ipam-driver", "null"];
+
+describeDockers("Docker containers on closed networks", ["curl", "ping"], (engine) => {
+  let node: DockerNode;
+
+  before(async () => {
+    node = await DockerNode.start({ engine });
+    await node.changeCluster({ ...CLUSTER, overlays: OVERLAYS });
+    await node.until("the networks exist", async () => (await node.networks()).includes("back"));
+  });
+  after(() => node.stop());
+  afterEach(async () => {
+    await node.clear();
+    expect(await node.leftovers()).to.deep.equal([]);
+  });
+
+  const listRoutes = (name: string) => node.docker("exec", name, "busybox", "ip", "route");
+  const fetchHostPort = () => node.machine.must(["curl", "--silent", "http://127.0.0.1:8080/"]);
+
+  it("join several networks, publish ports and keep their addresses after a restart", async () => {
+    expect(await node.networks()).not.to.include("shop_db");
+    await node.docker(...CREATE, "--internal", "-o", "network=shop_db", "-o", "project=shop", "shop_db");
+    await node.run("app", "--network", "front", "-p", "8080:80");
+    const networks = ["back", "shop_db", "dcos"];
+    for (const network of networks) await node.docker("network", "connect", network, "app");
+    const listAddresses = () => Promise.all(["front", ...networks].map((network) => node.address("app", network)));
+    const before = await listAddresses();
+    expect(before).to.deep.equal(["10.70.0.254", "10.71.0.254", "10.72.0.254", "9.0.0.130"]);
+    expect(await node.address("app", "front", true)).to.match(/^fd07:b:/);
+    expect(await fetchHostPort()).to.equal("app\n");
+
+    await node.docker("restart", "--time", "0", "app");
+    expect(await listAddresses()).to.deep.equal(before);
+    await node.until("the host port answers", async () => (await fetchHostPort()) === "app\n");
+    const routes = await listRoutes("app");
+    for (const range of ["10.70.0.0/20", "10.71.0.0/20", "10.72.0.0/20", "9.0.0.0/8", "11.0.0.0/8"]) {
+      expect(routes).to.include(`${range} via`);
+    }
+    const [leaving, remaining] = routes.includes("11.0.0.0/8 via 10.71") ? ["back", "10.72"] : ["shop_db", "10.71"];
+    await node.docker("network", "disconnect", leaving, "app");
+    expect(await listRoutes("app")).to.include(`11.0.0.0/8 via ${remaining}.0.129`);
+    await node.clear();
+    await node.docker("network", "rm", "shop_db");
+  });
+
+  if (!IS_FULL) return;
+
+  it("keep their addresses after a parallel restart and after an engine restart", async () => {
+    const names = ["one", "two", "three"];
+    for (const [index, name] of names.entries()) {
+      await node.run(name, "--network", "front", "--restart=always", "--stop-timeout=0", `--expose=${9000 + index}`);
+    }
+    const listAddresses = () => Promise.all(names.map((name) => node.address(name, "front")));
+    const before = await listAddresses();
+    await Promise.all(names.map((name) => node.docker("restart", name)));
+    expect(await listAddresses()).to.deep.equal(before);
+    await node.stopEngine();
+    await node.killAgent();
+    await node.startAgent();
+    await node.startEngine();
+    await node.until("the containers run", async () => (await listAddresses()).every((address) => address !== ""));
+    expect(await listAddresses()).to.deep.equal(before);
+    await node.until("IPv6 works", async () => node.pings("one", await node.address("two", "front", true)));
+  });
+
+  it("keep their addresses on an internal network if they have an identity", async () => {
+    const names = ["one", "two"];
+    for (const name of names) await node.run(name, "--network", `name=back,driver-opt=identity=${name}`);
+    const before = await Promise.all(names.map((name) => node.address(name, "back")));
+    for (const name of names) await node.docker("kill", name);
+    for (const name of names) await node.docker("start", name);
+    expect(await Promise.all(names.map((name) => node.address(name, "back")))).to.deep.equal(before);
+  });
+
+  it("start after the driver's records are lost", async () => {
+    await node.stopAgent();
+    await node.machine.script("rm /var/lib/dcos-net/docker/*");
+    await node.startAgent();
+    await node.until("the records are restored", async () => {
+      return (await node.machine.script("cat /var/lib/dcos-net/docker/network-*")).includes('"overlay":"front"');
+    });
+    await node.run("web", "--network", "front");
+    expect(await node.address("web", "front")).to.equal("10.70.0.254");
+  });
+
+  it("on a shared subnet neither block the agent's network nor change their address", async () => {
+    const shared = ["--ipam-driver", "dcos", "--subnet", "9.0.0.128/25"];
+    await node.docker("network", "create", "--driver", "dcos", ...shared, "shared");
+    await node.run("db", "--network", "shared");
+    await node.run("web", "--network", "dcos");
+    await node.docker("restart", "--time", "0", "db");
+    expect([await node.address("db", "shared"), await node.address("web")]).to.deep.equal(["9.0.0.254", "9.0.0.130"]);
+    expect(await node.refusal("network", "connect", "shared", "web")).to.include("-o network=NAME");
+    await node.clear();
+    await node.docker("network", "rm", "shared");
+  });
+});
