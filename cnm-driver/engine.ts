@@ -23,6 +23,8 @@ export interface EngineNetwork {
   readonly endpoints: readonly string[];
   /** Endpoints whose container is starting or stopping, or that Docker has leaked. */
   readonly idle: readonly IdleEndpoint[];
+  /** True if the caller chose not to fetch the endpoints. `endpoints` and `idle` are then empty. */
+  readonly isPartial?: true;
 }
 
 /** An endpoint without a running container. */
@@ -45,7 +47,8 @@ export interface NetworkSpec {
 
 /** The Docker API client. Calls reject with `unavailable` if Docker is unreachable, or `timeout` if it hangs. */
 export interface Engine {
-  networks(): Promise<readonly EngineNetwork[]>;
+  /** Lists the networks. Fetching endpoints takes one request per network, which `needsEndpoints` can prevent. */
+  networks(needsEndpoints?: (network: EngineNetwork) => boolean): Promise<readonly EngineNetwork[]>;
   /** Returns the API version, such as 1.41. */
   apiVersion(): Promise<string>;
   create(spec: NetworkSpec): Promise<void>;
@@ -70,6 +73,7 @@ export const MANAGED = "dcos-net.managed";
 
 /** Request timeout. Docker may hold locks that block its API while it waits for this driver. */
 const REQUEST_TIMEOUT_MS = 10_000;
+const MAX_CONCURRENT_REQUESTS = 8;
 
 /** Connects to Docker on a Unix socket. The client library is loaded on first use. */
 export function createDockerEngine(socketPath: string, timeoutMs = REQUEST_TIMEOUT_MS): Engine {
@@ -87,15 +91,22 @@ export function createDockerEngine(socketPath: string, timeoutMs = REQUEST_TIMEO
     }
   };
   return {
-    networks: () =>
-      callApi("list Docker networks", async (docker, abortSignal) => {
-        const listed = await docker.listNetworks({ abortSignal });
-        // The list omits containers, so inspect each network. A network may have been deleted since it was listed.
-        const inspected = listed.map((network) =>
-          network.Driver === DRIVER ? ignoreNotFound(docker.getNetwork(network.Id).inspect()) : network,
-        );
-        return (await Promise.all(inspected)).flatMap((network) => (network === undefined ? [] : decode(network)));
-      }),
+    async networks(needsEndpoints = () => true) {
+      const tried = "list Docker networks";
+      const listed = (await callApi(tried, (docker, abortSignal) => docker.listNetworks({ abortSignal }))).map(decode);
+      // The list omits containers, so inspect each network. A network may have been deleted since it was listed.
+      const complete = async (network: EngineNetwork): Promise<EngineNetwork[]> => {
+        if (network.driver !== DRIVER) return [network];
+        if (!needsEndpoints(network)) return [{ ...network, isPartial: true }];
+        const inspected = await callApi(tried, (docker) => ignoreNotFound(docker.getNetwork(network.id).inspect()));
+        return inspected === undefined ? [] : [decode(inspected)];
+      };
+      const networks: EngineNetwork[] = [];
+      while (listed.length > 0) {
+        networks.push(...(await Promise.all(listed.splice(0, MAX_CONCURRENT_REQUESTS).map(complete))).flat());
+      }
+      return networks;
+    },
     apiVersion: () => callApi("query the Docker version", async (docker) => (await docker.version()).ApiVersion),
     create: (spec) =>
       callApi(`create Docker network ${spec.name}`, async (docker, abortSignal) => {

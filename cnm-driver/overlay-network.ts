@@ -57,6 +57,12 @@ export function planNetworks(
   return { remove, create, conflicts, skipped };
 }
 
+/** Returns true if the network is managed and no longer matches an overlay, so that it is removed once it is empty. */
+export function isOutdated(network: EngineNetwork, overlays: readonly DockerOverlay[]): boolean {
+  const overlay = overlays.find(({ name, project }) => name === network.name && project === undefined);
+  return isManaged(network) && (overlay === undefined || !matchesOverlay(network, overlay));
+}
+
 export function isManaged({ driver, labels }: EngineNetwork): boolean {
   return driver === DRIVER && labels[MANAGED] === "true";
 }

@@ -5,10 +5,12 @@ import type { DockerDriver } from "./driver.ts";
 import { DRIVER, type Engine, type EngineNetwork, type NetworkSpec } from "./engine.ts";
 import { ADDRESS_SPACE } from "./lease.ts";
 import { type DockerOverlay, describePools, hasLostOverlay } from "./overlay.ts";
-import { findNetworkConflict, isManaged, planNetworks } from "./overlay-network.ts";
+import { findNetworkConflict, isManaged, isOutdated, planNetworks } from "./overlay-network.ts";
 
 /** Grace period for new records. Docker lists a network or endpoint only after the driver call has returned. */
 const GRACE_MS = 60_000;
+/** Limits the routine endpoint checks, because each check makes Docker load all of its networks. */
+const CHECKS_PER_PASS = 16;
 
 /** The reason why containers cannot use an overlay yet. */
 export interface NetworkDelay {
@@ -29,8 +31,14 @@ export class Reconciler {
   /** Ids of the endpoints that had no running container at the last pass. */
   #idle: ReadonlySet<string> = new Set();
   #isReachable = true;
-  /** Set if a network may have been recreated, leaving stopped containers with a stale network ID. */
-  #wasRecreated = true;
+  /** The IDs of the networks whose endpoints the next pass checks. Undefined selects all networks. */
+  #due: ReadonlySet<string> | undefined;
+  #rotation = 0;
+  /**
+   * The names of recreated networks, whose stopped containers may have a stale network ID. Undefined selects all
+   * networks, because the agent may have exited just after it recreated one.
+   */
+  #recreated: Set<string> | undefined;
 
   constructor(engine: Engine, driver: DockerDriver, log: Log) {
     this.#engine = engine;
@@ -63,8 +71,9 @@ export class Reconciler {
    * throw.
    */
   async pass(overlays: readonly DockerOverlay[], now: number): Promise<void> {
-    const networks = await this.#listNetworks();
+    const networks = await this.#listNetworks(overlays);
     if (networks === undefined) return this.skip(overlays);
+    this.#scheduleChecks(networks);
     const plan = planNetworks(overlays, networks, await this.#engine.apiVersion());
     const retained = networks.filter(({ id }) => !plan.remove.includes(id));
     const unrestored = await this.#restoreRecords(retained, overlays);
@@ -94,7 +103,7 @@ export class Reconciler {
       if (spec === undefined || this.#isBeingCreated(overlay, networks)) continue;
       await this.#create(overlay, spec).catch((error: unknown) => errors.push(error));
     }
-    if (this.#wasRecreated) await this.#reconnect();
+    if (this.#recreated?.size !== 0) await this.#reconnect();
     if (errors.length > 0) throw errors[0];
   }
 
@@ -123,7 +132,7 @@ export class Reconciler {
       throw error;
     }
     this.#recordResult(overlay, undefined);
-    this.#wasRecreated = true;
+    this.#recreated?.add(spec.name);
     this.#log.info("Docker network created", { network: spec.name, subnets: spec.pools.map(({ subnet }) => subnet) });
   }
 
@@ -142,24 +151,41 @@ export class Reconciler {
 
   /** Lets stopped containers start again after `docker network prune` removed their network. */
   async #reconnect(): Promise<void> {
-    for (const network of await this.#engine.networks()) {
-      if (network.driver !== DRIVER) continue;
+    for (const network of await this.#engine.networks(() => false)) {
+      if (network.driver !== DRIVER || this.#recreated?.has(network.name) === false) continue;
       const containers = await this.#engine.reconnect(network);
       if (containers.length > 0)
         this.#log.warn("containers put back on a Docker network", { network: network.name, containers });
     }
-    this.#wasRecreated = false;
+    this.#recreated = new Set();
   }
 
-  async #listNetworks(): Promise<readonly EngineNetwork[] | undefined> {
+  /** Selects the networks for the next pass: the next few in turn, and all networks that may have a leaked endpoint. */
+  #scheduleChecks(networks: readonly EngineNetwork[]): void {
+    const own = networks.filter(({ driver }) => driver === DRIVER).toSorted((a, b) => a.id.localeCompare(b.id));
+    if (own.length <= CHECKS_PER_PASS) {
+      this.#due = undefined;
+      return;
+    }
+    const start = this.#rotation % own.length;
+    this.#rotation = start + CHECKS_PER_PASS;
+    const inTurn = [...own, ...own].slice(start, this.#rotation);
+    this.#due = new Set([...inTurn, ...own.filter(({ idle }) => idle.length > 0)].map(({ id }) => id));
+  }
+
+  async #listNetworks(overlays: readonly DockerOverlay[]): Promise<readonly EngineNetwork[] | undefined> {
     try {
-      const networks = await this.#engine.networks();
+      const networks = await this.#engine.networks(
+        (network) => (this.#due?.has(network.id) ?? true) || isOutdated(network, overlays),
+      );
       this.#isReachable = true;
       return networks;
     } catch (error) {
       if (!(error instanceof NetError) || (error.code !== "unavailable" && error.code !== "timeout")) throw error;
       if (this.#isReachable) this.#log.info("waiting for the Docker engine", { problem: error.message });
       this.#isReachable = false;
+      // Endpoints are most often lost or leaked when Docker restarts.
+      this.#due = undefined;
       return undefined;
     }
   }
@@ -186,9 +212,10 @@ export class Reconciler {
   #removeStaleResources(networks: readonly EngineNetwork[], overlays: readonly DockerOverlay[], now: number): void {
     const { store, network: driver, ipam } = this.#driver;
     const known = new Map(networks.map(({ id, endpoints }) => [id, new Set(endpoints)]));
+    const unchecked = new Set(networks.filter(({ isPartial }) => isPartial === true).map(({ id }) => id));
     const isOld = ({ createdAt }: { readonly createdAt: number }) => now - createdAt > GRACE_MS;
     for (const endpoint of store.endpoints().filter(isOld)) {
-      if (known.get(endpoint.network)?.has(endpoint.id) === true) continue;
+      if (unchecked.has(endpoint.network) || known.get(endpoint.network)?.has(endpoint.id) === true) continue;
       driver.destroyEndpoint(endpoint);
       this.#log.warn("Docker endpoint forgotten", { endpoint: endpoint.id.slice(0, 12) });
     }

@@ -23,9 +23,15 @@ class ScriptedEngine implements Engine {
   present: readonly EngineNetwork[] = [];
   isAway = false;
   readonly created: NetworkSpec[] = [];
-  async networks() {
+  /** The IDs of the networks whose endpoints were requested. */
+  inspected: string[] = [];
+  async networks(needsEndpoints: (network: EngineNetwork) => boolean = () => true) {
     if (this.isAway) throw new NetError("unavailable", { tried: "list Docker networks", said: "ENOENT" });
-    return this.present;
+    return this.present.map((network): EngineNetwork => {
+      if (!needsEndpoints(network)) return { ...network, endpoints: [], idle: [], isPartial: true };
+      this.inspected.push(network.id);
+      return network;
+    });
   }
   async apiVersion() {
     return "1.41";
@@ -176,6 +182,32 @@ describe("the reconciliation with the Docker engine", () => {
     engine.present = [{ ...KNOWN, labels: { [MANAGED]: "true" } }];
     await reconciler.pass([], 0);
     expect(reconciler.conflicts).to.equal(undefined);
+  });
+
+  it("checks the endpoints of many networks in turn, and keeps those that it has not checked", async () => {
+    await start();
+    const others = Array.from({ length: 47 }, (_, index) => `${index}`.padStart(64, "a"));
+    engine.present = [{ ...KNOWN, endpoints: [ENDPOINT] }, ...others.map((id) => ({ ...KNOWN, id, name: id }))];
+    engine.inspected = [];
+    const inspected: string[][] = [];
+    for (let pass = 0; pass < 4; pass++) {
+      await reconciler.pass([DCOS], Date.now() + 2 * MINUTES);
+      inspected.push(engine.inspected.splice(0));
+    }
+    expect(inspected.map((ids) => ids.length)).to.deep.equal([48, 16, 16, 16]);
+    expect(inspected.slice(1).flat()).to.have.members([NETWORK, ...others]);
+    expect(plugin.driver.store.endpoints()).to.have.length(1);
+  });
+
+  it("does not create a network while a user is creating one for the same overlay", async () => {
+    const Options = { "com.docker.network.generic": { network: "dcos" } };
+    const IPv4Data = [{ AddressSpace: "null", Pool: "0.0.0.0/0" }];
+    await plugin.call("NetworkDriver.CreateNetwork", { NetworkID: NETWORK, Options, IPv4Data });
+    engine.present = [];
+    await reconciler.pass([DCOS], Date.now());
+    expect(engine.created).to.deep.equal([]);
+    await reconciler.pass([DCOS], Date.now() + 2 * MINUTES);
+    expect(engine.created.map(({ name }) => name)).to.deep.equal(["dcos"]);
   });
 
   it("records leases from Docker's built-in IPAM and rejects an address used by another network", async () => {
