@@ -1,4 +1,4 @@
-import { FACT_KINDS, type Fact, factName, KIND_BY_NAME, KINDS } from "../facts/fact.ts";
+import { FACT_KINDS, type Fact, KIND_BY_NAME, KINDS } from "../facts/fact.ts";
 import type { Snapshot } from "../facts/view.ts";
 import { memoByObject, paginate, readPage } from "./page.ts";
 import { readChoice, readQuery } from "./query.ts";
@@ -16,7 +16,7 @@ const indexByName = memoByObject((snapshot: Snapshot): ReadonlyMap<string, Fact>
   const facts = new Map<string, Fact>();
   for (const { kind, table } of KINDS) {
     for (const [key, entry] of snapshot[table])
-      facts.set(factName({ kind, key }), "fact" in entry ? entry.fact : entry);
+      facts.set(`${kind}/${key}`, "fact" in entry ? entry.fact : entry);
   }
   return new Map([...facts].sort(([a], [b]) => (a < b ? -1 : 1)));
 });

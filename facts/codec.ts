@@ -1,6 +1,7 @@
 import { NetError } from "../lib/error.ts";
 import { interned, object, oneOf, type Parser, readField, ShapeError, text } from "../lib/shape.ts";
-import { FACT_KINDS, type Fact, KIND_BY_NAME, mapKinds } from "./fact.ts";
+import { WRAPPED_FIELD, wrapFact } from "./envelope.ts";
+import { FACT_KINDS, type Fact, KIND_BY_NAME, mapKinds, parseFactName } from "./fact.ts";
 import { natural, nodeId, positive } from "./fields.ts";
 import { LIMIT } from "./limit.ts";
 
@@ -31,7 +32,7 @@ export function encodeFact(fact: Fact): Uint8Array {
 /** Returns the fact as other nodes will decode it. Throws like {@link encodeFact}. */
 export function canonicalizeFact(input: Fact): EncodedFact {
   const fact = validateFact(`publish the ${input.kind} fact`, input);
-  const bytes = new TextEncoder().encode(JSON.stringify(fact));
+  const bytes = new TextEncoder().encode(JSON.stringify(KIND_BY_NAME[fact.kind].isWrapped ? wrapFact(fact) : fact));
   if (bytes.length > LIMIT.factBytes)
     throw factTooLargeError(`publish the ${fact.kind} fact ${quoteKey(fact.key)}`, bytes.length);
   return { fact, bytes };
@@ -44,7 +45,16 @@ export function canonicalizeFact(input: Fact): EncodedFact {
 export function decodeFact(bytes: Uint8Array): Fact {
   const tried = "decode a fact from another node";
   if (bytes.length > LIMIT.factBytes) throw factTooLargeError(tried, bytes.length);
-  return validateFact(tried, parseJson(tried, bytes));
+  return validateFact(tried, unwrap(parseJson(tried, bytes)));
+}
+
+/** Opens an envelope. The envelope of a kind that this release does not know remains an end marker. */
+function unwrap(value: unknown): unknown {
+  const body = readField(value, WRAPPED_FIELD);
+  const key = readField(value, "key");
+  if (body === undefined || typeof key !== "string") return value;
+  const named = parseFactName(`task/${key}`);
+  return named?.kind === "task" ? value : { ...(value as object), ...named, body };
 }
 
 function parseJson(tried: string, bytes: Uint8Array): unknown {
@@ -72,7 +82,7 @@ function factTooLargeError(tried: string, bytes: number): NetError {
   return new NetError("invalid", {
     tried,
     said: `the fact has ${bytes} bytes, more than ${LIMIT.factBytes}`,
-    remedy: "use fewer ports and labels on the task, or split the pool",
+    remedy: "use fewer ports, labels or aliases, or split the pool",
   });
 }
 

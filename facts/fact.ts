@@ -1,3 +1,4 @@
+import { envelopeKey } from "./envelope.ts";
 import type { KindDefinition } from "./kind.ts";
 import * as definitions from "./kinds.ts";
 
@@ -33,5 +34,18 @@ export function mapKinds<T>(create: (definition: RegisteredKind) => T): Readonly
 
 /** Returns the fact's gossip key, which is unique among all facts of one owner. */
 export function factName({ kind, key }: Pick<Fact, "kind" | "key">): string {
-  return `${kind}/${key}`;
+  return KIND_BY_NAME[kind].isWrapped ? `task/${envelopeKey(kind, key)}` : `${kind}/${key}`;
+}
+
+const WRAPPED_PREFIXES = KINDS.filter(({ isWrapped }) => isWrapped).map(({ kind }) => ({
+  kind,
+  prefix: factName({ kind, key: "" }),
+}));
+
+/** The inverse of `factName`. The kind may come from a newer release. */
+export function parseFactName(name: string): { readonly kind: string; readonly key: string } | undefined {
+  const wrapped = WRAPPED_PREFIXES.find(({ prefix }) => name.startsWith(prefix));
+  if (wrapped !== undefined) return { kind: wrapped.kind, key: name.slice(wrapped.prefix.length) };
+  const slash = name.indexOf("/");
+  return slash < 0 ? undefined : { kind: name.slice(0, slash), key: name.slice(slash + 1) };
 }

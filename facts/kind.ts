@@ -22,6 +22,8 @@ export interface KindDefinition<F extends FactHead & { readonly kind: string; re
   readonly kind: F["kind"];
   /** Position in help text, metrics and events. */
   readonly order: number;
+  /** Set for kinds that older releases do not know. Such facts are gossiped in an envelope (envelope.ts). */
+  readonly isWrapped?: true;
   /** Validates a body and returns its canonical form. The field order is part of the wire format. */
   readonly body: Parser<F["body"]>;
   /** Returns the only key that is valid for this body. */
@@ -42,6 +44,8 @@ export type Liveness = "alive" | "unreachable";
 /** Cluster state available to merge rules. */
 export interface ChoiceContext {
   livenessOf(owner: string): Liveness;
+  /** Returns false if the owner is unreachable, or has returned after a restart and its new facts have not arrived. */
+  isCurrent(owner: string): boolean;
   /** Returns true if the task's node is unreachable, or if its host is not a node and the task is cut off. */
   isLost(task: Task): boolean;
   /** Returns true if a live node is authoritative for the agent. */

@@ -4,6 +4,7 @@
 export * from "./kinds/assignment.ts";
 export * from "./kinds/certificate.ts";
 export * from "./kinds/drain.ts";
+export * from "./kinds/endpoint.ts";
 export * from "./kinds/node.ts";
 export * from "./kinds/pool.ts";
 export * from "./kinds/status.ts";

@@ -16,6 +16,8 @@ export const LIMIT = {
   vipName: 253,
   /** Addresses of a node or a container. */
   addresses: 64,
+  /** Aliases, or links, of a container on one network. */
+  aliases: 512,
   ports: 512,
   /** Host ports allocated to one task. */
   agentPorts: 1024,

@@ -9,6 +9,7 @@ import {
   type FactsByTable,
   KINDS,
   type NodeFact,
+  parseFactName,
   type RegisteredKind,
   type TaskFact,
 } from "./fact.ts";
@@ -129,8 +130,8 @@ export class FactView {
 
   /** Returns an owner's fact by `factName`, even if it is not visible. */
   getFact(owner: string, name: string): Fact | undefined {
-    const slash = name.indexOf("/");
-    return slash < 0 ? undefined : this.#find({ owner, kind: name.slice(0, slash), key: name.slice(slash + 1) });
+    const named = parseFactName(name);
+    return named && this.#find({ owner, kind: named.kind, key: named.key });
   }
 
   /**
@@ -214,6 +215,7 @@ export class FactView {
     const isAlive = (owner: string): boolean => livenessOf(owner) === "alive";
     return {
       livenessOf,
+      isCurrent: (owner) => (this.#liveness.get(owner) ?? "alive") === "alive",
       isLost: (task) => {
         const { id, addresses } = task.agent;
         const nodes = [

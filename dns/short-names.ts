@@ -1,0 +1,185 @@
+import type { Changes } from "../facts/delta.ts";
+import type { Endpoint, EndpointFact, EndpointNetwork } from "../facts/fact.ts";
+import type { FactView } from "../facts/view.ts";
+
+/** The container that sent a query. */
+export interface Asker {
+  /** Overlay names in order of precedence. The first network that has a name answers for that name. */
+  readonly networks: readonly string[];
+  /** The container's own overlay addresses in canonical text. They select its links. */
+  readonly addresses: readonly string[];
+}
+
+/** The addresses of a name in canonical text. One of the lists may be empty. */
+export interface ShortNameAddresses {
+  readonly ipv4: readonly string[];
+  readonly ipv6: readonly string[];
+}
+
+/** A container on one network. */
+export interface Attachment {
+  /** ID of the container's node. */
+  readonly node: string;
+  readonly endpoint: Endpoint;
+  readonly network: EndpointNetwork;
+}
+
+export interface ShortNamesOptions {
+  /** This node's ID. */
+  readonly self: string;
+  /** On a closed network, a name resolves to all replicas. On an open network, local containers take precedence. */
+  readonly isClosed: (overlay: string) => boolean;
+}
+
+const NONE: readonly Attachment[] = [];
+
+/** Resolves container names, aliases and links within the networks of the querying container, as Docker does. */
+export class ShortNames {
+  readonly #options: ShortNamesOptions;
+  readonly #byName = new NetworkIndex();
+  readonly #byAddress = new NetworkIndex();
+  readonly #listeners = new Set<() => void>();
+
+  constructor(options: ShortNamesOptions, facts: Iterable<EndpointFact> = []) {
+    this.#options = options;
+    for (const fact of facts) this.#index(fact, "add");
+  }
+
+  /** Loads the view's endpoints and applies its future changes. Returns an unsubscribe function. */
+  follow(view: Pick<FactView, "snapshot" | "subscribe">): () => void {
+    for (const fact of view.snapshot().endpoints.values()) this.#index(fact, "add");
+    return view.subscribe(({ endpoints }) => this.#apply(endpoints));
+  }
+
+  /** Calls `listener` after each change, during the view's update. Returns an unsubscribe function. */
+  onChange(listener: () => void): () => void {
+    this.#listeners.add(listener);
+    return () => this.#listeners.delete(listener);
+  }
+
+  /** Returns false until the container's own endpoint, and thus its links, are known. */
+  knows(asker: Asker): boolean {
+    return asker.networks.every((overlay) => this.#ownNetwork(asker, overlay) !== undefined);
+  }
+
+  /** Resolves `NAME` or `NAME.NETWORK`, in any case. Returns undefined if none of the asker's networks has the name. */
+  lookup(asker: Asker, name: string): ShortNameAddresses | undefined {
+    const found = this.find(asker, name);
+    if (found.length === 0) return undefined;
+    const addresses = [...new Set(found.flatMap(({ network }) => network.addresses))];
+    return {
+      ipv4: addresses.filter((address) => !address.includes(":")),
+      ipv6: addresses.filter((address) => address.includes(":")),
+    };
+  }
+
+  /** Returns the containers whose addresses `lookup` returns. */
+  find(asker: Asker, name: string): readonly Attachment[] {
+    const wanted = normalize(name);
+    const scopes = asker.networks.map((overlay) => ({ overlay, own: this.#ownNetwork(asker, overlay) }));
+    const found = this.#findInScopes(scopes, wanted);
+    if (found.length > 0) return found;
+    // Container names and network names may both contain dots, so any dot can be the separator.
+    for (let dot = wanted.lastIndexOf("."); dot > 0; dot = wanted.lastIndexOf(".", dot - 1)) {
+      const suffix = wanted.slice(dot + 1);
+      const named = scopes.filter(
+        ({ overlay, own }) => overlay.toLowerCase() === suffix || own?.network.toLowerCase() === suffix,
+      );
+      const qualified = this.#findInScopes(named, wanted.slice(0, dot));
+      if (qualified.length > 0) return qualified;
+    }
+    return NONE;
+  }
+
+  /** Returns `CONTAINER.NETWORK` for a canonical address on one of the asker's networks. */
+  reverse(asker: Asker, address: string): string | undefined {
+    for (const overlay of asker.networks) {
+      const holder = this.#byAddress.get(overlay, address).at(-1);
+      if (holder !== undefined) return `${holder.endpoint.name}.${this.#ownNetwork(asker, overlay)?.network ?? overlay}`;
+    }
+    return undefined;
+  }
+
+  /** Links take precedence over names. A link also hides the same name on its network while its target is absent. */
+  #findInScopes(scopes: readonly Scope[], name: string): readonly Attachment[] {
+    const linkIn = ({ own }: Scope) => own?.links?.find(({ alias }) => normalize(alias) === name);
+    for (const scope of scopes) {
+      const link = linkIn(scope);
+      const found = link === undefined ? NONE : this.#replicas(scope.overlay, normalize(link.target));
+      if (found.length > 0) return found;
+    }
+    for (const scope of scopes) {
+      const found = linkIn(scope) === undefined ? this.#replicas(scope.overlay, name) : NONE;
+      if (found.length > 0) return found;
+    }
+    return NONE;
+  }
+
+  #replicas(overlay: string, name: string): readonly Attachment[] {
+    const all = this.#byName.get(overlay, name);
+    if (all.length < 2 || this.#options.isClosed(overlay)) return all;
+    const local = all.filter(({ node }) => node === this.#options.self);
+    return local.length > 0 ? local : all;
+  }
+
+  #ownNetwork({ addresses }: Asker, overlay: string): EndpointNetwork | undefined {
+    for (const address of addresses) {
+      const own = this.#byAddress.get(overlay, address).findLast(({ node }) => node === this.#options.self);
+      if (own !== undefined) return own.network;
+    }
+    return undefined;
+  }
+
+  #apply({ added, changed, removed }: Changes<EndpointFact>): void {
+    if (added.length + changed.length + removed.length === 0) return;
+    for (const { value } of removed) this.#index(value, "delete");
+    for (const { before, after } of changed) {
+      this.#index(before, "delete");
+      this.#index(after, "add");
+    }
+    for (const { value } of added) this.#index(value, "add");
+    for (const listener of [...this.#listeners]) listener();
+  }
+
+  #index({ owner: node, body: endpoint }: EndpointFact, operation: "add" | "delete"): void {
+    for (const network of endpoint.networks) {
+      const attachment = { node, endpoint, network };
+      for (const name of new Set([endpoint.name, ...network.aliases].map(normalize)))
+        this.#byName[operation](name, attachment);
+      for (const address of network.addresses) this.#byAddress[operation](address, attachment);
+    }
+  }
+}
+
+/** One of the asker's networks, with the asker's own entry if that is known. */
+interface Scope {
+  readonly overlay: string;
+  readonly own: EndpointNetwork | undefined;
+}
+
+/** Attachments by overlay and key, oldest first. */
+class NetworkIndex {
+  readonly #overlays = new Map<string, Map<string, readonly Attachment[]>>();
+
+  get(overlay: string, key: string): readonly Attachment[] {
+    return this.#overlays.get(overlay)?.get(key) ?? NONE;
+  }
+
+  add(key: string, attachment: Attachment): void {
+    const { overlay } = attachment.network;
+    const entries = this.#overlays.get(overlay) ?? new Map<string, readonly Attachment[]>();
+    this.#overlays.set(overlay, entries.set(key, [...this.get(overlay, key), attachment]));
+  }
+
+  delete(key: string, { node, endpoint, network: { overlay } }: Attachment): void {
+    const entries = this.#overlays.get(overlay);
+    const rest = this.get(overlay, key).filter((other) => other.node !== node || other.endpoint.id !== endpoint.id);
+    if (rest.length > 0) entries?.set(key, rest);
+    else entries?.delete(key);
+    if (entries?.size === 0) this.#overlays.delete(overlay);
+  }
+}
+
+function normalize(name: string): string {
+  return (name.endsWith(".") ? name.slice(0, -1) : name).toLowerCase();
+}
