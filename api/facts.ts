@@ -15,8 +15,7 @@ export interface FactPage {
 const indexByName = memoByObject((snapshot: Snapshot): ReadonlyMap<string, Fact> => {
   const facts = new Map<string, Fact>();
   for (const { kind, table } of KINDS) {
-    for (const [key, entry] of snapshot[table])
-      facts.set(`${kind}/${key}`, "fact" in entry ? entry.fact : entry);
+    for (const [key, entry] of snapshot[table]) facts.set(`${kind}/${key}`, "fact" in entry ? entry.fact : entry);
   }
   return new Map([...facts].sort(([a], [b]) => (a < b ? -1 : 1)));
 });

@@ -31,6 +31,7 @@ import { ClusterMember, type KnownMember } from "./member.ts";
 import { buildL7Field } from "./node-l7.ts";
 import type { OwnAddresses } from "./own-address.ts";
 import { OwnFacts } from "./own-facts.ts";
+import { OwnSubnets } from "./own-subnets.ts";
 import { PeerServices } from "./peer-services.ts";
 import { PoolDocuments } from "./pool-documents.ts";
 import { addressCriteria, advertisedEndpoint, lockStateDir, prepare, type StartupParameters } from "./prepare.ts";
@@ -206,6 +207,7 @@ export class ClusterMode implements ClusterSource {
   readonly #snapshots: SnapshotWriter;
   readonly #replicator: Replicator;
   readonly #ownFacts: OwnFacts;
+  readonly #ownSubnets = new OwnSubnets();
   readonly #cancels: Cancel[] = [];
   readonly #unsubscribe: () => void;
   readonly masters: Masters;
@@ -262,7 +264,7 @@ export class ClusterMode implements ClusterSource {
     this.masters = new Masters({ ...context, initialNetwork: prepared.network }, () => this.#refresh());
     this.#self.role = this.masters.role;
     const restoredCluster = this.#computeCluster();
-    if (restoredCluster !== undefined) this.#currentCluster = { cluster: restoredCluster, isComplete: false };
+    if (restoredCluster !== undefined) this.#setCluster(restoredCluster, false);
     this.#sources = this.#createTaskSources();
     this.#host = new HostWatch({
       kernel: options.kernel,
@@ -459,6 +461,7 @@ export class ClusterMode implements ClusterSource {
     return createTaskSources({
       config,
       agent,
+      overlays: this.#ownSubnets,
       bootId,
       previousBoot,
       files,
@@ -537,9 +540,14 @@ export class ClusterMode implements ClusterSource {
       this.#isStale = false;
       const cluster = this.#computeCluster();
       const isSame = this.#currentCluster?.isComplete === true && Bun.deepEquals(this.#currentCluster.cluster, cluster);
-      if (cluster !== undefined && !isSame) this.#currentCluster = { cluster, isComplete: true };
+      if (cluster !== undefined && !isSame) this.#setCluster(cluster, true);
     }
     this.#onChange();
+  }
+
+  #setCluster(cluster: Cluster, isComplete: boolean): void {
+    this.#currentCluster = { cluster, isComplete };
+    this.#ownSubnets.update(cluster, this.#self.id);
   }
 
   #computeCluster(): Cluster | undefined {

@@ -21,9 +21,9 @@ export interface RestoredState {
 }
 
 /**
- * Removes this host's tasks from the saved state if the host has rebooted, before any of them is served or gossiped.
- * After an agent restart, the tasks stay until their sources respond. They also stay if the saved node fact has no boot
- * ID, because an older release wrote it. A Mesos master's reports of tasks on other hosts outlive the reboot.
+ * Removes this host's tasks and endpoints from the saved state if the host has rebooted, before any of them is served
+ * or gossiped. After an agent restart, they stay until their sources respond. They also stay if the saved node fact has
+ * no boot ID, because an older release wrote it. A Mesos master's reports of tasks on other hosts outlive the reboot.
  */
 export function discardPreviousBootTasks(
   state: NodeState | undefined,
@@ -39,7 +39,7 @@ export function discardPreviousBootTasks(
   const ended = decodeFacts(ownLog, "task")
     .filter((fact) => fact.kind === "task")
     .filter(({ body }) => body.observer === "node" || body.agent.addresses.some((each) => addresses.includes(each)));
-  const names = new Set(ended.map(factName));
+  const names = new Set([...ended, ...decodeFacts(ownLog, "endpoint")].map(factName));
   const entries = ownLog.entries.filter(({ key }) => !names.has(key));
   const lastSeenAt = state.savedAt * 1000;
   const mesosTasks = ended.flatMap(({ body }) =>

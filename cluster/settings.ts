@@ -11,6 +11,7 @@ export interface TaskSettings {
   readonly mesos_token_file: string;
   readonly mesos_cert_file: string;
   readonly mesos_key_file: string;
+  readonly migration_mode: string;
 }
 
 /** The settings that determine which layer 7 pools the node serves. */

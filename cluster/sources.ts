@@ -16,12 +16,14 @@ const SOURCES: readonly ((options: SourceOptions) => Source | undefined)[] = [
     config.task_dir === ""
       ? undefined
       : createFileSource({ directory: config.task_dir, agent, bootId, files, watch: watchDirectory, clock, random }),
-  ({ config, agent, clock, random }) =>
+  ({ config, agent, overlays, clock, random }) =>
     config.docker_tasks === "on"
       ? createDockerSource({
           engine: createDockerEngine(config.docker_socket, DOCKER_TIMEOUT_MS),
           isInstalled: createDockerDetector(config.docker_socket),
           agent,
+          overlays,
+          hasEndpoints: config.migration_mode !== "dcos",
           clock,
           random,
         })

@@ -16,6 +16,7 @@ import type { KnownMember } from "./member.ts";
 import { buildL7Field } from "./node-l7.ts";
 import { NodesFile } from "./nodes.ts";
 import { OwnFacts } from "./own-facts.ts";
+import { OwnSubnets } from "./own-subnets.ts";
 import { PoolDocuments } from "./pool-documents.ts";
 import { discardPreviousBootTasks } from "./previous-boot.ts";
 import { RpcDispatcher } from "./rpc/dispatcher.ts";
@@ -69,6 +70,7 @@ export class StaticCluster implements ClusterSource {
   readonly #file: NodesFile;
   readonly #snapshots: SnapshotWriter | undefined;
   readonly #ownFacts: OwnFacts;
+  readonly #ownSubnets = new OwnSubnets();
   readonly #sources: TaskSources;
   /** The facts from the nodes file that are currently in the view. */
   #appliedFacts: readonly Fact[] = [];
@@ -114,6 +116,7 @@ export class StaticCluster implements ClusterSource {
     this.#sources = createTaskSources({
       config,
       agent: { id: name, addresses },
+      overlays: this.#ownSubnets,
       bootId,
       previousBoot: restored.previousBoot,
       files,
@@ -225,5 +228,6 @@ export class StaticCluster implements ClusterSource {
     const facts = buildStaticFacts(cluster, name, clock.now());
     this.facts.view.apply(diffStaticFacts(this.#appliedFacts, facts));
     this.#appliedFacts = facts;
+    this.#ownSubnets.update(cluster, name);
   }
 }

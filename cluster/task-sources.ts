@@ -2,7 +2,8 @@ import type { NodeAuthority } from "../facts/fact.ts";
 import { createPublishingSink, type PublishingSink } from "../facts/publish-source.ts";
 import type { Publisher } from "../facts/publisher.ts";
 import type { LocalAgent } from "../facts/sources/agent.ts";
-import type { Source, SourceSink, TaskDelta } from "../facts/sources/source.ts";
+import type { LocalOverlays } from "../facts/sources/overlays.ts";
+import type { EndpointDelta, Source, SourceSink, TaskDelta } from "../facts/sources/source.ts";
 import { keyOfTask, type Task, taskKey } from "../facts/task.ts";
 import { type Suspects, TaskEnds } from "../facts/task-ends.ts";
 import type { ViewDelta } from "../facts/view.ts";
@@ -21,6 +22,7 @@ export interface SourceOptions {
   readonly config: TaskSettings;
   /** The agent ID and addresses to record in local tasks. */
   readonly agent: LocalAgent;
+  readonly overlays: LocalOverlays;
   readonly bootId: string;
   readonly files: Files;
   readonly clock: Clock;
@@ -113,7 +115,7 @@ export class TaskSources {
       .filter(({ source }) => source.isIdle !== true)
       .map((running) => {
         const report = running.report();
-        return report.tasks === 0 || refused === undefined ? report : { ...report, problem: report.problem ?? refused };
+        return running.isEmpty || refused === undefined ? report : { ...report, problem: report.problem ?? refused };
       });
   }
 
@@ -127,8 +129,8 @@ export class TaskSources {
 
   /**
    * Runs after each source update. `isFullList` is true if the update was a full task list. Once every source has
-   * delivered a full list, withdraws the tasks left over from the previous run. The scan repeats because peers can
-   * reintroduce such tasks. The authority claim stays unchanged while an update is being published.
+   * delivered a full list, withdraws the tasks and endpoints left over from the previous run. The scan repeats because
+   * peers can reintroduce such facts. The authority claim stays unchanged while an update is being published.
    */
   #onUpdate(isFullList: boolean): void {
     this.#hasFullList ||= isFullList;
@@ -139,10 +141,19 @@ export class TaskSources {
     if (!this.#running.every(({ hasStarted }) => hasStarted)) return;
     if (!this.#hasFullList && now - this.#scannedAt < STALE_SCAN_INTERVAL_MS) return;
     this.#scannedAt = now;
+    if (this.#hasFullList) this.#removeUnreportedEndpoints();
     this.#hasFullList = false;
     member.publisher.tasks.dropRetired();
     member.publisher.flush();
-    member.withdrawStale(["task"]);
+    member.withdrawStale(["task", "endpoint"]);
+  }
+
+  /** Sources are replaced when the host's addresses change, and a container can stop in between. */
+  #removeUnreportedEndpoints(): void {
+    const { id, view, publisher } = this.#options.member;
+    for (const fact of view.snapshot().endpoints.values())
+      if (fact.owner === id && !this.#running.some((running) => running.hasEndpoint(fact.body.id)))
+        publisher.remove(fact);
   }
 
   /** Overrides the Mesos masters' reports of the tasks that ran on this host before it rebooted. */
@@ -235,6 +246,11 @@ class RunningSource implements SourceSink {
     return this.#work.isBusy;
   }
 
+  /** True if the source reports no task and no endpoint. */
+  get isEmpty(): boolean {
+    return this.#sink.size + this.#sink.endpoints.size === 0;
+  }
+
   report(): SourceReport {
     return { name: this.source.name, tasks: this.#sink.size, problem: this.#problem ?? this.#publishError };
   }
@@ -254,6 +270,14 @@ class RunningSource implements SourceSink {
 
   change(delta: TaskDelta): void {
     this.#work.add(this.#changeInBatches(delta), () => this.#options.onUpdate(false));
+  }
+
+  changeEndpoints(delta: EndpointDelta): void {
+    this.#sink.endpoints.change(delta);
+  }
+
+  hasEndpoint(id: string): boolean {
+    return this.#sink.endpoints.has(id);
   }
 
   confirmComplete(moment: number): void {

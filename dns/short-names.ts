@@ -1,6 +1,5 @@
 import type { Changes } from "../facts/delta.ts";
 import type { Endpoint, EndpointFact, EndpointNetwork } from "../facts/fact.ts";
-import type { FactView } from "../facts/view.ts";
 
 /** The container that sent a query. */
 export interface Asker {
@@ -14,6 +13,8 @@ export interface Asker {
 export interface ShortNameAddresses {
   readonly ipv4: readonly string[];
   readonly ipv6: readonly string[];
+  /** True if any of the addresses belongs to a container on this node. */
+  readonly isLocal: boolean;
 }
 
 /** A container on one network. */
@@ -22,6 +23,15 @@ export interface Attachment {
   readonly node: string;
   readonly endpoint: Endpoint;
   readonly network: EndpointNetwork;
+}
+
+/** A network as one container sees it. */
+export type Scope = Pick<EndpointNetwork, "overlay" | "network" | "links">;
+
+/** The part of the fact view that holds endpoints. */
+export interface EndpointView {
+  snapshot(): { readonly endpoints: { values(): Iterable<EndpointFact> } };
+  subscribe(reader: (delta: { readonly endpoints: Changes<EndpointFact> }) => void): () => void;
 }
 
 export interface ShortNamesOptions {
@@ -46,7 +56,7 @@ export class ShortNames {
   }
 
   /** Loads the view's endpoints and applies its future changes. Returns an unsubscribe function. */
-  follow(view: Pick<FactView, "snapshot" | "subscribe">): () => void {
+  follow(view: EndpointView): () => void {
     for (const fact of view.snapshot().endpoints.values()) this.#index(fact, "add");
     return view.subscribe(({ endpoints }) => this.#apply(endpoints));
   }
@@ -57,35 +67,35 @@ export class ShortNames {
     return () => this.#listeners.delete(listener);
   }
 
-  /** Returns false until the container's own endpoint, and thus its links, are known. */
+  /** Returns false until the container's own endpoint is known, which provides its links and its networks' names. */
   knows(asker: Asker): boolean {
-    return asker.networks.every((overlay) => this.#ownNetwork(asker, overlay) !== undefined);
+    return asker.networks.every((overlay) => this.#ownNetworks(asker, overlay).length > 0);
   }
 
   /** Resolves `NAME` or `NAME.NETWORK`, in any case. Returns undefined if none of the asker's networks has the name. */
   lookup(asker: Asker, name: string): ShortNameAddresses | undefined {
-    const found = this.find(asker, name);
+    const found = this.find(this.#scopesOf(asker), name);
     if (found.length === 0) return undefined;
     const addresses = [...new Set(found.flatMap(({ network }) => network.addresses))];
     return {
       ipv4: addresses.filter((address) => !address.includes(":")),
       ipv6: addresses.filter((address) => address.includes(":")),
+      isLocal: found.some(({ node }) => node === this.#options.self),
     };
   }
 
-  /** Returns the containers whose addresses `lookup` returns. */
-  find(asker: Asker, name: string): readonly Attachment[] {
+  /** Returns the containers that a name resolves to for a local container on these networks. */
+  find(scopes: readonly Scope[], name: string): readonly Attachment[] {
     const wanted = normalize(name);
-    const scopes = asker.networks.map((overlay) => ({ overlay, own: this.#ownNetwork(asker, overlay) }));
-    const found = this.#findInScopes(scopes, wanted);
+    const found = this.#findExact(scopes, wanted);
     if (found.length > 0) return found;
     // Container names and network names may both contain dots, so any dot can be the separator.
     for (let dot = wanted.lastIndexOf("."); dot > 0; dot = wanted.lastIndexOf(".", dot - 1)) {
       const suffix = wanted.slice(dot + 1);
       const named = scopes.filter(
-        ({ overlay, own }) => overlay.toLowerCase() === suffix || own?.network.toLowerCase() === suffix,
+        ({ overlay, network }) => overlay.toLowerCase() === suffix || network.toLowerCase() === suffix,
       );
-      const qualified = this.#findInScopes(named, wanted.slice(0, dot));
+      const qualified = this.#findExact(named, wanted.slice(0, dot));
       if (qualified.length > 0) return qualified;
     }
     return NONE;
@@ -93,41 +103,51 @@ export class ShortNames {
 
   /** Returns `CONTAINER.NETWORK` for a canonical address on one of the asker's networks. */
   reverse(asker: Asker, address: string): string | undefined {
-    for (const overlay of asker.networks) {
-      const holder = this.#byAddress.get(overlay, address).at(-1);
-      if (holder !== undefined) return `${holder.endpoint.name}.${this.#ownNetwork(asker, overlay)?.network ?? overlay}`;
+    for (const scope of this.#scopesOf(asker)) {
+      const holder = this.#visibleIn(scope, this.#byAddress.get(scope.overlay, address)).at(-1);
+      if (holder !== undefined) return `${holder.endpoint.name}.${scope.network}`;
     }
     return undefined;
   }
 
   /** Links take precedence over names. A link also hides the same name on its network while its target is absent. */
-  #findInScopes(scopes: readonly Scope[], name: string): readonly Attachment[] {
-    const linkIn = ({ own }: Scope) => own?.links?.find(({ alias }) => normalize(alias) === name);
+  #findExact(scopes: readonly Scope[], name: string): readonly Attachment[] {
+    const linkIn = ({ links }: Scope) => links?.find(({ alias }) => normalize(alias) === name);
     for (const scope of scopes) {
       const link = linkIn(scope);
-      const found = link === undefined ? NONE : this.#replicas(scope.overlay, normalize(link.target));
+      const found = link === undefined ? NONE : this.#replicas(scope, normalize(link.target));
       if (found.length > 0) return found;
     }
     for (const scope of scopes) {
-      const found = linkIn(scope) === undefined ? this.#replicas(scope.overlay, name) : NONE;
+      const found = linkIn(scope) === undefined ? this.#replicas(scope, name) : NONE;
       if (found.length > 0) return found;
     }
     return NONE;
   }
 
-  #replicas(overlay: string, name: string): readonly Attachment[] {
-    const all = this.#byName.get(overlay, name);
-    if (all.length < 2 || this.#options.isClosed(overlay)) return all;
+  #replicas(scope: Scope, name: string): readonly Attachment[] {
+    const all = this.#visibleIn(scope, this.#byName.get(scope.overlay, name));
+    if (all.length < 2 || this.#options.isClosed(scope.overlay)) return all;
     const local = all.filter(({ node }) => node === this.#options.self);
     return local.length > 0 ? local : all;
   }
 
-  #ownNetwork({ addresses }: Asker, overlay: string): EndpointNetwork | undefined {
-    for (const address of addresses) {
-      const own = this.#byAddress.get(overlay, address).findLast(({ node }) => node === this.#options.self);
-      if (own !== undefined) return own.network;
-    }
-    return undefined;
+  /** Unrelated projects can each have their own runtime network on one open overlay, and must not mix their names. */
+  #visibleIn({ overlay, network }: Scope, attachments: readonly Attachment[]): readonly Attachment[] {
+    if (attachments.length === 0 || this.#options.isClosed(overlay)) return attachments;
+    return attachments.filter((attachment) => attachment.network.network === network);
+  }
+
+  #scopesOf(asker: Asker): readonly Scope[] {
+    return asker.networks.flatMap((overlay): readonly Scope[] => {
+      const own = this.#ownNetworks(asker, overlay);
+      return own.length > 0 ? own : [{ overlay, network: overlay }];
+    });
+  }
+
+  #ownNetworks({ addresses }: Asker, overlay: string): EndpointNetwork[] {
+    const isOwn = ({ node }: Attachment): boolean => node === this.#options.self;
+    return addresses.flatMap((address) => this.#byAddress.get(overlay, address).findLast(isOwn)?.network ?? []);
   }
 
   #apply({ added, changed, removed }: Changes<EndpointFact>): void {
@@ -149,12 +169,6 @@ export class ShortNames {
       for (const address of network.addresses) this.#byAddress[operation](address, attachment);
     }
   }
-}
-
-/** One of the asker's networks, with the asker's own entry if that is known. */
-interface Scope {
-  readonly overlay: string;
-  readonly own: EndpointNetwork | undefined;
 }
 
 /** Attachments by overlay and key, oldest first. */

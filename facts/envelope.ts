@@ -18,7 +18,11 @@ export function envelopeKey(kind: string, key: string): string {
   return `${taskKey({ frameworkId: frameworkId(kind), taskId: "" })}${key}`;
 }
 
-export function wrapFact({ kind, body, ...head }: FactHead & { readonly kind: string; readonly body: unknown }): object {
+export function wrapFact({
+  kind,
+  body,
+  ...head
+}: FactHead & { readonly kind: string; readonly body: unknown }): object {
   const marker: Task = {
     id: head.key,
     framework: { id: frameworkId(kind), name: "dcos-net" },

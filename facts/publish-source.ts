@@ -1,4 +1,5 @@
 import { asNetError, type NetError } from "../lib/error.ts";
+import { EndpointReports } from "./endpoint-reports.ts";
 import type { Publisher } from "./publisher.ts";
 import { Problems } from "./sources/problems.ts";
 import type { SourceSink, TaskDelta } from "./sources/source.ts";
@@ -9,6 +10,7 @@ export interface PublishingSink extends SourceSink {
   readonly size: number;
   /** True when the source reports the task with this key. */
   has(key: string): boolean;
+  readonly endpoints: EndpointReports;
 }
 
 /**
@@ -44,6 +46,7 @@ export function createPublishingSink(
       return reported.size;
     },
     has: (key) => reported.has(key),
+    endpoints: new EndpointReports(publisher, problems),
     replace(tasks) {
       const keys = new Set(tasks.map(keyOfTask));
       for (const key of [...reported.keys()]) if (!keys.has(key)) withdraw(key);

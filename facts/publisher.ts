@@ -35,6 +35,11 @@ export class Publisher {
     this.#options = options;
   }
 
+  /** This node's ID. */
+  get owner(): string {
+    return this.#options.owner;
+  }
+
   /**
    * Queues a statement for the next `flush`, replacing any statement with the same kind and key. If the new statement
    * is invalid, withdraws the previous statement and throws a NetError `invalid`.

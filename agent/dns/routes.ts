@@ -3,6 +3,7 @@ import { readQuery } from "../../api/query.ts";
 import { streamRecords } from "../../api/record-stream.ts";
 import { JSON_TYPE, type Route } from "../../api/route.ts";
 import { get, ok } from "../../api/route-builders.ts";
+import { buildShortNamePage } from "../../api/short-names.ts";
 import type { ApiState } from "../../api/state.ts";
 
 export function dnsRoutes(state: ApiState): Route[] {
@@ -27,5 +28,6 @@ export function dnsRoutes(state: ApiState): Route[] {
       const { name = "", type } = readQuery(query, ["name", "type"]);
       return ok(buildQueryBody(state, requireDns(state), name, type));
     }),
+    get("/v1/dns/names", ({ query }) => ok(buildShortNamePage(state, query))),
   ];
 }

@@ -22,6 +22,7 @@ import { createDaemonLog, waitForShutdownSignal } from "./daemon.ts";
 import { addDnsBridge } from "./dns-bridge.ts";
 import { addDnsFailover } from "./dns-failover.ts";
 import { addDnsLinger } from "./dns-linger.ts";
+import { addDnsNames } from "./dns-names.ts";
 import { addDnsQueries } from "./dns-query.ts";
 import { addDnsHost } from "./dns-resolvconf.ts";
 
@@ -64,6 +65,7 @@ The server logs JSON lines to standard output and stops on SIGTERM or SIGINT.`,
     )
     .action((options: Options) => serve(app, options));
   addDnsQueries(dns, app);
+  addDnsNames(dns, app);
   addDnsHost(dns, app);
   addDnsLinger(dns, app);
   addDnsBridge(dns, app);

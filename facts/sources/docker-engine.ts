@@ -1,7 +1,7 @@
 import type Docker from "dockerode";
 import { openDockerClient } from "../../lib/docker-client.ts";
 import { messageOf, NetError } from "../../lib/error.ts";
-import type { ContainerInspection } from "./docker-task.ts";
+import type { ContainerInspection } from "./docker-container.ts";
 
 /** A container event. */
 export interface EngineEvent {
@@ -70,7 +70,7 @@ class SocketEngine implements DockerEngine {
     const networkOwner = await this.#inspectOne(networkOwnerId);
     if (networkOwner === undefined) return container;
     const { NetworkSettings, HostConfig } = networkOwner;
-    return { ...container, NetworkSettings, HostConfig };
+    return { ...container, NetworkSettings, HostConfig, sharesNetwork: true };
   }
 
   async listen(listener: EngineListener): Promise<() => void> {
@@ -104,7 +104,16 @@ class SocketEngine implements DockerEngine {
           .getContainer(id)
           .inspect({ abortSignal });
         const { Ports, Networks } = NetworkSettings;
-        return { Id, Name, State, Config, HostConfig, NetworkSettings: { Ports, Networks } };
+        // The source retains the result, so omit large and secret fields such as the environment.
+        const { Hostname, Labels, ExposedPorts, StopSignal }: ContainerInspection["Config"] = Config;
+        return {
+          Id,
+          Name,
+          State: { Status: State.Status, Health: State.Health && { Status: State.Health.Status } },
+          Config: { Hostname, Labels, ExposedPorts, StopSignal },
+          HostConfig: { NetworkMode: HostConfig.NetworkMode },
+          NetworkSettings: { Ports, Networks },
+        };
       });
     } catch (error) {
       if (error instanceof NetError && error.code === "not-found") return undefined;

@@ -1,33 +1,17 @@
-import { formatIp, tryParseIp } from "../../lib/address.ts";
 import { extractL7Labels } from "../l7-labels.ts";
 import type { Health, NetworkMode, Task, TaskAddress, TaskState } from "../task.ts";
 import { taskShape } from "../task-shape.ts";
 import { type LocalAgent, localFrameworkId, nodePorts, publishedPorts } from "./agent.ts";
-import { applyPortLabels, containerPorts, isVipLabel, type PortMap } from "./docker-ports.ts";
-
-/** The fields used from `GET /containers/{id}/json` (Docker Engine API 1.24 and later). */
-export interface ContainerInspection {
-  readonly Id: string;
-  readonly Name: string;
-  readonly State: {
-    readonly Status: string;
-    readonly Health?: { readonly Status: string } | undefined;
-  };
-  readonly Config: {
-    readonly Labels?: Readonly<Record<string, string>> | null;
-    readonly ExposedPorts?: Readonly<Record<string, unknown>> | null;
-  };
-  readonly HostConfig: { readonly NetworkMode?: string | undefined };
-  readonly NetworkSettings: {
-    readonly Ports?: PortMap | null;
-    readonly Networks?: Readonly<Record<string, NetworkInspection | undefined>> | null;
-  };
-}
-
-interface NetworkInspection {
-  readonly IPAddress?: string;
-  readonly GlobalIPv6Address?: string;
-}
+import {
+  type ContainerInspection,
+  canonicalizeIp,
+  containerAddresses,
+  containerName,
+  isMesosContainer,
+  isRunning,
+} from "./docker-container.ts";
+import { applyPortLabels, containerPorts, isVipLabel } from "./docker-ports.ts";
+import type { LocalOverlays } from "./overlays.ts";
 
 /**
  * Converts a container to a task. Returns undefined if the container has no dcos-net labels, is not running, or is a
@@ -38,10 +22,11 @@ export function containerToTask(
   container: ContainerInspection,
   agent: LocalAgent,
   stopping: boolean,
+  overlays: Pick<LocalOverlays, "find">,
 ): Task | undefined {
   const labels = container.Config.Labels ?? {};
   const state = containerState(container, stopping);
-  if (state === undefined || !shouldRegister(labels)) return undefined;
+  if (state === undefined || isMesosContainer(container) || !shouldRegister(labels)) return undefined;
   const mode = containerNetworkMode(container);
   const ports = applyPortLabels(containerTaskPorts(container, mode, agent), labels);
   const framework = labels["dcos.framework"] || "docker";
@@ -49,10 +34,11 @@ export function containerToTask(
   const task: Task = {
     id: container.Id,
     framework: { id: localFrameworkId("docker", agent, framework), name: framework },
-    name: labels["dcos.task"] || container.Name.replace(/^\//, ""),
+    name: labels["dcos.task"] || containerName(container),
     discovery: { visibility: "cluster", ports: publishedPorts(ports) },
     agent,
-    addresses: mode === "host" ? agent.addresses.map((address) => ({ address })) : containerAddresses(container),
+    addresses:
+      mode === "host" ? agent.addresses.map((address) => ({ address })) : routableAddresses(container, overlays),
     mode,
     runtime: "docker",
     ports,
@@ -66,14 +52,14 @@ export function containerToTask(
 }
 
 function shouldRegister(labels: Readonly<Record<string, string>>): boolean {
-  if (labels["MESOS_TASK_ID"] !== undefined) return false;
+  const isNamed = labels["dcos.task"] !== undefined || labels["dcos.framework"] !== undefined;
   const hasL7Labels = extractL7Labels(Object.entries(labels)) !== undefined;
-  return hasL7Labels || labels["dcos.task"] !== undefined || Object.keys(labels).some(isVipLabel);
+  return isNamed || hasL7Labels || Object.keys(labels).some(isVipLabel);
 }
 
-function containerState({ State: { Status } }: ContainerInspection, stopping: boolean): TaskState | undefined {
-  if (Status === "running" || Status === "paused") return stopping ? "killing" : "running";
-  return Status === "restarting" ? "preparing" : undefined;
+function containerState(container: ContainerInspection, stopping: boolean): TaskState | undefined {
+  if (isRunning(container)) return stopping ? "killing" : "running";
+  return container.State.Status === "restarting" ? "preparing" : undefined;
 }
 
 /** A container is unhealthy while it is paused or until its health check passes. */
@@ -106,18 +92,20 @@ function isReachable(hostIp: string, agent: LocalAgent): boolean {
   );
 }
 
-function containerAddresses({ NetworkSettings }: ContainerInspection): TaskAddress[] {
-  return Object.entries(NetworkSettings.Networks ?? {})
-    .sort(([a], [b]) => (a < b ? -1 : 1))
-    .flatMap(([network, { IPAddress = "", GlobalIPv6Address = "" } = {}]) =>
-      [IPAddress, GlobalIPv6Address].flatMap((text) => {
-        const address = canonicalizeIp(text);
-        return address === undefined ? [] : [{ address, network }];
-      }),
-    );
-}
-
-function canonicalizeIp(text: string): string | undefined {
-  const ip = tryParseIp(text);
-  return ip === undefined ? undefined : formatIp(ip);
+/**
+ * Omits the addresses that exist only on this host, unless the container has no others. A closed network's address is
+ * used only if no open overlay provides that family, and then only one, so that the container is a single backend.
+ */
+function routableAddresses(container: ContainerInspection, overlays: Pick<LocalOverlays, "find">): TaskAddress[] {
+  const all = containerAddresses(container);
+  const routable = all.flatMap((entry) => {
+    const overlay = overlays.find(entry.address);
+    return overlay === undefined ? [] : { entry, closed: overlay.closed, isV6: entry.address.includes(":") };
+  });
+  if (routable.length === 0) return all;
+  return routable.flatMap((candidate) => {
+    const family = routable.filter(({ isV6 }) => isV6 === candidate.isV6);
+    const isUsed = !candidate.closed || (candidate === family[0] && family.every(({ closed }) => closed));
+    return isUsed ? candidate.entry : [];
+  });
 }

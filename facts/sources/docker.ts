@@ -1,42 +1,56 @@
-import { constants } from "node:os";
 import type { Cancel, Clock } from "../../lib/clock.ts";
 import { messageOf, NetError } from "../../lib/error.ts";
 import { every } from "../../lib/every.ts";
 import { type Loop, startLoop } from "../../lib/loop.ts";
 import { ShapeError } from "../../lib/shape.ts";
+import type { Endpoint } from "../fact.ts";
 import { keyOfTask, type Task } from "../task.ts";
 import type { LocalAgent } from "./agent.ts";
+import { type ContainerInspection, containerName, isRunning } from "./docker-container.ts";
+import { containerToEndpoint } from "./docker-endpoint.ts";
 import type { DockerEngine, EngineEvent } from "./docker-engine.ts";
+import { isStopSignal } from "./docker-signal.ts";
 import { containerToTask } from "./docker-task.ts";
+import { KeyedQueue } from "./keyed-queue.ts";
+import type { LocalOverlays } from "./overlays.ts";
 import { Problems } from "./problems.ts";
 import { diffTasks, isEmptyDelta, type Source, type SourceSink, type TaskMap } from "./source.ts";
 
 /** Maximum concurrent Docker requests. */
-const MAX_CONCURRENT_REQUESTS = 8;
+const MAX_CONCURRENT_REQUESTS = 32;
+/** A full listing uses only this many of them, so that events are still handled promptly. */
+const LISTING_CONCURRENCY = 8;
 /** Interval between checks for a new Docker installation. */
 const INSTALLATION_POLL_MS = 5000;
-/** Events that cannot change a task. */
+/** Events that cannot change a task or an endpoint. */
 const IRRELEVANT = /^(?:exec_|attach|detach|copy|archive-path|export|resize|top|commit|create$|oom$)/;
-/** Default stop signals. */
-const STOP_SIGNALS = new Set([constants.signals.SIGTERM, constants.signals.SIGKILL, constants.signals.SIGINT]);
 
 export interface DockerSourceOptions {
   readonly engine: DockerEngine;
   /** If this function returns false, the source reports no tasks and no problem. By default, Docker is required. */
   readonly isInstalled?: () => Promise<boolean>;
   readonly agent: LocalAgent;
+  readonly overlays: LocalOverlays;
+  /** Whether to report endpoints. Default: true. */
+  readonly hasEndpoints?: boolean;
   readonly clock: Clock;
   /** Returns a number in [0, 1). */
   readonly random: () => number;
-  /** Interval between full listings when no events arrive. Default: 60 s. */
+  /** Interval between full listings. Default: 60 s. */
   readonly listEveryMs?: number;
   /** Maximum retry delay. Default: 5 s. */
   readonly maxRetryMs?: number;
 }
 
-/** Reports local Docker containers that have dcos-net labels as tasks. */
+/** Reports local Docker containers as tasks if they have dcos-net labels, and as endpoints if they are on an overlay. */
 export function createDockerSource(options: DockerSourceOptions): Source {
   return new DockerSource(options);
+}
+
+interface KnownContainer {
+  readonly container: ContainerInspection;
+  readonly task: Task | undefined;
+  readonly endpoint: Endpoint | undefined;
 }
 
 /**
@@ -50,18 +64,18 @@ class DockerSource implements Source {
     (error) => this.#sink?.problem(error),
     (rest) => this.#sink?.problemResolved?.(rest),
   );
-  /** Containers with events since their last inspection. */
-  readonly #dirty = new Set<string>();
-  /** Containers that received a stop signal. */
-  readonly #stopping = new Set<string>();
-  /** Tasks by container ID. */
-  #tasks = new Map<string, Task>();
-  #reported: TaskMap | undefined;
+  /** Docker delays an inspection while it starts or stops that container, which must not delay other containers. */
+  readonly #inspections = new KeyedQueue((id) => this.#inspect(id), MAX_CONCURRENT_REQUESTS);
+  /** The signals that each container has received since it started. */
+  readonly #signals = new Map<string, Set<number>>();
+  /** Running and restarting containers by ID. */
+  readonly #containers = new Map<string, KnownContainer>();
+  #hasReported = false;
   #sink: SourceSink | undefined;
   #loop: Loop | undefined;
   #close: (() => void) | undefined;
   #cancelPoll: Cancel | undefined;
-  #needsFullListing = true;
+  #unsubscribe: (() => void) | undefined;
 
   constructor(options: DockerSourceOptions) {
     this.#options = options;
@@ -70,6 +84,9 @@ class DockerSource implements Source {
   start(sink: SourceSink): void {
     const { clock, random, listEveryMs = 60_000, maxRetryMs = 5000 } = this.#options;
     this.#sink = sink;
+    this.#unsubscribe = this.#options.overlays.subscribe(() => {
+      for (const [id, { container }] of this.#containers) this.#update(id, container);
+    });
     this.#loop = startLoop({
       run: () => this.#runPass(),
       clock,
@@ -84,6 +101,7 @@ class DockerSource implements Source {
 
   async stop(): Promise<void> {
     this.#sink = undefined;
+    this.#unsubscribe?.();
     this.#disconnect();
     await this.#loop?.stop();
     this.#cancelPoll?.();
@@ -101,7 +119,11 @@ class DockerSource implements Source {
   #disconnect(): void {
     this.#close?.();
     this.#close = undefined;
-    this.#needsFullListing = true;
+  }
+
+  #reconnect(error: unknown): void {
+    this.#handleFailure(error);
+    this.#loop?.request();
   }
 
   async #runPass(): Promise<void> {
@@ -110,93 +132,101 @@ class DockerSource implements Source {
       if ((await this.#options.isInstalled?.()) === false) return this.#awaitInstallation();
       await this.#listen();
     }
-    if (this.#needsFullListing || this.#dirty.size === 0) await this.#inspectAll();
-    else await this.#inspectDirty();
-    this.#problems.clear("engine");
-    this.#report();
+    await this.#inspectAll();
+    if (this.#close !== undefined) this.#problems.clear("engine");
+    this.#reportOnce();
   }
 
   #awaitInstallation(): void {
-    this.#tasks.clear();
+    for (const id of this.#containers.keys()) this.#update(id, undefined);
     this.#problems.clearAll();
-    this.#report();
+    this.#reportOnce();
     this.#cancelPoll = every(this.#options.clock, INSTALLATION_POLL_MS, () => this.#loop?.request());
   }
 
   async #listen(): Promise<void> {
     const close = await this.#options.engine.listen({
       event: (event) => this.#onEvent(event),
-      end: (error) => {
-        this.#handleFailure(error ?? new Error("the event stream ended"));
-        this.#loop?.request();
-      },
+      end: (error) => this.#reconnect(error ?? new Error("the event stream ended")),
     });
     this.#close = close;
   }
 
   #onEvent({ id, action, signal }: EngineEvent): void {
     if (IRRELEVANT.test(action)) return;
-    if (action === "kill" && STOP_SIGNALS.has(Number(signal))) this.#stopping.add(id);
-    else if (action === "start" || action === "die" || action === "destroy") this.#stopping.delete(id);
-    this.#dirty.add(id);
-    this.#loop?.request();
+    if (action === "kill") this.#signals.set(id, (this.#signals.get(id) ?? new Set<number>()).add(Number(signal)));
+    else if (action === "start" || action === "die" || action === "destroy") this.#signals.delete(id);
+    const connection = this.#close;
+    this.#inspections.request(id).catch((error) => {
+      // After a disconnect, the loop lists all containers again anyway.
+      if (this.#close === connection) this.#reconnect(error);
+    });
   }
 
   async #inspectAll(): Promise<void> {
-    this.#needsFullListing = false;
-    this.#dirty.clear();
+    const before = new Map(this.#containers);
     const ids = await this.#options.engine.list();
-    const found = new Map<string, Task>();
-    await this.#inspect(ids, found);
-    for (const id of this.#stopping) if (!found.has(id)) this.#stopping.delete(id);
-    this.#problems.retain(new Set(["engine", ...ids]));
-    this.#tasks = found;
-  }
-
-  async #inspectDirty(): Promise<void> {
-    const ids = [...this.#dirty];
-    this.#dirty.clear();
-    for (const id of ids) this.#tasks.delete(id);
-    await this.#inspect(ids, this.#tasks);
-  }
-
-  /** Inspects the containers and adds their tasks to `found`. */
-  async #inspect(ids: readonly string[], found: Map<string, Task>): Promise<void> {
     const rest = ids.values();
     const worker = async (): Promise<void> => {
-      for (const id of rest) {
-        const task = await this.#inspectTask(id);
-        if (task !== undefined) found.set(id, task);
-      }
+      for (const id of rest) await this.#inspections.request(id);
     };
-    await Promise.all(Array.from({ length: Math.min(MAX_CONCURRENT_REQUESTS, ids.length) }, worker));
+    await Promise.all(Array.from({ length: LISTING_CONCURRENCY }, worker));
+    for (const id of ids) before.delete(id);
+    // An unlisted container that has been inspected in the meantime has started since.
+    for (const [id, { container }] of before)
+      if (this.#containers.get(id)?.container === container) this.#update(id, undefined);
+    for (const id of this.#signals.keys()) if (!this.#containers.has(id)) this.#signals.delete(id);
   }
 
-  async #inspectTask(id: string): Promise<Task | undefined> {
-    const container = await this.#options.engine.inspect(id);
+  async #inspect(id: string): Promise<void> {
+    if (this.#sink !== undefined) this.#update(id, await this.#options.engine.inspect(id));
+  }
+
+  /** Reports the differences to the container's previous state. */
+  #update(id: string, container: ContainerInspection | undefined): void {
+    const { overlays, hasEndpoints = true } = this.#options;
+    const before = this.#containers.get(id);
+    const task = this.#toTask(id, container);
+    const endpoint = container && hasEndpoints ? containerToEndpoint(container, overlays) : undefined;
+    if (container !== undefined && (isRunning(container) || container.State.Status === "restarting"))
+      this.#containers.set(id, { container, task, endpoint });
+    else this.#containers.delete(id);
+
+    if (!Bun.deepEquals(before?.endpoint, endpoint)) {
+      const removed = endpoint === undefined && before?.endpoint !== undefined ? [before.endpoint.id] : [];
+      this.#sink?.changeEndpoints?.({ put: endpoint === undefined ? [] : [endpoint], removed });
+    }
+    if (!this.#hasReported) return;
+    const delta = diffTasks(toTaskMap(before?.task), toTaskMap(task));
+    if (!isEmptyDelta(delta)) this.#sink?.change(delta);
+  }
+
+  /** Records a problem, and returns undefined, if the container has an invalid label. */
+  #toTask(id: string, container: ContainerInspection | undefined): Task | undefined {
+    const { agent, overlays } = this.#options;
     try {
-      const task =
-        container === undefined ? undefined : containerToTask(container, this.#options.agent, this.#stopping.has(id));
+      const signals = [...(this.#signals.get(id) ?? [])];
+      const isStopping = container !== undefined && signals.some((signal) => isStopSignal(signal, container));
+      const task = container && containerToTask(container, agent, isStopping, overlays);
       this.#problems.clear(id);
       return task;
     } catch (error) {
       if (!(error instanceof ShapeError)) throw error;
-      const tried = `use the labels of container ${container?.Name.replace(/^\//, "") ?? id}`;
+      const tried = `use the labels of container ${container === undefined ? id : containerName(container)}`;
       const remedy = "recreate the container with valid labels to register it";
       this.#problems.note(id, new NetError("invalid", { tried, said: error.message, remedy }));
       return undefined;
     }
   }
 
-  #report(): void {
-    const tasks = new Map([...this.#tasks.values()].map((task) => [keyOfTask(task), task]));
-    const before = this.#reported;
-    this.#reported = tasks;
-    if (before === undefined) {
-      this.#sink?.replace([...tasks.values()]);
-      return;
-    }
-    const delta = diffTasks(before, tasks);
-    if (!isEmptyDelta(delta)) this.#sink?.change(delta);
+  /** Reports the initial task list. Later changes are reported per container. */
+  #reportOnce(): void {
+    if (this.#hasReported) return;
+    this.#hasReported = true;
+    this.#sink?.replace([...this.#containers.values()].flatMap(({ task }) => task ?? []));
   }
+}
+
+function toTaskMap(task: Task | undefined): TaskMap {
+  return new Map(task === undefined ? [] : [[keyOfTask(task), task]]);
 }

@@ -1,5 +1,5 @@
 import type { NetError } from "../../lib/error.ts";
-import type { LeadingMaster } from "../fact.ts";
+import type { Endpoint, LeadingMaster } from "../fact.ts";
 import { type Task, type TaskRef, taskRef } from "../task.ts";
 
 /** Changes to a set of tasks. */
@@ -14,6 +14,14 @@ export interface TaskEnd extends TaskRef {
   readonly at?: number;
 }
 
+/** Changes to a source's endpoints, which provide short names. */
+export interface EndpointDelta {
+  /** Added and modified endpoints. */
+  readonly put: readonly Endpoint[];
+  /** Endpoint IDs. */
+  readonly removed: readonly string[];
+}
+
 /** Receives a source's reports. Methods never throw. */
 export interface SourceSink {
   /**
@@ -23,6 +31,11 @@ export interface SourceSink {
   replace(tasks: readonly Task[]): void;
   /** Applies changes. A large initial set may arrive in batches through this method before `replace`. */
   change(delta: TaskDelta): void;
+  /**
+   * Applies changes to the source's endpoints. Report the initial set before the first call of `replace`, which
+   * withdraws the remaining endpoints of the previous run.
+   */
+  changeEndpoints?(delta: EndpointDelta): void;
   /**
    * Reports a problem. The same problem is not reported again unless it changes or recurs. The source keeps its tasks
    * and retries automatically.

@@ -7,7 +7,11 @@ export const DOCKER_SETTINGS = {
     "off",
     "Enable the dcos Docker network driver, and create a Docker network for each overlay.",
   ),
-  docker_tasks: choice(["off", "on"], "off", "Register Docker containers that have dcos-net labels as tasks."),
+  docker_tasks: choice(
+    ["off", "on"],
+    "off",
+    "Register Docker containers that have dcos-net labels as tasks, and publish the short names of containers.",
+  ),
   docker_socket: path(DEFAULT_DOCKER_SOCKET, "Docker Engine API socket."),
   docker_plugin_socket: path(
     "/run/docker/plugins/dcos.sock",

@@ -2,6 +2,7 @@ import { mkdtempSync, readdirSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { expect } from "chai";
+import type { ShortNameEntry } from "../../api/short-names.ts";
 import { cgroupName } from "../../lab/cgroup.ts";
 import { labLayout } from "../../lab/layout.ts";
 import type { LabStatus } from "../../lab/status.ts";
@@ -98,6 +99,19 @@ describePeer("two hosts with a Docker engine each", NEEDS, function () {
       { subnet: one, half: "lower", v6: false },
       { subnet: two, half: "lower", v6: false },
     ]);
+  });
+
+  it("list the short name of a container on the other host", async () => {
+    const lookUp = () => onHost(1, "dcos-net", "dns", "names", "DOCKER2.dcos", "--json").catch(() => "[]");
+    await eventually(HANG_MS, lookUp, (text) => text.includes("docker2"));
+    const found: readonly ShortNameEntry[] = JSON.parse(await lookUp());
+    expect(found).to.have.length(1);
+    expect(found[0]).to.include({ network: "dcos", container: "docker2", nodeName: "n2" });
+    expect(found[0]?.addresses).to.deep.equal(members[1]?.addresses);
+    expect(await onHost(1, "dcos-net", "dns", "names")).to.match(/^dcos +docker2 +n2 +9\.0\./m);
+    expect(await onHost(1, "sh", "-c", "dcos-net dns names absent; echo $?")).to.match(
+      /no container named absent.*\n1/,
+    );
   });
 
   if (IS_FULL) {

@@ -6,6 +6,7 @@ import type { Task } from "../../facts/task.ts";
 import { systemClock } from "../../lib/clock.ts";
 import { describeDocker } from "../support/docker-engines.ts";
 import { DockerMachine } from "../support/docker-machine.ts";
+import { FakeOverlays } from "../support/endpoints.ts";
 import { RecordingSink } from "../support/facts-sink.ts";
 import { seededRandom } from "../support/random.ts";
 import { SEED } from "../support/seed.ts";
@@ -39,7 +40,7 @@ describeDocker("the Docker task source with a real engine", [], () => {
     const engine = createDockerEngine(machine.socket, REPLY_MS);
     // The poll interval is so long that only events can reveal changes.
     const options = { engine, agent: AGENT, clock: systemClock, random, listEveryMs: 3_600_000 };
-    source = createDockerSource({ ...options, maxRetryMs: 500 });
+    source = createDockerSource({ ...options, overlays: new FakeOverlays({ "10.78.": "red" }), maxRetryMs: 500 });
     source.start(sink);
   }
 
@@ -105,6 +106,42 @@ describeDocker("the Docker task source with a real engine", [], () => {
     await names();
     await machine.docker("start", "slow");
     await eventuallyTask("slow", (task) => expect(task?.state).to.equal("running"));
+  });
+
+  it("follows the names, links and stop signal of a container on an overlay", async () => {
+    await machine.docker("network", "create", "--subnet", "10.78.0.0/24", "shop_back");
+    const published = (expected: readonly object[]) =>
+      retry(() => expect([...sink.endpoints.values()]).to.deep.equal(expected));
+    try {
+      start();
+      const options = ["--label", "dcos.framework=shop", "--hostname", "pg", "--stop-signal", "SIGWINCH"];
+      const id = (await machine.run("db_1", ...options)).slice(0, 12);
+      const connect = ["connect", "--ip", "10.78.0.9", "--alias", "sql", "--link", "cache:redis", "shop_back"];
+      await machine.docker("network", ...connect, "db_1");
+      const links = [{ alias: "redis", target: "cache" }];
+      const address = { address: "10.78.0.9", network: "shop_back" };
+      const aliases = [id, "pg", "sql"];
+      const networks = [{ overlay: "red", network: "shop_back", addresses: ["10.78.0.9"], aliases, links }];
+      await published([{ id, name: "db_1", networks }]);
+      expect(sink.named("db_1")?.addresses).to.deep.equal([address]);
+
+      await machine.docker("kill", "--signal", "SIGURG", "db_1");
+      await machine.docker("rename", "db_1", "db_2");
+      await published([{ id, name: "db_2", networks }]);
+      expect(sink.named("db_2")?.state).to.equal("running");
+      await machine.docker("kill", "--signal", "SIGWINCH", "db_2");
+      await eventuallyTask("db_2", (task) => expect(task?.state).to.equal("killing"));
+
+      await machine.docker("network", "disconnect", "shop_back", "db_2");
+      await published([]);
+      await machine.docker("network", ...connect, "db_2");
+      await published([{ id, name: "db_2", networks }]);
+      await machine.docker("kill", "db_2");
+      await published([]);
+    } finally {
+      await machine.clear();
+      await machine.docker("network", "rm", "shop_back");
+    }
   });
 
   it("reports a paused container as unhealthy", async () => {

@@ -1,10 +1,12 @@
-import type { SourceSink, TaskDelta } from "../../facts/sources/source.ts";
+import type { Endpoint } from "../../facts/fact.ts";
+import type { EndpointDelta, SourceSink, TaskDelta } from "../../facts/sources/source.ts";
 import { keyOfTask, type Task, taskKey } from "../../facts/task.ts";
 import type { NetError } from "../../lib/error.ts";
 
 /** A sink that records the updates from a task source. */
 export class RecordingSink implements SourceSink {
   readonly tasks = new Map<string, Task>();
+  readonly endpoints = new Map<string, Endpoint>();
   readonly problems: string[] = [];
   /** `replace` or `change`, one for each call. */
   readonly calls: string[] = [];
@@ -21,6 +23,11 @@ export class RecordingSink implements SourceSink {
     this.calls.push("change");
     for (const task of put) this.tasks.set(keyOfTask(task), task);
     for (const ref of removed) this.tasks.delete(taskKey(ref));
+  }
+
+  changeEndpoints({ put, removed }: EndpointDelta): void {
+    for (const endpoint of put) this.endpoints.set(endpoint.id, endpoint);
+    for (const id of removed) this.endpoints.delete(id);
   }
 
   problem(error: NetError): void {

@@ -88,7 +88,6 @@ const EXTERNAL_IMPORTS: Readonly<Record<string, readonly string[]>> = {
   "dns/own-endpoints.ts": ["node:os"],
   "dns/hosts.ts": ["node:dns/promises"],
   "dns/resolv-conf-file.ts": ["node:fs", "node:path"],
-  "facts/sources/docker.ts": ["node:os"],
   "facts/sources/file-watch.ts": ["node:fs"],
   "l7lb/acme/session.ts": ["node:crypto"],
   "l7lb/tls/make.ts": ["node:crypto"],

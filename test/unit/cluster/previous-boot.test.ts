@@ -2,9 +2,11 @@ import { expect } from "chai";
 import { LocalFacts } from "../../../cluster/local-facts.ts";
 import { discardPreviousBootTasks } from "../../../cluster/previous-boot.ts";
 import { TaskSources } from "../../../cluster/task-sources.ts";
+import type { Endpoint } from "../../../facts/fact.ts";
 import type { Source, SourceSink } from "../../../facts/sources/source.ts";
 import type { Task } from "../../../facts/task.ts";
 import { SILENT_LOG as log } from "../../support/definition.ts";
+import { endpointFact } from "../../support/endpoints.ts";
 import { nodeFact, sampleTask, taskFact, vipFact } from "../../support/facts.ts";
 import { fakeClock } from "../../support/fake-clock.ts";
 
@@ -12,6 +14,7 @@ const HERE = { id: "S0", addresses: ["10.0.0.1"] };
 const ELSEWHERE = { id: "S1", addresses: ["10.0.0.2"] };
 const CONTAINER = sampleTask({ id: "container", agent: HERE, runtime: "docker", observer: "node" });
 const MESOS_TASK = sampleTask({ id: "mesos", agent: HERE, observer: "node", at: 1 });
+const endpoint = (name: string) => endpointFact("n1", name, { overlay: "dcos", addresses: ["9.0.1.2"] }).body;
 const fromMaster = (id: string, agent = HERE): Task => sampleTask({ id, agent, observer: "master", at: 1 });
 
 /** Saves `tasks` in the boot `savedBootId`, and starts again in the boot "second" with a source that is still silent. */
@@ -22,6 +25,7 @@ function restart(savedBootId: string | undefined, tasks: readonly Task[], report
   before.publisher.publish("node", body);
   before.publisher.put(vipFact("n1", "web.shop", "11.0.0.1"));
   for (const task of tasks) before.publisher.publish("task", task);
+  for (const name of ["db", "web"]) before.publisher.publish("endpoint", endpoint(name));
   before.publisher.flush();
 
   const saved = { ...before.state(), savedAt: 5000 };
@@ -36,8 +40,18 @@ function restart(savedBootId: string | undefined, tasks: readonly Task[], report
     },
     async stop() {},
   };
-  new TaskSources({ sources: [source], member, previousBoot, clock, log, claim() {} }).start();
+  const createSources = () => new TaskSources({ sources: [source], member, previousBoot, clock, log, claim() {} });
+  let sources = createSources();
+  sources.start();
   return {
+    names: () => [...member.view.snapshot().endpoints.values()].map((fact) => fact.body.name).sort(),
+    report: (put: readonly Endpoint[], removed: readonly string[] = []) => sink?.changeEndpoints?.({ put, removed }),
+    problem: () => sources.reports()[0]?.problem,
+    async replaceSources() {
+      await sources.stop();
+      sources = createSources();
+      sources.start();
+    },
     view: member.view,
     visible: () => [...member.view.snapshot().tasks.values()].map((fact) => fact.body.id).sort(),
     respond: (found: readonly Task[]) => sink?.replace(found),
@@ -75,5 +89,42 @@ describe("saved tasks", () => {
     expect(visible()).to.deep.equal(["remote"]);
     view.apply([{ type: "put", fact: taskFact("master", { ...fromMaster("mesos"), at: 6_000_000 }, 2) }]);
     expect(visible(), "after the task is started again").to.deep.equal(["mesos", "remote"]);
+  });
+});
+
+describe("saved endpoints", () => {
+  it("stay after an agent restart until their source responds", () => {
+    const { names, report, respond } = restart("second", []);
+    report([endpoint("db")]);
+    expect(names()).to.deep.equal(["db", "web"]);
+    respond([]);
+    expect(names()).to.deep.equal(["db"]);
+    report([], ["db"]);
+    expect(names()).to.deep.equal([]);
+  });
+
+  it("are discarded after a reboot", () => {
+    expect(restart("first", []).names()).to.deep.equal([]);
+  });
+
+  it("are withdrawn if a replacement source does not report them", async () => {
+    const { names, report, respond, replaceSources } = restart("first", []);
+    report([endpoint("db"), endpoint("web")]);
+    respond([]);
+    await replaceSources();
+    report([endpoint("web")]);
+    expect(names()).to.deep.equal(["db", "web"]);
+    respond([]);
+    expect(names()).to.deep.equal(["web"]);
+  });
+
+  it("are replaced by a problem while the container's names are invalid", () => {
+    const { names, report, problem } = restart("first", []);
+    const invalid = endpointFact("n1", "db", { overlay: "dcos", addresses: ["9.0.1.2"], aliases: ["a\nb"] }).body;
+    report([invalid, endpoint("web")]);
+    expect(names()).to.deep.equal(["web"]);
+    expect(problem()).to.match(/^cannot publish the names of container db: .*aliases.*control character/);
+    report([], ["db"]);
+    expect(problem()).to.equal(undefined);
   });
 });

@@ -1,7 +1,10 @@
 import { expect } from "chai";
-import { type ContainerInspection, containerToTask } from "../../../../facts/sources/docker-task.ts";
+import type { ContainerInspection } from "../../../../facts/sources/docker-container.ts";
+import { containerToTask } from "../../../../facts/sources/docker-task.ts";
 import { ShapeError } from "../../../../lib/shape.ts";
+import { FakeOverlays } from "../../../support/endpoints.ts";
 
+const OVERLAYS = new FakeOverlays({ "9.": "dcos", "fd01:": "dcos6", "10.1.": "closed-a", "10.2.": "closed-b" });
 const AGENT = { id: "node-a", addresses: ["10.0.0.1"] };
 
 type Changes = Partial<Omit<ContainerInspection, "Config">> & { readonly labels?: Record<string, string> };
@@ -18,7 +21,7 @@ function inspection({ labels = { "dcos.task": "web" }, ...rest }: Changes = {}):
   };
 }
 
-const taskOf = (changes?: Changes, stopping = false) => containerToTask(inspection(changes), AGENT, stopping);
+const taskOf = (changes?: Changes, stopping = false) => containerToTask(inspection(changes), AGENT, stopping, OVERLAYS);
 
 describe("taskOfContainer", () => {
   it("ignores unlabeled, Mesos and stopped containers", () => {
@@ -60,6 +63,28 @@ describe("taskOfContainer", () => {
       { address: "fd77::9", network: "second" },
     ]);
   });
+
+  it("registers a container that has only a framework label", () => {
+    const task = taskOf({ labels: { "dcos.framework": "shop" } });
+    expect([task?.name, task?.framework.name]).to.deep.equal(["web-1", "shop"]);
+  });
+
+  for (const [title, given, published] of [
+    ["omits a host-only address beside an overlay", ["172.30.0.2", "9.0.1.2"], ["9.0.1.2"]],
+    ["omits a host-only address beside an IPv6 overlay", ["172.30.0.2", "fd01::2"], ["fd01::2"]],
+    ["prefers an open overlay to a closed one", ["10.1.0.2", "9.0.1.2", "fd01::2"], ["9.0.1.2", "fd01::2"]],
+    ["uses only one of two closed networks", ["172.30.0.2", "10.2.0.2", "10.1.0.2"], ["10.2.0.2"]],
+    ["uses a closed network for a family that no open overlay has", ["10.1.0.2", "fd01::2"], ["10.1.0.2", "fd01::2"]],
+  ] as const) {
+    it(title, () => {
+      const Networks = Object.fromEntries(
+        given.map((ip, index) => [`net${index}`, ip.includes(":") ? { GlobalIPv6Address: ip } : { IPAddress: ip }]),
+      );
+      expect(taskOf({ NetworkSettings: { Networks } })?.addresses.map(({ address }) => address)).to.deep.equal(
+        published,
+      );
+    });
+  }
 
   it("is in bridge mode on the default bridge or behind host ports, otherwise in container mode", () => {
     const modeOn = (NetworkMode: string, Ports = {}) =>

@@ -1,8 +1,9 @@
 import { expect } from "chai";
 import { createDockerSource } from "../../../../facts/sources/docker.ts";
+import type { ContainerInspection } from "../../../../facts/sources/docker-container.ts";
 import type { DockerEngine, EngineListener } from "../../../../facts/sources/docker-engine.ts";
-import type { ContainerInspection } from "../../../../facts/sources/docker-task.ts";
 import { NetError } from "../../../../lib/error.ts";
+import { FakeOverlays } from "../../../support/endpoints.ts";
 import { RecordingSink } from "../../../support/facts-sink.ts";
 import { type FakeClock, fakeClock } from "../../../support/fake-clock.ts";
 
@@ -10,7 +11,7 @@ const container = (id: string): ContainerInspection => ({
   Id: id,
   Name: `/${id}`,
   State: { Status: "running" },
-  Config: { Labels: { "dcos.task": id, ...(id === "invalid" && { VIP_0: "no port" }) } },
+  Config: { Labels: { "dcos.task": id, ...(id === "invalid" && { VIP_0: "no port" }) }, StopSignal: "SIGQUIT" },
   HostConfig: { NetworkMode: "bridge" },
   NetworkSettings: { Networks: { bridge: { IPAddress: "172.17.0.2" } } },
 });
@@ -20,6 +21,8 @@ class ScriptedEngine implements DockerEngine {
   readonly running = new Set<string>();
   readonly requested: string[] = [];
   listener: EngineListener | undefined;
+  /** Inspections of these containers wait for the promise, as they do while Docker starts a container. */
+  readonly blocked = new Map<string, Promise<void>>();
   closed = 0;
   broken = false;
   /** Runs after the engine has built its list but before it returns. */
@@ -36,7 +39,9 @@ class ScriptedEngine implements DockerEngine {
   async inspect(id: string): Promise<ContainerInspection | undefined> {
     this.requested.push(`inspect ${id}`);
     this.#check("inspect");
-    return this.running.has(id) ? container(id) : undefined;
+    const found = this.running.has(id) ? container(id) : undefined;
+    await this.blocked.get(id);
+    return found;
   }
 
   async listen(listener: EngineListener): Promise<() => void> {
@@ -58,14 +63,16 @@ describe("Docker source race conditions", () => {
   let engine = new ScriptedEngine();
   let sink = new RecordingSink();
   let clock: FakeClock = fakeClock();
+  let overlays = new FakeOverlays();
 
   beforeEach(async () => {
     [engine, sink, clock] = [new ScriptedEngine(), new RecordingSink(), fakeClock()];
+    overlays = new FakeOverlays({ "172.17.": "dcos" });
   });
 
   async function start(isInstalled = async () => true): Promise<() => Promise<void>> {
     const agent = { id: "node-a", addresses: ["10.0.0.1"] };
-    const source = createDockerSource({ engine, isInstalled, agent, clock, random: () => 0.5, listEveryMs: 60_000 });
+    const source = createDockerSource({ engine, isInstalled, agent, overlays, clock, random: () => 0.5 });
     source.start(sink);
     await clock.advance(20);
     return () => source.stop();
@@ -189,6 +196,49 @@ describe("Docker source race conditions", () => {
     engine.listener?.event({ id: "a", action: "start" });
     await clock.advance(20);
     expect(sink.named("a")?.state).to.equal("running");
+  });
+
+  it("drains on the container's own stop signal, even if a reload signal follows", async () => {
+    engine.running.add("a");
+    await start();
+    for (const signal of ["3", "1"]) engine.listener?.event({ id: "a", action: "kill", signal });
+    await clock.advance(20);
+    expect([sink.named("a")?.state, [...sink.endpoints.keys()]]).to.deep.equal(["killing", ["a"]]);
+  });
+
+  it("reports a container while the inspection of another one is blocked, and misses no later event", async () => {
+    await start();
+    const { promise, resolve } = Promise.withResolvers<void>();
+    engine.blocked.set("slow", promise);
+    for (const id of ["slow", "fast"]) {
+      engine.running.add(id);
+      engine.listener?.event({ id, action: "start" });
+    }
+    await clock.advance(0);
+    expect([...sink.endpoints.keys()]).to.deep.equal(["fast"]);
+    engine.running.delete("slow");
+    engine.listener?.event({ id: "slow", action: "die" });
+    resolve();
+    await clock.advance(20);
+    expect([sink.names(), [...sink.endpoints.keys()]]).to.deep.equal([["fast"], ["fast"]]);
+  });
+
+  it("publishes the names of a container with an invalid label", async () => {
+    engine.running.add("invalid");
+    await start();
+    expect([sink.names(), [...sink.endpoints.keys()]]).to.deep.equal([[], ["invalid"]]);
+  });
+
+  it("follows the node's subnets without querying the engine", async () => {
+    overlays.set({});
+    engine.running.add("a");
+    await start();
+    engine.requested.length = 0;
+    expect(sink.endpoints.size).to.equal(0);
+    overlays.set({ "172.17.": "red" });
+    expect(sink.endpoints.get("a")?.networks[0]?.overlay).to.equal("red");
+    overlays.set({});
+    expect([sink.endpoints.size, engine.requested]).to.deep.equal([0, []]);
   });
 
   it("disconnects when stopped", async () => {

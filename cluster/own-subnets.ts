@@ -1,0 +1,31 @@
+import type { LocalOverlay, LocalOverlays } from "../facts/sources/overlays.ts";
+import { contains, type Prefix, parseIp } from "../lib/address.ts";
+import type { Cluster } from "../overlay/cluster.ts";
+
+/** This node's subnets in all overlays, for the task sources. */
+export class OwnSubnets implements LocalOverlays {
+  readonly #listeners = new Set<() => void>();
+  #subnets: readonly { readonly subnet: Prefix; readonly overlay: LocalOverlay }[] = [];
+
+  /** Reads the subnets of node `self` from the cluster. */
+  update({ nodes, overlays }: Cluster, self: string): void {
+    const own = nodes.find(({ name }) => name === self);
+    const subnets = overlays.flatMap(({ name, closed = false }) => {
+      const { v4, v6 } = own?.subnets.get(name) ?? {};
+      return [v4, v6].flatMap((subnet) => (subnet === undefined ? [] : { subnet, overlay: { name, closed } }));
+    });
+    if (Bun.deepEquals(subnets, this.#subnets)) return;
+    this.#subnets = subnets;
+    for (const listener of this.#listeners) listener();
+  }
+
+  find(address: string): LocalOverlay | undefined {
+    const ip = parseIp(address);
+    return this.#subnets.find(({ subnet }) => contains(subnet, ip))?.overlay;
+  }
+
+  subscribe(listener: () => void): () => void {
+    this.#listeners.add(listener);
+    return () => this.#listeners.delete(listener);
+  }
+}

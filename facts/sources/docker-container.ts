@@ -1,0 +1,65 @@
+import { formatIp, tryParseIp } from "../../lib/address.ts";
+import type { TaskAddress } from "../task.ts";
+import type { PortMap } from "./docker-ports.ts";
+
+/** The fields used from `GET /containers/{id}/json` (Docker Engine API 1.24 and later). */
+export interface ContainerInspection {
+  readonly Id: string;
+  readonly Name: string;
+  readonly State: {
+    readonly Status: string;
+    readonly Health?: { readonly Status: string } | undefined;
+  };
+  readonly Config: {
+    readonly Hostname?: string | undefined;
+    readonly Labels?: Readonly<Record<string, string>> | null | undefined;
+    readonly ExposedPorts?: Readonly<Record<string, unknown>> | null | undefined;
+    /** A signal name or number. Podman reports a number as a JSON number. */
+    readonly StopSignal?: string | number | undefined;
+  };
+  readonly HostConfig: { readonly NetworkMode?: string | undefined };
+  readonly NetworkSettings: {
+    readonly Ports?: PortMap | null;
+    readonly Networks?: Readonly<Record<string, NetworkInspection | undefined>> | null;
+  };
+  /** Set if `HostConfig` and `NetworkSettings` come from another container, whose network this container shares. */
+  readonly sharesNetwork?: true;
+}
+
+interface NetworkInspection {
+  readonly IPAddress?: string;
+  readonly GlobalIPv6Address?: string;
+  readonly Aliases?: readonly string[] | null;
+  /** Entries of the form `name`, `name:alias` or `/name:/container/alias`. */
+  readonly Links?: readonly string[] | null;
+}
+
+export function containerName({ Name }: ContainerInspection): string {
+  return Name.replace(/^\//, "");
+}
+
+export function isRunning({ State: { Status } }: ContainerInspection): boolean {
+  return Status === "running" || Status === "paused";
+}
+
+/** The Mesos sources report the containers that Mesos started. */
+export function isMesosContainer({ Config }: ContainerInspection): boolean {
+  return Config.Labels?.["MESOS_TASK_ID"] !== undefined;
+}
+
+/** Returns a container's canonical addresses, sorted by Docker network name. */
+export function containerAddresses({ NetworkSettings }: ContainerInspection): Required<TaskAddress>[] {
+  return Object.entries(NetworkSettings.Networks ?? {})
+    .sort(([a], [b]) => (a < b ? -1 : 1))
+    .flatMap(([network, { IPAddress = "", GlobalIPv6Address = "" } = {}]) =>
+      [IPAddress, GlobalIPv6Address].flatMap((text) => {
+        const address = canonicalizeIp(text);
+        return address === undefined ? [] : [{ address, network }];
+      }),
+    );
+}
+
+export function canonicalizeIp(text: string): string | undefined {
+  const ip = tryParseIp(text);
+  return ip === undefined ? undefined : formatIp(ip);
+}

@@ -1,0 +1,116 @@
+import { expect } from "chai";
+import { type Asker, ShortNames } from "../../../dns/short-names.ts";
+import { type EndpointFact, factName } from "../../../facts/fact.ts";
+import { FactView } from "../../../facts/view.ts";
+import { endpointFact } from "../../support/endpoints.ts";
+
+/** Only `dcos` is open. The table belongs to node n1. */
+function setUp(...facts: readonly EndpointFact[]) {
+  const view = new FactView();
+  const put = (...added: readonly EndpointFact[]) => view.apply(added.map((fact) => ({ type: "put", fact })));
+  put(...facts);
+  const names = new ShortNames({ self: "n1", isClosed: (overlay) => overlay !== "dcos" });
+  names.follow(view);
+  const remove = (fact: EndpointFact) => view.apply([{ type: "remove", owner: fact.owner, name: factName(fact) }]);
+  return { view, names, put, remove, v4: (asker: Asker, name: string) => names.lookup(asker, name)?.ipv4.toSorted() };
+}
+
+const on = (...networks: readonly string[]): Asker => ({ networks, addresses: [] });
+const db = (owner: string, overlay: string, address: string, network = overlay) =>
+  endpointFact(owner, `${network}-db`, { overlay, network, addresses: [address], aliases: ["db"] });
+
+describe("short names", () => {
+  it("are scoped to the asker's networks, in order", () => {
+    const { v4 } = setUp(db("n2", "shop", "10.1.0.2"), db("n2", "blog", "10.2.0.2"));
+    expect(v4(on("shop"), "db")).to.deep.equal(["10.1.0.2"]);
+    expect(v4(on("front", "blog", "shop"), "db")).to.deep.equal(["10.2.0.2"]);
+    expect(v4(on("blog", "shop"), "db.shop")).to.deep.equal(["10.1.0.2"]);
+    for (const name of ["db", "db.shop", "shop-db", "", ".", ".front"])
+      expect(v4(on("front"), name)).to.equal(undefined);
+  });
+
+  it("ignore case and keep underscores and dots", () => {
+    const { v4 } = setUp(endpointFact("n2", "Book_DB", { overlay: "a.b", addresses: ["10.1.0.2"], aliases: ["x.Y"] }));
+    for (const name of ["book_db", "BOOK_db.", "X.y", "x.y.A.B.", "book_db.a.b"])
+      expect(v4(on("a.b"), name), name).to.deep.equal(["10.1.0.2"]);
+    for (const name of ["book-db", "x", "book_db.b", "book_db.a.b.lan"])
+      expect(v4(on("a.b"), name)).to.equal(undefined);
+  });
+
+  it("distinguish a missing address family from an unknown name", () => {
+    const { names } = setUp(db("n2", "shop", "fd02::2"));
+    expect(names.lookup(on("shop"), "db")).to.deep.equal({ ipv4: [], ipv6: ["fd02::2"], isLocal: false });
+  });
+
+  it("resolve to all replicas on a closed network", () => {
+    const { names } = setUp(db("n1", "shop", "10.1.0.2"), db("n2", "shop", "10.1.1.2", "other"));
+    expect(names.lookup(on("shop"), "db")?.ipv4).to.have.members(["10.1.0.2", "10.1.1.2"]);
+    expect(names.lookup(on("shop"), "db")?.isLocal).to.equal(true);
+  });
+
+  it("prefer local containers on an open overlay", () => {
+    const local = db("n1", "dcos", "9.0.1.2");
+    const { v4, remove } = setUp(local, db("n2", "dcos", "9.0.2.2"), db("n3", "dcos", "9.0.3.2"));
+    expect(v4(on("dcos"), "db")).to.deep.equal(["9.0.1.2"]);
+    remove(local);
+    expect(v4(on("dcos"), "db")).to.deep.equal(["9.0.2.2", "9.0.3.2"]);
+  });
+
+  it("keep two Docker networks on one open overlay apart, even while a container is down", () => {
+    const own = db("n1", "dcos", "9.0.1.2", "shop");
+    const web = endpointFact("n1", "web", { overlay: "dcos", network: "shop", addresses: ["9.0.1.9"] });
+    const { names, v4, remove } = setUp(
+      own,
+      web,
+      db("n1", "dcos", "9.0.1.3", "blog"),
+      db("n2", "dcos", "9.0.2.3", "blog"),
+    );
+    const asker = { networks: ["dcos"], addresses: ["9.0.1.9"] };
+    for (const name of ["db", "db.shop"]) expect(v4(asker, name)).to.deep.equal(["9.0.1.2"]);
+    expect([names.reverse(asker, "9.0.1.2"), names.reverse(asker, "9.0.1.3")]).to.deep.equal([
+      "shop-db.shop",
+      undefined,
+    ]);
+    remove(own);
+    expect(v4(asker, "db")).to.equal(undefined);
+  });
+
+  it("apply links only to the linking container, before other names", () => {
+    const links = [
+      { alias: "SQL", target: "shop-db" },
+      { alias: "db", target: "absent" },
+    ];
+    const other = endpointFact("n2", "sql", { overlay: "shop", addresses: ["10.1.1.7"] });
+    const { names, v4, put } = setUp(db("n2", "shop", "10.1.1.2"), other);
+    const asker = { networks: ["shop"], addresses: ["10.1.0.9"] };
+    const seen: boolean[] = [names.knows(asker)];
+    names.onChange(() => seen.push(names.knows(asker)));
+    put(endpointFact("n1", "web", { overlay: "shop", addresses: ["10.1.0.9"], links }));
+    expect(seen).to.deep.equal([false, true]);
+    expect([v4(asker, "sql"), v4(asker, "db")]).to.deep.equal([["10.1.1.2"], undefined]);
+    expect([v4(on("shop"), "sql"), v4(on("shop"), "db")]).to.deep.equal([["10.1.1.7"], ["10.1.1.2"]]);
+  });
+
+  it("answer reverse lookups on the asker's networks only", () => {
+    const { names } = setUp(db("n2", "shop", "10.1.1.2"));
+    expect(names.reverse(on("blog", "shop"), "10.1.1.2")).to.equal("shop-db.shop");
+    expect(names.reverse(on("blog"), "10.1.1.2")).to.equal(undefined);
+  });
+
+  it("follow a rename", () => {
+    const before = db("n2", "shop", "10.1.1.2");
+    const { v4, put } = setUp(before);
+    put({ ...before, body: { ...before.body, name: "renamed" } });
+    const found = ["shop-db", "renamed", "db"].map((name) => v4(on("shop"), name));
+    expect(found).to.deep.equal([undefined, ["10.1.1.2"], ["10.1.1.2"]]);
+  });
+
+  it("are hidden while their node is unreachable, and until a restarted node's new facts arrive", () => {
+    const { view, v4 } = setUp(db("n2", "shop", "10.1.1.2"));
+    const visible = (["unreachable", "returning", "alive", "forgotten"] as const).map((liveness) => {
+      view.apply([{ type: "owner", owner: "n2", liveness }]);
+      return v4(on("shop"), "db") !== undefined;
+    });
+    expect(visible).to.deep.equal([false, false, true, false]);
+  });
+});
