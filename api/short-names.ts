@@ -2,6 +2,7 @@ import { type Attachment, type Scope, ShortNames } from "../dns/short-names.ts";
 import type { EndpointLink } from "../facts/fact.ts";
 import type { Snapshot } from "../facts/view.ts";
 import { NetError } from "../lib/error.ts";
+import { listOverlayAssignments } from "../overlay/leader/overlay-entries.ts";
 import { memoByObject, paginate, readPage } from "./page.ts";
 import { readQuery } from "./query.ts";
 import type { ApiState } from "./state.ts";
@@ -70,7 +71,7 @@ export function buildShortNamePage(state: Pick<ApiState, "facts" | "self">, quer
 
 function listOverlays({ assignments }: Snapshot, self: string): Map<string, { readonly closed?: boolean }> {
   const own = assignments.get(self)?.body;
-  return new Map((own === undefined ? [] : own.overlays).map((overlay) => [overlay.name, overlay]));
+  return new Map((own === undefined ? [] : listOverlayAssignments(own)).map((overlay) => [overlay.name, overlay]));
 }
 
 /** The container name is truncated so that the key stays within the length limit of a cursor. */

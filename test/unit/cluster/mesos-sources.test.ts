@@ -3,6 +3,7 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { expect } from "chai";
 import { createMesosAgentSource, createMesosMasterSource } from "../../../cluster/mesos-sources.ts";
+import { OwnSubnets } from "../../../cluster/own-subnets.ts";
 import { type Config, readConfig } from "../../../host/config.ts";
 import { linuxFiles } from "../../../kernel/file.ts";
 import { systemClock } from "../../../lib/clock.ts";
@@ -22,6 +23,7 @@ function optionsOf(settings: Readonly<Record<string, string>>) {
   return {
     config: configOf(settings),
     agent,
+    overlays: new OwnSubnets(),
     bootId: "boot",
     files: linuxFiles,
     ...times,
