@@ -42,7 +42,7 @@ export interface DockerSourceOptions {
   readonly maxRetryMs?: number;
 }
 
-/** Reports local Docker containers as tasks if they have dcos-net labels, and as endpoints if they are on an overlay. */
+/** Reports local Docker containers as tasks if they have dcos-net labels, and as endpoints if they use an overlay. */
 export function createDockerSource(options: DockerSourceOptions): Source {
   return new DockerSource(options);
 }
