@@ -56,6 +56,8 @@ export class NetworkDriver {
   readonly #dependencies: NetworkDependencies;
   /** The requests that are waiting for their cluster network to be created. */
   readonly #pending = new Set<ClusterNetworkRequest>();
+  /** The IDs of the networks whose record is being written, and whose bridge does not exist yet. */
+  readonly #saving = new Set<string>();
 
   constructor(dependencies: NetworkDependencies) {
     this.#dependencies = dependencies;
@@ -64,6 +66,10 @@ export class NetworkDriver {
   /** Returns the overlays for which a user's CreateNetwork call is in progress. */
   pendingOverlays(): string[] {
     return [...this.#pending].map(({ name }) => name);
+  }
+
+  isSaving(network: string): boolean {
+    return this.#saving.has(network);
   }
 
   /** Handles CreateNetwork. If the option `network` names a missing cluster network, creates that network first. */
@@ -97,12 +103,15 @@ export class NetworkDriver {
     const existing = store.network(record.id);
     checkNetworkConflict(store.networks(), record);
     const overlay = resolveOverlay(overlays, record);
+    this.#saving.add(record.id);
     try {
       await store.putNetwork(existing ?? record);
       ensureBridge(kernel, buildBridgeSpec(record, overlay.mtu));
     } catch (error) {
       if (existing === undefined) store.removeNetwork(record.id);
       throw error;
+    } finally {
+      this.#saving.delete(record.id);
     }
     return {};
   }

@@ -21,7 +21,12 @@ export function parsePoolId(id: string): PoolName {
   const [overlay = "", pool = "", sub, ...rest] = id.split(",");
   const prefix = tryParsePrefix(pool);
   const part = sub === undefined ? undefined : tryParsePrefix(sub);
-  if (/^[\w-]+$/.test(overlay) && prefix !== undefined && (sub === undefined) === (part === undefined) && !rest.length)
+  if (
+    /^\w[\w.-]*$/.test(overlay) &&
+    prefix !== undefined &&
+    (sub === undefined) === (part === undefined) &&
+    !rest.length
+  )
     return { overlay, pool: prefix, sub: part };
   throw new NetError("invalid", {
     tried: `read pool id ${JSON.stringify(id)}`,

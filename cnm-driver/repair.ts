@@ -43,6 +43,8 @@ export class Repairer {
     for (const network of driver.store.networks()) {
       // The reconciler removes or reports such a network.
       if (hasLostOverlay(overlays, network)) continue;
+      // CreateNetwork is about to create the bridge, which is not drift.
+      if (driver.network.isSaving(network.id)) continue;
       const ranges = resolveOverlay(overlays, network).overlayRanges.map(formatPrefix).join();
       const rangesChanged = ranges !== this.#exemptRanges.get(network.id);
       exemptRanges.set(network.id, ranges);

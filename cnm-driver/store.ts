@@ -8,7 +8,7 @@ const VERSION = 1;
 /** Maximum record size in bytes. */
 const RECORD_LIMIT = 1 << 20;
 const ID = /^[0-9a-f]{64}$/;
-const TEMPORARY_FILE = /^(?:(?:network|endpoint)-[0-9a-f]{64}|addresses-[\w-]+)\.json\.(?:\d+\.tmp|part)$/;
+const TEMPORARY_FILE = /^(?:(?:network|endpoint)-[0-9a-f]{64}|addresses-[\w.-]+)\.json\.(?:\d+\.tmp|part)$/;
 const decoder = new TextDecoder();
 
 /**

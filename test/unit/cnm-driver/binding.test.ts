@@ -177,6 +177,12 @@ describe("Docker networks that are bound to a cluster network", () => {
     expect((await call("IpamDriver.RequestPool", {}))["PoolID"]).to.equal("dcos,9.0.1.128/25");
   });
 
+  it("can be selected explicitly for the dcos IPAM driver, also if the name has a dot", async () => {
+    plugin.driver.overlays.set([buildClosed("shop.v2", 5)]);
+    const { PoolID } = await call("IpamDriver.RequestPool", { Options: { overlay: "shop.v2" } });
+    expect((await call("IpamDriver.RequestAddress", { PoolID }))["Address"]).to.equal("10.5.1.134/29");
+  });
+
   it("route each network's range, and the services through one internal network", async () => {
     await create("shared", {}, false, SHARED_POOL);
     expect(await attach("shared", { Interface: { Address: "9.0.1.140/25" } })).to.deep.equal(["9.0.0.0/8"]);

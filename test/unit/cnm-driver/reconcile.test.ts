@@ -210,6 +210,17 @@ describe("the reconciliation with the Docker engine", () => {
     expect(engine.created.map(({ name }) => name)).to.deep.equal(["dcos"]);
   });
 
+  it("does not repair a network whose record is still being written", async () => {
+    const { kernel, driver } = plugin;
+    const Options = { "com.docker.network.generic": { network: "dcos" } };
+    const fields = { NetworkID: NETWORK, Options, IPv4Data: [{ AddressSpace: "null", Pool: "0.0.0.0/0" }] };
+    const created = driver.network.createNetwork({ at: "", fields }, OVERLAYS);
+    new Repairer({ kernel, driver, files: linuxFiles, log: SILENT_LOG }).pass(OVERLAYS);
+    expect([driver.store.networks().length, kernel.link("d-dcos")]).to.deep.equal([1, undefined]);
+    await created;
+    expect(kernel.link("d-dcos")).to.include({ kind: "bridge" });
+  });
+
   it("records leases from Docker's built-in IPAM and rejects an address used by another network", async () => {
     await start();
     expect(leases()).to.deep.equal([`9.0.1.140: docker-${ENDPOINT}`]);
