@@ -19,6 +19,7 @@ import { listenersFeature } from "./listeners/feature.ts";
 import { networkFeature } from "./network/feature.ts";
 import { overlayFeature } from "./overlay/feature.ts";
 import { settingsFeature } from "./settings/feature.ts";
+import { shortNamesFeature } from "./short-names/feature.ts";
 import { statusFeature } from "./status/feature.ts";
 import { systemdFeature } from "./systemd/feature.ts";
 
@@ -34,6 +35,7 @@ export const FEATURES: readonly Feature[] = [
   containerFirewallFeature,
   hostFirewallFeature,
   dnsFeature,
+  shortNamesFeature,
   dcosRulesFeature,
   hostMetadataFeature,
   l4lbFeature,

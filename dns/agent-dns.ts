@@ -22,6 +22,7 @@ import type { DnsRecord } from "./record.ts";
 import type { DnsReport, DnsState } from "./report.ts";
 import { selectUpstreams } from "./resolv-conf.ts";
 import { ResolvConfFile } from "./resolv-conf-file.ts";
+import type { SandboxHandover } from "./sandbox/handover.ts";
 import { DnsServer } from "./server.ts";
 import type { DnsSettings } from "./settings.ts";
 import { traceName } from "./trace.ts";
@@ -56,6 +57,8 @@ export interface Handover {
   readonly workers: number;
   /** True if the agent had not loaded all records. Older releases omit this field. */
   readonly isPartial?: boolean;
+  /** The containers in which to resolve short names. Older releases omit and ignore this field. */
+  readonly sandboxes?: SandboxHandover;
 }
 
 export interface AgentDnsOptions {

@@ -1,4 +1,4 @@
-import { type Ip, ipBytes, type Prefix, parseIp } from "../lib/address.ts";
+import { formatIp, type Ip, ipBytes, type Prefix, parseIp, tryParseIp } from "../lib/address.ts";
 import { toHex } from "../lib/bytes.ts";
 import type { Name } from "./name.ts";
 
@@ -8,6 +8,14 @@ import type { Name } from "./name.ts";
  */
 export function reverseName(address: string): Name {
   return reverseLabels(parseIp(address), 128);
+}
+
+/** Returns the canonical address that a PTR name stands for, or undefined for any other name. */
+export function parseReverseName(name: Name): string | undefined {
+  const labels = name.split(".").slice(0, -2).reverse();
+  const text = name.endsWith(".ip6.arpa") ? labels.join("").replace(/.{4}(?!$)/g, "$&:") : labels.join(".");
+  const ip = tryParseIp(text);
+  return ip !== undefined && reverseLabels(ip, 128) === name ? formatIp(ip) : undefined;
 }
 
 /**

@@ -4,6 +4,7 @@ import type { Cancel, Clock } from "../lib/clock.ts";
 import { messageOf } from "../lib/error.ts";
 import { every } from "../lib/every.ts";
 import type { Log } from "../lib/log.ts";
+import { findAlias } from "./answer.ts";
 import { EXTENDED_ERROR, RCODE } from "./codes.ts";
 import { ServerCookies } from "./cookie.ts";
 import { type Endpoint, formatEndpoint } from "./endpoint.ts";
@@ -111,6 +112,17 @@ export class DnsServer {
   /** Returns the endpoints bound so far. */
   bound(): readonly BoundEndpoint[] {
     return this.#bound;
+  }
+
+  /** Returns true if the name belongs to a local zone. */
+  serves(name: Name): boolean {
+    const alias = findAlias(name, this.#authority.aliases);
+    return alias !== undefined || this.#options.zones.zoneOf(name) !== undefined;
+  }
+
+  /** Answers a query that another listener received. Returns undefined to drop the query. Never throws or rejects. */
+  answer(message: Uint8Array, transport: Transport): Promise<Uint8Array | undefined> | Uint8Array | undefined {
+    return this.#answer(message, transport);
   }
 
   /** Returns fast path statistics. */

@@ -36,8 +36,8 @@ export function listenTcp(
   port: number,
   answer: AnswerMessage,
   clock: Clock = systemClock,
+  limiter: Pick<ConnectionLimiter, "admit"> = new ConnectionLimiter("dns", clock),
 ): TcpServer {
-  const limiter = new ConnectionLimiter("dns", clock);
   const connections = new Set<Socket<Connection>>();
   let isEnding = false;
   const answerOrEnd = (socket: Socket<Connection>): void => {

@@ -269,6 +269,12 @@ export class Netlink {
     trySystemCall("close", this.descriptor);
   }
 
+  /** Closes the socket on another thread. After an nftables change, closing waits for an RCU grace period. */
+  closeAsync(): Promise<void> {
+    const { close } = require("node:fs") as typeof import("node:fs");
+    return new Promise((resolve) => close(this.descriptor, () => resolve()));
+  }
+
   /** Numbers and sends the messages, adding `flags` to the last message. Returns the first sequence number. */
   private send(messages: readonly Uint8Array[], flags: number): number {
     const { datagram, first } = this.buildDatagram(messages, flags);

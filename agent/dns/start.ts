@@ -2,8 +2,9 @@ import type { FeatureState } from "../../api/state.ts";
 import { snapshotPath } from "../../cluster/cluster-mode.ts";
 import { createMesosCaller } from "../../cluster/mesos-sources.ts";
 import type { ClusterSource } from "../../cluster/source.ts";
-import { AgentDns } from "../../dns/agent-dns.ts";
+import { AgentDns, type Handover } from "../../dns/agent-dns.ts";
 import { getListenEndpoints, type MesosDnsConfig } from "../../dns/mesos/config.ts";
+import type { SandboxHandover } from "../../dns/sandbox/handover.ts";
 import { parseDnsSettings } from "../../dns/settings.ts";
 import type { NodeFact } from "../../facts/fact.ts";
 import type { Config } from "../../host/config.ts";
@@ -13,6 +14,7 @@ import { parseVipSettings, vipRanges } from "../../l4lb/settings.ts";
 import { ViewReadiness } from "../../l4lb/view-readiness.ts";
 import { formatPrefix } from "../../lib/address.ts";
 import { systemClock } from "../../lib/clock.ts";
+import { messageOf } from "../../lib/error.ts";
 import type { Files } from "../../lib/files.ts";
 import type { Log } from "../../lib/log.ts";
 import type { Retries } from "../../lib/retries.ts";
@@ -38,6 +40,16 @@ export interface DnsDependencies {
   readonly notifyStateChanged: () => void;
 }
 
+/** The resolver inside containers, which takes part in the handovers with the standby responder. */
+export interface DnsCompanion {
+  /** Starts serving the running containers. Never rejects. */
+  takeOver(): Promise<void>;
+  /** Returns undefined if there is no container to serve. */
+  handover(): SandboxHandover | undefined;
+  /** Stops serving. On a restart, the standby responder is already running. */
+  release(): Promise<void>;
+}
+
 /** Timeout for each step of the takeover from the standby responder. */
 const TAKEOVER_TIMEOUT_MS = 5000;
 const POLL_INTERVAL_MS = 5;
@@ -46,6 +58,8 @@ const POLL_INTERVAL_MS = 5;
 export class RunningDns implements RunningFeature {
   readonly dns: AgentDns;
   readonly state: Pick<FeatureState, "dns">;
+  /** Returns true while records may still be missing after the start. */
+  readonly isLoading: () => boolean;
   readonly #dependencies: DnsDependencies;
   readonly #mesosDns: MesosDns | undefined;
   readonly #mesosMirror: MesosMirror | undefined;
@@ -56,6 +70,7 @@ export class RunningDns implements RunningFeature {
   readonly #stopRequested = Promise.withResolvers<void>();
   readonly #hostResolver: HostResolver;
   #crashStandby: CrashStandby | undefined;
+  #companion: DnsCompanion | undefined;
   #hasFeatureNames = false;
   #isServing = false;
   #isStopped = false;
@@ -74,6 +89,7 @@ export class RunningDns implements RunningFeature {
     this.#mesosDns = mesosDns;
     const settings = parseDnsSettings(config);
     void retries.attempt("restore the previous dns_resolv_conf", () => releasePreviousResolvConf(config, files));
+    this.isLoading = this.#watchLoading();
     this.dns = new AgentDns({
       settings,
       vipRanges: vipRanges(parseVipSettings(config)),
@@ -81,7 +97,7 @@ export class RunningDns implements RunningFeature {
       log,
       node: source.self.id,
       view,
-      isLoading: this.#watchLoading(),
+      isLoading: this.isLoading,
       dcosMasters: masters && (() => masters.addresses),
       ...(mesosDns &&
         mesosConfig && {
@@ -127,6 +143,11 @@ export class RunningDns implements RunningFeature {
     this.#expectedNames.push(published);
   }
 
+  /** Call this method before `ready`. */
+  setCompanion(companion: DnsCompanion): void {
+    this.#companion = companion;
+  }
+
   reload(config: Config): void {
     const settings = parseDnsSettings(config);
     this.#hostResolver.reconfigure(settings);
@@ -151,6 +172,7 @@ export class RunningDns implements RunningFeature {
     if (hasStandby) await waitAtMost(TAKEOVER_TIMEOUT_MS, Promise.race([allNamesLoaded, this.#stopRequested.promise]));
     if (this.#isStopped) return;
     this.dns.listen();
+    const containersServed = this.#companion?.takeOver();
     const deadline = systemClock.monotonic() + TAKEOVER_TIMEOUT_MS;
     while (!this.#isStopped && !this.dns.isListening() && systemClock.monotonic() < deadline)
       await Bun.sleep(POLL_INTERVAL_MS);
@@ -159,6 +181,7 @@ export class RunningDns implements RunningFeature {
     // Configure the host's resolver before stopping the standby responder. Otherwise, the exiting standby would switch
     // the host back to its original name servers.
     await this.#hostResolver.start();
+    await containersServed;
     if (hasStandby && !this.#isStopped) stopStandby(files, config.run_dir);
     await allNamesLoaded;
     if (config.migration_mode !== "none" && !this.#isStopped)
@@ -182,9 +205,23 @@ export class RunningDns implements RunningFeature {
     const { zones } = this.dns.names;
     if (reason === "leave" || isAnswering) stopStandby(files, runDir);
     if (reason === "restart" && isAnswering)
-      await startStandby({ handover: this.dns.handover(), zones, config, files, log });
+      await startStandby({ handover: this.#buildHandover(), zones, config, files, log });
+    await this.#companion?.release();
     await this.#hostResolver.stop();
     await this.dns.stop();
+  }
+
+  #buildHandover(): Handover {
+    const handover = this.dns.handover();
+    try {
+      const sandboxes = this.#companion?.handover();
+      return { ...handover, ...(sandboxes && { sandboxes }) };
+    } catch (error) {
+      this.#dependencies.log.warn("short names are unavailable until the next agent starts", {
+        problem: messageOf(error),
+      });
+      return handover;
+    }
   }
 
   #watchLoading(): () => boolean {

@@ -4,6 +4,7 @@ import { readHandover } from "../../agent/dns/handover.ts";
 import { findAgent } from "../../agent/run-dir.ts";
 import { TABLE_BYTES } from "../../dns/agent-dns.ts";
 import { startForwarder } from "../../dns/forwarding.ts";
+import { startStandbyResolver } from "../../dns/sandbox/handover.ts";
 import { DnsServer } from "../../dns/server.ts";
 import { Zones } from "../../dns/zones.ts";
 import { readConfigFromEnv } from "../../host/config.ts";
@@ -67,6 +68,9 @@ async function runStandby(app: App, runDir: string): Promise<void> {
   inherited.close();
   const deadline = performance.now() + BIND_TIMEOUT_MS;
   while (server.bound().length < listen.length && performance.now() < deadline) await Bun.sleep(POLL_INTERVAL_MS);
+  const resolver =
+    handover.sandboxes &&
+    (await startStandbyResolver(handover.sandboxes, { kernel: app.kernel, clock: systemClock, log, cluster: server }));
   const path = standbyPath(runDir);
   const shutdown = waitForShutdownSignal();
   // A repeated signal must not end the process before it has answered its pending queries.
@@ -83,6 +87,7 @@ async function runStandby(app: App, runDir: string): Promise<void> {
   // Remove the file only if it still names this process, because a newer standby responder may have replaced it.
   if (findStandby(app.files, runDir)?.pid === process.pid) app.files.remove(path);
   await failOverHost(app, config);
+  await resolver?.stop();
   await server.stop();
   forwarder.stop();
   log.info("an agent answers names again, or none came");

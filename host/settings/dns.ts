@@ -42,6 +42,11 @@ export const DNS_SETTINGS = {
   ),
   dns_cluster_id: text("", "DC/OS cluster public key in z-base-32. Enables names under <id>.dcos.directory.", 63),
   dns_search: list("", "Domains to prepend to the search list in dns_resolv_conf.", 1000),
+  short_names: choice(
+    ["on", "off"],
+    "on",
+    "Resolve container and cluster names inside Docker containers on overlays. Requires dns and docker.",
+  ),
   mesos_dns: choice(
     ["off", "on"],
     "off",

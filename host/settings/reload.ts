@@ -115,6 +115,7 @@ export const RELOAD_CLASSES: Readonly<Record<Key, ReloadClass>> = {
   dns_public_command: "restart",
   dns_cluster_id: "restart",
   dns_search: "restart",
+  short_names: "restart",
   mesos_dns: "restart",
   mesos_dns_file: "restart",
   dns_notrack: "restart",

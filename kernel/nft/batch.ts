@@ -20,6 +20,7 @@ const NEWSETELEM = 12;
 const DELSETELEM = 14;
 const BATCH_BEGIN = 0x10;
 const BATCH_END = 0x11;
+const TABLE_IS_OWNED = 0x2;
 const SET_IS_MAP = 0x8;
 const VERDICT_TYPE = 0xffffff00;
 
@@ -139,7 +140,23 @@ const RULE_COMMENT = /^(.*) comment "([^"]*)"$/;
 function addRule(ref: ObjectRef, rest: string): Uint8Array | undefined {
   const [, rule = rest, comment] = RULE_COMMENT.exec(rest) ?? [];
   const expressions = compileRule(rule, ref.family);
-  if (expressions === undefined) return undefined;
+  return expressions && encodeRuleMessage(ref, expressions, comment);
+}
+
+/** Encodes a rule that the supported syntax cannot express. */
+export function encodeRule(family: string, table: string, chain: string, expressions: readonly Write[]): Request {
+  const tried = () => `add a rule to nftables chain ${family} ${table} ${chain}`;
+  return { message: encodeRuleMessage({ family, table, name: chain }, expressions), tried };
+}
+
+/** Encodes the creation of a table that the kernel removes when the sending socket closes (Linux 5.12). */
+export function encodeOwnedTable(family: string, table: string): Request {
+  const attributes = [textAttribute(1, table), u32(2, TABLE_IS_OWNED)];
+  const tried = () => `add nftables table ${family} ${table}`;
+  return { message: message(NEWTABLE, 0, { family, table, name: "" }, attributes), tried };
+}
+
+function encodeRuleMessage(ref: ObjectRef, expressions: readonly Write[], comment?: string): Uint8Array {
   const list: Write = (writer) =>
     writer.nest(4 | NESTED, (each) => {
       for (const write of expressions) write(each);

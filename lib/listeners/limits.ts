@@ -20,6 +20,8 @@ export const LISTENER_LIMITS = {
   api: { total: 1024, perClient: 256, handshakeMs: 10_000, idleMs: 60_000 },
   /** RFC 7766 section 6.2.2 recommends a loose quota, because one address may represent many resolvers. */
   dns: { total: 1024, perClient: 256, handshakeMs: 10_000, idleMs: 10_000 },
+  /** The DNS listeners inside all containers together. Each container counts as one client. */
+  "container-dns": { total: 1024, perClient: 64, handshakeMs: 10_000, idleMs: 10_000 },
   "mesos-dns": { total: 1024, perClient: 256, handshakeMs: 10_000, idleMs: 10_000 },
   /** The Docker engine is the only client. */
   "docker-plugin": { total: 512, perClient: 512, handshakeMs: 10_000, idleMs: 60_000 },

@@ -65,7 +65,7 @@ const KERNEL_USERS = new Set([
   "dns/fast/workers.ts",
   "l4lb/probe.ts",
 ]);
-const KERNEL_USING_DIRECTORIES = ["l4lb/dataplanes/"];
+const KERNEL_USING_DIRECTORIES = ["l4lb/dataplanes/", "dns/sandbox/"];
 const KERNEL_TYPES = new Set(["kernel/kernel.ts", "kernel/nft/nftables.ts", "kernel/conntrack.ts", "kernel/ipvs.ts"]);
 
 /** Features may import the fact types, which define the data that nodes exchange. */

@@ -1,0 +1,20 @@
+import { clusterFeature } from "../cluster/feature.ts";
+import { dnsFeature } from "../dns/feature.ts";
+import { dockerFeature } from "../docker/feature.ts";
+import type { Feature } from "../feature.ts";
+
+/** The resolver inside Docker containers. */
+export const shortNamesFeature: Feature = {
+  name: "short-names",
+  isEnabled: (config) => config.short_names === "on" && config.dns === "on" && config.docker === "on",
+  async start(context) {
+    const { RunningShortNames } = await import("./start.ts");
+    return new RunningShortNames({
+      ...context,
+      source: context.get(clusterFeature).source,
+      dns: context.get(dnsFeature),
+      docker: context.get(dockerFeature),
+    });
+  },
+  resources: async (host, log) => (await import("./resources.ts")).shortNameResources(host, log),
+};

@@ -1,0 +1,91 @@
+import type { ClusterSource } from "../../cluster/source.ts";
+import { hostVethName } from "../../cnm-driver/endpoint-link.ts";
+import type { SandboxHandover } from "../../dns/sandbox/handover.ts";
+import { SANDBOX_TABLES, type SandboxEndpoint, SandboxResolver } from "../../dns/sandbox/resolver.ts";
+import { ShortNames } from "../../dns/short-names.ts";
+import type { Kernel } from "../../kernel/kernel.ts";
+import type { Clock } from "../../lib/clock.ts";
+import type { Log } from "../../lib/log.ts";
+import type { Retries } from "../../lib/retries.ts";
+import type { DnsCompanion, RunningDns } from "../dns/start.ts";
+import type { DockerService } from "../docker/start.ts";
+import type { AppliedOverlay, RunningFeature } from "../feature.ts";
+import { locateEndpoints } from "./namespaces.ts";
+
+const SERVE_OPERATION = "resolve short names in Docker containers";
+const RESTORE_OPERATION = "resolve short names in running Docker containers";
+const IMPACT = "the container cannot resolve the names of containers on other hosts";
+
+export interface ShortNamesDependencies {
+  readonly kernel: Kernel;
+  readonly clock: Clock;
+  readonly log: Log;
+  readonly retries: Retries;
+  readonly source: ClusterSource;
+  readonly dns: RunningDns;
+  readonly docker: DockerService;
+}
+
+/** Connects the resolver inside containers to the Docker driver, the cluster's facts and the DNS server. */
+export class RunningShortNames implements RunningFeature, DnsCompanion {
+  readonly #dependencies: ShortNamesDependencies;
+  readonly #resolver: SandboxResolver;
+  readonly #unfollow: () => void;
+  #closedOverlays: ReadonlySet<string> = new Set();
+
+  constructor(dependencies: ShortNamesDependencies) {
+    const { kernel, clock, log, retries, source, dns, docker } = dependencies;
+    this.#dependencies = dependencies;
+    const known = source.current()?.cluster;
+    if (known !== undefined) this.overlayApplied({ cluster: known });
+    const shortNames = new ShortNames({ self: source.self.id, isClosed: (name) => this.#closedOverlays.has(name) });
+    this.#unfollow = shortNames.follow(source.facts.view);
+    this.#resolver = new SandboxResolver({
+      table: SANDBOX_TABLES.agent,
+      kernel,
+      clock,
+      log,
+      shortNames,
+      cluster: dns.dns.server,
+      isLoading: dns.isLoading,
+      // The host end of a veth pair has a carrier once Docker has activated the other end in the container.
+      isRunning: (endpointId) => kernel.link(hostVethName(endpointId))?.running === true,
+      onProblem: (problem) => retries.note(SERVE_OPERATION, problem, IMPACT),
+    });
+    docker.observe({
+      attach: (attachment) => this.#resolver.attachAll(locateEndpoints(kernel, [attachment])),
+      detach: (endpointId) => this.#resolver.detach(endpointId),
+    });
+    dns.setCompanion(this);
+  }
+
+  overlayApplied({ cluster }: Pick<AppliedOverlay, "cluster">): void {
+    this.#closedOverlays = new Set(cluster.overlays.filter(({ closed }) => closed === true).map(({ name }) => name));
+  }
+
+  takeOver(): Promise<void> {
+    return this.#dependencies.retries.attempt(RESTORE_OPERATION, () => this.#resolver.attachAll(this.#listEndpoints()));
+  }
+
+  handover(): SandboxHandover | undefined {
+    const { source } = this.#dependencies;
+    const endpoints = this.#listEndpoints();
+    if (endpoints.length === 0) return undefined;
+    const facts = [...source.facts.view.snapshot().endpoints.values()];
+    return { self: source.self.id, closedOverlays: [...this.#closedOverlays], endpoints, facts };
+  }
+
+  async release(): Promise<void> {
+    this.#dependencies.docker.observe(undefined);
+    this.#unfollow();
+    await this.#resolver.stop();
+  }
+
+  /** The resolver keeps running until the DNS feature has started the standby responder and calls `release`. */
+  stop(): void {}
+
+  #listEndpoints(): SandboxEndpoint[] {
+    const { kernel, docker } = this.#dependencies;
+    return locateEndpoints(kernel, docker.attachments());
+  }
+}

@@ -1,0 +1,200 @@
+import { contains, ipFromBytes, type Prefix } from "../../lib/address.ts";
+import type { Clock } from "../../lib/clock.ts";
+import { withTimeLimit } from "../../lib/time-limit.ts";
+import { CLASS, FLAG, RCODE, TYPE } from "../codes.ts";
+import { decodeQuery, HEADER_BYTES, type Query, readRecord, u16 } from "../message.ts";
+import type { Name } from "../name.ts";
+import { addressData, type RecordData } from "../record.ts";
+import { emptyReply, encodeReply, type Reply } from "../reply.ts";
+import { maxResponseBytes, type Transport } from "../respond.ts";
+import { parseReverseName } from "../reverse.ts";
+import type { DnsServer } from "../server.ts";
+import type { Asker, ShortNameAddresses, ShortNames } from "../short-names.ts";
+
+const TTL_SECONDS = 5;
+/** How long a new container's first queries wait for its own fact, which holds its links. */
+export const MAX_ASKER_WAIT_MS = 1000;
+/** How long a failed lookup waits for the name while a starting agent loads its records. */
+export const MAX_LOADING_WAIT_MS = 2000;
+const WAIT_POLL_MS = 5;
+/** Further queries do not wait. */
+const MAX_WAITING = 64;
+/** The runtime answers its own names at once. It takes longer only if it has forwarded the query. */
+export const RUNTIME_PROBE_MS = 250;
+/** Lifetime and maximum number of the cached results of such probes. */
+const PROBE_CACHE_MS = TTL_SECONDS * 1000;
+const MAX_PROBES = 256;
+
+/** The types that Docker answers for a container's name. It forwards all other types. */
+const SHORT_NAME_TYPES: ReadonlySet<number> = new Set([TYPE.A, TYPE.AAAA, TYPE.MX]);
+
+/** The names that the resolver serves in every container. */
+export interface NameSources {
+  readonly shortNames: Pick<ShortNames, "lookup" | "reverse" | "knows">;
+  readonly cluster: Pick<DnsServer, "serves" | "answer">;
+  /** Returns true while names may still be missing after a start. */
+  readonly isLoading: () => boolean;
+}
+
+export interface ContainerAnswersOptions extends NameSources {
+  readonly asker: () => Asker;
+  /** Queries the runtime's resolver. Returns undefined on failure. */
+  readonly relay: (message: Uint8Array, transport: Transport) => Promise<Uint8Array | undefined>;
+  /** Lists the subnets of the container's networks that use another driver. */
+  readonly listOtherSubnets: () => readonly Prefix[];
+  readonly clock: Clock;
+}
+
+interface Request {
+  readonly message: Uint8Array;
+  readonly query: Query;
+  readonly transport: Transport;
+}
+
+type Response = Promise<Uint8Array | undefined> | Uint8Array | undefined;
+
+/** Answers one container's queries from the short names, the cluster's zones or the runtime's resolver. */
+export class ContainerAnswers {
+  readonly #options: ContainerAnswersOptions;
+  readonly #probes = new Map<Name, Promise<boolean>>();
+  #otherSubnets: readonly Prefix[] = [];
+  #probesExpireAt = Number.NEGATIVE_INFINITY;
+  #askerDeadline: number | undefined;
+  #waiting = 0;
+
+  constructor(options: ContainerAnswersOptions) {
+    this.#options = options;
+  }
+
+  /** Returns undefined to drop the message. Answers synchronously if possible. */
+  answer(message: Uint8Array, transport: Transport): Response {
+    const { shortNames, asker, clock } = this.#options;
+    const decoded = decodeQuery(message);
+    if (decoded.outcome === "dropped") return undefined;
+    const request = { message, query: decoded.query, transport };
+    if (decoded.outcome === "refused") return this.#relay(request);
+    if (isSingleLabel(request.query.name) && !shortNames.knows(asker())) {
+      this.#askerDeadline ??= clock.monotonic() + MAX_ASKER_WAIT_MS;
+      if (clock.monotonic() < this.#askerDeadline)
+        return this.#waitUntil(() => shortNames.knows(asker()), this.#askerDeadline).then(() => this.#resolve(request));
+    }
+    return this.#resolve(request);
+  }
+
+  #resolve(request: Request): Response {
+    const { shortNames, cluster, asker, isLoading } = this.#options;
+    const { name, type } = request.query;
+    if (type === TYPE.PTR) return this.#resolveAddress(request);
+    const found = this.#lookUp(request.query);
+    if (found !== undefined) return this.#answerShortName(request, found);
+    // A single label can be both a container on another network and the top of a zone, such as `zk`.
+    if (!isSingleLabel(name)) {
+      return cluster.serves(name) ? cluster.answer(request.message, request.transport) : this.#relay(request);
+    }
+    const isMissing = isLoading() && shortNames.lookup(asker(), name) === undefined;
+    return isMissing ? this.#relayWhileLoading(request) : this.#relay(request);
+  }
+
+  #lookUp({ name, type }: Query): ShortNameAddresses | undefined {
+    const { shortNames, asker } = this.#options;
+    return SHORT_NAME_TYPES.has(type) ? shortNames.lookup(asker(), name) : undefined;
+  }
+
+  async #resolveAddress(request: Request): Promise<Uint8Array | undefined> {
+    const { shortNames, cluster, asker } = this.#options;
+    const { message, query, transport } = request;
+    const address = parseReverseName(query.name);
+    const target = address === undefined ? undefined : shortNames.reverse(asker(), address);
+    if (target !== undefined) return encodeAnswers(request, [{ type: "PTR", target }]);
+    const reply = cluster.serves(query.name) ? await cluster.answer(message, transport) : undefined;
+    // The runtime knows a local container before the cluster does.
+    return hasAnswers(reply) ? reply : this.#relay(request);
+  }
+
+  #answerShortName(request: Request, found: ShortNameAddresses): Response {
+    const probe = found.isLocal ? undefined : this.#probeRuntime(request.query);
+    if (probe === undefined) return encodeAddresses(request, found);
+    return probe.then((isRuntimeName) => (isRuntimeName ? this.#relay(request) : encodeAddresses(request, found)));
+  }
+
+  /**
+   * Checks whether a container on one of the other networks has the name, because a remote container must not shadow
+   * it. Returns undefined if there is no other network.
+   */
+  #probeRuntime(query: Query): Promise<boolean> | undefined {
+    const { listOtherSubnets, relay, clock } = this.#options;
+    if (clock.monotonic() >= this.#probesExpireAt || this.#probes.size >= MAX_PROBES) {
+      this.#probes.clear();
+      this.#otherSubnets = listOtherSubnets();
+      this.#probesExpireAt = clock.monotonic() + PROBE_CACHE_MS;
+    }
+    const subnets = this.#otherSubnets;
+    if (subnets.length === 0) return undefined;
+    return this.#probes.getOrInsertComputed(query.name, async () => {
+      const probe = encodeAddressQuery(query);
+      const reply = await withTimeLimit(RUNTIME_PROBE_MS, relay(probe, "udp"), clock, async () => undefined);
+      const record = hasAnswers(reply) ? readRecord(reply, probe.length) : undefined;
+      if (reply === undefined || record?.type !== TYPE.A || record.end - record.dataAt !== 4) return false;
+      const ip = ipFromBytes(reply.subarray(record.dataAt, record.end));
+      return subnets.some((subnet) => contains(subnet, ip));
+    });
+  }
+
+  async #relay(request: Request): Promise<Uint8Array> {
+    const reply = await this.#options.relay(request.message, request.transport);
+    return reply ?? encode(request, emptyReply(RCODE.SERVFAIL));
+  }
+
+  async #relayWhileLoading(request: Request): Promise<Uint8Array | undefined> {
+    const { isLoading, clock } = this.#options;
+    const deadline = clock.monotonic() + MAX_LOADING_WAIT_MS;
+    const reply = await this.#relay(request);
+    const isDenied = (u16(reply, 2) & 0xf) !== RCODE.NOERROR;
+    if (isDenied) await this.#waitUntil(() => !isLoading() || this.#lookUp(request.query) !== undefined, deadline);
+    const found = this.#lookUp(request.query);
+    return found === undefined ? reply : this.#answerShortName(request, found);
+  }
+
+  async #waitUntil(isDone: () => boolean, deadline: number): Promise<void> {
+    const { clock } = this.#options;
+    if (this.#waiting >= MAX_WAITING) return;
+    this.#waiting++;
+    while (!isDone() && clock.monotonic() < deadline)
+      await new Promise<void>((resolve) => clock.schedule(WAIT_POLL_MS, resolve));
+    this.#waiting--;
+  }
+}
+
+function isSingleLabel(name: Name): boolean {
+  return name !== "" && !name.includes(".");
+}
+
+function hasAnswers(reply: Uint8Array | undefined): reply is Uint8Array {
+  return reply !== undefined && u16(reply, 6) > 0;
+}
+
+/** Encodes a query of type A for the name in `query`. */
+function encodeAddressQuery({ question }: Query): Uint8Array {
+  const message = new Uint8Array(HEADER_BYTES + question.length);
+  message.set([0, 0, FLAG.RD >> 8, 0, 0, 1]);
+  message.set(question, HEADER_BYTES);
+  message.set([0, TYPE.A, 0, CLASS.IN], message.length - 4);
+  return message;
+}
+
+/** Rotates the addresses by query ID, to spread clients across replicas. */
+function encodeAddresses(request: Request, { ipv4, ipv6 }: ShortNameAddresses): Uint8Array {
+  const { id, type } = request.query;
+  const addresses = type === TYPE.A ? ipv4 : type === TYPE.AAAA ? ipv6 : [];
+  const first = id % Math.max(1, addresses.length);
+  return encodeAnswers(request, [...addresses.slice(first), ...addresses.slice(0, first)].map(addressData));
+}
+
+function encodeAnswers(request: Request, records: readonly RecordData[]): Uint8Array {
+  const answers = records.map((data) => ({ name: request.query.name, ttl: TTL_SECONDS, data }));
+  return encode(request, { rcode: RCODE.NOERROR, authoritative: true, answers, authority: [], additional: [] });
+}
+
+function encode({ query, transport }: Request, reply: Reply): Uint8Array {
+  return encodeReply(query, reply, { limit: maxResponseBytes(query, transport), recursion: true });
+}

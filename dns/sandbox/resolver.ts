@@ -1,0 +1,208 @@
+import type { Cancel } from "../../lib/clock.ts";
+import { messageOf } from "../../lib/error.ts";
+import { every } from "../../lib/every.ts";
+import { ConnectionLimiter } from "../../lib/listeners/limiter.ts";
+import type { Asker } from "../short-names.ts";
+import { Sandbox, type SandboxEnvironment } from "./sandbox.ts";
+
+/** The nftables tables in a container. The agent and the standby responder overlap during a handover. */
+export const SANDBOX_TABLES = { agent: "dcos_names", standby: "dcos_names_standby" } as const;
+
+/**
+ * Docker 20.10 creates the namespace after Join, and makes no further call before the container runs. It needs tens of
+ * milliseconds to configure the namespace, so fast polling precedes the first query.
+ */
+const APPEAR_POLL_MS = 2;
+export const APPEAR_TIMEOUT_MS = 30_000;
+const FIRST_RETRY_MS = 50;
+/** Interval between checks for namespaces that are gone, and the maximum interval between retries. */
+export const CHECK_INTERVAL_MS = 5000;
+
+/** A container's connection to one network. */
+export interface SandboxEndpoint {
+  readonly endpointId: string;
+  readonly namespacePath: string;
+  /** The overlay's name. */
+  readonly network: string;
+  /** Canonical addresses without a prefix length. */
+  readonly addresses: readonly string[];
+}
+
+export interface SandboxResolverOptions extends SandboxEnvironment {
+  /** Returns true if the endpoint's container is running, so that its namespace must exist. */
+  readonly isRunning: (endpointId: string) => boolean;
+  /** Receives the current problem, or undefined once every container is served. */
+  readonly onProblem: (problem: string | undefined) => void;
+}
+
+interface Container {
+  readonly path: string;
+  readonly endpoints: Map<string, SandboxEndpoint>;
+  /** Monotonic time until which a missing namespace is expected to appear. */
+  appearDeadline: number;
+  asker: Asker;
+  sandbox?: Sandbox | undefined;
+  /** The latest attempt to open the sandbox. Never rejects. */
+  opening?: Promise<void>;
+  cancelRetry?: Cancel;
+  retryMs: number;
+  problem?: string | undefined;
+}
+
+/** Runs a resolver in the network namespace of each attached container. */
+export class SandboxResolver {
+  readonly #options: SandboxResolverOptions;
+  readonly #limiter: ConnectionLimiter;
+  /** Containers by namespace path. */
+  readonly #containers = new Map<string, Container>();
+  readonly #closing = new Set<Promise<void>>();
+  readonly #cancelChecks: Cancel;
+  #isStopped = false;
+
+  constructor(options: SandboxResolverOptions) {
+    this.#options = options;
+    this.#limiter = new ConnectionLimiter("container-dns", options.clock);
+    this.#cancelChecks = every(options.clock, CHECK_INTERVAL_MS, () => this.#releaseDeadNamespaces());
+  }
+
+  /**
+   * Resolves after the first attempt to serve each container. A missing namespace is watched, and a failure is reported
+   * and retried. Never rejects.
+   */
+  async attachAll(endpoints: readonly SandboxEndpoint[]): Promise<void> {
+    if (this.#isStopped) return;
+    // Register first, so that a container is never served with only some of its networks.
+    const containers = [...new Set(endpoints.map((endpoint) => this.#register(endpoint)))];
+    for (const [index, container] of containers.entries()) {
+      if (index > 0) await new Promise(setImmediate);
+      if (!this.#isAttached(container)) continue;
+      container.opening ??= this.#open(container);
+      await container.opening;
+    }
+  }
+
+  /** Removes an endpoint. The namespace is released with its last endpoint. */
+  detach(endpointId: string): void {
+    for (const container of this.#containers.values()) {
+      if (!container.endpoints.delete(endpointId)) continue;
+      updateAsker(container);
+      if (container.endpoints.size > 0) return;
+      this.#containers.delete(container.path);
+      container.cancelRetry?.();
+      this.#setProblem(container, undefined);
+      this.#release(container);
+    }
+  }
+
+  /** Answers the pending queries and leaves every container. */
+  async stop(): Promise<void> {
+    const containers = [...this.#containers.values()];
+    this.#isStopped = true;
+    this.#containers.clear();
+    this.#cancelChecks();
+    for (const { cancelRetry } of containers) cancelRetry?.();
+    await Promise.all(containers.map(({ opening }) => opening));
+    await Promise.allSettled(containers.map(({ sandbox }) => sandbox?.drain()));
+    for (const container of containers) this.#release(container);
+    await Promise.all(this.#closing);
+  }
+
+  #register(endpoint: SandboxEndpoint): Container {
+    const { namespacePath: path, endpointId } = endpoint;
+    if (!this.#containers.get(path)?.endpoints.has(endpointId)) this.detach(endpointId);
+    const container = this.#containers.getOrInsertComputed(path, () => ({
+      path,
+      endpoints: new Map(),
+      appearDeadline: this.#options.clock.monotonic() + APPEAR_TIMEOUT_MS,
+      asker: { networks: [], addresses: [] },
+      retryMs: FIRST_RETRY_MS,
+    }));
+    container.endpoints.set(endpointId, endpoint);
+    updateAsker(container);
+    return container;
+  }
+
+  #isAttached(container: Container): boolean {
+    return this.#containers.get(container.path) === container;
+  }
+
+  async #open(container: Container): Promise<void> {
+    const { kernel, clock, isRunning } = this.#options;
+    try {
+      const netns = kernel.openNetns(container.path);
+      if (netns === undefined) {
+        if (clock.monotonic() < container.appearDeadline) return this.#retry(container, APPEAR_POLL_MS);
+        if ([...container.endpoints.keys()].some(isRunning))
+          throw new Error(`network namespace ${container.path} is not visible to the agent`);
+        this.#retry(container, CHECK_INTERVAL_MS);
+      } else {
+        container.sandbox = new Sandbox(this.#options, netns, () => container.asker);
+        await container.sandbox.open(this.#limiter);
+      }
+      this.#setProblem(container, undefined);
+    } catch (error) {
+      this.#release(container);
+      this.#setProblem(container, messageOf(error));
+      this.#retry(container, container.retryMs);
+      container.retryMs = Math.min(CHECK_INTERVAL_MS, container.retryMs * 2);
+    }
+  }
+
+  #retry(container: Container, delayMs: number): void {
+    if (!this.#isAttached(container)) return;
+    container.cancelRetry = this.#options.clock.schedule(delayMs, () => {
+      container.opening = this.#open(container);
+    });
+  }
+
+  #release(container: Container): void {
+    const { sandbox, opening, path } = container;
+    if (sandbox === undefined) return;
+    container.sandbox = undefined;
+    const closing: Promise<void> = Promise.resolve(opening)
+      .then(() => sandbox.close())
+      .catch((error: unknown) => {
+        this.#options.log.warn("cannot remove the DNS redirect", { namespace: path, problem: messageOf(error) });
+      })
+      .finally(() => this.#closing.delete(closing));
+    this.#closing.add(closing);
+  }
+
+  /** A crashed runtime reports no detachment, and the sockets would keep the container's interfaces alive. */
+  #releaseDeadNamespaces(): void {
+    for (const container of this.#containers.values()) {
+      if (container.sandbox === undefined || this.#isMounted(container.sandbox)) continue;
+      container.appearDeadline = 0;
+      this.#release(container);
+      this.#retry(container, CHECK_INTERVAL_MS);
+    }
+  }
+
+  #isMounted({ netns: { path, id } }: Sandbox): boolean {
+    try {
+      const current = this.#options.kernel.openNetns(path);
+      current?.close();
+      return current?.id === id;
+    } catch {
+      // An error, such as a lack of descriptors, does not show that the container is gone.
+      return true;
+    }
+  }
+
+  #setProblem(container: Container, problem: string | undefined): void {
+    if (container.problem === problem) return;
+    container.problem = problem;
+    const [first, ...others] = [...this.#containers.values()].filter((each) => each.problem !== undefined);
+    const more = others.length === 0 ? "" : ` (and ${others.length} more)`;
+    this.#options.onProblem(first && `container ${first.asker.addresses[0] ?? first.path}${more}: ${first.problem}`);
+  }
+}
+
+/** Sorts the networks by name, so that their precedence does not depend on the order of attachment. */
+function updateAsker(container: Container): void {
+  const endpoints = [...container.endpoints.values()];
+  container.asker = {
+    networks: [...new Set(endpoints.map(({ network }) => network))].sort(),
+    addresses: endpoints.flatMap(({ addresses }) => addresses),
+  };
+}

@@ -1,0 +1,132 @@
+import type { Kernel, Netns } from "../../kernel/kernel.ts";
+import { PortRedirect } from "../../kernel/nft/port-redirect.ts";
+import { formatIp, type Prefix, parseIp } from "../../lib/address.ts";
+import type { Clock } from "../../lib/clock.ts";
+import { messageOf } from "../../lib/error.ts";
+import type { ConnectionLimiter } from "../../lib/listeners/limiter.ts";
+import type { Log } from "../../lib/log.ts";
+import type { Endpoint } from "../endpoint.ts";
+import type { Transport } from "../respond.ts";
+import type { Asker } from "../short-names.ts";
+import { type AnswerMessage, listenTcp, type TcpServer } from "../tcp.ts";
+import { ContainerAnswers, type NameSources } from "./answer.ts";
+import { RELAY_MARK, Relay } from "./relay.ts";
+import { UdpListener } from "./udp.ts";
+
+/** The address of Docker's resolver in every container. */
+const DOCKER_RESOLVER: Endpoint = { ip: parseIp("127.0.0.11"), port: 53 };
+
+const DRAIN_TIMEOUT_MS = 2000;
+const DRAIN_POLL_MS = 10;
+
+export interface SandboxEnvironment extends NameSources {
+  /** The name of the nftables table in each container. */
+  readonly table: string;
+  readonly kernel: Kernel;
+  readonly clock: Clock;
+  readonly log: Log;
+}
+
+/** The resolver in one container's network namespace: its sockets and the redirect to them. */
+export class Sandbox {
+  readonly netns: Netns;
+  readonly #environment: SandboxEnvironment;
+  readonly #asker: () => Asker;
+  readonly #inner: Kernel;
+  readonly #relay: Relay;
+  readonly #answers: ContainerAnswers;
+  readonly #udp = new UdpListener((message) => this.#answer(message, "udp"));
+  #tcp: TcpServer | undefined;
+  #redirect: PortRedirect | undefined;
+  #pending = 0;
+  #isClosed = false;
+
+  /** Takes ownership of `netns`. */
+  constructor(environment: SandboxEnvironment, netns: Netns, asker: () => Asker) {
+    this.netns = netns;
+    this.#environment = environment;
+    this.#asker = asker;
+    this.#inner = environment.kernel.within(netns);
+    const enter = <T>(action: () => T): T => this.#inner.enter(action);
+    this.#relay = new Relay({ target: DOCKER_RESOLVER, enter, clock: environment.clock });
+    this.#answers = new ContainerAnswers({
+      ...environment,
+      asker,
+      relay: (message, transport) => this.#relay.exchange(message, transport),
+      listOtherSubnets: () => this.#listOtherSubnets(),
+    });
+  }
+
+  /** Starts answering the container's queries. If this method throws, the caller must call `close`. */
+  async open(limiter: ConnectionLimiter): Promise<void> {
+    const { table, clock } = this.#environment;
+    const hostname = formatIp(DOCKER_RESOLVER.ip);
+    // Docker may not have reached this step yet. While the link is down, the kernel treats the address as a broadcast
+    // address, and a socket bound to it would reply from another address.
+    this.#configure((kernel) => kernel.apply([{ do: "link.set", dev: "lo", set: { up: true } }]));
+    const udp = await this.#inner.enter(() => this.#udp.listen(hostname));
+    this.#inner.enter(() => {
+      const admit: ConnectionLimiter["admit"] = (_address, close) =>
+        limiter.admit(this.#asker().addresses[0] ?? this.netns.path, close);
+      this.#tcp = listenTcp(hostname, 0, (message) => this.#answer(message, "tcp"), clock, { admit });
+      const to = { udp, tcp: this.#tcp.port };
+      this.#redirect = new PortRedirect({ table, ...DOCKER_RESOLVER, to, bypassMark: RELAY_MARK });
+    });
+  }
+
+  /** Passes new queries to the next resolver in the container, and waits for the pending queries. */
+  async drain(): Promise<void> {
+    const { clock } = this.#environment;
+    const deadline = clock.monotonic() + DRAIN_TIMEOUT_MS;
+    this.#redirect?.retire();
+    // The first pause lets the event loop read the queries that are still in the socket.
+    do await new Promise<void>((resolve) => clock.schedule(DRAIN_POLL_MS, resolve));
+    while (this.#pending + this.#udp.queued > 0 && clock.monotonic() < deadline);
+  }
+
+  /** Removes the redirect and releases every reference to the namespace. */
+  async close(): Promise<void> {
+    this.#isClosed = true;
+    const removed = this.#redirect?.close();
+    this.#redirect = undefined;
+    this.#udp.close();
+    this.#tcp?.stop();
+    this.#relay.close();
+    this.netns.close();
+    await removed;
+  }
+
+  #answer(message: Uint8Array, transport: Transport): ReturnType<AnswerMessage> {
+    try {
+      const reply = this.#answers.answer(message, transport);
+      if (!(reply instanceof Promise)) return reply;
+      this.#pending++;
+      return reply.catch((error: unknown) => this.#handleFailure(error)).finally(() => this.#pending--);
+    } catch (error) {
+      return this.#handleFailure(error);
+    }
+  }
+
+  #handleFailure(error: unknown): undefined {
+    this.#environment.log.error("answering failed", { error: messageOf(error) });
+  }
+
+  #listOtherSubnets(): Prefix[] {
+    if (this.#isClosed) return [];
+    const { addresses } = this.#asker();
+    return this.#configure((kernel) => kernel.addresses())
+      .filter(({ scope, address: { ip } }) => scope === "global" && ip.family === 4)
+      .map(({ address }) => address)
+      .filter(({ ip }) => !addresses.includes(formatIp(ip)));
+  }
+
+  /** Runs an action with a temporary netlink socket, which saves a descriptor for each container. */
+  #configure<T>(action: (kernel: Kernel) => T): T {
+    const kernel = this.#environment.kernel.within(this.netns);
+    try {
+      return action(kernel);
+    } finally {
+      kernel.close();
+    }
+  }
+}
