@@ -1,0 +1,294 @@
+import { mkdtempSync, readdirSync, rmSync } from "node:fs";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+import { expect } from "chai";
+import * as packet from "dns-packet";
+import { locateEndpoints } from "../../agent/short-names/namespaces.ts";
+import { shortNameResources } from "../../agent/short-names/resources.ts";
+import { hostVethName } from "../../cnm-driver/endpoint-link.ts";
+import { DockerStore } from "../../cnm-driver/store.ts";
+import { MAX_RELAYED } from "../../dns/sandbox/relay.ts";
+import {
+  APPEAR_TIMEOUT_MS,
+  CHECK_INTERVAL_MS,
+  SANDBOX_TABLES,
+  SandboxResolver,
+  type SandboxResolverOptions,
+} from "../../dns/sandbox/resolver.ts";
+import { listenTcp } from "../../dns/tcp.ts";
+import type { Config } from "../../host/config.ts";
+import { linuxFiles } from "../../kernel/file.ts";
+import { openLinux } from "../../kernel/linux.ts";
+import { systemClock } from "../../lib/clock.ts";
+import type { Log } from "../../lib/log.ts";
+import { decoded, queryBytes } from "../support/dns.ts";
+import { fakeClock } from "../support/fake-clock.ts";
+import { type Namespace, Namespaces } from "../support/namespaces.ts";
+import { needsRoot } from "../support/needs-root.ts";
+import { CLUSTER_NAME, containerFact, nameSources, summarize } from "../support/sandbox-names.ts";
+import { TEST_LIMIT_MS, until } from "../support/wait.ts";
+
+const ADDRESS = "127.0.0.11";
+const FACTS = [
+  containerFact("n1", "app", "red", "10.1.1.2"),
+  containerFact("n1", "app", "blue", "10.2.1.2"),
+  containerFact("n2", "db", "red", "10.1.2.2"),
+  containerFact("n2", "db", "blue", "10.2.2.2"),
+];
+const OWN_ADDRESS = { red: "10.1.1.2", blue: "10.2.1.2" };
+const RUNTIME_ANSWER = "NOERROR 192.0.2.1";
+
+/** Stands in for Docker's resolver. It never answers the name `silent`. */
+function answerAsRuntime(message: Uint8Array): Uint8Array | undefined {
+  const { id, questions = [] } = decoded(message);
+  const name = questions[0]?.name ?? "";
+  if (name === "silent") return undefined;
+  return packet.encode({ type: "response", id, questions, answers: [{ type: "A", name, data: "192.0.2.1" }] });
+}
+
+const countDescriptors = (): number => readdirSync("/proc/self/fd").length;
+
+describe("the resolver inside a network namespace", function () {
+  this.timeout(TEST_LIMIT_MS);
+  const kernel = openLinux();
+  const logged: string[] = [];
+  const record = (event: string) => void logged.push(event);
+  const log = { debug() {}, info() {}, warn: record, error: record } as unknown as Log;
+  let directory: string;
+  let namespaces: Namespaces;
+  let undo: (() => unknown)[];
+  let problem: string | undefined;
+
+  before(needsRoot);
+  beforeEach(() => {
+    directory = mkdtempSync(join(tmpdir(), "sandbox-"));
+    namespaces = new Namespaces(kernel, directory);
+    undo = [];
+    problem = undefined;
+  });
+  afterEach(async () => {
+    for (const step of undo.reverse()) await step();
+    namespaces.close();
+    rmSync(directory, { recursive: true });
+    expect(logged.splice(0)).to.deep.equal([]);
+  });
+
+  function startResolver(changes: Partial<SandboxResolverOptions> = {}): SandboxResolver {
+    const resolver = new SandboxResolver({
+      ...nameSources(FACTS),
+      table: SANDBOX_TABLES.agent,
+      kernel,
+      clock: systemClock,
+      log,
+      isRunning: () => true,
+      onProblem(text) {
+        problem = text;
+      },
+      ...changes,
+    });
+    undo.push(() => resolver.stop());
+    return resolver;
+  }
+
+  const endpoint = (name: string, network: keyof typeof OWN_ADDRESS) => ({
+    endpointId: `${name}-${network}`,
+    namespacePath: join(directory, name),
+    network,
+    addresses: [OWN_ADDRESS[network]],
+  });
+
+  /** Starts the runtime's resolver in a namespace, and returns clients. All UDP queries use one socket. */
+  async function furnish({ kernel: inner }: Namespace) {
+    inner.apply([{ do: "link.set", dev: "lo", set: { up: true } }]);
+    const tcp = inner.enter(() => listenTcp(ADDRESS, 53, answerAsRuntime));
+    const server = await inner.enter(() =>
+      Bun.udpSocket({
+        hostname: ADDRESS,
+        port: 53,
+        socket: {
+          data(socket, message, port, address) {
+            const reply = answerAsRuntime(message);
+            if (reply !== undefined) socket.send(reply, port, address);
+          },
+        },
+      }),
+    );
+    const waiting = new Map<number, (reply: string) => void>();
+    const client = await inner.enter(() =>
+      Bun.udpSocket({
+        connect: { hostname: ADDRESS, port: 53 },
+        socket: { data: (_socket, reply) => waiting.get(reply.readUInt16BE(0))?.(summarize(reply)) },
+      }),
+    );
+    undo.push(() => [client.close(), server.close(), tcp.stop()]);
+    return {
+      udp: (name: string) =>
+        new Promise<string>((resolve) => {
+          waiting.set(waiting.size + 1, resolve);
+          client.send(queryBytes(name, "A", waiting.size));
+        }),
+      async tcp(name: string): Promise<string> {
+        const command = ["dig", "+tcp", "+short", `@${ADDRESS}`, name];
+        const { stdout } = inner.enter(() => Bun.spawn(command));
+        return (await stdout.text()).trim();
+      },
+      hasTable: () => inner.nftables.chains("ip", SANDBOX_TABLES.agent) !== undefined,
+    };
+  }
+
+  it("answers each container from its own networks over UDP and TCP, and relays other names", async () => {
+    const [one, two] = [await furnish(namespaces.open("one")), await furnish(namespaces.open("two"))];
+    await startResolver().attachAll([endpoint("one", "red"), endpoint("two", "blue")]);
+    expect(problem).to.equal(undefined);
+    expect([await one.udp("db"), await two.udp("db")]).to.deep.equal(["NOERROR 10.1.2.2", "NOERROR 10.2.2.2"]);
+    expect([await one.tcp("db"), await two.tcp("db")]).to.deep.equal(["10.1.2.2", "10.2.2.2"]);
+    expect(await one.udp(CLUSTER_NAME)).to.equal("NOERROR 11.0.0.1");
+    expect(await one.udp("example.com")).to.equal(RUNTIME_ANSWER);
+    expect(await one.tcp("example.com")).to.equal("192.0.2.1");
+  });
+
+  it("follows a container's networks, and releases the namespace with the last one", async () => {
+    const one = await furnish(namespaces.open("one"));
+    const resolver = startResolver();
+    expect([one.hasTable(), await one.tcp("db")]).to.deep.equal([false, "192.0.2.1"]);
+    const before = countDescriptors();
+    await resolver.attachAll([endpoint("one", "red"), endpoint("one", "blue")]);
+    expect(await one.udp("db")).to.equal("NOERROR 10.2.2.2");
+    await Promise.all([one.udp("example.com"), one.tcp("example.com")]);
+    await until(() => countDescriptors() <= before + 5, "a container holds five descriptors");
+    resolver.detach("one-blue");
+    expect(await one.udp("db")).to.equal("NOERROR 10.1.2.2");
+    resolver.detach("one-red");
+    await until(() => countDescriptors() <= before, "all descriptors are closed");
+    expect([one.hasTable(), await one.udp("db")]).to.deep.equal([false, RUNTIME_ANSWER]);
+  });
+
+  it("waits for a namespace that does not exist yet", async () => {
+    await startResolver().attachAll([endpoint("late", "red")]);
+    const late = namespaces.open("late");
+    await until(() => late.kernel.nftables.chains("ip", SANDBOX_TABLES.agent) !== undefined, "the redirect exists");
+    expect(await (await furnish(late)).udp("db")).to.equal("NOERROR 10.1.2.2");
+  });
+
+  it("hands a client over to another resolver and back to the runtime without losing a query", async () => {
+    const one = await furnish(namespaces.open("one"));
+    const first = startResolver();
+    await first.attachAll([endpoint("one", "red")]);
+    const second = startResolver({ table: SANDBOX_TABLES.standby });
+    let isHandedOver = false;
+    const handover = (async () => {
+      await second.attachAll([endpoint("one", "red")]);
+      await first.stop();
+      isHandedOver = true;
+    })();
+    while (!isHandedOver) {
+      expect(await Promise.all([one.udp("db"), one.udp("a.test")])).to.deep.equal(["NOERROR 10.1.2.2", RUNTIME_ANSWER]);
+    }
+    await handover;
+    expect(await one.udp("db")).to.equal("NOERROR 10.1.2.2");
+    await second.stop();
+    expect(await one.udp("db")).to.equal(RUNTIME_ANSWER);
+  });
+
+  it("reports and retries a container that it cannot serve", async () => {
+    const one = await furnish(namespaces.open("one"));
+    const first = startResolver();
+    await first.attachAll([endpoint("one", "red")]);
+    await startResolver().attachAll([endpoint("one", "blue")]);
+    expect(problem).to.match(/^container 10\.2\.1\.2: .*EPERM/);
+    await first.stop();
+    await until(() => problem === undefined, "the retry succeeds");
+    expect(await one.udp("db")).to.equal("NOERROR 10.2.2.2");
+  });
+
+  it("releases a namespace that disappears without notice, and reports it only if the container runs", async () => {
+    const clock = fakeClock();
+    let isRunning = false;
+    const resolver = startResolver({ clock, isRunning: () => isRunning });
+    const { namespacePath } = endpoint("one", "red");
+    const before = countDescriptors();
+    kernel.createNetns(namespacePath);
+    await resolver.attachAll([endpoint("one", "red")]);
+    kernel.deleteNetns(namespacePath);
+    await clock.advance(APPEAR_TIMEOUT_MS);
+    await until(() => countDescriptors() <= before, "all descriptors are closed");
+    expect(problem).to.equal(undefined);
+    isRunning = true;
+    await clock.advance(CHECK_INTERVAL_MS);
+    expect(problem).to.include(`${namespacePath} is not visible`);
+    resolver.detach("one-red");
+    expect(problem).to.equal(undefined);
+  });
+
+  it("fails the oldest relayed query at the limit, and keeps relaying", async () => {
+    const one = await furnish(namespaces.open("one"));
+    const resolver = startResolver();
+    await resolver.attachAll([endpoint("one", "red")]);
+    const oldest = one.udp("silent");
+    for (let count = 1; count < MAX_RELAYED.udp; count++) {
+      void one.udp("silent");
+      await one.udp("db");
+    }
+    expect(await one.udp("example.com")).to.equal(RUNTIME_ANSWER);
+    expect(await Promise.race([oldest, "still pending"])).to.equal("SERVFAIL");
+    resolver.detach("one-red");
+  });
+
+  it("serves other containers during a flood, and the flooding container afterwards", async () => {
+    const loud = namespaces.open("loud");
+    const [one, two] = [await furnish(loud), await furnish(namespaces.open("two"))];
+    await startResolver().attachAll([endpoint("loud", "red"), endpoint("two", "blue")]);
+    const script = `
+      const socket = await Bun.udpSocket({ connect: { hostname: "${ADDRESS}", port: 53 } });
+      const batch = Array(256).fill(Uint8Array.of(${queryBytes("db", "A").join()}));
+      for (let round = 0; ; round++) socket.sendMany(batch) && round === 20 && console.log("flooding");`;
+    const flood = loud.kernel.enter(() => Bun.spawn([process.execPath, "-e", script]));
+    undo.push(() => flood.kill());
+    await flood.stdout.getReader().read();
+    for (let count = 0; count < 200; count++) expect(await two.udp("db")).to.equal("NOERROR 10.2.2.2");
+    flood.kill();
+    await flood.exited;
+    let reply: string | undefined;
+    await until(() => {
+      void one.udp("db").then((text) => {
+        reply = text;
+      });
+      return reply === "NOERROR 10.1.2.2";
+    }, "the flooding container gets answers again");
+  });
+
+  it("finds the namespace of an endpoint that an older release stored without one", () => {
+    const [host, one, two] = [namespaces.open("host"), namespaces.open("one"), namespaces.open("two")];
+    const endpoints = [one, two].map(({ netns }, index) => {
+      const endpointId = String(index).repeat(64);
+      const peer = { name: "eth0", netns };
+      host.kernel.apply([{ do: "link.add", link: { kind: "veth", name: hostVethName(endpointId), peer } }]);
+      return { endpointId, namespacePath: undefined };
+    });
+    const located = locateEndpoints(host.kernel, [...endpoints, { endpointId: "dead", namespacePath: undefined }]);
+    expect(located.map(({ namespacePath }) => namespacePath)).to.deep.equal([one.path, two.path]);
+  });
+
+  it("replaces or cleans up a redirect that a dead agent left on a kernel without owned tables", async () => {
+    const namespace = namespaces.open("one");
+    const one = await furnish(namespace);
+    const table = `ip ${SANDBOX_TABLES.agent}`;
+    const leave = () =>
+      namespace.kernel.nftables.run([
+        `add table ${table}`,
+        `add chain ${table} requests { type filter hook output priority -300; }`,
+        `add rule ${table} requests udp dport 53 udp dport set 9`,
+      ]);
+    const config = { docker_dir: join(directory, "docker"), migration_mode: "none" } as Config;
+    const stored = { id: "e".repeat(64), network: "", addresses: [], mac: "", joined: true, ports: [], createdAt: 0 };
+    new DockerStore(linuxFiles, config.docker_dir, log).putEndpoint({ ...stored, sandbox: namespace.path });
+    const listResources = () => shortNameResources({ config, kernel, files: linuxFiles }, log, "5.10.0");
+    leave();
+    expect(listResources().map(({ what }) => what)).to.deep.equal([`nftables table ${table} in ${namespace.path}`]);
+    for (const { remove } of listResources()) await remove();
+    expect([listResources(), await one.udp("db")]).to.deep.equal([[], RUNTIME_ANSWER]);
+    leave();
+    await startResolver().attachAll([endpoint("one", "red")]);
+    expect(await one.udp("db")).to.equal("NOERROR 10.1.2.2");
+  });
+});
