@@ -6,7 +6,8 @@ import type { ShortNameEntry } from "../../api/short-names.ts";
 import { cgroupName } from "../../lab/cgroup.ts";
 import { labLayout } from "../../lab/layout.ts";
 import type { LabStatus } from "../../lab/status.ts";
-import { eventually, Labs, mountsWith, sweepLabs } from "../support/lab.ts";
+import { ClusterLab } from "../support/cluster-lab.ts";
+import { eventually, mountsWith, sweepLabs } from "../support/lab.ts";
 import { IS_FULL } from "../support/level.ts";
 import { imageScript, nameServer } from "../support/peer-image.ts";
 import { describePeer } from "../support/peer-needs.ts";
@@ -26,7 +27,8 @@ interface Member {
 
 describePeer("two hosts with a Docker engine each", NEEDS, function () {
   this.timeout(TEST_LIMIT_MS);
-  const labs = new Labs();
+  const lab = new ClusterLab();
+  const { labs } = lab;
   const directory = mkdtempSync(join(tmpdir(), "docker-lab-"));
   const machineBefore = machinesOwn();
   let members: readonly Member[] = [];
@@ -166,12 +168,56 @@ describePeer("two hosts with a Docker engine each", NEEDS, function () {
       () => onHost(2, ...show),
       (tasks) => tasks.includes('"shop"') && hasAll(tasks),
     );
-    // Docker's embedded resolver forwards the query to the agent on the container's host.
     const client = ["busybox", "nslookup", "shop.docker.containerip.dcos.thisdcos.directory", "127.0.0.11"];
     for (const host of [1, 2]) {
       await eventually(HANG_MS, () => docker(host, "exec", `docker${host}`, ...client).catch(String), hasAll);
     }
     await docker(1, "rm", "--force", "labelled");
+  });
+
+  describe("short names", () => {
+    const lookUp = (name: string) => docker(1, "exec", "docker1", "busybox", "nslookup", `${name}.`).catch(String);
+    const dockerAddress = (host: number) => members.find(({ name }) => name === `docker${host}`)?.addresses[0] ?? "";
+    const resolvesRemote = () => eventually(HANG_MS, () => lookUp("docker2"), includes(dockerAddress(2)));
+    const includes = (address: string) => (text: string) => text.includes(`Address: ${address}\n`);
+    const listTables = async () => {
+      const path = await docker(1, "inspect", "--format", "{{.NetworkSettings.SandboxKey}}", "docker1");
+      return (await onHost(1, "nsenter", `--net=${path}`, "nft", "list", "tables")).match(/dcos_\w+/g) ?? [];
+    };
+
+    it("resolve across hosts in a new container, despite a search domain", async () => {
+      await resolvesRemote();
+      const options = ["--rm", "--network", "dcos", "--dns-search", "lan.test"];
+      const output = await docker(1, "run", ...options, IMAGE, "busybox", "wget", "-qO-", "http://docker2");
+      expect(output).to.equal("docker2");
+    });
+
+    it("resolve through a restart of the agent, and fall back to Docker's resolver after a crash", async () => {
+      await lab.signal(1, "SIGTERM");
+      expect(await lookUp("docker2")).to.satisfy(includes(dockerAddress(2)));
+      await lab.start(1);
+      await eventually(HANG_MS, listTables, (tables) => tables.join() === "dcos_names");
+      await resolvesRemote();
+      await lab.signal(1, "SIGKILL");
+      await eventually(HANG_MS, listTables, (tables) => tables.length === 0);
+      expect(await lookUp("docker1")).to.satisfy(includes(dockerAddress(1)));
+      await lab.start(1);
+      await resolvesRemote();
+    });
+
+    if (IS_FULL) {
+      for (const setting of ["DCOS_NET_SHORT_NAMES=off", "DCOS_NET_DNS=off"]) {
+        it(`leave nothing in a container with ${setting}`, async () => {
+          await lab.signal(1, "SIGTERM");
+          await lab.start(1, setting);
+          await eventually(HANG_MS, listTables, (tables) => tables.length === 0);
+          expect(await lookUp("docker1")).to.satisfy(includes(dockerAddress(1)));
+          await lab.signal(1, "SIGTERM");
+          await lab.start(1);
+          await resolvesRemote();
+        });
+      }
+    }
   });
 
   it("leave the machine's own Docker installation unchanged", async () => {

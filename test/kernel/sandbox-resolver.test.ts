@@ -110,6 +110,8 @@ describe("the resolver inside a network namespace", function () {
             const reply = answerAsRuntime(message);
             if (reply !== undefined) socket.send(reply, port, address);
           },
+          // ICMP errors for replies to a client that has exited arrive on port 53.
+          error() {},
         },
       }),
     );

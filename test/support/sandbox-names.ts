@@ -1,5 +1,5 @@
-import type { NameSources } from "../../dns/sandbox/answer.ts";
 import { respond } from "../../dns/respond.ts";
+import type { NameSources } from "../../dns/sandbox/answer.ts";
 import { ShortNames } from "../../dns/short-names.ts";
 import type { EndpointFact } from "../../facts/fact.ts";
 import { decoded, localZones } from "./dns.ts";
