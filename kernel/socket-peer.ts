@@ -1,8 +1,13 @@
-import { systemCall } from "./ffi.ts";
+import { cString } from "../lib/bytes.ts";
+import { systemCall, trySystemCall } from "./ffi.ts";
 
 /** asm-generic/socket.h */
 const SOL_SOCKET = 1;
 const SO_PEERCRED = 17;
+const AF_UNIX = 1;
+const SOCK_STREAM = 1;
+const SOCK_NONBLOCK = 0o4000;
+const SOCK_CLOEXEC = 0o2000000;
 
 /** Returns the peer credentials of a Unix socket. The PID is 0 if the peer is outside this process's PID namespace. */
 export function peerCredentials(descriptor: number): { readonly pid: number; readonly uid: number } {
@@ -10,4 +15,18 @@ export function peerCredentials(descriptor: number): { readonly pid: number; rea
   const length = new Uint8Array(Uint32Array.of(ucred.length).buffer);
   systemCall("get a socket's peer credentials", "getsockopt", descriptor, SOL_SOCKET, SO_PEERCRED, ucred, length);
   return { pid: ucred.readUInt32LE(0), uid: ucred.readUInt32LE(4) };
+}
+
+/** Returns the PID of the process that listens on a Unix socket, or undefined if that cannot be determined now. */
+export function findListenerPid(path: string): number | undefined {
+  const type = SOCK_STREAM | SOCK_NONBLOCK | SOCK_CLOEXEC;
+  const descriptor = systemCall(`connect to ${path}`, "socket", AF_UNIX, type, 0);
+  try {
+    // struct sockaddr_un
+    const address = Uint8Array.of(AF_UNIX, 0, ...cString(path));
+    if (trySystemCall("connect", descriptor, address, address.length) < 0) return undefined;
+    return peerCredentials(descriptor).pid || undefined;
+  } finally {
+    trySystemCall("close", descriptor);
+  }
 }

@@ -3,6 +3,7 @@ import { hostVethName } from "../../cnm-driver/endpoint-link.ts";
 import type { SandboxHandover } from "../../dns/sandbox/handover.ts";
 import { SANDBOX_TABLES, type SandboxEndpoint, SandboxResolver } from "../../dns/sandbox/resolver.ts";
 import { ShortNames } from "../../dns/short-names.ts";
+import type { Config } from "../../host/config.ts";
 import type { Kernel } from "../../kernel/kernel.ts";
 import type { Clock } from "../../lib/clock.ts";
 import type { Log } from "../../lib/log.ts";
@@ -10,13 +11,14 @@ import type { Retries } from "../../lib/retries.ts";
 import type { DnsCompanion, RunningDns } from "../dns/start.ts";
 import type { DockerService } from "../docker/start.ts";
 import type { AppliedOverlay, RunningFeature } from "../feature.ts";
-import { locateEndpoints } from "./namespaces.ts";
+import { createEngineRootFinder, locateEndpoints } from "./namespaces.ts";
 
 const SERVE_OPERATION = "resolve short names in Docker containers";
 const RESTORE_OPERATION = "resolve short names in running Docker containers";
 const IMPACT = "the container cannot resolve the names of containers on other hosts";
 
 export interface ShortNamesDependencies {
+  readonly config: Config;
   readonly kernel: Kernel;
   readonly clock: Clock;
   readonly log: Log;
@@ -30,12 +32,14 @@ export interface ShortNamesDependencies {
 export class RunningShortNames implements RunningFeature, DnsCompanion {
   readonly #dependencies: ShortNamesDependencies;
   readonly #resolver: SandboxResolver;
+  readonly #findEngineRoot: () => string | undefined;
   readonly #unfollow: () => void;
   #closedOverlays: ReadonlySet<string> = new Set();
 
   constructor(dependencies: ShortNamesDependencies) {
-    const { kernel, clock, log, retries, source, dns, docker } = dependencies;
+    const { config, kernel, clock, log, retries, source, dns, docker } = dependencies;
     this.#dependencies = dependencies;
+    this.#findEngineRoot = createEngineRootFinder(config.docker_socket, clock);
     const known = source.current()?.cluster;
     if (known !== undefined) this.overlayApplied({ cluster: known });
     const shortNames = new ShortNames({ self: source.self.id, isClosed: (name) => this.#closedOverlays.has(name) });
@@ -50,6 +54,7 @@ export class RunningShortNames implements RunningFeature, DnsCompanion {
       isLoading: dns.isLoading,
       // The host end of a veth pair has a carrier once Docker has activated the other end in the container.
       isRunning: (endpointId) => kernel.link(hostVethName(endpointId))?.running === true,
+      findRuntimeRoot: this.#findEngineRoot,
       onProblem: (problem) => retries.note(SERVE_OPERATION, problem, IMPACT),
     });
     docker.observe({
@@ -72,7 +77,8 @@ export class RunningShortNames implements RunningFeature, DnsCompanion {
     const endpoints = this.#listEndpoints();
     if (endpoints.length === 0) return undefined;
     const facts = [...source.facts.view.snapshot().endpoints.values()];
-    return { self: source.self.id, closedOverlays: [...this.#closedOverlays], endpoints, facts };
+    const closedOverlays = [...this.#closedOverlays];
+    return { self: source.self.id, closedOverlays, endpoints, runtimeRoot: this.#findEngineRoot(), facts };
   }
 
   async release(): Promise<void> {

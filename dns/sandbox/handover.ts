@@ -9,12 +9,14 @@ export interface SandboxHandover {
   readonly self: string;
   readonly closedOverlays: readonly string[];
   readonly endpoints: readonly SandboxEndpoint[];
+  /** The runtime's root directory, if the runtime has its own mount namespace. */
+  readonly runtimeRoot?: string | undefined;
   readonly facts: readonly EndpointFact[];
 }
 
 /** Serves the last known short names in the containers of a stopping agent. */
 export async function startStandbyResolver(
-  { self, closedOverlays, endpoints, facts }: SandboxHandover,
+  { self, closedOverlays, endpoints, runtimeRoot, facts }: SandboxHandover,
   environment: Pick<SandboxEnvironment, "kernel" | "clock" | "log" | "cluster">,
 ): Promise<SandboxResolver> {
   const closed = new Set(closedOverlays);
@@ -24,6 +26,7 @@ export async function startStandbyResolver(
     shortNames: new ShortNames({ self, isClosed: (overlay) => closed.has(overlay) }, facts),
     isLoading: () => false,
     isRunning: () => false,
+    findRuntimeRoot: () => runtimeRoot,
     onProblem(problem) {
       if (problem !== undefined) environment.log.warn("cannot resolve short names yet", { problem });
     },

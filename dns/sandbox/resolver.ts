@@ -1,3 +1,4 @@
+import type { Netns } from "../../kernel/kernel.ts";
 import type { Cancel } from "../../lib/clock.ts";
 import { messageOf } from "../../lib/error.ts";
 import { every } from "../../lib/every.ts";
@@ -31,6 +32,8 @@ export interface SandboxEndpoint {
 export interface SandboxResolverOptions extends SandboxEnvironment {
   /** Returns true if the endpoint's container is running, so that its namespace must exist. */
   readonly isRunning: (endpointId: string) => boolean;
+  /** Returns the runtime's root directory, such as `/proc/812/root`, if the runtime has its own mount namespace. */
+  readonly findRuntimeRoot: () => string | undefined;
   /** Receives the current problem, or undefined once every container is served. */
   readonly onProblem: (problem: string | undefined) => void;
 }
@@ -127,9 +130,9 @@ export class SandboxResolver {
   }
 
   async #open(container: Container): Promise<void> {
-    const { kernel, clock, isRunning } = this.#options;
+    const { clock, isRunning } = this.#options;
     try {
-      const netns = kernel.openNetns(container.path);
+      const netns = this.#openNetns(container.path);
       if (netns === undefined) {
         if (clock.monotonic() < container.appearDeadline) return this.#retry(container, APPEAR_POLL_MS);
         if ([...container.endpoints.keys()].some(isRunning))
@@ -146,6 +149,13 @@ export class SandboxResolver {
       this.#retry(container, container.retryMs);
       container.retryMs = Math.min(CHECK_INTERVAL_MS, container.retryMs * 2);
     }
+  }
+
+  #openNetns(path: string): Netns | undefined {
+    const { kernel, findRuntimeRoot } = this.#options;
+    const netns = kernel.openNetns(path);
+    const root = netns === undefined ? findRuntimeRoot() : undefined;
+    return root === undefined ? netns : kernel.openNetns(`${root}${path}`);
   }
 
   #retry(container: Container, delayMs: number): void {
@@ -171,16 +181,16 @@ export class SandboxResolver {
   /** A crashed runtime reports no detachment, and the sockets would keep the container's interfaces alive. */
   #releaseDeadNamespaces(): void {
     for (const container of this.#containers.values()) {
-      if (container.sandbox === undefined || this.#isMounted(container.sandbox)) continue;
+      if (container.sandbox === undefined || this.#isMounted(container.path, container.sandbox.netns)) continue;
       container.appearDeadline = 0;
       this.#release(container);
       this.#retry(container, CHECK_INTERVAL_MS);
     }
   }
 
-  #isMounted({ netns: { path, id } }: Sandbox): boolean {
+  #isMounted(path: string, { id }: Netns): boolean {
     try {
-      const current = this.#options.kernel.openNetns(path);
+      const current = this.#openNetns(path);
       current?.close();
       return current?.id === id;
     } catch {

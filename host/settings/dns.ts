@@ -42,11 +42,6 @@ export const DNS_SETTINGS = {
   ),
   dns_cluster_id: text("", "DC/OS cluster public key in z-base-32. Enables names under <id>.dcos.directory.", 63),
   dns_search: list("", "Domains to prepend to the search list in dns_resolv_conf.", 1000),
-  short_names: choice(
-    ["on", "off"],
-    "on",
-    "Resolve container and cluster names inside Docker containers on overlays. Requires dns and docker.",
-  ),
   mesos_dns: choice(
     ["off", "on"],
     "off",
@@ -54,4 +49,9 @@ export const DNS_SETTINGS = {
   ),
   mesos_dns_file: optionalPath("Mesos-DNS configuration file for mesos_dns. If empty, the DC/OS defaults apply."),
   dns_notrack: choice(["on", "off"], "on", "Exempt queries to dns_addresses from connection tracking."),
+  short_names: choice(
+    ["on", "off"],
+    "on",
+    "Resolve container and cluster names inside Docker containers on overlays. Requires dns and docker.",
+  ),
 } as const satisfies Readonly<Record<string, Setting>>;

@@ -179,9 +179,14 @@ describePeer("two hosts with a Docker engine each", NEEDS, function () {
     const lookUp = (name: string) => docker(1, "exec", "docker1", "busybox", "nslookup", `${name}.`).catch(String);
     const dockerAddress = (host: number) => members.find(({ name }) => name === `docker${host}`)?.addresses[0] ?? "";
     const resolvesRemote = () => eventually(HANG_MS, () => lookUp("docker2"), includes(dockerAddress(2)));
-    const includes = (address: string) => (text: string) => text.includes(`Address: ${address}\n`);
+    const includes = (address: string) => (text: string) => text.split("\n").includes(`Address: ${address}`);
+    const MARKER = ["sleep", "86399"];
+    before(() => docker(1, "exec", "--detach", "docker1", ...MARKER));
+
     const listTables = async () => {
-      const path = await docker(1, "inspect", "--format", "{{.NetworkSettings.SandboxKey}}", "docker1");
+      // The engine has its own mounts and PIDs, so find a process of the container by its command line.
+      const pid = (await onHost(1, "pgrep", "--full", `^${MARKER.join(" ")}$`)).trim();
+      const path = `/proc/${pid}/ns/net`;
       return (await onHost(1, "nsenter", `--net=${path}`, "nft", "list", "tables")).match(/dcos_\w+/g) ?? [];
     };
 

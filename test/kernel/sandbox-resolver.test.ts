@@ -81,6 +81,7 @@ describe("the resolver inside a network namespace", function () {
       clock: systemClock,
       log,
       isRunning: () => true,
+      findRuntimeRoot: () => undefined,
       onProblem(text) {
         problem = text;
       },
