@@ -5,9 +5,10 @@ import type { Finding } from "../../diagnosis/finding.ts";
 import type { AgentStatus } from "../../host/status-file.ts";
 import type { LabStatus } from "../../lab/status.ts";
 import { EXECUTABLE, eventually, eventuallyEquals } from "../support/lab.ts";
+import { IS_FULL } from "../support/level.ts";
 import { Machine } from "../support/peer-machine.ts";
 import { describePeer, PLUGINS } from "../support/peer-needs.ts";
-import { HANG_MS, PROBE_SECONDS, REPLY_SECONDS, TEST_LIMIT_MS } from "../support/wait.ts";
+import { HANG_MS, PROBE_SECONDS, REPLY_SECONDS, retry, TEST_LIMIT_MS } from "../support/wait.ts";
 
 /** The directory where scripts/install-beside installs firewalld and ufw, or records why it failed. */
 const FIREWALLS = fileURLToPath(new URL("../../.cache/firewalls", import.meta.url));
@@ -207,6 +208,25 @@ describePeer("a host firewall", NEEDS, function () {
     await stopAgent();
   });
 
+  if (IS_FULL) {
+    it("allows many bridges with one pattern in firewalld and iptables", async () => {
+      await machine.must(onHost(1, "iptables", "--policy", "FORWARD", "DROP"));
+      await startAgent();
+      for (let number = 0; number < 16; number++)
+        await retry(() => machine.must(onHost(1, ...CONFIGURED, "network", "create", `net${number}`)));
+      const trusted = async () => {
+        const listed = await machine.must(["firewall-cmd", "--zone=trusted", "--list-interfaces"]);
+        return listed.split(/\s+/).filter((name) => name.startsWith("m-"));
+      };
+      await eventually(HANG_MS, trusted, (names) => names.join() === "m-+");
+      expect(await machine.must(onHost(1, "iptables-save")))
+        .to.contain("-A DCOS-NET -o m-+ -j ACCEPT")
+        .and.not.contain("m-net");
+      await eventuallyEquals(HANG_MS, open, OPEN);
+      await stopAgent();
+    });
+  }
+
   it("contains no dcos-net rules after a cleanup", async () => {
     const zones = () => machine.must(["firewall-cmd", "--permanent", "--list-all-zones"]);
     const chains = () => machine.must(onHost(1, "iptables-save"));
@@ -218,8 +238,8 @@ describePeer("a host firewall", NEEDS, function () {
     await eventually(HANG_MS, chains, (saved) => saved.includes("-A FORWARD -j DCOS-NET"));
     await stopAgent();
     await machine.must(onHost(1, ...CONFIGURED, "cleanup", "--force"));
-    expect(await zones()).not.to.match(/vtep1024|m-dcos|64000|62501/);
-    expect(await machine.must(["firewall-cmd", "--list-all-zones"])).not.to.match(/vtep1024|m-dcos|64000|62501/);
+    expect(await zones()).not.to.match(/vtep1024|m-dcos|m-\+|64000|62501/);
+    expect(await machine.must(["firewall-cmd", "--list-all-zones"])).not.to.match(/vtep1024|m-dcos|m-\+|64000|62501/);
     expect(await chains()).not.to.contain("DCOS-NET");
   });
 });
