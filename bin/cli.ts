@@ -7,6 +7,7 @@ import { addAgent } from "./commands/agent.ts";
 import { addCleanup } from "./commands/cleanup.ts";
 import { addCni } from "./commands/cni.ts";
 import { addCompletion } from "./commands/completion.ts";
+import { addCompose } from "./commands/compose.ts";
 import { addConfig } from "./commands/config.ts";
 import { addDns } from "./commands/dns.ts";
 import { addDrain } from "./commands/drain.ts";
@@ -92,6 +93,7 @@ export function buildCommandTree(app: App, args: readonly string[] = []): Comman
   addAgent(program, app);
   addStatus(program, app);
   addNetwork(program, app);
+  addCompose(program, app);
   addOverlay(program, app);
   addNodeIdentity(addNode(program, app), app);
   addStore(program, app);

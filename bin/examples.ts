@@ -143,6 +143,12 @@ const EXAMPLES: Readonly<Record<string, readonly string[]>> = {
   "network inspect": ["dcos-net network inspect payments"],
   "network update": ["dcos-net network update payments --ipv6"],
   "network rm": ["dcos-net network rm payments"],
+  "compose prepare": [
+    "dcos-net compose prepare",
+    "dcos-net compose prepare /srv/shop --dry-run",
+    "dcos-net compose prepare --file stack.yaml --project-name shop",
+  ],
+  "compose remove": ["dcos-net compose remove", "dcos-net compose remove /srv/shop --keep-networks"],
   "config explain": ["dcos-net config explain resync_ms"],
   lab: [
     "dcos-net lab up --nodes 3",

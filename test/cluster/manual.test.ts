@@ -11,10 +11,12 @@ import { zooKeeperProblem } from "../support/zookeeper-server.ts";
 
 /** Queries are retried while the cluster converges. All other commands must succeed on the first attempt. */
 const QUERY = /^(?:curl|dig|\w+ run --rm|dcos-net (?:status|trace|\w+ (?:ls|show|query|peers|explain|endpoints)))\b/;
+const COMPOSE_QUERY = / compose exec /;
 const JOIN_TOKEN = /dcosnet-[0-9a-f]+/;
+const PROGRAMS = ["podman", "haproxy", "openssl", "jq", "docker-compose"];
 const STRICT = "set -e -o pipefail";
 
-describeDocker("the manual's commands on two hosts", ["podman", "haproxy", "openssl", "jq"], function () {
+describeDocker("the manual's commands on two hosts", PROGRAMS, function () {
   // Each step builds on the previous ones, so later failures would only add noise and timeouts.
   this.bail(true);
   let hosts: BareHosts;
@@ -76,7 +78,7 @@ describeDocker("the manual's commands on two hosts", ["podman", "haproxy", "open
     const options = Object.entries(walk.steps ?? {}).find(([prefix]) => step.command.startsWith(prefix))?.[1] ?? {};
     if (options.before !== undefined) await host.must(`${STRICT}; ${options.before}`);
     const attempt = () => runCommand(host, walk, step, options);
-    await (QUERY.test(step.command) ? retry(attempt) : attempt());
+    await (QUERY.test(step.command) || COMPOSE_QUERY.test(step.command) ? retry(attempt) : attempt());
     if (options.verify !== undefined) await retry(() => host.must(`${STRICT}; ${options.verify}`));
     if (walk.staysConnected && step.command.includes("systemctl")) await expectGossipFrom(host);
   }

@@ -54,7 +54,8 @@ export interface BareHosts {
   stop(): Promise<void>;
 }
 
-export async function bareHosts(): Promise<BareHosts> {
+/** The directories in `first` are prepended to PATH on both hosts. */
+export async function bareHosts(first: readonly string[] = []): Promise<BareHosts> {
   const nothing = mkdtempSync(join(tmpdir(), "bare-hosts-"));
   const machines: Machine[] = [];
   const stop = async (): Promise<void> => {
@@ -62,7 +63,7 @@ export async function bareHosts(): Promise<BareHosts> {
     rmSync(nothing, { recursive: true, force: true });
   };
   const start = async (name: string, address: string): Promise<BareHost> => {
-    const machine = await Machine.start(nothing);
+    const machine = await Machine.start(nothing, first);
     machines.push(machine);
     await machine.script(`
       ip link delete up0; ip netns delete internet

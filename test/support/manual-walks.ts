@@ -158,6 +158,14 @@ export const WALKS: readonly Walk[] = [
     steps: { "dcos-net network inspect": { prints: /10\.255\.\d\.0\/24 .* ok/ } },
   },
   {
+    page: "docs/compose.md",
+    on: ["a", "b"],
+    replace: { "docker compose": "docker-compose" },
+    steps: {
+      "dcos-net compose remove": { verify: "test $(ls -A /run/here/shop) = compose.yaml; ! ip link show d-shop_back" },
+    },
+  },
+  {
     page: "docs/backup.md",
     on: ["a"],
     replace: { "/root/": "./" },

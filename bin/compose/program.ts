@@ -1,0 +1,86 @@
+import { systemClock } from "../../lib/clock.ts";
+import { NetError } from "../../lib/error.ts";
+import { readStart, readWhole } from "../../lib/stream.ts";
+import { withTimeLimit } from "../../lib/time-limit.ts";
+
+const TIMEOUT_MS = 120_000;
+const MAX_OUTPUT_BYTES = 16 << 20;
+const MAX_ERROR_LINES = 8;
+
+type Environment = Readonly<Record<string, string | undefined>>;
+
+/** An installed Docker Compose. */
+export interface ComposeProgram {
+  /** The command that starts Compose: `docker compose` or `docker-compose`. */
+  readonly command: readonly string[];
+  /** Compose 1 reports no project name, and its override files replace a network's definition instead of merging. */
+  readonly isLegacy: boolean;
+  /** Compose 2.27.1 added `driver_opts` to a service's networks. */
+  readonly hasEndpointOptions: boolean;
+  /** Returns the output of `config`, with all profiles enabled. Throws a NetError with Compose's message. */
+  config(directory: string, args: readonly string[]): Promise<string>;
+}
+
+/** Uses `explicit` if given, and otherwise prefers the Docker CLI plugin. Throws `not-found` if none runs. */
+export async function findCompose(explicit: string | undefined, env: Environment): Promise<ComposeProgram> {
+  const candidates = explicit === undefined ? [["docker", "compose"], ["docker-compose"]] : [[explicit]];
+  for (const command of candidates) {
+    const path = Bun.which(command[0] ?? "", { PATH: env["PATH"] ?? "" });
+    if (path === null) continue;
+    const start = [path, ...command.slice(1)];
+    const { status, stdout } = await run([...start, "version", "--short"], "/", env);
+    if (status !== 0) continue;
+    // Some distributions build Compose without a version number. Those builds are recent.
+    const version = /\d+\.\d+\.\d+/.exec(stdout)?.[0];
+    const isBefore = (release: string): boolean => version !== undefined && Bun.semver.order(version, release) < 0;
+    const isLegacy = isBefore("2.0.0");
+    const profiles = isLegacy ? [] : ["--profile", "*"];
+    return {
+      command,
+      isLegacy,
+      hasEndpointOptions: !isBefore("2.27.1"),
+      async config(directory, args) {
+        const result = await run([...start, ...args, ...profiles, "config"], directory, env);
+        if (result.status === 0) return result.stdout;
+        throw new NetError("invalid", {
+          tried: `read the project with \`${command.join(" ")} config\``,
+          said: summarizeErrors(result.stderr) || `exit status ${result.status}`,
+        });
+      },
+    };
+  }
+  throw new NetError("not-found", {
+    tried: "run Docker Compose",
+    said: `${candidates.map((command) => `\`${command.join(" ")} version\``).join(" and ")} failed`,
+    remedy: "install Docker Compose, or specify its executable with --compose",
+  });
+}
+
+function summarizeErrors(stderr: string): string {
+  const lines = stderr.split("\n").filter((line) => line.trim() !== "" && !/level=warning|^WARN/.test(line));
+  return lines.slice(-MAX_ERROR_LINES).join(" ").replace(/\s+/g, " ");
+}
+
+async function run(
+  command: readonly string[],
+  cwd: string,
+  env: Environment,
+): Promise<{ readonly status: number; readonly stdout: string; readonly stderr: string }> {
+  // Go programs take the name of the working directory from PWD, and the name determines the project name.
+  const child = Bun.spawn([...command], { cwd, env: { ...env, PWD: cwd }, stdio: ["ignore", "pipe", "pipe"] });
+  const abort = (code: "timeout" | "invalid", reason: string): never => {
+    child.kill("SIGKILL");
+    child.unref();
+    throw new NetError(code, { tried: `run ${command[0]}`, said: reason });
+  };
+  const output = readWhole(child.stdout, MAX_OUTPUT_BYTES).then(
+    (bytes) => bytes ?? abort("invalid", `the output is larger than ${MAX_OUTPUT_BYTES} bytes`),
+  );
+  const [status, stdout, stderr] = await withTimeLimit(
+    TIMEOUT_MS,
+    Promise.all([child.exited, output, readStart(child.stderr)]),
+    systemClock,
+    async () => abort("timeout", `the program did not finish within ${TIMEOUT_MS / 1000} s`),
+  );
+  return { status, stdout: new TextDecoder().decode(stdout), stderr };
+}
