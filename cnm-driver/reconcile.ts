@@ -71,12 +71,14 @@ export class Reconciler {
    * throw.
    */
   async pass(overlays: readonly DockerOverlay[], now: number): Promise<void> {
+    const recorded = new Set(this.#driver.store.networks().map(({ id }) => id));
     const networks = await this.#listNetworks(overlays);
     if (networks === undefined) return this.skip(overlays);
     this.#scheduleChecks(networks);
     const plan = planNetworks(overlays, networks, await this.#engine.apiVersion());
-    const retained = networks.filter(({ id }) => !plan.remove.includes(id));
-    const unrestored = await this.#restoreRecords(retained, overlays);
+    // If a record disappears during the pass, Docker has deleted the network since the listing.
+    const unrecorded = networks.filter(({ id }) => !plan.remove.includes(id) && !recorded.has(id));
+    const unrestored = await this.#restoreRecords(unrecorded, overlays);
     this.#removeStaleResources(networks, overlays, now);
     const leaked = await this.#removeLeakedEndpoints(networks);
     this.#reportConflicts([...unrestored, ...plan.conflicts, ...this.#findOrphans(networks, overlays), ...leaked]);

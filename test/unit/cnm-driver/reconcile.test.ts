@@ -130,6 +130,16 @@ describe("the reconciliation with the Docker engine", () => {
     expect(plugin.kernel.link("d-dcos")).to.include({ up: true });
   });
 
+  it("does not restore the record of a network that Docker deletes during the pass", async () => {
+    engine.present = [KNOWN];
+    await pass();
+    const running = pass();
+    plugin.driver.network.deleteNetwork({ at: "", fields: { NetworkID: NETWORK } });
+    await running;
+    expect(plugin.driver.store.network(NETWORK)).to.equal(undefined);
+    expect(plugin.kernel.link("d-dcos")).to.equal(undefined);
+  });
+
   it("reports a record that cannot be restored as a conflict, and logs it once", async () => {
     engine.present = [KNOWN, { ...KNOWN, id: "a".repeat(64), name: "lost", options: { overlay: "gone" } }];
     await pass();
