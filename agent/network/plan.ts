@@ -22,6 +22,8 @@ const DEFAULT_NODE_PREFIX = { 4: 24, 6: 80 } as const;
 const MIN_NODE_BITS = { 4: 8, 6: 16 } as const;
 /** Defaults leave room for the cluster to grow by this factor. */
 const GROWTH_FACTOR = 4;
+/** A network with this suffix would share a lease directory with another network's Docker containers. */
+const DOCKER_LEASE_SUFFIX = /\.docker6?$/;
 
 export type WriteRequest = Extract<NetworkRequest, { action: "create" | "update" }>;
 
@@ -65,6 +67,9 @@ export function planOverlay(input: PlanInput): OverlaySpec {
   const nameProblem = overlayNameProblem(request.name);
   if (nameProblem !== undefined) throw new NetError("invalid", { tried, said: `the name ${nameProblem}` });
   const before = network.overlays.find(({ name }) => name === request.name);
+  if (before === undefined && DOCKER_LEASE_SUFFIX.test(request.name)) {
+    throw new NetError("invalid", { tried, said: "names that end with .docker or .docker6 are reserved" });
+  }
   const access = planAccess(request, before, tried);
   const [v4, v6] = ([4, 6] as const).map((family) =>
     planRange(input, family, before && overlayRange(before, family), access.closed === true),

@@ -19,6 +19,8 @@ export interface ComposeProgram {
   readonly hasEndpointOptions: boolean;
   /** Returns the output of `config`, with all profiles enabled. Throws a NetError with Compose's message. */
   config(directory: string, args: readonly string[]): Promise<string>;
+  /** Returns true if the project has containers on this host, and false if it has none or Docker is not running. */
+  hasContainers(directory: string, args: readonly string[]): Promise<boolean>;
 }
 
 /** Uses `explicit` if given, and otherwise prefers the Docker CLI plugin. Throws `not-found` if none runs. */
@@ -46,6 +48,10 @@ export async function findCompose(explicit: string | undefined, env: Environment
           tried: `read the project with \`${command.join(" ")} config\``,
           said: summarizeErrors(result.stderr) || `exit status ${result.status}`,
         });
+      },
+      async hasContainers(directory, args) {
+        const result = await run([...start, ...args, "ps", "--all", "--quiet"], directory, env);
+        return result.status === 0 && /^[0-9a-f]{12,64}$/m.test(result.stdout);
       },
     };
   }

@@ -43,7 +43,7 @@ export async function prepareProject(
   const { dryRun, local, autoSubnet } = options;
   const compose = await findCompose(options.compose, options.env);
   const layout = findLayout(options, options.env, compose.isLegacy);
-  const { model, project } = await loadProject(compose, layout, options);
+  const { model, project, args: originalArgs } = await loadProject(compose, layout, options);
   const existing = await cluster.list();
   const { networks, warnings } = planNetworks({ model, project, existing, local, autoSubnet });
   const override = networks.length === 0 ? undefined : formatOverride(project, model, networks, compose);
@@ -56,6 +56,9 @@ export async function prepareProject(
       await cluster.change({ action: "ensure", name, project, internal, ...(ipv6 && { ipv6 }), dryRun: isTrial });
     }
   };
+  // Compose cannot replace a network that has containers. Its attempt stops the service and leaves it stopped.
+  const isFirstUse = override !== undefined && layout.generated.length === 0;
+  const needsDown = isFirstUse && (await compose.hasContainers(layout.directory, originalArgs));
   await ensureAll(true);
   if (!dryRun) {
     await applyEdits(edits, async () => {
@@ -71,6 +74,7 @@ export async function prepareProject(
     networks: networks.map(({ name }) => ({ name, action: isNew(name) ? "create" : "keep" })),
     files: [...(isKept ? [{ path: layout.overrideFile, action: "keep" as const }] : []), ...edits.map(describeEdit)],
     warnings: [
+      ...(needsDown ? [describeRequiredDown(compose)] : []),
       ...warnings,
       ...findPlacementLimits(model),
       ...findFileWarnings(layout, project, override !== undefined),
@@ -109,7 +113,7 @@ async function loadProject(
   compose: ComposeProgram,
   layout: Layout,
   options: ProjectOptions,
-): Promise<{ readonly model: ComposeModel; readonly project: string }> {
+): Promise<{ readonly model: ComposeModel; readonly project: string; readonly args: readonly string[] }> {
   const { directory, files, envFile } = layout;
   // With --file, Compose 1 would read the `.env` file next to the first Compose file instead.
   const isElsewhere = options.envFile === undefined && dirname(envFile) !== dirname(files[0]);
@@ -125,7 +129,7 @@ async function loadProject(
     options.projectName ??
     layout.variable("COMPOSE_PROJECT_NAME") ??
     basename(realpathSync(dirname(files[0])));
-  return { model, project: normalizeName(name) };
+  return { model, project: normalizeName(name), args };
 }
 
 function normalizeName(name: string): string {
@@ -154,6 +158,10 @@ function checkOverride(model: ComposeModel, networks: readonly PlannedNetwork[])
     said: "Compose did not apply the override file",
     remedy: "list the project's files with --file, or upgrade Compose",
   });
+}
+
+function describeRequiredDown({ command }: ComposeProgram): string {
+  return `the project has containers on its previous networks; run \`${command.join(" ")} down\` on this host before you start a service`;
 }
 
 function findFileWarnings(layout: Layout, project: string, hasOverride: boolean): string[] {

@@ -99,6 +99,17 @@ function testProjects(getHosts: () => BareHosts, program: string): void {
     expect(await b.must(`cd ${WORK_DIR}; find shop blog -type f | wc -l`)).to.equal("3\n");
   });
 
+  it("warns if the project already runs on Docker's own networks", async () => {
+    const needsDown = async (host: BareHost) =>
+      (await run(host, "shop", "prepare --dry-run")).warnings.some((text) => text.includes("previous networks"));
+    await a.machine.write(`${WORK_DIR}/shop/compose.yaml`, JSON.stringify({ services: { db: service("db", {}) } }));
+    await compose(a, "shop", "up --detach");
+    expect([await needsDown(a), await needsDown(b)]).to.deep.equal([true, false]);
+    await compose(a, "shop", "down");
+    await a.machine.write(`${WORK_DIR}/shop/compose.yaml`, SHOP);
+    expect(await needsDown(a)).to.equal(false);
+  });
+
   it("resolves service names, container names, aliases and links across hosts", async () => {
     await Promise.all([a, b].map((host) => run(host, "shop", "prepare")));
     await compose(a, "shop", "up --detach db edge");

@@ -155,7 +155,7 @@ export const WALKS: readonly Walk[] = [
   {
     page: "docs/add-overlay.md",
     on: ["a"],
-    steps: { "dcos-net network inspect": { prints: /10\.255\.\d\.0\/24 .* ok/ } },
+    steps: { "dcos-net network inspect": { prints: /10\.255\.24\d\.0\/24 .* ok/ } },
   },
   {
     page: "docs/compose.md",

@@ -86,6 +86,11 @@ describe("planning a network", () => {
     expect(() => plan({ subnet: "9.1.0.0/16", force: true })).to.throw("overlaps network dcos");
   });
 
+  it("rejects the name of another network's Docker lease directory", () => {
+    for (const name of ["dcos.docker", "dcos.docker6"]) expect(() => plan({ name })).to.throw("are reserved");
+    expect(plan({ name: "dcos.dockers" })).to.include({ closed: true });
+  });
+
   it("rejects unusable requests", () => {
     expect(() => plan({ name: "../x" })).to.throw("the name must be");
     expect(() => plan({ subnet: "10.1.0.1/16" })).to.throw("use 10.1.0.0/16");
