@@ -23,6 +23,8 @@ export interface AttachmentObserver {
   /** Delays the container's start for a limited time. A rejection is logged, and the container still starts. */
   attach(attachment: Attachment): Promise<void>;
   detach(endpointId: string): void;
+  /** Returns true if Docker has discarded the endpoint's namespace, which the observer may still keep alive. */
+  isAbandoned?(endpointId: string): boolean;
 }
 
 /** Returns undefined if the endpoint is not joined or is on a host-local network. */

@@ -1,4 +1,3 @@
-import type { Kernel } from "../kernel/kernel.ts";
 import { equalIp, type Ip, type Prefix, parseIp, parsePrefix } from "../lib/address.ts";
 import type { Clock } from "../lib/clock.ts";
 import type { Files } from "../lib/files.ts";
@@ -6,7 +5,6 @@ import type { Log } from "../lib/log.ts";
 import { AddressHistory } from "./address-history.ts";
 import { dispatchCall, type PluginResponse } from "./answer.ts";
 import type { ClusterNetworkRequest } from "./binding.ts";
-import { hasPair } from "./endpoint-link.ts";
 import type { HostPortContext } from "./host-port-choice.ts";
 import { IpamDriver } from "./ipam.ts";
 import { buildMethodTable, type Method } from "./method.ts";
@@ -53,7 +51,7 @@ export class DockerDriver {
     this.sandboxes = new Sandboxes({ kernel, clock, log, store: this.store, overlays, serviceRanges });
     this.ipam = new IpamDriver({
       history,
-      removeDeadEndpoints: (overlay, addresses) => this.#removeDeadEndpoints(kernel, overlay, addresses),
+      removeDeadEndpoints: (overlay, addresses) => this.#removeDeadEndpoints(overlay, addresses),
       leaseLocation: { files, dataDir, bootId },
       clock,
       isInUse: (overlay, ip) => this.#isAddressInUse(overlay, ip),
@@ -82,12 +80,14 @@ export class DockerDriver {
     return dispatchCall(this.#methods, this.overlays, method, text);
   }
 
-  /** An endpoint's link is created together with its record, so a missing link means that the container is gone. */
-  #removeDeadEndpoints(kernel: Kernel, overlay: string, addresses: readonly string[] | undefined): void {
+  /** Also removes a dead container's endpoints on other networks, because any of them may hold its host ports. */
+  #removeDeadEndpoints(overlay: string, addresses: readonly string[] | undefined): void {
     const selected = addresses && new Set(addresses);
     for (const endpoint of this.store.overlayEndpoints(overlay)) {
       const isSelected = endpoint.addresses.some((address) => selected?.has(address.replace(/\/.*/, "")) ?? true);
-      if (isSelected && !hasPair(kernel, endpoint.id)) this.network.destroyEndpoint(endpoint);
+      if (!isSelected || !this.sandboxes.isDead(endpoint)) continue;
+      const siblings = this.sandboxes.listSiblings(endpoint).filter((sibling) => this.sandboxes.isDead(sibling));
+      for (const dead of [endpoint, ...siblings]) this.network.destroyEndpoint(dead);
     }
   }
 

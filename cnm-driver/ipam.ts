@@ -187,7 +187,7 @@ export class IpamDriver {
     if (set === undefined) throw new Error("expected one range set");
     const store = openLeaseStore(leaseLocation, name, set[0].start.family);
     const key = buildHistoryKey(identity);
-    // After a crash of the host, the container's previous endpoint may still be recorded.
+    // After a crash of the host or the engine, the container's previous endpoint may still be recorded.
     removeDeadEndpoints(name, history.addressesOf(name, key));
     let ip = store.locked((leases) => {
       // A lease of this owner is left over from an interrupted call.

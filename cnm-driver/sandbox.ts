@@ -49,6 +49,14 @@ export class Sandboxes {
     });
   }
 
+  /**
+   * Returns true if the endpoint's container is gone. The link is created together with the record and disappears with
+   * the namespace, but the observer's sockets can keep a namespace alive after the engine has crashed.
+   */
+  isDead({ id }: EndpointRecord): boolean {
+    return !hasPair(this.#dependencies.kernel, id) || this.#observer?.isAbandoned?.(id) === true;
+  }
+
   /** Returns the other endpoints in an endpoint's sandbox. */
   listSiblings({ id, sandbox }: EndpointRecord): EndpointRecord[] {
     if (sandbox === undefined) return [];

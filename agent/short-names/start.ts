@@ -60,6 +60,7 @@ export class RunningShortNames implements RunningFeature, DnsCompanion {
     docker.observe({
       attach: (attachment) => this.#resolver.attachAll(locateEndpoints(kernel, [attachment])),
       detach: (endpointId) => this.#resolver.detach(endpointId),
+      isAbandoned: (endpointId) => this.#resolver.isAbandoned(endpointId),
     });
     dns.setCompanion(this);
   }

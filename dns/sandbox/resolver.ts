@@ -39,6 +39,8 @@ export interface SandboxResolverOptions extends SandboxEnvironment {
 }
 
 interface Container {
+  /** Identifies the namespace that was last opened at `path`. */
+  netnsId?: Netns["id"];
   readonly path: string;
   readonly endpoints: Map<string, SandboxEndpoint>;
   /** Monotonic time until which a missing namespace is expected to appear. */
@@ -97,6 +99,12 @@ export class SandboxResolver {
     }
   }
 
+  /** Returns true if the runtime has unmounted the endpoint's namespace without detaching the endpoint. */
+  isAbandoned(endpointId: string): boolean {
+    const container = this.#containers.values().find(({ endpoints }) => endpoints.has(endpointId));
+    return container?.netnsId !== undefined && !this.#isMounted(container.path, container.netnsId);
+  }
+
   /** Answers the pending queries and leaves every container. */
   async stop(): Promise<void> {
     const containers = [...this.#containers.values()];
@@ -139,6 +147,7 @@ export class SandboxResolver {
           throw new Error(`network namespace ${container.path} is not visible to the agent`);
         this.#retry(container, CHECK_INTERVAL_MS);
       } else {
+        container.netnsId = netns.id;
         container.sandbox = new Sandbox(this.#options, netns, () => container.asker);
         await container.sandbox.open(this.#limiter);
       }
@@ -181,14 +190,14 @@ export class SandboxResolver {
   /** A crashed runtime reports no detachment, and the sockets would keep the container's interfaces alive. */
   #releaseDeadNamespaces(): void {
     for (const container of this.#containers.values()) {
-      if (container.sandbox === undefined || this.#isMounted(container.path, container.sandbox.netns)) continue;
+      if (container.sandbox === undefined || this.#isMounted(container.path, container.sandbox.netns.id)) continue;
       container.appearDeadline = 0;
       this.#release(container);
       this.#retry(container, CHECK_INTERVAL_MS);
     }
   }
 
-  #isMounted(path: string, { id }: Netns): boolean {
+  #isMounted(path: string, id: Netns["id"]): boolean {
     try {
       const current = this.#openNetns(path);
       current?.close();

@@ -74,6 +74,23 @@ describeDockers("Docker containers on closed networks", ["curl", "ping"], (engin
     await node.until("IPv6 works", async () => node.pings("one", await node.address("two", "front", true)));
   });
 
+  it("keep their addresses and host ports after the engine crashes", async () => {
+    await node.run("app", "--network", "front", "--restart=always", "--stop-timeout=0", "-p", "8080:80");
+    const before = await node.address("app", "front");
+    const getProcess = () => node.docker("inspect", "--format={{.State.Pid}}", "app");
+    for (let crash = 0; crash < 3; crash++) {
+      const previous = await getProcess();
+      await node.killEngine();
+      await node.startEngine();
+      await node.until("the container has restarted", async () => {
+        const pid = await getProcess();
+        return pid !== previous && Number(pid) > 0;
+      });
+      expect(await node.address("app", "front")).to.equal(before);
+      await node.until("the host port answers", async () => (await fetchHostPort()) === "app\n");
+    }
+  });
+
   it("keep their addresses on an internal network if they have an identity", async () => {
     const names = ["one", "two"];
     for (const name of names) await node.run(name, "--network", `name=back,driver-opt=identity=${name}`);

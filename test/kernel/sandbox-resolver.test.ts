@@ -212,7 +212,9 @@ describe("the resolver inside a network namespace", function () {
     const before = countDescriptors();
     kernel.createNetns(namespacePath);
     await resolver.attachAll([endpoint("one", "red")]);
+    expect(resolver.isAbandoned("one-red")).to.equal(false);
     kernel.deleteNetns(namespacePath);
+    expect(resolver.isAbandoned("one-red")).to.equal(true);
     await clock.advance(APPEAR_TIMEOUT_MS);
     await until(() => countDescriptors() <= before, "all descriptors are closed");
     expect(problem).to.equal(undefined);

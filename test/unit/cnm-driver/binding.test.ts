@@ -144,6 +144,17 @@ describe("Docker networks that are bound to a cluster network", () => {
     expect(plugin.driver.store.endpoint(toId("old"))).to.equal(undefined);
   });
 
+  it("remove all endpoints of a container whose namespace outlives an engine crash", async () => {
+    let isAbandoned = false;
+    plugin.driver.sandboxes.observe({ attach: async () => {}, detach: () => {}, isAbandoned: () => isAbandoned });
+    for (const network of ["front", "back"]) await attach(network, identify("db"));
+    expect(await start("replica", identify("db"))).to.equal("10.1.1.133/29");
+    await stop("replica");
+    isAbandoned = true;
+    await start("first", identify("db"));
+    expect(plugin.driver.store.endpoints().map(({ id }) => id)).to.deep.equal([toId("first")]);
+  });
+
   it("reuse the least recently used address if none is unused, and report a full pool", async () => {
     for (const name of "abcde") await start(name, identify(name));
     expect(await readError(start("f"))).to.include("no IP addresses available");
