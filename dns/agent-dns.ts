@@ -179,6 +179,7 @@ export class AgentDns {
       },
       explain: (name, type) => this.forwarder.explain(name, type),
       report: () => this.#buildReport(),
+      isDeferring: () => !this.#isAnswering,
       zoneCounts: () => zones.counts(),
       times: () => this.forwarder.times(),
     };

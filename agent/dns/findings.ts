@@ -5,8 +5,11 @@ import type { FeatureFindings, HostObservations } from "../feature.ts";
 export const DNS_FINDINGS: FeatureFindings<DnsObservations> = {
   rules: DNS_RULES,
   observe(state, host) {
-    const report = state.dns()?.report();
-    return report === undefined ? {} : { dns: observeDns(report, host) };
+    const dns = state.dns();
+    if (dns === undefined) return {};
+    // During a handover, the previous server still answers on the addresses.
+    const report = { ...dns.report(), ...(dns.isDeferring?.() === true && { waiting: [] }) };
+    return { dns: observeDns(report, host) };
   },
 };
 
