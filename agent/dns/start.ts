@@ -1,5 +1,4 @@
 import type { FeatureState } from "../../api/state.ts";
-import { snapshotPath } from "../../cluster/cluster-mode.ts";
 import { createMesosCaller } from "../../cluster/mesos-sources.ts";
 import type { ClusterSource } from "../../cluster/source.ts";
 import { AgentDns, type Handover } from "../../dns/agent-dns.ts";
@@ -11,7 +10,6 @@ import type { Config } from "../../host/config.ts";
 import { findStandby, stopStandby } from "../../host/standby.ts";
 import type { Kernel } from "../../kernel/kernel.ts";
 import { parseVipSettings, vipRanges } from "../../l4lb/settings.ts";
-import { ViewReadiness } from "../../l4lb/view-readiness.ts";
 import { formatPrefix } from "../../lib/address.ts";
 import { systemClock } from "../../lib/clock.ts";
 import { messageOf } from "../../lib/error.ts";
@@ -20,6 +18,7 @@ import type { Log } from "../../lib/log.ts";
 import type { Retries } from "../../lib/retries.ts";
 import { waitAtMost } from "../../lib/time-limit.ts";
 import type { AppliedOverlay, RunningFeature, StopReason } from "../feature.ts";
+import { createViewReadiness } from "../view-readiness.ts";
 import { loadEmbeddedMesosDnsConfig } from "./agent-mesos-dns.ts";
 import { CrashStandby } from "./crash-standby.ts";
 import { startStandby, waitForDnsBridge } from "./handover.ts";
@@ -225,15 +224,8 @@ export class RunningDns implements RunningFeature {
   }
 
   #watchLoading(): () => boolean {
-    const { config, files, source } = this.#dependencies;
-    const readiness = new ViewReadiness({
-      node: source.self.id,
-      view: source.facts.view,
-      isSettled: () => source.isSettled,
-      hasSavedView: files.stat(snapshotPath(config.state_dir)) !== undefined,
-      needsMesosMaster: source.dcos !== undefined,
-      clock: systemClock,
-    });
+    const { source } = this.#dependencies;
+    const readiness = createViewReadiness(this.#dependencies);
     return watchRecordLoading({
       source,
       isViewComplete: () => readiness.isComplete(),

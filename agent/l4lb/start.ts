@@ -1,4 +1,3 @@
-import { snapshotPath } from "../../cluster/cluster-mode.ts";
 import type { NodeFacts } from "../../cluster/node-facts.ts";
 import type { ClusterSource } from "../../cluster/source.ts";
 import { watchDirectory } from "../../facts/sources/file-watch.ts";
@@ -13,7 +12,7 @@ import type { PublishedName } from "../../l4lb/published.ts";
 import type { VipState } from "../../l4lb/report.ts";
 import { parseVipSettings, type VipSettings } from "../../l4lb/settings.ts";
 import { UsedDataplanes } from "../../l4lb/used-dataplanes.ts";
-import { ViewReadiness } from "../../l4lb/view-readiness.ts";
+import type { ViewReadiness } from "../../l4lb/view-readiness.ts";
 import { Vips } from "../../l4lb/vips.ts";
 import { formatIp } from "../../lib/address.ts";
 import { type Cancel, systemClock } from "../../lib/clock.ts";
@@ -22,6 +21,7 @@ import type { Files } from "../../lib/files.ts";
 import { type Log, truncateList } from "../../lib/log.ts";
 import type { Retries } from "../../lib/retries.ts";
 import type { RunningDns } from "../dns/start.ts";
+import { createViewReadiness } from "../view-readiness.ts";
 import { watchRegistrations } from "./registrations.ts";
 import { bpfDirHistory, releaseBpfDirs, removeDataplane } from "./remove-dataplane.ts";
 import { withSelfTest } from "./trial.ts";
@@ -66,16 +66,8 @@ export class RunningVips implements VipState {
     this.#dependencies = dependencies;
     this.#settings = parseVipSettings(dependencies.config);
     this.#usedDataplanes = new UsedDataplanes(dependencies.files, dependencies.config.state_dir);
-    const { config, files, source } = dependencies;
-    const { migration_mode: mode, l4lb_cni_dir: directory } = config;
-    this.#readiness = new ViewReadiness({
-      node: source.self.id,
-      view: source.facts.view,
-      isSettled: () => source.isSettled,
-      hasSavedView: files.stat(snapshotPath(config.state_dir)) !== undefined,
-      needsMesosMaster: source.dcos !== undefined,
-      clock: systemClock,
-    });
+    const { migration_mode: mode, l4lb_cni_dir: directory } = dependencies.config;
+    this.#readiness = createViewReadiness(dependencies);
     this.#tryStart();
     if (mode === "dcos") {
       this.#cancelWatch = watchRegistrations(directory, watchDirectory, systemClock, () => this.#vips?.request());
