@@ -2,7 +2,7 @@ import type { Changes } from "../facts/delta.ts";
 import type { Endpoint, EndpointFact, EndpointNetwork } from "../facts/fact.ts";
 
 /** The container that sent a query. */
-export interface Asker {
+export interface DnsClient {
   /** Overlay names in order of precedence. The first network that has a name answers for that name. */
   readonly networks: readonly string[];
   /** The container's own overlay addresses in canonical text. They select its links. */
@@ -68,13 +68,13 @@ export class ShortNames {
   }
 
   /** Returns false until the container's own endpoint is known, which provides its links and its networks' names. */
-  knows(asker: Asker): boolean {
-    return asker.networks.every((overlay) => this.#ownNetworks(asker, overlay).length > 0);
+  knows(client: DnsClient): boolean {
+    return client.networks.every((overlay) => this.#ownNetworks(client, overlay).length > 0);
   }
 
-  /** Resolves `NAME` or `NAME.NETWORK`, in any case. Returns undefined if none of the asker's networks has the name. */
-  lookup(asker: Asker, name: string): ShortNameAddresses | undefined {
-    const found = this.find(this.#scopesOf(asker), name);
+  /** Resolves `NAME` or `NAME.NETWORK`, in any case. Returns undefined if none of the client's networks has the name. */
+  lookup(client: DnsClient, name: string): ShortNameAddresses | undefined {
+    const found = this.find(this.#scopesOf(client), name);
     if (found.length === 0) return undefined;
     const addresses = [...new Set(found.flatMap(({ network }) => network.addresses))];
     return {
@@ -101,9 +101,9 @@ export class ShortNames {
     return NONE;
   }
 
-  /** Returns `CONTAINER.NETWORK` for a canonical address on one of the asker's networks. */
-  reverse(asker: Asker, address: string): string | undefined {
-    for (const scope of this.#scopesOf(asker)) {
+  /** Returns `CONTAINER.NETWORK` for a canonical address on one of the client's networks. */
+  reverse(client: DnsClient, address: string): string | undefined {
+    for (const scope of this.#scopesOf(client)) {
       const holder = this.#visibleIn(scope, this.#byAddress.get(scope.overlay, address)).at(-1);
       if (holder !== undefined) return `${holder.endpoint.name}.${scope.network}`;
     }
@@ -138,14 +138,14 @@ export class ShortNames {
     return attachments.filter((attachment) => attachment.network.network === network);
   }
 
-  #scopesOf(asker: Asker): readonly Scope[] {
-    return asker.networks.flatMap((overlay): readonly Scope[] => {
-      const own = this.#ownNetworks(asker, overlay);
+  #scopesOf(client: DnsClient): readonly Scope[] {
+    return client.networks.flatMap((overlay): readonly Scope[] => {
+      const own = this.#ownNetworks(client, overlay);
       return own.length > 0 ? own : [{ overlay, network: overlay }];
     });
   }
 
-  #ownNetworks({ addresses }: Asker, overlay: string): EndpointNetwork[] {
+  #ownNetworks({ addresses }: DnsClient, overlay: string): EndpointNetwork[] {
     const isOwn = ({ node }: Attachment): boolean => node === this.#options.self;
     return addresses.flatMap((address) => this.#byAddress.get(overlay, address).findLast(isOwn)?.network ?? []);
   }

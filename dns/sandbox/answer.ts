@@ -9,11 +9,11 @@ import { emptyReply, encodeReply, type Reply } from "../reply.ts";
 import { maxResponseBytes, type Transport } from "../respond.ts";
 import { parseReverseName } from "../reverse.ts";
 import type { DnsServer } from "../server.ts";
-import type { Asker, ShortNameAddresses, ShortNames } from "../short-names.ts";
+import type { DnsClient, ShortNameAddresses, ShortNames } from "../short-names.ts";
 
 const TTL_SECONDS = 5;
 /** How long a new container's first queries wait for its own fact, which holds its links. */
-export const MAX_ASKER_WAIT_MS = 1000;
+export const MAX_CLIENT_WAIT_MS = 1000;
 /** How long a failed lookup waits for the name while a starting agent loads its records. */
 export const MAX_LOADING_WAIT_MS = 2000;
 const WAIT_POLL_MS = 5;
@@ -37,7 +37,7 @@ export interface NameSources {
 }
 
 export interface ContainerAnswersOptions extends NameSources {
-  readonly asker: () => Asker;
+  readonly client: () => DnsClient;
   /** Queries the runtime's resolver. Returns undefined on failure. */
   readonly relay: (message: Uint8Array, transport: Transport) => Promise<Uint8Array | undefined>;
   /** Lists the subnets of the container's networks that use another driver. */
@@ -59,7 +59,7 @@ export class ContainerAnswers {
   readonly #probes = new Map<Name, Promise<boolean>>();
   #otherSubnets: readonly Prefix[] = [];
   #probesExpireAt = Number.NEGATIVE_INFINITY;
-  #askerDeadline: number | undefined;
+  #clientDeadline: number | undefined;
   #waiting = 0;
 
   constructor(options: ContainerAnswersOptions) {
@@ -68,21 +68,23 @@ export class ContainerAnswers {
 
   /** Returns undefined to drop the message. Answers synchronously if possible. */
   answer(message: Uint8Array, transport: Transport): Response {
-    const { shortNames, asker, clock } = this.#options;
+    const { shortNames, client, clock } = this.#options;
     const decoded = decodeQuery(message);
     if (decoded.outcome === "dropped") return undefined;
     const request = { message, query: decoded.query, transport };
     if (decoded.outcome === "refused") return this.#relay(request);
-    if (isSingleLabel(request.query.name) && !shortNames.knows(asker())) {
-      this.#askerDeadline ??= clock.monotonic() + MAX_ASKER_WAIT_MS;
-      if (clock.monotonic() < this.#askerDeadline)
-        return this.#waitUntil(() => shortNames.knows(asker()), this.#askerDeadline).then(() => this.#resolve(request));
+    if (isSingleLabel(request.query.name) && !shortNames.knows(client())) {
+      this.#clientDeadline ??= clock.monotonic() + MAX_CLIENT_WAIT_MS;
+      if (clock.monotonic() < this.#clientDeadline)
+        return this.#waitUntil(() => shortNames.knows(client()), this.#clientDeadline).then(() =>
+          this.#resolve(request),
+        );
     }
     return this.#resolve(request);
   }
 
   #resolve(request: Request): Response {
-    const { shortNames, cluster, asker, isLoading } = this.#options;
+    const { shortNames, cluster, client, isLoading } = this.#options;
     const { name, type } = request.query;
     if (type === TYPE.PTR) return this.#resolveAddress(request);
     const found = this.#lookUp(request.query);
@@ -91,20 +93,20 @@ export class ContainerAnswers {
     if (!isSingleLabel(name)) {
       return cluster.serves(name) ? cluster.answer(request.message, request.transport) : this.#relay(request);
     }
-    const isMissing = isLoading() && shortNames.lookup(asker(), name) === undefined;
+    const isMissing = isLoading() && shortNames.lookup(client(), name) === undefined;
     return isMissing ? this.#relayWhileLoading(request) : this.#relay(request);
   }
 
   #lookUp({ name, type }: Query): ShortNameAddresses | undefined {
-    const { shortNames, asker } = this.#options;
-    return SHORT_NAME_TYPES.has(type) ? shortNames.lookup(asker(), name) : undefined;
+    const { shortNames, client } = this.#options;
+    return SHORT_NAME_TYPES.has(type) ? shortNames.lookup(client(), name) : undefined;
   }
 
   async #resolveAddress(request: Request): Promise<Uint8Array | undefined> {
-    const { shortNames, cluster, asker } = this.#options;
+    const { shortNames, cluster, client } = this.#options;
     const { message, query, transport } = request;
     const address = parseReverseName(query.name);
-    const target = address === undefined ? undefined : shortNames.reverse(asker(), address);
+    const target = address === undefined ? undefined : shortNames.reverse(client(), address);
     if (target !== undefined) return encodeAnswers(request, [{ type: "PTR", target }]);
     const reply = cluster.serves(query.name) ? await cluster.answer(message, transport) : undefined;
     // The runtime knows a local container before the cluster does.

@@ -3,7 +3,7 @@ import type { Cancel } from "../../lib/clock.ts";
 import { messageOf } from "../../lib/error.ts";
 import { every } from "../../lib/every.ts";
 import { ConnectionLimiter } from "../../lib/listeners/limiter.ts";
-import type { Asker } from "../short-names.ts";
+import type { DnsClient } from "../short-names.ts";
 import { Sandbox, type SandboxEnvironment } from "./sandbox.ts";
 
 /** The nftables tables in a container. The agent and the standby responder overlap during a handover. */
@@ -45,7 +45,7 @@ interface Container {
   readonly endpoints: Map<string, SandboxEndpoint>;
   /** Monotonic time until which a missing namespace is expected to appear. */
   appearDeadline: number;
-  asker: Asker;
+  client: DnsClient;
   sandbox?: Sandbox | undefined;
   /** The latest attempt to open the sandbox. Never rejects. */
   opening?: Promise<void>;
@@ -90,7 +90,7 @@ export class SandboxResolver {
   detach(endpointId: string): void {
     for (const container of this.#containers.values()) {
       if (!container.endpoints.delete(endpointId)) continue;
-      updateAsker(container);
+      updateClient(container);
       if (container.endpoints.size > 0) return;
       this.#containers.delete(container.path);
       container.cancelRetry?.();
@@ -125,11 +125,11 @@ export class SandboxResolver {
       path,
       endpoints: new Map(),
       appearDeadline: this.#options.clock.monotonic() + APPEAR_TIMEOUT_MS,
-      asker: { networks: [], addresses: [] },
+      client: { networks: [], addresses: [] },
       retryMs: FIRST_RETRY_MS,
     }));
     container.endpoints.set(endpointId, endpoint);
-    updateAsker(container);
+    updateClient(container);
     return container;
   }
 
@@ -148,7 +148,7 @@ export class SandboxResolver {
         this.#retry(container, CHECK_INTERVAL_MS);
       } else {
         container.netnsId = netns.id;
-        container.sandbox = new Sandbox(this.#options, netns, () => container.asker);
+        container.sandbox = new Sandbox(this.#options, netns, () => container.client);
         await container.sandbox.open(this.#limiter);
       }
       this.#setProblem(container, undefined);
@@ -213,14 +213,14 @@ export class SandboxResolver {
     container.problem = problem;
     const [first, ...others] = [...this.#containers.values()].filter((each) => each.problem !== undefined);
     const more = others.length === 0 ? "" : ` (and ${others.length} more)`;
-    this.#options.onProblem(first && `container ${first.asker.addresses[0] ?? first.path}${more}: ${first.problem}`);
+    this.#options.onProblem(first && `container ${first.client.addresses[0] ?? first.path}${more}: ${first.problem}`);
   }
 }
 
 /** Sorts the networks by name, so that their precedence does not depend on the order of attachment. */
-function updateAsker(container: Container): void {
+function updateClient(container: Container): void {
   const endpoints = [...container.endpoints.values()];
-  container.asker = {
+  container.client = {
     networks: [...new Set(endpoints.map(({ network }) => network))].sort(),
     addresses: endpoints.flatMap(({ addresses }) => addresses),
   };

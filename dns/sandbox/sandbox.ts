@@ -7,7 +7,7 @@ import type { ConnectionLimiter } from "../../lib/listeners/limiter.ts";
 import type { Log } from "../../lib/log.ts";
 import type { Endpoint } from "../endpoint.ts";
 import type { Transport } from "../respond.ts";
-import type { Asker } from "../short-names.ts";
+import type { DnsClient } from "../short-names.ts";
 import { type AnswerMessage, listenTcp, type TcpServer } from "../tcp.ts";
 import { ContainerAnswers, type NameSources } from "./answer.ts";
 import { RELAY_MARK, Relay } from "./relay.ts";
@@ -31,7 +31,7 @@ export interface SandboxEnvironment extends NameSources {
 export class Sandbox {
   readonly netns: Netns;
   readonly #environment: SandboxEnvironment;
-  readonly #asker: () => Asker;
+  readonly #client: () => DnsClient;
   readonly #inner: Kernel;
   readonly #relay: Relay;
   readonly #answers: ContainerAnswers;
@@ -42,16 +42,16 @@ export class Sandbox {
   #isClosed = false;
 
   /** Takes ownership of `netns`. */
-  constructor(environment: SandboxEnvironment, netns: Netns, asker: () => Asker) {
+  constructor(environment: SandboxEnvironment, netns: Netns, client: () => DnsClient) {
     this.netns = netns;
     this.#environment = environment;
-    this.#asker = asker;
+    this.#client = client;
     this.#inner = environment.kernel.within(netns);
     const enter = <T>(action: () => T): T => this.#inner.enter(action);
     this.#relay = new Relay({ target: DOCKER_RESOLVER, enter, clock: environment.clock });
     this.#answers = new ContainerAnswers({
       ...environment,
-      asker,
+      client,
       relay: (message, transport) => this.#relay.exchange(message, transport),
       listOtherSubnets: () => this.#listOtherSubnets(),
     });
@@ -67,7 +67,7 @@ export class Sandbox {
     const udp = await this.#inner.enter(() => this.#udp.listen(hostname));
     this.#inner.enter(() => {
       const admit: ConnectionLimiter["admit"] = (_address, close) =>
-        limiter.admit(this.#asker().addresses[0] ?? this.netns.path, close);
+        limiter.admit(this.#client().addresses[0] ?? this.netns.path, close);
       this.#tcp = listenTcp(hostname, 0, (message) => this.#answer(message, "tcp"), clock, { admit });
       const to = { udp, tcp: this.#tcp.port };
       this.#redirect = new PortRedirect({ table, ...DOCKER_RESOLVER, to, bypassMark: RELAY_MARK });
@@ -113,7 +113,7 @@ export class Sandbox {
 
   #listOtherSubnets(): Prefix[] {
     if (this.#isClosed) return [];
-    const { addresses } = this.#asker();
+    const { addresses } = this.#client();
     return this.#configure((kernel) => kernel.addresses())
       .filter(({ scope, address: { ip } }) => scope === "global" && ip.family === 4)
       .map(({ address }) => address)

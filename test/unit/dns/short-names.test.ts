@@ -1,5 +1,5 @@
 import { expect } from "chai";
-import { type Asker, ShortNames } from "../../../dns/short-names.ts";
+import { type DnsClient, ShortNames } from "../../../dns/short-names.ts";
 import { type EndpointFact, factName } from "../../../facts/fact.ts";
 import { FactView } from "../../../facts/view.ts";
 import { endpointFact } from "../../support/endpoints.ts";
@@ -12,15 +12,21 @@ function setUp(...facts: readonly EndpointFact[]) {
   const names = new ShortNames({ self: "n1", isClosed: (overlay) => overlay !== "dcos" });
   names.follow(view);
   const remove = (fact: EndpointFact) => view.apply([{ type: "remove", owner: fact.owner, name: factName(fact) }]);
-  return { view, names, put, remove, v4: (asker: Asker, name: string) => names.lookup(asker, name)?.ipv4.toSorted() };
+  return {
+    view,
+    names,
+    put,
+    remove,
+    v4: (client: DnsClient, name: string) => names.lookup(client, name)?.ipv4.toSorted(),
+  };
 }
 
-const on = (...networks: readonly string[]): Asker => ({ networks, addresses: [] });
+const on = (...networks: readonly string[]): DnsClient => ({ networks, addresses: [] });
 const db = (owner: string, overlay: string, address: string, network = overlay) =>
   endpointFact(owner, `${network}-db`, { overlay, network, addresses: [address], aliases: ["db"] });
 
 describe("short names", () => {
-  it("are scoped to the asker's networks, in order", () => {
+  it("are scoped to the client's networks, in order", () => {
     const { v4 } = setUp(db("n2", "shop", "10.1.0.2"), db("n2", "blog", "10.2.0.2"));
     expect(v4(on("shop"), "db")).to.deep.equal(["10.1.0.2"]);
     expect(v4(on("front", "blog", "shop"), "db")).to.deep.equal(["10.2.0.2"]);
@@ -65,14 +71,14 @@ describe("short names", () => {
       db("n1", "dcos", "9.0.1.3", "blog"),
       db("n2", "dcos", "9.0.2.3", "blog"),
     );
-    const asker = { networks: ["dcos"], addresses: ["9.0.1.9"] };
-    for (const name of ["db", "db.shop"]) expect(v4(asker, name)).to.deep.equal(["9.0.1.2"]);
-    expect([names.reverse(asker, "9.0.1.2"), names.reverse(asker, "9.0.1.3")]).to.deep.equal([
+    const client = { networks: ["dcos"], addresses: ["9.0.1.9"] };
+    for (const name of ["db", "db.shop"]) expect(v4(client, name)).to.deep.equal(["9.0.1.2"]);
+    expect([names.reverse(client, "9.0.1.2"), names.reverse(client, "9.0.1.3")]).to.deep.equal([
       "shop-db.shop",
       undefined,
     ]);
     remove(own);
-    expect(v4(asker, "db")).to.equal(undefined);
+    expect(v4(client, "db")).to.equal(undefined);
   });
 
   it("apply links only to the linking container, before other names", () => {
@@ -82,16 +88,16 @@ describe("short names", () => {
     ];
     const other = endpointFact("n2", "sql", { overlay: "shop", addresses: ["10.1.1.7"] });
     const { names, v4, put } = setUp(db("n2", "shop", "10.1.1.2"), other);
-    const asker = { networks: ["shop"], addresses: ["10.1.0.9"] };
-    const seen: boolean[] = [names.knows(asker)];
-    names.onChange(() => seen.push(names.knows(asker)));
+    const client = { networks: ["shop"], addresses: ["10.1.0.9"] };
+    const seen: boolean[] = [names.knows(client)];
+    names.onChange(() => seen.push(names.knows(client)));
     put(endpointFact("n1", "web", { overlay: "shop", addresses: ["10.1.0.9"], links }));
     expect(seen).to.deep.equal([false, true]);
-    expect([v4(asker, "sql"), v4(asker, "db")]).to.deep.equal([["10.1.1.2"], undefined]);
+    expect([v4(client, "sql"), v4(client, "db")]).to.deep.equal([["10.1.1.2"], undefined]);
     expect([v4(on("shop"), "sql"), v4(on("shop"), "db")]).to.deep.equal([["10.1.1.7"], ["10.1.1.2"]]);
   });
 
-  it("answer reverse lookups on the asker's networks only", () => {
+  it("answer reverse lookups on the client's networks only", () => {
     const { names } = setUp(db("n2", "shop", "10.1.1.2"));
     expect(names.reverse(on("blog", "shop"), "10.1.1.2")).to.equal("shop-db.shop");
     expect(names.reverse(on("blog"), "10.1.1.2")).to.equal(undefined);

@@ -4,7 +4,7 @@ import { reverseName } from "../../../../dns/reverse.ts";
 import {
   ContainerAnswers,
   type ContainerAnswersOptions,
-  MAX_ASKER_WAIT_MS,
+  MAX_CLIENT_WAIT_MS,
   MAX_LOADING_WAIT_MS,
   RUNTIME_PROBE_MS,
 } from "../../../../dns/sandbox/answer.ts";
@@ -28,7 +28,7 @@ function setUp(changes: Partial<ContainerAnswersOptions> = {}, runtime: Readonly
   const relayed: string[] = [];
   const answers = new ContainerAnswers({
     ...nameSources([APP, ...OTHERS]),
-    asker: () => ({ networks: ["back"], addresses: ["10.1.1.2"] }),
+    client: () => ({ networks: ["back"], addresses: ["10.1.1.2"] }),
     async relay(message) {
       const { id, questions = [] } = decoded(message);
       const name = questions[0]?.name ?? "";
@@ -106,9 +106,9 @@ describe("answers inside a container", () => {
     void ask("shop_db").then((text) => {
       reply = text;
     });
-    await clock.advance(MAX_ASKER_WAIT_MS / 2);
+    await clock.advance(MAX_CLIENT_WAIT_MS / 2);
     expect(reply).to.equal(undefined);
-    await clock.advance(MAX_ASKER_WAIT_MS);
+    await clock.advance(MAX_CLIENT_WAIT_MS);
     expect(reply).to.equal("NOERROR 10.1.2.2");
     expect(await ask("shop_db")).to.equal("NOERROR 10.1.2.2");
   });
@@ -116,9 +116,9 @@ describe("answers inside a container", () => {
   it("wait for an unknown name while the agent loads its records", async () => {
     let { shortNames: current } = nameSources([APP]);
     const shortNames: typeof current = {
-      knows: (asker) => current.knows(asker),
-      lookup: (asker, name) => current.lookup(asker, name),
-      reverse: (asker, address) => current.reverse(asker, address),
+      knows: (client) => current.knows(client),
+      lookup: (client, name) => current.lookup(client, name),
+      reverse: (client, address) => current.reverse(client, address),
     };
     const { ask, clock } = setUp({ shortNames, isLoading: () => true }, { nas: "192.0.2.1" });
     expect(await ask("nas")).to.equal("NOERROR 192.0.2.1");
