@@ -1,4 +1,4 @@
-import { type Attachment, type Scope, ShortNames } from "../dns/short-names.ts";
+import { type Attachment, listAttachments, type Scope, ShortNames } from "../dns/short-names.ts";
 import type { EndpointLink } from "../facts/fact.ts";
 import type { Snapshot } from "../facts/view.ts";
 import { NetError } from "../lib/error.ts";
@@ -17,6 +17,8 @@ export interface ShortNameEntry {
   /** ID of the container's node. `nodeName` falls back to this ID. */
   readonly node: string;
   readonly nodeName: string;
+  /** True if the node's agent is unreachable. The entry then shows the container's last known state. */
+  readonly stale: boolean;
   readonly addresses: readonly string[];
   /** The names that resolve to the container besides its own name. */
   readonly aliases: readonly string[];
@@ -32,12 +34,15 @@ export interface ShortNamePage {
 }
 
 /** All attachments by page key, sorted. */
-const indexByKey = memoByObject((endpoints: Snapshot["endpoints"]): ReadonlyMap<string, Attachment> => {
-  const attachments = [...endpoints.values()].flatMap(({ owner: node, body: endpoint }) =>
-    endpoint.networks.map((network) => ({ node, endpoint, network })),
-  );
-  return new Map(attachments.map((each) => [pageKey(each), each] as const).sort(([a], [b]) => (a < b ? -1 : 1)));
-});
+const indexByKey = memoByObject((live: Snapshot["endpoints"]) =>
+  memoByObject((lost: Snapshot["lostEndpoints"]): ReadonlyMap<string, Attachment> => {
+    const attachments = [
+      ...[...live.values()].flatMap((fact) => listAttachments(fact, "endpoints")),
+      ...[...lost.values()].flatMap((fact) => listAttachments(fact, "lostEndpoints")),
+    ];
+    return new Map(attachments.map((each) => [pageKey(each), each] as const).sort(([a], [b]) => (a < b ? -1 : 1)));
+  }),
+);
 
 /**
  * Lists the containers that have short names, sorted by network and container name. With the parameter `name`, lists
@@ -46,14 +51,14 @@ const indexByKey = memoByObject((endpoints: Snapshot["endpoints"]): ReadonlyMap<
 export function buildShortNamePage(state: Pick<ApiState, "facts" | "self">, query: URLSearchParams): ShortNamePage {
   const { network, name, limit, after } = readQuery(query, ["network", "name", "limit", "after"]);
   const snapshot = state.facts();
-  const all = indexByKey(snapshot.endpoints);
+  const all = indexByKey(snapshot.endpoints)(snapshot.lostEndpoints);
   const overlays = listOverlays(snapshot, state.self.id);
   const networks = new Set([...overlays.keys(), ...all.values().map((each) => each.network.overlay)]);
   if (network !== undefined && !networks.has(network)) throw unknownNetworkError(network);
 
   const isClosed = (overlay: string): boolean => overlays.get(overlay)?.closed === true;
   const resolve = (wanted: string): Set<string> => {
-    const table = new ShortNames({ self: state.self.id, isClosed }, snapshot.endpoints.values());
+    const table = new ShortNames({ self: state.self.id, isClosed }, snapshot);
     const scopes = new Map<string, Scope>();
     for (const { overlay, network } of all.values().map((each) => each.network))
       scopes.set(`${overlay} ${network}`, { overlay, network });
@@ -79,7 +84,7 @@ function pageKey({ node, endpoint, network }: Attachment): string {
   return [network.overlay, endpoint.name.slice(0, 253), node, endpoint.id, network.addresses[0]].join(" ");
 }
 
-function toEntry({ node, endpoint, network }: Attachment, { nodes }: Snapshot): ShortNameEntry {
+function toEntry({ node, endpoint, network, isStale }: Attachment, { nodes }: Snapshot): ShortNameEntry {
   const { overlay, addresses, aliases, links = [] } = network;
   const nodeName = nodes.get(node)?.fact.body.name ?? node;
   const { name: container, id } = endpoint;
@@ -90,6 +95,7 @@ function toEntry({ node, endpoint, network }: Attachment, { nodes }: Snapshot): 
     id,
     node,
     nodeName,
+    stale: isStale,
     addresses,
     aliases,
     links,

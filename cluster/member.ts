@@ -329,14 +329,5 @@ export class ClusterMember {
  * no change, so the member's saved facts stay visible.
  */
 function livenessChanges(owner: string, status: MemberStatus): FactChange[] {
-  switch (status) {
-    case "remembered":
-      return [];
-    case "alive":
-      return [{ type: "owner", owner, liveness: "alive" }];
-    case "forgotten":
-      return [{ type: "owner", owner, liveness: "forgotten" }];
-    default:
-      return [{ type: "owner", owner, liveness: "unreachable" }];
-  }
+  return status === "remembered" ? [] : [{ type: "owner", owner, liveness: status }];
 }

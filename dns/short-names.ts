@@ -1,4 +1,4 @@
-import type { Changes } from "../facts/delta.ts";
+import { type Changes, hasNoChanges } from "../facts/delta.ts";
 import type { Endpoint, EndpointFact, EndpointNetwork } from "../facts/fact.ts";
 
 /** The container that sent a query. */
@@ -23,15 +23,23 @@ export interface Attachment {
   readonly node: string;
   readonly endpoint: Endpoint;
   readonly network: EndpointNetwork;
+  /** True if the node's agent is unreachable, so that this is the container's last known state. */
+  readonly isStale: boolean;
 }
 
 /** A network as one container sees it. */
 export type Scope = Pick<EndpointNetwork, "overlay" | "network" | "links">;
 
-/** The part of the fact view that holds endpoints. */
+/** The tables of the fact view that hold endpoints. */
+export type EndpointTables<T = { values(): Iterable<EndpointFact> }> = Readonly<Record<EndpointTable, T>>;
+
+type EndpointTable = (typeof ENDPOINT_TABLES)[number];
+
+const ENDPOINT_TABLES = ["endpoints", "lostEndpoints"] as const;
+
 export interface EndpointView {
-  snapshot(): { readonly endpoints: { values(): Iterable<EndpointFact> } };
-  subscribe(reader: (delta: { readonly endpoints: Changes<EndpointFact> }) => void): () => void;
+  snapshot(): EndpointTables;
+  subscribe(reader: (delta: EndpointTables<Changes<EndpointFact>>) => void): () => void;
 }
 
 export interface ShortNamesOptions {
@@ -50,15 +58,15 @@ export class ShortNames {
   readonly #byAddress = new NetworkIndex();
   readonly #listeners = new Set<() => void>();
 
-  constructor(options: ShortNamesOptions, facts: Iterable<EndpointFact> = []) {
+  constructor(options: ShortNamesOptions, tables?: EndpointTables) {
     this.#options = options;
-    for (const fact of facts) this.#index(fact, "add");
+    if (tables !== undefined) this.#load(tables);
   }
 
   /** Loads the view's endpoints and applies its future changes. Returns an unsubscribe function. */
   follow(view: EndpointView): () => void {
-    for (const fact of view.snapshot().endpoints.values()) this.#index(fact, "add");
-    return view.subscribe(({ endpoints }) => this.#apply(endpoints));
+    this.#load(view.snapshot());
+    return view.subscribe((delta) => this.#apply(delta));
   }
 
   /** Calls `listener` after each change, during the view's update. Returns an unsubscribe function. */
@@ -104,7 +112,7 @@ export class ShortNames {
   /** Returns `CONTAINER.NETWORK` for a canonical address on one of the client's networks. */
   reverse(client: DnsClient, address: string): string | undefined {
     for (const scope of this.#scopesOf(client)) {
-      const holder = this.#visibleIn(scope, this.#byAddress.get(scope.overlay, address)).at(-1);
+      const holder = preferLive(this.#visibleIn(scope, this.#byAddress.get(scope.overlay, address))).at(-1);
       if (holder !== undefined) return `${holder.endpoint.name}.${scope.network}`;
     }
     return undefined;
@@ -126,10 +134,16 @@ export class ShortNames {
   }
 
   #replicas(scope: Scope, name: string): readonly Attachment[] {
-    const all = this.#visibleIn(scope, this.#byName.get(scope.overlay, name));
+    const named = this.#visibleIn(scope, this.#byName.get(scope.overlay, name));
+    const all = preferLive(named).filter((each) => !this.#isSuperseded(each));
     if (all.length < 2 || this.#options.isClosed(scope.overlay)) return all;
     const local = all.filter(({ node }) => node === this.#options.self);
     return local.length > 0 ? local : all;
+  }
+
+  /** A static address can move to another container while the node of its previous holder is unreachable. */
+  #isSuperseded({ isStale, network: { overlay, addresses } }: Attachment): boolean {
+    return isStale && addresses.some((address) => this.#byAddress.get(overlay, address).some(isLive));
   }
 
   /** Unrelated projects can each have their own runtime network on one open overlay, and must not mix their names. */
@@ -150,20 +164,27 @@ export class ShortNames {
     return addresses.flatMap((address) => this.#byAddress.get(overlay, address).findLast(isOwn)?.network ?? []);
   }
 
-  #apply({ added, changed, removed }: Changes<EndpointFact>): void {
-    if (added.length + changed.length + removed.length === 0) return;
-    for (const { value } of removed) this.#index(value, "delete");
-    for (const { before, after } of changed) {
-      this.#index(before, "delete");
-      this.#index(after, "add");
+  #load(tables: EndpointTables): void {
+    for (const table of ENDPOINT_TABLES) for (const fact of tables[table].values()) this.#index(fact, table, "add");
+  }
+
+  #apply(delta: EndpointTables<Changes<EndpointFact>>): void {
+    if (ENDPOINT_TABLES.every((table) => hasNoChanges(delta[table]))) return;
+    // All deletions come first, because an endpoint can move from one table to the other.
+    for (const table of ENDPOINT_TABLES) {
+      for (const { value } of delta[table].removed) this.#index(value, table, "delete");
+      for (const { before } of delta[table].changed) this.#index(before, table, "delete");
     }
-    for (const { value } of added) this.#index(value, "add");
+    for (const table of ENDPOINT_TABLES) {
+      for (const { after } of delta[table].changed) this.#index(after, table, "add");
+      for (const { value } of delta[table].added) this.#index(value, table, "add");
+    }
     for (const listener of [...this.#listeners]) listener();
   }
 
-  #index({ owner: node, body: endpoint }: EndpointFact, operation: "add" | "delete"): void {
-    for (const network of endpoint.networks) {
-      const attachment = { node, endpoint, network };
+  #index(fact: EndpointFact, table: EndpointTable, operation: "add" | "delete"): void {
+    for (const attachment of listAttachments(fact, table)) {
+      const { endpoint, network } = attachment;
       for (const name of new Set([endpoint.name, ...network.aliases].map(normalize)))
         this.#byName[operation](name, attachment);
       for (const address of network.addresses) this.#byAddress[operation](address, attachment);
@@ -192,6 +213,19 @@ class NetworkIndex {
     else entries?.delete(key);
     if (entries?.size === 0) this.#overlays.delete(overlay);
   }
+}
+
+export function listAttachments({ owner: node, body: endpoint }: EndpointFact, table: EndpointTable): Attachment[] {
+  return endpoint.networks.map((network) => ({ node, endpoint, network, isStale: table === "lostEndpoints" }));
+}
+
+function isLive({ isStale }: Attachment): boolean {
+  return !isStale;
+}
+
+/** Containers keep running without their agent, so their last known addresses are better than no answer. */
+function preferLive(attachments: readonly Attachment[]): readonly Attachment[] {
+  return attachments.some(isLive) ? attachments.filter(isLive) : attachments;
 }
 
 function normalize(name: string): string {

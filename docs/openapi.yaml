@@ -325,7 +325,7 @@ paths:
       operationId: dnsNames
       summary: List the short names of containers
       parameters: [{ name: network, in: query, schema: { type: string } }, { name: name, in: query, schema: { type: string } }, { name: limit, in: query, schema: { type: integer, minimum: 1, maximum: 1000, default: 100 } }, { name: after, in: query, schema: { type: string } }]
-      responses: { "200": { description: One entry per container and network, content: { application/json: { schema: { type: object, required: [total, containers], properties: { total: { type: integer }, next: { type: string }, containers: { type: array, items: { type: object, required: [network, runtimeNetwork, container, id, node, nodeName, addresses, aliases, links] } } } } } } }, default: { $ref: "#/components/responses/Error" } }
+      responses: { "200": { description: One entry per container and network, content: { application/json: { schema: { type: object, required: [total, containers], properties: { total: { type: integer }, next: { type: string }, containers: { type: array, items: { type: object, required: [network, runtimeNetwork, container, id, node, nodeName, stale, addresses, aliases, links] } } } } } } }, default: { $ref: "#/components/responses/Error" } }
   /v1/findings:
     get:
       operationId: findings

@@ -3,6 +3,7 @@ import { AuthorityIndex } from "./authority.ts";
 import { chooseLostTask, chooseTask } from "./choose.ts";
 import { type Changes, hasNoChanges, NO_CHANGES } from "./delta.ts";
 import {
+  type EndpointFact,
   type Fact,
   type FactKind,
   type FactOf,
@@ -24,11 +25,16 @@ export interface NodeView {
   readonly liveness: Liveness;
 }
 
-/** The entry type of each table: one table per kind, and one for lost tasks. */
+/** The entry type of each table: one table per kind, and tables for lost tasks and endpoints. */
 interface Entries extends Omit<FactsByTable, "nodes"> {
   readonly nodes: NodeView;
   /** The last reported state of tasks that are hidden because their node is unreachable. */
   readonly lostTasks: TaskFact;
+  /**
+   * The last reported endpoints of nodes that are unreachable, or whose new facts have not arrived after a restart. The
+   * containers may still be running. An endpoint moves between `endpoints` and this table within one delta.
+   */
+  readonly lostEndpoints: EndpointFact;
 }
 
 /**
@@ -53,9 +59,10 @@ export type FactChange =
   | { readonly type: "remove"; readonly owner: string; readonly name: string }
   /**
    * A failure detector update. Owners are alive by default. `forgotten` removes all of the owner's facts. A `returning`
-   * owner is alive, but its facts are from its previous run, so its tasks stay hidden.
+   * owner is alive, but its facts are from its previous run, so its tasks stay hidden. An owner that has `left` is
+   * unreachable, and has no lost endpoints.
    */
-  | { readonly type: "owner"; readonly owner: string; readonly liveness: OwnerState | "forgotten" };
+  | { readonly type: "owner"; readonly owner: string; readonly liveness: OwnerState | "left" | "forgotten" };
 
 type OwnerState = Liveness | "returning";
 
@@ -70,6 +77,8 @@ export type ViewReader = (delta: ViewDelta, snapshot: Snapshot) => void;
 export class FactView {
   readonly #owned = new IndexedKeys<Fact>();
   readonly #liveness = new Map<string, OwnerState>();
+  /** Owners that have left the cluster and have published nothing since. */
+  readonly #departed = new Set<string>();
   readonly #authorities = new AuthorityIndex();
   /** Keys of the tasks that Mesos masters reported, indexed by Mesos agent ID and by agent address. */
   readonly #fromMasters = new IndexedKeys();
@@ -80,6 +89,7 @@ export class FactView {
   readonly #nodes: Table<NodeFact, NodeView>;
   readonly #tasks: Table<TaskFact, TaskFact>;
   readonly #lostTasks = createTable<TaskFact>();
+  readonly #lostEndpoints = createTable<EndpointFact>();
   readonly #byKind = new Map<string, AnyTable>();
   readonly #tables: { readonly name: keyof Entries; readonly table: AnyTable }[] = [];
   readonly #context = this.#createChoiceContext("alive");
@@ -102,8 +112,9 @@ export class FactView {
       this.#byKind.set(definition.kind, table);
       this.#tables.push({ name: definition.table, table });
     }
-    // The lost task table comes last, because it is filled while the task table is evaluated.
+    // These tables come last, because they are filled while the task and endpoint tables are evaluated.
     this.#tables.push({ name: "lostTasks", table: this.#lostTasks });
+    this.#tables.push({ name: "lostEndpoints", table: this.#lostEndpoints });
     const empty = this.#tables.map(({ name, table }) => [name, table.shown]);
     this.#snapshot = { generation: 0, ...Object.fromEntries(empty) };
     this.#noChanges = { generation: 0, ...Object.fromEntries(this.#tables.map(({ name }) => [name, NO_CHANGES])) };
@@ -176,8 +187,7 @@ export class FactView {
     let delta: Record<string, unknown> | undefined;
     let snapshot: Record<string, unknown> | undefined;
     for (const { name, table } of this.#tables) {
-      const changes =
-        name === "tasks" ? this.#tasks.settle((key, shown) => this.#updateLostTask(key, shown)) : table.settle();
+      const changes = this.#settle(name, table);
       if (hasNoChanges(changes)) continue;
       const generation = this.#snapshot.generation + 1;
       delta ??= { ...this.#noChanges, generation };
@@ -188,6 +198,16 @@ export class FactView {
     if (delta === undefined) return;
     this.#snapshot = snapshot as Snapshot;
     this.#notify(delta as ViewDelta);
+  }
+
+  #settle(name: keyof Entries, table: AnyTable): Changes<unknown> {
+    if (name === "tasks") return this.#tasks.settle((key, shown) => this.#updateLostTask(key, shown));
+    if (name !== "endpoints") return table.settle();
+    return table.settle((key, shown) => {
+      const hidden = shown === undefined ? table.candidates(key).filter((fact) => fact.kind === "endpoint") : [];
+      const lost = hidden.filter(({ owner }) => !this.#departed.has(owner));
+      this.#lostEndpoints.replace(key, lost);
+    });
   }
 
   /** Nodes and tasks have typed tables, because the view derives liveness and lost tasks from them. */
@@ -248,14 +268,16 @@ export class FactView {
     }
   }
 
-  #setLiveness(owner: string, liveness: OwnerState | "forgotten"): void {
+  #setLiveness(owner: string, liveness: OwnerState | "left" | "forgotten"): void {
+    if (liveness === "left") this.#departed.add(owner);
+    else if (liveness === "alive" || liveness === "forgotten") this.#departed.delete(owner);
     if (liveness === "forgotten") {
       for (const fact of [...this.#owned.at(owner)]) this.#replace(fact, undefined);
       this.#liveness.delete(owner);
       return;
     }
     if (this.#liveness.get(owner) === liveness) return;
-    this.#liveness.set(owner, liveness);
+    this.#liveness.set(owner, liveness === "left" ? "unreachable" : liveness);
     for (const fact of this.#owned.at(owner)) {
       if (fact.kind === "node") this.#touchNode(fact);
       else if (MERGED_KINDS.has(fact.kind)) this.#byKind.get(fact.kind)?.touch(fact.key);

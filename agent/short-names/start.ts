@@ -77,7 +77,8 @@ export class RunningShortNames implements RunningFeature, DnsCompanion {
     const { source } = this.#dependencies;
     const endpoints = this.#listEndpoints();
     if (endpoints.length === 0) return undefined;
-    const facts = [...source.facts.view.snapshot().endpoints.values()];
+    const snapshot = source.facts.view.snapshot();
+    const facts = { endpoints: [...snapshot.endpoints.values()], lostEndpoints: [...snapshot.lostEndpoints.values()] };
     const closedOverlays = [...this.#closedOverlays];
     return { self: source.self.id, closedOverlays, endpoints, runtimeRoot: this.#findEngineRoot(), facts };
   }

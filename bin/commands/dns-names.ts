@@ -27,10 +27,10 @@ async function list(app: App, name: string | undefined, options: Options): Promi
 }
 
 function formatEntries(entries: readonly ShortNameEntry[]): string[] {
-  const rows = entries.map(({ network, runtimeNetwork, container, nodeName, addresses, aliases, links }) => [
+  const rows = entries.map(({ network, runtimeNetwork, container, nodeName, stale, addresses, aliases, links }) => [
     runtimeNetwork === network ? network : `${network} (${runtimeNetwork})`,
     container,
-    nodeName,
+    stale ? `${nodeName} (unreachable)` : nodeName,
     addresses.join(" "),
     aliases.join(" "),
     links.map(({ alias, target }) => `${target}:${alias}`).join(" "),

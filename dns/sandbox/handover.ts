@@ -1,5 +1,5 @@
 import type { EndpointFact } from "../../facts/fact.ts";
-import { ShortNames } from "../short-names.ts";
+import { type EndpointTables, ShortNames } from "../short-names.ts";
 import { SANDBOX_TABLES, type SandboxEndpoint, SandboxResolver } from "./resolver.ts";
 import type { SandboxEnvironment } from "./sandbox.ts";
 
@@ -11,7 +11,7 @@ export interface SandboxHandover {
   readonly endpoints: readonly SandboxEndpoint[];
   /** The runtime's root directory, if the runtime has its own mount namespace. */
   readonly runtimeRoot?: string | undefined;
-  readonly facts: readonly EndpointFact[];
+  readonly facts: EndpointTables<readonly EndpointFact[]>;
 }
 
 /** Serves the last known short names in the containers of a stopping agent. */

@@ -27,6 +27,7 @@ describe("GET /v1/dns/names", () => {
         id: "db",
         node: "n2",
         nodeName: "n2",
+        stale: false,
         addresses: ["10.1.1.2"],
         aliases: [],
         links: [],

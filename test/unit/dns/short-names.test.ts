@@ -1,7 +1,7 @@
 import { expect } from "chai";
 import { type DnsClient, ShortNames } from "../../../dns/short-names.ts";
 import { type EndpointFact, factName } from "../../../facts/fact.ts";
-import { FactView } from "../../../facts/view.ts";
+import { type FactChange, FactView } from "../../../facts/view.ts";
 import { endpointFact } from "../../support/endpoints.ts";
 
 /** Only `dcos` is open. The table belongs to node n1. */
@@ -17,6 +17,8 @@ function setUp(...facts: readonly EndpointFact[]) {
     names,
     put,
     remove,
+    judge: (owner: string, liveness: Extract<FactChange, { type: "owner" }>["liveness"]) =>
+      view.apply([{ type: "owner", owner, liveness }]),
     v4: (client: DnsClient, name: string) => names.lookup(client, name)?.ipv4.toSorted(),
   };
 }
@@ -111,12 +113,51 @@ describe("short names", () => {
     expect(found).to.deep.equal([undefined, ["10.1.1.2"], ["10.1.1.2"]]);
   });
 
-  it("are hidden while their node is unreachable, and until a restarted node's new facts arrive", () => {
-    const { view, v4 } = setUp(db("n2", "shop", "10.1.1.2"));
-    const visible = (["unreachable", "returning", "alive", "forgotten"] as const).map((liveness) => {
-      view.apply([{ type: "owner", owner: "n2", liveness }]);
-      return v4(on("shop"), "db") !== undefined;
+  it("keep their last known addresses until their node leaves or is forgotten", () => {
+    const { v4, judge } = setUp(db("n2", "shop", "10.1.1.2"));
+    const steps = [
+      ["unreachable", true],
+      ["returning", true],
+      ["alive", true],
+      ["unreachable", true],
+      ["left", false],
+      ["returning", false],
+      ["alive", true],
+      ["unreachable", true],
+      ["forgotten", false],
+    ] as const;
+    const seen = steps.map(([liveness]) => {
+      judge("n2", liveness);
+      return [liveness, v4(on("shop"), "db")];
     });
-    expect(visible).to.deep.equal([false, false, true, false]);
+    expect(seen).to.deep.equal(steps.map(([liveness, isKnown]) => [liveness, isKnown ? ["10.1.1.2"] : undefined]));
+  });
+
+  it("resolve to the replicas on live nodes if there are any", () => {
+    const { v4, judge } = setUp(db("n2", "shop", "10.1.2.2"), db("n3", "shop", "10.1.3.2"));
+    judge("n2", "unreachable");
+    expect(v4(on("shop"), "db")).to.deep.equal(["10.1.3.2"]);
+    judge("n2", "returning");
+    expect(v4(on("shop"), "db")).to.deep.equal(["10.1.3.2"]);
+    judge("n3", "unreachable");
+    expect(v4(on("shop"), "db")).to.deep.equal(["10.1.2.2", "10.1.3.2"]);
+    judge("n2", "alive");
+    expect(v4(on("shop"), "db")).to.deep.equal(["10.1.2.2"]);
+  });
+
+  it("are corrected by the facts of a returning node", () => {
+    const cache = endpointFact("n2", "cache", { overlay: "shop", addresses: ["10.1.1.3"] });
+    const { v4, judge, put, remove } = setUp(db("n2", "shop", "10.1.1.2"), cache);
+    judge("n2", "returning");
+    put(db("n2", "shop", "10.1.1.9"));
+    remove(cache);
+    expect([v4(on("shop"), "db"), v4(on("shop"), "cache")]).to.deep.equal([["10.1.1.9"], undefined]);
+  });
+
+  it("lose a last known address that a live container has taken", () => {
+    const { v4, judge, put, names } = setUp(endpointFact("n3", "new", { overlay: "shop", addresses: ["10.1.1.2"] }));
+    judge("n2", "unreachable");
+    put(db("n2", "shop", "10.1.1.2"));
+    expect([v4(on("shop"), "db"), names.reverse(on("shop"), "10.1.1.2")]).to.deep.equal([undefined, "new.shop"]);
   });
 });

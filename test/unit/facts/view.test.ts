@@ -307,7 +307,7 @@ function fold<T>(table: TrieMap<T>, { added, changed, removed }: Changes<T>): Tr
 }
 
 function foldDelta(snapshot: Snapshot, delta: ViewDelta): Snapshot {
-  const tables = [...KINDS.map(({ table }) => table), "lostTasks" as const];
+  const tables = [...KINDS.map(({ table }) => table), "lostTasks" as const, "lostEndpoints" as const];
   const folded = tables.map((table) => [table, fold<unknown>(snapshot[table], delta[table])]);
   return { generation: delta.generation, ...Object.fromEntries(folded) };
 }
@@ -366,7 +366,7 @@ describe("FactView with random updates", () => {
     fc.assert(
       fc.property(fc.array(fc.oneof(factChange, verdict), { maxLength: 40 }), (changes) => {
         const view = viewOf(...changes, ...OWNERS.map((name) => judge(name, "forgotten")));
-        expect(contentOf(view.snapshot())).to.deep.equal(Array(10).fill([]));
+        expect(contentOf(view.snapshot())).to.deep.equal(Array(11).fill([]));
         view.apply([put(FROM_MASTER), put(assignmentFact("master-1", "node-a", 1))]);
         expect([view.snapshot().tasks.size, view.snapshot().assignments.size]).to.deep.equal([1, 1]);
       }),
