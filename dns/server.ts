@@ -4,6 +4,7 @@ import type { Cancel, Clock } from "../lib/clock.ts";
 import { messageOf } from "../lib/error.ts";
 import { every } from "../lib/every.ts";
 import type { Log } from "../lib/log.ts";
+import { pollUntil } from "../lib/poll.ts";
 import { findAlias } from "./answer.ts";
 import { EXTENDED_ERROR, RCODE } from "./codes.ts";
 import { ServerCookies } from "./cookie.ts";
@@ -148,20 +149,10 @@ export class DnsServer {
     for (const cancel of this.#cancels) cancel();
     for (const tcp of this.#tcp) tcp.end();
     await this.#workers.end();
-    await this.#waitWhile(() => this.#workers.waiting() > 0, DRAIN_POLL_MS, DRAIN_TIMEOUT_MS);
+    await pollUntil(this.#options.clock, DRAIN_TIMEOUT_MS, () => this.#workers.waiting() === 0, DRAIN_POLL_MS);
     this.#state = "stopped";
     for (const tcp of this.#tcp) tcp.stop();
     this.#workers.close();
-  }
-
-  async #waitWhile(condition: () => boolean, pollMs: number, timeoutMs: number): Promise<void> {
-    const { clock } = this.#options;
-    const deadline = clock.monotonic() + timeoutMs;
-    while (condition() && clock.monotonic() < deadline) {
-      const { promise, resolve } = Promise.withResolvers<void>();
-      clock.schedule(pollMs, resolve);
-      await promise;
-    }
   }
 
   /** Keeps the workers' clock current so that they can age cached responses. */
@@ -305,7 +296,7 @@ export class DnsServer {
   async #hold(message: Uint8Array, transport: Transport, source?: Uint8Array): Promise<Uint8Array | undefined> {
     this.#heldQueries++;
     const isLoading = (): boolean => this.#state === "serving" && this.#authority.isLoading?.() === true;
-    await this.#waitWhile(isLoading, HOLD_POLL_MS, MAX_HOLD_MS);
+    await pollUntil(this.#options.clock, MAX_HOLD_MS, () => !isLoading(), HOLD_POLL_MS);
     this.#heldQueries--;
     return this.#answer(message, transport, source, false);
   }

@@ -15,6 +15,7 @@ import { systemClock } from "../../lib/clock.ts";
 import { messageOf } from "../../lib/error.ts";
 import type { Files } from "../../lib/files.ts";
 import type { Log } from "../../lib/log.ts";
+import { pollUntil } from "../../lib/poll.ts";
 import type { Retries } from "../../lib/retries.ts";
 import { waitAtMost } from "../../lib/time-limit.ts";
 import type { AppliedOverlay, RunningFeature, StopReason } from "../feature.ts";
@@ -51,7 +52,6 @@ export interface DnsCompanion {
 
 /** Timeout for each step of the takeover from the standby responder. */
 const TAKEOVER_TIMEOUT_MS = 5000;
-const POLL_INTERVAL_MS = 5;
 
 /** Runs the agent's DNS server and coordinates handovers with the standby responder. */
 export class RunningDns implements RunningFeature {
@@ -172,9 +172,7 @@ export class RunningDns implements RunningFeature {
     if (this.#isStopped) return;
     this.dns.listen();
     const containersServed = this.#companion?.takeOver();
-    const deadline = systemClock.monotonic() + TAKEOVER_TIMEOUT_MS;
-    while (!this.#isStopped && !this.dns.isListening() && systemClock.monotonic() < deadline)
-      await Bun.sleep(POLL_INTERVAL_MS);
+    await pollUntil(systemClock, TAKEOVER_TIMEOUT_MS, () => this.#isStopped || this.dns.isListening());
     // The status file lists the addresses as unbound until it is rewritten.
     this.#dependencies.notifyStateChanged();
     // Configure the host's resolver before stopping the standby responder. Otherwise, the exiting standby would switch

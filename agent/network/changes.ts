@@ -10,6 +10,7 @@ import { type Family, formatPrefix, hostPrefix, parsePrefix, tryParseIp } from "
 import { formatCount } from "../../lib/count.ts";
 import { NetError } from "../../lib/error.ts";
 import { truncateList } from "../../lib/log.ts";
+import { pollUntil } from "../../lib/poll.ts";
 import { splitWords } from "../../lib/words.ts";
 import type { UsedRange } from "../../overlay/free-range.ts";
 import { requireNoObstacles } from "../../overlay/leader/reconfigure.ts";
@@ -18,7 +19,6 @@ import type { FeatureContext } from "../feature.ts";
 import { requireMatchingNetwork } from "./ensure.ts";
 import { COUNT_CONTAINERS, LIST_USED_RANGES } from "./methods.ts";
 import { changesAccess, planOverlay, type WriteRequest } from "./plan.ts";
-import { pollUntil } from "./poll.ts";
 import { waitUntilReady } from "./readiness.ts";
 import { networkNotFoundError } from "./report.ts";
 

@@ -4,11 +4,11 @@ import { toSpecs } from "../../cluster/desired-network.ts";
 import { formatPrefix } from "../../lib/address.ts";
 import type { Clock } from "../../lib/clock.ts";
 import { NetError } from "../../lib/error.ts";
+import { pollUntil } from "../../lib/poll.ts";
 import { withTimeLimit } from "../../lib/time-limit.ts";
 import type { OverlayRange } from "../../overlay/cluster.ts";
 import { findOverlayAssignment } from "../../overlay/leader/overlay-entries.ts";
 import type { AppliedOverlay } from "../feature.ts";
-import { pollUntil } from "./poll.ts";
 import { networkInEffect } from "./report.ts";
 
 /** Shorter than the 30 seconds for which Docker waits for a plugin. */

@@ -4,9 +4,9 @@ import { supportsDefinition } from "../../cluster/definition/support.ts";
 import type { NetworkDelay } from "../../cnm-driver/reconcile.ts";
 import type { Family } from "../../lib/address.ts";
 import type { Clock } from "../../lib/clock.ts";
+import { pollUntil } from "../../lib/poll.ts";
 import type { AppliedOverlay } from "../feature.ts";
 import { FIND_DELAY } from "./methods.ts";
-import { pollUntil } from "./poll.ts";
 
 // A node's published status covers only the kernel and the CNI files, and may predate an update of the network. These
 // functions query the nodes directly, so that the result includes the Docker network.

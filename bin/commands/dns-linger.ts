@@ -12,6 +12,7 @@ import { identifyProcess } from "../../host/process.ts";
 import { findOwnSockets } from "../../host/socket-guard.ts";
 import { findStandby, standbyPath } from "../../host/standby.ts";
 import { systemClock } from "../../lib/clock.ts";
+import { pollUntil } from "../../lib/poll.ts";
 import { waitAtMost } from "../../lib/time-limit.ts";
 import type { App } from "../app.ts";
 import { createDaemonLog, waitForShutdownSignal } from "./daemon.ts";
@@ -22,7 +23,6 @@ const LINGER_MS = 30_000;
 /** The additional time to serve while an agent is starting. It may be waiting for other nodes. */
 const MAX_START_MS = 60_000;
 const START_POLL_MS = 200;
-const POLL_INTERVAL_MS = 5;
 /**
  * How long to wait for all listen addresses to be bound. After that, the responder starts with the addresses it has.
  */
@@ -66,8 +66,7 @@ async function runStandby(app: App, runDir: string): Promise<void> {
     log,
   });
   inherited.close();
-  const deadline = performance.now() + BIND_TIMEOUT_MS;
-  while (server.bound().length < listen.length && performance.now() < deadline) await Bun.sleep(POLL_INTERVAL_MS);
+  await pollUntil(systemClock, BIND_TIMEOUT_MS, () => server.bound().length >= listen.length);
   const resolver =
     handover.sandboxes &&
     (await startStandbyResolver(handover.sandboxes, { kernel: app.kernel, clock: systemClock, log, cluster: server }));

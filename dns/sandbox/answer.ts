@@ -1,5 +1,6 @@
 import { contains, ipFromBytes, type Prefix } from "../../lib/address.ts";
 import type { Clock } from "../../lib/clock.ts";
+import { pollUntil } from "../../lib/poll.ts";
 import { withTimeLimit } from "../../lib/time-limit.ts";
 import { CLASS, FLAG, RCODE, TYPE } from "../codes.ts";
 import { decodeQuery, HEADER_BYTES, type Query, readRecord, u16 } from "../message.ts";
@@ -16,7 +17,6 @@ const TTL_SECONDS = 5;
 export const MAX_CLIENT_WAIT_MS = 1000;
 /** How long a failed lookup waits for the name while a starting agent loads its records. */
 export const MAX_LOADING_WAIT_MS = 2000;
-const WAIT_POLL_MS = 5;
 /** Further queries do not wait. */
 const MAX_WAITING = 64;
 /** The runtime answers its own names at once. It takes longer only if it has forwarded the query. */
@@ -161,8 +161,7 @@ export class ContainerAnswers {
     const { clock } = this.#options;
     if (this.#waiting >= MAX_WAITING) return;
     this.#waiting++;
-    while (!isDone() && clock.monotonic() < deadline)
-      await new Promise<void>((resolve) => clock.schedule(WAIT_POLL_MS, resolve));
+    await pollUntil(clock, deadline - clock.monotonic(), isDone);
     this.#waiting--;
   }
 }

@@ -5,6 +5,7 @@ import type { Clock } from "../../lib/clock.ts";
 import { messageOf } from "../../lib/error.ts";
 import type { ConnectionLimiter } from "../../lib/listeners/limiter.ts";
 import type { Log } from "../../lib/log.ts";
+import { pollUntil } from "../../lib/poll.ts";
 import type { Endpoint } from "../endpoint.ts";
 import type { Transport } from "../respond.ts";
 import type { DnsClient } from "../short-names.ts";
@@ -77,11 +78,10 @@ export class Sandbox {
   /** Passes new queries to the next resolver in the container, and waits for the pending queries. */
   async drain(): Promise<void> {
     const { clock } = this.#environment;
-    const deadline = clock.monotonic() + DRAIN_TIMEOUT_MS;
     this.#redirect?.retire();
     // The first pause lets the event loop read the queries that are still in the socket.
-    do await new Promise<void>((resolve) => clock.schedule(DRAIN_POLL_MS, resolve));
-    while (this.#pending + this.#udp.queued > 0 && clock.monotonic() < deadline);
+    await new Promise<void>((resolve) => clock.schedule(DRAIN_POLL_MS, resolve));
+    await pollUntil(clock, DRAIN_TIMEOUT_MS, () => this.#pending + this.#udp.queued === 0, DRAIN_POLL_MS);
   }
 
   /** Removes the redirect and releases every reference to the namespace. */

@@ -1,4 +1,4 @@
-import type { Clock } from "../../lib/clock.ts";
+import type { Clock } from "./clock.ts";
 
 const MIN_INTERVAL_MS = 3;
 const MAX_INTERVAL_MS = 100;
@@ -17,7 +17,7 @@ export async function pollUntil(
     const elapsedMs = clock.monotonic() - startedAt;
     if (elapsedMs >= timeoutMs) return false;
     const intervalMs = Math.min(MAX_INTERVAL_MS, Math.max(minIntervalMs, elapsedMs * INTERVAL_RATIO));
-    await new Promise<void>((resolve) => clock.schedule(intervalMs, resolve));
+    await new Promise<void>((resolve) => clock.schedule(Math.min(intervalMs, timeoutMs - elapsedMs), resolve));
   }
   return true;
 }
