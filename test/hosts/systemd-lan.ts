@@ -2,6 +2,7 @@ import { readFileSync } from "node:fs";
 import { join } from "node:path";
 import type { Machine } from "../support/peer-machine.ts";
 import { HANG_MS } from "../support/wait.ts";
+import type { ImageName } from "./image.ts";
 import { QemuSystemdHost } from "./qemu-systemd-host.ts";
 import { startSandbox } from "./sandbox.ts";
 import { SystemdHost } from "./systemd-host.ts";
@@ -11,6 +12,9 @@ const NETWORK = "192.168.7";
 const GATEWAY = `${NETWORK}.1`;
 /** The DHCP reservation of the virtual machine. */
 const VM = { name: "vm", address: `${NETWORK}.10`, mac: "02:00:00:00:07:10", bridge: BRIDGE } as const;
+
+/** The images that `addVm` needs. */
+export const VM_IMAGES: readonly ImageName[] = ["qemu", "debian11"];
 
 /** The only name that the DNS server on the gateway resolves. */
 export const EXTERNAL_RECORD = { name: "gateway.example", address: GATEWAY } as const;
@@ -28,9 +32,9 @@ export class SystemdLan {
     this.gateway = gateway;
   }
 
-  /** With `withVm`, also provides the images that `addVm` needs. */
-  static async start(withVm = false): Promise<SystemdLan> {
-    const gateway = await startSandbox("systemd", withVm ? ["qemu", "debian11"] : []);
+  /** The gateway gets each of `images` at /images/NAME. */
+  static async start(images: readonly ImageName[] = []): Promise<SystemdLan> {
+    const gateway = await startSandbox("systemd", images);
     // Without a fixed MAC address, the bridge would change its address whenever a host reboots.
     const setup = `
       ip link add ${BRIDGE} up address 02:00:00:00:07:01 type bridge

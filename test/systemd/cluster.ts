@@ -5,6 +5,7 @@ import { expect } from "chai";
 import type { NodeEntry } from "../../api/nodes.ts";
 import { waitForStatus } from "../hosts/agent.ts";
 import { buildDeb } from "../hosts/deb.ts";
+import type { ImageName } from "../hosts/image.ts";
 import type { SystemdHost } from "../hosts/systemd-host.ts";
 import { EXTERNAL_RECORD, SystemdLan } from "../hosts/systemd-lan.ts";
 import { printsLogsOfFailures } from "../support/failure-logs.ts";
@@ -29,14 +30,14 @@ export interface Pair {
 }
 
 /** Boots two hosts for the current suite, prints their journals if a test fails, and removes them afterwards. */
-export function usePair(): () => Pair {
+export function usePair(images: readonly ImageName[] = []): () => Pair {
   let lan: SystemdLan | undefined;
   let pair: Pair;
   let directory: string | undefined;
   let journals: Record<string, string> = {};
 
   before("boot two hosts", async () => {
-    lan = await SystemdLan.start();
+    lan = await SystemdLan.start(images);
     const bootHost = lan.addHost.bind(lan);
     const [master, worker] = await Promise.all([bootHost(), bootHost()]);
     for (const { name, bootMs } of lan.hosts) console.log(`      ${name} booted in ${(bootMs / 1000).toFixed(1)} s`);
@@ -61,9 +62,11 @@ export function usePair(): () => Pair {
   return () => pair;
 }
 
-export async function formCluster({ master, worker }: Pair): Promise<void> {
+export async function formCluster({ master, lan }: Pair): Promise<void> {
   const { invitation } = await master.json<{ invitation: { token: string } }>("dcos-net init --json");
-  await worker.must(`dcos-net join ${master.address} --token ${invitation.token}`);
+  for (const host of lan.hosts.filter((each) => each !== master)) {
+    await host.must(`dcos-net join ${master.address} --token ${invitation.token}`);
+  }
 }
 
 /** Starts two containers that serve their own name over HTTP and restart at boot. */

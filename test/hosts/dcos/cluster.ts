@@ -3,7 +3,7 @@ import { join } from "node:path";
 import { printsLogsOfFailures } from "../../support/failure-logs.ts";
 import type { Machine } from "../../support/peer-machine.ts";
 import type { Host } from "../host.ts";
-import { SystemdLan } from "../systemd-lan.ts";
+import { SystemdLan, VM_IMAGES } from "../systemd-lan.ts";
 import { AGENT, type DcosMember, GATEWAY, MASTER, VM_AGENT } from "./layout.ts";
 import { BUN, buildPackages, type FileTree, INSTALLED, NEW_RESOLVER_PORT } from "./packages.ts";
 
@@ -39,7 +39,7 @@ export function useDcosHosts(options: DcosOptions): () => DcosHosts {
   const journals: Record<string, string> = {};
 
   before("boot the DC/OS hosts", async () => {
-    lan = await SystemdLan.start(options.withVm);
+    lan = await SystemdLan.start(options.withVm ? VM_IMAGES : []);
     hosts = await bootDcosHosts(lan, options);
   });
   afterEach("read the journals", async function () {
