@@ -152,6 +152,13 @@ export class IpamDriver {
     this.#dependencies.history.recordRelease(overlay, address);
   }
 
+  /** Removes the overlay's lease directories if they are empty, so that deleted networks do not accumulate on disk. */
+  removeEmptyStores(overlay: string): void {
+    for (const family of [4, 6] as const) {
+      openLeaseStore(this.#dependencies.leaseLocation, overlay, family).removeIfUnused();
+    }
+  }
+
   /** Releases and returns unused leases that are too old to belong to a starting container. */
   collect(overlay: string): Ip[] {
     const { leaseLocation: location, clock, isInUse } = this.#dependencies;

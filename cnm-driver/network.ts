@@ -40,7 +40,7 @@ export interface NetworkDependencies extends HostPortContext {
   readonly clock: Clock;
   readonly store: DockerStore;
   /** Manages the leases of networks that do not use the dcos IPAM driver. */
-  readonly leases: Pick<IpamDriver, "assign" | "hold" | "drop">;
+  readonly leases: Pick<IpamDriver, "assign" | "hold" | "drop" | "removeEmptyStores">;
   readonly history: AddressHistory;
   readonly sandboxes: Sandboxes;
   /** Creates a cluster network and returns the node's overlays once they include it. */
@@ -132,7 +132,7 @@ export class NetworkDriver {
   }
 
   deleteNetwork(body: ConfigObject): object {
-    const { store, kernel, history } = this.#dependencies;
+    const { store, kernel, history, leases } = this.#dependencies;
     const id = readNetworkId(body);
     for (const endpoint of store.endpoints(id)) this.destroyEndpoint(endpoint);
     const record = store.network(id);
@@ -141,6 +141,7 @@ export class NetworkDriver {
     if (!isShared) {
       removeBridge(kernel, buildBridgeSpec(record, 0));
       history.remove(record.overlay);
+      leases.removeEmptyStores(record.overlay);
     }
     // Remove the record last, so that a retry after a crash can finish the cleanup.
     store.removeNetwork(id);

@@ -115,6 +115,15 @@ export class NetworkDirectory {
     this.#files.write(this.#markerPath(set), formatIp(ip));
   }
 
+  /** Removes the directory if it contains only the lock and markers. Returns false if it contains anything else. */
+  removeIfUnused(): boolean {
+    const names = this.#files.list(this.path);
+    if (!names.every((name) => /^(lock|last_reserved_ip\.\d+)$/.test(name))) return false;
+    for (const name of names) this.#files.remove(`${this.path}/${name}`);
+    this.#files.removeDirectory(this.path);
+    return true;
+  }
+
   #leasePath(ip: Ip): string {
     return `${this.path}/${formatIp(ip)}`;
   }

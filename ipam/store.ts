@@ -83,6 +83,16 @@ export class LeaseStore {
     return this.#directory.exists() ? this.locked(action) : undefined;
   }
 
+  /**
+   * Removes the network's directory and index unless it has leases. This also removes the lock file, so the caller must
+   * be the only process that allocates addresses on the network.
+   */
+  removeIfUnused(): void {
+    if (!this.#directory.removeIfUnused()) return;
+    for (const name of this.#files.list(this.#indexPath)) this.#files.remove(`${this.#indexPath}/${name}`);
+    this.#files.removeDirectory(this.#indexPath);
+  }
+
   /** Reads all leases without modifying them. Returns undefined if the network has no directory. */
   survey(): Survey | undefined {
     if (!this.#directory.exists()) return undefined;

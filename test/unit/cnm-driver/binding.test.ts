@@ -1,4 +1,4 @@
-import { writeFileSync } from "node:fs";
+import { readdirSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { expect } from "chai";
 import type { Attachment } from "../../../cnm-driver/attachment.ts";
@@ -162,6 +162,20 @@ describe("Docker networks that are bound to a cluster network", () => {
     await stop("a");
     expect(await start("f", identify("f"))).to.equal("10.1.1.132/29");
     expect(await start("a2", identify("a"))).to.equal("10.1.1.134/29");
+  });
+
+  it("leave no lease directory when they are deleted, and keep the leases of other networks", async () => {
+    const listFiles = (network: string) =>
+      readdirSync(plugin.directory, { recursive: true, encoding: "utf8" }).filter((path) => path.includes(network));
+    await start("a");
+    await start("b", {}, "back");
+    const kept = listFiles("back.docker");
+    expect(kept.join()).to.include("back.docker/10.2.1.134");
+    await call("NetworkDriver.DeleteNetwork", { NetworkID: toId("front") });
+    expect(listFiles("front")).to.deep.equal([]);
+    expect(listFiles("back.docker")).to.deep.equal(kept);
+    await create("front", { network: "front" });
+    expect(await start("a")).to.equal("10.1.1.134/29");
   });
 
   it("still allocate addresses if the history is damaged", async () => {
