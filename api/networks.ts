@@ -1,14 +1,21 @@
 import * as v from "valibot";
 import type { NetworkObservation } from "../diagnosis/rules/settings.ts";
 import { strictObject } from "../lib/schema.ts";
+import { MAX_STATIC_ADDRESSES } from "../overlay/flat.ts";
 
 const name = v.pipe(v.string(), v.maxLength(200));
-const subnet = v.optional(v.pipe(v.string(), v.maxLength(64)));
+const address = v.pipe(v.string(), v.maxLength(64));
+const subnet = v.optional(address);
 const prefix = v.optional(v.pipe(v.number(), v.integer(), v.minValue(0), v.maxValue(128)));
 const flag = v.optional(v.boolean());
 const project = v.optional(name);
 const access = { isolated: flag, closed: flag, internal: flag, project };
-const options = { subnet, prefix, subnet6: subnet, prefix6: prefix, ipv6: flag, enabled: flag, ...access };
+const flat = {
+  gateway: v.optional(address),
+  dynamic: subnet,
+  static: v.optional(v.pipe(v.array(address), v.maxLength(MAX_STATIC_ADDRESSES))),
+};
+const options = { ...flat, subnet, prefix, subnet6: subnet, prefix6: prefix, ipv6: flag, enabled: flag, ...access };
 
 /**
  * The body of `POST /v1/networks`, which is also forwarded to the leader. The leader rejects an option that its
@@ -18,7 +25,16 @@ export const networkRequest = v.variant("action", [
   strictObject({ action: v.literal("create"), name, ...options, ipv4: flag, force: flag, dryRun: flag }),
   strictObject({ action: v.literal("update"), name, ...options, force: flag, dryRun: flag }),
   strictObject({ action: v.literal("delete"), name, force: flag, dryRun: flag }),
-  strictObject({ action: v.literal("ensure"), name, internal: flag, project, ipv6: flag, dryRun: flag }),
+  strictObject({
+    action: v.literal("ensure"),
+    name,
+    internal: flag,
+    project,
+    ipv6: flag,
+    subnet,
+    ...flat,
+    dryRun: flag,
+  }),
 ]);
 export type NetworkRequest = v.InferOutput<typeof networkRequest>;
 /** Creates a closed network unless the network exists. An existing network must match each option that is set. */
@@ -36,6 +52,9 @@ export interface NetworkSpec {
   readonly closed?: boolean;
   readonly internal?: boolean;
   readonly project?: string;
+  readonly gateway?: string;
+  readonly dynamic?: string;
+  readonly static?: readonly string[];
 }
 
 /** An entry of `GET /v1/networks`. */
@@ -82,4 +101,6 @@ export interface NetworksState {
    * if the network exists.
    */
   change(request: NetworkRequest): Promise<NetworkResult>;
+  /** Rejects with a NetError if a container on this node cannot have the static address. */
+  checkStaticAddress(network: string, address: string): Promise<void>;
 }

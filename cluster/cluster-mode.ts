@@ -288,7 +288,7 @@ export class ClusterMode implements ClusterSource {
     this.#replicator = new Replicator({ ...options, ...times, isMembershipSettled: () => this.isSettled });
     this.pools = new PoolDocuments({ definition: this.definition, facts: member, now: () => this.#clock.now(), log });
     this.#unsubscribe = member.view.subscribe((delta) => {
-      this.#isStale ||= affectsOverlay(delta);
+      this.#isStale ||= affectsOverlay(delta, this.#currentCluster?.cluster);
     });
     this.#sources.start();
     this.#cancels.push(

@@ -6,6 +6,7 @@ import type { Cluster } from "../overlay/cluster.ts";
 import { buildCluster, type NodeAddresses } from "../overlay/leader/cluster-view.ts";
 import { dcosNodeAddress } from "../overlay/leader/dcos-id.ts";
 import { assignmentFromBody, networkFromBody } from "../overlay/leader/fact-body.ts";
+import { affectsStaticAddresses, locateStaticAddresses } from "./static-addresses.ts";
 
 /**
  * A placeholder fact owner. While no leader publishes assignments, each node derives them from its stored allocations
@@ -29,7 +30,7 @@ export function clusterFromFacts(
   const network = own && networkFromBody(own);
   if (own?.vtep === undefined || network === undefined) return undefined;
   const before = new Map(previous?.nodes.map((node) => [node.name, node]));
-  return buildCluster({
+  const cluster = buildCluster({
     networks: [network],
     assignments: toAssignments(view.assignments.values()),
     addressesOf: (id) => addressesIn(view, id) ?? before.get(id) ?? dcosNodeAddress(id),
@@ -37,10 +38,14 @@ export function clusterFromFacts(
     port: own.vtep.port,
     overlayMtu,
   });
+  if (!cluster?.overlays.some((overlay) => overlay.static !== undefined)) return cluster;
+  return { ...cluster, staticNodes: locateStaticAddresses(view, cluster.overlays, self) };
 }
 
 /** Returns false if the delta cannot affect the result of any function in this file. */
-export function affectsOverlay({ nodes, assignments }: ViewDelta): boolean {
+export function affectsOverlay(delta: ViewDelta, current?: Cluster): boolean {
+  const { nodes, assignments } = delta;
+  if (affectsStaticAddresses(delta, current?.overlays ?? [])) return true;
   const overlayInputs = ({ fact: { body } }: NodeView) => [body.addresses, body.speaks.overlayEpoch];
   const changed = nodes.changed.filter(
     ({ before, after }) => !Bun.deepEquals(overlayInputs(before), overlayInputs(after)),

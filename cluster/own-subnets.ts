@@ -1,6 +1,7 @@
 import type { LocalOverlay, LocalOverlays } from "../facts/sources/overlays.ts";
-import { contains, type Prefix, parseIp } from "../lib/address.ts";
+import { contains, hostPrefix, type Prefix, parseIp } from "../lib/address.ts";
 import type { Cluster } from "../overlay/cluster.ts";
+import { listStaticAddresses } from "../overlay/flat.ts";
 
 /** This node's subnets in all overlays, for the task sources. */
 export class OwnSubnets implements LocalOverlays {
@@ -10,9 +11,13 @@ export class OwnSubnets implements LocalOverlays {
   /** Reads the subnets of node `self` from the cluster. */
   update({ nodes, overlays }: Cluster, self: string): void {
     const own = nodes.find(({ name }) => name === self);
-    const subnets = overlays.flatMap(({ name, closed = false }) => {
+    const subnets = overlays.flatMap(({ name, closed = false, ...keys }) => {
       const { v4, v6 } = own?.subnets.get(name) ?? {};
-      return [v4, v6].flatMap((subnet) => (subnet === undefined ? [] : { subnet, overlay: { name, closed } }));
+      // A container on any node can have a static address.
+      const staticAddresses = listStaticAddresses(keys).map(hostPrefix);
+      return [v4, v6, ...staticAddresses].flatMap((subnet) =>
+        subnet === undefined ? [] : { subnet, overlay: { name, closed } },
+      );
     });
     if (Bun.deepEquals(subnets, this.#subnets)) return;
     this.#subnets = subnets;

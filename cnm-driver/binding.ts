@@ -1,7 +1,8 @@
 import { formatIp, formatPrefix } from "../lib/address.ts";
 import { NetError } from "../lib/error.ts";
+import { ADDRESS_SPACE } from "./lease.ts";
 import type { NetworkOptions } from "./network-options.ts";
-import type { DockerOverlay } from "./overlay.ts";
+import { type DockerOverlay, isFlat } from "./overlay.ts";
 import type { NetworkRecord, RecordedPool } from "./record.ts";
 import type { PoolData } from "./request.ts";
 
@@ -22,10 +23,17 @@ export interface ClusterNetworkRequest {
 }
 
 /** Returns the overlay to which a new network is bound, if any. Throws `invalid` if the options are inconsistent. */
-export function readBinding({ network, overlay }: NetworkOptions, pools: readonly PoolData[]): string | undefined {
+export function readBinding(
+  { network, overlay }: NetworkOptions,
+  pools: readonly PoolData[],
+  overlays: readonly DockerOverlay[],
+): string | undefined {
   const name = network ?? overlay;
   if (pools.length === 0 || pools.some(({ addressSpace }) => addressSpace !== NULL_IPAM)) {
     if (network === undefined) return undefined;
+    // Docker passes static addresses only to an IPAM driver, so a flat network can use the dcos IPAM driver instead.
+    const usesOwnIpam = pools.every(({ addressSpace }) => addressSpace === ADDRESS_SPACE);
+    if (usesOwnIpam && isFlat(overlays.find((each) => each.name === network))) return undefined;
     throw new NetError("invalid", {
       tried: `connect a Docker network to cluster network ${network}`,
       said: "the cluster assigns the subnet and addresses, so the Docker network cannot have its own IPAM",
@@ -56,6 +64,11 @@ export function checkBinding(overlay: DockerOverlay, internal: boolean, project?
     said: `the network belongs to ${overlay.project === undefined ? "no project" : `project ${overlay.project}`}`,
     remedy: "choose another network name, or omit the project option",
   });
+}
+
+/** Returns the field that marks the record of a flat network. */
+export function toFlatField(overlay: DockerOverlay): Pick<NetworkRecord, "isFlat"> {
+  return isFlat(overlay) ? { isFlat: true } : {};
 }
 
 export function toBoundPools({ pools }: DockerOverlay): RecordedPool[] {

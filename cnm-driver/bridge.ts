@@ -11,6 +11,8 @@ export interface BridgeSpec {
   readonly mtu: number;
   /** Gateway addresses with the prefix lengths of their pools. */
   readonly gateways: readonly Prefix[];
+  /** Answers ARP requests for the addresses that the host routes elsewhere. */
+  readonly proxyArp?: boolean;
 }
 
 /**
@@ -66,14 +68,16 @@ function buildBridgeOperation({ name, gateways: [first] }: BridgeSpec): Operatio
 
 /**
  * Prevents containers from advertising a default route to the host. Also disables duplicate address detection, which
- * would only delay the first container: the bridge's link-local address cannot be a duplicate.
+ * would only delay the first container: the bridge's link-local address cannot be a duplicate. By default, the kernel
+ * would delay each proxy ARP reply by up to 0.8 s.
  */
-function setSysctls(kernel: Kernel, { name, gateways }: BridgeSpec): boolean {
-  const settings = { accept_ra: "0", accept_dad: "0", disable_ipv6: "0" };
-  if (!gateways.some(({ ip }) => ip.family === 6)) return false;
-  const outdated = Object.entries(settings)
-    .map(([key, value]) => [`net/ipv6/conf/${name}/${key}`, value] as const)
-    .filter(([path, value]) => kernel.sysctl(path) !== value);
+function setSysctls(kernel: Kernel, { name, gateways, proxyArp }: BridgeSpec): boolean {
+  const ipv6Keys = gateways.some(({ ip }) => ip.family === 6) ? ["accept_ra", "accept_dad", "disable_ipv6"] : [];
+  const settings = {
+    ...Object.fromEntries(ipv6Keys.map((key) => [`net/ipv6/conf/${name}/${key}`, "0"])),
+    ...(proxyArp && { [`net/ipv4/neigh/${name}/proxy_delay`]: "0", [`net/ipv4/conf/${name}/proxy_arp`]: "1" }),
+  };
+  const outdated = Object.entries(settings).filter(([path, value]) => kernel.sysctl(path) !== value);
   for (const [path, value] of outdated) kernel.setSysctl(path, value);
   return outdated.length > 0;
 }

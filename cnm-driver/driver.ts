@@ -30,6 +30,8 @@ export interface DriverDependencies extends HostPortContext {
   readonly serviceRanges?: () => readonly Prefix[];
   /** Creates a cluster network and resolves once this node has applied it. */
   readonly createClusterNetwork?: ((request: ClusterNetworkRequest) => Promise<unknown>) | undefined;
+  /** Rejects if a container cannot have a static address, for example because it is in use on another node. */
+  readonly checkStaticAddress?: ((overlay: string, ip: Ip) => Promise<void>) | undefined;
 }
 
 /** The network driver, the IPAM driver and their shared state. Used by the plugin socket and the repair loop. */
@@ -65,6 +67,7 @@ export class DockerDriver {
       leases: this.ipam,
       history,
       sandboxes: this.sandboxes,
+      checkStaticAddress: async (overlay, ip) => dependencies.checkStaticAddress?.(overlay, ip),
       async createOverlay(request) {
         await createClusterNetwork?.(request);
         return overlays();

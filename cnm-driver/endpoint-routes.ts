@@ -27,7 +27,11 @@ export function listEndpointRoutes(
   const overlay = overlays.find(({ name }) => name === network.overlay);
   if (overlay === undefined || network.isLocal === true) return [];
   if (!network.internal && network.isBound !== true && !overlays.some(({ closed }) => closed === true)) return [];
-  const ranges = [...overlay.pools.map(({ range }) => range), ...(network.internal ? serviceRanges : [])];
+  // A flat network's range is the container's own subnet.
+  const ranges = [
+    ...overlay.pools.flatMap(({ range, flat }) => (flat === undefined ? range : [])),
+    ...(network.internal ? serviceRanges : []),
+  ];
   const gateways = listGateways(network, endpoint);
   return ranges.flatMap((range) => {
     const gateway = gateways.find(({ family }) => family === range.ip.family);

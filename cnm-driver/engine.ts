@@ -40,6 +40,8 @@ export interface NetworkSpec {
   readonly overlay: string;
   /** If empty, the network is bound to the overlay, and the driver allocates the addresses. */
   readonly pools: readonly { readonly subnet: string; readonly gateway: string }[];
+  /** The IPAM driver for `pools`. Defaults to Docker's own. */
+  readonly ipamDriver?: string;
   readonly internal?: boolean;
   readonly ipv4: boolean;
   readonly ipv6: boolean;
@@ -208,7 +210,15 @@ function decode(network: Docker.NetworkInspectInfo): EngineNetwork {
   };
 }
 
-function encode({ name, overlay, pools, ipv4, ipv6, internal = false }: NetworkSpec): Docker.NetworkCreateOptions {
+function encode({
+  name,
+  overlay,
+  pools,
+  ipv4,
+  ipv6,
+  internal = false,
+  ipamDriver = "default",
+}: NetworkSpec): Docker.NetworkCreateOptions {
   return {
     Name: name,
     CheckDuplicate: true,
@@ -218,9 +228,9 @@ function encode({ name, overlay, pools, ipv4, ipv6, internal = false }: NetworkS
     Attachable: true,
     Internal: internal,
     // At startup, Docker waits 15 s per network for an unavailable IPAM plugin, but not for a network driver.
-    // Therefore, use one of Docker's built-in IPAM drivers and let the network driver record the leases.
+    // Therefore, use one of Docker's built-in IPAM drivers if possible, and let the network driver record the leases.
     IPAM: {
-      Driver: pools.length === 0 ? NULL_IPAM : "default",
+      Driver: pools.length === 0 ? NULL_IPAM : ipamDriver,
       Config: pools.map(({ subnet, gateway }) => ({ Subnet: subnet, Gateway: gateway })),
     },
     Options: { overlay },

@@ -1,12 +1,13 @@
 import type { ConfigObject } from "../cni/config.ts";
 import { allocate } from "../ipam/allocate.ts";
 import type { Owner } from "../ipam/lease.ts";
-import { isGateway, type RangeSet } from "../ipam/range.ts";
+import { isGateway, rangeFor } from "../ipam/range.ts";
 import { equalIp, equalPrefix, type Family, formatIp, formatPrefix, type Ip, type Prefix } from "../lib/address.ts";
 import type { Clock } from "../lib/clock.ts";
 import { NetError } from "../lib/error.ts";
 import { type AddressHistory, buildHistoryKey } from "./address-history.ts";
 import { BINDING_OPTIONS } from "./binding.ts";
+import { buildDynamicRangeSets, flatPoolExhaustedError, requireStaticAddress } from "./flat-pool.ts";
 import { buildRangeSets, type LeaseLocation, openLeaseStore } from "./lease.ts";
 import { type DockerOverlay, type DockerPool, describePools, requireOverlay } from "./overlay.ts";
 import { formatPoolId, type PoolName, parsePoolId } from "./pool-id.ts";
@@ -46,7 +47,7 @@ export interface IpamDependencies {
 
 /**
  * Implements Docker's IPAM driver protocol on the lease store. Each pool is the upper half of this node's overlay
- * subnet. No other pool is allowed, because other nodes would not route it to this node.
+ * subnet, or the range of a flat network. No other pool is allowed, because other nodes would not route it here.
  */
 export class IpamDriver {
   readonly #dependencies: IpamDependencies;
@@ -105,7 +106,7 @@ export class IpamDriver {
     const assigned: Prefix[] = [];
     try {
       for (const pool of overlay.pools) {
-        const ip = this.#selectAddress(overlay, buildRangeSets(pool, undefined), owner, identity);
+        const ip = this.#selectAddress(overlay, pool, undefined, owner, identity);
         assigned.push({ ip, length: pool.pool.length });
       }
     } catch (error) {
@@ -179,7 +180,11 @@ export class IpamDriver {
     const { address, name: container } = request;
     const owner = { id: generateOwnerId(container), ifname: "docker" };
     if (address === undefined) {
-      return this.#selectAddress(overlay, buildRangeSets(pool, sub), owner, `name ${container ?? ""}`);
+      return this.#selectAddress(overlay, pool, sub, owner, `name ${container ?? ""}`);
+    }
+    if (pool.flat !== undefined) {
+      requireStaticAddress(overlay, pool.flat, address);
+      this.#dependencies.removeDeadEndpoints(overlay.name, [formatIp(address)]);
     }
     this.#reclaimAbandoned(overlay.name, address);
     const store = openLeaseStore(this.#dependencies.leaseLocation, overlay.name, pool.pool.ip.family);
@@ -188,10 +193,19 @@ export class IpamDriver {
   }
 
   /** Leases the first free address in the order of {@link AddressHistory.candidates}. */
-  #selectAddress({ name, closed }: DockerOverlay, sets: readonly RangeSet[], owner: Owner, identity: string): Ip {
+  #selectAddress(
+    { name, closed }: DockerOverlay,
+    pool: DockerPool,
+    sub: Prefix | undefined,
+    owner: Owner,
+    identity: string,
+  ): Ip {
     const { leaseLocation, history, isInUse, removeDeadEndpoints } = this.#dependencies;
+    const { flat } = pool;
+    const sets = flat === undefined ? buildRangeSets(pool, sub) : buildDynamicRangeSets(name, pool, flat, sub);
     const [set] = sets;
     if (set === undefined) throw new Error("expected one range set");
+    const span = { ...set[0], end: (set.at(-1) ?? set[0]).end };
     const store = openLeaseStore(leaseLocation, name, set[0].start.family);
     const key = buildHistoryKey(identity);
     // After a crash of the host or the engine, the container's previous endpoint may still be recorded.
@@ -199,7 +213,8 @@ export class IpamDriver {
     let ip = store.locked((leases) => {
       // A lease of this owner is left over from an interrupted call.
       for (const lease of leases.of(owner.id)) leases.release(lease);
-      for (const candidate of history.candidates(name, key, set[0], closed !== true)) {
+      for (const candidate of history.candidates(name, key, span, closed !== true)) {
+        if (rangeFor(set, candidate) === undefined) continue;
         if (isGateway(set, candidate) || leases.firstFree(candidate, candidate) === undefined) continue;
         if (!isInUse(name, candidate) && leases.reserve(candidate, owner)) return candidate;
       }
@@ -208,7 +223,12 @@ export class IpamDriver {
     if (ip === undefined) {
       removeDeadEndpoints(name);
       // This call rebuilds a stale lease index, and otherwise reports the exhausted pool with its holders.
-      ip = allocate(store, sets, owner)[0]?.address.ip;
+      try {
+        ip = allocate(store, sets, owner)[0]?.address.ip;
+      } catch (error) {
+        const isExhausted = error instanceof NetError && error.code === "exhausted";
+        throw isExhausted && flat !== undefined ? flatPoolExhaustedError(name, flat) : error;
+      }
     }
     if (ip === undefined) throw new Error("expected one lease per range set");
     history.recordAllocation(name, ip, key);

@@ -10,7 +10,7 @@ import {
   parsePrefix,
 } from "../lib/address.ts";
 import { NetError } from "../lib/error.ts";
-import { BINDING_OPTIONS, checkBinding, readBinding, toBoundPools } from "./binding.ts";
+import { BINDING_OPTIONS, checkBinding, readBinding, toBoundPools, toFlatField } from "./binding.ts";
 import { deriveMac } from "./endpoint-link.ts";
 import { ADDRESS_SPACE } from "./lease.ts";
 import { isInternal, readNetworkOptions } from "./network-options.ts";
@@ -25,7 +25,8 @@ export function buildNetworkRecord(
   now: number,
 ): NetworkRecord {
   const parsed = readNetworkOptions(options);
-  const { overlay: overlayName, bridge, mtu, isolated, masquerade, ifacePrefix, hostBinding } = parsed;
+  const overlayName = parsed.network ?? parsed.overlay;
+  const { bridge, mtu, isolated, masquerade, ifacePrefix, hostBinding } = parsed;
   const common = {
     id,
     internal: isInternal(options),
@@ -36,13 +37,13 @@ export function buildNetworkRecord(
     ...(ifacePrefix === undefined ? {} : { ifacePrefix }),
     ...(hostBinding === undefined ? {} : { hostBinding }),
   };
-  const boundTo = readBinding(parsed, pools);
+  const boundTo = readBinding(parsed, pools, overlays);
   if (boundTo !== undefined) {
     const overlay = requireOverlay(overlays, boundTo);
     checkBinding(overlay, common.internal, parsed.project);
     checkClosedBridge(overlay, bridge);
     const boundFields = { overlay: overlay.name, isBound: true, bridge: bridge ?? overlay.bridge } as const;
-    return { ...common, ...boundFields, foreignIpam: true, pools: toBoundPools(overlay) };
+    return { ...common, ...boundFields, ...toFlatField(overlay), foreignIpam: true, pools: toBoundPools(overlay) };
   }
   if (overlayName === undefined && isHostLocal(overlays, pools)) {
     const shortId = id.slice(0, 12);
@@ -68,10 +69,17 @@ export function buildNetworkRecord(
         remedy: `create the network with ${BINDING_OPTIONS}`,
       });
     }
-    checkBinding(overlay, common.internal);
+    checkBinding(overlay, common.internal, parsed.project);
     checkClosedBridge(overlay, bridge);
   }
-  return { ...common, overlay: overlay.name, bridge: bridge ?? overlay.bridge, foreignIpam, pools: own };
+  return {
+    ...common,
+    ...toFlatField(overlay),
+    overlay: overlay.name,
+    bridge: bridge ?? overlay.bridge,
+    foreignIpam,
+    pools: own,
+  };
 }
 
 /** The packet filter recognizes a closed network by its bridge's name, so another bridge would not be filtered. */

@@ -1,10 +1,17 @@
 import type { ConfigObject } from "../cni/config.ts";
-import { type Prefix, parseIp, parsePrefix } from "../lib/address.ts";
+import { equalIp, type Ip, type Prefix, parseIp, parsePrefix } from "../lib/address.ts";
 import type { Clock } from "../lib/clock.ts";
 import { NetError } from "../lib/error.ts";
 import type { Files } from "../lib/files.ts";
 import type { AddressHistory } from "./address-history.ts";
-import { type ClusterNetworkRequest, checkBinding, hasCurrentPools, readBinding, toBoundPools } from "./binding.ts";
+import {
+  type ClusterNetworkRequest,
+  checkBinding,
+  hasCurrentPools,
+  readBinding,
+  toBoundPools,
+  toFlatField,
+} from "./binding.ts";
 import { ensureBridge, removeBridge } from "./bridge.ts";
 import { addEndpointFirewall, closePorts, removeEndpointFirewall } from "./endpoint-firewall.ts";
 import { containerVethName, ensurePair, hasPair, removePair } from "./endpoint-link.ts";
@@ -45,6 +52,8 @@ export interface NetworkDependencies extends HostPortContext {
   readonly sandboxes: Sandboxes;
   /** Creates a cluster network and returns the node's overlays once they include it. */
   readonly createOverlay: (request: ClusterNetworkRequest) => Promise<readonly DockerOverlay[]>;
+  /** Rejects if a container cannot have a static address, for example because it is in use on another node. */
+  readonly checkStaticAddress: (overlay: string, ip: Ip) => Promise<void>;
 }
 
 /**
@@ -77,7 +86,7 @@ export class NetworkDriver {
     const { options, pools } = readCreateNetwork(body);
     const parsed = readNetworkOptions(options);
     const { network, project } = parsed;
-    const name = readBinding(parsed, pools);
+    const name = readBinding(parsed, pools, overlays);
     if (name === undefined || network === undefined || overlays.some((overlay) => overlay.name === name)) {
       return this.recordNetwork(body, overlays);
     }
@@ -128,7 +137,11 @@ export class NetworkDriver {
     if (outdated.length === 0 || store.overlayEndpoints(name).length > 0) return;
     for (const network of outdated) removeBridge(kernel, buildBridgeSpec(network, 0));
     if (overlay === undefined) return;
-    await Promise.all(outdated.map((network) => store.putNetwork({ ...network, pools: toBoundPools(overlay) })));
+    await Promise.all(
+      outdated.map(({ isFlat: _, ...network }) =>
+        store.putNetwork({ ...network, ...toFlatField(overlay), pools: toBoundPools(overlay) }),
+      ),
+    );
   }
 
   deleteNetwork(body: ConfigObject): object {
@@ -153,6 +166,9 @@ export class NetworkDriver {
     const request = readCreateEndpoint(body);
     const { overlay: name, isBound } = this.#requireNetwork(request);
     if (isBound === true) await this.rebind(name, overlays);
+    const reserved = overlays.find((each) => each.name === name)?.pools[0]?.flat?.staticAddresses;
+    const requested = reserved?.find((each) => request.addresses.some(({ ip }) => equalIp(ip, each)));
+    if (requested !== undefined) await this.#dependencies.checkStaticAddress(name, requested);
     const network = this.#requireNetwork(request);
     const overlay = resolveOverlay(overlays, network);
     const existing = store.endpoint(request.endpoint);
@@ -365,6 +381,7 @@ export function buildBridgeSpec(network: NetworkRecord, overlayMtu: number): Par
     name: network.bridge,
     overlay: network.overlay,
     mtu: network.mtu ?? overlayMtu,
+    proxyArp: network.isFlat === true,
     gateways: network.pools.map(({ pool, gateway }) => ({ ip: parseIp(gateway), length: parsePrefix(pool).length })),
   };
 }

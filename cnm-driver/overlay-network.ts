@@ -1,7 +1,7 @@
 import { equalPrefix, formatIp, formatPrefix, tryParsePrefix } from "../lib/address.ts";
 import { NULL_IPAM } from "./binding.ts";
 import { DRIVER, type EngineNetwork, MANAGED, type NetworkSpec } from "./engine.ts";
-import { type DockerOverlay, describePools } from "./overlay.ts";
+import { type DockerOverlay, describePools, isFlat } from "./overlay.ts";
 
 /** The changes needed to give every overlay a Docker network, unless a Compose project owns the overlay. */
 export interface NetworkPlan {
@@ -72,7 +72,7 @@ function matchesOverlay(network: EngineNetwork, overlay: DockerOverlay): boolean
   const hasSameAccess = internal === (overlay.internal === true);
   if (ipamDriver === NULL_IPAM) {
     const isBound = driver === DRIVER && (options["network"] ?? options["overlay"]) === overlay.name;
-    return isBound && hasSameAccess && (overlay.closed === true || !isManaged(network));
+    return isBound && hasSameAccess && ((overlay.closed === true && !isFlat(overlay)) || !isManaged(network));
   }
   if (overlay.closed === true && (ipamDriver !== DRIVER || !hasSameAccess)) return false;
   const subnets = pools.map(({ subnet }) => tryParsePrefix(subnet));
@@ -107,15 +107,18 @@ function isDocker28(apiVersion: string): boolean {
   return major > minMajor || (major === minMajor && minor >= minMinor);
 }
 
-function buildNetworkSpec({ name, pools, closed, internal = false }: DockerOverlay, apiVersion: string): NetworkSpec {
+function buildNetworkSpec(overlay: DockerOverlay, apiVersion: string): NetworkSpec {
+  const { name, pools, closed, internal = false } = overlay;
   const ipv4 = pools.some(({ pool }) => pool.ip.family === 4);
   const ipv6 = pools.some(({ pool }) => pool.ip.family === 6);
   // Older engines still configure the IPv6 address that the driver returns.
-  if (closed === true) return { name, overlay: name, pools: [], internal, ipv4, ipv6: ipv6 && isDocker28(apiVersion) };
+  if (closed === true && !isFlat(overlay))
+    return { name, overlay: name, pools: [], internal, ipv4, ipv6: ipv6 && isDocker28(apiVersion) };
   return {
     name,
     overlay: name,
     pools: pools.map(({ pool, gateway }) => ({ subnet: formatPrefix(pool), gateway: formatIp(gateway) })),
+    ...(isFlat(overlay) && { ipamDriver: DRIVER, internal }),
     ipv4,
     ipv6,
   };

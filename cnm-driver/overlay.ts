@@ -24,13 +24,21 @@ export interface DockerOverlay {
   readonly project?: string;
 }
 
-/** The Docker address pool for one family: the upper half of the node's subnet. */
+/** The Docker address pool for one family: the upper half of the node's subnet, or a flat network's range. */
 export interface DockerPool {
   readonly pool: Prefix;
-  /** First address of the pool, on the bridge. */
+  /** The bridge's address. */
   readonly gateway: Ip;
   /** The overlay's entire range. */
   readonly range: Prefix;
+  readonly flat?: FlatPool;
+}
+
+/** The addresses of a flat network that this node's containers can have. */
+export interface FlatPool {
+  /** This node's subnet, which provides the dynamic addresses. */
+  readonly block: Prefix;
+  readonly staticAddresses: readonly Ip[];
 }
 
 /** Finds an overlay by name. Throws `not-found` with a list of available overlays. */
@@ -43,6 +51,10 @@ export function requireOverlay(overlays: readonly DockerOverlay[], name: string)
     said: names === "" ? "this node has no overlay" : `this node has only these overlays: ${names}`,
     remedy: "set the overlay option to an existing overlay, or add the overlay with `dcos-net network create`",
   });
+}
+
+export function isFlat(overlay: DockerOverlay | undefined): boolean {
+  return overlay?.pools.some(({ flat }) => flat !== undefined) === true;
 }
 
 /** Returns true if the network belongs to an overlay that this node no longer has. */

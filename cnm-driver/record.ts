@@ -16,6 +16,8 @@ export interface NetworkRecord {
   readonly isLocal?: true;
   /** Marks a network with Docker's `null` IPAM driver. The network driver allocates its addresses. */
   readonly isBound?: true;
+  /** Marks a flat network, whose bridge answers ARP requests for the containers of other nodes. */
+  readonly isFlat?: true;
   readonly bridge: string;
   /** Defaults to the overlay's MTU. */
   readonly mtu?: number;

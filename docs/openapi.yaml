@@ -229,7 +229,7 @@ paths:
     post:
       operationId: changeNetwork
       summary: Create, update or delete an overlay network
-      requestBody: { required: true, content: { application/json: { schema: { type: object, additionalProperties: false, required: [action, name], properties: { action: { enum: [create, ensure, update, delete] }, name: { type: string }, subnet: { type: string }, prefix: { type: integer }, subnet6: { type: string }, prefix6: { type: integer }, ipv4: { type: boolean }, ipv6: { type: boolean }, isolated: { type: boolean }, closed: { type: boolean }, internal: { type: boolean }, project: { type: string }, enabled: { type: boolean }, force: { type: boolean }, dryRun: { type: boolean } } } } } }
+      requestBody: { required: true, content: { application/json: { schema: { type: object, additionalProperties: false, required: [action, name], properties: { action: { enum: [create, ensure, update, delete] }, name: { type: string }, subnet: { type: string }, prefix: { type: integer }, subnet6: { type: string }, prefix6: { type: integer }, ipv4: { type: boolean }, ipv6: { type: boolean }, isolated: { type: boolean }, closed: { type: boolean }, internal: { type: boolean }, project: { type: string }, gateway: { type: string }, dynamic: { type: string }, static: { type: array, maxItems: 128, items: { type: string } }, enabled: { type: boolean }, force: { type: boolean }, dryRun: { type: boolean } } } } } }
       responses: { "200": { $ref: "#/components/responses/Object" }, default: { $ref: "#/components/responses/Error" } }
   /v1/networks/{name}:
     get:

@@ -1,5 +1,7 @@
 /** Size limits for both published and received facts. A source rejects and reports any task that exceeds them. */
 export const LIMIT = {
+  /** The static addresses of one network. */
+  staticAddresses: 128,
   /** Bytes of an encoded fact. */
   factBytes: 32_768,
   /** Characters in a key. Task keys are the longest and are ASCII, so kind and key fit in 1024 bytes. */

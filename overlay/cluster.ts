@@ -14,6 +14,12 @@ export interface Overlay {
   readonly internal?: boolean;
   /** The Compose project that creates the Docker network on each host. Set only together with `closed`. */
   readonly project?: string;
+  /** Makes the network flat: all nodes have this gateway and the whole IPv4 range on their bridge. See flat.ts. */
+  readonly gateway?: string;
+  /** The part of a flat network's range from which the nodes get their subnets. Defaults to the whole range. */
+  readonly dynamic?: string;
+  /** The sorted addresses of a flat network that a container on any node can request. Never empty. */
+  readonly static?: string[];
   /** If false, existing subnets and containers keep working, but no new subnets or containers are added. */
   readonly enabled: boolean;
 }
@@ -64,4 +70,6 @@ export interface Cluster {
   /** All enabled overlays, plus any disabled overlay in which a node still has a subnet. */
   readonly overlays: readonly Overlay[];
   readonly nodes: readonly ClusterNode[];
+  /** The name of the node that has each static address in use. Absent if no overlay has static addresses. */
+  readonly staticNodes?: ReadonlyMap<string, string>;
 }

@@ -25,7 +25,7 @@ export function isOwnRoute(route: Route, desired: DesiredState): boolean {
  */
 export function findRouteConflicts(desired: DesiredState, routes: readonly Route[]): RouteConflict[] {
   const ranges = [...desired.rules.values()].flatMap(({ from }) => from ?? []);
-  const bridges = new Set<string | undefined>(desired.bridges.map(({ name }) => name));
+  const bridges = new Set<string | undefined>([...desired.bridges.map(({ name }) => name), ...desired.flatBridges]);
   const candidates = routes.filter((route) => {
     if (isOwnRoute(route, desired) || (route.protocol === KERNEL_PROTOCOL && bridges.has(route.dev))) return false;
     return ranges.some(

@@ -24,6 +24,7 @@ export interface OverlayLeftovers {
 const EMPTY_STATE: DesiredState = {
   vtep: undefined,
   bridges: [],
+  flatBridges: [],
   addresses: new Map(),
   rules: new Map(),
   routes: new Map(),

@@ -1,5 +1,6 @@
 import type { Family, Prefix } from "../lib/address.ts";
 import type { Overlay, OverlayRange } from "./cluster.ts";
+import { type FlatKeys, findFlatProblem, readFlatKeys } from "./flat.ts";
 import type { Section } from "./section.ts";
 import { bridgeName, checkReservedOverlap, type NamedPrefix, overlayNameProblem, validateRange } from "./subnet.ts";
 
@@ -17,6 +18,9 @@ const OVERLAY_KEYS = [
   "closed",
   "internal",
   "project",
+  "gateway",
+  "dynamic",
+  "static",
 ] as const;
 
 /** An overlay and its configuration key, such as `overlays[1]`. */
@@ -32,11 +36,13 @@ export function readOverlays(file: Section): Definition[] | undefined {
   return file.sections("overlays", MAX_OVERLAYS)?.flatMap((section) => {
     section.allow(OVERLAY_KEYS);
     const name = readName(section, names, devices);
-    const v4 = readRange(section, "subnet", "prefix", 4);
+    const v4 = readRange(section, "subnet", "prefix", 4, section.has("gateway"));
     const v6 = readRange(section, "subnet6", "prefix6", 6);
     if (!section.has("subnet") && !section.has("subnet6")) section.problem("subnet", "or subnet6 is required");
     const enabled = section.flag("enabled") ?? true;
-    const access = readAccess(section);
+    const access = { ...readAccess(section), ...readFlatKeys(section) };
+    const problem = findFlatProblem({ v4, v6, ...access });
+    if (problem !== undefined) section.problem(...problem);
     return name === undefined ? [] : [{ key: section.where, overlay: { name, v4, v6, enabled, ...access } }];
   });
 }
@@ -44,13 +50,22 @@ export function readOverlays(file: Section): Definition[] | undefined {
 /** The properties that determine which containers and addresses an overlay's containers can reach. */
 export type Access = Pick<Overlay, "isolated" | "closed" | "internal" | "project">;
 
+/** The keys that only a closed overlay can have. */
+export type ClosedKeys = Omit<Access, "isolated"> & FlatKeys;
+
 /** Returns the keys that are set, without the optional keys that have their default value. */
-export function pickClosedKeys({
-  closed,
-  internal,
-  project,
-}: { readonly [K in keyof Access]?: Access[K] | undefined }): Omit<Access, "isolated"> {
-  return { ...(closed && { closed }), ...(internal && { internal }), ...(project !== undefined && { project }) };
+export function pickClosedKeys(
+  keys: { readonly [K in keyof ClosedKeys]?: Readonly<ClosedKeys[K]> | undefined },
+): ClosedKeys {
+  const { closed, internal, project, gateway, dynamic, static: addresses = [] } = keys;
+  return {
+    ...(closed && { closed }),
+    ...(internal && { internal }),
+    ...(project !== undefined && { project }),
+    ...(gateway !== undefined && { gateway }),
+    ...(dynamic !== undefined && { dynamic }),
+    ...(addresses.length > 0 && { static: [...addresses] }),
+  };
 }
 
 /** Returns the key of an invalid combination, and a message that is worded to follow the key. */
@@ -66,7 +81,7 @@ export function findAccessProblem({ isolated, closed, internal, project }: Acces
 function readAccess(section: Section): Access {
   const internal = section.flag("internal");
   const project = section.text("project");
-  const closed = section.flag("closed") ?? (internal === true || project !== undefined);
+  const closed = section.flag("closed") ?? (internal === true || project !== undefined || section.has("gateway"));
   const access = { isolated: section.flag("isolated") ?? false, ...pickClosedKeys({ closed, internal, project }) };
   const problem = findAccessProblem(access);
   if (problem !== undefined) section.problem(...problem);
@@ -129,7 +144,13 @@ function readName(section: Section, names: Map<string, string>, devices: Map<str
   return name;
 }
 
-function readRange(section: Section, key: string, lengthKey: string, family: Family): OverlayRange | undefined {
+function readRange(
+  section: Section,
+  key: string,
+  lengthKey: string,
+  family: Family,
+  isFlat = false,
+): OverlayRange | undefined {
   const subnet = section.network(key, family);
   const nodeLength = section.integer(lengthKey, 0, family === 4 ? 32 : 128);
   if (section.has(key) !== section.has(lengthKey)) {
@@ -138,6 +159,6 @@ function readRange(section: Section, key: string, lengthKey: string, family: Fam
   }
   if (subnet === undefined || nodeLength === undefined) return undefined;
   const range = { subnet, nodeLength };
-  for (const problem of validateRange(range)) section.problem(key, problem);
+  for (const problem of validateRange(range, isFlat)) section.problem(key, problem);
   return range;
 }

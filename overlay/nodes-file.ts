@@ -84,6 +84,10 @@ export function parseNodesFile(content: Uint8Array | string, source = "nodes fil
   file.allow(FILE_KEYS);
   const pool = readTunnelPool(file);
   const definitions = readOverlays(file) ?? defaultOverlays();
+  // The nodes of a static cluster do not learn where a static address is in use.
+  for (const { key, overlay } of definitions) {
+    if (overlay.gateway !== undefined) file.problem(`${key}.gateway`, "is not supported in a static cluster");
+  }
   problems.push(...findOverlaps(listAddressRanges(pool, definitions)));
   const overlays = definitions.map(({ overlay }) => overlay).filter(({ enabled }) => enabled);
   file.required("nodes");

@@ -87,6 +87,18 @@ export class Section {
     return ip?.family === family ? ip : this.problem(key, `must be an IPv${family} address, not ${shown(text)}`);
   }
 
+  ips(key: string, family: Family, max: number): Ip[] | undefined {
+    const value = this.#values[key];
+    if (value === undefined) return undefined;
+    if (!Array.isArray(value)) return this.problem(key, `must be a list, not ${shown(value)}`);
+    if (value.length > max) return this.problem(key, `has ${value.length} entries, at most ${max} are allowed`);
+    return value.flatMap((element, index) => {
+      const ip = typeof element === "string" ? tryParseIp(element.trim()) : undefined;
+      if (ip?.family === family) return ip;
+      return this.problem(`${key}[${index}]`, `must be an IPv${family} address, not ${shown(element)}`) ?? [];
+    });
+  }
+
   /** Reads a prefix and clears its host bits, as DC/OS does. */
   network(key: string, family: Family): Prefix | undefined {
     const text = this.text(key);

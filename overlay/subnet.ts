@@ -79,17 +79,24 @@ export function nthBlock(subnet: Prefix, length: number, index: number | bigint)
   return { ip: { family: ip.family, value: ip.value + (BigInt(index) << hostBits) }, length };
 }
 
+/** Returns the longest prefix of a node's subnet. In a flat network, the subnet has no halves and no gateways. */
+export function maxNodeLength(family: Family, isFlat: boolean): number {
+  return addressBits(family) - (isFlat ? 1 : 3);
+}
+
 /** Validates an overlay range. Each returned message is worded to follow the key name. */
-export function validateRange({ subnet, nodeLength }: OverlayRange): string[] {
+export function validateRange({ subnet, nodeLength }: OverlayRange, isFlat = false): string[] {
   const problems: string[] = [];
-  const maxPrefixLength = addressBits(subnet.ip.family) - 3;
+  const maxPrefixLength = maxNodeLength(subnet.ip.family, isFlat);
   if (nodeLength < subnet.length) {
     problems.push(`has a node prefix /${nodeLength} wider than the overlay ${formatPrefix(subnet)}`);
   }
   if (nodeLength > maxPrefixLength) {
     problems.push(
-      `has a node prefix /${nodeLength}, but the prefix length must be at most /${maxPrefixLength}: ` +
-        "the CNI and Docker halves of a node's subnet each need a gateway address and a container address",
+      `has a node prefix /${nodeLength}, but the prefix length must be at most /${maxPrefixLength}` +
+        (isFlat
+          ? ""
+          : ": the CNI and Docker halves of a node's subnet each need a gateway address and a container address"),
     );
   }
   const unusable = checkReservedOverlap(subnet);

@@ -8,10 +8,13 @@ import {
   offsetIp,
   type Prefix,
   parseIp,
+  prefixesBetween,
 } from "../lib/address.ts";
+import { splitAround } from "../lib/address-runs.ts";
 import { bridgeMac } from "../lib/bridge-mac.ts";
 import type { Cluster, ClusterNode, NodeSubnets, Overlay } from "./cluster.ts";
 import type { LocalNetwork } from "./cni-config.ts";
+import { listStaticAddresses } from "./flat.ts";
 import { buildIsolationCommands } from "./isolation.ts";
 import { AGENT_TABLE, addressKey, fdbKey, neighborKey, routeKey, ruleKey } from "./key.ts";
 import { DCOS_TUNNEL_MTU, DEFAULT_MTU, MIN_MTU_IPV6, type MtuChoice, overlayMtu } from "./mtu.ts";
@@ -46,6 +49,8 @@ export interface Sysctl {
 export interface DesiredState {
   readonly vtep: VxlanSpec | undefined;
   readonly bridges: readonly BridgeSpec[];
+  /** The Docker bridges of flat networks. Their connected routes cover the subnets of other nodes on purpose. */
+  readonly flatBridges: readonly string[];
   readonly addresses: ReadonlyMap<string, AddressSpec>;
   readonly rules: ReadonlyMap<string, Rule>;
   readonly routes: ReadonlyMap<string, Route>;
@@ -89,6 +94,8 @@ interface StateMaps {
  * VXLAN device that has no local address.
  */
 export const OVER_IPV6 = " over IPv6";
+/** Higher than the metric of any other managed or connected route. */
+const RESERVATION_METRIC = 1_000_000;
 const ANY_IPV6 = parseIp("::");
 
 /** Returns the tunnel device name, such as `vtep1024`, as in DC/OS. */
@@ -131,6 +138,8 @@ export function computeDesiredState(input: DesiredStateInput): DesiredState {
   if (overlays.length > 0) {
     addVtepAddresses(draft, self, dev, v6);
     for (const from of listRuleSources(overlays, scope)) addRule(draft, from, scope);
+    reserveFlatRanges(draft, overlays, dev);
+    const staticAddresses = Map.groupBy(cluster.staticNodes ?? [], ([, node]) => node);
     for (const peer of cluster.nodes) {
       if (peer.name !== self.name)
         addPeer(draft, peer, overlays, {
@@ -139,12 +148,13 @@ export function computeDesiredState(input: DesiredStateInput): DesiredState {
           pathMtu: narrow?.get(peer.name),
           remote: remoteEndpoint(self, peer),
           scope,
+          staticAddresses: (staticAddresses.get(peer.name) ?? []).map(([address]) => parseIp(address)),
         });
     }
   }
   // A node without a subnet, such as a master, gets routes to the overlay but no bridge.
   const own = overlays.filter((overlay) => listSubnets(subnetsOf(self, overlay)).length > 0);
-  const bridged = isTunnelOnly ? [] : own.filter(({ project }) => project === undefined);
+  const bridged = isTunnelOnly ? [] : own.filter((overlay) => !isDockerOnly(overlay));
   const bridges = bridged.map((overlay) => addBridge(draft, overlay, self, mtu.mtu));
   const { ip6 } = self.vtep;
   const listExclusions = createExclusionLister(overlays);
@@ -152,6 +162,7 @@ export function computeDesiredState(input: DesiredStateInput): DesiredState {
     ...draft,
     vtep: overlays.length > 0 ? buildVtepLink(cluster, self, isTunnelOnly ? DCOS_TUNNEL_MTU : mtu.mtu) : undefined,
     bridges,
+    flatBridges: overlays.flatMap(({ name, gateway }) => (gateway === undefined ? [] : bridgeName("d", name))),
     sysctls: overlays.length > 0 ? buildSysctls(dev, bridged, v6) : [],
     isolation: isTunnelOnly ? [] : buildIsolationCommands(overlays, dev),
     networks: own
@@ -275,6 +286,8 @@ interface Tunnel {
   readonly pathMtu: number | undefined;
   /** The peer's underlay address in this node's family, if it has one. */
   readonly remote: Ip | undefined;
+  /** The static addresses that the peer's containers have. */
+  readonly staticAddresses: readonly Ip[];
   readonly scope: OverlayScope;
 }
 
@@ -290,7 +303,7 @@ function addPeer(
   draft: StateMaps,
   peer: ClusterNode,
   overlays: readonly Overlay[],
-  { dev, v6, pathMtu, remote, scope }: Tunnel,
+  { dev, v6, pathMtu, remote, scope, staticAddresses }: Tunnel,
 ): void {
   // With `onlink`, a route stays valid while the device's address is being restored. Linux 3.10 lacks it for IPv6.
   const form = scope.isTunnelOnly ? { protocol: DCOS_ROUTE_PROTOCOL } : { onlink: true, protocol: ROUTE_PROTOCOL };
@@ -312,10 +325,36 @@ function addPeer(
   }
   for (const overlay of overlays) {
     const subnets = subnetsOf(peer, overlay);
-    if (subnets.v4 !== undefined) addRoute(draft, { dst: subnets.v4, gateway: ip.ip, ...egress, ...metric });
+    for (const dst of subnets.v4 === undefined ? [] : listRoutedPrefixes(overlay, subnets.v4))
+      addRoute(draft, { dst, gateway: ip.ip, ...egress, ...metric });
     if (subnets.v6 !== undefined && gateway6 !== undefined)
       addRoute(draft, { dst: subnets.v6, gateway: gateway6, ...egress });
   }
+  for (const each of staticAddresses) addRoute(draft, { dst: hostPrefix(each), gateway: ip.ip, ...egress, ...metric });
+}
+
+/**
+ * Returns the destinations that are routed to the owner of an IPv4 subnet. They exclude static addresses, so that the
+ * connected route of the local bridge applies to such an address unless another node has the container.
+ */
+export function listRoutedPrefixes(overlay: Overlay, subnet: Prefix): Prefix[] {
+  if (overlay.static === undefined) return [subnet];
+  return splitAround(subnet, listStaticAddresses(overlay)).flatMap(({ first, last }) => prefixesBetween(first, last));
+}
+
+/**
+ * Flat networks often lie in Docker's default address pools, and Docker avoids only ranges that have an on-link route.
+ * A route keeps Docker from using such a range for another network while the node has no bridge.
+ */
+function reserveFlatRanges(draft: StateMaps, overlays: readonly Overlay[], dev: string): void {
+  for (const { gateway, v4 } of overlays) {
+    if (gateway === undefined || v4 === undefined) continue;
+    addRoute(draft, { dst: v4.subnet, dev, priority: RESERVATION_METRIC, protocol: ROUTE_PROTOCOL });
+  }
+}
+
+function isDockerOnly({ project, gateway }: Overlay): boolean {
+  return project !== undefined || gateway !== undefined;
 }
 
 function addNeighbor(draft: StateMaps, dev: string, ip: Ip, mac: string): void {
@@ -350,9 +389,9 @@ function buildLocalNetwork(
     subnet: halves(subnet)[0],
     gateway: subnetGateway(subnet).ip,
   }));
-  const { name, project } = overlay;
+  const { name } = overlay;
   const network = { name, bridge: bridgeName("m", name), mtu, ranges, overlayRanges };
-  return project === undefined ? network : { ...network, isDockerOnly: true };
+  return isDockerOnly(overlay) ? { ...network, isDockerOnly: true } : network;
 }
 
 /** Returns the required sysctls. `own` lists the overlays that have a bridge on this node. */

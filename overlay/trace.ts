@@ -4,7 +4,7 @@ import type { Cluster, ClusterNode, Overlay } from "./cluster.ts";
 import { AGENT_TABLE, addressKey, fdbKey, neighborKey, routeKey, ruleKey } from "./key.ts";
 import type { Plan } from "./plan.ts";
 import { bridgeName, findOverlayContaining } from "./subnet.ts";
-import { type DesiredState, remoteEndpoint, routeMetric, subnetGateway } from "./table.ts";
+import { type DesiredState, listRoutedPrefixes, remoteEndpoint, routeMetric, subnetGateway } from "./table.ts";
 
 /** A kernel object on a packet's path. */
 export interface TraceStep {
@@ -85,26 +85,39 @@ function explain(ip: Ip, input: TraceInput): Explanation {
 
 function explainOverlayAddress(ip: Ip, overlay: Overlay, input: TraceInput): Explanation {
   const { cluster, self, desired } = input;
+  if (overlay.static?.includes(formatIp(ip))) return explainStaticAddress(ip, overlay, input);
   const node = cluster.nodes.find((each) => findSubnetContaining(each, overlay, ip) !== undefined);
   const subnet = node === undefined ? undefined : findSubnetContaining(node, overlay, ip);
   if (node === undefined || subnet === undefined) {
     return { about: `${formatIp(ip)} is in overlay ${overlay.name}, in no node's subnet`, objects: [] };
   }
   const where = `${formatIp(ip)} is in overlay ${overlay.name} on`;
+  if (node === self && overlay.gateway !== undefined) return { about: `${where} this node`, objects: [] };
   if (node === self && contains(halves(subnet)[1], ip))
     return { about: `${where} this node, in Docker's half`, objects: [] };
   if (node === self && desired.scope.isTunnelOnly) return { about: `${where} this node, in Mesos's half`, objects: [] };
   if (node === self && overlay.project !== undefined) return { about: `${where} this node`, objects: [] };
   if (node === self) return { about: `${where} this node`, objects: buildBridgeSteps(overlay, subnet) };
-  const gateway = vtepAddress(node, ip);
-  const dev = desired.vtep?.name;
-  if (gateway === undefined || dev === undefined) return { about: `${where} node ${node.name}`, objects: [] };
-  const route = { dst: subnet, gateway, dev, ...routeMetric(node, ip.family, desired.scope) };
-  const object = `route ${formatPrefix(subnet)} via ${formatIp(gateway)} dev ${dev}`;
-  return {
-    about: `${where} node ${node.name}`,
-    objects: [{ id: { kind: "route", key: routeKey(route) }, object }, ...buildTunnelSteps(node, gateway, input)],
-  };
+  const dst = listRoutedPrefixes(overlay, subnet).find((prefix) => contains(prefix, ip)) ?? subnet;
+  return { about: `${where} node ${node.name}`, objects: buildRouteSteps(node, dst, input) };
+}
+
+function explainStaticAddress(ip: Ip, overlay: Overlay, input: TraceInput): Explanation {
+  const { cluster, self } = input;
+  const about = `${formatIp(ip)} is a static address of overlay ${overlay.name}`;
+  const node = cluster.nodes.find(({ name }) => name === cluster.staticNodes?.get(formatIp(ip)));
+  if (node === undefined) return { about: `${about} that no container has`, objects: [] };
+  if (node === self) return { about: `${about} on this node`, objects: [] };
+  return { about: `${about} on node ${node.name}`, objects: buildRouteSteps(node, hostPrefix(ip), input) };
+}
+
+function buildRouteSteps(node: ClusterNode, dst: Prefix, input: TraceInput): Step[] {
+  const gateway = vtepAddress(node, dst.ip);
+  const dev = input.desired.vtep?.name;
+  if (gateway === undefined || dev === undefined) return [];
+  const route = { dst, gateway, dev, ...routeMetric(node, dst.ip.family, input.desired.scope) };
+  const object = `route ${formatPrefix(dst)} via ${formatIp(gateway)} dev ${dev}`;
+  return [{ id: { kind: "route", key: routeKey(route) }, object }, ...buildTunnelSteps(node, gateway, input)];
 }
 
 function buildBridgeSteps(overlay: Overlay, subnet: Prefix): Step[] {

@@ -67,7 +67,8 @@ function buildOverlayPaths(kernel: Kernel, { overlays, nodes }: Cluster, self: s
     const range = overlayRange(overlay, 4)?.subnet;
     const from = localNode?.subnets.get(overlay.name)?.v4;
     const bridge = kernel.link(bridgeName("m", overlay.name));
-    if (range === undefined) return [];
+    // In a flat network, the test addresses may be static addresses, which are routed separately.
+    if (range === undefined || overlay.gateway !== undefined) return [];
     return nodes.flatMap(({ name, subnets }): OverlayPath[] => {
       const subnet = name === self ? undefined : subnets.get(overlay.name)?.v4;
       if (subnet === undefined) return [];

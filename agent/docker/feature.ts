@@ -1,6 +1,7 @@
 import { removeUnused } from "../../host/cleanup/resource.ts";
 import { bootId } from "../../host/process.ts";
 import { isDcosMode } from "../../host/settings/dcos-mode.ts";
+import { formatIp } from "../../lib/address.ts";
 import type { Feature } from "../feature.ts";
 import { isOwner, recordOwnership, releaseOwnership } from "./ownership.ts";
 import type { DockerService } from "./start.ts";
@@ -16,6 +17,7 @@ export const dockerFeature: Feature<DockerService> = {
       ...context,
       bootId: bootId(),
       createClusterNetwork: (request) => context.state.networks().change({ action: "ensure", ...request }),
+      checkStaticAddress: (overlay, ip) => context.state.networks().checkStaticAddress(overlay, formatIp(ip)),
     });
   },
   async disable(context) {

@@ -1,7 +1,8 @@
 import type { DockerOverlay, DockerPool } from "../../cnm-driver/overlay.ts";
-import { firstAddress, halves, offsetIp, type Prefix } from "../../lib/address.ts";
+import { firstAddress, halves, offsetIp, type Prefix, parseIp } from "../../lib/address.ts";
 import type { Cluster, Overlay } from "../../overlay/cluster.ts";
 import type { LocalNetwork } from "../../overlay/cni-config.ts";
+import { listStaticAddresses } from "../../overlay/flat.ts";
 import { bridgeName, overlayRange } from "../../overlay/subnet.ts";
 
 /**
@@ -35,6 +36,10 @@ export function buildDockerOverlays(
 }
 
 function buildDockerPool(overlay: Overlay, subnet: Prefix): DockerPool[] {
+  if (overlay.gateway !== undefined && overlay.v4 !== undefined) {
+    const flat = { block: subnet, staticAddresses: listStaticAddresses(overlay) };
+    return [{ pool: overlay.v4.subnet, gateway: parseIp(overlay.gateway), range: overlay.v4.subnet, flat }];
+  }
   const [, pool] = halves(subnet);
   const gateway = offsetIp(firstAddress(pool), 1);
   const range = overlayRange(overlay, subnet.ip.family)?.subnet;

@@ -1,6 +1,7 @@
 import type { Attachment, AttachmentObserver } from "../../cnm-driver/attachment.ts";
 import { DockerDriver, type DriverDependencies } from "../../cnm-driver/driver.ts";
 import { createDockerEngine } from "../../cnm-driver/engine.ts";
+import { forgetNeighbors } from "../../cnm-driver/neighbors.ts";
 import { type NetworkDelay, Reconciler } from "../../cnm-driver/reconcile.ts";
 import { Repairer } from "../../cnm-driver/repair.ts";
 import { openPluginSocket, type PluginSocket } from "../../cnm-driver/socket.ts";
@@ -25,7 +26,7 @@ const MAX_GAP_MS = 5000;
 const FIRST_RETRY_MS = 1000;
 const MAX_RETRY_MS = 10_000;
 
-export interface DockerDependencies extends Pick<DriverDependencies, "createClusterNetwork"> {
+export interface DockerDependencies extends Pick<DriverDependencies, "createClusterNetwork" | "checkStaticAddress"> {
   readonly config: Config;
   readonly kernel: Kernel;
   readonly files: Files;
@@ -75,6 +76,7 @@ export async function startDocker(dependencies: DockerDependencies): Promise<Doc
     portHolder: describePortHolder,
     serviceRanges: () => listServiceRanges(config),
     createClusterNetwork: dependencies.createClusterNetwork,
+    checkStaticAddress: dependencies.checkStaticAddress,
   });
   files.makeDirectory(config.docker_plugin_socket.replace(/\/[^/]*$/, "") || "/");
   const gate: JoinGate = {};
@@ -100,7 +102,10 @@ class Service implements DockerService {
    * unresponsive Docker engine cannot delay kernel repairs.
    */
   readonly #loops: readonly Loop[];
+  readonly #forgetNeighbors: (overlay: string, addresses: readonly string[]) => void;
   #overlaysKey = "";
+  /** The static addresses that were routed to other nodes after the last overlay pass. Undefined before the first. */
+  #remoteAddresses: ReadonlySet<string> | undefined;
 
   constructor(
     { config, kernel, files, log, retries }: DockerDependencies,
@@ -111,6 +116,8 @@ class Service implements DockerService {
   ) {
     this.#driver = driver;
     this.#socket = socket;
+    this.#forgetNeighbors = (overlay, addresses) =>
+      forgetNeighbors({ kernel, log, store: driver.store }, overlay, addresses);
     const repairer = new Repairer({ kernel, files, log, driver });
     const reconciler = new Reconciler(createDockerEngine(config.docker_socket), driver, log);
     this.#reconciler = reconciler;
@@ -139,12 +146,24 @@ class Service implements DockerService {
   }
 
   overlayApplied({ cluster, node, networks }: AppliedOverlay): void {
+    this.#followStaticAddresses(cluster, node);
     const overlays = buildDockerOverlays(cluster, node, networks);
     const key = JSON.stringify(overlays, (_key, value) => (typeof value === "bigint" ? String(value) : value));
     if (key === this.#overlaysKey) return;
     this.#overlaysKey = key;
     this.#driver.overlays.set(overlays);
     for (const loop of this.#loops) loop.requestUrgently();
+  }
+
+  /** If an address has moved to or from another node, the local containers have cached the wrong MAC address. */
+  #followStaticAddresses({ overlays, staticNodes }: AppliedOverlay["cluster"], self: string): void {
+    const before = this.#remoteAddresses;
+    const remote = new Set([...(staticNodes ?? [])].flatMap(([address, node]) => (node === self ? [] : address)));
+    this.#remoteAddresses = remote;
+    for (const overlay of overlays) {
+      const moved = overlay.static?.filter((address) => remote.has(address) !== before?.has(address)) ?? [];
+      if (moved.length > 0) this.#forgetNeighbors(overlay.name, moved);
+    }
   }
 
   readonly bridges: DockerService["bridges"] = () => this.#driver.store.networks().map(({ bridge }) => bridge);

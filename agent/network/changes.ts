@@ -21,6 +21,7 @@ import { COUNT_CONTAINERS, LIST_USED_RANGES } from "./methods.ts";
 import { changesAccess, planOverlay, type WriteRequest } from "./plan.ts";
 import { waitUntilReady } from "./readiness.ts";
 import { networkNotFoundError } from "./report.ts";
+import { requireUnusedAddresses } from "./static-addresses.ts";
 
 /** The time allowed for the leader or the nodes to apply one step. */
 const STEP_TIMEOUT_MS = 6000;
@@ -181,6 +182,7 @@ export class NetworkChanges {
     const next = changeNetwork(network, { overlays: new Map([[name, spec]]) }, tried);
     requireNoObstacles(registry, next, (node, overlay) => publishedCount(source, node, overlay));
     const applied = toSpecs(registry.network).overlays.get(name);
+    requireUnusedAddresses(source, name, applied?.static ?? [], spec.static ?? [], tried);
     if (changesAccess(applied, spec)) await this.#requireUnused(request, tried);
     const addsFamily =
       applied !== undefined && listFamilies(spec).some((each) => !listFamilies(applied).includes(each));

@@ -9,6 +9,9 @@ import { withTimeLimit } from "../../lib/time-limit.ts";
 import type { OverlayRange } from "../../overlay/cluster.ts";
 import { findOverlayAssignment } from "../../overlay/leader/overlay-entries.ts";
 import type { AppliedOverlay } from "../feature.ts";
+
+import { findFlatMismatch } from "./flat-plan.ts";
+
 import { networkInEffect } from "./report.ts";
 
 /** Shorter than the 30 seconds for which Docker waits for a plugin. */
@@ -44,14 +47,15 @@ export async function ensureNetwork(context: EnsureContext, request: EnsureReque
     const own = source.facts.view.snapshot().assignments.get(source.self.id)?.body;
     const refusal = findOverlayAssignment(own, name)?.refusal;
     if (refusal !== undefined) throw new NetError("exhausted", { tried, said: `this node has no subnet: ${refusal}` });
-    return isApplied(context.applied(), result.network);
+    return isApplied(context.applied(), result.network, request.static);
   };
   if (await pollUntil(clock, deadline - clock.monotonic(), isReady)) return result;
   throw timeoutError("this node has not configured its subnet yet");
 }
 
 /** Throws a NetError `conflict` unless an existing network has the requested properties. */
-export function requireMatchingNetwork(network: NetworkSpec, { name, internal, project, ipv6 }: EnsureRequest): void {
+export function requireMatchingNetwork(network: NetworkSpec, request: EnsureRequest): void {
+  const { name, internal, project, ipv6 } = request;
   const reject = (said: string, option: string): never => {
     const remedy = `use another name, or run \`dcos-net network update ${name} ${option}\``;
     throw new NetError("conflict", { tried: `use network ${JSON.stringify(name)}`, said, remedy });
@@ -64,12 +68,21 @@ export function requireMatchingNetwork(network: NetworkSpec, { name, internal, p
   if (internal === false && network.internal) reject("the existing network is internal", "--no-internal");
   if (ipv6 === true && network.subnet6 === undefined) reject("the existing network has no IPv6 range", "--ipv6");
   if (network.enabled === false) reject("the existing network is disabled or is being removed", "--enabled");
+  const mismatch = findFlatMismatch(network, request);
+  if (mismatch === undefined) return;
+  const remedy = "remove the network and create it again; for a Compose project, run `dcos-net compose remove` first";
+  throw new NetError("conflict", { tried: `use network ${JSON.stringify(name)}`, said: mismatch, remedy });
 }
 
 /** Compares the ranges too, because the applied overlay may be a removed network with the same name. */
-function isApplied(applied: AppliedOverlay | undefined, { name, subnet, subnet6 }: NetworkSpec): boolean {
+function isApplied(
+  applied: AppliedOverlay | undefined,
+  { name, subnet, subnet6 }: NetworkSpec,
+  staticAddresses: readonly string[] = [],
+): boolean {
   const overlay = applied?.cluster.overlays.find((each) => each.name === name);
   const subnets = applied?.cluster.nodes.find((node) => node.name === applied.node)?.subnets.get(name);
+  if (!staticAddresses.every((address) => overlay?.static?.includes(address))) return false;
   const format = (range: OverlayRange | undefined) => range && formatPrefix(range.subnet);
   return format(subnets?.v4 && overlay?.v4) === subnet && format(subnets?.v6 && overlay?.v6) === subnet6;
 }

@@ -14,7 +14,7 @@ export const CHANGE_NETWORK = defineMethod({
   name: "network.change",
   request: networkRequest,
   response: v.object({
-    network: v.object({ name: text, ...OVERLAY_FIELDS }),
+    network: v.object({ name: text, ...OVERLAY_FIELDS, static: v.exactOptional(v.pipe(v.array(text), v.readonly())) }),
     dryRun: v.boolean(),
     pendingOn: v.pipe(v.array(text), v.readonly()),
     unsupportedOn: v.exactOptional(v.pipe(v.array(text), v.readonly())),

@@ -8,20 +8,25 @@ import {
   networkPrefix,
   overlaps,
   type Prefix,
+  parsePrefix,
   tryParsePrefix,
 } from "../../lib/address.ts";
 import { NetError } from "../../lib/error.ts";
 import type { Overlay, OverlayRange } from "../../overlay/cluster.ts";
+import { type FlatKeys, findFlatProblem } from "../../overlay/flat.ts";
 import { findFreeRange, type UsedRange } from "../../overlay/free-range.ts";
 import type { OverlayNetwork } from "../../overlay/leader/network.ts";
 import { type Access, findAccessProblem, pickClosedKeys } from "../../overlay/network-keys.ts";
-import { blockCount, overlayNameProblem, overlayRange, validateRange } from "../../overlay/subnet.ts";
+import { blockCount, maxNodeLength, overlayNameProblem, overlayRange, validateRange } from "../../overlay/subnet.ts";
+import { completeFlatKeys, readFlatOptions } from "./flat-plan.ts";
 
 const DEFAULT_NODE_PREFIX = { 4: 24, 6: 80 } as const;
 /** An open network's automatic range preferably has subnets for at least 256 nodes (IPv4) or 65,536 nodes (IPv6). */
 const MIN_NODE_BITS = { 4: 8, 6: 16 } as const;
 /** Defaults leave room for the cluster to grow by this factor. */
 const GROWTH_FACTOR = 4;
+/** A flat network is usually a /24, so more room for nodes would leave each node too few addresses. */
+const FLAT_GROWTH_FACTOR = 2;
 /** A network with this suffix would share a lease directory with another network's Docker containers. */
 const DOCKER_LEASE_SUFFIX = /\.docker6?$/;
 
@@ -55,7 +60,8 @@ export function listNetworkRanges({ vtepSubnet, vtepSubnet6, overlays }: Overlay
 
 /** Returns true if the change affects how Docker networks and containers on the overlay are set up. */
 export function changesAccess(before: OverlaySpec | undefined, after: OverlaySpec | undefined): boolean {
-  return before !== undefined && after !== undefined && !Bun.deepEquals(pickClosedKeys(before), pickClosedKeys(after));
+  if (before === undefined || after === undefined) return false;
+  return !Bun.deepEquals(pickClosedKeys({ ...before, static: [] }), pickClosedKeys({ ...after, static: [] }));
 }
 
 /**
@@ -71,8 +77,15 @@ export function planOverlay(input: PlanInput): OverlaySpec {
     throw new NetError("invalid", { tried, said: "names that end with .docker or .docker6 are reserved" });
   }
   const access = planAccess(request, before, tried);
+  const flat = readFlatOptions(request, before, tried);
   const [v4, v6] = ([4, 6] as const).map((family) =>
-    planRange(input, family, before && overlayRange(before, family), access.closed === true),
+    planRange(
+      input,
+      family,
+      before && overlayRange(before, family),
+      access.closed === true,
+      family === 4 ? flat : undefined,
+    ),
   );
   if (v4 === undefined && v6 === undefined) {
     throw new NetError("invalid", {
@@ -81,12 +94,15 @@ export function planOverlay(input: PlanInput): OverlaySpec {
       remedy: "add --ipv6",
     });
   }
+  const keys = { ...access, ...(flat && completeFlatKeys(flat, v4?.subnet)) };
+  const problem = findFlatProblem({ v4, v6, ...keys });
+  if (problem !== undefined) throw new NetError("invalid", { tried, said: problem.join(" ") });
   return {
     ...(v4 && { subnet: formatPrefix(v4.subnet), prefix: v4.nodeLength }),
     ...(v6 && { subnet6: formatPrefix(v6.subnet), prefix6: v6.nodeLength }),
     enabled: request.enabled ?? before?.enabled ?? true,
     ...(access.isolated && { isolated: true }),
-    ...pickClosedKeys(access),
+    ...pickClosedKeys(keys),
   };
 }
 
@@ -118,6 +134,7 @@ function planRange(
   family: Family,
   before: OverlayRange | undefined,
   isClosed: boolean,
+  flat: FlatKeys | undefined,
 ): OverlayRange | undefined {
   const { request, nodes, tried } = input;
   const { text, length, isWanted } = readFamilyOptions(request, family);
@@ -136,13 +153,15 @@ function planRange(
   const subnet =
     (text === undefined ? before?.subnet : parseSubnet(text, family, tried)) ??
     chooseSubnet(input, family, length ?? DEFAULT_NODE_PREFIX[family], [preferredBits, nodeBits]);
-  // If the range is small, give each node a smaller subnet than the default, but at least eight addresses.
+  // If the range is small, give each node a smaller subnet than the default.
+  const dynamic = flat?.dynamic === undefined ? subnet : parsePrefix(flat.dynamic);
+  const blockBits = flat === undefined ? nodeBits : Math.ceil(Math.log2(Math.max(4, nodes) * FLAT_GROWTH_FACTOR));
   const prefixLength = Math.min(
-    addressBits(family) - 3,
-    Math.max(DEFAULT_NODE_PREFIX[family], subnet.length + nodeBits),
+    maxNodeLength(family, flat !== undefined),
+    Math.max(DEFAULT_NODE_PREFIX[family], dynamic.length + blockBits),
   );
   const range = { subnet, nodeLength: length ?? before?.nodeLength ?? prefixLength };
-  checkRange(input, range);
+  checkRange(input, range, flat && dynamic);
   return range;
 }
 
@@ -180,8 +199,13 @@ function chooseSubnet(
   throw new NetError("exhausted", { tried, said: reason, remedy: "specify the subnet, or a longer prefix" });
 }
 
-function checkRange({ request, network, reserved, hostRanges, nodes, tried }: PlanInput, range: OverlayRange): void {
-  const [problem] = validateRange(range);
+/** `dynamic` is set for a flat network. */
+function checkRange(
+  { request, network, reserved, hostRanges, nodes, tried }: PlanInput,
+  range: OverlayRange,
+  dynamic: Prefix | undefined,
+): void {
+  const [problem] = validateRange(range, dynamic !== undefined);
   if (problem !== undefined) throw new NetError("invalid", { tried, said: `the range ${problem}` });
   const text = formatPrefix(range.subnet);
   const rejectOverlap = (usedRanges: readonly UsedRange[], remedy: string): void => {
@@ -191,8 +215,8 @@ function checkRange({ request, network, reserved, hostRanges, nodes, tried }: Pl
   };
   rejectOverlap([...listNetworkRanges(network, request.name), ...reserved], "choose another range");
   if (request.force !== true) rejectOverlap(hostRanges, "choose another range, or pass --force");
-  const capacity = blockCount(range.subnet, range.nodeLength);
+  const capacity = blockCount(dynamic ?? range.subnet, range.nodeLength);
   if (capacity >= BigInt(nodes)) return;
-  const reason = `${text} provides a /${range.nodeLength} for only ${capacity} of ${nodes} nodes`;
+  const reason = `${formatPrefix(dynamic ?? range.subnet)} provides a /${range.nodeLength} for only ${capacity} of ${nodes} nodes`;
   throw new NetError("invalid", { tried, said: reason, remedy: "choose a wider range or a longer prefix" });
 }

@@ -3,6 +3,8 @@ import { requireLeader, requireSynced } from "../../cluster/change-support.ts";
 import { ContainerCounter } from "../../cluster/containers.ts";
 import { formatPrefix } from "../../lib/address.ts";
 import { NetError } from "../../lib/error.ts";
+import { memoLast } from "../../lib/memo.ts";
+import type { Overlay } from "../../overlay/cluster.ts";
 import { listUsedRanges } from "../../overlay/free-range.ts";
 import type { DockerService } from "../docker/start.ts";
 import type { AppliedOverlay, FeatureContext, RunningFeature } from "../feature.ts";
@@ -19,6 +21,7 @@ import {
 } from "./methods.ts";
 import { addDelays, findSubnetDelay } from "./readiness.ts";
 import { NetworkReport } from "./report.ts";
+import { checkStaticAddress, findDuplicateAddresses } from "./static-addresses.ts";
 
 export type NetworksOptions = NetworkFileOptions &
   Pick<FeatureContext, "kernel" | "isStatic"> & {
@@ -56,8 +59,18 @@ export function startNetworks(options: NetworksOptions): RunningFeature {
   ];
   const forward = (request: NetworkRequest) => forwardToLeader(options, request);
   const ensureContext = { source, clock, applied: () => applied, forwardToLeader: forward };
+  // The endpoints are an argument only to invalidate the cache.
+  const findDuplicates = memoLast((_endpoints: object, overlays: readonly Overlay[] | undefined) =>
+    findDuplicateAddresses(source, overlays ?? []),
+  );
   const networks: NetworksState = {
-    observe: () => ({ file: file?.unapplied, conflicts: report.conflicts(), olderNodes: report.olderNodes() }),
+    observe: () => ({
+      file: file?.unapplied,
+      conflicts: report.conflicts(),
+      olderNodes: report.olderNodes(),
+      duplicates: findDuplicates(source.facts.view.snapshot().endpoints, applied?.cluster.overlays),
+    }),
+    checkStaticAddress: (network, address) => checkStaticAddress(options, network, address),
     list: () => report.list(),
     inspect: async (name) => addDelays(source, report.inspect(name)),
     change: (request) => (request.action === "ensure" ? ensureNetwork(ensureContext, request) : forward(request)),

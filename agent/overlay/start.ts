@@ -125,13 +125,14 @@ export class RunningOverlay implements RunningFeature {
     this.#lastSeenCluster = known;
   }
 
-  /** Returns true if the overlays or their subnets have changed. Starting containers may be waiting for them. */
+  /** Returns true if the overlays, subnets or static addresses have changed. Containers may be waiting for them. */
   #haveNetworksChanged(known: KnownCluster | undefined): boolean {
     const [next, previous] = [known?.cluster, this.#lastSeenCluster?.cluster];
     if (next === previous) return false;
     const { id } = this.#dependencies.source.self;
     const [after, before] = [next, previous].map((cluster) => [
       cluster?.overlays,
+      cluster?.staticNodes,
       cluster?.nodes.flatMap(({ name, subnets }, _, { length }) =>
         length <= MAX_URGENT_NODES || name === id ? [subnets] : [],
       ),

@@ -19,6 +19,9 @@ const SPEC_OPTIONS = [
   "closed",
   "internal",
   "project",
+  "gateway",
+  "dynamic",
+  "static",
   "enabled",
 ] as const;
 const VERBS = {
@@ -79,6 +82,13 @@ function withSpecOptions(command: Command): Command {
       "--prefix <length>",
       "prefix length of each node's IPv4 subnet (default for a new range: 24, if it fits)",
       integerInRange(1, 29),
+    )
+    .option("--gateway <address>", "make the network flat: all nodes have this gateway and the whole IPv4 range")
+    .option("--dynamic <range>", "make the network flat, and allocate dynamic addresses only from this range")
+    .option(
+      "--static <addresses>",
+      "make the network flat, and reserve these comma-separated addresses for `docker run --ip`",
+      (text) => text.split(/[\s,]+/).filter(Boolean),
     )
     .option("--ipv6", "add a free IPv6 range")
     .option("--subnet6 <range>", "IPv6 range of the whole network")
@@ -141,7 +151,7 @@ function formatList(entries: readonly NetworkEntry[]): string[] {
 }
 
 function formatDetails(details: NetworkDetails): string[] {
-  const { name, state, project, nodes } = details;
+  const { name, state, project, gateway, dynamic, nodes } = details;
   const rows = nodes.map((node) => [
     node.name,
     node.subnet ?? "-",
@@ -156,6 +166,9 @@ function formatDetails(details: NetworkDetails): string[] {
       ranges: formatRanges(details),
       access: describeAccess(details),
       ...(project && { project }),
+      ...(gateway && { gateway }),
+      ...(dynamic && { dynamic }),
+      ...(details.static && { static: details.static.join(", ") }),
     }),
     "",
     ...table(["NODE", "IPV4", "IPV6", "CONTAINERS", "STATE"], rows, [3]),

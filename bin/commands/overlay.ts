@@ -65,7 +65,7 @@ async function loadView(app: App, options: Options): Promise<OverlayView> {
 
 /** Fetches the current facts. Returns undefined if the agent is unreachable; the caller then uses the saved view. */
 async function fetchFacts(app: App): Promise<readonly Fact[] | undefined> {
-  const kinds = ["node", "assignment"].map((kind) =>
+  const kinds = ["node", "assignment", "endpoint"].map((kind) =>
     queryAgentPages(app, {}, "/v1/facts", { kind }, (page: FactPage) => page.facts),
   );
   return Promise.all(kinds).then(

@@ -22,6 +22,12 @@ const service = v.object({
   volumes: v.optional(v.array(mount)),
   volumes_from: list,
 });
+const pool = v.object({
+  subnet: text,
+  gateway: text,
+  ip_range: text,
+  aux_addresses: v.nullish(v.record(v.string(), v.string())),
+});
 const network = v.looseObject({
   name: text,
   driver: text,
@@ -30,7 +36,7 @@ const network = v.looseObject({
   internal: flag,
   enable_ipv4: flag,
   enable_ipv6: flag,
-  ipam: v.optional(v.object({ driver: text, options, config: v.optional(v.array(v.object({ subnet: text }))) })),
+  ipam: v.optional(v.object({ driver: text, options, config: v.optional(v.array(pool)) })),
 });
 const volume = v.object({ driver: text, driver_opts: options });
 const model = v.object({

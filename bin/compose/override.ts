@@ -52,15 +52,20 @@ function checksum(body: string): string {
 }
 
 function overrideNetwork(project: string, network: PlannedNetwork, { isLegacy }: Dialect): object {
-  const { key, name, definition } = network;
+  const { key, name, definition, addressing } = network;
   // If the directory is copied, or Compose runs with another project name, that project must not join this network.
   const followsProject = !isLegacy && name === `${project}_${key}` && network.project === project;
   const owner = followsProject ? `\${COMPOSE_PROJECT_NAME:-${project}}` : network.project;
   const options = { network: followsProject ? `${owner}_${key}` : name, project: owner };
-  return {
+  const common = {
     ...(isLegacy && definition),
     driver: "dcos",
     driver_opts: { ...(isLegacy && definition.driver_opts), ...options },
+  };
+  // Docker passes static addresses only to an IPAM driver.
+  if (addressing !== undefined) return { ...common, ipam: { ...(isLegacy && definition.ipam), driver: "dcos" } };
+  return {
+    ...common,
     // The network driver allocates the addresses. Docker rejects subnets and `enable_ipv6` with the null IPAM driver,
     // and containers get an IPv6 address whenever the cluster network has an IPv6 range.
     ipam: { driver: "null", ...(!isLegacy && definition.ipam?.config !== undefined && { config: reset() }) },

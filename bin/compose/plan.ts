@@ -1,6 +1,7 @@
 import type { NetworkSpec } from "../../api/networks.ts";
 import { NetError } from "../../lib/error.ts";
 import { overlayNameProblem } from "../../overlay/subnet.ts";
+import { type Addressing, planAddressing } from "./addressing.ts";
 import { type ComposeModel, type ComposeNetwork, listServiceNetworks } from "./model.ts";
 
 const MAX_NAME = 63;
@@ -38,6 +39,8 @@ export interface PlannedNetwork {
   readonly internal: boolean;
   readonly ipv6: boolean;
   readonly definition: ComposeNetwork;
+  /** Set if the network keeps the file's subnet. */
+  readonly addressing?: Addressing | undefined;
 }
 
 export interface Plan {
@@ -74,7 +77,13 @@ export function planNetworks(input: PlanInput): Plan {
     }
     const name = toClusterName(dockerName);
     const current = existing.find((each) => each.name === name);
-    const problems = [...findStaticAddresses(model, key), ...findUnsupportedSettings(definition, input.autoSubnet)];
+    const { addressing, problems } = planAddressing(
+      model,
+      key,
+      input.autoSubnet,
+      listSharedAddresses(current, project),
+    );
+    problems.push(...findUnsupportedSettings(definition));
     if (current !== undefined && current.project === undefined) {
       problems.push(`cluster network ${name} exists outside any project, so the file must declare it as external`);
     }
@@ -83,7 +92,15 @@ export function planNetworks(input: PlanInput): Plan {
     if (owner !== toClusterName(project))
       warnings.push(`network ${name} is shared with project ${owner}, which owns it`);
     const internal = definition.internal === true;
-    networks.push({ key, name, project: owner, internal, ipv6: definition.enable_ipv6 === true, definition });
+    networks.push({
+      key,
+      name,
+      project: owner,
+      internal,
+      ipv6: definition.enable_ipv6 === true,
+      definition,
+      addressing,
+    });
   }
   if (rejected.size > 0) throw rejectionError(project, rejected);
   return { networks, warnings: [...warnings, ...findUnusedNetworks(input, networks)] };
@@ -95,6 +112,11 @@ export function toClusterName(name: string): string {
   const hash = new Bun.CryptoHasher("sha256").update(name).digest("hex").slice(0, HASH_LENGTH);
   const start = name.replace(/[^\w.-]/g, "-").replace(/^[_.-]+/, "");
   return start === "" ? hash : `${start.slice(0, MAX_NAME - HASH_LENGTH - 1)}-${hash}`;
+}
+
+/** Only the project that owns a shared network may drop static addresses from it. */
+function listSharedAddresses(current: NetworkSpec | undefined, project: string): readonly string[] {
+  return current?.project === toClusterName(project) ? [] : (current?.static ?? []);
 }
 
 function findReasonToKeep({ driver = "bridge" }: ComposeNetwork): string | undefined {
@@ -115,20 +137,8 @@ function checkExternal(name: string, existing: readonly NetworkSpec[]): string[]
   ];
 }
 
-function findStaticAddresses({ services }: ComposeModel, key: string): string[] {
-  return Object.entries(services).flatMap(([name, { networks }]) => {
-    const address = networks?.[key]?.ipv4_address ?? networks?.[key]?.ipv6_address;
-    if (address === undefined) return [];
-    return [`service ${name} has the static address ${address}, but each host allocates from its own subnet`];
-  });
-}
-
-function findUnsupportedSettings({ ipam, driver_opts, enable_ipv4 }: ComposeNetwork, autoSubnet: boolean): string[] {
+function findUnsupportedSettings({ ipam, driver_opts, enable_ipv4 }: ComposeNetwork): string[] {
   const problems: string[] = [];
-  if (!autoSubnet && ipam?.config?.length) {
-    const subnets = ipam.config.flatMap(({ subnet }) => subnet ?? []).join(" and ");
-    problems.push(`the file sets the subnet ${subnets}, but the cluster selects the range (--auto-subnet allows that)`);
-  }
   if ((ipam?.driver ?? "default") !== "default") problems.push(`IPAM driver ${ipam?.driver} is not supported`);
   if (Object.keys(ipam?.options ?? {}).length > 0) problems.push("IPAM options are not supported");
   if (enable_ipv4 === false) problems.push("a project network cannot disable IPv4");

@@ -3,6 +3,7 @@ import { basename, dirname, relative, resolve } from "node:path";
 import type { NetworkEntry, NetworkRequest, NetworkResult } from "../../api/networks.ts";
 import { NetError } from "../../lib/error.ts";
 import { applyEdits, type FileEdit, readLatin1 } from "./edits.ts";
+import { ensureClusterNetwork, planAction } from "./ensure.ts";
 import { findLayout, type Layout, type ProjectSelection, planEdits } from "./layout.ts";
 import { type ComposeModel, parseModel } from "./model.ts";
 import { formatOverride } from "./override.ts";
@@ -28,7 +29,7 @@ export interface ProjectOptions extends ProjectSelection {
 export interface ProjectResult {
   readonly project: string;
   readonly dryRun: boolean;
-  readonly networks: readonly { readonly name: string; readonly action: "create" | "keep" | "remove" }[];
+  readonly networks: readonly { readonly name: string; readonly action: "create" | "update" | "keep" | "remove" }[];
   readonly files: readonly { readonly path: string; readonly action: "create" | "update" | "keep" | "remove" }[];
   readonly warnings: readonly string[];
   /** The arguments that start Compose with the override file. Absent after `remove`. */
@@ -51,9 +52,10 @@ export async function prepareProject(
   const listed = layout.activation === "manual" ? [...layout.files, ...(override ? [layout.overrideFile] : [])] : [];
   const args = [...commonArguments(options), ...listed.flatMap((path) => ["--file", path])];
 
+  const findCurrent = ({ name }: PlannedNetwork) => existing.find((each) => each.name === name);
   const ensureAll = async (isTrial: boolean): Promise<void> => {
-    for (const { name, project, internal, ipv6 } of networks) {
-      await cluster.change({ action: "ensure", name, project, internal, ...(ipv6 && { ipv6 }), dryRun: isTrial });
+    for (const network of networks) {
+      await ensureClusterNetwork((request) => cluster.change(request), network, findCurrent(network), isTrial);
     }
   };
   // Compose cannot replace a network that has containers. Its attempt stops the service and leaves it stopped.
@@ -67,11 +69,10 @@ export async function prepareProject(
     });
   }
   const isKept = override !== undefined && !edits.some(({ path }) => path === layout.overrideFile);
-  const isNew = (name: string): boolean => !existing.some((each) => each.name === name);
   return {
     project,
     dryRun,
-    networks: networks.map(({ name }) => ({ name, action: isNew(name) ? "create" : "keep" })),
+    networks: networks.map((network) => ({ name: network.name, action: planAction(network, findCurrent(network)) })),
     files: [...(isKept ? [{ path: layout.overrideFile, action: "keep" as const }] : []), ...edits.map(describeEdit)],
     warnings: [
       ...(needsDown ? [describeRequiredDown(compose)] : []),
@@ -148,9 +149,13 @@ function commonArguments({ projectName, envFile }: ProjectOptions): string[] {
 
 /** Compose releases differ in how they find and merge files, so this checks the result instead of assuming it. */
 function checkOverride(model: ComposeModel, networks: readonly PlannedNetwork[]): void {
-  const missed = networks.find(({ key, name }) => {
+  const missed = networks.find(({ key, name, addressing }) => {
     const { driver, driver_opts, ipam } = model.networks[key] ?? {};
-    return driver !== "dcos" || driver_opts?.["network"] !== name || Boolean(ipam?.config?.length);
+    return (
+      driver !== "dcos" ||
+      driver_opts?.["network"] !== name ||
+      Boolean(ipam?.config?.length) !== (addressing !== undefined)
+    );
   });
   if (missed === undefined) return;
   throw new NetError("unsupported", {

@@ -97,7 +97,7 @@ export const NODE_RULES: readonly DiagnosisRule[] = [
           object: name === undefined ? "overlay" : `overlay ${name}`,
           cause: `the leader rejected this node's ${name === undefined ? "allocation" : "subnet"} request: ${detail}`,
           remedy:
-            "release the subnets of decommissioned nodes: find them with `dcos-net node ls`, then run `dcos-net node forget ID`",
+            "release the subnets of decommissioned nodes: find them with `dcos-net node ls`, then run `dcos-net node forget ID`; if all nodes are in use, enlarge the range as the cause describes",
         };
       }
     },

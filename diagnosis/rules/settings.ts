@@ -19,6 +19,8 @@ export interface NetworkObservation {
   readonly conflicts?: readonly { readonly overlay: string | undefined; readonly problem: string }[];
   /** Names of the nodes that cannot use the cluster's closed networks. */
   readonly olderNodes?: readonly string[];
+  /** The static addresses that several nodes have. `holders` describes the containers, starting with the winner. */
+  readonly duplicates?: readonly { readonly address: string; readonly holders: readonly string[] }[];
 }
 
 export interface SettingsObservations {
@@ -118,6 +120,19 @@ export const NETWORK_RULES: readonly DiagnosisRule<NetworkObservations>[] = [
         cause: `these nodes run an older release and cannot use closed networks: ${truncateList(names, MAX_NODES_SHOWN).join(", ")}`,
         remedy: "upgrade the nodes",
       };
+    },
+  },
+  {
+    kind: "static-address-duplicate",
+    severity: "degraded",
+    *find({ networks }) {
+      for (const { address, holders } of networks?.duplicates ?? []) {
+        yield {
+          object: `address ${address}`,
+          cause: `several containers have this static address: ${truncateList(holders, MAX_NODES_SHOWN).join(", ")}; these nodes reach their own container, and other nodes reach the first one`,
+          remedy: "stop all but one of the containers",
+        };
+      }
     },
   },
   {

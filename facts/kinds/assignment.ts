@@ -1,6 +1,7 @@
 import {
   flag,
   integer,
+  ipText,
   list,
   matching,
   maybe,
@@ -95,6 +96,10 @@ export interface ClosedOverlay {
   readonly v6?: string;
   readonly internal?: boolean;
   readonly project?: string;
+  /** These three keys describe a flat network. */
+  readonly gateway?: string;
+  readonly dynamic?: string;
+  readonly static?: readonly string[];
   readonly disabled?: boolean;
 }
 
@@ -133,6 +138,9 @@ const closedOverlay = object<ClosedOverlay>({
   v6: maybe(compactRange(6)),
   internal: maybe(flag),
   project: maybe(text(LIMIT.overlayName)),
+  gateway: maybe(ipText),
+  dynamic: maybe(prefixText(4)),
+  static: maybe(list(ipText, LIMIT.staticAddresses)),
   disabled: maybe(flag),
 });
 

@@ -1,7 +1,9 @@
 import type { AssignmentBody, ClosedOverlay, OverlayAssignment } from "../../facts/fact.ts";
-import { addressBits, type Family, formatPrefix, lastAddress, networkPrefix, parsePrefix } from "../../lib/address.ts";
+import { type Family, formatPrefix, lastAddress, networkPrefix, parsePrefix } from "../../lib/address.ts";
 import { NetError } from "../../lib/error.ts";
 import type { NodeSubnets, Overlay, OverlayRange } from "../cluster.ts";
+import { blockNumberOf } from "../flat.ts";
+import { type ClosedKeys, pickClosedKeys } from "../network-keys.ts";
 import { blockCount, nthBlock } from "../subnet.ts";
 
 // Converts overlays to and from their entries in an assignment fact.
@@ -12,7 +14,7 @@ const FULL = "full";
 
 type Bridges = Pick<OverlayAssignment, "mesosBridge" | "dockerBridge">;
 /** An overlay and a node's subnets in it, whether the overlay is open or closed. */
-export type OverlayEntry = OverlayAssignment & Pick<Overlay, "closed" | "internal" | "project">;
+export type OverlayEntry = OverlayAssignment & ClosedKeys;
 
 interface Entries {
   readonly list: readonly OverlayEntry[];
@@ -50,21 +52,20 @@ export function encodeOpenOverlay(
 
 /** `exhausted` is the address family in which no subnet was left for the node. */
 export function encodeClosedOverlay(
-  { name, v4, v6, enabled, internal, project }: Overlay,
+  { name, v4, v6, enabled, ...keys }: Overlay,
   held: NodeSubnets | undefined,
   exhausted?: Family,
 ): ClosedOverlay {
   const encode = ({ subnet, nodeLength }: OverlayRange, family: Family): string => {
     const own = family === 4 ? held?.v4 : held?.v6;
-    const index = own && (own.ip.value - subnet.ip.value) >> BigInt(addressBits(family) - nodeLength);
+    const index = own && blockNumberOf(subnet, nodeLength, own.ip);
     return [formatPrefix(subnet), nodeLength, index ?? (family === exhausted ? FULL : [])].flat().join(" ");
   };
   return {
     name,
     ...(v4 && { v4: encode(v4, 4) }),
     ...(v6 && { v6: encode(v6, 6) }),
-    ...(internal && { internal }),
-    ...(project !== undefined && { project }),
+    ...pickClosedKeys({ ...keys, closed: false }),
     ...(!enabled && { disabled: true }),
   };
 }
@@ -104,8 +105,10 @@ function decode(body: AssignmentBody): Entries {
 }
 
 function decodeClosedOverlay(overlay: ClosedOverlay, bridges: Bridges): OverlayEntry {
-  const { name, internal, project, disabled } = overlay;
-  const [v4, v6] = [overlay.v4, overlay.v6].map((text) => (text === undefined ? undefined : decodeRange(text, name)));
+  const { name, disabled } = overlay;
+  const [v4, v6] = [overlay.v4, overlay.v6].map((text) =>
+    text === undefined ? undefined : decodeRange(text, overlay),
+  );
   const hasSubnet = (v4?.subnet ?? v6?.subnet) !== undefined;
   const refusal = v4?.refusal ?? v6?.refusal;
   return {
@@ -119,19 +122,22 @@ function decodeClosedOverlay(overlay: ClosedOverlay, bridges: Bridges): OverlayE
     mesosBridge: hasSubnet && bridges.mesosBridge,
     dockerBridge: hasSubnet && bridges.dockerBridge,
     ...(refusal && { refusal }),
-    closed: true,
-    ...(internal && { internal }),
-    ...(project !== undefined && { project }),
+    ...pickClosedKeys({ ...overlay, closed: true }),
   };
 }
 
-function decodeRange(text: string, name: string) {
+function decodeRange(text: string, { name, gateway, dynamic }: ClosedOverlay) {
   const [subnet = "", length, index] = text.split(" ");
   const range = { subnet, prefix: Number(length) };
   const space = parsePrefix(subnet);
   if (index === FULL) {
-    const reason = `all ${blockCount(space, range.prefix)} subnets of ${subnet} are allocated`;
-    const remedy = `forget decommissioned nodes, or widen the range with \`dcos-net network update ${name}\``;
+    const pool = dynamic ?? subnet;
+    const reason = `all ${blockCount(parsePrefix(pool), range.prefix)} subnets of ${pool} are allocated`;
+    const wider = formatPrefix(networkPrefix({ ip: space.ip, length: Math.max(0, space.length - 1) }));
+    const remedy =
+      gateway === undefined
+        ? `forget decommissioned nodes, or widen the range with \`dcos-net network update ${name} --subnet ${wider}\`; if that range is not free, recreate the network`
+        : "forget decommissioned nodes, or recreate the network, which then has room for the current nodes";
     return { range, refusal: `${reason}; ${remedy}` };
   }
   const own = index === undefined ? undefined : nthBlock(space, range.prefix, BigInt(index));

@@ -5,9 +5,11 @@ import {
   type Ip,
   networkPrefix,
   type Prefix,
+  parsePrefix,
   prefixSize,
 } from "../../lib/address.ts";
 import type { Overlay } from "../cluster.ts";
+import { blockNumberOf, listStaticAddresses } from "../flat.ts";
 import { blockCount, overlayRange } from "../subnet.ts";
 import { countTaken, highestFree, isTaken, lowestFree, release, type TakenNumbers, take } from "./interval.ts";
 import type { OverlayNetwork } from "./network.ts";
@@ -26,6 +28,8 @@ export interface Pool {
   readonly min: bigint;
   readonly max: bigint;
   readonly taken: TakenNumbers;
+  /** The blocks that are allocated last, because static addresses reduce their capacity. */
+  readonly crowded?: readonly bigint[];
 }
 
 export interface PoolUsage {
@@ -56,7 +60,9 @@ export function allocateBlock(
   pool: Pool,
   from: "bottom" | "top" = "bottom",
 ): { readonly block: Prefix; readonly rest: Pool } | undefined {
-  const number = (from === "top" ? highestFree : lowestFree)(pool.taken, pool.min, pool.max);
+  const findFree = (taken: TakenNumbers) => (from === "top" ? highestFree : lowestFree)(taken, pool.min, pool.max);
+  const avoided = (pool.crowded ?? []).reduce((all, each) => (isTaken(all, each) ? all : take(all, each)), pool.taken);
+  const number = findFree(avoided) ?? findFree(pool.taken);
   if (number === undefined) return undefined;
   return { block: blockAt(pool, number), rest: { ...pool, taken: take(pool.taken, number) } };
 }
@@ -101,9 +107,14 @@ function createEndpointPool(space: Prefix, family: Family): Pool {
 function createSubnetPools(overlay: Overlay, family: Family): Pool[] {
   const range = overlayRange(overlay, family);
   if (range === undefined) return [];
-  const max = blockCount(range.subnet, range.nodeLength) - 1n;
+  const space = networkPrefix(overlay.dynamic === undefined ? range.subnet : parsePrefix(overlay.dynamic));
+  const length = range.nodeLength;
+  const max = blockCount(space, length) - 1n;
+  const crowded = listStaticAddresses(overlay)
+    .map((ip) => blockNumberOf(space, length, ip))
+    .filter((number) => number >= 0n && number <= max);
   const key = poolKey(family, overlay.name);
-  return [{ key, space: networkPrefix(range.subnet), length: range.nodeLength, min: 0n, max, taken: [] }];
+  return [{ key, space, length, min: 0n, max, taken: [], ...(crowded.length > 0 && { crowded }) }];
 }
 
 function blockAt({ space, length }: Pool, number: bigint): Prefix {

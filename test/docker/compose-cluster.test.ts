@@ -89,12 +89,11 @@ function testProjects(getHosts: () => BareHosts, program: string): void {
     }
   });
 
-  it("changes nothing in a dry run, or if the file has a subnet", async () => {
+  it("changes nothing in a dry run", async () => {
     expect((await run(b, "shop", "prepare --dry-run")).networks).to.deep.equal([
       { name: "shop_back", action: "create" },
       { name: "shop_front", action: "create" },
     ]);
-    expect(await b.refused(command("blog", "prepare"))).to.include("172.29.0.0/24");
     expect(await projectNetworks()).to.deep.equal([]);
     expect(await b.must(`cd ${WORK_DIR}; find shop blog -type f | wc -l`)).to.equal("3\n");
   });

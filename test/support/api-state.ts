@@ -85,6 +85,7 @@ export function sampleState(): SampleState {
       }),
       networks: () => ({
         observe: () => ({}),
+        checkStaticAddress: async () => {},
         list: () => [],
         inspect: async (name) => ({ name, state: "active", nodeCount: 0, containers: 0, nodes: [] }),
         change: async ({ name }) => ({ network: { name }, dryRun: false, pendingOn: [] }),

@@ -418,6 +418,9 @@ export const EXAMPLES: Readonly<Record<string, readonly Example[]>> = {
       },
     },
   ],
+  "static-address-duplicate": [
+    { networks: { duplicates: [{ address: "172.20.0.2", holders: ["dns on node-a", "dns on node-b"] }] } },
+  ],
   "network-unsupported": [{ networks: { olderNodes: ["node-b"] } }],
   "network-conflict": [
     { networks: { conflicts: [{ overlay: "payments", problem: "10.64.0.0/16 overlaps 10.64.0.0/12" }] } },

@@ -15,6 +15,9 @@ export const OVERLAY_FIELDS = {
   closed: v.exactOptional(v.boolean()),
   internal: v.exactOptional(v.boolean()),
   project: v.exactOptional(v.pipe(v.string(), v.maxLength(63))),
+  gateway: v.exactOptional(prefixText),
+  dynamic: v.exactOptional(prefixText),
+  static: v.exactOptional(v.array(prefixText)),
 };
 const overlaySpec = v.object(OVERLAY_FIELDS);
 export type OverlaySpec = v.InferOutput<typeof overlaySpec>;

@@ -10,16 +10,18 @@ import { FactView } from "../../../facts/view.ts";
 import { formatIp, formatPrefix, parseIp } from "../../../lib/address.ts";
 import { buildAssignment } from "../../../overlay/leader/assignment.ts";
 import { toAssignmentBody } from "../../../overlay/leader/fact-body.ts";
+import { DEFAULT_NETWORK, parseOverlayNetwork } from "../../../overlay/leader/network.ts";
 import { register } from "../../../overlay/leader/register.ts";
 import { buildRegistry, createDraft } from "../../../overlay/leader/registry.ts";
+import { computeDesiredState } from "../../../overlay/table.ts";
 import { nodeFact } from "../../support/facts.ts";
 import { network, node } from "../overlay/leader/fixture.ts";
 
 const TUNNEL = { vni: 1024, port: 64_000 };
 
 /** The facts published by three nodes and their leader. */
-function facts(epoch: number): Fact[] {
-  const draft = createDraft(buildRegistry(network({}), []));
+function facts(epoch: number, definition = network({})): Fact[] {
+  const draft = createDraft(buildRegistry(definition, []));
   const ids = ["n1", "n2", "n3"];
   for (const [index, id] of ids.entries()) register(draft, node(id, `10.0.0.${index + 1}`), () => undefined);
   return ids.flatMap((id, index): Fact[] => {
@@ -111,5 +113,72 @@ describe("a cluster built from facts", () => {
     expect(underlayAddresses([parseIp("fd00::1")])).to.deep.equal({ address: parseIp("fd00::1"), address6: undefined });
     const addresses = ["fd00::1", "10.0.0.1", "fd00::2", "10.0.0.2"].map(parseIp);
     expect(underlayAddresses(addresses)).to.deep.equal({ address: parseIp("10.0.0.1"), address6: parseIp("fd00::1") });
+  });
+});
+
+describe("a flat network", () => {
+  const ADDRESS = "172.20.0.2";
+
+  function createView(addresses: readonly string[], holders: readonly string[] = []): FactView {
+    const flat = { name: "flat", subnet: "172.20.0.0/24", prefix: 26, gateway: "172.20.0.1", static: addresses };
+    const networks = [{ overlay: "flat", network: "flat", addresses: [ADDRESS], aliases: [] }];
+    const endpoints = holders.map(
+      (owner): Fact => ({
+        kind: "endpoint",
+        owner,
+        key: `${owner}~c`,
+        version: 1,
+        observedAt: 1,
+        body: { id: "c", name: "c", networks },
+      }),
+    );
+    const view = new FactView();
+    const all = [...facts(1, parseOverlayNetwork({ ...DEFAULT_NETWORK, overlays: [flat] })), ...endpoints];
+    view.apply(all.map((fact) => ({ type: "put", fact })));
+    return view;
+  }
+
+  /** Returns the routes of node n1 as `DESTINATION NODE`. */
+  function listRoutes(view: FactView): string[] {
+    const cluster = clusterFromFacts(view.snapshot(), "n1", undefined);
+    const self = cluster?.nodes[0];
+    if (cluster === undefined || self === undefined) throw new Error("n1 has an assignment");
+    const underlay = { dev: "eth0", linkMtu: 1500, pathMtu: undefined };
+    return [...computeDesiredState({ cluster, self, underlay, ipv6: true }).routes.values()]
+      .filter(({ table }) => table === undefined)
+      .map(
+        ({ dst, gateway }) => `${formatPrefix(dst)} ${gateway === undefined ? "link" : `n${gateway.value & 0xffn}`}`,
+      );
+  }
+
+  it("avoids the block that has a static address, and reserves the whole range on the host", () => {
+    expect(listRoutes(createView([ADDRESS]))).to.deep.equal([
+      "172.20.0.0/24 link",
+      "172.20.0.128/26 n2",
+      "172.20.0.192/26 n3",
+    ]);
+  });
+
+  it("does not route a static address to the owner of its block", () => {
+    const routes = listRoutes(createView([ADDRESS, "172.20.0.200"])).filter((route) => route.endsWith("n3"));
+    expect(routes.map((route) => route.slice("172.20.0".length, -3))).to.deep.equal([
+      ".0/31",
+      ".3/32",
+      ".4/30",
+      ".8/29",
+      ".16/28",
+      ".32/27",
+    ]);
+  });
+
+  it("routes a static address to a local holder, then to a reachable one, and then to the lowest node ID", () => {
+    const findRoute = (view: FactView) => listRoutes(view).find((route) => route.startsWith(`${ADDRESS}/32`));
+    expect(findRoute(createView([ADDRESS], ["n2", "n1"]))).to.equal(undefined);
+    const view = createView([ADDRESS], ["n3", "n2"]);
+    expect(findRoute(view)).to.equal(`${ADDRESS}/32 n2`);
+    view.apply([{ type: "owner", owner: "n2", liveness: "unreachable" }]);
+    expect(findRoute(view)).to.equal(`${ADDRESS}/32 n3`);
+    view.apply([{ type: "owner", owner: "n3", liveness: "unreachable" }]);
+    expect(findRoute(view)).to.equal(`${ADDRESS}/32 n2`);
   });
 });

@@ -4,7 +4,8 @@ import { parsePrefix } from "../../../../lib/address.ts";
 import { DEFAULT_NETWORK, parseOverlayNetwork } from "../../../../overlay/leader/network.ts";
 
 const BACK = { name: "back", subnet: "172.31.0.0/20", prefix: 24, internal: true, project: "shop" };
-const NETWORK = parseOverlayNetwork({ ...DEFAULT_NETWORK, overlays: [...DEFAULT_NETWORK.overlays, BACK] });
+const FLAT = { name: "flat", subnet: "192.168.9.0/24", prefix: 27, gateway: "192.168.9.1", static: ["192.168.9.2"] };
+const NETWORK = parseOverlayNetwork({ ...DEFAULT_NETWORK, overlays: [...DEFAULT_NETWORK.overlays, BACK, FLAT] });
 
 function plan(options: Partial<WriteRequest>, routes: readonly string[] = [], nodes = 3, pool: readonly string[] = []) {
   const hostRanges = routes.map((route) => ({ prefix: parsePrefix(route), by: `the route ${route}` }));
@@ -102,5 +103,46 @@ describe("planning a network", () => {
     expect(() => plan({ project: "My Shop" })).to.throw("project must be");
     expect(() => plan({ ipv4: false })).to.throw("no address family");
     expect(() => plan({ ipv6: true }, ["fd00::/8"])).to.throw("no free private IPv6 range");
+  });
+});
+
+describe("planning a flat network", () => {
+  const subnet = "172.20.0.0/24";
+
+  it("divides the range among twice the nodes, and at least eight", () => {
+    expect(plan({ subnet, static: ["172.20.0.10", "172.20.0.2", "172.20.0.2"] })).to.deep.equal({
+      subnet,
+      prefix: 27,
+      enabled: true,
+      closed: true,
+      gateway: "172.20.0.1",
+      static: ["172.20.0.2", "172.20.0.10"],
+    });
+    expect(plan({ subnet, static: [] }, [], 8).prefix).to.equal(28);
+    expect(plan({ subnet, dynamic: "172.20.0.128/25" }).prefix).to.equal(28);
+    expect(() => plan({ subnet, dynamic: "172.20.0.128/30" })).to.throw("for only 2 of 3 nodes");
+  });
+
+  for (const [options, message] of [
+    [{ static: ["172.20.0.2"] }, "add --subnet"],
+    [{ subnet, static: ["172.20.1.2"] }, "172.20.1.2 is not a host address"],
+    [{ subnet, static: ["172.20.0.255"] }, "172.20.0.255 is not a host address"],
+    [{ subnet, static: ["172.20.0.1"] }, "is the gateway"],
+    [{ subnet, static: ["fd00::2"] }, "not an IPv4 address"],
+    [{ subnet, gateway: "172.20.0.0" }, "not a host address"],
+    [{ subnet, dynamic: "172.21.0.0/25" }, "is not inside"],
+    [{ subnet, static: [], closed: false }, "requires a closed network"],
+    [{ subnet, static: [], ipv6: true }, "only an IPv4 range"],
+    [{ action: "update", name: "back", static: [] }, "cannot become flat"],
+    [{ action: "update", name: "flat", subnet: "192.168.8.0/23" }, "cannot change"],
+  ] satisfies [Partial<WriteRequest>, string][]) {
+    it(`rejects ${JSON.stringify(options)}`, () => expect(() => plan(options)).to.throw(message));
+  }
+
+  it("keeps the static addresses in an update unless it replaces them", () => {
+    expect(plan({ action: "update", name: "flat", internal: true }).static).to.deep.equal(["192.168.9.2"]);
+    expect(plan({ action: "update", name: "flat", static: [] }))
+      .to.include({ gateway: "192.168.9.1" })
+      .but.not.have.property("static");
   });
 });

@@ -26,7 +26,8 @@ describe("planNetworks", () => {
 
   const SUBNET = { ipam: { config: [{ subnet: "172.20.0.0/24" }] } };
   for (const [net, message] of [
-    [SUBNET, "subnet 172.20.0.0/24"],
+    [{ ...SUBNET, enable_ipv6: true }, "IPv6 must be disabled"],
+    [{ ipam: { config: [{ subnet: "10.1.0.0/24" }, { subnet: "10.2.0.0/24" }] } }, "exactly one IPv4 subnet"],
     [{ ipam: { driver: "infoblox" } }, "IPAM driver infoblox"],
     [{ ipam: { options: { a: "b" } } }, "IPAM options"],
     [{ enable_ipv4: false }, "IPv4"],
@@ -39,6 +40,25 @@ describe("planNetworks", () => {
       expect(plan(net, { local: ["net"] }).networks).to.deep.equal([]);
     });
   }
+
+  it("keeps the file's subnet, and reserves its static and auxiliary addresses", () => {
+    const config = [{ subnet: "172.20.0.0/24", ip_range: "172.20.0.128/25", aux_addresses: { nas: "172.20.0.10" } }];
+    expect(plan({ ipam: { config } }, {}, { ipv4_address: "172.20.0.2" }).networks[0]?.addressing).to.deep.equal({
+      subnet: "172.20.0.0/24",
+      gateway: "172.20.0.1",
+      dynamic: "172.20.0.128/25",
+      static: ["172.20.0.2", "172.20.0.10"],
+    });
+    expect(() => plan({}, {}, { ipv4_address: "172.20.0.2" })).to.throw("the network has no subnet");
+    expect(() => plan(SUBNET, {}, { ipv6_address: "fd00::2" })).to.throw("only IPv4 addresses can be static");
+  });
+
+  it("drops a static address only from a network that the project owns", () => {
+    const listFor = (project: string) =>
+      plan(SUBNET, { existing: [{ name: "shop_net", project, static: ["172.20.0.9"] }] }).networks[0]?.addressing
+        ?.static;
+    expect([listFor("shop"), listFor("blog")]).to.deep.equal([[], ["172.20.0.9"]]);
+  });
 
   it("replaces a subnet on request, but never a static address", () => {
     expect(plan(SUBNET, { autoSubnet: true }).networks).to.have.length(1);

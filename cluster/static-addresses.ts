@@ -1,0 +1,51 @@
+import type { EndpointFact } from "../facts/kinds/endpoint.ts";
+import type { Snapshot, ViewDelta } from "../facts/view.ts";
+import type { Overlay } from "../overlay/cluster.ts";
+
+/** A container that has an address on an overlay. */
+export interface AddressHolder {
+  readonly address: string;
+  /** The node ID. */
+  readonly node: string;
+  readonly container: string;
+}
+
+type Reservation = Pick<Overlay, "name" | "static">;
+
+/** Returns the holders of the overlays' static addresses among `endpoints`, sorted by node ID. */
+export function listStaticHolders(
+  endpoints: Iterable<EndpointFact>,
+  overlays: readonly Reservation[],
+): AddressHolder[] {
+  const reserved = new Map(overlays.flatMap((overlay) => (overlay.static ? [[overlay.name, overlay.static]] : [])));
+  if (reserved.size === 0) return [];
+  const holders: AddressHolder[] = [];
+  for (const { owner, body } of endpoints) {
+    for (const { overlay, addresses } of body.networks) {
+      for (const address of addresses) {
+        if (reserved.get(overlay)?.includes(address)) holders.push({ address, node: owner, container: body.name });
+      }
+    }
+  }
+  return holders.sort((a, b) => Number(a.node > b.node) - Number(a.node < b.node));
+}
+
+/**
+ * Returns the node to which `self` routes each static address that is in use. A reachable node precedes an unreachable
+ * one, and then the lowest node ID wins. A local container precedes both, because it answers ARP requests regardless.
+ */
+export function locateStaticAddresses(view: Snapshot, overlays: readonly Overlay[], self: string): Map<string, string> {
+  const live = listStaticHolders(view.endpoints.values(), overlays);
+  const lost = listStaticHolders(view.lostEndpoints.values(), overlays);
+  const ranked = [...live.filter(({ node }) => node === self), ...live, ...lost];
+  return new Map(ranked.reverse().map(({ address, node }) => [address, node]));
+}
+
+/** Returns false if the delta cannot affect the result of {@link locateStaticAddresses}. */
+export function affectsStaticAddresses(delta: ViewDelta, overlays: readonly Overlay[]): boolean {
+  const facts = [delta.endpoints, delta.lostEndpoints].flatMap(({ added, changed, removed }) => [
+    ...[...added, ...removed].map(({ value }) => value),
+    ...changed.flatMap(({ before, after }) => [before, after]),
+  ]);
+  return facts.length > 0 && listStaticHolders(facts, overlays).length > 0;
+}
