@@ -1,4 +1,5 @@
 import { expect } from "chai";
+import { waitForStatus } from "../hosts/agent.ts";
 import type { SystemdHost } from "../hosts/systemd-host.ts";
 import { printsLogsOfFailures } from "../support/failure-logs.ts";
 import { IS_FULL } from "../support/level.ts";
@@ -81,10 +82,19 @@ if (IS_FULL) {
         const host = hostAt(index);
         return expectRecovery(servicesOn(host), async () => {
           await host.cutPower();
+          // After a reboot, the host usually returns before its peers notice. Here they must see it fail and recover.
+          for (const peer of pair().lan.hosts.filter(({ isOn }) => isOn)) {
+            await waitForStatus(peer, ({ agent }) => agent?.cluster?.alive === HOSTS.length - 1);
+          }
           await host.boot();
         });
       });
     }
+
+    it("survives a restart of Docker on the application's host", () => {
+      const host = services.hostOf("app");
+      return expectRecovery(servicesOn(host), () => host.must("systemctl restart docker"));
+    });
 
     it("survives a power cut of all hosts, after which the proxy's host boots first and the master last", () =>
       expectRecovery(SERVICES, async () => {
