@@ -39,8 +39,8 @@ export class LocalFacts implements NodeFacts {
     if (ownLog !== undefined) this.#write(ownLog.entries);
   }
 
-  withdrawStale(kinds: readonly Fact["kind"][]): void {
-    const prefixes = kinds.map((kind) => factName({ kind, key: "" }));
+  withdrawStale(kinds: readonly Fact["kind"][], keyPrefix = ""): void {
+    const prefixes = kinds.map((kind) => factName({ kind, key: keyPrefix }));
     const stale = [...this.#published.keys()].filter((key) => {
       return prefixes.some((prefix) => key.startsWith(prefix)) && !this.publisher.hasStatement(key);
     });

@@ -207,11 +207,11 @@ export class ClusterMember {
   }
 
   /** Withdraws facts of these kinds that the previous run published and this run has not. */
-  withdrawStale(kinds: readonly Fact["kind"][]): void {
+  withdrawStale(kinds: readonly Fact["kind"][], keyPrefix = ""): void {
     // Fast path: this is called repeatedly, and a node can have 100,000 facts.
     const isAllPublished = this.publisher.waiting === 0 && this.publisher.size === this.gossip.replica.count(this.id);
     if (isAllPublished) return;
-    const prefixes = kinds.map((kind) => factName({ kind, key: "" }));
+    const prefixes = kinds.map((kind) => factName({ kind, key: keyPrefix }));
     const stale = this.gossip.replica.facts(this.id).filter(({ key }) => {
       return prefixes.some((prefix) => key.startsWith(prefix)) && !this.publisher.hasStatement(key);
     });

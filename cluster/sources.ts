@@ -1,8 +1,10 @@
+import { CniSource } from "../facts/sources/cni.ts";
 import { createDockerSource } from "../facts/sources/docker.ts";
 import { createDockerEngine } from "../facts/sources/docker-engine.ts";
 import { createFileSource } from "../facts/sources/file.ts";
 import { watchDirectory } from "../facts/sources/file-watch.ts";
 import type { Source } from "../facts/sources/source.ts";
+import { recordDirectory } from "../lib/container-records.ts";
 import { createDockerDetector } from "../lib/docker-presence.ts";
 import { createMesosAgentSource, createMesosMasterSource } from "./mesos-sources.ts";
 import { type SourceOptions, TaskSources, type TaskSourcesOptions } from "./task-sources.ts";
@@ -28,6 +30,10 @@ const SOURCES: readonly ((options: SourceOptions) => Source | undefined)[] = [
           random,
         })
       : undefined,
+  ({ config, files, clock, random }) =>
+    config.migration_mode === "dcos"
+      ? undefined
+      : new CniSource({ directory: recordDirectory(config.run_dir), files, watch: watchDirectory, clock, random }),
   createMesosAgentSource,
   createMesosMasterSource,
 ];

@@ -1,4 +1,4 @@
-import type { NodeAuthority } from "../facts/fact.ts";
+import { KIND_BY_NAME, type NodeAuthority } from "../facts/fact.ts";
 import { createPublishingSink, type PublishingSink } from "../facts/publish-source.ts";
 import type { Publisher } from "../facts/publisher.ts";
 import type { LocalAgent } from "../facts/sources/agent.ts";
@@ -138,7 +138,10 @@ export class TaskSources {
     const { claim, clock, member } = this.#options;
     claim(this.#authority());
     const now = clock.monotonic();
-    if (!this.#running.every(({ hasStarted }) => hasStarted)) return;
+    if (!this.#running.every(({ hasStarted }) => hasStarted)) {
+      this.#withdrawAttributableEndpoints();
+      return;
+    }
     if (!this.#hasFullList && now - this.#scannedAt < STALE_SCAN_INTERVAL_MS) return;
     this.#scannedAt = now;
     if (this.#hasFullList) this.#removeUnreportedEndpoints();
@@ -146,6 +149,16 @@ export class TaskSources {
     member.publisher.tasks.dropRetired();
     member.publisher.flush();
     member.withdrawStale(["task", "endpoint"]);
+  }
+
+  /** A stopped Docker engine must not preserve the names of other runtimes' containers. */
+  #withdrawAttributableEndpoints(): void {
+    const { member } = this.#options;
+    for (const { hasStarted, source } of this.#running) {
+      if (!hasStarted || source.endpointPrefix === undefined) continue;
+      const keyPrefix = KIND_BY_NAME.endpoint.keyOf({ id: source.endpointPrefix, name: "", networks: [] }, member.id);
+      member.withdrawStale(["endpoint"], keyPrefix);
+    }
   }
 
   /** Sources are replaced when the host's addresses change, and a container can stop in between. */

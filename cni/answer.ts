@@ -2,7 +2,7 @@ import type { Netns } from "../kernel/kernel.ts";
 import { messageOf } from "../lib/error.ts";
 import type { Parser } from "../lib/shape.ts";
 import { readAttachments } from "./attachment.ts";
-import { asText, type ConfigObject, child, field, optional, parseConfig, unexpectedValueError } from "./config.ts";
+import { asAbsolutePath, asText, type ConfigObject, child, field, optional, parseConfig } from "./config.ts";
 import { checkNetworkName, type Environment } from "./environment.ts";
 import { CNI_ERROR, CniError } from "./error.ts";
 import type { Call, CallRecord, Host, Plugin } from "./protocol.ts";
@@ -79,12 +79,6 @@ function withDecodingError<T>(decode: Parser<T>): Parser<T> {
     }
   };
 }
-
-const asAbsolutePath: Parser<string> = (value, at) => {
-  const path = asText(value, at);
-  if (!/^\/[^\0]*$/.test(path) || path.length > 4095) throw unexpectedValueError(value, at, "an absolute path");
-  return path;
-};
 
 /**
  * Throws code 8 if CNI_NETNS is the runtime's namespace, where ADD and DEL would modify host interfaces. The Go library

@@ -1,12 +1,12 @@
 import { wasFirewallUsed } from "../firewall/lock.ts";
 import type { Kernel } from "../kernel/kernel.ts";
-import { type Family, networkPrefix, offsetIp, parsePrefix } from "../lib/address.ts";
+import { type Family, type Ip, networkPrefix, offsetIp, parsePrefix } from "../lib/address.ts";
 import { messageOf } from "../lib/error.ts";
 import { lockAttachment } from "./attachment-lock.ts";
 import { type BridgeConfig, readBridgeConfig } from "./bridge-config.ts";
 import { ensureBridge, ensureGateways } from "./bridge-device.ts";
 import type { FirewallRequest } from "./bridge-firewall.ts";
-import { asObject, child, optional } from "./config.ts";
+import { asObject, type ConfigObject, child, optional } from "./config.ts";
 import {
   awaitForwarding,
   configureInterface,
@@ -19,6 +19,7 @@ import {
   notifyNeighbors,
 } from "./container-link.ts";
 import { ipamAdd, ipamDel, ipamStatus, isExternalIpam } from "./ipam.ts";
+import type { NamedContainer } from "./named-container.ts";
 import type { Call, Host, Plugin } from "./protocol.ts";
 import { readMesosNetworkInfo, readRuntimeRequest } from "./request.ts";
 import { checkConvertible, EMPTY_RESULT, type Result } from "./result.ts";
@@ -52,17 +53,20 @@ function add(call: Call, host: Host, isAllInOne: boolean): Result {
   const ports = isAllInOne ? readPortMappings(call) : [];
   const bandwidth = isAllInOne ? optional(child(call.config, "runtimeConfig"), "bandwidth", asObject) : undefined;
   const applyBandwidthLimit = bandwidth && loadRare().readBandwidth(bandwidth);
+  const names = readNameSettings(call);
+  const named = names && loadRare().findNamedContainer(call, host.files, names);
   const undo: RollbackSteps = [];
   const lock = lockAttachment(host.files, call);
   const container = host.kernel().within(netns);
   try {
-    const result = attach(call, host, container, config, undo);
+    const result = attach(call, host, container, config, undo, named);
     applyBandwidthLimit?.(host.kernel(), container, result);
     const request: FirewallRequest = { attachment: call, config, ports, result };
     if (ports.length > 0 || config.ipMasq || config.macspoofchk) {
       undo.push(() => loadRare().removeAttachmentFirewall(host, call));
       loadRare().addAttachmentFirewall(host, request);
     }
+    named?.register(result, result.interfaces[HOST_INTERFACE]?.name ?? "");
     return result;
   } catch (error) {
     rollBack(undo, call);
@@ -77,9 +81,19 @@ function add(call: Call, host: Host, isAllInOne: boolean): Result {
  * Sets up everything except the firewall. Built-in IPAM runs first, because an exhausted pool is the most likely
  * failure and is cheap to detect. External IPAM plugins run after the interface exists.
  */
-function attach(call: Call, host: Host, container: Kernel, config: BridgeConfig, undo: RollbackSteps): Result {
+function attach(
+  call: Call,
+  host: Host,
+  container: Kernel,
+  config: BridgeConfig,
+  undo: RollbackSteps,
+  named: NamedContainer | undefined,
+): Result {
   const kernel = host.kernel();
-  const allocate = () => withGateways(allocateAddresses(call, host, config, undo), config);
+  const allocate = () => {
+    const leased = withGateways(allocateAddresses(call, host, config, undo, named?.previousAddresses()), config);
+    return named?.withDns(leased) ?? leased;
+  };
   const allocatesAfterLink = config.ipam !== undefined && isExternalIpam(config.ipam.type);
   const earlyAllocation = allocatesAfterLink ? undefined : allocate();
   const bridge = ensureBridge(kernel, config);
@@ -108,12 +122,18 @@ function attach(call: Call, host: Host, container: Kernel, config: BridgeConfig,
 }
 
 /** A failed allocation leaves no state, so the rollback step is registered only on success. */
-function allocateAddresses(call: Call, host: Host, { ipam }: BridgeConfig, undo: RollbackSteps): Result {
+function allocateAddresses(
+  call: Call,
+  host: Host,
+  { ipam }: BridgeConfig,
+  undo: RollbackSteps,
+  preferred?: readonly Ip[],
+): Result {
   if (ipam === undefined) {
     checkConvertible(call.version, []);
     return EMPTY_RESULT;
   }
-  const leased = ipamAdd(call, host, ipam.type);
+  const leased = ipamAdd(call, host, ipam.type, preferred);
   undo.push(() => ipamDel(call, host, ipam.type));
   checkConvertible(call.version, leased.ips);
   return leased;
@@ -128,6 +148,11 @@ function configureGateway(call: Call, kernel: Kernel, config: BridgeConfig, { ip
 
 function readConfig(call: Call): BridgeConfig {
   return readBridgeConfig(call.config, readRuntimeRequest(call.config), call.args);
+}
+
+/** Only the configuration lists that the agent writes for overlays have these settings. */
+function readNameSettings(call: Call): ConfigObject | undefined {
+  return optional(child(call.config, "dcosNet"), "names", asObject);
 }
 
 function readPortMappings(call: Call): FirewallRequest["ports"] {
@@ -153,7 +178,8 @@ function withGateways(leased: Result, config: BridgeConfig): Result {
   return { ...leased, ips, routes: config.isDefaultGateway ? [...leased.routes, ...defaults] : leased.routes };
 }
 
-/** Index of the container interface in the result, after the bridge and the host-side veth. */
+/** Indexes of the ends of the veth pair in the result, after the bridge. */
+const HOST_INTERFACE = 1;
 const CONTAINER_INTERFACE = 2;
 const DEFAULT_ROUTE = { 4: parsePrefix("0.0.0.0/0"), 6: parsePrefix("::/0") } as const;
 
@@ -180,10 +206,12 @@ function del(call: Call, host: Host, isAllInOne: boolean): void {
   const lock = lockAttachment(host.files, call);
   const container = call.netns && host.kernel().within(call.netns);
   const { ipam } = config;
+  const names = readNameSettings(call);
   const release = () => (ipam === undefined ? undefined : ipamDel(call, host, ipam.type));
   const releasesBeforeLink = ipam !== undefined && isExternalIpam(ipam.type);
   try {
     runAllSteps([
+      () => names && loadRare().releaseNames(call, host.files, names),
       () => (isAllInOne && mayPredateMigration(call, host) ? removeMesosHostPorts(call, host, config) : undefined),
       ...(releasesBeforeLink ? [release] : []),
       () => deleteVethPair(host, container, call),

@@ -112,6 +112,12 @@ export const asText: Parser<string> = (value, at) => {
 };
 
 /** Decodes a boolean. Like Go, rejects the strings "true" and "false". */
+export const asAbsolutePath: Parser<string> = (value, at) => {
+  const path = asText(value, at);
+  if (!/^\/[^\0]*$/.test(path) || path.length > 4095) throw unexpectedValueError(value, at, "an absolute path");
+  return path;
+};
+
 export const asFlag: Parser<boolean> = (value, at) => {
   if (typeof value !== "boolean") throw unexpectedValueError(value, at, "true or false");
   return value;

@@ -1,6 +1,7 @@
 import { allocate, heldAddresses, release } from "../ipam/allocate.ts";
 import type { Owner } from "../ipam/lease.ts";
 import { type LeaseStore, openStore } from "../ipam/store.ts";
+import type { Ip } from "../lib/address.ts";
 import { fromCString } from "../lib/bytes.ts";
 import { messageOf, NetError } from "../lib/error.ts";
 import type { Files } from "../lib/files.ts";
@@ -27,13 +28,14 @@ export const hostLocal: Plugin = {
 };
 
 /** Allocates one address from each range set. Returns an IPAM result, which has no interface indexes. */
-export function leaseAddresses(call: Call, host: Host, config: HostLocalConfig): Result {
+export function leaseAddresses(call: Call, host: Host, config: HostLocalConfig, preferred?: readonly Ip[]): Result {
   const dns = config.resolvConf === undefined ? {} : readResolvConf(host.files, config.resolvConf);
   const leases = allocate(
     openLeaseStore(call, host.files, config.dataDir),
     config.sets,
     leaseOwner(call),
     config.requested,
+    preferred,
   );
   const ips = leases.map(({ address, gateway }) => ({ address, ...(gateway === undefined ? {} : { gateway }) }));
   return { interfaces: [], ips, routes: config.routes, dns };

@@ -1,3 +1,4 @@
+import type { Ip } from "../lib/address.ts";
 import {
   checkAddresses,
   checkPoolCapacity,
@@ -19,10 +20,13 @@ export function isExternalIpam(type: string): boolean {
 
 const loadRare = () => require("./rare.ts") as typeof import("./rare.ts");
 
-/** Allocates addresses through the IPAM plugin `type`. Throws if the plugin returns no address. */
-export function ipamAdd(call: Call, host: Host, type: string): Result {
+/**
+ * Allocates addresses through the IPAM plugin `type`. Throws if the plugin returns no address. Built-in IPAM uses the
+ * `preferred` addresses if they are free.
+ */
+export function ipamAdd(call: Call, host: Host, type: string, preferred?: readonly Ip[]): Result {
   if (IN_PROCESS.includes(type)) {
-    return leaseAddresses(call, host, readHostLocalConfig(call.config, call.version, call.args));
+    return leaseAddresses(call, host, readHostLocalConfig(call.config, call.version, call.args), preferred);
   }
   return loadRare().delegateAdd(call, host, type, { requiresAddress: true });
 }

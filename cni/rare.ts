@@ -14,5 +14,6 @@ export { delegate, delegateAdd } from "./delegate.ts";
 export { createL4lbPlugin } from "./l4lb.ts";
 export { loopback } from "./loopback.ts";
 export { removeIptablesMappings, removeNftMappings } from "./mesos-host-ports.ts";
+export { findNamedContainer, releaseNames } from "./named-container.ts";
 export { createPortMapperPlugin } from "./port-mapper.ts";
 export { createPortmapPlugin } from "./portmap.ts";

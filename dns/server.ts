@@ -6,6 +6,7 @@ import { every } from "../lib/every.ts";
 import type { Log } from "../lib/log.ts";
 import { pollUntil } from "../lib/poll.ts";
 import { findAlias } from "./answer.ts";
+import type { ClientNames } from "./client-names.ts";
 import { EXTENDED_ERROR, RCODE } from "./codes.ts";
 import { ServerCookies } from "./cookie.ts";
 import { type Endpoint, formatEndpoint } from "./endpoint.ts";
@@ -42,6 +43,11 @@ const MAX_HOLD_MS = 4000;
 const HOLD_POLL_MS = 25;
 /** Further queries fail immediately, so that held queries leave room for forwarded ones. */
 const MAX_HELD_QUERIES = 256;
+/** How long a container's query waits for a pending short name. */
+const MAX_CLIENT_HOLD_MS = 1000;
+
+/** The struct sockaddr of a UDP client, or the address of a TCP client. */
+type QuerySource = Uint8Array | string;
 
 export interface DnsServerOptions {
   readonly listen: readonly Endpoint[];
@@ -79,6 +85,7 @@ export class DnsServer {
   readonly #unpublished: Iterator<Name>[] = [];
   #publishing = false;
   #heldQueries = 0;
+  #clientNames: ClientNames | undefined;
   readonly #cookies: ServerCookies;
   readonly #rateLimit: RateLimit;
   /** While `ending`, the server completes pending queries but accepts no new ones. */
@@ -108,6 +115,11 @@ export class DnsServer {
   /** Adds listen endpoints. Failed binds are retried. */
   listen(endpoints: readonly Endpoint[]): void {
     for (const endpoint of endpoints) this.#listen(endpoint, false);
+  }
+
+  /** Adds names that depend on the client. They take precedence over upstream servers, but not over the zones. */
+  setClientNames(clientNames: ClientNames): void {
+    this.#clientNames = clientNames;
   }
 
   /** Returns the endpoints bound so far. */
@@ -229,7 +241,7 @@ export class DnsServer {
   /** Listens for TCP on the UDP port number, retrying if the port is in use. */
   #listenTcp(ip: Ip, udpPort: number): void {
     try {
-      const tcp = listenTcp(formatIp(ip), udpPort, (message) => this.#answer(message, "tcp"));
+      const tcp = listenTcp(formatIp(ip), udpPort, (message, client) => this.#answer(message, "tcp", client));
       this.#tcp.push(tcp);
       this.#bound.push({ ip, udpPort, tcpPort: tcp.port });
     } catch (error) {
@@ -267,21 +279,26 @@ export class DnsServer {
     }
   }
 
-  /** `source` is the UDP client's struct sockaddr. Returns undefined to drop the query. Never throws or rejects. */
+  /** Returns undefined to drop the query. Never throws or rejects. */
   #answer(
     message: Uint8Array,
     transport: Transport,
-    source?: Uint8Array,
+    from?: QuerySource,
     canHold = this.#heldQueries < MAX_HELD_QUERIES,
   ): Promise<Uint8Array | undefined> | Uint8Array | undefined {
     try {
+      const source = typeof from === "string" ? undefined : from;
       const makeCookie =
         source && ((cookie: Uint8Array) => this.#cookies.option(cookie, addressIn(source), this.#now()));
       const outcome = respond(message, transport, this.#authority, makeCookie);
       if (outcome.outcome === "dropped") return undefined;
       const { query } = outcome;
-      if (outcome.outcome === "reply" && outcome.isProvisional && canHold)
-        return this.#hold(message, transport, source);
+      const isProvisional = outcome.outcome === "reply" && outcome.isProvisional === true;
+      const isUnknown = outcome.outcome === "foreign" || isProvisional || isDenial(outcome.message);
+      const own = isUnknown ? this.#answerClient(query, from) : undefined;
+      if (typeof own === "object")
+        return this.#applyRateLimit(encode(query, own, transport, this.#authority), query, source);
+      if ((isProvisional || own === "pending") && canHold) return this.#hold(message, transport, query, from);
       if (outcome.outcome === "reply") return this.#applyRateLimit(outcome.message, query, source);
       const forwarded = this.#forwardAndEncode(query, transport).then((reply) =>
         this.#applyRateLimit(reply, query, source),
@@ -292,13 +309,28 @@ export class DnsServer {
     }
   }
 
-  /** Answers a query once the records have loaded, or when the wait ends. */
-  async #hold(message: Uint8Array, transport: Transport, source?: Uint8Array): Promise<Uint8Array | undefined> {
+  #answerClient(query: Query, from: QuerySource | undefined): ReturnType<ClientNames> {
+    return from === undefined ? undefined : this.#clientNames?.(query, () => formatSource(from));
+  }
+
+  /** Answers a query once the records have loaded and its client is known, or when the wait ends. */
+  async #hold(
+    message: Uint8Array,
+    transport: Transport,
+    query: Query,
+    from?: QuerySource,
+  ): Promise<Uint8Array | undefined> {
+    const { clock } = this.#options;
+    const clientDeadline = clock.monotonic() + MAX_CLIENT_HOLD_MS;
     this.#heldQueries++;
-    const isLoading = (): boolean => this.#state === "serving" && this.#authority.isLoading?.() === true;
-    await pollUntil(this.#options.clock, MAX_HOLD_MS, () => !isLoading(), HOLD_POLL_MS);
+    const isReady = (): boolean => {
+      const own = this.#answerClient(query, from);
+      if (this.#state !== "serving" || typeof own === "object") return true;
+      return this.#authority.isLoading?.() !== true && (own === undefined || clock.monotonic() >= clientDeadline);
+    };
+    await pollUntil(clock, MAX_HOLD_MS, isReady, HOLD_POLL_MS);
     this.#heldQueries--;
-    return this.#answer(message, transport, source, false);
+    return this.#answer(message, transport, from, false);
   }
 
   #handleFailure(error: unknown): undefined {
@@ -332,6 +364,17 @@ export class DnsServer {
     const refusal = emptyReply(RCODE.REFUSED, { code: EXTENDED_ERROR.NOT_AUTHORITATIVE, text });
     return (await this.#options.forward?.forward(query, transport)) ?? refusal;
   }
+}
+
+function isDenial(reply: Uint8Array): boolean {
+  const rcode = (reply[3] ?? 0) & 0xf;
+  return rcode === RCODE.NXDOMAIN;
+}
+
+/** A wildcard IPv6 socket reports IPv4 clients as mapped addresses. */
+function formatSource(source: QuerySource): string {
+  const text = typeof source === "string" ? source : formatIp(ipFromBytes(addressIn(source)));
+  return text.replace(/^::ffff:(?=\d+\.)/, "");
 }
 
 /** Matches fe80::/10, which cannot be bound without a scope ID. */

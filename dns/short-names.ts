@@ -56,6 +56,8 @@ export class ShortNames {
   readonly #options: ShortNamesOptions;
   readonly #byName = new NetworkIndex();
   readonly #byAddress = new NetworkIndex();
+  /** The containers of this node by address. */
+  readonly #clients = new Map<string, Endpoint>();
   readonly #listeners = new Set<() => void>();
 
   constructor(options: ShortNamesOptions, tables?: EndpointTables) {
@@ -78,6 +80,18 @@ export class ShortNames {
   /** Returns false until the container's own endpoint is known, which provides its links and its networks' names. */
   knows(client: DnsClient): boolean {
     return client.networks.every((overlay) => this.#ownNetworks(client, overlay).length > 0);
+  }
+
+  hasClients(): boolean {
+    return this.#clients.size > 0;
+  }
+
+  /** Returns the local container that has a canonical address. Its networks take precedence in order of their names. */
+  clientAt(address: string): DnsClient | undefined {
+    const networks = this.#clients.get(address)?.networks;
+    if (networks === undefined) return undefined;
+    const overlays = new Set(networks.map(({ overlay }) => overlay));
+    return { networks: [...overlays].sort(), addresses: networks.flatMap(({ addresses }) => addresses) };
   }
 
   /** Resolves `NAME` or `NAME.NETWORK`, in any case. Returns undefined if none of the client's networks has the name. */
@@ -188,6 +202,11 @@ export class ShortNames {
       for (const name of new Set([endpoint.name, ...network.aliases].map(normalize)))
         this.#byName[operation](name, attachment);
       for (const address of network.addresses) this.#byAddress[operation](address, attachment);
+      if (fact.owner !== this.#options.self) continue;
+      for (const address of network.addresses) {
+        if (operation === "add") this.#clients.set(address, endpoint);
+        else if (this.#clients.get(address)?.id === endpoint.id) this.#clients.delete(address);
+      }
     }
   }
 }

@@ -9,9 +9,13 @@ const MAX_PIPELINED = 64;
 const MAX_UNSENT_BYTES = 4 * TCP_BYTES;
 
 /** Returns the response to a message, or undefined to drop it. Never rejects. */
-export type AnswerMessage = (message: Uint8Array) => Promise<Uint8Array | undefined> | Uint8Array | undefined;
+export type AnswerMessage = (
+  message: Uint8Array,
+  clientAddress?: string,
+) => Promise<Uint8Array | undefined> | Uint8Array | undefined;
 
 interface Connection {
+  readonly address: string;
   received: Uint8Array;
   unsent: Uint8Array;
   waiting: number;
@@ -52,7 +56,7 @@ export function listenTcp(
     reusePort: true,
     socket: {
       open(socket: Socket<Connection>) {
-        socket.data = { received: EMPTY, unsent: EMPTY, waiting: 0 };
+        socket.data = { address: socket.remoteAddress, received: EMPTY, unsent: EMPTY, waiting: 0 };
         connections.add(socket);
         socket.data.slot = limiter.admit(socket.remoteAddress, () => socket.close());
       },
@@ -107,7 +111,7 @@ async function answerOne(
   answer: AnswerMessage,
   onAnswered: () => void,
 ): Promise<void> {
-  const reply = await socket.data.slot?.hold(answer(message));
+  const reply = await socket.data.slot?.hold(answer(message, socket.data.address));
   socket.data.waiting--;
   if (reply === undefined) {
     socket.end();

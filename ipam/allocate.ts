@@ -23,6 +23,8 @@ interface SetRequest {
   readonly index: number;
   /** The requested address, if any. */
   readonly requestedIp: Ip | undefined;
+  /** An address to use if it is free and none is requested. */
+  readonly preferredIp?: Ip | undefined;
 }
 
 /** Creates an allocation error. `reason` uses the wording of the reference host-local plugin. */
@@ -30,9 +32,9 @@ type ErrorFactory = (code: ErrorCode, reason: string, remedy?: string) => NetErr
 
 /**
  * Allocates one address from each range set to `owner`, or no address at all if any set fails. Each set uses the first
- * `requested` address within its ranges, or else the next free address in round-robin order. Unlike the reference
- * plugin, this function limits an attachment to one address per set, even if the attachment requests specific
- * addresses. Throws a NetError with the reference plugin's wording in `said`:
+ * `requested` address within its ranges, or else a free `preferred` address, or else the next free address in
+ * round-robin order. Unlike the reference plugin, this function limits an attachment to one address per set, even if
+ * the attachment requests specific addresses. Throws a NetError with the reference plugin's wording in `said`:
  * - `conflict` if the owner already has an address in a set, or a requested address is in use.
  * - `invalid` if a requested address is a gateway or outside all sets.
  * - `exhausted` if a set has no free address.
@@ -42,11 +44,15 @@ export function allocate(
   sets: readonly RangeSet[],
   owner: Owner,
   requested: readonly Ip[] = [],
+  preferred: readonly Ip[] = [],
 ): readonly Lease[] {
   const tried = `allocate an address in network ${store.network} for container ${owner.id} interface ${owner.ifname}`;
   const toError: ErrorFactory = (code, reason, remedy) =>
     new NetError(code, { tried, said: reason, ...(remedy === undefined ? {} : { remedy }) });
-  const requests = planRequests(sets, requested, toError);
+  const requests = planRequests(sets, requested, toError).map((request) => ({
+    ...request,
+    preferredIp: preferred.find((ip) => rangeFor(request.set, ip) !== undefined && !isGateway(request.set, ip)),
+  }));
   const reserveUnderLock = (prepare?: (leases: Leases) => unknown) =>
     store.locked((leases) => {
       prepare?.(leases);
@@ -159,7 +165,9 @@ function reserveAll(
       reserved.push({ ip, holder: owner });
       return toLease(setRequest, ip);
     });
-    for (const { set, address } of granted) leases.setLastReserved(set, address.ip);
+    // Moving a marker back to a preferred address would reallocate recently released addresses sooner.
+    for (const { set, address } of granted)
+      if (address.ip !== requests[set]?.preferredIp) leases.setLastReserved(set, address.ip);
     return granted;
   } catch (error) {
     undo(leases, reserved);
@@ -184,7 +192,8 @@ function reserveRequested(leases: Leases, requestedIp: Ip, owner: Owner): Ip | u
 }
 
 /** Reserves the next free address. Returns undefined if the set is exhausted. */
-function reserveNext(leases: Leases, { set, index }: SetRequest, owner: Owner): Ip | undefined {
+function reserveNext(leases: Leases, { set, index, preferredIp }: SetRequest, owner: Owner): Ip | undefined {
+  if (preferredIp !== undefined && leases.reserve(preferredIp, owner)) return preferredIp;
   const spans = spansAfter(set, leases.lastReserved(index));
   for (;;) {
     const ip = findFreeAddress(leases, set, spans);

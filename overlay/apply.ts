@@ -4,7 +4,7 @@ import { hasErrno, messageOf, NetError } from "../lib/error.ts";
 import type { Files } from "../lib/files.ts";
 import { memoLast } from "../lib/memo.ts";
 import type { Cluster } from "./cluster.ts";
-import { generateCniFiles } from "./cni-config.ts";
+import { type ContainerServices, generateCniFiles } from "./cni-config.ts";
 import { type CniFileChanges, planCniFileChanges, removeCniFiles, writeCniFiles } from "./cni-files.ts";
 import { findForeignLeases, findLinkConflicts, findMisplacedBridges, foreignNetworkError } from "./foreign.ts";
 import { occupiedRouteConflict } from "./host-routes.ts";
@@ -23,6 +23,8 @@ export interface OverlayOptions {
   readonly metrics: OverlayMetrics;
   /** The CNI configuration and lease directories. If undefined, no files are written. */
   readonly cni: { readonly dir: string; readonly dataDir: string | undefined } | undefined;
+  /** Returns the same object until the services change. */
+  readonly services?: () => ContainerServices;
   /** Returns the current reduced path MTUs. See {@link DesiredStateInput.narrow}. */
   readonly narrow?: () => ReadonlyMap<string, number>;
   /** Returns the current scope. By default, no other program manages a part of the overlay. */
@@ -191,7 +193,7 @@ class Reconciler implements OverlayReconciler {
     const { files, cni } = this.#options;
     return cni === undefined
       ? undefined
-      : planCniFileChanges(files, cni.dir, this.#cniFiles(desired.networks, cni.dataDir));
+      : planCniFileChanges(files, cni.dir, this.#cniFiles(desired.networks, cni.dataDir, this.#options.services?.()));
   }
 
   #applyPlan(

@@ -12,7 +12,22 @@ export interface LocalNetwork {
   readonly overlayRanges: readonly Prefix[];
   /** Set for the network of a Compose project, which has no CNI bridge and no CNI files. */
   readonly isDockerOnly?: true;
+  /** Set for a closed network. An internal network is also closed. */
+  readonly access?: "closed" | "internal";
 }
+
+/** The node's services that containers use. */
+export interface ContainerServices {
+  /** The directory in which the plugin records Podman and nerdctl containers. */
+  readonly recordDirectory: string;
+  /** The DNS servers that resolve short names. Empty if short names are disabled. */
+  readonly nameservers: readonly string[];
+  /** The DNS and virtual IP ranges, which an internal network reaches without a default route. */
+  readonly ranges: readonly Prefix[];
+}
+
+/** Higher than the kernel's default metrics, so that the default route of an open network takes precedence. */
+const CLOSED_ROUTE_METRIC = 2048;
 
 /**
  * Returns the conflist file name. It must sort before `<overlay>.conf`, because runtimes other than Podman use the
@@ -43,11 +58,15 @@ export const CAPABILITIES = { portMappings: true, ips: true, mac: true, bandwidt
  * addresses and a MAC address. Mesos ignores conflists, so both files can share a directory.
  * `dataDir` overrides the plugin's default lease directory.
  */
-export function generateCniFiles(networks: readonly LocalNetwork[], dataDir: string | undefined): Map<string, string> {
+export function generateCniFiles(
+  networks: readonly LocalNetwork[],
+  dataDir: string | undefined,
+  services?: ContainerServices,
+): Map<string, string> {
   const files = new Map<string, string>();
   for (const network of networks) {
     if (network.isDockerOnly) continue;
-    const plugin = buildPluginConfig(network, dataDir);
+    const plugin = buildPluginConfig(network, dataDir, services?.ranges ?? []);
     // Mesos accepts the file only if the IPAM plugin exists, and `dcos-ipam` is always installed with `dcos`.
     const mesosPlugin = { ...plugin, ipam: { ...plugin.ipam, type: "dcos-ipam" } };
     files.set(`${network.name}.conf`, formatJson({ name: network.name, ...mesosPlugin, ...OWNERSHIP_MARKER }));
@@ -57,7 +76,7 @@ export function generateCniFiles(networks: readonly LocalNetwork[], dataDir: str
       formatJson({
         ...buildConflistHeader(network.name),
         disableGC: true,
-        plugins: [{ ...plugin, capabilities: CAPABILITIES }],
+        plugins: [{ ...plugin, capabilities: CAPABILITIES, ...(services && buildNameSettings(network, services)) }],
         ...OWNERSHIP_MARKER,
       }),
     );
@@ -65,7 +84,26 @@ export function generateCniFiles(networks: readonly LocalNetwork[], dataDir: str
   return files;
 }
 
-function buildPluginConfig({ bridge, mtu, ranges, overlayRanges }: LocalNetwork, dataDir: string | undefined) {
+function buildNameSettings({ access }: LocalNetwork, { recordDirectory: directory, nameservers }: ContainerServices) {
+  return {
+    capabilities: { ...CAPABILITIES, aliases: true },
+    dcosNet: { names: { directory, nameservers }, ...(access && { closed: true }) },
+  };
+}
+
+/** A closed network needs a route to its own range, because the default route can belong to another network. */
+function buildRoutes({ ranges, overlayRanges, access }: LocalNetwork, serviceRanges: readonly Prefix[]) {
+  const families = ranges.map(({ subnet }) => subnet.ip.family);
+  const defaults = families.map((family) => ({ dst: family === 4 ? "0.0.0.0/0" : "::/0" }));
+  if (access === undefined) return defaults;
+  const toRoutes = (prefixes: readonly Prefix[]) =>
+    prefixes.filter(({ ip }) => families.includes(ip.family)).map((prefix) => ({ dst: formatPrefix(prefix) }));
+  const shared = access === "internal" ? toRoutes(serviceRanges) : defaults;
+  return [...toRoutes(overlayRanges), ...shared.map((route) => ({ ...route, priority: CLOSED_ROUTE_METRIC }))];
+}
+
+function buildPluginConfig(network: LocalNetwork, dataDir: string | undefined, serviceRanges: readonly Prefix[]) {
+  const { bridge, mtu, ranges, overlayRanges } = network;
   return {
     type: "dcos",
     bridge,
@@ -78,7 +116,7 @@ function buildPluginConfig({ bridge, mtu, ranges, overlayRanges }: LocalNetwork,
       type: "host-local",
       ...(dataDir === undefined ? {} : { dataDir }),
       ranges: ranges.map(({ subnet, gateway }) => [{ subnet: formatPrefix(subnet), gateway: formatIp(gateway) }]),
-      routes: ranges.map(({ subnet }) => ({ dst: subnet.ip.family === 4 ? "0.0.0.0/0" : "::/0" })),
+      routes: buildRoutes(network, serviceRanges),
     },
   };
 }

@@ -389,8 +389,9 @@ function buildLocalNetwork(
     subnet: halves(subnet)[0],
     gateway: subnetGateway(subnet).ip,
   }));
-  const { name } = overlay;
-  const network = { name, bridge: bridgeName("m", name), mtu, ranges, overlayRanges };
+  const { name, closed, internal } = overlay;
+  const access = closed === true && ({ access: internal === true ? "internal" : "closed" } as const);
+  const network = { name, bridge: bridgeName("m", name), mtu, ranges, overlayRanges, ...access };
   return isDockerOnly(overlay) ? { ...network, isDockerOnly: true } : network;
 }
 

@@ -1,7 +1,9 @@
+import { rmSync } from "node:fs";
 import type { Host } from "../../host/cleanup/host.ts";
 import type { ManagedResource } from "../../host/cleanup/resource.ts";
 import { isDcosMode } from "../../host/settings/dcos-mode.ts";
 import { describeOperation } from "../../kernel/encode.ts";
+import { recordDirectory } from "../../lib/container-records.ts";
 import { buildIsolationRemoval, ISOLATION_TABLE } from "../../overlay/isolation.ts";
 import { findOverlayLeftovers } from "../../overlay/leftovers.ts";
 import { releaseTunnel } from "../../overlay/release.ts";
@@ -17,6 +19,7 @@ export function overlayResources({ config, kernel, files }: Host): ManagedResour
   const paths = [...current, ...listPreviousCniFiles(config, files)];
   return [
     ...paths.map((path): ManagedResource => ({ what: path, remove: () => void files.remove(path) })),
+    ...listRecordResources(files, recordDirectory(config.run_dir), inUse.length > 0),
     ...inUse.map(
       (dev): ManagedResource => ({
         what: `link ${dev}`,
@@ -34,4 +37,12 @@ export function overlayResources({ config, kernel, files }: Host): ManagedResour
       ? [{ what: `table inet ${ISOLATION_TABLE}`, remove: () => kernel.nftables.run(buildIsolationRemoval()) }]
       : []),
   ];
+}
+
+/** The records of Podman and nerdctl containers are stale once no container is attached. */
+function listRecordResources(files: Host["files"], directory: string, hasContainers: boolean): ManagedResource[] {
+  if (files.stat(directory) === undefined) return [];
+  const isInUse = hasContainers && files.list(directory).some((name) => name.endsWith(".json"));
+  const remove = () => rmSync(directory, { recursive: true, force: true });
+  return [{ what: directory, ...(isInUse && { inUse: "containers are still attached" }), remove }];
 }

@@ -13,6 +13,7 @@ import { createOverlayReconciler, type OverlayReconciler, type OverlayReport } f
 import { newOverlayMetrics, type OverlayMetrics } from "../../overlay/metric.ts";
 import { overlayScopeOf } from "../../overlay/scope.ts";
 import type { FeatureContext, RunningFeature } from "../feature.ts";
+import { followContainerServices } from "./container-services.ts";
 
 /**
  * Minimum time between reconciliation passes. Passes need a rate limit, because links and routes change constantly on a
@@ -95,6 +96,7 @@ export class RunningOverlay implements RunningFeature {
       files,
       metrics: this.#metrics,
       cni,
+      services: followContainerServices(config),
       narrow: () => this.#pathMtus(),
       scope: () => overlayScopeOf(config),
     });

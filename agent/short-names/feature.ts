@@ -3,17 +3,17 @@ import { dnsFeature } from "../dns/feature.ts";
 import { dockerFeature } from "../docker/feature.ts";
 import type { Feature } from "../feature.ts";
 
-/** The resolver inside Docker containers. */
+/** Short names: the resolver inside Docker containers, and the DNS server's answers to other containers. */
 export const shortNamesFeature: Feature = {
   name: "short-names",
-  isEnabled: (config) => config.short_names === "on" && config.dns === "on" && config.docker === "on",
+  isEnabled: (config) => config.short_names === "on" && config.dns === "on",
   async start(context) {
     const { RunningShortNames } = await import("./start.ts");
     return new RunningShortNames({
       ...context,
       source: context.get(clusterFeature).source,
       dns: context.get(dnsFeature),
-      docker: context.get(dockerFeature),
+      docker: context.config.docker === "on" ? context.get(dockerFeature) : undefined,
     });
   },
   resources: async (host, log) => (await import("./resources.ts")).shortNameResources(host, log),

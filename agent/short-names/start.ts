@@ -1,5 +1,6 @@
 import type { ClusterSource } from "../../cluster/source.ts";
 import { hostVethName } from "../../cnm-driver/endpoint-link.ts";
+import { createClientNames } from "../../dns/client-names.ts";
 import type { SandboxHandover } from "../../dns/sandbox/handover.ts";
 import { SANDBOX_TABLES, type SandboxEndpoint, SandboxResolver } from "../../dns/sandbox/resolver.ts";
 import { ShortNames } from "../../dns/short-names.ts";
@@ -25,7 +26,7 @@ export interface ShortNamesDependencies {
   readonly retries: Retries;
   readonly source: ClusterSource;
   readonly dns: RunningDns;
-  readonly docker: DockerService;
+  readonly docker: DockerService | undefined;
 }
 
 /** Connects the resolver inside containers to the Docker driver, the cluster's facts and the DNS server. */
@@ -44,6 +45,7 @@ export class RunningShortNames implements RunningFeature, DnsCompanion {
     if (known !== undefined) this.overlayApplied({ cluster: known });
     const shortNames = new ShortNames({ self: source.self.id, isClosed: (name) => this.#closedOverlays.has(name) });
     this.#unfollow = shortNames.follow(source.facts.view);
+    dns.dns.server.setClientNames(createClientNames({ shortNames, isLoading: dns.isLoading, isLive: true }));
     this.#resolver = new SandboxResolver({
       table: SANDBOX_TABLES.agent,
       kernel,
@@ -57,7 +59,7 @@ export class RunningShortNames implements RunningFeature, DnsCompanion {
       findRuntimeRoot: this.#findEngineRoot,
       onProblem: (problem) => retries.note(SERVE_OPERATION, problem, IMPACT),
     });
-    docker.observe({
+    docker?.observe({
       attach: (attachment) => this.#resolver.attachAll(locateEndpoints(kernel, [attachment])),
       detach: (endpointId) => this.#resolver.detach(endpointId),
       isAbandoned: (endpointId) => this.#resolver.isAbandoned(endpointId),
@@ -76,15 +78,17 @@ export class RunningShortNames implements RunningFeature, DnsCompanion {
   handover(): SandboxHandover | undefined {
     const { source } = this.#dependencies;
     const endpoints = this.#listEndpoints();
-    if (endpoints.length === 0) return undefined;
     const snapshot = source.facts.view.snapshot();
+    const hasClients = [...snapshot.endpoints.values()].some(({ owner }) => owner === source.self.id);
+    if (endpoints.length === 0 && !hasClients) return undefined;
     const facts = { endpoints: [...snapshot.endpoints.values()], lostEndpoints: [...snapshot.lostEndpoints.values()] };
     const closedOverlays = [...this.#closedOverlays];
-    return { self: source.self.id, closedOverlays, endpoints, runtimeRoot: this.#findEngineRoot(), facts };
+    const runtimeRoot = endpoints.length === 0 ? undefined : this.#findEngineRoot();
+    return { self: source.self.id, closedOverlays, endpoints, runtimeRoot, facts };
   }
 
   async release(): Promise<void> {
-    this.#dependencies.docker.observe(undefined);
+    this.#dependencies.docker?.observe(undefined);
     this.#unfollow();
     await this.#resolver.stop();
   }
@@ -94,6 +98,6 @@ export class RunningShortNames implements RunningFeature, DnsCompanion {
 
   #listEndpoints(): SandboxEndpoint[] {
     const { kernel, docker } = this.#dependencies;
-    return locateEndpoints(kernel, docker.attachments());
+    return locateEndpoints(kernel, docker?.attachments() ?? []);
   }
 }

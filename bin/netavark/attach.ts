@@ -35,6 +35,8 @@ interface PortMapping {
 export interface Attached {
   readonly mac: string;
   readonly ips: readonly { readonly address: string; readonly gateway?: string }[];
+  /** Has a server if the network is an overlay with short names. */
+  readonly dns?: { readonly nameservers?: readonly string[]; readonly search?: readonly string[] };
 }
 
 /**
@@ -44,10 +46,9 @@ export interface Attached {
 export function attach(app: App, config: Config, attachment: Attachment, netns: string): Attached {
   const result = JSON.parse(callPlugin("ADD", app, config, attachment, netns)) as {
     readonly interfaces: readonly { readonly name: string; readonly mac: string; readonly sandbox?: string }[];
-    readonly ips: Attached["ips"];
-  };
+  } & Omit<Attached, "mac">;
   const containerInterface = result.interfaces.find(({ sandbox }) => sandbox === netns);
-  return { mac: containerInterface?.mac ?? "", ips: result.ips };
+  return { mac: containerInterface?.mac ?? "", ips: result.ips, ...(result.dns && { dns: result.dns }) };
 }
 
 export function detach(app: App, config: Config, attachment: Attachment, netns: string): void {
@@ -61,6 +62,7 @@ function callPlugin(verb: "ADD" | "DEL", app: App, config: Config, attachment: A
     runtimeConfig: {
       portMappings: (attachment.port_mappings ?? []).flatMap(expandPortMapping),
       ips: options.static_ips ?? [],
+      aliases: { [network.name]: options.aliases ?? [] },
       ...(options.static_mac ? { mac: options.static_mac } : {}),
     },
   };
@@ -72,6 +74,8 @@ function callPlugin(verb: "ADD" | "DEL", app: App, config: Config, attachment: A
       CNI_NETNS: netns,
       CNI_IFNAME: options.interface_name,
       CNI_PATH: "/opt/cni/bin",
+      // The plugin publishes the container's names if the arguments look like those of Podman 4.
+      ...(network.dns_enabled !== false && { CNI_ARGS: `IgnoreUnknown=1;K8S_POD_NAME=${attachment.container_name}` }),
     },
     readStdin: () => new TextEncoder().encode(JSON.stringify(input)),
     writeStdout: (text) => {

@@ -9,7 +9,7 @@ import { type App, createApp } from "../app.ts";
 import { type Attachment, attach, detach } from "./attach.ts";
 import { createNetwork } from "./create.ts";
 import { ContainerNames, SEARCH_DOMAIN } from "./names.ts";
-import type { PodmanNetwork } from "./network.ts";
+import { isClosedOverlay, type PodmanNetwork } from "./network.ts";
 
 /** The maximum input size in bytes. The input describes only one network and one container. */
 const STDIN_LIMIT = 1 << 20;
@@ -25,8 +25,12 @@ const VERBS: Readonly<Record<string, Verb>> = {
   setup(app, config, netns) {
     const attachment = readInput<Attachment>("the container");
     const attached = attach(app, config, attachment, netns);
-    const server = attachment.network.dns_enabled === false ? undefined : findNameServer(app, config);
-    if (server !== undefined) {
+    const { network } = attachment;
+    const server =
+      network.dns_enabled === false ? undefined : (attached.dns?.nameservers?.[0] ?? findNameServer(app, config));
+    // All Podman networks share one domain, which would mix the names of closed networks.
+    const hasSharedNames = server !== undefined && !isClosedOverlay(network, app.files, config.cni_dir);
+    if (hasSharedNames) {
       try {
         new ContainerNames(app.files, config).add(attachment, attached);
       } catch (error) {
@@ -38,7 +42,7 @@ const VERBS: Readonly<Record<string, Verb>> = {
     const { mac, ips } = attached;
     const subnets = ips.map(({ address, gateway }) => ({ ipnet: address, ...(gateway ? { gateway } : {}) }));
     return {
-      dns_search_domains: server === undefined ? [] : [SEARCH_DOMAIN],
+      dns_search_domains: [...(attached.dns?.search ?? []), ...(hasSharedNames ? [SEARCH_DOMAIN] : [])],
       dns_server_ips: server === undefined ? [] : [server],
       interfaces: { [attachment.network_options.interface_name]: { mac_address: mac, subnets } },
     };

@@ -92,6 +92,11 @@ export function readOverlayConfig(
   return isManaged ? { ...plugin, cniVersion: "1.0.0", name: list["name"] } : undefined;
 }
 
+export function isClosedOverlay(network: PodmanNetwork, files: Files, cniDir: string): boolean {
+  const settings = buildCniConfig(network, files, cniDir)["dcosNet"];
+  return isObject(settings) && settings["closed"] === true;
+}
+
 /** Converts a CNI configuration's subnets to Podman's format. */
 export function toPodmanSubnets(config: Readonly<Record<string, unknown>>): PodmanSubnet[] {
   const top: ConfigObject = { at: "", fields: config };

@@ -137,6 +137,8 @@ export class Responder {
     if ((flags & FLAG.RD) === 0) return 0;
     const end = this.#nameEnd;
     const length = this.#nameLength;
+    // A single label can be a short name for one client and an external name for another.
+    if (length > 1 && length === (this.#name[0] ?? 0) + 2) return 0;
     const entry = this.#find(this.#hashQuestion(nameHash, input, end, flags), length + KEY_TAIL_BYTES);
     if (entry === 0) return 0;
     const words = this.#words;

@@ -5,14 +5,13 @@ import { withTimeLimit } from "../../lib/time-limit.ts";
 import { CLASS, FLAG, RCODE, TYPE } from "../codes.ts";
 import { decodeQuery, HEADER_BYTES, type Query, readRecord, u16 } from "../message.ts";
 import type { Name } from "../name.ts";
-import { addressData, type RecordData } from "../record.ts";
 import { emptyReply, encodeReply, type Reply } from "../reply.ts";
 import { maxResponseBytes, type Transport } from "../respond.ts";
 import { parseReverseName } from "../reverse.ts";
 import type { DnsServer } from "../server.ts";
+import { buildAddressReply, buildReply, SHORT_NAME_TYPES, TTL_SECONDS } from "../short-name-reply.ts";
 import type { DnsClient, ShortNameAddresses, ShortNames } from "../short-names.ts";
 
-const TTL_SECONDS = 5;
 /** How long a new container's first queries wait for its own fact, which holds its links. */
 export const MAX_CLIENT_WAIT_MS = 1000;
 /** How long a failed lookup waits for the name while a starting agent loads its records. */
@@ -24,9 +23,6 @@ export const RUNTIME_PROBE_MS = 250;
 /** Lifetime and maximum number of the cached results of such probes. */
 const PROBE_CACHE_MS = TTL_SECONDS * 1000;
 const MAX_PROBES = 256;
-
-/** The types that Docker answers for a container's name. It forwards all other types. */
-const SHORT_NAME_TYPES: ReadonlySet<number> = new Set([TYPE.A, TYPE.AAAA, TYPE.MX]);
 
 /** The names that the resolver serves in every container. */
 export interface NameSources {
@@ -107,7 +103,7 @@ export class ContainerAnswers {
     const { message, query, transport } = request;
     const address = parseReverseName(query.name);
     const target = address === undefined ? undefined : shortNames.reverse(client(), address);
-    if (target !== undefined) return encodeAnswers(request, [{ type: "PTR", target }]);
+    if (target !== undefined) return encode(request, buildReply(query, [{ type: "PTR", target }]));
     const reply = cluster.serves(query.name) ? await cluster.answer(message, transport) : undefined;
     // The runtime knows a local container before the cluster does.
     return hasAnswers(reply) ? reply : this.#relay(request);
@@ -115,8 +111,10 @@ export class ContainerAnswers {
 
   #answerShortName(request: Request, found: ShortNameAddresses): Response {
     const probe = found.isLocal ? undefined : this.#probeRuntime(request.query);
-    if (probe === undefined) return encodeAddresses(request, found);
-    return probe.then((isRuntimeName) => (isRuntimeName ? this.#relay(request) : encodeAddresses(request, found)));
+    if (probe === undefined) return encode(request, buildAddressReply(request.query, found));
+    return probe.then((isRuntimeName) =>
+      isRuntimeName ? this.#relay(request) : encode(request, buildAddressReply(request.query, found)),
+    );
   }
 
   /**
@@ -181,19 +179,6 @@ function encodeAddressQuery({ question }: Query): Uint8Array {
   message.set(question, HEADER_BYTES);
   message.set([0, TYPE.A, 0, CLASS.IN], message.length - 4);
   return message;
-}
-
-/** Rotates the addresses by query ID, to spread clients across replicas. */
-function encodeAddresses(request: Request, { ipv4, ipv6 }: ShortNameAddresses): Uint8Array {
-  const { id, type } = request.query;
-  const addresses = type === TYPE.A ? ipv4 : type === TYPE.AAAA ? ipv6 : [];
-  const first = id % Math.max(1, addresses.length);
-  return encodeAnswers(request, [...addresses.slice(first), ...addresses.slice(0, first)].map(addressData));
-}
-
-function encodeAnswers(request: Request, records: readonly RecordData[]): Uint8Array {
-  const answers = records.map((data) => ({ name: request.query.name, ttl: TTL_SECONDS, data }));
-  return encode(request, { rcode: RCODE.NOERROR, authoritative: true, answers, authority: [], additional: [] });
 }
 
 function encode({ query, transport }: Request, reply: Reply): Uint8Array {

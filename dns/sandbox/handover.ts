@@ -1,4 +1,6 @@
 import type { EndpointFact } from "../../facts/fact.ts";
+import { createClientNames } from "../client-names.ts";
+import type { DnsServer } from "../server.ts";
 import { type EndpointTables, ShortNames } from "../short-names.ts";
 import { SANDBOX_TABLES, type SandboxEndpoint, SandboxResolver } from "./resolver.ts";
 import type { SandboxEnvironment } from "./sandbox.ts";
@@ -17,13 +19,15 @@ export interface SandboxHandover {
 /** Serves the last known short names in the containers of a stopping agent. */
 export async function startStandbyResolver(
   { self, closedOverlays, endpoints, runtimeRoot, facts }: SandboxHandover,
-  environment: Pick<SandboxEnvironment, "kernel" | "clock" | "log" | "cluster">,
+  environment: Pick<SandboxEnvironment, "kernel" | "clock" | "log"> & { readonly cluster: DnsServer },
 ): Promise<SandboxResolver> {
   const closed = new Set(closedOverlays);
+  const shortNames = new ShortNames({ self, isClosed: (overlay) => closed.has(overlay) }, facts);
+  environment.cluster.setClientNames(createClientNames({ shortNames, isLoading: () => false, isLive: false }));
   const resolver = new SandboxResolver({
     ...environment,
     table: SANDBOX_TABLES.standby,
-    shortNames: new ShortNames({ self, isClosed: (overlay) => closed.has(overlay) }, facts),
+    shortNames,
     isLoading: () => false,
     isRunning: () => false,
     findRuntimeRoot: () => runtimeRoot,

@@ -60,6 +60,8 @@ export interface Source {
   readonly name: string;
   /** True while a standby source is not running. Status reports omit such a source. */
   readonly isIdle?: boolean;
+  /** Begins the IDs of the source's endpoints. Stale ones are then withdrawn without waiting for other sources. */
+  readonly endpointPrefix?: string;
   /** Returns the task sets that were reported completely. A source without this method claims no authority. */
   authority?(): SourceAuthority;
   /** Returns true while the source receives immediate updates for all tasks of this agent. */

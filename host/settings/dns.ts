@@ -52,6 +52,6 @@ export const DNS_SETTINGS = {
   short_names: choice(
     ["on", "off"],
     "on",
-    "Resolve container and cluster names inside Docker containers on overlays. Requires dns and docker.",
+    "Resolve container and cluster names in Docker, Podman and nerdctl containers on overlays. Requires dns.",
   ),
 } as const satisfies Readonly<Record<string, Setting>>;

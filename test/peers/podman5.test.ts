@@ -1,34 +1,25 @@
-import { existsSync, readFileSync } from "node:fs";
 import { dirname } from "node:path";
-import { fileURLToPath } from "node:url";
 import { expect } from "chai";
+import { SHORT_NAME_DOMAIN } from "../../lib/container-records.ts";
 import { EXECUTABLE, eventually } from "../support/lab.ts";
 import { nameServer, ROOTFS_TAR, writeImage } from "../support/peer-image.ts";
 import { Machine } from "../support/peer-machine.ts";
 import { describePeer, PLUGINS } from "../support/peer-needs.ts";
-import { configurePodman5 } from "../support/peer-podman.ts";
+import { configurePodman5, PODMAN5, whyNoPodman5 } from "../support/peer-podman.ts";
 import { type Container, NETWORK, PORTS, type Runtime, runtimeCases } from "../support/peer-runtime.ts";
 import { HANG_MS, TEST_LIMIT_MS } from "../support/wait.ts";
 
-/** The directory where scripts/install-beside installs Podman 5, or records why it failed. */
-const PODMAN = fileURLToPath(new URL("../../.cache/podman", import.meta.url));
 const IMAGE = "localhost/peer:1";
-
-function whyMissing(): string | undefined {
-  if (existsSync(PODMAN)) return undefined;
-  const reason = `${PODMAN}-missing`;
-  return existsSync(reason) ? readFileSync(reason, "utf8").trim() : "run scripts/install-beside";
-}
 
 const NEEDS = {
   programs: ["runc", "busybox", "curl"],
-  unavailable: whyMissing(),
+  unavailable: whyNoPodman5(),
   beyondReference: "are no plugins of netavark",
 };
 
 async function start(): Promise<Machine> {
   const machine = await Machine.start(PLUGINS, [dirname(EXECUTABLE)]);
-  await configurePodman5(machine, PODMAN, `${PLUGINS}/dcos`);
+  await configurePodman5(machine, PODMAN5, `${PLUGINS}/dcos`);
   await writeImage(machine);
   await machine.must(["podman", "import", "--quiet", ROOTFS_TAR, IMAGE]);
   return machine;
@@ -158,7 +149,10 @@ describePeer("podman 5 on an overlay", NEEDS, function () {
         (status) => status === 0,
       );
     const resolving = await podman("exec", "web", "cat", "/etc/resolv.conf");
-    expect(resolving.trim().split("\n")).to.deep.equal([`search ${DOMAIN}`, "nameserver 198.51.100.1"]);
+    expect(resolving.trim().split("\n")).to.deep.equal([
+      `search ${SHORT_NAME_DOMAIN} ${DOMAIN}`,
+      "nameserver 198.51.100.1",
+    ]);
   });
 
   it("removes the DNS names of removed containers", async () => {

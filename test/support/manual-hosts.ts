@@ -28,8 +28,14 @@ case "\${*:1:$#-1}" in
 esac
 `;
 
+export async function installSystemctl({ machine }: BareHost): Promise<void> {
+  await machine.write("/run/ours/systemctl", SYSTEMCTL);
+  await machine.must(["chmod", "+x", "/run/ours/systemctl"]);
+}
+
 /** Gives a host the manual's prerequisites: Docker, Podman, the example images and `systemctl`. */
-export async function prepareHost({ machine }: BareHost): Promise<void> {
+export async function prepareHost(host: BareHost): Promise<void> {
+  const { machine } = host;
   await configurePodman(machine);
   const rootfs = imageScript("/run/rootfs", "/run/rootfs.tar").replace("httpd nc", "httpd wget nc");
   // Cgroups outlive the machine's namespaces, so containers must use the parent cgroup that the machine removes.
@@ -39,11 +45,11 @@ export async function prepareHost({ machine }: BareHost): Promise<void> {
     exec ${Bun.which("podman")} "$verb" "$@"
   `;
   await machine.write("/run/ours/podman", podman);
-  await machine.write("/run/ours/systemctl", SYSTEMCTL);
+  await installSystemctl(host);
   await machine.script(`
     ${rootfs}
     sed -i '/^\\[network\\]/,/^\\[engine\\]/{/^\\[engine\\]/!d}' /etc/containers/containers.conf
-    chmod +x /run/ours/podman /run/ours/systemctl
+    chmod +x /run/ours/podman
     rm -rf /etc/docker
     mkdir -p ${WORK_DIR}
   `);

@@ -1,3 +1,5 @@
+import { existsSync, readFileSync } from "node:fs";
+import { fileURLToPath } from "node:url";
 import type { Machine } from "./peer-machine.ts";
 
 // Set explicit ulimits, because Podman's defaults require CAP_SYS_RESOURCE.
@@ -33,6 +35,15 @@ export async function configurePodman(machine: Machine): Promise<void> {
   await machine.write("/etc/containers/containers.conf", CONTAINERS_CONF);
   await machine.write("/etc/containers/storage.conf", STORAGE_CONF);
   await machine.write("/etc/containers/policy.json", '{"default":[{"type":"insecureAcceptAnything"}]}');
+}
+
+/** The directory where scripts/install-beside installs Podman 5, or records why it failed. */
+export const PODMAN5 = fileURLToPath(new URL("../../.cache/podman", import.meta.url));
+
+export function whyNoPodman5(): string | undefined {
+  if (existsSync(PODMAN5)) return undefined;
+  const reason = `${PODMAN5}-missing`;
+  return existsSync(reason) ? readFileSync(reason, "utf8").trim() : "run scripts/install-beside";
 }
 
 const NETAVARK_CONF = CONTAINERS_CONF.replace(

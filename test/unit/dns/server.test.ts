@@ -1,10 +1,14 @@
 import { expect } from "chai";
+import { createClientNames } from "../../../dns/client-names.ts";
 import { generateRecords } from "../../../dns/naming.ts";
 import { addressData } from "../../../dns/record.ts";
 import { DnsServer } from "../../../dns/server.ts";
+import { ShortNames } from "../../../dns/short-names.ts";
 import { parseIp } from "../../../lib/address.ts";
 import { systemClock } from "../../../lib/clock.ts";
+import { SHORT_NAME_DOMAIN } from "../../../lib/container-records.ts";
 import { decoded, localZones, queryBytes, taskWith } from "../../support/dns.ts";
+import { endpointFact } from "../../support/endpoints.ts";
 
 const NAME = "myapp-mygroup.marathon.containerip.dcos.thisdcos.directory";
 
@@ -140,4 +144,28 @@ describe("the server", () => {
       }
     });
   }
+
+  it("holds a container's first query until the container is known, and answers within its networks", async () => {
+    const endpoints = [
+      endpointFact("here", "web", { overlay: "shop", addresses: ["127.0.0.1"] }),
+      endpointFact("there", "db", { overlay: "shop", addresses: ["9.0.2.2"] }),
+      endpointFact("there", "mail", { overlay: "blog", addresses: ["9.1.2.2"] }),
+    ];
+    const shortNames = new ShortNames({ self: "here", isClosed: () => true }, { endpoints, lostEndpoints: [] });
+    const known = createClientNames({ shortNames, isLoading: () => false, isLive: true });
+    const empty = new ShortNames({ self: "here", isClosed: () => true });
+    const unknown = createClientNames({ shortNames: empty, isLoading: () => false, isLive: true });
+    server.setClientNames((...words) => {
+      server.setClientNames(known);
+      return unknown(...words);
+    });
+    const resolve = async (name: string, type = "A") => {
+      const [reply = new Uint8Array()] = await overUdp([queryBytes(`${name}.${SHORT_NAME_DOMAIN}`, type)], 1);
+      const { rcode, answers = [] } = decoded(reply);
+      return [rcode, ...answers.map((answer) => "data" in answer && answer.data)];
+    };
+    expect(await resolve("db")).to.deep.equal(["NOERROR", "9.0.2.2"]);
+    expect(await resolve("db", "AAAA")).to.deep.equal(["NOERROR"]);
+    expect(await resolve("mail")).to.deep.equal(["NXDOMAIN"]);
+  });
 });
