@@ -1,33 +1,27 @@
-import { type DockerEngine, NEWER_DOCKER, newerDockerMissing, DOCKER as ON_PATH } from "../support/docker-engines.ts";
+import { type DockerEngine, NEWER_DOCKER, DOCKER as ON_PATH } from "../support/docker-engines.ts";
 import { DockerNode, IMAGE } from "../support/docker-node.ts";
+import { findMissingPrerequisite } from "./docker-host.ts";
 import { type Benchmark, type Compared, summarize } from "./measurement.ts";
 import { paired } from "./paired.ts";
 
 const CONTAINERS = 16;
 const AT_ONCE = 8;
 const POLL_MS = 1;
-const PROGRAMS = ["containerd", "runc", "busybox", "curl"];
 
 /**
  * Compares dcos-net networks with Docker bridge networks, and measures how soon a restarted agent responds to Docker.
  * IPv4 and dual stack are compared separately, because IPv6 can double Docker's cost per container.
  */
-export const DOCKER = benchmark("docker", ON_PATH, () =>
-  ON_PATH.release === 0 ? "not installed: dockerd" : undefined,
-);
+export const DOCKER = benchmark("docker", ON_PATH);
 
 /** Runs the benchmark with the newer Docker version from scripts/install-beside. */
-export const DOCKER_NEWER = benchmark("docker-newer", NEWER_DOCKER, newerDockerMissing);
+export const DOCKER_NEWER = benchmark("docker-newer", NEWER_DOCKER);
 
-function benchmark(name: string, engine: DockerEngine, missing: () => string | undefined): Benchmark {
+function benchmark(name: string, engine: DockerEngine): Benchmark {
   return {
     name,
     runs: 8,
-    whyNot: () => {
-      if (process.getuid?.() !== 0) return "needs root";
-      const programs = PROGRAMS.filter((program) => Bun.which(program) === null);
-      return programs.length === 0 ? missing() : `not installed: ${programs.join(", ")}`;
-    },
+    whyNot: () => findMissingPrerequisite(engine),
     run: async (runs) => {
       const node = await DockerNode.start({ engine });
       try {

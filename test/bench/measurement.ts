@@ -73,7 +73,13 @@ export function budgetUsage(measurement: Measurement): number | undefined {
   return "ratio" in budget ? ratio / budget.ratio : budget.minRatio / ratio;
 }
 
-function median(values: readonly number[]): number {
+/** Returns the 99th percentile by the nearest-rank method. */
+export function p99(values: readonly number[]): number {
+  const sorted = values.toSorted((a, b) => a - b);
+  return sorted[Math.ceil(0.99 * sorted.length) - 1] ?? Number.NaN;
+}
+
+export function median(values: readonly number[]): number {
   const sorted = values.toSorted((a, b) => a - b);
   const half = Math.floor(sorted.length / 2);
   const upper = sorted[half] ?? Number.NaN;

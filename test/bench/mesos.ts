@@ -1,7 +1,7 @@
 import { existsSync } from "node:fs";
 import { join, resolve } from "node:path";
 import { Host } from "./host.ts";
-import { type Benchmark, type Measurement, type Sample, summarize } from "./measurement.ts";
+import { type Benchmark, type Measurement, p99, type Sample, summarize } from "./measurement.ts";
 import type { Reply, Request, Spec } from "./mesos-host.ts";
 
 const EXECUTABLE = resolve(import.meta.dir, "../../dist/dcos-net");
@@ -44,9 +44,4 @@ async function measure(taskSource: Spec["taskSource"], tasks: number, runs: numb
   } finally {
     await host.close();
   }
-}
-
-function p99(values: readonly number[]): number {
-  const sorted = values.toSorted((a, b) => a - b);
-  return sorted[Math.ceil(0.99 * sorted.length) - 1] ?? Number.NaN;
 }

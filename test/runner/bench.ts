@@ -10,11 +10,13 @@ import { GROWTH } from "../bench/growth.ts";
 import { L7, L7_THROUGHPUT } from "../bench/l7.ts";
 import { L7_ROLLING } from "../bench/l7-rolling.ts";
 import { LEASES } from "../bench/leases.ts";
+import { MANY_NETWORKS } from "../bench/many-networks.ts";
 import type { Benchmark } from "../bench/measurement.ts";
 import { MESOS } from "../bench/mesos.ts";
 import { PAGE as NETWORK_PAGE } from "../bench/page.ts";
 import { PEERS_PROGRAMMED } from "../bench/peers.ts";
 import { formatMeasurement, HEAD, writeResults } from "../bench/report.ts";
+import { SHORT_NAMES, SHORT_NAMES_NEWER } from "../bench/short-names.ts";
 import { STARTUP } from "../bench/startup.ts";
 import { TUNNEL } from "../bench/tunnel.ts";
 import { VIP_EVENT } from "../bench/vip-event.ts";
@@ -55,6 +57,9 @@ const BENCHMARKS: readonly Benchmark[] = [
   DNS_UPDATE,
   DOCKER,
   DOCKER_NEWER,
+  SHORT_NAMES,
+  SHORT_NAMES_NEWER,
+  MANY_NETWORKS,
   VIP_SOCKET,
   NETWORK_PAGE,
 ];

@@ -20,7 +20,7 @@ const LISTENS = 'until busybox grep -q ":0050 .* 0A " /proc/net/tcp /proc/net/tc
  * Exposes the machine's links in /sys instead of the real host's. Docker 28 and later read /sys to check whether the
  * bridge is forwarding.
  */
-const OWN_LINKS = `
+export const OWN_LINKS = `
   mkdir /run/sys
   mount -t sysfs sysfs /run/sys
   for directory in class/net devices/virtual/net; do mount --bind /run/sys/$directory /sys/$directory; done
