@@ -1,6 +1,7 @@
 import { type ApiState, INITIAL_FEATURE_STATE } from "../api/state.ts";
 import type { ClusterSource } from "../cluster/source.ts";
 import type { StatusBody } from "../facts/fact.ts";
+import { findStatus } from "../facts/find-status.ts";
 import { systemClock } from "../lib/clock.ts";
 import type { Retries } from "../lib/retries.ts";
 import type { OverlayStatus } from "../overlay/leader/types.ts";
@@ -26,7 +27,7 @@ export function createApiState(source: () => ClusterSource, retries: Retries): A
     facts,
     master: () => source().master(),
     masters: () => source().masters,
-    statusOf: (node, overlay) => toOverlayStatus(node, facts().statuses.get(`${node}/${overlay}`)?.body),
+    statusOf: (node, overlay) => toOverlayStatus(node, findStatus(facts().statuses, node, overlay)),
     gossip: () => source().gossip(),
     pools: () => source().pools.latest(),
     writePool: (name, document, nodes) => source().pools.write(name, document, nodes),

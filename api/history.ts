@@ -52,7 +52,8 @@ export class History {
       for (const [text, condition] of describeNodeChanges(before, after))
         this.#record("notable", condition, () => nodeChange(after.fact, text));
     for (const { after } of [...statuses.changed, ...statuses.added.map(({ value }) => ({ after: value }))])
-      if (after.body.state === "failed") this.#record("notable", "failing", () => failureChange(after, snapshot));
+      if (after.body.state === "failed" && after.body.errorOverlay === undefined)
+        this.#record("notable", "failing", () => failureChange(after, snapshot));
     for (const { value } of drains.added) this.#record("notable", "ok", () => drainChange(value, "drained", snapshot));
     for (const { value } of drains.removed)
       this.#record("notable", "ok", () => drainChange(value, "no longer drained", snapshot));

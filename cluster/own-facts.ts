@@ -99,10 +99,13 @@ export class OwnFacts {
   recordPass({ cluster, failure }: PassOutcome): void {
     const own = cluster.nodes.find(({ name }) => name === this.#facts.id);
     const localOverlays = cluster.overlays.map(({ name }) => name).filter((name) => own?.subnets.has(name));
+    // A pass fails as a whole. Only one status has the cause, which can be long and can change with every retry.
+    const [first = ""] = localOverlays;
     this.#statuses = localOverlays.map((overlay) => {
-      return failure === undefined
-        ? { overlay, state: "ok" }
-        : { overlay, state: "failed", error: failure.slice(0, 4000) };
+      if (failure === undefined) return { overlay, state: "ok" };
+      return overlay === first
+        ? { overlay, state: "failed", error: failure.slice(0, 4000) }
+        : { overlay, state: "failed", error: `see the error of overlay ${first}`, errorOverlay: first };
     });
     this.publishStatuses();
     this.#facts.withdrawStale(["status"]);

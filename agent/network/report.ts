@@ -4,6 +4,7 @@ import { type OverlaySpec, overlayKind, vtepKind } from "../../cluster/definitio
 import { supportsDefinition } from "../../cluster/definition/support.ts";
 import { type ResolvedNetwork, resolveNetwork, toSpecs } from "../../cluster/desired-network.ts";
 import { ignoresOverlay } from "../../cluster/published-containers.ts";
+import { findStatus } from "../../facts/find-status.ts";
 import { NetError } from "../../lib/error.ts";
 import { memoLast } from "../../lib/memo.ts";
 import { networkFromBody } from "../../overlay/leader/fact-body.ts";
@@ -93,7 +94,7 @@ export class NetworkReport {
     return [...assignments].flatMap(([id, { body }]): NetworkNode | [] => {
       const { subnet, subnet6, refusal } = findOverlayAssignment(body, overlay) ?? {};
       if ((subnet ?? subnet6 ?? refusal) === undefined) return [];
-      const status = statuses.get(`${id}/${overlay}`)?.body;
+      const status = findStatus(statuses, id, overlay);
       const reported = refusal === undefined ? (status?.state ?? "unknown") : "failed";
       const state = nodes.get(id)?.liveness === "alive" ? reported : "unreachable";
       const name = nodeName(this.#source, id);

@@ -1,4 +1,5 @@
 import type { OverlayAssignment } from "../../facts/fact.ts";
+import { findStatus } from "../../facts/find-status.ts";
 import type { Snapshot } from "../../facts/view.ts";
 import { parsePrefix } from "../../lib/address.ts";
 import { readQuery } from "../query.ts";
@@ -64,7 +65,7 @@ export function networkView(state: ApiState, query: URLSearchParams): NetworkVie
   const nodes = new Map(listNodes(state).map((node) => [node.id, node]));
   const all = parts.map(({ fact, overlay }): SubnetRow => {
     const node = nodes.get(fact.key);
-    const status = snapshot.statuses.get(`${fact.key}/${overlay.name}`)?.body;
+    const status = findStatus(snapshot.statuses, fact.key, overlay.name);
     const error = overlay.refusal ?? status?.error;
     const size = countUsableAddresses(overlay);
     return {

@@ -1,4 +1,5 @@
 import type { PathObservation } from "../../diagnosis/observations.ts";
+import { findStatus } from "../../facts/find-status.ts";
 import type { Snapshot } from "../../facts/view.ts";
 import { listOverlayAssignments } from "../../overlay/leader/overlay-entries.ts";
 import { findLeader } from "../nodes.ts";
@@ -28,7 +29,8 @@ export function listNodes(state: ApiState): ListedNode[] {
   const { nodes, assignments, statuses } = state.facts();
   const failures = new Map<string, string>();
   for (const { owner, body } of statuses.values())
-    if (body.state === "failed") failures.set(owner, body.error ?? `${body.overlay} failed`);
+    if (body.state === "failed")
+      failures.set(owner, findStatus(statuses, owner, body.overlay)?.error ?? `${body.overlay} failed`);
   for (const [id, { body }] of assignments) {
     const refusal =
       body.refusal ?? listOverlayAssignments(body).find((overlay) => overlay.refusal !== undefined)?.refusal;
@@ -99,7 +101,7 @@ export function nodeView(state: ApiState, query: URLSearchParams): NodeView {
     addresses: fact?.body.addresses ?? [],
     versions: fact?.body.versions ?? {},
     overlays: listOverlayAssignments(assignment?.body).map(({ name, subnet, subnet6, refusal }) => {
-      const status = snapshot.statuses.get(`${id}/${name}`)?.body;
+      const status = findStatus(snapshot.statuses, id, name);
       const error = refusal ?? status?.error;
       return {
         name,

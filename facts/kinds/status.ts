@@ -14,6 +14,8 @@ export interface StatusBody {
   readonly state: "configuring" | "ok" | "failed";
   /** The cause, if the state is `failed`. */
   readonly error?: string;
+  /** The overlay whose status has the cause. If this field is set, `error` is only a pointer for older releases. */
+  readonly errorOverlay?: string;
   /** Number of local containers attached to the overlay, if known. */
   readonly containers?: number;
 }
@@ -22,6 +24,7 @@ const statusBody = object<StatusBody>({
   overlay: overlayName,
   state: oneOf("configuring", "ok", "failed"),
   error: maybe(text(LIMIT.sentence)),
+  errorOverlay: maybe(overlayName),
   containers: maybe(natural),
 });
 
