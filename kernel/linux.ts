@@ -114,15 +114,14 @@ class LinuxKernel implements Kernel {
   addresses(dev?: string): LinkAddress[] {
     const selectedLink = dev === undefined ? undefined : this.link(dev);
     if (dev !== undefined && selectedLink === undefined) return [];
-    const names =
-      selectedLink === undefined ? this.linkNamesByIndex() : new Map([[selectedLink.index, selectedLink.name]]);
+    const nameOf = this.createNameLookup(selectedLink);
     const request = {
       message: encodeAddressDump(selectedLink?.index ?? 0),
       tried: () => `list addresses of ${dev ?? "all links"}`,
     };
     const found = this.listOrEmpty(() => this.routeSocket.dump(request, decodeAddress));
     return found.flatMap(({ index, ...address }) => {
-      const name = names.get(index);
+      const name = nameOf(index);
       return name === undefined ? [] : [{ dev: name, ...address }];
     });
   }
@@ -131,8 +130,7 @@ class LinuxKernel implements Kernel {
     const { table = RT_TABLE_MAIN, family, dev, local = false } = filter;
     const selectedLink = dev === undefined ? undefined : this.link(dev);
     if (dev !== undefined && selectedLink === undefined) return [];
-    const names =
-      selectedLink === undefined ? this.linkNamesByIndex() : new Map([[selectedLink.index, selectedLink.name]]);
+    const nameOf = this.createNameLookup(selectedLink);
     const families: readonly (4 | 6)[] = family === undefined ? [4, 6] : [family];
     return families.flatMap((each) => {
       const request = {
@@ -149,7 +147,7 @@ class LinuxKernel implements Kernel {
           (selectedLink !== undefined && index !== selectedLink.index)
         )
           return [];
-        const name = index === undefined ? undefined : names.get(index);
+        const name = index === undefined ? undefined : nameOf(index);
         return [name === undefined ? route : { ...route, dev: name }];
       });
     });
@@ -310,8 +308,17 @@ class LinuxKernel implements Kernel {
     return { index, bridge: kind === "bridge" };
   }
 
-  private linkNamesByIndex(): Map<number, string> {
-    return new Map(this.links().map((link) => [link.index, link.name]));
+  /**
+   * Returns a function that names the links in one dump, or only the `selected` link. It queries each name separately,
+   * because a dump of all links is far more expensive on a host with hundreds of bridges and veth pairs.
+   */
+  private createNameLookup(selected: Link | undefined): (index: number) => string | undefined {
+    if (selected !== undefined) return (index) => (index === selected.index ? selected.name : undefined);
+    const names = new Map<number, string | undefined>();
+    return (index) => {
+      if (!names.has(index)) names.set(index, this.routeSocket.linkName(index));
+      return names.get(index);
+    };
   }
 
   /**

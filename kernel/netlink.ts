@@ -38,6 +38,11 @@ const NETLINK_EXT_ACK = 11;
 const NETLINK_GET_STRICT_CHK = 12;
 const MSG_DONTWAIT = 0x40;
 const MSG_TRUNC = 0x20;
+/** The request number and the layout of struct ifreq (linux/sockios.h, linux/if.h). */
+const SIOCGIFNAME = 0x89_10;
+const IFNAMSIZ = 16;
+const IFREQ_LENGTH = 40;
+const ENODEV = 19;
 const EAGAIN = 11;
 const ENOBUFS = 105;
 
@@ -115,6 +120,16 @@ export class Netlink {
     /** True if the kernel validates dump requests and applies their filters (Linux 4.20). */
     readonly isStrict: boolean,
   ) {}
+
+  /** Returns the name of a link in the socket's namespace, or undefined if the link does not exist. */
+  linkName(index: number): string | undefined {
+    const request = new Uint8Array(IFREQ_LENGTH);
+    new Int32Array(request.buffer, IFNAMSIZ, 1)[0] = index;
+    const result = trySystemCall("ioctl", this.descriptor, SIOCGIFNAME, request);
+    if (result === -ENODEV) return undefined;
+    if (result < 0) throw errnoError(-result, { tried: `find the name of link ${index}` });
+    return fromCString(request.subarray(0, IFNAMSIZ));
+  }
 
   /** Opens a socket in the current namespace and subscribes to the multicast `groups` bit mask. */
   static open(family: number, groups = 0): Netlink {

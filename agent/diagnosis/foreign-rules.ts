@@ -33,11 +33,10 @@ export class ForeignRules {
   droppers(cluster: Cluster, self: string, gossip: number | undefined): BlockingRule[] {
     this.#refresh();
     if (this.#ruleset.chains.length === 0) return [];
-    const bridges = cluster.overlays.flatMap(({ name }) =>
-      overlayBridges(this.#kernel, name).map(({ bridge }) => bridge),
-    );
+    const hasLink = createLinkTest(this.#kernel);
+    const bridges = cluster.overlays.flatMap(({ name }) => overlayBridges(hasLink, name).map(({ bridge }) => bridge));
     const found = new Map<string, BlockingRule>();
-    for (const { traffic, port, flow } of listRequiredFlows(this.#kernel, cluster, self, gossip)) {
+    for (const { traffic, port, flow } of listRequiredFlows(this.#kernel, hasLink, cluster, self, gossip)) {
       const { dropper, suspects } = evaluateRuleset(this.#ruleset, flow);
       const isOutgoing = flow.hook === "output";
       const recordRule = (rule: DropRule, isCertain: boolean): void => {
@@ -65,10 +64,11 @@ export class ForeignRules {
     this.#refresh();
     if (this.#ruleset.chains.length === 0) return [];
     const subnets = cluster.nodes.find(({ name }) => name === self)?.subnets;
+    const hasLink = createLinkTest(this.#kernel);
     const containers = cluster.overlays.flatMap(({ name }) => {
       const subnet = subnets?.get(name)?.v4;
       if (subnet === undefined) return [];
-      return overlayBridges(this.#kernel, name).map(({ bridge, half }) => ({
+      return overlayBridges(hasLink, name).map(({ bridge, half }) => ({
         bridge,
         ip: sampleAddress(subnet, half),
       }));
@@ -95,6 +95,14 @@ export class ForeignRules {
   }
 }
 
+type LinkTest = (name: string) => boolean;
+
+/** One dump of the addresses finds most bridges, and is much cheaper than a query for each of them. */
+function createLinkTest(kernel: Kernel): LinkTest {
+  const addressed = new Set(kernel.addresses().map(({ dev }) => dev));
+  return (name) => addressed.has(name) || kernel.link(name) !== undefined;
+}
+
 type DnsServer = Pick<DnsSettings, "addresses" | "port" | "untracked">;
 
 /** Lists a container's query to the first IPv4 DNS address and, unless connection tracking admits it, the response. */
@@ -116,7 +124,13 @@ function sampleAddress(subnet: Prefix, half: 0 | 1): string {
   return formatIp({ family: 4, value: halves(subnet)[half].ip.value + 2n });
 }
 
-function listRequiredFlows(kernel: Kernel, cluster: Cluster, self: string, gossip: number | undefined): RequiredFlow[] {
+function listRequiredFlows(
+  kernel: Kernel,
+  hasLink: LinkTest,
+  cluster: Cluster,
+  self: string,
+  gossip: number | undefined,
+): RequiredFlow[] {
   const localNode = cluster.nodes.find(({ name }) => name === self);
   const peer = cluster.nodes.find(({ name }) => name !== self);
   if (localNode === undefined || peer === undefined) return [];
@@ -132,7 +146,7 @@ function listRequiredFlows(kernel: Kernel, cluster: Cluster, self: string, gossi
     ...(gossip === undefined
       ? []
       : [...buildFlowPair("gossip", "udp", gossip), ...buildFlowPair("gossip", "tcp", gossip)]),
-    ...listContainerFlows(kernel, cluster, localNode, peer),
+    ...listContainerFlows(hasLink, cluster, localNode, peer),
   ];
 }
 
@@ -143,15 +157,15 @@ function toFlowAddresses(from: ClusterNode, to: ClusterNode): Pick<Flow, "from" 
 /**
  * Lists an overlay's CNI bridge and, if it exists, its Docker bridge. Each bridge uses one half of the node's subnet.
  */
-function overlayBridges(kernel: Kernel, overlay: string): { readonly bridge: string; readonly half: 0 | 1 }[] {
+function overlayBridges(hasLink: LinkTest, overlay: string): { readonly bridge: string; readonly half: 0 | 1 }[] {
   const cni = { bridge: bridgeName("m", overlay), half: 0 } as const;
   const docker = { bridge: bridgeName("d", overlay), half: 1 } as const;
-  return kernel.link(docker.bridge) === undefined ? [cni] : [cni, docker];
+  return hasLink(docker.bridge) ? [cni, docker] : [cni];
 }
 
 /** Lists sample connections, in both directions, between a container on this node and a container on the peer. */
 function listContainerFlows(
-  kernel: Kernel,
+  hasLink: LinkTest,
   { overlays, vni }: Cluster,
   localNode: ClusterNode,
   peer: ClusterNode,
@@ -160,7 +174,7 @@ function listContainerFlows(
   return overlays.flatMap(({ name }): RequiredFlow[] => {
     const [localSubnet, peerSubnet] = [localNode, peer].map(({ subnets }) => subnets.get(name)?.v4);
     if (localSubnet === undefined || peerSubnet === undefined) return [];
-    return overlayBridges(kernel, name).flatMap(({ bridge, half }): RequiredFlow[] => {
+    return overlayBridges(hasLink, name).flatMap(({ bridge, half }): RequiredFlow[] => {
       const [from = "", to = ""] = [localSubnet, peerSubnet].map((subnet) => sampleAddress(subnet, half));
       return [
         { hook: "forward", incoming: bridge, outgoing: tunnel, from, to, protocol: "tcp" } as const,
