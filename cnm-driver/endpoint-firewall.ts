@@ -1,5 +1,5 @@
 import type { FirewallEntry } from "../firewall/commands.ts";
-import { addFirewall, checkFirewall, removeFirewall } from "../firewall/firewall.ts";
+import { addFirewall, checkFirewall, removeFirewall, type TableCache } from "../firewall/firewall.ts";
 import { flushUdpFlows } from "../firewall/flows.ts";
 import { allowLoopback, closeHostPorts } from "../firewall/host-ports.ts";
 import { buildMasqueradeEntries, MASQUERADE } from "../firewall/masquerade.ts";
@@ -33,9 +33,9 @@ export function addEndpointFirewall(kernel: Kernel, files: Files, spec: Endpoint
 }
 
 /** Returns true if all of the endpoint's firewall entries exist. */
-export function hasEndpointFirewall(kernel: Kernel, spec: EndpointFirewallSpec): boolean {
+export function hasEndpointFirewall(kernel: Kernel, spec: EndpointFirewallSpec, cache: TableCache): boolean {
   try {
-    checkFirewall(kernel, buildFirewallEntries(spec));
+    checkFirewall(kernel, buildFirewallEntries(spec), cache);
     return true;
   } catch (error) {
     if (error instanceof NetError && error.code === "not-found") return false;

@@ -1,5 +1,5 @@
 import { hostMac } from "../firewall/mac.ts";
-import type { Kernel, Mac, Operation } from "../kernel/kernel.ts";
+import type { Kernel, Link, Mac, Operation } from "../kernel/kernel.ts";
 import type { Prefix } from "../lib/address.ts";
 import { hasErrno, NetError } from "../lib/error.ts";
 
@@ -37,13 +37,18 @@ export function ensurePair(kernel: Kernel, spec: VethSpec): boolean {
   if (error !== undefined && !hasErrno(error, "EEXIST")) throw error;
   const link = error === undefined ? undefined : kernel.link(name);
   if (link?.alias === endpointAlias(spec.endpoint)) {
-    if (link.up && link.master !== undefined && link.master === kernel.link(spec.bridge)?.index) return false;
+    if (isAttached(spec.endpoint, link, kernel.link(spec.bridge))) return false;
   } else if (error !== undefined) {
     if (link !== undefined) removePartialPair(kernel, name, link.mac, link.alias);
     kernel.apply([buildVethOperation(spec)]);
   }
   attachToBridge(kernel, name, spec);
   return true;
+}
+
+/** Returns true if `link` is the host end of the endpoint's veth pair and is an active port of `bridge`. */
+export function isAttached(endpoint: string, link: Link | undefined, bridge: Link | undefined): boolean {
+  return link?.alias === endpointAlias(endpoint) && link.up && bridge !== undefined && link.master === bridge.index;
 }
 
 /** Returns true if the veth pair exists, even if its container end has moved to another namespace. */

@@ -228,7 +228,10 @@ export class Reconciler {
     }
     // If another network driver uses our IPAM driver, we cannot determine which leases are in use.
     if (networks.some(({ driver: name, ipamDriver }) => ipamDriver === DRIVER && name !== DRIVER)) return;
-    for (const { name } of overlays) {
+    // Leases are checked in the same rotation as endpoints.
+    const deferred = new Set(store.networks().flatMap(({ id, overlay }) => (unchecked.has(id) ? overlay : [])));
+    for (const { id, overlay } of store.networks()) if (!unchecked.has(id)) deferred.delete(overlay);
+    for (const { name } of overlays.filter(({ name }) => !deferred.has(name))) {
       const freed = ipam.collect(name);
       if (freed.length > 0) this.#log.warn("Docker leases given back", { overlay: name, count: freed.length });
     }

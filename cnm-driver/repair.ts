@@ -1,4 +1,5 @@
-import type { Kernel } from "../kernel/kernel.ts";
+import type { TableCache } from "../firewall/firewall.ts";
+import type { Kernel, Link } from "../kernel/kernel.ts";
 import { formatPrefix, type Prefix, parseIp, parsePrefix } from "../lib/address.ts";
 import { messageOf } from "../lib/error.ts";
 import type { Files } from "../lib/files.ts";
@@ -6,7 +7,7 @@ import type { Log } from "../lib/log.ts";
 import { ensureBridge } from "./bridge.ts";
 import type { DockerDriver } from "./driver.ts";
 import { addEndpointFirewall, hasEndpointFirewall } from "./endpoint-firewall.ts";
-import { ensurePair, hasPair } from "./endpoint-link.ts";
+import { ensurePair, hasPair, hostVethName, isAttached } from "./endpoint-link.ts";
 import { buildBridgeSpec } from "./network.ts";
 import { type DockerOverlay, hasLostOverlay, resolveOverlay } from "./overlay.ts";
 import type { EndpointRecord, NetworkRecord } from "./record.ts";
@@ -16,6 +17,13 @@ export interface RepairDependencies {
   readonly files: Files;
   readonly log: Log;
   readonly driver: DockerDriver;
+}
+
+/** Kernel state that one pass reads once for all endpoints. */
+interface PassState {
+  /** The links at the start of the pass. A repair reads its links again. */
+  readonly links: ReadonlyMap<string, Link>;
+  readonly tables: TableCache;
 }
 
 /** Repairs drift in recorded networks and endpoints: bridges, addresses, bridge ports, masquerading and host ports. */
@@ -30,7 +38,7 @@ export class Repairer {
 
   /** Attempts every repair, then throws the first error. */
   pass(overlays: readonly DockerOverlay[]): void {
-    const { driver } = this.#dependencies;
+    const { kernel, driver } = this.#dependencies;
     const problems: string[] = [];
     const attempt = (what: string, action: () => void): void => {
       try {
@@ -39,6 +47,8 @@ export class Repairer {
         problems.push(`${what}: ${messageOf(error)}`);
       }
     };
+    const links = driver.store.endpoints().length === 0 ? [] : kernel.links();
+    const state: PassState = { links: new Map(links.map((link) => [link.name, link])), tables: new Map() };
     const exemptRanges = new Map<string, string>();
     for (const network of driver.store.networks()) {
       // The reconciler removes or reports such a network.
@@ -51,7 +61,7 @@ export class Repairer {
       attempt(`network ${network.id.slice(0, 12)}`, () => this.#repairNetwork(network, overlays));
       for (const endpoint of driver.store.endpoints(network.id)) {
         attempt(`endpoint ${endpoint.id.slice(0, 12)}`, () =>
-          this.#repairEndpoint(network, endpoint, overlays, rangesChanged),
+          this.#repairEndpoint(network, endpoint, overlays, rangesChanged, state),
         );
       }
     }
@@ -78,15 +88,17 @@ export class Repairer {
     endpoint: EndpointRecord,
     overlays: readonly DockerOverlay[],
     rangesChanged: boolean,
+    { links, tables }: PassState,
   ): void {
     const { kernel, log } = this.#dependencies;
     const { mtu, overlayRanges } = resolveOverlay(overlays, network);
-    // A missing veth pair means that the container is gone, so do not recreate it.
-    if (!hasPair(kernel, endpoint.id)) return;
     const { bridge, isolated } = network;
+    const isInSync = isAttached(endpoint.id, links.get(hostVethName(endpoint.id)), links.get(bridge));
+    // A missing veth pair means that the container is gone, so do not recreate it.
+    if (!isInSync && !hasPair(kernel, endpoint.id)) return;
     const spec = { endpoint: endpoint.id, bridge, mac: endpoint.mac, mtu: network.mtu ?? mtu, isolated };
-    const linkRepaired = ensurePair(kernel, spec);
-    const firewallRepaired = this.#repairFirewall(network, endpoint, overlayRanges, rangesChanged);
+    const linkRepaired = !isInSync && ensurePair(kernel, spec);
+    const firewallRepaired = this.#repairFirewall(network, endpoint, overlayRanges, rangesChanged, tables);
     if (linkRepaired || firewallRepaired)
       log.warn("Docker endpoint repaired", { endpoint: endpoint.id.slice(0, 12), bridge });
   }
@@ -97,10 +109,12 @@ export class Repairer {
     endpoint: EndpointRecord,
     overlayRanges: readonly Prefix[],
     rangesChanged: boolean,
+    tables: TableCache,
   ): boolean {
     const { kernel, files } = this.#dependencies;
     const spec = { network, endpoint, overlayRanges };
-    const missing = !hasEndpointFirewall(kernel, spec);
+    const missing = !hasEndpointFirewall(kernel, spec, tables);
+    if (missing) tables.clear();
     if (missing || rangesChanged) addEndpointFirewall(kernel, files, spec);
     return missing;
   }

@@ -110,16 +110,22 @@ export function gcFirewall(
   return removeWhere(kernel, files, tables, staleOwnerFilter(network, valid));
 }
 
+/** The contents of the tables that have been read, for checking many containers. Clear it after any change. */
+export type TableCache = Map<FirewallTable, { readonly chains: readonly string[]; elements?: OwnedElement[] }>;
+
 /** Throws `not-found` for the first chain or element that is missing or has another owner. */
-export function checkFirewall(kernel: Kernel, entries: readonly FirewallEntry[]): void {
+export function checkFirewall(kernel: Kernel, entries: readonly FirewallEntry[], cache: TableCache = new Map()): void {
   for (const entry of entries) {
     const { table, owner, chains } = entry;
-    const existingChains = kernel.nftables.chains(table.family, table.name) ?? [];
+    const contents = cache.get(table) ?? { chains: kernel.nftables.chains(table.family, table.name) ?? [] };
+    cache.set(table, contents);
+    const existingChains = contents.chains;
     const missingChain = [...table.chains, ...chains].find(({ name }) => !existingChains.includes(name));
     if (missingChain !== undefined) throw missingEntryError(entry, `chain ${missingChain.name}`);
-    const existingElements = readTable(kernel.nftables, table, existingChains);
-    const [ownElements, otherOwnersElements] = partition(existingElements, belongsTo(owner));
-    const own = new Set(ownElements.map(elementIdentity));
+    contents.elements ??= readTable(kernel.nftables, table, existingChains);
+    const own = new Set(contents.elements.filter(belongsTo(owner)).map(elementIdentity));
+    if (entry.elements.every((element) => own.has(elementIdentity(element)))) continue;
+    const [, otherOwnersElements] = partition(contents.elements, belongsTo(owner));
     const onOtherNetworks = otherOwnersElements.filter(({ comment }) => isSameContainer(comment, ownerComment(owner)));
     const absent = omitElements(entry, onOtherNetworks).elements.find((element) => !own.has(elementIdentity(element)));
     if (absent !== undefined) throw missingEntryError(entry, table.describe(absent));

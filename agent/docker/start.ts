@@ -2,6 +2,7 @@ import type { Attachment, AttachmentObserver } from "../../cnm-driver/attachment
 import { DockerDriver, type DriverDependencies } from "../../cnm-driver/driver.ts";
 import { createDockerEngine } from "../../cnm-driver/engine.ts";
 import { forgetNeighbors } from "../../cnm-driver/neighbors.ts";
+import type { DockerOverlay } from "../../cnm-driver/overlay.ts";
 import { type NetworkDelay, Reconciler } from "../../cnm-driver/reconcile.ts";
 import { Repairer } from "../../cnm-driver/repair.ts";
 import { openPluginSocket, type PluginSocket } from "../../cnm-driver/socket.ts";
@@ -101,9 +102,8 @@ class Service implements DockerService {
    * One loop repairs the kernel state, and the other reconciles networks with Docker. The loops are separate so that an
    * unresponsive Docker engine cannot delay kernel repairs.
    */
-  readonly #loops: readonly Loop[];
+  readonly #loops: readonly [repair: Loop, reconcile: Loop];
   readonly #forgetNeighbors: (overlay: string, addresses: readonly string[]) => void;
-  #overlaysKey = "";
   /** The static addresses that were routed to other nodes after the last overlay pass. Undefined before the first. */
   #remoteAddresses: ReadonlySet<string> | undefined;
 
@@ -148,11 +148,18 @@ class Service implements DockerService {
   overlayApplied({ cluster, node, networks }: AppliedOverlay): void {
     this.#followStaticAddresses(cluster, node);
     const overlays = buildDockerOverlays(cluster, node, networks);
-    const key = JSON.stringify(overlays, (_key, value) => (typeof value === "bigint" ? String(value) : value));
-    if (key === this.#overlaysKey) return;
-    this.#overlaysKey = key;
+    const previous = this.#driver.overlays.current();
+    if (Bun.deepEquals(overlays, previous)) return;
     this.#driver.overlays.set(overlays);
-    for (const loop of this.#loops) loop.requestUrgently();
+    // Each pass covers all networks, so it skips the rate limit only if the change gives it work to do.
+    const request = (loop: Loop, isAffected: (overlay: DockerOverlay) => boolean): void => {
+      if (Bun.deepEquals(overlays.filter(isAffected), previous?.filter(isAffected))) loop.request();
+      else loop.requestUrgently();
+    };
+    const [repair, reconcile] = this.#loops;
+    const inUse = new Set(this.#driver.store.networks().map(({ overlay }) => overlay));
+    request(repair, ({ name }) => inUse.has(name));
+    request(reconcile, ({ project }) => project === undefined);
   }
 
   /** If an address has moved to or from another node, the local containers have cached the wrong MAC address. */
