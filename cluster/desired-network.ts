@@ -1,5 +1,6 @@
 import type { Cancel } from "../lib/clock.ts";
 import { messageOf, NetError } from "../lib/error.ts";
+import { memoWeak } from "../lib/memo.ts";
 import type { Tunnel } from "../overlay/leader/fact-body.ts";
 import { type OverlayNetwork, parseOverlayNetwork } from "../overlay/leader/network.ts";
 import { requireOverlaysFit } from "../overlay/leader/overlay-entries.ts";
@@ -14,6 +15,11 @@ import type { DefinitionReader } from "./definition/record-set.ts";
 export interface NetworkChange {
   readonly vtep?: VtepSpec | undefined;
   readonly overlays: ReadonlyMap<string, OverlaySpec | undefined>;
+}
+
+export interface NetworkSpecs {
+  readonly vtep: VtepSpec;
+  readonly overlays: ReadonlyMap<string, OverlaySpec>;
 }
 
 export interface ResolvedNetwork {
@@ -62,6 +68,9 @@ export function resolveNetwork(definition: DefinitionReader, inForce: OverlayNet
     const next = spec ?? (before?.enabled === true ? { ...before, enabled: false } : undefined);
     if (!Bun.deepEquals(next, before)) overlays.set(name, next);
   }
+  if (overlays.size === 0 && (vtep === undefined || Bun.deepEquals(vtep, toSpecs(inForce).vtep))) {
+    return { network: inForce, conflicts: [] };
+  }
   try {
     return { network: changeNetwork(inForce, { vtep, overlays }), conflicts: [] };
   } catch {
@@ -105,12 +114,12 @@ export function changeNetwork(
 }
 
 /** Splits a configuration into the canonical values of its records. */
-export function toSpecs(network: OverlayNetwork): { vtep: VtepSpec; overlays: Map<string, OverlaySpec> } {
+export const toSpecs = memoWeak((network: OverlayNetwork): NetworkSpecs => {
   const { overlays, ...vtep } = serializeNetwork(network) as VtepSpec & {
     overlays: (OverlaySpec & { name: string })[];
   };
   return { vtep, overlays: new Map(overlays.map(({ name, ...spec }) => [name, spec])) };
-}
+});
 
 export function storeNetworkChange(definition: ClusterDefinition, { vtep, overlays }: NetworkChange): void {
   if (vtep !== undefined) definition.put(vtepKind, VTEP_KEY, vtep);

@@ -27,10 +27,11 @@ export function reverseZones({ ip, length }: Prefix): Name[] {
   const labels = Math.max(1, Math.ceil(length / bits));
   const count = 2 ** Math.max(0, labels * bits - length);
   const first = (ip.value >> BigInt(width - length)) << BigInt(width - length);
-  return Array.from({ length: count }, (_, index) => {
-    const value = first + (BigInt(index) << BigInt(width - labels * bits));
-    return reverseLabels({ family: ip.family, value }, labels);
-  });
+  // The zones differ only in their first label.
+  const [label = "", ...parent] = reverseLabels({ family: ip.family, value: first }, labels).split(".");
+  const [radix, suffix] = [ip.family === 4 ? 10 : 16, parent.join(".")];
+  const start = Number.parseInt(label, radix);
+  return Array.from({ length: count }, (_, index) => `${(start + index).toString(radix)}.${suffix}`);
 }
 
 /** The first `count` labels of an address, least significant first. */

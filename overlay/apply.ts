@@ -179,10 +179,12 @@ class Reconciler implements OverlayReconciler {
     if (desired.scope.isTunnelOnly) return "absent";
     const wanted = desired.isolation.join("\n");
     if (wanted === "") return hasTable(this.#options.kernel, ISOLATION_TABLE) ? "differs" : "absent";
+    // A listing is expensive with hundreds of overlays, and cannot match if the commands have changed.
+    if (this.#isolation?.commands !== wanted) return "differs";
     try {
       const listing = this.#listIsolationTable();
       if (listing === undefined) return "absent";
-      return this.#isolation?.commands === wanted && this.#isolation.listing === listing ? "fits" : "differs";
+      return this.#isolation.listing === listing ? "fits" : "differs";
     } catch {
       // The attempt to set up the table reports the error.
       return "differs";
