@@ -10,8 +10,9 @@ import { memoryOf } from "./single-agent.ts";
 /** Covers the passes that follow a change. */
 const SETTLE_MS = 5000;
 /** A multiple of the agent's usual polling intervals, and of the interval of its idle garbage collection. */
-const IDLE_MS = 20_000;
+const IDLE_MS = 10_000;
 const AT_ONCE = 4;
+const POST_NETWORK_CHANGE = ["curl", "-fsS", "-HContent-Type:application/json", "127.0.0.1:62080/v1/networks", "-d"];
 const MAX_RSS_MB = 256;
 const MAX_DESCRIPTORS_PER_CONTAINER = 5;
 /** Allows for pooled connections to Docker. */
@@ -68,7 +69,7 @@ async function measure(host: DockerHost, count: number): Promise<Measurement[]> 
   const removed = await timeEach(`Remove all, ${AT_ONCE} at once`, AT_ONCE, async (name) => {
     await host.removeContainer(`${name}-db`);
     await host.call("DELETE", `/networks/${name}`);
-    await host.bare.must(`dcos-net network rm ${name}`);
+    await host.bare.machine.must([...POST_NETWORK_CHANGE, JSON.stringify({ action: "delete", name })]);
   });
   await requireNames(host, 0);
   const after = await measureIdle(host, agent);
