@@ -1,12 +1,13 @@
 import { readdirSync, readFileSync, readlinkSync } from "node:fs";
+import { join } from "node:path";
 import type { BareHost } from "../support/bare-hosts.ts";
 import { type DockerEngine, NEWER_DOCKER, newerDockerMissing } from "../support/docker-engines.ts";
 import { IMAGE, OWN_LINKS } from "../support/docker-node.ts";
 import { ROOTFS_TAR, writeImage } from "../support/peer-image.ts";
 import { HANG_MS, retry } from "../support/wait.ts";
 
-/** The resolver in each host's resolv.conf. A benchmark that needs it must start it. */
-export const LAN_RESOLVER = "192.168.7.1";
+/** The resolver in each host's resolv.conf. */
+const LAN_RESOLVER = "192.168.7.1";
 /** Matches Nice= in the agent's systemd unit. */
 const AGENT_NICE = -10;
 const PROGRAMS = ["containerd", "runc", "busybox", "curl"];
@@ -18,6 +19,12 @@ export function findMissingPrerequisite(engine: DockerEngine): string | undefine
   if (programs.length > 0) return `not installed: ${programs.join(", ")}`;
   if (engine === NEWER_DOCKER) return newerDockerMissing();
   return engine.release === 0 ? "not installed: dockerd" : undefined;
+}
+
+/** Starts the hosts' upstream resolver. Without it, the agents report that external names do not resolve. */
+export async function startLanResolver(host: BareHost): Promise<void> {
+  await host.must(`ip address add ${LAN_RESOLVER}/24 dev eth0`);
+  await host.machine.start([process.execPath, join(import.meta.dir, "../support/docker-dns.ts"), LAN_RESOLVER]);
 }
 
 /**

@@ -3,7 +3,7 @@ import { bareHosts } from "../support/bare-hosts.ts";
 import { DOCKER } from "../support/docker-engines.ts";
 import { retry } from "../support/wait.ts";
 import { cpuTimeMs } from "./dns-tools.ts";
-import { DockerHost, findMissingPrerequisite, timeMs } from "./docker-host.ts";
+import { DockerHost, findMissingPrerequisite, startLanResolver, timeMs } from "./docker-host.ts";
 import { type Benchmark, type Measurement, summarize } from "./measurement.ts";
 import { memoryOf } from "./single-agent.ts";
 
@@ -37,6 +37,7 @@ export const MANY_NETWORKS: Benchmark = {
     const hosts = await bareHosts(DOCKER.directories);
     try {
       const host = await DockerHost.start(hosts.a);
+      await startLanResolver(hosts.b);
       await host.startAgent("init");
       return await measure(host, count);
     } finally {

@@ -1,9 +1,8 @@
 import { statSync } from "node:fs";
-import { join } from "node:path";
 import { bareHosts } from "../support/bare-hosts.ts";
 import { DOCKER, type DockerEngine, NEWER_DOCKER } from "../support/docker-engines.ts";
 import { retry } from "../support/wait.ts";
-import { DockerHost, findMissingPrerequisite, LAN_RESOLVER, timeMs } from "./docker-host.ts";
+import { DockerHost, findMissingPrerequisite, startLanResolver, timeMs } from "./docker-host.ts";
 import { LookupClient } from "./lookup-client.ts";
 import { type Benchmark, type Compared, type Measurement, p99, summarize } from "./measurement.ts";
 import { paired } from "./paired.ts";
@@ -55,8 +54,7 @@ function benchmark(name: string, engine: DockerEngine): Benchmark {
 }
 
 async function formCluster(a: DockerHost, b: DockerHost): Promise<void> {
-  await b.bare.must(`ip address add ${LAN_RESOLVER}/24 dev eth0`);
-  await b.bare.machine.start([process.execPath, join(import.meta.dir, "../support/docker-dns.ts"), LAN_RESOLVER]);
+  await startLanResolver(b.bare);
   const token = /dcosnet-[0-9a-f]+/.exec(await a.startAgent("init"))?.[0];
   await b.startAgent(`join ${a.bare.address} --token ${token}`);
   for (const host of [a, b]) await host.createClusterNetwork(CLUSTER_NETWORK);
