@@ -1,4 +1,5 @@
 import { expect } from "chai";
+import { SEARCH_DOMAIN } from "../../bin/netavark/names.ts";
 import { SHORT_NAME_DOMAIN } from "../../lib/container-records.ts";
 import { type BareHost, type BareHosts, bareHosts } from "../support/bare-hosts.ts";
 import { byLevel, IS_FULL } from "../support/level.ts";
@@ -198,7 +199,19 @@ for (const runtime of byLevel([PODMAN_4], [PODMAN_4, PODMAN_5, NERDCTL_RUNTIME])
       await remote.expectRecord("shop_db", "lost", "");
     });
 
-    if (runtime !== PODMAN_5) {
+    if (runtime === PODMAN_5) {
+      it("have long names only on open networks", async () => {
+        await local.serve("public", "--network dcos");
+        await remote.expectAnswer("open", `public.${SEARCH_DOMAIN}`, "public");
+        expect(await remote.dig("open", `shop-web.${SEARCH_DOMAIN} shop_web.${SEARCH_DOMAIN}`)).to.equal("");
+      });
+
+      it("leave an explicit DNS server alone on a network without DNS", async () => {
+        await local.do("network create --driver dcos --disable-dns --opt overlay=shop plain");
+        const text = await local.runOnce(`--network plain --dns ${hosts.b.address}`, "cat /etc/resolv.conf");
+        expect(text.match(/^nameserver .*/gm)).to.deep.equal([`nameserver ${hosts.b.address}`]);
+      });
+    } else {
       it("leave an explicit DNS server alone", async () => {
         const text = await local.runOnce(`--network shop --dns ${hosts.b.address}`, "cat /etc/resolv.conf");
         expect(text.match(/^nameserver .*/gm)).to.deep.equal([`nameserver ${hosts.b.address}`]);
