@@ -94,7 +94,7 @@ export class IpamDriver {
   releaseAddress(body: ConfigObject): object {
     const { poolId, address } = readReleaseAddress(body);
     const { overlay } = parsePoolId(poolId);
-    this.#release(overlay, address);
+    this.release(overlay, address);
     this.#dependencies.history.recordRelease(overlay, address);
     this.#dependencies.onRelease(overlay, address);
     return {};
@@ -185,6 +185,10 @@ export class IpamDriver {
     if (pool.flat !== undefined) {
       requireStaticAddress(overlay, pool.flat, address);
       this.#dependencies.removeDeadEndpoints(overlay.name, [formatIp(address)]);
+      if (this.#dependencies.isInUse(overlay.name, address)) {
+        const said = "another container on this node has the address, or it is an auxiliary address";
+        throw new NetError("conflict", { tried: `assign ${formatIp(address)} in network ${overlay.name}`, said });
+      }
     }
     this.#reclaimAbandoned(overlay.name, address);
     const store = openLeaseStore(this.#dependencies.leaseLocation, overlay.name, pool.pool.ip.family);
@@ -240,10 +244,11 @@ export class IpamDriver {
     const { leaseLocation: location, clock, isInUse } = this.#dependencies;
     const written = openLeaseStore(location, overlay, address.family).writtenAt(address);
     if (written === undefined || isInUse(overlay, address) || !isOld(written, clock.now(), ABANDONED_MS)) return;
-    this.#release(overlay, address);
+    this.release(overlay, address);
   }
 
-  #release(overlay: string, address: Ip): void {
+  /** Releases the lease of an address, regardless of its owner. */
+  release(overlay: string, address: Ip): void {
     openLeaseStore(this.#dependencies.leaseLocation, overlay, address.family).lockedIfPresent((leases) => {
       for (const lease of leases.all()) if (equalIp(lease.ip, address)) leases.release(lease);
     });

@@ -47,7 +47,7 @@ export interface NetworkDependencies extends HostPortContext {
   readonly clock: Clock;
   readonly store: DockerStore;
   /** Manages the leases of networks that do not use the dcos IPAM driver. */
-  readonly leases: Pick<IpamDriver, "assign" | "hold" | "drop" | "removeEmptyStores">;
+  readonly leases: Pick<IpamDriver, "assign" | "hold" | "drop" | "release" | "removeEmptyStores">;
   readonly history: AddressHistory;
   readonly sandboxes: Sandboxes;
   /** Creates a cluster network and returns the node's overlays once they include it. */
@@ -122,6 +122,9 @@ export class NetworkDriver {
     } finally {
       this.#saving.delete(record.id);
     }
+    // The cluster reserves a flat network's auxiliary addresses, and their leases would be counted as containers.
+    const reserved = record.isFlat === true ? record.pools.flatMap(({ aux }) => aux) : [];
+    for (const address of reserved) this.#dependencies.leases.release(record.overlay, parseIp(address));
     return {};
   }
 

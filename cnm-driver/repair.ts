@@ -76,7 +76,7 @@ export class Repairer {
     if (ensureBridge(kernel, buildBridgeSpec(network, overlay.mtu))) {
       log.warn("Docker bridge repaired", { bridge: network.bridge, overlay: overlay.name });
     }
-    if (network.isLocal === true) return;
+    if (network.isLocal === true || network.isFlat === true) return;
     for (const { pool, gateway, aux } of network.pools) {
       const own = { pool: parsePrefix(pool), gateway: parseIp(gateway) };
       for (const address of aux) driver.ipam.keep(overlay.name, { ...own, range: own.pool }, parseIp(address));

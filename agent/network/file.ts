@@ -21,6 +21,7 @@ import type { FeatureContext } from "../feature.ts";
 import { publishedCount } from "./changes.ts";
 import { changesAccess } from "./plan.ts";
 import { networkInEffect } from "./report.ts";
+import { requireUnusedAddresses } from "./static-addresses.ts";
 
 const POLL_MS = 500;
 /**
@@ -148,10 +149,13 @@ export class NetworkFile {
       const tried = `change network ${name}`;
       // A master with an older release could not read the allocation store.
       if (spec?.closed) requireLeader(source, tried);
+      if (spec !== undefined)
+        requireUnusedAddresses(source, name, applied.get(name)?.static ?? [], spec.static ?? [], tried);
       if (!changesAccess(applied.get(name), spec)) continue;
       if (records.values().every(({ id, subnets }) => !subnets.has(name) || publishedCount(source, id, name) === 0))
         continue;
-      const said = "closed, internal and project can change only while all nodes report no containers on the network";
+      const said =
+        "closed, internal, project and a flat network's layout can change only while all nodes report no containers on the network";
       throw new NetError("busy", { tried, said, remedy: "remove the containers" });
     }
   }

@@ -61,6 +61,7 @@ export function listNetworkRanges({ vtepSubnet, vtepSubnet6, overlays }: Overlay
 /** Returns true if the change affects how Docker networks and containers on the overlay are set up. */
 export function changesAccess(before: OverlaySpec | undefined, after: OverlaySpec | undefined): boolean {
   if (before === undefined || after === undefined) return false;
+  if (after.gateway !== undefined && before.subnet !== after.subnet) return true;
   return !Bun.deepEquals(pickClosedKeys({ ...before, static: [] }), pickClosedKeys({ ...after, static: [] }));
 }
 

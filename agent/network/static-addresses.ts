@@ -6,7 +6,7 @@ import { pollUntil } from "../../lib/poll.ts";
 import type { Overlay } from "../../overlay/cluster.ts";
 import type { FeatureContext } from "../feature.ts";
 
-/** If the container was just stopped on another node, its endpoint may not have been withdrawn yet. */
+/** The view lags if the container was just stopped on another node, or if this node has just booted. */
 const RELEASE_WAIT_MS = 2000;
 
 /** Rejects if a container on this node cannot have the static address. An unreachable node's container is ignored. */
@@ -24,7 +24,7 @@ export async function checkStaticAddress(
     listStaticHolders(source.facts.view.snapshot().endpoints.values(), [{ name, static: [address] }]).find(
       ({ node }) => node !== source.self.id,
     );
-  await pollUntil(clock, RELEASE_WAIT_MS, () => findHolder() === undefined);
+  await pollUntil(clock, RELEASE_WAIT_MS, () => source.isSettled && findHolder() === undefined);
   const holder = findHolder();
   if (holder === undefined) return;
   const said = `container ${describeHolder(source, holder)} has the address`;

@@ -66,7 +66,8 @@ function buildOverlayNetwork({ files }: App, config: Config, request: PodmanNetw
   const tried = `create network ${request.name} on overlay ${overlay}`;
   const cni = readOverlayConfig(files, config.cni_dir, overlay);
   if (cni === undefined) {
-    const reason = "this host has no such overlay";
+    const reason =
+      "this host has no such overlay, or only Docker can use it because it is flat or belongs to a project";
     throw new NetError("not-found", {
       tried,
       said: reason,

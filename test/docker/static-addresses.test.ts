@@ -23,8 +23,12 @@ const service = (name: string, network: object) => ({
 });
 const project = (more: object = {}, subnet = "172.20.0.0/24") =>
   JSON.stringify({
-    services: { dns: service("dns", { ipv4_address: DNS }), web: service("web", {}), ...more },
-    networks: { lan: { ipam: { config: [{ subnet }] } } },
+    services: {
+      dns: service("dns", { ipv4_address: DNS }),
+      web: { ...service("web", {}), ports: ["8080:80"] },
+      ...more,
+    },
+    networks: { lan: { ipam: { config: [{ subnet, aux_addresses: { printer: "172.20.0.5" } }] } } },
   });
 
 const fetchFrom = async (host: BareHost, container: string, target: string): Promise<string> =>
@@ -81,13 +85,21 @@ function testProject(getHosts: () => BareHosts, program: string): void {
     await a.must("docker network rm other");
   });
 
-  it("reaches a static address on another host, with the file's prefix and gateway", async () => {
+  it("keeps Docker from selecting the range for another network", async () => {
     for (const host of [b, a]) await host.must(command("prepare"));
+    const create = "for n in 1 2 3 4; do docker network create auto$n; done";
+    const addresses = await a.must(`${create}; ip address; docker network rm auto1 auto2 auto3 auto4`);
+    expect(addresses).to.include("172.21.0.1/16").but.not.include("172.20.0.1/16");
+  });
+
+  it("reaches a static address on another host, with the file's prefix and gateway", async () => {
     await a.must(compose("up --detach dns"));
     await b.must(compose("up --detach web"));
     expect(await addressOf(a, "dns")).to.equal(DNS);
     for (const target of [DNS, "dns"]) await expectAnswer(b, "web", target, "dns");
     await expectAnswer(a, "dns", await addressOf(b, "web"), "web");
+    await expectAnswer(a, "dns", `${b.address}:8080`, "web");
+    await retry(async () => expect(await a.must("dcos-net network ls")).to.match(/hole_lan .* 2 +2\n/));
     const routes = await b.must("nsenter -n -t $(docker inspect -f '{{.State.Pid}}' web) ip route");
     expect(routes).to.match(/^default via 172\.20\.0\.1 .*\n172\.20\.0\.0\/24 dev eth0 /);
     for (const host of [a, b]) await expectInSync(host);
@@ -106,6 +118,8 @@ function testProject(getHosts: () => BareHosts, program: string): void {
     expect(stderr).to.include("container dns on node-a has the address");
     const run = await b.type("docker run --rm --network hole_lan --ip 172.20.0.9 httpd");
     expect(run.stderr).to.include("run `dcos-net compose prepare` again");
+    const auxiliary = await b.type("docker run --rm --network hole_lan --ip 172.20.0.5 httpd");
+    expect(auxiliary.stderr).to.include("auxiliary address");
   });
 
   it("follows the service to the client's host and back", async () => {
@@ -199,6 +213,10 @@ function testNetwork(getHosts: () => BareHosts): void {
     expect(await addressOf(b, "app")).to.match(/^172\.21\.0\.1(29|31)$/);
     for (const target of ["172.21.0.1", "db"]) await expectAnswer(b, "app", target, "db");
     expect(await b.must("ip -brief address show d-flat")).to.include("172.21.0.254/24");
+  });
+
+  it("is unknown to Podman", async () => {
+    expect(await getHosts().b.refused("podman run --rm --network flat busybox true")).to.match(/flat.*not found/);
   });
 
   it("reports a node's exhausted share", async () => {

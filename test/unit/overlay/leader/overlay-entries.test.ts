@@ -69,6 +69,7 @@ describe("closed overlays", () => {
     const entry = findOverlayAssignment(publish(mixed, 3).bodies[2], "shop_back");
     expect(entry).to.include({ closed: true, dockerBridge: false }).and.not.to.have.any.keys("subnet", "subnet6");
     expect(entry?.refusal).to.include("all 2 subnets of 10.2.0.0/23 are allocated");
+    expect(entry?.refusal).to.include("--subnet 10.2.0.0/22");
   });
 
   it("keep their keys in backups and nodes files", () => {
