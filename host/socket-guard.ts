@@ -1,4 +1,5 @@
 import { closeSync, readlinkSync } from "node:fs";
+import { openHeartbeat } from "../kernel/heartbeat.ts";
 import type { Files } from "../lib/files.ts";
 import { executable } from "./self.ts";
 import { listBoundSockets } from "./socket-table.ts";
@@ -8,7 +9,9 @@ import { listBoundSockets } from "./socket-table.ts";
 
 export interface SocketGuard {
   readonly pid: number;
-  /** Ends the guard without running its command. */
+  /** Shows that this process is not hung. Returns false if the guard has run its command or has died. */
+  beat(): boolean;
+  /** Ends the guard without running its command, or stops the command if it is already running. */
   release(): Promise<void>;
 }
 
@@ -21,24 +24,37 @@ export interface SocketGuardOptions {
   /** The file that the command reads on its standard input. If the file is missing, the command does not run. */
   readonly input: string;
   readonly env: Record<string, string | undefined>;
+  /** If set, the command also runs if `beat` is not called for this long. */
+  readonly hangSeconds?: number;
 }
 
-/** The guard blocks on a pipe that closes when this process dies. A shell needs far less memory than Bun. */
-const SCRIPT = 'read -r _; input=$1; shift; [ ! -f "$input" ] || exec "$0" "$@" <"$input"';
+/** The guard reads heartbeats until this process dies or the read times out. A shell needs far less memory than Bun. */
+const SCRIPT = 'while read -r _; do :; done; input=$1; shift; [ ! -f "$input" ] || exec "$0" "$@" <"$input"';
 
-export function startSocketGuard({ files, ports, command, input, env }: SocketGuardOptions): SocketGuard {
-  const guard = Bun.spawn(["/bin/sh", "-c", SCRIPT, executable(), input, ...command], {
-    cwd: "/",
-    env,
-    // The command may outlive the terminal or the pipe that this process writes to.
-    stdio: ["pipe", "ignore", "ignore", ...findOwnSockets(files, ports).descriptors],
-    detached: true,
-  });
+export function startSocketGuard(options: SocketGuardOptions): SocketGuard {
+  const { files, ports, command, input, env, hangSeconds = 0 } = options;
+  const [heartbeat, guard] = openHeartbeat(hangSeconds, (stdin) =>
+    Bun.spawn(["/bin/sh", "-c", SCRIPT, executable(), input, ...command], {
+      cwd: "/",
+      env,
+      // The command may outlive the terminal or the pipe that this process writes to.
+      stdio: [stdin, "ignore", "ignore", ...findOwnSockets(files, ports).descriptors],
+      detached: true,
+    }),
+  );
   return {
     pid: guard.pid,
+    beat: heartbeat.beat,
     async release() {
-      guard.kill("SIGKILL");
-      await guard.exited;
+      if (heartbeat.beat()) {
+        guard.kill("SIGKILL");
+        await guard.exited;
+      } else {
+        // The command may be serving, and needs time to answer its pending queries.
+        guard.kill("SIGTERM");
+        guard.unref();
+      }
+      heartbeat.close();
     },
   };
 }

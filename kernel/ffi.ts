@@ -24,6 +24,7 @@ const SYSCALL_NUMBERS = {
   bind: [49, 200],
   connect: [42, 203],
   getsockname: [51, 204],
+  socketpair: [53, 199],
   setsockopt: [54, 208],
   getsockopt: [55, 209],
   fcntl: [72, 25],

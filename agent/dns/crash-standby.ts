@@ -1,41 +1,53 @@
-import type { AgentDns } from "../../dns/agent-dns.ts";
+import type { AgentDns, Handover } from "../../dns/agent-dns.ts";
 import { formatEndpoint } from "../../dns/endpoint.ts";
 import type { Config } from "../../host/config.ts";
 import { type SocketGuard, startSocketGuard } from "../../host/socket-guard.ts";
 import { crashRecordsPath, stopStandby } from "../../host/standby.ts";
-import { systemClock } from "../../lib/clock.ts";
+import { type Cancel, systemClock } from "../../lib/clock.ts";
 import { messageOf } from "../../lib/error.ts";
+import { every } from "../../lib/every.ts";
 import type { Files } from "../../lib/files.ts";
 import type { Log } from "../../lib/log.ts";
-import { waitAtMost } from "../../lib/time-limit.ts";
 import { failoverEnvironment } from "./failover.ts";
 import { writeHandover } from "./handover.ts";
 
-const MIN_PAUSE_MS = 1000;
+/** Interval between heartbeats, and the minimum interval between saves. */
+const TICK_MS = 1000;
+/** Resolvers retry after 5 s by default, so the standby responder is ready for the first retry. */
+const HANG_SECONDS = 3;
 const MAX_PAUSE_MS = 30_000;
 /** The pause after saving the records, as a multiple of the time that it took. It limits the CPU use. */
 const SAVE_BACKOFF = 50;
+/** How long after this agent's start the previous agent's standby responder may still appear. */
+const LATE_STANDBY_MS = 30_000;
 
 export interface CrashStandbyOptions {
   readonly dns: AgentDns;
   readonly config: Config;
   readonly files: Files;
   readonly log: Log;
+  /** Returns a number that changes with the short names, or undefined if no local container uses them. */
+  readonly shortNamesRevision: () => number | undefined;
+  readonly buildHandover: () => Handover;
 }
 
 /**
- * Arranges for the standby responder to start if the agent dies. On a DC/OS host, a restart can take many seconds, and
- * the resolv.conf generator removes the host's name servers if they do not answer.
+ * Arranges for the standby responder to start if the agent dies, on two kinds of hosts:
+ * - On a DC/OS host, a restart can take many seconds, and the resolv.conf generator removes the host's name servers if
+ *   they do not answer.
+ * - On a host whose containers use short names, all their queries pass through the agent. There, the standby responder
+ *   also starts if the agent hangs.
  */
 export class CrashStandby {
   readonly #options: CrashStandbyOptions;
   readonly #path: string;
-  readonly #stopRequested = Promise.withResolvers<void>();
-  readonly #loop: Promise<void>;
-  #isStopped = false;
+  readonly #cancelTicks: Cancel;
+  readonly #startedAt = systemClock.monotonic();
+  #update: Promise<void> | undefined;
+  #nextUpdateAt = 0;
   #guard: SocketGuard | undefined;
-  /** Identify the content of the saved file, and the addresses whose sockets the guard holds. */
-  #saved = "";
+  /** Identify the content of the saved file, and the guard's settings. `#saved` is empty if there is no file. */
+  #saved = "unknown";
   #guarded = "";
   #problem: string | undefined;
 
@@ -43,35 +55,66 @@ export class CrashStandby {
   constructor(options: CrashStandbyOptions) {
     this.#options = options;
     this.#path = crashRecordsPath(options.config.run_dir);
-    this.#loop = this.#run();
+    this.#cancelTicks = every(systemClock, TICK_MS, () => this.#tick());
+    this.#startUpdate();
   }
 
   /** Call this before the agent closes its sockets. */
   async stop(): Promise<void> {
-    this.#isStopped = true;
-    this.#stopRequested.resolve();
-    await this.#loop;
-    await this.#guard?.release();
-    for (const path of [this.#path, `${this.#path}.part`]) this.#options.files.remove(path);
+    this.#cancelTicks();
+    await this.#update;
+    await this.#disarm();
   }
 
-  async #run(): Promise<void> {
-    const { log } = this.#options;
-    while (!this.#isStopped) {
-      const start = systemClock.monotonic();
-      try {
-        await this.#save();
-        await this.#renewGuard();
-        this.#problem = undefined;
-      } catch (error) {
-        const problem = messageOf(error);
-        if (problem !== this.#problem) log.warn("cannot prepare the DNS standby responder for a crash", { problem });
-        this.#problem = problem;
-      }
-      const pauseMs = Math.max(MIN_PAUSE_MS, SAVE_BACKOFF * (systemClock.monotonic() - start));
-      await waitAtMost(Math.min(pauseMs, MAX_PAUSE_MS), this.#stopRequested.promise);
-      if (!this.#isStopped) this.#stopLateStandby();
+  #tick(): void {
+    const now = systemClock.monotonic();
+    if (this.#guard?.beat() === false) {
+      this.#options.log.warn("the agent was unresponsive, or its DNS guard process was killed");
+      void this.#releaseGuard();
+      this.#nextUpdateAt = 0;
     }
+    if (this.#guard !== undefined || now - this.#startedAt < LATE_STANDBY_MS) this.#stopLateStandby();
+    if (now >= this.#nextUpdateAt) this.#startUpdate();
+  }
+
+  #startUpdate(): void {
+    const start = systemClock.monotonic();
+    this.#update ??= this.#reconcile().finally(() => {
+      const end = systemClock.monotonic();
+      this.#nextUpdateAt = end + Math.min(MAX_PAUSE_MS, SAVE_BACKOFF * (end - start));
+      this.#update = undefined;
+    });
+  }
+
+  async #reconcile(): Promise<void> {
+    const { config, log, shortNamesRevision } = this.#options;
+    try {
+      const revision = shortNamesRevision();
+      if (revision === undefined && config.migration_mode === "none") await this.#disarm();
+      else {
+        await this.#save(revision);
+        await this.#renewGuard(revision === undefined ? 0 : HANG_SECONDS);
+      }
+      this.#problem = undefined;
+    } catch (error) {
+      const problem = messageOf(error);
+      if (problem !== this.#problem) log.warn("cannot prepare the DNS standby responder for a crash", { problem });
+      this.#problem = problem;
+    }
+  }
+
+  async #disarm(): Promise<void> {
+    await this.#releaseGuard();
+    if (this.#saved === "") return;
+    for (const path of [this.#path, `${this.#path}.part`]) this.#options.files.remove(path);
+    this.#saved = "";
+  }
+
+  async #releaseGuard(): Promise<void> {
+    const guard = this.#guard;
+    this.#guard = undefined;
+    this.#guarded = "";
+    await guard?.release();
   }
 
   /** After a quick restart, the previous agent's standby responder can start later than this agent. */
@@ -84,14 +127,15 @@ export class CrashStandby {
     }
   }
 
-  async #save(): Promise<void> {
-    const { dns, files } = this.#options;
-    const [handover, { zones }] = [dns.handover(), dns.names];
-    const version = `${zones.revision} ${Bun.inspect(handover, { depth: 8 })}`;
+  async #save(shortNamesRevision: number | undefined): Promise<void> {
+    const { dns, files, buildHandover } = this.#options;
+    const { zones } = dns.names;
+    const version = `${zones.revision} ${shortNamesRevision} ${Bun.inspect(dns.handover(), { depth: 8 })}`;
     if (version === this.#saved) return;
     const part = `${this.#path}.part`;
+    this.#saved = "unknown";
     files.write(part, "");
-    await writeHandover(handover, zones, async (text) => {
+    await writeHandover(buildHandover(), zones, async (text) => {
       files.append(part, text);
       // Let the agent answer queries between batches.
       await Bun.sleep(0);
@@ -100,11 +144,11 @@ export class CrashStandby {
     this.#saved = version;
   }
 
-  async #renewGuard(): Promise<void> {
+  async #renewGuard(hangSeconds: number): Promise<void> {
     const { dns, files, config } = this.#options;
     const bound = dns.server.bound().map(({ ip, udpPort }) => ({ ip, port: udpPort }));
-    const addresses = bound.map(formatEndpoint).join();
-    if (addresses === this.#guarded) return;
+    const guarded = `${hangSeconds} ${bound.map(formatEndpoint).join()}`;
+    if (guarded === this.#guarded) return;
     const previous = this.#guard;
     this.#guard = startSocketGuard({
       files,
@@ -112,8 +156,9 @@ export class CrashStandby {
       command: ["dns", "linger", "--run-dir", config.run_dir],
       input: this.#path,
       env: failoverEnvironment(config),
+      hangSeconds,
     });
-    this.#guarded = addresses;
+    this.#guarded = guarded;
     await previous?.release();
   }
 }

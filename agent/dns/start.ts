@@ -46,6 +46,8 @@ export interface DnsCompanion {
   takeOver(): Promise<void>;
   /** Returns undefined if there is no container to serve. */
   handover(): SandboxHandover | undefined;
+  /** Returns a number that changes whenever the handover does, or undefined if there is no container. Must be cheap. */
+  revision(): number | undefined;
   /** Stops serving. On a restart, the standby responder is already running. */
   release(): Promise<void>;
 }
@@ -181,8 +183,14 @@ export class RunningDns implements RunningFeature {
     await containersServed;
     if (hasStandby && !this.#isStopped) stopStandby(files, config.run_dir);
     await allNamesLoaded;
-    if (config.migration_mode !== "none" && !this.#isStopped)
-      this.#crashStandby = new CrashStandby({ ...this.#dependencies, dns: this.dns });
+    if (!this.#isStopped) {
+      this.#crashStandby = new CrashStandby({
+        ...this.#dependencies,
+        dns: this.dns,
+        shortNamesRevision: () => this.#companion?.revision(),
+        buildHandover: () => this.#buildHandover(),
+      });
+    }
     this.#isServing = true;
   }
 
@@ -214,7 +222,7 @@ export class RunningDns implements RunningFeature {
       const sandboxes = this.#companion?.handover();
       return { ...handover, ...(sandboxes && { sandboxes }) };
     } catch (error) {
-      this.#dependencies.log.warn("short names are unavailable until the next agent starts", {
+      this.#dependencies.log.warn("the DNS standby responder cannot get the short names", {
         problem: messageOf(error),
       });
       return handover;

@@ -32,10 +32,12 @@ export interface ShortNamesDependencies {
 /** Connects the resolver inside containers to the Docker driver, the cluster's facts and the DNS server. */
 export class RunningShortNames implements RunningFeature, DnsCompanion {
   readonly #dependencies: ShortNamesDependencies;
+  readonly #shortNames: ShortNames;
   readonly #resolver: SandboxResolver;
   readonly #findEngineRoot: () => string | undefined;
   readonly #unfollow: () => void;
   #closedOverlays: ReadonlySet<string> = new Set();
+  #revision = 0;
 
   constructor(dependencies: ShortNamesDependencies) {
     const { config, kernel, clock, log, retries, source, dns, docker } = dependencies;
@@ -44,8 +46,10 @@ export class RunningShortNames implements RunningFeature, DnsCompanion {
     const known = source.current()?.cluster;
     if (known !== undefined) this.overlayApplied({ cluster: known });
     const shortNames = new ShortNames({ self: source.self.id, isClosed: (name) => this.#closedOverlays.has(name) });
+    this.#shortNames = shortNames;
     this.#unfollow = shortNames.follow(source.facts.view);
     dns.dns.server.setClientNames(createClientNames({ shortNames, isLoading: dns.isLoading, isLive: true }));
+    shortNames.onChange(() => this.#revision++);
     this.#resolver = new SandboxResolver({
       table: SANDBOX_TABLES.agent,
       kernel,
@@ -60,15 +64,23 @@ export class RunningShortNames implements RunningFeature, DnsCompanion {
       onProblem: (problem) => retries.note(SERVE_OPERATION, problem, IMPACT),
     });
     docker?.observe({
-      attach: (attachment) => this.#resolver.attachAll(locateEndpoints(kernel, [attachment])),
-      detach: (endpointId) => this.#resolver.detach(endpointId),
+      attach: (attachment) => {
+        this.#revision++;
+        return this.#resolver.attachAll(locateEndpoints(kernel, [attachment]));
+      },
+      detach: (endpointId) => {
+        this.#revision++;
+        this.#resolver.detach(endpointId);
+      },
       isAbandoned: (endpointId) => this.#resolver.isAbandoned(endpointId),
     });
     dns.setCompanion(this);
   }
 
   overlayApplied({ cluster }: Pick<AppliedOverlay, "cluster">): void {
-    this.#closedOverlays = new Set(cluster.overlays.filter(({ closed }) => closed === true).map(({ name }) => name));
+    const closed = new Set(cluster.overlays.filter(({ closed }) => closed === true).map(({ name }) => name));
+    if (!Bun.deepEquals(closed, this.#closedOverlays)) this.#revision++;
+    this.#closedOverlays = closed;
   }
 
   takeOver(): Promise<void> {
@@ -78,13 +90,16 @@ export class RunningShortNames implements RunningFeature, DnsCompanion {
   handover(): SandboxHandover | undefined {
     const { source } = this.#dependencies;
     const endpoints = this.#listEndpoints();
+    if (endpoints.length === 0 && !this.#shortNames.hasClients()) return undefined;
     const snapshot = source.facts.view.snapshot();
-    const hasClients = [...snapshot.endpoints.values()].some(({ owner }) => owner === source.self.id);
-    if (endpoints.length === 0 && !hasClients) return undefined;
     const facts = { endpoints: [...snapshot.endpoints.values()], lostEndpoints: [...snapshot.lostEndpoints.values()] };
     const closedOverlays = [...this.#closedOverlays];
     const runtimeRoot = endpoints.length === 0 ? undefined : this.#findEngineRoot();
     return { self: source.self.id, closedOverlays, endpoints, runtimeRoot, facts };
+  }
+
+  revision(): number | undefined {
+    return this.#resolver.size > 0 || this.#shortNames.hasClients() ? this.#revision : undefined;
   }
 
   async release(): Promise<void> {

@@ -10,7 +10,7 @@ import { Zones } from "../../dns/zones.ts";
 import { readConfigFromEnv } from "../../host/config.ts";
 import { identifyProcess } from "../../host/process.ts";
 import { findOwnSockets } from "../../host/socket-guard.ts";
-import { findStandby, standbyPath } from "../../host/standby.ts";
+import { crashRecordsPath, findStandby, standbyPath } from "../../host/standby.ts";
 import { systemClock } from "../../lib/clock.ts";
 import { pollUntil } from "../../lib/poll.ts";
 import { waitAtMost } from "../../lib/time-limit.ts";
@@ -45,6 +45,10 @@ async function runStandby(app: App, runDir: string): Promise<void> {
   // Do not read the configuration file, because it may have become invalid since the agent read it.
   const config = { ...readConfigFromEnv(app.env), run_dir: runDir };
   const log = createDaemonLog(config, "dns-linger");
+  const parent = process.ppid;
+  // A signal must not end the process before it has answered its pending queries and removed its redirects.
+  const shutdown = waitForShutdownSignal();
+  process.on("SIGTERM", () => {});
   const { handover, records } = await readHandover(Bun.stdin.stream());
   const { listen, aliases, workers, cacheBytes, forwardZones } = handover;
   // After a crash, this process inherits the agent's sockets.
@@ -71,20 +75,20 @@ async function runStandby(app: App, runDir: string): Promise<void> {
     handover.sandboxes &&
     (await startStandbyResolver(handover.sandboxes, { kernel: app.kernel, clock: systemClock, log, cluster: server }));
   const path = standbyPath(runDir);
-  const shutdown = waitForShutdownSignal();
-  // A repeated signal must not end the process before it has answered its pending queries.
-  process.on("SIGTERM", () => {});
   app.files.replace(path, `${JSON.stringify(identifyProcess(process.pid))}\n`, 0o644);
   let isStopped = false;
   void shutdown.then(() => {
     isStopped = true;
   });
+  // A hung agent still redirects the containers' queries to itself, so they would go unanswered.
+  while (!isStopped && findAgent(app.files, runDir) === parent) await waitAtMost(START_POLL_MS, shutdown);
   await waitAtMost(LINGER_MS, shutdown);
   const startDeadline = performance.now() + MAX_START_MS;
   while (!isStopped && findAgent(app.files, runDir) !== undefined && performance.now() < startDeadline)
     await waitAtMost(START_POLL_MS, shutdown);
   // Remove the file only if it still names this process, because a newer standby responder may have replaced it.
   if (findStandby(app.files, runDir)?.pid === process.pid) app.files.remove(path);
+  if (findAgent(app.files, runDir) === undefined) app.files.remove(crashRecordsPath(runDir));
   await failOverHost(app, config);
   await resolver?.stop();
   await server.stop();

@@ -70,6 +70,11 @@ export class SandboxResolver {
     this.#cancelChecks = every(options.clock, CHECK_INTERVAL_MS, () => this.#releaseDeadNamespaces());
   }
 
+  /** Number of attached containers. */
+  get size(): number {
+    return this.#containers.size;
+  }
+
   /**
    * Resolves after the first attempt to serve each container. A missing namespace is watched, and a failure is reported
    * and retried. Never rejects.

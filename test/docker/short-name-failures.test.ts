@@ -1,0 +1,137 @@
+import { expect } from "chai";
+import type { ShortNameEntry } from "../../api/short-names.ts";
+import { type BareHost, type BareHosts, bareHosts } from "../support/bare-hosts.ts";
+import { describeDockers } from "../support/docker-engines.ts";
+import { IS_FULL } from "../support/level.ts";
+import { prepareHost } from "../support/manual-hosts.ts";
+import { PROBE_SECONDS, retry } from "../support/wait.ts";
+
+const AGENT = "$(cat /run/dcos-net/agent.pid)";
+const RECORDS = "/run/dcos-net/dns-records.jsonl";
+const STANDBY = "/run/dcos-net/dns-linger.json";
+const FIRST_QUERIES = 10;
+
+if (IS_FULL) {
+  describeDockers("short names while an agent fails", ["podman", "dig"], function (engine) {
+    this.bail(true);
+    let hosts: BareHosts;
+    let a: BareHost;
+    let b: BareHost;
+    const addresses = new Map<string, string>();
+
+    async function run(host: BareHost, name: string, alias: string): Promise<void> {
+      await host.must(`docker run -d --name ${name} --network shop --network-alias ${alias} busybox sleep 9999`);
+      const address = await host.must(`docker inspect -f '{{.NetworkSettings.Networks.shop.IPAddress}}' ${name}`);
+      addresses.set(name, address.trim());
+    }
+
+    /** Queries from inside container `app` on host b. Fails if no response arrives. */
+    async function resolve(name: string, flags = ""): Promise<string[]> {
+      const enter = "nsenter --net=$(docker inspect -f '{{.NetworkSettings.SandboxKey}}' app)";
+      const output = await b.must(`${enter} dig +short +tries=1 +time=${PROBE_SECONDS} ${flags} @127.0.0.11 ${name}`);
+      return output.split("\n").filter(Boolean).sort();
+    }
+
+    const expectName = (name: string, containers: readonly string[], flags = "") =>
+      retry(async () =>
+        expect(await resolve(name, flags), name).to.deep.equal(containers.map((each) => addresses.get(each)).sort()),
+      );
+    const expectListing = (listing: readonly string[]) =>
+      retry(async () => {
+        const entries: ShortNameEntry[] = JSON.parse(await b.must("dcos-net dns names --json"));
+        expect(entries.map(({ container, stale }) => (stale ? `${container}?` : container))).to.deep.equal(listing);
+      });
+    const waitFor = (host: BareHost, condition: string) => retry(() => host.must(condition));
+    /** Waits until the agent of host b has saved a container's address and watches for its own failure. */
+    const waitForGuard = (container: string) =>
+      waitFor(b, `grep -qF '"${addresses.get(container)}"' ${RECORDS} && pgrep -P ${AGENT} -f '^/bin/sh.*linger'`);
+
+    before(async () => {
+      hosts = await bareHosts(engine.directories);
+      ({ a, b } = hosts);
+      await Promise.all([a, b].map(prepareHost));
+      const token = /dcosnet-[0-9a-f]+/.exec(await b.must("dcos-net init"))?.[0];
+      await a.must(`dcos-net join ${b.address} --token ${token}`);
+      await b.must("dcos-net network create shop");
+      for (const host of [a, b]) await waitFor(host, "docker network inspect shop");
+      await run(a, "db", "sql");
+      await run(a, "web-a", "web");
+      await run(b, "web-b", "web");
+      await run(b, "app", "client");
+      await expectName("web", ["web-a", "web-b"]);
+    });
+    after(() => hosts?.stop());
+
+    it("answers while the local agent hangs, and hands back when it recovers", async () => {
+      for (const name of ["first", "second"]) {
+        await waitForGuard("db");
+        await b.must(`kill -STOP ${AGENT}`);
+        await expectName("db", ["db"]);
+        await expectName("db", ["db"], "+tcp");
+        await expectName("client", ["app"]);
+        await b.must(`kill -CONT ${AGENT}`);
+        await run(a, name, name);
+        await expectName(name, [name]);
+        await waitFor(b, `! test -e ${STANDBY}`);
+        await a.must(`docker rm -f ${name}`);
+      }
+    });
+
+    it("answers after the local agent is killed, until the next agent takes over", async () => {
+      await waitForGuard("db");
+      await b.must(`kill -KILL ${AGENT}`);
+      await waitFor(b, `test -e ${STANDBY}`);
+      await expectName("db", ["db"]);
+      await b.must("systemctl start dcos-net-agent");
+      await waitFor(b, `! test -e ${STANDBY}`);
+      await expectName("db", ["db"]);
+    });
+
+    // Docker 20.10 does not call the driver once the namespace exists, so a container cannot wait for the agent.
+    if (engine.release >= 28) {
+      it("answers a container's first query even if the agent is slow", async () => {
+        const script = `
+          agent=${AGENT}
+          while [ ! -e /run/done ]; do kill -STOP $agent; sleep 0.3; kill -CONT $agent; sleep 0.03; done &
+          for i in $(seq ${FIRST_QUERIES}); do docker run --rm --network shop busybox busybox nslookup -type=a db.; done
+          touch /run/done; wait`;
+        const output = await b.must(script);
+        expect(output.split(`Address: ${addresses.get("db")}\n`)).to.have.length(FIRST_QUERIES + 1);
+      });
+    }
+
+    it("keeps the names of a node whose agent is down, but prefers live replicas", async () => {
+      await a.must("systemctl stop dcos-net-agent");
+      await expectListing(["app", "db?", "web-a?", "web-b"]);
+      await expectName("db", ["db"]);
+      await expectName("web", ["web-b"]);
+      expect(await b.must("dcos-net dns names db")).to.include("node-a (unreachable)");
+    });
+
+    it("still has these names after a restart of the local agent", async () => {
+      await b.must("systemctl restart dcos-net-agent");
+      await waitFor(b, `! test -e ${STANDBY}`);
+      await expectListing(["app", "db?", "web-a?", "web-b"]);
+      await expectName("db", ["db"]);
+    });
+
+    it("corrects the names when the node returns", async () => {
+      await a.must("kill -KILL $(docker inspect -f '{{.State.Pid}}' db); systemctl start dcos-net-agent");
+      await expectListing(["app", "web-a", "web-b"]);
+      await expectName("web", ["web-a", "web-b"]);
+    });
+
+    it("removes the names of a node that leaves, also across a restart", async () => {
+      await a.must("dcos-net leave --force");
+      await expectListing(["app", "web-b"]);
+      await b.must("systemctl restart dcos-net-agent");
+      await expectListing(["app", "web-b"]);
+    });
+
+    it("removes the guard and its file with the last container", async () => {
+      await waitForGuard("app");
+      await b.must("docker rm -f app web-b");
+      await waitFor(b, `! test -e ${RECORDS} && ! pgrep -P ${AGENT} -f '^/bin/sh.*linger'`);
+    });
+  });
+}
