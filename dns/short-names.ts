@@ -49,6 +49,11 @@ export interface ShortNamesOptions {
   readonly isClosed: (overlay: string) => boolean;
 }
 
+interface ClientState {
+  readonly isKnown: boolean;
+  readonly scopes: readonly Scope[];
+}
+
 const NONE: readonly Attachment[] = [];
 
 /** Resolves container names, aliases and links within the networks of the querying container, as Docker does. */
@@ -59,6 +64,8 @@ export class ShortNames {
   /** The containers of this node by address. */
   readonly #clients = new Map<string, Endpoint>();
   readonly #listeners = new Set<() => void>();
+  /** Every query needs its client's state, which changes only with this node's endpoints. */
+  #states = new WeakMap<DnsClient, ClientState>();
 
   constructor(options: ShortNamesOptions, tables?: EndpointTables) {
     this.#options = options;
@@ -79,7 +86,7 @@ export class ShortNames {
 
   /** Returns false until the container's own endpoint is known, which provides its links and its networks' names. */
   knows(client: DnsClient): boolean {
-    return client.networks.every((overlay) => this.#ownNetworks(client, overlay).length > 0);
+    return this.#describe(client).isKnown;
   }
 
   hasClients(): boolean {
@@ -117,6 +124,7 @@ export class ShortNames {
       const named = scopes.filter(
         ({ overlay, network }) => overlay.toLowerCase() === suffix || network.toLowerCase() === suffix,
       );
+      if (named.length === 0) continue;
       const qualified = this.#findExact(named, wanted.slice(0, dot));
       if (qualified.length > 0) return qualified;
     }
@@ -149,7 +157,7 @@ export class ShortNames {
 
   #replicas(scope: Scope, name: string): readonly Attachment[] {
     const named = this.#visibleIn(scope, this.#byName.get(scope.overlay, name));
-    const all = preferLive(named).filter((each) => !this.#isSuperseded(each));
+    const all = named.every(isLive) ? named : preferLive(named).filter((each) => !this.#isSuperseded(each));
     if (all.length < 2 || this.#options.isClosed(scope.overlay)) return all;
     const local = all.filter(({ node }) => node === this.#options.self);
     return local.length > 0 ? local : all;
@@ -167,10 +175,21 @@ export class ShortNames {
   }
 
   #scopesOf(client: DnsClient): readonly Scope[] {
-    return client.networks.flatMap((overlay): readonly Scope[] => {
-      const own = this.#ownNetworks(client, overlay);
-      return own.length > 0 ? own : [{ overlay, network: overlay }];
-    });
+    return this.#describe(client).scopes;
+  }
+
+  #describe(client: DnsClient): ClientState {
+    let state = this.#states.get(client);
+    if (state !== undefined) return state;
+    const own = client.networks.map((overlay) => ({ overlay, networks: this.#ownNetworks(client, overlay) }));
+    state = {
+      isKnown: own.every(({ networks }) => networks.length > 0),
+      scopes: own.flatMap(({ overlay, networks }): readonly Scope[] =>
+        networks.length > 0 ? networks : [{ overlay, network: overlay }],
+      ),
+    };
+    this.#states.set(client, state);
+    return state;
   }
 
   #ownNetworks({ addresses }: DnsClient, overlay: string): EndpointNetwork[] {
@@ -197,6 +216,7 @@ export class ShortNames {
   }
 
   #index(fact: EndpointFact, table: EndpointTable, operation: "add" | "delete"): void {
+    if (fact.owner === this.#options.self) this.#states = new WeakMap();
     for (const attachment of listAttachments(fact, table)) {
       const { endpoint, network } = attachment;
       for (const name of new Set([endpoint.name, ...network.aliases].map(normalize)))

@@ -66,7 +66,8 @@ export class UdpListener {
   }
 
   #serve(datagram: Datagram): void {
-    if (this.#budget-- === QUERIES_PER_TURN) setImmediate(() => this.#beginTurn());
+    // The budget is renewed only once it is used up, so that most queries schedule no extra work.
+    if (--this.#budget === 0) setImmediate(() => this.#beginTurn());
     const reply = this.#answer(datagram.message);
     if (reply instanceof Promise) void reply.then((message) => this.#send(message, datagram));
     else this.#send(reply, datagram);
