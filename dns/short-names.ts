@@ -1,4 +1,4 @@
-import { type Changes, hasNoChanges } from "../facts/delta.ts";
+import type { Changes } from "../facts/delta.ts";
 import type { Endpoint, EndpointFact, EndpointNetwork } from "../facts/fact.ts";
 
 /** The container that sent a query. */
@@ -202,7 +202,9 @@ export class ShortNames {
   }
 
   #apply(delta: EndpointTables<Changes<EndpointFact>>): void {
-    if (ENDPOINT_TABLES.every((table) => hasNoChanges(delta[table]))) return;
+    const isEmpty = ({ added, changed, removed }: Changes<EndpointFact>) =>
+      added.length + changed.length + removed.length === 0;
+    if (ENDPOINT_TABLES.every((table) => isEmpty(delta[table]))) return;
     // All deletions come first, because an endpoint can move from one table to the other.
     for (const table of ENDPOINT_TABLES) {
       for (const { value } of delta[table].removed) this.#index(value, table, "delete");

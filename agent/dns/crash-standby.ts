@@ -18,6 +18,8 @@ const HANG_SECONDS = 3;
 const MAX_PAUSE_MS = 30_000;
 /** The pause after saving the records, as a multiple of the time that it took. It limits the CPU use. */
 const SAVE_BACKOFF = 50;
+/** Applies once a short name has changed. A container that is not in the file gets no answers from a hung agent. */
+const URGENT_SAVE_BACKOFF = 10;
 /** How long after this agent's start the previous agent's standby responder may still appear. */
 const LATE_STANDBY_MS = 30_000;
 
@@ -44,7 +46,8 @@ export class CrashStandby {
   readonly #cancelTicks: Cancel;
   readonly #startedAt = systemClock.monotonic();
   #update: Promise<void> | undefined;
-  #nextUpdateAt = 0;
+  #lastUpdate = { endedAt: 0, durationMs: 0 };
+  #savedRevision: number | undefined;
   #guard: SocketGuard | undefined;
   /** Identify the content of the saved file, and the guard's settings. `#saved` is empty if there is no file. */
   #saved = "unknown";
@@ -71,17 +74,19 @@ export class CrashStandby {
     if (this.#guard?.beat() === false) {
       this.#options.log.warn("the agent was unresponsive, or its DNS guard process was killed");
       void this.#releaseGuard();
-      this.#nextUpdateAt = 0;
+      this.#lastUpdate = { endedAt: 0, durationMs: 0 };
     }
     if (this.#guard !== undefined || now - this.#startedAt < LATE_STANDBY_MS) this.#stopLateStandby();
-    if (now >= this.#nextUpdateAt) this.#startUpdate();
+    const { endedAt, durationMs } = this.#lastUpdate;
+    const backoff = this.#options.shortNamesRevision() === this.#savedRevision ? SAVE_BACKOFF : URGENT_SAVE_BACKOFF;
+    if (now >= endedAt + Math.min(MAX_PAUSE_MS, backoff * durationMs)) this.#startUpdate();
   }
 
   #startUpdate(): void {
     const start = systemClock.monotonic();
     this.#update ??= this.#reconcile().finally(() => {
-      const end = systemClock.monotonic();
-      this.#nextUpdateAt = end + Math.min(MAX_PAUSE_MS, SAVE_BACKOFF * (end - start));
+      const endedAt = systemClock.monotonic();
+      this.#lastUpdate = { endedAt, durationMs: endedAt - start };
       this.#update = undefined;
     });
   }
@@ -95,6 +100,7 @@ export class CrashStandby {
         await this.#save(revision);
         await this.#renewGuard(revision === undefined ? 0 : HANG_SECONDS);
       }
+      this.#savedRevision = revision;
       this.#problem = undefined;
     } catch (error) {
       const problem = messageOf(error);

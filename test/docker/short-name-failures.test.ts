@@ -64,7 +64,7 @@ if (IS_FULL) {
 
     it("answers while the local agent hangs, and hands back when it recovers", async () => {
       for (const name of ["first", "second"]) {
-        await waitForGuard("db");
+        await waitForGuard("app");
         await b.must(`kill -STOP ${AGENT}`);
         await expectName("db", ["db"]);
         await expectName("db", ["db"], "+tcp");
@@ -78,7 +78,7 @@ if (IS_FULL) {
     });
 
     it("answers after the local agent is killed, until the next agent takes over", async () => {
-      await waitForGuard("db");
+      await waitForGuard("app");
       await b.must(`kill -KILL ${AGENT}`);
       await waitFor(b, `test -e ${STANDBY}`);
       await expectName("db", ["db"]);
