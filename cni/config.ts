@@ -111,13 +111,13 @@ export const asText: Parser<string> = (value, at) => {
   return value;
 };
 
-/** Decodes a boolean. Like Go, rejects the strings "true" and "false". */
 export const asAbsolutePath: Parser<string> = (value, at) => {
   const path = asText(value, at);
   if (!/^\/[^\0]*$/.test(path) || path.length > 4095) throw unexpectedValueError(value, at, "an absolute path");
   return path;
 };
 
+/** Decodes a boolean. Like Go, rejects the strings "true" and "false". */
 export const asFlag: Parser<boolean> = (value, at) => {
   if (typeof value !== "boolean") throw unexpectedValueError(value, at, "true or false");
   return value;
