@@ -3,6 +3,8 @@ import type { Clock } from "../lib/clock.ts";
 
 /** The maximum wait for missing tasks. After this time, some backends are better than none. */
 export const MAX_WAIT_MS = 30_000;
+/** How long the first migrated master waits for another node, which could have claims or tasks outside Mesos. */
+export const FIRST_MASTER_WAIT_MS = 3000;
 
 export interface ViewReadinessOptions {
   /** This node's ID. */
@@ -24,18 +26,19 @@ export interface ViewReadinessOptions {
  */
 export class ViewReadiness {
   readonly #options: ViewReadinessOptions;
-  readonly #deadline: number;
+  readonly #startedAt: number;
   #isComplete = false;
 
   constructor(options: ViewReadinessOptions) {
     this.#options = options;
-    this.#deadline = options.clock.monotonic() + MAX_WAIT_MS;
+    this.#startedAt = options.clock.monotonic();
   }
 
   /** Returns true once a backend that is missing from the view can be removed. Never reverts to false. */
   isComplete(): boolean {
     const { view, isSettled, hasSavedView, needsMesosMaster } = this.#options;
     this.#isComplete ||= isSettled() && (hasSavedView || !needsMesosMaster || view.hasLiveMaster() || this.#isOverdue);
+    this.#isComplete ||= this.#isFirstMaster;
     return this.#isComplete;
   }
 
@@ -45,7 +48,14 @@ export class ViewReadiness {
   }
 
   get #isOverdue(): boolean {
-    return this.#options.clock.monotonic() >= this.#deadline;
+    return this.#options.clock.monotonic() - this.#startedAt >= MAX_WAIT_MS;
+  }
+
+  /** Its initial sync waits for masters that are not migrated, which would keep the backends of ended tasks in use. */
+  get #isFirstMaster(): boolean {
+    const { view, hasSavedView, needsMesosMaster, clock } = this.#options;
+    if (hasSavedView || !needsMesosMaster || clock.monotonic() - this.#startedAt < FIRST_MASTER_WAIT_MS) return false;
+    return view.snapshot().nodes.size === 1 && this.#hasOwnMasterSnapshot;
   }
 
   /** The first migrated master has all tasks long before it stops waiting for peers. */

@@ -1,7 +1,12 @@
 import { expect } from "chai";
 import type { Fact } from "../../../facts/fact.ts";
 import type { Service } from "../../../l4lb/service.ts";
-import { MAX_WAIT_MS, ViewReadiness, type ViewReadinessOptions } from "../../../l4lb/view-readiness.ts";
+import {
+  FIRST_MASTER_WAIT_MS,
+  MAX_WAIT_MS,
+  ViewReadiness,
+  type ViewReadinessOptions,
+} from "../../../l4lb/view-readiness.ts";
 import { parseIp } from "../../../lib/address.ts";
 import { nodeFact, sampleTask, taskFact } from "../../support/facts.ts";
 import { VipNode } from "../../support/vip-node.ts";
@@ -71,6 +76,27 @@ describe("virtual IPs after a start", () => {
     expect(await receive(task(1))).to.deep.equal([BOTH]);
     expect(await receive(nodeFact("n2", { masterSince: 1 }))).to.deep.equal([LOCAL]);
   });
+
+  it("lose inherited backends on the first migrated master before its initial sync times out", async () => {
+    const { node, receive } = start({ needsMesosMaster: true }, [INHERITED]);
+    expect(await receive(task(1), nodeFact("n1", { masterSince: 1 }))).to.deep.equal([BOTH]);
+    await node.clock.advance(FIRST_MASTER_WAIT_MS - 1000);
+    expect(await receive()).to.deep.equal([LOCAL]);
+  });
+
+  for (const [when, options, nodes] of [
+    ["another node is known", {}, [nodeFact("n1", { masterSince: 1 }), nodeFact("n2")]],
+    ["Mesos has not reported all tasks", {}, [nodeFact("n1")]],
+    ["its snapshot may be from a previous run", { hasSavedView: true }, [nodeFact("n1", { masterSince: 1 })]],
+    ["it was not migrated from DC/OS", { needsMesosMaster: false }, [nodeFact("n1", { masterSince: 1 })]],
+  ] as const) {
+    it(`keep inherited backends on a master until the initial sync if ${when}`, async () => {
+      const { node, receive } = start({ needsMesosMaster: true, ...options }, [INHERITED]);
+      await receive(task(1), ...nodes);
+      await node.clock.advance(2 * FIRST_MASTER_WAIT_MS);
+      expect(await receive()).to.deep.equal([BOTH]);
+    });
+  }
 
   it("lose inherited backends if no Mesos master reports in time", async () => {
     const { node, sync, receive } = start({ needsMesosMaster: true }, [INHERITED]);
