@@ -285,6 +285,11 @@ export class AgentDns {
     };
   }
 
+  /** Stops following the view, so that no answer is newer than the records that the standby responder receives. */
+  freeze(): void {
+    this.#unsubscribe();
+  }
+
   /** Stops serving. Addresses and rules stay in place. */
   async stop(): Promise<void> {
     this.#unsubscribe();

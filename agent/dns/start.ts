@@ -201,6 +201,7 @@ export class RunningDns implements RunningFeature {
     this.#isStopped = true;
     this.#stopRequested.resolve();
     this.#unsubscribe();
+    this.dns.freeze();
     this.#mesosMirror?.stop();
     this.#unsubscribeMasters?.();
     await this.#mesosDns?.stop();

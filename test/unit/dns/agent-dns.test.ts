@@ -10,7 +10,7 @@ import { type Config, readConfig } from "../../../host/config.ts";
 import { parseIp, parsePrefix } from "../../../lib/address.ts";
 import { type FakeKernel, openFake } from "../../fake-kernel/kernel.ts";
 import { decoded, queryBytes } from "../../support/dns.ts";
-import { nodeFact } from "../../support/facts.ts";
+import { nodeFact, sampleTask, taskFact } from "../../support/facts.ts";
 import { freePort } from "../../support/free-port.ts";
 import { until } from "../../support/wait.ts";
 import { silentLog } from "../overlay/leader/fixture.ts";
@@ -56,6 +56,7 @@ describe("the addresses of dns_listen_interface", () => {
 
 describe("the DNS server of a DC/OS master", () => {
   const kernel = openFake();
+  const view = new FactView();
   let directory: string;
   let settings: DnsSettings;
   let dns: AgentDns;
@@ -76,7 +77,6 @@ describe("the DNS server of a DC/OS master", () => {
       migration_mode: "full",
       state_dir: directory,
     });
-    const view = new FactView();
     view.apply([{ type: "put", fact: nodeFact("m1") }]);
     dns = new AgentDns({ settings, vipRanges: [parsePrefix("11.0.0.0/8")], kernel, log: silentLog, node: "m1", view });
     dns.listen();
@@ -128,5 +128,18 @@ describe("the DNS server of a DC/OS master", () => {
     dns.reconfigure({ ...settings, upstreams: [{ ip: parseIp("127.0.0.4"), port: settings.port }] }, []);
     expect(dns.state().report().problems.join()).to.include("forwarding loop");
     expect(listUpstreams()).to.deep.equal([]);
+  });
+
+  it("keeps the records that it hands to the standby responder once it is frozen", async () => {
+    const name = "app.marathon.containerip.dcos.thisdcos.directory";
+    const start = (address: string) =>
+      view.apply([{ type: "put", fact: taskFact("m1", sampleTask({ id: address, addresses: [{ address }] })) }]);
+    start("9.0.0.1");
+    expect(await query("127.0.0.2", name)).to.deep.equal(["9.0.0.1"]);
+    dns.freeze();
+    const { revision } = dns.names.zones;
+    start("9.0.0.2");
+    expect(dns.names.zones.revision).to.equal(revision);
+    expect(await query("127.0.0.2", name)).to.deep.equal(["9.0.0.1"]);
   });
 });
