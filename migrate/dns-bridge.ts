@@ -24,20 +24,22 @@ const DRAIN_POLL_MS = 10;
 
 /** Bun's type definitions omit `fd`. */
 type UdpSocket = Bun.udp.Socket<"buffer"> & { readonly fd: number };
+/** Queries wait for a pending result. */
+type SnapshotSource = () => DnsSnapshot | Promise<DnsSnapshot>;
 
 /**
  * A temporary DNS server for the time between two permanent servers. It answers cluster names from a snapshot and
  * forwards other names. It drops any query that it cannot answer, so that the client retries instead of failing.
  */
 export class DnsBridge {
-  readonly #snapshot: () => DnsSnapshot;
+  readonly #snapshot: SnapshotSource;
   readonly #forwarder: Forwarder;
   readonly #localZones: readonly Name[];
   readonly #udp: { readonly endpoint: Endpoint; readonly socket: UdpSocket }[] = [];
   readonly #tcp = new Map<string, TcpServer>();
   #pendingQueries = 0;
 
-  constructor(snapshot: () => DnsSnapshot, settings: DnsSettings, masters: readonly Ip[]) {
+  constructor(snapshot: SnapshotSource, settings: DnsSettings, masters: readonly Ip[]) {
     const { listen, upstreams = [], forwardZones, custom } = settings;
     const mesos = { zone: "mesos", upstreams: masters.map((ip) => ({ ip, port: MESOS_DNS_PORT })) };
     const zones = [{ ...mesos, assumed: true }, { zone: "", upstreams }, ...forwardZones];
@@ -129,7 +131,7 @@ export class DnsBridge {
     const decoded = decodeQuery(message);
     if (decoded.outcome !== "query") return undefined;
     const { query } = decoded;
-    const reply = answerFromSnapshot(this.#snapshot(), query);
+    const reply = answerFromSnapshot(await this.#snapshot(), query);
     if (reply !== undefined)
       return encodeReply(query, reply, { limit: maxResponseBytes(query, transport), recursion: true });
     if (this.#localZones.some((zone) => isUnder(query.name, zone))) return undefined;

@@ -10,6 +10,7 @@ import { findStandby } from "../host/standby.ts";
 import { openLinux } from "../kernel/linux.ts";
 import { type Ip, tryParseIp } from "../lib/address.ts";
 import type { FileLock, Files } from "../lib/files.ts";
+import { waitAtMost } from "../lib/time-limit.ts";
 import { CatchUp, MAX_CATCH_UP_MS } from "./catch-up.ts";
 import { findConvertedDaemon } from "./daemon-conversion.ts";
 import { DnsBridge } from "./dns-bridge.ts";
@@ -43,6 +44,10 @@ const MAX_BIND_WAIT_MS = 3000;
 /** Time for the next server to open its TCP listeners after its UDP sockets. */
 const BIND_GRACE_MS = 200;
 const LOCK_WAIT_MS = 1000;
+/** How long queries wait for the previous server's final names. DC/OS's resolver timeout is 1 s. */
+const MAX_HOLD_MS = 700;
+/** The daemon publishes names once a second, so the publisher's names can be this much older than the agent's. */
+const PUBLISHER_LAG_MS = 2000;
 
 /**
  * Runs `replaceServer`, and answers DNS queries until the next server listens and has the cluster's names. Returns
@@ -71,14 +76,14 @@ export async function handOverDns(
     await replaceServer();
     return true;
   }
-  const snapshot =
-    interrupted?.snapshot ?? (await readCrashSnapshot(files, config.run_dir)) ?? (await fetchSnapshot(config));
+  const saved = interrupted?.snapshot ?? (await readCrashSnapshot(files, config.run_dir));
+  const snapshot = saved ?? (await fetchSnapshot(config));
   const state = { config, next, endpoints, previous: previous.map(({ inode }) => inode), snapshot };
   const onListening = async () => {
     await interrupted?.stop();
     return guardHandover(files, state);
   };
-  return runBridge(files, state, { onListening, replaceServer, hasFailed });
+  return runBridge(files, state, { isSnapshotLive: saved === undefined, onListening, replaceServer, hasFailed });
 }
 
 /** Continues the handover of a killed command until the next server takes over. */
@@ -89,11 +94,13 @@ export async function continueHandover(files: Files, state: HandoverState): Prom
     return undefined;
   };
   const previous = [...state.previous, ...inherited.inodes];
-  const hooks = { onListening, replaceServer: async () => {}, hasFailed: () => false };
+  const hooks = { isSnapshotLive: false, onListening, replaceServer: async () => {}, hasFailed: () => false };
   await runBridge(files, { ...state, previous }, hooks);
 }
 
 interface BridgeHooks {
+  /** True if the snapshot is from a server that is still running. */
+  readonly isSnapshotLive: boolean;
   /** The result is released before the bridge stops listening. */
   onListening(): Promise<Pick<SocketGuard, "release"> | undefined>;
   replaceServer(): Promise<void>;
@@ -103,11 +110,16 @@ interface BridgeHooks {
 async function runBridge(
   files: Files,
   { config, next, endpoints, previous, snapshot }: HandoverState,
-  { onListening, replaceServer, hasFailed }: BridgeHooks,
+  { isSnapshotLive, onListening, replaceServer, hasFailed }: BridgeHooks,
 ): Promise<boolean> {
   const settings = parseDnsSettings(config);
   const follower = new SnapshotFollower(snapshot);
-  const bridge = new DnsBridge(() => follower.snapshot, settings, listMasters(config, snapshot));
+  const refreshed = Promise.withResolvers<void>();
+  const bridge = new DnsBridge(
+    () => refreshed.promise.then(() => follower.snapshot),
+    settings,
+    listMasters(config, snapshot),
+  );
   const sockets = new SocketWatch({ files, bridge, endpoints, previous, next });
   let lock: FileLock | undefined;
   let guard: Pick<SocketGuard, "release"> | undefined;
@@ -116,11 +128,16 @@ async function runBridge(
   process.on("SIGTSTP", ignore);
   try {
     await sockets.start();
+    // The previous server has answered until now, possibly with names that are newer than the snapshot.
+    const refresh = isSnapshotLive ? refreshSnapshot(follower, config) : Promise.resolve();
+    refreshed.resolve(waitAtMost(MAX_HOLD_MS, refresh));
     guard = await onListening();
+    await refresh;
     if (next === "agent") lock = delayAgent(files, config.run_dir);
     if (next === "agent") follower.start(config.api_address, [PUBLISHER_API_PORT, config.api_port]);
     // A converted daemon runs throughout an undo. A restarted one would report incomplete names.
-    else if (findConvertedDaemon(files) !== undefined) follower.start(config.api_address, [PUBLISHER_API_PORT]);
+    else if (findConvertedDaemon(files) !== undefined)
+      follower.start(config.api_address, [PUBLISHER_API_PORT], PUBLISHER_LAG_MS);
     await replaceServer();
     const start = performance.now();
     const elapsed = (): number => performance.now() - start;
@@ -150,6 +167,11 @@ async function runBridge(
     await bridge.stop();
     process.off("SIGTSTP", ignore);
   }
+}
+
+async function refreshSnapshot(follower: SnapshotFollower, config: Config): Promise<void> {
+  const { records } = await fetchSnapshot(config);
+  if (records.size > 0) follower.accept({ records });
 }
 
 /** Keeps a starting agent from listening, so that it does not answer before it has the names. */

@@ -26,15 +26,23 @@ export class SnapshotFollower {
     return this.#isCurrent;
   }
 
-  /** Polls the first of `ports` on which the daemon responds. */
-  start(address: string, ports: readonly number[]): void {
+  /** Takes newer data. Returns false if it lacks too many names. */
+  accept(update: Partial<DnsSnapshot>): boolean {
+    const next = { ...this.#snapshot, ...update };
+    if (listTaskNames(next).length < MIN_NAME_SHARE * listTaskNames(this.#snapshot).length) return false;
+    this.#snapshot = next;
+    return true;
+  }
+
+  /** After `delayMs`, polls the first of `ports` on which the daemon responds. */
+  start(address: string, ports: readonly number[], delayMs = POLL_MS): void {
     const poll = async (): Promise<void> => {
       const startedAt = performance.now();
       this.#isCurrent = await this.#update(address, ports);
       const pauseMs = Math.max(POLL_MS, POLL_BACKOFF * (performance.now() - startedAt));
       if (!this.#isStopped) this.#timer = setTimeout(poll, pauseMs);
     };
-    this.#timer = setTimeout(poll, POLL_MS);
+    this.#timer = setTimeout(poll, delayMs);
   }
 
   stop(): void {
@@ -45,11 +53,7 @@ export class SnapshotFollower {
   async #update(address: string, ports: readonly number[]): Promise<boolean> {
     for (const port of ports) {
       const update = await fetchDaemonSnapshot({ api_address: address, api_port: port });
-      if (update === undefined) continue;
-      const next = { ...this.#snapshot, ...update };
-      if (listTaskNames(next).length < MIN_NAME_SHARE * listTaskNames(this.#snapshot).length) return false;
-      this.#snapshot = next;
-      return true;
+      if (update !== undefined) return this.accept(update);
     }
     return false;
   }

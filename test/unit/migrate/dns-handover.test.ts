@@ -122,6 +122,23 @@ describe("the DNS handover", () => {
     });
   });
 
+  for (const next of ["agent", "daemon"] as const) {
+    it(`serves a change that the previous server made just before the switch to the ${next}`, async () => {
+      const fetch = ({ url }: Request): Response => {
+        if (!url.endsWith("/v1/records")) return Response.json([]);
+        const response = Response.json(records);
+        records = [{ name: TASK, rtype: "A", host: "9.0.7.3" }];
+        return response;
+      };
+      api.reload({ fetch });
+      await handOverDns(linuxFiles, config, next, async () => {
+        previous.close();
+        expect(await resolveFirst([TASK, "A"])).to.deep.equal(["9.0.7.3"]);
+        await serve(config.dns_port, "192.0.2.2");
+      });
+    });
+  }
+
   it("does not wait for virtual IPs if the agent serves none", async () => {
     vips = [
       { backend: [{ ip: "9.0.7.2", port: 80 }], protocol: "tcp", vip: "web.marathon.l4lb.thisdcos.directory:80" },
