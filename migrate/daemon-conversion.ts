@@ -8,7 +8,7 @@ import type { UndoContext } from "./step.ts";
 import { CONVERTED_PID_FILE, findDaemonCommand, ROUTE_WRITER, readDaemonDefinition } from "./unit-files.ts";
 import type { Units } from "./units.ts";
 
-// If the DC/OS daemon restarts, unmigrated hosts can drop this host's backends for 30 s. The running daemon is
+// If the DC/OS daemon restarts, unmigrated hosts can drop this host's backends for 45 s. The running daemon is
 // therefore converted to a publisher and left running. systemd performs the conversion as the unit's stop command, so
 // that the switch completes even if `migrate` is killed. If the conversion fails, the daemon is killed, and the
 // publisher's unit starts a new one. `undo` reverses the conversion in the same way, as the unit's start command.
