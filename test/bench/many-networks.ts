@@ -14,6 +14,8 @@ const IDLE_MS = 10_000;
 const AT_ONCE = 4;
 const POST_NETWORK_CHANGE = ["curl", "-fsS", "-HContent-Type:application/json", "127.0.0.1:62080/v1/networks", "-d"];
 const MAX_RSS_MB = 256;
+/** Allows for compiled code and for memory that the allocator keeps. */
+const MAX_RETAINED_RSS_RATIO = 1.5;
 const MAX_DESCRIPTORS_PER_CONTAINER = 5;
 /** Allows for pooled connections to Docker. */
 const SPARE_DESCRIPTORS = 10;
@@ -82,7 +84,7 @@ async function measure(host: DockerHost, count: number): Promise<Measurement[]> 
     ...removed,
     ...usageRows("Before", before),
     ...usageRows(`With ${count} of each`, loaded, MAX_RSS_MB, descriptors + count * MAX_DESCRIPTORS_PER_CONTAINER),
-    ...usageRows("After removal", after, undefined, descriptors),
+    ...usageRows("After removal", after, Math.round(before.rssMb * MAX_RETAINED_RSS_RATIO), descriptors),
     row("Peak RSS", "MB", memoryOf(agent, "VmHWM") / 1e6),
   ];
 }
