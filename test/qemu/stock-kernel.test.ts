@@ -8,7 +8,7 @@ import { MAX_UPTIME_MS } from "../hosts/host.ts";
 import { QemuHost } from "../hosts/qemu-host.ts";
 import { printsLogsOfFailures } from "../support/failure-logs.ts";
 import { describePeer } from "../support/peer-needs.ts";
-import { REPLY_SECONDS } from "../support/wait.ts";
+import { PROBE_SECONDS, REPLY_SECONDS } from "../support/wait.ts";
 
 const NODE = "192.168.7.11";
 const NEIGHBOR = "192.168.7.12";
@@ -33,6 +33,15 @@ function request(endpoint: string, namespace?: string): string {
   return `${enter} timeout ${REPLY_SECONDS} busybox wget -qO- http://${endpoint}/cgi-bin/client`;
 }
 
+/** Runs a command in the neighbor's namespace, with its own dcos-net files. */
+function onNeighbor(command: string): string {
+  return `ip netns exec neighbor sh -ec '
+    for directory in /etc/dcos-net /etc/cni /var/lib /run/dcos-net; do
+      mkdir -p /run/neighbor$directory; mount --bind /run/neighbor$directory $directory
+    done
+    exec ${command}'`;
+}
+
 describePeer("Debian's stock kernel", NEEDS, function () {
   this.timeout(MAX_UPTIME_MS);
   let vm: QemuHost;
@@ -41,14 +50,14 @@ describePeer("Debian's stock kernel", NEEDS, function () {
   const listModules = async () => (await vm.must("cut -d ' ' -f 1 /proc/modules")).split("\n");
   const serve = (namespace: string) => vm.must(`ip netns exec ${namespace} busybox httpd -p 0.0.0.0:80 -h /srv`);
 
-  /** Attaches a new namespace to the overlay with the agent's CNI configuration, and returns its address. */
-  async function addContainer(name: string): Promise<string> {
-    const { plugins, ...network } = JSON.parse(await vm.retry("cat /etc/cni/net.d/dcos-net.conflist"));
+  /** Attaches a new namespace to an overlay with the agent's CNI configuration, and returns its address. */
+  async function addContainer(name: string, overlay = "dcos", onHost = (command: string) => command): Promise<string> {
+    const { plugins, ...network } = JSON.parse(await vm.retry(onHost(`cat /etc/cni/net.d/${overlay}-net.conflist`)));
     await vm.write("/run/cni.json", JSON.stringify({ ...network, ...plugins[0] }));
     const { ips } = await vm.json<{ ips: [{ address: string }] }>(`
       ip netns add ${name}
       CNI_COMMAND=ADD CNI_CONTAINERID=${name} CNI_NETNS=/run/netns/${name} CNI_IFNAME=eth0 CNI_PATH=/opt/cni/bin \
-        /opt/cni/bin/${plugins[0].type} </run/cni.json`);
+        ${onHost(`/opt/cni/bin/${plugins[0].type}`)} </run/cni.json`);
     return ips[0].address.replace(/\/.*/, "");
   }
 
@@ -123,13 +132,6 @@ describePeer("Debian's stock kernel", NEEDS, function () {
   });
 
   describe("uplinks", () => {
-    /** Runs dcos-net in the neighbor's namespace, with its own files. */
-    const onNeighbor = (command: string): string => `ip netns exec neighbor sh -ec '
-      for directory in /etc/dcos-net /etc/cni /var/lib /run/dcos-net; do
-        mkdir -p /run/neighbor$directory; mount --bind /run/neighbor$directory $directory
-      done
-      exec dcos-net ${command}'`;
-
     before(() => vm.must("ip -n neighbor link set lo up; ip -n neighbor address flush wg0 || true"));
 
     // Each link is stacked on the previous link. The bonding module creates bond0, so that name is taken.
@@ -147,14 +149,87 @@ describePeer("Debian's stock kernel", NEEDS, function () {
           await vm.must(`${ip} address flush ${lower}; ${create}
             ${ip} link set ${link} up; ${ip} address add ${address}/24 dev ${link}`);
         }
-        expect(await vm.json(onNeighbor("init --dry-run --json"))).to.include({ address: NEIGHBOR });
+        expect(await vm.json(onNeighbor("dcos-net init --dry-run --json"))).to.include({ address: NEIGHBOR });
       });
     }
 
     it("carries the overlay over a bridged VLAN on a bond", async () => {
       const { token } = await vm.json<{ token: string }>("dcos-net token create --json");
-      await vm.retry(onNeighbor(`join ${NODE} --token ${token}`));
+      await vm.retry(onNeighbor(`dcos-net join ${NODE} --token ${token}`));
       expect(await vm.retry(request("44.128.0.2"))).to.equal("44.128.0.1");
     });
+  });
+
+  // The neighbor is now a second node.
+  describe("closed networks with IPVS", () => {
+    const OVERLAYS = ["dcos", "front", "inner"];
+    const CLIENTS = OVERLAYS.map((overlay) => `${overlay}-client`);
+    const REFUSED = "No route to host";
+    /** The servers' addresses by name. */
+    const servers = new Map<string, string>();
+    const vipOf = (server: string): string => `11.2.2.2:${[...servers.keys()].indexOf(server) + 1}`;
+
+    /** Connects each client to each server. Returns the server's greeting or the client's error for each pair. */
+    async function probe(endpointOf: (server: string) => string): Promise<Record<string, string>> {
+      const results: Record<string, string> = {};
+      for (const client of CLIENTS) {
+        for (const server of servers.keys()) {
+          const url = `http://${endpointOf(server)}/`;
+          const { stdout, stderr } = await vm.run(
+            `ip netns exec ${client} timeout ${REPLY_SECONDS} busybox wget -qO- ${url}`,
+          );
+          results[`${client} to ${server}`] = (stdout + stderr).trim().replace(/.*: /, "");
+        }
+      }
+      return results;
+    }
+
+    function listExpected(isAllowed: (overlay: string, server: string) => boolean): Record<string, string> {
+      const pairs = OVERLAYS.flatMap((overlay) => [...servers.keys()].map((server) => [overlay, server] as const));
+      return Object.fromEntries(
+        pairs.map(([overlay, to]) => [`${overlay}-client to ${to}`, isAllowed(overlay, to) ? to : REFUSED]),
+      );
+    }
+
+    before(async () => {
+      await vm.must("dcos-net network create front; dcos-net network create inner --internal");
+      for (const overlay of OVERLAYS) {
+        await addContainer(`${overlay}-client`, overlay);
+        servers.set(`${overlay}-local`, await addContainer(`${overlay}-local`, overlay));
+        servers.set(`${overlay}-remote`, await addContainer(`${overlay}-remote`, overlay, onNeighbor));
+      }
+      servers.set("host-local", NODE).set("host-remote", NEIGHBOR);
+      for (const name of servers.keys()) {
+        const enter = name === "host-local" ? "" : `ip netns exec ${name === "host-remote" ? "neighbor" : name}`;
+        await vm.must(`mkdir /srv/${name}; echo ${name} >/srv/${name}/index.html
+          ${enter} busybox httpd -p 0.0.0.0:8080 -h /srv/${name}`);
+      }
+      const tasks = [...servers].map(([name, address]) => ({
+        name,
+        addresses: [address],
+        ports: [{ container: 8080, vips: [vipOf(name)] }],
+      }));
+      await vm.write(`${SETTINGS.task_dir}/closed.json`, JSON.stringify({ tasks }));
+      for (const name of servers.keys()) await vm.retry(`timeout ${PROBE_SECONDS} busybox wget -qO- ${vipOf(name)}`);
+    });
+
+    // Docker loads br_netfilter, which changes the hooks that bridged packets pass.
+    for (const command of ["true", "modprobe br_netfilter"]) {
+      describe(command === "true" ? "without br_netfilter" : "with br_netfilter", () => {
+        before(() => vm.must(command));
+
+        it("connects all networks through virtual IPs, except for an internal network and its own host", async () => {
+          const expected = listExpected((overlay, server) => overlay !== "inner" || server !== "host-local");
+          expect(await probe(vipOf)).to.deep.equal(expected);
+        });
+
+        it("refuses direct connections between networks, and from an internal network to hosts", async () => {
+          const expected = listExpected(
+            (overlay, server) => server.startsWith(overlay) || (server.startsWith("host") && overlay !== "inner"),
+          );
+          expect(await probe((server) => `${servers.get(server)}:8080`)).to.deep.equal(expected);
+        });
+      });
+    }
   });
 });
