@@ -28,6 +28,8 @@ export interface DriverDependencies extends HostPortContext {
   readonly bootId: string;
   /** Returns the DNS addresses and virtual IP pools, which containers on internal networks need routes to. */
   readonly serviceRanges?: () => readonly Prefix[];
+  /** Returns Docker's root directory, such as `/proc/812/root`, if the engine has its own mount namespace. */
+  readonly findEngineRoot?: () => string | undefined;
   /** Creates a cluster network and resolves once this node has applied it. */
   readonly createClusterNetwork?: ((request: ClusterNetworkRequest) => Promise<unknown>) | undefined;
   /** Rejects if a container cannot have a static address, for example because it is in use on another node. */
@@ -45,12 +47,12 @@ export class DockerDriver {
 
   constructor(dependencies: DriverDependencies) {
     const { kernel, files, clock, log, stateDir, dataDir, bootId, listeners, portHolder } = dependencies;
-    const { serviceRanges = () => [], createClusterNetwork } = dependencies;
+    const { serviceRanges = () => [], findEngineRoot = () => undefined, createClusterNetwork } = dependencies;
     this.store = new DockerStore(files, stateDir, log);
     this.overlays = createPendingValue(clock, "the overlays of this node", OVERLAY_WAIT_MS);
     const history = new AddressHistory(files, stateDir, log);
     const overlays = () => this.overlays.current() ?? [];
-    this.sandboxes = new Sandboxes({ kernel, clock, log, store: this.store, overlays, serviceRanges });
+    this.sandboxes = new Sandboxes({ kernel, clock, log, store: this.store, overlays, serviceRanges, findEngineRoot });
     this.ipam = new IpamDriver({
       history,
       removeDeadEndpoints: (overlay, addresses) => this.#removeDeadEndpoints(overlay, addresses),

@@ -1,4 +1,5 @@
 import type { Kernel } from "../kernel/kernel.ts";
+import { openRuntimeNetns } from "../kernel/runtime-netns.ts";
 import { contains, formatIp, formatPrefix, type Ip, type Prefix, parseIp, parsePrefix } from "../lib/address.ts";
 import type { DockerOverlay } from "./overlay.ts";
 import type { EndpointRecord, NetworkRecord } from "./record.ts";
@@ -61,8 +62,13 @@ export function buildRoutingFields(
  * Adds routes to a running container, because Docker accepts routes only at Join. Returns the destinations that were
  * added. A route cannot be added if the container is stopping or has not started yet.
  */
-export function addSandboxRoutes(kernel: Kernel, sandbox: string, routes: readonly EndpointRoute[]): string[] {
-  const netns = kernel.openNetns(sandbox);
+export function addSandboxRoutes(
+  kernel: Kernel,
+  sandbox: string,
+  routes: readonly EndpointRoute[],
+  findEngineRoot: () => string | undefined,
+): string[] {
+  const netns = openRuntimeNetns(kernel, sandbox, findEngineRoot);
   if (netns === undefined) return [];
   try {
     const container = kernel.within(netns);

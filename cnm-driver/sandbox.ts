@@ -24,6 +24,8 @@ export interface SandboxDependencies {
   readonly overlays: () => readonly DockerOverlay[];
   /** Returns the DNS addresses and virtual IP pools. */
   readonly serviceRanges: () => readonly Prefix[];
+  /** Returns Docker's root directory, such as `/proc/812/root`, if the engine has its own mount namespace. */
+  readonly findEngineRoot: () => string | undefined;
 }
 
 /** Coordinates the endpoints that share a container's network namespace, which Docker calls a sandbox. */
@@ -111,7 +113,7 @@ export class Sandboxes {
 
   /** Adds the routes that an endpoint's siblings need, except for the destinations in `provided`. */
   #addMissingRoutes(endpoint: EndpointRecord, provided: readonly string[]): void {
-    const { store, kernel, overlays, serviceRanges } = this.#dependencies;
+    const { store, kernel, overlays, serviceRanges, findEngineRoot } = this.#dependencies;
     const siblings = this.listSiblings(endpoint);
     const present = new Set([...provided, ...siblings.flatMap(({ routes = [] }) => routes)]);
     for (const sibling of siblings) {
@@ -121,7 +123,7 @@ export class Sandboxes {
         const needed = listEndpointRoutes(network, sibling, overlays(), serviceRanges());
         const missing = needed.filter(({ destination }) => !present.has(destination));
         if (missing.length === 0) continue;
-        const added = addSandboxRoutes(kernel, sibling.sandbox, missing);
+        const added = addSandboxRoutes(kernel, sibling.sandbox, missing, findEngineRoot);
         for (const destination of added) present.add(destination);
         store.putEndpoint({ ...sibling, routes: [...(sibling.routes ?? []), ...added] });
       } catch (error) {

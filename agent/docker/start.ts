@@ -17,6 +17,7 @@ import { type Loop, startLoop } from "../../lib/loop.ts";
 import type { Retries } from "../../lib/retries.ts";
 import { findPortHolder } from "../diagnosis/port-holder.ts";
 import type { AppliedOverlay, RunningFeature } from "../feature.ts";
+import { createEngineRootFinder } from "./engine-root.ts";
 import { listHostListeners } from "./host-listeners.ts";
 import { buildDockerOverlays } from "./overlays.ts";
 import { listServiceRanges } from "./service-ranges.ts";
@@ -75,6 +76,7 @@ export async function startDocker(dependencies: DockerDependencies): Promise<Doc
     bootId,
     listeners: () => listHostListeners(kernel, config),
     portHolder: describePortHolder,
+    findEngineRoot: createEngineRootFinder(config.docker_socket, clock),
     serviceRanges: () => listServiceRanges(config),
     createClusterNetwork: dependencies.createClusterNetwork,
     checkStaticAddress: dependencies.checkStaticAddress,

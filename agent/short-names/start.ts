@@ -10,9 +10,10 @@ import type { Clock } from "../../lib/clock.ts";
 import type { Log } from "../../lib/log.ts";
 import type { Retries } from "../../lib/retries.ts";
 import type { DnsCompanion, RunningDns } from "../dns/start.ts";
+import { createEngineRootFinder } from "../docker/engine-root.ts";
 import type { DockerService } from "../docker/start.ts";
 import type { AppliedOverlay, RunningFeature } from "../feature.ts";
-import { createEngineRootFinder, locateEndpoints } from "./namespaces.ts";
+import { locateEndpoints } from "./namespaces.ts";
 
 const SERVE_OPERATION = "resolve short names in Docker containers";
 const RESTORE_OPERATION = "resolve short names in running Docker containers";

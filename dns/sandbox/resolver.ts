@@ -1,4 +1,5 @@
 import type { Netns } from "../../kernel/kernel.ts";
+import { openRuntimeNetns } from "../../kernel/runtime-netns.ts";
 import type { Cancel } from "../../lib/clock.ts";
 import { messageOf } from "../../lib/error.ts";
 import { every } from "../../lib/every.ts";
@@ -167,9 +168,7 @@ export class SandboxResolver {
 
   #openNetns(path: string): Netns | undefined {
     const { kernel, findRuntimeRoot } = this.#options;
-    const netns = kernel.openNetns(path);
-    const root = netns === undefined ? findRuntimeRoot() : undefined;
-    return root === undefined ? netns : kernel.openNetns(`${root}${path}`);
+    return openRuntimeNetns(kernel, path, findRuntimeRoot);
   }
 
   #retry(container: Container, delayMs: number): void {

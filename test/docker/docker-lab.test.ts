@@ -175,6 +175,18 @@ describePeer("two hosts with a Docker engine each", NEEDS, function () {
     await docker(1, "rm", "--force", "labelled");
   });
 
+  // A lab's engine has its own mount namespace, so the agent cannot open the sandbox at the path that Docker reports.
+  it("keep a container's DNS and virtual IP routes if one of its two internal networks is disconnected", async () => {
+    for (const name of ["first", "second"]) await onHost(1, "dcos-net", "network", "create", name, "--internal");
+    await docker(1, "run", "--detach", "--name", "inner", "--network", "first", IMAGE, ...nameServer("inner"));
+    await docker(1, "network", "connect", "second", "inner");
+    await docker(1, "network", "disconnect", "first", "inner");
+    const routes = await docker(1, "exec", "inner", "busybox", "ip", "route");
+    await docker(1, "rm", "--force", "inner");
+    expect(routes).to.match(/^198\.51\.100\.\S+ via \S+ dev eth1/m);
+    expect(routes).to.match(/^11\.0\.0\.\S+ via \S+ dev eth1/m);
+  });
+
   describe("short names", () => {
     const lookUp = (name: string) => docker(1, "exec", "docker1", "busybox", "nslookup", `${name}.`).catch(String);
     const dockerAddress = (host: number) => members.find(({ name }) => name === `docker${host}`)?.addresses[0] ?? "";
