@@ -27,11 +27,3 @@ export function isDocumentReport(report: PoolReport): report is DocumentReport {
 export function findDocumentReport(l7: L7State | undefined, name: string): DocumentReport | undefined {
   return [...(l7?.pools() ?? [])].filter(isDocumentReport).find((report) => report.name === name);
 }
-
-/** The rest of a line is secret after a password, a cookie key, or the name of a header that holds credentials. */
-const SECRET =
-  /([ \t](?:(?:insecure-)?password|stats auth|dynamic-cookie-key|["']?(?:proxy-)?authorization["']?)[ \t]+)\S.*$/gim;
-
-export function hideSecrets(config: string): string {
-  return config.replace(SECRET, "$1(hidden)");
-}

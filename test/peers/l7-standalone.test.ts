@@ -109,7 +109,7 @@ describePeer("layer 7: the standalone replacement for marathon-lb", { programs: 
     expect(hosts).to.equal(`admin.example admin_${adminPort}\nshop.example shop_${shopPort}\n`);
     expect(apps).to.equal(`/admin admin_${adminPort}\n/shop shop_${shopPort}\n`);
     expect(await command.get("/_haproxy_getconfig"))
-      .to.include("password <hidden>")
+      .to.include("password (hidden)")
       .and.not.include("hashOf");
     for (const proxy of ["marathon_http_in", "marathon_https_in", "marathon_http_appid_in", "stats"])
       expect(await readRows(proxy), proxy).to.deep.equal(["FRONTEND"]);

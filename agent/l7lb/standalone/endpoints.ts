@@ -1,4 +1,5 @@
 import type { Config } from "../../../host/config.ts";
+import { hideSecrets } from "../../../l7lb/hide-secrets.ts";
 import type { ManagementListener, Pool } from "../../../l7lb/pool.ts";
 import { messageOf } from "../../../lib/error.ts";
 import type { HttpHandler, HttpResponse } from "../../../lib/listeners/http-server.ts";
@@ -8,13 +9,6 @@ import { convertStatistics } from "./statistics.ts";
 
 /** The URL prefixes on the statistics port that the command serves instead of HAProxy. */
 const FORWARDED_PREFIXES: readonly string[] = ["/_haproxy_get", "/_mlb_signal/", "/haproxy?stats;csv"];
-
-/** Matches the text before a secret in a configuration line, and the secret. */
-const SECRETS: readonly RegExp[] = [
-  /^([ \t]*user[ \t].*?password[ \t]+)\S.*/gm,
-  /^([ \t]*(?:stats[ \t]+auth|dynamic-cookie-key)[ \t]+)\S.*/gm,
-  /(\b(?:Basic|Bearer)\\?[ \t]+)[\w+/=.~-]{4,}/g,
-];
 
 export interface EndpointSources {
   readonly pool: () => Pool;
@@ -60,10 +54,6 @@ export function createEndpointHandler(sources: EndpointSources): HttpHandler {
       return plainText(503, `${messageOf(error)}\n`);
     }
   };
-}
-
-export function hideSecrets(config: string): string {
-  return SECRETS.reduce((text, pattern) => text.replace(pattern, "$1<hidden>"), config);
 }
 
 /** Like marathon-lb's map, omits the routes that have a path. */
