@@ -1,7 +1,9 @@
+import { pollUntil } from "../../lib/poll.ts";
 import { createDockerEngine, DRIVER } from "../../cnm-driver/engine.ts";
+import { systemClock } from "../../lib/clock.ts";
 
 const MAX_WAIT_MS = 5000;
-const POLL_INTERVAL_MS = 100;
+const MIN_POLL_MS = 20;
 
 /**
  * Waits until the agent has created a Docker network, so that the user's next command can use it. Returns at once if
@@ -9,10 +11,9 @@ const POLL_INTERVAL_MS = 100;
  */
 export async function waitForDockerNetwork(socket: string): Promise<void> {
   const engine = createDockerEngine(socket, MAX_WAIT_MS);
-  const deadline = performance.now() + MAX_WAIT_MS;
-  while (performance.now() < deadline) {
-    const networks = await engine.networks().catch(() => undefined);
-    if (networks === undefined || networks.some(({ driver }) => driver === DRIVER)) return;
-    await Bun.sleep(POLL_INTERVAL_MS);
-  }
+  const isSettled = async (): Promise<boolean> => {
+    const networks = await engine.networks(() => false).catch(() => undefined);
+    return networks?.some(({ driver }) => driver === DRIVER) ?? true;
+  };
+  await pollUntil(systemClock, MAX_WAIT_MS, isSettled, MIN_POLL_MS);
 }
