@@ -44,6 +44,11 @@ export function removeBridge(kernel: Kernel, spec: BridgeSpec): void {
   if (error !== undefined && !hasErrno(error, "ENODEV")) throw error;
 }
 
+/** Lists the bridges that this driver created, including those whose network has no record. */
+export function listDriverBridges(kernel: Kernel): Link[] {
+  return kernel.links().filter(({ alias }) => alias?.startsWith(bridgeAlias("")) === true);
+}
+
 /**
  * Returns the link alias that marks a bridge as created by this driver. The alias must not start with the overlay
  * reconciler's prefix, or that reconciler would delete the bridge.

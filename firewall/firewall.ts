@@ -20,7 +20,7 @@ import {
 import { flushFlowsAfterRestore } from "./flows.ts";
 import { Holders } from "./holder.ts";
 import { withFirewallLock } from "./lock.ts";
-import { describeHolder, isOwnerComment, isSameContainer, type Owner, ownerComment } from "./owner.ts";
+import { describeHolder, isDockerOwner, isOwnerComment, isSameContainer, type Owner, ownerComment } from "./owner.ts";
 import { FirewallRecords } from "./records.ts";
 import { restoreTable } from "./restore.ts";
 
@@ -210,10 +210,13 @@ function findConflictingElements(
 }
 
 function conflictError({ table, owner }: FirewallEntry, holder: OwnedElement): NetError {
+  const hint = isDockerOwner(holder.comment)
+    ? "`docker network inspect` shows each container's endpoint"
+    : "if the container is gone, run CNI DEL or GC for it";
   return new NetError("conflict", {
     tried: `assign ${table.describe(holder)} to ${describeHolder(ownerComment(owner))}`,
     said: `${table.describe(holder)} is already assigned to ${describeHolder(holder.comment)}`,
-    remedy: "stop that container or choose another port or address; if the container is gone, run CNI DEL or GC for it",
+    remedy: `stop that container or choose another port or address; ${hint}`,
   });
 }
 

@@ -40,10 +40,18 @@ export function isSameContainer(a: string | undefined, b: string): boolean {
   return container !== undefined && a?.split(" ")[1] === container;
 }
 
+/** Returns true if the Docker driver owns the element. The comment then has an endpoint ID instead of a container ID. */
+export function isDockerOwner(comment: string | undefined): boolean {
+  return /^\S+ [0-9a-f]{64} docker$/.test(comment ?? "");
+}
+
 /** Describes an owner for error messages: `container 6b9c… (eth0 on network dcos)`. */
 export function describeHolder(comment: string | undefined): string {
   const [network, container, ifname] = (comment ?? "").split(" ");
   if (ifname === undefined) return `an unmanaged firewall element (${comment ?? "without comment"})`;
+  if (isDockerOwner(comment)) {
+    return `a Docker container (endpoint ${container?.slice(0, 12)} on network ${network?.replace(/\.docker$/, "")})`;
+  }
   return `container ${container} (${ifname} on network ${network})`;
 }
 

@@ -128,7 +128,8 @@ remove_empty_networks() {
 remove_settings() {
   settings=/etc/dcos-net
   [ -d "$settings" ] || return 0
-  for name in config.json nodes.json overlay.json overlay-network.json secret secret.secondary mesos-token tasks; do
+  for name in config.json nodes.json overlay.json overlay-network.json secret secret.secondary mesos-token tasks \
+    .membership.json; do
     rm -rf "${settings:?}/$name"
   done
   find "$settings" -depth -type d -empty -exec rmdir {} \; 2>/dev/null

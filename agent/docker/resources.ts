@@ -1,9 +1,11 @@
+import { listDriverBridges } from "../../cnm-driver/bridge.ts";
 import { DockerDriver } from "../../cnm-driver/driver.ts";
 import { createDockerEngine, DRIVER, type Engine, type EngineNetwork, MANAGED } from "../../cnm-driver/engine.ts";
 import { openPluginSocket } from "../../cnm-driver/socket.ts";
 import type { Host } from "../../host/cleanup/host.ts";
 import type { ManagedResource } from "../../host/cleanup/resource.ts";
 import { bootId } from "../../host/process.ts";
+import type { Kernel, Link } from "../../kernel/kernel.ts";
 import { systemClock } from "../../lib/clock.ts";
 import { createDockerDetector } from "../../lib/docker-presence.ts";
 import { messageOf } from "../../lib/error.ts";
@@ -12,7 +14,7 @@ import { hasContainers } from "./uninstalled.ts";
 
 const USER_NETWORK_REASON = 'a user created this network; set "docker" to "on" and run `docker network rm` first';
 
-/** Lists the driver's Docker networks and stored records. Empty if the driver has never run. */
+/** Lists the driver's Docker networks, stored records and bridges. Empty if the driver has never run. */
 export async function dockerResources(
   host: Host,
   log: Log,
@@ -20,7 +22,8 @@ export async function dockerResources(
 ): Promise<ManagedResource[]> {
   const { config, kernel, files } = host;
   const { docker_dir: stateDir, data_dir: dataDir, docker_socket: socket } = config;
-  if (files.stat(stateDir) === undefined) return [];
+  const bridges = listDriverBridges(kernel);
+  if (files.stat(stateDir) === undefined && bridges.length === 0) return [];
   const driver = new DockerDriver({ kernel, files, clock: systemClock, log, stateDir, dataDir, bootId: bootId() });
   // No overlays will arrive, so calls from Docker must not wait for them.
   driver.overlays.set([]);
@@ -37,12 +40,24 @@ export async function dockerResources(
     ...records.map(
       ({ id, overlay }): ManagedResource => ({
         what: `record of Docker network ${id.slice(0, 12)} of overlay ${overlay}`,
-        ...(typeof listed === "string" ? { inUse: `the network may still exist in Docker: ${listed}` } : {}),
+        ...(typeof listed === "string" ? { inUse: `start Docker, which may still have the network (${listed})` } : {}),
         ...(!isInstalled && hasContainers(kernel, driver, id) && { inUse: "containers are still attached" }),
         remove: () => void driver.network.deleteNetwork({ at: "", fields: { NetworkID: id } }),
       }),
     ),
+    // If the records are lost, removing a Docker network does not remove its bridge.
+    ...bridges
+      .filter(({ name }) => driver.store.networks().every(({ bridge }) => bridge !== name))
+      .map((bridge) => bridgeResource(kernel, bridge)),
   ];
+}
+
+function bridgeResource(kernel: Kernel, { name, index }: Link): ManagedResource {
+  return {
+    what: `link ${name}`,
+    ...(kernel.links().some(({ master }) => master === index) && { inUse: "containers are still attached" }),
+    remove: () => kernel.apply([{ do: "link.delete", dev: name }]),
+  };
 }
 
 /** Returns Docker's networks, or an error message if Docker cannot list them. */

@@ -14,9 +14,10 @@ import { replaceDurably } from "../../lib/durable.ts";
 import { NetError } from "../../lib/error.ts";
 import type { App } from "../app.ts";
 import { isRemoved } from "../membership/existing.ts";
+import { findConfigFile } from "../membership/new-host.ts";
 import { listNodes } from "../membership/nodes.ts";
 import { stopService } from "../membership/service.ts";
-import { readMembership, removeAll } from "../membership/settings-file.ts";
+import { readMembership, removeAll, restoreMembership } from "../membership/settings-file.ts";
 import { createCleanupLog } from "./cleanup.ts";
 
 interface Options {
@@ -46,7 +47,7 @@ async function leave(app: App, { force = false, json = false }: Options): Promis
   const { kernel, files } = app;
   const { config } = app.settings();
   rejectInDcosMode(config, tried);
-  const membership = readMembership(files, config);
+  const membership = readMembership(files, config) ?? (await restoreMembership(files, config, findConfigFile(app)));
   if (membership === undefined) throw noMembershipError(config, tried);
   const { cleanHost } = await import("../../agent/clean-host.ts");
   const options = { state: false, force, plugins: DEFAULT_PLUGIN_DIR, log: createCleanupLog(app) };
@@ -144,7 +145,7 @@ function noMembershipError({ cluster_secret_file }: Config, tried: string): NetE
   }
   return new NetError("unsupported", {
     tried,
-    said: "this host was set up manually or has lost its state directory, so the changes to undo are unknown",
+    said: "this host has no record of `init` or `join`, so the changes to undo are unknown",
     remedy: "stop the agent, run `dcos-net cleanup --state`, and remove the cluster_secret_file setting",
   });
 }

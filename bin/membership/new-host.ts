@@ -17,10 +17,15 @@ export interface NewHost {
   readonly dir: string;
 }
 
+/** Returns the absolute path of the settings file, which need not exist. */
+export function findConfigFile(app: App): string {
+  return resolve(app.configFile ?? app.env[CONFIG_VARIABLE] ?? DEFAULT_CONFIG_FILE);
+}
+
 /** Loads the host's settings. Throws a NetError for the operation `tried` unless the user is root. */
 export function openHost(app: App, tried: string): NewHost {
   requireRoot(tried);
-  const configFile = resolve(app.configFile ?? app.env[CONFIG_VARIABLE] ?? DEFAULT_CONFIG_FILE);
+  const configFile = findConfigFile(app);
   return { config: readEffectiveSettings(app.files, app.settings()).config, configFile, dir: dirname(configFile) };
 }
 

@@ -1,6 +1,6 @@
 import { statSync } from "node:fs";
 import { type Config, type Key, SCHEMA } from "../../host/config.ts";
-import { membershipPath } from "../../host/membership-files.ts";
+import { membershipCopyPath, membershipPath } from "../../host/membership-files.ts";
 import { parseFileContent, syntaxForPath } from "../../lib/document.ts";
 import { replaceDurably } from "../../lib/durable.ts";
 import { NetError } from "../../lib/error.ts";
@@ -113,16 +113,16 @@ export async function writeAll(
   const created = missing.flatMap(({ path }) => (files.stat(path) === undefined ? [path] : []));
   // `leave` must also remove the files of an interrupted run.
   const inherited = readMembership(files, config)?.files ?? [];
-  const membership: Membership = {
+  const copy = membershipCopyPath(settings.file.path);
+  const changes: Membership = {
     version: 1,
     configFile: settings.file.path,
     settings: settings.added,
-    files: [...new Set([...inherited, ...created])],
-    ...(setup && { setup }),
+    files: [...new Set([...inherited, ...created, copy])],
   };
   files.makeDirectory(config.state_dir, 0o700);
-  await replaceDurably(files, membershipPath(config.state_dir), formatJson(membership));
-  for (const { path, content, mode } of missing) {
+  await replaceDurably(files, membershipPath(config.state_dir), formatJson({ ...changes, ...(setup && { setup }) }));
+  for (const { path, content, mode } of [{ path: copy, content: formatJson(changes), mode: 0o600 }, ...missing]) {
     files.makeDirectory(path.slice(0, path.lastIndexOf("/")));
     await replaceDurably(files, path, content, mode);
   }
@@ -140,6 +140,21 @@ export async function markComplete(files: Files, config: Config): Promise<void> 
 export function readMembership(files: Files, config: Config): Membership | undefined {
   const bytes = files.read(membershipPath(config.state_dir));
   return bytes && (JSON.parse(new TextDecoder().decode(bytes)) as Membership);
+}
+
+/** Restores a lost record from its copy. Returns undefined if there is no copy or the host is in no cluster. */
+export async function restoreMembership(
+  files: Files,
+  config: Config,
+  configFile: string,
+): Promise<Membership | undefined> {
+  const copy = config.cluster_secret_file === "" ? undefined : files.read(membershipCopyPath(configFile));
+  if (copy === undefined) return undefined;
+  files.makeDirectory(config.state_dir, 0o700);
+  // Cleanup queries Docker only if this directory exists, and Docker still has the driver's networks.
+  if (config.docker === "on") files.makeDirectory(config.docker_dir, 0o700);
+  await replaceDurably(files, membershipPath(config.state_dir), copy);
+  return readMembership(files, config);
 }
 
 /** Undoes {@link writeAll}, keeping modified settings and preexisting files. Returns a description of each removal. */

@@ -7,9 +7,13 @@ import { formatCount } from "../output.ts";
 import type { Host } from "./host.ts";
 import type { ManagedResource } from "./resource.ts";
 
-/** The nftables tables for masquerading, host ports and MAC spoof checks. A table with entries counts as in use. */
+/**
+ * The nftables tables for masquerading, host ports and MAC spoof checks. A table counts as in use if it has entries,
+ * except for those that a crashed runtime left behind.
+ */
 export function tableResources({ kernel, files }: Host): ManagedResource[] {
   const records = new FirewallRecords(kernel, files);
+  const holders = new Holders(kernel);
   return CONTAINER_TABLES.flatMap((table) => {
     const { family, name } = table;
     const removeRecords = () => records.removeWhere([table], () => true);
@@ -17,13 +21,16 @@ export function tableResources({ kernel, files }: Host): ManagedResource[] {
     if (outline === undefined) {
       const owners = records.owners(table);
       if (owners.length === 0) return [];
-      const holders = new Holders(kernel);
       const isNeeded = owners.some((owner) => !holders.isGone(owner, records.read(table, owner)?.elements ?? []));
       const inUse = isNeeded && { inUse: "needed to restore the rules of running containers" };
       return { what: `records of table ${family} ${name}`, ...inUse, remove: removeRecords };
     }
-    const elements = outline.sets.map((set) => kernel.nftables.elements(family, name, set)?.length ?? 0);
-    const entries = elements.reduce((sum, each) => sum + each, 0);
+    const elements = outline.sets.flatMap((set) =>
+      (kernel.nftables.elements(family, name, set) ?? []).map((element) => ({ ...element, set })),
+    );
+    const entries = [...Map.groupBy(elements, ({ comment }) => comment)].flatMap(([owner, owned]) =>
+      holders.isGone(owner, owned) ? [] : owned,
+    ).length;
     return {
       what: `table ${family} ${name}`,
       ...(entries === 0 ? {} : { inUse: `contains ${formatCount(entries, "container rule")}` }),

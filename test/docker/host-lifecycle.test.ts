@@ -88,6 +88,28 @@ describeDocker("a host that was set up with init and runs Docker containers", []
     await engine.clear();
   });
 
+  it("names the Docker endpoint that holds a host port", async () => {
+    await engine.run("holder", "--network", "dcos", "--publish", "8080:80");
+    const format = "{{.NetworkSettings.Networks.dcos.EndpointID}}";
+    const endpoint = (await engine.docker("inspect", "--format", format, "holder")).slice(0, 12);
+    expect(await engine.run("second", "--network", "dcos", "--publish", "8080:80").catch(String))
+      .to.include(`already assigned to a Docker container (endpoint ${endpoint} on network dcos)`)
+      .and.not.include("CNI");
+  });
+
+  it("leaves completely after its state directory is lost", async () => {
+    const { machine } = engine;
+    await engine.clear();
+    await engine.run("web", "--network", "dcos");
+    await machine.script("rm -r /var/lib/dcos-net");
+    expect(await fails(`${EXECUTABLE} leave`)).to.include("containers are still attached");
+    await engine.clear();
+    expect(await cli("leave")).to.include("This host has left its cluster");
+    expect(await networks()).not.to.include("dcos");
+    expect(await machine.script("ls -A /etc/dcos-net; ip link; nft list tables")).not.to.match(/dcos|secret|member/);
+    await machine.script(`test ! -e /var/lib/dcos-net; ${INIT}`);
+  });
+
   it("prints a command during a purge that later removes the Docker network and the remaining state", async () => {
     const { machine } = engine;
     await eventually(HANG_MS, networks, (names) => names.split("\n").includes("dcos"));

@@ -3,7 +3,7 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { expect } from "chai";
 import { createApp } from "../../../../bin/app.ts";
-import { planSettings, readMembership, removeAll, writeAll } from "../../../../bin/membership/settings-file.ts";
+import { planSettings, readMembership, removeAll, restoreMembership, writeAll } from "../../../../bin/membership/settings-file.ts";
 import { linuxFiles } from "../../../../kernel/file.ts";
 
 describe("settings written by join", () => {
@@ -47,6 +47,20 @@ describe("settings written by join", () => {
     await writeAll(linuxFiles, config(), planSettings(linuxFiles, path, { join: "10.0.0.1" }, {}), []);
     const membership = readMembership(linuxFiles, config());
     if (membership === undefined) throw new Error("nothing was noted");
-    expect(removeAll(linuxFiles, membership)).to.deep.equal([path]);
+    expect(removeAll(linuxFiles, membership)).to.deep.equal([path, join(dir, ".membership.json")]);
+  });
+
+  it("can be removed after the state directory is lost, but only on a host that is still in a cluster", async () => {
+    const settings = { cluster_secret_file: join(dir, "secret") };
+    const secret = { path: settings.cluster_secret_file, content: "s", mode: 0o600, isUnchanged: false };
+    await writeAll(linuxFiles, config(), planSettings(linuxFiles, path, settings, {}), [secret]);
+    const recorded = readMembership(linuxFiles, config());
+    rmSync(join(dir, "state"), { recursive: true });
+    expect(await restoreMembership(linuxFiles, config(), path)).to.equal(undefined);
+    const restored = await restoreMembership(linuxFiles, { ...config(), ...settings }, path);
+    if (restored === undefined) throw new Error("the record was not restored");
+    expect(restored).to.deep.equal(recorded);
+    removeAll(linuxFiles, restored);
+    expect(readdirSync(dir)).to.deep.equal(["state"]);
   });
 });
