@@ -41,9 +41,10 @@ export function requireLeader(source: ChangeSource, tried: string): string {
   throw noLeaderError(tried);
 }
 
+export const NO_LEADER_REMEDY = "start a master, or replace a lost one with `dcos-net node promote NODE`";
+
 export function noLeaderError(tried: string): NetError {
-  const remedy = "start a master, or replace a lost one with `dcos-net node promote NODE`";
-  return new NetError("unavailable", { tried, said: "no overlay leader is reachable", remedy });
+  return new NetError("unavailable", { tried, said: "no overlay leader is reachable", remedy: NO_LEADER_REMEDY });
 }
 
 export function nodeName({ facts }: ChangeSource, id: string): string {

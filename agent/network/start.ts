@@ -1,6 +1,7 @@
 import type { NetworkRequest, NetworkResult, NetworksState } from "../../api/networks.ts";
-import { requireLeader, requireSynced } from "../../cluster/change-support.ts";
+import { NO_LEADER_REMEDY, nodeName, requireLeader, requireSynced } from "../../cluster/change-support.ts";
 import { ContainerCounter } from "../../cluster/containers.ts";
+import { NoResponseError } from "../../cluster/rpc/rpc.ts";
 import { formatPrefix } from "../../lib/address.ts";
 import { NetError } from "../../lib/error.ts";
 import { memoLast } from "../../lib/memo.ts";
@@ -99,5 +100,15 @@ async function forwardToLeader(
     throw new NetError("unsupported", { tried, said: reason, remedy: "edit that file on each node" });
   }
   requireSynced(source, tried);
-  return source.rpc.call(requireLeader(source, tried), CHANGE_NETWORK, request);
+  const leader = requireLeader(source, tried);
+  return source.rpc.call(leader, CHANGE_NETWORK, request).catch((error: unknown) => {
+    // Gossip needs a few seconds to detect a failed leader.
+    if (!(error instanceof NoResponseError)) throw error;
+    throw new NetError(error.code, {
+      tried,
+      said: `the overlay leader, ${nodeName(source, leader)}, did not respond`,
+      remedy: `${NO_LEADER_REMEDY}; the leader may have applied the change, so check \`dcos-net network ls\``,
+      cause: error,
+    });
+  });
 }

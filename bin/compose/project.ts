@@ -99,7 +99,7 @@ export async function removeProject(
   );
   // The files may belong to another project that runs from the same directory.
   const edits = recorded === undefined || recorded === project ? planEdits(layout, undefined) : [];
-  const owned = keepNetworks ? [] : (await cluster.list()).filter((each) => each.project === toClusterName(project));
+  const owned = keepNetworks ? [] : await listOwnedNetworks(cluster, project);
   const deleteAll = async (isTrial: boolean): Promise<void> => {
     for (const { name } of owned) await cluster.change({ action: "delete", name, force, dryRun: isTrial });
   };
@@ -107,6 +107,24 @@ export async function removeProject(
   if (!dryRun) await applyEdits(edits, () => deleteAll(false));
   const networks = owned.map(({ name }) => ({ name, action: "remove" as const }));
   return { project, dryRun, networks, files: edits.map(describeEdit), warnings: [] };
+}
+
+async function listOwnedNetworks(cluster: ClusterNetworks, project: string): Promise<NetworkEntry[]> {
+  try {
+    return (await cluster.list()).filter((each) => each.project === toClusterName(project));
+  } catch (cause) {
+    if (!(cause instanceof NetError) || cause.code !== "unavailable") throw cause;
+    const remedy = [
+      cause.remedy ?? [],
+      "if this host has left the cluster, add --keep-networks to remove only the files",
+    ];
+    throw new NetError(cause.code, {
+      tried: cause.tried,
+      ...(cause.said && { said: cause.said }),
+      remedy: remedy.flat().join("; "),
+      cause,
+    });
+  }
 }
 
 /** Reads the project without the override file. */

@@ -1,8 +1,16 @@
 import type * as v from "valibot";
+import { NetError } from "../../lib/error.ts";
 
 /** Maximum size of a request or response, as JSON. */
 export const MAX_RPC_BYTES = 4 * 1024 * 1024;
 export const DEFAULT_RPC_TIMEOUT_MS = 10_000;
+
+/** The other node sent no response. In contrast, a plain NetError with the same code can come from the handler. */
+export class NoResponseError extends NetError {
+  constructor(code: "unavailable" | "timeout", tried: string, said: string, cause?: unknown) {
+    super(code, { tried, said, remedy: "run `dcos-net status` on that node, and then try again", cause });
+  }
+}
 
 /** A remote procedure. Its name and schemas are a wire format, so schemas should ignore unknown fields. */
 export interface RpcMethod<Request, Response> {

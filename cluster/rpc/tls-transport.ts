@@ -27,7 +27,7 @@ import {
   TLS_MARKER,
   verifyProofs,
 } from "./protocol.ts";
-import { DEFAULT_RPC_TIMEOUT_MS, type RpcMethod } from "./rpc.ts";
+import { DEFAULT_RPC_TIMEOUT_MS, NoResponseError, type RpcMethod } from "./rpc.ts";
 import { createTlsContext, type Side, TlsChannel, type TlsSession } from "./tls-channel.ts";
 
 const MAX_CONCURRENT_CALLS = 32;
@@ -124,7 +124,7 @@ export class TlsTransport {
       return reply.body;
     } catch (error) {
       if (error instanceof NetError) throw error;
-      throw new NetError("unavailable", { tried, said: `${endpoint}: ${messageOf(error)}`, cause: error });
+      throw new NoResponseError("unavailable", tried, `${endpoint}: ${messageOf(error)}`, error);
     } finally {
       cancel();
       call.abort();
@@ -220,5 +220,5 @@ async function readMessage<T>(channel: TlsChannel, schema: GenericSchema<unknown
 }
 
 function timeoutError(tried: string): NetError {
-  return new NetError("timeout", { tried, said: "the request timed out" });
+  return new NoResponseError("timeout", tried, "the request timed out");
 }
