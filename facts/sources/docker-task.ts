@@ -30,7 +30,7 @@ export function containerToTask(
   const mode = containerNetworkMode(container);
   const ports = applyPortLabels(containerTaskPorts(container, mode, agent), labels);
   const framework = labels["dcos.framework"] || "docker";
-  const l7 = extractL7Labels(Object.entries(labels));
+  const l7 = extractL7Labels(Object.entries({ ...defaultL7Labels(container, overlays), ...labels }));
   const task: Task = {
     id: container.Id,
     framework: { id: localFrameworkId("docker", agent, framework), name: framework },
@@ -55,6 +55,23 @@ function shouldRegister(labels: Readonly<Record<string, string>>): boolean {
   const isNamed = labels["dcos.task"] !== undefined || labels["dcos.framework"] !== undefined;
   const hasL7Labels = extractL7Labels(Object.entries(labels)) !== undefined;
   return isNamed || hasL7Labels || Object.keys(labels).some(isVipLabel);
+}
+
+/**
+ * A hostname is enough to serve a Compose service on a closed network. Elsewhere, marathon-lb's rule applies that a
+ * task without a group is not served, because users rely on that rule to keep a task private.
+ */
+function defaultL7Labels(
+  container: ContainerInspection,
+  overlays: Pick<LocalOverlays, "find">,
+): Record<string, string> {
+  const names = Object.keys(container.Config.Labels ?? {});
+  const needsGroup =
+    names.includes("com.docker.compose.project") &&
+    names.some((name) => /^HAPROXY_\d+_VHOST$/.test(name)) &&
+    !names.some((name) => /^HAPROXY_(?:\d+_)?GROUP$|^edgelb\./.test(name)) &&
+    containerAddresses(container).some(({ address }) => overlays.find(address)?.closed === true);
+  return needsGroup ? { HAPROXY_GROUP: "external" } : {};
 }
 
 function containerState(container: ContainerInspection, stopping: boolean): TaskState | undefined {

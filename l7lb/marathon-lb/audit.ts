@@ -45,7 +45,10 @@ function auditLabel(label: string, text: string, portCount: number): LabelProble
   if (!APPLICATION_LABELS.includes(label) && !PORT_LABELS.includes(suffix)) return describeUnknownLabel(label, text);
   if (index !== undefined && Number(index) >= portCount) {
     const problem = `has no effect, because the application has ${portCount === 1 ? "1 port" : `${portCount} ports`}`;
-    const remedy = "use the index of a port, starting at 0, or remove the label";
+    const remedy =
+      portCount === 0
+        ? "declare a port, for example with Docker's `expose` option, or remove the label"
+        : "use the index of a port, starting at 0, or remove the label";
     return { ...note(label, problem, remedy), isNote: !ACCESS_LABEL.test(label) };
   }
   if (text !== UNREADABLE || (index !== undefined && suffix !== "GROUP")) return undefined;

@@ -86,6 +86,18 @@ describe("taskOfContainer", () => {
     });
   }
 
+  it("puts a Compose service with a hostname in the default group only on a closed network", () => {
+    const labels = { "com.docker.compose.project": "shop", HAPROXY_0_VHOST: "shop.example" };
+    const groupOf = (IPAddress: string, given: Record<string, string>) =>
+      taskOf({ labels: given, NetworkSettings: { Networks: { net: { IPAddress } } } })?.l7?.values["HAPROXY_GROUP"];
+    expect(groupOf("10.1.0.2", labels)).to.equal("external");
+    expect(groupOf("10.1.0.2", { ...labels, HAPROXY_GROUP: "" })).to.equal("");
+    expect(groupOf("10.1.0.2", { ...labels, HAPROXY_0_GROUP: "internal" })).to.equal(undefined);
+    expect(groupOf("10.1.0.2", { HAPROXY_0_VHOST: "shop.example" })).to.equal(undefined);
+    expect(groupOf("10.1.0.2", { "com.docker.compose.project": "shop", HAPROXY_0_PORT: "81" })).to.equal(undefined);
+    for (const address of ["9.0.1.2", "172.30.0.2"]) expect(groupOf(address, labels)).to.equal(undefined);
+  });
+
   it("is in bridge mode on the default bridge or behind host ports, otherwise in container mode", () => {
     const modeOn = (NetworkMode: string, Ports = {}) =>
       taskOf({ HostConfig: { NetworkMode }, NetworkSettings: { Ports } })?.mode;
