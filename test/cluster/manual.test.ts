@@ -2,7 +2,7 @@ import { expect } from "chai";
 import { type BareHost, type BareHosts, bareHosts } from "../support/bare-hosts.ts";
 import { describeDocker } from "../support/docker-engines.ts";
 import { matchesOutput, type Step } from "../support/manual.ts";
-import { prepareHost, WORK_DIR } from "../support/manual-hosts.ts";
+import { importRedis, prepareHost, WORK_DIR } from "../support/manual-hosts.ts";
 import { type StepOptions, WALKS, type Walk, walkSteps } from "../support/manual-walks.ts";
 import { skipBecause } from "../support/needs-root.ts";
 import { cniUnavailableReason } from "../support/peer-podman.ts";
@@ -13,7 +13,7 @@ import { zooKeeperProblem } from "../support/zookeeper-server.ts";
 const QUERY = /^(?:curl|dig|\w+ run --rm|dcos-net (?:status|trace|\w+ (?:ls|show|query|peers|explain|endpoints)))\b/;
 const COMPOSE_QUERY = / compose exec /;
 const JOIN_TOKEN = /dcosnet-[0-9a-f]+/;
-const PROGRAMS = ["podman", "haproxy", "openssl", "jq", "docker-compose"];
+const PROGRAMS = ["podman", "haproxy", "openssl", "jq", "docker-compose", "redis-server", "redis-cli"];
 const STRICT = "set -e -o pipefail";
 
 describeDocker("the manual's commands on two hosts", PROGRAMS, function () {
@@ -28,6 +28,7 @@ describeDocker("the manual's commands on two hosts", PROGRAMS, function () {
     if (reason !== undefined) skipBecause(this, reason);
     hosts = await bareHosts();
     await Promise.all([hosts.a, hosts.b].map(prepareHost));
+    await importRedis(hosts.a);
   });
   after(async () => {
     await hosts?.stop();

@@ -1,9 +1,13 @@
 import type { BareHost } from "./bare-hosts.ts";
 import { imageScript } from "./peer-image.ts";
+import type { Machine } from "./peer-machine.ts";
 import { configurePodman } from "./peer-podman.ts";
 import { retry } from "./wait.ts";
 
 export const WORK_DIR = "/run/here";
+
+/** The CNI backend, as in docs/runtimes.md. */
+const PODMAN_NETWORK = '[network]\nnetwork_backend = "cni"\ncni_plugin_dirs = ["/opt/cni/bin", "/usr/lib/cni"]\n';
 
 /** These hosts have no init system, so this script starts and signals the real agent as the packaged unit does. */
 const SYSTEMCTL = `#!/bin/bash -e
@@ -37,7 +41,7 @@ export async function installSystemctl({ machine }: BareHost): Promise<void> {
 export async function prepareHost(host: BareHost): Promise<void> {
   const { machine } = host;
   await configurePodman(machine);
-  const rootfs = imageScript("/run/rootfs", "/run/rootfs.tar").replace("httpd nc", "httpd wget nc");
+  const rootfs = imageScript("/run/rootfs", "/run/rootfs.tar").replace("httpd nc", "httpd wget nc sed");
   // Cgroups outlive the machine's namespaces, so containers must use the parent cgroup that the machine removes.
   const podman = `#!/bin/sh
     verb=$1; shift
@@ -46,6 +50,7 @@ export async function prepareHost(host: BareHost): Promise<void> {
   `;
   await machine.write("/run/ours/podman", podman);
   await installSystemctl(host);
+  await machine.write("/etc/containers/containers.conf.d/dcos-net.conf", PODMAN_NETWORK);
   await machine.script(`
     ${rootfs}
     sed -i '/^\\[network\\]/,/^\\[engine\\]/{/^\\[engine\\]/!d}' /etc/containers/containers.conf
@@ -53,11 +58,23 @@ export async function prepareHost(host: BareHost): Promise<void> {
     rm -rf /etc/docker
     mkdir -p ${WORK_DIR}
   `);
+  await startDocker(machine);
+  await machine.script(`
+    docker import /run/rootfs.tar busybox; podman import --quiet /run/rootfs.tar docker.io/library/busybox
+    docker import --change 'CMD ["httpd", "-f"]' /run/rootfs.tar httpd`);
+}
+
+export async function startDocker(machine: Machine): Promise<void> {
   const options = "--data-root=/run/docker-data --storage-driver=vfs --exec-opt native.cgroupdriver=cgroupfs";
   const command = `echo starts; exec dockerd ${options} --cgroup-parent=${machine.cgroup} >/run/dockerd.log 2>&1`;
   await machine.start(["sh", "-c", command]);
   await retry(() => machine.must(["docker", "version"]));
+}
+
+/** Builds the image `redis` from the machine's Redis. As in the official image, protected mode is off. */
+export async function importRedis({ machine }: BareHost): Promise<void> {
   await machine.script(`
-    docker import /run/rootfs.tar busybox; podman import --quiet /run/rootfs.tar docker.io/library/busybox
-    docker import --change 'CMD ["httpd", "-f"]' /run/rootfs.tar httpd`);
+    programs="$(command -v redis-server) $(command -v redis-cli)"
+    tar --create --dereference --hard-dereference $programs $(ldd $programs | grep -o '/[^ ]*[.]so[^ ]*' | sort -u) |
+      docker import --change 'CMD ["redis-server", "--protected-mode", "no"]' - redis`);
 }

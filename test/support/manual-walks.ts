@@ -1,4 +1,5 @@
 import { parseSteps, ROOT, readPage, type Step } from "./manual.ts";
+import { WORK_DIR } from "./manual-hosts.ts";
 import { PROBE_SECONDS } from "./wait.ts";
 
 /** Additional setup and assertions for a step. Scripts run on the step's host. */
@@ -50,14 +51,20 @@ export const WALKS: readonly Walk[] = [
   {
     page: "docs/getting-started.md",
     on: ["a", "b"],
-    until: "## 5. Clean up",
+    until: "### Leave the cluster",
+    replace: { "docker compose": "docker-compose", "~/": `${WORK_DIR}/` },
     steps: {
-      // The task file must remain correct after a restart of the container.
-      "cat >/etc/dcos-net/tasks/news": { verify: "podman stop --time 0 news; podman start news" },
+      "cd ~/hello && docker compose down": { verify: "! docker network inspect hello_default" },
+      "dcos-net trace l7": { prints: /hello.web/ },
+      "rm /etc": {
+        before: `test ! -e ${WORK_DIR}/hello/compose.override.yaml`,
+        verify: "! dcos-net l7 ls | grep hello",
+      },
       "dcos-net init": { verify: "dcos-net status" },
       "dcos-net join": { prints: /node-b-\w{12}.*node-a-\w{12}/s, verify: CLUSTER_INTACT },
     },
   },
+  { page: "docs/l7.md", on: ["a"], from: "## Disable the load balancer" },
   {
     page: "docs/installation.md",
     on: ["b"],
@@ -125,12 +132,12 @@ export const WALKS: readonly Walk[] = [
     page: "docs/l7.md",
     on: ["a"],
     until: "## Disable the load balancer",
-    // The web server from the tutorial acts as the wiki.
-    replace: { "10.0.0.7": "9.0.0.126" },
+    // The web server from docs/docker.md acts as the wiki.
+    replace: { "10.0.0.7": "9.0.0.130" },
     steps: {
       "dcos-net l7 ls": { prints: /shop\.example\.com/ },
       "dcos-net pool endpoints": { prints: /8000 +192\.168\.7\.11/ },
-      "curl --silent --fail": { prints: /^news$/m },
+      "curl --silent --fail": { prints: /^hello$/m },
       "dcos-net pool delete": { verify: "! curl -s http://192.168.7.11:8000/" },
     },
   },
@@ -188,7 +195,7 @@ export const WALKS: readonly Walk[] = [
   {
     page: "docs/getting-started.md",
     on: ["b"],
-    from: "## 5. Clean up",
+    from: "### Leave the cluster",
     steps: { "dcos-net leave": { before: REMOVE_CONTAINERS, verify: "! ip link show vtep1024" } },
   },
   { page: "docs/operations.md", on: ["a"], steps: { "dcos-net node forget": { verify: checkNodes("length == 1") } } },
@@ -271,6 +278,7 @@ export const WALKS: readonly Walk[] = [
 /** Commands that these hosts cannot run, as "page: command prefix", with the file that exercises the same operation. */
 export const TESTED_ELSEWHERE: Readonly<Record<string, string>> = {
   "README.md: apt-get": "scripts/fresh-root",
+  "README.md: dcos-net compose": "test/cluster/manual.test.ts",
   "README.md: dcos-net init": "test/cluster/manual.test.ts",
   "docs/demo.md: make demo": "scripts/fresh-root",
   "docs/demo.md: dcos-net lab": "test/docker/docker-lab.test.ts",
