@@ -35,7 +35,8 @@ export async function cleanHost(host: Host, { state, plugins, log, ...options }:
   // the shared nftables tables.
   const pluginDirs = [...new Set([plugins, host.config.dcos_plugin_dir])].filter((dir) => dir !== "");
   const installed = pluginDirs.flatMap((dir) => pluginResources(host, dir));
-  const shared = [...containerResources(host), ...tableResources(host), ...installed];
+  const isAllUnused = steps.every(({ reason }) => reason === undefined);
+  const shared = [...containerResources(host), ...tableResources(host, isAllUnused), ...installed];
   steps.push(...(await cleanUp(shared, options)), ...listLostRoutes());
   if (!state || !(options.dryRun || isClean(steps))) return steps;
   return [...steps, ...(await cleanUp(stateResources(host.config), options))];

@@ -1,6 +1,6 @@
-import { pollUntil } from "../../lib/poll.ts";
 import { createDockerEngine, DRIVER } from "../../cnm-driver/engine.ts";
 import { systemClock } from "../../lib/clock.ts";
+import { pollUntil } from "../../lib/poll.ts";
 
 const MAX_WAIT_MS = 5000;
 const MIN_POLL_MS = 20;

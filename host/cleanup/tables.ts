@@ -1,4 +1,5 @@
 import { Holders } from "../../firewall/holder.ts";
+import { isDockerOwner } from "../../firewall/owner.ts";
 import { FirewallRecords } from "../../firewall/records.ts";
 import { CONTAINER_TABLES } from "../../firewall/tables.ts";
 import type { Kernel } from "../../kernel/kernel.ts";
@@ -9,11 +10,14 @@ import type { ManagedResource } from "./resource.ts";
 
 /**
  * The nftables tables for masquerading, host ports and MAC spoof checks. A table counts as in use if it has entries,
- * except for those that a crashed runtime left behind.
+ * except for those that a crashed runtime left behind. Set `isDockerUnused` if no Docker network is in use: the links
+ * of Docker's dead containers can outlive them, so the kernel cannot show that their entries are stale.
  */
-export function tableResources({ kernel, files }: Host): ManagedResource[] {
+export function tableResources({ kernel, files }: Host, isDockerUnused = false): ManagedResource[] {
   const records = new FirewallRecords(kernel, files);
   const holders = new Holders(kernel);
+  const isGone: Holders["isGone"] = (owner, elements) =>
+    (isDockerUnused && isDockerOwner(owner)) || holders.isGone(owner, elements);
   return CONTAINER_TABLES.flatMap((table) => {
     const { family, name } = table;
     const removeRecords = () => records.removeWhere([table], () => true);
@@ -21,7 +25,7 @@ export function tableResources({ kernel, files }: Host): ManagedResource[] {
     if (outline === undefined) {
       const owners = records.owners(table);
       if (owners.length === 0) return [];
-      const isNeeded = owners.some((owner) => !holders.isGone(owner, records.read(table, owner)?.elements ?? []));
+      const isNeeded = owners.some((owner) => !isGone(owner, records.read(table, owner)?.elements ?? []));
       const inUse = isNeeded && { inUse: "needed to restore the rules of running containers" };
       return { what: `records of table ${family} ${name}`, ...inUse, remove: removeRecords };
     }
@@ -29,7 +33,7 @@ export function tableResources({ kernel, files }: Host): ManagedResource[] {
       (kernel.nftables.elements(family, name, set) ?? []).map((element) => ({ ...element, set })),
     );
     const entries = [...Map.groupBy(elements, ({ comment }) => comment)].flatMap(([owner, owned]) =>
-      holders.isGone(owner, owned) ? [] : owned,
+      isGone(owner, owned) ? [] : owned,
     ).length;
     return {
       what: `table ${family} ${name}`,

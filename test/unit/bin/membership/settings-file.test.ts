@@ -3,7 +3,13 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { expect } from "chai";
 import { createApp } from "../../../../bin/app.ts";
-import { planSettings, readMembership, removeAll, restoreMembership, writeAll } from "../../../../bin/membership/settings-file.ts";
+import {
+  planSettings,
+  readMembership,
+  removeAll,
+  restoreMembership,
+  writeAll,
+} from "../../../../bin/membership/settings-file.ts";
 import { linuxFiles } from "../../../../kernel/file.ts";
 
 describe("settings written by join", () => {
