@@ -84,6 +84,14 @@ if (IS_FULL) {
       }
     });
 
+    it("names a leader that is alive in gossip but accepts no connection", async () => {
+      const rule = "type filter hook input priority -10; tcp dport 62501 tcp flags syn reject with tcp reset;";
+      await hosts.a.must(`nft 'add table inet refuse; add chain inet refuse input { ${rule} }'`);
+      const refusal = await hosts.b.refused(inProject("dcos-net compose prepare --project-name other"));
+      await hosts.a.must("nft delete table inet refuse");
+      expect(refusal).to.include("the overlay leader, node-a, did not respond; start a master");
+    });
+
     it("names the leader if the master has just died", async () => {
       // The requests race with failure detection, and the error must be helpful in either order.
       await hosts.a.must("kill -KILL $(cat /run/dcos-net/agent.pid)");
