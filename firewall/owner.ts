@@ -40,7 +40,7 @@ export function isSameContainer(a: string | undefined, b: string): boolean {
   return container !== undefined && a?.split(" ")[1] === container;
 }
 
-/** Returns true if the Docker driver owns the element. The comment then has an endpoint ID instead of a container ID. */
+/** Returns true if the Docker driver owns the element. Its comment has an endpoint ID, not a container ID. */
 export function isDockerOwner(comment: string | undefined): boolean {
   return /^\S+ [0-9a-f]{64} docker$/.test(comment ?? "");
 }

@@ -7,5 +7,6 @@ import type { Kernel, Netns } from "./kernel.ts";
 export function openRuntimeNetns(kernel: Kernel, path: string, findRoot: () => string | undefined): Netns | undefined {
   const netns = kernel.openNetns(path);
   const root = netns === undefined ? findRoot() : undefined;
-  return root === undefined ? netns : kernel.openNetns(`${root}${path}`);
+  // /var/run is an absolute symbolic link, which would lead out of the runtime's root.
+  return root === undefined ? netns : kernel.openNetns(`${root}${path.replace(/^\/var\/run\//, "/run/")}`);
 }
