@@ -1,6 +1,8 @@
-import { formatIp, formatPrefix, networkPrefix, tryParsePrefix } from "../../lib/address.ts";
+import type { NetworkSpec } from "../../api/networks.ts";
+import { formatIp, formatPrefix, networkPrefix, overlaps, tryParsePrefix } from "../../lib/address.ts";
+import { NetError } from "../../lib/error.ts";
 import { sortAddresses } from "../../overlay/flat.ts";
-import type { ComposeModel } from "./model.ts";
+import type { ComposeModel, ComposeNetwork } from "./model.ts";
 
 /** The options of the flat cluster network that provides a Compose file's subnet. The leader validates them. */
 export interface Addressing {
@@ -48,4 +50,29 @@ export function planAddressing(
     static: sortAddresses([...keptAddresses, ...addresses, ...Object.values(pool.aux_addresses ?? {})]),
   };
   return { addressing, problems };
+}
+
+/**
+ * Throws `conflict` if a subnet in the file overlaps a cluster network other than `own`. Docker's allocator does not
+ * know the cluster's ranges, so it would create a local network with a conflicting route.
+ */
+export function requireFreeSubnets(
+  key: string,
+  { ipam }: ComposeNetwork,
+  existing: readonly NetworkSpec[],
+  own?: string,
+): void {
+  const subnets = (ipam?.config ?? []).flatMap(({ subnet }) => tryParsePrefix(subnet ?? "") ?? []);
+  for (const { name, project, subnet, subnet6 } of existing) {
+    const ranges = [subnet, subnet6].flatMap((text) => tryParsePrefix(text ?? "") ?? []);
+    const taken = subnets.find((each) => ranges.some((range) => overlaps(each, range)));
+    if (taken === undefined || name === own) continue;
+    const removal = project === undefined ? `network rm ${name}` : `compose remove --project-name ${project}`;
+    const replacement = own === undefined ? "" : ", add --auto-subnet if no service depends on the subnet";
+    throw new NetError("conflict", {
+      tried: `use subnet ${formatPrefix(taken)} for network ${key}`,
+      said: `it overlaps cluster network ${name}`,
+      remedy: `change the file${replacement}, or free the range with \`dcos-net ${removal}\``,
+    });
+  }
 }

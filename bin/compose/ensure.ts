@@ -20,6 +20,13 @@ export async function ensureClusterNetwork(
 ): Promise<void> {
   const { key, name, project, internal, ipv6, addressing } = network;
   const request = { action: "ensure", name, project, internal, ...(ipv6 && { ipv6 }), ...addressing } as const;
+  if (addressing !== undefined && current !== undefined && current.gateway === undefined) {
+    throw new NetError("conflict", {
+      tried: `use subnet ${addressing.subnet} for network ${key}`,
+      said: `cluster network ${name} already has the range ${current.subnet}, which the cluster selected`,
+      remedy: "add --auto-subnet to keep that range, or run `dcos-net compose remove` first",
+    });
+  }
   if (planAction(network, current) === "update") {
     // A different subnet is the more useful error, so check the rest of the network first.
     await change({ ...request, dryRun: true });
@@ -32,7 +39,7 @@ export async function ensureClusterNetwork(
     if (error.code !== "conflict" && error.code !== "invalid") throw error;
     const remedies = [
       ...(error.code === "conflict"
-        ? ["free the range (if this project uses it, run `docker compose down` on that node)"]
+        ? ["free the range (if this project's previous network uses it, run `docker compose down` on that node)"]
         : []),
       "change the file",
       ...(addressing.static.length === 0 ? ["add --auto-subnet to let the cluster select the range"] : []),

@@ -1,7 +1,7 @@
 import type { NetworkSpec } from "../../api/networks.ts";
 import { NetError } from "../../lib/error.ts";
 import { overlayNameProblem } from "../../overlay/subnet.ts";
-import { type Addressing, planAddressing } from "./addressing.ts";
+import { type Addressing, planAddressing, requireFreeSubnets } from "./addressing.ts";
 import { type ComposeModel, type ComposeNetwork, listServiceNetworks } from "./model.ts";
 
 const MAX_NAME = 63;
@@ -72,6 +72,7 @@ export function planNetworks(input: PlanInput): Plan {
     }
     const reason = local.includes(key) ? "you specified --local" : findReasonToKeep(definition);
     if (reason !== undefined) {
+      if (local.includes(key)) requireFreeSubnets(key, definition, existing);
       warnings.push(`network ${key} is not extended across hosts, because ${reason}`);
       continue;
     }
@@ -83,6 +84,7 @@ export function planNetworks(input: PlanInput): Plan {
       input.autoSubnet,
       listSharedAddresses(current, project),
     );
+    if (addressing !== undefined) requireFreeSubnets(key, definition, existing, name);
     problems.push(...findUnsupportedSettings(definition));
     if (current !== undefined && current.project === undefined) {
       problems.push(`cluster network ${name} exists outside any project, so the file must declare it as external`);

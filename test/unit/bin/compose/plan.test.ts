@@ -60,6 +60,17 @@ describe("planNetworks", () => {
     expect([listFor("shop"), listFor("blog")]).to.deep.equal([[], ["172.20.0.9"]]);
   });
 
+  it("rejects a subnet of another cluster network, even if the network stays local", () => {
+    const existing = [{ name: "dns_lan", project: "dns", subnet: "172.20.0.0/16" }];
+    const message = /overlaps cluster network dns_lan; .*compose remove --project-name dns/;
+    expect(() => plan(SUBNET, { existing })).to.throw(message);
+    expect(() => plan(SUBNET, { existing, local: ["net"] })).to.throw(message);
+    expect(plan(SUBNET, { existing, autoSubnet: true }).networks).to.have.length(1);
+    const own = [{ name: "shop_net", project: "shop", subnet: "172.20.0.0/24", gateway: "172.20.0.1" }];
+    expect(plan(SUBNET, { existing: own }).networks).to.have.length(1);
+    expect(() => plan(SUBNET, { existing: own, local: ["net"] })).to.throw("overlaps cluster network shop_net");
+  });
+
   it("replaces a subnet on request, but never a static address", () => {
     expect(plan(SUBNET, { autoSubnet: true }).networks).to.have.length(1);
     expect(() => plan(SUBNET, { autoSubnet: true }, { ipv4_address: "172.20.0.2" })).to.throw(
