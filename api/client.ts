@@ -126,11 +126,17 @@ function decodeError(answer: unknown): NetError | undefined {
   });
 }
 
+/** Only the timeout aborts a request. */
+const CONNECTION_ERRORS = new Map<unknown, string>([
+  ["ECONNREFUSED", "connection refused"],
+  ["ABORT_ERR", "the request timed out"],
+]);
+
 function connectionError(tried: string, cause: unknown): NetError {
-  const isRefused = cause instanceof Error && "code" in cause && cause.code === "ECONNREFUSED";
+  const code = cause instanceof Error && "code" in cause ? cause.code : undefined;
   return new NetError("unavailable", {
     tried,
-    said: isRefused ? "connection refused" : messageOf(cause),
+    said: CONNECTION_ERRORS.get(code) ?? messageOf(cause),
     remedy:
       "check that the agent is running with `dcos-net status`, and check its API address with `dcos-net config show`",
     cause,

@@ -195,9 +195,15 @@ function diagnoseUnreachable(
       remedy: `on ${name}: \`systemctl restart dcos-net-agent\``,
     };
   }
-  const protocols = port === "connected" ? "UDP" : "TCP and UDP";
+  // The kernel accepts TCP connections even if the agent is hung.
+  if (port === "connected") {
+    return {
+      cause: `the host is up, but its agent is hung or UDP traffic to port ${gossipPort} is blocked${taskImpact}`,
+      remedy: `run \`dcos-net status\` on ${name}; if it reports neither a hung agent nor a blocking rule, allow the port in the firewalls between the nodes`,
+    };
+  }
   return {
-    cause: `the host is up, but ${protocols} traffic to port ${gossipPort} is blocked${taskImpact}`,
+    cause: `the host is up, but TCP and UDP traffic to port ${gossipPort} is blocked${taskImpact}`,
     remedy: `run \`dcos-net status\` on ${name} to check for a blocking rule; if none is reported, allow the port in the firewalls between the nodes`,
   };
 }
