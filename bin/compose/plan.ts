@@ -72,7 +72,6 @@ export function planNetworks(input: PlanInput): Plan {
     }
     const reason = local.includes(key) ? "you specified --local" : findReasonToKeep(definition);
     if (reason !== undefined) {
-      if (local.includes(key)) requireFreeSubnets(key, definition, existing);
       warnings.push(`network ${key} is not extended across hosts, because ${reason}`);
       continue;
     }
@@ -84,7 +83,6 @@ export function planNetworks(input: PlanInput): Plan {
       input.autoSubnet,
       listSharedAddresses(current, project),
     );
-    if (addressing !== undefined) requireFreeSubnets(key, definition, existing, name);
     problems.push(...findUnsupportedSettings(definition));
     if (current !== undefined && current.project === undefined) {
       problems.push(`cluster network ${name} exists outside any project, so the file must declare it as external`);
@@ -105,6 +103,9 @@ export function planNetworks(input: PlanInput): Plan {
     });
   }
   if (rejected.size > 0) throw rejectionError(project, rejected);
+  for (const key of local) requireFreeSubnets(key, model.networks[key] ?? {}, existing);
+  for (const { key, name, definition } of networks.filter(({ addressing }) => addressing !== undefined))
+    requireFreeSubnets(key, definition, existing, name);
   return { networks, warnings: [...warnings, ...findUnusedNetworks(input, networks)] };
 }
 
