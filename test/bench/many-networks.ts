@@ -16,6 +16,8 @@ const POST_NETWORK_CHANGE = ["curl", "-fsS", "-HContent-Type:application/json", 
 const MAX_RSS_MB = 256;
 /** Allows for compiled code and for memory that the allocator keeps. */
 const MAX_RETAINED_RSS_RATIO = 1.5;
+/** The second round must reuse the memory of the first. */
+const MAX_REPEATED_RSS_RATIO = 1.15;
 const MAX_DESCRIPTORS_PER_CONTAINER = 5;
 /** Allows for pooled connections to Docker. */
 const SPARE_DESCRIPTORS = 10;
@@ -28,8 +30,8 @@ interface Usage {
 }
 
 /**
- * Creates many cluster networks with one container each on one Docker host, and removes them again. The number of runs
- * is the number of networks.
+ * Creates many cluster networks with one container each on one Docker host, removes them, and creates them again. The
+ * number of runs is the number of networks.
  */
 export const MANY_NETWORKS: Benchmark = {
   name: "many-networks",
@@ -61,13 +63,18 @@ async function measure(host: DockerHost, count: number): Promise<Measurement[]> 
     return [row(what, "s", elapsedMs / 1000), row(`${what}: agent CPU time`, "s", (cpuTimeMs(agent) - usedMs) / 1000)];
   };
 
+  const createAll = async () => {
+    const created = await timeEach(`Create ${count} networks`, 1, (name) => host.createClusterNetwork(name));
+    const started = await timeEach(`Start ${count} containers, ${AT_ONCE} at once`, AT_ONCE, async (name) => {
+      await host.createContainer(`${name}-db`, name);
+      await host.startContainer(`${name}-db`);
+    });
+    await requireNames(host, count);
+    return [...created, ...started];
+  };
+
   const before = await measureIdle(host, agent);
-  const created = await timeEach(`Create ${count} networks`, 1, (name) => host.createClusterNetwork(name));
-  const started = await timeEach(`Start ${count} containers, ${AT_ONCE} at once`, AT_ONCE, async (name) => {
-    await host.createContainer(`${name}-db`, name);
-    await host.startContainer(`${name}-db`);
-  });
-  await requireNames(host, count);
+  const created = await createAll();
   const loaded = await measureIdle(host, agent);
   const removed = await timeEach(`Remove all, ${AT_ONCE} at once`, AT_ONCE, async (name) => {
     await host.removeContainer(`${name}-db`);
@@ -76,15 +83,18 @@ async function measure(host: DockerHost, count: number): Promise<Measurement[]> 
   });
   await requireNames(host, 0);
   const after = await measureIdle(host, agent);
+  await createAll();
+  const again = await measureIdle(host, agent);
 
   const descriptors = before.descriptors + SPARE_DESCRIPTORS;
+  const loadedDescriptors = descriptors + count * MAX_DESCRIPTORS_PER_CONTAINER;
   return [
     ...created,
-    ...started,
     ...removed,
     ...usageRows("Before", before),
-    ...usageRows(`With ${count} of each`, loaded, MAX_RSS_MB, descriptors + count * MAX_DESCRIPTORS_PER_CONTAINER),
+    ...usageRows(`With ${count} of each`, loaded, MAX_RSS_MB, loadedDescriptors),
     ...usageRows("After removal", after, Math.round(before.rssMb * MAX_RETAINED_RSS_RATIO), descriptors),
+    ...usageRows("Created again", again, Math.round(loaded.rssMb * MAX_REPEATED_RSS_RATIO), loadedDescriptors),
     row("Peak RSS", "MB", memoryOf(agent, "VmHWM") / 1e6),
   ];
 }
