@@ -474,6 +474,7 @@ export class ClusterMode implements ClusterSource {
       needsStandby:
         this.dcos && ((isSubscribed) => this.isSettled && needsStandby(member.view.snapshot(), member, isSubscribed)),
       dcosMasters: () => this.dcos?.masters.addresses ?? [],
+      expectsNewNodes: this.dcos !== undefined,
     });
   }
 

@@ -39,6 +39,8 @@ export interface TaskSourcesOptions {
   readonly sources: readonly Source[];
   readonly member: NodeFacts;
   readonly previousBoot?: PreviousBoot | undefined;
+  /** True if hosts with running tasks can become nodes, as during a migration from DC/OS. */
+  readonly expectsNewNodes?: boolean;
   readonly clock: Clock;
   readonly log: Log;
   /**
@@ -82,10 +84,11 @@ export class TaskSources {
 
   constructor(options: TaskSourcesOptions) {
     this.#options = options;
-    const { member, clock, log } = options;
-    this.#ends = new TaskEnds({ owner: member.id, publisher: member.publisher, view: member.view, clock });
+    const { member, clock, log, expectsNewNodes } = options;
+    const { id: owner, publisher, view } = member;
+    this.#ends = new TaskEnds({ owner, publisher, view, clock, expectsNewNodes });
     const { onProblem = () => {} } = options;
-    const parts = { publisher: member.publisher, ends: this.#ends, clock, log, onProblem };
+    const parts = { publisher, ends: this.#ends, clock, log, onProblem };
     const onUpdate = (isFullList: boolean): void => this.#onUpdate(isFullList);
     this.#running = options.sources.map((source) => new RunningSource({ ...parts, source, onUpdate }));
   }
@@ -309,6 +312,7 @@ class RunningSource implements SourceSink {
   *#changeInBatches(delta: TaskDelta): Generator<void> {
     const { put, removed } = delta;
     if (put.length + removed.length <= BATCH_SIZE) {
+      this.#options.ends.expectLateReports(removed);
       this.#sink.change(delta);
       this.#recordEndedTasks(removed);
       return;
@@ -318,6 +322,7 @@ class RunningSource implements SourceSink {
     const stale = removed.filter((end) => !updatedKeys.has(taskKey(end)));
     for (let at = 0; at < stale.length; at += BATCH_SIZE) {
       const part = stale.slice(at, at + BATCH_SIZE);
+      this.#options.ends.expectLateReports(part);
       this.#sink.change({ put: [], removed: part });
       this.#recordEndedTasks(part);
       yield;

@@ -13,6 +13,8 @@ export interface TaskEndsOptions {
   readonly publisher: Publisher;
   readonly view: Pick<FactView, "snapshot" | "taskReports" | "reportedByMasters" | "subscribe">;
   readonly clock: Clock;
+  /** True if hosts with running tasks can become nodes, as during a migration from DC/OS. */
+  readonly expectsNewNodes?: boolean | undefined;
 }
 
 /** Tasks that are in the view but missing from one source. Maps each task key to the timestamp of its state. */
@@ -31,6 +33,8 @@ interface End {
  */
 const RETENTION_MS = 60_000;
 const SWEEP_MS = 2_000;
+/** How old the first reports of a joining node can be when they arrive. */
+const FIRST_REPORT_MS = 15_000;
 
 /**
  * Publishes an end marker for a task while another node still reports it as alive. A source can withdraw only its own
@@ -42,6 +46,8 @@ export class TaskEnds {
   readonly #ended = new Map<string, End>();
   /** Keys of ended tasks that have been reported again and whose end markers need an update. */
   readonly #reported = new Set<string>();
+  /** Reports that a joining node may be about to deliver, with their monotonic expiry time. */
+  readonly #expected = new Map<string, { readonly at: number; readonly task: Task; readonly until: number }>();
   readonly #cancels: Cancel[];
   #cancelUpdate: Cancel | undefined;
 
@@ -61,6 +67,21 @@ export class TaskEnds {
   stop(): void {
     this.#cancelUpdate?.();
     for (const cancel of this.#cancels) cancel();
+  }
+
+  /**
+   * Arranges for end markers for the tasks that no node reports itself. Their host may be joining with an older task
+   * list, which would revive them until a marker arrived. Call this before the source withdraws its own reports.
+   */
+  expectLateReports(ends: readonly TaskEnd[]): void {
+    const { expectsNewNodes, clock } = this.#options;
+    if (!expectsNewNodes) return;
+    for (const key of ends.map(taskKey)) {
+      const reports = [...this.#liveReports(key)];
+      const [report] = reports;
+      if (report === undefined || reports.some(({ task }) => task.observer === "node")) continue;
+      this.#expected.set(key, { ...report, until: clock.monotonic() + FIRST_REPORT_MS });
+    }
   }
 
   /** Records ended tasks. Call this after the source has withdrawn its own reports. */
@@ -136,7 +157,8 @@ export class TaskEnds {
   /** Publishes the end marker if an older report still shows the task as alive. Otherwise withdraws the marker. */
   #updateMarker(key: string): void {
     const end = this.#ended.get(key);
-    const liveTask = end && [...this.#liveReports(key)].find(({ at }) => at <= end.at)?.task;
+    const reports = [...this.#liveReports(key), this.#expected.get(key)];
+    const liveTask = end && reports.find((report) => report !== undefined && report.at <= end.at)?.task;
     if (liveTask === undefined) {
       if (!this.#markers.delete(key)) return;
     } else
@@ -157,6 +179,7 @@ export class TaskEnds {
 
   #sweep(): void {
     const now = this.#options.clock.monotonic();
+    for (const [key, { until }] of this.#expected) if (until <= now) this.#expected.delete(key);
     for (const [key, { until }] of this.#ended) {
       if (this.#markers.has(key)) this.#updateMarker(key);
       else if (until <= now) this.#ended.delete(key);

@@ -93,7 +93,7 @@ const refuse = (error: Error): never => {
 const SILENT: Log = { debug() {}, info() {}, warn: expect.fail, error: expect.fail };
 const agentOf = (index: number) => ({ id: `S${index}`, addresses: [`10.0.0.${index + 1}`] });
 
-function startNode(clock: FakeClock, index: number, kinds: readonly ("node" | "master")[]): Node {
+function startNode(clock: FakeClock, index: number, kinds: Kinds, expectsNewNodes = false): Node {
   const id = `node-${index}`;
   const view = new FactView();
   const writes: (readonly GossipedValue[])[] = [];
@@ -113,7 +113,7 @@ function startNode(clock: FakeClock, index: number, kinds: readonly ("node" | "m
     publisher.flush();
   };
   const member = { id, view, publisher, withdrawStale: () => {} };
-  const sources = new TaskSources({ sources: observers, member, clock, log: SILENT, claim });
+  const sources = new TaskSources({ sources: observers, member, clock, log: SILENT, claim, expectsNewNodes });
   sources.start();
   return { id, view, member, sources, observers, writes, taken: new Map() };
 }
@@ -303,6 +303,26 @@ describe("task updates from multiple sources", () => {
         { do: "wait", ms: 31_000 },
       ],
     );
+  });
+
+  it("stay ended if their host joins with an older list during a migration", async () => {
+    const clock = fakeClock();
+    const master = startNode(clock, 0, ["master"], true);
+    const [joining, third] = [startNode(clock, 1, ["node"], true), startNode(clock, 2, [], true)];
+    const task = sampleTask({ id: "web.1", agent: agentOf(1), at: 1000 });
+    const listReports = () => [...third.view.taskReports(keyOfTask(task))];
+    for (const node of [master, joining]) node.observers[0]?.take(keyed([task]), 2000, []);
+    deliver(master, third);
+    expect(third.view.snapshot().tasks.size).to.equal(1);
+    master.observers[0]?.take(keyed([]), 4000, [{ ...taskRef(task), at: 3000 }]);
+    deliver(master, third);
+    deliver(joining, third);
+    expect(third.view.snapshot().tasks.size).to.equal(0);
+
+    joining.observers[0]?.take(keyed([]), 5000, []);
+    await clock.advance(20_000);
+    for (const node of [master, joining]) deliver(node, third);
+    expect(listReports()).to.deep.equal([]);
   });
 
   it("do not end a task whose executor reports an earlier timestamp", () => {
