@@ -103,9 +103,7 @@ export function planNetworks(input: PlanInput): Plan {
     });
   }
   if (rejected.size > 0) throw rejectionError(project, rejected);
-  for (const key of local) requireFreeSubnets(key, model.networks[key] ?? {}, existing);
-  for (const { key, name, definition } of networks.filter(({ addressing }) => addressing !== undefined))
-    requireFreeSubnets(key, definition, existing, name);
+  checkSubnets(input, networks);
   return { networks, warnings: [...warnings, ...findUnusedNetworks(input, networks)] };
 }
 
@@ -115,6 +113,13 @@ export function toClusterName(name: string): string {
   const hash = new Bun.CryptoHasher("sha256").update(name).digest("hex").slice(0, HASH_LENGTH);
   const start = name.replace(/[^\w.-]/g, "-").replace(/^[_.-]+/, "");
   return start === "" ? hash : `${start.slice(0, MAX_NAME - HASH_LENGTH - 1)}-${hash}`;
+}
+
+function checkSubnets({ model, local, existing }: PlanInput, planned: readonly PlannedNetwork[]): void {
+  for (const key of local) requireFreeSubnets(key, model.networks[key] ?? {}, existing);
+  for (const { key, name, definition, addressing } of planned) {
+    if (addressing !== undefined) requireFreeSubnets(key, definition, existing, name);
+  }
 }
 
 /** Only the project that owns a shared network may drop static addresses from it. */
