@@ -8,6 +8,7 @@ export interface ContainerInspection {
   readonly Name: string;
   readonly State: {
     readonly Status: string;
+    readonly StartedAt?: string | undefined;
     readonly Health?: { readonly Status: string } | undefined;
   };
   readonly Config: {

@@ -109,7 +109,11 @@ class SocketEngine implements DockerEngine {
         return {
           Id,
           Name,
-          State: { Status: State.Status, Health: State.Health && { Status: State.Health.Status } },
+          State: {
+            Status: State.Status,
+            StartedAt: State.StartedAt,
+            Health: State.Health && { Status: State.Health.Status },
+          },
           Config: { Hostname, Labels, ExposedPorts, StopSignal },
           HostConfig: { NetworkMode: HostConfig.NetworkMode },
           NetworkSettings: { Ports, Networks },

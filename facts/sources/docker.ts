@@ -68,6 +68,8 @@ class DockerSource implements Source {
   readonly #inspections = new KeyedQueue((id) => this.#inspect(id), MAX_CONCURRENT_REQUESTS);
   /** The signals that each container has received since it started. */
   readonly #signals = new Map<string, Set<number>>();
+  /** The start time of each signaled container when the event stream ended. It may restart unnoticed after that. */
+  readonly #signaledStarts = new Map<string, string | undefined>();
   /** Running and restarting containers by ID. */
   readonly #containers = new Map<string, KnownContainer>();
   #hasReported = false;
@@ -119,6 +121,8 @@ class DockerSource implements Source {
   #disconnect(): void {
     this.#close?.();
     this.#close = undefined;
+    for (const id of this.#signals.keys())
+      this.#signaledStarts.set(id, this.#containers.get(id)?.container.State.StartedAt);
   }
 
   #reconnect(error: unknown): void {
@@ -155,7 +159,7 @@ class DockerSource implements Source {
   #onEvent({ id, action, signal }: EngineEvent): void {
     if (IRRELEVANT.test(action)) return;
     if (action === "kill") this.#signals.set(id, (this.#signals.get(id) ?? new Set<number>()).add(Number(signal)));
-    else if (action === "start" || action === "die" || action === "destroy") this.#signals.delete(id);
+    else if (action === "start" || action === "die" || action === "destroy") this.#forgetSignals(id);
     const connection = this.#close;
     this.#inspections.request(id).catch((error) => {
       // After a disconnect, the loop lists all containers again anyway.
@@ -175,7 +179,12 @@ class DockerSource implements Source {
     // An unlisted container that has been inspected in the meantime has started since.
     for (const [id, { container }] of before)
       if (this.#containers.get(id)?.container === container) this.#update(id, undefined);
-    for (const id of this.#signals.keys()) if (!this.#containers.has(id)) this.#signals.delete(id);
+    for (const id of this.#signals.keys()) if (!this.#containers.has(id)) this.#forgetSignals(id);
+  }
+
+  #forgetSignals(id: string): void {
+    this.#signals.delete(id);
+    this.#signaledStarts.delete(id);
   }
 
   async #inspect(id: string): Promise<void> {
@@ -186,6 +195,8 @@ class DockerSource implements Source {
   #update(id: string, container: ContainerInspection | undefined): void {
     const { overlays, hasEndpoints = true } = this.#options;
     const before = this.#containers.get(id);
+    if (this.#signaledStarts.has(id) && this.#signaledStarts.get(id) !== container?.State.StartedAt)
+      this.#forgetSignals(id);
     const task = this.#toTask(id, container);
     const endpoint = container && hasEndpoints ? containerToEndpoint(container, overlays) : undefined;
     if (container !== undefined && (isRunning(container) || container.State.Status === "restarting"))

@@ -7,10 +7,10 @@ import { FakeOverlays } from "../../../support/endpoints.ts";
 import { RecordingSink } from "../../../support/facts-sink.ts";
 import { type FakeClock, fakeClock } from "../../../support/fake-clock.ts";
 
-const container = (id: string): ContainerInspection => ({
+const container = (id: string, StartedAt: string): ContainerInspection => ({
   Id: id,
   Name: `/${id}`,
-  State: { Status: "running" },
+  State: { Status: "running", StartedAt },
   Config: { Labels: { "dcos.task": id, ...(id === "invalid" && { VIP_0: "no port" }) }, StopSignal: "SIGQUIT" },
   HostConfig: { NetworkMode: "bridge" },
   NetworkSettings: { Networks: { bridge: { IPAddress: "172.17.0.2" } } },
@@ -25,6 +25,7 @@ class ScriptedEngine implements DockerEngine {
   readonly blocked = new Map<string, Promise<void>>();
   closed = 0;
   broken = false;
+  startedAt = "2026-01-01T00:00:00Z";
   /** Runs after the engine has built its list but before it returns. */
   whileListing = (): void => {};
 
@@ -39,7 +40,7 @@ class ScriptedEngine implements DockerEngine {
   async inspect(id: string): Promise<ContainerInspection | undefined> {
     this.requested.push(`inspect ${id}`);
     this.#check("inspect");
-    const found = this.running.has(id) ? container(id) : undefined;
+    const found = this.running.has(id) ? container(id, this.startedAt) : undefined;
     await this.blocked.get(id);
     return found;
   }
@@ -204,6 +205,20 @@ describe("Docker source race conditions", () => {
     for (const signal of ["3", "1"]) engine.listener?.event({ id: "a", action: "kill", signal });
     await clock.advance(20);
     expect([sink.named("a")?.state, [...sink.endpoints.keys()]]).to.deep.equal(["killing", ["a"]]);
+  });
+
+  it("keeps draining across a lost connection, unless the container has restarted meanwhile", async () => {
+    engine.running.add("a");
+    await start();
+    engine.listener?.event({ id: "a", action: "kill", signal: "3" });
+    await clock.advance(20);
+    engine.listener?.end();
+    await clock.advance(6000);
+    expect(sink.named("a")?.state).to.equal("killing");
+    engine.listener?.end();
+    engine.startedAt = "2026-01-01T00:01:00Z";
+    await clock.advance(6000);
+    expect(sink.named("a")?.state).to.equal("running");
   });
 
   it("reports a container while the inspection of another one is blocked, and misses no later event", async () => {
