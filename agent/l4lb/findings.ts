@@ -36,6 +36,7 @@ function* findIdleVips(rows: Iterable<VipRow>): Generator<IdleVip> {
       tasks: members.length,
       unhealthy: count(({ drain }) => drain?.cause === "unhealthy"),
       drained: count(({ drain }) => drain?.cause === "drained"),
+      stopping: count(({ drain }) => drain?.cause === "killing"),
       lost: count((member) => member.lost),
     };
   }

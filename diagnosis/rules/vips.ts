@@ -22,6 +22,8 @@ export interface IdleVip {
   readonly unhealthy: number;
   /** Number of tasks drained by an operator. */
   readonly drained: number;
+  /** Absent in the status of release a5a9f4e. */
+  readonly stopping?: number;
   /** Number of tasks on unreachable nodes. */
   readonly lost: number;
 }
@@ -82,7 +84,7 @@ export const VIP_RULES: readonly DiagnosisRule<VipObservations>[] = [
   },
 ];
 
-function diagnoseIdleVip({ tasks, unhealthy, drained, lost }: IdleVip): {
+function diagnoseIdleVip({ tasks, unhealthy, drained, stopping = 0, lost }: IdleVip): {
   readonly cause: string;
   readonly remedy: string;
 } {
@@ -99,6 +101,11 @@ function diagnoseIdleVip({ tasks, unhealthy, drained, lost }: IdleVip): {
       remedy:
         "list the drains with `dcos-net drain ls`, then cancel each one by repeating its drain command with --off",
     };
+  if (stopping === tasks)
+    return {
+      cause: `${all} stopping`,
+      remedy: "start another task, or wait for the service to restart",
+    };
   if (lost === tasks)
     return {
       cause: `${all} on unreachable nodes`,
@@ -107,6 +114,7 @@ function diagnoseIdleVip({ tasks, unhealthy, drained, lost }: IdleVip): {
   const states = [
     [unhealthy, "unhealthy"],
     [drained, "drained"],
+    [stopping, "stopping"],
     [lost, "unreachable"],
   ] as const;
   const reasons = states.flatMap(([count, state]) =>

@@ -299,6 +299,7 @@ export const EXAMPLES: Readonly<Record<string, readonly Example[]>> = {
   "vip-idle": [
     { vips: { labels: [], idle: [IDLE] } },
     { vips: { labels: [], idle: [{ ...IDLE, unhealthy: 0, drained: 2 }] } },
+    { vips: { labels: [], idle: [{ ...IDLE, unhealthy: 0, stopping: 2 }] } },
     { vips: { labels: [], idle: [{ ...IDLE, unhealthy: 0, lost: 2 }] } },
     { vips: { labels: [], idle: [{ ...IDLE, unhealthy: 1, drained: 1 }] } },
   ],
